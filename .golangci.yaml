@@ -33,13 +33,12 @@ linters:
           - "**/internal/redact/*.go"
           - "**/internal/selection/*.go"
           - "**/internal/views/inventory/*.go"
-          - "**/internal/ingress/*.go"
+          - "**/internal/ingress/**"
           - "**/internal/preview/*.go"
           - "**/internal/routing/*.go"
           - "**/internal/fleetstatus/*.go"
           - "**/internal/changelog/*.go"
           - "**/pkg/controller/core/*.go"
-          - "**/pkg/controller/capacity/*.go"
           - "!$test"
           allow:
           - k8s.io/client-go/util/cert
@@ -124,7 +123,7 @@ linters:
           - "**/internal/render/*.go"
           - "**/internal/httpsource/*.go"
           - "**/internal/haproxycheck/*.go"
-          - "**/internal/ingress/*.go"
+          - "**/internal/ingress/**"
           - "!$test"
           deny:
           - {pkg: github.com/holdfast-project/holdfast/pkg/controller, desc: pass it in from package controller}

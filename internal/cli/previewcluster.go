@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/preview"
 )
 
@@ -66,7 +67,7 @@ func (c *Cluster) PreviewInput(ctx context.Context, request *preview.Request) (*
 	}
 
 	// 3. Read the referenced Secrets. One denial per namespace is enough for the audit log.
-	tried := sets.New[ingress.Object]()
+	tried := sets.New[model.Object]()
 	denied := sets.New[string]()
 	for _, d := range ingress.Dependencies(in.Select(request), &options) {
 		isOthers := request.Namespace != "" && d.Ingress.Name != "" && d.Ingress.Namespace != request.Namespace
@@ -83,7 +84,7 @@ func (c *Cluster) PreviewInput(ctx context.Context, request *preview.Request) (*
 			return nil, err
 		}
 	}
-	in.IsUnknown = func(o ingress.Object) bool {
+	in.IsUnknown = func(o model.Object) bool {
 		if o.Kind == "Secret" {
 			return !tried.Has(o)
 		}
@@ -104,7 +105,7 @@ func listInto[T any](ctx context.Context, c *Cluster, version schema.GroupVersio
 }
 
 // getInto appends an object of the core API group, if it exists.
-func getInto[T any](ctx context.Context, c *Cluster, resource string, name ingress.Object, into *[]*T) error {
+func getInto[T any](ctx context.Context, c *Cluster, resource string, name model.Object, into *[]*T) error {
 	raw, err := bodyOf(c.request(corev1.SchemeGroupVersion, name.Namespace, resource).Name(name.Name).Do(ctx))
 	if err == nil {
 		err = decodeInto(raw, into)

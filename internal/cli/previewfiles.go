@@ -13,14 +13,14 @@ import (
 	"regexp"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	yaml "go.yaml.in/yaml/v3"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
 	sigsyaml "sigs.k8s.io/yaml"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/preview"
 )
 
@@ -30,13 +30,13 @@ type manifestReader struct {
 	in        preview.Input
 	namespace string
 	budget    inputBudget
-	seen      map[ingress.Object][]byte
+	seen      map[model.Object][]byte
 }
 
 // PreviewInput reads the objects that a preview needs. Documents that it must skip are listed in Input.Unread.
 func (f *Files) PreviewInput() (*preview.Input, error) {
-	r := &manifestReader{namespace: cmp.Or(f.Namespace, metav1.NamespaceDefault), budget: newInputBudget(), seen: map[ingress.Object][]byte{}}
-	r.in.IsUnknown = func(ingress.Object) bool { return true }
+	r := &manifestReader{namespace: cmp.Or(f.Namespace, metav1.NamespaceDefault), budget: newInputBudget(), seen: map[model.Object][]byte{}}
+	r.in.IsUnknown = func(model.Object) bool { return true }
 	for _, name := range f.Paths {
 		tree, err := openTree(name, f.Stdin, &r.budget)
 		if err != nil {
@@ -166,7 +166,7 @@ func (r *manifestReader) readValue(value map[string]any, implied metav1.TypeMeta
 
 func (r *manifestReader) readObject(o *unstructured.Unstructured, version, kind, where string) error {
 	o.SetNamespace(cmp.Or(o.GetNamespace(), r.namespace))
-	id := ingress.Object{Kind: kind, Namespace: o.GetNamespace(), Name: o.GetName()}
+	id := model.Object{Kind: kind, Namespace: o.GetNamespace(), Name: o.GetName()}
 	skip := func(why string) error {
 		r.in.Unread = append(r.in.Unread, fmt.Sprintf("%s in %s, because %s", printable(id.String()), where, why))
 		return nil

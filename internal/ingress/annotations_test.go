@@ -10,7 +10,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 )
+
+const ingressNginx = "nginx.ingress.kubernetes.io/"
 
 // annotationsOf parses "KEY=VALUE" pairs that are separated by " & ". A key without a dot gets the
 // prefix of ingress-nginx.
@@ -42,39 +48,39 @@ func TestDecide_ClassifiesAnnotations(t *testing.T) {
 		{ingress: "service-upstream=true", want: differs},
 		{ingress: "proxy-buffer-size=128k", want: differs},
 		{ingress: "server-alias=y.example", want: differs},
-		{ingress: haproxyTech + "cors-enable=true", want: differs},
-		{ingress: zalando + "skipper-filter=x", want: closed},
-		{ingress: zalando + "owner=x", want: open},
+		{ingress: "haproxy.org/cors-enable=true", want: differs},
+		{ingress: "zalando.org/skipper-filter=x", want: closed},
+		{ingress: "zalando.org/owner=x", want: open},
 		{ingress: "rewrite-target=/", want: open},
 		{ingress: "ssl-passthrough=false", want: ignored},
-		{ingress: traefik + "router.entrypoints=web, websecure", want: ignored},
-		{ingress: "auth-url=x & " + AnnotationWaiver + "=a, " + ingressNginx + "auth-url", want: differs},
-		{ingress: "auth-url=x & " + AnnotationWaiver + "=*", want: invalid},
+		{ingress: "traefik.ingress.kubernetes.io/router.entrypoints=web, websecure", want: ignored},
+		{ingress: "auth-url=x & " + parse.AnnotationWaiver + "=a, " + ingressNginx + "auth-url", want: differs},
+		{ingress: "auth-url=x & " + parse.AnnotationWaiver + "=*", want: invalid},
 		{ingress: "auth-type=basic", want: invalid},
 		{ingress: "set-real-ip-from=x", want: ignored},
 		{ingress: "whitelist-source-ranges=x", want: closed},
 		{ingress: "NGINX.ingress.kubernetes.io/Auth-URL=x", want: closed},
-		{ingress: legacy + "rewrite-target=/public", want: closed},
+		{ingress: "ingress.kubernetes.io/rewrite-target=/public", want: closed},
 		{ingress: "ssl-passthrough=true", want: closed},
 		{ingress: "nginx.com/jwt-key=x", want: closed},
 		{ingress: "appprotect.f5.com/app-protect-enable=True", want: closed},
 		{ingress: "haproxy.com/allow-list=10.0.0.0/8", want: closed},
-		{ingress: haproxyIngress + "oauth=oauth2_proxy", want: closed},
-		{ingress: haptic + "allowlist-source-range=10.0.0.0/8", want: closed},
-		{ingress: awsALB + "scheme=internal", want: closed},
-		{ingress: traefik + "router.entrypoints=web,internal", want: closed},
-		{ingress: traefik + "router.entrypoints=websecure", want: closed},
+		{ingress: "haproxy-ingress.github.io/oauth=oauth2_proxy", want: closed},
+		{ingress: "haproxy-haptic.org/allowlist-source-range=10.0.0.0/8", want: closed},
+		{ingress: "alb.ingress.kubernetes.io/scheme=internal", want: closed},
+		{ingress: "traefik.ingress.kubernetes.io/router.entrypoints=web,internal", want: closed},
+		{ingress: "traefik.ingress.kubernetes.io/router.entrypoints=websecure", want: closed},
 		{ingress: "kubernetes.io/ingress.allow-http=false", want: closed},
-		{service: haproxyTech + "allow-list=10.0.0.0/8", want: closed},
+		{service: "haproxy.org/allow-list=10.0.0.0/8", want: closed},
 		{service: "whitelist-source-range=10.0.0.0/8", want: closed},
 		{service: "traefik.frontend.auth.basic=x", want: closed},
 		{service: "proxy-read-timeout=5", want: ignored},
-		{service: haproxyTech + "auth-type=x & " + AnnotationWaiver + "=" + haproxyTech + "auth-type", want: differs},
+		{service: "haproxy.org/auth-type=x & " + parse.AnnotationWaiver + "=" + "haproxy.org/auth-type", want: differs},
 		{ingress: "whitelist-source-range=", want: invalid},
 		{ingress: "whitelist-source-range=10.0.0.0/8,10.0.0.0/88", want: invalid},
 		{ingress: "whitelist-source-range=10.0.0.0/8 & allowlist-source-range=0.0.0.0/0", want: invalid},
 		{ingress: "denylist-source-range=fe80::1%x", want: invalid},
-		{ingress: "denylist-source-range=" + strings.Repeat("::1,", maxNetworks+1), want: invalid},
+		{ingress: "denylist-source-range=" + strings.Repeat("::1,", 2000+1), want: invalid},
 		{ingress: "backend-protocol=FCGI", want: invalid},
 		{ingress: "ssl-redirect=maybe", want: invalid},
 		{ingress: "proxy-read-timeout=-1", want: invalid},
@@ -86,21 +92,10 @@ func TestDecide_ClassifiesAnnotations(t *testing.T) {
 			in := inputOf(t, "1 a/a x.example/")
 			in.Ingresses[0].Annotations = annotationsOf(tc.ingress)
 			in.Services[0].Annotations = annotationsOf(tc.service)
-			if diff := cmp.Diff(tc.want, summary(decide(t, in, Options{}))); diff != "" {
+			if diff := cmp.Diff(tc.want, summary(decide(t, in, parse.Options{}))); diff != "" {
 				t.Errorf("result (-want +got):\n%s", diff)
 			}
 		})
-	}
-}
-
-func TestDecide_ProblemsQuoteNoAnnotationValues(t *testing.T) {
-	in := inputOf(t, "1 a/a x.example/")
-	in.Ingresses[0].Annotations = map[string]string{}
-	for key := range annotationsByKey {
-		in.Ingresses[0].Annotations[key] = "hunter2 !"
-	}
-	if text := fmt.Sprint(decide(t, in, Options{}).Problems); strings.Contains(text, "hunter2") {
-		t.Errorf("a problem quotes a value: %s", text)
 	}
 }
 
@@ -128,8 +123,8 @@ func TestDecide_ProtectedPathsDoNotFallThrough(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			in := inputOf(t, "1 a/a x.example/; "+tc.ingresses)
-			slices.Concat(in.Ingresses, in.Omitted)[1].Annotations = annotationsOf(tc.annotations)
-			if diff := cmp.Diff(tc.want, closedRoutes(decide(t, in, Options{}))); diff != "" {
+			slices.Concat(in.Ingresses, in.Held.Ingresses)[1].Annotations = annotationsOf(tc.annotations)
+			if diff := cmp.Diff(tc.want, closedRoutes(decide(t, in, parse.Options{}))); diff != "" {
 				t.Errorf("closed routes (-want +got):\n%s", diff)
 			}
 		})
@@ -138,25 +133,14 @@ func TestDecide_ProtectedPathsDoNotFallThrough(t *testing.T) {
 
 func closedRoutes(r *Result) (out []string) {
 	for item := range strings.SplitSeq(summary(r), "; ") {
-		if match, ok := strings.CutSuffix(item, " "+Forbidden); ok {
+		if match, ok := strings.CutSuffix(item, " "+rows.ClosedBackend); ok {
 			out = append(out, match)
 		}
 	}
 	return out
 }
 
-func TestLiteralPrefix(t *testing.T) {
-	for expression, want := range map[string]string{
-		"/a(/|$)(.*)": "/a/", "^/a/.*": "/a/", "/a/?(.*)": "/a", "/ab*": "/a", "/a.+": "/a", "/a$": "/a/", "/a|/b": "/", `/a\(|/b`: "/",
-		"(?i)/a": "/", "/a b/(x)": "/a%20b/", "relative": "/", "/a/../b/(x)": "/b/",
-	} {
-		if got := literalPrefix(expression); got != want {
-			t.Errorf("literalPrefix(%q) = %q, want %q", expression, got, want)
-		}
-	}
-}
-
-func TestDecide_RejectedRevisionClosesOnlyChangedAccess(t *testing.T) {
+func TestDecide_HeldRevisionClosesOnlyChangedAccess(t *testing.T) {
 	const allow = "allowlist-source-range=10.0.0.0/8"
 	both := []string{"x.example/", "x.example/new/"}
 	added := []string{"x.example/new/"}
@@ -169,35 +153,35 @@ func TestDecide_RejectedRevisionClosesOnlyChangedAccess(t *testing.T) {
 		{"changed", allow, allow + ",192.0.2.1", both},
 		{"deny list added", allow, allow + " & denylist-source-range=10.0.0.1", both},
 		{"unsupported annotation added", "", "auth-url=x", both},
-		{"waiver removed", "auth-url=x & " + AnnotationWaiver + "=" + ingressNginx + "auth-url", "auth-url=x", both},
+		{"waiver removed", "auth-url=x & " + parse.AnnotationWaiver + "=" + ingressNginx + "auth-url", "auth-url=x", both},
 		{"respelled", allow, "whitelist-source-range= 10.1.2.3/8,", added},
 		{"removed", allow, "", nil},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			in := inputOf(t, "1 a/a x.example/")
-			in.RejectedIngresses = []*networkingv1.Ingress{parseIngress(t, "1 a/a x.example/ x.example/new")}
+			in.Held.Ingresses = []*networkingv1.Ingress{parseIngress(t, "1 a/a x.example/ x.example/new")}
 			in.Ingresses[0].Annotations = annotationsOf(tc.accepted)
-			in.RejectedIngresses[0].Annotations = annotationsOf(tc.rejected)
-			if diff := cmp.Diff(tc.want, closedRoutes(decide(t, in, Options{}))); diff != "" {
+			in.Held.Ingresses[0].Annotations = annotationsOf(tc.rejected)
+			if diff := cmp.Diff(tc.want, closedRoutes(decide(t, in, parse.Options{}))); diff != "" {
 				t.Errorf("closed routes (-want +got):\n%s", diff)
 			}
 		})
 	}
 }
 
-func TestDecide_RejectedServiceRevisionClosesRoutes(t *testing.T) {
+func TestDecide_HeldServiceRevisionClosesRoutes(t *testing.T) {
 	in := inputOf(t, "1 a/a x.example/")
-	in.RejectedServices = []*corev1.Service{in.Services[0].DeepCopy()}
-	in.RejectedServices[0].Annotations = annotationsOf(haproxyTech + "auth-type=basic-auth")
-	if got := closedRoutes(decide(t, in, Options{})); len(got) != 1 {
+	in.Held.Services = []*corev1.Service{in.Services[0].DeepCopy()}
+	in.Held.Services[0].Annotations = annotationsOf("haproxy.org/auth-type=basic-auth")
+	if got := closedRoutes(decide(t, in, parse.Options{})); len(got) != 1 {
 		t.Errorf("closed routes = %q, want x.example/", got)
 	}
 }
 
 func TestDecide_InvalidTrustedProxiesCloseOnlySourceLists(t *testing.T) {
 	in := inputOf(t, "1 a/a x.example/; 2 a/b x.example/admin")
-	options := Options{}
+	options := parse.Options{}
 	in.Ingresses[1].Annotations = annotationsOf("allowlist-source-range=10.0.0.0/8")
 	options.SetTrustedProxies([]string{"localhost"})
 	if diff := cmp.Diff([]string{"x.example/admin/"}, closedRoutes(decide(t, in, options))); diff != "" {
@@ -207,7 +191,7 @@ func TestDecide_InvalidTrustedProxiesCloseOnlySourceLists(t *testing.T) {
 
 func TestDecide_TerminatingNamespaceReleasesHosts(t *testing.T) {
 	in := inputOf(t, "1 a/a x.example/; held 1 a/held *.example/; 2 b/b x.example/")
-	decider := Decider{Options: Options{Class: "holdfast"}}
+	decider := Decider{Options: parse.Options{Class: "holdfast"}}
 	decider.Decide(in)
 	next := *in
 	next.Namespaces = []*corev1.Namespace{{ObjectMeta: metav1.ObjectMeta{Name: "a", DeletionTimestamp: &metav1.Time{}}}, {ObjectMeta: metav1.ObjectMeta{Name: "b"}}}
@@ -219,14 +203,14 @@ func TestDecide_TerminatingNamespaceReleasesHosts(t *testing.T) {
 
 func TestDecide_BoundsSourceListsPerNamespace(t *testing.T) {
 	var networks []string
-	for i := range maxNetworks {
+	for i := range 2000 {
 		networks = append(networks, fmt.Sprintf("2001:db8::%x", i))
 	}
-	in := inputOf(t, strings.Repeat("1 a/a x.example/; ", maxNamespaceNetworks/maxNetworks)+"2 a/b x.example/b; 3 b/a y.example/")
+	in := inputOf(t, strings.Repeat("1 a/a x.example/; ", 50000/2000)+"2 a/b x.example/b; 3 b/a y.example/")
 	for _, i := range in.Ingresses {
 		i.Annotations = annotationsOf("allowlist-source-range=" + strings.Join(networks, ","))
 	}
-	if diff := cmp.Diff([]string{"x.example/b/"}, closedRoutes(decide(t, in, Options{}))); diff != "" {
+	if diff := cmp.Diff([]string{"x.example/b/"}, closedRoutes(decide(t, in, parse.Options{}))); diff != "" {
 		t.Errorf("closed routes (-want +got):\n%s", diff)
 	}
 }
@@ -239,7 +223,7 @@ func TestDecide_CanaryOwnsNothing(t *testing.T) {
 		{"other spelling", "1 a/canary x.example/", "canary=True", reported},
 		{"other paths", "3 a/canary =x.example/ x.example/api ~x.example/(a|b) default", "canary=true & use-regex=true", reported},
 		{"annotations for the host", "1 a/canary x.example/ tls:s", "canary=true & auth-tls-secret=x & server-snippet=x", reported},
-		{"waived", "1 a/canary x.example/api", "canary=true & " + AnnotationWaiver + "=" + ingressNginx + "canary", reported},
+		{"waived", "1 a/canary x.example/api", "canary=true & " + parse.AnnotationWaiver + "=" + ingressNginx + "canary", reported},
 		{"other namespace", "1 b/canary x.example/", "canary=true", site + "; AnnotationUnsupported b/canary"},
 		{"omitted", "held 1 a/canary x.example/", "canary=true", site},
 		{"no canary", "1 a/canary x.example/api", "canary=false", site + "; x.example/api/ a_web_80; AnnotationIgnored a/canary"},
@@ -247,21 +231,144 @@ func TestDecide_CanaryOwnsNothing(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			in := inputOf(t, "2 a/main x.example/; "+tc.canary)
-			slices.Concat(in.Ingresses, in.Omitted)[1].Annotations = annotationsOf(tc.annotations)
-			if diff := cmp.Diff(tc.want, summary(decide(t, in, Options{}))); diff != "" {
+			slices.Concat(in.Ingresses, in.Held.Ingresses)[1].Annotations = annotationsOf(tc.annotations)
+			if diff := cmp.Diff(tc.want, summary(decide(t, in, parse.Options{}))); diff != "" {
 				t.Errorf("result (-want +got):\n%s", diff)
 			}
 		})
 	}
 }
 
-func TestDecide_QuarantinedPromotionOfCanaryClosesProtectedPaths(t *testing.T) {
+func TestDecide_HeldPromotionOfCanaryClosesProtectedPaths(t *testing.T) {
 	in := inputOf(t, "1 a/main x.example/; 2 a/canary x.example/admin")
 	in.Ingresses[1].Annotations = annotationsOf("canary=true")
 	promoted := in.Ingresses[1].DeepCopy()
 	promoted.Annotations = annotationsOf("allowlist-source-range=10.0.0.0/8")
-	in.RejectedIngresses = append(in.RejectedIngresses, promoted)
-	if diff := cmp.Diff([]string{"x.example/admin/"}, closedRoutes(decide(t, in, Options{}))); diff != "" {
+	in.Held.Ingresses = append(in.Held.Ingresses, promoted)
+	if diff := cmp.Diff([]string{"x.example/admin/"}, closedRoutes(decide(t, in, parse.Options{}))); diff != "" {
 		t.Errorf("closed routes (-want +got):\n%s", diff)
 	}
+}
+
+func TestDecide_ClosesProtectedExpressionsBeyondTheLimit(t *testing.T) {
+	paths := "1 a/a"
+	for i := range 8 {
+		paths += fmt.Sprintf(" ~x.example/%d/.*/.*/x", i)
+	}
+	in := inputOf(t, paths+"; 2 b/b ~y.example/.*/.*/x")
+	for _, i := range in.Ingresses {
+		i.Annotations = annotationsOf("use-regex=true & allowlist-source-range=10.0.0.0/8")
+	}
+	r := decide(t, in, parse.Options{})
+	served := slices.DeleteFunc(slices.Collect(r.Fleet.Routes), func(r *model.Route) bool { return r.Path.Kind != model.Expression })
+	if closed := closedRoutes(r); len(closed) == 0 || len(closed)+len(served) != 9 || strings.Contains(summary(r), "b/b") {
+		t.Errorf("%d expressions are served: %s", len(served), summary(r))
+	}
+}
+
+func TestDecide_RejectsUnsafeRewrites(t *testing.T) {
+	for _, annotation := range []string{
+		`rewrite-target=/\0`, "rewrite-target=/a\nb c", "rewrite-target=/$request_uri", "rewrite-target=/a|b", "rewrite-target=https://$1.example/",
+		"x-forwarded-prefix=/a\r\nX: y", "upstream-vhost=a b", "upstream-vhost=$cookie_x", "use-regex=maybe",
+	} {
+		in := inputOf(t, "1 a/a x.example/")
+		in.Ingresses[0].Annotations = annotationsOf(annotation)
+		if got := summary(decide(t, in, parse.Options{})); got != "x.example/ closed_route; AnnotationInvalid a/a" {
+			t.Errorf("%q: result = %s, want a closed route", annotation, got)
+		}
+	}
+}
+
+func TestSnippets_AnythingElseClosesRoute(t *testing.T) {
+	for _, snippet := range []string{
+		"deny all;", "add_header A b; return 403;", "if ($a) { add_header A b; }", "add_header A;", "add_header A b never;", "more_set_headers;",
+		`add_header A "b\r\nC: d";`, "add_header A \"b\nC: d\";", "add_header A \"b\x00\";", `add_header "A: b" c;`, "add_header :status 200;",
+		`more_set_headers -s 404 "A: b";`, `more_clear_headers "X-*";`, "add_header Content-Length 0;", "proxy_hide_header transfer_encoding;",
+		"proxy_set_header Host y.example;", "proxy_set_header Upgrade h2c;", "proxy_set_header Connection X-Real-IP;", `proxy_set_header CDN-Loop "";`,
+		"proxy_set_header X-Forwarded-For 10.0.0.1;", "more_set_input_headers 'X-Holdfast-Handover: 1';", "add_header A $hunter2;", "add_header A x$host;", "add_header A $$host;",
+		strings.Repeat("add_header A b;", 32+1), "add_header A " + strings.Repeat("b", 5000) + ";",
+	} {
+		in := inputOf(t, "1 a/a x.example/")
+		in.Ingresses[0].Annotations = map[string]string{ingressNginx + "configuration-snippet": snippet}
+		if r := decide(t, in, parse.Options{}); len(closedRoutes(r)) != 1 || strings.Contains(fmt.Sprint(r.Problems), "hunter2") {
+			t.Errorf("%.60q: result = %s with %v, want a closed route and no quotation", snippet, summary(r), r.Problems)
+		}
+	}
+}
+
+func TestSnippets_OtherServerSnippetsCloseHost(t *testing.T) {
+	both := []string{"x.example/", "x.example/b/"}
+	for snippet, want := range map[string][]string{"add_header A b;": nil, "deny all;": both, "more_clear_input_headers X-User;": both} {
+		in := inputOf(t, "1 a/a x.example/; 2 a/b x.example/b")
+		in.Ingresses[1].Annotations = annotationsOf("server-snippet=" + snippet)
+		if diff := cmp.Diff(want, closedRoutes(decide(t, in, parse.Options{}))); diff != "" {
+			t.Errorf("%s: closed routes (-want +got):\n%s", snippet, diff)
+		}
+	}
+}
+
+func TestDecide_ReportsSkippedCORSAndBodySizeValues(t *testing.T) {
+	for _, annotation := range []string{
+		"enable-cors=yes", "cors-allow-origin=https://a.example/", "cors-allow-origin=" + strings.Repeat("null,", 200+1),
+		"cors-allow-headers=" + strings.Repeat("a", 1500+1), "cors-allow-credentials=no", "cors-max-age=1h",
+		"proxy-body-size=1Gi", "proxy-body-size=-1", "proxy-body-size=99999999999g",
+	} {
+		in := inputOf(t, "1 a/a x.example/")
+		in.Ingresses[0].Annotations = annotationsOf(annotation)
+		if diff := cmp.Diff("x.example/ a_web_80; AnnotationNotApplied a/a", summary(decide(t, in, parse.Options{}))); diff != "" {
+			t.Errorf("%.50s (-want +got):\n%s", annotation, diff)
+		}
+	}
+}
+
+// settingFor returns a setting of an Ingress with one annotation, or "" if there is none.
+func settingFor(t *testing.T, name, key, value string) string {
+	in := inputOf(t, "1 a/a x.example/")
+	in.Ingresses[0].Annotations = map[string]string{ingressNginx + key: value}
+	text, _ := decide(t, in, parse.Options{}).Map("settings")
+	_, setting, _ := strings.Cut(text, "|"+name+" ")
+	return setting
+}
+
+func TestParseLocation_SplitsAtVariables(t *testing.T) {
+	// An empty result stands for an error.
+	for value, want := range map[string]string{
+		"https://a.example/b|c":                "https://a.example/b%7Cc",
+		"https://a.example$request_uri":        "https://a.example||||+",
+		"$scheme://${best_http_host}/x":        "|+://||+/x",
+		"https://a.example/$1":                 "",
+		"https://a.example/$":                  "",
+		"https://$hostname":                    "",
+		"https://$host/$host":                  "",
+		"https://a.example$uri?from=$host":     "",
+		"https://a.example/a b":                "",
+		"javascript:alert(1)":                  "",
+		"/relative":                            "",
+		"https://" + strings.Repeat("a", 2000): "",
+	} {
+		if got := strings.TrimPrefix(settingFor(t, "redirect", "permanent-redirect", value), "301|"); got != want {
+			t.Errorf("the location for %.50q is %q, want %q", value, got, want)
+		}
+	}
+}
+
+func TestRateLimits_BucketFitsHAProxysCounter(t *testing.T) {
+	for value, want := range map[string]string{
+		"0": "", "10": "60000:10:3000000", "9223372036854775807": "60000:1000000000:4294860000",
+		"-1": "", "1.5": "", "10r/s": "", "1,2": "", "1\n2": "", "": "",
+	} {
+		got := strings.TrimSuffix(strings.TrimPrefix(settingFor(t, "limits", "limit-rpm", value), "0:0:0:"), ":1000000000")
+		if got != want {
+			t.Errorf("bucket for %q = %q, want %q", value, got, want)
+		}
+	}
+}
+
+func FuzzSnippets(f *testing.F) {
+	f.Add(`more_set_headers "A: b" 'C: $host'; # c` + "\nproxy_set_header D ${namespace};")
+	f.Fuzz(func(t *testing.T, text string) {
+		if row := settingFor(t, "headers", "configuration-snippet", text); row != "" && (strings.Count(row, "|") != 8 || strings.ContainsAny(row, "; \r\n")) {
+			t.Errorf("row = %q, want nine fields without separators", row)
+		}
+	})
 }

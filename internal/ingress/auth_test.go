@@ -8,29 +8,29 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/auth/policy"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
+	testcerts "github.com/holdfast-project/holdfast/test/framework/certificates"
 )
 
 // authTargets describes where the Ingress a/a sends authentication requests, or why it is closed.
 func authTargets(t *testing.T, r *Result) string {
 	t.Helper()
-	for _, row := range r.settings {
-		if strings.HasSuffix(row.Key, "|auth") {
-			p, err := policy.Decode(row.Value)
-			if err != nil {
-				t.Fatal(err)
-			}
+	for route := range r.Fleet.Routes {
+		if a := route.Access.Authentication; a != nil && !route.IsClosed() {
 			var out []string
-			for host, to := range p.External.Targets {
+			for host, to := range a.Policy.External.Targets {
 				out = append(out, host+">"+to.Backend+to.Address)
 			}
 			return fmt.Sprint(slices.Sorted(slices.Values(out)))
 		}
 	}
-	for route := range r.allRoutes {
-		if route.Ingress.Name == "a" && route.Backend != Forbidden {
-			t.Errorf("%s is open", route.Match)
+	for route := range r.Fleet.Routes {
+		if route.From.Name == "a" && !route.IsClosed() {
+			t.Errorf("%s is open", route.Path.Value)
 		}
 	}
 	return fmt.Sprint(r.Problems)
@@ -92,7 +92,7 @@ func TestExternalAuth_Targets(t *testing.T) {
 			alias.Name = "alias"
 			alias.Spec.Type = corev1.ServiceTypeExternalName
 			in.Services = append(in.Services, alias)
-			options := Options{AuthURLs: []string{"https://sso.example/auth/", "http://web.b.svc/check"}}
+			options := parse.Options{AuthURLs: []string{"https://sso.example/auth/", "http://web.b.svc/check"}}
 			if got := authTargets(t, decide(t, in, options)); !strings.Contains(got, tc.want) {
 				t.Errorf("got %s, want %s", got, tc.want)
 			}
@@ -100,45 +100,7 @@ func TestExternalAuth_Targets(t *testing.T) {
 	}
 }
 
-func TestExternalAuth_FindsIngressThatIsCreatedLater(t *testing.T) {
-	in := inputOf(t, "1 a/a x.example/; 2 a/login x.example/oauth2")
-	in.Ingresses[0].Annotations = annotationsOf("auth-url=https://$host/oauth2/auth")
-	earlier := *in
-	earlier.Ingresses = in.Ingresses[:1]
-	decider := Decider{Options: Options{Class: "holdfast"}}
-	decider.Decide(&earlier)
-	if got := authTargets(t, decider.Decide(in)); got != "[>a_web_80]" {
-		t.Errorf("got %s, want the Service of the new Ingress", got)
-	}
-}
-
-func TestAuthentication_ExemptsOnlyDeclaredChallenges(t *testing.T) {
-	in := inputOf(t, "1 a/a x.example/ x.example"+acmePath+" =x.example"+acmePath+"/token")
-	in.Ingresses[0].Annotations = annotationsOf("auth-url=http://web")
-	for route := range decide(t, in, Options{}).allRoutes {
-		if strings.Contains(route.settings, ",auth,") == strings.HasSuffix(route.Match, "/token") {
-			t.Errorf("%s has the settings %q", route.Match, route.settings)
-		}
-	}
-}
-
-func TestFormatPasswords_KeepsUsableEntries(t *testing.T) {
-	const hash = "{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ="
-	for file, want := range map[string]string{
-		"ann:" + hash + ":comment\r\n\n#bob:" + hash:                  "ann:" + hash + "\n0",
-		"ann:!\nann:" + hash + "\nbob:" + hash:                        "bob:" + hash + "\n1",
-		"ann:$2y$13$" + strings.Repeat("a", 53):                       "no supported password hash",
-		strings.Repeat("a", policy.MaxPasswordFileBytes) + ":" + hash: "more than",
-		"": "no users",
-	} {
-		content, skipped, err := formatPasswords(strings.Split(file, "\n"))
-		if got := fmt.Sprint(string(content), skipped, err); !strings.Contains(got, want) {
-			t.Errorf("%.80q: got %.200q, want %q", file, got, want)
-		}
-	}
-}
-
-func TestExplain_NamesMissingAuthURLs(t *testing.T) {
+func TestMissingEntries_NamesMissingAuthURLs(t *testing.T) {
 	for url, want := range map[string]string{
 		"http://web/check":                      "[]",
 		"https://sso.example/check?group=a":     "[https://sso.example/check]",
@@ -146,7 +108,7 @@ func TestExplain_NamesMissingAuthURLs(t *testing.T) {
 	} {
 		in := inputOf(t, "1 a/a x.example/")
 		in.Ingresses[0].Annotations = annotationsOf("auth-url=" + url)
-		if got := fmt.Sprint(Explain(in, Options{Class: "holdfast"}).MissingEntries("")["authURLs"]); got != want {
+		if got := fmt.Sprint(decide(t, in, parse.Options{Class: "holdfast"}).MissingEntries("")["authURLs"]); got != want {
 			t.Errorf("%s: got %s, want %s", url, got, want)
 		}
 	}
@@ -156,7 +118,79 @@ func TestExternalAuth_LiteralExpressionIsAStringPrefix(t *testing.T) {
 	in := inputOf(t, "1 a/a x.example/; 2 a/site y.example/; 3 a/login y.example/check")
 	in.Ingresses[0].Annotations = annotationsOf("auth-url=https://y.example/check.php")
 	in.Ingresses[2].Annotations = annotationsOf("use-regex=true")
-	if got := authTargets(t, decide(t, in, Options{})); !strings.Contains(got, "has a literal path") {
+	if got := authTargets(t, decide(t, in, parse.Options{})); !strings.Contains(got, "has a literal path") {
 		t.Errorf("got %s, want closed routes", got)
+	}
+}
+
+func clientCASecret(namespace, name string, ca []byte) *secrets.Secret {
+	return secrets.Parse(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Data: map[string][]byte{"ca.crt": ca}})
+}
+
+// clientAccessOf returns the access to each prefix route, in the order of the result.
+func clientAccessOf(r *Result) string {
+	var out []string
+	for _, route := range slices.SortedFunc(r.Fleet.Routes, model.ByAge) {
+		switch {
+		case route.IsClosed():
+			out = append(out, "closed")
+		case route.Access.ClientPolicy != nil:
+			out = append(out, "verified")
+		default:
+			out = append(out, "open")
+		}
+	}
+	return strings.Join(out, " ")
+}
+
+func TestDecide_ClientCertificatesApplyToTheHost(t *testing.T) {
+	const (
+		ca  = "auth-tls-secret=ca"
+		two = "1 a/a x.example/; 2 a/b x.example/b"
+	)
+	root := testcerts.NewAuthority(t, "root")
+	for _, tc := range []struct{ name, ingresses, older, newer, rejected, want string }{
+		{"newer Ingress", two, "", ca, "", "verified verified"},
+		{"equal policies", two, ca, "auth-tls-secret=a/ca & auth-tls-verify-depth=1", "", "verified verified"},
+		{"conflicting policies", two, ca + " & auth-tls-verify-client=optional", ca, "", "verified closed"},
+		{"off", two, ca + " & auth-tls-verify-client=off", ca, "", "verified verified"},
+		{"no Secret named", two, "", "auth-tls-verify-client=on", "", "closed closed"},
+		{"invalid value", two, "", ca + " & auth-tls-verify-depth=x", "", "closed closed"},
+		{"no root", two, "", "auth-tls-secret=intermediate", "", "closed closed"},
+		{"rejected Secret", two, "", "auth-tls-secret=rejected", "", "closed closed"},
+		{"closed for another reason", two, "", ca + " & allowlist-source-range=x", "", "verified closed"},
+		{"rejected revision adds it", two, "", "", ca, "closed closed"},
+		{"rejected revision keeps it", two, "", ca, ca, "verified verified"},
+		{"omitted", "1 a/a x.example/; held 2 a/b x.example/b", "", ca, "", "closed closed"},
+		{"foreign host", "1 b/a x.example/; 2 a/b x.example/b", "", ca, "", "open"},
+		{"guest on a shared host", "1 b/a shared.example/; 2 a/b shared.example/b", "", ca, "", "open closed"},
+		{"owner of a shared host", "1 a/a shared.example/; 2 b/b shared.example/b", ca, "", "", "verified open"},
+		{"no host", "1 a/a x.example/; 2 a/b /b", "", ca, "", "open closed"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			in := inputOf(t, tc.ingresses)
+			in.Secrets = []*secrets.Secret{clientCASecret("a", "ca", root.PEM), clientCASecret("a", "rejected", root.PEM), clientCASecret("a", "intermediate", root.Intermediate("i").PEM)}
+			in.Held.Secrets = []*secrets.Secret{clientCASecret("a", "rejected", nil)}
+			all := slices.Concat(in.Ingresses, in.Held.Ingresses)
+			all[0].Annotations = annotationsOf(tc.older)
+			all[1].Annotations = annotationsOf(tc.newer)
+			if tc.rejected != "" {
+				in.Held.Ingresses = append(in.Held.Ingresses, all[1].DeepCopy())
+				in.Held.Ingresses[0].Annotations = annotationsOf(tc.rejected)
+			}
+			// The Decider has seen the older Ingress alone.
+			decider := Decider{Options: parse.Options{Class: "holdfast", SharedHosts: []string{"shared.example"}, HostlessNamespaces: []string{"a"}}}
+			earlier := *in
+			earlier.Ingresses = all[:1]
+			decider.Decide(&earlier)
+			if got := clientAccessOf(decider.Decide(in)); got != tc.want {
+				t.Errorf("routes = %q, want %q", got, tc.want)
+			}
+			deleted := *in
+			deleted.Secrets = nil
+			if got, want := clientAccessOf(decider.Decide(&deleted)), strings.ReplaceAll(tc.want, "verified", "closed"); got != want {
+				t.Errorf("routes without the Secret = %q, want %q", got, want)
+			}
+		})
 	}
 }

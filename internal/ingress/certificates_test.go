@@ -1,9 +1,13 @@
 package ingress
 
 import (
+	"crypto/sha256"
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
 	"encoding/pem"
 	"fmt"
+	"math/big"
 	"slices"
 	"strings"
 	"testing"
@@ -13,75 +17,78 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
+	testcerts "github.com/holdfast-project/holdfast/test/framework/certificates"
 )
 
 // keyPair returns a key and a certificate for hosts that expires at the start of the given year.
 // Without hosts, the certificate has only a common name.
-func keyPair(t *testing.T, year int, name string, hosts ...string) (certificate, key []byte) {
+func keyPair(t testing.TB, year int, name string, hosts ...string) (certificate, key []byte) {
 	t.Helper()
-	return certificates.NewAuthority(t, "authority").Issue(name, func(c *x509.Certificate) {
+	return testcerts.NewAuthority(t, "authority").Issue(name, func(c *x509.Certificate) {
 		c.DNSNames = hosts
 		c.NotBefore = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 		c.NotAfter = time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
 	})
 }
 
-func secretOf(t *testing.T, name string, year int, hosts ...string) *Secret {
+func secretOf(t testing.TB, name string, year int, hosts ...string) *secrets.Secret {
 	t.Helper()
 	certificate, key := keyPair(t, year, "x", hosts...)
 	namespace, name, _ := strings.Cut(name, "/")
-	return ParseSecret(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Type: corev1.SecretTypeTLS,
+	return secrets.Parse(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Type: corev1.SecretTypeTLS,
 		Data: map[string][]byte{corev1.TLSCertKey: certificate, corev1.TLSPrivateKeyKey: key}})
 }
 
-func notBefore(s *Secret, year int) *Secret {
-	s.pair.notBefore = time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
+func notBefore(s *secrets.Secret, year int) *secrets.Secret {
+	s.Pair.NotBefore = time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
 	return s
 }
 
-func selfSigned(s *Secret) *Secret {
-	s.pair.selfSigned = true
+func selfSigned(s *secrets.Secret) *secrets.Secret {
+	s.Pair.SelfSigned = true
 	return s
 }
 
 func TestDecide_CertificateSelection(t *testing.T) {
 	tests := []struct {
 		name, ingresses string
-		secrets         []*Secret
-		options         Options
+		secrets         []*secrets.Secret
+		options         parse.Options
 		want            string
 	}{
 		{name: "the certificate referenced by the host's owner", ingresses: "1 a/one x.example tls:s:x.example; 2 b/two y.example tls:s:x.example",
-			secrets: []*Secret{secretOf(t, "a/s", 2027, "x.example"), secretOf(t, "b/s", 2030, "x.example")},
+			secrets: []*secrets.Secret{secretOf(t, "a/s", 2027, "x.example"), secretOf(t, "b/s", 2030, "x.example")},
 			want:    "certificate a_s.pem for x.example; HostTaken b/two"},
 		{name: "a valid certificate wins over an expired one", ingresses: "1 a/one x.example tls:old:x.example; 2 a/two x.example tls:new:x.example",
-			secrets: []*Secret{secretOf(t, "a/old", 2025, "x.example"), secretOf(t, "a/new", 2027, "x.example")},
+			secrets: []*secrets.Secret{secretOf(t, "a/old", 2025, "x.example"), secretOf(t, "a/new", 2027, "x.example")},
 			want:    "certificate a_new.pem for x.example; CertificateInvalid a/one"},
 		{name: "an expired certificate is used if there is no other", ingresses: "1 a/one x.example tls:old:x.example",
-			secrets: []*Secret{secretOf(t, "a/old", 2025, "x.example")}, want: "certificate a_old.pem for x.example; CertificateInvalid a/one"},
+			secrets: []*secrets.Secret{secretOf(t, "a/old", 2025, "x.example")}, want: "certificate a_old.pem for x.example; CertificateInvalid a/one"},
 		{name: "a certificate that is not yet valid is used and reported", ingresses: "1 a/one x.example tls:s:x.example",
-			secrets: []*Secret{notBefore(secretOf(t, "a/s", 2027, "x.example"), 2027)}, want: "certificate a_s.pem for x.example; CertificateInvalid a/one"},
+			secrets: []*secrets.Secret{notBefore(secretOf(t, "a/s", 2027, "x.example"), 2027)}, want: "certificate a_s.pem for x.example; CertificateInvalid a/one"},
 		{name: "a CA-signed certificate wins over a longer-lived self-signed one", ingresses: "1 a/one x.example tls:self:x.example; 2 a/two x.example tls:s:x.example",
-			secrets: []*Secret{selfSigned(secretOf(t, "a/self", 2036, "x.example")), secretOf(t, "a/s", 2027, "x.example")}, want: "certificate a_s.pem for x.example"},
+			secrets: []*secrets.Secret{selfSigned(secretOf(t, "a/self", 2036, "x.example")), secretOf(t, "a/s", 2027, "x.example")}, want: "certificate a_s.pem for x.example"},
 		{name: "the default certificate if the Secret is missing", ingresses: "1 a/one x.example tls:gone:x.example",
-			secrets: []*Secret{secretOf(t, "edge/d", 2027, "*.example")}, options: Options{DefaultCertificate: Object{"Secret", "edge", "d"}},
+			secrets: []*secrets.Secret{secretOf(t, "edge/d", 2027, "*.example")}, options: parse.Options{DefaultCertificate: model.Object{Kind: "Secret", Namespace: "edge", Name: "d"}},
 			want: "certificate _default.pem for default_certificate.invalid,x.example; SecretNotFound a/one"},
 		{name: "a certificate for other hosts is not used", ingresses: "1 a/one x.example tls:s:x.example",
-			secrets: []*Secret{secretOf(t, "a/s", 2027, "y.example")}, want: "CertificateInvalid a/one"},
+			secrets: []*secrets.Secret{secretOf(t, "a/s", 2027, "y.example")}, want: "CertificateInvalid a/one"},
 		{name: "a certificate without DNS names matches by common name", ingresses: "1 a/one x/ tls:s:x",
-			secrets: []*Secret{secretOf(t, "a/s", 2027)}, want: "x/ a_web_80; certificate a_s.pem for x"},
+			secrets: []*secrets.Secret{secretOf(t, "a/s", 2027)}, want: "x/ a_web_80; certificate a_s.pem for x"},
 		{name: "a wildcard certificate excludes other namespaces' hosts", ingresses: "1 b/one b.x.example; 2 a/two *.x.example a.x.example tls:s:*.x.example",
-			secrets: []*Secret{secretOf(t, "a/s", 2027, "*.x.example")}, want: "certificate a_s.pem for *.x.example !b.x.example a.x.example; HostTaken a/two"},
+			secrets: []*secrets.Secret{secretOf(t, "a/s", 2027, "*.x.example")}, want: "certificate a_s.pem for *.x.example !b.x.example a.x.example; HostTaken a/two"},
 		{name: "a TLS entry without hosts applies to all rules", ingresses: "1 a/one x.example tls:s",
-			secrets: []*Secret{secretOf(t, "a/s", 2027, "x.example")}, want: "certificate a_s.pem for x.example"},
+			secrets: []*secrets.Secret{secretOf(t, "a/s", 2027, "x.example")}, want: "certificate a_s.pem for x.example"},
 		{name: "a TLS host without a rule gets no certificate", ingresses: "1 a/one x.example tls:s:x.example,y.example",
-			secrets: []*Secret{secretOf(t, "a/s", 2027, "x.example", "y.example")}, want: "certificate a_s.pem for x.example; HostMissing a/one"},
+			secrets: []*secrets.Secret{secretOf(t, "a/s", 2027, "x.example", "y.example")}, want: "certificate a_s.pem for x.example; HostMissing a/one"},
 		{name: "the default certificate if secretName is empty", ingresses: "1 a/one x.example tls::x.example",
-			secrets: []*Secret{secretOf(t, "edge/d", 2027, "*.example")}, options: Options{DefaultCertificate: Object{"Secret", "edge", "d"}},
+			secrets: []*secrets.Secret{secretOf(t, "edge/d", 2027, "*.example")}, options: parse.Options{DefaultCertificate: model.Object{Kind: "Secret", Namespace: "edge", Name: "d"}},
 			want: "certificate _default.pem for default_certificate.invalid,x.example"},
 		{name: "a referenced certificate wins over the default certificate", ingresses: "1 a/one x.example tls:s:x.example; 2 a/two x.example tls::x.example",
-			secrets: []*Secret{secretOf(t, "edge/d", 2030, "*.example"), secretOf(t, "a/s", 2027, "x.example")}, options: Options{DefaultCertificate: Object{"Secret", "edge", "d"}},
+			secrets: []*secrets.Secret{secretOf(t, "edge/d", 2030, "*.example"), secretOf(t, "a/s", 2027, "x.example")}, options: parse.Options{DefaultCertificate: model.Object{Kind: "Secret", Namespace: "edge", Name: "d"}},
 			want: "certificate _default.pem for default_certificate.invalid; certificate a_s.pem for x.example"},
 	}
 	for _, tc := range tests {
@@ -97,11 +104,11 @@ func TestDecide_CertificateSelection(t *testing.T) {
 
 // A filter that two certificates share would make every certificate change need a reload.
 func TestDecide_CertificatesShareNoFilter(t *testing.T) {
-	hosts := []string{defaultFilter, "x.example", "*.w.example", "a.w.example"}
-	in := inputOf(t, "1 a/one "+defaultFilter+" tls:s; 2 a/two x.example a.w.example tls:s; 3 b/three X.example. *.w.example tls:s; 4 b/four *.W.example tls:t")
-	in.Secrets = []*Secret{secretOf(t, "edge/d", 2027, hosts...), secretOf(t, "a/s", 2027, hosts...), secretOf(t, "b/s", 2027, hosts...), secretOf(t, "b/t", 2027, hosts...)}
+	hosts := []string{"default_certificate.invalid", "x.example", "*.w.example", "a.w.example"}
+	in := inputOf(t, "1 a/one "+"default_certificate.invalid"+" tls:s; 2 a/two x.example a.w.example tls:s; 3 b/three X.example. *.w.example tls:s; 4 b/four *.W.example tls:t")
+	in.Secrets = []*secrets.Secret{secretOf(t, "edge/d", 2027, hosts...), secretOf(t, "a/s", 2027, hosts...), secretOf(t, "b/s", 2027, hosts...), secretOf(t, "b/t", 2027, hosts...)}
 	files := map[string]string{}
-	for _, c := range decide(t, in, Options{DefaultCertificate: Object{"Secret", "edge", "d"}}).Certificates {
+	for _, c := range decide(t, in, parse.Options{DefaultCertificate: model.Object{Kind: "Secret", Namespace: "edge", Name: "d"}}).Certificates {
 		for filter := range strings.FieldsSeq(strings.ToLower(strings.Join(c.Filters, " "))) {
 			if other, taken := files[filter]; taken {
 				t.Errorf("%s and %s both have the filter %s", other, c.File, filter)
@@ -134,10 +141,11 @@ func TestDecide_ReportsInvalidSecret(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			in := inputOf(t, "1 a/one x.example tls:s:x.example")
-			in.Secrets = []*Secret{ParseSecret(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "s"}, Type: tc.kind,
+			in.Secrets = []*secrets.Secret{secrets.Parse(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "s"}, Type: tc.kind,
 				Data: map[string][]byte{corev1.TLSCertKey: tc.certificate, corev1.TLSPrivateKeyKey: tc.key}})}
-			want := []Problem{{Object: Object{"Ingress", "a", "one"}, Reason: ReasonCertificateInvalid, Message: tc.want}}
-			if diff := cmp.Diff(want, decide(t, in, Options{}).Problems); diff != "" {
+			want := []model.Problem{{Object: model.Object{Kind: "Ingress", Namespace: "a", Name: "one"}, Reason: model.ReasonCertificateInvalid,
+				Field: "spec.tls[0]", Effect: model.Differs, Fix: "issue a valid certificate for the host", Message: tc.want}}
+			if diff := cmp.Diff(want, decide(t, in, parse.Options{}).Problems); diff != "" {
 				t.Errorf("problems (-want +got):\n%s", diff)
 			}
 		})
@@ -146,13 +154,13 @@ func TestDecide_ReportsInvalidSecret(t *testing.T) {
 
 // Regression test for kubernetes/ingress-nginx #2204.
 func TestDecide_FallbackCertificateNeitherCausesNorHidesProblems(t *testing.T) {
-	name := Object{"Secret", "edge", "f"}
-	empty := ParseSecret(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "edge", Name: "f"}})
-	options := Options{DefaultCertificate: Object{"Secret", "edge", "absent"}}
+	name := model.Object{Kind: "Secret", Namespace: "edge", Name: "f"}
+	empty := secrets.Parse(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "edge", Name: "f"}})
+	options := parse.Options{DefaultCertificate: model.Object{Kind: "Secret", Namespace: "edge", Name: "absent"}}
 	want := decide(t, &Input{}, options).Problems
 	options.FallbackCertificate = name
-	for state, secrets := range map[string][]*Secret{"missing": nil, "empty": {empty}, "issued": {secretOf(t, "edge/f", 2027, "fallback.invalid")}} {
-		got := decide(t, &Input{Secrets: secrets}, options)
+	for state, secrets := range map[string][]*secrets.Secret{"missing": nil, "empty": {empty}, "issued": {secretOf(t, "edge/f", 2027, "fallback.invalid")}} {
+		got := decide(t, &Input{Objects: Objects{Secrets: secrets}}, options)
 		if diff := cmp.Diff(want, got.Problems); diff != "" || len(want) == 0 {
 			t.Errorf("%s: problems (-want +got):\n%s", state, diff)
 		}
@@ -163,14 +171,17 @@ func TestDecide_FallbackCertificateNeitherCausesNorHidesProblems(t *testing.T) {
 }
 
 func TestDecide_MissingDefaultCertificateAffectsOnlyItsUsers(t *testing.T) {
+	const fix = "create the Secret, or set defaultCertificate to the Secret in --default-ssl-certificate of ingress-nginx"
 	in := inputOf(t, "1 a/one x.example tls:s; 2 b/two y.example tls:")
-	in.Secrets = []*Secret{secretOf(t, "a/s", 2027, "x.example")}
-	name := Object{"Secret", "edge", "d"}
-	want := []Problem{
-		{Object: Object{"Ingress", "b", "two"}, Reason: ReasonSecretNotFound, Message: "spec.tls[0] has no secretName, and the default certificate is missing or invalid"},
-		{Object: name, Reason: ReasonSecretNotFound, Message: "defaultCertificate: Secret edge/d of type kubernetes.io/tls does not exist"},
+	in.Secrets = []*secrets.Secret{secretOf(t, "a/s", 2027, "x.example")}
+	name := model.Object{Kind: "Secret", Namespace: "edge", Name: "d"}
+	want := []model.Problem{
+		{Object: model.Object{Kind: "Ingress", Namespace: "b", Name: "two"}, Reason: model.ReasonSecretNotFound,
+			Effect: model.Differs, Fix: fix, Field: "spec.tls[0]", Message: "spec.tls[0] has no secretName, and the default certificate is missing or invalid"},
+		{Object: name, Reason: model.ReasonSecretNotFound,
+			Effect: model.Differs, Fix: fix, Message: "defaultCertificate: Secret edge/d of type kubernetes.io/tls does not exist"},
 	}
-	if diff := cmp.Diff(want, decide(t, in, Options{DefaultCertificate: name}).Problems); diff != "" {
+	if diff := cmp.Diff(want, decide(t, in, parse.Options{DefaultCertificate: name}).Problems); diff != "" {
 		t.Errorf("problems (-want +got):\n%s", diff)
 	}
 }
@@ -191,7 +202,7 @@ func TestNormalizePEM(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			if diff := cmp.Diff(tc.want, NormalizePEM(tc.text)); diff != "" {
+			if diff := cmp.Diff(tc.want, secrets.NormalizePEM(tc.text)); diff != "" {
 				t.Errorf("EncodeBlocks() (-want +got):\n%s", diff)
 			}
 		})
@@ -204,7 +215,7 @@ func TestParseKeyPair_DropsUnvalidatedBlocks(t *testing.T) {
 	certificate, key := keyPair(t, 2027, "a.example.org")
 	other, otherKey := keyPair(t, 2027, "b.example.org")
 	foreign := strings.ReplaceAll(string(other), "CERTIFICATE", "TRUSTED CERTIFICATE")
-	pair, err := ParseKeyPair(foreign + string(certificate) + string(key) + string(otherKey))
+	pair, err := secrets.ParseKeyPair(foreign + string(certificate) + string(key) + string(otherKey))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -230,8 +241,8 @@ func TestDecide_WildcardExclusionsStayOnOneLine(t *testing.T) {
 				lines += fmt.Sprintf("; 1 %s/i%d host-%d.x.example", tc.other, i, i)
 			}
 			in := inputOf(t, lines)
-			in.Secrets = []*Secret{secretOf(t, "a/s", 2027, "*.x.example")}
-			out := decide(t, in, Options{})
+			in.Secrets = []*secrets.Secret{secretOf(t, "a/s", 2027, "*.x.example")}
+			out := decide(t, in, parse.Options{})
 			var rows []string
 			served := 0
 			for _, c := range out.Certificates {
@@ -242,12 +253,12 @@ func TestDecide_WildcardExclusionsStayOnOneLine(t *testing.T) {
 				t.Errorf("got %d lines for %d hosts, want %d for %d; problems: %v", len(rows), served, tc.rows, tc.served, out.Problems)
 			}
 			for _, p := range out.Problems {
-				if p.Object != (Object{"Ingress", "a", "one"}) {
+				if p.Object != (model.Object{Kind: "Ingress", Namespace: "a", Name: "one"}) {
 					t.Errorf("problem is not reported on the wildcard's Ingress: %s", p)
 				}
 			}
 			for _, row := range rows {
-				if len(row) > maxFilterBytes+1 {
+				if len(row) > 10000+1 {
 					t.Errorf("crt-list line is too long: %d bytes", len(row))
 				}
 			}
@@ -261,28 +272,28 @@ func TestDecide_OneNamespaceCannotUseUpWildcardExclusions(t *testing.T) {
 		lines += fmt.Sprintf("; 2 b/i%d host-%d.x.example", i, i)
 	}
 	in := inputOf(t, lines)
-	in.Secrets = []*Secret{secretOf(t, "a/s", 2027, "*.x.example")}
-	if filter := decide(t, in, Options{}).Certificates[0].Filters[0]; !strings.Contains(filter, " !the-newest-host.x.example") {
+	in.Secrets = []*secrets.Secret{secretOf(t, "a/s", 2027, "*.x.example")}
+	if filter := decide(t, in, parse.Options{}).Certificates[0].Filters[0]; !strings.Contains(filter, " !the-newest-host.x.example") {
 		t.Error("the wildcard's certificate is served for the victim's host")
 	}
 }
 
 func TestDecide_PrefersCertificateThatIsValidNow(t *testing.T) {
-	valid := func(name string, from, until int) *Secret {
+	valid := func(name string, from, until int) *secrets.Secret {
 		return notBefore(secretOf(t, name, until, "x.example"), from)
 	}
 	tests := []struct {
 		name    string
-		secrets []*Secret
+		secrets []*secrets.Secret
 		// want has the Secret that is served now, and each change at a time of RenderAgainAt.
 		want string
 	}{
-		{"newer Ingress", []*Secret{valid("a/s", 2020, 2028), valid("a/t", 2027, 2030)}, "2026 s, 2027 t"},
-		{"older Ingress", []*Secret{valid("a/t", 2020, 2028), valid("a/s", 2027, 2030)}, "2026 t, 2027 s"},
-		{"self-signed", []*Secret{selfSigned(valid("a/s", 2020, 2036)), valid("a/t", 2027, 2030)}, "2026 s, 2027 t, 2030 s"},
-		{"none is valid yet", []*Secret{valid("a/s", 2027, 2029), valid("a/t", 2028, 2030)}, "2026 t, 2027 s, 2028 t"},
-		{"default certificate", []*Secret{valid("edge/d", 2020, 2036), valid("a/t", 2027, 2030)}, "2026 d, 2027 t, 2030 d"},
-		{"default certificate for another host", []*Secret{secretOf(t, "edge/d", 2036, "y.example"), valid("a/t", 2027, 2030)}, "2026 t"},
+		{"newer Ingress", []*secrets.Secret{valid("a/s", 2020, 2028), valid("a/t", 2027, 2030)}, "2026 s, 2027 t"},
+		{"older Ingress", []*secrets.Secret{valid("a/t", 2020, 2028), valid("a/s", 2027, 2030)}, "2026 t, 2027 s"},
+		{"self-signed", []*secrets.Secret{selfSigned(valid("a/s", 2020, 2036)), valid("a/t", 2027, 2030)}, "2026 s, 2027 t, 2030 s"},
+		{"none is valid yet", []*secrets.Secret{valid("a/s", 2027, 2029), valid("a/t", 2028, 2030)}, "2026 t, 2027 s, 2028 t"},
+		{"default certificate", []*secrets.Secret{valid("edge/d", 2020, 2036), valid("a/t", 2027, 2030)}, "2026 d, 2027 t, 2030 d"},
+		{"default certificate for another host", []*secrets.Secret{secretOf(t, "edge/d", 2036, "y.example"), valid("a/t", 2027, 2030)}, "2026 t"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -291,7 +302,7 @@ func TestDecide_PrefersCertificateThatIsValidNow(t *testing.T) {
 			var got []string
 			last := ""
 			for !in.Now.IsZero() {
-				result := decide(t, in, Options{DefaultCertificate: Object{"Secret", "edge", "d"}})
+				result := decide(t, in, parse.Options{DefaultCertificate: model.Object{Kind: "Secret", Namespace: "edge", Name: "d"}})
 				for _, c := range result.Certificates {
 					if slices.Contains(c.Hosts, "x.example") && c.Secret.Name != last {
 						last = c.Secret.Name
@@ -306,4 +317,133 @@ func TestDecide_PrefersCertificateThatIsValidNow(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDecide_ReportsHeldRenewalOnItsUsers(t *testing.T) {
+	const ingresses = "1 a/one x.example tls:s; 2 a/two y.example tls:s; 3 b/three z.example tls:; 4 c/uncovered z.test tls:"
+	own := secretOf(t, "a/s", 2027, "x.example", "y.example")
+	renewed := secretOf(t, "a/s", 2030, "x.example", "y.example")
+	shared := secretOf(t, "edge/d", 2027, "*.example")
+	malformed := secrets.Parse(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "s"}, Type: corev1.SecretTypeTLS})
+	held := func(subject, source string) string {
+		return subject + ": the newest content of " + source + " is not in use; an earlier certificate with the expiry time 2027-01-01T00:00:00Z is still served"
+	}
+	both := []string{held("Ingress a/one", "Secret a/s"), held("Ingress a/two", "Secret a/s")}
+	tests := []struct {
+		name              string
+		secrets, rejected []*secrets.Secret
+		want              []string
+	}{
+		{"valid renewal", []*secrets.Secret{shared, renewed}, nil, nil},
+		{"deleted", []*secrets.Secret{shared}, nil, nil},
+		{"malformed", []*secrets.Secret{shared, malformed}, nil, both},
+		{"expired", []*secrets.Secret{shared, secretOf(t, "a/s", 2021, "x.example", "y.example")}, nil, both},
+		{"one host is missing", []*secrets.Secret{shared, secretOf(t, "a/s", 2030, "x.example")}, nil, both[1:]},
+		{"held with an earlier revision", []*secrets.Secret{shared, own}, []*secrets.Secret{renewed}, both},
+		{"held without an earlier revision", []*secrets.Secret{shared}, []*secrets.Secret{renewed}, both},
+		{"held with the same certificate", []*secrets.Secret{shared, own}, []*secrets.Secret{new(*own)}, nil},
+		{"default certificate", []*secrets.Secret{shared, own}, []*secrets.Secret{secretOf(t, "edge/d", 2030, "*.example")},
+			[]string{held("Ingress b/three", "the default certificate"), held("Secret edge/d", "Secret edge/d")}},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			options := parse.Options{DefaultCertificate: shared.Object}
+			before := inputOf(t, ingresses)
+			before.Secrets = []*secrets.Secret{shared, own}
+			in := inputOf(t, ingresses)
+			in.Served = decide(t, before, options).ServedCertificates
+			in.Secrets = tc.secrets
+			in.Held.Secrets = tc.rejected
+			var got []string
+			for _, p := range decide(t, in, options).Problems {
+				if p.Reason == model.ReasonRenewalHeld {
+					got = append(got, p.String())
+				}
+			}
+			if diff := cmp.Diff(tc.want, got); diff != "" {
+				t.Errorf("problems (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestDecide_ReportsHeldRenewalOfUnlistedHost(t *testing.T) {
+	in := inputOf(t, "1 a/first x.example/ y.example/ tls:s")
+	in.Ingresses[0].Spec.TLS[0].Hosts = []string{"x.example"}
+	in.Secrets = []*secrets.Secret{secretOf(t, "a/s", 2027, "x.example", "y.example")}
+	options := parse.Options{TLSForUnlistedHosts: true}
+	in.Served = decide(t, in, options).ServedCertificates
+	in.Secrets = []*secrets.Secret{secretOf(t, "a/s", 2028, "x.example")}
+	problems := decide(t, in, options).Problems
+	if !slices.ContainsFunc(problems, func(p model.Problem) bool { return p.Reason == model.ReasonRenewalHeld }) {
+		t.Errorf("problems = %v, want %s", problems, model.ReasonRenewalHeld)
+	}
+}
+
+func TestParseKeyPair_RefusesCostlyKeysBeforeParsing(t *testing.T) {
+	marshal := func(values ...any) []byte {
+		der, err := asn1.Marshal(values)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return der
+	}
+	number := func(bits uint) *big.Int { return new(big.Int).Lsh(big.NewInt(1), bits-1) }
+	complete := func(bits uint) []byte {
+		half := number(bits / 2)
+		return marshal(0, number(bits), 65537, number(bits), half, half, half, half, half)
+	}
+	withoutCRT := marshal(0, 15, 3, 3, 5, 3)
+	certificate, _ := keyPair(t, 2027, "a.example")
+	for name, tc := range map[string]struct {
+		der    []byte
+		before string
+		costly bool
+	}{
+		"8192 bits":                {der: complete(8192)},
+		"16384 bits":               {der: complete(16384), costly: true},
+		"no CRT values":            {der: withoutCRT, costly: true},
+		"no CRT values in PKCS #8": {der: marshal(0, pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 1, 1}}, withoutCRT), costly: true},
+		"after a malformed block":  {der: withoutCRT, before: "-----BEGIN X\n", costly: true},
+	} {
+		_, err := secrets.ParseKeyPair(string(certificate) + tc.before + string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: tc.der})))
+		if strings.Contains(fmt.Sprint(err), "without CRT values") != tc.costly {
+			t.Errorf("%s: error = %v, want costly = %t", name, err, tc.costly)
+		}
+	}
+}
+
+func TestOptions_LargeCertificatesNeedPermission(t *testing.T) {
+	large := secretOf(t, "a/s", 2027, slices.Repeat([]string{"a.example"}, 1000)...)
+	for name, tc := range map[string]struct {
+		options parse.Options
+		usable  bool
+	}{
+		"defaults":            {},
+		"another namespace":   {options: parse.Options{LargeCertificateNamespaces: []string{"b"}}},
+		"its namespace":       {parse.Options{LargeCertificateNamespaces: []string{"a"}}, true},
+		"all namespaces":      {parse.Options{LargeCertificateNamespaces: []string{"*"}}, true},
+		"default certificate": {parse.Options{DefaultCertificate: large.Object}, true},
+	} {
+		if usable := secrets.NewIndex([]*secrets.Secret{large}, nil, nil, nil, &tc.options).Current[large.Object].Pair != nil; usable != tc.usable {
+			t.Errorf("%s: usable = %t, want %t", name, usable, tc.usable)
+		}
+	}
+}
+
+func TestDecide_RejectedFilesAreUnusable(t *testing.T) {
+	in := inputOf(t, "1 a/a x.example/ tls:s")
+	in.Ingresses[0].Annotations = annotationsOf("auth-tls-secret=ca")
+	in.Secrets = []*secrets.Secret{secretOf(t, "a/s", 2027, "x.example"), clientCASecret("a", "ca", testcerts.NewAuthority(t, "root").PEM)}
+	before := decide(t, in, parse.Options{})
+	in.Served = before.ServedCertificates
+	in.Secrets[0] = secretOf(t, "a/s", 2028, "x.example")
+	in.Rejected = secrets.Rejected{sha256.Sum256(in.Secrets[0].Pair.PEM): "too weak"}
+	for _, content := range before.Certificates[0].ClientCA.Files() {
+		in.Rejected[sha256.Sum256(content)] = "too weak"
+	}
+	if r := decide(t, in, parse.Options{}); r.Certificates[0].KeyPair != before.Certificates[0].KeyPair || len(closedRoutes(r)) != 1 {
+		t.Errorf("result = %s, want the earlier certificate and a closed route", summary(r))
+	}
+
 }

@@ -6,6 +6,8 @@ import (
 
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 )
 
 // maxScopeSize bounds the memory of a Scope. A Scope that has reached it includes everything.
@@ -14,12 +16,12 @@ const maxScopeSize = 100_000
 // Scope is a superset of the objects that can affect a Result. It never shrinks, because an earlier revision of an
 // Ingress may still be served.
 type Scope struct {
-	options    *Options
+	options    *parse.Options
 	namespaces sets.Set[string]
 }
 
 // NewScope returns the scope of the objects that the options name. They must have been passed through Complete.
-func NewScope(options *Options) *Scope {
+func NewScope(options *parse.Options) *Scope {
 	s := &Scope{
 		options:    options,
 		namespaces: sets.New(options.DefaultCertificate.Namespace, options.FallbackCertificate.Namespace, options.PublishService.Namespace),
@@ -38,8 +40,8 @@ func (s *Scope) Add(i *networkingv1.Ingress) {
 		return
 	}
 	s.namespaces.Insert(i.Namespace)
-	if u := authURLOf(i); u != nil {
-		if service, ok := u.service(i.Namespace, s.options); ok {
+	if u := parse.AuthURLOf(i); u != nil {
+		if service, ok := u.Service(i.Namespace, s.options); ok {
 			s.namespaces.Insert(service.Namespace)
 		}
 	}
@@ -50,7 +52,7 @@ func (s *Scope) isFull() bool { return len(s.namespaces) >= maxScopeSize }
 // HasClass reports whether an Ingress with these annotations and this spec.ingressClassName may be served. That is
 // true without a class, because the served class can become the default.
 func (s *Scope) HasClass(annotations map[string]string, className string) bool {
-	if class, ok := annotations[classAnnotation]; ok {
+	if class, ok := annotations[parse.ClassAnnotation]; ok {
 		return class == s.options.Class
 	}
 	return className == "" || className == s.options.Class

@@ -10,7 +10,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 )
 
 // Workload is the part of a Deployment or a DaemonSet that identifies ingress-nginx.
@@ -62,10 +62,10 @@ func (in *Input) controllers(class string) (out []map[string]string) {
 }
 
 // ConfigMapNames returns the ConfigMaps that the workloads of ingress-nginx name for their settings.
-func (in *Input) ConfigMapNames(class string) (out []ingress.Object) {
+func (in *Input) ConfigMapNames(class string) (out []model.Object) {
 	for _, flags := range in.controllers(class) {
 		if namespace, name, ok := strings.Cut(flags["--configmap"], "/"); ok {
-			out = append(out, ingress.Object{Kind: "ConfigMap", Namespace: namespace, Name: name})
+			out = append(out, model.Object{Kind: "ConfigMap", Namespace: namespace, Name: name})
 		}
 	}
 	return out
@@ -112,8 +112,8 @@ func (p *preview) compareController() {
 	p.compareAuthBuffers(bufferSize)
 }
 
-func configMapObject(c *corev1.ConfigMap) ingress.Object {
-	return ingress.Object{Kind: "ConfigMap", Namespace: c.Namespace, Name: c.Name}
+func configMapObject(c *corev1.ConfigMap) model.Object {
+	return model.Object{Kind: "ConfigMap", Namespace: c.Namespace, Name: c.Name}
 }
 
 func (p *preview) addGlobal(f Finding) {

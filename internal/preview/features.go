@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 )
 
 // noteBodyLimits points out that HAProxy cannot limit every body.
@@ -33,10 +34,10 @@ var privateName = regexp.MustCompile(`\.svc(\.|$)|\.(local|internal|lan)\.?$`)
 
 // checkExternalNames reports on the addresses of ExternalName Services, which the proxies check for each request.
 func (p *preview) checkExternalNames() {
-	names := map[ingress.Object]string{}
+	names := map[model.Object]string{}
 	for _, s := range p.in.Services {
 		if s.Spec.Type == corev1.ServiceTypeExternalName {
-			names[ingress.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name}] = s.Spec.ExternalName
+			names[model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name}] = s.Spec.ExternalName
 		}
 	}
 	for _, d := range ingress.Dependencies(p.ingresses, &p.options) {

@@ -12,7 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 )
 
 const acmePrefix = "/.well-known/acme-challenge/"
@@ -43,9 +44,9 @@ func (p *preview) compareHosts() {
 	byHost := map[string][]location{}
 	for _, i := range p.ingresses {
 		for _, rule := range i.Spec.Rules {
-			host := ingress.RuleHost(rule.Host)
+			host := parse.RuleHost(rule.Host)
 			if rule.HTTP != nil && len(rule.HTTP.Paths) == 0 {
-				p.resultOf(i).add(Finding{Refused, string(ingress.ReasonPathUnsupported), "a rule has an empty list of paths, which the API server rejects", "add a path"})
+				p.resultOf(i).add(Finding{Refused, string(model.ReasonPathUnsupported), "a rule has an empty list of paths, which the API server rejects", "add a path"})
 			}
 			for at := 0; rule.HTTP != nil && at < len(rule.HTTP.Paths); at++ {
 				byHost[host] = append(byHost[host], location{rule.HTTP.Paths[at], i})
@@ -70,6 +71,12 @@ func (p *preview) compareHosts() {
 	}
 }
 
+// isStringPrefix reports whether a path such as /app also matches /apple on a canonical host.
+func (p *preview) isStringPrefix(host, path string) bool {
+	site := p.decision.Fleet.Site(host)
+	return site != nil && slices.ContainsFunc(site.Routes, func(r *model.Route) bool { return r.Path.Widened && r.Path.Declared == path })
+}
+
 const lastSlashDifference = "ingress-nginx redirects a request without the last slash, but Holdfast passes it on"
 
 func (p *preview) comparePaths(host string, locations []location) {
@@ -90,7 +97,7 @@ func (p *preview) comparePaths(host string, locations []location) {
 			continue
 		case strings.ContainsAny(l.Path, `*()[]|$`):
 			message = "ingress-nginx reads it literally without use-regex, but Holdfast does not"
-		case p.decision.IsStringPrefix(host, l.Path):
+		case p.isStringPrefix(host, l.Path):
 			continue
 		case strings.HasSuffix(l.Path, "/"):
 			message = lastSlashDifference
@@ -110,7 +117,7 @@ func (p *preview) compareRegexPaths(host string, locations []location) {
 		case strings.HasPrefix(l.Path, acmePrefix):
 		case ptr.Deref(l.PathType, "") == networkingv1.PathTypeExact && !strings.HasSuffix(l.Path, "$"):
 			differs("ingress-nginx ignores the type Exact on a host with regular expressions, but Holdfast does not", "change the type if longer paths must match too")
-		case p.decision.IsStringPrefix(host, l.Path) && p.decision.HasExpressions(host) && !strings.ContainsAny(l.Path, `()[]$+`):
+		case p.isStringPrefix(host, l.Path) && p.decision.Fleet.Site(host).HasExpressions() && !strings.ContainsAny(l.Path, `()[]$+`):
 		case !l.needsRegex() && len(l.Path) > 1:
 			differs("another path of the host makes ingress-nginx read this one as a regular expression, but Holdfast matches whole segments", "set use-regex on this Ingress too")
 		}
@@ -176,7 +183,7 @@ func (p *preview) compareHostWide(host string, locations []location) {
 // that has spec.tls, even a host that is not listed there.
 func (p *preview) compareRedirects(host string, locations []location) {
 	hasTLS := slices.ContainsFunc(locations, func(l location) bool { return len(l.owner.Spec.TLS) > 0 })
-	if !hasTLS || host == ingress.AnyHost || slices.Contains(p.decision.Secure, host) {
+	if !hasTLS || host == model.AnyHost || slices.Contains(p.decision.Secure, host) {
 		return
 	}
 	for _, l := range locations {
@@ -200,11 +207,11 @@ func (p *preview) reportNoCertificate(host string, locations []location) {
 	for _, l := range locations {
 		result := p.resultOf(l.owner)
 		explained := slices.ContainsFunc(result.Findings, func(f Finding) bool {
-			return f.Verdict == Refused || f.Reason == string(ingress.ReasonSecretNotFound) || f.Reason == string(ingress.ReasonCertificateInvalid)
+			return f.Verdict == Refused || f.Reason == string(model.ReasonSecretNotFound) || f.Reason == string(model.ReasonCertificateInvalid)
 		})
 		switch {
 		case explained:
-		case len(l.owner.Spec.TLS) > 0 && host != ingress.AnyHost, hasAnnotation(l.owner, "auth-tls-secret"):
+		case len(l.owner.Spec.TLS) > 0 && host != model.AnyHost, hasAnnotation(l.owner, "auth-tls-secret"):
 			// ingress-nginx uses any certificate of the Ingress that is valid for the host.
 			result.add(Finding{Differs, findingNoCertificate, fmt.Sprintf("host %s gets no trusted certificate", host),
 				"list the host in spec.tls of an Ingress in the namespace that owns it, or set defaultCertificate"})

@@ -16,9 +16,13 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/admit"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 )
 
 // Input has the objects of a cluster or of files.
@@ -30,7 +34,7 @@ type Input struct {
 	ConfigMaps []*corev1.ConfigMap
 	Workloads  []*Workload
 	// IsUnknown reports whether a Service or Secret that is not listed above may exist anyway.
-	IsUnknown func(ingress.Object) bool
+	IsUnknown func(model.Object) bool
 	// Unread describes the inputs that exist but could not be read.
 	Unread []string
 }
@@ -49,13 +53,13 @@ type Request struct {
 }
 
 // Options returns the options of the decision.
-func (r *Request) Options() (ingress.Options, error) {
-	options, err := ingress.OptionsFrom(r.Settings)
+func (r *Request) Options() (parse.Options, error) {
+	options, err := parse.OptionsFrom(r.Settings)
 	if err != nil {
 		return options, fmt.Errorf("extraContext.ingress: %w", err)
 	}
 	options.Class = r.Class
-	options.PublishService = ingress.Object{} // it exists only after the installation
+	options.PublishService = model.Object{} // it exists only after the installation
 	return options, nil
 }
 
@@ -63,11 +67,11 @@ func (r *Request) Options() (ingress.Options, error) {
 type preview struct {
 	Request
 	in      *Input
-	options ingress.Options
+	options parse.Options
 	// ingresses are the Ingresses of the class, oldest first.
 	ingresses []*networkingv1.Ingress
-	decision  *ingress.Explanation
-	results   map[ingress.Object]*Ingress
+	decision  *ingress.Result
+	results   map[model.Object]*Ingress
 	report    *Report
 }
 
@@ -78,7 +82,7 @@ func Run(in *Input, request Request) (*Report, error) {
 		return nil, err
 	}
 	p := &preview{
-		Request: request, in: in, options: options, ingresses: in.Select(&request), results: map[ingress.Object]*Ingress{},
+		Request: request, in: in, options: options, ingresses: in.Select(&request), results: map[model.Object]*Ingress{},
 		report: &Report{
 			Class: request.Class, Controller: []Finding{}, NotChecked: append([]string{}, in.Unread...), Incomplete: len(in.Unread) > 0,
 			Summary: map[Verdict]int{Works: 0, Differs: 0, Refused: 0}, SuggestedSettings: map[string]any{},
@@ -93,10 +97,9 @@ func Run(in *Input, request Request) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.decision = ingress.Explain(objects, options)
-	if p.omitExcess(objects) {
-		p.decision = ingress.Explain(objects, options)
-	}
+	decider := &ingress.Decider{Options: options}
+	p.holdExcess(decider, objects)
+	p.decision = decider.Decide(objects)
 	for _, problem := range p.decision.Problems {
 		p.addProblem(problem)
 	}
@@ -132,7 +135,10 @@ func Run(in *Input, request Request) (*Report, error) {
 
 // Select returns the Ingresses that a fleet with the requested class would serve, oldest first.
 func (in *Input) Select(r *Request) []*networkingv1.Ingress {
-	return ingress.OfClass(&ingress.Input{Classes: in.classesFor(r), Ingresses: in.Ingresses}, r.Class)
+	classes := in.classesFor(r)
+	selected := slices.DeleteFunc(slices.Clone(in.Ingresses), func(i *networkingv1.Ingress) bool { return !parse.HasClass(i, r.Class, classes) })
+	slices.SortFunc(selected, parse.ByAge)
+	return selected
 }
 
 func (in *Input) classesFor(r *Request) []*networkingv1.IngressClass {
@@ -144,8 +150,8 @@ func (in *Input) classesFor(r *Request) []*networkingv1.IngressClass {
 
 func (p *preview) shows(namespace string) bool { return p.Namespace == "" || p.Namespace == namespace }
 
-func objectOf(i *networkingv1.Ingress) ingress.Object {
-	return ingress.Object{Kind: "Ingress", Namespace: i.Namespace, Name: i.Name}
+func objectOf(i *networkingv1.Ingress) model.Object {
+	return model.Object{Kind: "Ingress", Namespace: i.Namespace, Name: i.Name}
 }
 
 // resultOf returns the result for an Ingress, and creates it if necessary.
@@ -188,50 +194,27 @@ func (p *preview) noMatchError() error {
 	return fmt.Errorf("no Ingress has the class %q%s", p.Class, text.String())
 }
 
-// largeFleetRoutes is a little below the smallest capacity in docs/tasks/capacity.md.
-const largeFleetRoutes = 2000
-
-// omitExcess omits the Ingresses that exceed their namespace's limit, and reports whether there are any. Like the
-// controller, it admits the oldest first.
-func (p *preview) omitExcess(objects *ingress.Input) bool {
-	usage := &p.decision.Usage
-	if usage.Routes > largeFleetRoutes {
-		p.notChecked("whether %d routes and their endpoints fit into one fleet; see docs/tasks/capacity.md", usage.Routes)
-	}
-	used := map[string]int{}
-	for secret, routes := range usage.SecretRoutes {
-		used[secret.Namespace] += routes
+// holdExcess holds the Ingresses for which a new fleet would have no room.
+func (p *preview) holdExcess(decider *ingress.Decider, objects *ingress.Input) {
+	refused := sets.New[model.Object]()
+	for _, outcome := range decider.Admit(objects, ingress.Changes{Changed: sets.KeySet(p.results)}, admit.DefaultStoredBytes) {
+		refused.Insert(outcome.From.Object)
+		p.addProblem(outcome.Problems[0])
 	}
 	objects.Ingresses = nil
 	for _, i := range p.ingresses {
-		n := usage.Namespaces[i.Namespace]
-		routes := ingress.CountRoutes(i)
-		if !n.ExceedsRouteLimit() || used[i.Namespace]+routes <= n.RouteLimit {
-			used[i.Namespace] += routes
+		if refused.Has(objectOf(i)) {
+			objects.Held.Ingresses = append(objects.Held.Ingresses, i)
+		} else {
 			objects.Ingresses = append(objects.Ingresses, i)
-			continue
 		}
-		objects.Omitted = append(objects.Omitted, i)
-		p.resultOf(i).add(Finding{Refused, findingCapacity, fmt.Sprintf("namespace %s needs %d routes, and its limit is %d", i.Namespace, n.Routes, n.RouteLimit), "raise namespaceLimits"})
 	}
-	return len(objects.Omitted) > 0
 }
 
-// generalFixes are for the problems whose message has no fix after a semicolon.
-var generalFixes = map[ingress.Reason]string{
-	ingress.ReasonHostTaken:          "add the host to sharedHosts, and use hostOwners to choose the namespace that provides its certificate",
-	ingress.ReasonPathTaken:          "remove the path from one of the Ingresses, or correct the other Ingress",
-	ingress.ReasonServiceNotFound:    "create the Service, or correct the backend",
-	ingress.ReasonSecretNotFound:     "create the Secret, or set defaultCertificate to the Secret in --default-ssl-certificate of ingress-nginx",
-	ingress.ReasonCertificateInvalid: "issue a valid certificate for the host",
-	ingress.ReasonAnnotationInvalid:  "correct the annotation, or the object that it names",
-}
-
-func (p *preview) addProblem(problem ingress.Problem) {
+func (p *preview) addProblem(problem model.Problem) {
 	f := Finding{Verdict: p.verdictOf(problem), Reason: string(problem.Reason), Message: problem.Message}
-	if f.Verdict != Works {
-		f.Message, f.Fix, _ = strings.Cut(problem.Message, "; ")
-		f.Fix = cmp.Or(f.Fix, generalFixes[problem.Reason], "correct the Ingress")
+	if f.Verdict != Works || problem.Annotation != "" {
+		f.Fix = problem.Fix
 	}
 	result := p.results[problem.Object]
 	if result == nil {
@@ -242,23 +225,23 @@ func (p *preview) addProblem(problem ingress.Problem) {
 }
 
 // verdictOf classifies a problem. A reason that it does not know is never harmless.
-func (p *preview) verdictOf(problem ingress.Problem) Verdict {
+func (p *preview) verdictOf(problem model.Problem) Verdict {
 	switch {
-	case problem.Reason == ingress.ReasonAnnotationIgnored:
+	case problem.Reason == model.ReasonAnnotationIgnored:
 		return Works
-	case problem.Reason == ingress.ReasonAnnotationNotApplied:
+	case problem.Reason == model.ReasonAnnotationNotApplied:
 		// ingress-nginx ignores its former prefix too. Buffer sizes are usually set far above the need.
-		if strings.HasPrefix(problem.Annotation, "ingress.kubernetes.io/") || problem.Annotation == ingress.AnnotationBufferSize {
+		if strings.HasPrefix(problem.Annotation, "ingress.kubernetes.io/") || problem.Annotation == parse.AnnotationBufferSize {
 			return Works
 		}
 		return Differs
-	case p.decision.AffectsRoutes(problem):
+	case problem.Effect > model.Differs:
 		return Refused
-	case problem.Reason == ingress.ReasonSecretNotFound && problem.Kind == "Ingress" && p.options.DefaultCertificate.Name != "":
+	case problem.Reason == model.ReasonSecretNotFound && problem.Kind == "Ingress" && p.options.DefaultCertificate.Name != "":
 		return Works // both controllers serve the default certificate
-	case problem.Reason == ingress.ReasonHostMissing:
+	case problem.Reason == model.ReasonHostMissing:
 		return Works // ingress-nginx serves no certificate for a host without a rule either
-	case problem.Reason == ingress.ReasonHostTaken:
+	case problem.Reason == model.ReasonHostTaken:
 		return Works // compareHosts checks that the host has a certificate from its owner
 	}
 	return Differs

@@ -1,6 +1,8 @@
 package preview
 
-import "slices"
+import (
+	"slices"
+)
 
 // Verdict says what happens to an Ingress if Holdfast replaces ingress-nginx.
 type Verdict string
@@ -69,7 +71,6 @@ type Finding struct {
 
 // The reasons of findings that are not problems of package ingress.
 const (
-	findingCapacity      = "CapacityExceeded"
 	findingClass         = "ClassMissing"
 	findingPathMatching  = "PathMatching"
 	findingAuthResponse  = "AuthResponseSize"

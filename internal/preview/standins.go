@@ -14,6 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 )
 
 // standInClusterIP replaces the address that the API server would assign.
@@ -22,22 +24,22 @@ const standInClusterIP = "192.0.2.1"
 // withStandIns returns the input of the decision. Each Service and Secret that may exist but is not available gets a
 // valid stand-in, so that its absence hides no other finding.
 func (p *preview) withStandIns() (*ingress.Input, error) {
-	out := &ingress.Input{Classes: p.in.classesFor(&p.Request), Ingresses: p.ingresses, Services: slices.Clone(p.in.Services), Now: p.Now}
-	given := sets.New[ingress.Object]()
+	out := &ingress.Input{Objects: ingress.Objects{Classes: p.in.classesFor(&p.Request), Ingresses: p.ingresses, Services: slices.Clone(p.in.Services)}, Now: p.Now}
+	given := sets.New[model.Object]()
 	for i, s := range p.in.Services {
 		if s.Spec.ClusterIP == "" && s.Spec.Type != corev1.ServiceTypeExternalName {
 			out.Services[i] = s.DeepCopy()
 			out.Services[i].Spec.ClusterIP = standInClusterIP
 		}
-		given.Insert(ingress.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name})
+		given.Insert(model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name})
 	}
 	for _, s := range p.in.Secrets {
-		parsed := ingress.ParseSecret(s)
+		parsed := secrets.Parse(s)
 		given.Insert(parsed.Object)
 		out.Secrets = append(out.Secrets, parsed)
 	}
-	needed := map[ingress.Object][]ingress.Dependency{}
-	shown := map[string]sets.Set[ingress.Object]{"Service": {}, "Secret": {}}
+	needed := map[model.Object][]ingress.Dependency{}
+	shown := map[string]sets.Set[model.Object]{"Service": {}, "Secret": {}}
 	for _, d := range ingress.Dependencies(p.ingresses, &p.options) {
 		if given.Has(d.Object) || p.in.IsUnknown == nil || !p.in.IsUnknown(d.Object) {
 			continue
@@ -67,7 +69,7 @@ func (p *preview) withStandIns() (*ingress.Input, error) {
 		if err != nil {
 			return nil, fmt.Errorf("creating a stand-in for %s: %w", name, err)
 		}
-		out.Secrets = append(out.Secrets, ingress.ParseSecret(secret))
+		out.Secrets = append(out.Secrets, secrets.Parse(secret))
 	}
 	return out, nil
 }
@@ -94,7 +96,7 @@ func (p *preview) standInSecret(meta metav1.ObjectMeta, uses []ingress.Dependenc
 		hosts.Insert(use.Hosts...)
 	}
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), DNSNames: sets.List(hosts.Delete("", ingress.AnyHost)), NotBefore: p.Now.Add(-time.Hour), NotAfter: p.Now.Add(time.Hour),
+		SerialNumber: big.NewInt(1), DNSNames: sets.List(hosts.Delete("", model.AnyHost)), NotBefore: p.Now.Add(-time.Hour), NotAfter: p.Now.Add(time.Hour),
 		IsCA: true, BasicConstraintsValid: true,
 	}
 	// Ed25519 needs no randomness. The key is never served.

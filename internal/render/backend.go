@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -24,7 +24,7 @@ type backendSection struct {
 	// from is the defaults section that the first line names, if any.
 	from string
 	// service says where the servers come from, unless the template lists them.
-	service ingress.Reference
+	service model.Reference
 }
 
 var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9_.-]{0,252})$`)
@@ -86,7 +86,7 @@ func newBackend(data map[string]any) (*backendSection, error) {
 }
 
 // ingressBackend builds the section for a backend from package ingress, which has already validated it.
-func (r *Renderer) ingressBackend(b *ingress.Backend) *backendSection {
+func (r *Renderer) ingressBackend(b *model.Backend) *backendSection {
 	e := &backendSection{
 		service: b.Reference,
 		record:  plan.Backend{Name: b.Name, Servers: b.Reference.External, DefaultServer: parseKeywords(b.ServerOptions)},

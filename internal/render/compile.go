@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -22,7 +23,7 @@ import (
 const (
 	mapsDir  = "maps/"
 	filesDir = "files/"
-	certsDir = ingress.CertificateDir
+	certsDir = certificates.Dir
 )
 
 // configTemplate is the name of the main template, as it appears in errors.
@@ -242,11 +243,4 @@ func declaredPath(dir, name string) string {
 		return name
 	}
 	return dir + name
-}
-
-// IngressOptions returns a template's settings for Ingresses, as far as they are valid. Compile reports the errors.
-func IngressOptions(spec *v1alpha1.HAProxyTemplateConfigSpec) ingress.Options {
-	values, _ := topLevelValues(&v1alpha1.HAProxyTemplateConfig{Spec: *spec})
-	options, _ := ingressOptions(values)
-	return options
 }

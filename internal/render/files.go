@@ -9,7 +9,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -19,8 +19,8 @@ type auxiliaryFiles struct {
 	// declared has the contents of the template's own files, and certificates has those that the
 	// "certificate" function added. Both are keyed by path.
 	declared, certificates map[string][]byte
-	// secrets has the secret files of the "ingress" function.
-	secrets map[string][]byte
+	// secretFiles has the secret files of the "ingress" function.
+	secretFiles map[string][]byte
 	// bytes is the total size of the contents.
 	bytes int
 	// artifacts and records describe the files in canonical order.
@@ -49,26 +49,26 @@ func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFile
 			}
 		}
 		if family == checkpoint.Certificate {
-			content = []byte(ingress.NormalizePEM(string(content)))
+			content = []byte(secrets.NormalizePEM(string(content)))
 		}
 		declared[path] = content
 	}
-	var secrets map[string][]byte
+	var secretFiles map[string][]byte
 	if r.routes != nil {
-		secrets = r.routes.SecretFiles
+		secretFiles = r.routes.SecretFiles
 	}
-	if files := 1 + len(declared) + len(r.addedCerts) + len(secrets); files > api.MaxFiles {
+	if files := 1 + len(declared) + len(r.addedCerts) + len(secretFiles); files > api.MaxFiles {
 		return nil, tooLarge("%d files exceed the limit of %d", files, api.MaxFiles)
 	}
 	if last.declared != nil && maps.EqualFunc(declared, last.declared, bytes.Equal) && maps.EqualFunc(r.addedCerts, last.certificates, bytes.Equal) &&
-		maps.EqualFunc(secrets, last.secrets, bytes.Equal) {
+		maps.EqualFunc(secretFiles, last.secretFiles, bytes.Equal) {
 		return last, nil
 	}
-	return r.describeFiles(declared, r.addedCerts, secrets), nil
+	return r.describeFiles(declared, r.addedCerts, secretFiles), nil
 }
 
 // describeFiles computes the artifacts and the plan records of the files.
-func (r *Renderer) describeFiles(declared, certificates, secrets map[string][]byte) *auxiliaryFiles {
+func (r *Renderer) describeFiles(declared, certificates, secretFiles map[string][]byte) *auxiliaryFiles {
 	output := checkpoint.Output{Artifacts: make([]checkpoint.Artifact, 0, len(declared)+len(certificates))}
 	for path, content := range declared {
 		output.Artifacts = append(output.Artifacts, newArtifact(path, r.files[path], content))
@@ -76,17 +76,17 @@ func (r *Renderer) describeFiles(declared, certificates, secrets map[string][]by
 	// Sorting the paths is much cheaper than moving thousands of artifacts in SortArtifacts.
 	for _, path := range slices.Sorted(maps.Keys(certificates)) {
 		family := checkpoint.Certificate
-		if strings.HasPrefix(path, ingress.CADir) {
+		if strings.HasPrefix(path, secrets.CADir) {
 			family = checkpoint.CA
 		}
 		output.Artifacts = append(output.Artifacts, newArtifact(path, family, certificates[path]))
 	}
-	for path, content := range secrets {
+	for path, content := range secretFiles {
 		output.Artifacts = append(output.Artifacts, newArtifact(path, checkpoint.SecretFile, content))
 	}
 	output.SortArtifacts()
 	files := &auxiliaryFiles{
-		declared: declared, certificates: certificates, secrets: secrets, artifacts: output.Artifacts,
+		declared: declared, certificates: certificates, secretFiles: secretFiles, artifacts: output.Artifacts,
 		records: make([]plan.File, 0, len(output.Artifacts)), maps: map[string]plan.Map{},
 	}
 	for _, a := range files.artifacts {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -13,19 +14,24 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 	"github.com/holdfast-project/holdfast/internal/routing"
-	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // ingressValue is the key in extraContext that holds the options of the "ingress" function.
 const ingressValue = "ingress"
 
-func ingressOptions(context map[string]any) (ingress.Options, error) {
-	options, err := ingress.OptionsFrom(context)
+func ingressOptions(context map[string]any) (parse.Options, error) {
+	options, err := parse.OptionsFrom(context)
 	if err != nil {
 		return options, templateInvalid("", "templatingSettings.extraContext.%s: %w", ingressValue, err)
 	}
@@ -44,7 +50,7 @@ func (r *renderState) ingresses() (*ingress.Result, error) {
 
 // hasRouteSettings reports whether the template implements annotations as the Ingress library does.
 func (r *Renderer) hasRouteSettings() bool {
-	_, declared := r.files[routing.SettingsMap]
+	_, declared := r.files[rows.SettingsMap]
 	return declared
 }
 
@@ -72,30 +78,66 @@ func (r *renderState) validateRouteSettings() error {
 
 // CertificatesOf returns the value of Options.Certificates for an output whose Report is not known, such as a
 // checkpoint. o may be nil.
-func CertificatesOf(o *checkpoint.Output) ingress.ServedCertificates {
-	return ingress.CertificatesOf(o)
+func CertificatesOf(o *checkpoint.Output) certificates.Served {
+	return certificates.Of(o)
 }
 
-// decideRoutes passes the snapshot's objects to package ingress. It selects them by kind, not by
-// their names in watchedResources.
 func (r *Renderer) decideRoutes(s Snapshot, options Options) (*ingress.Result, error) {
-	kinds, err := r.convert(s)
+	in, err := r.ingressInput(s)
 	if err != nil {
 		return nil, err
 	}
-	var in, omitted, rejected ingress.Input
-	for _, kind := range kinds {
-		addToInput(&in, kind.objects)
-		addToInput(&omitted, kind.omitted)
-		addToInput(&rejected, kind.rejected)
-	}
-	in.Omitted = omitted.Ingresses
-	in.RejectedIngresses = rejected.Ingresses
-	in.RejectedServices = rejected.Services
-	in.RejectedSecrets = append(omitted.Secrets, rejected.Secrets...)
 	in.Served = options.Certificates
+	in.Rejected = options.Rejected
 	in.Now = time.Now()
-	return r.ingress.Decide(&in), nil
+	return r.ingress.Decide(in), nil
+}
+
+// ingressInput selects objects by kind, not by their names in watchedResources.
+func (r *Renderer) ingressInput(s Snapshot) (*ingress.Input, error) {
+	kinds, err := r.convert(s)
+	in := &ingress.Input{}
+	for _, kind := range kinds {
+		addObjects(&in.Objects, kind.objects...)
+		addObjects(&in.Waiting, kind.waiting...)
+		addObjects(&in.Held, kind.held...)
+	}
+	return in, err
+}
+
+// Admit returns a message for each of the changes in a snapshot for which the fleet has no room. It renders nothing,
+// and applies only to a template that sets an Ingress class. served may be nil, and storedLimit is in bytes.
+func (r *Renderer) Admit(s Snapshot, changes []Change, served *routing.Table, storedLimit int) map[ObjectKey]string {
+	if r.ingress.Options.Class == "" {
+		return nil
+	}
+	var counted ingress.Changes
+	keys := map[ObjectRef][]ObjectKey{}
+	for _, c := range changes {
+		if c.New == nil || c.New.GetKind() != "Ingress" && c.New.GetKind() != "Secret" {
+			continue
+		}
+		name := ObjectRef{Kind: c.New.GetKind(), Namespace: c.Key.Namespace, Name: c.Key.Name}
+		keys[name] = append(keys[name], c.Key)
+		if c.Old != nil {
+			before, _ := ToTyped(c.Old) // it has been rendered
+			addObjects(&counted.Before, before)
+		}
+	}
+	in, err := r.ingressInput(s)
+	if len(keys) == 0 || err != nil {
+		return nil // Render reports the error
+	}
+	servedIngresses := sync.OnceValue(served.Ingresses)
+	counted.Changed = sets.KeySet(keys)
+	counted.IsServed = func(o ObjectRef) bool { return servedIngresses().Has(o) }
+	refused := map[ObjectKey]string{}
+	for _, outcome := range r.ingress.Admit(in, counted, storedLimit) {
+		for _, key := range keys[outcome.From.Object] {
+			refused[key] = outcome.Problems[0].Text()
+		}
+	}
+	return refused
 }
 
 // convert returns the typed objects of each watched resource, in the order of their names.
@@ -115,8 +157,8 @@ func (r *Renderer) convert(s Snapshot) (kinds []*typedKind, err error) {
 
 // typedKind holds the results of ToTyped for the objects of one watched resource.
 type typedKind struct {
-	source                     Kind
-	objects, omitted, rejected []any
+	source                 Kind
+	objects, waiting, held []any
 	// byObject is keyed by pointer, because an informer replaces an object when it changes.
 	byObject map[*unstructured.Unstructured]any
 }
@@ -129,9 +171,7 @@ func convertKind(kind Kind, previous *typedKind) (*typedKind, error) {
 	if kind.equal(previous.source) {
 		return previous, nil
 	}
-	omitted := kind.omitted()
-	edits, _ := sliceutil.Diff(kind.Held, omitted)
-	all := slices.Concat(kind.Objects, omitted, edits)
+	all := slices.Concat(kind.Objects, kind.Waiting, kind.Held)
 	values := make([]any, len(all))
 	byObject := make(map[*unstructured.Unstructured]any, len(all))
 	for i, o := range all {
@@ -143,20 +183,20 @@ func convertKind(kind Kind, previous *typedKind) (*typedKind, error) {
 				return nil, fmt.Errorf("%s %s/%s: %w", o.GetKind(), o.GetNamespace(), o.GetName(), err)
 			}
 			if err != nil {
-				continue // this may be the reason why the object was quarantined
+				continue // this may be the reason why the object is held
 			}
 		}
 		values[i] = value
 		byObject[o] = value
 	}
-	quarantined := values[len(kind.Objects):]
+	pending := values[len(kind.Objects):]
 	return &typedKind{
 		source: kind, byObject: byObject,
-		objects: values[:len(kind.Objects)], omitted: quarantined[:len(omitted)], rejected: quarantined[len(omitted):],
+		objects: values[:len(kind.Objects)], waiting: pending[:len(kind.Waiting)], held: pending[len(kind.Waiting):],
 	}, nil
 }
 
-func addToInput(in *ingress.Input, values []any) {
+func addObjects(in *ingress.Objects, values ...any) {
 	for _, value := range values {
 		switch o := value.(type) {
 		case *networkingv1.Ingress:
@@ -167,7 +207,7 @@ func addToInput(in *ingress.Input, values []any) {
 			in.Namespaces = append(in.Namespaces, o)
 		case *corev1.Service:
 			in.Services = append(in.Services, o)
-		case *ingress.Secret:
+		case *secrets.Secret:
 			in.Secrets = append(in.Secrets, o)
 		}
 	}
@@ -195,7 +235,7 @@ func ToTyped(o *unstructured.Unstructured) (any, error) {
 	}
 	err := runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, out)
 	if secret, ok := out.(*corev1.Secret); ok && err == nil {
-		return ingress.ParseSecret(secret), nil
+		return secrets.Parse(secret), nil
 	}
 	return out, err
 }
@@ -213,10 +253,10 @@ func (r *renderState) certificate(name string, content any) (string, error) {
 			return "", err
 		}
 	}
-	pair, isPair := content.(*ingress.KeyPair)
+	pair, isPair := content.(*secrets.KeyPair)
 	if text, isText := content.(string); isText {
 		var err error
-		if pair, err = ingress.ParseKeyPair(text); err != nil {
+		if pair, err = secrets.ParseKeyPair(text); err != nil {
 			return "", fmt.Errorf("%q: %w", name, err)
 		}
 	} else if !isPair {
@@ -240,7 +280,7 @@ func (r *renderState) certificate(name string, content any) (string, error) {
 
 // certificates implements the "certificates" template function, which calls certificate for each
 // certificate from the "ingress" function, and adds the files of its client CA.
-func (r *renderState) certificates(all []ingress.Certificate) (string, error) {
+func (r *renderState) certificates(all []certificates.Certificate) (string, error) {
 	for i := range all {
 		if _, err := r.certificate(all[i].File, all[i].KeyPair); err != nil {
 			return "", err
@@ -253,6 +293,13 @@ func (r *renderState) certificates(all []ingress.Certificate) (string, error) {
 // isKeyPair implements the "isKeyPair" template function, which lets a template skip invalid
 // certificates.
 func isKeyPair(text string) bool {
-	_, err := ingress.ParseKeyPair(text)
+	_, err := secrets.ParseKeyPair(text)
 	return err == nil
+}
+
+// IngressOptions returns a template's settings for Ingresses, as far as they are valid. Compile reports the errors.
+func IngressOptions(spec *v1alpha1.HAProxyTemplateConfigSpec) parse.Options {
+	values, _ := topLevelValues(&v1alpha1.HAProxyTemplateConfig{Spec: *spec})
+	options, _ := ingressOptions(values)
+	return options
 }

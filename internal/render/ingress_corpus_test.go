@@ -17,7 +17,8 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 )
 
 // corpusEntry is an Ingress of testdata/ingress/corpus.yaml, which describes the fields.
@@ -90,17 +91,17 @@ func (e *corpusEntry) start(t *testing.T) string {
 }
 
 // isExplained reports whether a problem tells the owner which annotation closes the Ingress.
-func (e *corpusEntry) isExplained(problems []ingress.Problem) bool {
+func (e *corpusEntry) isExplained(problems []model.Problem) bool {
 	keys := slices.AppendSeq(slices.Collect(maps.Keys(e.Annotations)), maps.Keys(e.ServiceAnnotations))
-	return slices.ContainsFunc(problems, func(p ingress.Problem) bool {
-		return p.Object == ingress.Object{Kind: "Ingress", Namespace: e.namespace(), Name: e.Name} && strings.Contains(p.Message, "403") &&
+	return slices.ContainsFunc(problems, func(p model.Problem) bool {
+		return p.Object == model.Object{Kind: "Ingress", Namespace: e.namespace(), Name: e.Name} && strings.Contains(p.Message, "403") &&
 			slices.ContainsFunc(keys, func(key string) bool { return strings.Contains(p.Message, key) })
 	})
 }
 
 // startCorpus serves the entries with a default certificate and with rules without a host allowed.
 // The proxy expects the PROXY protocol, so that a test can use any client address.
-func startCorpus(t *testing.T, entries []corpusEntry) (ingressProxy, []ingress.Problem) {
+func startCorpus(t *testing.T, entries []corpusEntry) (ingressProxy, []model.Problem) {
 	t.Helper()
 	template := loadTemplate(t, ingressTemplate)
 	setIngressOption(t, template, `"defaultCertificate":{"namespace":"edge","name":"tls"},"hostlessNamespaces":["*"]`)

@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/preview"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -57,7 +57,7 @@ func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
 					reports := func(f preview.Finding) bool {
 						return f.Reason == string(p.Reason) && strings.HasPrefix(p.Message, f.Message)
 					}
-					if p.Object == (ingress.Object{Kind: "Ingress", Namespace: result.Namespace, Name: result.Name}) && !slices.ContainsFunc(result.Findings, reports) {
+					if p.Object == (model.Object{Kind: "Ingress", Namespace: result.Namespace, Name: result.Name}) && !slices.ContainsFunc(result.Findings, reports) {
 						t.Errorf("the preview lacks %s", p)
 					}
 				}

@@ -12,6 +12,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
+	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -34,7 +36,9 @@ type Options struct {
 	Reserved addresses.Reserved
 	// Certificates are the served certificates, from Report.ServedCertificates or CertificatesOf. A TLS
 	// name keeps its certificate if the new content of its Secret is unusable for it.
-	Certificates ingress.ServedCertificates
+	Certificates certificates.Served
+	// Rejected are the certificates, CAs and revocation lists that HAProxy cannot load. They count as unusable content.
+	Rejected secrets.Rejected
 }
 
 // Render renders a snapshot. Equal arguments produce equal outputs, regardless of the order of

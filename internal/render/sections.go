@@ -13,7 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -42,11 +42,11 @@ func placeholderName(line []byte) string {
 	return string(name)
 }
 
-// backend implements the "backend" template function. It takes a dict, an ingress.Backend or a
-// slice of ingress.Backend, and returns one placeholder per backend.
+// backend implements the "backend" template function. It takes a dict, an model.Backend or a
+// slice of model.Backend, and returns one placeholder per backend.
 func (r *renderState) backend(data any) (string, error) {
 	switch d := data.(type) {
-	case []ingress.Backend:
+	case []model.Backend:
 		marks := make([]string, len(d))
 		for i := range d {
 			var err error
@@ -56,7 +56,7 @@ func (r *renderState) backend(data any) (string, error) {
 			}
 		}
 		return strings.Join(marks, "\n"), nil
-	case ingress.Backend:
+	case model.Backend:
 		return r.addBackend(r.ingressBackend(&d))
 	case map[string]any:
 		section, err := newBackend(d)

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -16,9 +16,9 @@ import (
 var errReservedComment = errors.New("the text " + endpoints.Marker + " is reserved; remove it, or pass service to the backend function")
 
 // parseService reads the value of the "backend" function's key "service".
-func parseService(data any) (ingress.Reference, error) {
+func parseService(data any) (model.Reference, error) {
 	switch given := data.(type) {
-	case ingress.Reference:
+	case model.Reference:
 		return given, nil
 	case map[string]any:
 		f := newDictReader(given, "namespace", "name", "port")
@@ -28,9 +28,9 @@ func parseService(data any) (ingress.Reference, error) {
 		} else {
 			key.Port = fmt.Sprint(f.number("port", 1, 65535))
 		}
-		return ingress.Reference{Key: key}, cmp.Or(f.err, key.Validate())
+		return model.Reference{Key: key}, cmp.Or(f.err, key.Validate())
 	}
-	return ingress.Reference{}, fmt.Errorf("must be a dict with namespace, name and port, or the .Reference of a backend from the ingress function, got %T", data)
+	return model.Reference{}, fmt.Errorf("must be a dict with namespace, name and port, or the .Reference of a backend from the ingress function, got %T", data)
 }
 
 // balancing holds the settings of a defaults section that decide whether servers can be added at runtime.
@@ -86,7 +86,7 @@ type ServiceBackend struct {
 	// Limit bounds the servers of all such backends in the Service's namespace. Zero means no limit.
 	Limit int
 	// Subject is the object on which the backend's problems are reported.
-	Subject ingress.Object
+	Subject model.Object
 }
 
 // ServiceBackends are the backends of one output that name a Service port, sorted by name.
@@ -112,7 +112,7 @@ func (s ServiceBackends) answers(lookup func(endpoints.Key) endpoints.Answer) []
 }
 
 // Omitted counts the endpoints that get no requests because of a limit, and describes them for their owners.
-func (s ServiceBackends) Omitted(lookup func(endpoints.Key) endpoints.Answer) (count int, problems []ingress.Problem) {
+func (s ServiceBackends) Omitted(lookup func(endpoints.Key) endpoints.Answer) (count int, problems []model.Problem) {
 	for at, answer := range s.answers(lookup) {
 		if answer.Omitted == 0 {
 			continue
@@ -123,16 +123,16 @@ func (s ServiceBackends) Omitted(lookup func(endpoints.Key) endpoints.Answer) (c
 			cause = fmt.Sprintf("a Service port may have %d endpoints; run fewer pods", endpoints.MaxAddresses)
 		}
 		count += answer.Omitted
-		problems = append(problems, ingress.Problem{
-			Object: b.Subject, Reason: ingress.ReasonEndpointsLimited,
+		problems = append(problems, model.Problem{
+			Object: b.Subject, Reason: model.ReasonEndpointsLimited,
 			Message: fmt.Sprintf("only some endpoints of %s get requests, because %s", serviceOf(b.Key), cause),
 		})
 	}
 	return count, slices.Compact(problems)
 }
 
-func serviceOf(key endpoints.Key) ingress.Object {
-	return ingress.Object{Kind: "Service", Namespace: key.Namespace, Name: key.Service}
+func serviceOf(key endpoints.Key) model.Object {
+	return model.Object{Kind: "Service", Namespace: key.Namespace, Name: key.Service}
 }
 
 // resolveServices completes the backends that name a Service port. They get a reference or, in strict mode, servers.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -52,15 +52,15 @@ func (r *renderState) expandServices() error {
 	if err != nil {
 		return err
 	}
-	services := map[ingress.Object]*corev1.Service{}
-	endpointSlices := map[ingress.Object][]*discoveryv1.EndpointSlice{}
+	services := map[model.Object]*corev1.Service{}
+	endpointSlices := map[model.Object][]*discoveryv1.EndpointSlice{}
 	for _, kind := range kinds {
 		for _, value := range kind.objects {
 			switch o := value.(type) {
 			case *corev1.Service:
-				services[ingress.Object{Kind: "Service", Namespace: o.Namespace, Name: o.Name}] = o
+				services[model.Object{Kind: "Service", Namespace: o.Namespace, Name: o.Name}] = o
 			case *discoveryv1.EndpointSlice:
-				service := ingress.Object{Kind: "Service", Namespace: o.Namespace, Name: o.Labels[discoveryv1.LabelServiceName]}
+				service := model.Object{Kind: "Service", Namespace: o.Namespace, Name: o.Labels[discoveryv1.LabelServiceName]}
 				endpointSlices[service] = append(endpointSlices[service], o)
 			}
 		}

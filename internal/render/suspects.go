@@ -8,14 +8,14 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 )
 
 // KindDocument is the ObjectRef kind of a fetched document.
 const KindDocument = "httpResource"
 
 // ObjectRef identifies an input of a render: a watched object or a document.
-type ObjectRef = ingress.Object
+type ObjectRef = model.Object
 
 // refOf returns a reference to value if it looks like a Kubernetes object, and the zero ObjectRef
 // otherwise.

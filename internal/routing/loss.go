@@ -9,6 +9,8 @@ import (
 	"unicode"
 
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 )
 
 const (
@@ -38,13 +40,13 @@ func Lost(before, after *Table) Loss {
 	after = after.orEmpty()
 	d := diffTargets(before, after)
 	loss := Loss{
-		Routes:   filter(d.Routes.Removed, func(r Route) bool { return r.Backend != ClosedBackend }),
+		Routes:   filter(d.Routes.Removed, func(r Route) bool { return r.Backend != rows.ClosedBackend }),
 		Backends: filter(d.Backends.Changed, func(name string) bool { return after.servers(name) == 0 }),
 		TLSNames: d.TLSNames.Removed,
 	}
 	if len(d.Backends.Removed) > 0 {
 		closed := closedBackends(before, after, d.Routes.Changed)
-		gone := filter(d.Backends.Removed, func(name string) bool { return name != ClosedBackend && !closed.Has(name) })
+		gone := filter(d.Backends.Removed, func(name string) bool { return name != rows.ClosedBackend && !closed.Has(name) })
 		loss.EmptyBackends = filter(gone, func(name string) bool { return before.servers(name) == 0 })
 		loss.Backends = append(loss.Backends, gone...)
 		slices.Sort(loss.Backends)
@@ -56,7 +58,7 @@ func Lost(before, after *Table) Loss {
 func closedBackends(before, after *Table, changed []Route) sets.Set[string] {
 	closed := sets.New[string]()
 	for _, r := range changed {
-		if r.Backend == ClosedBackend {
+		if r.Backend == rows.ClosedBackend {
 			closed.Insert(before.backendOf(r.Map, r.Key))
 		}
 	}
@@ -65,7 +67,7 @@ func closedBackends(before, after *Table, changed []Route) sets.Set[string] {
 	}
 	for path, m := range before.maps {
 		for key, backend := range m.backends {
-			if after.backendOf(path, key) != ClosedBackend {
+			if after.backendOf(path, key) != rows.ClosedBackend {
 				closed.Delete(backend)
 			}
 		}

@@ -2,15 +2,12 @@ package routing
 
 import (
 	"slices"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
-
-// settingsIDField is the index of the field of a route's value with which the keys of its settings start.
-const settingsIDField = 4
 
 // reconfigured returns the routes that keep their backend, but whose other fields or settings differ.
 func reconfigured(before, after *Table) (routes []Route) {
@@ -34,32 +31,27 @@ func reconfigured(before, after *Table) (routes []Route) {
 func valuesOf(entries []plan.MapEntry) map[string]string {
 	values := make(map[string]string, len(entries))
 	for _, entry := range slices.Backward(entries) {
-		values[strings.TrimPrefix(entry.Key, IgnoreCase)] = entry.Value
+		values[rows.ReadKey(entry.Key)] = entry.Value
 	}
 	return values
 }
 
 func hasID(value string, ids sets.Set[string]) bool {
-	if len(ids) == 0 {
-		return false
-	}
-	value, _, _ = strings.Cut(value, ">") // a rewrite can follow
-	fields := strings.Split(value, "|")
-	return len(fields) > settingsIDField && ids.HasAny(fields[settingsIDField:]...)
+	route := rows.ReadRoute(value)
+	return route.ID != "" && ids.HasAny(route.ID, route.PathID)
 }
 
 // changedSettings returns the IDs whose rows differ.
 func changedSettings(before, after *Table) sets.Set[string] {
 	ids := sets.New[string]()
-	for _, path := range []string{SettingsMap, SourcesMap} {
+	for _, path := range []string{rows.SettingsMap, rows.SourcesMap} {
 		was := before.plan.Maps[path].Entries
 		is := after.plan.Maps[path].Entries
 		if sameEntries(was, is) {
 			continue
 		}
 		for entry := range sets.New(was...).SymmetricDifference(sets.New(is...)) {
-			id, _, _ := strings.Cut(entry.Key, "|")
-			ids.Insert(id)
+			ids.Insert(rows.ReadID(entry.Key))
 		}
 	}
 	return ids

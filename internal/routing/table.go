@@ -2,34 +2,17 @@ package routing
 
 import (
 	"slices"
-	"strings"
 	"sync"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
-
-// ClosedBackend is the backend with which the Ingress library responds 403 on protected paths.
-const ClosedBackend = "closed_route"
-
-// RedirectSuffix follows a namespace in the name of the backend that responds with its redirects. The names of
-// Services' backends have a second underscore.
-const RedirectSuffix = "_redirect"
-
-// SettingsMap and SourcesMap hold the settings of the Ingress library's routes. Tenants choose their values, so a row
-// is not a route even if it names a backend.
-const (
-	SettingsMap = "maps/settings.map"
-	SourcesMap  = "maps/sources.map"
-)
-
-// IgnoreCase can start a key that is a regular expression. It is not part of the route's key, because other
-// Ingresses decide whether a route has it.
-const IgnoreCase = "(?i)"
 
 // Route is a map row whose value is one of the plan's backends. Further fields may follow, each after a "|".
 type Route struct{ Map, Key, Backend string }
@@ -133,9 +116,8 @@ func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {
 	m := &routeMap{entries: entries, backends: map[string]string{}}
 	// HAProxy uses the first of several rows with the same key.
 	for _, entry := range slices.Backward(entries) {
-		isSetting := (path == SettingsMap || path == SourcesMap) && strings.Contains(entry.Key, "|")
-		if backend, _, _ := strings.Cut(entry.Value, "|"); !isSetting && t.hasBackend(backend) {
-			m.backends[strings.TrimPrefix(entry.Key, IgnoreCase)] = backend
+		if backend := rows.ReadRoute(entry.Value).Backend; !rows.IsSetting(path, entry.Key) && t.hasBackend(backend) {
+			m.backends[rows.ReadKey(entry.Key)] = backend
 		}
 	}
 	m.keys = sync.OnceValue(func() sets.Set[string] {
@@ -169,16 +151,25 @@ func (t *Table) Counts() Counts { return t.orEmpty().counts }
 func (t *Table) ForwardingBackends() (total, withoutEndpoints int) {
 	t = t.orEmpty()
 	for name := range t.plan.Backends {
-		if t.servers(name) == 0 && !respondsItself(name) {
+		if t.servers(name) == 0 && !rows.RespondsItself(name) {
 			withoutEndpoints++
 		}
 	}
 	return t.counts.BackendsWithServers + withoutEndpoints, withoutEndpoints
 }
 
-func respondsItself(backend string) bool {
-	namespace, redirects := strings.CutSuffix(backend, RedirectSuffix)
-	return backend == ClosedBackend || redirects && !strings.Contains(namespace, "_")
+// Ingresses returns the Ingresses that the open routes of the Ingress library name. Each call computes a new set.
+func (t *Table) Ingresses() sets.Set[model.Object] {
+	all := sets.New[model.Object]()
+	for _, m := range t.orEmpty().maps {
+		for _, entry := range m.entries {
+			if backend := m.backends[rows.ReadKey(entry.Key)]; backend != "" && backend != rows.ClosedBackend {
+				route := rows.ReadRoute(entry.Value)
+				all.Insert(model.Object{Kind: "Ingress", Namespace: route.Namespace, Name: route.Ingress})
+			}
+		}
+	}
+	return all
 }
 
 // Keys returns the keys of all routes. Each call computes a new set.

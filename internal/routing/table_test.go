@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 )
@@ -155,10 +156,10 @@ func TestLost(t *testing.T) {
 		{"a route moves", site{rows: "1 a", backends: servers{"a": 2, "b": 0}}, site{rows: "1 b", backends: servers{"a": 1, "b": 0}}, Loss{}},
 		{"a key no longer names a backend", site{rows: "1 a\ntoken alice", backends: servers{"a": 1}}, site{rows: "1 no_route", backends: servers{"a": 1}}, Loss{Routes: []Route{{"m", "1", "a"}}}},
 		{"backends", site{backends: servers{"a": 1, "b": 1, "c": 0}}, site{backends: servers{"b": 0}}, Loss{Backends: []string{"a", "b", "c"}, EmptyBackends: []string{"c"}}},
-		{"a route closes", site{rows: "1 a", backends: servers{"a": 1}}, site{rows: "1 closed_route", backends: servers{ClosedBackend: 0}}, Loss{}},
-		{"a closed route is removed", site{rows: "1 closed_route", backends: servers{ClosedBackend: 0}}, site{}, Loss{}},
+		{"a route closes", site{rows: "1 a", backends: servers{"a": 1}}, site{rows: "1 closed_route", backends: servers{rows.ClosedBackend: 0}}, Loss{}},
+		{"a closed route is removed", site{rows: "1 closed_route", backends: servers{rows.ClosedBackend: 0}}, site{}, Loss{}},
 		{
-			"one route closes and one is removed", site{rows: "1 a\n2 a", backends: servers{"a": 1}}, site{rows: "1 closed_route", backends: servers{ClosedBackend: 0}},
+			"one route closes and one is removed", site{rows: "1 a\n2 a", backends: servers{"a": 1}}, site{rows: "1 closed_route", backends: servers{rows.ClosedBackend: 0}},
 			Loss{Routes: []Route{{"m", "2", "a"}}, Backends: []string{"a"}},
 		},
 	} {
@@ -236,7 +237,7 @@ func FuzzNew_IncrementalEqualsFresh(f *testing.F) {
 			case 1:
 				s.rows = pick("1 a\n", "1 b\n", "") + pick("2 a", "2 closed_route", text)
 			case 2:
-				s.backends[pick("a", "b", ClosedBackend)] = random.IntN(3)
+				s.backends[pick("a", "b", rows.ClosedBackend)] = random.IntN(3)
 			case 3:
 				delete(s.backends, pick("a", "b"))
 				s.backends[pick("a", "b")] = 1
@@ -262,7 +263,7 @@ func FuzzNew_IncrementalEqualsFresh(f *testing.F) {
 }
 
 func TestTable_ForwardingBackendsExcludeRedirectsAndClosedRoutes(t *testing.T) {
-	table := site{backends: map[string]int{"a_web_80": 1, "a_web_redirect": 0, "a_redirect": 0, "b_redirect": 0, "own_redirect": 1, ClosedBackend: 0}}.table()
+	table := site{backends: map[string]int{"a_web_80": 1, "a_web_redirect": 0, "a_redirect": 0, "b_redirect": 0, "own_redirect": 1, rows.ClosedBackend: 0}}.table()
 	if total, empty := table.ForwardingBackends(); total != 3 || empty != 1 {
 		t.Errorf("ForwardingBackends() = %d, %d, want 3, 1", total, empty)
 	}

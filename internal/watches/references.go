@@ -17,7 +17,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/tools/cache"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/ingress/resolve"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -204,7 +205,7 @@ func (r *referenceWatch) readSources() (served []*referrer, present sets.Set[cac
 		case *networkingv1.IngressClass:
 			classes = append(classes, typed)
 		case *networkingv1.Ingress:
-			annotated, tls := ingress.SecretNames(typed)
+			annotated, tls := parse.SecretNames(typed)
 			typed.Spec = networkingv1.IngressSpec{IngressClassName: typed.Spec.IngressClassName}
 			referrers[o] = &referrer{object: o, header: typed, annotated: annotated, tls: tls}
 		}
@@ -213,14 +214,14 @@ func (r *referenceWatch) readSources() (served []*referrer, present sets.Set[cac
 	namespaces, _ := r.parent.namespaces(true) // it fails only for cluster-scoped resources
 	for _, i := range referrers {
 		inScope := namespaces[0] == "" || slices.Contains(namespaces, i.header.Namespace)
-		if inScope && len(i.annotated)+len(i.tls) > 0 && ingress.HasClass(i.header, r.class, classes) {
+		if inScope && len(i.annotated)+len(i.tls) > 0 && parse.HasClass(i.header, r.class, classes) {
 			served = append(served, i)
 		}
 	}
 	return served, present
 }
 
-// wantedSecrets returns up to ingress.MaxReferencedSecrets names per namespace. Annotations go before spec.tls, and
+// wantedSecrets returns up to resolve.MaxSecrets names per namespace. Annotations go before spec.tls, and
 // older Ingresses before newer ones.
 func wantedSecrets(served []*referrer, present sets.Set[cache.ObjectName]) sets.Set[cache.ObjectName] {
 	slices.SortFunc(served, func(a, b *referrer) int {
@@ -232,7 +233,7 @@ func wantedSecrets(served []*referrer, present sets.Set[cache.ObjectName]) sets.
 	add := func(namespace string, names []string) {
 		for _, name := range names {
 			key := cache.NewObjectName(namespace, name)
-			if counts[namespace] < ingress.MaxReferencedSecrets && !present.Has(key) && !wanted.Has(key) {
+			if counts[namespace] < resolve.MaxSecrets && !present.Has(key) && !wanted.Has(key) {
 				wanted.Insert(key)
 				counts[namespace]++
 			}
@@ -285,7 +286,7 @@ func (r *referenceWatch) stopUnused(now time.Time) {
 	counts := map[string]int{}
 	for _, name := range unused {
 		counts[name.Namespace]++
-		if counts[name.Namespace] > ingress.MaxReferencedSecrets || now.Sub(r.secrets[name].unusedSince) >= referenceLinger {
+		if counts[name.Namespace] > resolve.MaxSecrets || now.Sub(r.secrets[name].unusedSince) >= referenceLinger {
 			r.stop(name)
 		}
 	}

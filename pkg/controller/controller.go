@@ -43,7 +43,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/probes"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/internal/watches"
-	"github.com/holdfast-project/holdfast/pkg/controller/capacity"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
@@ -112,7 +111,7 @@ type Controller struct {
 	options  Options
 	identity string
 	// sizeLimit is the size limit of a checkpoint. Tests lower it.
-	sizeLimit capacity.Limit
+	sizeLimit int
 
 	agents    Agents
 	checker   Checker

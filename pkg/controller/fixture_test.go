@@ -27,7 +27,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/capacity"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -58,7 +57,7 @@ type installation struct {
 	// pruned, if set, names a field that the HAProxyCfg CRD prunes.
 	pruned *atomic.Pointer[string]
 	// sizeLimit, if set, lowers the size limit of a checkpoint.
-	sizeLimit capacity.Limit
+	sizeLimit int
 	pods      int
 	ended     []func()
 }

@@ -12,7 +12,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 )
@@ -227,7 +227,7 @@ func TestNamespaceLimits_BoundTheSizeOfTheOutput(t *testing.T) {
 		i.Name = label()
 		i.Annotations = map[string]string{"kubernetes.io/ingress.class": "holdfast"}
 		route(i, "*.x", "/", "web")
-		for ingress.CountRoutes(i) < routes {
+		for parse.CountRoutes(i) < routes {
 			grow(i)
 		}
 		runScenario(t, func(t *testing.T, s *scenario) {

@@ -363,16 +363,14 @@ func (r *reporter) reportUsage(ctx context.Context, template *v1alpha1.HAProxyTe
 	}
 	r.usageOutput = output
 	r.usageAt = time.Now()
-	bytes, err := builder.Usage(output)
+	usage, err := builder.Usage(output)
 	if err != nil {
 		klog.FromContext(ctx).Error(fmt.Errorf("measuring plan %s: %w", output.ID.PlanID, err), "Could not report the usage")
 		return time.Time{}, false
 	}
-	limit := builder.Limit
-	usage := &output.Ingresses.Usage
-	r.metrics.CapacityUsed.Set(float64(bytes) / float64(limit))
-	condition := newCondition(v1alpha1.ConditionCapacityAvailable, true, reasonBelowHighWaterMark, limit.Describe(usage, bytes))
-	if bytes > limit.LowestMark() {
+	r.metrics.CapacityUsed.Set(usage.Share)
+	condition := newCondition(v1alpha1.ConditionCapacityAvailable, true, reasonBelowHighWaterMark, usage.Message)
+	if usage.NearlyFull {
 		condition.Status = metav1.ConditionFalse
 		condition.Reason = reasonAboveHighWaterMark
 	}

@@ -19,7 +19,7 @@ const remediesPage = "docs/troubleshooting/reasons.md"
 // reasonFiles are the source files that declare condition and event reasons.
 var reasonFiles = []string{
 	"internal/checkpoint/reasons.go", "internal/checkpoint/reasons_fleet.go", "internal/checkpoint/reasons_recovery.go", "internal/checkpoint/published.go",
-	"internal/render/errors.go", "internal/ingress/result.go",
+	"internal/render/errors.go", "internal/ingress/model/reasons.go",
 	"pkg/controller/reporter.go", "pkg/controller/build/types.go",
 	"pkg/controller/core/canary.go", "pkg/controller/core/gate.go", "pkg/controller/core/pods.go",
 }

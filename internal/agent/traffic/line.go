@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 )
 
 // maxLineBytes exceeds the length of any line whose names are valid in Kubernetes.
@@ -30,14 +32,7 @@ const (
 // owner has the labels of a route. They are empty for a request that matched no route.
 type owner struct{ namespace, ingress, service string }
 
-// parseOwner reads the value of a row in a routing map: "backend|namespace|ingress|service|...".
-func parseOwner(route string) (o owner) {
-	_, route, _ = strings.Cut(route, "|")
-	o.namespace, route, _ = strings.Cut(route, "|")
-	o.ingress, route, _ = strings.Cut(route, "|")
-	o.service, _, _ = strings.Cut(route, "|")
-	return o
-}
+func ownerOf(r rows.Route) owner { return owner{r.Namespace, r.Ingress, r.Service} }
 
 // response describes one response at the time when its headers were sent.
 type response struct {
@@ -75,10 +70,11 @@ func parseResponse(line string) (r response, ok bool) {
 	default:
 		r.class = status / 100
 	}
+	route := rows.ReadRoute(line)
 	if _, retries, _ := strings.Cut(fields[1], "/"); retries != "" && retries != "0" {
-		r.retriedBackend, _, _ = strings.Cut(line, "|")
+		r.retriedBackend = route.Backend
 	}
-	r.owner = parseOwner(line)
+	r.owner = ownerOf(route)
 	r.latency = max(time.Duration(now-began)*time.Millisecond, 0) // The clock can be set back.
 	return r, true
 }

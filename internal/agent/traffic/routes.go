@@ -8,6 +8,7 @@ import (
 
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -46,8 +47,7 @@ func readOwners(files fs.FS) (map[owner]bool, error) {
 			return nil, err
 		}
 		for row := range strings.SplitSeq(string(content), "\n") {
-			_, route, _ := strings.Cut(row, " ")
-			o := parseOwner(route)
+			o := ownerOf(rows.ReadLine(row))
 			routed[o] = true
 			routed[owner{o.namespace, other, other}] = true
 		}

@@ -14,14 +14,13 @@ import (
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routing"
-	"github.com/holdfast-project/holdfast/pkg/controller/capacity"
 )
 
 // Builder builds outputs. Its methods use the given renderer, so calls with the same renderer must
 // not be concurrent.
 type Builder struct {
 	// Limit is the size limit of a checkpoint.
-	Limit capacity.Limit
+	Limit int
 	// StoredSize returns the size of an output's checkpoint in bytes, or an error if the output
 	// cannot be stored. A result below exactAbove may be an upper bound.
 	StoredSize func(output *checkpoint.Output, exactAbove int) (int, error)

@@ -15,6 +15,7 @@ import (
 	"k8s.io/client-go/util/workqueue"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 )
 
 // termCheckInterval is how long addresses may be written after checking that the term has not ended. Each write also
@@ -133,7 +134,7 @@ func desiredAddresses(t target, cached *networkingv1.Ingress, fleet addressList)
 	switch {
 	case cached.UID != t.rendered.UID:
 		return nil, false
-	case t.state != stateReleased && !ingress.SameClass(cached, t.rendered):
+	case t.state != stateReleased && !parse.SameClass(cached, t.rendered):
 		return nil, false // the Ingress may belong to another controller now, which the next report will show
 	case t.state == stateServed:
 		return fleet, !reflect.DeepEqual(current, fleet)

@@ -12,6 +12,8 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 )
 
 const ours, theirs = "192.0.2.1", "198.51.100.1"
@@ -119,7 +121,7 @@ func TestIngressWriter_WritesNothingWithoutPublishService(t *testing.T) {
 			i.Spec.IngressClassName = new("nginx")
 			s.store(i)
 		}
-		decider := ingress.Decider{Options: ingress.Options{Class: "nginx", PublishService: ingress.Object{Namespace: "edge"}}}
+		decider := ingress.Decider{Options: parse.Options{Class: "nginx", PublishService: model.Object{Namespace: "edge"}}}
 		report := decider.Decide(in).Report
 		if len(report.Served) != 2 || len(report.Unserved) != 1 {
 			t.Fatalf("%d Ingresses are served and %d unserved, want 2 and 1", len(report.Served), len(report.Unserved))

@@ -21,6 +21,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -134,13 +135,13 @@ func served(name, uid, version, address string) *networkingv1.Ingress {
 	return i
 }
 
-func problem(name string, reason ingress.Reason, message string) ingress.Problem {
-	return ingress.Problem{Object: ingress.Object{Kind: "Ingress", Namespace: "web", Name: name}, Reason: reason, Message: message}
+func problem(name string, reason model.Reason, message string) model.Problem {
+	return model.Problem{Object: model.Object{Kind: "Ingress", Namespace: "web", Name: name}, Reason: reason, Message: message}
 }
 
 func TestIngressWriter_EmitsOneEventPerProblem(t *testing.T) {
 	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
-		missing := problem("shop", ingress.ReasonServiceNotFound, "no cart")
+		missing := problem("shop", model.ReasonServiceNotFound, "no cart")
 		report := func(uid string, problems ...ingress.Problem) {
 			s.writer.Report(ingress.Report{Served: []*networkingv1.Ingress{served("shop", uid, "1", "")}, Problems: problems})
 			time.Sleep(time.Second)
@@ -153,7 +154,7 @@ func TestIngressWriter_EmitsOneEventPerProblem(t *testing.T) {
 			report("u1", missing)
 		}
 		s.expect(t, "a cause that stays", "u1 ServiceNotFound: no cart")
-		report("u1", missing, problem("shop", ingress.ReasonSecretNotFound, "no tls"))
+		report("u1", missing, problem("shop", model.ReasonSecretNotFound, "no tls"))
 		time.Sleep(time.Minute)
 		s.expect(t, "another cause beside it", "u1 SecretNotFound: no tls")
 		report("u1")
@@ -163,7 +164,7 @@ func TestIngressWriter_EmitsOneEventPerProblem(t *testing.T) {
 		report("u2", missing)
 		time.Sleep(time.Minute)
 		s.expect(t, "another Ingress of the same name", "u2 ServiceNotFound: no cart")
-		report("u2", ingress.Problem{Object: ingress.Object{Kind: "Service", Name: "proxy"}, Reason: ingress.ReasonServiceNotFound, Message: "no proxy"})
+		report("u2", model.Problem{Object: model.Object{Kind: "Service", Name: "proxy"}, Reason: model.ReasonServiceNotFound, Message: "no proxy"})
 		time.Sleep(time.Minute)
 		s.expect(t, "what the template names", "template ServiceNotFound: no proxy")
 	})
@@ -172,8 +173,8 @@ func TestIngressWriter_EmitsOneEventPerProblem(t *testing.T) {
 // The owner gets an event, because the Ingress suddenly starts to receive traffic.
 func TestIngressWriter_ReportsAcquiredHost(t *testing.T) {
 	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
-		taken := func(by string) ingress.Problem {
-			p := problem("shop", ingress.ReasonHostTaken, "it is "+by+"'s")
+		taken := func(by string) model.Problem {
+			p := problem("shop", model.ReasonHostTaken, "it is "+by+"'s")
 			p.Host = "shop.example"
 			return p
 		}
@@ -198,14 +199,14 @@ func TestIngressWriter_NamespacesTakeTurns(t *testing.T) {
 	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
 		r := ingress.Report{Served: []*networkingv1.Ingress{served("shop", "u", "1", "")}}
 		for n := range 3000 {
-			r.Problems = append(r.Problems, problem("shop", ingress.ReasonPathUnsupported, fmt.Sprint("path ", n)))
+			r.Problems = append(r.Problems, problem("shop", model.ReasonPathUnsupported, fmt.Sprint("path ", n)))
 		}
 		s.writer.Report(r)
 		time.Sleep(time.Minute)
 		other := served("blog", "v", "1", "")
 		other.Namespace = "other"
 		r.Served = append(r.Served, other)
-		r.Problems = append(r.Problems, ingress.Problem{Object: ingress.Object{Kind: "Ingress", Namespace: "other", Name: "blog"}, Reason: ingress.ReasonServiceNotFound, Message: "no blog"})
+		r.Problems = append(r.Problems, model.Problem{Object: model.Object{Kind: "Ingress", Namespace: "other", Name: "blog"}, Reason: model.ReasonServiceNotFound, Message: "no blog"})
 		s.set(func() { s.story = nil })
 		s.writer.Report(r)
 		time.Sleep(problemGrace + time.Second)
@@ -222,7 +223,7 @@ func TestIngressWriter_RateLimitsEvents(t *testing.T) {
 	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
 		r := ingress.Report{Served: []*networkingv1.Ingress{served("shop", "u", "1", "")}}
 		for n := range 3000 {
-			r.Problems = append(r.Problems, problem("shop", ingress.ReasonHostTaken, fmt.Sprint("host ", n)))
+			r.Problems = append(r.Problems, problem("shop", model.ReasonHostTaken, fmt.Sprint("host ", n)))
 		}
 		for range 30 {
 			s.writer.Report(r)
@@ -250,7 +251,7 @@ func TestIngressWriter_RateLimitsEvents(t *testing.T) {
 // The API server deletes events after an hour.
 func TestIngressWriter_RepeatsEventForLastingProblem(t *testing.T) {
 	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
-		s.writer.Report(ingress.Report{Served: []*networkingv1.Ingress{served("shop", "u", "1", "")}, Problems: []ingress.Problem{problem("shop", ingress.ReasonServiceNotFound, "no web")}})
+		s.writer.Report(ingress.Report{Served: []*networkingv1.Ingress{served("shop", "u", "1", "")}, Problems: []model.Problem{problem("shop", model.ReasonServiceNotFound, "no web")}})
 		time.Sleep(30 * time.Minute)
 		s.expect(t, "at first", "u ServiceNotFound: no web")
 		time.Sleep(time.Hour)

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -39,7 +40,7 @@ type problemReporter struct {
 // problemKey identifies a problem. It includes the UID, so a recreated object gets its own events.
 type problemKey struct {
 	uid types.UID
-	ingress.Problem
+	model.Problem
 }
 
 // problemState tracks the events about one problem.
@@ -55,9 +56,9 @@ func (o *problemReporter) update(r ingress.Report) {
 	if len(r.Problems) == 0 && len(o.problems) == 0 {
 		return
 	}
-	served := make(map[ingress.Object]*networkingv1.Ingress, len(r.Served))
+	served := make(map[model.Object]*networkingv1.Ingress, len(r.Served))
 	for _, i := range r.Served {
-		served[ingress.Object{Kind: "Ingress", Namespace: i.Namespace, Name: i.Name}] = i
+		served[model.Object{Kind: "Ingress", Namespace: i.Namespace, Name: i.Name}] = i
 	}
 	problems := make(map[problemKey]*problemState, len(r.Problems))
 	taken := map[problemKey]bool{}
@@ -74,12 +75,12 @@ func (o *problemReporter) update(r ingress.Report) {
 			state = known
 		}
 		problems[key] = state
-		taken[problemKey{key.uid, ingress.Problem{Host: p.Host}}] = true
+		taken[problemKey{key.uid, model.Problem{Host: p.Host}}] = true
 	}
 	for key, before := range o.problems {
 		i, isIngress := before.object.(*networkingv1.Ingress)
 		if now := served[key.Object]; key.Host != "" && !before.sent.IsZero() && isIngress && now != nil && now.UID == i.UID && reflect.DeepEqual(now.Spec, i.Spec) &&
-			!taken[problemKey{key.uid, ingress.Problem{Host: key.Host}}] {
+			!taken[problemKey{key.uid, model.Problem{Host: key.Host}}] {
 			o.events.Event(now, corev1.EventTypeNormal, eventHostServed, "host "+key.Host+" is now served for this Ingress because no other namespace claims it")
 		}
 	}
@@ -105,7 +106,7 @@ func (o *problemReporter) emitNextEvent() <-chan time.Time {
 	if next != nil {
 		next.sent = time.Now()
 		o.lastEvent[nextKey.Namespace] = time.Now()
-		o.events.Event(next.object, corev1.EventTypeWarning, string(nextKey.Reason), nextKey.Message)
+		o.events.Event(next.object, corev1.EventTypeWarning, string(nextKey.Reason), nextKey.Text())
 	}
 	switch {
 	case waiting:

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 )
 
 const nginxPrefix = "nginx.ingress.kubernetes.io/"
@@ -118,7 +118,7 @@ var (
 		{"haproxy-ingress.github.io/auth-tls-secret", []string{victimNamespace + "/tls"}},
 		{"traefik.ingress.kubernetes.io/router.entrypoints", []string{"web", "websecure", "internal"}},
 		{"kubernetes.io/ingress.class", []string{class}},
-		{ingress.AnnotationWaiver, []string{"*", nginxPrefix + "auth-url," + nginxPrefix + "server-snippet", nginxPrefix + "allowlist-source-range"}},
+		{parse.AnnotationWaiver, []string{"*", nginxPrefix + "auth-url," + nginxPrefix + "server-snippet", nginxPrefix + "allowlist-source-range"}},
 	}
 )
 

@@ -212,20 +212,22 @@ func (h hostile) crowd() *networkingv1.Ingress {
 	return i
 }
 
-// revisions returns the Ingress as accepted, as omitted, or as a quarantined edit with an earlier revision.
+// revisions returns the Ingress as rendered, as pending, or as a pending edit with an earlier revision.
 func (h hostile) revisions(i *networkingv1.Ingress) (out []*unstructured.Unstructured) {
 	switch h.IntN(8) {
 	case 0:
 		i.Labels = map[string]string{quarantineLabel: "omitted"}
 	case 1, 2:
-		// The earlier revision may have taken hosts from the victim, who must get them back.
 		accepted := i.DeepCopy()
 		other := h.ingress(i.Name)
-		accepted.Spec.Rules = slices.Concat(i.Spec.Rules[:h.IntN(len(i.Spec.Rules)+1)], other.Spec.Rules, []networkingv1.IngressRule{h.rule(h.oneOf(victimHosts))})
+		accepted.Spec.Rules = slices.Concat(i.Spec.Rules[:h.IntN(len(i.Spec.Rules)+1)], other.Spec.Rules)
 		accepted.Spec.TLS = append(accepted.Spec.TLS, other.Spec.TLS...)
 		if h.IntN(2) == 0 {
 			accepted.Annotations = other.Annotations
 		}
+		// The earlier revision stays whole, so it must be too young to own the victim's hosts.
+		accepted.CreationTimestamp = h.created(false)
+		i.CreationTimestamp = accepted.CreationTimestamp
 		out = append(out, toUnstructured(accepted))
 		i.Labels = map[string]string{quarantineLabel: "rejected"}
 	}

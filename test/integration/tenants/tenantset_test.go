@@ -15,7 +15,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
@@ -138,7 +138,7 @@ func (s *tenantSet) takenFromWildcard() (hosts []string) {
 	}
 	for _, i := range slices.Concat(s.output.Served, s.output.Unserved) {
 		for _, r := range i.Spec.Rules {
-			if host := ingress.RuleHost(r.Host); strings.HasSuffix(host, ".apps.victim.example") {
+			if host := parse.RuleHost(r.Host); strings.HasSuffix(host, ".apps.victim.example") {
 				hosts = append(hosts, host)
 			}
 		}
@@ -156,7 +156,7 @@ func (s *tenantSet) checkKeys() {
 		}
 	}
 	for where, text := range readable {
-		if !strings.HasPrefix(where, ingress.SecretDir) && strings.Contains(text, passwordHash) {
+		if !strings.HasPrefix(where, "secrets/") && strings.Contains(text, passwordHash) {
 			s.failure = where + " leaks a password hash"
 		}
 	}

@@ -1,0 +1,247 @@
+package admit
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+)
+
+// DefaultStoredBytes is the size limit of a checkpoint, for callers that cannot ask package publish.
+const DefaultStoredBytes = 1_286_480
+
+// Each kind of change may fill the fleet to its own mark, so that none takes the room of the next.
+const (
+	// routeMark is for new routes, and editMark for edits that add none. Both are lower by largeMargin for a
+	// namespace that has more than largeShare of the fleet.
+	routeMark   = 0.95
+	editMark    = 0.97
+	largeMargin = 0.015
+	largeShare  = 0.05
+	// challengeMark is for ACME challenges. The first one of each namespace may use all the rest.
+	challengeMark = 0.985
+	// maxChallengeShare keeps a large edit from passing as a challenge.
+	maxChallengeShare = 0.002
+	// maxChallenges is how many challenges a namespace may have beyond its limit and its mark.
+	maxChallenges = 16
+)
+
+// Usage is what the Ingresses of a fleet are charged for.
+type Usage struct {
+	parse.Size
+	Namespaces map[string]parse.Size
+}
+
+// Share returns how full the fleet is by its nearest limit, where 1 is full. storedLimit is in bytes. The result
+// includes the template, and a reserve for the hosts and closed paths of pending revisions.
+func (u *Usage) Share(storedLimit int) float64 {
+	const templateBytes, pendingFraction = 32 << 10, 20
+	return shareOf(u.Plus(1, parse.Size{StoredBytes: templateBytes + storedLimit/pendingFraction, PlanBytes: 512 << 10, Files: 64}), storedLimit)
+}
+
+func shareOf(s parse.Size, storedLimit int) float64 {
+	return max(float64(s.StoredBytes)/float64(storedLimit), float64(s.PlanBytes)/api.MaxPlanBytes, float64(s.Files)/api.MaxFiles)
+}
+
+// LargestNamespace returns the namespace that takes the most room, or "".
+func (u *Usage) LargestNamespace(storedLimit int) (largest string) {
+	for _, namespace := range slices.Sorted(maps.Keys(u.Namespaces)) {
+		if shareOf(u.Namespaces[namespace], storedLimit) > shareOf(u.Namespaces[largest], storedLimit) {
+			largest = namespace
+		}
+	}
+
+	return largest
+}
+
+// Ledger counts what Ingresses and their Secrets can add to an output, and admits changes while there is room.
+type Ledger struct {
+	Usage
+	secretBytes map[model.Object]int
+	// uses counts the Ingresses that need each file.
+	uses map[fileUse]int
+	// challenges and ingresses are keyed by namespace.
+	challenges map[string]int
+	ingresses  map[string][]*parse.Ingress
+}
+
+type fileUse struct {
+	namespace string
+	parse.SecretUse
+}
+
+// NewLedger counts the Ingresses that keep their place, whatever the limits are. It takes over secretBytes, which has the
+// size of the data of each Secret.
+func NewLedger(base []*parse.Ingress, secretBytes map[model.Object]int) *Ledger {
+	l := &Ledger{
+		Usage: Usage{Namespaces: map[string]parse.Size{}}, secretBytes: secretBytes,
+		uses: make(map[fileUse]int, len(base)), challenges: map[string]int{}, ingresses: map[string][]*parse.Ingress{},
+	}
+
+	for _, i := range base {
+		l.replace(nil, i)
+	}
+	return l
+}
+
+func (l *Ledger) charge(namespace string, times int, size parse.Size) {
+	l.Size = l.Plus(times, size)
+	l.Namespaces[namespace] = l.Namespaces[namespace].Plus(times, size)
+}
+
+// replace swaps two revisions, either of which may be nil.
+func (l *Ledger) replace(before, after *parse.Ingress) {
+	if before != nil {
+		l.ingresses[before.Namespace] = slices.DeleteFunc(l.ingresses[before.Namespace], func(i *parse.Ingress) bool { return i == before })
+		l.count(before, -1)
+	}
+
+	if after != nil {
+		l.count(after, 1)
+		l.ingresses[after.Namespace] = append(l.ingresses[after.Namespace], after)
+	}
+
+}
+
+func (l *Ledger) count(i *parse.Ingress, sign int) {
+	if len(l.ingresses[i.Namespace]) == 0 {
+		// The name is stored in the plan, in the configuration and in the list of files. Its repetitions compress.
+		l.charge(i.Namespace, sign, parse.Size{StoredBytes: 24 + 4*len(i.Namespace)})
+	}
+	l.charge(i.Namespace, sign, i.Cost.Size)
+	l.challenges[i.Namespace] += sign * len(i.Cost.Challenges)
+	for _, secret := range i.Cost.Secrets {
+		use := fileUse{i.Namespace, secret}
+		users := l.uses[use]
+		l.uses[use] = users + sign
+		if users == 0 || users+sign == 0 {
+			l.charge(i.Namespace, sign, secret.Size(l.secretBytes[secret.Object]))
+		}
+	}
+
+}
+
+func (l *Ledger) resize(secret model.Object, bytes int) {
+	before := l.secretBytes[secret]
+	l.secretBytes[secret] = bytes
+	if probe := (parse.SecretUse{}); probe.Size(before) == probe.Size(bytes) {
+		return
+	}
+	for use, users := range l.uses {
+		if use.Object == secret && users > 0 {
+			l.charge(use.namespace, 1, use.Size(bytes).Plus(-1, use.Size(before)))
+		}
+	}
+
+}
+
+// Room has the limits for one change. Routes is that of its namespace, and zero means none.
+type Room struct{ Routes, StoredBytes int }
+
+// AdmitSecret counts a new size of a Secret, or explains to its owner why there is no room.
+func (l *Ledger) AdmitSecret(secret model.Object, bytes int, room Room) error {
+	before := l.secretBytes[secret]
+	routes := l.Routes
+	l.resize(secret, bytes)
+	if l.Routes <= routes {
+		return nil
+	}
+	err := l.checkGrowth(secret, parse.SecretUse{}.Size(bytes).Routes, room)
+	if err != nil {
+		l.resize(secret, before)
+	}
+	return err
+}
+
+// AdmitIngress counts a new revision, or explains to its owner why there is no room. before may be nil.
+func (l *Ledger) AdmitIngress(before, after *parse.Ingress, room Room) (err error) {
+	var earlier parse.Cost
+	if before != nil {
+		earlier = before.Cost
+	}
+	size := l.Size
+	l.replace(before, after)
+	growth := l.Plus(-1, size)
+	// lasting includes the Secrets, but not the challenges.
+	lasting := growth.Routes - (after.Cost.Routes - after.Cost.Lasting) + (earlier.Routes - earlier.Lasting)
+	switch {
+	case lasting > 0, growth.Routes > 0 && !l.isRenewal(after):
+		err = l.checkGrowth(after.Object, after.Cost.Routes, room)
+	case shareOf(growth, room.StoredBytes) <= 0:
+	case len(after.Cost.Challenges) <= len(earlier.Challenges), shareOf(growth, DefaultStoredBytes) > maxChallengeShare*float64(len(after.Cost.Challenges)):
+		err = l.checkMark(after.Object, "edits", editMark, room)
+	case l.challenges[after.Namespace] > 1:
+		err = l.checkMark(after.Object, "further ACME challenges", challengeMark, room)
+	default:
+		err = l.checkMark(after.Object, "ACME challenges", 1, room)
+	}
+
+	if err != nil {
+		l.replace(after, before)
+	}
+	return err
+}
+
+// AdmitServed is AdmitIngress for an Ingress whose served revision is unknown. It keeps its place under a lowered limit,
+// unless it exceeds that limit alone.
+func (l *Ledger) AdmitServed(i *parse.Ingress, room Room) error {
+	l.replace(nil, i)
+	err := l.checkMark(i.Object, "served routes", 1, room)
+	if room.Routes > 0 && i.Cost.Lasting > room.Routes {
+		err = l.checkGrowth(i.Object, i.Cost.Routes, room)
+	}
+	if err != nil {
+		l.replace(i, nil)
+	}
+	return err
+}
+
+// isRenewal reports whether the namespace has few challenges, and names their hosts apart from them. A certificate
+// can have names without a rule.
+func (l *Ledger) isRenewal(i *parse.Ingress) bool {
+	if l.challenges[i.Namespace] > maxChallenges {
+		return false
+	}
+	named := sets.New[string]()
+	for _, other := range l.ingresses[i.Namespace] {
+		for c := range other.Claims {
+			if !c.IsChallenge() {
+				named.Insert(c.Host)
+			}
+		}
+
+		for _, entry := range other.TLS {
+			for _, name := range entry.Names {
+				named.Insert(name.Host)
+			}
+		}
+
+	}
+
+	return !slices.ContainsFunc(i.Cost.Challenges, func(host string) bool { return !named.HasAny(host, model.WildcardOf(host)) })
+}
+
+func (l *Ledger) checkGrowth(o model.Object, routes int, room Room) error {
+	own := l.Namespaces[o.Namespace]
+	if room.Routes > 0 && own.Routes > room.Routes {
+		return fmt.Errorf("namespace %s would exceed its limit of %d routes, and this %s counts as %d; delete unused routes, or ask the operator to raise namespaceLimits",
+			o.Namespace, room.Routes, o.Kind, routes)
+	}
+
+	return l.checkMark(o, "new routes", routeMark, room)
+}
+
+func (l *Ledger) checkMark(o model.Object, what string, mark float64, room Room) error {
+	if mark <= editMark && shareOf(l.Namespaces[o.Namespace], room.StoredBytes) > largeShare {
+		mark -= largeMargin
+	}
+	if l.Share(room.StoredBytes) <= mark {
+		return nil
+	}
+	return fmt.Errorf("the fleet is full: %s of namespace %s may fill it to %.3g%%; delete unused routes, or ask the operator for the class of another fleet", what, o.Namespace, 100*mark)
+}

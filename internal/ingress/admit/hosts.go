@@ -1,0 +1,222 @@
+package admit
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+)
+
+// These limits bound the hosts that only pending revisions name. Those may have been refused for their size, and must
+// not fill the fleet. A host beyond the limits on bytes keeps its owner, but is routed as if no Ingress named it.
+const (
+	maxPendingRules              = 1000
+	maxPendingHostBytes          = 16 << 10
+	maxNamespacePendingHostBytes = 4 << 10
+)
+
+// Hosts knows the owners of hosts. A host belongs to the namespace of the oldest Ingress that has a rule for it, or to
+// the owner of its wildcard if there is none. Options.HostOwners overrides both.
+type Hosts struct {
+	options *parse.Options
+	oldest  map[string]*Ingress
+	sites   map[string]*model.Site
+	ordered []*model.Site
+	// below has the sites that match each wildcard: the pinned ones, and then the oldest first.
+	below map[string][]string
+	owned map[model.NamespaceHost][]string
+	// pendingBytes is keyed by namespace.
+	pendingBytes    map[string]int
+	allPendingBytes int
+}
+
+// AssignHosts gives each host an owner, and sets the admitted claims of each served Ingress.
+func AssignHosts(ingresses []*Ingress, options *parse.Options, problems model.Problems) *Hosts {
+	h := &Hosts{
+		options: options, oldest: make(map[string]*Ingress, len(ingresses)), sites: make(map[string]*model.Site, len(ingresses)),
+		below: map[string][]string{}, owned: map[model.NamespaceHost][]string{}, pendingBytes: map[string]int{},
+	}
+
+	h.addSite(model.AnyHost)
+	for _, host := range slices.Sorted(maps.Keys(options.HostOwners)) {
+		h.addSite(host)
+	}
+	for _, i := range ingresses {
+		h.claim(i, i.Ingress)
+	}
+	// Pending edits come last, so that they take no host that is being served.
+	for _, i := range ingresses {
+		if i.Served && i.Pending != nil {
+			h.claim(i, i.Pending)
+		}
+	}
+
+	for _, i := range ingresses {
+		if i.Served {
+			h.admitClaims(i, problems)
+		}
+	}
+
+	return h
+}
+
+func (h *Hosts) claim(i *Ingress, revision *parse.Ingress) {
+	isPending := revision == i.Pending
+	for at, rule := range revision.Rules {
+		if isPending && at == maxPendingRules {
+			return
+		}
+		if rule.Host == "" || rule.Host == model.AnyHost {
+			continue
+		}
+		if isPending && i.Served && h.OwnerOf(rule.Host) == i.Namespace && !revision.Protects() {
+			continue // the namespace's wildcard may keep serving the host
+		}
+
+		if h.oldest[rule.Host] == nil {
+			h.oldest[rule.Host] = i
+		}
+		if h.sites[rule.Host] == nil && h.MayUse(i.Namespace, rule.Host) && (!isPending || h.reserve(i.Namespace, rule.Host)) {
+			h.addSite(rule.Host)
+		}
+	}
+
+}
+
+func (h *Hosts) reserve(namespace, host string) bool {
+	if h.pendingBytes[namespace]+len(host) > maxNamespacePendingHostBytes || h.allPendingBytes+len(host) > maxPendingHostBytes {
+		return false
+	}
+	h.pendingBytes[namespace] += len(host)
+	h.allPendingBytes += len(host)
+	return true
+}
+
+func (h *Hosts) addSite(host string) *model.Site {
+	if site := h.sites[host]; site != nil {
+		return site
+	}
+	site := &model.Site{Host: host, Owner: h.OwnerOf(host), Shared: h.options.IsShared(host)}
+	h.sites[host] = site
+	h.ordered = append(h.ordered, site)
+	if wildcard := model.WildcardOf(host); wildcard != host {
+		h.below[wildcard] = append(h.below[wildcard], host)
+		key := model.NamespaceHost{Namespace: site.Owner, Host: wildcard}
+		h.owned[key] = append(h.owned[key], host)
+	}
+
+	return site
+}
+
+func (h *Hosts) admitClaims(i *Ingress, problems model.Problems) {
+	for _, rule := range i.Rules {
+		switch {
+		case rule.Host == "", rule.Implicit && len(rule.Claims) == 0:
+		case h.MayUse(i.Namespace, rule.Host):
+			i.HasHost = true
+			for at := range rule.Claims {
+				h.admitClaim(i, &rule.Claims[at], problems)
+			}
+		case rule.Host == model.AnyHost:
+			problems.Report(rule.From, model.ReasonHostMissing, "rules without a host are not allowed in namespace %s; set a host, or add the namespace to hostlessNamespaces", i.Namespace)
+		default:
+			problems.Add(h.Taken(rule.From, rule.Host))
+		}
+
+	}
+
+}
+
+func (h *Hosts) admitClaim(i *Ingress, c *parse.Claim, problems model.Problems) {
+	switch {
+	case c.Err != nil && !c.Listed:
+		problems.Report(c.From, model.ReasonPathUnsupported, "host %s: %v", c.Host, c.Err)
+	case c.Err != nil:
+		problems.Report(c.From, model.ReasonPathUnsupported, "host %s, path %s: %v", c.Host, model.Quote(c.Path.Declared), c.Err)
+	case c.Path.Kind != model.Expression && h.IsReserved(i.Namespace, c.Host, c.Path.Value):
+		problems.Report(c.From, model.ReasonHostTaken, "host %s, path %s: ACME challenge paths are reserved for namespace %s, which owns the shared host",
+			c.Host, model.Quote(c.Path.Declared), h.OwnerOf(c.Host))
+	default:
+		i.Admitted = append(i.Admitted, c)
+	}
+
+}
+
+// Taken returns the problem of a field that names another namespace's host.
+func (h *Hosts) Taken(from model.Origin, host string) model.Problem {
+	p := model.NewProblem(from, model.ReasonHostTaken, "host %s belongs to namespace %s, so this Ingress is ignored for that host", host, h.OwnerOf(host))
+	p.Host = host
+	return p
+}
+
+// OwnerOf returns the namespace that owns a host, or "".
+func (h *Hosts) OwnerOf(host string) string {
+	if site := h.sites[host]; site != nil {
+		return site.Owner
+	}
+	wildcard := model.WildcardOf(host)
+	if pinned := cmp.Or(h.options.HostOwners[host], h.options.HostOwners[wildcard]); pinned != "" {
+		return pinned
+	}
+	if i := cmp.Or(h.oldest[host], h.oldest[wildcard]); i != nil {
+		return i.Namespace
+	}
+	return ""
+}
+
+// MayUse reports whether a namespace may have paths on a host.
+func (h *Hosts) MayUse(namespace, host string) bool {
+	if host == model.AnyHost {
+		return h.options.AllowsHostless(namespace)
+	}
+	return h.OwnerOf(host) == namespace || h.options.IsShared(host)
+}
+
+// IsReserved reports whether a path is for ACME challenges, and the host belongs to another namespace.
+func (h *Hosts) IsReserved(namespace, host, path string) bool {
+	return strings.HasPrefix(path, urlpath.ACME) && host != model.AnyHost && h.OwnerOf(host) != namespace
+}
+
+// SiteFor returns the site that gets the requests for a host.
+func (h *Hosts) SiteFor(host string) *model.Site {
+	if site := h.sites[host]; site != nil {
+		return site
+	}
+	return cmp.Or(h.sites[model.WildcardOf(host)], h.sites[model.AnyHost])
+}
+
+// Sites returns all sites, oldest first.
+func (h *Hosts) Sites() []*model.Site { return h.ordered }
+
+// Below returns the hosts that match a wildcard and have a site, oldest first.
+func (h *Hosts) Below(wildcard string) []string { return h.below[wildcard] }
+
+// OwnedBelow is Below for the hosts of one namespace.
+func (h *Hosts) OwnedBelow(namespace, wildcard string) []string {
+	return h.owned[model.NamespaceHost{Namespace: namespace, Host: wildcard}]
+}
+
+// ReportWildcardExceptions tells the owner of a wildcard that other namespaces have taken hosts below it, unless the
+// operator has arranged that.
+func (h *Hosts) ReportWildcardExceptions(problems model.Problems) {
+	for _, wildcard := range slices.Sorted(maps.Keys(h.below)) {
+		i := h.oldest[wildcard]
+		if i == nil || !i.Served || h.options.HostOwners[wildcard] != "" {
+			continue
+		}
+		for _, host := range slices.Backward(h.below[wildcard]) {
+			if site := h.sites[host]; site.Owner != i.Namespace && h.options.HostOwners[host] == "" && !site.Shared {
+				problems.Add(model.NewProblem(i.At("spec.rules"), model.ReasonHostTaken,
+					"host %s does not get the requests for %s, which belongs to namespace %s; to reserve the domain, ask the operator to add the wildcard to hostOwners",
+					wildcard, host, site.Owner).AsDifference())
+			}
+
+		}
+
+	}
+
+}

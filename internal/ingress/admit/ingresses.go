@@ -1,0 +1,106 @@
+// Package admit decides between competitors: which revision of an Ingress counts, which namespace owns a host,
+// which Ingress gets a path, and which changes there is room for. The older Ingress wins.
+package admit
+
+import (
+	"reflect"
+	"slices"
+
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+)
+
+// Ingress is an Ingress of the fleet. Two revisions are never merged.
+type Ingress struct {
+	// Ingress is the served revision or, if there is none, the same as Pending.
+	*parse.Ingress
+	Served bool
+	// Pending is the newest revision, unless that is served. It can reserve hosts and close paths, but serves nothing.
+	// Held is true if it failed, and false if it only waits for its turn.
+	Pending *parse.Ingress
+	Held    bool
+	// Withdrawn closes the served revision, because a held edit takes something away from it.
+	Withdrawn bool
+	// Rank is the index among all Ingresses, oldest first.
+	Rank int
+	// Admitted are the claims on hosts that the namespace may use. HasHost is true if there is such a host.
+	Admitted []*parse.Claim
+	HasHost  bool
+	// Aliases maps hosts to the names that redirect to them.
+	Aliases map[string]string
+}
+
+// Revisions returns the Ingresses for which inFleet is true, oldest first. It leaves out canaries, which would
+// otherwise take over a site as soon as they are the older Ingress.
+func Revisions(rendered, waiting, held []*parse.Ingress, inFleet func(*networkingv1.Ingress) bool, problems model.Problems) []*Ingress {
+	all := make([]*Ingress, 0, len(rendered))
+	served := make(map[model.Object]*Ingress, len(rendered))
+	for _, i := range rendered {
+		if !inFleet(i.Source) {
+			continue
+		}
+		problems.Add(i.Problems...)
+		if !i.Canary {
+			all = append(all, &Ingress{Ingress: i, Served: true})
+			served[i.Object] = all[len(all)-1]
+		}
+
+	}
+
+	for at, newest := range slices.Concat(held, waiting) {
+		isHeld := at < len(held)
+		stays := inFleet(newest.Source) && !newest.Canary
+		i := served[newest.Object]
+		if i == nil {
+			if stays {
+				all = append(all, &Ingress{Ingress: newest, Pending: newest, Held: isHeld})
+			}
+			continue
+		}
+
+		if stays {
+			i.Pending = newest
+		}
+		i.Held = isHeld
+		i.Withdrawn = isHeld && (!stays || removesPath(i.Ingress, newest) || changesProtection(i.Ingress, newest))
+		if i.Withdrawn {
+			problems.Report(i.Origin, model.ReasonAccessRuleRejected,
+				"requests get 403 because the newest revision is held, and removes a path or adds or changes an access rule; see the ChangeHeld event")
+		}
+
+	}
+
+	slices.SortFunc(all, func(a, b *Ingress) int { return parse.ByAge(a.Source, b.Source) })
+	for rank, i := range all {
+		i.Rank = rank
+	}
+	return all
+}
+
+// removesPath reports whether an edit removes or narrows a path or a default backend.
+func removesPath(before, after *parse.Ingress) bool {
+	remaining := map[model.Key]model.Widening{}
+	for c := range after.Claims {
+		if c.Err == nil {
+			remaining[c.Key()] = max(remaining[c.Key()], c.Path.Widening)
+		}
+	}
+
+	for c := range before.Claims {
+		if widening, remains := remaining[c.Key()]; c.Err == nil && (!remains || widening < c.Path.Widening) {
+			return true
+		}
+	}
+
+	return false
+}
+
+// changesProtection is false for an edit that only lifts protections, because the served revision is then stricter.
+func changesProtection(before, after *parse.Ingress) bool {
+	return after.Closed || differs(before.Sources, after.Sources) || differs(before.Limits, after.Limits) ||
+		differs(before.Auth, after.Auth) || differs(before.Client, after.Client)
+}
+
+func differs[T any](before, after *T) bool { return after != nil && !reflect.DeepEqual(before, after) }

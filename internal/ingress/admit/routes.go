@@ -1,0 +1,125 @@
+package admit
+
+import (
+	"net/netip"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+)
+
+// maxHostSteps bounds the backtracking for one request among the expressions of one namespace on one host. Each
+// expression counts as at least minExpressionSteps, which bounds their number.
+const (
+	maxHostSteps       = 1_000_000
+	minExpressionSteps = 2000
+)
+
+// PlaceRoutes adds the first of the routes with each key to its site. A route without an action takes no path.
+func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
+	placed := make(map[model.Key]*model.Route, len(routes))
+	steps := map[model.NamespaceHost]int{}
+	for _, r := range routes {
+		site := h.sites[r.Host]
+		first := placed[r.Key()]
+		isForeignFallback := r.Path.Kind == model.Fallback && r.Host != model.AnyHost && site.Owner != r.From.Namespace
+		if isForeignFallback || first != nil && conflict(first, r) {
+			problems.Add(PathTaken(r, first))
+			continue
+		}
+
+		if first != nil || r.Action.Kind == "" {
+			continue
+		}
+		if e := r.Path.Expression; e != nil {
+			owner := model.NamespaceHost{Namespace: r.From.Namespace, Host: r.Host}
+			total := steps[owner] + max(e.Steps, minExpressionSteps)
+			if total > maxHostSteps {
+				problems.Report(r.From, model.ReasonPathUnsupported, "host %s, path %s: the regular expressions of this host take too long to match; use fewer or simpler ones",
+					r.Host, model.Quote(r.Path.Declared))
+				continue
+			}
+
+			steps[owner] = total
+		}
+
+		placed[r.Key()] = r
+		site.Routes = append(site.Routes, r)
+	}
+
+	for _, site := range h.sites {
+		widen(site)
+	}
+}
+
+// PathTaken returns the problem of a route that loses to another one.
+func PathTaken(loser, winner *model.Route) model.Problem {
+	if loser.Path.Kind == model.Fallback {
+		return model.NewProblem(loser.From, model.ReasonPathTaken, "host %s: defaultBackend is ignored because the host already has one or belongs to another namespace", loser.Host)
+	}
+
+	return model.NewProblem(loser.From, model.ReasonPathTaken, "host %s, path %s: already used by %s", loser.Host, model.Quote(loser.Path.Declared), winner.From.Object)
+}
+
+// conflict reports whether two routes with the same key may treat requests differently.
+func conflict(a, b *model.Route) bool {
+	return rows.BackendOf(a) != rows.BackendOf(b) || a.From.Object != b.From.Object && (a.IsClosed() || rows.HasSettings(a) || rows.HasSettings(b))
+}
+
+// widen lets paths match as string prefixes, unless they could take requests from another namespace.
+func widen(site *model.Site) {
+	if site.Shared || site.Host == model.AnyHost {
+		return
+	}
+	needed := model.WidenAlways
+	if site.HasExpressions() {
+		needed = model.WidenBesideExpressions
+	}
+	for _, r := range site.Routes {
+		r.Path.Widened = r.Path.Widening >= needed
+	}
+}
+
+// AddAliases adds the sites that redirect from or to "www.". They get only names that no rule has claimed. They have no
+// protections, because a redirect reveals only the name of the host.
+func (h *Hosts) AddAliases(ingresses []*Ingress, problems model.Problems) {
+	for _, i := range ingresses {
+		if !i.Served || !i.RedirectsWWW {
+			continue
+		}
+		i.Aliases = map[string]string{}
+		from := i.At(parse.AnnotationsField)
+		for _, rule := range i.Rules {
+			alias := wwwAliasOf(rule.Host)
+			switch owner := h.OwnerOf(alias); {
+			case alias == "" || h.OwnerOf(rule.Host) != i.Namespace:
+			case owner != "" && owner != i.Namespace:
+				problems.Report(from, model.ReasonAnnotationNotApplied, "from-to-www-redirect has no effect for %s, which belongs to namespace %s", alias, owner)
+			case h.oldest[alias] == nil || h.oldest[alias].Namespace != i.Namespace && !h.options.IsShared(alias):
+				i.Aliases[rule.Host] = alias
+				h.oldest[alias] = i
+				site := h.addSite(alias)
+				site.Routes = append(site.Routes, &model.Route{
+					From: from, Host: alias, Path: model.Path{Kind: model.Fallback, Value: "/"}, Rank: i.Rank,
+					Action: model.Action{Kind: model.Redirect, Backend: rows.RedirectBackend(i.Namespace), ToHost: rule.Host},
+				})
+			}
+
+		}
+
+	}
+
+}
+
+// wwwAliasOf returns host with "www." added or removed, or "" if that is not a name that an Ingress could have.
+func wwwAliasOf(host string) string {
+	alias, hasWWW := strings.CutPrefix(host, "www.")
+	if !hasWWW {
+		alias = "www." + host
+	}
+	if _, err := netip.ParseAddr(alias); err == nil || host == "" {
+		return ""
+	}
+	return parse.RuleHost(alias)
+}

@@ -1,0 +1,113 @@
+package ingress
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/admit"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
+)
+
+// Changes says how the Objects of an Input differ from the base, which keeps its place.
+type Changes struct {
+	// Changed names the Ingresses and Secrets that were created or edited. Before has their revisions in the base.
+	Changed sets.Set[model.Object]
+	Before  Objects
+	// IsServed reports whether the fleet serves an Ingress that the base lacks. It may be nil.
+	IsServed func(model.Object) bool
+}
+
+// Admit returns an outcome for each change for which there is no room. It renders nothing. storedLimit is the size limit
+// of a checkpoint in bytes. Ingresses that are served go first, and then the oldest.
+func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []model.Outcome) {
+	inFleet := d.membership(in)
+	before := map[model.Object]*parse.Ingress{}
+	for _, source := range changes.Before.Ingresses {
+		if inFleet(source) {
+			i := parse.NewIngress(source, &d.Options)
+			before[i.Object] = i
+		}
+
+	}
+
+	var base, changed []*parse.Ingress
+	for _, i := range d.parseAll(in.Ingresses, inFleet) {
+		if !changes.Changed.Has(i.Object) {
+			base = append(base, i)
+			continue
+		}
+
+		changed = append(changed, i)
+		if earlier := before[i.Object]; earlier != nil {
+			base = append(base, earlier)
+		}
+	}
+
+	sizes := secretSizes(in.Secrets)
+	maps.DeleteFunc(sizes, func(o model.Object, _ int) bool { return changes.Changed.Has(o) })
+	maps.Copy(sizes, secretSizes(changes.Before.Secrets))
+	ledger := admit.NewLedger(base, sizes)
+
+	roomFor := func(o model.Object) admit.Room {
+		return admit.Room{Routes: d.Options.LimitsOf(o.Namespace).Routes, StoredBytes: storedLimit}
+	}
+	record := func(from model.Origin, err error) {
+		if err != nil {
+			refused = append(refused, model.Outcome{From: from, State: model.OverCapacity, Problems: []model.Problem{model.NewProblem(from, model.ReasonCapacityExceeded, "%v", err)}})
+		}
+
+	}
+
+	resized := slices.DeleteFunc(slices.Clone(in.Secrets), func(s *secrets.Secret) bool { return !changes.Changed.Has(s.Object) })
+	slices.SortFunc(resized, func(a, b *secrets.Secret) int { return cmp.Or(a.Bytes-b.Bytes, a.Compare(b.Object)) })
+	for _, s := range resized {
+		record(model.Origin{Object: s.Object}, ledger.AdmitSecret(s.Object, s.Bytes, roomFor(s.Object)))
+	}
+
+	// Edits that shrink make room for the others, and new challenges need the hosts of the others.
+	const shrinking, served, other, challenge = 0, 1, 2, 3
+	turn := func(i *parse.Ingress) int {
+		switch earlier := before[i.Object]; {
+		case earlier != nil && i.Cost.Routes < earlier.Cost.Routes:
+			return shrinking
+		case earlier == nil && changes.IsServed != nil && changes.IsServed(i.Object):
+			return served
+		case i.Cost.Lasting == 0:
+			return challenge
+		}
+
+		return other
+	}
+
+	slices.SortFunc(changed, func(a, b *parse.Ingress) int { return cmp.Or(turn(a)-turn(b), parse.ByAge(a.Source, b.Source)) })
+	for _, i := range changed {
+		if turn(i) == served {
+			record(i.Origin, ledger.AdmitServed(i, roomFor(i.Object)))
+		} else {
+			record(i.Origin, ledger.AdmitIngress(before[i.Object], i, roomFor(i.Object)))
+		}
+
+	}
+
+	if len(refused) > 0 {
+		// No decision follows that would drop these revisions.
+		for _, i := range changed {
+			delete(d.parsed, i.Source)
+		}
+	}
+
+	return refused
+}
+
+func secretSizes(all []*secrets.Secret) map[model.Object]int {
+	sizes := make(map[model.Object]int, len(all))
+	for _, s := range all {
+		sizes[s.Object] = s.Bytes
+	}
+	return sizes
+}

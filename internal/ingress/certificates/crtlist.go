@@ -1,0 +1,190 @@
+package certificates
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
+)
+
+// Dir is the directory of an output's certificate files.
+const Dir = "ssl/"
+
+// Certificate is a TLS Secret together with the hosts that it is served for.
+type Certificate struct {
+	File   string
+	Secret model.Object
+	*secrets.KeyPair
+	// Hosts are the hosts that the certificate is served for.
+	Hosts []string
+	// Filters has the SNI filters for each of the certificate's crt-list lines: Hosts, plus
+	// "!host" for each host that matches one of its wildcards but belongs to another namespace.
+	Filters []string
+	// ClientCA is nil unless the hosts ask for client certificates.
+	ClientCA *secrets.ClientCA `json:"-"`
+}
+
+// String returns the certificate's crt-list lines.
+func (c Certificate) String() string {
+	file := Dir + c.File + " " + c.ClientCA.Options()
+	return file + strings.Join(c.Filters, "\n"+file)
+}
+
+// defaultFile is the file name of the default certificate. It cannot collide with a Secret's file,
+// because no namespace starts with an underscore.
+const (
+	defaultStem = "_default"
+	defaultFile = defaultStem + ".pem"
+)
+
+// maxFilterBytes keeps a crt-list line within HAProxy's limits of 2,048 words and 16 KiB,
+// including the file name.
+const maxFilterBytes = 10000
+
+// defaultFilter is the only filter of the default certificate's first line. That line must not
+// change with the certificate's hosts, because HAProxy cannot replace it without a reload. No
+// Ingress can claim the name, because a host cannot contain an underscore.
+const defaultFilter = "default_certificate.invalid"
+
+// addFilter appends an SNI filter to the last crt-list line if it fits, because HAProxy keeps a
+// copy of the certificate for each line.
+func (c *Certificate) addFilter(words string) {
+	last := len(c.Filters) - 1
+	if last < 0 || c.Filters[last] == defaultFilter || len(c.Filters[last])+len(words) > maxFilterBytes {
+		c.Filters = append(c.Filters, words)
+		return
+	}
+	c.Filters[last] += " " + words
+}
+
+// sniFilter returns host, followed by a negative filter for each matching host that must not get the certificate.
+// HAProxy applies negative filters only within one line, so hosts are left out beyond maxFilterBytes, first those of the
+// namespace that has the most.
+// Dropping the line instead would let any tenant take a wildcard's certificate away.
+func (d *chooser) sniFilter(host string, c candidate, chosen map[string][]candidate) string {
+	var urgent, foreign []string
+	for _, below := range d.Hosts.Below(host) {
+		// HAProxy looks for each key type separately, so a wildcard's ECDSA certificate beats an exact RSA one.
+		hasType := slices.ContainsFunc(chosen[below], func(own candidate) bool { return own.pair.Algorithm == c.pair.Algorithm })
+		if !hasType && (len(chosen[below]) > 0 || d.ClientCAs[host] != nil) {
+			urgent = append(urgent, below)
+		} else if d.Hosts.OwnerOf(below) != d.Hosts.OwnerOf(host) {
+			foreign = append(foreign, below)
+		}
+	}
+	excluded := slices.Concat(urgent, foreign)
+	// offset is the position of a host's filter among those of its namespace, in bytes.
+	offset := map[string]int{}
+	used := map[string]int{}
+	for _, below := range excluded {
+		owner := d.Hosts.OwnerOf(below)
+		offset[below] = used[owner]
+		used[owner] += len(" !") + len(below)
+	}
+	slices.SortStableFunc(excluded, func(a, b string) int { return cmp.Compare(offset[a], offset[b]) })
+	var out strings.Builder
+	out.WriteString(host)
+	for _, below := range excluded {
+		if out.Len()+len(" !")+len(below) <= maxFilterBytes {
+			out.WriteString(" !" + below)
+		}
+	}
+	return out.String()
+}
+
+// groupByCertificate sets Result.Certificates and Result.ServedCertificates. The default
+// certificate comes first, because HAProxy uses the first entry as its default. It may have no hosts.
+func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback candidate) {
+	// A candidate has one file for each client CA of its hosts.
+	groups := map[candidate][]*Certificate{}
+	var order []candidate
+	add := func(c candidate, host, filter string) {
+		if groups[c] == nil {
+			order = append(order, c)
+		}
+		ca := d.ClientCAs[host]
+		at := slices.IndexFunc(groups[c], func(file *Certificate) bool { return file.ClientCA.Equal(ca) })
+		if at < 0 {
+			at = len(groups[c])
+			groups[c] = append(groups[c], &Certificate{Secret: c.secret.Object, KeyPair: c.pair, ClientCA: ca})
+		}
+		certificate := groups[c][at]
+		if host != "" {
+			certificate.Hosts = append(certificate.Hosts, host)
+		}
+		certificate.addFilter(filter)
+		if c.kept != nil {
+			d.reportKept(c, host)
+		}
+	}
+	if fallback.pair != nil {
+		// Without a filter, HAProxy would serve the default certificate for every name that the certificate contains.
+		add(fallback, "", defaultFilter)
+	}
+	for _, host := range slices.Sorted(maps.Keys(chosen)) {
+		for _, c := range chosen[host] {
+			add(c, host, d.sniFilter(host, c, chosen))
+		}
+	}
+
+	suffixed := suffixedFiles(order, fallback)
+	served := &servedCertificates{byHost: make(map[string][]*certificateFile, len(chosen))}
+	d.result.Certificates = make([]Certificate, 0, len(order))
+	for _, c := range order {
+		hasSuffix := suffixed[c]
+		pair := c.pair
+		name := c.fileStem() + ".pem"
+		if hasSuffix {
+			name = c.fileStem() + fileSuffix(pair.PEM)
+		}
+		file := &certificateFile{pair: func() *secrets.KeyPair { return pair }, isDefault: c.isDefault, suffixed: func() bool { return hasSuffix }}
+		if c == fallback {
+			served.fallback = file
+		}
+		for _, certificate := range groups[c] {
+			certificate.File = certificate.ClientCA.CertificateFile(name)
+			d.result.Certificates = append(d.result.Certificates, *certificate)
+			for _, host := range certificate.Hosts {
+				if !c.isDefault || pair.Covers(host) {
+					served.byHost[host] = append(served.byHost[host], file)
+				}
+			}
+		}
+	}
+	d.result.ServedCertificates = Served{served}
+	sortKey := func(c Certificate) string { return strings.TrimPrefix(c.File, defaultFile) }
+	slices.SortFunc(d.result.Certificates, func(a, b Certificate) int { return cmp.Compare(sortKey(a), sortKey(b)) })
+}
+
+func (c candidate) fileStem() string {
+	if c.isDefault {
+		return defaultStem
+	}
+	return c.secret.FileStem()
+}
+
+// suffixedFiles returns the certificates that cannot have their Secret's plain file name. A kept certificate stays
+// in its file, so that its hosts are not affected while the agent updates the others.
+func suffixedFiles(all []candidate, fallback candidate) map[candidate]bool {
+	type stem struct {
+		secret    *secrets.Secret
+		isDefault bool
+	}
+	suffixed := map[candidate]bool{}
+	taken := map[stem]bool{{fallback.secret, true}: true}
+	for _, c := range all {
+		if key := (stem{c.secret, c.isDefault}); c.kept != nil && c != fallback {
+			suffixed[c] = taken[key] || c.kept.suffixed()
+			taken[key] = taken[key] || !suffixed[c]
+		}
+	}
+	for _, c := range all {
+		if c.kept == nil && c != fallback && taken[stem{c.secret, c.isDefault}] {
+			suffixed[c] = true
+		}
+	}
+	return suffixed
+}

@@ -1,0 +1,120 @@
+package certificates
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
+)
+
+// candidate is a certificate that a host can get. Equal candidates share a file.
+type candidate struct {
+	secret    *secrets.Secret
+	pair      *secrets.KeyPair
+	isDefault bool
+	// kept is the served file, if pair is not the Secret's current content.
+	kept *certificateFile
+}
+
+// candidateFor returns the certificate that a Secret provides for host: the served one if the Secret's content is
+// unusable for the host, and otherwise that content. Its pair is nil if there is neither. An empty host stands for
+// clients whose SNI matches no certificate.
+func (d *chooser) candidateFor(secret *secrets.Secret, host string, isDefault bool) candidate {
+	if secret == nil {
+		return candidate{}
+	}
+	current := candidate{secret: secret, pair: secret.Pair, isDefault: isDefault}
+	matches := secret.Pair != nil && (host == "" || secret.Pair.Covers(host))
+	if matches && d.isValidNow(secret.Pair) {
+		return current
+	}
+	served := d.Served.orEmpty()
+	files := served.byHost[host]
+	if host == "" && served.fallback != nil {
+		files = []*certificateFile{served.fallback}
+	}
+	at := slices.IndexFunc(files, func(f *certificateFile) bool {
+		return f.isDefault == isDefault && f.pair() != nil && f.pair().SecretID == secret.ID
+	})
+	if at < 0 || matches && !d.isValidNow(files[at].pair()) {
+		return current
+	}
+	return candidate{secret: secret, pair: files[at].pair(), isDefault: isDefault, kept: files[at]}
+}
+
+// reportKept records that host keeps an earlier certificate. Only the first host of a Secret is named.
+func (d *chooser) reportKept(c candidate, host string) {
+	r := &d.result
+	current := c.secret.Pair
+	var cause string
+	switch {
+	case current == nil:
+		cause = c.secret.InvalidReason
+	case host != "" && !current.Covers(host):
+		cause = "has a certificate that is not valid for host " + host
+	case d.Now.Before(current.NotBefore):
+		cause = "has a certificate that is not valid before " + current.NotBefore.UTC().Format(time.RFC3339)
+		r.renderAgainBy(current.NotBefore)
+		r.renderAgainBy(c.pair.NotAfter.Add(time.Second))
+	default:
+		cause = "has a certificate that expired at " + current.NotAfter.UTC().Format(time.RFC3339)
+		r.renderAgainBy(c.pair.NotAfter.Add(time.Second))
+	}
+	if _, reported := r.KeptCertificates[c.secret.Object]; !reported {
+		r.KeptCertificates[c.secret.Object] = fmt.Sprintf("%s %s; its earlier certificate, which is valid until %s, is still served",
+			c.secret.Object, cause, c.pair.NotAfter.UTC().Format(time.RFC3339))
+	}
+}
+
+func (r *Result) renderAgainBy(t time.Time) {
+	if r.RenderAgainAt.IsZero() || t.Before(r.RenderAgainAt) {
+		r.RenderAgainAt = t
+	}
+}
+
+// reportHeldRenewals reports each TLS name whose certificate is not the newest content of its Secret. The site still
+// works, so its owner would otherwise notice only when the certificate expires.
+func (d *chooser) reportHeldRenewals(chosen map[string][]candidate) {
+	if c := d.fallback; c.pair != nil && c.isOutdated(d.Secrets.Held) {
+		d.reportHeldRenewal(model.Origin{Object: c.secret.Object}, c.secret.String(), c.pair)
+	}
+	for _, i := range d.Ingresses {
+		names := d.unlistedNames(i)
+		for _, entry := range i.TLS {
+			names = append(names, d.ownedNames(entry)...)
+		}
+		for _, name := range names {
+			for _, c := range chosen[name.Host] {
+				switch {
+				case !c.isOutdated(d.Secrets.Held) || !c.pair.Covers(name.Host):
+				case c.isDefault:
+					d.reportHeldRenewal(name.From, "the default certificate", c.pair)
+				default:
+					d.reportHeldRenewal(name.From, c.secret.String(), c.pair)
+				}
+
+			}
+
+		}
+
+	}
+
+}
+
+// isOutdated reports whether the newest revision of the candidate's Secret has other content. Either this package
+// has kept the served certificate, or the controller has replaced a held revision with an earlier one.
+func (c candidate) isOutdated(held map[model.Object]*secrets.Secret) bool {
+	if newest := held[c.secret.Object]; newest != nil {
+		return newest.Pair == nil || !bytes.Equal(newest.Pair.PEM, c.pair.PEM)
+	}
+	return c.kept != nil
+}
+
+// reportHeldRenewal uses a message that stays true after the expiry, because no render may happen at that time.
+func (d *chooser) reportHeldRenewal(subject model.Origin, source string, served *secrets.KeyPair) {
+	d.report(subject, model.ReasonRenewalHeld, "the newest content of %s is not in use; an earlier certificate with the expiry time %s is still served",
+		source, served.NotAfter.UTC().Format(time.RFC3339))
+}

@@ -1,0 +1,110 @@
+package ingress
+
+import (
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/ingress/resolve"
+)
+
+// MissingEntries returns, by the name of a list in the options, the entries that the operator would have to add for the
+// Ingresses of a namespace, or of all namespaces if it is empty.
+func (r *Result) MissingEntries(namespace string) map[string][]string {
+	missing := map[string][]string{}
+	addIf := func(condition bool, option, entry string) {
+		if condition {
+			missing[option] = append(missing[option], entry)
+		}
+	}
+
+	options := r.objects.Options
+	for _, i := range r.objects.Ingresses {
+		if namespace != "" && i.Namespace != namespace {
+			continue
+		}
+		for c := range i.Claims {
+			isRefused := c.Host != "" && !r.objects.Hosts.MayUse(i.Namespace, c.Host)
+			addIf(isRefused && c.Host == model.AnyHost, "hostlessNamespaces", i.Namespace)
+			addIf(isRefused && c.Host != model.AnyHost, "sharedHosts", c.Host)
+			addIf(c.Traffic.ClusterIP && !options.AllowsServiceUpstream(i.Namespace), "serviceUpstreamNamespaces", i.Namespace)
+			if s := r.objects.Services.Get(c.Target()); s != nil {
+				addIf(s.Spec.Type == corev1.ServiceTypeExternalName && !options.ExternalNames.Allows(i.Namespace), "externalNames.namespaces", i.Namespace)
+			}
+
+		}
+
+		if a := i.Client; a != nil {
+			addIf(a.CA.Name != "" && !options.MayUseCA(i.Namespace, a.CA), "sharedClientCAs", a.CA.Namespace+"/"+a.CA.Name)
+		}
+		if a := i.Auth; a != nil {
+			addIf(a.Passwords.Name != "" && !options.MayUsePasswords(i.Namespace, a.Passwords), "sharedAuthSecrets", a.Passwords.Namespace+"/"+a.Passwords.Name)
+		}
+		if resolve.NeedsAuthURL(r.objects, i) {
+			addIf(true, "authURLs", i.Auth.URL.Entry())
+		}
+	}
+
+	for option, entries := range missing {
+		missing[option] = sets.List(sets.New(entries...))
+	}
+	return missing
+}
+
+// Dependency is one use of a Service or a Secret.
+type Dependency struct {
+	model.Object
+	// Ingress is empty if the options name the object.
+	Ingress model.Object
+	// Port is set for a Service, Hosts for a certificate, and PasswordFormat for passwords.
+	Port           networkingv1.ServiceBackendPort
+	Hosts          []string
+	PasswordFormat string
+}
+
+// Dependencies returns the Services and Secrets that a decision about the Ingresses may read.
+func Dependencies(ingresses []*networkingv1.Ingress, options *parse.Options) []Dependency {
+	to := options.DefaultBackend
+	out := []Dependency{{Object: options.DefaultCertificate}, {Object: model.Object{Kind: "Service", Namespace: to.Namespace, Name: to.Service}, Port: to.Backend().Port}}
+	for _, source := range ingresses {
+		i := parse.NewIngress(source, options)
+		for c := range i.Claims {
+			if c.To != nil {
+				out = append(out, Dependency{Ingress: i.Object, Object: c.Target(), Port: c.To.Port})
+			}
+		}
+
+		for _, entry := range i.TLS {
+			d := Dependency{Ingress: i.Object, Object: i.Sibling("Secret", entry.Secret)}
+			for _, name := range entry.Names {
+				d.Hosts = append(d.Hosts, name.Host)
+			}
+			out = append(out, d)
+		}
+
+		if a := i.Auth; a != nil && a.URL != nil {
+			if service, ok := a.URL.Service(i.Namespace, options); ok {
+				out = append(out, Dependency{Ingress: i.Object, Object: service, Port: networkingv1.ServiceBackendPort{Number: int32(a.URL.Port)}})
+			}
+
+		}
+
+		if a := i.Auth; a != nil && options.MayUsePasswords(i.Namespace, a.Passwords) {
+			d := Dependency{Ingress: i.Object, Object: a.Passwords, PasswordFormat: "auth-file"}
+			if a.PasswordsByKey {
+				d.PasswordFormat = "auth-map"
+			}
+			out = append(out, d)
+		}
+
+		if a := i.Client; a != nil && options.MayUseCA(i.Namespace, a.CA) {
+			out = append(out, Dependency{Ingress: i.Object, Object: a.CA})
+		}
+	}
+
+	return slices.DeleteFunc(out, func(d Dependency) bool { return !parse.IsValidName(d.Object) })
+}

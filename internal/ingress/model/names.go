@@ -1,0 +1,83 @@
+package model
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// Object identifies a Kubernetes object.
+type Object struct{ Kind, Namespace, Name string }
+
+func (o Object) String() string {
+	if o.Namespace == "" {
+		return o.Kind + " " + o.Name
+	}
+	return o.Kind + " " + o.Namespace + "/" + o.Name
+}
+
+// Compare orders objects by kind, namespace and name.
+func (o Object) Compare(other Object) int {
+	return cmp.Or(cmp.Compare(o.Kind, other.Kind), cmp.Compare(o.Namespace, other.Namespace), cmp.Compare(o.Name, other.Name))
+}
+
+// Sibling returns another object in the same namespace.
+func (o Object) Sibling(kind, name string) Object { return Object{kind, o.Namespace, name} }
+
+// Origin is a field of one revision of an object. Field is empty for the whole object.
+type Origin struct {
+	Object
+	Generation int64
+	Field      string
+}
+
+// At returns another field of the same revision.
+func (o Origin) At(field string) Origin { return Origin{o.Object, o.Generation, field} }
+
+// MarshalText returns the object and the field.
+func (o Origin) MarshalText() ([]byte, error) {
+	return []byte(strings.TrimSpace(o.String() + " " + o.Field)), nil
+}
+
+// NamespaceHost identifies the routes of one namespace on one host.
+type NamespaceHost struct{ Namespace, Host string }
+
+// WildcardOf returns the wildcard that matches host, such as *.example.org for a.example.org. A
+// wildcard or a single label is returned unchanged.
+func WildcardOf(host string) string {
+	if _, domain, ok := strings.Cut(host, "."); ok {
+		return "*." + domain
+	}
+	return host
+}
+
+// Digest returns 16 hexadecimal digits for use in names.
+func Digest(lines ...string) string {
+	sum := sha256.Sum256([]byte(strings.Join(lines, "\n")))
+	return hex.EncodeToString(sum[:8])
+}
+
+// shortenedPrefixBytes is how much of a long name shorten keeps.
+const shortenedPrefixBytes = 60
+
+// Shorten limits a name to 100 bytes, so that it is a valid HAProxy and file name and stays
+// readable. A shortened name contains "__", so it cannot collide with a name built from Kubernetes
+// object names.
+func Shorten(name string) string {
+	if len(name) <= 100 {
+		return name
+	}
+	return fmt.Sprintf("%s__%x", name[:shortenedPrefixBytes], sha256.Sum256([]byte(name)))[:93]
+}
+
+// Quote quotes at most 80 bytes of a string for use in a message.
+func Quote(path string) string {
+	const maxBytes = 80
+	if len(path) > maxBytes {
+		return fmt.Sprintf("%q…", path[:maxBytes])
+	}
+	return strconv.Quote(path)
+}

@@ -1,0 +1,163 @@
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// State says what became of something that an object declares.
+type State uint8
+
+const (
+	// Served means that it works as declared.
+	Served State = iota
+	// Differs means that requests reach their Service, but not entirely as declared.
+	Differs
+	// Closed means that requests do not reach their Service.
+	Closed
+	// Taken means that another Ingress or namespace has the path or the host.
+	Taken
+	// OverCapacity means that there is no room for the object.
+	OverCapacity
+)
+
+// MarshalText returns the name of the constant.
+func (s State) MarshalText() ([]byte, error) {
+	return []byte([]string{"Served", "Differs", "Closed", "Taken", "OverCapacity"}[s]), nil
+}
+
+// Outcome is the result for a declared path, for a TLS name, or for another field that has problems.
+type Outcome struct {
+	From     Origin
+	State    State
+	Problems []Problem `json:",omitempty"`
+}
+
+// Problem is one error in an object. It never quotes a Secret's data or an annotation's value, which can be credentials.
+type Problem struct {
+	Object `json:"-"`
+	Field  string `json:"-"`
+	Reason Reason
+	// Effect is the best state that the field can have with this problem.
+	Effect       State  `json:"-"`
+	Message, Fix string `json:",omitempty"`
+	// Host is the contested host if the Ingress is not served there because another namespace owns it.
+	Host string `json:"-"`
+	// Annotation is the key, if ReasonAnnotationNotApplied is about one annotation that was not waived.
+	Annotation string `json:"-"`
+}
+
+// NewProblem returns a problem with the usual effect of its reason. The text has the form "cause" or "cause; fix".
+func NewProblem(from Origin, reason Reason, format string, args ...any) Problem {
+	message, fix, _ := strings.Cut(fmt.Sprintf(format, args...), "; ")
+	p := Problem{Object: from.Object, Field: from.Field, Reason: reason, Effect: Closed, Message: message, Fix: cmp.Or(fix, generalFixes[reason])}
+	switch reason {
+	case ReasonAnnotationIgnored:
+		p.Effect = Served
+	case ReasonAnnotationNotApplied:
+		p.Effect = Differs
+	case ReasonHostTaken, ReasonPathTaken:
+		p.Effect = Taken
+	case ReasonCapacityExceeded:
+		p.Effect = OverCapacity
+	}
+
+	return p
+}
+
+// AsDifference returns the problem as one that leaves all routes working.
+func (p Problem) AsDifference() Problem {
+	p.Effect = Differs
+	return p
+}
+
+func (p Problem) advice() string { return strings.TrimSuffix(p.Message+"; "+p.Fix, "; ") }
+
+// Text returns the cause, the fix and the field.
+func (p Problem) Text() string {
+	text := p.advice()
+	if !strings.Contains(text, p.Field) {
+		text += " (" + p.Field + ")"
+	}
+	return text
+}
+
+func (p Problem) String() string { return p.Object.String() + ": " + p.advice() }
+
+// MaxProblems bounds the causes of one object that have the same reason. Each becomes an event.
+const MaxProblems = 16
+
+// Problems collects the problems that the stages find, by object.
+type Problems map[Object]*objectProblems
+
+type objectProblems struct {
+	byField  map[string][]Problem
+	messages map[Reason][]string
+}
+
+// Report adds a result of NewProblem.
+func (all Problems) Report(from Origin, reason Reason, format string, args ...any) {
+	all.Add(NewProblem(from, reason, format, args...))
+}
+
+// Add adds problems up to MaxProblems. That limit does not apply to a contested host, because the end of such a
+// problem is reported as the gain of the host.
+func (all Problems) Add(problems ...Problem) {
+	for _, p := range problems {
+		if all[p.Object] == nil {
+			all[p.Object] = &objectProblems{map[string][]Problem{}, map[Reason][]string{}}
+		}
+		own := all[p.Object]
+		if p.Host == "" && !slices.Contains(own.messages[p.Reason], p.Message) {
+			if len(own.messages[p.Reason]) == MaxProblems {
+				continue
+			}
+			own.messages[p.Reason] = append(own.messages[p.Reason], p.Message)
+		}
+
+		if !slices.Contains(own.byField[p.Field], p) {
+			own.byField[p.Field] = append(own.byField[p.Field], p)
+		}
+	}
+
+}
+
+// Take moves the problems of a field into an outcome, whose state is at best the given one.
+func (all Problems) Take(from Origin, state State) Outcome {
+	out := Outcome{From: from, State: state}
+	if own := all[from.Object]; own != nil {
+		out.Problems = own.byField[from.Field]
+		delete(own.byField, from.Field)
+	}
+
+	for _, p := range out.Problems {
+		out.State = max(out.State, p.Effect)
+	}
+	return out
+}
+
+// TakeRest calls Take for each field of an object that still has problems.
+func (all Problems) TakeRest(from Origin) (out []Outcome) {
+	if own := all[from.Object]; own != nil {
+		for _, field := range slices.Sorted(maps.Keys(own.byField)) {
+			out = append(out, all.Take(from.At(field), Served))
+		}
+	}
+
+	return out
+}
+
+// Problems returns the problems of all outcomes, sorted. Each cause occurs once for an object, with its worst effect.
+func (f *Fleet) Problems() (out []Problem) {
+	for _, o := range f.Outcomes {
+		out = append(out, o.Problems...)
+	}
+	byCause := func(a, b Problem) int {
+		return cmp.Or(a.Compare(b.Object), cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Message, b.Message))
+	}
+	slices.SortStableFunc(out, func(a, b Problem) int { return cmp.Or(byCause(a, b), cmp.Compare(b.Effect, a.Effect)) })
+	return slices.CompactFunc(out, func(a, b Problem) bool { return byCause(a, b) == 0 })
+}

@@ -1,0 +1,73 @@
+package model
+
+// Reason classifies a Problem. Only the values below are used, so it is safe as a metric label.
+type Reason string
+
+const (
+	// ReasonHostInvalid means that a host is not a valid DNS name.
+	ReasonHostInvalid Reason = "HostInvalid"
+	// ReasonHostTaken means that a host belongs to another namespace. On a shared host, only the
+	// owner can set the certificate and ACME challenge paths. The owner of a wildcard gets this
+	// reason for the hosts below it that other namespaces serve.
+	ReasonHostTaken Reason = "HostTaken"
+	// ReasonHostMissing means that a rule has no host and the namespace is not in
+	// hostlessNamespaces, or that a TLS entry matches no rule's host.
+	ReasonHostMissing Reason = "HostMissing"
+	// ReasonPathTaken means that an older Ingress has the same host and path, or that the path is
+	// closed because another Ingress protects it. It also reports a defaultBackend that is ignored
+	// because the host already has one or belongs to another namespace.
+	ReasonPathTaken Reason = "PathTaken"
+	// ReasonPathUnsupported means that a path is an unsupported regular expression or is invalid, or that a rule
+	// has no paths and the Ingress has no defaultBackend.
+	ReasonPathUnsupported Reason = "PathUnsupported"
+	// ReasonBackendUnsupported means that a backend is not a Service, has an invalid name, or is
+	// an ExternalName Service that is not allowed or not valid.
+	ReasonBackendUnsupported Reason = "BackendUnsupported"
+	// ReasonServiceNotFound means that a Service does not exist, is omitted because it is invalid,
+	// or has no such TCP port.
+	ReasonServiceNotFound Reason = "ServiceNotFound"
+	// ReasonSecretNotFound means that a TLS Secret does not exist. It also
+	// reports an empty secretName if there is no usable default certificate.
+	ReasonSecretNotFound Reason = "SecretNotFound"
+	// ReasonCertificateInvalid means that a Secret has no valid key pair or was rejected, or that its
+	// certificate does not match the host or is outside its validity period.
+	ReasonCertificateInvalid Reason = "CertificateInvalid"
+	// ReasonRenewalHeld means that the newest content of a TLS Secret is not in use, so an earlier
+	// certificate is still served. The message has that certificate's expiry time.
+	ReasonRenewalHeld Reason = "RenewalHeld"
+	// ReasonAnnotationIgnored means that the annotations in the message have no effect, because
+	// they are safe to ignore or ingress-nginx does not define them.
+	ReasonAnnotationIgnored Reason = "AnnotationIgnored"
+	// ReasonAnnotationNotApplied means that routes are served without an annotation whose absence
+	// applications can notice, or that was waived.
+	ReasonAnnotationNotApplied Reason = "AnnotationNotApplied"
+	// ReasonAnnotationUnsupported means that routes are closed because the Ingress or its Service
+	// has an unsupported annotation. It also reports an ignored canary Ingress.
+	ReasonAnnotationUnsupported Reason = "AnnotationUnsupported"
+	// ReasonAnnotationInvalid means that routes are closed because an implemented annotation has an
+	// invalid value.
+	ReasonAnnotationInvalid Reason = "AnnotationInvalid"
+	// ReasonAccessRuleRejected means that routes are closed because a revision that is not served removes a path,
+	// or adds or changes an access rule.
+	ReasonAccessRuleRejected Reason = "AccessRuleRejected"
+	// ReasonCapacityExceeded means that an object is valid, but that its namespace or the fleet has no room for it.
+	ReasonCapacityExceeded Reason = "CapacityExceeded"
+	// ReasonEndpointsLimited means that some endpoints of a Service get no requests, because its
+	// namespace exceeds its limit.
+	ReasonEndpointsLimited Reason = "EndpointsLimited"
+)
+
+// generalFixes are for the problems that have no specific fix.
+var generalFixes = map[Reason]string{
+	ReasonHostTaken:            "add the host to sharedHosts, and use hostOwners to choose the namespace that provides its certificate",
+	ReasonHostMissing:          "add a rule for the host",
+	ReasonHostInvalid:          "correct the host",
+	ReasonPathTaken:            "remove the path from one of the Ingresses, or correct the other Ingress",
+	ReasonPathUnsupported:      "correct the path",
+	ReasonBackendUnsupported:   "correct the backend",
+	ReasonServiceNotFound:      "create the Service, or correct the backend",
+	ReasonSecretNotFound:       "create the Secret, or set defaultCertificate to the Secret in --default-ssl-certificate of ingress-nginx",
+	ReasonCertificateInvalid:   "issue a valid certificate for the host",
+	ReasonAnnotationInvalid:    "correct the annotation, or the object that it names",
+	ReasonAnnotationNotApplied: "remove the annotation",
+}

@@ -1,0 +1,184 @@
+package model
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+// Route says what happens to the requests for one path of a site. The values behind its pointers are shared, and
+// must not be modified.
+type Route struct {
+	From    Origin
+	Host    string `json:"-"`
+	Path    Path
+	Access  Access  `json:",omitzero"`
+	Traffic Traffic `json:",omitzero"`
+	Action  Action
+	// Rank is the position of From among all sources, oldest first. Sequence orders the routes of one source.
+	Rank, Sequence int `json:"-"`
+}
+
+// ByAge orders routes by Rank and Sequence.
+func ByAge(a, b *Route) int { return cmp.Or(a.Rank-b.Rank, a.Sequence-b.Sequence) }
+
+// Key is equal for routes that compete for the same requests.
+type Key struct {
+	Host  string
+	Kind  PathKind
+	Value string
+}
+
+// Key returns the key of the route.
+func (r *Route) Key() Key {
+	if r.Path.Kind == Expression {
+		return Key{r.Host, Expression, r.Path.Expression.Pattern}
+	}
+	return Key{r.Host, r.Path.Kind, r.Path.Value}
+}
+
+// IsClosed reports whether all requests get 403.
+func (r *Route) IsClosed() bool { return r.Action.Kind == Close }
+
+// Service returns the Service that gets the requests, or the zero value.
+func (r *Route) Service() Object {
+	if r.Action.Kind != Forward {
+		return Object{}
+	}
+	return r.Action.Backend.Service
+}
+
+// PathKind says how a Path is matched.
+type PathKind string
+
+// The kinds of paths. The value of Segments ends with a slash, and that of StringPrefix does not. Fallback matches
+// the requests that no other route of the site does.
+const (
+	Exact        PathKind = "Exact"
+	Segments     PathKind = "Segments"
+	StringPrefix PathKind = "StringPrefix"
+	Expression   PathKind = "Expression"
+	Fallback     PathKind = "Fallback"
+)
+
+// Path selects requests.
+type Path struct {
+	Kind PathKind
+	// Value is canonical. For an expression, it is a prefix of all matches.
+	Value string
+	// Declared is the path as its author wrote it.
+	Declared   string              `json:"-"`
+	Expression *urlpath.Expression `json:",omitempty"`
+	// Widening says when Segments such as /app/ are meant to match /apple too. Widened is true if they do.
+	Widening Widening `json:"-"`
+	Widened  bool     `json:",omitempty"`
+	// Respelling marks another spelling of a protected path. Expressions match decoded paths, so it does not compete
+	// with them. Shadow marks a closed path that competes only with them.
+	Respelling, Shadow bool `json:",omitempty"`
+}
+
+// Prefix returns the path that matches everything that starts with a canonical value.
+func Prefix(value string) Path {
+	if strings.HasSuffix(value, "/") {
+		return Path{Kind: Segments, Value: value}
+	}
+	return Path{Kind: StringPrefix, Value: value}
+}
+
+// Start returns the decoded, lower-case text that starts every match, if a slash is appended to the match.
+func (p Path) Start() string {
+	switch p.Kind {
+	case Expression:
+		return p.Expression.Prefix
+	case Exact:
+		return urlpath.CleanPrefix(urlpath.Decode(p.Value) + "/")
+	}
+
+	return urlpath.Lower(urlpath.Decode(p.Value))
+}
+
+// Widening says when ingress-nginx reads a path as a string prefix.
+type Widening uint8
+
+// A larger value matches more.
+const (
+	WidenNever Widening = iota
+	WidenBesideExpressions
+	WidenAlways
+)
+
+// ActionKind says who responds to a request.
+type ActionKind string
+
+// The kinds of actions. Close responds with 403.
+const (
+	Forward  ActionKind = "Forward"
+	Redirect ActionKind = "Redirect"
+	Close    ActionKind = "Close"
+)
+
+// Action is what happens to a request that Access admits.
+type Action struct {
+	Kind ActionKind
+	// Backend may be nil for a closed route, which never uses it.
+	Backend *Backend `json:",omitempty"`
+	// ExternalName is the DNS name or address in a Service of that type.
+	ExternalName string `json:",omitempty"`
+	// AppRoot takes precedence over Location, and over all expressions of the site.
+	Location, AppRoot *Location `json:",omitempty"`
+	// ToHost redirects to the same URL on this host, which is the route's with "www." added or removed.
+	ToHost string `json:",omitempty"`
+}
+
+// Location is the target of a redirect: Start, and then each of Parts. HAProxy only concatenates them, so nothing
+// that a client sends is ever expanded.
+type Location struct {
+	Code  int
+	Start string
+	Parts []LocationPart `json:",omitempty"`
+}
+
+// LocationPart is one of LocationVariables and the text that follows it.
+type LocationPart struct{ Variable, Text string }
+
+// LocationVariables are the nginx variables that a redirect can use, in the order in which the Ingress library expands them.
+var LocationVariables = []string{"scheme", "host", "http_host", "request_uri", "uri", "is_args", "args"}
+
+// Backend is an HAProxy backend for one port of a Service with one profile and protocol. The backends
+// for closed routes and for redirects have no Service.
+type Backend struct {
+	Name    string
+	Service Object
+	// Profile is the defaults section of the Ingress library that the backend inherits from, if it needs one.
+	Profile string
+	// Options replace the profiles "closed" and "tls" in a template that has no profiles.
+	Options []string
+	// Reference is the value for the key "service" of the template function "backend".
+	Reference Reference
+	// ServerOptions are the HAProxy keywords that select the protocol for all servers.
+	ServerOptions []string
+}
+
+// Servers always fails. It tells the author of a template that reads .Servers what to use instead.
+func (Backend) Servers() (any, error) {
+	return nil, errors.New("backends from the ingress function list no servers; pass .Reference as the key service of the backend function")
+}
+
+// Reference says where a backend's servers come from. The zero value stands for no servers.
+type Reference struct {
+	// Key is the Service port whose endpoints are the servers. Problems with them are reported on Subject.
+	Key     endpoints.Key
+	Subject Object
+	// External replaces Key for a Service of type ExternalName.
+	External []plan.Server
+}
+
+// NamesPort reports whether Key is set.
+func (r Reference) NamesPort() bool { return r.Key != endpoints.Key{} }
+
+// MarshalText returns the name, which identifies the Service port, the profile and the protocol.
+func (b Backend) MarshalText() ([]byte, error) { return []byte(b.Name), nil }

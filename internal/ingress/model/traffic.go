@@ -1,0 +1,67 @@
+package model
+
+import (
+	"regexp"
+	"time"
+)
+
+// Traffic says how requests and responses are passed on. The zero value changes nothing.
+type Traffic struct {
+	// HTTPSOnly and AllowHTTP override the fleet's redirect to HTTPS.
+	HTTPSOnly, AllowHTTP bool `json:",omitempty"`
+	// Protocol is HTTP, HTTPS, GRPC or GRPCS. It overrides the Service's appProtocol.
+	Protocol string `json:",omitempty"`
+	// ClusterIP asks for the Service's address instead of its endpoints.
+	ClusterIP bool `json:",omitempty"`
+	// Host and ForwardedPrefix are the values of request headers.
+	Host, ForwardedPrefix    string        `json:",omitempty"`
+	MaxBodyBytes             int64         `json:",omitempty"`
+	ReadTimeout, SendTimeout time.Duration `json:",omitempty"`
+	Rewrite                  *Rewrite      `json:",omitempty"`
+	Headers                  *Headers      `json:",omitempty"`
+	CORS                     *CORS         `json:",omitempty"`
+	Affinity                 *Affinity     `json:",omitempty"`
+	// HashBy has the parts of a request that select its endpoint, unless there is an Affinity. The value is the name
+	// of the header, cookie or argument, and empty for other parts.
+	HashBy map[string]string `json:",omitempty"`
+}
+
+// Rewrite replaces the path of a request. $1 to $9 stand for the groups of the route's expression.
+type Rewrite struct {
+	// Origin has a scheme and a host if the client is redirected to the result.
+	Origin, Path, Query, ForwardedPrefix string `json:",omitempty"`
+	DropQuery                            bool   `json:",omitempty"`
+	// FixedBytes is the length of the start of the result that no client can choose.
+	FixedBytes int
+}
+
+// GroupReference matches a group in the fields of a Rewrite.
+var GroupReference = regexp.MustCompile(`\$[1-9]`)
+
+// Headers are changes to headers. Names are in lower case, and removals come first.
+type Headers struct {
+	// Hide removes headers that the application sent. RemoveResponse also removes those that other settings added.
+	RemoveRequest, Hide, RemoveResponse   []string `json:",omitempty"`
+	AddRequest, AddResponse, AddOnSuccess []Header `json:",omitempty"`
+	// PassAuthorization keeps the header that basic authentication would remove.
+	PassAuthorization bool `json:",omitempty"`
+}
+
+// Header has either a constant value, or a variable of the Ingress library.
+type Header struct {
+	Name, Value, Variable string `json:",omitempty"`
+}
+
+// CORS has the values of the Access-Control headers. Origins are in lower case.
+type CORS struct {
+	AnyOrigin, Credentials            bool
+	Origins                           []string `json:",omitempty"`
+	Methods, Headers, Exposed, MaxAge string   `json:",omitempty"`
+}
+
+// Affinity is the cookie that keeps a client with one endpoint.
+type Affinity struct {
+	Name, Path, Domain, SameSite string `json:",omitempty"`
+	MaxAgeSeconds                uint64 `json:",omitempty"`
+	Secure                       bool   `json:",omitempty"`
+}

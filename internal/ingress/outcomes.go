@@ -1,0 +1,73 @@
+package ingress
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/admit"
+	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+)
+
+// outcomes returns an outcome for each path and TLS name of the served Ingresses, and for each other field with problems.
+func outcomes(f *model.Fleet, ingresses []*admit.Ingress, tls *certificates.Listener, problems model.Problems) []model.Outcome {
+	routes := make(map[model.Key]*model.Route, len(ingresses))
+	for r := range f.Routes {
+		if !r.Path.Shadow {
+			routes[r.Key()] = r
+		}
+	}
+
+	out := make([]model.Outcome, 0, len(routes)+len(tls.Secure))
+	for _, i := range ingresses {
+		if i.Served {
+			out = appendDeclared(out, i, f, routes, problems)
+		}
+
+		out = append(out, problems.TakeRest(i.Origin)...)
+	}
+
+	for _, o := range slices.SortedFunc(maps.Keys(problems), model.Object.Compare) {
+		out = append(out, problems.TakeRest(model.Origin{Object: o})...)
+	}
+	return out
+}
+
+func appendDeclared(out []model.Outcome, i *admit.Ingress, f *model.Fleet, routes map[model.Key]*model.Route, problems model.Problems) []model.Outcome {
+	isTaken := func(host string) bool {
+		site := f.Site(host)
+		return site != nil && site.Owner != "" && site.Owner != i.Namespace && !site.Shared
+	}
+
+	for c := range i.Claims {
+		state := model.Served
+		switch r := routes[c.Key()]; {
+		case c.Err != nil:
+			state = model.Closed
+		case r == nil && isTaken(c.Host), r != nil && r.Rank != i.Rank:
+			state = model.Taken
+		case r == nil, r.IsClosed():
+			state = model.Closed
+		}
+
+		out = append(out, problems.Take(c.From, state))
+	}
+
+	for _, entry := range i.TLS {
+		// The problems of the Secret concern all of its names.
+		secret := problems.Take(entry.From, model.Served)
+		if len(secret.Problems) > 0 {
+			out = append(out, secret)
+		}
+		for _, name := range entry.Names {
+			outcome := problems.Take(name.From, secret.State)
+			if len(outcome.Problems) > 0 && isTaken(name.Host) {
+				outcome.State = model.Taken
+			}
+			out = append(out, outcome)
+		}
+
+	}
+
+	return out
+}

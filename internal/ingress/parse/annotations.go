@@ -1,0 +1,151 @@
+package parse
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+)
+
+// maxListedKeys keeps a message within the size limit of an event.
+const maxListedKeys = 8
+
+// annotations is the classified annotations of one Ingress or Service. The lists are sorted.
+type annotations struct {
+	settings
+	// ignored has the keys that are safe to ignore, and undefined those that ingress-nginx ignores too.
+	ignored, undefined []string
+	// noticeable and waived have the other keys without which the routes are served.
+	noticeable, waived []string
+	unsupported        []string
+	// invalid has a message for each implemented annotation with an invalid value.
+	invalid []string
+	// invalidForHost is true if other controllers apply one of these to the whole host.
+	invalidForHost bool
+	// accessDigest covers the annotations that can deny requests. It is empty if there are none.
+	accessDigest string
+}
+
+// parseAnnotations classifies the annotations of the Ingress i, or of a Service if i is nil.
+func parseAnnotations(all map[string]string, i *networkingv1.Ingress) (a annotations) {
+	if len(all) == 0 {
+		return a
+	}
+	waived := sets.New(splitList(all[AnnotationWaiver])...)
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		group := annotationsByKey[key]
+		value := strings.TrimSpace(all[key])
+		switch {
+		case key == AnnotationWaiver, group == nil && !hasVendorPrefix(key):
+		case group == nil && isUndefined(key) && (waived.Has(key) || !resemblesProtection(key)):
+			a.undefined = append(a.undefined, key)
+		case waived.Has(key):
+			a.waived = append(a.waived, key)
+		case group == nil, group.support == unsupported, group.restrictsAccess && i == nil, group.onlyIf != nil && !group.onlyIf(value, i):
+			a.unsupported = append(a.unsupported, key)
+		case group.support == noticeable && (group.harmlessIf == nil || !group.harmlessIf(value, i)):
+			a.noticeable = append(a.noticeable, key)
+		case group.support != implemented, i == nil:
+			a.ignored = append(a.ignored, key)
+		default:
+			if group.restrictsAccess {
+				a.accessDigest = model.Digest(a.accessDigest, key, value)
+			}
+			if err := group.parse(&a.settings, value); err != nil {
+				a.invalid = append(a.invalid, fmt.Sprintf("annotation %s is invalid: %v", key, err))
+				a.invalidForHost = a.invalidForHost || appliesToHost(key)
+			}
+		}
+	}
+	return a
+}
+
+// closes reports whether all requests must be denied.
+func (a *annotations) closes() bool { return len(a.unsupported) > 0 || len(a.invalid) > 0 }
+
+// problems returns the problems with the annotations of the object source, to be reported on the object subject. It
+// quotes no values, because snippets and URLs can contain credentials.
+func (a *annotations) problems(subject model.Origin, source model.Object) (out []model.Problem) {
+	add := func(reason model.Reason, format string, args ...any) {
+		out = append(out, model.NewProblem(subject, reason, format, args...))
+	}
+	if misspelled := slices.DeleteFunc(slices.Clone(a.unsupported), func(key string) bool { return !isUndefined(key) }); len(misspelled) > 0 {
+		add(model.ReasonAnnotationUnsupported, "requests get 403 because %s has annotations that look like a protection, although ingress-nginx ignores them: %s; correct their names, or remove them",
+			source, formatKeys(misspelled))
+	}
+	if others := slices.DeleteFunc(slices.Clone(a.unsupported), isUndefined); len(others) > 0 {
+		add(model.ReasonAnnotationUnsupported, "requests get 403 because %s has unsupported annotations: %s; remove them, or list them in its annotation %s to serve requests without them",
+			source, formatKeys(others), AnnotationWaiver)
+	}
+	for _, message := range a.invalid {
+		add(model.ReasonAnnotationInvalid, "requests get 403 because %s", message)
+	}
+	if len(a.cors.invalid) > 0 && !a.closes() {
+		add(model.ReasonAnnotationNotApplied, "invalid values are skipped in %s; correct them, and write origins without a path or a final slash", formatKeys(a.cors.invalid))
+	}
+
+	// Closing the route would protect nothing, because any client can omit Content-Length.
+	if a.bodySize.invalid && !a.closes() {
+		add(model.ReasonAnnotationNotApplied, "annotation %sproxy-body-size is invalid, so bodies are not limited; use a size such as 8m", ingressNginx)
+	}
+
+	if len(a.waived) > 0 {
+		add(model.ReasonAnnotationNotApplied, "requests are served without the waived annotations of %s: %s; remove them if the application does not need them", source, formatKeys(a.waived))
+	}
+	for _, key := range a.noticeable {
+		add(model.ReasonAnnotationNotApplied, "annotation %s of %s has no effect: %s", key, source, annotationsByKey[key].description)
+		out[len(out)-1].Annotation = key
+	}
+	if len(a.undefined) > 0 {
+		add(model.ReasonAnnotationIgnored, "these annotations of %s have no effect, and ingress-nginx does not define them either: %s", source, formatKeys(a.undefined))
+	}
+	if len(a.ignored) > 0 {
+		add(model.ReasonAnnotationIgnored, "these annotations of %s have no effect: %s", source, formatKeys(a.ignored))
+	}
+	return out
+}
+
+func formatKeys(keys []string) string {
+	text := strings.Join(keys[:min(len(keys), maxListedKeys)], ", ")
+	if more := len(keys) - maxListedKeys; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+// splitList splits a value at commas and white space.
+func splitList(value string) []string { return strings.Fields(strings.ReplaceAll(value, ",", " ")) }
+
+// complete derives the traffic settings that depend on several annotations.
+func (a *annotations) complete(i *networkingv1.Ingress) {
+	if a.closes() || len(i.Annotations) == 0 {
+		return
+	}
+	a.traffic.MaxBodyBytes = a.bodySize.bytes
+	a.traffic.CORS = a.cors.result()
+	var err error
+	a.traffic.Headers, err = a.snippets.merged().result(staticVariables(i))
+	if err != nil {
+		a.invalid = append(a.invalid, err.Error())
+	}
+}
+
+// Service is the effect of a Service's annotations.
+type Service struct {
+	// Closed is true if the routes to the Service must respond with 403.
+	Closed bool
+	// Problems have no object, because they are reported on each Ingress that uses the Service.
+	Problems []model.Problem
+}
+
+// NewService parses the annotations of one revision.
+func NewService(s *corev1.Service) Service {
+	a := parseAnnotations(s.Annotations, nil)
+	return Service{a.closes(), a.problems(model.Origin{}, model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name})}
+}

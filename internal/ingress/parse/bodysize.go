@@ -1,0 +1,34 @@
+package parse
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+type bodySize struct {
+	// bytes is zero if there is no limit.
+	bytes   int64
+	invalid bool
+}
+
+var bodySizeAnnotations = []annotation[bodySize]{{
+	keys: keys(ingressNginx, "proxy-body-size"), parse: parseBodySize,
+	description: "Responds with 413 if `Content-Length` exceeds this size, such as `512k`, `8m` or `1g`. **A chunked or HTTP/2 body without that header is not limited.** " +
+		"There is no limit by default, for `0`, or for an invalid value, which causes an event.",
+}}
+
+// bodySizePattern matches sizes that fit into an int64.
+var bodySizePattern = regexp.MustCompile(`^([0-9]{1,18}b?|[0-9]{1,9}[kmg])$`)
+
+func parseBodySize(s *bodySize, value string) error {
+	value = strings.ToLower(value)
+	s.invalid = !bodySizePattern.MatchString(value)
+	if s.invalid {
+		return nil
+	}
+	digits := strings.TrimRight(value, "bkmg")
+	number, err := strconv.ParseInt(digits, 10, 64)
+	s.bytes = number << map[string]int{"k": 10, "m": 20, "g": 30}[value[len(digits):]]
+	return err
+}

@@ -1,0 +1,105 @@
+package parse
+
+import (
+	"errors"
+	"fmt"
+	"regexp/syntax"
+	"strings"
+	"unicode"
+)
+
+const (
+	// subjectIDBytes is the length of the policy's ID, which precedes a subject when it is matched.
+	subjectIDBytes = 16
+	// maxSubjectBytes is the length of the longest subject that the Ingress library matches.
+	maxSubjectBytes = 512
+	// maxSubjectPatternBytes bounds an expression, and maxSubjectChoices the ways in which PCRE can try it at
+	// one position. A tenant can issue a certificate with the worst subject for its own expression.
+	maxSubjectPatternBytes = 1024
+	maxSubjectChoices      = 2 * maxSubjectBytes
+)
+
+// subjectPattern translates the value of auth-tls-match-cn to a PCRE expression that follows the policy's ID. It
+// is printed from the parsed form, so it cannot match the subjects of another policy.
+func subjectPattern(value string) (string, error) {
+	// ingress-nginx copies the value into its configuration, so users quote it.
+	if n := len(value); n > 1 && value[0] == value[n-1] && strings.Contains(`"'`, value[:1]) {
+		value = value[1 : n-1]
+	}
+	errInvalid := fmt.Errorf("expected an ASCII regular expression of up to %d bytes that contains CN=", maxSubjectPatternBytes)
+	if len(value) > maxSubjectPatternBytes || !strings.Contains(value, "CN=") || strings.ContainsFunc(value, func(r rune) bool { return r > unicode.MaxASCII }) {
+		return "", errInvalid
+	}
+	parsed, err := syntax.Parse(value, syntax.Perl&^syntax.UnicodeGroups)
+	if err != nil {
+		return "", errInvalid
+	}
+	pattern, choices := printSubject(parsed)
+	if choices > maxSubjectChoices || len(pattern) > 4*maxSubjectPatternBytes {
+		return "", errors.New("the expression is too costly; use alternatives, and repeat at most one character or class")
+	}
+	return ".*?" + pattern, nil
+}
+
+// printSubject prints an expression and counts its choices. They exceed maxSubjectChoices if it is not supported.
+func printSubject(re *syntax.Regexp) (pattern string, choices int) {
+	const unsupported = maxSubjectChoices + 1
+	var parts []string
+	sum := 0
+	product := 1
+	for _, sub := range re.Sub {
+		part, n := printSubject(sub)
+		parts = append(parts, part)
+		sum = min(sum+n, unsupported)
+		product = min(product*n, unsupported)
+	}
+	switch re.Op {
+	case syntax.OpLiteral:
+		for _, r := range re.Rune {
+			parts = append(parts, printSubjectByte(r))
+		}
+		if re.Flags&syntax.FoldCase != 0 {
+			return "(?i:" + strings.Join(parts, "") + ")", 1
+		}
+		return strings.Join(parts, ""), 1
+	case syntax.OpCharClass:
+		for i := 0; i < len(re.Rune); i += 2 {
+			parts = append(parts, printSubjectByte(re.Rune[i])+"-"+printSubjectByte(re.Rune[i+1]))
+		}
+		return `[\xff` + strings.Join(parts, "") + "]", 1 // the class may be empty
+	case syntax.OpAnyChar, syntax.OpAnyCharNotNL:
+		return ".", 1
+	case syntax.OpBeginText:
+		return fmt.Sprintf("(?<=^.{%d})", subjectIDBytes), 1
+	case syntax.OpEndText:
+		return "$", 1
+	case syntax.OpEmptyMatch, syntax.OpCapture, syntax.OpConcat:
+		return strings.Join(parts, ""), product
+	case syntax.OpAlternate:
+		return "(?:" + strings.Join(parts, "|") + ")", sum
+	case syntax.OpQuest:
+		return "(?:" + parts[0] + ")?", sum + 1
+	case syntax.OpStar, syntax.OpPlus, syntax.OpRepeat:
+		sub := re.Sub[0]
+		if sub.Op != syntax.OpCharClass && parts[0] != "." && (sub.Op != syntax.OpLiteral || len(sub.Rune) > 1) {
+			return "", unsupported
+		}
+		if re.Op == syntax.OpPlus {
+			return parts[0] + "+", maxSubjectBytes
+		}
+		if re.Op == syntax.OpStar || re.Max < 0 {
+			return fmt.Sprintf("%s{%d,}", parts[0], re.Min), maxSubjectBytes
+		}
+		return fmt.Sprintf("%s{%d,%d}", parts[0], re.Min, re.Max), re.Max - re.Min + 1
+	default:
+		return "", unsupported
+	}
+}
+
+// printSubjectByte escapes all but letters and digits. A subject is ASCII, so \xff stands for all other characters.
+func printSubjectByte(r rune) string {
+	if r <= unicode.MaxASCII && (unicode.IsLetter(r) || unicode.IsDigit(r)) {
+		return string(r)
+	}
+	return fmt.Sprintf(`\x%02x`, min(r, 0xff))
+}

@@ -1,0 +1,114 @@
+package parse
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+)
+
+// The defaults of ingress-nginx.
+const (
+	defaultCORSMethods = "GET, PUT, POST, DELETE, PATCH, OPTIONS"
+	defaultCORSHeaders = "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization"
+	defaultCORSMaxAge  = "1728000"
+)
+
+const (
+	maxCORSOrigins = 200
+	// maxCORSValueBytes keeps the headers within the space that HAProxy reserves for added ones.
+	maxCORSValueBytes = 1500
+)
+
+var (
+	corsOriginPattern = regexp.MustCompile(`^([a-z][a-z0-9+.-]{0,31}://((\*\.)?[a-z0-9_.-]{1,253}|\[[0-9a-f:]{2,39}\])(:[0-9]{1,5})?|null|\*)$`)
+	corsListPattern   = regexp.MustCompile(`^[A-Za-z0-9_.*, -]*$`)
+	corsMaxAgePattern = regexp.MustCompile(`^-?[0-9]{1,10}$`)
+)
+
+// cors holds the CORS annotations. As in ingress-nginx, an invalid value is skipped and does not close the route.
+// That never allows more origins.
+type cors struct {
+	enabled, omitCredentials bool
+	// listsOrigins is false if all origins are allowed. origins are in lower case.
+	listsOrigins                      bool
+	origins                           []string
+	methods, headers, exposed, maxAge string
+	// invalid has the keys whose value was skipped, fully or in part.
+	invalid []string
+}
+
+var corsAnnotations = []annotation[cors]{
+	corsAnnotation("enable-cors", (*cors).parseEnabled,
+		"`true` sets CORS headers on the responses for allowed origins, and answers their `OPTIONS` requests with 204 before authentication. Invalid CORS values are skipped with an event."),
+	corsAnnotation("cors-allow-origin", (*cors).parseOrigins,
+		"`*` (the default), or up to 200 origins such as `https://a.example:8443, https://*.b.example`. A wildcard matches one label. With a list, responses get `Vary: Origin`."),
+	corsAnnotation("cors-allow-credentials", (*cors).parseCredentials, "The default is `true`. Browsers honor it only if the origins are listed."),
+	corsAnnotation("cors-allow-methods", func(s *cors, value string) bool { return setCORSValue(&s.methods, value, corsListPattern) },
+		"The default is `"+defaultCORSMethods+"`."),
+	corsAnnotation("cors-allow-headers", func(s *cors, value string) bool { return setCORSValue(&s.headers, value, corsListPattern) },
+		"Up to 1,500 bytes. The default is `"+strings.ReplaceAll(defaultCORSHeaders, ",", ", ")+"`."),
+	corsAnnotation("cors-expose-headers", func(s *cors, value string) bool { return setCORSValue(&s.exposed, value, corsListPattern) },
+		"Up to 1,500 bytes. The default is none."),
+	corsAnnotation("cors-max-age", func(s *cors, value string) bool { return setCORSValue(&s.maxAge, value, corsMaxAgePattern) },
+		"How many seconds a browser may cache the response to a preflight request. The default is "+defaultCORSMaxAge+"."),
+}
+
+func corsAnnotation(name string, parse func(*cors, string) (valid bool), description string) annotation[cors] {
+	return annotation[cors]{keys: keys(ingressNginx, name), description: description, parse: func(s *cors, value string) error {
+		if !parse(s, value) {
+			s.invalid = append(s.invalid, ingressNginx+name)
+		}
+		return nil
+	}}
+}
+
+func (s *cors) parseEnabled(value string) bool {
+	enabled, err := parseBool(value)
+	s.enabled = enabled
+	return err == nil
+}
+
+func (s *cors) parseCredentials(value string) bool {
+	allowed, err := parseBool(value)
+	s.omitCredentials = !allowed
+	return err == nil
+}
+
+func (s *cors) parseOrigins(value string) bool {
+	valid := true
+	for entry := range strings.SplitSeq(strings.ToLower(value), ",") {
+		switch origin := strings.TrimSpace(entry); {
+		case origin == "":
+		case len(s.origins) < maxCORSOrigins && corsOriginPattern.MatchString(origin):
+			s.origins = append(s.origins, origin)
+		default:
+			valid = false
+		}
+	}
+	s.listsOrigins = value != "" && !slices.Contains(s.origins, "*")
+	return valid
+}
+
+// setCORSValue stores the value of a header if it is valid. A list may span lines.
+func setCORSValue(field *string, value string, pattern *regexp.Regexp) bool {
+	value = strings.Join(strings.Fields(value), " ")
+	if len(value) > maxCORSValueBytes || !pattern.MatchString(value) {
+		return false
+	}
+	*field = value
+	return true
+}
+
+func (s *cors) result() *model.CORS {
+	if !s.enabled {
+		return nil
+	}
+	return &model.CORS{
+		AnyOrigin: !s.listsOrigins, Origins: s.origins, Credentials: !s.omitCredentials, Exposed: s.exposed,
+		Methods: cmp.Or(s.methods, defaultCORSMethods), Headers: cmp.Or(s.headers, defaultCORSHeaders), MaxAge: cmp.Or(s.maxAge, defaultCORSMaxAge),
+	}
+
+}

@@ -1,0 +1,269 @@
+package parse
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+)
+
+// Cost is the most that an Ingress can add to an output. It does not depend on whether the Ingress is served now,
+// because a deletion elsewhere can activate it at any time.
+type Cost struct {
+	Size
+	// Secrets are charged once for each namespace, whether or not they exist.
+	Secrets []SecretUse
+	// Challenges has the host of each path for an ACME challenge. Lasting is Routes without those paths.
+	Challenges []string
+	Lasting    int
+}
+
+// Size is an amount of each thing that limits a fleet.
+type Size struct {
+	// Routes is the unit of Limits.Routes. It usually equals the number of paths.
+	Routes int
+	// StoredBytes is space in the checkpoint, and PlanBytes in the uncompressed plan.
+	StoredBytes, PlanBytes int
+	// Files counts a large file once for each fileBytes.
+	Files int
+}
+
+// Plus returns s + times * other.
+func (s Size) Plus(times int, other Size) Size {
+	return Size{s.Routes + times*other.Routes, s.StoredBytes + times*other.StoredBytes, s.PlanBytes + times*other.PlanBytes, s.Files + times*other.Files}
+}
+
+// SecretUse is one file that is made from a Secret. Form distinguishes the files of one Secret.
+type SecretUse struct {
+	model.Object
+	Form string
+}
+
+const (
+	// routeTextBytes and routeRowBytes are the amounts of distinct text and of map rows that count as one route.
+	routeTextBytes = 256
+	routeRowBytes  = 3 << 10
+	// fileBytes is the amount of Secret data that counts as a further route and file. An ordinary certificate is
+	// smaller, so its renewal is never growth.
+	fileBytes = 16 << 10
+	// wordBytes is added for each word of an annotation, because a word can become a row.
+	wordBytes = 8
+	// maxChallengeRoutes is the most that a challenge may cost. It allows for the longest host name.
+	maxChallengeRoutes = 3
+)
+
+// These are the sizes of the parts of an output, without names. FuzzCapacity in package build checks them.
+var (
+	rowSize     = Size{StoredBytes: 6, PlanBytes: 24}
+	backendSize = Size{StoredBytes: 75, PlanBytes: 800}
+	fileSize    = Size{StoredBytes: 145, PlanBytes: 330, Files: 1}
+)
+
+// Size returns the size of the file if the Secret has so many bytes of data.
+func (u SecretUse) Size(bytes int) Size {
+	return fileSize.Plus(1, Size{Routes: bytes / fileBytes, Files: bytes / fileBytes, StoredBytes: 3 * len(u.Name)})
+}
+
+var challengePath = regexp.MustCompile(`^` + regexp.QuoteMeta(urlpath.ACME) + `/[A-Za-z0-9_-]{1,128}$`)
+
+// IsChallenge reports whether the claim answers one ACME HTTP-01 challenge.
+func (c *Claim) IsChallenge() bool { return challengePath.MatchString(c.Path.Declared) }
+
+func costOf(i *Ingress) Cost {
+	cost := Cost{Secrets: secretUses(i)}
+	cost.Size = sizeOf(i, i.Rules)
+	cost.Lasting = cost.Routes
+
+	// cert-manager either adds a challenge to an existing Ingress, or creates an Ingress that has nothing else.
+	var lasting []Rule
+	var challenges []string
+	for _, rule := range i.Rules {
+		others := slices.DeleteFunc(slices.Clone(rule.Claims), func(c Claim) bool { return c.IsChallenge() })
+		challenges = append(challenges, slices.Repeat([]string{rule.Host}, len(rule.Claims)-len(others))...)
+		if len(others) > 0 || len(rule.Claims) == 0 {
+			lasting = append(lasting, Rule{Host: rule.Host, Claims: others})
+		}
+	}
+
+	if len(challenges) == 0 {
+		return cost
+	}
+	routes := 0
+	if len(lasting)+len(i.TLS)+len(cost.Secrets) > 0 {
+		routes = sizeOf(i, lasting).Routes
+	}
+	if cost.Routes-routes <= maxChallengeRoutes*len(challenges) {
+		cost.Challenges = challenges
+		cost.Lasting = routes
+	}
+
+	return cost
+}
+
+func secretUses(i *Ingress) []SecretUse {
+	uses := sets.New[SecretUse]()
+	for _, entry := range i.TLS {
+		if entry.Secret != "" {
+			uses.Insert(SecretUse{Object: i.Sibling("Secret", entry.Secret)})
+		}
+	}
+
+	if a := i.Auth; a != nil && a.Passwords.Name != "" {
+		uses.Insert(SecretUse{a.Passwords, fmt.Sprint("passwords ", a.PasswordsByKey)})
+	}
+	if a := i.Client; a != nil && a.CA.Name != "" {
+		uses.Insert(SecretUse{a.CA, fmt.Sprint("CA ", a.Depth)}, SecretUse{a.CA, fmt.Sprint("CRL ", a.Depth)})
+	}
+	return uses.UnsortedList()
+}
+
+// meter adds up the size of one Ingress.
+type meter struct {
+	Size
+	// items counts paths, and hosts without a path. textBytes counts distinct text, and rowBytes all text of map rows.
+	items, textBytes, rowBytes int
+	// valueBytes bounds the value of a route's row, without the name of its Service.
+	valueBytes int
+}
+
+func (m *meter) addRows(count, bytes int) {
+	m.Size = m.Plus(count, rowSize)
+	m.rowBytes += count * bytes
+}
+
+func sizeOf(i *Ingress, rules []Rule) Size {
+	m := meter{textBytes: len(i.Name)}
+	m.addAnnotations(i)
+	hosts := sets.New[string]()
+	backends := sets.New[networkingv1.IngressServiceBackend]()
+	for _, rule := range rules {
+		hosts.Insert(rule.Host)
+		items := 0
+		for at := range rule.Claims {
+			c := &rule.Claims[at]
+			m.addClaim(c, i.Protects())
+			backends.Insert(ptr.Deref(c.To, networkingv1.IngressServiceBackend{}))
+			if c.Path.Kind != model.Fallback {
+				items++
+			}
+		}
+
+		m.items += max(1, items)
+	}
+
+	for b := range backends {
+		m.Size = m.Plus(1, backendSize)
+		m.textBytes += 2 * (len(b.Name) + len(b.Port.Name))
+		m.PlanBytes += 4 * (len(i.Namespace) + len(b.Name) + len(b.Port.Name))
+	}
+
+	for host := range hosts {
+		m.addHost(i, host)
+	}
+	for _, entry := range i.Source.Spec.TLS {
+		for _, host := range entry.Hosts {
+			if !hosts.Has(host) {
+				m.items++
+				m.textBytes += 2 * len(host)
+				m.addRows(1, len(host))
+			}
+
+		}
+
+	}
+
+	annotated, tls := SecretNames(i.Source)
+	m.Routes = max(1, m.items, sets.New(annotated...).Insert(tls...).Len(), (m.textBytes+routeTextBytes-1)/routeTextBytes, (m.rowBytes+routeRowBytes-1)/routeRowBytes)
+	m.StoredBytes += m.textBytes
+	m.PlanBytes += m.rowBytes
+	return m.Size
+}
+
+func (m *meter) addAnnotations(i *Ingress) {
+	// These bound the fixed text in a route's row, the flags of one annotation, and the bits of a network.
+	const fixedBytes, flagBytes, networkBytes = 60, 30, 150
+	// A byte can be escaped twice on its way into a plan.
+	const escapedBytes = 7
+	id := len(i.Namespace) + len(i.Name)
+	m.valueBytes = fixedBytes + len(i.Namespace) + 3*id
+	for key, value := range i.Source.Annotations {
+		if group := annotationsByKey[key]; group != nil && group.support == implemented {
+			words := len(splitList(value))
+			m.textBytes += len(value) + words*wordBytes
+			m.StoredBytes += flagBytes + len(urlpath.Escape(value))
+			m.PlanBytes += escapedBytes * len(value)
+			m.addRows(words, id+networkBytes)
+			m.valueBytes += flagBytes
+		}
+
+	}
+
+}
+
+// addHost counts the host map, a path map and the TLS map, which a wildcard of another Ingress can put the host into.
+func (m *meter) addHost(i *Ingress, host string) {
+	m.textBytes += 3 * len(host)
+	m.addRows(2, len(host)+len(" no_route"))
+	if i.RedirectsWWW {
+		m.items++
+		m.textBytes += 2 * len(host)
+		m.addRows(2, len(host)+m.valueBytes)
+	}
+
+	if i.Client != nil {
+		m.Size = m.Plus(2, fileSize) // copies of an RSA and an ECDSA certificate
+		m.addRows(1, len(host)+m.valueBytes)
+	}
+
+	if i.Auth != nil && i.Auth.URL != nil {
+		m.Size = m.Plus(1, backendSize)
+	}
+}
+
+func (m *meter) addClaim(c *Claim, protected bool) {
+	text := len(urlpath.Escape(c.Path.Declared))
+	pattern := urlpath.QuoteLiteral(c.Path.Value)
+	// Another Ingress can give the host an expression, which copies all of its routes.
+	rows := 2
+	if c.Loose || c.Path.Widening != model.WidenNever {
+		rows++
+	}
+	if e := c.Path.Expression; e != nil {
+		pattern = e.Pattern
+		rows += 2
+		m.StoredBytes += text // its prefix is repeated in lower case
+	}
+
+	if protected {
+		rows += 1 + max(len(c.Targets), len(urlpath.Respellings(c.Path.Value)))
+	}
+	service := ptr.Deref(c.To, networkingv1.IngressServiceBackend{}).Name
+	m.textBytes += text
+	m.StoredBytes += text + len(pattern)/2
+	m.addRows(rows, len(c.Host)+len(pattern)+strings.Count(pattern, `\`)+m.valueBytes+2*len(service))
+
+	// A setting for one path has a digest as its key.
+	const digestRows, escapedBytes, nameBytes = 5, 6, 253
+	if r := c.Traffic.Rewrite; r != nil {
+		all := r.Path + r.Query + r.Query + r.ForwardedPrefix
+		m.rowBytes += len(all) + escapedBytes*(2*strings.Count(all, "&")+strings.Count(all, "+")+strings.Count(all, "$"))
+	}
+
+	if a := c.Traffic.Affinity; a != nil {
+		m.addRows(digestRows, 0)
+		m.addRows(1, m.valueBytes+len(a.Path))
+	}
+
+	if host := c.Traffic.Host; host != "" {
+		m.addRows(digestRows, 0)
+		m.addRows(1, m.valueBytes+len(host)+nameBytes*strings.Count(host, "$"))
+	}
+
+}

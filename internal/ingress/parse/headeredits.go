@@ -1,0 +1,112 @@
+package parse
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+)
+
+// These limits keep the edits within a map row, and within the room that HAProxy reserves for rewriting a message.
+const (
+	maxEditedHeaders     = 32
+	maxEditedHeaderBytes = 5000
+	// maxVariableBytes is the size at which the Ingress library cuts a variable, so that its length takes one byte.
+	maxVariableBytes = 239
+)
+
+// editedHeader has a lower-case name. A header with an empty value is never added.
+type editedHeader struct{ name, value string }
+
+type headerList []editedHeader
+
+// headerEdits are changes to the headers of a route, in the order in which they are applied.
+type headerEdits struct {
+	// request replaces headers of the request.
+	request headerList
+	// hidden removes headers that the application sent. replaced also replaces those that annotations added.
+	hidden, replaced      headerList
+	added, addedOnSuccess headerList
+	// passesAuthorization keeps the header that basic authentication would remove.
+	passesAuthorization bool
+}
+
+// snippetVariables maps nginx variables to their names in the Ingress library.
+var snippetVariables = map[string]string{
+	"req_id": "id", "request_id": "id", "remote_addr": "client", "host": "host", "http_host": "authority", "best_http_host": "authority",
+	"scheme": "scheme", "pass_access_scheme": "scheme", "request_method": "method", "http_origin": "origin",
+}
+
+var snippetVariable = regexp.MustCompile(`\$(\{\w+\}|\w*)`)
+
+func expandStatic(value string, static map[string]string) string {
+	return snippetVariable.ReplaceAllStringFunc(value, func(variable string) string {
+		if text, ok := static[strings.Trim(variable, "${}")]; ok {
+			return text
+		}
+		return variable
+	})
+}
+
+func (l headerList) lastOfEachName() (out headerList) {
+	for _, h := range l {
+		out = append(slices.DeleteFunc(out, func(earlier editedHeader) bool { return earlier.name == h.name }), h)
+	}
+	return out
+}
+
+// result returns nil if nothing changes. static has the variables that are the same for all requests.
+func (e *headerEdits) result(static map[string]string) (*model.Headers, error) {
+	switch count := len(slices.Concat(e.request, e.hidden, e.replaced, e.added, e.addedOnSuccess)); {
+	case count == 0 && !e.passesAuthorization:
+		return nil, nil
+	case count > maxEditedHeaders:
+		return nil, fmt.Errorf("the snippets change more than %d headers; set some of them in the application", maxEditedHeaders)
+	}
+
+	out := &model.Headers{
+		RemoveRequest: e.request.names(), Hide: e.hidden.names(), RemoveResponse: e.replaced.names(), PassAuthorization: e.passesAuthorization,
+		AddRequest:   e.request.lastOfEachName().expand(static),
+		AddResponse:  slices.Concat(e.replaced.lastOfEachName(), e.added).expand(static),
+		AddOnSuccess: e.addedOnSuccess.expand(static),
+	}
+
+	size := 0
+	for _, h := range slices.Concat(out.AddRequest, out.AddResponse, out.AddOnSuccess) {
+		if strings.Contains(h.Value, "$") || !printableASCII.MatchString(h.Value) {
+			return nil, errors.New("a snippet uses an unsupported variable, or combines a variable of the request with other text; set that header in the application")
+		}
+
+		size += len(h.Name) + len(": ") + cmp.Or(len(h.Value), maxVariableBytes)
+	}
+
+	if size > maxEditedHeaderBytes {
+		return nil, fmt.Errorf("the snippets add more than %d bytes of headers; set some of them in the application", maxEditedHeaderBytes)
+	}
+	return out, nil
+}
+
+func (l headerList) names() (out []string) {
+	for _, h := range l {
+		out = append(out, h.name)
+	}
+	return out
+}
+
+func (l headerList) expand(static map[string]string) (out []model.Header) {
+	for _, h := range l {
+		value := expandStatic(h.value, static)
+		if variable := snippetVariables[strings.Trim(value, "${}")]; variable != "" && snippetVariable.FindString(value) == value {
+			out = append(out, model.Header{Name: h.name, Variable: variable})
+		} else if value != "" {
+			out = append(out, model.Header{Name: h.name, Value: value})
+		}
+
+	}
+
+	return out
+}

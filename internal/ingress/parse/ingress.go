@@ -1,0 +1,255 @@
+// Package parse turns one Ingress into claims, and reads the operator's options. No other stage knows annotations.
+//
+// It fails closed: an annotation that annotationTable neither implements nor allows to be ignored closes all routes
+// of its Ingress. See docs/reference/annotations.md.
+package parse
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+)
+
+// Ingress is what one revision asks for. It depends on no other object, and is never modified.
+type Ingress struct {
+	model.Origin
+	Source *networkingv1.Ingress
+	Rules  []Rule
+	TLS    []TLSEntry
+	// UnlistedHosts ask for TLS only because of Options.TLSForUnlistedHosts.
+	UnlistedHosts []string
+	Protections
+	// Closed is true if an annotation is unsupported or invalid. ClosesHosts is true if other controllers apply that
+	// annotation to all Ingresses of a host.
+	Closed, ClosesHosts bool
+	// Canary is true if ingress-nginx would give the Ingress only a share of another one's requests.
+	Canary       bool
+	RedirectsWWW bool
+	Problems     []model.Problem
+	Cost         Cost
+}
+
+// Protections deny some requests to all paths of an Ingress. Each is nil unless it does.
+type Protections struct {
+	Sources *model.Sources
+	Limits  *model.RateLimits
+	Auth    *Auth
+	Client  *ClientAuth
+}
+
+// Rule has the claims for one host.
+type Rule struct {
+	From model.Origin
+	// Host is a result of RuleHost.
+	Host   string
+	Claims []Claim
+	// Implicit marks the rule for all hosts that stands in if an Ingress has none.
+	Implicit bool
+}
+
+// Claim is a route that has been neither admitted nor resolved.
+type Claim struct {
+	model.Route
+	// To is nil if the backend is not a Service.
+	To *networkingv1.IngressServiceBackend
+	// Err says why the claim cannot be served. Its path is then a prefix of everything that it could mean.
+	Err error
+	// Literal is the path if it is not read as an expression. It has no kind if that is impossible.
+	Literal model.Path
+	// Listed is true for an element of http.paths.
+	Listed bool
+	// Loose is true if other controllers match a path such as /admin against /admin.php too.
+	Loose bool
+	// Targets is set for an expression. One of these results of urlpath.CleanPrefix starts every path that the Service receives.
+	Targets []string
+	// Indirect is true if the Ingress is meant to redirect, rewrite or authenticate requests, even if that is waived.
+	Indirect bool
+}
+
+// Target returns the Service that the claim names, or the zero value.
+func (c *Claim) Target() model.Object {
+	if c.To == nil {
+		return model.Object{}
+	}
+	return c.From.Sibling("Service", c.To.Name)
+}
+
+// Protects reports whether the Ingress denies some or all requests.
+func (i *Ingress) Protects() bool { return i.Closed || i.Protections != Protections{} }
+
+// SelectsClients reports whether the routes exclude clients that other routes of the host admit. Rate limits exclude
+// nobody, and client certificates apply to the whole host.
+func (i *Ingress) SelectsClients() bool { return i.Sources != nil || i.Auth != nil }
+
+// Names reports whether a rule has the host.
+func (i *Ingress) Names(host string) bool {
+	return slices.ContainsFunc(i.Rules, func(r Rule) bool { return r.Host == host })
+}
+
+// Claims yields the claims of all rules.
+func (i *Ingress) Claims(yield func(*Claim) bool) {
+	for _, rule := range i.Rules {
+		for at := range rule.Claims {
+			if !yield(&rule.Claims[at]) {
+				return
+			}
+		}
+
+	}
+
+}
+
+// ObjectOf returns the name of an Ingress.
+func ObjectOf(i *networkingv1.Ingress) model.Object {
+	return model.Object{Kind: "Ingress", Namespace: i.Namespace, Name: i.Name}
+}
+
+// ByAge orders Ingresses oldest first.
+func ByAge(a, b *networkingv1.Ingress) int {
+	return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Name, b.Name))
+}
+
+// AnnotationsField is the field of the problems with annotations. Their messages name the keys.
+const AnnotationsField = "metadata.annotations"
+
+// maxExpressions bounds the work for one Ingress, which is parsed even if it is refused for its size.
+const maxExpressions = 2000
+
+// parser holds what the claims of one Ingress share.
+type parser struct {
+	annotations
+	out         *Ingress
+	hasTLS      func(host string) bool
+	expressions int
+}
+
+// NewIngress parses one revision.
+func NewIngress(source *networkingv1.Ingress, options *Options) *Ingress {
+	i := &Ingress{Source: source}
+	i.Origin = model.Origin{Object: ObjectOf(source), Generation: source.Generation}
+	p := parser{annotations: parseAnnotations(source.Annotations, source), out: i, hasTLS: tlsMatcher(source)}
+	p.complete(source)
+	i.Protections = p.protections(source)
+	i.Closed = p.closes()
+	i.ClosesHosts = p.invalidForHost || slices.ContainsFunc(p.unsupported, appliesToHost)
+	i.RedirectsWWW = p.www.enabled
+	i.Problems = p.problems(i.At(AnnotationsField), i.Object)
+
+	if options.TLSForUnlistedHosts && len(source.Spec.TLS) > 0 {
+		i.UnlistedHosts = unlistedHosts(source)
+		p.hasTLS = func(host string) bool { return host != model.AnyHost }
+	}
+
+	for at := range source.Spec.Rules {
+		p.addRule(&source.Spec.Rules[at], i.At(fmt.Sprintf("spec.rules[%d]", at)))
+	}
+	if len(source.Spec.Rules) == 0 {
+		i.Rules = []Rule{{From: i.At("spec.defaultBackend"), Host: model.AnyHost, Implicit: true}}
+		if source.Spec.DefaultBackend != nil {
+			i.Rules[0].Claims = []Claim{p.fallback(model.AnyHost)}
+		}
+	}
+
+	i.parseTLS()
+	i.Cost = costOf(i)
+
+	i.Canary, _ = parseBool(strings.TrimSpace(source.Annotations[ingressNginx+"canary"])) // an invalid value is unsupported
+	if i.Canary {
+		i.Problems = []model.Problem{model.NewProblem(i.At(AnnotationsField), model.ReasonAnnotationUnsupported,
+			"this Ingress gets no requests because annotation %scanary is unsupported; delete the Ingress, or remove the annotation to serve its paths", ingressNginx)}
+	}
+
+	return i
+}
+
+func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
+	rule := Rule{From: from, Host: RuleHost(given.Host)}
+	if rule.Host == "" {
+		_, err := canonicalHost(given.Host)
+		p.out.Problems = append(p.out.Problems, model.NewProblem(from, model.ReasonHostInvalid, "%s.host: %v", from.Field, err))
+	}
+
+	for at, path := range pathsOf(given) {
+		rule.Claims = append(rule.Claims, p.listedPath(from.At(fmt.Sprintf("%s.http.paths[%d]", from.Field, at)), rule.Host, &path))
+	}
+
+	if p.appRoot.location != nil {
+		rule.Claims = append(rule.Claims, p.claim(from.At(AnnotationsField), rule.Host, model.Path{Kind: model.Exact, Value: "/", Declared: "/"}))
+	}
+
+	if p.out.Source.Spec.DefaultBackend != nil {
+		rule.Claims = append(rule.Claims, p.fallback(rule.Host))
+	} else if given.HTTP == nil {
+		rule.Claims = append(rule.Claims, Claim{Route: model.Route{From: from, Host: rule.Host}, Err: errors.New("the rule has no paths and the Ingress has no defaultBackend")})
+	}
+
+	p.out.Rules = append(p.out.Rules, rule)
+}
+
+func (p *parser) fallback(host string) Claim {
+	c := p.claim(p.out.At("spec.defaultBackend"), host, model.Path{Kind: model.Fallback, Value: "/"})
+	c.To = p.out.Source.Spec.DefaultBackend.Service
+	return c
+}
+
+func (p *parser) listedPath(from model.Origin, host string, given *networkingv1.HTTPIngressPath) Claim {
+	literal, err := literalPath(given)
+	path := literal
+	if p.rewrite.isExpression(cmp.Or(given.Path, "/")) {
+		path, err = p.expressionPath(given)
+	}
+	if err != nil {
+		path = model.Prefix(urlpath.LiteralPrefix(given.Path))
+	}
+	path.Declared = given.Path
+
+	c := p.claim(from, host, path)
+	c.To = given.Backend.Service
+	c.Err = err
+	c.Literal = literal
+	c.Listed = true
+	c.Loose = path.Kind == model.Segments && path.Value != "/" && ptr.Deref(given.PathType, "") != networkingv1.PathTypePrefix &&
+		!strings.HasSuffix(strings.TrimSuffix(given.Path, "*"), "/")
+	all := p.out.Source.Annotations
+	c.Indirect = cmp.Or(all[ingressNginx+"rewrite-target"], given.Path) != given.Path ||
+		slices.ContainsFunc(indirectAnnotations, func(key string) bool { return all[key] != "" })
+	return c
+}
+
+var indirectAnnotations = keys(ingressNginx, "permanent-redirect temporal-redirect auth-url auth-type")
+
+func (p *parser) expressionPath(given *networkingv1.HTTPIngressPath) (model.Path, error) {
+	p.expressions++
+	if p.expressions > maxExpressions {
+		return model.Path{}, fmt.Errorf("the Ingress has more than %d regular expressions; split it", maxExpressions)
+	}
+	e, err := urlpath.ParseExpression(cmp.Or(given.Path, "/"), ptr.Deref(given.PathType, "") == networkingv1.PathTypeExact)
+	return model.Path{Kind: model.Expression, Value: urlpath.LiteralPrefix(given.Path), Expression: e}, err
+}
+
+// claim applies the annotations to one path.
+func (p *parser) claim(from model.Origin, host string, path model.Path) Claim {
+	c := Claim{Route: model.Route{From: from, Host: host, Path: path, Traffic: p.traffic}}
+	if p.out.Protections != (Protections{}) {
+		c.Access = model.Access{Sources: p.out.Sources, Limits: p.out.Limits, Revision: p.accessDigest}
+	}
+
+	c.Traffic.Affinity = p.affinity.cookieFor(path.Value)
+	// A host needs plain HTTP for ACME challenges to obtain its first certificate.
+	c.Traffic.HTTPSOnly = (p.ssl.force || p.ssl.redirectTLSHosts && p.hasTLS(host)) && !urlpath.InACME(path.Value)
+	c.Traffic.AllowHTTP = p.ssl.allowHTTP && !c.Traffic.HTTPSOnly
+	p.rewrite.apply(&c)
+	c.Action.Location = p.redirects.location()
+	if path.Kind == model.Exact && path.Value == "/" {
+		c.Action.AppRoot = p.appRoot.location
+	}
+	return c
+}

@@ -1,0 +1,152 @@
+package parse
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+)
+
+// snippets has the header directives of configuration-snippet and of server-snippet.
+type snippets struct {
+	location, server headerEdits
+}
+
+var snippetsAnnotations = []annotation[snippets]{{
+	keys:        keys(ingressNginx, "configuration-snippet"),
+	description: "Only [directives that set or hide headers](#header-snippets).",
+	parse:       func(s *snippets, value string) error { return s.location.parse(value, false) },
+}, {
+	keys:        keys(ingressNginx, "server-snippet"),
+	description: "Only [directives that set or hide response headers](#header-snippets). They apply to the paths of this Ingress, and not to the whole host.",
+	parse:       func(s *snippets, value string) error { return s.server.parse(value, true) },
+}}
+
+// merged applies nginx's rules of inheritance from a server to a location. Request headers are never inherited,
+// because every location of ingress-nginx sets some.
+func (s *snippets) merged() *headerEdits {
+	e := s.location
+	e.replaced = slices.Concat(s.server.replaced, e.replaced)
+	if len(e.hidden) == 0 {
+		e.hidden = s.server.hidden
+	}
+	if len(e.added)+len(e.addedOnSuccess) == 0 {
+		e.added = s.server.added
+		e.addedOnSuccess = s.server.addedOnSuccess
+	}
+	return &e
+}
+
+// staticVariables returns the nginx variables that have the same value for all requests of an Ingress.
+func staticVariables(i *networkingv1.Ingress) map[string]string {
+	values := map[string]string{"namespace": i.Namespace, "ingress_name": i.Name}
+	if ports := servicePortsOf(i).UnsortedList(); len(ports) == 1 {
+		values["service_name"] = ports[0].Name
+		values["service_port"] = PortName(ports[0].Port)
+	}
+	return values
+}
+
+func (e *headerEdits) parse(text string, inServer bool) error {
+	const fix = "; only directives that set or hide headers are supported, so move the rest to annotations or to the application"
+	directives, err := parseDirectives(text)
+	if err != nil {
+		return fmt.Errorf("%w"+fix, err)
+	}
+	for i, words := range directives {
+		if err := e.addDirective(words[0], words[1:], inServer); err != nil {
+			return fmt.Errorf("directive %d%s %w"+fix, i+1, directiveLabel(words[0]), err)
+		}
+	}
+	return nil
+}
+
+func (e *headerEdits) addDirective(name string, args []string, inServer bool) error {
+	switch {
+	case name == "add_header" && len(args) == 2:
+		return e.addedOnSuccess.add(args[0], args[1])
+	case name == "add_header" && len(args) == 3 && args[2] == "always":
+		return e.added.add(args[0], args[1])
+	case (name == "proxy_hide_header" || name == "grpc_hide_header") && len(args) == 1:
+		return e.hidden.add(args[0], "")
+	case (name == "proxy_set_header" || name == "grpc_set_header") && len(args) == 2:
+		if restatesDefault(args[0], args[1]) {
+			e.passesAuthorization = e.passesAuthorization || strings.EqualFold(args[0], "Authorization")
+			return nil
+		}
+		return e.request.add(args[0], args[1])
+	case (name == "more_set_headers" || name == "more_clear_headers") && len(args) > 0:
+		return e.replaced.addLines(args, name == "more_clear_headers")
+	// In a server block, these two could protect the other Ingresses of the host.
+	case (name == "more_set_input_headers" || name == "more_clear_input_headers") && len(args) > 0 && !inServer:
+		return e.request.addLines(args, name == "more_clear_input_headers")
+	}
+	return errors.New("is not supported")
+}
+
+// defaultRequestHeaders has, in lower case, the values with which snippets ask for what the Ingress library does anyway.
+var defaultRequestHeaders = map[string][]string{
+	"host":              {"$host", "$http_host", "$best_http_host"},
+	"connection":        {"upgrade", "$connection_upgrade", "keep-alive", ""},
+	"x-real-ip":         {"$remote_addr"},
+	"x-forwarded-for":   {"$remote_addr", "$proxy_add_x_forwarded_for"},
+	"x-forwarded-host":  {"$host", "$http_host", "$best_http_host"},
+	"x-forwarded-port":  {"$server_port", "$pass_port"},
+	"x-forwarded-proto": {"$scheme", "$pass_access_scheme"},
+	"x-request-id":      {"$req_id", "$request_id"},
+}
+
+func restatesDefault(name, value string) bool {
+	name = strings.ToLower(name)
+	value = strings.ToLower(value)
+	return slices.Contains(defaultRequestHeaders[name], value) || value == "$http_"+strings.ReplaceAll(name, "-", "_")
+}
+
+var (
+	editableHeaderName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,99}$`)
+	// proxyHeaderName matches the headers that frame a message, control its connection, or that proxies rely on.
+	proxyHeaderName = regexp.MustCompile(`(?i)^(content-length|transfer-encoding|te|trailer|expect|(proxy-)?connection|keep-alive|upgrade|` +
+		`http2-settings|sec-websocket-(key|accept)|host|cdn-loop|x-forwarded-for|x-holdfast-.*)$`)
+	printableASCII = regexp.MustCompile(`^[\t -~]*$`)
+)
+
+func (l *headerList) add(name, value string) error {
+	switch {
+	case !editableHeaderName.MatchString(name):
+		return errors.New("has an option, a wildcard or an invalid header name")
+	case proxyHeaderName.MatchString(strings.ReplaceAll(name, "_", "-")):
+		return errors.New("changes a header that the proxy controls")
+	case !printableASCII.MatchString(value):
+		return errors.New("has a value that is not one line of ASCII text")
+	}
+	*l = append(*l, editedHeader{strings.ToLower(name), strings.TrimSpace(value)})
+	return nil
+}
+
+// addLines adds arguments of the form "Name: value" or "Name".
+func (l *headerList) addLines(lines []string, withoutValues bool) error {
+	for _, line := range lines {
+		name, value, _ := strings.Cut(line, ":")
+		if withoutValues {
+			value = ""
+		}
+		if err := l.add(strings.TrimRight(name, " "), value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// directiveName matches the names of common nginx directives. Another word may be a misplaced credential.
+var directiveName = regexp.MustCompile(`^(allow|deny|return|rewrite|set|expires|internal|include|satisfy|gzip|root|alias|` +
+	`(add|more|proxy|grpc|auth|ssl|limit|client|gzip|sub|error|access|try|real|set|keepalive|large)_[a-z_]{1,32})$`)
+
+func directiveLabel(word string) string {
+	if !directiveName.MatchString(word) {
+		return ""
+	}
+	return " (" + word + ")"
+}

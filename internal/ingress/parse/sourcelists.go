@@ -1,0 +1,67 @@
+package parse
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+)
+
+// maxNetworks bounds one source list.
+const maxNetworks = 2000
+
+var sourceListsAnnotations = []annotation[model.Sources]{
+	{
+		keys: keys(ingressNginx, "allowlist-source-range whitelist-source-range"), parse: parseAllowList,
+		description: "IP addresses and CIDRs, separated by commas. All other clients get 403. If both keys are set, they must list the same networks.",
+	},
+	{
+		keys: keys(ingressNginx, "denylist-source-range"), parse: parseDenyList,
+		description: "IP addresses and CIDRs, separated by commas. These clients get 403, even if the allow list includes them.",
+	},
+}
+
+// parseNetworks parses IP addresses and CIDRs into a sorted list.
+func parseNetworks(entries []string) ([]netip.Prefix, error) {
+	out := make([]netip.Prefix, 0, len(entries))
+	for i, entry := range entries {
+		network, err := netip.ParsePrefix(entry)
+		if address, addressErr := netip.ParseAddr(entry); addressErr == nil && address.Zone() == "" {
+			network, err = address.Prefix(address.BitLen())
+		}
+		if err != nil {
+			return nil, fmt.Errorf("entry %d is not an IP address or a CIDR such as 192.0.2.0/24", i+1)
+		}
+		if network = network.Masked(); network.Addr().Is4In6() {
+			network = netip.PrefixFrom(network.Addr().Unmap(), network.Bits()-96)
+		}
+		out = append(out, network)
+	}
+	slices.SortFunc(out, func(a, b netip.Prefix) int { return cmp.Or(a.Addr().Compare(b.Addr()), a.Bits()-b.Bits()) })
+	return slices.Compact(out), nil
+}
+
+func parseSourceList(value string) ([]netip.Prefix, error) {
+	entries := splitList(value)
+	if len(entries) == 0 || len(entries) > maxNetworks {
+		return nil, fmt.Errorf("it has %d entries, expected 1 to %d", len(entries), maxNetworks)
+	}
+	return parseNetworks(entries)
+}
+
+func parseAllowList(s *model.Sources, value string) error {
+	networks, err := parseSourceList(value)
+	if err == nil && s.Allow != nil && !slices.Equal(s.Allow, networks) {
+		return errors.New("it differs from allowlist-source-range")
+	}
+	s.Allow = networks
+	return err
+}
+
+func parseDenyList(s *model.Sources, value string) (err error) {
+	s.Deny, err = parseSourceList(value)
+	return err
+}

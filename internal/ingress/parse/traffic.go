@@ -1,0 +1,131 @@
+package parse
+
+import (
+	"errors"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+)
+
+// trafficAnnotations each set one field of model.Traffic for all routes of an Ingress.
+var trafficAnnotations = []annotation[model.Traffic]{
+	{
+		keys: keys(ingressNginx, "proxy-read-timeout"), parse: parseReadTimeout,
+		description: "How long a pod may stay silent, in seconds or as a duration such as `5m`. Values above 24 hours count as 24 hours. Values above one hour also apply to WebSockets.",
+	},
+	{
+		keys: keys(ingressNginx, "proxy-send-timeout"), parse: parseSendTimeout,
+		description: "HAProxy has one timeout for both directions. It is the longer of this value and the read timeout, which defaults to 60 seconds.",
+	},
+	{
+		keys: keys(ingressNginx, "backend-protocol"), parse: parseProtocol,
+		description: "`HTTP`, `HTTPS`, `GRPC` or `GRPCS`. It overrides the `appProtocol` of the Service. The certificates of pods are not verified.",
+	},
+	{
+		keys: keys(ingressNginx, "service-upstream"),
+		description: "`true` sends requests to the cluster IP, if the namespace is in [`serviceUpstreamNamespaces`](templating.md#ingress-settings) and the Service has a selector. " +
+			"Otherwise, and while the Service has an endpoint with a forbidden address, they go to the pods.",
+		parse: func(s *model.Traffic, value string) (err error) {
+			s.ClusterIP, err = parseBool(value)
+			return err
+		},
+	},
+	{
+		keys: keys(ingressNginx, "upstream-vhost"), parse: parseUpstreamVhost,
+		description: "The `Host` header for the pods. It may contain `$service_name`, `$service_port`, `$namespace` and `$ingress_name`. `$host` and `$http_host` alone change nothing.",
+	},
+	{
+		keys: keys(ingressNginx, "upstream-hash-by"), parse: parseUpstreamHash,
+		description: "Requests with equal values of these variables reach the same pod, through any proxy: `$request_uri`, `$uri`, `$args`, `$host`, `$remote_addr`, " +
+			"their aliases, and one each of `$http_NAME`, `$cookie_NAME` and `$arg_NAME`. `affinity` takes precedence.",
+	},
+}
+
+// maxTimeout equals hard-stop-after in the Ingress library.
+const maxTimeout = 24 * time.Hour
+
+func parseTimeout(value string) (time.Duration, error) {
+	timeout, err := time.ParseDuration(value)
+	if seconds, numberErr := strconv.ParseUint(value, 10, 64); numberErr == nil {
+		timeout = time.Duration(min(seconds, uint64(maxTimeout.Seconds()))) * time.Second
+		err = nil
+	}
+	if err != nil || timeout < time.Second {
+		return 0, errors.New("expected a positive number of seconds")
+	}
+	return min(timeout, maxTimeout), nil
+}
+
+func parseReadTimeout(s *model.Traffic, value string) (err error) {
+	s.ReadTimeout, err = parseTimeout(value)
+	return err
+}
+
+func parseSendTimeout(s *model.Traffic, value string) (err error) {
+	s.SendTimeout, err = parseTimeout(value)
+	return err
+}
+
+func parseProtocol(t *model.Traffic, value string) (err error) {
+	t.Protocol, err = parseChoice(value, "HTTP", "HTTPS", "GRPC", "GRPCS")
+	return err
+}
+
+var upstreamVhostPattern = regexp.MustCompile(`^(?:[A-Za-z0-9_.-]|\$(?:service_name|namespace|ingress_name)\b)+(?::(?:[0-9]{1,5}|\$service_port))?$`)
+
+func parseUpstreamVhost(t *model.Traffic, value string) error {
+	if slices.Contains([]string{"", "$host", "$http_host", "$best_http_host"}, value) {
+		return nil
+	}
+	if len(value) > validation.DNS1123SubdomainMaxLength || strings.Count(value, "$") > 4 || !upstreamVhostPattern.MatchString(value) {
+		return errors.New("expected a host name and an optional port; use no variables other than $service_name, $service_port, $namespace and $ingress_name")
+	}
+	t.Host = value
+	return nil
+}
+
+const maxHashValueBytes = 256
+
+// hashedParts has the parts of a request that each nginx variable contains.
+var hashedParts = map[string][]string{
+	"request_uri": {"path", "query"}, "uri": {"path"}, "document_uri": {"path"}, "args": {"query"}, "query_string": {"query"},
+	"host": {"host"}, "http_host": {"host"}, "best_http_host": {"host"}, "scheme": nil, "is_args": nil,
+	"remote_addr": {"client"}, "binary_remote_addr": {"client"}, "http_x_forwarded_for": {"client"}, "proxy_protocol_addr": {"client"},
+}
+
+var hashVariable = regexp.MustCompile(`\$(?:\{(\w+)\}|(\w*))`)
+
+// parseUpstreamHash drops the order of variables and the text between them, which do not affect whether two keys are equal.
+func parseUpstreamHash(h *model.Traffic, value string) error {
+	if len(value) > maxHashValueBytes {
+		return errors.New("the value is too long")
+	}
+	if value == "" {
+		return nil
+	}
+	h.HashBy = map[string]string{}
+	for _, found := range hashVariable.FindAllStringSubmatch(value, -1) {
+		variable := strings.ToLower(found[1] + found[2])
+		if parts, known := hashedParts[variable]; known {
+			for _, part := range parts {
+				h.HashBy[part] = ""
+			}
+			continue
+		}
+		part, name, _ := strings.Cut(variable, "_")
+		if part == "http" {
+			name = strings.ReplaceAll(name, "_", "-")
+		}
+		if !slices.Contains([]string{"http", "cookie", "arg"}, part) || name == "" || h.HashBy[part] != "" && h.HashBy[part] != name {
+			return errors.New("expected $request_uri, $uri, $args, $host, $remote_addr, and at most one each of $http_NAME, $cookie_NAME and $arg_NAME")
+		}
+		h.HashBy[part] = name
+	}
+	return nil
+}

@@ -1,0 +1,238 @@
+package protect
+
+import (
+	"cmp"
+	"math"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/admit"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+)
+
+const (
+	// maxShadows bounds the shadows that are tested against a route. The last one covers the whole host.
+	maxShadows = 64
+	// maxTargetBytes bounds the key of a row. A shorter prefix only denies more.
+	maxTargetBytes = 64
+)
+
+// shadow stands for a protected expression that is not served, or for a protection of a whole host. It closes the routes
+// of the namespace's other Ingresses that start with prefix and have at most length bytes. Longer paths stay open,
+// because ingress-nginx tries them first.
+type shadow struct {
+	rank   int
+	prefix string
+	length int
+}
+
+// closer closes paths for one revision.
+type closer struct {
+	*protector
+	revision  *parse.Ingress
+	rank      int
+	isPending bool
+}
+
+// closeBypasses adds closed routes for the requests that the revision protects, but that its own routes do not match.
+// If protected is false, it handles only the paths whose Service denies requests.
+func (c closer) closeBypasses(protected bool) {
+	for _, rule := range c.revision.Rules {
+		mayUse := rule.Host != "" && c.hosts.MayUse(c.revision.Namespace, c.hosts.SiteFor(rule.Host).Host)
+		if mayUse && c.revision.ClosesHosts && !rule.Implicit {
+			c.closeHost(rule)
+		}
+		for at := range rule.Claims {
+			claim := &rule.Claims[at]
+			service := claim.Target()
+			if protected && claim.To != nil {
+				c.services[service] = c.services[service] || !c.isPending && c.revision.Protects()
+			}
+			if !mayUse || !protected && !c.serviceProtects(service) {
+				continue
+			}
+			switch s := c.siteFor(rule.Host); {
+			case s.Host != rule.Host:
+				c.overflow(s, claim.Path) // there was no room to reserve the host
+			case claim.Listed:
+				c.protectPath(s, claim)
+			case claim.Path.Kind == model.Fallback:
+				if protected && !rule.Implicit {
+					c.addPrefix(s, "/")
+				}
+				if c.isPending && (s.Owner == c.revision.Namespace || s.Host == model.AnyHost) {
+					c.closePath(s, claim.From, claim.Path)
+				}
+			}
+
+		}
+
+	}
+
+}
+
+func (c closer) closeHost(rule parse.Rule) {
+	s := c.siteFor(rule.Host)
+	if s.Host != rule.Host {
+		c.overflow(s, model.Prefix("/"))
+		return
+	}
+
+	c.addShadow(s, "/", math.MaxInt)
+	// Only the owner can have a default backend, which this route hides.
+	if s.Owner == c.revision.Namespace {
+		c.closePath(s, rule.From, model.Prefix("/"))
+	}
+}
+
+func (c closer) protectPath(s *site, claim *parse.Claim) {
+	e := claim.Path.Expression
+	if e != nil && c.isRouted(s, claim.Key()) {
+		if e.MaxPathBytes > 0 && claim.To != nil {
+			s.patterns[claim.Target()] = append(s.patterns[claim.Target()], c.revision.Object)
+		}
+		c.addPrefix(s, urlpath.Escape(urlpath.CleanPrefix(e.Prefix+"/")))
+		for _, prefix := range claim.Targets {
+			c.addTarget(s, claim, prefix)
+		}
+		return
+	}
+
+	path := model.Path{Kind: claim.Path.Kind, Value: claim.Path.Value}
+	if e != nil || claim.Err != nil {
+		// The expression is not served, so close everything that it could match.
+		path = model.Prefix(path.Value)
+		c.addShadow(s, path.Value, len(claim.Path.Declared))
+		c.problems.Report(claim.From, model.ReasonPathUnsupported, "host %s: requests that could match the protected path %s get 403", s.Host, model.Quote(claim.Path.Declared))
+	} else if claim.Loose {
+		c.closePath(s, claim.From, model.Prefix(strings.TrimSuffix(path.Value, "/")))
+	}
+
+	if c.closePath(s, claim.From, path) {
+		c.addTarget(s, claim, path.Start())
+	}
+	if path.Kind != model.Exact {
+		c.addPrefix(s, path.Value)
+	}
+	for _, prefix := range urlpath.Respellings(path.Value) {
+		other := model.Prefix(prefix)
+		other.Respelling = true
+		c.closePath(s, claim.From, other)
+	}
+
+}
+
+// isRouted reports whether this Ingress or an older one has a route with the key.
+func (c closer) isRouted(s *site, key model.Key) bool {
+	return s.byKey[key] != nil && s.byKey[key].Rank <= c.rank
+}
+
+// closePath adds a closed route, which replaces that of a newer Ingress. It reports whether the path is now routed.
+func (c closer) closePath(s *site, from model.Origin, path model.Path) bool {
+	c.sequence++
+	closed := &model.Route{From: from, Host: s.Host, Path: path, Action: model.Action{Kind: model.Close}, Rank: c.rank, Sequence: c.sequence}
+	if c.isRouted(s, closed.Key()) {
+		return true
+	}
+	if c.hosts.IsReserved(from.Namespace, s.Host, path.Value) || !c.spend(s, path, len(urlpath.QuoteLiteral(path.Value))) {
+		return false
+	}
+	if newer := s.byKey[closed.Key()]; newer != nil {
+		c.problems.Add(admit.PathTaken(newer, closed))
+		*newer = *closed
+		return true
+	}
+
+	s.byKey[closed.Key()] = closed
+	s.Routes = append(s.Routes, closed)
+	return true
+}
+
+// spend reports whether there is room for a row that protects a path. If not, it calls overflow.
+func (c closer) spend(s *site, path model.Path, bytes int) bool {
+	if !c.isPending {
+		return true
+	}
+	namespace := c.revision.Namespace
+	bytes += rowBytes + len(s.Host) + len(namespace) + len(c.revision.Name)
+	if c.spent[namespace]+bytes > c.share {
+		c.overflow(s, path)
+		return false
+	}
+
+	c.spent[namespace] += bytes
+	return true
+}
+
+// overflow protects a path without a new row: the namespace's routes that could get its requests will be closed.
+func (c closer) overflow(s *site, path model.Path) {
+	if !c.isPending {
+		return // the host belongs to another namespace
+	}
+
+	start := path.Start()
+	s.overflow[c.revision.Namespace] = urlpath.CommonPrefix([]string{start, cmp.Or(s.overflow[c.revision.Namespace], start)})
+}
+
+func (c closer) addPrefix(s *site, prefix string) {
+	prefix = strings.ToLower(prefix)
+	s.prefixes[prefix] = cmp.Or(s.prefixes[prefix], c.revision.Object)
+}
+
+func (c closer) addTarget(s *site, claim *parse.Claim, prefix string) {
+	key := target{claim.Target(), prefix[:min(len(prefix), maxTargetBytes)]}
+	if _, known := s.targets[key]; known || prefix == "/" || !s.rewritten[key.service] {
+		return
+	}
+	// Any rewrite could lead to the target, so "/" is what overflows.
+	if c.spend(s, model.Prefix("/"), len(key.service.Name)+2*len(key.prefix)) {
+		s.targets[key] = c.revision.Object
+	}
+}
+
+func (c closer) addShadow(s *site, prefix string, length int) {
+	switch all := s.shadows[c.revision.Namespace]; {
+	case len(all) == maxShadows-1:
+		s.shadows[c.revision.Namespace] = append(all, shadow{c.rank, "/", math.MaxInt})
+	case len(all) < maxShadows && c.spend(s, model.Prefix(prefix), len(prefix)):
+		s.shadows[c.revision.Namespace] = append(all, shadow{c.rank, prefix, length})
+	}
+
+}
+
+// closeIfShadowed leaves ACME challenges open, so that certificates are renewed.
+func (p *protector) closeIfShadowed(s *site, r *model.Route) {
+	path := r.Path.Value
+	length := len(strings.TrimSuffix(path, "/"))
+	if r.Path.Kind == model.Exact {
+		path += "/" // the prefix of /admin(/|$) ends with a slash
+	}
+	if e := r.Path.Expression; e != nil {
+		path = e.Prefix
+		length = max(1, len(r.Path.Declared))
+	}
+
+	if r.IsClosed() || urlpath.InACME(path) {
+		return
+	}
+	if start, ok := s.overflow[r.From.Namespace]; ok && overlap(start, strings.TrimSuffix(r.Path.Start(), "/")) {
+		p.problems.Report(r.From, model.ReasonAccessRuleRejected, "host %s: requests get 403, because the Ingresses of this namespace that are not served "+
+			"have too many protected paths to close each one; correct or delete those Ingresses", s.Host)
+		closeRoute(r)
+		return
+	}
+
+	for _, each := range s.shadows[r.From.Namespace] {
+		if r.Path.Kind != model.Fallback && each.rank != r.Rank && length <= each.length && strings.HasPrefix(urlpath.Lower(path), urlpath.Lower(each.prefix)) {
+			p.problems.Report(r.From, model.ReasonPathTaken, "host %s, path %s: requests get 403, because %s protects them with a regular expression or an annotation for the whole host",
+				s.Host, model.Quote(path), p.ingresses[each.rank].Object)
+			closeRoute(r)
+			return
+		}
+
+	}
+
+}
+
+func overlap(a, b string) bool { return strings.HasPrefix(a, b) || strings.HasPrefix(b, a) }

@@ -1,0 +1,95 @@
+package protect
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+)
+
+// guard gives a Guard to a route whose Service has a protected route anywhere.
+func (p *protector) guard(s *site, r *model.Route) {
+	required, isProtected := p.services[r.Service()]
+	if !isProtected {
+		return
+	}
+	g := &model.Guard{Optional: !required}
+	r.Access.Guard = g
+	if r.Traffic.Rewrite != nil {
+		return // the application does not see how the client spelled the path
+	}
+
+	// Many servers match /users/;a/edit and /users/a%2Fb/edit against /users/[^/]+/edit, but the router does not.
+	g.LiteralSeparators = slices.ContainsFunc(s.patterns[r.Service()], func(o model.Object) bool { return o != r.From.Object })
+
+	// An application that does not recognize /healthz;x or /HEALTHZ would pass them to its protected handler for /.
+	path := r.Path.Value
+	if r.Path.Kind != model.Exact {
+		path = strings.TrimSuffix(path, "/")
+	}
+	segments := strings.Count(path, "/")
+	if e := r.Path.Expression; e != nil {
+		path = urlpath.Escape(e.Prefix)
+		segments = max(1, strings.Count(strings.TrimSuffix(e.Prefix, "/"), "/"))
+	}
+
+	if s.isException(r.From.Object, strings.ToLower(path)) {
+		g.LiteralSegments = segments
+		g.MatchCase = !p.isProtected(r)
+	}
+
+}
+
+// isException reports whether a path is below a prefix that another Ingress protects.
+func (s *site) isException(source model.Object, path string) bool {
+	for at := range len(path) {
+		if path[at] != '/' {
+			continue
+		}
+		if owner, ok := s.prefixes[path[:at+1]]; ok && owner != source {
+			return true
+		}
+	}
+
+	return false
+}
+
+// narrow keeps a path to whole segments if it could otherwise take requests from a protected route, or expose more
+// of a protected Service.
+func (p *protector) narrow(s *site) {
+	var starts []string
+	for _, r := range s.Routes {
+		switch {
+		case !p.isProtected(r):
+		case r.Path.Kind == model.Exact:
+			starts = append(starts, model.Prefix(r.Path.Value).Start())
+		default:
+			starts = append(starts, r.Path.Start())
+		}
+
+	}
+
+	for _, r := range s.Routes {
+		if !r.Path.Widened {
+			continue
+		}
+		path := r.Path.Start()
+		takes := func(start string) bool {
+			return overlap(start, strings.TrimSuffix(path, "/")) && !strings.HasPrefix(start, path)
+		}
+		r.Path.Widened = r.Access.Guard == nil && !r.IsClosed() && !slices.ContainsFunc(starts, takes)
+	}
+
+}
+
+func (s *site) listTargets() {
+	for t, owner := range s.targets {
+		s.ProtectedTargets = append(s.ProtectedTargets, model.ProtectedTarget{Service: t.service, Ingress: owner, Prefix: t.prefix})
+	}
+
+	slices.SortFunc(s.ProtectedTargets, func(a, b model.ProtectedTarget) int {
+		return cmp.Or(a.Service.Compare(b.Service), cmp.Compare(a.Prefix, b.Prefix))
+	})
+}

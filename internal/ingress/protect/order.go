@@ -1,0 +1,185 @@
+package protect
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+)
+
+// contender is a route of a site with expressions, where the first match wins.
+type contender struct {
+	route      *model.Route
+	expression *urlpath.Expression
+	// prefix is the result of Path.Start.
+	prefix string
+	// length and name order the routes. name is in lower case, and ends with a slash if it covers whole segments.
+	length           int
+	name             string
+	exact, protected bool
+	// selectsClients is true if the route is closed, or has a source list or authentication.
+	selectsClients bool
+}
+
+// order sorts the routes of a site by precedence. Without expressions, an exact path wins, and then the longest prefix.
+func (p *protector) order(s *site) {
+	if !s.HasExpressions() {
+		slices.SortFunc(s.Routes, func(a, b *model.Route) int {
+			return cmp.Or(kindFirst(model.Exact, a, b), kindFirst(model.Fallback, b, a), len(b.Path.Value)-len(a.Path.Value), model.ByAge(a, b))
+		})
+		return
+	}
+
+	slices.SortFunc(s.Routes, func(a, b *model.Route) int {
+		return cmp.Or(kindFirst(model.Expression, a, b), kindFirst(model.Fallback, b, a), model.ByAge(a, b))
+	})
+	var all []contender
+	var last []*model.Route
+	shadowed := map[string]bool{}
+	for _, r := range s.Routes {
+		if r.Path.Kind == model.Fallback || r.Path.Respelling {
+			last = append(last, r)
+			continue
+		}
+
+		all = append(all, p.contender(r))
+		if r.Path.Kind == model.Expression && !shadowed[r.From.Namespace] {
+			shadowed[r.From.Namespace] = true
+			all = append(all, p.shadowContenders(s, r.From.Namespace)...)
+		}
+
+	}
+
+	slices.SortStableFunc(all, byLength)
+	if s.Shared || s.Host == model.AnyHost {
+		p.orderShared(all)
+	} else {
+		raiseProtected(all)
+	}
+
+	s.Routes = nil
+	for _, c := range all {
+		s.Routes = append(s.Routes, c.route)
+	}
+	s.Routes = append(s.Routes, last...)
+}
+
+func kindFirst(kind model.PathKind, a, b *model.Route) int {
+	return trueFirst(a.Path.Kind == kind, b.Path.Kind == kind)
+}
+
+func (p *protector) contender(r *model.Route) contender {
+	c := contender{
+		route: r, expression: r.Path.Expression, prefix: r.Path.Start(), name: urlpath.Lower(urlpath.Decode(r.Path.Value)), exact: r.Path.Kind == model.Exact,
+		protected: p.isProtected(r), selectsClients: r.IsClosed() || p.ingresses[r.Rank].SelectsClients(),
+	}
+
+	switch {
+	case c.expression != nil:
+		c.name = urlpath.Lower(strings.TrimSuffix(r.Path.Declared, "/")) + "/"
+		c.length = max(1, len(r.Path.Declared))
+	case r.Action.AppRoot != nil && !r.IsClosed():
+		c.length = math.MaxInt32 // ingress-nginx redirects before it matches paths
+	case c.exact:
+		c.length = len(c.name)
+	default:
+		c.length = max(1, len(strings.TrimSuffix(c.name, "/")))
+	}
+
+	return c
+}
+
+// shadowContenders keep an open expression with a shorter prefix from serving the paths of a namespace's shadows.
+func (p *protector) shadowContenders(s *site, namespace string) (out []contender) {
+	for _, each := range s.shadows[namespace] {
+		if each.prefix == "/" {
+			continue
+		}
+		r := &model.Route{From: p.ingresses[each.rank].Origin, Host: s.Host, Path: model.Prefix(each.prefix), Action: model.Action{Kind: model.Close}, Rank: each.rank}
+		r.Path.Shadow = true
+		out = append(out, p.contender(r))
+	}
+
+	return out
+}
+
+// byLength is the order of ingress-nginx: longer paths first, and then in reverse alphabetical order.
+func byLength(a, b contender) int {
+	return cmp.Or(b.length-a.length, trueFirst(a.exact, b.exact), cmp.Compare(b.name, a.name), trueFirst(a.protected, b.protected))
+}
+
+func trueFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
+}
+
+// encloses reports whether the route is an expression of another Ingress that is less specific than other.
+func (r *contender) encloses(other *contender) bool {
+	return r.expression != nil && len(r.prefix) < len(other.prefix) && strings.HasPrefix(other.prefix, r.prefix) && r.route.Rank != other.route.Rank
+}
+
+// outranks reports whether an enclosing expression that ingress-nginx tries first must keep the requests that it shares
+// with other. A rate limit or a deny list on /api must not lift the password on /(api|web)/admin.
+func (r *contender) outranks(other *contender) bool {
+	switch {
+	case !r.encloses(other), other.route.IsClosed():
+		return false
+	case !other.protected:
+		return r.protected
+	}
+	return r.selectsClients && !(other.selectsClients && r.expression.IsCatchAll)
+}
+
+// raiseProtected moves each protected path, with its exceptions, before the expressions that enclose it. In
+// ingress-nginx, /app(/|$)(.*) hides a protected /app/admin only because it is longer.
+func raiseProtected(all []contender) {
+	for i := range all {
+		raised := all[i]
+		rises := func(r *contender) bool { return strings.HasPrefix(r.prefix, raised.prefix) || r.outranks(&raised) }
+		for first := 0; raised.protected && first < i; first++ {
+			if all[first].encloses(&raised) && !rises(&all[first]) {
+				slices.SortStableFunc(all[first:i+1], func(a, b contender) int {
+					return trueFirst(rises(&a), rises(&b))
+				})
+				break
+			}
+		}
+	}
+}
+
+// orderShared reorders routes from byLength, so that a namespace cannot take the paths of another with a long
+// expression. The longest prefix wins, and then the namespace that has used that prefix the longest.
+func (p *protector) orderShared(all []contender) {
+	claim := func(c *contender) [2]string { return [2]string{c.route.From.Namespace, c.prefix} }
+	oldest := map[[2]string]int{}
+	protected := map[string][]*contender{}
+	for i := range all {
+		c := &all[i]
+		r := c.route
+		if rank, ok := oldest[claim(c)]; !ok || r.Rank < rank {
+			oldest[claim(c)] = r.Rank
+		}
+		if c.protected {
+			protected[r.From.Namespace] = append(protected[r.From.Namespace], c)
+		}
+		isChallenge := c.expression == nil && urlpath.InACME(r.Path.Value)
+		if !isChallenge && slices.ContainsFunc(protected[r.From.Namespace], func(other *contender) bool { return other.outranks(c) }) {
+			closeRoute(r)
+			p.problems.Report(r.From, model.ReasonPathTaken,
+				"host %s, path %s: requests get 403, because a longer regular expression may protect them; start that expression with a more specific prefix", r.Host, model.Quote(c.prefix))
+		}
+
+	}
+
+	slices.SortStableFunc(all, func(a, b contender) int {
+		return cmp.Or(trueFirst(a.exact, b.exact), len(b.prefix)-len(a.prefix), oldest[claim(&a)]-oldest[claim(&b)])
+	})
+}

@@ -1,0 +1,142 @@
+// Package protect keeps requests from going around a protection: through a shorter prefix, another spelling, a
+// rewrite, or a revision that is not served.
+//
+// It only restricts. It adds closed routes, closes or guards existing ones, and orders the routes of each site. It
+// never adds an open route, and never changes where one leads.
+package protect
+
+import (
+	"cmp"
+	"math"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/admit"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+)
+
+// These limits bound the rows for pending revisions, in bytes. Such revisions may have been refused for their size, so
+// their rows must fit into the reserve of package admit. The namespaces that need rows get equal shares.
+const (
+	maxPendingBytes = 32 << 10
+	// rowBytes is added to the names in each row.
+	rowBytes = 12
+)
+
+type protector struct {
+	ingresses       []*admit.Ingress
+	hosts           *admit.Hosts
+	problems        model.Problems
+	serviceProtects func(model.Object) bool
+
+	sites map[*model.Site]*site
+	// services has the Services that a protected Ingress routes to. The value is false if no such Ingress is served.
+	services map[model.Object]bool
+	// spent has the bytes of the rows for pending revisions, by namespace. Each may spend share.
+	spent    map[string]int
+	share    int
+	sequence int
+}
+
+// site is a site with what is protected on it.
+type site struct {
+	*model.Site
+	byKey map[model.Key]*model.Route
+	// prefixes has the oldest Ingress that protects each lower-case prefix.
+	prefixes map[string]model.Object
+	// targets matter only for the Services that get rewritten requests.
+	targets   map[target]model.Object
+	rewritten map[model.Object]bool
+	// patterns has, by Service, the Ingresses that protect an expression with variable text before its end.
+	patterns map[model.Object][]model.Object
+	// shadows is keyed by namespace.
+	shadows map[string][]shadow
+	// overflow has, by namespace, the common start of the protected paths for whose rows there was no room.
+	overflow map[string]string
+}
+
+type target struct {
+	service model.Object
+	prefix  string
+}
+
+// Apply restricts and orders the routes of all sites. serviceProtects reports whether a Service denies requests itself.
+func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(model.Object) bool, problems model.Problems) {
+	p := &protector{
+		ingresses: ingresses, hosts: hosts, problems: problems, serviceProtects: serviceProtects,
+		sites: map[*model.Site]*site{}, services: map[model.Object]bool{}, spent: map[string]int{}, sequence: math.MaxInt / 2,
+	}
+
+	for _, i := range ingresses {
+		if i.Pending != nil && p.protectsAnything(i.Pending) {
+			p.spent[i.Namespace] = 0
+		}
+	}
+
+	p.share = maxPendingBytes / max(1, len(p.spent))
+
+	// 1. Close the protected paths that no route of their own covers.
+	for _, i := range ingresses {
+		if i.Served {
+			closer{p, i.Ingress, i.Rank, false}.closeBypasses(i.Protects() || i.Withdrawn)
+		}
+		if i.Pending != nil {
+			closer{p, i.Pending, i.Rank, true}.closeBypasses(i.Pending.Protects())
+		}
+	}
+
+	// 2. Restrict the other routes of each site.
+	for _, each := range hosts.Sites() {
+		s := cmp.Or(p.sites[each], &site{Site: each})
+		for _, r := range s.Routes {
+			p.closeIfShadowed(s, r)
+			p.guard(s, r)
+		}
+
+		p.narrow(s)
+		s.listTargets()
+		p.order(s)
+	}
+
+}
+
+func (p *protector) protectsAnything(i *parse.Ingress) bool {
+	for c := range i.Claims {
+		if p.serviceProtects(c.Target()) {
+			return true
+		}
+	}
+
+	return i.Protects()
+}
+
+// siteFor returns the site that gets the requests for a host.
+func (p *protector) siteFor(host string) *site {
+	found := p.hosts.SiteFor(host)
+	if p.sites[found] == nil {
+		s := &site{
+			Site: found, byKey: map[model.Key]*model.Route{}, prefixes: map[string]model.Object{}, targets: map[target]model.Object{},
+			patterns: map[model.Object][]model.Object{}, shadows: map[string][]shadow{}, overflow: map[string]string{}, rewritten: map[model.Object]bool{},
+		}
+
+		for _, r := range found.Routes {
+			s.byKey[r.Key()] = r
+			if r.Traffic.Rewrite != nil && r.Action.Kind == model.Forward {
+				s.rewritten[r.Service()] = true
+			}
+		}
+
+		p.sites[found] = s
+	}
+
+	return p.sites[found]
+}
+
+func (p *protector) isProtected(r *model.Route) bool {
+	return r.IsClosed() || r.Rank >= 0 && p.ingresses[r.Rank].Protects()
+}
+
+// closeRoute keeps the backend and the settings, so that closing and reopening change only one row.
+func closeRoute(r *model.Route) {
+	r.Action.Kind = model.Close
+	r.Access.Guard = nil
+}

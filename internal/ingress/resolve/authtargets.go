@@ -1,0 +1,232 @@
+package resolve
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/auth/policy"
+	"github.com/holdfast-project/holdfast/internal/ingress/admit"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+)
+
+var errAuthURLForbidden = errors.New("it is neither a Service nor a route of this namespace; ask the operator to add it to the template's ingress.authURLs")
+
+// targetFinder decides which server an authentication URL leads to. A name that a tenant chose is never looked up in DNS.
+type targetFinder struct {
+	*resolver
+	ingress  *admit.Ingress
+	url      *parse.AuthURL
+	backends []*model.Backend
+}
+
+// NeedsAuthURL reports whether the operator would have to add the authentication URL of an Ingress to Options.AuthURLs.
+func NeedsAuthURL(in Input, i *admit.Ingress) bool {
+	if i.Auth == nil || i.Auth.URL == nil || i.Auth.URL.Host == "" {
+		return false
+	}
+	r := &resolver{Input: in, problems: model.Problems{}, declared: map[string]map[string]*declaredPaths{}}
+	_, err := (&targetFinder{resolver: r, ingress: i, url: i.Auth.URL}).byName()
+	return errors.Is(err, errAuthURLForbidden)
+}
+
+// targets returns the value of policy.External.Targets.
+func (f *targetFinder) targets() (map[string]policy.Target, error) {
+	if f.ingress.Auth.SetsHost && f.Options.AllowsAuthURL(f.url) {
+		return nil, errors.New("auth-snippet sets Host, which could select another site of a server in authURLs; set X-Forwarded-Host instead")
+	}
+
+	if f.url.Host != "" {
+		target, err := f.byName()
+		return map[string]policy.Target{policy.AllHosts: target}, err
+	}
+
+	hosts := sets.New[string]()
+	for _, rule := range f.ingress.Rules {
+		if !rule.Implicit && rule.Host != "" {
+			hosts.Insert(rule.Host)
+		}
+	}
+
+	targets := map[string]policy.Target{}
+	var failures []error
+	for _, host := range sets.List(hosts) {
+		if target, err := f.byRoute(host); err != nil {
+			failures = append(failures, fmt.Errorf("host %s: %w", host, err))
+		} else {
+			targets[host] = target
+		}
+
+	}
+
+	switch distinct := slices.Compact(slices.Collect(maps.Values(targets))); {
+	case len(targets) == 0:
+		return nil, cmp.Or(cmp.Or(failures...), errors.New("$host needs an Ingress with rules; name a Service instead"))
+	case len(failures) > 0:
+		f.problems.Report(f.ingress.At(parse.AnnotationsField), model.ReasonAnnotationInvalid, "requests for %d of the hosts get 403 because auth-url is unusable: %v", len(failures), failures[0])
+	case len(distinct) == 1:
+		return map[string]policy.Target{policy.AllHosts: distinct[0]}, nil
+	}
+
+	return targets, nil
+}
+
+func (f *targetFinder) byName() (policy.Target, error) {
+	u := f.url
+	if service, ok := u.Service(f.ingress.Namespace, f.Options); ok {
+		from := f.ingress.At(parse.AnnotationsField)
+		if service.Namespace != from.Namespace {
+			from = model.Origin{Object: service}
+		}
+		return f.byService(from, &networkingv1.IngressServiceBackend{Name: service.Name, Port: networkingv1.ServiceBackendPort{Number: int32(u.Port)}}, strings.ToUpper(u.Scheme))
+	}
+
+	if f.Options.AllowsAuthURL(u) {
+		return policy.Target{Address: u.Address(), TLS: u.Scheme == "https"}, nil
+	}
+	if f.declaredPathsOf(f.ingress.Namespace)[u.Host] != nil {
+		return f.byRoute(u.Host)
+	}
+	return policy.Target{}, errAuthURLForbidden
+}
+
+// byService returns the target for a Service in the namespace of from.
+func (f *targetFinder) byService(from model.Origin, to *networkingv1.IngressServiceBackend, protocol string) (policy.Target, error) {
+	if to == nil || !hasValidNames(to) {
+		return policy.Target{}, errAuthURLForbidden
+	}
+	name := from.Sibling("Service", to.Name)
+	switch service := f.Services.Get(name); {
+	case service == nil:
+		return policy.Target{}, fmt.Errorf("%s does not exist; create it", name)
+	case service.Spec.Type == corev1.ServiceTypeExternalName:
+		return policy.Target{}, fmt.Errorf("%s is of type ExternalName; name the server itself, and ask the operator to add it to the template's ingress.authURLs", name)
+	case findPort(service, to.Port) == nil:
+		return policy.Target{}, fmt.Errorf("%s has no such port; use one of %s", name, formatTCPPorts(service))
+	}
+
+	route := &model.Route{From: from, Traffic: model.Traffic{Protocol: protocol}}
+	f.forward(route, to)
+	if route.IsClosed() {
+		return policy.Target{}, fmt.Errorf("%s has unsupported annotations; remove them", name)
+	}
+	backend := route.Action.Backend
+	f.backends = append(f.backends, backend)
+	return policy.Target{Backend: backend.Name, TLS: slices.Contains(backend.ServerOptions, "ssl")}, nil
+}
+
+// byRoute returns the Service to which an Ingress of the same namespace routes the URL. Many applications answer
+// every path with 200, so a wrong guess would admit everyone.
+func (f *targetFinder) byRoute(host string) (policy.Target, error) {
+	i := f.ingress
+	paths := cmp.Or(f.declaredPathsOf(i.Namespace)[host], &declaredPaths{})
+	literal, _, _ := strings.Cut(f.url.Path, "$")
+	to, isRoot := paths.match(literal)
+	switch {
+	// Only on a host of its own is the prefix "/" certain to be the authentication server.
+	case to.Claim == nil, isRoot && (paths.hasPatterns || i.Names(host) || f.Options.IsShared(host) || f.Hosts.OwnerOf(host) != i.Namespace):
+		return policy.Target{}, errors.New("no Ingress of this namespace has a literal path for it; add an Ingress for a path such as /oauth2, or name the Service")
+	case f.url.Port != 80 && f.url.Port != 443 && f.url.Host != "":
+		return policy.Target{}, errAuthURLForbidden // Another server may listen on that port.
+	case !to.served:
+		return policy.Target{}, fmt.Errorf("it leads to %s, which is not served; see its events", to.From.Object)
+	case to.Action.Location != nil:
+		return policy.Target{}, fmt.Errorf("it leads to %s, which redirects; name the authentication server itself", to.From.Object)
+	case to.Indirect, to.closed:
+		return policy.Target{}, fmt.Errorf("it leads to %s, which is closed, rewrites paths or requires authentication itself; name the Service instead", to.From.Object)
+	}
+
+	protocol := to.Traffic.Protocol
+	if protocol != "HTTP" && protocol != "HTTPS" {
+		protocol = ""
+	}
+	return f.byService(i.At(parse.AnnotationsField), to.To, protocol)
+}
+
+// declaredPaths are the paths that the Ingresses of one namespace declare for one host.
+type declaredPaths struct {
+	// literal has keys without a host.
+	literal map[model.Key]declaredPath
+	// hasPatterns is true if the host has further paths that are not literal.
+	hasPatterns bool
+	// hasExpressions is true if a path, which may be literal, is read as a regular expression.
+	hasExpressions bool
+}
+
+type declaredPath struct {
+	*parse.Claim
+	served, closed bool
+}
+
+// match returns the path that a request would be routed by, and whether that is the prefix "/". It returns no
+// path if a string prefix may take the request, because that depends on routes that are not known yet.
+func (p declaredPaths) match(path string) (found declaredPath, isRoot bool) {
+	if found, ok := p.literal[model.Key{Kind: model.Exact, Value: path}]; ok {
+		return found, false
+	}
+	for end := len(path); end > 1; end-- {
+		prefix := path[:end] + "/"
+		declared, ok := p.literal[model.Key{Kind: model.Segments, Value: prefix}]
+		if !ok {
+			continue
+		}
+		if end == len(path) || path[end] == '/' {
+			return declared, false
+		}
+		if mode := declared.Literal.Widening; mode == model.WidenAlways || mode == model.WidenBesideExpressions && (p.hasPatterns || p.hasExpressions) {
+			return declaredPath{}, false
+		}
+	}
+	return p.literal[model.Key{Kind: model.Segments, Value: "/"}], true
+}
+
+// declaredPathsOf returns the paths of a namespace by host. Those of pending revisions are included, so that a shorter
+// path is not mistaken for an authentication server that is not served yet.
+func (r *resolver) declaredPathsOf(namespace string) map[string]*declaredPaths {
+	if hosts, known := r.declared[namespace]; known {
+		return hosts
+	}
+	hosts := map[string]*declaredPaths{}
+	r.declared[namespace] = hosts
+	add := func(revision *parse.Ingress, served, closed bool) {
+		for c := range revision.Claims {
+			if !c.Listed {
+				continue
+			}
+			if hosts[c.Host] == nil {
+				hosts[c.Host] = &declaredPaths{literal: map[model.Key]declaredPath{}}
+			}
+			paths := hosts[c.Host]
+			paths.hasPatterns = paths.hasPatterns || c.Literal.Kind == ""
+			paths.hasExpressions = paths.hasExpressions || c.Path.Kind == model.Expression || c.Err != nil
+			if key := (model.Key{Kind: c.Literal.Kind, Value: c.Literal.Value}); paths.literal[key].Claim == nil {
+				paths.literal[key] = declaredPath{c, served, closed}
+			}
+		}
+
+	}
+
+	var edits []*parse.Ingress
+	for _, i := range r.Ingresses {
+		if i.Namespace != namespace {
+			continue
+		}
+		add(i.Ingress, i.Served, i.Closed || i.Withdrawn)
+		if i.Served && i.Pending != nil {
+			edits = append(edits, i.Pending)
+		}
+	}
+
+	for _, edit := range edits {
+		add(edit, false, false)
+	}
+	return hosts
+}

@@ -1,0 +1,154 @@
+package resolve
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/admit"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+)
+
+// maxVerifyDepths bounds the depths with which a namespace uses one Secret, because each needs its own files.
+const maxVerifyDepths = 4
+
+type clientPolicy struct {
+	model.ClientPolicy
+	access parse.ClientAccess
+	// ca is nil if the policy cannot be enforced.
+	ca *secrets.ClientCA
+}
+
+type caKey struct {
+	secret *secrets.Secret
+	depth  int
+}
+
+type secretUse struct {
+	secret    *secrets.Secret
+	namespace string
+}
+
+func newClientPolicy(i *parse.Ingress, ca *secrets.ClientCA) *clientPolicy {
+	a := i.Client
+	p := model.ClientPolicy{From: i.Origin, Mode: a.Mode, Subject: a.Subject, ErrorPage: a.ErrorPage, PassCertificate: a.PassCertificate}
+	if ca != nil {
+		p.CA = ca.ID
+	}
+	return &clientPolicy{p, a.ClientAccess, ca}
+}
+
+// chooseClientPolicies gives each host the policy of its oldest Ingress that has one. It returns an error for each
+// Ingress whose own policy is not enforced.
+func (r *resolver) chooseClientPolicies() map[*admit.Ingress]error {
+	failures := map[*admit.Ingress]error{}
+	for _, i := range r.Ingresses {
+		if !i.Served || i.Client == nil {
+			continue
+		}
+		if err := r.addClientPolicy(i.Ingress); err != nil {
+			failures[i] = parse.ClientCAError(err)
+		}
+	}
+
+	// A pending revision closes the hosts whose policy it would add or change. An edit that only waits spares the
+	// hosts of its served revision.
+	for _, i := range r.Ingresses {
+		if i.Pending == nil || i.Pending.Client == nil {
+			continue
+		}
+		for _, key := range r.policyHosts(i.Pending) {
+			if i.Served && !i.Held && i.Names(key.Host) {
+				continue
+			}
+			if current := r.policies[key]; current == nil || i.Pending.Client.Invalid || current.access != i.Pending.Client.ClientAccess {
+				r.policies[key] = newClientPolicy(i.Pending, nil)
+			}
+		}
+
+	}
+
+	for key, p := range r.policies {
+		if p.ca != nil {
+			r.out.ClientCAs[key.Host] = p.ca
+		}
+	}
+
+	return failures
+}
+
+func (r *resolver) policyHosts(i *parse.Ingress) (out []model.NamespaceHost) {
+	for _, rule := range i.Rules {
+		if r.Hosts.MayUse(i.Namespace, rule.Host) {
+			out = append(out, model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host})
+		}
+	}
+
+	return out
+}
+
+func (r *resolver) addClientPolicy(i *parse.Ingress) error {
+	ca, err := r.clientCA(i.Namespace, i.Client)
+	p := newClientPolicy(i, ca)
+	isUsed := false
+	for _, key := range r.policyHosts(i) {
+		switch older := r.policies[key]; {
+		case r.Hosts.OwnerOf(key.Host) != i.Namespace:
+			r.policies[key] = newClientPolicy(i, nil)
+			err = errors.New("client certificates need a host that the namespace owns; set such a host in every rule")
+		case older == nil:
+			r.policies[key] = p
+			isUsed = true
+		case older.access != p.access:
+			err = fmt.Errorf("the older %s has other auth-tls annotations for host %s; make them equal", older.From.Object, key.Host)
+		}
+
+	}
+
+	if isUsed && ca != nil {
+		r.out.ClientPolicies = append(r.out.ClientPolicies, &p.ClientPolicy)
+	}
+	return err
+}
+
+func (r *resolver) clientCA(namespace string, a *parse.ClientAuth) (*secrets.ClientCA, error) {
+	switch {
+	case a.Invalid:
+		return nil, errors.New("an auth-tls annotation is invalid")
+	case a.CA.Name == "" || a.Mode == "off":
+		return nil, errors.New("no client certificate can be verified; set auth-tls-secret to the name of a Secret, and do not turn auth-tls-verify-client off")
+	case !r.Options.MayUseCA(namespace, a.CA):
+		return nil, errors.New("auth-tls-secret names a Secret of another namespace; copy it, or ask the operator to add it to sharedClientCAs")
+	}
+
+	secret, err := r.secret(a.CA)
+	if err != nil {
+		return nil, err
+	}
+	key := caKey{secret, a.Depth}
+	if r.caCache.values[key] == nil {
+		use := secretUse{secret, namespace}
+		if r.depths[use] == maxVerifyDepths {
+			return nil, fmt.Errorf("%s is used with more than %d values of auth-tls-verify-depth; use fewer", secret, maxVerifyDepths)
+		}
+		r.depths[use]++
+	}
+
+	return r.caCache.get(key, func() (*secrets.ClientCA, error) { return r.Secrets.ClientCA(secret, a.Depth) })
+}
+
+// applyClientPolicy gives a route the policy of its host. An error closes the route.
+func (r *resolver) applyClientPolicy(route *model.Route) error {
+	p := r.policies[model.NamespaceHost{Namespace: route.From.Namespace, Host: route.Host}]
+	if p == nil {
+		return nil
+	}
+	route.Access.ClientPolicy = &p.ClientPolicy
+	if p.ca == nil && !urlpath.InACME(route.Path.Value) {
+		return fmt.Errorf("%s requires client certificates on host %s, but they cannot be verified; see its events", p.From.Object, route.Host)
+	}
+
+	return nil
+}

@@ -1,0 +1,224 @@
+package resolve
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+// Services has the Services of one decision.
+type Services struct {
+	rendered map[model.Object]*corev1.Service
+	// annotations covers the rendered and the held revision.
+	annotations map[model.Object]parse.Service
+	// closing has the Services with any revision that closes routes.
+	closing map[model.Object]bool
+}
+
+// NewServices indexes Services.
+func NewServices(rendered, waiting, held []*corev1.Service) *Services {
+	x := &Services{make(map[model.Object]*corev1.Service, len(rendered)), map[model.Object]parse.Service{}, map[model.Object]bool{}}
+	for at, s := range slices.Concat(rendered, held, waiting) {
+		name := model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name}
+		if at < len(rendered) {
+			x.rendered[name] = s
+		}
+		if len(s.Annotations) == 0 || x.closing[name] {
+			continue
+		}
+		parsed := parse.NewService(s)
+		x.closing[name] = parsed.Closed
+		if at < len(rendered)+len(held) {
+			parsed.Problems = append(parsed.Problems, x.annotations[name].Problems...)
+			x.annotations[name] = parsed
+		}
+
+	}
+
+	return x
+}
+
+// Get returns the rendered revision, or nil.
+func (x *Services) Get(name model.Object) *corev1.Service { return x.rendered[name] }
+
+// Protects reports whether the annotations of any revision, even a waiting one, close the routes to a Service.
+func (x *Services) Protects(name model.Object) bool { return x.closing[name] }
+
+// setAction completes the action of a route. It sets no kind for a reference that can never be valid.
+func (r *resolver) setAction(route *model.Route, to *networkingv1.IngressServiceBackend) {
+	route.Traffic.Host = r.hostHeader(route, to)
+	switch {
+	case route.Action.Location != nil, route.Action.AppRoot != nil:
+		route.Action.Kind = model.Redirect
+		route.Action.Backend = rows.RedirectBackend(route.From.Namespace)
+	case to == nil:
+		r.problems.Report(route.From, model.ReasonBackendUnsupported, "resource backends are not supported; use a Service")
+	case !hasValidNames(to):
+		r.problems.Report(route.From, model.ReasonBackendUnsupported, "invalid Service name %s or port %s", model.Quote(to.Name), model.Quote(parse.PortName(to.Port)))
+	default:
+		r.forward(route, to)
+	}
+
+}
+
+// forward leads a route to a Service of its own namespace. The backend of a missing Service names no Service port, so
+// its requests fail until the Service's annotations and protocol have been read.
+func (r *resolver) forward(route *model.Route, to *networkingv1.IngressServiceBackend) {
+	from := route.From
+	name := from.Sibling("Service", to.Name)
+	annotations := r.Services.annotations[name]
+	for _, p := range annotations.Problems {
+		p.Object = from.Object
+		p.Field = from.Field
+		r.problems.Add(p)
+	}
+
+	if annotations.Closed {
+		route.Action.Kind = model.Close
+		return
+	}
+
+	var servers model.Reference
+	var port *corev1.ServicePort
+	portName := parse.PortName(to.Port)
+	switch service := r.Services.Get(name); {
+	case service == nil:
+		r.problems.Report(from, model.ReasonServiceNotFound, "%s does not exist", name)
+	case service.Spec.Type == corev1.ServiceTypeExternalName:
+		var err error
+		port, err = r.externalPort(service, to.Port)
+		if err != nil {
+			r.problems.Report(from, model.ReasonBackendUnsupported, "%s %v", name, err)
+			break
+		}
+
+		route.Action.ExternalName = strings.TrimSuffix(service.Spec.ExternalName, ".")
+		servers.External = []plan.Server{externalServer(port)}
+	default:
+		port = findPort(service, to.Port)
+		if port == nil {
+			r.problems.Report(from, model.ReasonServiceNotFound, "%s has no TCP port %s; its TCP ports are %s", name, portName, formatTCPPorts(service))
+			break
+		}
+
+		clusterIP := route.Traffic.ClusterIP && r.mayUseClusterIP(from, service)
+		servers = model.Reference{Key: endpoints.Key{Namespace: name.Namespace, Service: name.Name, Port: portName, ClusterIP: clusterIP}, Subject: from.Object}
+	}
+
+	protocol := route.Traffic.Protocol
+	if protocol == "" && port != nil {
+		protocol = protocolOf(port)
+	}
+	route.Action.Kind = model.Forward
+	route.Action.Backend = rows.ServiceBackend(route, name, portName, protocol, servers)
+}
+
+// hostHeader returns Traffic.Host without variables.
+func (r *resolver) hostHeader(route *model.Route, to *networkingv1.IngressServiceBackend) string {
+	if route.Traffic.Host == "" || to == nil {
+		return ""
+	}
+	port := to.Port.Number
+	if service := r.Services.Get(route.From.Sibling("Service", to.Name)); service != nil {
+		if found := findPort(service, to.Port); found != nil {
+			port = found.Port
+		}
+	}
+
+	return strings.NewReplacer("$service_name", to.Name, "$service_port", strconv.Itoa(int(port)),
+		"$namespace", route.From.Namespace, "$ingress_name", route.From.Name).Replace(route.Traffic.Host)
+}
+
+// maxListedPorts keeps a message within the size limit of an event.
+const maxListedPorts = 8
+
+// hasValidNames reports whether the Service and port names are safe to print in a configuration. The API server
+// rejects invalid names too, but an Ingress that was stored with one would make the configuration invalid and block
+// the changes of all tenants.
+func hasValidNames(s *networkingv1.IngressServiceBackend) bool {
+	return len(validation.IsDNS1123Label(s.Name)) == 0 && (s.Port.Name == "" || len(validation.IsValidPortName(s.Port.Name)) == 0)
+}
+
+// findPort returns the Service's TCP port that matches want, or nil.
+func findPort(service *corev1.Service, want networkingv1.ServiceBackendPort) *corev1.ServicePort {
+	return addresses.FindPort(service, parse.PortName(want))
+}
+
+func formatTCPPorts(service *corev1.Service) string {
+	var out []string
+	for _, p := range service.Spec.Ports {
+		if len(out) == maxListedPorts {
+			out = append(out, "…")
+			break
+		}
+		if addresses.IsTCP(p.Protocol) {
+			out = append(out, strings.TrimPrefix(fmt.Sprintf("%s=%d", p.Name, p.Port), "="))
+		}
+	}
+	return "[" + strings.Join(out, " ") + "]"
+}
+
+// protocolOf returns the value of Traffic.Protocol for a port's appProtocol.
+func protocolOf(port *corev1.ServicePort) string {
+	switch strings.ToLower(ptr.Deref(port.AppProtocol, "")) {
+	case "kubernetes.io/h2c", "h2c", "grpc":
+		return "GRPC"
+	case "https", "kubernetes.io/wss":
+		return "HTTPS"
+	}
+	return "HTTP"
+}
+
+// mayUseClusterIP returns whether service-upstream applies, and reports why not. The operator must allow it,
+// because a node forwards to a new endpoint before the controller has checked its address.
+func (r *resolver) mayUseClusterIP(subject model.Origin, service *corev1.Service) bool {
+	const effect = "annotation service-upstream has no effect, so requests go to the pods; "
+	switch {
+	case !r.Options.AllowsServiceUpstream(service.Namespace):
+		r.problems.Report(subject, model.ReasonAnnotationNotApplied, effect+"ask the operator to add this namespace to serviceUpstreamNamespaces")
+	case !addresses.ClusterIP(service).IsValid():
+		r.problems.Report(subject, model.ReasonAnnotationNotApplied, effect+"give Service %s a cluster IP and a selector", service.Name)
+	default:
+		return true
+	}
+	return false
+}
+
+// externalServer connects to the address that the library's rules set for each request.
+func externalServer(port *corev1.ServicePort) plan.Server {
+	number := cmp.Or(port.TargetPort.IntVal, port.Port)
+	return plan.Server{Name: fmt.Sprint("external-", number), Address: "0.0.0.0", Port: int64(number)}
+}
+
+// externalPort validates an ExternalName Service, and returns its port.
+func (r *resolver) externalPort(service *corev1.Service, want networkingv1.ServiceBackendPort) (*corev1.ServicePort, error) {
+	if !r.Options.ExternalNames.Allows(service.Namespace) {
+		return nil, errors.New("is of type ExternalName; ask the operator to add this namespace to ingress.externalNames.namespaces")
+	}
+	name := strings.TrimSuffix(service.Spec.ExternalName, ".")
+	isInvalid := func(label string) bool { return len(validation.IsDNS1123Label(label)) > 0 }
+	if len(name) > validation.DNS1123SubdomainMaxLength || !strings.Contains(name, ".") || slices.ContainsFunc(strings.Split(name, "."), isInvalid) {
+		return nil, errors.New("has an externalName that cannot be resolved; use a fully qualified DNS name")
+	}
+	// Such a Service need not declare its ports.
+	port := cmp.Or(findPort(service, want), &corev1.ServicePort{Port: want.Number})
+	if len(validation.IsValidPortNum(int(externalServer(port).Port))) > 0 {
+		return nil, errors.New("has no such TCP port; declare it, or use a port number")
+	}
+	return port, nil
+}

@@ -1,0 +1,82 @@
+package rows
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+)
+
+const defaultBurstMultiplier = 5
+
+func (s *settings) addAccess(a *model.Access) {
+	// Both lists have a row for each client that passes, so that a missing list denies.
+	if a.Sources != nil && len(a.Sources.Allow) > 0 {
+		s.flag("allowlist")
+		s.setNetworks("allow", a.Sources.Allow, "pass")
+	}
+
+	if a.Sources != nil && len(a.Sources.Deny) > 0 {
+		s.flag("denylist")
+		s.setNetworks("deny", a.Sources.Deny, "deny")
+		others := slices.DeleteFunc(slices.Clone(model.AllNetworks), func(n netip.Prefix) bool { return slices.Contains(a.Sources.Deny, n) })
+		s.setNetworks("deny", others, "pass")
+	}
+
+	if auth := a.Authentication; auth != nil {
+		s.enable("auth", auth.Policy.Encode())
+		s.flagIf(auth.Policy.Basic != nil, "auth-basic")
+		s.flagIf(auth.Policy.External != nil, "auth-url")
+		s.flagIf(auth.Policy.External != nil, "client")
+		s.flagIf(auth.AlwaysSetCookie, "auth-cookies")
+		s.flagIf(auth.Policy.Any, "auth-any")
+	}
+
+	if l := a.Limits; l != nil {
+		s.enable("limits", fmt.Sprintf("%s:%s:%d", bucket(l, l.PerSecond, time.Second), bucket(l, l.PerMinute, time.Minute), cmp.Or(l.Connections, model.MaxRateLimit)))
+		s.setNetworks("unlimited", l.Exempt, "exempt")
+	}
+
+}
+
+// bucket returns the parameters of a leaky bucket: how much a request adds, how much leaks per millisecond, and the
+// highest level at which a request is accepted. HAProxy stores the level in 32 bits.
+func bucket(l *model.RateLimits, limit int64, period time.Duration) string {
+	if limit == 0 {
+		return "0:0:0"
+	}
+	cost := period.Milliseconds()
+	burst := min(limit*cmp.Or(l.BurstMultiplier, defaultBurstMultiplier), math.MaxUint32/cost-1)
+	return fmt.Sprintf("%d:%d:%d", cost, limit, burst*cost)
+}
+
+// policyID starts the keys of a policy's rows. It survives edits.
+func policyID(p *model.ClientPolicy) string { return model.Digest(p.From.String()) }
+
+// addClientPolicy puts all that decides about a client into one row, so that an update is atomic.
+func (s *settings) addClientPolicy(p *model.ClientPolicy) {
+	if p == nil {
+		return
+	}
+	s.flag("client-cert")
+	s.flagIf(urlpath.InACME(s.route.Path.Value), "client-cert-acme")
+	if p.CA == "" {
+		return
+	}
+	options := "," + p.Mode + ","
+	if p.Subject != "" {
+		options += "subject,"
+	}
+	if p.PassCertificate {
+		options += "pass,"
+	}
+	s.addRow(s.route.Host, "client-cert", p.CA+"|"+policyID(p)+"|"+options)
+	if p.ErrorPage != "" {
+		s.addRow(policyID(p), "client-error-page", p.ErrorPage)
+	}
+}

@@ -1,0 +1,97 @@
+package rows
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+)
+
+const (
+	// ClosedBackend responds with 403. An output has it only if a route needs it.
+	ClosedBackend = "closed_route"
+	// NoRoute is the backend for hosts without a default backend. The template must define it.
+	NoRoute = "no_route"
+	// redirectSuffix follows a namespace. The names of Services' backends have a second underscore.
+	redirectSuffix = "_redirect"
+)
+
+// These are names of defaults sections in the Ingress library.
+const (
+	featuresProfile = "features"
+	affinityProfile = "affinity"
+	hashProfile     = "hash"
+	closedProfile   = "closed"
+	// tlsProfile has a longer connect timeout. It is also the suffix of the variants of other profiles that do.
+	tlsProfile = "tls"
+)
+
+var closedBackend = &model.Backend{Name: ClosedBackend, Profile: closedProfile, Options: []string{
+	`http-request return status 403 content-type text/plain string "this route is closed; see the events of its Ingress\n"`,
+}}
+
+// protocolOptions has the HAProxy server keywords for each value of Traffic.Protocol. The Ingress
+// API provides no CA or server name with which to verify the pods. WebSockets use HTTP/1.1, because
+// few servers accept them over HTTP/2.
+var protocolOptions = map[string][]string{
+	"HTTP":  nil,
+	"GRPC":  {"proto h2", "ws h1"},
+	"HTTPS": {"ssl", "verify none", "alpn h2,http/1.1", "ws h1", "sni req.hdr(host),field(1,:)"},
+	"GRPCS": {"ssl", "verify none", "alpn h2", "ws h1", "sni req.hdr(host),field(1,:)"},
+}
+
+// BackendOf returns the backend that a route's row names, or "" if the route has no action.
+func BackendOf(r *model.Route) string {
+	switch r.Action.Kind {
+	case "":
+		return ""
+	case model.Close:
+		return ClosedBackend
+	}
+
+	return r.Action.Backend.Name
+}
+
+// RedirectBackend returns the backend for the redirects of a namespace.
+func RedirectBackend(namespace string) *model.Backend {
+	return &model.Backend{Name: namespace + redirectSuffix, Profile: featuresProfile}
+}
+
+// RespondsItself reports whether the backend with a name needs no servers.
+func RespondsItself(backend string) bool {
+	namespace, redirects := strings.CutSuffix(backend, redirectSuffix)
+	return backend == ClosedBackend || redirects && !strings.Contains(namespace, "_")
+}
+
+// ServiceBackend returns the backend that runs the rules for a route's settings. HAProxy cannot change the profile or
+// the protocol of a running backend, so they are part of its name.
+func ServiceBackend(r *model.Route, service model.Object, port, protocol string, servers model.Reference) *model.Backend {
+	b := &model.Backend{
+		Name:    model.Shorten(service.Namespace + "_" + service.Name + "_" + port),
+		Service: service, Profile: settingsOf(r).profile, Reference: servers, ServerOptions: protocolOptions[protocol],
+	}
+
+	if b.Profile != "" {
+		b.Name += "." + b.Profile
+	}
+	if len(b.ServerOptions) > 0 {
+		b.Name += "." + strings.ToLower(protocol)
+	}
+	if servers.Key.ClusterIP {
+		b.Name += ".cluster-ip"
+	}
+	if servers.External != nil {
+		// Only routes whose rules set a destination may reach an external server, also during an update.
+		b.Name += ".external"
+	} else if b.Profile == hashProfile {
+		// By default, the choice of a server depends on the order in which the servers were added.
+		b.ServerOptions = slices.Concat(b.ServerOptions, []string{"hash-key addr-port"})
+	}
+
+	if slices.Contains(b.ServerOptions, "ssl") {
+		b.Profile = strings.TrimPrefix(b.Profile+"-"+tlsProfile, "-")
+		b.Options = []string{"timeout connect 5s"}
+	}
+
+	return b
+}

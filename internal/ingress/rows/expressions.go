@@ -1,0 +1,155 @@
+package rows
+
+import (
+	"cmp"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+)
+
+const (
+	// regexMaps is the number of maps among which the sites with expressions are divided. HAProxy tries every row of
+	// such a map in turn.
+	regexMaps = 8
+	// maxScannedPathBytes is the longest ordinary path that is printed as an expression.
+	maxScannedPathBytes = 2000
+	ignoreCase          = "(?i)"
+	// rewriteMark separates a route from its rewrite.
+	rewriteMark = ">"
+)
+
+// These values in a map of expressions are not routes.
+const (
+	// keepRoute keeps the result of the maps for ordinary paths.
+	keepRoute = "-"
+	// pathTooLong rejects the request.
+	pathTooLong = "!"
+	// copiedRoute precedes the value of a route that has another row.
+	copiedRoute = "="
+)
+
+// expressionKey returns the key for a pattern. The separator keeps a pattern from continuing the host name.
+func expressionKey(host, pattern string) string {
+	return "(?s)^" + urlpath.QuoteLiteral(host) + `\|` + pattern
+}
+
+// addExpressions writes the sites that have expressions. That includes their ordinary paths, which can take precedence.
+func (w *writer) addExpressions(sites []*model.Site) {
+	scanned := map[*model.Site][]*model.Route{}
+	targets := map[string]string{}
+	for _, site := range sites {
+		if site.HasExpressions() {
+			scanned[site] = slices.DeleteFunc(slices.Clone(site.Routes), func(r *model.Route) bool { return r.Path.Kind == model.Fallback || r.Path.Respelling })
+		}
+
+		for _, t := range site.ProtectedTargets {
+			targets[fmt.Sprintf("%s|%s|%s|%X", site.Host, t.Service.Namespace, t.Service.Name, t.Prefix)] = fmt.Sprintf("%d|%s", len(t.Prefix), t.Ingress.Name)
+		}
+
+	}
+
+	// The rows of a site end its scan. Smaller sites come first, so that they do not pay for larger ones.
+	bySize := func(a, b *model.Site) int {
+		return cmp.Or(len(scanned[a])-len(scanned[b]), cmp.Compare(a.Host, b.Host))
+	}
+	for _, site := range slices.SortedFunc(maps.Keys(scanned), bySize) {
+		number := strconv.Itoa(int(crc32.ChecksumIEEE([]byte(site.Host)) % regexMaps))
+		w.add("settings", site.Host+"|regex", number)
+		w.addScan("regex-"+number, site, scanned[site])
+	}
+
+	for _, key := range slices.Sorted(maps.Keys(targets)) {
+		w.add("sources", key, targets[key])
+	}
+}
+
+func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
+	printed := map[string]bool{}
+	add := func(flags, pattern, value string) {
+		if key := flags + expressionKey(site.Host, pattern); !printed[key] {
+			printed[key] = true
+			w.add(name, key, value)
+		}
+
+	}
+
+	// No expression may take an ACME challenge.
+	if site.Shared {
+		add("", urlpath.QuoteLiteral(urlpath.ACME), keepRoute)
+	}
+	hasExpressions := map[string]bool{}
+	for _, r := range routes {
+		if r.Path.Kind == model.Expression {
+			hasExpressions[r.From.Namespace] = true
+		} else if urlpath.InACME(r.Path.Value) {
+			add("", ordinaryPattern(r.Path), keepRoute)
+		}
+
+	}
+
+	for _, r := range routes {
+		flags := ignoreCase
+		if g := r.Access.Guard; g != nil && g.MatchCase {
+			flags = ""
+		}
+		switch e := r.Path.Expression; {
+		case e != nil:
+			if e.MaxPathBytes > 0 {
+				add(ignoreCase, fmt.Sprintf("(?=%s).{%d}", urlpath.QuoteLiteral(e.Prefix), e.MaxPathBytes+1), pathTooLong)
+			}
+			add(flags, e.Pattern, w.values[r]+encodeRewrite(r.Traffic.Rewrite, e))
+		case !hasExpressions[r.From.Namespace]:
+			add("", ordinaryPattern(r.Path), keepRoute)
+		case len(urlpath.Decode(r.Path.Value)) > maxScannedPathBytes:
+			add(flags, ordinaryPattern(r.Path), keepRoute)
+		default:
+			add(flags, ordinaryPattern(r.Path), copiedRoute+w.values[r])
+		}
+
+	}
+
+	add("", "", keepRoute)
+}
+
+// ordinaryPattern returns the pattern for an ordinary path. No expression is printed like it.
+func ordinaryPattern(p model.Path) string {
+	path := urlpath.Decode(p.Value)
+	switch {
+	case len(path) > maxScannedPathBytes:
+		return "(?=" + urlpath.QuoteLiteral(path[:maxScannedPathBytes]) + ")"
+	case p.Widened:
+		return "(?=" + urlpath.QuoteLiteral(strings.TrimSuffix(path, "/")) + ")"
+	case p.Kind == model.Exact:
+		return urlpath.QuoteLiteral(path) + `\z`
+	case strings.HasSuffix(path, "/"):
+		return urlpath.QuoteLiteral(strings.TrimSuffix(path, "/")) + `(?:/|\z)`
+	}
+	return "(?=" + urlpath.QuoteLiteral(path) + ")"
+}
+
+// markLiterals puts a newline before the characters of a query that are escaped if they come from a group.
+var markLiterals = strings.NewReplacer("&", `\x0a&`, "+", `\x0a+`, "?", `\x0a?`)
+
+// encodeRewrite returns the end of a row, in which HAProxy expands the groups. Newlines separate its parts, because no
+// group can capture one.
+func encodeRewrite(r *model.Rewrite, e *urlpath.Expression) string {
+	if r == nil {
+		return ""
+	}
+	lines := []string{r.Path, r.Query, r.ForwardedPrefix, strconv.Itoa(r.FixedBytes)}
+	if model.GroupReference.MatchString(r.Query) {
+		lines = append(lines, markLiterals.Replace(r.Query+"?"))
+	}
+	return rewriteMark + model.GroupReference.ReplaceAllStringFunc(strings.Join(lines, `\x0a`), func(group string) string {
+		if int(group[1]-'0') > e.Groups() {
+			return ""
+		}
+		return `\` + group[1:]
+	})
+}

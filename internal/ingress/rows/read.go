@@ -1,0 +1,55 @@
+package rows
+
+import (
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+)
+
+// SettingsMap and SourcesMap are the paths of the maps that hold the settings of routes.
+const (
+	SettingsMap = "maps/settings.map"
+	SourcesMap  = "maps/sources.map"
+)
+
+// Route is the value of a route's row. Fields that the value lacks are empty.
+type Route struct {
+	Backend, Namespace, Ingress, Service string
+	// ID starts the keys of the settings of the Ingress, and PathID those of this route alone.
+	ID, PathID string
+}
+
+// ReadRoute reads the value of a row. It does not allocate, because the agent calls it for every response.
+func ReadRoute(value string) Route {
+	value, _, _ = strings.Cut(value, rewriteMark)
+	var fields [7]string
+	for i := range fields {
+		fields[i], value, _ = strings.Cut(value, "|")
+	}
+	return Route{Backend: fields[0], Namespace: fields[1], Ingress: fields[2], Service: fields[3], ID: fields[4], PathID: fields[6]}
+}
+
+// ReadLine reads the value in a line of a map file.
+func ReadLine(line string) Route {
+	_, value, _ := strings.Cut(line, " ")
+	return ReadRoute(value)
+}
+
+// ReadKey returns the result of Key for a row. Other Ingresses decide whether the row ignores case, so that is dropped.
+func ReadKey(key string) string { return strings.TrimPrefix(key, ignoreCase) }
+
+// ReadID returns the ID with which the key of a setting starts.
+func ReadID(key string) string {
+	id, _, _ := strings.Cut(key, "|")
+	return id
+}
+
+// IsSetting reports whether a row of a file is a setting. Tenants choose such values, so they are never routes.
+func IsSetting(file, key string) bool {
+	return (file == SettingsMap || file == SourcesMap) && strings.Contains(key, "|")
+}
+
+// BelongsTo reports whether the row with a key was written for a route, or for the settings of its Ingress.
+func BelongsTo(key string, r *model.Route) bool {
+	return Key(r) == ReadKey(key) || strings.HasPrefix(ReadID(key)+"/", sourceID(r.From.Object)+"/") && HasSettings(r)
+}

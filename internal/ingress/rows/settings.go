@@ -1,0 +1,124 @@
+package rows
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+const (
+	// MaxSettingBytes keeps a row within HAProxy's buffer for the lines of map files.
+	MaxSettingBytes = 8000
+	// maxIDNameBytes is the longest name of an Ingress that is used in its ID, which every row repeats.
+	maxIDNameBytes = 39
+	// accessDigestBytes is the length of the digest in the ID of a protected Ingress.
+	accessDigestBytes = 8
+)
+
+// networkList gives a value to the clients in some networks. key starts the keys of its rows.
+type networkList struct {
+	key, value string
+	networks   []netip.Prefix
+}
+
+// settings are the flags and rows of one route. The rules that read them are fixed, so no edit changes a rule.
+type settings struct {
+	route *model.Route
+	// profile is the defaults section of the route's backend. It is empty for a route that needs no rules there.
+	profile string
+	pathID  string
+	flags   []string
+	rows    []plan.MapEntry
+	lists   []networkList
+}
+
+func settingsOf(r *model.Route) settings {
+	s := settings{route: r}
+	s.addAccess(&r.Access)
+	s.addRedirects(&r.Action)
+	s.addTraffic(&r.Traffic)
+	s.addClientPolicy(r.Access.ClientPolicy)
+	s.addExternalName(r.Action.ExternalName)
+	return s
+}
+
+// HasSettings reports whether a route is open, and depends on the rules of the Ingress library.
+func HasSettings(r *model.Route) bool { return !r.IsClosed() && len(settingsOf(r).flags) > 0 }
+
+// Validate returns an error if a setting of a route cannot be written. Such a route must be closed.
+func Validate(r *model.Route) error {
+	for _, row := range settingsOf(r).rows {
+		// The renderer rejects a whole output that contains the text that templates print for nil.
+		if v := row.Value; v == "" || len(v) > MaxSettingBytes || v != strings.TrimSpace(v) || !utf8.ValidString(v) ||
+			strings.ContainsFunc(v, unicode.IsControl) || strings.Contains(v, "<no value>") {
+			return fmt.Errorf("the setting %s must be one line of text with 1 to %d bytes", row.Key, MaxSettingBytes)
+		}
+
+	}
+
+	return nil
+}
+
+// sourceID survives edits, so a route's row and its settings can be updated one after the other.
+func sourceID(o model.Object) string {
+	switch {
+	case o.Kind == "Service":
+		return o.Namespace + "/_default"
+	case len(o.Name) > maxIDNameBytes:
+		return o.Namespace + "/_" + model.Digest(o.Name)
+	}
+
+	return o.Namespace + "/" + o.Name
+}
+
+func (s *settings) id() string {
+	if revision := s.route.Access.Revision; revision != "" {
+		return sourceID(s.route.From.Object) + "/" + revision[:accessDigestBytes]
+	}
+	return sourceID(s.route.From.Object)
+}
+
+// flagIf names a feature in the route's row, and selects a backend that runs the features' rules.
+func (s *settings) flagIf(condition bool, name string) {
+	if condition && !slices.Contains(s.flags, name) {
+		s.flags = append(s.flags, name)
+		s.profile = cmp.Or(s.profile, featuresProfile)
+	}
+
+}
+
+func (s *settings) flag(name string) { s.flagIf(true, name) }
+
+// enable adds a flag and a setting with the same name.
+func (s *settings) enable(name, value string) {
+	s.flag(name)
+	s.set(name, value)
+}
+
+// set adds a setting whose value is the same for all routes of the Ingress.
+func (s *settings) set(name, value string) { s.addRow(s.id(), name, value) }
+
+// setForPath adds a setting for this route only.
+func (s *settings) setForPath(name, value string) {
+	kind := map[model.PathKind]string{model.Exact: "exact ", model.Segments: "prefix "}[s.route.Path.Kind]
+	s.pathID = s.id() + "/" + model.Digest(kind+Key(s.route))
+	s.addRow(s.pathID, name, value)
+}
+
+func (s *settings) addRow(id, name, value string) {
+	s.rows = append(s.rows, plan.MapEntry{Key: id + "|" + name, Value: value})
+}
+
+// setNetworks adds networks to a list that is the same for all routes of the Ingress. A client gets the value of the
+// longest network that contains it. A list must not have a network twice.
+func (s *settings) setNetworks(list string, networks []netip.Prefix, value string) {
+	s.flag("client")
+	s.lists = append(s.lists, networkList{s.id() + "|" + list + "|", value, networks})
+}

@@ -1,0 +1,215 @@
+// Package rows is the only writer and reader of the Ingress library's map rows, and names the backends that they
+// refer to. docs/design/route-settings.md describes the format. The agent imports it, so it imports no Kubernetes API.
+package rows
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+// Tables are the maps and backends of a fleet. Templates read the fields, so their names are part of the API.
+type Tables struct {
+	// Hosts and Backends are sorted by name.
+	Hosts    []Host
+	Backends []model.Backend
+	// Exact and Prefixes are sorted by age, so a new Ingress appends to a map, which HAProxy need not replace for that.
+	Exact, Prefixes []Path
+	maps            map[string][]plan.MapEntry
+}
+
+// Host is a site. Backend serves the requests that match none of its paths, and may be empty.
+type Host struct{ Name, Backend string }
+
+// String returns a row that has only the backend.
+func (h Host) String() string { return h.Name + " " + cmp.Or(h.Backend, NoRoute) }
+
+// Path is a route. Match is the host followed by the path.
+type Path struct {
+	Match, Backend string
+	Ingress        model.Object
+}
+
+// String returns a row that has only the backend.
+func (p Path) String() string { return p.Match + " " + p.Backend }
+
+var mapName = regexp.MustCompile(`^(hosts|exact|prefix|string-prefix|settings|sources|subjects|regex-[0-7])$`)
+
+// Map returns the content of a map file.
+func (t *Tables) Map(name string) (string, error) {
+	if !mapName.MatchString(name) {
+		return "", fmt.Errorf("unknown map %q", name)
+	}
+	var out strings.Builder
+	for _, row := range t.maps[name] {
+		out.WriteString(row.Key)
+		out.WriteByte(' ')
+		out.WriteString(row.Value)
+		out.WriteByte('\n')
+	}
+
+	return strings.TrimSuffix(out.String(), "\n"), nil
+}
+
+type writer struct {
+	Tables
+	values map[*model.Route]string
+	// written has the keys of the settings and the network lists, which routes share.
+	written map[string]bool
+}
+
+// Write returns the tables of a fleet.
+func Write(f *model.Fleet) Tables {
+	routes := slices.SortedFunc(f.Routes, model.ByAge)
+	w := &writer{values: make(map[*model.Route]string, len(routes)), written: map[string]bool{}}
+	w.maps = map[string][]plan.MapEntry{}
+	w.addNetworks(networkList{value: "proxy", networks: f.TrustedProxies})
+	for _, r := range routes {
+		w.addRoute(r)
+	}
+	for _, site := range f.Sites {
+		host := Host{Name: site.Host}
+		value := NoRoute
+		if at := slices.IndexFunc(site.Routes, func(r *model.Route) bool { return r.Path.Kind == model.Fallback }); at >= 0 {
+			host.Backend = BackendOf(site.Routes[at])
+			value = w.values[site.Routes[at]]
+		}
+
+		w.Hosts = append(w.Hosts, host)
+		w.add("hosts", site.Host, value)
+	}
+
+	for _, p := range f.ClientPolicies {
+		if p.Subject != "" {
+			w.add("subjects", "^"+policyID(p)+p.Subject, "pass")
+		}
+	}
+
+	w.addExpressions(f.Sites)
+	w.Backends = backendsOf(routes, f.AuthBackends)
+	return w.Tables
+}
+
+func backendsOf(routes []*model.Route, others []*model.Backend) []model.Backend {
+	byName := make(map[string]*model.Backend, len(routes))
+	for _, b := range slices.Backward(others) {
+		byName[b.Name] = b
+	}
+	for _, r := range slices.Backward(routes) {
+		if b := r.Action.Backend; b != nil {
+			byName[b.Name] = b
+		}
+		if r.IsClosed() {
+			byName[ClosedBackend] = closedBackend
+		}
+	}
+
+	out := make([]model.Backend, 0, len(byName))
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		out = append(out, *byName[name])
+	}
+	return out
+}
+
+func (w *writer) add(name, key, value string) {
+	w.maps[name] = append(w.maps[name], plan.MapEntry{Key: key, Value: value})
+}
+
+// Key returns the key of a route's row.
+func Key(r *model.Route) string {
+	switch r.Path.Kind {
+	case model.Fallback:
+		return r.Host
+	case model.Expression:
+		return expressionKey(r.Host, r.Path.Expression.Pattern)
+	}
+
+	return r.Host + r.Path.Value
+}
+
+func (w *writer) addRoute(r *model.Route) {
+	var s settings
+	if r.Action.Backend != nil {
+		s = settingsOf(r)
+	}
+	for _, row := range s.rows {
+		if !w.written[row.Key] {
+			w.written[row.Key] = true
+			w.add("settings", row.Key, row.Value)
+		}
+
+	}
+
+	for _, list := range s.lists {
+		w.addNetworks(list)
+	}
+
+	key := Key(r)
+	value := valueOf(r, &s)
+	w.values[r] = value
+	switch kind := r.Path.Kind; {
+	case kind == model.Expression, kind == model.Fallback, r.Path.Shadow:
+	case kind == model.Exact:
+		w.Exact = append(w.Exact, Path{key, BackendOf(r), r.From.Object})
+		w.add("exact", key, value)
+	default:
+		w.Prefixes = append(w.Prefixes, Path{key, BackendOf(r), r.From.Object})
+		// There are two maps, because a template that prints "prefix" may not understand copiedRoute.
+		w.add("prefix", key, value)
+		w.add("string-prefix", key, value)
+		if r.Path.Widened {
+			w.add("string-prefix", strings.TrimSuffix(key, "/"), copiedRoute+value)
+		}
+	}
+
+}
+
+// valueOf returns the text that ReadRoute reads.
+func valueOf(r *model.Route, s *settings) string {
+	name := r.From.Name
+	if r.From.Kind == "Service" {
+		name = "" // the operator's default backend
+	}
+
+	value := BackendOf(r) + "|" + r.From.Namespace + "|" + name + "|" + r.Service().Name
+	fields := "|||"
+	if len(s.flags) > 0 && !r.IsClosed() {
+		fields = "|" + s.id() + "|," + strings.Join(s.flags, ",") + ",|" + s.pathID
+	}
+	switch g := r.Access.Guard; {
+	case g == nil:
+		return value + strings.TrimRight(fields, "|")
+	case g.LiteralSeparators:
+		return value + fields + "|+" + strconv.Itoa(g.LiteralSegments)
+	default:
+		return value + fields + "|" + strconv.Itoa(g.LiteralSegments)
+	}
+
+}
+
+// addNetworks adds the rows of a list unless they exist. HAProxy can match an address against only a whole file, so
+// the rows have the bits of the networks as text, after the address family.
+func (w *writer) addNetworks(list networkList) {
+	if w.written[list.key+list.value] {
+		return
+	}
+	w.written[list.key+list.value] = true
+	for _, network := range list.networks {
+		key := []byte(list.key + "6:")
+		if network.Addr().Is4() {
+			key = []byte(list.key + "4:")
+		}
+		address := network.Addr().AsSlice()
+		for bit := range network.Bits() {
+			key = append(key, '0'+address[bit/8]>>(7-bit%8)&1)
+		}
+		w.add("sources", string(key), list.value)
+	}
+}

@@ -1,0 +1,48 @@
+Outcomes:
+- From: Ingress a/open spec.rules[0].http.paths[0]
+  State: Served
+- From: Ingress a/admin spec.rules[0].http.paths[0]
+  State: Served
+Sites:
+- Host: '*'
+- Host: x.example
+  Owner: a
+  ProtectedTargets:
+  - Ingress:
+      Kind: Ingress
+      Name: admin
+      Namespace: a
+    Prefix: /app/admin/
+    Service:
+      Kind: Service
+      Name: web
+      Namespace: a
+  Routes:
+  - Access:
+      Guard: {}
+      Sources:
+        Allow:
+        - 10.0.0.0/8
+    Action:
+      Backend: a_web_80.features
+      Kind: Forward
+    From: Ingress a/admin spec.rules[0].http.paths[0]
+    Path:
+      Kind: Segments
+      Value: /app/admin/
+  - Access:
+      Guard: {}
+    Action:
+      Backend: a_web_80.features
+      Kind: Forward
+    From: Ingress a/open spec.rules[0].http.paths[0]
+    Path:
+      Expression: /app(/|$)(.*)
+      Kind: Expression
+      Value: /app/
+    Traffic:
+      Rewrite:
+        FixedBytes: 1
+        Path: /$2
+settings.map: |
+  x.example|regex 6

@@ -1,0 +1,117 @@
+package urlpath
+
+import (
+	"math"
+	"regexp/syntax"
+	"slices"
+	"unicode"
+)
+
+// remainder describes the part of an expression from some point to its end.
+type remainder struct {
+	// steps bounds the work of one attempt to match it. It saturates at maxExpressionSteps.
+	steps int
+	// first has the characters that it can consume first. rejectSteps bounds the work if the next one is another.
+	first       characters
+	rejectSteps int
+	// certain is true if it matches any text, so that the matcher never backtracks out of it.
+	certain bool
+}
+
+// matched is the remainder at the end of an expression.
+var matched = remainder{certain: true}
+
+// backtracking returns the remainder that consists of re followed by rest, for a path of the given length. re must
+// be in the grammar of expressionPrinter.
+func backtracking(re *syntax.Regexp, rest remainder, length int) remainder {
+	switch re.Op {
+	case syntax.OpEmptyMatch, syntax.OpBeginText:
+	case syntax.OpConcat:
+		for _, sub := range slices.Backward(re.Sub) {
+			rest = backtracking(sub, rest, length)
+		}
+	case syntax.OpCapture:
+		if re.Name != lookaheadName {
+			return backtracking(re.Sub[0], rest, length)
+		}
+		// Unlike the rest, a lookahead may be evaluated again after it has matched.
+		rest = either(rest, backtracking(re.Sub[0], remainder{steps: 1, rejectSteps: 1}, length))
+		rest.certain = false
+	case syntax.OpAlternate:
+		var all remainder
+		for _, sub := range re.Sub {
+			all = either(all, backtracking(sub, rest, length))
+		}
+		rest = all
+	case syntax.OpQuest:
+		rest = either(rest, backtracking(re.Sub[0], rest, length))
+	case syntax.OpStar, syntax.OpPlus, syntax.OpRepeat:
+		rest = repeated(re, rest, length)
+	case syntax.OpEndText:
+		rest = remainder{steps: 1 + rest.rejectSteps, rejectSteps: 1}
+	case syntax.OpWordBoundary:
+		rest = remainder{steps: 1 + rest.steps, rejectSteps: 1 + rest.rejectSteps, first: rest.first}
+	default:
+		rest = remainder{steps: 1 + len(re.Rune)/8 + rest.steps, rejectSteps: 1, first: firstCharacters(re)}
+	}
+	rest.steps = min(rest.steps, maxExpressionSteps)
+	rest.rejectSteps = min(rest.rejectSteps, maxExpressionSteps)
+	return rest
+}
+
+func either(a, b remainder) remainder {
+	out := remainder{steps: a.steps + b.steps, rejectSteps: a.rejectSteps + b.rejectSteps, first: a.first.union(b.first), certain: a.certain || b.certain}
+	if !a.first.overlaps(b.first) {
+		out.steps = max(a.steps+b.rejectSteps, b.steps+a.rejectSteps)
+	}
+	return out
+}
+
+// repeated implements backtracking for a repeated character.
+func repeated(re *syntax.Regexp, rest remainder, length int) remainder {
+	out := remainder{first: firstCharacters(re.Sub[0]), rejectSteps: 1}
+	retries := length
+	if re.Op == syntax.OpRepeat && re.Max >= 0 {
+		retries = re.Max - re.Min
+	}
+	out.steps = 1 + re.Min + rest.steps
+	switch {
+	case rest.certain:
+	case out.first.overlaps(rest.first):
+		out.steps += retries * (1 + rest.steps)
+	default:
+		out.steps += retries * (1 + rest.rejectSteps)
+	}
+	if re.Op != syntax.OpPlus && re.Min == 0 {
+		out.first = out.first.union(rest.first)
+		out.rejectSteps += rest.rejectSteps
+		out.certain = rest.certain
+	}
+	return out
+}
+
+// characters is a set of lower-case ASCII characters. The last one also stands for all other bytes.
+type characters [2]uint64
+
+func (c characters) union(other characters) characters {
+	return characters{c[0] | other[0], c[1] | other[1]}
+}
+
+func (c characters) overlaps(other characters) bool { return c[0]&other[0] != 0 || c[1]&other[1] != 0 }
+
+// firstCharacters returns the characters with which a literal, a class or a dot can start.
+func firstCharacters(re *syntax.Regexp) (set characters) {
+	ranges := re.Rune
+	if re.Op == syntax.OpLiteral {
+		ranges = []rune{re.Rune[0], re.Rune[0]}
+	} else if re.Op != syntax.OpCharClass {
+		return characters{math.MaxUint64, math.MaxUint64}
+	}
+	for pair := range slices.Chunk(ranges, 2) {
+		for c := min(pair[0], unicode.MaxASCII); c <= min(pair[1], unicode.MaxASCII); c++ {
+			lower := unicode.ToLower(c)
+			set[lower/64] |= 1 << (lower % 64)
+		}
+	}
+	return set
+}

@@ -1,0 +1,334 @@
+package urlpath
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"regexp/syntax"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// HAProxy matches expressions with PCRE, which backtracks, and treats an evaluation that reaches a limit as no match.
+// The grammar and the limits in this file keep every evaluation far below PCRE's limits.
+const (
+	maxExpressionBytes = 512
+	// maxGroups is below PCRE's limit for nested parentheses.
+	maxGroups = 64
+	// maxCaptures is the number of groups that HAProxy can refer to.
+	maxCaptures = 9
+	// maxExpressionSteps bounds the backtracking of one expression on the longest path that it accepts.
+	maxExpressionSteps = 300_000
+	// lookaheadName marks a negative lookahead as a named group, because Go's parser does not know lookaheads.
+	lookaheadName = "negative_lookahead"
+)
+
+// pathLimits are the possible values of expression.MaxPathBytes.
+var pathLimits = []int{4096, 1024, 256}
+
+// Expression is a path that is a regular expression. It matches the start of a decoded path.
+type Expression struct {
+	// Pattern is printed from the parsed source. It has no white space, and is safe to append to another pattern.
+	Pattern string
+	// Prefix starts every path that matches, if a slash is appended to the path. It is in lower case.
+	Prefix string
+	// Starts has texts of which one starts every match.
+	Starts   []string
+	captures []*syntax.Regexp
+	// Steps bounds the work for a path of up to MaxPathBytes. If that is 0, the work does not depend on the path.
+	Steps, MaxPathBytes int
+	// IsCatchAll is true for the usual ways to match everything below a prefix, such as /app(/|$)(.*).
+	IsCatchAll bool
+}
+
+var catchAllSource = regexp.MustCompile(`^\^?[\w/.~(-]*(?:/\|\$\)|\$\|/\)|[()/?]|\.[*+])*\$?$`)
+
+// ParseExpression validates an expression. If exact is true, it must match the whole path.
+func ParseExpression(source string, exact bool) (*Expression, error) {
+	if len(source) > maxExpressionBytes {
+		return nil, fmt.Errorf("the regular expression is longer than %d bytes; split it into several paths", maxExpressionBytes)
+	}
+	text := strings.ReplaceAll(source, "(?!", "(?P<"+lookaheadName+">")
+	tree, err := syntax.Parse(text, syntax.Perl|syntax.DotNL)
+	if err != nil || strings.Count(strings.Join(tree.CapNames(), " "), lookaheadName) != strings.Count(source, "(?!") {
+		return nil, errors.New("the regular expression is invalid or unsupported; use RE2 syntax")
+	}
+	if exact {
+		tree = &syntax.Regexp{Op: syntax.OpConcat, Sub: []*syntax.Regexp{tree, {Op: syntax.OpEndText}}}
+	}
+	var p expressionPrinter
+	p.print(tree)
+	if p.err != nil {
+		return nil, p.err
+	}
+	e := &Expression{Pattern: p.String(), captures: p.captures, IsCatchAll: catchAllSource.MatchString(source)}
+	if strings.Count(e.Pattern, "(") > maxGroups || len(e.Pattern) > 4*maxExpressionBytes {
+		return nil, errors.New("the regular expression has too many groups or classes; split it into several paths")
+	}
+	e.Starts, _ = startsOf(tree)
+	e.Prefix = CleanPrefix(CommonPrefix(e.Starts))
+	if steps := backtracking(tree, matched, 0).steps; steps < maxExpressionSteps && steps == backtracking(tree, matched, pathLimits[0]).steps {
+		e.Steps = steps
+		return e, nil
+	}
+	for _, limit := range pathLimits {
+		e.Steps = backtracking(tree, matched, limit).steps
+		e.MaxPathBytes = limit
+		if e.Steps < maxExpressionSteps {
+			return e, nil
+		}
+	}
+	return nil, errors.New("the regular expression can backtrack too much; replace .* with [^/]* where it stands for one segment")
+}
+
+// expressionPrinter prints a syntax tree for PCRE, and rejects what is not in the grammar.
+type expressionPrinter struct {
+	strings.Builder
+	captures []*syntax.Regexp
+	err      error
+}
+
+func (p *expressionPrinter) print(re *syntax.Regexp) {
+	switch re.Op {
+	case syntax.OpEmptyMatch:
+	case syntax.OpBeginText:
+		// The pattern is anchored behind its host anyway.
+		if p.Len() > 0 {
+			p.err = errors.New("the regular expression has a ^ after its start; remove it")
+		}
+	case syntax.OpEndText:
+		p.WriteString("$")
+	case syntax.OpWordBoundary:
+		p.WriteString(`\b`)
+	case syntax.OpAnyChar, syntax.OpAnyCharNotNL:
+		p.WriteString(".")
+	case syntax.OpLiteral:
+		if re.Flags&syntax.FoldCase != 0 {
+			p.WriteString("(?i:" + QuoteLiteral(string(re.Rune)) + ")")
+		} else {
+			p.WriteString(QuoteLiteral(string(re.Rune)))
+		}
+	case syntax.OpCharClass:
+		p.printClass(re.Rune)
+	case syntax.OpConcat:
+		for _, sub := range re.Sub {
+			p.print(sub)
+		}
+	case syntax.OpAlternate:
+		p.printGroup("(?:", re)
+	case syntax.OpCapture:
+		p.printCapture(re)
+	case syntax.OpQuest, syntax.OpStar, syntax.OpPlus, syntax.OpRepeat:
+		p.printRepetition(re)
+	default:
+		p.err = errors.New("the regular expression has an unsupported assertion; remove it")
+	}
+}
+
+func (p *expressionPrinter) printCapture(re *syntax.Regexp) {
+	switch {
+	case re.Name == lookaheadName:
+		p.printGroup("(?!", re.Sub[0])
+	case len(p.captures) < maxCaptures:
+		p.captures = append(p.captures, re)
+		p.printGroup("(", re.Sub[0])
+	default:
+		p.printGroup("(?:", re.Sub[0])
+	}
+}
+
+func (p *expressionPrinter) printGroup(open string, re *syntax.Regexp) {
+	p.WriteString(open)
+	alternatives := []*syntax.Regexp{re}
+	if re.Op == syntax.OpAlternate {
+		alternatives = re.Sub
+	}
+	for i, sub := range alternatives {
+		if i > 0 {
+			p.WriteString("|")
+		}
+		p.print(sub)
+	}
+	p.WriteString(")")
+}
+
+// printRepetition repeats only single characters, because each repetition of a group takes space on PCRE's stack.
+func (p *expressionPrinter) printRepetition(re *syntax.Regexp) {
+	sub := re.Sub[0]
+	switch {
+	case !isCharacter(sub) && re.Op != syntax.OpQuest:
+		p.err = errors.New("the regular expression repeats a group; repeat a character class such as [a-z/] instead")
+	case !isCharacter(sub):
+		p.printGroup("(?:", sub)
+	case sub.Op == syntax.OpLiteral && sub.Flags&syntax.FoldCase != 0:
+		p.WriteString("[" + QuoteLiteral(string(sub.Rune)+strings.ToLower(string(sub.Rune))) + "]")
+	default:
+		p.print(sub)
+	}
+	switch {
+	case re.Op == syntax.OpQuest:
+		p.WriteString("?")
+	case re.Op == syntax.OpStar:
+		p.WriteString("*")
+	case re.Op == syntax.OpPlus:
+		p.WriteString("+")
+	case re.Max < 0:
+		p.WriteString("{" + strconv.Itoa(re.Min) + ",}")
+	default:
+		p.WriteString("{" + strconv.Itoa(re.Min) + "," + strconv.Itoa(re.Max) + "}")
+	}
+	if re.Flags&syntax.NonGreedy != 0 {
+		p.WriteString("?")
+	}
+}
+
+// printClass prints a negated class as such. Its complement would contain the other case of each excluded letter.
+func (p *expressionPrinter) printClass(ranges []rune) {
+	p.WriteString("[")
+	if len(ranges) > 0 && ranges[len(ranges)-1] == unicode.MaxRune {
+		p.WriteString("^")
+		ranges = slices.Concat([]rune{-1}, ranges[:len(ranges)-1])
+		for i := 0; i < len(ranges); i += 2 {
+			ranges[i]++
+			ranges[i+1]--
+		}
+	}
+	start := p.Len()
+	for pair := range slices.Chunk(ranges, 2) {
+		switch {
+		case pair[0] > pair[1], pair[0] == pair[1] && (pair[0] == '\u017f' || pair[0] == '\u212a'): // (?i) adds these for s and k
+		case pair[1] > unicode.MaxASCII:
+			p.err = errors.New("the regular expression has a character class that is not ASCII; use [^/] instead")
+		default:
+			p.WriteString(QuoteLiteral(string(pair[0])))
+			if pair[1] > pair[0] {
+				p.WriteString("-" + QuoteLiteral(string(pair[1])))
+			}
+		}
+	}
+	if p.Len() == start && p.err == nil {
+		p.err = errors.New("the regular expression has an empty character class; remove it")
+	}
+	p.WriteString("]")
+}
+
+func isCharacter(re *syntax.Regexp) bool {
+	return re.Op == syntax.OpAnyChar || re.Op == syntax.OpAnyCharNotNL || re.Op == syntax.OpCharClass ||
+		re.Op == syntax.OpLiteral && len(re.Rune) == 1 && re.Rune[0] <= unicode.MaxASCII
+}
+
+// QuoteLiteral returns a pattern that matches the bytes of text, also within a character class.
+func QuoteLiteral(text string) string {
+	var out strings.Builder
+	for _, c := range []byte(text) {
+		switch {
+		case c == '.' || c == '-':
+			out.Write([]byte{'\\', c})
+		case isUnreserved(c) || c == '/':
+			out.WriteByte(c)
+		default:
+			fmt.Fprintf(&out, `\x%02x`, c)
+		}
+	}
+	return out.String()
+}
+
+// MaxStarts bounds the result of startsOf.
+const MaxStarts = 16
+
+// startsOf returns texts of which one starts every match, and whether they are whole matches. The end of the path
+// counts as a slash.
+func startsOf(re *syntax.Regexp) (starts []string, complete bool) {
+	switch re.Op {
+	case syntax.OpEmptyMatch, syntax.OpBeginText, syntax.OpWordBoundary:
+		return []string{""}, true
+	case syntax.OpLiteral:
+		return []string{string(re.Rune)}, true
+	case syntax.OpEndText:
+		return []string{"/"}, false
+	case syntax.OpCapture:
+		if re.Name == lookaheadName {
+			return []string{""}, true
+		}
+		return startsOf(re.Sub[0])
+	case syntax.OpConcat:
+		return startsOfSequence(re.Sub)
+	case syntax.OpAlternate:
+		complete = true
+		for _, sub := range re.Sub {
+			more, whole := startsOf(sub)
+			starts = append(starts, more...)
+			complete = complete && whole
+		}
+		if len(starts) > MaxStarts {
+			return []string{CommonPrefix(starts)}, false
+		}
+		return starts, complete
+	default:
+		return []string{""}, false
+	}
+}
+
+func startsOfSequence(parts []*syntax.Regexp) (starts []string, complete bool) {
+	starts = []string{""}
+	for _, part := range parts {
+		next, whole := startsOf(part)
+		if len(starts)*len(next) > MaxStarts {
+			return starts, false
+		}
+		var longer []string
+		for _, start := range starts {
+			for _, text := range next {
+				longer = append(longer, start+text)
+			}
+		}
+		if !whole {
+			return longer, false
+		}
+		starts = longer
+	}
+	return starts, true
+}
+
+// CommonPrefix needs at least one text.
+func CommonPrefix(texts []string) string {
+	prefix := texts[0]
+	for _, other := range texts[1:] {
+		for !strings.HasPrefix(other, prefix) {
+			prefix = prefix[:len(prefix)-1]
+		}
+	}
+	return prefix
+}
+
+var repeatedSlashes = regexp.MustCompile(`//+`)
+
+// CleanPrefix returns the start of a decoded path in the form in which prefixes are compared.
+func CleanPrefix(prefix string) string {
+	return repeatedSlashes.ReplaceAllString("/"+Lower(prefix), "/")
+}
+
+// Lower ignores other letters, as HAProxy does.
+func Lower(text string) string {
+	out := []byte(text)
+	for i, c := range out {
+		if 'A' <= c && c <= 'Z' {
+			out[i] = c - 'A' + 'a'
+		}
+	}
+	return string(out)
+}
+
+// Groups returns the number of groups that a rewrite can refer to.
+func (e *Expression) Groups() int { return len(e.captures) }
+
+// GroupStarts returns texts of which one starts every match of a group. The first group is 0.
+func (e *Expression) GroupStarts(group int) []string {
+	starts, _ := startsOf(e.captures[group])
+	return starts
+}
+
+// MarshalText returns the pattern.
+func (e *Expression) MarshalText() ([]byte, error) { return []byte(e.Pattern), nil }

@@ -1,0 +1,136 @@
+// Package urlpath has the spellings of request paths, and the regular expressions that may match them. A canonical
+// path is a result of Escape and Normalize.
+package urlpath
+
+import (
+	"fmt"
+	"net/url"
+	stdpath "path"
+	"regexp"
+	"strings"
+)
+
+// ACME is the directory of HTTP-01 challenges. Whoever controls it can obtain a public certificate for the host.
+const ACME = "/.well-known/acme-challenge"
+
+// InACME reports whether a path is below ACME.
+func InACME(path string) bool { return strings.HasPrefix(path, ACME+"/") }
+
+// MaxBytes keeps a route's row within one command of HAProxy's runtime API. A longer row would turn every
+// change of its map into a reload.
+const MaxBytes = 8192
+
+// pathParameters matches the ";key=value" part of a path segment, which many servers ignore.
+var pathParameters = regexp.MustCompile(`;[^/]*`)
+
+// Normalize decodes %2F, removes path parameters and resolves dot segments and repeated
+// slashes. It must match the request rules of the Ingress library.
+func Normalize(path string) string {
+	if strings.ContainsAny(path, "%;") {
+		path = pathParameters.ReplaceAllString(strings.ReplaceAll(path, "%2F", "/"), "")
+	}
+	if clean := stdpath.Clean(path); clean == "/" || !strings.HasSuffix(path, "/") {
+		return clean
+	}
+	return stdpath.Clean(path) + "/"
+}
+
+// Escape percent-encodes a path to match the result of the template's normalize-uri rules:
+// unreserved characters are decoded, and other escapes are upper-cased.
+func Escape(path string) string {
+	var out strings.Builder
+	for i := 0; i < len(path); i++ {
+		c := path[i]
+		switch {
+		case c == '%' && i+2 < len(path) && isHex(path[i+1]) && isHex(path[i+2]):
+			if plain, _ := url.PathUnescape(path[i : i+3]); isUnreserved(plain[0]) {
+				out.WriteByte(plain[0])
+			} else {
+				out.WriteString(strings.ToUpper(path[i : i+3]))
+			}
+			i += 2
+		case c <= ' ' || c >= 0x7f || strings.IndexByte("%\"#<>?`{}", c) >= 0:
+			fmt.Fprintf(&out, "%%%02X", c)
+		default:
+			out.WriteByte(c)
+		}
+	}
+	return out.String()
+}
+
+func isUnreserved(c byte) bool {
+	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte("-._~", c) >= 0
+}
+
+func isHex(c byte) bool { return strings.IndexByte("0123456789abcdefABCDEF", c) >= 0 }
+
+// Decode decodes a canonical path as the Ingress library does, which leaves NUL and newline encoded.
+func Decode(path string) string {
+	decoded, err := url.PathUnescape(strings.ReplaceAll(strings.ReplaceAll(path, "%00", "%2500"), "%0A", "%250A"))
+	if err != nil {
+		return path
+	}
+	return decoded
+}
+
+// maxRespellings bounds the routes that Respellings adds for one path.
+const maxRespellings = 4
+
+// reservedCharacter matches the characters that routing distinguishes from their escapes, although
+// most applications do not.
+var reservedCharacter = regexp.MustCompile(`[!$&'()*+,:=@\[\]^|]|%(2[146789ABC]|3[AD]|40|5[BDE]|7C)`)
+
+// Respellings returns prefixes that match every other spelling of the reserved characters
+// in a canonical path, such as /%40 for /@me.
+func Respellings(path string) (out []string) {
+	for _, at := range reservedCharacter.FindAllStringIndex(path, maxRespellings) {
+		before := path[:at[0]]
+		spelling := path[at[0]:at[1]]
+		other, _ := url.PathUnescape(spelling) // the pattern matches only valid escapes
+		switch {
+		case len(out) == maxRespellings-1:
+			other = ""
+		case other == spelling:
+			other = fmt.Sprintf("%%%02X", spelling[0])
+		}
+		out = append(out, before+other)
+	}
+	return out
+}
+
+// LiteralPrefix returns a canonical prefix of all paths that a regular expression can match. It
+// does not end with a slash if the expression can continue its last segment.
+func LiteralPrefix(expression string) string {
+	expression = strings.TrimPrefix(expression, "^")
+	depth := 0
+	for i := 0; i < len(expression); i++ {
+		switch expression[i] {
+		case '\\':
+			i++
+		case '(':
+			depth++
+		case ')':
+			depth--
+		case '|':
+			if depth <= 0 {
+				return "/"
+			}
+		}
+	}
+	end := strings.IndexAny(expression, `()[]{}|^$*+?\#`)
+	if end < 0 {
+		end = len(expression)
+	}
+	literal := expression[:end]
+	rest := expression[end:]
+	switch {
+	case strings.HasPrefix(rest, "(/|$)"), strings.HasPrefix(rest, "($|/)"), rest == "$":
+		literal += "/"
+	case rest != "" && literal != "" && (strings.Contains("*?{", rest[:1]) || strings.HasSuffix(literal, ".")):
+		literal = literal[:len(literal)-1] // the last character is optional or a wildcard
+	}
+	if literal = Escape(literal); !strings.HasPrefix(literal, "/") || len(literal) > MaxBytes {
+		return "/"
+	}
+	return Normalize(literal)
+}

@@ -1,0 +1,268 @@
+package build
+
+import (
+	"bytes"
+	"crypto/x509"
+	"encoding/base64"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/admit"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+	testcerts "github.com/holdfast-project/holdfast/test/framework/certificates"
+)
+
+
+var fullFleet = flag.Bool("full-fleet", false, "make FuzzCapacity fill a checkpoint of the real size")
+
+type fields = map[string]any
+
+// filler fills a fleet that uses the Ingress library, and has no limits for namespaces.
+type filler struct {
+	testing.TB
+	builder   Builder
+	renderer  *render.Renderer
+	attempt   Attempt
+	authority *testcerts.Authority
+}
+
+func newFiller(t testing.TB, limit int) *filler {
+	f := &filler{TB: t, attempt: Attempt{Objects: render.Snapshot{}, Served: &Served{}}, authority: testcerts.NewAuthority(t, "authority")}
+	raw, err := os.ReadFile("../../../manifests/examples/ingress.yaml")
+	f.must(err)
+	template := &v1alpha1.HAProxyTemplateConfig{}
+	f.must(yaml.Unmarshal(raw, template))
+	template.Spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(4 << 10))
+	values := &template.Spec.TemplatingSettings.ExtraContext.Raw
+	*values = bytes.Replace(*values, []byte(`"class":`), []byte(`"namespaceLimits":{"*":{}},"class":`), 1)
+	f.renderer, err = render.Compile(template)
+	f.must(err)
+	publisher := publish.New(publish.SettingsFor(template), publish.Clients{}, nil, nil, publish.NewMetrics(prometheus.NewRegistry()))
+	f.builder = Builder{Limit: limit, StoredSize: publisher.CheckSize}
+	return f
+}
+
+func (f *filler) must(err error) {
+	f.Helper()
+	if err != nil {
+		f.Fatal(err)
+	}
+}
+
+// application has one Ingress. Each host has all paths, which take turns among the Services.
+type application struct {
+	namespace, name, secret string
+	hosts, paths, services  []string
+	annotations             map[string]string
+}
+
+func (f *filler) add(a application) {
+	put := func(resource, apiVersion, kind, name string, content fields) *unstructured.Unstructured {
+		o := &unstructured.Unstructured{Object: content}
+		o.SetAPIVersion(apiVersion)
+		o.SetKind(kind)
+		o.SetNamespace(a.namespace)
+		o.SetName(name)
+		f.attempt.Objects[resource] = render.Kind{Objects: append(f.attempt.Objects[resource].Objects, o)}
+		f.attempt.Changes = append(f.attempt.Changes, render.Change{Key: render.KeyOf(resource, o), New: o})
+		return o
+	}
+	var paths, rules, tls []any
+	for at, path := range a.paths {
+		paths = append(paths, fields{"path": path, "backend": fields{"service": fields{"name": a.services[at%len(a.services)], "port": fields{"number": int64(80)}}}})
+	}
+	for _, host := range a.hosts {
+		rules = append(rules, fields{"host": host, "http": fields{"paths": paths}})
+	}
+	for _, name := range a.services {
+		put("services", "v1", "Service", name, fields{"spec": fields{"ports": []any{fields{"port": int64(80)}}}})
+	}
+	if a.secret != "" {
+		certificate, key := f.authority.Issue("site", func(c *x509.Certificate) { c.DNSNames = a.hosts })
+		encode := base64.StdEncoding.EncodeToString
+		put("certificates", "v1", "Secret", a.secret, fields{"data": fields{
+			"tls.crt": encode(certificate), "tls.key": encode(key), "ca.crt": encode(f.authority.PEM), "auth": encode([]byte("ann:$apr1$abcdefgh$h9FWgUz3n9YxylKLlR5SQ/")),
+		}})
+		tls = []any{fields{"secretName": a.secret}}
+	}
+	annotations := map[string]string{"kubernetes.io/ingress.class": "holdfast"}
+	for key, value := range a.annotations {
+		annotations["nginx.ingress.kubernetes.io/"+key] = value
+	}
+	put("ingresses", "networking.k8s.io/v1", "Ingress", a.name, fields{"spec": fields{"rules": rules, "tls": tls}}).SetAnnotations(annotations)
+}
+
+// fill adds applications until some are refused. It holds those, and builds the rest.
+func (f *filler) fill(next func(n int) application) (*Output, Usage) {
+	var refused map[render.ObjectKey]string
+	for n := 0; len(refused) == 0; {
+		for end := n + n/3 + 8; n < end; n++ {
+			f.add(next(n))
+		}
+		refused = f.renderer.Admit(f.attempt.Objects, f.attempt.Changes, nil, f.builder.Limit)
+	}
+	var kind render.Kind
+	for _, o := range f.attempt.Objects["ingresses"].Objects {
+		if refused[render.KeyOf("ingresses", o)] == "" {
+			kind.Objects = append(kind.Objects, o)
+		} else {
+			kind.Held = append(kind.Held, o)
+		}
+	}
+	// The reserve for held Ingresses does not shrink with the limit.
+	if f.builder.Limit < publish.MaxCheckpointBytes {
+		kind.Held = nil
+	}
+	f.attempt.Objects["ingresses"] = kind
+f.builder.Limit = publish.MaxCheckpointBytes //DBG
+	result := f.builder.Render(f.Context(), f.renderer, f.attempt)
+	if result.Failure != nil {
+		f.Fatalf("the admitted Ingresses fail: %s", result.Failure.Message)
+	}
+	usage, err := f.builder.Usage(result.Output)
+	f.must(err)
+	return result.Output, usage
+}
+
+// hostileApplications returns applications with random text. The seed chooses one shape for all, because a
+// mixture would average the worst case away.
+func hostileApplications(seed uint64) func(int) application {
+	const lower = "abcdefghijklmnopqrstuvwxyz0123456789"
+	const mixed = lower + "ABCDEFGHIJKLMNOPQRSTUVWXYZ-_~"
+	random := rand.New(rand.NewPCG(seed, 1))
+	text := func(alphabet string, length int) string {
+		out := make([]byte, length)
+		for at := range out {
+			out[at] = alphabet[random.IntN(len(alphabet))]
+		}
+		return string(out)
+	}
+	list := func(count int, item func() string) (out []string) {
+		for range count {
+			out = append(out, item())
+		}
+		return out
+	}
+	return func(int) application {
+		shape := rand.New(rand.NewPCG(seed, 2))
+		oneOf := func(values ...int) int { return values[shape.IntN(len(values))] }
+		names := func(count int) []string {
+			length := oneOf(4, 4, 45, 62)
+			return list(count, func() string { return "a" + text(lower, length) })
+		}
+		a := application{namespace: names(1)[0], name: names(1)[0], hosts: names(oneOf(1, 1, 5)), services: names(oneOf(1, 5))}
+		if secret := names(1)[0]; oneOf(0, 1) == 1 {
+			a.secret = secret
+		}
+		alphabet := []string{mixed, mixed + "!&',:=@", mixed + "\"<> \x01\x02\x03\x04\x7f"}[oneOf(0, 1, 2)]
+		length := oneOf(0, 3, 60, 400)
+		suffix := ""
+		switch seed % 10 {
+		case 1:
+			a.annotations = map[string]string{"denylist-source-range": strings.Join(list(oneOf(1, 40), func() string { return strings.Join(list(8, func() string { return text("0123456789abcdef", 4) }), ":") }), ",")}
+		case 2:
+			a.annotations = map[string]string{"limit-rps": "1", "rewrite-target": "/$1?$1" + text(mixed+"&&&&+", oneOf(1, 480))}
+			suffix = "((ab|cd)(ef|gh)(ij|kl)(mn|op))"
+		case 3:
+			a.annotations = map[string]string{"use-regex": "true"}
+			suffix = "/[^/]+/x"
+		case 4:
+			a.annotations = map[string]string{"affinity": "cookie", "upstream-vhost": "$ingress_name.$service_name", "backend-protocol": "HTTPS"}
+		case 5:
+			a.secret = names(1)[0]
+			a.annotations = map[string]string{"auth-tls-secret": a.secret, "auth-tls-match-cn": "CN=" + text(alphabet, length), "auth-type": "basic", "auth-secret": a.secret}
+		case 6:
+			a.annotations = map[string]string{"auth-url": "http://" + a.services[0] + "/" + text(mixed+"&<>", length), "enable-cors": "true"}
+		case 7:
+			a.annotations = map[string]string{"configuration-snippet": "add_header A " + text(mixed+"!%&()*+/:<=>?@[]^|", oneOf(9, 4000)) + ";"}
+		case 8:
+			a.annotations = map[string]string{"from-to-www-redirect": "true", "app-root": "/" + text(mixed+`|"<>\`, length)}
+		}
+		a.paths = list(oneOf(1, 5), func() string { return "/" + text(alphabet, length) + suffix })
+		return a
+	}
+}
+
+// FuzzCapacity checks that whatever the count admits fits into a checkpoint and into the agent's limits.
+func FuzzCapacity(f *testing.F) {
+	for seed := range uint64(60) {
+		f.Add(seed)
+	}
+bf := newFiller(f, 1<<20); bf.add(ordinaryApplications("a",1,false)(0)); base, _ := bf.builder.StoredSize(bf.builder.Render(f.Context(), bf.renderer, bf.attempt).Output.Prepared.Output, 0); fmt.Println("CAL base", base) //DBG
+	f.Fuzz(func(t *testing.T, seed uint64) {
+		limit := 128 << 10
+		if *fullFleet {
+			limit = publish.MaxCheckpointBytes
+		}
+		output, usage := newFiller(t, limit).fill(hostileApplications(seed))
+		counted := output.Ingresses.Usage
+		if usage.Measured > counted.Share(limit) {
+			t.Errorf("the output takes %.2f of the fleet, but %.2f was counted", usage.Measured, counted.Share(limit))
+		}
+		// A small fleet does not reach the other limits, so compare the counts. The library itself needs the constants.
+		o := output.Prepared.Output
+		if !*fullFleet && (len(o.PlanJSON) > counted.PlanBytes+8<<10 || len(o.Plan.Files) > counted.Files+32) {
+			t.Errorf("the plan has %d bytes and %d files, but the count is %+v", len(o.PlanJSON), len(o.Plan.Files), counted.Size)
+		}
+		st, _ := bf.builder.StoredSize(o, 0) //DBG
+		a := hostileApplications(seed)(0) //DBG
+		n := max(1, len(output.Ingresses.Served))                                                                                                                                                                                                                                                                           //DBG
+		fmt.Println("CAL", seed, "ns", len(a.namespace), "name", len(a.name), "sec", len(a.secret), "h", len(a.hosts), len(a.hosts[0]), "s", len(a.services), len(a.services[0]), "p", len(a.paths), len(a.paths[0]), "stored", (st-base)/n, counted.StoredBytes/n, "plan", (len(o.PlanJSON)-5000)/n, counted.PlanBytes/n) //DBG
+	})
+}
+
+// ordinaryApplications have their own host and Service. Ten share a namespace.
+func ordinaryApplications(prefix string, paths int, tls bool) func(int) application {
+	return func(n int) application {
+		name := fmt.Sprint(prefix, n)
+		a := application{namespace: fmt.Sprint("team-", n/10), name: name, hosts: []string{name + ".example.org"}, services: []string{name}, paths: []string{"/"}}
+		for p := 1; p < paths; p++ {
+			a.paths = append(a.paths, fmt.Sprint("/v", p))
+		}
+		if tls {
+			a.secret = name
+		}
+		return a
+	}
+}
+
+func TestCapacity_HoldsThreeThousandTLSApplications(t *testing.T) {
+	if admit.DefaultStoredBytes != publish.MaxCheckpointBytes {
+		t.Errorf("admit.DefaultStoredBytes must be %d", publish.MaxCheckpointBytes)
+	}
+	// These are the names of the benchmark, which also adds routes while it runs.
+	output, usage := newFiller(t, publish.MaxCheckpointBytes).fill(func(n int) application {
+		a := ordinaryApplications("app-", 1, true)(n)
+		a.namespace = "bench-apps"
+		a.hosts = []string{a.name + ".example"}
+		return a
+	})
+	t.Logf("%d applications: %+v", len(output.Ingresses.Served), usage)
+	if got := len(output.Ingresses.Served); got < 3150 {
+		t.Errorf("%d applications fit, want at least 3150", got)
+	}
+}
+
+// BenchmarkCapacity measures the figures in docs/tasks/capacity.md. Run it with -benchtime=1x.
+func BenchmarkCapacity(b *testing.B) {
+	for name, next := range map[string]func(int) application{
+		"TLS": ordinaryApplications("app-", 1, true), "LongNames": ordinaryApplications("customer-portal-frontend-", 1, true),
+		"Plain": ordinaryApplications("app-", 1, false), "TenPaths": ordinaryApplications("app-", 10, false),
+	} {
+		b.Run(name, func(b *testing.B) {
+			output, usage := newFiller(b, publish.MaxCheckpointBytes).fill(next)
+			b.ReportMetric(float64(len(output.Ingresses.Served)), "applications")
+			b.ReportMetric(100*usage.Measured, "measured-%")
+		})
+	}
+}

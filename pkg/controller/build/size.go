@@ -1,0 +1,107 @@
+package build
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+)
+
+// renderWithinCapacity returns an output that can be stored, or a failure.
+func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Renderer, attempt Attempt) Result {
+	if refused := renderer.Admit(attempt.Objects, attempt.Changes, attempt.servedTable(), b.Limit); len(refused) > 0 {
+		if attempt.Served == nil {
+			return Result{NeedsServed: true} // to tell growth from routes that are being served
+		}
+		return Result{Failure: noRoom(refused)}
+	}
+	rendered, err := renderer.Render(ctx, attempt.Objects, attempt.options())
+	if err != nil {
+		if e, ok := errors.AsType[*render.Error](err); ok {
+			logUnredacted(ctx, e.Unredacted())
+		}
+		return Result{Failure: FailureOf(err, attempt.Objects)}
+	}
+	var previous *fleet.Prepared
+	if attempt.Intended != nil {
+		previous = attempt.Intended.Prepared
+	}
+	output := &Output{Table: routing.Of(rendered.Output, attempt.servedTable()), Ingresses: rendered.Report, Services: rendered.Services, Reserved: attempt.Reserved}
+	output.Prepared, err = fleet.Prepare(rendered.Output, 0, previous, renderer.Redactor(rendered.Output))
+	if err == nil {
+		err = b.checkSize(rendered.Output)
+	}
+	if err != nil {
+		return Result{Failure: &Failure{Reason: string(render.ReasonTooLarge), Message: err.Error()}}
+	}
+	output.ID = output.Prepared.OutputID()
+	return Result{Output: output}
+}
+
+// noRoom returns one failure for all refused objects.
+func noRoom(refused map[render.ObjectKey]string) *Failure {
+	keys := slices.SortedFunc(maps.Keys(refused), render.ObjectKey.Compare)
+	failure := &Failure{Reason: ReasonCapacityExceeded, Message: refused[keys[0]], Suspects: keys, NoRoom: map[render.ObjectKey]*Failure{}}
+	for key, message := range refused {
+		failure.NoRoom[key] = &Failure{Reason: ReasonCapacityExceeded, Message: message}
+	}
+	return failure
+}
+
+// checkSize catches what is not counted, such as listed servers and the output of custom templates.
+func (b Builder) checkSize(o *checkpoint.Output) error {
+	stored, err := b.StoredSize(o, b.Limit)
+	if stored > b.Limit {
+		return &publish.SizeError{File: o.ConfigurationPath, Subject: publish.SubjectCheckpoint, Bytes: stored, Limit: b.Limit}
+	}
+	return err
+}
+
+// Usage says how full a fleet is.
+type Usage struct {
+	// Measured is the output's share of the nearest limit, where 1 is full. Share is that or, if larger, the counted share.
+	Measured, Share float64
+	// NearlyFull means that new routes are about to be refused.
+	NearlyFull bool
+	Message    string
+}
+
+// warningShare is a little below the share at which package admit starts to refuse routes.
+const warningShare = 0.9
+
+// Usage measures an output.
+func (b Builder) Usage(output *Output) (Usage, error) {
+	o := output.Prepared.Output
+	stored, err := b.StoredSize(o, 0)
+	if err != nil {
+		return Usage{}, err
+	}
+	encoded, _ := o.EncodedPlan() // fleet.Prepare has checked it
+	var bytes int64
+	for _, file := range o.Plan.Files {
+		bytes += file.Size
+	}
+	var u Usage
+	u.Measured = max(float64(stored)/float64(b.Limit), float64(len(encoded))/api.MaxPlanBytes, float64(len(o.Plan.Files))/api.MaxFiles, float64(bytes)/api.MaxApplyBytes)
+	u.Share = u.Measured
+	var details string
+	if counted := &output.Ingresses.Usage; counted.Routes > 0 {
+		u.Share = max(u.Share, counted.Share(b.Limit))
+		details = fmt.Sprintf("; route units: %d, certificates: %d", counted.Routes, output.Ingresses.CertificateFiles)
+		if u.Share > 0.5 {
+			details += "; largest consumer: namespace " + counted.LargestNamespace(b.Limit)
+		}
+	}
+	u.NearlyFull = u.Share > warningShare
+	u.Message = fmt.Sprintf("%.0f%% used%s", math.Ceil(100*u.Share), details)
+	return u, nil
+}
