@@ -10,16 +10,15 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // runSmallFleet serves shop.example from the Ingress library, with a size limit that a few dozen
-// routes reach. The library itself takes more than half of it.
+// routes reach. The library itself takes about half of it.
 func runSmallFleet(t *testing.T, test func(t *testing.T, s *scenario)) {
 	t.Helper()
 	runScenario(t, func(t *testing.T, s *scenario) {
-		s.sizeLimit = 48 << 10
+		s.sizeLimit = 64 << 10
 		s.useIngressLibrary("{}", "[{hosts: [shop.example], secretName: tls}]")
 		s.spec.Rollout = v1alpha1.Rollout{}
 		s.spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(1))

@@ -38,7 +38,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/httpsource"
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
 	"github.com/holdfast-project/holdfast/internal/util/kubeconfig"
 	"github.com/holdfast-project/holdfast/internal/util/probes"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
@@ -141,7 +141,7 @@ type Controller struct {
 	// inputsChanged is raised when the next render might differ.
 	inputsChanged wakeup.Signal
 	// certificates are those of the last output that this process deployed, or nil.
-	certificates atomic.Pointer[ingress.ServedCertificates]
+	certificates atomic.Pointer[certificates.Served]
 	// term is the running term, or nil.
 	term atomic.Pointer[leaderTerm]
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"sigs.k8s.io/yaml"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 )
@@ -115,7 +116,7 @@ func TestIngress_SearchReportsNoProblems(t *testing.T) {
 		s.launch()
 		pass(3 * time.Minute)
 		s.expectServed("shop.example", "10.0.0.1")
-		reason := string(ingress.ReasonServiceNotFound)
+		reason := string(model.ReasonServiceNotFound)
 		if events, count := s.warnings(reason), testutil.ToFloat64(s.leader.metrics.Problems.WithLabelValues(reason)); len(events) > 0 || count != 0 {
 			t.Errorf("events = %q, gauge = %v; want no problems", events, count)
 		}
@@ -124,7 +125,7 @@ func TestIngress_SearchReportsNoProblems(t *testing.T) {
 
 func TestIngress_QuarantinedAccessRuleClosesRoutesAcrossLeaders(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
-		const open, closed = "shop.example/ shop_web_80", "shop.example/ " + ingress.Forbidden
+		const open, closed = "shop.example/ shop_web_80", "shop.example/ " + rows.ClosedBackend
 		setAnnotations := func(annotations string) {
 			s.putYAML("Ingress", "shop/web", `{metadata: {annotations: {`+annotations+`}}, spec: {ingressClassName: holdfast, rules: [{host: shop.example, http: {paths: [
 				{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]}}`)
@@ -143,7 +144,7 @@ func TestIngress_QuarantinedAccessRuleClosesRoutesAcrossLeaders(t *testing.T) {
 			s.expectServed(closed)
 			s.restart()
 		}
-		if len(s.warnings(string(ingress.ReasonAccessRuleRejected))) == 0 {
+		if len(s.warnings(string(model.ReasonAccessRuleRejected))) == 0 {
 			t.Error("no event explains the closed route")
 		}
 

@@ -9,7 +9,7 @@ import (
 
 	hapticv1alpha1 "github.com/holdfast-project/holdfast/generated/clientset/versioned/typed/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
 	"github.com/holdfast-project/holdfast/internal/routing"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
@@ -44,7 +44,7 @@ type loop struct {
 	reporter       *reporter
 	fleetReporter  *fleetReporter
 	// certificates are those of the last output that this process deployed. They outlive the template.
-	certificates *atomic.Pointer[ingress.ServedCertificates]
+	certificates *atomic.Pointer[certificates.Served]
 	// changed is raised when the next render might differ.
 	changed wakeup.Signal
 

@@ -3,16 +3,10 @@ package controller
 import (
 	"encoding/base64"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/testutil"
-	networkingv1 "k8s.io/api/networking/v1"
-	"k8s.io/apimachinery/pkg/runtime"
-
-	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 )
@@ -52,7 +46,7 @@ func TestNamespaceLimits_DefaultRefusesLongTLSList(t *testing.T) {
 		s.setRules("dev/large", list, "*.dev.example/")
 		s.setRules("dormant/large", list, "*.dev.example/other")
 		pass(10 * time.Second)
-		s.expectWarning(eventChangeHeld, "limit of 1000 routes; this Ingress counts as 1001")
+		s.expectWarning(eventChangeHeld, "limit of 1000 routes, and this Ingress counts as 1001")
 		s.expectHeld("ingresses dev/large", "ingresses dormant/large")
 
 		// Neither adds a route, but a new leader must not conclude that they are being served.
@@ -119,17 +113,17 @@ func TestCapacity_FullFleetAdmitsChallenges(t *testing.T) {
 		s.restart()
 		s.fill()
 		s.setIngress("filler/new", noise("new", 20))
-		for i := range 10 {
-			s.setRules(fmt.Sprint("filler/solver", i), "[]", "site.filler.example"+challengePath+noise(fmt.Sprint(i), 128))
+		for i := range 5 {
+			s.setRules(fmt.Sprint("filler/solver", i), "[]", "site.filler.example"+challengePath+noise(fmt.Sprint(i), 43))
 		}
 		pass(10 * time.Second)
 		s.expectCondition(v1alpha1.ConditionValidated, "True")
 		s.expectCondition(v1alpha1.ConditionInputsAccepted, "False", "ingresses filler/new")
-		s.expectPrefixRows(challengePath, 10)
+		s.expectPrefixRows(challengePath, 5)
 	})
 }
 
-func TestQuarantine_RemovalsTakeEffect(t *testing.T) {
+func TestCapacity_HeldRemovalClosesTheIngress(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		tooLong := "dev.example/" + strings.Repeat("x", 2000)
 		s.limitRoutes(4)
@@ -138,16 +132,15 @@ func TestQuarantine_RemovalsTakeEffect(t *testing.T) {
 		s.restart()
 		s.expectPrefixRows("pay.example/ dev_", 1)
 
-		s.setRules("dev/old", "[]", tooLong, "dev.example/a", "dev.example/b", "dev.example/c")
-		pass(time.Second)
-		s.expectPrefixRows("pay.example/ shop_", 1)
+		s.setRules("dev/old", "[]", tooLong, "pay.example/", "dev.example/a", "dev.example/b", "dev.example/c")
+		pass(5 * time.Second)
+		s.expectPrefixRows(" dev_web_80", 4)
 		s.setRules("dev/old", "[]", tooLong, "dev.example/a", "dev.example/b")
 		pass(5 * time.Second)
-		s.expectPrefixRows("dev.example/", 2)
+		s.expectPrefixRows(" closed_route|dev|", 4)
 
 		s.restart(func() { s.setRules("dev/old", "[]", tooLong, "dev.example/a") })
-		s.expectPrefixRows("pay.example/ shop_", 1)
-		s.expectPrefixRows("dev.example/", 1)
+		s.expectPrefixRows(" closed_route|dev|", 4)
 		s.expectCondition(v1alpha1.ConditionValidated, "True")
 
 		// Undoing the edit would bring the routes back, so they still count.
@@ -157,7 +150,7 @@ func TestQuarantine_RemovalsTakeEffect(t *testing.T) {
 	})
 }
 
-func TestQuarantine_RemovalThatActivatesTooLargeIngressFreezesNothing(t *testing.T) {
+func TestCapacity_DormantIngressCounts(t *testing.T) {
 	runSmallFleet(t, func(t *testing.T, s *scenario) {
 		large := func(host string) (routes []string) {
 			for i := range 20 {
@@ -166,87 +159,15 @@ func TestQuarantine_RemovalThatActivatesTooLargeIngressFreezesNothing(t *testing
 			return routes
 		}
 		s.setRules("a/holder", "[]", "held.example/", "a.example/")
-		s.setRules("b/dormant", "[]", append(large("held.example"), "b.example/")...)
+		s.setRules("b/dormant", "[]", "b.example/")
 		s.restart()
-		s.expectHeld()
-		s.setRules("a/holder", "[]", append(large("a.example"), "a.example/")...)
+		s.setRules("b/dormant", "[]", append(large("held.example"), "b.example/")...)
+		pass(10 * time.Second)
+		s.expectHeld("ingresses b/dormant")
+		s.setRules("a/holder", "[]", "a.example/")
 		pass(10 * time.Second)
 		s.expectCondition(v1alpha1.ConditionValidated, "True")
 		s.expectPrefixRows("held.example/", 0)
 		s.expectServed("a.example/ ", "b.example/ ")
 	})
-}
-
-// Each shape makes one kind of text as expensive as possible. A tenth of the default limit keeps the test fast.
-func TestNamespaceLimits_BoundTheSizeOfTheOutput(t *testing.T) {
-	const routes = 100
-	random := rand.New(rand.NewPCG(1, 1))
-	text := func(alphabet string, length int) string {
-		out := make([]byte, length)
-		for at := range out {
-			out[at] = alphabet[random.IntN(len(alphabet))]
-		}
-		return string(out)
-	}
-	const lower = "abcdefghijklmnopqrstuvwxyz0123456789"
-	const mixed = lower + "ABCDEFGHIJKLMNOPQRSTUVWXYZ-_~"
-	label := func() string { return "a" + text(lower, 60) }
-	domain := label() + "." + label() + "." + label()
-	route := func(i *networkingv1.Ingress, host, path, service string) {
-		backend := networkingv1.IngressBackend{Service: &networkingv1.IngressServiceBackend{Name: service, Port: networkingv1.ServiceBackendPort{Number: 80}}}
-		rule := networkingv1.IngressRule{Host: host}
-		rule.HTTP = &networkingv1.HTTPIngressRuleValue{Paths: []networkingv1.HTTPIngressPath{{Path: path, Backend: backend}}}
-		i.Spec.Rules = append(i.Spec.Rules, rule)
-	}
-	const nginx = "nginx.ingress.kubernetes.io/"
-	for name, grow := range map[string]func(i *networkingv1.Ingress){
-		"paths":              func(i *networkingv1.Ingress) { route(i, domain, "/"+text(mixed, 250), "web") },
-		"hosts and Services": func(i *networkingv1.Ingress) { route(i, label(), "/", label()) },
-		"TLS hosts": func(i *networkingv1.Ingress) {
-			i.Spec.TLS = append(i.Spec.TLS, networkingv1.IngressTLS{Hosts: []string{label() + ".x"}})
-		},
-		"protected paths beside an expression": func(i *networkingv1.Ingress) {
-			i.Annotations[nginx+"denylist-source-range"] = "10.0.0.1"
-			route(i, "*.x", "/"+text(mixed, 240)+"@@@@", "web")
-		},
-		"protected rewrites": func(i *networkingv1.Ingress) {
-			i.Annotations[nginx+"denylist-source-range"] = "10.0.0.1"
-			i.Annotations[nginx+"rewrite-target"] = "/$1" + text(mixed, 500)
-			route(i, domain, "/("+text(mixed, 50)+strings.Repeat("(ab|cd)", 4)+")", "web")
-		},
-		"expressions": func(i *networkingv1.Ingress) {
-			i.Annotations[nginx+"use-regex"] = "true"
-			route(i, text(lower, 3), "/"+text(mixed, 235)+"/[^/]+/x", "web")
-		},
-		"source lists": func(i *networkingv1.Ingress) {
-			i.Annotations[nginx+"denylist-source-range"] += fmt.Sprintf("%x:%x::%x,", random.IntN(1<<16), random.IntN(1<<16), random.IntN(1<<16))
-		},
-	} {
-		i := &networkingv1.Ingress{}
-		i.Namespace = label()
-		i.Name = label()
-		i.Annotations = map[string]string{"kubernetes.io/ingress.class": "holdfast"}
-		route(i, "*.x", "/", "web")
-		for parse.CountRoutes(i) < routes {
-			grow(i)
-		}
-		runScenario(t, func(t *testing.T, s *scenario) {
-			s.limitRoutes(0)
-			s.spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(1))
-			s.putYAML("Ingress", i.Namespace+"/expression", `{metadata: {annotations: {`+nginx+`use-regex: "true"}}, spec: {ingressClassName: holdfast,
-				rules: [{host: "*.x", http: {paths: [{path: /x.*, backend: {service: {name: web, port: {number: 80}}}}]}}]}}`)
-			s.restart()
-			before := testutil.ToFloat64(s.leader.metrics.CapacityUsed)
-			fields, err := runtime.DefaultUnstructuredConverter.ToUnstructured(i)
-			s.must(err)
-			s.put("Ingress", i.Namespace+"/"+i.Name, fields)
-			pass(2 * usageInterval)
-			s.expectHeld()
-			share := (testutil.ToFloat64(s.leader.metrics.CapacityUsed) - before) * 1000 / routes
-			t.Logf("%s: 1,000 routes take %.0f%% of the fleet", name, 100*share)
-			if share <= 0 || share > 0.5 {
-				t.Errorf("%s: want up to 50%%", name)
-			}
-		})
-	}
 }

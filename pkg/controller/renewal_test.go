@@ -12,15 +12,15 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 )
 
-// heldRenewalEvents counts the RenewalHeldBack events. All must be on shop's Ingress and name the expiry.
+// heldRenewalEvents counts the RenewalHeld events. All must be on shop's Ingress and name the expiry.
 func (s *tenants) heldRenewalEvents(expiry time.Time) (count int32) {
 	s.t.Helper()
 	for _, stored := range s.server.Objects("events") {
 		event := decode[corev1.Event](s.t, stored)
-		if event.Reason != string(ingress.ReasonRenewalHeldBack) {
+		if event.Reason != string(model.ReasonRenewalHeld) {
 			continue
 		}
 		on := event.InvolvedObject

@@ -18,7 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -126,7 +126,7 @@ type reporter struct {
 	notified   map[core.Key]string
 	lastOutput *build.Output
 	// limited are the last reported problems about omitted endpoints.
-	limited []ingress.Problem
+	limited []model.Problem
 	// usageOutput is the output whose usage was reported at usageAt.
 	usageOutput *build.Output
 	usageAt     time.Time

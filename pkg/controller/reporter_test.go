@@ -21,6 +21,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
@@ -160,15 +161,15 @@ func TestReporter_ReportsHTTPResourceProblems(t *testing.T) {
 	})
 }
 
-func problem(name string, reason ingress.Reason, message string) ingress.Problem {
-	return ingress.Problem{Object: ingress.Object{Kind: "Ingress", Namespace: "web", Name: name}, Reason: reason, Message: message}
+func problem(name string, reason model.Reason, message string) model.Problem {
+	return model.Problem{Object: model.Object{Kind: "Ingress", Namespace: "web", Name: name}, Reason: reason, Message: message}
 }
 
 func TestMetrics_CountIngressProblemsByReason(t *testing.T) {
 	m := NewMetrics(prometheus.NewRegistry())
-	taken := string(ingress.ReasonHostTaken)
-	m.observeIngressProblems(ingress.Report{Problems: []ingress.Problem{
-		problem("shop", ingress.ReasonHostTaken, "one"), problem("blog", ingress.ReasonHostTaken, "two"), problem("blog", ingress.ReasonPathTaken, "three"),
+	taken := string(model.ReasonHostTaken)
+	m.observeIngressProblems(ingress.Report{Problems: []model.Problem{
+		problem("shop", model.ReasonHostTaken, "one"), problem("blog", model.ReasonHostTaken, "two"), problem("blog", model.ReasonPathTaken, "three"),
 	}})
 	m.observeState(failedState("RenderFailed", ""))
 	if got := testutil.ToFloat64(m.Problems.WithLabelValues(taken)); got != 2 {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
@@ -462,7 +462,7 @@ func TestServedCertificate_LossIsReportedAndBlocksNobody(t *testing.T) {
 		s.rollOut("blog", promptly)
 		s.addSites("wiki")
 		s.expectUp(promptly, "wiki")
-		s.expectWarning(string(ingress.ReasonCertificateInvalid), "tls")
+		s.expectWarning(string(model.ReasonCertificateInvalid), "tls")
 	})
 }
 

@@ -63,12 +63,19 @@ const (
 var (
 	rowSize     = Size{StoredBytes: 6, PlanBytes: 24}
 	backendSize = Size{StoredBytes: 75, PlanBytes: 800}
-	fileSize    = Size{StoredBytes: 145, PlanBytes: 330, Files: 1}
+	fileSize    = Size{StoredBytes: 115, PlanBytes: 330, Files: 1}
+	// copySize is a certificate for a client CA. Any Secret can provide it, so this includes the longest name.
+	copySize = Size{StoredBytes: 600, PlanBytes: 400, Files: 1}
 )
 
 // Size returns the size of the file if the Secret has so many bytes of data.
 func (u SecretUse) Size(bytes int) Size {
-	return fileSize.Plus(1, Size{Routes: bytes / fileBytes, Files: bytes / fileBytes, StoredBytes: 3 * len(u.Name)})
+	// A checkpoint lists the names of its files without compression.
+	size := fileSize.Plus(1, Size{Routes: bytes / fileBytes, Files: bytes / fileBytes, StoredBytes: 3*len(u.Namespace) + 4*len(u.Name)})
+	if u.Form != "" {
+		size.StoredBytes += 4 * 33 // the ID of a CA
+	}
+	return size
 }
 
 var challengePath = regexp.MustCompile(`^` + regexp.QuoteMeta(urlpath.ACME) + `/[A-Za-z0-9_-]{1,128}$`)
@@ -218,7 +225,7 @@ func (m *meter) addHost(i *Ingress, host string) {
 	}
 
 	if i.Client != nil {
-		m.Size = m.Plus(2, fileSize) // copies of an RSA and an ECDSA certificate
+		m.Size = m.Plus(2, copySize) // copies of an RSA and an ECDSA certificate
 		m.addRows(1, len(host)+m.valueBytes)
 	}
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routing"
@@ -26,7 +26,7 @@ type Builder struct {
 	StoredSize func(output *checkpoint.Output, exactAbove int) (int, error)
 }
 
-// Render renders an attempt and fits it into the fleet. The output has a Check if it differs from a
+// Render renders an attempt if there is room for its changes. The output has a Check if it differs from a
 // validated one only in ways that cannot make it invalid.
 func (b Builder) Render(ctx context.Context, renderer *render.Renderer, attempt Attempt) Result {
 	result := b.renderWithinCapacity(ctx, renderer, attempt)
@@ -46,8 +46,8 @@ func (b Builder) Render(ctx context.Context, renderer *render.Renderer, attempt 
 	return result
 }
 
-func isCertificateProblem(p ingress.Problem) bool {
-	return p.Reason == ingress.ReasonCertificateInvalid
+func isCertificateProblem(p model.Problem) bool {
+	return p.Reason == model.ReasonCertificateInvalid
 }
 
 // Table returns the routing table of an attempt, whether or not its output fits or is valid. It

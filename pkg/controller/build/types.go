@@ -1,5 +1,5 @@
-// Package build turns one set of inputs into an output: it renders them, fits the output into the
-// fleet's capacity, and interprets the result of HAProxy's configuration check.
+// Package build turns one set of inputs into an output: it checks that there is room for the changes,
+// renders them, and interprets the result of HAProxy's configuration check.
 //
 // A Builder keeps no state between calls. Everything that an attempt depends on is in its Attempt,
 // so a trial render cannot change a later one. Package core decides what to build.
@@ -9,6 +9,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routing"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -25,7 +27,7 @@ const (
 )
 
 // ReasonCapacityExceeded is the reason of a valid object for which there is no room.
-const ReasonCapacityExceeded = "CapacityExceeded"
+const ReasonCapacityExceeded = string(model.ReasonCapacityExceeded)
 
 // Outcome is the result of a step that judges an output.
 type Outcome int
@@ -74,8 +76,6 @@ type Attempt struct {
 	// Changes are the changes that the attempt tries. They exclude those that an earlier step of a
 	// search has accepted.
 	Changes []render.Change
-	// NewTemplate means that the attempt tries a new template, and that an earlier one can be used instead.
-	NewTemplate bool
 	// Searching means that the attempt is a step of a search. Its check has a lower priority.
 	Searching bool
 
@@ -85,7 +85,7 @@ type Attempt struct {
 	// Served describes what the fleet serves. It is nil if that has not been read yet.
 	Served *Served
 	// Certificates may be kept for TLS names whose Secret has become unusable.
-	Certificates ingress.ServedCertificates
+	Certificates certificates.Served
 	// Reserved are the addresses that strict mode never lists as servers.
 	Reserved addresses.Reserved
 	// Validated are outputs that HAProxy has accepted. Nil elements are ignored.
@@ -95,7 +95,7 @@ type Attempt struct {
 // Served describes what the fleet serves.
 type Served struct {
 	Table        *routing.Table
-	Certificates ingress.ServedCertificates
+	Certificates certificates.Served
 }
 
 // Output is a rendered output that fits into the fleet. It is never modified.
@@ -109,8 +109,6 @@ type Output struct {
 	// Services are the backends that name a Service port. Reserved is that of the output's Attempt.
 	Services render.ServiceBackends
 	Reserved addresses.Reserved
-	// NearlyFull means that the output leaves little room for new routes.
-	NearlyFull bool
 	// Check is the run of `haproxy -c` that the output relies on. It is nil if the output still
 	// needs one. Outputs that differ only in servers or map rows share a Check.
 	Check *Check

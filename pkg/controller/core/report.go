@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
@@ -169,7 +169,7 @@ func (m *Machine) keptCertificates() (held []Held) {
 			}
 			if o := find(m.base.Objects, key); o != nil {
 				kept := render.Change{Key: key, Old: o, New: o}
-				held = append(held, Held{Change: kept, Hash: ContentHash(o), Reason: string(ingress.ReasonCertificateInvalid), Message: message})
+				held = append(held, Held{Change: kept, Hash: ContentHash(o), Reason: string(model.ReasonCertificateInvalid), Message: message})
 			}
 		}
 	}

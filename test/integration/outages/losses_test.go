@@ -259,9 +259,10 @@ func dormantIngressesActivated(s *scenario) (repair func()) {
 		putIngress(tenant, name, []object{{"hosts": hosts}})
 	}
 	s.serve(s.newSite(bystander, "later"))
+	s.awaitOnlyTenantHeld(noRoom) // they count although they are dormant
 
 	s.remove(ingresses, bystander, "owner")
-	s.awaitOnlyTenantHeld()
+	s.awaitOnlyTenantHeld(noRoom)
 	s.rollOut(shop)
 	s.remove(ingresses, bystander, old.name)
 	s.awaitNotServed(old)

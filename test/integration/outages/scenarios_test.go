@@ -253,7 +253,7 @@ func oversizedObjectsBetweenLeaders(s *scenario) (repair func()) {
 		}
 	})
 	s.rollOut(shop)
-	s.awaitOnlyTenantHeld()
+	s.awaitOnlyTenantHeld(noRoom)
 	return func() {
 		for _, name := range names {
 			s.remove(ingresses, tenant, name)
@@ -261,9 +261,12 @@ func oversizedObjectsBetweenLeaders(s *scenario) (repair func()) {
 	}
 }
 
-func (s *scenario) awaitOnlyTenantHeld() {
+// noRoom is a part of the message about a change that exceeds the capacity of its namespace.
+const noRoom = "would exceed its limit"
+
+func (s *scenario) awaitOnlyTenantHeld(contains ...string) {
 	s.t.Helper()
-	if message := s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, tenant); strings.Contains(message, bystander) {
+	if message := s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, append(contains, tenant)...); strings.Contains(message, bystander) {
 		s.t.Errorf("a bystander is blamed: %s", message)
 	}
 }

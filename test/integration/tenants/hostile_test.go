@@ -216,7 +216,7 @@ func (h hostile) crowd() *networkingv1.Ingress {
 func (h hostile) revisions(i *networkingv1.Ingress) (out []*unstructured.Unstructured) {
 	switch h.IntN(8) {
 	case 0:
-		i.Labels = map[string]string{quarantineLabel: "omitted"}
+		i.Labels = map[string]string{stateLabel: h.oneOf([]string{"waiting", "held"})}
 	case 1, 2:
 		accepted := i.DeepCopy()
 		other := h.ingress(i.Name)
@@ -229,7 +229,7 @@ func (h hostile) revisions(i *networkingv1.Ingress) (out []*unstructured.Unstruc
 		accepted.CreationTimestamp = h.created(false)
 		i.CreationTimestamp = accepted.CreationTimestamp
 		out = append(out, toUnstructured(accepted))
-		i.Labels = map[string]string{quarantineLabel: "rejected"}
+		i.Labels = map[string]string{stateLabel: h.oneOf([]string{"waiting", "held"})}
 	}
 	return append(out, toUnstructured(i))
 }

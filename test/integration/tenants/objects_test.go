@@ -86,8 +86,8 @@ func toUnstructured(o runtime.Object) *unstructured.Unstructured {
 // resources maps kinds to their names in the Ingress library's watchedResources.
 var resources = map[string]string{"IngressClass": "classes", "Ingress": "ingresses", "Service": "services", "EndpointSlice": "endpoints", "Secret": "certificates", "Namespace": "terminating"}
 
-// quarantineLabel is "omitted" or "rejected" on the revisions that belong in those fields of render.Kind.
-const quarantineLabel = "quarantine"
+// stateLabel is "waiting" or "held" on the revisions that belong in those fields of render.Kind.
+const stateLabel = "state"
 
 func snapshotOf(objects []*unstructured.Unstructured) render.Snapshot {
 	out := render.Snapshot{}
@@ -96,10 +96,10 @@ func snapshotOf(objects []*unstructured.Unstructured) render.Snapshot {
 	}
 	for _, o := range objects {
 		kind := out[resources[o.GetKind()]]
-		switch o.GetLabels()[quarantineLabel] {
-		case "omitted":
-			kind.Held = append(kind.Held, o)
-		case "rejected":
+		switch o.GetLabels()[stateLabel] {
+		case "waiting":
+			kind.Waiting = append(kind.Waiting, o)
+		case "held":
 			kind.Held = append(kind.Held, o)
 		default:
 			kind.Objects = append(kind.Objects, o)
