@@ -18,7 +18,6 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 )
 
 // corpusEntry is an Ingress of testdata/ingress/corpus.yaml, which describes the fields.

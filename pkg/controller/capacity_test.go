@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -153,7 +154,7 @@ func TestCapacity_NamespaceLimits(t *testing.T) {
 		pass(10 * time.Second)
 		s.expectHeld("ingresses a/two")
 		s.expectWarning(eventChangeHeld, "namespace a would exceed its limit of 2 routes")
-		s.expectWarning(string(ingress.ReasonEndpointsLimited), "namespace shop exceeds its limit of 3 endpoints")
+		s.expectWarning(string(model.ReasonEndpointsLimited), "namespace shop exceeds its limit of 3 endpoints")
 		if got := s.countServers("fd01"); got != 3 {
 			t.Errorf("the shop has %d servers, want 3", got)
 		}

@@ -115,7 +115,7 @@ func TestIngressWriter_RemovesAddressOfUnservedIngress(t *testing.T) {
 // docs/tasks/migrate-from-ingress-nginx.md relies on this.
 func TestIngressWriter_WritesNothingWithoutPublishService(t *testing.T) {
 	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
-		in := &ingress.Input{Ingresses: []*networkingv1.Ingress{served("shop", "u", "1", "192.0.2.9"), served("refused", "v", "1", "192.0.2.9")}}
+		in := &ingress.Input{Objects: ingress.Objects{Ingresses: []*networkingv1.Ingress{served("shop", "u", "1", "192.0.2.9"), served("refused", "v", "1", "192.0.2.9")}}}
 		in.Ingresses[0].Spec.Rules = []networkingv1.IngressRule{{Host: "shop.example"}}
 		for _, i := range in.Ingresses {
 			i.Spec.IngressClassName = new("nginx")

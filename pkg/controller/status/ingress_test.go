@@ -142,7 +142,7 @@ func problem(name string, reason model.Reason, message string) model.Problem {
 func TestIngressWriter_EmitsOneEventPerProblem(t *testing.T) {
 	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
 		missing := problem("shop", model.ReasonServiceNotFound, "no cart")
-		report := func(uid string, problems ...ingress.Problem) {
+		report := func(uid string, problems ...model.Problem) {
 			s.writer.Report(ingress.Report{Served: []*networkingv1.Ingress{served("shop", uid, "1", "")}, Problems: problems})
 			time.Sleep(time.Second)
 		}
@@ -178,7 +178,7 @@ func TestIngressWriter_ReportsAcquiredHost(t *testing.T) {
 			p.Host = "shop.example"
 			return p
 		}
-		report := func(version, host string, problems ...ingress.Problem) {
+		report := func(version, host string, problems ...model.Problem) {
 			i := served("shop", "u", version, "")
 			i.Spec.Rules = []networkingv1.IngressRule{{Host: host}}
 			s.writer.Report(ingress.Report{Served: []*networkingv1.Ingress{i}, Problems: problems})
