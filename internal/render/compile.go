@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
+	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -49,6 +50,8 @@ type Renderer struct {
 	// conversion from unstructured objects, by watched resource.
 	ingress      ingress.Decider
 	typedObjects map[string]*typedKind
+	// rejected has the arguments of Reject.
+	rejected secrets.Rejected
 	// lastFiles are the auxiliary files of the previous output. They are empty before the first one.
 	lastFiles *auxiliaryFiles
 	// readsObjects is true if mayReadObjects is true for any template.
@@ -59,7 +62,7 @@ type Renderer struct {
 // change to the HAProxyTemplateConfig can fix.
 func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 	spec := &template.Spec
-	r := &Renderer{files: map[string]checkpoint.Family{}, spec: template.Spec, lastFiles: &auxiliaryFiles{}}
+	r := &Renderer{files: map[string]checkpoint.Family{}, spec: template.Spec, lastFiles: &auxiliaryFiles{}, rejected: secrets.Rejected{}}
 	var err error
 	r.values, err = topLevelValues(template)
 	if err != nil {

@@ -82,13 +82,29 @@ func CertificatesOf(o *checkpoint.Output) certificates.Served {
 	return certificates.Of(o)
 }
 
+// maxRejected bounds the remembered files. It is several times the number of certificates that a fleet can serve.
+const maxRejected = 1 << 15
+
+// Reject makes the "ingress" function treat files that HAProxy cannot load as unusable content. That lasts for this
+// revision of the template, whose TLS settings may be the cause. It reports whether another render is worthwhile.
+// At maxRejected it forgets the earlier files and returns false, so that a caller cannot repeat forever.
+func (r *Renderer) Reject(files secrets.Rejected) bool {
+	before := len(r.rejected)
+	maps.Copy(r.rejected, files)
+	if len(r.rejected) > max(before, maxRejected) {
+		r.rejected = maps.Clone(files)
+		return false
+	}
+	return len(r.rejected) > before
+}
+
 func (r *Renderer) decideRoutes(s Snapshot, options Options) (*ingress.Result, error) {
 	in, err := r.ingressInput(s)
 	if err != nil {
 		return nil, err
 	}
 	in.Served = options.Certificates
-	in.Rejected = options.Rejected
+	in.Rejected = r.rejected
 	in.Now = time.Now()
 	return r.ingress.Decide(in), nil
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
-	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -37,8 +36,6 @@ type Options struct {
 	// Certificates are the served certificates, from Report.ServedCertificates or CertificatesOf. A TLS
 	// name keeps its certificate if the new content of its Secret is unusable for it.
 	Certificates certificates.Served
-	// Rejected are the certificates, CAs and revocation lists that HAProxy cannot load. They count as unusable content.
-	Rejected secrets.Rejected
 }
 
 // Render renders a snapshot. Equal arguments produce equal outputs, regardless of the order of

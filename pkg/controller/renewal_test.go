@@ -3,6 +3,9 @@ package controller
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/pem"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -53,7 +56,7 @@ func TestHeldRenewal_IsReportedOnTheIngressByEachLeader(t *testing.T) {
 	}
 }
 
-// certificateRejecter stands for an HAProxy that rejects a certificate that Go accepts, such as one signed with SHA-1.
+// certificateRejecter stands for an HAProxy that rejects a certificate without naming its file.
 type certificateRejecter struct {
 	*tenants
 	// only identifies the one certificate that shop may have. If it is nil, all are accepted.
@@ -90,5 +93,60 @@ func TestHeldRenewal_IsReportedEveryHourUntilFixed(t *testing.T) {
 		if got := s.heldRenewalEvents(expiry); got != 2 {
 			t.Errorf("%d events after a valid renewal, want no more than the first 2", got)
 		}
+	})
+}
+
+const weakMark = "rejected by HAProxy"
+
+// weaken marks a certificate as one that Go accepts and the fake HAProxy rejects.
+func weaken(c *x509.Certificate) { c.Subject.Organization = []string{weakMark} }
+
+func weakCertificates(o *checkpoint.Output) map[[sha256.Size]byte]string {
+	rejected := map[[sha256.Size]byte]string{}
+	for _, a := range o.Artifacts {
+		if block, _ := pem.Decode(a.Content); block != nil && bytes.Contains(block.Bytes, []byte(weakMark)) {
+			rejected[sha256.Sum256(a.Content)] = "ee key too small"
+		}
+	}
+	return rejected
+}
+
+// refusalCounter counts the checks that fail.
+type refusalCounter struct {
+	*tenants
+	refused atomic.Int32
+}
+
+func (c *refusalCounter) Check(ctx context.Context, o *checkpoint.Output, p haproxycheck.Priority) (haproxycheck.Verdict, error) {
+	verdict, err := c.tenants.Check(ctx, o, p)
+	if verdict.Outcome == haproxycheck.Refused {
+		c.refused.Add(1)
+	}
+	return verdict, err
+}
+
+func TestRejectedCertificate_IsCheckedOnceAndStartsNoSearch(t *testing.T) {
+	runTenants(t, func(t *testing.T, s *tenants) {
+		served := s.enableTLS("shop")
+		s.enableTLS("blog")
+		checker := &refusalCounter{tenants: s}
+		s.checker = checker
+		s.restart()
+		s.always("shop.example has its first certificate", presents("shop.example", served))
+		s.issue("shop/tls", weaken)
+		for range 2 {
+			s.within(promptly, "blog.example has its renewal", presents("blog.example", s.issue("blog/tls", nil)))
+			pass(time.Minute)
+		}
+		if got := checker.refused.Load(); got != 1 {
+			t.Errorf("HAProxy saw the certificate %d times, want once", got)
+		}
+		for _, stored := range s.server.Objects("events") {
+			event := decode[corev1.Event](t, stored)
+			if on := event.InvolvedObject; on.Kind == "Ingress" && on.Namespace == "shop" && strings.Contains(event.Message, "ee key too small") {
+				return
+			}
+		}
+		t.Error("no event on the Ingress has HAProxy's reason")
 	})
 }

@@ -338,6 +338,7 @@ var unusableRenewals = map[string]func(s *tenants){
 	"expired": func(s *tenants) {
 		s.issue("shop/tls", func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) })
 	},
+	"rejected by HAProxy": func(s *tenants) { s.issue("shop/tls", weaken) },
 	"not yet valid": func(s *tenants) {
 		s.issue("shop/tls", func(c *x509.Certificate) { c.NotBefore = time.Now().Add(12 * time.Hour) })
 	},

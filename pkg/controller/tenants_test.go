@@ -91,6 +91,9 @@ func (s *tenants) Check(ctx context.Context, o *checkpoint.Output, p haproxychec
 	if s.upgraded.Load() && bytes.Contains(o.Configuration, []byte("_web_80")) {
 		return haproxycheck.Verdict{Outcome: haproxycheck.Refused, Version: "9.0", Message: "the keyword is no longer supported"}, nil
 	}
+	if rejected := weakCertificates(o); len(rejected) > 0 {
+		return haproxycheck.Verdict{Outcome: haproxycheck.Refused, Message: "unable to load a certificate", Rejected: rejected}, nil
+	}
 	hangs := time.Duration(s.hangs.Load())
 	if hangs == 0 || !bytes.Contains(o.Configuration, []byte("'slow'")) {
 		return s.haproxy.Check(ctx, o, p)

@@ -60,7 +60,8 @@ func (b Builder) Table(ctx context.Context, renderer *render.Renderer, attempt A
 	return routing.Of(rendered.Output, attempt.servedTable())
 }
 
-// Judge converts the result of `haproxy -c` for an output of an attempt.
+// Judge converts the result of `haproxy -c` for an output of an attempt. If HAProxy has rejected certificates, CAs or
+// revocation lists that the template can do without, the result is that of another Render, and may need another check.
 func (b Builder) Judge(ctx context.Context, renderer *render.Renderer, attempt Attempt, output *Output, verdict haproxycheck.Verdict) Result {
 	redact := renderer.Redactor(output.Prepared.Output)
 	switch verdict.Outcome {
@@ -77,6 +78,11 @@ func (b Builder) Judge(ctx context.Context, renderer *render.Renderer, attempt A
 	}
 
 	logUnredacted(ctx, verdict.Message)
+	if renderer.Reject(verdict.Rejected) {
+		if again := b.Render(ctx, renderer, attempt); again.Output == nil || again.Output.ID != output.ID {
+			return again
+		}
+	}
 	summary := fmt.Sprintf("HAProxy %s rejects the configuration", verdict.Version)
 	if verdict.Unsafe {
 		summary = "the configuration is not safe to validate"

@@ -1,8 +1,8 @@
 // Package build turns one set of inputs into an output: it checks that there is room for the changes,
 // renders them, and interprets the result of HAProxy's configuration check.
 //
-// A Builder keeps no state between calls. Everything that an attempt depends on is in its Attempt,
-// so a trial render cannot change a later one. Package core decides what to build.
+// A Builder keeps no state between calls. Everything that an attempt depends on is in its Attempt, except for
+// HAProxy's verdicts on certificates, which the renderer keeps. Package core decides what to build.
 package build
 
 import (

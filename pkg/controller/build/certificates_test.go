@@ -1,0 +1,82 @@
+package build
+
+import (
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/pem"
+	"fmt"
+	"math/big"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/requires"
+)
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+// siteWithKey returns an Ingress and its Secret, which has an RSA key of the given size.
+func siteWithKey(bits int) render.Snapshot {
+	key := must(rsa.GenerateKey(rand.Reader, bits))
+	leaf := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"shop.example"}, NotAfter: time.Now().Add(time.Hour)}
+	encode := func(kind string, der []byte) string {
+		return base64.StdEncoding.EncodeToString(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
+	}
+	kind := func(text string) render.Kind {
+		o := &unstructured.Unstructured{}
+		return render.Kind{Objects: []*unstructured.Unstructured{must(o, yaml.Unmarshal([]byte(text), o))}}
+	}
+	return render.Snapshot{
+		"ingresses": kind(`{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: shop, name: web}, spec: {ingressClassName: holdfast,
+  tls: [{secretName: tls}], rules: [{host: shop.example, http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]}}`),
+		"certificates": kind(fmt.Sprintf(`{apiVersion: v1, kind: Secret, metadata: {namespace: shop, name: tls}, data: {tls.crt: %s, tls.key: %s}}`,
+			encode("CERTIFICATE", must(x509.CreateCertificate(rand.Reader, leaf, leaf, key.Public(), key))), encode("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(key)))),
+	}
+}
+
+func TestJudge_RejectedCertificateFailsOnlyIfItIsServed(t *testing.T) {
+	checker := haproxycheck.New(requires.HAProxy(t), "")
+	b := Builder{Limit: 1 << 20, StoredSize: func(*checkpoint.Output, int) (int, error) { return 0, nil }}
+	library := string(must(os.ReadFile("../../../manifests/examples/ingress.yaml")))
+	build := func(manifest string, attempt Attempt) Result {
+		template := &v1alpha1.HAProxyTemplateConfig{}
+		renderer := must(render.Compile(must(template, yaml.Unmarshal([]byte(manifest), template))))
+		attempt.Served = &Served{}
+		result := b.Render(t.Context(), renderer, attempt)
+		for result.Output != nil && result.Output.Check == nil {
+			verdict := must(checker.Check(t.Context(), result.Output.Prepared.Output, haproxycheck.NewOutput))
+			result = b.Judge(t.Context(), renderer, attempt, result.Output, verdict)
+		}
+		return result
+	}
+	strong := siteWithKey(2048)
+	weak := siteWithKey(1024)
+	first := build(library, Attempt{Objects: strong}).Output
+	served := first.Ingresses.ServedCertificates
+
+	if got := build(library, Attempt{Objects: weak}); got.Failure != nil || !strings.Contains(fmt.Sprint(got.Output.Ingresses.Problems), "ee key too small") {
+		t.Errorf("new site with a weak key: %+v, want an output with a problem", got.Failure)
+	}
+	if got := build(library, Attempt{Objects: weak, Certificates: served}); got.Failure != nil || got.Output.ID != first.ID {
+		t.Errorf("renewal with a weak key: %+v, want the served output", got.Failure)
+	}
+	stricter := strings.Replace(library, "ssl-default-bind-options ssl-min-ver TLSv1.2", "ssl-security-level 3", 1)
+	if got := build(stricter, Attempt{Objects: strong, Certificates: served}); got.Failure == nil || got.Failure.Reason != ReasonCheckFailed {
+		t.Errorf("template that rejects the served certificate: %+v, want a failed check", got.Failure)
+	}
+}
