@@ -39,6 +39,7 @@ func TestCheck_FindsAllRejectedFilesInFewRuns(t *testing.T) {
 		{"pem", leaf + certificate(t, weak) + key, ""},
 		{"pem", leaf + block("CERTIFICATE", []byte("no DER")) + key, ""},
 		{"pem", leaf + block("PRIVATE KEY", x509.MarshalPKCS1PrivateKey(weak)), ""},
+		{"pem", leaf + block("DSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(weak)), ""},
 		{"crt", block("CERTIFICATE", []byte("no DER")), ""},
 		{"crl", block("X509 CRL", []byte("no DER")), ""},
 	}

@@ -77,7 +77,7 @@ func certificateFaults(t *testing.T) []fault {
 		"a chain entry that is not a certificate":     {good + block("CERTIFICATE", []byte("none")), key},
 		"an RSA key with a DSA PEM label":             {good, strings.ReplaceAll(old, "RSA", "DSA")},
 	} {
-		faults = append(faults, fault{description: what, wantEvent: "rejects the configuration", objects: func(name string) []any {
+		faults = append(faults, fault{description: what, wantEvent: "has a certificate that HAProxy rejects", objects: func(name string) []any {
 			return withCertificate(name, p)
 		}})
 	}

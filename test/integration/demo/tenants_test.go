@@ -26,8 +26,7 @@ const (
 	// has faulty objects. They include the run time of kubectl and curl.
 	routeLimit    = 30 * time.Second
 	endpointLimit = 10 * time.Second
-	// manyFaultsLimit is how long isolating a hundred faults may take. Each costs an HAProxy
-	// configuration check.
+	// manyFaultsLimit is how long isolating a hundred faults may take.
 	manyFaultsLimit = 4 * time.Minute
 )
 
