@@ -61,7 +61,7 @@ pods() { kube -n "${2:-$fleet}" get pods -l "$1" -o 'jsonpath={range .items[*]}{
 condition_is() { [[ $(condition "$1" status) == "$2" ]]; }
 intent_is() { [[ $(field deploymentintent "$template" "{.status.conditions[?(@.type==\"$1\")].status}") == "$2" ]]; }
 state_is() { [[ $(field deploymentintent "$template" '{.status.state}') == "$1" ]]; }
-template_is_held_back() { [[ $(field deploymentintent "$template" '{.status.held[?(@.input=="template")].earlierRevision}') == true ]]; }
+template_is_held() { [[ $(field deploymentintent "$template" '{.status.held[?(@.input=="template")].earlierRevision}') == true ]]; }
 pod_count_is() { [[ $(pods "$1" | wc -l) == "$2" ]]; }
 pod_is_ready() { [[ $(field pod "$1" '{.status.conditions[?(@.type=="Ready")].status}') == True ]]; }
 two_are_ready() { [[ $(field deployment "$1" '{.status.readyReplicas}/{.status.replicas}') == 2/2 ]] && pod_count_is "$2" 2; }
@@ -204,8 +204,8 @@ act_one() {
 	await "the template to be updated" edit_template "$correct" "$typo"
 	await "the typo to be reported" condition_is Validated False
 	say "the template is rejected: $(condition Validated message)"
-	await "the fallback to be reported" template_is_held_back
-	say "the leader uses the last known good template"
+	await "the held template to be reported" template_is_held
+	say "the leader uses the proven template"
 	kill_controllers
 	show_traffic
 	await_leader

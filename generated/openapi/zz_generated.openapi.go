@@ -1780,7 +1780,7 @@ func schema_pkg_apis_haptic_v1alpha1_RecoverySettings(ref common.ReferenceCallba
 				Properties: map[string]spec.Schema{
 					"strict": {
 						SchemaProps: spec.SchemaProps{
-							Description: "strict disables the fallback to the last known good template and to stored HTTP content. While the newest inputs cannot be rendered, the proxies then receive no changes, not even endpoint changes, and new proxies start from the checkpoint. Invalid objects are quarantined in both modes. Defaults to false.",
+							Description: "strict disables the fallback to the proven template and to stored HTTP content. While the newest inputs cannot be rendered, the proxies then receive no changes, not even endpoint changes, and new proxies start from the checkpoint. Invalid objects are held in both modes. Defaults to false.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -1859,7 +1859,7 @@ func schema_pkg_apis_haptic_v1alpha1_Rollout(ref common.ReferenceCallback) commo
 					},
 					"maxRemovedPercent": {
 						SchemaProps: spec.SchemaProps{
-							Description: "maxRemovedPercent is how far a changed template may lower the number of routes, of backends with servers, or of TLS names, compared with the last known good template for the same objects. A template that removes more is refused. One removal is always allowed, unless it is the last. Only counts are compared, so renaming backends or map keys removes nothing. The default is 30. The limit does not apply in strict mode.",
+							Description: "maxRemovedPercent is how far a changed template may lower the number of routes, of backends with servers, or of TLS names, compared with the proven template for the same objects. A template that removes more is refused. One removal is always allowed, unless it is the last. Only counts are compared, so renaming backends or map keys removes nothing. The default is 30. The limit does not apply in strict mode.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -2892,7 +2892,7 @@ func schema_pkg_apis_retained_v1alpha1_ChangedObject(ref common.ReferenceCallbac
 					},
 					"deleted": {
 						SchemaProps: spec.SchemaProps{
-							Description: "deleted is true if the object was deleted, or is omitted because it is quarantined.",
+							Description: "deleted is true if the object was deleted, or is omitted because it is held.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -3339,13 +3339,13 @@ func schema_pkg_apis_retained_v1alpha1_HeldChange(ref common.ReferenceCallback) 
 					},
 					"since": {
 						SchemaProps: spec.SchemaProps{
-							Description: "since is when the input was first held back.",
+							Description: "since is when the input was first held.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
 					"earlierRevision": {
 						SchemaProps: spec.SchemaProps{
-							Description: "earlierRevision is true if the last known good revision is used, and false if the input is omitted.",
+							Description: "earlierRevision is true if the proven revision is used, and false if the input is omitted.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},

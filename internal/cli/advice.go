@@ -52,7 +52,7 @@ var remedies = map[checkpoint.Reason]string{
 	// Reasons of warnings.
 	"HAPTICInstalled":     "Remove HAPTIC and apply Holdfast's CRDs again.",
 	"CheckpointNotStored": "Fix the cause. Then restart the leader, or wait 10 minutes for it to retry.",
-	"InputsNotStored":     "Fix the cause. Until then, a new leader may be unable to fall back to the last known good inputs.",
+	"InputsNotStored":     "Fix the cause. Until then, a new leader may be unable to keep the proven revision of a held change.",
 	"NotCurrent":          "Make the URLs reachable again. Until then, a restarted controller may be unable to render.",
 	"AboveHighWaterMark":  remedyFull,
 
@@ -119,8 +119,8 @@ func overrideCommand(intent *views.DeploymentIntent) command {
 	}
 }
 
-// quarantineEventsCommand covers all namespaces, because the objects are in those of their owners.
-var quarantineEventsCommand = command{
+// heldEventsCommand covers all namespaces, because the objects are in those of their owners.
+var heldEventsCommand = command{
 	line:    "kubectl get events -A --field-selector reason=ChangeHeld",
 	purpose: "list the ChangeHeld events, which give the causes",
 	needs:   permission{Verb: "list", Resource: "events"},

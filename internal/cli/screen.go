@@ -169,7 +169,7 @@ func (s *screen) addHeld() {
 		s.add("held", "%d more", more)
 	}
 	if slices.ContainsFunc(held, func(h views.HeldChange) bool { return h.Input != "template" }) {
-		s.suggest(quarantineEventsCommand)
+		s.suggest(heldEventsCommand)
 	}
 }
 
@@ -206,7 +206,7 @@ func (s *screen) addRehearsal() {
 
 var sourceTexts = map[fleetstatus.Source]string{
 	fleetstatus.SourceFreshRender:  "a fresh render",
-	fleetstatus.SourceProvenInputs: "the last known good inputs",
+	fleetstatus.SourceProvenInputs: "the proven inputs",
 	fleetstatus.SourceLastOutput:   "the leader's last output",
 	fleetstatus.SourceCheckpoint:   "the checkpoint",
 }

@@ -65,7 +65,7 @@ func (e *fixture) refuseRecovery(reason, message string) {
 	e.report.Rehearsal.Message = message
 }
 
-func (e *fixture) quarantine(input string) {
+func (e *fixture) hold(input string) {
 	e.report.Held = append(e.report.Held, fleetstatus.HeldChange{Input: input, Reason: "CertificateInvalid", Since: created.Time, EarlierRevision: true})
 }
 
@@ -201,12 +201,12 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 			"Ready True Rendering True Serving True Recoverable True", "start from a fresh render", "leader controller-1", "fully verified",
 			"routes: 8, backends: 4", "1 of 1 ready", "as of 2026-03-01 13:00Z", "!why", "!not asked",
 		}},
-		{"frozen while a Secret is quarantined", func(e *fixture) {
+		{"frozen while a Secret is held", func(e *fixture) {
 			e.freeze("a typo")
-			e.quarantine("certificates web/tls")
+			e.hold("certificates web/tls")
 			e.reportProxy(fleetstatus.Progress{State: fleetstatus.PodCurrent, Recovered: true})
 		}, Unhealthy, []string{
-			"Ready False for 10m (RenderFailed) Rendering False", "Recoverable True why RenderFailed: a typo do Fix the template. held back certificates web/tls for 60m",
+			"Ready False for 10m (RenderFailed) Rendering False", "Recoverable True why RenderFailed: a typo do Fix the template. held certificates web/tls for 60m",
 			"1 of them started from the checkpoint",
 		}},
 		{"stale endpoints", func(e *fixture) {
@@ -215,11 +215,15 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 		}, Unhealthy, []string{"Serving False", "why EndpointsStale: for more than 30s", "do Pause rollouts", "warning NamespacesUnreadable", "updated: blog, shop do Check"}},
 		{"a long error ends with a suggestion", func(e *fixture) { e.freeze("line 3:" + strings.Repeat(" and so on", 200) + " Did you mean 'deny'?") }, Unhealthy,
 			[]string{"line 3:", "Did you mean 'deny'?"}},
-		{"1,500 objects are quarantined", func(e *fixture) {
+		{"changes wait", func(e *fixture) {
+			e.report.Waiting = []string{"secrets web/users (deleted)"}
+			e.report.OmittedWaiting = 7
+		}, Healthy, []string{"waiting secrets web/users (deleted) has not taken effect waiting 7 more"}},
+		{"1,500 objects are held", func(e *fixture) {
 			for i := range 1500 {
-				e.quarantine(fmt.Sprint("certificates web/tls-", i))
+				e.hold(fmt.Sprint("certificates web/tls-", i))
 			}
-		}, Healthy, []string{"held back 1497 more"}},
+		}, Healthy, []string{"held 1497 more"}},
 		{"the template is newer than the report", func(e *fixture) { e.template.Generation++ }, HealthUnknown, []string{"Ready Unknown", "Progressing"}},
 		{"the canary failed", func(e *fixture) { e.rejectCanary() }, Unhealthy, []string{"Rendering True", rejection, "override annotation to 2-abc"}},
 		{"the report is stale", func(e *fixture) { e.reported = fleetTime.Add(-time.Minute) }, HealthUnknown, []string{"Ready Unknown", "ReportMissing"}},
@@ -322,7 +326,7 @@ func TestStatus_SuggestsOnlyPermittedCommands(t *testing.T) {
 	}
 	e := newFleet(t)
 	e.rejectCanary()
-	e.quarantine("certificates web/tls")
+	e.hold("certificates web/tls")
 	e.reportProxy(fleetstatus.Progress{State: fleetstatus.PodOverdue, Error: "port in use"})
 	e.refuseRecovery("PodUnreachable", "Delete the pod: "+commands["delete pods"]+". Check its events: "+commands["get daemonsets"])
 	s := e.withAPI(t)
@@ -417,7 +421,7 @@ func TestStatus_ReadsHAPTICSignals(t *testing.T) {
 		texts   []string
 	}{
 		{"the leader continues with the previous template", rejected, nil, Unhealthy,
-			[]string{"Ready False", "ConfigInvalid:", "Recoverable True", "!Rendering False", "start from the last known good inputs"}},
+			[]string{"Ready False", "ConfigInvalid:", "Recoverable True", "!Rendering False", "start from the proven inputs"}},
 		{"no new controller can start", rejected, []string{"ConfigInvalid", "LoadGateFailed"}, Unhealthy, []string{"Recoverable False", "do not restart a running controller"}},
 		{"HAProxy rejects the output", rejected, []string{"ConfigInvalid", "HAProxyValidationFailed"}, Unhealthy, []string{"Rendering False", "Recoverable True"}},
 		{"an unknown reason", rejected, []string{"ConfigInvalid", "Other"}, Unhealthy, []string{"Ready False", "!Rendering False"}},

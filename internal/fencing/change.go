@@ -49,7 +49,7 @@ type ChangeCause struct {
 	ResourceVersion string `json:"resourceVersion,omitempty"`
 	// FieldManager is the name that the last writer gave itself. A deletion has none.
 	FieldManager string `json:"fieldManager,omitempty"`
-	// Deleted means that the input was deleted, or is omitted because it is quarantined.
+	// Deleted means that the input was deleted, or is omitted because it is held.
 	Deleted bool `json:"deleted,omitempty"`
 }
 

@@ -57,7 +57,7 @@ func TestClaimRetained(t *testing.T) {
 			want: ClaimStep{Step: StepWrite, Intent: adopted, Adopted: legacyWithPlan},
 		},
 		{
-			name: "the last known good inputs are kept", retained: retainedLease(previousIntent(withInputs)), election: electionLease(),
+			name: "the proven inputs are kept", retained: retainedLease(previousIntent(withInputs)), election: electionLease(),
 			want: ClaimStep{Step: StepWrite, Intent: currentIntent(withInputs)},
 		},
 		{

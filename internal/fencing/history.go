@@ -44,7 +44,7 @@ type Output struct {
 	Time     time.Time
 	// Outcomes holds the outcomes of earlier outputs that the term knows about, by checksum.
 	Outcomes map[string]DeploymentOutcome
-	// Inputs references the last known good inputs that the output was rendered from.
+	// Inputs references the proven inputs that the output was rendered from.
 	Inputs Inputs
 	// Canary is the canary to record with the output, or nil.
 	Canary *Canary

@@ -22,7 +22,7 @@ const (
 	// MaxAge is the age from which a report is no longer evidence. It allows for two failed writes.
 	MaxAge = 3 * Interval
 
-	// MaxListed bounds the pods and the held-back inputs of a report or a view.
+	// MaxListed bounds the pods and the held inputs of a report or a view.
 	MaxListed = 50
 
 	// maxMessageBytes bounds the message of a verdict, and maxDetailBytes any text about a pod or an input.
@@ -102,7 +102,7 @@ type HeldChange struct {
 	Input  string    `json:"input"`
 	Reason string    `json:"reason"`
 	Since  time.Time `json:"since"`
-	// EarlierRevision is true if the last known good revision is used, and false if the input is omitted.
+	// EarlierRevision is true if the proven revision is used, and false if the input is omitted.
 	EarlierRevision bool `json:"earlierRevision,omitempty"`
 }
 

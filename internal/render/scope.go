@@ -37,7 +37,7 @@ func (r *Renderer) NewChangeFilter() *ChangeFilter {
 }
 
 // Apply returns a snapshot that renders the same output as newest. accepted are the revisions that stand in for
-// quarantined Ingresses.
+// held Ingresses.
 func (f *ChangeFilter) Apply(newest Snapshot, accepted []*unstructured.Unstructured) Snapshot {
 	if f.scope == nil {
 		return newest

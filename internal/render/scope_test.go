@@ -37,7 +37,7 @@ func TestChangeFilter_PostponesOnlyUnservedObjects(t *testing.T) {
 	}
 	base := with(Snapshot{"Service": {}, "Secret": {}, "EndpointSlice": {}, "IngressClass": {}},
 		ingress("shop", "holdfast", `nginx.ingress.kubernetes.io/auth-url: "http://login.sso.svc/check"`), ingress("other", "other", ""))
-	accepted := []*unstructured.Unstructured{ingress("quarantined", "holdfast", "")}
+	accepted := []*unstructured.Unstructured{ingress("held", "holdfast", "")}
 
 	for name, tc := range map[string]struct {
 		changed *unstructured.Unstructured
@@ -52,7 +52,7 @@ func TestChangeFilter_PostponesOnlyUnservedObjects(t *testing.T) {
 		"served Service":           {named("Service", "shop", "web"), 1},
 		"served endpoints":         {named("EndpointSlice", "shop", "web"), 0},
 		"authentication server":    {named("Service", "sso", "login"), 1},
-		"accepted revision":        {named("Service", "quarantined", "web"), 1},
+		"accepted revision":        {named("Service", "held", "web"), 1},
 		"earlier revision":         {named("Service", "earlier", "web"), 1},
 		"shared CA":                {named("Secret", "pki", "ca"), 1},
 		"default certificate":      {named("Secret", "tls", "default"), 1},

@@ -52,7 +52,7 @@ type Set struct {
 	// watches is sorted by name and replaced as a whole. A name occurs twice while two template
 	// revisions define it differently.
 	watches []*watch
-	// accepted are the revisions that stand in for quarantined Ingresses.
+	// accepted are the revisions that stand in for held Ingresses.
 	accepted []*unstructured.Unstructured
 }
 
@@ -122,14 +122,14 @@ func (s *Set) start(name string, resource v1alpha1.WatchedResource) *watch {
 	return w
 }
 
-// SetAccepted sets the revisions that stand in for quarantined objects. The Secrets that they name stay watched.
+// SetAccepted sets the revisions that stand in for held objects. The Secrets that they name stay watched.
 func (s *Set) SetAccepted(objects []*unstructured.Unstructured) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.accepted = slices.DeleteFunc(slices.Clone(objects), func(o *unstructured.Unstructured) bool { return o == nil || o.GetKind() != "Ingress" })
 }
 
-// Accepted returns the earlier revisions that are served in place of quarantined Ingresses.
+// Accepted returns the earlier revisions that are served in place of held Ingresses.
 func (s *Set) Accepted() []*unstructured.Unstructured {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -55,7 +55,7 @@ func TestBlocked_ReportNamesWaitingChanges(t *testing.T) {
 		s.setTag("blog", "confidential")
 		s.remove("Secret", "shop/tls")
 		pass(promptly)
-		if diff := cmp.Diff([]string{"secrets shop/tls (deleted)", "ingresses blog/web"}, s.report().Waiting); diff != "" {
+		if diff := cmp.Diff([]string{"certificates shop/tls (deleted)", "ingresses blog/web"}, s.report().Waiting); diff != "" {
 			t.Errorf("waiting changes (-want +got):\n%s", diff)
 		}
 		if leases := fmt.Sprint(s.server.Objects("leases")); strings.Contains(leases, "confidential") {

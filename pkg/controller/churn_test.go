@@ -38,8 +38,9 @@ func runChurnScenario(t *testing.T, strict bool, test func(t *testing.T, s *chur
 		s.spec.Files = version(1).Files
 		s.spec.HAProxyConfig.Template += "# {{ http \"list\" }}\n"
 		s.spec.HTTPResources = map[string]v1alpha1.HTTPResource{"list": {URL: "https://lists.example.org/list", Critical: true, Retain: new(false)}}
-		s.spec.HAProxyConfig.Template += `{{ $_ := required "no Service" (resource "services" "platform" "auth") }}`
-		s.put("Service", "platform/auth", map[string]any{})
+		s.spec.WatchedResources["shared"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: "secrets", Namespaces: []string{"platform"}}
+		s.spec.HAProxyConfig.Template += `{{ $_ := required "no Secret" (resource "shared" "platform" "auth") }}`
+		s.put("Secret", "platform/auth", map[string]any{})
 		s.web.serve("/list", "one")
 		s.setEndpoint(s.address())
 		s.restart()
@@ -123,7 +124,7 @@ func (s *scenario) deleteKey() {
 	s.must(s.core.CoreV1().Secrets(namespace).Delete(s.t.Context(), s.keySecret().Name, metav1.DeleteOptions{}))
 }
 
-func TestIntent_RecordingCostsOneWrite(t *testing.T) {
+func TestIntent_RecordingCostsOneLeaseWrite(t *testing.T) {
 	runChurnScenario(t, false, func(t *testing.T, s *churnScenario) {
 		s.churn(2)
 		s.server.ResetRequests()
@@ -131,9 +132,13 @@ func TestIntent_RecordingCostsOneWrite(t *testing.T) {
 		pass(100 * time.Millisecond)
 		var got []string
 		for _, r := range s.server.Requests() {
-			got = append(got, text(r))
+			request, _, _ := strings.Cut(text(r), " holdfast-inputs-")
+			got = append(got, request)
 		}
-		want := []string{"get leases web-leader", "get leases " + retainedName, "update leases " + retainedName, "get leases web-leader"}
+		want := []string{
+			"get leases " + retainedName, "get leases web-leader", "create secrets", "create secrets", // one piece and the index
+			"get leases web-leader", "get leases " + retainedName, "update leases " + retainedName, "get leases web-leader",
+		}
 		if diff := cmp.Diff(want, got[:min(len(got), len(want))]); diff != "" {
 			t.Errorf("requests (-want +got):\n%s", diff)
 		}

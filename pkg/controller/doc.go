@@ -9,11 +9,9 @@
 //  3. Store its inputs, record the intent, and deploy (packages store, election and fleet).
 //  4. Report the machine's state (reporter.go and package status).
 //
-// No output is recorded or applied unless HAProxy accepts it. An invalid template, HTTP
-// resource or object is replaced by its last known good revision, so endpoint changes and
-// other tenants' changes continue. If even that cannot be rendered, the proxies keep their
-// configuration, and a leader without an output of its own starts new pods from the
-// checkpoint. Conditions, events, metrics and /healthz report every fallback and failure.
+// No output is recorded or applied unless HAProxy accepts it. An invalid change is held, so other tenants' changes
+// continue. If the leader is blocked, the proxies keep their configuration, and a leader without an output of its own
+// starts new pods from the checkpoint. Conditions, events, metrics and /healthz report both.
 //
 // On a graceful stop, the leader finishes its last deployment and publishes the newest
 // receipt before it releases the Lease. A change of the template's UID or of its controller

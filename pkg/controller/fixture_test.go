@@ -42,7 +42,7 @@ var retainedName = checkpoint.RetainedStateLeaseName(tplName)
 // installation runs complete controllers against a strict API server and fake agents, in virtual
 // time.
 type installation struct {
-	t       *testing.T
+	t       testing.TB
 	server  *fakeapi.Server
 	core    kubernetes.Interface
 	haptic  versioned.Interface
@@ -288,7 +288,7 @@ func pass(d time.Duration) {
 	synctest.Wait()
 }
 
-func decode[T any](t *testing.T, tree map[string]any) *T {
+func decode[T any](t testing.TB, tree map[string]any) *T {
 	t.Helper()
 	out := new(T)
 	raw, err := json.Marshal(tree)

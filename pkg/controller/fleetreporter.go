@@ -25,7 +25,7 @@ import (
 const (
 	// verdictInterval is the longest time between two evaluations of the verdicts. Deadlines pass without a notification.
 	verdictInterval = 5 * time.Second
-	// minVerdictInterval bounds the write rate while a verdict or a held-back input keeps changing.
+	// minVerdictInterval bounds the write rate while a verdict or a held input keeps changing.
 	minVerdictInterval = time.Second
 	// settleDelay precedes each evaluation, so that a state that ends at once causes no write.
 	settleDelay = 100 * time.Millisecond

@@ -80,10 +80,10 @@ func TestHistory_RedirectedRouteGetsEntryWithItsCause(t *testing.T) {
 				map[string]any{"manager": "holdfast", "time": "2026-01-03T00:00:00Z", "subresource": "status"},
 			}}})
 		}
-		expect := func(number uint64, backend string, incomplete bool) {
+		expect := func(number uint64, backend string) {
 			t.Helper()
 			want := &fencing.Change{
-				Number: number, Incomplete: incomplete, Routes: fencing.ChangeCounts{Changed: 1}, BackendNames: []string{backend},
+				Number: number, Routes: fencing.ChangeCounts{Changed: 1}, BackendNames: []string{backend},
 				Causes: []fencing.ChangeCause{{Kind: "ConfigMap", Namespace: "web", Name: "pay", FieldManager: "kubectl-patch"}},
 			}
 			ignore := cmp.Options{cmpopts.IgnoreFields(fencing.Change{}, "Checksum"), cmpopts.IgnoreFields(fencing.ChangeCause{}, "ResourceVersion")}
@@ -93,16 +93,16 @@ func TestHistory_RedirectedRouteGetsEntryWithItsCause(t *testing.T) {
 		}
 		redirect("web_other")
 		pass(time.Minute)
-		expect(2, "web_other", false)
+		expect(2, "web_other")
 
 		// Endpoint changes add no entry, not even across a change of leader.
 		s.setEndpoint("10.0.0.2")
 		pass(time.Second)
 		s.restart(func() { s.setEndpoint("10.0.0.3") })
-		expect(2, "web_other", false)
+		expect(2, "web_other")
 
 		s.restart(func() { redirect("web_pay") })
-		expect(3, "web_pay", true)
+		expect(3, "web_pay")
 	})
 }
 

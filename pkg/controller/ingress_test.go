@@ -123,7 +123,7 @@ func TestIngress_SearchReportsNoProblems(t *testing.T) {
 	})
 }
 
-func TestIngress_QuarantinedAccessRuleClosesRoutesAcrossLeaders(t *testing.T) {
+func TestIngress_HeldAccessRuleClosesRoutesAcrossLeaders(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		const open, closed = "shop.example/ shop_web_80", "shop.example/ " + rows.ClosedBackend
 		setAnnotations := func(annotations string) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/plan"
@@ -155,7 +156,7 @@ func TestReconciler_InvalidOutputIsNeitherRecordedNorDeployed(t *testing.T) {
 	}
 }
 
-func TestReconciler_UnfinishedCheckIsReportedAfter30Seconds(t *testing.T) {
+func TestReconciler_UnfinishedCheckIsReported(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
 			runScenario(t, func(t *testing.T, s *scenario) {
@@ -165,8 +166,6 @@ func TestReconciler_UnfinishedCheckIsReportedAfter30Seconds(t *testing.T) {
 				before := s.intent()
 				s.haproxy.verdict.Store(&haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "took too long"})
 				s.setSite("a/site", "two")
-				pass(29 * time.Second)
-				s.expectCondition(v1alpha1.ConditionValidated, "True")
 				pass(2 * time.Second)
 				s.expectCondition(v1alpha1.ConditionValidated, "False CheckUnfinished haproxy -c did not finish: took too long")
 				s.expectHistory("one")
@@ -253,8 +252,8 @@ func TestReconciler_RetriesUnfinishedCheckWithBackoff(t *testing.T) {
 		s.setSite("a/site", "one")
 		s.launch()
 		pass(10 * time.Minute)
-		if got := s.haproxy.checks.Load(); got < 5 || got > 20 {
-			t.Errorf("haproxy -c ran %d times in ten minutes, want 5 to 20", got)
+		if got := s.haproxy.checks.Load(); got < 5 || got > 30 { // with and without the site, about once a minute
+			t.Errorf("haproxy -c ran %d times in ten minutes, want 5 to 30", got)
 		}
 		s.haproxy.verdict.Store(nil)
 		pass(retryBackoff.Max + time.Second)
@@ -372,7 +371,7 @@ func TestReconciler_EndpointChangeThatNeedsCheckIsNotDeployedDuringAnother(t *te
 	})
 }
 
-func TestQuarantine_InvalidObjectAffectsOnlyItself(t *testing.T) {
+func TestQueue_InvalidObjectAffectsOnlyItself(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		for _, name := range []string{"w", "x", "y"} {
 			s.setSite(name+"/site", name+"1")
@@ -404,7 +403,7 @@ func TestQuarantine_InvalidObjectAffectsOnlyItself(t *testing.T) {
 
 // kubectl apply sends the objects one by one. The old template rejects each new object, and
 // the new template rejects all old ones.
-func TestQuarantine_NewTemplateReleasesObjectsThatItNeeds(t *testing.T) {
+func TestQueue_NewTemplateReleasesObjectsThatItNeeds(t *testing.T) {
 	requiring := func(value string) string {
 		return configHead + `{{ range resources "sites" }}{{ if ne .data.v "` + value + `" }}{{ fail "wrong value" }}{{ end }}{{ end }}` + siteTags
 	}
@@ -426,7 +425,7 @@ func TestQuarantine_NewTemplateReleasesObjectsThatItNeeds(t *testing.T) {
 	})
 }
 
-func TestQuarantine_FirstInstallationOmitsInvalidObjects(t *testing.T) {
+func TestQueue_FirstInstallationOmitsInvalidObjects(t *testing.T) {
 	for name, prefix := range map[string]string{
 		"any template":                     "",
 		"template that requires an object": `{{ $_ := required "no object" (first (resources "sites")) }}`,
@@ -445,7 +444,7 @@ func TestQuarantine_FirstInstallationOmitsInvalidObjects(t *testing.T) {
 	}
 }
 
-func TestQuarantine_RetriesObjectWhenConflictEnds(t *testing.T) {
+func TestQueue_RetriesObjectWhenConflictEnds(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.setSite("b/site", "left")
 		s.restart()
@@ -460,7 +459,7 @@ func TestQuarantine_RetriesObjectWhenConflictEnds(t *testing.T) {
 }
 
 // Every valid object is accepted, whether the others are invalid alone or conflict in pairs.
-func TestQuarantine_RandomFaultsAffectOnlyTheirObjects(t *testing.T) {
+func TestQueue_RandomFaultsAffectOnlyTheirObjects(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		rng := rand.New(rand.NewPCG(1, 1))
 		values := map[string]string{}
@@ -487,7 +486,7 @@ func TestQuarantine_RandomFaultsAffectOnlyTheirObjects(t *testing.T) {
 	})
 }
 
-func TestQuarantine_ColdLeaderDeploysOneCompleteOutput(t *testing.T) {
+func TestQueue_NewLeaderRemovesNothingDuringItsSearch(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.setSite("a/site", "first")
 		s.restart()
@@ -501,14 +500,20 @@ func TestQuarantine_ColdLeaderDeploysOneCompleteOutput(t *testing.T) {
 				}
 			}
 		})
-		s.expectHistory("first", strings.Join(want, " "))
+		s.expectTags(strings.Join(want, " "))
+		served := sets.New[string]()
+		for i, output := range s.pod.history() {
+			if tags := strings.Fields(output); len(served.Insert(tags...)) != len(tags) {
+				t.Errorf("output %d lacks a site that was served before", i)
+			}
+		}
 		s.expectHeld("sites n125/wrong", "sites n150/wrong")
 	})
 }
 
 // One tenant has more invalid objects than there are valid ones, and more than the condition
 // lists. The other tenant's objects share a name.
-func TestQuarantine_ObjectsAddedBetweenLeadersDoNotAffectOtherTenants(t *testing.T) {
+func TestQueue_ObjectsAddedBetweenLeadersDoNotAffectOtherTenants(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.setSite("shop/web", "shop")
 		s.put("Service", "shop/web", map[string]any{})
@@ -521,9 +526,10 @@ func TestQuarantine_ObjectsAddedBetweenLeadersDoNotAffectOtherTenants(t *testing
 		})
 		s.expectCondition(v1alpha1.ConditionInputsAccepted, "False", "; 5 more. ")
 		s.expectCondition(v1alpha1.ConditionValidated, "True")
+		pass(time.Minute)
 		checks := s.haproxy.checks.Load()
 		pass(time.Minute)
-		s.expectChecks(checks) // the search has ended
+		s.expectChecks(checks) // the search has ended, and its retries back off
 		for i := range count {
 			s.remove("ConfigMap", fmt.Sprint("tenant/web", i))
 		}
@@ -533,7 +539,7 @@ func TestQuarantine_ObjectsAddedBetweenLeadersDoNotAffectOtherTenants(t *testing
 	})
 }
 
-func TestQuarantine_DeletedDependencyAffectsOnlyItsNamespace(t *testing.T) {
+func TestQueue_DeletionOfDependencyIsHeld(t *testing.T) {
 	for _, betweenLeaders := range []bool{false, true} {
 		t.Run(fmt.Sprint("betweenLeaders=", betweenLeaders), func(t *testing.T) {
 			runScenario(t, func(t *testing.T, s *scenario) {
@@ -548,15 +554,13 @@ func TestQuarantine_DeletedDependencyAffectsOnlyItsNamespace(t *testing.T) {
 					s.setSite("a/site", "a2")
 				}
 				if betweenLeaders {
-					// The successor cannot know what was deleted, so it may be blocked.
 					s.restart(change)
-					s.expectServed("a_site", "c_site")
 				} else {
 					change()
 					pass(time.Second)
-					s.expectTags("a2 c1")
-					s.expectHeld("sites b/site")
 				}
+				s.expectTags("a2 b1 c1")
+				s.expectHeld("services b/web")
 				s.put("Service", "b/web", map[string]any{})
 				pass(10 * time.Second)
 				s.expectTags("a2 b1 c1")
@@ -566,7 +570,7 @@ func TestQuarantine_DeletedDependencyAffectsOnlyItsNamespace(t *testing.T) {
 	}
 }
 
-func TestQuarantine_FlappingObjectsDoNotStarveValidRoute(t *testing.T) {
+func TestQueue_FlappingObjectsDoNotStarveValidRoute(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.haproxy.setDelay(50 * time.Millisecond)
 		s.restart()

@@ -12,7 +12,7 @@ import (
 
 // blockRendering deletes an object that the template requires.
 func (s *churnScenario) blockRendering() {
-	s.remove("Service", "platform/auth")
+	s.remove("Secret", "platform/auth")
 	pass(time.Second)
 	s.expectCondition(v1alpha1.ConditionValidated, "False RenderFailed")
 }
@@ -61,7 +61,7 @@ func TestRetained_IsFalseWhileStrictModeHoldsReceipt(t *testing.T) {
 
 		// The next render releases the latch, although its output is unchanged.
 		held := s.intent().Checksum
-		s.put("Service", "platform/auth", map[string]any{})
+		s.put("Secret", "platform/auth", map[string]any{})
 		pass(time.Minute)
 		s.expectCondition(v1alpha1.ConditionRetained, "True")
 		if got := s.newest().Checksum; got != held {

@@ -89,7 +89,7 @@ func TestCanary_RejectsHarmfulTemplate(t *testing.T) {
 				}
 				for _, tree := range s.server.Objects("haproxycfgs") {
 					if cfg := decode[v1alpha1.HAProxyCfg](t, tree); cfg.Spec.Checksum != before.Checksum {
-						t.Errorf("%s stores another output than the last known good one", cfg.Name)
+						t.Errorf("%s stores another output than the proven one", cfg.Name)
 					}
 				}
 				s.setEndpoint("10.0.0.2")
@@ -205,8 +205,8 @@ func TestCanary_WaitsForPodAndBootstrapsItFirst(t *testing.T) {
 	})
 }
 
-// A GitOps prune recreates the template, which loses the last known good inputs.
-func TestCanary_ProtectsPodsWithoutLastKnownGoodTemplate(t *testing.T) {
+// A GitOps prune recreates the template, which loses the proven inputs.
+func TestCanary_ProtectsPodsWithoutProvenTemplate(t *testing.T) {
 	runCanaryScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.must(s.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Delete(t.Context(), tplName, metav1.DeleteOptions{}))

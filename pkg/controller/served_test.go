@@ -596,7 +596,7 @@ func TestRemovalLimit_RefusesTemplateThatEmptiesFleet(t *testing.T) {
 				s.passWithChurn(5 * time.Second)
 				s.refusal("WouldRemoveRoutes")
 				s.expectNothingHeld()
-				if strings.HasSuffix(d.name, " leader") { // the others lose the last known good template
+				if strings.HasSuffix(d.name, " leader") { // the others lose the proven template
 					s.rollOut("shop", promptly)
 					s.addSites("wiki")
 					s.expectUp(promptly, "wiki")
@@ -746,10 +746,11 @@ func TestOverride_PermitsOnlyTheRefusalThatItNames(t *testing.T) {
 	})
 }
 
-// needSharedService makes the template fail for every Ingress unless the Service platform/auth exists.
-func (s *tenants) needSharedService() {
-	s.spec.HAProxyConfig.Template += `{{ range resources "ingresses" }}{{ if not (resource "services" "platform" "auth") }}{{ fail "no shared Service" }}{{ end }}{{ end }}`
-	s.putYAML("Service", "platform/auth", `spec: {}`)
+// needSharedSecret makes the template fail for every Ingress unless the Secret platform/auth exists.
+func (s *tenants) needSharedSecret() {
+	s.spec.WatchedResources["shared"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: "secrets", Namespaces: []string{"platform"}}
+	s.spec.HAProxyConfig.Template += `{{ range resources "ingresses" }}{{ if not (resource "shared" "platform" "auth") }}{{ fail "no shared Secret" }}{{ end }}{{ end }}`
+	s.putYAML("Secret", "platform/auth", `type: Opaque`)
 }
 
 func TestOverride_HasNoEffectOnLaterFailures(t *testing.T) {
@@ -769,7 +770,7 @@ func TestOverride_HasNoEffectOnLaterFailures(t *testing.T) {
 	}
 	failures := map[string]func(s *tenants){
 		"a new HAProxy rejects all backends": func(s *tenants) { s.restart(func() { s.upgraded.Store(true) }) },
-		"a shared object is deleted":         func(s *tenants) { s.remove("Service", "platform/auth") },
+		"a shared object is deleted":         func(s *tenants) { s.remove("Secret", "platform/auth") },
 	}
 	for use, override := range uses {
 		for failure, fail := range failures {
@@ -777,7 +778,7 @@ func TestOverride_HasNoEffectOnLaterFailures(t *testing.T) {
 				runTenants(t, func(_ *testing.T, s *tenants) {
 					s.addProxy()
 					s.addSites("t0", "t1")
-					s.needSharedService()
+					s.needSharedSecret()
 					s.restart()
 					s.keepUp("shop", "blog")
 					override(s)
@@ -795,27 +796,27 @@ func TestOverride_HasNoEffectOnLaterFailures(t *testing.T) {
 
 func TestOverride_IsUsedOnce(t *testing.T) {
 	forEach(t, []disruption{sameLeader, newLeader}, func(_ *testing.T, s *tenants, d disruption) {
-		s.needSharedService()
+		s.needSharedSecret()
 		s.restart()
-		s.remove("Service", "platform/auth")
+		s.remove("Secret", "platform/auth")
 		pass(time.Minute)
 		s.expectUp(0, "shop", "blog")
 		s.rollOut("shop", promptly)
 		s.override(s.refusal("WouldRemoveRoutes"))
 		s.expectDown(maxTenantDelay, "shop", "blog")
 
-		s.putYAML("Service", "platform/auth", `spec: {}`)
+		s.putYAML("Secret", "platform/auth", `type: Opaque`)
 		s.expectUp(6*time.Minute, "shop", "blog")
 		d.do(s)
 		s.keepUp("shop", "blog")
-		s.remove("Service", "platform/auth")
+		s.remove("Secret", "platform/auth")
 		pass(time.Minute)
 		s.refusal("WouldRemoveRoutes")
 	})
 }
 
 // An Ingress has no effect on a host that another namespace owns. It becomes active when that owner is deleted.
-func TestDormantObject_DoesNotFreezeFleetWhenItBecomesActive(t *testing.T) {
+func TestDormantObject_LosesNoRouteWhenItBecomesActive(t *testing.T) {
 	const host = "*.tenant.example"
 	// Each function returns the further fields of the Ingress, and the Service of its dormant rule.
 	tests := map[string]func(s *tenants) (fields, service string){
@@ -856,20 +857,27 @@ func TestDormantObject_DoesNotFreezeFleetWhenItBecomesActive(t *testing.T) {
 				} else {
 					s.remove("Ingress", "owner/holder")
 				}
+				if service != "web" {
+					// The deletion fails because of an object that another namespace serves, so the leader is blocked.
+					pass(maxTenantDelay)
+					s.expectCondition(v1alpha1.ConditionValidated, "False", "the deletion of ingresses owner/holder has not taken effect")
+					s.rollOut("shop", promptly)
+					s.setTag("staging", "")
+				}
 				s.within(maxTenantDelay, "the deleted route is gone", func(f files) bool { return !f.routes(host+"/", "owner") })
 				s.rollOut("shop", maxTenantDelay)
 				s.remove("Ingress", "wiki/web")
 				s.expectDown(maxTenantDelay, "wiki")
 				s.setTag("blog", "edited")
 				s.expectText(maxTenantDelay, "'edited'")
-				pass(time.Second)
-				s.expectOnlyHeld("staging/web")
 
 				s.restart()
 				s.rollOut("staging", promptly)
 				s.addSites("new")
 				s.expectUp(maxTenantDelay, "new")
-				s.expectOnlyHeld("staging/web")
+				if service == "web" {
+					s.expectOnlyHeld("staging/web") // capacity is counted while it is dormant
+				}
 			})
 		})
 	}

@@ -213,7 +213,7 @@ func (s *scenario) expectKeyReplaced(old []byte) {
 	}
 }
 
-func TestSigningKey_ReplacementKeepsLastKnownGoodTemplate(t *testing.T) {
+func TestSigningKey_ReplacementKeepsProvenTemplate(t *testing.T) {
 	for name, replace := range map[string]func(*scenario){"rotated": (*scenario).rotateKey, "deleted": (*scenario).deleteKey} {
 		t.Run(name, func(t *testing.T) {
 			runScenario(t, func(t *testing.T, s *scenario) {

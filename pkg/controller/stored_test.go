@@ -146,7 +146,7 @@ func TestStoredInputs_HeldTemplateIsReported(t *testing.T) {
 		for range 2 {
 			s.expectEarlierRevisions("template (CheckFailed)")
 			if got := s.report().Held[0].Since; got.Sub(since).Abs() > minVerdictInterval {
-				t.Errorf("the template is held back since %s, want %s", got, since)
+				t.Errorf("the template is held since %s, want %s", got, since)
 			}
 			if problem := s.leader.problem(componentRender); !strings.Contains(problem, "sever") || gauge() != 1 {
 				t.Errorf("/healthz = %q, gauge = %v; want the template's error and 1", problem, gauge())
@@ -156,7 +156,7 @@ func TestStoredInputs_HeldTemplateIsReported(t *testing.T) {
 		s.repairTemplate()
 		s.expectEarlierRevisions()
 		if problem := s.leader.problem(componentRender); problem != "" || gauge() != 0 || len(s.report().Held) > 0 {
-			t.Errorf("after the repair: /healthz = %q, gauge = %v, fallbacks = %v", problem, gauge(), s.report().Held)
+			t.Errorf("after the repair: /healthz = %q, gauge = %v, held changes = %v", problem, gauge(), s.report().Held)
 		}
 	})
 }
@@ -170,7 +170,7 @@ func TestStoredInputs_LeasesQuoteNoInput(t *testing.T) {
 		s.breakTemplate()
 		s.restart(func() { s.web.serve("/a", "") })
 		if got := s.report().Held; len(got) != 3 {
-			t.Errorf("fallbacks = %v, want the template, an HTTP resource and an object", got)
+			t.Errorf("held changes = %v, want the template, an HTTP resource and an object", got)
 		}
 		leases := fmt.Sprint(s.server.Objects("leases"))
 		for _, word := range []string{"private", "faulty", "sever", "secret", "log-tag"} {
@@ -279,7 +279,7 @@ func TestStoredInputs_CollectsUnreferencedSecrets(t *testing.T) {
 		s.setSite("a/site", "faulty")
 		pass(time.Second)
 		if !s.stores(`"a1"`) {
-			t.Error("the last accepted revision is not stored")
+			t.Error("the proven revision is not stored")
 		}
 		s.remove("ConfigMap", "a/site")
 		s.repairTemplate()

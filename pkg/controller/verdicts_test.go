@@ -46,7 +46,7 @@ func (s *scenario) expectEarlierRevisions(want ...string) {
 		}
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		s.t.Errorf("fallbacks (-want +got):\n%s", diff)
+		s.t.Errorf("held changes (-want +got):\n%s", diff)
 	}
 }
 

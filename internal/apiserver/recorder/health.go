@@ -15,8 +15,8 @@ import (
 const (
 	// settleTime is how long a condition must differ from its last record. An ordinary change of leaders is shorter.
 	settleTime = 15 * time.Second
-	// conditionFallback exists only in the log. It is True while the fleet runs on a checkpoint or on the last known
-	// good template.
+	// conditionFallback exists only in the log. It is True while the fleet runs on a checkpoint or on the
+	// proven template.
 	conditionFallback = "Fallback"
 )
 
@@ -78,7 +78,7 @@ func (h health) observe(now time.Time, o *inventory.Observation) (changes []view
 
 // fallbackOf returns the Fallback condition, or the zero value if it is not known.
 func fallbackOf(s *views.DeploymentIntentStatus) metav1.Condition {
-	// A quarantined object does not count. Otherwise a tenant could displace other records.
+	// A held object does not count. Otherwise a tenant could displace other records.
 	isTemplate := func(held views.HeldChange) bool { return held.Input == "template" }
 	switch source := fleetstatus.Source(s.StartFrom); {
 	case s.Active != nil || s.State == views.IntentRecovering:

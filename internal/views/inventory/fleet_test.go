@@ -78,8 +78,8 @@ func TestIntentView_Verdicts(t *testing.T) {
 		refused     = func(f *testFleet) { f.RecoveryEvent = &recoveryEvent{reason: selection.EventUnavailable} }
 		recovering  = func(f *testFleet) { f.RecoveryEvent = &recoveryEvent{reason: selection.EventActive} }
 	)
-	quarantined := func(f *testFleet) {
-		f.Template.Conditions = []metav1.Condition{{Type: "InputsAccepted", Status: metav1.ConditionFalse, Reason: "Quarantined"}}
+	held := func(f *testFleet) {
+		f.Template.Conditions = []metav1.Condition{{Type: "InputsAccepted", Status: metav1.ConditionFalse, Reason: "Held"}}
 	}
 	endpoints := func(s fleetstatus.EndpointState) change { return func(f *testFleet) { f.report.Pods[0].Endpoints = s } }
 	after := func(d time.Duration) change { return func(f *testFleet) { f.now = recorded.Add(d) } }
@@ -96,8 +96,8 @@ func TestIntentView_Verdicts(t *testing.T) {
 		want string
 	}{
 		"healthy":                      {nil, "True True True Recoverable"},
-		"an object is quarantined":     {[]change{quarantined}, "True True True Recoverable Quarantined"},
-		"blocked beside a quarantine":  {[]change{blocked, quarantined}, "False False True Recoverable InputUnavailable"},
+		"an object is held":            {[]change{held}, "True True True Recoverable Held"},
+		"blocked beside a held change": {[]change{blocked, held}, "False False True Recoverable InputUnavailable"},
 		"the template is rejected":     {[]change{rejected}, "False True True Recoverable CheckFailed"},
 		"the template was just fixed":  {[]change{rejected, edited}, "Unknown True True Recoverable Progressing"},
 		"the report is old":            {[]change{rehearsed, stale}, "Unknown Unknown Unknown Unknown ReportMissing"},
@@ -115,7 +115,7 @@ func TestIntentView_Verdicts(t *testing.T) {
 		"a namespace is limited":       {[]change{limited}, "True True True Recoverable NamespacesLimited"},
 		"pods are forbidden":           {[]change{noPod, forbidden}, "True True True Recoverable"},
 		"pods are not labeled":         {[]change{noPod, unlabeled}, "True True True Recoverable"},
-		"most backends are empty":      {[]change{empty, quarantined}, "True True True Recoverable MostBackendsEmpty"},
+		"most backends are empty":      {[]change{empty, held}, "True True True Recoverable MostBackendsEmpty"},
 		"the checkpoint is not due":    {[]change{newOutput, after(time.Second)}, "True True True Pending"},
 		"the checkpoint is late":       {[]change{newOutput, after(time.Minute)}, "True True True Unrecoverable NotCheckpointed"},
 		"HAPTIC":                       {[]change{healthyHAPTIC}, "Unknown Unknown Unknown Recoverable NotReported"},

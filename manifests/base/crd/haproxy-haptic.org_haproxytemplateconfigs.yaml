@@ -275,10 +275,10 @@ spec:
                 properties:
                   strict:
                     description: |-
-                      strict disables the fallback to the last known good template and to stored HTTP content.
+                      strict disables the fallback to the proven template and to stored HTTP content.
                       While the newest inputs cannot be rendered, the proxies then receive no changes, not even
                       endpoint changes, and new proxies start from the checkpoint. Invalid objects are
-                      quarantined in both modes. Defaults to false.
+                      held in both modes. Defaults to false.
                     type: boolean
                 type: object
               rollout:
@@ -289,7 +289,7 @@ spec:
                   maxRemovedPercent:
                     description: |-
                       maxRemovedPercent is how far a changed template may lower the number of routes, of backends
-                      with servers, or of TLS names, compared with the last known good template for the same objects.
+                      with servers, or of TLS names, compared with the proven template for the same objects.
                       A template that removes more is refused. One removal is always allowed, unless it is the last.
                       Only counts are compared, so renaming backends or map keys removes nothing. The default is 30.
                       The limit does not apply in strict mode.

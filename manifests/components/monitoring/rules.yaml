@@ -116,16 +116,16 @@ spec:
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyendpointsunreadable
     # Leader metrics use max_over_time, because a new leader reports nothing during its first
     # seconds and would reset the alert.
-    # HAProxyInputsQuarantined covers objects that keep an earlier revision.
-    - alert: HAProxyUsingLastKnownGood
-      expr: max by (namespace, input) (max_over_time(holdfast_controller_using_last_known_good{input!="object"}[3m])) == 1
+    # HAProxyChangesHeld covers objects that keep an earlier revision.
+    - alert: HAProxyTemplateHeld
+      expr: max by (namespace, resource) (max_over_time(holdfast_controller_held_changes{resource=~"template|httpResource"}[3m])) > 0
       for: 10m
       labels:
         severity: warning
       annotations:
-        summary: The proxies in {{ $labels.namespace }} use the last known good {{ $labels.input }}
+        summary: The proxies in {{ $labels.namespace }} use the proven {{ $labels.resource }}
         description: 'The newest revision is invalid or unavailable. Routes and endpoints are still updated. For the cause, run: kubectl retained status -n {{ $labels.namespace }}'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyusinglastknowngood
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxytemplateheld
     # HAPTIC exports the same metric and has its own alert. The second condition limits this one
     # to Holdfast's controllers. There is no max_over_time, because a brief recovery would then
     # fire the alert.
@@ -217,15 +217,15 @@ spec:
         summary: No controller of {{ $labels.namespace }} is scraped
         description: Either no controller is running or Prometheus cannot reach the controllers.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycontrollergone
-    - alert: HAProxyInputsQuarantined
-      expr: max by (namespace, resource) (holdfast_controller_held_changes) > 0
+    - alert: HAProxyChangesHeld
+      expr: max by (namespace, resource) (holdfast_controller_held_changes{resource!~"template|httpResource"}) > 0
       for: 15m
       labels:
         severity: warning
       annotations:
-        summary: '{{ $value }} {{ $labels.resource }} are quarantined by the fleet in {{ $labels.namespace }}'
+        summary: '{{ $value }} {{ $labels.resource }} are held by the fleet in {{ $labels.namespace }}'
         description: 'A template or HAProxy refuses them; everything else is served. kubectl retained status -n {{ $labels.namespace }} names them, and an event ChangeHeld on each one has the cause.'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyinputsquarantined
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxychangesheld
     - alert: HAProxyFleetNearlyFull
       expr: max by (namespace) (holdfast_controller_capacity_used_ratio) > 0.8
       for: 15m

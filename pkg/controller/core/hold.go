@@ -12,6 +12,8 @@ var (
 	quickBackoff  = backoff.Exponential{Initial: time.Second, Max: 5 * time.Second}
 	mediumBackoff = backoff.Exponential{Initial: 5 * time.Second, Max: time.Minute}
 	slowBackoff   = backoff.Exponential{Initial: 5 * time.Second, Max: 5 * time.Minute}
+	// timeoutBackoff starts at the timeout of a check, for which such a retry can delay everyone.
+	timeoutBackoff = backoff.Exponential{Initial: 30 * time.Second, Max: 5 * time.Minute}
 )
 
 // reportDoubtAfter is how long a pod's rejection may lack a verdict before it is reported.
@@ -83,6 +85,8 @@ func (h *hold) dueAt() time.Time {
 		pace = quickBackoff
 	case h.woken, h.hasReason(ReasonWouldRemoveRoutes): // the gate also depends on endpoints, which wake nothing
 		pace = mediumBackoff
+	case h.failure.Undecided:
+		pace = timeoutBackoff
 	case h.hasReason(ReasonLoadFailed):
 		return never
 	}

@@ -153,7 +153,11 @@ func (m *Machine) queueRetries(held []Key) {
 	}
 	isDue := func(key Key) bool { return m.hasReached(m.changes[key].hold.dueAt()) }
 	costly, cheap := partition(held, func(key Key) bool { return m.changes[key].hold.isCheap() })
-	if slices.ContainsFunc(cheap, isDue) {
+	unchanged, edited := partition(cheap, func(key Key) bool { return m.changes[key].isUntried() })
+	if slices.ContainsFunc(edited, isDue) {
+		m.queue = append(m.queue, batch{keys: edited}) // a fix must not wait for a search of the others
+	}
+	if slices.ContainsFunc(unchanged, isDue) {
 		m.queue = append(m.queue, batch{keys: cheap})
 	}
 	for _, key := range costly {

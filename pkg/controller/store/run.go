@@ -30,8 +30,8 @@ const (
 	maxWriteAttempts = 3
 )
 
-// retryBackoff paces the attempts after an error. It starts short, because a successor would lack the last known
-// good inputs until they are stored and signed.
+// retryBackoff paces the attempts after an error. It starts short, because a successor would lack the
+// inputs until they are stored and signed.
 var retryBackoff = backoff.Exponential{Initial: 250 * time.Millisecond, Max: 10 * time.Second}
 
 // Run stores, verifies, repairs and deletes Secrets until ctx ends. It starts once Load has
@@ -44,7 +44,7 @@ func (s *Store) Run(ctx context.Context) {
 	case <-s.loaded:
 	}
 	key := step{content: "signing key"}
-	inputs := step{content: "last known good inputs"}
+	inputs := step{content: "proven inputs"}
 	if s.signedWith != nil {
 		key.due = time.Now().Add(verifyInterval) // Load has just read the key
 	}
@@ -96,7 +96,7 @@ func (s *Store) update(change func()) {
 	}
 }
 
-// syncInputs makes one pass over the Secrets with the last known good inputs.
+// syncInputs makes one pass over the Secrets with the proven inputs.
 func (s *Store) syncInputs(ctx context.Context) error {
 	s.mu.Lock()
 	select {

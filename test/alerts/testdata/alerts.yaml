@@ -284,25 +284,25 @@ tests:
         summary: A proxy in edge gets no endpoints for some namespaces
         description: 'Their sites fail when their pods are replaced. For the namespaces, run: kubectl retained status -n edge'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyendpointsunreadable
-- name: the last known good template is used across a leader change
+- name: the proven template is used across a leader change
   interval: 1m
   input_series:
-  - series: holdfast_controller_using_last_known_good{namespace="edge",pod="c-0",input="template"}
+  - series: holdfast_controller_held_changes{namespace="edge",pod="c-0",resource="template"}
     values: 0 1x5 stale
-  - series: holdfast_controller_using_last_known_good{namespace="edge",pod="c-1",input="template"}
+  - series: holdfast_controller_held_changes{namespace="edge",pod="c-1",resource="template"}
     values: 0x8 1x20
-  - series: holdfast_controller_using_last_known_good{namespace="edge",pod="c-1",input="object"}
+  - series: holdfast_controller_held_changes{namespace="edge",pod="c-1",resource="ingresses"}
     values: 1x30
   alert_rule_test:
-  - {eval_time: 10m, alertname: HAProxyUsingLastKnownGood, exp_alerts: []}
+  - {eval_time: 10m, alertname: HAProxyTemplateHeld, exp_alerts: []}
   - eval_time: 12m
-    alertname: HAProxyUsingLastKnownGood
+    alertname: HAProxyTemplateHeld
     exp_alerts:
-    - exp_labels: {severity: warning, namespace: edge, input: template}
+    - exp_labels: {severity: warning, namespace: edge, resource: template}
       exp_annotations:
-        summary: The proxies in edge use the last known good template
+        summary: The proxies in edge use the proven template
         description: 'The newest revision is invalid or unavailable. Routes and endpoints are still updated. For the cause, run: kubectl retained status -n edge'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyusinglastknowngood
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxytemplateheld
 - name: pods reject every output across a leader change
   interval: 1m
   input_series:
@@ -522,15 +522,15 @@ tests:
   - series: holdfast_controller_held_changes{namespace="edge",pod="c-0",resource="secrets"}
     values: _ 1x10 stale
   alert_rule_test:
-  - {eval_time: 15m, alertname: HAProxyInputsQuarantined, exp_alerts: []}
+  - {eval_time: 15m, alertname: HAProxyChangesHeld, exp_alerts: []}
   - eval_time: 17m
-    alertname: HAProxyInputsQuarantined
+    alertname: HAProxyChangesHeld
     exp_alerts:
     - exp_labels: {severity: warning, namespace: edge, resource: ingresses}
       exp_annotations:
-        summary: '2 ingresses are quarantined by the fleet in edge'
+        summary: '2 ingresses are held by the fleet in edge'
         description: 'A template or HAProxy refuses them; everything else is served. kubectl retained status -n edge names them, and an event ChangeHeld on each one has the cause.'
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyinputsquarantined
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxychangesheld
 - name: one fleet is nearly full and omits endpoints, and another has room
   interval: 1m
   input_series:
@@ -605,10 +605,10 @@ tests:
   - {eval_time: 60m, alertname: HAProxySiteCertificateExpires, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyServingStaleEndpoints, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyEndpointsUnreadable, exp_alerts: []}
-  - {eval_time: 60m, alertname: HAProxyUsingLastKnownGood, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyTemplateHeld, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyPodsRefuseOutput, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyRetainedCheckpointChanged, exp_alerts: []}
-  - {eval_time: 60m, alertname: HAProxyInputsQuarantined, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyChangesHeld, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyFleetNearlyFull, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyEndpointsOmitted, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyRetainedConfigurationActive, exp_alerts: []}

@@ -31,9 +31,9 @@ type renderFailure struct {
 	// message.
 	reason string
 	names  []string
-	// quarantined is the Kind/name of the faulty object, if rendering is expected to continue with
+	// held is the Kind/name of the faulty object, if rendering is expected to continue with
 	// that object's last valid revision.
-	quarantined string
+	held string
 }
 
 var renderFailures = []renderFailure{
@@ -41,7 +41,7 @@ var renderFailures = []renderFailure{
 		inject: func(s *scenario) func() {
 			return s.editConfig(func(text string) string { return text + "{{ if }}\n" })
 		}},
-	{kind: "missing key", quarantined: "ConfigMap/inputs", names: []string{"haproxyConfig: line ", "$inputs.data.release", `"release"`},
+	{kind: "missing key", held: "ConfigMap/inputs", names: []string{"haproxyConfig: line ", "$inputs.data.release", `"release"`},
 		inject: func(s *scenario) func() {
 			s.setInputs(map[string]any{"release": nil})
 			return func() {} // the next release is the repair
@@ -50,12 +50,12 @@ var renderFailures = []renderFailure{
 		inject: breakSource},
 	{kind: "source too large", reason: "TooLarge", names: []string{`critical httpResource "large"`, "the document is too large", "the limit is 1024"},
 		inject: addOversizedSource},
-	{kind: "oversize output", quarantined: "ConfigMap/inputs", names: []string{"files/filler.txt", "can be stored"},
+	{kind: "oversize output", held: "ConfigMap/inputs", names: []string{"files/filler.txt", "can be stored"},
 		inject: func(s *scenario) func() {
 			s.setInput("filler", "60000")
 			return func() { s.setInput("filler", "1") }
 		}},
-	{kind: "gate refusal", reason: "CheckFailed", names: []string{"no-such-directive"},
+	{kind: "failed check", reason: "CheckFailed", names: []string{"no-such-directive"},
 		inject: func(s *scenario) func() {
 			return s.editConfig(func(text string) string {
 				return strings.Replace(text, "    maxconn 500\n", "    maxconn 500\n    no-such-directive\n", 1)
@@ -63,7 +63,7 @@ var renderFailures = []renderFailure{
 		}},
 	{kind: "watched kind forbidden", reason: "InputUnavailable", names: []string{`watched resource "limitranges"`, "forbidden"},
 		inject: watchForbidden},
-	{kind: "invalid certificate", quarantined: "Secret/web-tls", names: []string{"ssl/web.pem"},
+	{kind: "invalid certificate", held: "Secret/web-tls", names: []string{"ssl/web.pem"},
 		inject: func(s *scenario) func() {
 			return s.replaceCertificate([]byte("this is no certificate\n"))
 		}},
@@ -85,8 +85,8 @@ func TestRenderFailures_ProxiesKeepServing(t *testing.T) {
 		next := fmt.Sprintf("v%d", i+2)
 		began := time.Now()
 		repair := failure.inject(s)
-		if failure.quarantined != "" {
-			s.awaitQuarantined(failure)
+		if failure.held != "" {
+			s.awaitHeld(failure)
 		} else {
 			s.awaitReported(failure)
 		}
@@ -110,7 +110,7 @@ func TestRenderFailures_ProxiesKeepServing(t *testing.T) {
 				err = fmt.Errorf("/healthz still reports %q", text)
 			}
 			return errors.Join(err, s.wantCondition(ctx, v1alpha1.ConditionInputsAccepted, metav1.ConditionTrue, "Accepted"),
-				s.wantLastKnownGood(ctx))
+				s.wantEarlierRevision(ctx))
 		})
 		serving = next
 		l.check(t, failure.kind+", repaired")
@@ -125,7 +125,7 @@ func TestRenderFailures_ProxiesKeepServing(t *testing.T) {
 
 // awaitReported waits until an event, the template's condition and the leader's /healthz all
 // report a faulty template and name the cause. In strict mode, rendering must be blocked.
-// Otherwise the leader must report that it uses the last known good template.
+// Otherwise the leader must report that it uses the proven template.
 func (s *scenario) awaitReported(failure renderFailure) {
 	s.t.Helper()
 	blocked := 0
@@ -145,19 +145,19 @@ func (s *scenario) awaitReported(failure renderFailure) {
 			}
 		}
 		if blocked == 0 {
-			err = s.wantLastKnownGood(ctx, "template")
+			err = s.wantEarlierRevision(ctx, "template")
 		}
 		return errors.Join(err, s.wantCondition(ctx, v1alpha1.ConditionValidated, metav1.ConditionFalse, failure.reason, failure.names...))
 	})
 }
 
-// awaitQuarantined waits until an event on the faulty object and the template's condition report that
-// the object is quarantined. Rendering must not be blocked.
-func (s *scenario) awaitQuarantined(failure renderFailure) {
+// awaitHeld waits until an event on the faulty object and the template's condition report that
+// the object is held. Rendering must not be blocked.
+func (s *scenario) awaitHeld(failure renderFailure) {
 	s.t.Helper()
-	kind, name, _ := strings.Cut(failure.quarantined, "/")
+	kind, name, _ := strings.Cut(failure.held, "/")
 	text := s.awaitEventOn("involvedObject.kind="+kind+",involvedObject.name="+name, "ChangeHeld", failure.names...)
-	s.t.Logf("%s: event ChangeHeld on %s: %s", failure.kind, failure.quarantined, text)
+	s.t.Logf("%s: event ChangeHeld on %s: %s", failure.kind, failure.held, text)
 	s.await(failure.kind+" is reported", func(ctx context.Context) error {
 		health, err := s.leaderRenderError(ctx, 0)
 		if err == nil && health != "" {
@@ -165,7 +165,7 @@ func (s *scenario) awaitQuarantined(failure renderFailure) {
 		}
 		substrings := append([]string{s.namespace + "/" + name}, failure.names...)
 		return errors.Join(err, s.wantCondition(ctx, v1alpha1.ConditionValidated, metav1.ConditionTrue, "Accepted"),
-			s.wantCondition(ctx, v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, "Quarantined", substrings...))
+			s.wantCondition(ctx, v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, "Held", substrings...))
 	})
 }
 

@@ -25,9 +25,9 @@ func (s *scenario) leaderReport(ctx context.Context) (*fleetstatus.Report, error
 	return report, nil
 }
 
-// wantLastKnownGood returns an error unless the leader reports that it renders, with an earlier
+// wantEarlierRevision returns an error unless the leader reports that it renders, with an earlier
 // revision of exactly the given inputs.
-func (s *scenario) wantLastKnownGood(ctx context.Context, want ...string) error {
+func (s *scenario) wantEarlierRevision(ctx context.Context, want ...string) error {
 	report, err := s.leaderReport(ctx)
 	if err != nil {
 		return err

@@ -41,7 +41,7 @@ const (
 
 var strict = flag.Bool("strict", false, "set spec.recovery.strict in every template")
 
-// strictMode is a patch that turns off the fallback to last known good inputs.
+// strictMode is a patch that turns off the use of an earlier template.
 const strictMode = `[{"op": "add", "path": "/spec/recovery", "value": {"strict": true}}]`
 
 // scenario is a namespace with one template, two controllers and two proxies.

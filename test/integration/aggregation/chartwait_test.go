@@ -71,14 +71,14 @@ func TestHelm_WaitsForTheTemplate(t *testing.T) {
 	helm(t, "rollback", "holdfast", "--namespace", system, "--wait")
 	kube(t, "-n", edge, "wait", template, "--for=condition=Ready", "--timeout=0")
 
-	// 3. A tenant's quarantined Ingress does not fail an upgrade.
+	// 3. A tenant's held Ingress does not fail an upgrade.
 	const tenantRules = `{{ range resources "ingresses" }}{{ with dig "metadata" "annotations" "level" "" . }}
     http-request set-log-level {{ quote . }} if FALSE{{ end }}{{ end }}`
 	succeeds("a valid change", "--wait", requestRules(respondWith("first")+tenantRules))
 	servesNow("first")
 	kube(t, "-n", "web", "annotate", "ingress/blog", "level=invalid")
 	kube(t, "-n", edge, "wait", template, "--for=condition=InputsAccepted=False", "--timeout=1m")
-	succeeds("a change beside a quarantined Ingress", "--wait", requestRules(respondWith("second")+tenantRules))
+	succeeds("a change beside a held Ingress", "--wait", requestRules(respondWith("second")+tenantRules))
 	servesNow("second")
 	kube(t, "-n", edge, "wait", template, "--for=condition=InputsAccepted=False", "--timeout=0")
 

@@ -44,7 +44,7 @@ const outageLimit = 8 * time.Minute
 var outageOutput = []string{
 	`Act 1: `,
 	`the template is rejected: .*sever`,
-	`the leader uses the last known good template`,
+	`the leader uses the proven template`,
 	`there is no leader until the Lease of \S+ expires`,
 	`https://shop\.example/ through \S+: shop says hello`,
 	`is Ready, \d+\.\d s after the kill`,

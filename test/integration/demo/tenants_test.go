@@ -142,7 +142,7 @@ func (s *tenants) cleanUp(t *testing.T) {
 	}
 	kube(t, "delete", "namespace", s.tenant, s.team, "--wait=false")
 	awaitNotServed(t, "route-1."+s.team+".example")
-	eventually(t, "nothing is quarantined", func(ctx context.Context) error {
+	eventually(t, "nothing is held", func(ctx context.Context) error {
 		return templateCondition(ctx, stored.ConditionInputsAccepted, metav1.ConditionTrue)
 	})
 	eventually(t, "the newest checkpoint is recoverable", recoverable)

@@ -159,8 +159,8 @@ func (s *scenario) rejectByCanary(shop *site, edit harmfulEdit) {
 func (s *scenario) awaitRejection(probe string) (canary views.Canary) {
 	s.t.Helper()
 	message := s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "CanaryFailed", strconv.Quote(probe))
-	s.awaitLastKnownGood("template", "CanaryFailed")
-	s.awaitGauge(usingLastKnownGood)
+	s.awaitEarlierRevision("template", "CanaryFailed")
+	s.awaitGauge(heldChanges)
 	s.await("the DeploymentIntent shows the rejection", func(ctx context.Context) error {
 		intent, err := s.views.DeploymentIntents(fleetNamespace).Get(ctx, templateName, metav1.GetOptions{})
 		if err != nil {

@@ -135,7 +135,7 @@ func typoAndRestarts(s *scenario) (repair func()) {
 	}
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "sever")
 	s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionTrue)
-	s.awaitLastKnownGood("template")
+	s.awaitEarlierRevision("template")
 	return func() { s.setBackendOption(corrected) }
 }
 
@@ -150,7 +150,7 @@ func templateErrorAndRollout(s *scenario) (repair func()) {
 	s.editTemplate(addTemplateError)
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "noSuchValue")
 	s.rollOut(bank)
-	s.awaitGauge(usingLastKnownGood)
+	s.awaitGauge(heldChanges)
 	return s.restoreTemplate
 }
 
@@ -222,7 +222,7 @@ func badObjectsAmongMany(s *scenario) (repair func()) {
 	})
 	s.awaitLiveEndpoints()
 	s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, bad[0].name, bad[1].name)
-	s.awaitGauge(rejectedInputs)
+	s.awaitGauge(heldChanges)
 	return func() {
 		for _, site := range bad {
 			site.annotations = nil
@@ -284,12 +284,12 @@ func rejectedRenewalAndRestart(s *scenario) (repair func()) {
 	s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, weak.secret, mismatched.secret)
 	s.restartControllers(nil)
 	s.rollOut(weak)
-	s.awaitLastKnownGood(weak.secret)
-	s.awaitLastKnownGood(mismatched.secret)
+	s.awaitEarlierRevision(weak.secret)
+	s.awaitEarlierRevision(mismatched.secret)
 	return func() { s.renew(weak, mismatched) }
 }
 
-// Only the namespace that deleted the ConfigMap is affected.
+// The deletion of a ConfigMap that an Ingress needs is held, also by the next leader. Every site stays up.
 func requiredConfigMapDeleted(s *scenario) (repair func()) {
 	putSettings := func(namespace string) {
 		s.put(configMaps, fmt.Sprintf(`{apiVersion: v1, kind: ConfigMap, metadata: {namespace: %s, name: settings}, data: {level: info}}`, namespace))
@@ -307,19 +307,16 @@ func requiredConfigMapDeleted(s *scenario) (repair func()) {
 	})
 	wiki := s.newSite(tenant, "wiki")
 	shop := s.newSite(bystander, "shop")
-	s.put(ingresses, wiki.manifest())
-	s.serve(shop)
-	s.await("the tenant's site is served", s.served(wiki))
+	s.serve(shop, wiki)
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionTrue)
 
 	s.remove(configMaps, tenant, "settings")
 	s.awaitOnlyTenantHeld()
+	s.restartControllers(nil)
+	s.awaitEarlierRevision(tenant + "/settings")
 	s.rollOut(shop)
 	s.serve(s.newSite(bystander, "new"))
-	return func() {
-		putSettings(tenant)
-		s.keepServing(wiki)
-	}
+	return func() { putSettings(tenant) }
 }
 
 // A GitOps tool prunes the template and applies it again. The new template takes over the running
@@ -401,8 +398,8 @@ func httpResourceUnreachable(s *scenario) (repair func()) {
 	s.restartControllers(func() { s.switchHTTPResource("off") })
 	s.rollOut(shop)
 	s.serve(s.newSite(bystander, "new"))
-	s.awaitLastKnownGood("denied")
-	s.awaitGauge(usingLastKnownGood)
+	s.awaitEarlierRevision("denied")
+	s.awaitGauge(heldChanges)
 	return func() { s.switchHTTPResource("on") }
 }
 
@@ -439,8 +436,8 @@ func (s *scenario) loseInputSecrets(replace func(deleted *corev1.Secret)) (repai
 	s.serve(kiosk, s.newSite(bystander, "shop"))
 	s.renewWithWeakKey(kiosk)
 	s.setBackendOption(typo)
-	s.awaitLastKnownGood("template")
-	s.awaitLastKnownGood(kiosk.secret)
+	s.awaitEarlierRevision("template")
+	s.awaitEarlierRevision(kiosk.secret)
 	s.restartControllers(func() {
 		stored, err := s.inputSecrets(s.t.Context())
 		must(s.t, err)

@@ -48,11 +48,10 @@ var normalConditions = map[string]metav1.ConditionStatus{
 
 // Gauges that the alerts read.
 const (
-	usingLastKnownGood = "holdfast_controller_using_last_known_good"
-	renderBlocked      = "holdfast_controller_render_blocked"
-	rejectedInputs     = "holdfast_controller_held_changes"
-	checkpointActive   = "haptic_retained_config_active"
-	recoveryReady      = "holdfast_recovery_ready"
+	renderBlocked    = "holdfast_controller_render_blocked"
+	heldChanges      = "holdfast_controller_held_changes"
+	checkpointActive = "haptic_retained_config_active"
+	recoveryReady    = "holdfast_recovery_ready"
 )
 
 // normalMetrics are the values, summed over the controllers, at which no alert fires.
@@ -61,9 +60,8 @@ var normalMetrics = map[string]float64{
 	"holdfast_controller_failing_pods": 0,
 	"holdfast_controller_stale_inputs": 0,
 	checkpointActive:                   0,
-	usingLastKnownGood:                 0,
 	renderBlocked:                      0,
-	rejectedInputs:                     0,
+	heldChanges:                        0,
 }
 
 // scenario provides the steps that scenarios are written in. A step whose expectation is not met

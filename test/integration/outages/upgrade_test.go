@@ -28,7 +28,7 @@ type releaseManifests struct {
 	controlPlane string
 }
 
-// Upgrades and rollbacks fail no request, open no protected site, and keep the routes of quarantined objects.
+// Upgrades and rollbacks fail no request, open no protected site, and keep the routes of held objects.
 func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 	if *upgradeFrom == "" || *kubeContext != "" {
 		t.Skip("run make test-upgrade FROM=directory")
@@ -139,7 +139,7 @@ func withPath(t *testing.T, deployment, path string) string {
 }
 
 // serveUpgradeSites serves one site whose source list admits the clients, and one whose list does not. It also gets two
-// objects quarantined, of which only one was served before.
+// objects held, of which only one was served before.
 func (s *scenario) serveUpgradeSites() (shop *site, repair func()) {
 	const prefix = "nginx.ingress.kubernetes.io/"
 	shop = s.newSite(bystander, "shop")

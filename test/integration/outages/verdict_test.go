@@ -34,7 +34,7 @@ type verdict map[string]string
 
 var (
 	fleetReady = verdict{views.ConditionReady: "True", views.ConditionRendering: "True", views.ConditionServing: "True"}
-	// templateRejected is a fleet that follows its objects with the last known good template.
+	// templateRejected is a fleet that follows its objects with the proven template.
 	templateRejected = verdict{views.ConditionReady: "False", views.ConditionRendering: "True", views.ConditionServing: "True"}
 	// fleetFrozen is a fleet whose proxies run the intent, but which does not deploy changes.
 	fleetFrozen = verdict{views.ConditionReady: "False", views.ConditionRendering: "False", views.ConditionServing: "True"}
@@ -95,11 +95,11 @@ func (s *scenario) awaitVerdict(want verdict) (shown string) {
 	return shown
 }
 
-// awaitLastKnownGood waits until the view lists an input whose earlier revision is in use, and whose
+// awaitEarlierRevision waits until the view lists an input whose earlier revision is in use, and whose
 // name and reason together contain the given strings.
-func (s *scenario) awaitLastKnownGood(contains ...string) {
+func (s *scenario) awaitEarlierRevision(contains ...string) {
 	s.t.Helper()
-	s.awaitView(contains[0]+" is held back", func(status *views.DeploymentIntentStatus) error {
+	s.awaitView(contains[0]+" is held", func(status *views.DeploymentIntentStatus) error {
 		if !slices.ContainsFunc(status.Held, func(held views.HeldChange) bool {
 			return held.EarlierRevision && containsAll(held.Input+" "+held.Reason, contains...)
 		}) {
@@ -109,7 +109,7 @@ func (s *scenario) awaitLastKnownGood(contains ...string) {
 	})
 }
 
-// checkReady returns an error unless the template and its view are Ready, and no input is held back.
+// checkReady returns an error unless the template and its view are Ready, and no input is held.
 func (c *cluster) checkReady(ctx context.Context, template *v1alpha1.HAProxyTemplateConfig) error {
 	ready, err := currentCondition(template, v1alpha1.ConditionReady)
 	if err != nil {
@@ -120,7 +120,7 @@ func (c *cluster) checkReady(ctx context.Context, template *v1alpha1.HAProxyTemp
 	}
 	return c.checkView(ctx, func(status *views.DeploymentIntentStatus) error {
 		if len(status.Held) > 0 {
-			return fmt.Errorf("inputs are held back: %+v", status.Held)
+			return fmt.Errorf("inputs are held: %+v", status.Held)
 		}
 		return fleetReady.check(status)
 	})

@@ -2,7 +2,7 @@
 // owns its hosts by age or through hostOwners. Each seed generates a set of hostile tenants whose
 // Ingresses, Services, EndpointSlices and Secrets contain common mistakes and deliberate attacks,
 // including values that the API server rejects today. They use every implemented annotation, wildcards,
-// regular expressions and long TLS lists, and some of their Ingresses are dormant or quarantined.
+// regular expressions and long TLS lists, and some of their Ingresses are dormant or held.
 //
 // The test renders the Ingress library with and without the hostile tenants, and serves the result
 // with a real HAProxy. The victim's responses, redirects, certificates and servers must be

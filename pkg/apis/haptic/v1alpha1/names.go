@@ -30,7 +30,7 @@ const (
 	LabelRuntimeConfig = "haproxy-haptic.org/runtime-config"
 	// LabelType is set on Secrets. Its value is one of the SecretType constants.
 	LabelType = "haproxy-haptic.org/type"
-	// LabelInputsFor is set on the Secrets that store a template's last known good inputs. Its
+	// LabelInputsFor is set on the Secrets that store a template's proven inputs. Its
 	// value is the UID of the template.
 	LabelInputsFor = "haproxy-haptic.org/inputs-for"
 )

@@ -19,7 +19,7 @@ const ConditionReconciling = "Reconciling"
 const ConditionStalled = "Stalled"
 
 // ConditionValidated is True if the newest template renders and passes HAProxy's configuration
-// check. It is False otherwise, even while the last known good template is used instead.
+// check. It is False otherwise, even while the proven template is used instead.
 const ConditionValidated = "Validated"
 
 // ConditionHTTPResources is True if the latest content of all httpResources has been fetched
@@ -27,7 +27,7 @@ const ConditionValidated = "Validated"
 const ConditionHTTPResources = "HTTPResourcesCurrent"
 
 // ConditionInputsAccepted is True if the latest revision of every watched object and HTTP
-// resource is in use. Otherwise, its message lists the inputs that are quarantined because
+// resource is in use. Otherwise, its message lists the inputs that are held because
 // rendering or HAProxy rejected them.
 const ConditionInputsAccepted = "InputsAccepted"
 
@@ -48,7 +48,7 @@ const ConditionLeaderElected = "LeaderElected"
 // the template's namespace.
 const ConditionConflictFree = "ConflictFree"
 
-// ConditionInputsStored is False if part of the last known good inputs could not be
+// ConditionInputsStored is False if part of the proven inputs could not be
 // stored, or could not be restored by a new leader.
 const ConditionInputsStored = "InputsStored"
 
@@ -139,7 +139,7 @@ type Rollout struct {
 	// +kubebuilder:validation:MaxItems=16
 	Probes []RolloutProbe `json:"probes,omitempty"`
 	// maxRemovedPercent is how far a changed template may lower the number of routes, of backends
-	// with servers, or of TLS names, compared with the last known good template for the same objects.
+	// with servers, or of TLS names, compared with the proven template for the same objects.
 	// A template that removes more is refused. One removal is always allowed, unless it is the last.
 	// Only counts are compared, so renaming backends or map keys removes nothing. The default is 30.
 	// The limit does not apply in strict mode.
@@ -203,10 +203,10 @@ type RolloutProbe struct {
 
 // RecoverySettings configures what the controller does when the newest inputs are invalid.
 type RecoverySettings struct {
-	// strict disables the fallback to the last known good template and to stored HTTP content.
+	// strict disables the use of an earlier template and of stored HTTP content.
 	// While the newest inputs cannot be rendered, the proxies then receive no changes, not even
 	// endpoint changes, and new proxies start from the checkpoint. Invalid objects are
-	// quarantined in both modes. Defaults to false.
+	// held in both modes. Defaults to false.
 	// +optional
 	Strict bool `json:"strict,omitempty"`
 }

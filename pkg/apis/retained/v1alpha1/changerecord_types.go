@@ -180,7 +180,7 @@ type ChangedObject struct {
 	// fieldManager is the name that the last writer gave itself. A deletion has none.
 	// +optional
 	FieldManager string `json:"fieldManager,omitempty"`
-	// deleted is true if the object was deleted, or is omitted because it is quarantined.
+	// deleted is true if the object was deleted, or is omitted because it is held.
 	// +optional
 	Deleted bool `json:"deleted,omitempty"`
 }

@@ -25,10 +25,10 @@ type DeploymentIntent struct {
 // Condition types of a DeploymentIntent. It also uses ConditionRecoverable.
 const (
 	// ConditionReady is True if Rendering and Serving are True, and the proxies run the template's
-	// current generation. Quarantined objects do not make it False.
+	// current generation. Held objects do not make it False.
 	ConditionReady = "Ready"
 	// ConditionRendering is True if the leader turns changes into deployments, and no change has
-	// waited for more than 30 seconds. Using last known good inputs still counts.
+	// waited for more than 30 seconds. A held change does not wait.
 	ConditionRendering = "Rendering"
 	// ConditionServing is True if at least one proxy is Ready, and no Ready proxy has been behind
 	// the intent or its endpoints for more than 30 seconds.
@@ -228,9 +228,9 @@ type HeldChange struct {
 	Input string `json:"input"`
 	// reason is a machine-readable code for the cause. The input's events have the details.
 	Reason string `json:"reason"`
-	// since is when the input was first held back.
+	// since is when the input was first held.
 	Since metav1.Time `json:"since"`
-	// earlierRevision is true if the last known good revision is used, and false if the input is
+	// earlierRevision is true if the proven revision is used, and false if the input is
 	// omitted.
 	// +optional
 	EarlierRevision bool `json:"earlierRevision,omitempty"`

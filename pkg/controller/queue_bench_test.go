@@ -1,0 +1,65 @@
+package controller
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/uuid"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/kubernetes"
+
+	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
+)
+
+// BenchmarkQueue measures, with 3,000 TLS applications, the bytes of stored inputs that one new Ingress writes, and the
+// time from a new leader's election until it has recorded its first output. It runs in real time, but with a fake
+// API server and agent, and without `haproxy -c`. Run it with -benchtime=1x.
+func BenchmarkQueue(b *testing.B) {
+	in := &installation{t: b, server: fakeapi.New(fakeapi.Options{}), fleet: newProxyPods(), checker: acceptingChecker{}, objects: newWatchedObjects()}
+	in.core = kubernetes.NewForConfigOrDie(in.server.Config(fakeapi.Admin))
+	in.haptic = versioned.NewForConfigOrDie(in.server.Config(fakeapi.Admin))
+	s := &scenario{installation: in, pod: in.addPod()}
+	s.spec.PodSelector.MatchLabels = map[string]string{"app": "proxy"}
+	s.useIngressLibrary("{}", "[]")
+	delete(s.spec.WatchedResources, "fallback") // the fake client ignores its field selector
+	for _, kind := range (applicationShape{paths: 1, tls: true}).objects(b, &v1alpha1.HAProxyTemplateConfig{}, 3000) {
+		for _, o := range kind.Objects {
+			o.SetUID(uuid.NewUUID())
+			s.must(s.objects.client.Tracker().Create(watchedKinds[o.GetKind()], o, o.GetNamespace()))
+		}
+	}
+	await := func(done func() bool) {
+		s.must(wait.PollUntilContextTimeout(b.Context(), 20*time.Millisecond, 3*time.Minute, true, func(context.Context) (bool, error) { return done(), nil }))
+	}
+	var written atomic.Int64
+	s.server.Observe(func(c fakeapi.Change) {
+		if c.Type != "DELETED" && strings.HasPrefix(c.Name, "holdfast-inputs-") {
+			written.Add(int64(len(c.JSON)))
+		}
+	})
+	s.launch()
+	await(func() bool {
+		return strings.HasPrefix(strings.Join(s.condition(v1alpha1.ConditionRetained), " "), "True")
+	})
+	s.expectHeld()
+	b.ReportMetric(float64(written.Swap(0)), "B/installation")
+
+	s.putYAML("Ingress", "team-7/new", `spec: {ingressClassName: holdfast, rules: [`+rule("new.example", "/", "app-70")+`]}`)
+	await(func() bool { return len(s.pod.loaded()) > 1 })
+	s.leader.end()
+	b.ReportMetric(float64(written.Swap(0)), "B/ingress")
+
+	before := s.intent().Epoch
+	s.launch()
+	defer s.leader.end()
+	await(func() bool { return s.intent().Epoch > before })
+	elected := time.Now()
+	await(func() bool { return s.intent().Recorded.Epoch > before })
+	b.ReportMetric(time.Since(elected).Seconds(), "s/takeover")
+	b.ReportMetric(float64(written.Load()), "B/takeover")
+}
