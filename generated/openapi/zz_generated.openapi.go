@@ -1780,7 +1780,7 @@ func schema_pkg_apis_haptic_v1alpha1_RecoverySettings(ref common.ReferenceCallba
 				Properties: map[string]spec.Schema{
 					"strict": {
 						SchemaProps: spec.SchemaProps{
-							Description: "strict disables the fallback to the proven template and to stored HTTP content. While the newest inputs cannot be rendered, the proxies then receive no changes, not even endpoint changes, and new proxies start from the checkpoint. Invalid objects are held in both modes. Defaults to false.",
+							Description: "strict disables the use of an earlier template and of stored HTTP content. While the newest inputs cannot be rendered, the proxies then receive no changes, not even endpoint changes, and new proxies start from the checkpoint. Invalid objects are held in both modes. Defaults to false.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -3112,6 +3112,32 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 					"omittedHeld": {
 						SchemaProps: spec.SchemaProps{
 							Description: "omittedHeld is the number of further inputs that held does not list.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"waiting": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "waiting names up to 50 changes that have neither taken effect nor been held, deletions first. It is set only while Rendering is False and the leader knows which inputs are served.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"omittedWaiting": {
+						SchemaProps: spec.SchemaProps{
+							Description: "omittedWaiting is the number of further changes that waiting does not list.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},

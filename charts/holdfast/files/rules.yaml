@@ -118,12 +118,12 @@ spec:
     # seconds and would reset the alert.
     # HAProxyChangesHeld covers objects that keep an earlier revision.
     - alert: HAProxyTemplateHeld
-      expr: max by (namespace, input) (max_over_time(holdfast_controller_held_changes{input!="object"}[3m])) == 1
+      expr: max by (namespace, resource) (max_over_time(holdfast_controller_held_changes{resource=~"template|httpResource"}[3m])) > 0
       for: 10m
       labels:
         severity: warning
       annotations:
-        summary: The proxies in {{ $labels.namespace }} use the proven {{ $labels.input }}
+        summary: The proxies in {{ $labels.namespace }} use the proven {{ $labels.resource }}
         description: 'The newest revision is invalid or unavailable. Routes and endpoints are still updated. For the cause, run: kubectl retained status -n {{ $labels.namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxytemplateheld
     # HAPTIC exports the same metric and has its own alert. The second condition limits this one
@@ -218,7 +218,7 @@ spec:
         description: Either no controller is running or Prometheus cannot reach the controllers.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycontrollergone
     - alert: HAProxyChangesHeld
-      expr: max by (namespace, resource) (holdfast_controller_held_changes) > 0
+      expr: max by (namespace, resource) (holdfast_controller_held_changes{resource!~"template|httpResource"}) > 0
       for: 15m
       labels:
         severity: warning

@@ -275,7 +275,7 @@ spec:
                 properties:
                   strict:
                     description: |-
-                      strict disables the fallback to the proven template and to stored HTTP content.
+                      strict disables the use of an earlier template and of stored HTTP content.
                       While the newest inputs cannot be rendered, the proxies then receive no changes, not even
                       endpoint changes, and new proxies start from the checkpoint. Invalid objects are
                       held in both modes. Defaults to false.
