@@ -83,3 +83,24 @@ func TestBlocked_RecreatedSecretLosesItsContent(t *testing.T) {
 		}
 	})
 }
+
+// No error names these objects, and without the stored inputs there is no base on which to search for them.
+func TestBlocked_WithoutStoredInputsUntilObjectIsFixed(t *testing.T) {
+	for tag, reason := range map[string]string{unbindable: "LoadFailed", "slow": "CheckUnfinished", "faulty": "CheckFailed"} {
+		t.Run(reason, func(t *testing.T) {
+			forEach(t, []disruption{lostLeases, recreatedBetweenLeaders}, func(_ *testing.T, s *tenants, d disruption) {
+				s.occupyPort(s.pod)
+				s.restart()
+				s.keepUp("shop", "blog")
+				s.leader.end()
+				s.addSites("wiki", "evil")
+				s.setTag("evil", tag)
+				d.do(s)
+				s.expectCondition(v1alpha1.ConditionValidated, "False "+reason)
+				s.rollOut("shop", promptly)
+				s.setTag("evil", "fixed")
+				s.expectUp(maxTenantDelay, "wiki", "evil")
+			})
+		})
+	}
+}

@@ -2,17 +2,18 @@ package controller
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -27,11 +28,14 @@ func BenchmarkQueue(b *testing.B) {
 	s.spec.PodSelector.MatchLabels = map[string]string{"app": "proxy"}
 	s.useIngressLibrary("{}", "[]")
 	delete(s.spec.WatchedResources, "fallback") // the fake client ignores its field selector
-	for _, kind := range (applicationShape{paths: 1, tls: true}).objects(b, &v1alpha1.HAProxyTemplateConfig{}, 3000) {
-		for _, o := range kind.Objects {
-			o.SetUID(uuid.NewUUID())
-			s.must(s.objects.client.Tracker().Create(watchedKinds[o.GetKind()], o, o.GetNamespace()))
-		}
+	authority := certificates.NewAuthority(b, "authority")
+	for i := range 3000 {
+		name := fmt.Sprint("app-", i)
+		key := fmt.Sprintf("team-%d/%s", i/10, name)
+		certificate, private := authority.Issue(name+".example", nil)
+		(&tenants{scenario: s}).putKeyPair(key, certificate, private)
+		s.putYAML("Service", key, `spec: {ports: [{name: http, port: 80}]}`)
+		s.putYAML("Ingress", key, `spec: {ingressClassName: holdfast, tls: [{secretName: `+name+`}], rules: [`+rule(name+".example", "/", name)+`]}`)
 	}
 	await := func(done func() bool) {
 		s.must(wait.PollUntilContextTimeout(b.Context(), 20*time.Millisecond, 3*time.Minute, true, func(context.Context) (bool, error) { return done(), nil }))

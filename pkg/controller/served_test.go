@@ -130,7 +130,7 @@ func TestPodRejection_SearchSparesOtherChangesAndUsesOnePod(t *testing.T) {
 }
 
 func TestPodRejection_NewLeaderFindsObject(t *testing.T) {
-	forEach(t, []disruption{newLeader, crashedLeader, lostLeases, recreatedBetweenLeaders}, func(_ *testing.T, s *tenants, d disruption) {
+	forEach(t, []disruption{newLeader, crashedLeader}, func(_ *testing.T, s *tenants, d disruption) {
 		s.addProxy()
 		s.occupyPort(s.proxies...)
 		s.restart()
@@ -228,7 +228,7 @@ func TestPodRejection_TemplateBlamesNoObject(t *testing.T) {
 }
 
 func TestUnfinishedCheck_DelaysOnlyTheChangeThatNeedsIt(t *testing.T) {
-	forEach(t, []disruption{sameLeader, newLeader, crashedLeader, lostLeases}, func(_ *testing.T, s *tenants, d disruption) {
+	forEach(t, []disruption{sameLeader, newLeader, crashedLeader}, func(_ *testing.T, s *tenants, d disruption) {
 		s.restart()
 		s.keepUp("shop", "blog")
 		s.addApplication("slow")

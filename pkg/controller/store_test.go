@@ -24,7 +24,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
-func TestStore_HangingSecretsDoNotDelayEndpoints(t *testing.T) {
+func TestStore_HangingSecretsDelayOnlyOneChange(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.server.Hooks(fakeapi.Hooks{Before: func(ctx context.Context, c fakeapi.Call) error {
@@ -34,6 +34,9 @@ func TestStore_HangingSecretsDoNotDelayEndpoints(t *testing.T) {
 			return ctx.Err()
 		}})
 		defer s.server.Hooks(fakeapi.Hooks{})
+		s.setEndpoint("10.0.2.1")
+		pass(2100 * time.Millisecond)
+		s.expectServed("10.0.2.1")
 		for i := range 30 {
 			address := fmt.Sprint("10.0.1.", i)
 			s.setEndpoint(address)

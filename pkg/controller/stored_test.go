@@ -316,7 +316,7 @@ func TestStoredInputs_BudgetIsPerNamespace(t *testing.T) {
 func TestStoredInputs_IntentWithoutInputsRemovesNoRoute(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
-		s.setSite("a/site", "faulty")
+		s.setSite("a/site", "faulty, and long enough for the error to name it")
 		pass(time.Second)
 		s.restart(func() {
 			intent := s.intent()

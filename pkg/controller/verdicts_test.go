@@ -61,7 +61,7 @@ func (s *scenario) expectVerdicts(want string) {
 
 const healthyVerdicts = "Rendering ProxiesCurrent Ready"
 
-func kstatusOf(t *testing.T, tree map[string]any) kstatus.Status {
+func kstatusOf(t testing.TB, tree map[string]any) kstatus.Status {
 	t.Helper()
 	result, err := kstatus.Compute(decode[unstructured.Unstructured](t, tree))
 	if err != nil {
