@@ -15,7 +15,7 @@
 // Each backend responds with its own name and the request, in place of its servers. No authentication server runs.
 //
 // If Go accepts a certificate and HAProxy rejects it, the test does what the controller does: it
-// holds back the suspected Secret, which must not be the victim's. Any other rejection, by the
+// renders again without that file, which must not be the victim's. Any other rejection, by the
 // renderer or by HAProxy, fails the test. It would block the changes of all tenants until the
 // controller has found the object, so package ingress must skip and report such objects itself.
 package tenants

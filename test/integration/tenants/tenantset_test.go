@@ -1,8 +1,10 @@
 package tenants
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -41,7 +43,7 @@ func serve(t *testing.T, sets []*tenantSet) {
 		for s.failure == "" {
 			proxy, err := startProxy(t, s.output.Output)
 			if err != nil {
-				s.holdBackSuspects(t, err)
+				s.rejectCertificates(t, err)
 				continue
 			}
 			// Requests for a hostile tenant must leave nothing behind, such as the counter of a rate limit.
@@ -75,25 +77,25 @@ func (s *tenantSet) render(t *testing.T) {
 	}
 }
 
-// holdBackSuspects mimics the controller after HAProxy rejects a certificate: it holds back the
-// suspected Secrets and renders again.
-func (s *tenantSet) holdBackSuspects(t *testing.T, startErr error) {
+// rejectCertificates mimics the controller after HAProxy rejects a certificate: it renders again without it.
+func (s *tenantSet) rejectCertificates(t *testing.T, startErr error) {
 	found, err := haproxycheck.New(requires.HAProxy(t), "").Check(t.Context(), s.output.Output, haproxycheck.NewOutput)
 	if err != nil || found.Outcome != haproxycheck.Refused {
 		s.failure = fmt.Sprintf("the check returned %+v, %v, but HAProxy did not start: %v", found, err, startErr)
 		return
 	}
-	without := map[render.ObjectKey]*unstructured.Unstructured{}
-	for _, suspect := range s.victim.renderer.Suspects(s.inputs, s.output.Output, found.File, found.Line, render.Options{}) {
-		if suspect.Kind == "Secret" && suspect.Namespace != victimNamespace && suspect.Namespace != operatorNamespace {
-			without[render.ObjectKey{Resource: resources["Secret"], Namespace: suspect.Namespace, Name: suspect.Name}] = nil
-		}
-	}
-	if len(without) == 0 {
-		s.failure = fmt.Sprintf("HAProxy rejected %s, line %d, and no hostile tenant's certificate is suspected: %s", found.File, found.Line, found.Message)
+	if !s.victim.renderer.Reject(found.Rejected) {
+		s.failure = fmt.Sprintf("HAProxy rejected %s, line %d, but no new certificate on its own: %s", found.File, found.Line, found.Message)
 		return
 	}
-	s.inputs = s.inputs.With(without)
+	for _, a := range s.output.Artifacts {
+		namespace, _, _ := strings.Cut(filepath.Base(a.RuntimePath), "_") // empty for the default certificate
+		if found.Rejected[sha256.Sum256(a.Content)] != "" && slices.Contains([]string{victimNamespace, operatorNamespace, ""}, namespace) {
+			s.failure = a.RuntimePath + " is rejected, but belongs to no hostile tenant"
+			return
+		}
+	}
+
 	s.render(t)
 }
 
