@@ -237,20 +237,25 @@ func TestCanary_TriesAnotherPodIfApplyNeverBegan(t *testing.T) {
 }
 
 func TestCanary_TimeoutTriesAnotherPodAndFencesLateApply(t *testing.T) {
-	runCanaryScenario(t, func(t *testing.T, s *scenario) {
-		other := s.addPod()
-		s.startSites()
-		s.pod.setDelay(time.Minute)
-		s.setConfig(harmlessConfig)
-		pass(time.Second)
-		s.pod.setDelay(0)
-		pass(time.Minute)
-		s.expectServed("maxconn 10")
-		s.expectCanaries(1, other)
-		if applied, late := s.pod.State.AppliedToken, s.pod.lastCanary; !late.Before(applied) {
-			t.Errorf("the pod has token %v, so it would still accept the canary with token %v", applied, late)
-		}
-	})
+	// No deployment follows a harmful template, so only the reset of the pod can fence its canary.
+	for _, config := range []string{harmlessConfig, harmfulConfig} {
+		runCanaryScenario(t, func(t *testing.T, s *scenario) {
+			other := s.addPod()
+			s.startSites()
+			s.pod.setDelay(time.Minute)
+			s.setConfig(config)
+			pass(time.Second)
+			s.pod.setDelay(0)
+			pass(time.Minute)
+			if config == harmlessConfig {
+				s.expectServed("maxconn 10")
+			}
+			s.expectCanaries(1, other)
+			if applied, late := s.pod.State.AppliedToken, s.pod.lastCanary; !late.Before(applied) {
+				t.Errorf("the pod has token %v, so it would still accept the canary with token %v", applied, late)
+			}
+		})
+	}
 }
 
 // The probes must not blame the template for a change of objects that arrives with it.

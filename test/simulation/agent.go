@@ -203,6 +203,9 @@ func (a *agentClient) deliverApply(ctx context.Context, at *agent, target client
 	}
 	at.OnApply = func(*api.Manifest) {
 		a.recordOutput(request.Manifest.PlanID, request.Parts)
+		if m.Canary != nil && at.rejects > 0 {
+			a.rejectedValidTrial.Store(true)
+		}
 		a.onApply(a.process, at.name, m)
 	}
 	at.OnLoad = func(*api.Manifest, fakeagent.Output) { a.onLoad(next) }

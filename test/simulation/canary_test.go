@@ -46,6 +46,18 @@ func TestCanary_SurvivesAgentCrashAtEveryStep(t *testing.T) {
 	}
 }
 
+func TestCanary_TemplateThatKillsAgentsIsRejected(t *testing.T) {
+	runSeed(t, 0, false, func(s *schedule) bool {
+		s.editTemplate(inputsGood)
+		rejected := s.deliver(takeoverLimit, func(bool) bool {
+			s.must(s.crashAgentsInCanary(crashBeforeCommit))
+			return s.newestIsRejected()
+		})
+		s.heal()
+		return rejected
+	})
+}
+
 func (s *schedule) canaryIsWaiting() bool {
 	return slices.ContainsFunc(s.network.snapshot(), (*item).isCanary)
 }
@@ -95,5 +107,13 @@ func TestRecovery_IgnoresCanaryPod(t *testing.T) {
 			s.violate(invariantCanary, "the canary pod blocks recovery: %+v", s.leases.report.Rehearsal)
 		}
 		return len(s.currentViolations()) == 0
+	})
+}
+
+func TestCanary_ProtectsPodsWithoutStoredInputs(t *testing.T) {
+	runSeed(t, 0, false, func(s *schedule) bool {
+		s.editTemplate(inputsHarmful)
+		s.restartControllers(s.loseStoredInputs)
+		return s.rest()
 	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 )
 
 // resumeAll resumes all paused processes and ensures that at least two are running.
@@ -65,6 +66,9 @@ func (s *schedule) deploymentProblem() string {
 	}
 	if problem := s.staleInput(intent.PlanID); problem != "" {
 		return problem
+	}
+	if !s.reportsSource(fleetstatus.SourceFreshRender, fleetstatus.SourceProvenInputs) {
+		return fmt.Sprintf("the leader does not report a usable output: %+v", s.leases.report.Rendering)
 	}
 	if !s.stored.isStored() {
 		return fmt.Sprintf("the proven inputs are not stored: %+v", intent.Inputs)

@@ -20,6 +20,8 @@ type Coverage struct {
 	Canaries, Rejections int
 	// Patches counts the loads whose content the pod reconstructed from a patch.
 	Patches int
+	// Blocked and Held count the blocked leaders and the held changes of converged fleets.
+	Blocked, Held int
 }
 
 // Add adds the counts of o to c.
@@ -34,6 +36,8 @@ func (c *Coverage) Add(o Coverage) {
 	c.RehearsedYes += o.RehearsedYes
 	c.RehearsedNo += o.RehearsedNo
 	c.Restores += o.Restores
+	c.Blocked += o.Blocked
+	c.Held += o.Held
 	c.Patches += o.Patches
 	c.Canaries += o.Canaries
 	c.Rejections += o.Rejections

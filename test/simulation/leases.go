@@ -36,6 +36,8 @@ type leaseHistory struct {
 	intents  []recordedIntent
 	// report is the last report that a leader has stored.
 	report fleetstatus.Report
+	// reporter is the process that stored report, and leader the last one that wrote the leader-election Lease.
+	reporter, leader string
 	// author is the process that recorded the intended output under the current claim.
 	author string
 	// claimant is the process that made the current claim.
@@ -59,6 +61,7 @@ func (h *leaseHistory) onChange(c fakeapi.Change) {
 		}
 		before := h.election.LegacyIntent
 		holder := h.election.Holder
+		h.leader = c.Client
 		h.election = convert.ElectionLease(lease)
 		if p := h.w.process(c.Client); p != nil && holder != "" && h.election.Holder == "" && !p.owns(holder) {
 			h.w.violate(invariantDrain, "%s released the Lease that %s holds", c.Client, holder)
@@ -75,6 +78,7 @@ func (h *leaseHistory) onChange(c fakeapi.Change) {
 		}
 		h.topEpoch = h.election.Epoch
 	case reportName:
+		h.reporter = c.Client
 		h.report = *fleetstatus.ReportOf(lease)
 	case retainedName:
 		if gone {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 func TestRenewal_UnusableCertificateKeepsServedOne(t *testing.T) {
@@ -28,6 +30,15 @@ func TestLargeTypo_BackendKeepsOnlyCurrentEndpoints(t *testing.T) {
 
 func TestWrongClass_RemovesNoRoute(t *testing.T) {
 	runConverged(t, false, (*schedule).testWrongClass)
+}
+
+func TestNarrowTemplate_MayRemoveOneRoute(t *testing.T) {
+	runSeed(t, 0, false, func(s *schedule) bool {
+		s.must(errors.Join(s.setRoute("n0/t0", routeV2), s.setRoute("n0/t1", deleted), s.setRoute("n1/t0", routeV1)))
+		ok := s.rest()
+		s.editTemplate(inputsNarrow)
+		return ok && s.rest()
+	})
 }
 
 func TestIsolation_NoNamespaceDelaysAnother(t *testing.T) {
@@ -61,6 +72,10 @@ func TestTimeouts_RejectNothing(t *testing.T) {
 	runSeed(t, 0, false, func(s *schedule) bool {
 		s.must(s.hangChecks("3"))
 		s.editTemplate(inputsGood)
+		s.deliver(2*checkTimeout+restTime, never)
+		if inUse := s.leases.report.InUse; inUse.Status == metav1.ConditionFalse {
+			t.Errorf("a timeout is reported as an invalid template: %+v", inUse)
+		}
 		if !s.rest() {
 			return false
 		}

@@ -65,6 +65,10 @@ func (s *schedule) converge(problem func() string) bool {
 	} else if s.profile.streamed {
 		s.checkStreams()
 	}
+	if s.reportsBlocked() {
+		s.counter.Blocked++
+	}
+	s.counter.Held += len(s.leases.report.Held)
 	return len(s.currentViolations()) == 0
 }
 

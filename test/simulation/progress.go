@@ -32,6 +32,8 @@ func (s *schedule) staleInput(plan string) string {
 		was, isUsed := o.tenants[key]
 		switch current := s.objects.existing()[key]; {
 		case current == was:
+		case current.route == routeUnloadable && s.heldReason(key) == core.ReasonLoadFailed:
+			// It is not retried, so the deletion of an earlier object with its name can stay held too.
 		case isUsed && !slices.Contains(s.objects.sinceCreation(key), was) && s.isValidWith(o, key, revision{}):
 			return fmt.Sprintf("the deleted object %s is in %v", key, o)
 		case s.isValidWith(o, key, current):
@@ -96,11 +98,14 @@ func (s *schedule) baseMayFail() bool {
 	return o == nil || s.stored.isLost() || s.strict && intent.Inputs.Template != s.templateHash || !s.isValid(o.template, o.tenants)
 }
 
+// reportsSource reports whether the current leader names one of these sources for new pods.
+func (w *world) reportsSource(sources ...fleetstatus.Source) bool {
+	return slices.Contains(sources, w.leases.report.Source) && w.leases.reporter == w.leases.leader
+}
+
 // reportsBlocked reports whether the current leader says that it has no usable output.
 func (w *world) reportsBlocked() bool {
-	r := w.leases.report
-	blocked := r.Source == fleetstatus.SourceCheckpoint || r.Source == fleetstatus.SourceLastOutput
-	return blocked && r.Rendering.Status == metav1.ConditionFalse && strings.HasPrefix(w.leases.election.Holder, r.Holder)
+	return w.reportsSource(fleetstatus.SourceCheckpoint, fleetstatus.SourceLastOutput) && w.leases.report.Rendering.Status == metav1.ConditionFalse
 }
 
 // actAsOperator does what the documents ask of people after faults that were not theirs. They edit a harmless input that
@@ -115,9 +120,14 @@ func (s *schedule) actAsOperator() {
 	if s.rejectionsEdited == maxRejectionsEdited {
 		return
 	}
-	if s.inputs.state != inputsHarmful && s.inputs.state != inputsUnloadable && s.newestIsRejected() {
+	isRejected := func(held fleetstatus.HeldChange) bool { return held.Reason == core.ReasonLoadFailed }
+	switch {
+	case s.inputs.state != inputsHarmful && s.inputs.state != inputsUnloadable && s.newestIsRejected():
 		s.rejectionsEdited++
 		s.editTemplate(s.inputs.state)
+	case s.rejectedValidTrial.Load() && slices.ContainsFunc(s.leases.report.Held, isRejected):
+		s.rejectedValidTrial.Store(false)
+		s.editTemplate(inputsGood) // A new template counts as an edit of every held change.
 	}
 }
 

@@ -78,6 +78,8 @@ type world struct {
 	serial, upgraded int
 	// quotaFull makes the API server refuse the Secrets that controllers create.
 	quotaFull atomic.Bool
+	// rejectedValidTrial means that an injected fault has made a pod reject a canary.
+	rejectedValidTrial atomic.Bool
 	// outputs is keyed by plan ID.
 	outputs map[string]*output
 	// checks counts the configuration checks since the last input change. lastActivity is the time
