@@ -29,10 +29,10 @@ func TestCost_Routes(t *testing.T) {
 		{"paths", "x.example/a x.example/b", "", 2},
 		{"an ordinary site", "shop.apps.example.org/ tls:shop-tls:shop.apps.example.org", "allowlist-source-range=10.0.0.0/8 & proxy-read-timeout=60", 1},
 		{"a long path", "x.example/" + strings.Repeat("a", 1024), "", 5},
-		{"a path that grows when it is escaped", "x.example/" + strings.Repeat("ü", 512), "", 13},
+		{"a path that grows when it is escaped", "x.example/" + strings.Repeat("ü", 512), "", 15},
 		{"TLS hosts without a rule", "*.x.example/ tls::" + numbered(99, "h%d.x.example", ","), "", 100},
 		{"Secrets", "x.example/ " + numbered(10, "tls:s%d", " "), "", 10},
-		{"a source list", "x.example/", "denylist-source-range=" + numbered(200, "10.0.0.%d", ","), 15},
+		{"a source list", "x.example/", "denylist-source-range=" + numbered(200, "10.0.0.%d", ","), 13},
 		{"annotations that reach no output", "x.example/", "example.org/note=" + strings.Repeat("a", 9000), 1},
 	} {
 		i := parseIngress(t, "1 a/a "+tc.words)
@@ -133,6 +133,7 @@ func TestAdmit_OneNamespaceCannotTakeTheRoomOfOthers(t *testing.T) {
 		{"many edits", many, "proxy-read-timeout=60", true},
 		{"an edit of another namespace", "2 shop/web shop.example/", "allowlist-source-range=10.0.0.0/8", false},
 		{"a challenge of the full namespace", "3 evil/first h0.example" + challenge, "", false},
+		{"an edit beside a challenge", "1 evil/i1 h1.example/ h1.example" + challenge, "x-forwarded-prefix=/" + strings.Repeat("p", 60), true},
 		{"many challenges", numbered(99, "3 evil/c%[1]d h0.example"+challenge+"%[1]d", ";"), "", true},
 		{"a challenge of another namespace", "4 shop/solver shop.example" + challenge, "", false},
 	} {

@@ -361,7 +361,7 @@ spec:
             "scheme" "req.hdr(X-Forwarded-Proto,1)" "method" "method,concat()" "origin" "req.fhdr(Origin)" -}}
         ;{{ $name }}=%%%[{{ $value }},bytes(0,239),length,hex,bytes(14)]%[{{ $value }},bytes(0,239),url_enc]
         {{- end }}' if {{ include "has" "header-variables" }}
-    # Snippets that set or hide headers. internal/ingress/headeredits.go describes the fields of the setting.
+    # Snippets that set or hide headers. internal/ingress/rows/traffic.go describes the fields of the setting.
     headers:
       template: |
         {{- /* Fill in each <header:variable>, drop those without a value, and end the list with zero bytes, which url_dec rejects. */}}

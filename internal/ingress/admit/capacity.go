@@ -25,8 +25,6 @@ const (
 	largeShare  = 0.05
 	// challengeMark is for ACME challenges. The first one of each namespace may use all the rest.
 	challengeMark = 0.985
-	// maxChallengeShare keeps a large edit from passing as a challenge.
-	maxChallengeShare = 0.002
 	// maxChallenges is how many challenges a namespace may have beyond its limit and its mark.
 	maxChallenges = 16
 )
@@ -168,13 +166,13 @@ func (l *Ledger) AdmitIngress(before, after *parse.Ingress, room Room) (err erro
 	l.replace(before, after)
 	growth := l.Plus(-1, size)
 	// lasting includes the Secrets, but not the challenges.
-	lasting := growth.Routes - (after.Cost.Routes - after.Cost.Lasting) + (earlier.Routes - earlier.Lasting)
+	lasting := growth.Plus(-1, after.Cost.Plus(-1, after.Cost.Lasting)).Plus(1, earlier.Plus(-1, earlier.Lasting))
 	switch {
-	case lasting > 0, growth.Routes > 0 && !l.isRenewal(after):
+	case lasting.Routes > 0, growth.Routes > 0 && !l.isRenewal(after):
 		err = l.checkGrowth(after.Object, after.Cost.Routes, room)
-	case shareOf(growth, room.StoredBytes) <= 0:
-	case len(after.Cost.Challenges) <= len(earlier.Challenges), shareOf(growth, DefaultStoredBytes) > maxChallengeShare*float64(len(after.Cost.Challenges)):
+	case shareOf(lasting, room.StoredBytes) > 0:
 		err = l.checkMark(after.Object, "edits", editMark, room)
+	case shareOf(growth, room.StoredBytes) <= 0:
 	case l.challenges[after.Namespace] > 1:
 		err = l.checkMark(after.Object, "further ACME challenges", challengeMark, room)
 	default:
@@ -192,7 +190,7 @@ func (l *Ledger) AdmitIngress(before, after *parse.Ingress, room Room) (err erro
 func (l *Ledger) AdmitServed(i *parse.Ingress, room Room) error {
 	l.replace(nil, i)
 	err := l.checkMark(i.Object, "served routes", 1, room)
-	if room.Routes > 0 && i.Cost.Lasting > room.Routes {
+	if room.Routes > 0 && i.Cost.Lasting.Routes > room.Routes {
 		err = l.checkGrowth(i.Object, i.Cost.Routes, room)
 	}
 	if err != nil {

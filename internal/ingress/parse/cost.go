@@ -20,9 +20,9 @@ type Cost struct {
 	Size
 	// Secrets are charged once for each namespace, whether or not they exist.
 	Secrets []SecretUse
-	// Challenges has the host of each path for an ACME challenge. Lasting is Routes without those paths.
+	// Challenges has the host of each path for an ACME challenge. Lasting is Size without those paths.
 	Challenges []string
-	Lasting    int
+	Lasting    Size
 }
 
 // Size is an amount of each thing that limits a fleet.
@@ -47,9 +47,9 @@ type SecretUse struct {
 }
 
 const (
-	// routeTextBytes and routeRowBytes are the amounts of distinct text and of map rows that count as one route.
-	routeTextBytes = 256
-	routeRowBytes  = 3 << 10
+	// These amounts count as one route, so that the default limit of a namespace is at most half of a fleet.
+	routeStoredBytes = 640
+	routePlanBytes   = 4 << 10
 	// fileBytes is the amount of Secret data that counts as a further route and file. An ordinary certificate is
 	// smaller, so its renewal is never growth.
 	fileBytes = 16 << 10
@@ -86,7 +86,7 @@ func (c *Claim) IsChallenge() bool { return challengePath.MatchString(c.Path.Dec
 func costOf(i *Ingress) Cost {
 	cost := Cost{Secrets: secretUses(i)}
 	cost.Size = sizeOf(i, i.Rules)
-	cost.Lasting = cost.Routes
+	cost.Lasting = cost.Size
 
 	// cert-manager either adds a challenge to an existing Ingress, or creates an Ingress that has nothing else.
 	var lasting []Rule
@@ -102,13 +102,13 @@ func costOf(i *Ingress) Cost {
 	if len(challenges) == 0 {
 		return cost
 	}
-	routes := 0
+	var rest Size
 	if len(lasting)+len(i.TLS)+len(cost.Secrets) > 0 {
-		routes = sizeOf(i, lasting).Routes
+		rest = sizeOf(i, lasting)
 	}
-	if cost.Routes-routes <= maxChallengeRoutes*len(challenges) {
+	if cost.Routes-rest.Routes <= maxChallengeRoutes*len(challenges) {
 		cost.Challenges = challenges
-		cost.Lasting = routes
+		cost.Lasting = rest
 	}
 
 	return cost
@@ -134,19 +134,19 @@ func secretUses(i *Ingress) []SecretUse {
 // meter adds up the size of one Ingress.
 type meter struct {
 	Size
-	// items counts paths, and hosts without a path. textBytes counts distinct text, and rowBytes all text of map rows.
-	items, textBytes, rowBytes int
+	// items counts paths, and hosts without a path.
+	items int
 	// valueBytes bounds the value of a route's row, without the name of its Service.
 	valueBytes int
 }
 
 func (m *meter) addRows(count, bytes int) {
 	m.Size = m.Plus(count, rowSize)
-	m.rowBytes += count * bytes
+	m.PlanBytes += count * bytes
 }
 
 func sizeOf(i *Ingress, rules []Rule) Size {
-	m := meter{textBytes: len(i.Name)}
+	m := meter{Size: Size{StoredBytes: len(i.Name)}}
 	m.addAnnotations(i)
 	hosts := sets.New[string]()
 	backends := sets.New[networkingv1.IngressServiceBackend]()
@@ -167,7 +167,7 @@ func sizeOf(i *Ingress, rules []Rule) Size {
 
 	for b := range backends {
 		m.Size = m.Plus(1, backendSize)
-		m.textBytes += 2 * (len(b.Name) + len(b.Port.Name))
+		m.StoredBytes += 2 * (len(b.Name) + len(b.Port.Name))
 		m.PlanBytes += 4 * (len(i.Namespace) + len(b.Name) + len(b.Port.Name))
 	}
 
@@ -178,7 +178,7 @@ func sizeOf(i *Ingress, rules []Rule) Size {
 		for _, host := range entry.Hosts {
 			if !hosts.Has(host) {
 				m.items++
-				m.textBytes += 2 * len(host)
+				m.StoredBytes += 2 * len(host)
 				m.addRows(1, len(host))
 			}
 
@@ -187,15 +187,17 @@ func sizeOf(i *Ingress, rules []Rule) Size {
 	}
 
 	annotated, tls := SecretNames(i.Source)
-	m.Routes = max(1, m.items, sets.New(annotated...).Insert(tls...).Len(), (m.textBytes+routeTextBytes-1)/routeTextBytes, (m.rowBytes+routeRowBytes-1)/routeRowBytes)
-	m.StoredBytes += m.textBytes
-	m.PlanBytes += m.rowBytes
+	total := m.Size
+	for _, use := range secretUses(i) {
+		total = total.Plus(1, use.Size(0))
+	}
+	m.Routes = max(m.items, sets.New(annotated...).Insert(tls...).Len(), 1+total.StoredBytes/routeStoredBytes, 1+total.PlanBytes/routePlanBytes)
 	return m.Size
 }
 
 func (m *meter) addAnnotations(i *Ingress) {
 	// These bound the fixed text in a route's row, the flags of one annotation, and the bits of a network.
-	const fixedBytes, flagBytes, networkBytes = 60, 30, 150
+	const fixedBytes, flagBytes, networkBytes = 60, 24, 100
 	// A byte can be escaped twice on its way into a plan.
 	const escapedBytes = 7
 	id := len(i.Namespace) + len(i.Name)
@@ -203,10 +205,13 @@ func (m *meter) addAnnotations(i *Ingress) {
 	for key, value := range i.Source.Annotations {
 		if group := annotationsByKey[key]; group != nil && group.support == implemented {
 			words := len(splitList(value))
-			m.textBytes += len(value) + words*wordBytes
-			m.StoredBytes += flagBytes + len(urlpath.Escape(value))
+			m.StoredBytes += len(value) + len(urlpath.Escape(value)) + words*wordBytes
 			m.PlanBytes += escapedBytes * len(value)
-			m.addRows(words, id+networkBytes)
+			m.addRows(words, id+fixedBytes)
+			if group.restrictsAccess {
+				m.StoredBytes += flagBytes // digests in the keys
+				m.PlanBytes += words * networkBytes
+			}
 			m.valueBytes += flagBytes
 		}
 
@@ -216,11 +221,11 @@ func (m *meter) addAnnotations(i *Ingress) {
 
 // addHost counts the host map, a path map and the TLS map, which a wildcard of another Ingress can put the host into.
 func (m *meter) addHost(i *Ingress, host string) {
-	m.textBytes += 3 * len(host)
+	m.StoredBytes += 3 * len(host)
 	m.addRows(2, len(host)+len(" no_route"))
 	if i.RedirectsWWW {
 		m.items++
-		m.textBytes += 2 * len(host)
+		m.StoredBytes += 2 * len(host)
 		m.addRows(2, len(host)+m.valueBytes)
 	}
 
@@ -252,15 +257,14 @@ func (m *meter) addClaim(c *Claim, protected bool) {
 		rows += 1 + max(len(c.Targets), len(urlpath.Respellings(c.Path.Value)))
 	}
 	service := ptr.Deref(c.To, networkingv1.IngressServiceBackend{}).Name
-	m.textBytes += text
-	m.StoredBytes += text + len(pattern)/2
+	m.StoredBytes += 2*text + len(pattern)/2
 	m.addRows(rows, len(c.Host)+len(pattern)+strings.Count(pattern, `\`)+m.valueBytes+2*len(service))
 
 	// A setting for one path has a digest as its key.
 	const digestRows, escapedBytes, nameBytes = 5, 6, 253
 	if r := c.Traffic.Rewrite; r != nil {
 		all := r.Path + r.Query + r.Query + r.ForwardedPrefix
-		m.rowBytes += len(all) + escapedBytes*(2*strings.Count(all, "&")+strings.Count(all, "+")+strings.Count(all, "$"))
+		m.PlanBytes += len(all) + escapedBytes*(2*strings.Count(all, "&")+strings.Count(all, "+")+strings.Count(all, "$"))
 	}
 
 	if a := c.Traffic.Affinity; a != nil {

@@ -104,6 +104,9 @@ func (c closer) protectPath(s *site, claim *parse.Claim) {
 		// The expression is not served, so close everything that it could match.
 		path = model.Prefix(path.Value)
 		c.addShadow(s, path.Value, len(claim.Path.Declared))
+		for _, prefix := range claim.Targets {
+			c.addTarget(s, claim, prefix)
+		}
 		c.problems.Report(claim.From, model.ReasonPathUnsupported, "host %s: requests that could match the protected path %s get 403", s.Host, model.Quote(claim.Path.Declared))
 	} else if claim.Loose {
 		c.closePath(s, claim.From, model.Prefix(strings.TrimSuffix(path.Value, "/")))
@@ -165,7 +168,8 @@ func (c closer) spend(s *site, path model.Path, bytes int) bool {
 	return true
 }
 
-// overflow protects a path without a new row: the namespace's routes that could get its requests will be closed.
+// overflow protects a path without a new row: the namespace's routes that could get its requests, or that rewrite
+// requests, will be closed.
 func (c closer) overflow(s *site, path model.Path) {
 	if !c.isPending {
 		return // the host belongs to another namespace
@@ -185,8 +189,7 @@ func (c closer) addTarget(s *site, claim *parse.Claim, prefix string) {
 	if _, known := s.targets[key]; known || prefix == "/" || !s.rewritten[key.service] {
 		return
 	}
-	// Any rewrite could lead to the target, so "/" is what overflows.
-	if c.spend(s, model.Prefix("/"), len(key.service.Name)+2*len(key.prefix)) {
+	if c.spend(s, claim.Path, len(key.service.Name)+2*len(key.prefix)) {
 		s.targets[key] = c.revision.Object
 	}
 }
@@ -216,7 +219,7 @@ func (p *protector) closeIfShadowed(s *site, r *model.Route) {
 	if r.IsClosed() || urlpath.InACME(path) {
 		return
 	}
-	if start, ok := s.overflow[r.From.Namespace]; ok && overlap(start, strings.TrimSuffix(r.Path.Start(), "/")) {
+	if start, ok := s.overflow[r.From.Namespace]; ok && (r.Traffic.Rewrite != nil || overlap(start, strings.TrimSuffix(r.Path.Start(), "/"))) {
 		p.problems.Report(r.From, model.ReasonAccessRuleRejected, "host %s: requests get 403, because the Ingresses of this namespace that are not served "+
 			"have too many protected paths to close each one; correct or delete those Ingresses", s.Host)
 		closeRoute(r)

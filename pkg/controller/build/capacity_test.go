@@ -123,7 +123,6 @@ func (f *filler) fill(next func(n int) application) (*Output, Usage) {
 		kind.Held = nil
 	}
 	f.attempt.Objects["ingresses"] = kind
-	f.builder.Limit = publish.MaxCheckpointBytes //DBG
 	result := f.builder.Render(f.Context(), f.renderer, f.attempt)
 	if result.Failure != nil {
 		f.Fatalf("the admitted Ingresses fail: %s", result.Failure.Message)
@@ -197,10 +196,6 @@ func FuzzCapacity(f *testing.F) {
 	for _, seed := range []uint64{1, 2, 4, 7, 12, 23, 26, 28, 30, 36, 39, 43, 46, 50, 55, 56} {
 		f.Add(seed)
 	}
-	bf := newFiller(f, 1<<20)
-	bf.add(ordinaryApplications("a", 1, false)(0))
-	base, _ := bf.builder.StoredSize(bf.builder.Render(f.Context(), bf.renderer, bf.attempt).Output.Prepared.Output, 0)
-	fmt.Println("CAL base", base) //DBG
 	f.Fuzz(func(t *testing.T, seed uint64) {
 		limit := 128 << 10
 		if *fullFleet {
@@ -211,12 +206,31 @@ func FuzzCapacity(f *testing.F) {
 		if usage.Measured > counted.Share(limit) {
 			t.Errorf("the output takes %.2f of the fleet, but %.2f was counted", usage.Measured, counted.Share(limit))
 		}
+		for namespace, size := range counted.Namespaces {
+			// The name of a namespace is counted only once, as less than 300 bytes.
+			if thousand := 1000 * (size.StoredBytes - 300) / size.Routes; thousand > publish.MaxCheckpointBytes/2 {
+				t.Fatalf("1,000 routes like those of namespace %s count as %d bytes, which is more than half of a fleet", namespace, thousand)
+			}
+		}
 		// A small fleet does not reach the other limits, so compare the counts. The library itself needs the constants.
 		o := output.Prepared.Output
 		if !*fullFleet && (len(o.PlanJSON) > counted.PlanBytes+8<<10 || len(o.Plan.Files) > counted.Files+32) {
 			t.Errorf("the plan has %d bytes and %d files, but the count is %+v", len(o.PlanJSON), len(o.Plan.Files), counted.Size)
 		}
 	})
+}
+
+func TestRender_OnlyANewLeaderTakesAnIngressAsServed(t *testing.T) {
+	f := newFiller(t, 64<<10)
+	output, _ := f.fill(ordinaryApplications("app-", 1, false))
+	f.builder.Limit -= 2 << 10
+	f.attempt.Served.Table = output.Table
+	for _, intended := range []*Output{nil, output} {
+		f.attempt.Intended = intended
+		if failure := f.builder.Render(t.Context(), f.renderer, f.attempt).Failure; (failure == nil) != (intended == nil) {
+			t.Errorf("new leader = %t: failure = %v", intended == nil, failure)
+		}
+	}
 }
 
 // ordinaryApplications have their own host and Service. Ten share a namespace.
@@ -255,6 +269,11 @@ func TestCapacity_HoldsThreeThousandTLSApplications(t *testing.T) {
 func BenchmarkCapacity(b *testing.B) {
 	for name, next := range map[string]func(int) application{
 		"TLS": ordinaryApplications("app-", 1, true), "LongNames": ordinaryApplications("customer-portal-frontend-", 1, true),
+		"Annotated": func(n int) application {
+			a := ordinaryApplications("app-", 1, true)(n)
+			a.annotations = map[string]string{"allowlist-source-range": "10.0.0.0/8", "proxy-body-size": "8m", "proxy-read-timeout": "120", "ssl-redirect": "true"}
+			return a
+		},
 		"Plain": ordinaryApplications("app-", 1, false), "TenPaths": ordinaryApplications("app-", 10, false),
 	} {
 		b.Run(name, func(b *testing.B) {

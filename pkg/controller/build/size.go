@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routing"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -18,7 +19,12 @@ import (
 
 // renderWithinCapacity returns an output that can be stored, or a failure.
 func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Renderer, attempt Attempt) Result {
-	if refused := renderer.Admit(attempt.Objects, attempt.Changes, attempt.servedTable(), b.Limit); len(refused) > 0 {
+	// Once the term has an output, an Ingress without an earlier revision is new, even if it replaces one of the same name.
+	var unaccounted *routing.Table
+	if attempt.Intended == nil {
+		unaccounted = attempt.servedTable()
+	}
+	if refused := renderer.Admit(attempt.Objects, attempt.Changes, unaccounted, b.Limit); len(refused) > 0 {
 		if attempt.Served == nil {
 			return Result{NeedsServed: true} // to tell growth from routes that are being served
 		}
@@ -49,10 +55,11 @@ func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Rend
 
 // noRoom returns one failure for all refused objects.
 func noRoom(refused map[render.ObjectKey]string) *Failure {
+	const reason = string(model.ReasonCapacityExceeded)
 	keys := slices.SortedFunc(maps.Keys(refused), render.ObjectKey.Compare)
-	failure := &Failure{Reason: ReasonCapacityExceeded, Message: refused[keys[0]], Suspects: keys, NoRoom: map[render.ObjectKey]*Failure{}}
+	failure := &Failure{Reason: reason, Message: refused[keys[0]], Suspects: keys, NoRoom: map[render.ObjectKey]*Failure{}}
 	for key, message := range refused {
-		failure.NoRoom[key] = &Failure{Reason: ReasonCapacityExceeded, Message: message}
+		failure.NoRoom[key] = &Failure{Reason: reason, Message: message}
 	}
 	return failure
 }

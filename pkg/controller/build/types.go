@@ -10,7 +10,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routing"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -25,9 +24,6 @@ const (
 	// `haproxy -c` times out. The change is retried.
 	ReasonCheckUnfinished = "CheckUnfinished"
 )
-
-// ReasonCapacityExceeded is the reason of a valid object for which there is no room.
-const ReasonCapacityExceeded = string(model.ReasonCapacityExceeded)
 
 // Outcome is the result of a step that judges an output.
 type Outcome int

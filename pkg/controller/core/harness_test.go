@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routing"
@@ -422,7 +423,7 @@ func (h *harness) build(attempt build.Attempt) (modelOutput, build.Result) {
 
 // checkRoom refuses the last new objects that exceed h.room.
 func (h *harness) checkRoom(attempt build.Attempt, objects int) *build.Failure {
-	failure := &build.Failure{Reason: build.ReasonCapacityExceeded, Message: "no room", NoRoom: map[Key]*build.Failure{}}
+	failure := &build.Failure{Reason: string(model.ReasonCapacityExceeded), Message: "no room", NoRoom: map[Key]*build.Failure{}}
 	for _, c := range slices.Backward(attempt.Changes) {
 		if h.room > 0 && c.Old == nil && objects-len(failure.NoRoom) > h.room {
 			failure.NoRoom[c.Key] = &build.Failure{Reason: failure.Reason, Message: failure.Message}

@@ -7,7 +7,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 )
 
 // batchKind says what follows if a batch fails.
@@ -122,7 +122,7 @@ func (m *Machine) sortChanges() (main []Key) {
 	byNamespace := map[string][]Key{}
 	var noRoom []Key
 	for _, key := range m.keysWhere(func(c *change) bool { return !queued.Has(c.Key) }) {
-		if m.changes[key].hold.hasReason(build.ReasonCapacityExceeded) {
+		if m.changes[key].hold.hasReason(string(model.ReasonCapacityExceeded)) {
 			noRoom = append(noRoom, key)
 		} else {
 			byNamespace[key.Namespace] = append(byNamespace[key.Namespace], key)
@@ -173,7 +173,9 @@ func (m *Machine) queueTemplate() {
 	case newest.Template == m.base.Template, !newest.loaded(), m.intended() == nil, m.canaryFailure() != nil:
 	case slices.ContainsFunc(m.queue, batch.hasTemplate):
 	case m.template == nil, m.hasReached(m.template.dueAt()):
-		held := m.keysWhere(func(c *change) bool { return c.hold.isCheap() && !c.hold.hasReason(build.ReasonCapacityExceeded) })
+		held := m.keysWhere(func(c *change) bool {
+			return c.hold.isCheap() && !c.hold.hasReason(string(model.ReasonCapacityExceeded))
+		})
 		m.queue = append(m.queue, batch{template: newest.Template, keys: held})
 	}
 }

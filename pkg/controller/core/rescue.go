@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
@@ -203,7 +204,7 @@ func (m *Machine) maxExtent(f *flight) extent {
 	case m.changesKnownTemplate(f) && m.base.Objects != nil:
 		return onlyChange // a typo must not remove every route
 	}
-	invalid, _ := partition(f.gatedKeys(), func(key Key) bool { return f.omitted[key].failure.Reason == build.ReasonCapacityExceeded })
+	invalid, _ := partition(f.gatedKeys(), func(key Key) bool { return f.omitted[key].failure.Reason == string(model.ReasonCapacityExceeded) })
 	if len(invalid) >= maxGated {
 		return excused
 	}
