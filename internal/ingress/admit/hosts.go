@@ -73,8 +73,8 @@ func (h *Hosts) claim(i *Ingress, revision *parse.Ingress) {
 		if rule.Host == "" || rule.Host == model.AnyHost {
 			continue
 		}
-		if isPending && i.Served && h.OwnerOf(rule.Host) == i.Namespace && !revision.Protects() {
-			continue // the namespace's wildcard may keep serving the host
+		if isPending && i.Served && h.OwnerOf(rule.Host) != "" && !(revision.Protects() && h.MayUse(i.Namespace, rule.Host)) {
+			continue // a wildcard keeps serving the host
 		}
 
 		if h.oldest[rule.Host] == nil {
