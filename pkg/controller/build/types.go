@@ -69,14 +69,12 @@ type Attempt struct {
 	// Template is the hash of the template revision to render.
 	Template string
 	Objects  render.Snapshot
-	// Changes are the changes that the attempt tries. They exclude those that an earlier step of a
-	// search has accepted.
+	// Changes are the differences from the base. If the base is lost, they include objects that are being served.
 	Changes []render.Change
-	// Searching means that the attempt is a step of a search. Its check has a lower priority.
+	// Searching means that the attempt has several changes, and is split if it fails. Its check has a lower priority.
 	Searching bool
 
-	// Intended is the output that the fleet should run now. It is nil until the term has one. A
-	// change without an old revision may then be an update of an object that is being served.
+	// Intended is the output that the fleet should run now. It is nil until the term has one.
 	Intended *Output
 	// Served describes what the fleet serves. It is nil if that has not been read yet.
 	Served *Served
