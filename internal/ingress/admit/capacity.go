@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 )
 
+
 // DefaultStoredBytes is the size limit of a checkpoint, for callers that cannot ask package publish.
 const DefaultStoredBytes = 1_286_480
 
@@ -109,7 +110,7 @@ func (l *Ledger) replace(before, after *parse.Ingress) {
 func (l *Ledger) count(i *parse.Ingress, sign int) {
 	if len(l.ingresses[i.Namespace]) == 0 {
 		// The name is stored in the plan, in the configuration and in the list of files. Its repetitions compress.
-		l.charge(i.Namespace, sign, parse.Size{StoredBytes: 24 + 4*len(i.Namespace)})
+		l.charge(i.Namespace, sign, parse.Size{StoredBytes: 44 + 4*len(i.Namespace)})
 	}
 	l.charge(i.Namespace, sign, i.Cost.Size)
 	l.challenges[i.Namespace] += sign * len(i.Cost.Challenges)

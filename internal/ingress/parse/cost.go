@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
+
 // Cost is the most that an Ingress can add to an output. It does not depend on whether the Ingress is served now,
 // because a deletion elsewhere can activate it at any time.
 type Cost struct {
@@ -62,8 +63,8 @@ const (
 // These are the sizes of the parts of an output, without names. FuzzCapacity in package build checks them.
 var (
 	rowSize     = Size{StoredBytes: 6, PlanBytes: 24}
-	backendSize = Size{StoredBytes: 75, PlanBytes: 800}
-	fileSize    = Size{StoredBytes: 115, PlanBytes: 330, Files: 1}
+	backendSize = Size{StoredBytes: 67, PlanBytes: 800}
+	fileSize    = Size{StoredBytes: 107, PlanBytes: 330, Files: 1}
 	// copySize is a certificate for a client CA. Any Secret can provide it, so this includes the longest name.
 	copySize = Size{StoredBytes: 600, PlanBytes: 400, Files: 1}
 )
@@ -71,7 +72,7 @@ var (
 // Size returns the size of the file if the Secret has so many bytes of data.
 func (u SecretUse) Size(bytes int) Size {
 	// A checkpoint lists the names of its files without compression.
-	size := fileSize.Plus(1, Size{Routes: bytes / fileBytes, Files: bytes / fileBytes, StoredBytes: 3*len(u.Namespace) + 4*len(u.Name)})
+	size := fileSize.Plus(1, Size{Routes: bytes / fileBytes, Files: bytes / fileBytes, StoredBytes: 3*len(u.Namespace) + 5*len(u.Name)})
 	if u.Form != "" {
 		size.StoredBytes += 4 * 33 // the ID of a CA
 	}
@@ -167,7 +168,7 @@ func sizeOf(i *Ingress, rules []Rule) Size {
 
 	for b := range backends {
 		m.Size = m.Plus(1, backendSize)
-		m.StoredBytes += 2 * (len(b.Name) + len(b.Port.Name))
+		m.StoredBytes += 3 * (len(b.Name) + len(b.Port.Name))
 		m.PlanBytes += 4 * (len(i.Namespace) + len(b.Name) + len(b.Port.Name))
 	}
 

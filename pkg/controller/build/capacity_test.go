@@ -187,13 +187,16 @@ func hostileApplications(seed uint64) func(int) application {
 			a.annotations = map[string]string{"from-to-www-redirect": "true", "app-root": "/" + text(mixed+`|"<>\`, length)}
 		}
 		a.paths = list(oneOf(1, 5), func() string { return "/" + text(alphabet, length) + suffix })
+		if oneOf(0, 0, 1) == 1 {
+			a.namespace = "a"
+		}
 		return a
 	}
 }
 
 // FuzzCapacity checks that whatever the count admits fits into a checkpoint and into the agent's limits.
 func FuzzCapacity(f *testing.F) {
-	for _, seed := range []uint64{1, 2, 4, 7, 12, 23, 26, 28, 30, 36, 39, 43, 46, 50, 55, 56} {
+	for _, seed := range []uint64{1, 2, 4, 7, 12, 23, 26, 28, 30, 36, 39, 43, 46, 50, 55, 56, 170, 187} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, seed uint64) {

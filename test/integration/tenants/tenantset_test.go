@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/yaml"
 
@@ -138,7 +139,19 @@ func (s *tenantSet) takenFromWildcard() (hosts []string) {
 	if s.victim.pinned {
 		return nil
 	}
-	for _, i := range slices.Concat(s.output.Served, s.output.Unserved) {
+	claimants := slices.Concat(s.output.Served, s.output.Unserved)
+	// A new Ingress reserves its hosts while it is pending, but an edit takes none from the wildcard.
+	kind := s.inputs[resources["Ingress"]]
+	for _, o := range slices.Concat(kind.Waiting, kind.Held) {
+		i := must(render.ToTyped(o)).(*networkingv1.Ingress)
+		isEdit := slices.ContainsFunc(s.output.Served, func(other *networkingv1.Ingress) bool {
+			return parse.ObjectOf(other) == parse.ObjectOf(i) && !parse.NewIngress(other, &parse.Options{}).Canary
+		})
+		if !isEdit {
+			claimants = append(claimants, i)
+		}
+	}
+	for _, i := range claimants {
 		for _, r := range i.Spec.Rules {
 			if host := parse.RuleHost(r.Host); strings.HasSuffix(host, ".apps.victim.example") {
 				hosts = append(hosts, host)
