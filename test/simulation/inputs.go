@@ -161,8 +161,8 @@ func (i inputs) spec(p profile, strict bool) v1alpha1.HAProxyTemplateConfigSpec 
 	case i.state == inputsBroken:
 		delete(spec.Maps, routesMap)
 		delete(spec.Files, certificateList)
-		// This revision has no watchedResources. The controller must keep the watches that the last
-		// known good template needs.
+		// This revision has no watchedResources. The controller must keep the watches that the
+		// proven template needs.
 		spec.HAProxyConfig = template(`{{ if }}`)
 		spec.WatchedResources = nil
 	}

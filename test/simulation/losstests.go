@@ -32,8 +32,8 @@ func (s *schedule) testWrongClass() bool {
 	return s.rest()
 }
 
-// loseLeases deletes both Leases while no controller runs. The next leader does not know the last
-// known good inputs.
+// loseLeases deletes both Leases while no controller runs. The next leader does not know the
+// proven inputs.
 func (s *schedule) loseLeases() {
 	s.note("both Leases are lost")
 	s.restartControllers(func() { s.must(errors.Join(s.deleteLease(electionName), s.deleteLease(retainedName))) })

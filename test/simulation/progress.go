@@ -95,7 +95,13 @@ func (s *schedule) mayBeBlocked() bool {
 func (s *schedule) baseMayFail() bool {
 	intent := s.leases.intent()
 	o := s.output(intent.PlanID)
-	return o == nil || s.stored.isLost() || s.strict && intent.Inputs.Template != s.templateHash || !s.isValid(o.template, o.tenants)
+	switch {
+	case o == nil, s.stored.isLost(), s.strict && intent.Inputs.Template != s.templateHash:
+		return true
+	case o.contains(routeKeyed) && slices.ContainsFunc(s.objects[secretKey], isDeletion):
+		return true // The base lacks a deleted Secret even if another one has its name.
+	}
+	return !s.isValid(o.template, o.tenants)
 }
 
 // reportsSource reports whether the current leader names one of these sources for new pods.

@@ -1,6 +1,7 @@
 // Command mutants runs mutation tests against the simulation. Each mutant disables one safety
-// check in the controllers. The command runs schedules until the simulation reports a violation,
-// and fails if a mutant is never detected.
+// check in the controllers. The command runs the test that the table names for it, or random
+// schedules until the first violation, and fails if a mutant is not detected. -run selects mutants
+// by name.
 //
 // The production code contains no switches for this. Mutants are text replacements in source
 // files, and "go test -overlay" compiles all of them into one simulation binary. An environment
