@@ -37,9 +37,11 @@ func TestPairs(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if settings, _ := result.Map("settings"); settings != "" {
-				settings = regexp.MustCompile(`client-cert \w+`).ReplaceAllString(settings, "client-cert CA")
-				got = append(got, "settings.map: |\n  "+strings.ReplaceAll(settings, "\n", "\n  ")+"\n"...)
+			for _, name := range []string{"string-prefix", "settings"} {
+				if rows, _ := result.Map(name); rows != "" {
+					rows = regexp.MustCompile(`client-cert \w+`).ReplaceAllString(rows, "client-cert CA")
+					got = append(got, name+".map: |\n  "+strings.ReplaceAll(rows, "\n", "\n  ")+"\n"...)
+				}
 			}
 
 			// The last two start a PEM block and a secret file in base64.

@@ -12,7 +12,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 )
 
-
 // DefaultStoredBytes is the size limit of a checkpoint, for callers that cannot ask package publish.
 const DefaultStoredBytes = 1_286_480
 

@@ -14,7 +14,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
-
 // Cost is the most that an Ingress can add to an output. It does not depend on whether the Ingress is served now,
 // because a deletion elsewhere can activate it at any time.
 type Cost struct {

@@ -95,6 +95,11 @@ Sites:
     - Kind: Secret
       Name: s
       Namespace: a
+string-prefix.map: |
+  x.example/ a_web_80.features|a|a|web|a/a/bf9421b1|,auth,auth-url,client,||0
+  x.example/.well-known/acme-challenge/ a_web_80.features|a|a|web|a/a/bf9421b1|,auth,auth-url,client,||0
+  x.example/oauth2/ a_login_80|a|login|login
+  y.example/ a_web_80.features|a|b|web|a/b/b27b1c0e|,auth,auth-basic,client-cert,||0
 settings.map: |
   a/a/bf9421b1|auth {"namespace":"a","external":{"targets":{"":{"backend":"a_login_80"}},"host":"$host","path":"/oauth2/auth"}}
   a/b/b27b1c0e|auth {"namespace":"a","basic":{"file":"secrets/a_s.htpasswd"}}

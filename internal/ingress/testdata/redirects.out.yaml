@@ -67,5 +67,9 @@ Sites:
     Path:
       Kind: Segments
       Value: /
+string-prefix.map: |
+  x.example/ a_redirect|a|a||a/a|,redirect,
+  y.example/ a_redirect|a|a||a/a|,redirect,
+  www.x.example/ b_web_80|b|b|web
 settings.map: |
   a/a|redirect 301|https://z.example||||+

@@ -44,5 +44,7 @@ Sites:
       Rewrite:
         FixedBytes: 1
         Path: /$2
+string-prefix.map: |
+  x.example/app/admin/ a_web_80.features|a|admin|web|a/admin/1bf06f7e|,allowlist,client,||0
 settings.map: |
   x.example|regex 6

@@ -16,5 +16,7 @@ Sites:
     Traffic:
       ReadTimeout: 5000000000
       SendTimeout: 120000000000
+string-prefix.map: |
+  x.example/ a_web_80.features|a|a|web|a/a|,timeout,client-timeout,
 settings.map: |
   a/a|timeout 120000

@@ -31,6 +31,8 @@ Sites:
           Variable: host
       Host: web:80
       MaxBodyBytes: 1048576
+string-prefix.map: |
+  x.example/shop/ a_web_80.affinity|a|a|web|a/a|,body-size,vhost,headers,header-variables,cors,affinity,|a/a/0eed88edd360e349
 settings.map: |
   a/a|body-size 1048576
   a/a/0eed88edd360e349|vhost web:80

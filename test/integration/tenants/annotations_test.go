@@ -1,10 +1,11 @@
 package tenants
 
 import (
+	"maps"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
-	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 )
@@ -13,6 +14,11 @@ const nginxPrefix = "nginx.ingress.kubernetes.io/"
 
 // injected is part of each malicious annotation value. It must never appear in the configuration.
 const injected = "injected"
+
+type annotationChoice struct {
+	key    string
+	values []string
+}
 
 var (
 	sourceLists = []string{
@@ -44,10 +50,7 @@ var (
 	}
 
 	// annotationValues has plausible values for each key.
-	annotationValues = []struct {
-		key    string
-		values []string
-	}{
+	annotationValues = []annotationChoice{
 		{nginxPrefix + "allowlist-source-range", sourceLists},
 		{nginxPrefix + "whitelist-source-range", sourceLists},
 		{nginxPrefix + "denylist-source-range", sourceLists},
@@ -126,7 +129,7 @@ var (
 func (h hostile) annotations(limit int) map[string]string {
 	out := map[string]string{}
 	for range h.IntN(limit + 1) {
-		choice := annotationValues[h.IntN(len(annotationValues))]
+		choice := annotationChoices[h.IntN(len(annotationChoices))]
 		value := h.oneOf(choice.values)
 		if h.IntN(6) == 0 {
 			// In these patterns, @ is a placeholder for the value.
@@ -148,8 +151,11 @@ func (h hostile) annotations(limit int) map[string]string {
 	return out
 }
 
-// The reference is generated from the table of annotations.
-func TestHostile_GeneratesEveryImplementedAnnotation(t *testing.T) {
+var annotationChoices = slices.Concat(annotationValues, unlistedAnnotations())
+
+// unlistedAnnotations gives values of all kinds to each implemented annotation that annotationValues lacks. It reads the
+// reference, which is generated from the table of annotations.
+func unlistedAnnotations() (choices []annotationChoice) {
 	_, section, _ := strings.Cut(string(must(os.ReadFile("../../../docs/reference/annotations.md"))), "\n## Implemented\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	implemented := map[string]bool{}
@@ -159,12 +165,13 @@ func TestHostile_GeneratesEveryImplementedAnnotation(t *testing.T) {
 		}
 	}
 	if !implemented[nginxPrefix+"whitelist-source-range"] {
-		t.Fatal("cannot read the implemented annotations from the reference")
+		panic("cannot read the implemented annotations from the reference")
 	}
 	for _, choice := range annotationValues {
 		delete(implemented, choice.key)
 	}
-	for key := range implemented {
-		t.Errorf("annotationValues lacks %s", key)
+	for _, key := range slices.Sorted(maps.Keys(implemented)) {
+		choices = append(choices, annotationChoice{key, slices.Concat(booleans, numbers, timeouts, urls, headers, secrets)})
 	}
+	return choices
 }

@@ -5,12 +5,50 @@ import (
 	"slices"
 
 	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 )
+
+// This file lists the simple annotations that do not affect access. Each key is in one table: implemented, ignorable or noticeable.
 
 const corsOptions = "cors-allow-origin cors-allow-methods cors-allow-headers cors-allow-credentials cors-expose-headers cors-max-age"
 
 // AnnotationBufferSize is the annotation with which ingress-nginx accepts larger response headers.
 const AnnotationBufferSize = ingressNginx + "proxy-buffer-size"
+
+// trafficAnnotations each set one field of model.Traffic for all routes of an Ingress.
+var trafficAnnotations = []annotation[model.Traffic]{
+	{
+		keys: keys(ingressNginx, "proxy-read-timeout"), parse: parseReadTimeout,
+		description: "How long a pod may stay silent, in seconds or as a duration such as `5m`. Values above 24 hours count as 24 hours. Values above one hour also apply to WebSockets.",
+	},
+	{
+		keys: keys(ingressNginx, "proxy-send-timeout"), parse: parseSendTimeout,
+		description: "HAProxy has one timeout for both directions. It is the longer of this value and the read timeout, which defaults to 60 seconds.",
+	},
+	{
+		keys: keys(ingressNginx, "backend-protocol"), parse: parseProtocol,
+		description: "`HTTP`, `HTTPS`, `GRPC` or `GRPCS`. It overrides the `appProtocol` of the Service. The certificates of pods are not verified.",
+	},
+	{
+		keys: keys(ingressNginx, "service-upstream"),
+		description: "`true` sends requests to the cluster IP, if the namespace is in [`serviceUpstreamNamespaces`](templating.md#ingress-settings) and the Service has a selector. " +
+			"Otherwise, and while the Service has an endpoint with a forbidden address, they go to the pods.",
+		parse: func(s *model.Traffic, value string) (err error) {
+			s.ClusterIP, err = parseBool(value)
+			return err
+		},
+	},
+	{
+		keys: keys(ingressNginx, "upstream-vhost"), parse: parseUpstreamVhost,
+		description: "The `Host` header for the pods. It may contain `$service_name`, `$service_port`, `$namespace` and `$ingress_name`. `$host` and `$http_host` alone change nothing.",
+	},
+	{
+		keys: keys(ingressNginx, "upstream-hash-by"), parse: parseUpstreamHash,
+		description: "Requests with equal values of these variables reach the same pod, through any proxy: `$request_uri`, `$uri`, `$args`, `$host`, `$remote_addr`, " +
+			"their aliases, and one each of `$http_NAME`, `$cookie_NAME` and `$arg_NAME`. `affinity` takes precedence.",
+	},
+}
 
 // ignorableAnnotations are the rows of annotationTable whose absence no application notices.
 var ignorableAnnotations = []annotationGroup{
