@@ -104,10 +104,13 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	return refused
 }
 
+// secretSizes returns the sizes in bytes of the Secrets that are large enough to be charged for their size.
 func secretSizes(all []*secrets.Secret) map[model.Object]int {
-	sizes := make(map[model.Object]int, len(all))
+	sizes := map[model.Object]int{}
 	for _, s := range all {
-		sizes[s.Object] = s.Bytes
+		if s.Bytes >= parse.FileBytes {
+			sizes[s.Object] = s.Bytes
+		}
 	}
 	return sizes
 }

@@ -154,7 +154,7 @@ func TestAdmit_ServedIngressesGoFirst(t *testing.T) {
 	}
 }
 
-// BenchmarkDecide reports the CPU time of a decision about 3,000 TLS applications that have been parsed before.
+// BenchmarkDecide reports the CPU time of the count and of the decision for 3,000 TLS applications that have been parsed before.
 func BenchmarkDecide(b *testing.B) {
 	in := inputOf(b, numbered(3000, "1 team-%[1]d/app app-%[1]d.example/ tls:s", ";"))
 	in.Services = slices.DeleteFunc(in.Services, func(s *corev1.Service) bool { return s.Name != "web" })
@@ -172,9 +172,17 @@ func BenchmarkDecide(b *testing.B) {
 		return usage.Utime.Nano() + usage.Stime.Nano()
 	}
 
-	start := cpu()
-	for b.Loop() {
-		d.Decide(in)
+	changes := Changes{Changed: sets.New(parse.ObjectOf(in.Ingresses[0]))}
+	for name, work := range map[string]func(){
+		"Decide": func() { d.Decide(in) },
+		"Admit":  func() { d.Admit(in, changes, 2*admit.DefaultStoredBytes) },
+	} {
+		b.Run(name, func(b *testing.B) {
+			start := cpu()
+			for b.Loop() {
+				work()
+			}
+			b.ReportMetric(float64(cpu()-start)/1e6/float64(b.N), "cpu-ms/op")
+		})
 	}
-	b.ReportMetric(float64(cpu()-start)/1e6/float64(b.N), "cpu-ms/op")
 }

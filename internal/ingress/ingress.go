@@ -6,7 +6,8 @@
 package ingress
 
 import (
-	"cmp"
+	"maps"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -52,8 +53,15 @@ type Input struct {
 type Decider struct {
 	// Options must have been passed through Complete and must not change afterwards.
 	Options parse.Options
-	// parsed has the revisions since the start of the last decision, and earlier those of the one before.
-	parsed, earlier map[*networkingv1.Ingress]*parse.Ingress
+	// parsed has the revisions that were used since the start of the last decision. decisions counts those starts.
+	parsed    map[*networkingv1.Ingress]*revision
+	decisions int
+}
+
+type revision struct {
+	*parse.Ingress
+	// lastUse is a value of Decider.decisions.
+	lastUse int
 }
 
 // Decide computes the routes, backends and certificates of all Ingresses. Errors in objects become problems.
@@ -62,13 +70,16 @@ func (d *Decider) Decide(in *Input) *Result {
 	problems := model.Problems{}
 
 	// 1. Parse each revision into claims.
-	d.earlier = d.parsed
-	d.parsed = make(map[*networkingv1.Ingress]*parse.Ingress, len(in.Ingresses))
+	d.decisions++
 	inFleet := d.membership(in)
 	rendered := d.parseAll(in.Ingresses, inFleet)
+	slices.SortFunc(rendered, func(a, b *parse.Ingress) int { return parse.ByAge(a.Source, b.Source) })
+	waiting := d.parseAll(in.Waiting.Ingresses, nil)
+	held := d.parseAll(in.Held.Ingresses, nil)
+	maps.DeleteFunc(d.parsed, func(_ *networkingv1.Ingress, r *revision) bool { return r.lastUse != d.decisions })
 
 	// 2. Admit one revision of each Ingress, and one owner of each host.
-	ingresses := admit.Revisions(rendered, d.parseAll(in.Waiting.Ingresses, nil), d.parseAll(in.Held.Ingresses, nil), inFleet, problems)
+	ingresses := admit.Revisions(rendered, waiting, held, inFleet, problems)
 	hosts := admit.AssignHosts(ingresses, options, problems)
 
 	// 3. Resolve the admitted claims into routes, and admit one route for each path.
@@ -115,20 +126,22 @@ func (d *Decider) membership(in *Input) func(*networkingv1.Ingress) bool {
 }
 
 // parseAll parses the selected Ingresses, or all if selected is nil.
-func (d *Decider) parseAll(sources []*networkingv1.Ingress, selected func(*networkingv1.Ingress) bool) (out []*parse.Ingress) {
+func (d *Decider) parseAll(sources []*networkingv1.Ingress, selected func(*networkingv1.Ingress) bool) []*parse.Ingress {
+	out := make([]*parse.Ingress, 0, len(sources))
 	if d.parsed == nil {
-		d.parsed = map[*networkingv1.Ingress]*parse.Ingress{}
+		d.parsed = map[*networkingv1.Ingress]*revision{}
 	}
 	for _, source := range sources {
 		if selected != nil && !selected(source) {
 			continue
 		}
-		i := cmp.Or(d.parsed[source], d.earlier[source])
-		if i == nil {
-			i = parse.NewIngress(source, &d.Options)
+		r := d.parsed[source]
+		if r == nil {
+			r = &revision{Ingress: parse.NewIngress(source, &d.Options)}
+			d.parsed[source] = r
 		}
-		d.parsed[source] = i
-		out = append(out, i)
+		r.lastUse = d.decisions
+		out = append(out, r.Ingress)
 	}
 
 	return out

@@ -99,7 +99,6 @@ func (d *Decider) newReport(in *Input, rendered []*parse.Ingress, objects resolv
 			r.Unserved = append(r.Unserved, i)
 		}
 	}
-	slices.SortFunc(r.Served, parse.ByAge)
 	slices.SortStableFunc(r.Unserved, parse.ByAge)
 	r.Unserved = slices.CompactFunc(r.Unserved, func(a, b *networkingv1.Ingress) bool { return parse.ByAge(a, b) == 0 })
 	return r

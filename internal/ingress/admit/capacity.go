@@ -74,7 +74,7 @@ type fileUse struct {
 }
 
 // NewLedger counts the Ingresses that keep their place, whatever the limits are. It takes over secretBytes, which has the
-// size of the data of each Secret.
+// size of the data of each Secret. It may omit those below parse.FileBytes.
 func NewLedger(base []*parse.Ingress, secretBytes map[model.Object]int) *Ledger {
 	l := &Ledger{
 		Usage: Usage{Namespaces: map[string]parse.Size{}}, secretBytes: secretBytes,
@@ -107,21 +107,23 @@ func (l *Ledger) replace(before, after *parse.Ingress) {
 }
 
 func (l *Ledger) count(i *parse.Ingress, sign int) {
+	size := i.Cost.Size
 	if len(l.ingresses[i.Namespace]) == 0 {
 		// The name is stored in the plan, in the configuration and in the list of files. Its repetitions compress.
-		l.charge(i.Namespace, sign, parse.Size{StoredBytes: 44 + 4*len(i.Namespace)})
+		size.StoredBytes += 44 + 4*len(i.Namespace)
 	}
-	l.charge(i.Namespace, sign, i.Cost.Size)
-	l.challenges[i.Namespace] += sign * len(i.Cost.Challenges)
+	if len(i.Cost.Challenges) > 0 {
+		l.challenges[i.Namespace] += sign * len(i.Cost.Challenges)
+	}
 	for _, secret := range i.Cost.Secrets {
 		use := fileUse{i.Namespace, secret}
 		users := l.uses[use]
 		l.uses[use] = users + sign
 		if users == 0 || users+sign == 0 {
-			l.charge(i.Namespace, sign, secret.Size(l.secretBytes[secret.Object]))
+			size = size.Plus(1, secret.Size(l.secretBytes[secret.Object]))
 		}
 	}
-
+	l.charge(i.Namespace, sign, size)
 }
 
 func (l *Ledger) resize(secret model.Object, bytes int) {

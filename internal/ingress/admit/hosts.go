@@ -28,7 +28,8 @@ type Hosts struct {
 	ordered []*model.Site
 	// below has the sites that match each wildcard: the pinned ones, and then the oldest first.
 	below map[string][]string
-	owned map[model.NamespaceHost][]string
+	// owned divides the entries of below by owner. OwnedBelow fills it on demand.
+	owned map[string]map[string][]string
 	// pendingBytes is keyed by namespace.
 	pendingBytes    map[string]int
 	allPendingBytes int
@@ -38,7 +39,7 @@ type Hosts struct {
 func AssignHosts(ingresses []*Ingress, options *parse.Options, problems model.Problems) *Hosts {
 	h := &Hosts{
 		options: options, oldest: make(map[string]*Ingress, len(ingresses)), sites: make(map[string]*model.Site, len(ingresses)),
-		below: map[string][]string{}, owned: map[model.NamespaceHost][]string{}, pendingBytes: map[string]int{},
+		below: map[string][]string{}, owned: map[string]map[string][]string{}, pendingBytes: map[string]int{},
 	}
 
 	h.addSite(model.AnyHost)
@@ -105,8 +106,7 @@ func (h *Hosts) addSite(host string) *model.Site {
 	h.ordered = append(h.ordered, site)
 	if wildcard := model.WildcardOf(host); wildcard != host {
 		h.below[wildcard] = append(h.below[wildcard], host)
-		key := model.NamespaceHost{Namespace: site.Owner, Host: wildcard}
-		h.owned[key] = append(h.owned[key], host)
+		delete(h.owned, wildcard)
 	}
 
 	return site
@@ -158,6 +158,9 @@ func (h *Hosts) OwnerOf(host string) string {
 	if site := h.sites[host]; site != nil {
 		return site.Owner
 	}
+	if i := h.oldest[host]; i != nil && len(h.options.HostOwners) == 0 {
+		return i.Namespace
+	}
 	wildcard := model.WildcardOf(host)
 	if pinned := cmp.Or(h.options.HostOwners[host], h.options.HostOwners[wildcard]); pinned != "" {
 		return pinned
@@ -197,7 +200,15 @@ func (h *Hosts) Below(wildcard string) []string { return h.below[wildcard] }
 
 // OwnedBelow is Below for the hosts of one namespace.
 func (h *Hosts) OwnedBelow(namespace, wildcard string) []string {
-	return h.owned[model.NamespaceHost{Namespace: namespace, Host: wildcard}]
+	if len(h.below[wildcard]) > 0 && h.owned[wildcard] == nil {
+		byOwner := map[string][]string{}
+		for _, host := range h.below[wildcard] {
+			owner := h.sites[host].Owner
+			byOwner[owner] = append(byOwner[owner], host)
+		}
+		h.owned[wildcard] = byOwner
+	}
+	return h.owned[wildcard][namespace]
 }
 
 // ReportWildcardExceptions tells the owner of a wildcard that other namespaces have taken hosts below it, unless the

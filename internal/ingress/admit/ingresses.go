@@ -32,24 +32,29 @@ type Ingress struct {
 	Aliases map[string]string
 }
 
-// Revisions returns the Ingresses for which inFleet is true, oldest first. It leaves out canaries, which would
-// otherwise take over a site as soon as they are the older Ingress.
+// Revisions returns the rendered Ingresses and the others for which inFleet is true, oldest first. It leaves out
+// canaries, which would otherwise take over a site as soon as they are the older Ingress.
 func Revisions(rendered, waiting, held []*parse.Ingress, inFleet func(*networkingv1.Ingress) bool, problems model.Problems) []*Ingress {
 	all := make([]*Ingress, 0, len(rendered))
-	served := make(map[model.Object]*Ingress, len(rendered))
+	pending := slices.Concat(held, waiting)
+	// served has only the Ingresses with a pending revision.
+	served := make(map[model.Object]*Ingress, len(pending))
+	for _, i := range pending {
+		served[i.Object] = nil
+	}
 	for _, i := range rendered {
-		if !inFleet(i.Source) {
+		problems.Add(i.Problems...)
+		if i.Canary {
 			continue
 		}
-		problems.Add(i.Problems...)
-		if !i.Canary {
-			all = append(all, &Ingress{Ingress: i, Served: true})
+		all = append(all, &Ingress{Ingress: i, Served: true})
+		if _, isPending := served[i.Object]; isPending {
 			served[i.Object] = all[len(all)-1]
 		}
 
 	}
 
-	for at, newest := range slices.Concat(held, waiting) {
+	for at, newest := range pending {
 		isHeld := at < len(held)
 		stays := inFleet(newest.Source) && !newest.Canary
 		i := served[newest.Object]

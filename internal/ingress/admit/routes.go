@@ -48,7 +48,7 @@ func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 		site.Routes = append(site.Routes, r)
 	}
 
-	for _, site := range h.sites {
+	for _, site := range h.ordered {
 		widen(site)
 	}
 }

@@ -87,9 +87,11 @@ func Choose(in Input, problems model.Problems) Result {
 		}
 	}
 
-	chosen := d.addSecondCertificates(d.best, d.runnersUp)
-	d.reportHeldRenewals(chosen)
+	chosen := d.addSecondCertificates()
 	d.groupByCertificate(chosen, d.fallback)
+	if len(d.Secrets.Held)+len(d.result.KeptCertificates) > 0 {
+		d.reportHeldRenewals(chosen)
+	}
 	return d.result
 }
 
@@ -252,12 +254,12 @@ func (d *chooser) scheduleSwitch(preferred, other *secrets.KeyPair) {
 
 // addSecondCertificates gives a host both an RSA and an ECDSA certificate if it has both. Clients then choose, so
 // both must be valid, and either both or neither self-signed.
-func (d *chooser) addSecondCertificates(chosen map[string]candidate, runnersUp map[string][]candidate) map[string][]candidate {
+func (d *chooser) addSecondCertificates() map[string][]candidate {
 	otherAlgorithm := map[x509.PublicKeyAlgorithm]x509.PublicKeyAlgorithm{x509.RSA: x509.ECDSA, x509.ECDSA: x509.RSA}
-	all := make(map[string][]candidate, len(chosen))
-	for host, first := range chosen {
+	all := make(map[string][]candidate, len(d.best))
+	for host, first := range d.best {
 		var second candidate
-		for _, c := range runnersUp[host] {
+		for _, c := range d.runnersUp[host] {
 			switch {
 			case c.pair.Algorithm != otherAlgorithm[first.pair.Algorithm] || c.pair.SelfSigned != first.pair.SelfSigned:
 			case d.isValidNow(c.pair) && (second.pair == nil || d.isBetter(c.pair, second.pair)):

@@ -2,7 +2,6 @@ package certificates
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -65,6 +64,9 @@ func (c *Certificate) addFilter(words string) {
 // namespace that has the most.
 // Dropping the line instead would let any tenant take a wildcard's certificate away.
 func (d *chooser) sniFilter(host string, c candidate, chosen map[string][]candidate) string {
+	if len(d.Hosts.Below(host)) == 0 {
+		return host
+	}
 	var urgent, foreign []string
 	for _, below := range d.Hosts.Below(host) {
 		// HAProxy looks for each key type separately, so a wildcard's ECDSA certificate beats an exact RSA one.
@@ -99,19 +101,21 @@ func (d *chooser) sniFilter(host string, c candidate, chosen map[string][]candid
 // certificate comes first, because HAProxy uses the first entry as its default. It may have no hosts.
 func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback candidate) {
 	// A candidate has one file for each client CA of its hosts.
-	groups := map[candidate][]*Certificate{}
-	var order []candidate
+	groups := make(map[candidate][]*Certificate, len(chosen))
+	order := make([]candidate, 0, len(chosen)+1)
 	add := func(c candidate, host, filter string) {
-		if groups[c] == nil {
+		files := groups[c]
+		if files == nil {
 			order = append(order, c)
 		}
 		ca := d.ClientCAs[host]
-		at := slices.IndexFunc(groups[c], func(file *Certificate) bool { return file.ClientCA.Equal(ca) })
+		at := slices.IndexFunc(files, func(file *Certificate) bool { return file.ClientCA.Equal(ca) })
 		if at < 0 {
-			at = len(groups[c])
-			groups[c] = append(groups[c], &Certificate{Secret: c.secret.Object, KeyPair: c.pair, ClientCA: ca})
+			at = len(files)
+			files = append(files, &Certificate{Secret: c.secret.Object, KeyPair: c.pair, ClientCA: ca})
+			groups[c] = files
 		}
-		certificate := groups[c][at]
+		certificate := files[at]
 		if host != "" {
 			certificate.Hosts = append(certificate.Hosts, host)
 		}
@@ -124,7 +128,15 @@ func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback can
 		// Without a filter, HAProxy would serve the default certificate for every name that the certificate contains.
 		add(fallback, "", defaultFilter)
 	}
-	for _, host := range slices.Sorted(maps.Keys(chosen)) {
+	// These include the keys of chosen, and are usually sorted already.
+	hosts := slices.Clone(d.result.Secure)
+	for host := range d.ClientCAs {
+		if !d.secure.Has(host) {
+			hosts = append(hosts, host)
+		}
+	}
+	slices.Sort(hosts)
+	for _, host := range hosts {
 		for _, c := range chosen[host] {
 			add(c, host, d.sniFilter(host, c, chosen))
 		}
@@ -132,7 +144,7 @@ func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback can
 
 	suffixed := suffixedFiles(order, fallback)
 	served := &servedCertificates{byHost: make(map[string][]*certificateFile, len(chosen))}
-	d.result.Certificates = make([]Certificate, 0, len(order))
+	all := make([]*Certificate, 0, len(order))
 	for _, c := range order {
 		hasSuffix := suffixed[c]
 		pair := c.pair
@@ -146,7 +158,7 @@ func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback can
 		}
 		for _, certificate := range groups[c] {
 			certificate.File = certificate.ClientCA.CertificateFile(name)
-			d.result.Certificates = append(d.result.Certificates, *certificate)
+			all = append(all, certificate)
 			for _, host := range certificate.Hosts {
 				if !c.isDefault || pair.Covers(host) {
 					served.byHost[host] = append(served.byHost[host], file)
@@ -155,8 +167,12 @@ func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback can
 		}
 	}
 	d.result.ServedCertificates = Served{served}
-	sortKey := func(c Certificate) string { return strings.TrimPrefix(c.File, defaultFile) }
-	slices.SortFunc(d.result.Certificates, func(a, b Certificate) int { return cmp.Compare(sortKey(a), sortKey(b)) })
+	sortKey := func(c *Certificate) string { return strings.TrimPrefix(c.File, defaultFile) }
+	slices.SortFunc(all, func(a, b *Certificate) int { return strings.Compare(sortKey(a), sortKey(b)) })
+	d.result.Certificates = make([]Certificate, len(all))
+	for at, c := range all {
+		d.result.Certificates[at] = *c
+	}
 }
 
 func (c candidate) fileStem() string {

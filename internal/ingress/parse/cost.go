@@ -31,7 +31,7 @@ type Size struct {
 	Routes int
 	// StoredBytes is space in the checkpoint, and PlanBytes in the uncompressed plan.
 	StoredBytes, PlanBytes int
-	// Files counts a large file once for each fileBytes.
+	// Files counts a large file once for each FileBytes.
 	Files int
 }
 
@@ -50,9 +50,9 @@ const (
 	// These amounts count as one route, so that the default limit of a namespace is at most half of a fleet.
 	routeStoredBytes = 640
 	routePlanBytes   = 4 << 10
-	// fileBytes is the amount of Secret data that counts as a further route and file. An ordinary certificate is
+	// FileBytes is the amount of Secret data that counts as a further route and file. An ordinary certificate is
 	// smaller, so its renewal is never growth.
-	fileBytes = 16 << 10
+	FileBytes = 16 << 10
 	// wordBytes is added for each word of an annotation, because a word can become a row.
 	wordBytes = 8
 	// maxChallengeRoutes is the most that a challenge may cost. It allows for the longest host name.
@@ -71,7 +71,7 @@ var (
 // Size returns the size of the file if the Secret has so many bytes of data.
 func (u SecretUse) Size(bytes int) Size {
 	// A checkpoint lists the names of its files without compression.
-	size := fileSize.Plus(1, Size{Routes: bytes / fileBytes, Files: bytes / fileBytes, StoredBytes: 3*len(u.Namespace) + 5*len(u.Name)})
+	size := fileSize.Plus(1, Size{Routes: bytes / FileBytes, Files: bytes / FileBytes, StoredBytes: 3*len(u.Namespace) + 5*len(u.Name)})
 	if u.Form != "" {
 		size.StoredBytes += 4 * 33 // the ID of a CA
 	}

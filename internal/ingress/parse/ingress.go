@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
@@ -60,6 +61,8 @@ type Claim struct {
 	model.Route
 	// To is nil if the backend is not a Service.
 	To *networkingv1.IngressServiceBackend
+	// ValidNames is the result of HasValidNames for To.
+	ValidNames bool
 	// Err says why the claim cannot be served. Its path is then a prefix of everything that it could mean.
 	Err error
 	// Literal is the path if it is not read as an expression. It has no kind if that is impossible.
@@ -72,6 +75,13 @@ type Claim struct {
 	Targets []string
 	// Indirect is true if the Ingress is meant to redirect, rewrite or authenticate requests, even if that is waived.
 	Indirect bool
+}
+
+// HasValidNames reports whether the Service and port names are safe to print in a configuration. The API server
+// rejects invalid names too, but an Ingress that was stored with one would make the configuration invalid and block
+// the changes of all tenants.
+func HasValidNames(s *networkingv1.IngressServiceBackend) bool {
+	return s != nil && len(validation.IsDNS1123Label(s.Name)) == 0 && (s.Port.Name == "" || len(validation.IsValidPortName(s.Port.Name)) == 0)
 }
 
 // Target returns the Service that the claim names, or the zero value.
@@ -114,7 +124,13 @@ func ObjectOf(i *networkingv1.Ingress) model.Object {
 
 // ByAge orders Ingresses oldest first.
 func ByAge(a, b *networkingv1.Ingress) int {
-	return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Name, b.Name))
+	if order := a.CreationTimestamp.Compare(b.CreationTimestamp.Time); order != 0 {
+		return order
+	}
+	if order := strings.Compare(a.Namespace, b.Namespace); order != 0 {
+		return order
+	}
+	return strings.Compare(a.Name, b.Name)
 }
 
 // AnnotationsField is the field of the problems with annotations. Their messages name the keys.
@@ -197,6 +213,7 @@ func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
 func (p *parser) fallback(host string) Claim {
 	c := p.claim(p.out.At("spec.defaultBackend"), host, model.Path{Kind: model.Fallback, Value: "/"})
 	c.To = p.out.Source.Spec.DefaultBackend.Service
+	c.ValidNames = HasValidNames(c.To)
 	return c
 }
 
@@ -213,6 +230,7 @@ func (p *parser) listedPath(from model.Origin, host string, given *networkingv1.
 
 	c := p.claim(from, host, path)
 	c.To = given.Backend.Service
+	c.ValidNames = HasValidNames(c.To)
 	c.Err = err
 	c.Literal = literal
 	c.Listed = true

@@ -100,7 +100,7 @@ func (f *targetFinder) byName() (policy.Target, error) {
 
 // byService returns the target for a Service in the namespace of from.
 func (f *targetFinder) byService(from model.Origin, to *networkingv1.IngressServiceBackend, protocol string) (policy.Target, error) {
-	if to == nil || !hasValidNames(to) {
+	if !parse.HasValidNames(to) {
 		return policy.Target{}, errAuthURLForbidden
 	}
 	name := from.Sibling("Service", to.Name)

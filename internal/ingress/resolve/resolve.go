@@ -87,7 +87,7 @@ func Routes(in Input, problems model.Problems) Result {
 	if to := in.Options.DefaultBackend; to.Service != "" {
 		from := model.Origin{Object: model.Object{Kind: "Service", Namespace: to.Namespace, Name: to.Service}, Field: "defaultBackend"}
 		route := &model.Route{From: from, Host: model.AnyHost, Path: model.Path{Kind: model.Fallback, Value: "/"}, Rank: -1}
-		r.setAction(route, to.Backend())
+		r.setAction(route, to.Backend(), parse.HasValidNames(to.Backend()))
 		r.out.Routes = append(r.out.Routes, route)
 	}
 
@@ -121,7 +121,7 @@ func (r *resolver) addRoutes(i *admit.Ingress, clientErr error) {
 		}
 
 		// This also reports the problems of a closed route's Service.
-		r.setAction(route, claim.To)
+		r.setAction(route, claim.To, claim.ValidNames)
 		err = cmp.Or(err, rows.Validate(route))
 		r.reportClosed(route.From, err)
 		if closed || err != nil || route.Action.Kind == "" && i.Protects() {

@@ -60,7 +60,7 @@ func (x *Services) Get(name model.Object) *corev1.Service { return x.rendered[na
 func (x *Services) Protects(name model.Object) bool { return x.closing[name] }
 
 // setAction completes the action of a route. It sets no kind for a reference that can never be valid.
-func (r *resolver) setAction(route *model.Route, to *networkingv1.IngressServiceBackend) {
+func (r *resolver) setAction(route *model.Route, to *networkingv1.IngressServiceBackend, validNames bool) {
 	route.Traffic.Host = r.hostHeader(route, to)
 	switch {
 	case route.Action.Location != nil, route.Action.AppRoot != nil:
@@ -68,7 +68,7 @@ func (r *resolver) setAction(route *model.Route, to *networkingv1.IngressService
 		route.Action.Backend = rows.RedirectBackend(route.From.Namespace)
 	case to == nil:
 		r.problems.Report(route.From, model.ReasonBackendUnsupported, "resource backends are not supported; use a Service")
-	case !hasValidNames(to):
+	case !validNames:
 		r.problems.Report(route.From, model.ReasonBackendUnsupported, "invalid Service name %s or port %s", model.Quote(to.Name), model.Quote(parse.PortName(to.Port)))
 	default:
 		r.forward(route, to)
@@ -110,7 +110,7 @@ func (r *resolver) forward(route *model.Route, to *networkingv1.IngressServiceBa
 		route.Action.ExternalName = strings.TrimSuffix(service.Spec.ExternalName, ".")
 		servers.External = []plan.Server{externalServer(port)}
 	default:
-		port = findPort(service, to.Port)
+		port = addresses.FindPort(service, portName)
 		if port == nil {
 			r.problems.Report(from, model.ReasonServiceNotFound, "%s has no TCP port %s; its TCP ports are %s", name, portName, formatTCPPorts(service))
 			break
@@ -146,13 +146,6 @@ func (r *resolver) hostHeader(route *model.Route, to *networkingv1.IngressServic
 
 // maxListedPorts keeps a message within the size limit of an event.
 const maxListedPorts = 8
-
-// hasValidNames reports whether the Service and port names are safe to print in a configuration. The API server
-// rejects invalid names too, but an Ingress that was stored with one would make the configuration invalid and block
-// the changes of all tenants.
-func hasValidNames(s *networkingv1.IngressServiceBackend) bool {
-	return len(validation.IsDNS1123Label(s.Name)) == 0 && (s.Port.Name == "" || len(validation.IsValidPortName(s.Port.Name)) == 0)
-}
 
 // findPort returns the Service's TCP port that matches want, or nil.
 func findPort(service *corev1.Service, want networkingv1.ServiceBackendPort) *corev1.ServicePort {

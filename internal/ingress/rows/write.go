@@ -5,7 +5,6 @@ package rows
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -69,7 +68,12 @@ type writer struct {
 func Write(f *model.Fleet) Tables {
 	routes := slices.SortedFunc(f.Routes, model.ByAge)
 	w := &writer{values: make(map[*model.Route]string, len(routes)), written: map[string]bool{}}
+	w.Hosts = slices.Grow(w.Hosts, len(f.Sites))
+	w.Prefixes = slices.Grow(w.Prefixes, len(routes))
 	w.maps = map[string][]plan.MapEntry{}
+	for _, name := range []string{"hosts", "prefix", "string-prefix"} {
+		w.maps[name] = make([]plan.MapEntry, 0, max(len(routes), len(f.Sites)))
+	}
 	w.addNetworks(networkList{value: "proxy", networks: f.TrustedProxies})
 	for _, r := range routes {
 		w.addRoute(r)
@@ -98,22 +102,28 @@ func Write(f *model.Fleet) Tables {
 }
 
 func backendsOf(routes []*model.Route, others []*model.Backend) []model.Backend {
-	byName := make(map[string]*model.Backend, len(routes))
-	for _, b := range slices.Backward(others) {
-		byName[b.Name] = b
+	all := make([]*model.Backend, 0, len(routes))
+	listed := make(map[string]bool, len(routes))
+	add := func(b *model.Backend) {
+		if b != nil && !listed[b.Name] {
+			listed[b.Name] = true
+			all = append(all, b)
+		}
 	}
-	for _, r := range slices.Backward(routes) {
-		if b := r.Action.Backend; b != nil {
-			byName[b.Name] = b
-		}
+	for _, r := range routes {
 		if r.IsClosed() {
-			byName[ClosedBackend] = closedBackend
+			add(closedBackend)
 		}
+		add(r.Action.Backend)
+	}
+	for _, b := range others {
+		add(b)
 	}
 
-	out := make([]model.Backend, 0, len(byName))
-	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		out = append(out, *byName[name])
+	slices.SortFunc(all, func(a, b *model.Backend) int { return strings.Compare(a.Name, b.Name) })
+	out := make([]model.Backend, len(all))
+	for at, b := range all {
+		out[at] = *b
 	}
 	return out
 }
