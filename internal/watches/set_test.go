@@ -141,6 +141,24 @@ func TestSet_SnapshotsKeepTheirOrderWhileNothingChanges(t *testing.T) {
 	})
 }
 
+func TestSet_HidesStoredInputs(t *testing.T) {
+	f := newInputs(t,
+		object(t, "{apiVersion: v1, kind: Secret, metadata: {namespace: edge, name: users}}"),
+		object(t, "{apiVersion: v1, kind: Secret, metadata: {namespace: edge, name: piece, labels: {"+v1alpha1.LabelInputsFor+": uid}}}"))
+	f.discovery.set("v1", metav1.APIResource{Name: "secrets", Namespaced: true, Verbs: anyVerb})
+	if err := f.update(map[string]v1alpha1.WatchedResource{"secrets": {APIVersion: "v1", Resources: "secrets"}}); err != nil {
+		t.Fatal(err)
+	}
+	var got string
+	f.await(t, func(s render.Snapshot, err error) bool {
+		got = namesOf(s, "secrets")
+		return err == nil
+	})
+	if got != "edge/users" {
+		t.Errorf("the snapshot has %q, want only edge/users", got)
+	}
+}
+
 func TestSet_WatchesDeclaredNamespaces(t *testing.T) {
 	configMap := func(namespace, name string) runtime.Object {
 		return object(t, "{apiVersion: v1, kind: ConfigMap, metadata: {namespace: "+namespace+", name: "+name+", managedFields: [{manager: m}]}}")

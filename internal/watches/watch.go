@@ -284,11 +284,20 @@ func (w *watch) list() []*unstructured.Unstructured {
 	if w.listed == nil {
 		for _, informer := range w.informers {
 			for _, object := range informer.GetStore().List() {
-				w.listed = append(w.listed, object.(*unstructured.Unstructured))
+				if o := object.(*unstructured.Unstructured); !holdsStoredInputs(o) {
+					w.listed = append(w.listed, o)
+				}
 			}
 		}
 	}
 	return slices.Clip(w.listed)
+}
+
+// holdsStoredInputs reports whether a leader stores its inputs in o. If that were an input too, each write would cause
+// the next.
+func holdsStoredInputs(o *unstructured.Unstructured) bool {
+	_, labeled, _ := unstructured.NestedFieldNoCopy(o.Object, "metadata", "labels", v1alpha1.LabelInputsFor)
+	return labeled && o.GetKind() == "Secret"
 }
 
 func (w *watch) forgetList() {
