@@ -67,6 +67,9 @@ func (m *Machine) syncChanges() {
 			deleted[d.Key] = earliest(m.deleted[d.Key], m.now)
 			d.Old = nil
 		}
+		if c := m.changes[d.Key]; IsStub(d.Old) && c != nil && c.hold.lacksRoom() {
+			d.Old = nil // as an unverified object, it would take the room that it was refused
+		}
 		switch {
 		case IsStub(d.Old):
 			m.unverified = append(m.unverified, d.Key)

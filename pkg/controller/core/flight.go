@@ -152,12 +152,7 @@ func (m *Machine) render(f *flight) {
 		return
 	}
 	f.attempt = m.attempt(source.Template, objects)
-	f.attempt.Changes = slices.DeleteFunc(objects.Diff(m.base.Objects), func(c render.Change) bool { return IsStub(c.Old) && !isGone(c) })
-	for i, c := range f.attempt.Changes {
-		if IsStub(c.Old) && c.New != nil {
-			f.attempt.Changes[i].Old = nil
-		}
-	}
+	f.attempt.Changes = m.changesToCount(objects)
 	f.attempt.Searching = f.kind == ordinary && f.size() > 1
 	if !m.doubtsChecks(f) {
 		f.attempt.Validated = []*build.Output{m.base.output, m.checked}
@@ -166,6 +161,21 @@ func (m *Machine) render(f *flight) {
 	f.job = m.jobs
 	f.pending = true
 	m.await(Render{Job: f.job, Attempt: f.attempt})
+}
+
+// changesToCount returns the differences between the base and a candidate that need room. An unverified Ingress counts
+// as new. Other unverified objects do not count, so that a full fleet loses no renewed certificate.
+func (m *Machine) changesToCount(objects render.Snapshot) (changes []render.Change) {
+	for _, c := range objects.Diff(m.base.Objects) {
+		if IsStub(c.Old) && c.New != nil {
+			if m.changes[c.Key] == nil && c.New.GetKind() != "Ingress" {
+				continue
+			}
+			c.Old = nil
+		}
+		changes = append(changes, c)
+	}
+	return changes
 }
 
 // needsServed reports whether a render needs to know what the fleet serves, because the base is lost, or because

@@ -38,6 +38,8 @@ const (
 //	needs=NS/NAME it is rejected without that object
 //	host=H        it conflicts with other objects that have the same host
 //	slow, hangs   the check of an output with it takes 3 s, or times out
+//	padded        only its hash is stored
+//	huge          there is no room for it, and an output with it is too large
 //	unloadable    the pod cannot load an output with it
 //	dormant=NS/NAME it has no effect while that object exists, and is rejected without it
 //
@@ -156,7 +158,8 @@ func (h *harness) restart() {
 		var objects []*Object
 		for _, o := range kind.Objects {
 			key := render.KeyOf(resource, o)
-			if (resource == "Secret" || resource == "EndpointSlice") && !slices.ContainsFunc(stored.Held, func(held Held) bool { return held.Old == o }) {
+			isHeld := slices.ContainsFunc(stored.Held, func(held Held) bool { return held.Old == o })
+			if (resource == "Secret" || resource == "EndpointSlice") && !isHeld || o.Object["value"] == "padded" {
 				objects = append(objects, NewStub(key, resource, o.GetUID(), ContentHash(o)))
 			} else {
 				objects = append(objects, &Object{Object: Content(o)})
@@ -418,14 +421,18 @@ func (h *harness) build(attempt build.Attempt) (modelOutput, build.Result) {
 	if failure := h.checkRoom(attempt, len(output.values)); failure != nil {
 		return output, build.Result{Failure: failure}
 	}
+	if output.has("huge") {
+		return output, build.Result{Failure: &build.Failure{Reason: string(render.ReasonTooLarge), Message: "too large"}}
+	}
 	return output, build.Result{Output: built}
 }
 
-// checkRoom refuses the last new objects that exceed h.room.
+// checkRoom refuses huge changes, and the last new objects that exceed h.room.
 func (h *harness) checkRoom(attempt build.Attempt, objects int) *build.Failure {
 	failure := &build.Failure{Reason: string(model.ReasonCapacityExceeded), Message: "no room", NoRoom: map[Key]*build.Failure{}}
 	for _, c := range slices.Backward(attempt.Changes) {
-		if h.room > 0 && c.Old == nil && objects-len(failure.NoRoom) > h.room {
+		isHuge := c.New != nil && c.New.Object["value"] == "huge"
+		if isHuge || h.room > 0 && c.Old == nil && objects-len(failure.NoRoom) > h.room {
 			failure.NoRoom[c.Key] = &build.Failure{Reason: failure.Reason, Message: failure.Message}
 		}
 	}

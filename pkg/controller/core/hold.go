@@ -3,6 +3,7 @@ package core
 import (
 	"time"
 
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
@@ -48,6 +49,8 @@ func isCostly(f *build.Failure) bool { return f.Undecided || f.Reason == ReasonL
 func (h *hold) isCheap() bool { return h != nil && !isCostly(h.failure) }
 
 func (h *hold) hasReason(reason string) bool { return h != nil && h.failure.Reason == reason }
+
+func (h *hold) lacksRoom() bool { return h.hasReason(string(model.ReasonCapacityExceeded)) }
 
 func (h *hold) wake() {
 	if h != nil {

@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
-
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
 )
 
 // batchKind says what follows if a batch fails.
@@ -122,7 +120,7 @@ func (m *Machine) sortChanges() (main []Key) {
 	byNamespace := map[string][]Key{}
 	var noRoom []Key
 	for _, key := range m.keysWhere(func(c *change) bool { return !queued.Has(c.Key) }) {
-		if m.changes[key].hold.hasReason(string(model.ReasonCapacityExceeded)) {
+		if m.changes[key].hold.lacksRoom() {
 			noRoom = append(noRoom, key)
 		} else {
 			byNamespace[key.Namespace] = append(byNamespace[key.Namespace], key)
@@ -174,7 +172,7 @@ func (m *Machine) queueTemplate() {
 	case slices.ContainsFunc(m.queue, batch.hasTemplate):
 	case m.template == nil, m.hasReached(m.template.dueAt()):
 		held := m.keysWhere(func(c *change) bool {
-			return c.hold.isCheap() && !c.hold.hasReason(string(model.ReasonCapacityExceeded))
+			return c.hold.isCheap() && !c.hold.lacksRoom()
 		})
 		m.queue = append(m.queue, batch{template: newest.Template, keys: held})
 	}

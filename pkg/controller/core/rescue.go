@@ -159,7 +159,7 @@ func (m *Machine) omitRefused(f *flight, refusals map[Key]*build.Failure) bool {
 		case m.base.Objects == nil:
 			o.extent = gated
 		case m.changes[c.Key] == nil:
-			o.extent = excused // only the new template sees it
+			o.extent = excused // it is unverified, or only the new template sees it
 		}
 		f.omitted[c.Key] = o
 	}
@@ -221,7 +221,8 @@ func (m *Machine) extentOf(f *flight, key Key) extent {
 		return onlyChange
 	case f.hasTemplate():
 		return gated
-	case slices.Contains(m.unverified, key), m.namespacesWithDeletions().Has(key.Namespace):
+	// Under a new release, the base may fail without the deletion too.
+	case slices.Contains(m.unverified, key), !m.otherRelease && m.namespacesWithDeletions().Has(key.Namespace):
 		return excused
 	}
 	return gated

@@ -79,6 +79,9 @@ func (h *harness) execute(command string, out *strings.Builder) {
 		h.override()
 	case "new-leader":
 		h.restart()
+	case "new-release":
+		h.record.OtherRelease = true
+		h.restart()
 	case "lose-stored-inputs":
 		h.record = Stored{}
 	case "pod-version":

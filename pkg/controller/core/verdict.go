@@ -7,7 +7,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
@@ -142,7 +141,7 @@ func (m *Machine) wakeHeld(f *flight) {
 		case f.hasTemplate():
 			c.edit()
 		// Cluster-scoped objects and HTTP resources have no namespace, and can affect all.
-		case edited.HasAny(key.Namespace, ""), len(edited) > 0 && c.hold.hasReason(string(model.ReasonCapacityExceeded)):
+		case edited.HasAny(key.Namespace, ""), len(edited) > 0 && c.hold.lacksRoom():
 			c.hold.wakeIfCheap()
 		}
 	}
