@@ -107,13 +107,13 @@ func routeRequests(r *Result) map[string]rows.Route {
 // An Ingress that is refused for capacity is held too.
 func TestDecide_LeavingOutAnIngressOpensNoProtectedPath(t *testing.T) {
 	// The older Ingress of this namespace uses up the room for closed paths and reserved hosts.
-	flood := parseIngress(t, "0 a/flood "+numbered(80, strings.Repeat("h", 50)+"%d.test", " ")+" "+numbered(20, "%d", " ")+" "+numbered(99, "f.test/"+strings.Repeat("p", 400)+"%d", " ")+" "+numbered(30, "f.test/%d", " "))
+	flood := parseIngress(t, "0 a/flood "+numbered(80, strings.Repeat("h", 50)+"%d.f.test", " ")+" "+numbered(20, "%d.f.test", " ")+" "+numbered(99, "f.test/"+strings.Repeat("p", 400)+"%d", " ")+" "+numbered(30, "f.test/%d", " "))
 	flood.Annotations = annotationsOf("limit-rps=1")
 	checked := 0
 	for seed := range *propertyCases {
 		in, options := randomFleet(t, seed)
 		if seed%16 == 0 {
-			in.Ingresses = append(in.Ingresses, parseIngress(t, "-1 a/site f.test/"))
+			in.Ingresses = append(in.Ingresses, parseIngress(t, "-1 a/site f.test/ *.f.test/"))
 			in.Held.Ingresses = []*networkingv1.Ingress{flood}
 		}
 

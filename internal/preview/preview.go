@@ -212,7 +212,7 @@ func (p *preview) holdExcess(decider *ingress.Decider, objects *ingress.Input) {
 }
 
 func (p *preview) addProblem(problem model.Problem) {
-	f := Finding{Verdict: p.verdictOf(problem), Reason: string(problem.Reason), Message: problem.Message}
+	f := Finding{Verdict: p.verdictOf(problem), Reason: string(problem.Reason), Message: problem.Cause()}
 	if f.Verdict != Works || problem.Annotation != "" {
 		f.Fix = problem.Fix
 	}

@@ -6,17 +6,11 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
-)
-
-// These limits bound the hosts that only pending revisions name. Those may have been refused for their size, and must
-// not fill the fleet. A host beyond the limits on bytes keeps its owner, but is routed as if no Ingress named it.
-const (
-	maxPendingRules              = 1000
-	maxPendingHostBytes          = 16 << 10
-	maxNamespacePendingHostBytes = 4 << 10
 )
 
 // Hosts knows the owners of hosts. A host belongs to the namespace of the oldest Ingress that has a rule for it, or to
@@ -30,16 +24,15 @@ type Hosts struct {
 	below map[string][]string
 	// owned divides the entries of below by owner. OwnedBelow fills it on demand.
 	owned map[string]map[string][]string
-	// pendingBytes is keyed by namespace.
-	pendingBytes    map[string]int
-	allPendingBytes int
+	// reserved is the result of reserveHosts.
+	reserved sets.Set[model.NamespaceHost]
 }
 
 // AssignHosts gives each host an owner, and sets the admitted claims of each served Ingress.
 func AssignHosts(ingresses []*Ingress, options *parse.Options, problems model.Problems) *Hosts {
 	h := &Hosts{
 		options: options, oldest: make(map[string]*Ingress, len(ingresses)), sites: make(map[string]*model.Site, len(ingresses)),
-		below: map[string][]string{}, owned: map[string]map[string][]string{}, pendingBytes: map[string]int{},
+		below: map[string][]string{}, owned: map[string]map[string][]string{}, reserved: reserveHosts(ingresses),
 	}
 
 	h.addSite(model.AnyHost)
@@ -81,20 +74,11 @@ func (h *Hosts) claim(i *Ingress, revision *parse.Ingress) {
 		if h.oldest[rule.Host] == nil {
 			h.oldest[rule.Host] = i
 		}
-		if h.sites[rule.Host] == nil && h.MayUse(i.Namespace, rule.Host) && (!isPending || h.reserve(i.Namespace, rule.Host)) {
+		if h.sites[rule.Host] == nil && h.MayUse(i.Namespace, rule.Host) && (!isPending || h.reserved.Has(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host})) {
 			h.addSite(rule.Host)
 		}
 	}
 
-}
-
-func (h *Hosts) reserve(namespace, host string) bool {
-	if h.pendingBytes[namespace]+len(host) > maxNamespacePendingHostBytes || h.allPendingBytes+len(host) > maxPendingHostBytes {
-		return false
-	}
-	h.pendingBytes[namespace] += len(host)
-	h.allPendingBytes += len(host)
-	return true
 }
 
 func (h *Hosts) addSite(host string) *model.Site {

@@ -104,6 +104,11 @@ func removesPath(before, after *parse.Ingress) bool {
 
 // changesProtection is false for an edit that only lifts protections, because the served revision is then stricter.
 func changesProtection(before, after *parse.Ingress) bool {
+	// With "satisfy: any", the allow list and authentication are alternatives, so removing one locks clients out.
+	hadAlternatives := before.Auth != nil && before.Auth.Policy.Any && before.Sources != nil && len(before.Sources.Allow) > 0
+	if hadAlternatives && (after.Auth == nil) != (after.Sources == nil) {
+		return true
+	}
 	return after.Closed || differs(before.Sources, after.Sources) || differs(before.Limits, after.Limits) ||
 		differs(before.Auth, after.Auth) || differs(before.Client, after.Client)
 }

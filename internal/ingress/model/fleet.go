@@ -1,5 +1,6 @@
 // Package model describes what a fleet serves and who may reach it. It is plain data that prints as JSON or YAML,
-// and holds no private key and no password hash. Package ingress lists the stages that fill it.
+// and holds no private key and no password hash. Header values and URLs from annotations can be credentials.
+// Package ingress lists the stages that fill it.
 package model
 
 import (

@@ -36,7 +36,7 @@ type Outcome struct {
 	Problems []Problem `json:",omitempty"`
 }
 
-// Problem is one error in an object. It never quotes a Secret's data or an annotation's value, which can be credentials.
+// Problem is one error in an object. It never quotes a Secret's data, a header's value, or the user or query of a URL.
 type Problem struct {
 	Object `json:"-"`
 	Field  string `json:"-"`
@@ -44,6 +44,8 @@ type Problem struct {
 	// Effect is the best state that the field can have with this problem.
 	Effect       State  `json:"-"`
 	Message, Fix string `json:",omitempty"`
+	// Value is the offending part of an annotation, if it is safe to show. Message and Fix are complete without it.
+	Value string `json:",omitempty"`
 	// Host is the contested host if the Ingress is not served there because another namespace owns it.
 	Host string `json:"-"`
 	// Annotation is the key, if ReasonAnnotationNotApplied is about one annotation that was not waived.
@@ -74,9 +76,17 @@ func (p Problem) AsDifference() Problem {
 	return p
 }
 
-func (p Problem) advice() string { return strings.TrimSuffix(p.Message+"; "+p.Fix, "; ") }
+// Cause returns the message and the value.
+func (p Problem) Cause() string {
+	if p.Value == "" {
+		return p.Message
+	}
+	return p.Message + " (found " + Quote(p.Value) + ")"
+}
 
-// Text returns the cause, the fix and the field.
+func (p Problem) advice() string { return strings.TrimSuffix(p.Cause()+"; "+p.Fix, "; ") }
+
+// Text returns the cause, the value, the fix and the field.
 func (p Problem) Text() string {
 	text := p.advice()
 	if !strings.Contains(text, p.Field) {
@@ -96,6 +106,8 @@ type Problems map[Object]*objectProblems
 type objectProblems struct {
 	byField  map[string][]Problem
 	messages map[Reason][]string
+	// unlisted has, by field, the worst effect of the problems beyond MaxProblems.
+	unlisted map[string]State
 }
 
 // Report adds a result of NewProblem.
@@ -108,11 +120,12 @@ func (all Problems) Report(from Origin, reason Reason, format string, args ...an
 func (all Problems) Add(problems ...Problem) {
 	for _, p := range problems {
 		if all[p.Object] == nil {
-			all[p.Object] = &objectProblems{map[string][]Problem{}, map[Reason][]string{}}
+			all[p.Object] = &objectProblems{map[string][]Problem{}, map[Reason][]string{}, map[string]State{}}
 		}
 		own := all[p.Object]
 		if p.Host == "" && !slices.Contains(own.messages[p.Reason], p.Message) {
 			if len(own.messages[p.Reason]) == MaxProblems {
+				own.unlisted[p.Field] = max(own.unlisted[p.Field], p.Effect)
 				continue
 			}
 			own.messages[p.Reason] = append(own.messages[p.Reason], p.Message)
@@ -129,6 +142,7 @@ func (all Problems) Add(problems ...Problem) {
 func (all Problems) Take(from Origin, state State) Outcome {
 	out := Outcome{From: from, State: state}
 	if own := all[from.Object]; own != nil {
+		out.State = max(state, own.unlisted[from.Field])
 		out.Problems = own.byField[from.Field]
 		delete(own.byField, from.Field)
 	}

@@ -52,7 +52,7 @@ var affinityAnnotations = []annotation[affinity]{
 func parseCookieDomain(s *affinity, value string) (err error) {
 	s.domain, err = canonicalHost(strings.TrimPrefix(value, "."))
 	if err != nil || strings.HasPrefix(s.domain, "*") {
-		return errors.New("expected a DNS name")
+		return withValue(value, errors.New("expected a DNS name"))
 	}
 	return nil
 }
@@ -70,7 +70,7 @@ var (
 
 func parseCookieName(s *affinity, value string) error {
 	if !cookieNamePattern.MatchString(value) {
-		return errors.New("expected 1 to 64 characters from A-Z a-z 0-9 _ . -")
+		return withValue(value, errors.New("expected 1 to 64 characters from A-Z a-z 0-9 _ . -"))
 	}
 	s.name = value
 	return nil
@@ -78,7 +78,7 @@ func parseCookieName(s *affinity, value string) error {
 
 func parseCookiePath(s *affinity, value string) error {
 	if !cookiePathPattern.MatchString(value) {
-		return errors.New("expected a slash and up to 255 characters from A-Z a-z 0-9 / _ . ~ -")
+		return withValue(value, errors.New("expected a slash and up to 255 characters from A-Z a-z 0-9 / _ . ~ -"))
 	}
 	s.path = value
 	return nil
@@ -89,7 +89,7 @@ func parseCookiePath(s *affinity, value string) error {
 func parseCookieMaxAge(s *affinity, value string) (err error) {
 	s.maxAgeSeconds, err = strconv.ParseUint(value, 10, 32)
 	if err != nil {
-		return errors.New("expected a number of seconds")
+		return withValue(value, errors.New("expected a number of seconds"))
 	}
 	return nil
 }

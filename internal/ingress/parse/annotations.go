@@ -24,8 +24,8 @@ type annotations struct {
 	// noticeable and waived have the other keys without which the routes are served.
 	noticeable, waived []string
 	unsupported        []string
-	// invalid has a message for each implemented annotation with an invalid value.
-	invalid []string
+	// invalid has an error for each implemented annotation with an invalid value.
+	invalid []error
 	// invalidForHost is true if other controllers apply one of these to the whole host.
 	invalidForHost bool
 	// accessDigest covers the annotations that can deny requests. It is empty if there are none.
@@ -58,7 +58,7 @@ func parseAnnotations(all map[string]string, i *networkingv1.Ingress) (a annotat
 				a.accessDigest = model.Digest(a.accessDigest, key, value)
 			}
 			if err := group.parse(&a.settings, value); err != nil {
-				a.invalid = append(a.invalid, fmt.Sprintf("annotation %s is invalid: %v", key, err))
+				a.invalid = append(a.invalid, fmt.Errorf("annotation %s is invalid: %w", key, err))
 				a.invalidForHost = a.invalidForHost || appliesToHost(key)
 			}
 		}
@@ -69,8 +69,7 @@ func parseAnnotations(all map[string]string, i *networkingv1.Ingress) (a annotat
 // closes reports whether all requests must be denied.
 func (a *annotations) closes() bool { return len(a.unsupported) > 0 || len(a.invalid) > 0 }
 
-// problems returns the problems with the annotations of the object source, to be reported on the object subject. It
-// quotes no values, because snippets and URLs can contain credentials.
+// problems returns the problems with the annotations of the object source, to be reported on the object subject.
 func (a *annotations) problems(subject model.Origin, source model.Object) (out []model.Problem) {
 	add := func(reason model.Reason, format string, args ...any) {
 		out = append(out, model.NewProblem(subject, reason, format, args...))
@@ -83,16 +82,16 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 		add(model.ReasonAnnotationUnsupported, "requests get 403 because %s has unsupported annotations: %s; remove them, or list them in its annotation %s to serve requests without them",
 			source, formatKeys(others), AnnotationWaiver)
 	}
-	for _, message := range a.invalid {
-		add(model.ReasonAnnotationInvalid, "requests get 403 because %s", message)
+	for _, err := range a.invalid {
+		add(model.ReasonAnnotationInvalid, "requests get 403 because %v", err)
+		out[len(out)-1].Value = valueOf(err)
 	}
-	if len(a.cors.invalid) > 0 && !a.closes() {
-		add(model.ReasonAnnotationNotApplied, "invalid values are skipped in %s; correct them, and write origins without a path or a final slash", formatKeys(a.cors.invalid))
-	}
-
-	// Closing the route would protect nothing, because any client can omit Content-Length.
-	if a.bodySize.invalid && !a.closes() {
-		add(model.ReasonAnnotationNotApplied, "annotation %sproxy-body-size is invalid, so bodies are not limited; use a size such as 8m", ingressNginx)
+	// An invalid body size closes nothing, because any client can omit Content-Length.
+	for _, err := range slices.Concat(a.cors.invalid, []error{a.bodySize.err}) {
+		if err != nil && !a.closes() {
+			add(model.ReasonAnnotationNotApplied, "%v", err)
+			out[len(out)-1].Value = valueOf(err)
+		}
 	}
 
 	if len(a.waived) > 0 {
@@ -132,7 +131,7 @@ func (a *annotations) complete(i *networkingv1.Ingress) {
 	var err error
 	a.traffic.Headers, err = a.snippets.merged().result(staticVariables(i))
 	if err != nil {
-		a.invalid = append(a.invalid, err.Error())
+		a.invalid = append(a.invalid, err)
 	}
 }
 

@@ -81,7 +81,7 @@ type annotationGroup struct {
 	keys    []string
 	// description is Markdown for docs/reference/annotations.md.
 	description string
-	// parse stores the value of an implemented annotation. Its error must not quote the value.
+	// parse stores the value of an implemented annotation. Its error names the value only through withValue.
 	parse func(s *settings, value string) error
 	// restrictsAccess marks an implemented annotation that is unsupported on a Service, where it
 	// has no effect. The other implemented annotations are ignored there.

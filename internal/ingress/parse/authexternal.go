@@ -41,7 +41,7 @@ var externalAuthAnnotations = []annotation[authentication]{
 			"or a URL in the template's `authURLs`.",
 		parse: func(a *authentication, value string) (err error) {
 			a.external.url, err = parseAuthURL(value)
-			return err
+			return withOrigin(value, err)
 		},
 	},
 	{
@@ -55,7 +55,7 @@ var externalAuthAnnotations = []annotation[authentication]{
 		keys: keys(ingressNginx, "auth-signin"), description: "The URL to which clients are redirected if the authentication server responds with 401.",
 		parse: func(a *authentication, value string) error {
 			if len(value) > maxAuthURLBytes || !signInURL.MatchString(value) {
-				return fmt.Errorf("expected an HTTP or HTTPS URL, or a path, of at most %d bytes", maxAuthURLBytes)
+				return withOrigin(value, fmt.Errorf("expected an HTTP or HTTPS URL, or a path, of at most %d bytes", maxAuthURLBytes))
 			}
 			a.external.signIn = value
 			return nil
@@ -65,7 +65,7 @@ var externalAuthAnnotations = []annotation[authentication]{
 		keys: keys(ingressNginx, "auth-signin-redirect-param"), description: "The parameter with the requested URL, which is added to `auth-signin` unless it is there. The default is `rd`.",
 		parse: func(a *authentication, value string) error {
 			if !authName.MatchString(value) {
-				return errors.New("expected up to 64 letters, digits, dashes and underscores")
+				return withValue(value, errors.New("expected up to 64 letters, digits, dashes and underscores"))
 			}
 			a.external.redirectParam = value
 			return nil
@@ -128,12 +128,12 @@ func parseAuthSnippet(a *authentication, value string) error {
 		switch {
 		case words[0] == "proxy_set_header" && len(words) == 3:
 			if err := a.external.setHeader(words[1], words[2]); err != nil {
-				return fmt.Errorf("directive %d: %w", i+1, err)
+				return fmt.Errorf("directive %d%s: %w", i+1, directiveLabel(words[0]), err)
 			}
 		case words[0] == "auth_request_set" && alias != nil:
 			a.external.aliases[alias[1]] = alias[2]
 		default:
-			return fmt.Errorf("directive %d is unsupported; use only proxy_set_header, and auth_request_set with a response header", i+1)
+			return fmt.Errorf("directive %d%s is unsupported; use only proxy_set_header, and auth_request_set with a response header", i+1, directiveLabel(words[0]))
 		}
 	}
 	return nil

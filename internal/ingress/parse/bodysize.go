@@ -1,6 +1,7 @@
 package parse
 
 import (
+	"errors"
 	"regexp"
 	"strconv"
 	"strings"
@@ -8,8 +9,8 @@ import (
 
 type bodySize struct {
 	// bytes is zero if there is no limit.
-	bytes   int64
-	invalid bool
+	bytes int64
+	err   error
 }
 
 var bodySizeAnnotations = []annotation[bodySize]{{
@@ -22,11 +23,11 @@ var bodySizeAnnotations = []annotation[bodySize]{{
 var bodySizePattern = regexp.MustCompile(`^([0-9]{1,18}b?|[0-9]{1,9}[kmg])$`)
 
 func parseBodySize(s *bodySize, value string) error {
-	value = strings.ToLower(value)
-	s.invalid = !bodySizePattern.MatchString(value)
-	if s.invalid {
+	if !bodySizePattern.MatchString(strings.ToLower(value)) {
+		s.err = withValue(value, errors.New("annotation "+ingressNginx+"proxy-body-size is invalid, so bodies are not limited; use a size such as 8m"))
 		return nil
 	}
+	value = strings.ToLower(value)
 	digits := strings.TrimRight(value, "bkmg")
 	number, err := strconv.ParseInt(digits, 10, 64)
 	s.bytes = number << map[string]int{"k": 10, "m": 20, "g": 30}[value[len(digits):]]

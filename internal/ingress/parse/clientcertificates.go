@@ -49,7 +49,7 @@ var clientAuthAnnotations = []annotation[ClientAuth]{
 		func(a *ClientAuth, value string) error {
 			depth, err := strconv.Atoi(value)
 			if err != nil || depth < 0 {
-				return errors.New("expected a number that is not negative")
+				return withValue(value, errors.New("expected a number that is not negative"))
 			}
 			a.Depth = min(depth, maxVerifyDepth)
 			return nil
@@ -58,7 +58,7 @@ var clientAuthAnnotations = []annotation[ClientAuth]{
 		func(a *ClientAuth, value string) error {
 			a.ErrorPage = value
 			if value != "" && !errorPagePattern.MatchString(value) {
-				return errors.New("expected an http or https URL without variables")
+				return withOrigin(value, errors.New("expected an http or https URL without variables"))
 			}
 			return nil
 		}),

@@ -2,6 +2,7 @@ package parse
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -36,8 +37,10 @@ type cors struct {
 	listsOrigins                      bool
 	origins                           []string
 	methods, headers, exposed, maxAge string
-	// invalid has the keys whose value was skipped, fully or in part.
-	invalid []string
+	// invalid has an error for each annotation whose value was skipped, fully or in part.
+	invalid []error
+	// skippedOrigin is the first invalid entry of cors-allow-origin.
+	skippedOrigin string
 }
 
 var corsAnnotations = []annotation[cors]{
@@ -59,7 +62,12 @@ var corsAnnotations = []annotation[cors]{
 func corsAnnotation(name string, parse func(*cors, string) (valid bool), description string) annotation[cors] {
 	return annotation[cors]{keys: keys(ingressNginx, name), description: description, parse: func(s *cors, value string) error {
 		if !parse(s, value) {
-			s.invalid = append(s.invalid, ingressNginx+name)
+			fix := "correct them"
+			if name == "cors-allow-origin" {
+				value = s.skippedOrigin
+				fix += ", and write origins without a path or a final slash"
+			}
+			s.invalid = append(s.invalid, withValue(value, fmt.Errorf("invalid values are skipped in %s; %s", ingressNginx+name, fix)))
 		}
 		return nil
 	}}
@@ -78,18 +86,17 @@ func (s *cors) parseCredentials(value string) bool {
 }
 
 func (s *cors) parseOrigins(value string) bool {
-	valid := true
 	for entry := range strings.SplitSeq(strings.ToLower(value), ",") {
 		switch origin := strings.TrimSpace(entry); {
 		case origin == "":
 		case len(s.origins) < maxCORSOrigins && corsOriginPattern.MatchString(origin):
 			s.origins = append(s.origins, origin)
 		default:
-			valid = false
+			s.skippedOrigin = cmp.Or(s.skippedOrigin, origin)
 		}
 	}
 	s.listsOrigins = value != "" && !slices.Contains(s.origins, "*")
-	return valid
+	return s.skippedOrigin == ""
 }
 
 // setCORSValue stores the value of a header if it is valid. A list may span lines.

@@ -78,7 +78,7 @@ func (e *headerEdits) result(static map[string]string) (*model.Headers, error) {
 	size := 0
 	for _, h := range slices.Concat(out.AddRequest, out.AddResponse, out.AddOnSuccess) {
 		if strings.Contains(h.Value, "$") || !printableASCII.MatchString(h.Value) {
-			return nil, errors.New("a snippet uses an unsupported variable, or combines a variable of the request with other text; set that header in the application")
+			return nil, withValue(h.Name, errors.New("a snippet uses an unsupported variable, or combines a variable of the request with other text; set that header in the application"))
 		}
 
 		size += len(h.Name) + len(": ") + cmp.Or(len(h.Value), maxVariableBytes)

@@ -1,4 +1,4 @@
-// Package parse turns one Ingress into claims, and reads the operator's options. No other stage knows annotations.
+// Package parse turns one Ingress into claims, and reads the operator's options. No other stage reads annotations.
 //
 // It fails closed: an annotation that annotationTable neither implements nor allows to be ignored closes all routes
 // of its Ingress. See docs/reference/annotations.md.

@@ -34,7 +34,7 @@ var rateLimitsAnnotations = []annotation[model.RateLimits]{
 func parseRateLimit(limit *int64, value string) error {
 	number, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || number < 0 {
-		return errors.New("expected a whole number that is not negative")
+		return withValue(value, errors.New("expected a whole number that is not negative"))
 	}
 	*limit = min(number, model.MaxRateLimit)
 	return nil

@@ -64,7 +64,7 @@ var redirectsAnnotations = []annotation[redirects]{
 func parseRedirectCode(value string, allowed ...int) (int, error) {
 	code, err := strconv.Atoi(value)
 	if err != nil {
-		return 0, errors.New("expected a status code")
+		return 0, withValue(value, errors.New("expected a status code"))
 	}
 	if !slices.Contains(allowed, code) {
 		return 0, nil
@@ -78,7 +78,7 @@ func parseLocation(value string) (*model.Location, error) {
 		return nil, nil
 	}
 	if len(value) > maxLocationBytes || !absoluteLocationPattern.MatchString(value) || strings.ContainsFunc(value, func(r rune) bool { return r <= ' ' }) {
-		return nil, fmt.Errorf("expected an http or https URL of up to %d bytes, without white space", maxLocationBytes)
+		return nil, withOrigin(value, fmt.Errorf("expected an http or https URL of up to %d bytes, without white space", maxLocationBytes))
 	}
 	parts := strings.Split(value, "$")
 	location := &model.Location{Code: http.StatusFound, Start: escapeLocation(parts[0])}
@@ -88,7 +88,7 @@ func parseLocation(value string) (*model.Location, error) {
 		name := strings.Trim(spelling, "{}")
 		at := slices.Index(remaining, cmp.Or(locationAliases[name], name))
 		if at < 0 {
-			return nil, fmt.Errorf("it has an unsupported or misplaced variable; use each of $%s at most once, in this order", strings.Join(model.LocationVariables, ", $"))
+			return nil, withOrigin(value, fmt.Errorf("it has an unsupported or misplaced variable; use each of $%s at most once, in this order", strings.Join(model.LocationVariables, ", $")))
 		}
 		location.Parts = append(location.Parts, model.LocationPart{Variable: remaining[at], Text: escapeLocation(part[len(spelling):])})
 		remaining = remaining[at+1:]
@@ -134,7 +134,7 @@ func parseAppRoot(s *appRoot, value string) (err error) {
 	}
 	s.location, err = parseLocation("$scheme://${http_host}" + value)
 	if err != nil || !strings.HasPrefix(value, "/") {
-		return errors.New("expected a path such as /app")
+		return withValue(value, errors.New("expected a path such as /app"))
 	}
 	return nil
 }

@@ -52,7 +52,7 @@ func parseUseRegex(s *rewrite, value string) (err error) {
 func parseRewriteTarget(s *rewrite, value string) error {
 	parts := targetPattern.FindStringSubmatch(bracedGroupReference.ReplaceAllString(value, "$$$1"))
 	if parts == nil || len(value) > maxTargetBytes || strings.HasPrefix(value, "http") && strings.Contains(value, "://") && (parts[1] == "" || strings.HasSuffix(parts[1], ".")) {
-		return fmt.Errorf("expected a path or a URL of up to %d bytes without escapes; use no variables other than $1 to $9, and none in the host", maxTargetBytes)
+		return withValue(value, fmt.Errorf("expected a path or a URL of up to %d bytes without escapes; use no variables other than $1 to $9, and none in the host", maxTargetBytes))
 	}
 	s.target = value
 	s.origin = parts[1]

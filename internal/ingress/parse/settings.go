@@ -94,13 +94,13 @@ func parseChoice(value string, choices ...string) (string, error) {
 			return choice, nil
 		}
 	}
-	return "", fmt.Errorf("expected %s", strings.Join(choices, " or "))
+	return "", withValue(value, fmt.Errorf("expected %s", strings.Join(choices, " or ")))
 }
 
 func parseBool(value string) (bool, error) {
 	parsed, err := strconv.ParseBool(value)
 	if err != nil {
-		return false, errors.New("expected true or false")
+		return false, withValue(value, errors.New("expected true or false"))
 	}
 	return parsed, nil
 }

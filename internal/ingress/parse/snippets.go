@@ -118,9 +118,9 @@ func (l *headerList) add(name, value string) error {
 	case !editableHeaderName.MatchString(name):
 		return errors.New("has an option, a wildcard or an invalid header name")
 	case proxyHeaderName.MatchString(strings.ReplaceAll(name, "_", "-")):
-		return errors.New("changes a header that the proxy controls")
+		return withValue(name, errors.New("changes a header that the proxy controls"))
 	case !printableASCII.MatchString(value):
-		return errors.New("has a value that is not one line of ASCII text")
+		return withValue(name, errors.New("has a value that is not one line of ASCII text"))
 	}
 	*l = append(*l, editedHeader{strings.ToLower(name), strings.TrimSpace(value)})
 	return nil
@@ -141,8 +141,8 @@ func (l *headerList) addLines(lines []string, withoutValues bool) error {
 }
 
 // directiveName matches the names of common nginx directives. Another word may be a misplaced credential.
-var directiveName = regexp.MustCompile(`^(allow|deny|return|rewrite|set|expires|internal|include|satisfy|gzip|root|alias|` +
-	`(add|more|proxy|grpc|auth|ssl|limit|client|gzip|sub|error|access|try|real|set|keepalive|large)_[a-z_]{1,32})$`)
+var directiveName = regexp.MustCompile(`^(allow|deny|return|rewrite|set|expires|internal|include|satisfy|gzip|root|alias|if|location|map|break|charset|etag|index|resolver|mirror|modsecurity|` +
+	`(add|more|proxy|grpc|auth|ssl|limit|client|gzip|sub|error|access|try|real|set|keepalive|large|rewrite|content|header|body|log|default|server|send|chunked|fastcgi|modsecurity)_[a-z_]{1,32})$`)
 
 func directiveLabel(word string) string {
 	if !directiveName.MatchString(word) {

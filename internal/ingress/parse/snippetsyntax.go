@@ -17,7 +17,7 @@ var snippetWord = regexp.MustCompile(`^(?s:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|(
 var snippetEscapes = strings.NewReplacer(`\"`, `"`, `\'`, `'`, `\\`, `\`, `\t`, "\t", `\r`, "\r", `\n`, "\n")
 
 // parseDirectives splits an nginx snippet into directives, and each directive into its unquoted words. It rejects
-// blocks. Its errors do not quote the snippet.
+// blocks. Its errors quote only the names of directives.
 func parseDirectives(text string) (directives [][]string, err error) {
 	const space = " \t\r\n"
 	if len(text) > maxSnippetBytes {
@@ -41,7 +41,8 @@ func parseDirectives(text string) (directives [][]string, err error) {
 			word := snippetWord.FindString(text)
 			text = text[len(word):]
 			if word == "" || text != "" && !strings.Contains(space+";", text[:1]) {
-				return nil, fmt.Errorf("directive %d is malformed, or is a block such as if or location", len(directives)+1)
+				words = append(words, word)
+				return nil, fmt.Errorf("directive %d%s is malformed, or is a block such as if or location", len(directives)+1, directiveLabel(words[0]))
 			}
 			if word[0] == '"' || word[0] == '\'' {
 				word = snippetEscapes.Replace(word[1 : len(word)-1])

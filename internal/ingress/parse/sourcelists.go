@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 )
@@ -33,7 +34,11 @@ func parseNetworks(entries []string) ([]netip.Prefix, error) {
 			network, err = address.Prefix(address.BitLen())
 		}
 		if err != nil {
-			return nil, fmt.Errorf("entry %d is not an IP address or a CIDR such as 192.0.2.0/24", i+1)
+			err = fmt.Errorf("entry %d is not an IP address or a CIDR such as 192.0.2.0/24", i+1)
+			if strings.ContainsAny(entry, ".:") { // another word may be part of misplaced text
+				err = withValue(entry, err)
+			}
+			return nil, err
 		}
 		if network = network.Masked(); network.Addr().Is4In6() {
 			network = netip.PrefixFrom(network.Addr().Unmap(), network.Bits()-96)

@@ -23,7 +23,7 @@ func parseTimeout(value string) (time.Duration, error) {
 		err = nil
 	}
 	if err != nil || timeout < time.Second {
-		return 0, errors.New("expected a positive number of seconds")
+		return 0, withValue(value, errors.New("expected a positive number of seconds"))
 	}
 	return min(timeout, maxTimeout), nil
 }
@@ -89,7 +89,7 @@ func parseUpstreamHash(h *model.Traffic, value string) error {
 			name = strings.ReplaceAll(name, "_", "-")
 		}
 		if !slices.Contains([]string{"http", "cookie", "arg"}, part) || name == "" || h.HashBy[part] != "" && h.HashBy[part] != name {
-			return errors.New("expected $request_uri, $uri, $args, $host, $remote_addr, and at most one each of $http_NAME, $cookie_NAME and $arg_NAME")
+			return withValue(found[0], errors.New("expected $request_uri, $uri, $args, $host, $remote_addr, and at most one each of $http_NAME, $cookie_NAME and $arg_NAME"))
 		}
 		h.HashBy[part] = name
 	}

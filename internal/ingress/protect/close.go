@@ -141,6 +141,13 @@ func (c closer) closePath(s *site, from model.Origin, path model.Path) bool {
 	if c.hosts.IsReserved(from.Namespace, s.Host, path.Value) || !c.spend(s, path, len(urlpath.QuoteLiteral(path.Value))) {
 		return false
 	}
+	if c.isTrial {
+		// Where namespaces meet, none can count on a row for which another may get no room.
+		if !c.isPending || !s.Shared && s.Host != model.AnyHost {
+			s.byKey[closed.Key()] = closed
+		}
+		return true
+	}
 	if newer := s.byKey[closed.Key()]; newer != nil {
 		c.problems.Add(admit.PathTaken(newer, closed))
 		*newer = *closed
@@ -152,22 +159,6 @@ func (c closer) closePath(s *site, from model.Origin, path model.Path) bool {
 	return true
 }
 
-// spend reports whether there is room for a row that protects a path. If not, it calls overflow.
-func (c closer) spend(s *site, path model.Path, bytes int) bool {
-	if !c.isPending {
-		return true
-	}
-	namespace := c.revision.Namespace
-	bytes += rowBytes + len(s.Host) + len(namespace) + len(c.revision.Name)
-	if c.spent[namespace]+bytes > c.share {
-		c.overflow(s, path)
-		return false
-	}
-
-	c.spent[namespace] += bytes
-	return true
-}
-
 // overflow protects a path without a new row: the namespace's routes that could get its requests, or that rewrite
 // requests, will be closed.
 func (c closer) overflow(s *site, path model.Path) {
@@ -176,7 +167,10 @@ func (c closer) overflow(s *site, path model.Path) {
 	}
 
 	start := path.Start()
-	s.overflow[c.revision.Namespace] = urlpath.CommonPrefix([]string{start, cmp.Or(s.overflow[c.revision.Namespace], start)})
+	if earlier, ok := s.overflow[c.revision.Namespace]; ok {
+		start = urlpath.CommonPrefix([]string{start, earlier})
+	}
+	s.overflow[c.revision.Namespace] = start
 }
 
 func (c closer) addPrefix(s *site, prefix string) {

@@ -11,15 +11,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/ingress/admit"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/ingress/parse"
-)
-
-// These limits bound the rows for pending revisions, in bytes. Such revisions may have been refused for their size, so
-// their rows must fit into the reserve of package admit. The namespaces that need rows get equal shares.
-const (
-	maxPendingBytes = 32 << 10
-	// rowBytes is added to the names in each row.
-	rowBytes = 12
 )
 
 type protector struct {
@@ -31,9 +22,10 @@ type protector struct {
 	sites map[*model.Site]*site
 	// services has the Services that a protected Ingress routes to. The value is false if no such Ingress is served.
 	services map[model.Object]bool
-	// spent has the bytes of the rows for pending revisions, by namespace. Each may spend share.
-	spent    map[string]int
-	share    int
+	// spent has the bytes of the rows for pending revisions, and room their limits.
+	spent, room map[account]int
+	// isTrial is true if the rows are only counted, and no route changes.
+	isTrial  bool
 	sequence int
 }
 
@@ -41,6 +33,8 @@ type protector struct {
 type site struct {
 	*model.Site
 	byKey map[model.Key]*model.Route
+	// wasEmpty is true if the site had no routes before this stage.
+	wasEmpty bool
 	// prefixes has the oldest Ingress that protects each lower-case prefix.
 	prefixes map[string]model.Object
 	// targets matter only for the Services that get rewritten requests.
@@ -61,27 +55,12 @@ type target struct {
 
 // Apply restricts and orders the routes of all sites. serviceProtects reports whether a Service denies requests itself.
 func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(model.Object) bool, problems model.Problems) {
-	p := &protector{
-		ingresses: ingresses, hosts: hosts, problems: problems, serviceProtects: serviceProtects,
-		sites: map[*model.Site]*site{}, services: map[model.Object]bool{}, spent: map[string]int{}, sequence: math.MaxInt / 2,
-	}
-
-	for _, i := range ingresses {
-		if i.Pending != nil && p.protectsAnything(i.Pending) {
-			p.spent[i.Namespace] = 0
-		}
-	}
-
-	p.share = maxPendingBytes / max(1, len(p.spent))
+	p := newProtector(ingresses, hosts, serviceProtects, problems)
+	p.room = p.divideRoom()
 
 	// 1. Close the protected paths that no route of their own covers.
 	for _, i := range ingresses {
-		if i.Served {
-			closer{p, i.Ingress, i.Rank, false}.closeBypasses(i.Protects() || i.Withdrawn)
-		}
-		if i.Pending != nil {
-			closer{p, i.Pending, i.Rank, true}.closeBypasses(i.Pending.Protects())
-		}
+		p.closeBypassesOf(i)
 	}
 
 	// 2. Restrict the other routes of each site.
@@ -99,14 +78,20 @@ func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(
 
 }
 
-func (p *protector) protectsAnything(i *parse.Ingress) bool {
-	for c := range i.Claims {
-		if p.serviceProtects(c.Target()) {
-			return true
-		}
+func newProtector(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(model.Object) bool, problems model.Problems) *protector {
+	return &protector{
+		ingresses: ingresses, hosts: hosts, problems: problems, serviceProtects: serviceProtects,
+		sites: map[*model.Site]*site{}, services: map[model.Object]bool{}, spent: map[account]int{}, sequence: math.MaxInt / 2,
 	}
+}
 
-	return i.Protects()
+func (p *protector) closeBypassesOf(i *admit.Ingress) {
+	if i.Served {
+		closer{p, i.Ingress, i.Rank, false}.closeBypasses(i.Protects() || i.Withdrawn)
+	}
+	if i.Pending != nil {
+		closer{p, i.Pending, i.Rank, true}.closeBypasses(i.Pending.Protects())
+	}
 }
 
 // siteFor returns the site that gets the requests for a host.
@@ -114,7 +99,7 @@ func (p *protector) siteFor(host string) *site {
 	found := p.hosts.SiteFor(host)
 	if p.sites[found] == nil {
 		s := &site{
-			Site: found, byKey: map[model.Key]*model.Route{}, prefixes: map[string]model.Object{}, targets: map[target]model.Object{},
+			Site: found, wasEmpty: len(found.Routes) == 0, byKey: map[model.Key]*model.Route{}, prefixes: map[string]model.Object{}, targets: map[target]model.Object{},
 			patterns: map[model.Object][]model.Object{}, shadows: map[string][]shadow{}, overflow: map[string]string{}, rewritten: map[model.Object]bool{},
 		}
 

@@ -1,0 +1,79 @@
+package admit
+
+import (
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+)
+
+// These limits bound the hosts that only pending revisions name. Those may have been refused for their size, and must
+// not fill the fleet. A host beyond the limits on bytes keeps its owner, but is routed as if no Ingress named it.
+const (
+	maxPendingRules              = 1000
+	maxPendingHostBytes          = 16 << 10
+	maxNamespacePendingHostBytes = 4 << 10
+)
+
+// reserveHosts returns the hosts for which pending revisions may add a site. Protected hosts go first if a wildcard or
+// a hostless rule of their namespace would have to be closed otherwise. Namespaces get equal room.
+func reserveHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {
+	if !slices.ContainsFunc(ingresses, func(i *Ingress) bool { return i.Pending != nil }) {
+		return nil
+	}
+	reserved := sets.New[model.NamespaceHost]()
+	for _, i := range ingresses {
+		if !i.Served {
+			continue
+		}
+		for _, rule := range i.Rules {
+			reserved.Insert(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host})
+		}
+	}
+
+	// end is the number of bytes that a namespace needs up to and including a host.
+	end := map[model.NamespaceHost]int{}
+	needed := map[string]int{}
+	total := 0
+	for _, group := range pendingHosts(ingresses, reserved) {
+		var queue []model.NamespaceHost
+		for _, key := range group {
+			if bytes := needed[key.Namespace] + len(key.Host); end[key] == 0 && bytes <= maxNamespacePendingHostBytes {
+				needed[key.Namespace] = bytes
+				end[key] = bytes
+				queue = append(queue, key)
+			}
+		}
+		slices.SortStableFunc(queue, func(a, b model.NamespaceHost) int { return end[a] - end[b] })
+		for _, key := range queue {
+			total += len(key.Host)
+			if total > maxPendingHostBytes {
+				return reserved
+			}
+			reserved.Insert(key)
+		}
+	}
+	return reserved
+}
+
+// pendingHosts returns the unserved hosts that go first, and the others.
+func pendingHosts(ingresses []*Ingress, served sets.Set[model.NamespaceHost]) [2][]model.NamespaceHost {
+	var first, others []model.NamespaceHost
+	for _, i := range ingresses {
+		if i.Pending == nil {
+			continue
+		}
+		own := func(host string) model.NamespaceHost { return model.NamespaceHost{Namespace: i.Namespace, Host: host} }
+		for _, rule := range i.Pending.Rules[:min(len(i.Pending.Rules), maxPendingRules)] {
+			switch {
+			case served.Has(own(rule.Host)):
+			case i.Pending.Protects() && served.HasAny(own(model.WildcardOf(rule.Host)), own(model.AnyHost)):
+				first = append(first, own(rule.Host))
+			default:
+				others = append(others, own(rule.Host))
+			}
+		}
+	}
+	return [2][]model.NamespaceHost{first, others}
+}

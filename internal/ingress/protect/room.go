@@ -1,0 +1,67 @@
+package protect
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+)
+
+// These limits bound the rows for pending revisions, in bytes. Such revisions may have been refused for their size, so
+// their rows must fit into the reserve of package admit.
+const (
+	maxPendingBytes = 32 << 10
+	// rowBytes is added to the names in each row.
+	rowBytes = 12
+)
+
+// account pays for the rows of a namespace's pending revisions. Sites without routes have a separate account, because
+// a row there only turns 404 into 403.
+type account struct {
+	namespace string
+	emptySite bool
+}
+
+// divideRoom returns the bytes that each account may spend. Namespaces get equal shares, and pass on the part that they
+// do not need. Sites without routes get the rest.
+func (p *protector) divideRoom() map[account]int {
+	trial := newProtector(p.ingresses, p.hosts, p.serviceProtects, model.Problems{})
+	trial.isTrial = true
+	for _, i := range p.ingresses {
+		if i.Pending != nil {
+			trial.closeBypassesOf(i)
+		}
+	}
+
+	room := trial.spent
+	byNeed := slices.SortedFunc(maps.Keys(room), func(a, b account) int { return cmp.Or(room[a]-room[b], cmp.Compare(a.namespace, b.namespace)) })
+	left := maxPendingBytes
+	for _, emptySite := range []bool{false, true} {
+		group := slices.DeleteFunc(slices.Clone(byNeed), func(a account) bool { return a.emptySite != emptySite })
+		for at, a := range group {
+			room[a] = min(room[a], left/(len(group)-at))
+			left -= room[a]
+		}
+	}
+	return room
+}
+
+// spend reports whether there is room for a row that protects a path. If not, it calls overflow.
+func (c closer) spend(s *site, path model.Path, bytes int) bool {
+	if !c.isPending {
+		return true
+	}
+	a := account{c.revision.Namespace, s.wasEmpty}
+	room := c.room[a]
+	if c.isTrial {
+		room = maxPendingBytes
+	}
+	bytes += rowBytes + len(s.Host) + len(a.namespace) + len(c.revision.Name)
+	if c.spent[a]+bytes > room {
+		c.overflow(s, path)
+		return false
+	}
+	c.spent[a] += bytes
+	return true
+}
