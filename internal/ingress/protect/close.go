@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// maxShadows bounds the shadows that are tested against a route. The last one covers the whole host.
+	// maxShadows bounds the shadows of served revisions that are tested against a route. The last one covers the whole
+	// host. maxPendingBytes bounds the others.
 	maxShadows = 64
 	// maxTargetBytes bounds the key of a row. A shorter prefix only denies more.
 	maxTargetBytes = 64
@@ -189,13 +190,18 @@ func (c closer) addTarget(s *site, claim *parse.Claim, prefix string) {
 }
 
 func (c closer) addShadow(s *site, prefix string, length int) {
-	switch all := s.shadows[c.revision.Namespace]; {
-	case len(all) == maxShadows-1:
-		s.shadows[c.revision.Namespace] = append(all, shadow{c.rank, "/", math.MaxInt})
-	case len(all) < maxShadows && c.spend(s, model.Prefix(prefix), len(prefix)):
-		s.shadows[c.revision.Namespace] = append(all, shadow{c.rank, prefix, length})
+	namespace := c.revision.Namespace
+	if !c.isPending {
+		s.servedShadows[namespace]++
 	}
-
+	switch count := s.servedShadows[namespace]; {
+	case c.isPending, count < maxShadows:
+		if c.spend(s, model.Prefix(prefix), len(prefix)) {
+			s.shadows[namespace] = append(s.shadows[namespace], shadow{c.rank, prefix, length})
+		}
+	case count == maxShadows:
+		s.shadows[namespace] = append(s.shadows[namespace], shadow{c.rank, "/", math.MaxInt})
+	}
 }
 
 // closeIfShadowed leaves ACME challenges open, so that certificates are renewed.
@@ -221,7 +227,7 @@ func (p *protector) closeIfShadowed(s *site, r *model.Route) {
 	}
 
 	for _, each := range s.shadows[r.From.Namespace] {
-		if r.Path.Kind != model.Fallback && each.rank != r.Rank && length <= each.length && strings.HasPrefix(urlpath.Lower(path), urlpath.Lower(each.prefix)) {
+		if r.Path.Kind != model.Fallback && each.rank != r.Rank && length <= each.length && hasPrefixFold(path, each.prefix) {
 			p.problems.Report(r.From, model.ReasonPathTaken, "host %s, path %s: requests get 403, because %s protects them with a regular expression or an annotation for the whole host",
 				s.Host, model.Quote(path), p.ingresses[each.rank].Object)
 			closeRoute(r)
@@ -230,6 +236,10 @@ func (p *protector) closeIfShadowed(s *site, r *model.Route) {
 
 	}
 
+}
+
+func hasPrefixFold(text, prefix string) bool {
+	return len(text) >= len(prefix) && strings.EqualFold(text[:len(prefix)], prefix)
 }
 
 func overlap(a, b string) bool { return strings.HasPrefix(a, b) || strings.HasPrefix(b, a) }

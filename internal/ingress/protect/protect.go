@@ -42,8 +42,9 @@ type site struct {
 	rewritten map[model.Object]bool
 	// patterns has, by Service, the Ingresses that protect an expression with variable text before its end.
 	patterns map[model.Object][]model.Object
-	// shadows is keyed by namespace.
-	shadows map[string][]shadow
+	// shadows and servedShadows, which counts toward maxShadows, are keyed by namespace.
+	shadows       map[string][]shadow
+	servedShadows map[string]int
 	// overflow has, by namespace, the common start of the protected paths for whose rows there was no room.
 	overflow map[string]string
 }
@@ -101,6 +102,7 @@ func (p *protector) siteFor(host string) *site {
 		s := &site{
 			Site: found, wasEmpty: len(found.Routes) == 0, byKey: map[model.Key]*model.Route{}, prefixes: map[string]model.Object{}, targets: map[target]model.Object{},
 			patterns: map[model.Object][]model.Object{}, shadows: map[string][]shadow{}, overflow: map[string]string{}, rewritten: map[model.Object]bool{},
+			servedShadows: map[string]int{},
 		}
 
 		for _, r := range found.Routes {
