@@ -85,7 +85,7 @@ func (c *Claim) IsChallenge() bool { return challengePath.MatchString(c.Path.Dec
 
 func costOf(i *Ingress) Cost {
 	cost := Cost{Secrets: secretUses(i)}
-	cost.Size = sizeOf(i, i.Rules)
+	cost.Size = sizeOf(i, i.Rules, cost.Secrets)
 	cost.Lasting = cost.Size
 
 	// cert-manager either adds a challenge to an existing Ingress, or creates an Ingress that has nothing else.
@@ -104,7 +104,7 @@ func costOf(i *Ingress) Cost {
 	}
 	var rest Size
 	if len(lasting)+len(i.TLS)+len(cost.Secrets) > 0 {
-		rest = sizeOf(i, lasting)
+		rest = sizeOf(i, lasting, cost.Secrets)
 	}
 	if cost.Routes-rest.Routes <= maxChallengeRoutes*len(challenges) {
 		cost.Challenges = challenges
@@ -145,7 +145,7 @@ func (m *meter) addRows(count, bytes int) {
 	m.PlanBytes += count * bytes
 }
 
-func sizeOf(i *Ingress, rules []Rule) Size {
+func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse) Size {
 	m := meter{Size: Size{StoredBytes: len(i.Name)}}
 	m.addAnnotations(i)
 	hosts := sets.New[string]()
@@ -167,7 +167,8 @@ func sizeOf(i *Ingress, rules []Rule) Size {
 
 	for b := range backends {
 		m.Size = m.Plus(1, backendSize)
-		m.StoredBytes += 3 * (len(b.Name) + len(b.Port.Name))
+		// The usual name of a port compresses as well as a number.
+		m.StoredBytes += 3 * (len(b.Name) + len(strings.TrimPrefix(b.Port.Name, "http")))
 		m.PlanBytes += 4 * (len(i.Namespace) + len(b.Name) + len(b.Port.Name))
 	}
 
@@ -188,7 +189,7 @@ func sizeOf(i *Ingress, rules []Rule) Size {
 
 	annotated, tls := SecretNames(i.Source)
 	total := m.Size
-	for _, use := range secretUses(i) {
+	for _, use := range secrets {
 		total = total.Plus(1, use.Size(0))
 	}
 	m.Routes = max(m.items, sets.New(annotated...).Insert(tls...).Len(), 1+total.StoredBytes/routeStoredBytes, 1+total.PlanBytes/routePlanBytes)

@@ -60,9 +60,9 @@ func (f *filler) must(err error) {
 
 // application has one Ingress. Each host has all paths, which take turns among the Services.
 type application struct {
-	namespace, name, secret string
-	hosts, paths, services  []string
-	annotations             map[string]string
+	namespace, name, secret, portName string
+	hosts, paths, services            []string
+	annotations                       map[string]string
 }
 
 func (f *filler) add(a application) {
@@ -76,15 +76,19 @@ func (f *filler) add(a application) {
 		f.attempt.Changes = append(f.attempt.Changes, render.Change{Key: render.KeyOf(resource, o), New: o})
 		return o
 	}
+	port := fields{"number": int64(80)}
+	if a.portName != "" {
+		port = fields{"name": a.portName}
+	}
 	var paths, rules, tls []any
 	for at, path := range a.paths {
-		paths = append(paths, fields{"path": path, "backend": fields{"service": fields{"name": a.services[at%len(a.services)], "port": fields{"number": int64(80)}}}})
+		paths = append(paths, fields{"path": path, "backend": fields{"service": fields{"name": a.services[at%len(a.services)], "port": port}}})
 	}
 	for _, host := range a.hosts {
 		rules = append(rules, fields{"host": host, "http": fields{"paths": paths}})
 	}
 	for _, name := range a.services {
-		put("services", "v1", "Service", name, fields{"spec": fields{"ports": []any{fields{"port": int64(80)}}}})
+		put("services", "v1", "Service", name, fields{"spec": fields{"ports": []any{fields{"name": a.portName, "port": int64(80)}}}})
 	}
 	if a.secret != "" {
 		certificate, key := f.authority.Issue("site", func(c *x509.Certificate) { c.DNSNames = a.hosts })
@@ -190,13 +194,14 @@ func hostileApplications(seed uint64) func(int) application {
 		if oneOf(0, 0, 1) == 1 {
 			a.namespace = "a"
 		}
+		a.portName = []string{"", "http"}[oneOf(0, 1)]
 		return a
 	}
 }
 
 // FuzzCapacity checks that whatever the count admits fits into a checkpoint and into the agent's limits.
 func FuzzCapacity(f *testing.F) {
-	for _, seed := range []uint64{1, 2, 4, 7, 12, 23, 26, 28, 30, 36, 39, 43, 46, 50, 55, 56, 170, 187} {
+	for _, seed := range []uint64{1, 2, 4, 7, 12, 23, 26, 28, 30, 36, 39, 43, 46, 50, 55, 56, 170, 187, 1680} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, seed uint64) {
@@ -255,16 +260,18 @@ func TestCapacity_HoldsThreeThousandTLSApplications(t *testing.T) {
 	if admit.DefaultStoredBytes != publish.MaxCheckpointBytes {
 		t.Errorf("admit.DefaultStoredBytes must be %d", publish.MaxCheckpointBytes)
 	}
-	// These are the names of the benchmark, which also adds routes while it runs.
+	// These are the names of the benchmark, which adds 20 more applications while it runs.
 	output, usage := newFiller(t, publish.MaxCheckpointBytes).fill(func(n int) application {
 		a := ordinaryApplications("app-", 1, true)(n)
 		a.namespace = "bench-apps"
-		a.hosts = []string{a.name + ".example"}
+		a.name += ".example"
+		a.hosts = []string{a.name}
+		a.portName = "http"
 		return a
 	})
 	t.Logf("%d applications: %+v", len(output.Ingresses.Served), usage)
-	if got := len(output.Ingresses.Served); got < 3150 {
-		t.Errorf("%d applications fit, want at least 3150", got)
+	if got := len(output.Ingresses.Served); got < 3075 {
+		t.Errorf("%d applications fit, want at least 3075", got)
 	}
 }
 
