@@ -64,6 +64,8 @@ type harness struct {
 	policy   Policy
 	// haproxy holds rules in the same word syntax as a template. They apply to every template.
 	haproxy string
+	// checksFinish ends the timeouts of "hangs".
+	checksFinish bool
 	// room, if set, is the number of routes that fit. See checkRoom.
 	room int
 	// hint replaces the object that an error names.
@@ -211,7 +213,7 @@ func (h *harness) send(event Event) {
 		case Check:
 			h.logf("Check %s", h.outputs[e.Output.ID].describe(false))
 			duration := slowCheck
-			if h.outputs[e.Output.ID].has("hangs") {
+			if h.outputs[e.Output.ID].has("hangs") && !h.checksFinish {
 				duration = checkTimeout
 			}
 			h.checks = append(h.checks, runningCheck{e, h.now.Add(duration)})
@@ -378,7 +380,7 @@ func (h *harness) finishCheck() {
 	checked := *c.Output
 	checked.Check = &build.Check{Version: "3.2.7"}
 	result := build.Result{Output: &checked}
-	if h.outputs[c.Output.ID].has("hangs") {
+	if h.outputs[c.Output.ID].has("hangs") && !h.checksFinish {
 		result = build.Result{Failure: &build.Failure{Undecided: true, Reason: build.ReasonCheckUnfinished, Message: "timed out"}}
 	}
 	h.logf("Checked -> %s", describeResult(result))

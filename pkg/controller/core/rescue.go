@@ -74,6 +74,7 @@ func (m *Machine) planRescues() (rescues []batch) {
 	}
 	add(newest, m.keysWhere(func(c *change) bool { return c.isUntried() || c.hold.isCheap() }))
 	add(newest, untried)
+	add(newest, m.keysWhere(func(c *change) bool { return c.isUntried() || !c.hold.hasReason(ReasonLoadFailed) }))
 	return rescues
 }
 

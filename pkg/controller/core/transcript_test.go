@@ -73,6 +73,8 @@ func (h *harness) execute(command string, out *strings.Builder) {
 		h.haproxy = argument
 	case "errors-name-nothing":
 		h.hint = func(Key) []Key { return nil }
+	case "checks-finish":
+		h.checksFinish = true
 	case "strict":
 		h.policy.Strict = true
 	case "override":
