@@ -32,7 +32,6 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 			i := parse.NewIngress(source, &d.Options)
 			before[i.Object] = i
 		}
-
 	}
 
 	var base, changed []*parse.Ingress
@@ -60,7 +59,6 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 		if err != nil {
 			refused = append(refused, model.Outcome{From: from, State: model.OverCapacity, Problems: []model.Problem{model.NewProblem(from, model.ReasonCapacityExceeded, "%v", err)}})
 		}
-
 	}
 
 	resized := slices.DeleteFunc(slices.Clone(in.Secrets), func(s *secrets.Secret) bool { return !changes.Changed.Has(s.Object) })
@@ -91,7 +89,6 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 		} else {
 			record(i.Origin, ledger.AdmitIngress(before[i.Object], i, roomFor(i.Object)))
 		}
-
 	}
 
 	if len(refused) > 0 {

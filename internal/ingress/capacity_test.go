@@ -92,7 +92,6 @@ func TestDecide_ChargesDormantIngressesAndTheirFiles(t *testing.T) {
 	if got := decide(t, in, parse.Options{}).Usage.Namespaces["dormant"]; got.Routes != 503 || got.Files != 5 {
 		t.Errorf("the dormant namespace has %+v, want 503 routes and 5 files", got)
 	}
-
 }
 
 func TestAdmit_OneNamespaceCannotTakeTheRoomOfOthers(t *testing.T) {
@@ -141,7 +140,6 @@ func TestAdmit_OneNamespaceCannotTakeTheRoomOfOthers(t *testing.T) {
 			t.Errorf("%s: %d are refused", step.name, got)
 		}
 	}
-
 }
 
 func TestAdmit_ServedIngressesGoFirst(t *testing.T) {

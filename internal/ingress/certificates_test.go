@@ -445,5 +445,4 @@ func TestDecide_RejectedFilesAreUnusable(t *testing.T) {
 	if r := decide(t, in, parse.Options{}); r.Certificates[0].KeyPair != before.Certificates[0].KeyPair || len(closedRoutes(r)) != 1 {
 		t.Errorf("result = %s, want the earlier certificate and a closed route", summary(r))
 	}
-
 }

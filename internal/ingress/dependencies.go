@@ -35,7 +35,6 @@ func (r *Result) MissingEntries(namespace string) map[string][]string {
 			if s := r.objects.Services.Get(c.Target()); s != nil {
 				addIf(s.Spec.Type == corev1.ServiceTypeExternalName && !options.ExternalNames.Allows(i.Namespace), "externalNames.namespaces", i.Namespace)
 			}
-
 		}
 
 		if a := i.Client; a != nil {
@@ -90,7 +89,6 @@ func Dependencies(ingresses []*networkingv1.Ingress, options *parse.Options) []D
 			if service, ok := a.URL.Service(i.Namespace, options); ok {
 				out = append(out, Dependency{Ingress: i.Object, Object: service, Port: networkingv1.ServiceBackendPort{Number: int32(a.URL.Port)}})
 			}
-
 		}
 
 		if a := i.Auth; a != nil && options.MayUsePasswords(i.Namespace, a.Passwords) {

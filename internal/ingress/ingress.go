@@ -112,7 +112,6 @@ func (d *Decider) Decide(in *Input) *Result {
 		Fleet: fleet, Tables: rows.Write(fleet), Listener: tls.Listener, Report: report,
 		ExternalNetworks: options.ExternalNames.Networks(), SecretFiles: resolved.PasswordFiles, objects: objects,
 	}
-
 }
 
 // membership returns a function that is true for the Ingresses of the class whose namespace is not being deleted.

@@ -66,7 +66,6 @@ func appendDeclared(out []model.Outcome, i *admit.Ingress, f *model.Fleet, route
 			}
 			out = append(out, outcome)
 		}
-
 	}
 
 	return out

@@ -60,7 +60,6 @@ func TestPairs(t *testing.T) {
 			}
 		})
 	}
-
 }
 
 func readInput(t *testing.T, file string) (in *Input, options parse.Options) {
@@ -97,7 +96,6 @@ func readInput(t *testing.T, file string) (in *Input, options parse.Options) {
 		default:
 			t.Fatalf("document %d has the unknown kind %q", at, meta.Kind)
 		}
-
 	}
 
 	return in, options

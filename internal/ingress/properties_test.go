@@ -93,12 +93,10 @@ func routeRequests(r *Result) map[string]rows.Route {
 					value = cmp.Or(strings.TrimPrefix(scan[pattern], "-"), value)
 					break
 				}
-
 			}
 
 			out[host+path] = rows.ReadRoute(cmp.Or(value, hosts[site]))
 		}
-
 	}
 
 	return out
@@ -148,7 +146,6 @@ func TestDecide_LeavingOutAnIngressOpensNoProtectedPath(t *testing.T) {
 					t.Errorf("seed %d: without %s, %s goes to %s", seed, i.Name, request, got.Ingress)
 				}
 			}
-
 		}
 
 	}
@@ -190,7 +187,6 @@ func TestProtect_OnlyRestricts(t *testing.T) {
 			t.Errorf("seed %d: %v were removed", seed, missing)
 		}
 	}
-
 }
 
 func TestDecide_OnlyAHeldEditClosesTheServedRevision(t *testing.T) {
@@ -216,9 +212,7 @@ func TestDecide_OnlyAHeldEditClosesTheServedRevision(t *testing.T) {
 			if strings.Contains(got, "x.example/a/ a_web_80") == (isHeld && tc.closes) || !strings.Contains(got, "y.example/ b_web_80") || strings.Contains(got, "/c/") || strings.Contains(got, "HostTaken") {
 				t.Errorf("%+v, held = %t: %s", tc, isHeld, got)
 			}
-
 		}
 
 	}
-
 }

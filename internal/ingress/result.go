@@ -74,7 +74,6 @@ func newFleet(hosts *admit.Hosts, resolved *resolve.Result, tls *certificates.Li
 				site.TLS.Secrets = append(site.TLS.Secrets, c.Secret)
 			}
 		}
-
 	}
 
 	return f

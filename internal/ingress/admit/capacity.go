@@ -103,7 +103,6 @@ func (l *Ledger) replace(before, after *parse.Ingress) {
 		l.count(after, 1)
 		l.ingresses[after.Namespace] = append(l.ingresses[after.Namespace], after)
 	}
-
 }
 
 func (l *Ledger) count(i *parse.Ingress, sign int) {
@@ -137,7 +136,6 @@ func (l *Ledger) resize(secret model.Object, bytes int) {
 			l.charge(use.namespace, 1, use.Size(bytes).Plus(-1, use.Size(before)))
 		}
 	}
-
 }
 
 // Room has the limits for one change. Routes is that of its namespace, and zero means none.
@@ -220,7 +218,6 @@ func (l *Ledger) isRenewal(i *parse.Ingress) bool {
 				named.Insert(name.Host)
 			}
 		}
-
 	}
 
 	return !slices.ContainsFunc(i.Cost.Challenges, func(host string) bool { return !named.HasAny(host, model.WildcardOf(host)) })

@@ -78,7 +78,6 @@ func (h *Hosts) claim(i *Ingress, revision *parse.Ingress) {
 			h.addSite(rule.Host)
 		}
 	}
-
 }
 
 func (h *Hosts) addSite(host string) *model.Site {
@@ -110,7 +109,6 @@ func (h *Hosts) admitClaims(i *Ingress, problems model.Problems) {
 		default:
 			problems.Add(h.Taken(rule.From, rule.Host))
 		}
-
 	}
 
 }
@@ -127,7 +125,6 @@ func (h *Hosts) admitClaim(i *Ingress, c *parse.Claim, problems model.Problems) 
 	default:
 		i.Admitted = append(i.Admitted, c)
 	}
-
 }
 
 // Taken returns the problem of a field that names another namespace's host.
@@ -209,9 +206,7 @@ func (h *Hosts) ReportWildcardExceptions(problems model.Problems) {
 					"host %s does not get the requests for %s, which belongs to namespace %s; to reserve the domain, ask the operator to add the wildcard to hostOwners",
 					wildcard, host, site.Owner).AsDifference())
 			}
-
 		}
 
 	}
-
 }

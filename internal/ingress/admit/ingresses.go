@@ -51,7 +51,6 @@ func Revisions(rendered, waiting, held []*parse.Ingress, inFleet func(*networkin
 		if _, isPending := served[i.Object]; isPending {
 			served[i.Object] = all[len(all)-1]
 		}
-
 	}
 
 	for at, newest := range pending {
@@ -74,7 +73,6 @@ func Revisions(rendered, waiting, held []*parse.Ingress, inFleet func(*networkin
 			problems.Report(i.Origin, model.ReasonAccessRuleRejected,
 				"requests get 403 because the newest revision is held, and removes a path or adds or changes an access rule; see the ChangeHeld event")
 		}
-
 	}
 
 	slices.SortFunc(all, func(a, b *Ingress) int { return parse.ByAge(a.Source, b.Source) })

@@ -105,11 +105,9 @@ func (h *Hosts) AddAliases(ingresses []*Ingress, problems model.Problems) {
 					Action: model.Action{Kind: model.Redirect, Backend: rows.RedirectBackend(i.Namespace), ToHost: rule.Host},
 				})
 			}
-
 		}
 
 	}
-
 }
 
 // wwwAliasOf returns host with "www." added or removed, or "" if that is not a name that an Ingress could have.

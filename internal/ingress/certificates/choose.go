@@ -126,7 +126,6 @@ func (d *chooser) addOffers(i *admit.Ingress) {
 				d.offer(parse.TLSName{From: name.From, Host: alias}, secret)
 			}
 		}
-
 	}
 
 }
@@ -163,7 +162,6 @@ func (d *chooser) offer(name parse.TLSName, secret *secrets.Secret) {
 	if secret != nil && secret.Pair != nil && !secret.Pair.Covers(host) {
 		d.report(name.From, model.ReasonCertificateInvalid, "the certificate of %s is not valid for host %s", secret, host)
 	}
-
 }
 
 // fillGaps uses the default certificate where a host has no valid one, and the generated one if there is no default.
@@ -178,7 +176,6 @@ func (d *chooser) fillGaps() {
 				d.best[host] = d.fallback
 			}
 		}
-
 	}
 
 	if generated := d.Secrets.Current[d.Options.FallbackCertificate]; d.fallback.pair == nil && generated != nil {
@@ -191,7 +188,6 @@ func (d *chooser) fillGaps() {
 			d.best[host] = d.fallback
 		}
 	}
-
 }
 
 // ownedNames returns the names of an entry and the hosts below its wildcards, as far as its namespace owns them.

@@ -95,11 +95,9 @@ func (d *chooser) reportHeldRenewals(chosen map[string][]candidate) {
 				default:
 					d.reportHeldRenewal(name.From, c.secret.String(), c.pair)
 				}
-
 			}
 
 		}
-
 	}
 
 }

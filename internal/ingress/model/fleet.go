@@ -71,7 +71,6 @@ func (f *Fleet) Routes(yield func(*Route) bool) {
 				return
 			}
 		}
-
 	}
 
 }

@@ -135,7 +135,6 @@ func (all Problems) Add(problems ...Problem) {
 			own.byField[p.Field] = append(own.byField[p.Field], p)
 		}
 	}
-
 }
 
 // Take moves the problems of a field into an outcome, whose state is at best the given one.

@@ -116,5 +116,4 @@ func (s *affinity) cookieFor(path string) *model.Affinity {
 	return &model.Affinity{
 		Name: cmp.Or(s.name, "INGRESSCOOKIE"), Path: path, Domain: s.domain, SameSite: s.sameSite, MaxAgeSeconds: s.maxAgeSeconds, Secure: s.secure || s.sameSite == "None",
 	}
-
 }

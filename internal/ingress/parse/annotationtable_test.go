@@ -145,7 +145,6 @@ func TestNewIngress_ProblemsQuoteNoAnnotationValues(t *testing.T) {
 				t.Errorf("a problem quotes a value: %s", text)
 			}
 		}
-
 	}
 
 }

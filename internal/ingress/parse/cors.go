@@ -117,5 +117,4 @@ func (s *cors) result() *model.CORS {
 		AnyOrigin: !s.listsOrigins, Origins: s.origins, Credentials: !s.omitCredentials, Exposed: s.exposed,
 		Methods: cmp.Or(s.methods, defaultCORSMethods), Headers: cmp.Or(s.headers, defaultCORSHeaders), MaxAge: cmp.Or(s.maxAge, defaultCORSMaxAge),
 	}
-
 }

@@ -182,7 +182,6 @@ func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse) Size {
 				m.StoredBytes += 2 * len(host)
 				m.addRows(1, len(host))
 			}
-
 		}
 
 	}
@@ -215,7 +214,6 @@ func (m *meter) addAnnotations(i *Ingress) {
 			}
 			m.valueBytes += flagBytes
 		}
-
 	}
 
 }
@@ -277,5 +275,4 @@ func (m *meter) addClaim(c *Claim, protected bool) {
 		m.addRows(digestRows, 0)
 		m.addRows(1, m.valueBytes+len(host)+nameBytes*strings.Count(host, "$"))
 	}
-
 }

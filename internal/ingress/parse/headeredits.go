@@ -105,7 +105,6 @@ func (l headerList) expand(static map[string]string) (out []model.Header) {
 		} else if value != "" {
 			out = append(out, model.Header{Name: h.name, Value: value})
 		}
-
 	}
 
 	return out

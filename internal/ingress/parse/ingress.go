@@ -112,7 +112,6 @@ func (i *Ingress) Claims(yield func(*Claim) bool) {
 				return
 			}
 		}
-
 	}
 
 }

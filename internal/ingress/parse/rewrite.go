@@ -98,7 +98,6 @@ func (s *rewrite) apply(c *Claim) {
 		Origin: s.origin, Path: s.path, Query: s.query, ForwardedPrefix: s.forwardedPrefix,
 		DropQuery: strings.HasSuffix(s.target, "?"), FixedBytes: len(urlpath.CommonPrefix(c.Targets)),
 	}
-
 }
 
 func targets(fixed string, starts []string) (out []string) {

@@ -141,7 +141,6 @@ func servicePortsOf(i *networkingv1.Ingress) sets.Set[networkingv1.IngressServic
 				ports.Insert(*p.Backend.Service)
 			}
 		}
-
 	}
 
 	return ports

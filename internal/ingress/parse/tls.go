@@ -87,12 +87,10 @@ func (i *Ingress) parseTLS() {
 			case len(given.Hosts) > 0:
 				report(entry.From, model.ReasonHostInvalid, "spec.tls[%d].hosts: %v", at, err)
 			}
-
 		}
 
 		i.TLS = append(i.TLS, entry)
 	}
-
 }
 
 // unlistedHosts returns the sorted hosts of the rules that spec.tls does not cover.

@@ -66,11 +66,9 @@ func (c closer) closeBypasses(protected bool) {
 					c.closePath(s, claim.From, claim.Path)
 				}
 			}
-
 		}
 
 	}
-
 }
 
 func (c closer) closeHost(rule parse.Rule) {
@@ -124,7 +122,6 @@ func (c closer) protectPath(s *site, claim *parse.Claim) {
 		other.Respelling = true
 		c.closePath(s, claim.From, other)
 	}
-
 }
 
 // isRouted reports whether this Ingress or an older one has a route with the key.
@@ -233,7 +230,6 @@ func (p *protector) closeIfShadowed(s *site, r *model.Route) {
 			closeRoute(r)
 			return
 		}
-
 	}
 
 }

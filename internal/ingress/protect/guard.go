@@ -39,7 +39,6 @@ func (p *protector) guard(s *site, r *model.Route) {
 		g.LiteralSegments = segments
 		g.MatchCase = !p.isProtected(r)
 	}
-
 }
 
 // isException reports whether a path is below a prefix that another Ingress protects.
@@ -68,7 +67,6 @@ func (p *protector) narrow(s *site) {
 		default:
 			starts = append(starts, r.Path.Start())
 		}
-
 	}
 
 	for _, r := range s.Routes {
@@ -81,7 +79,6 @@ func (p *protector) narrow(s *site) {
 		}
 		r.Path.Widened = r.Access.Guard == nil && !r.IsClosed() && !slices.ContainsFunc(starts, takes)
 	}
-
 }
 
 func (s *site) listTargets() {

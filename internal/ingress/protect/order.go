@@ -50,7 +50,6 @@ func (p *protector) order(s *site) {
 			shadowed[r.From.Namespace] = true
 			all = append(all, p.shadowContenders(s, r.From.Namespace)...)
 		}
-
 	}
 
 	slices.SortStableFunc(all, byLength)
@@ -176,7 +175,6 @@ func (p *protector) orderShared(all []contender) {
 			p.problems.Report(r.From, model.ReasonPathTaken,
 				"host %s, path %s: requests get 403, because a longer regular expression may protect them; start that expression with a more specific prefix", r.Host, model.Quote(c.prefix))
 		}
-
 	}
 
 	slices.SortStableFunc(all, func(a, b contender) int {

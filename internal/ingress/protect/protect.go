@@ -76,7 +76,6 @@ func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(
 		s.listTargets()
 		p.order(s)
 	}
-
 }
 
 func newProtector(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(model.Object) bool, problems model.Problems) *protector {

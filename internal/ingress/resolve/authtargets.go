@@ -64,7 +64,6 @@ func (f *targetFinder) targets() (map[string]policy.Target, error) {
 		} else {
 			targets[host] = target
 		}
-
 	}
 
 	switch distinct := slices.Compact(slices.Collect(maps.Values(targets))); {
@@ -211,7 +210,6 @@ func (r *resolver) declaredPathsOf(namespace string) map[string]*declaredPaths {
 				paths.literal[key] = declaredPath{c, served, closed}
 			}
 		}
-
 	}
 
 	var edits []*parse.Ingress

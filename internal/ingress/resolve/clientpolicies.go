@@ -67,7 +67,6 @@ func (r *resolver) chooseClientPolicies() map[*admit.Ingress]error {
 				r.policies[key] = newClientPolicy(i.Pending, nil)
 			}
 		}
-
 	}
 
 	for key, p := range r.policies {
@@ -104,7 +103,6 @@ func (r *resolver) addClientPolicy(i *parse.Ingress) error {
 		case older.access != p.access:
 			err = fmt.Errorf("the older %s has other auth-tls annotations for host %s; make them equal", older.From.Object, key.Host)
 		}
-
 	}
 
 	if isUsed && ca != nil {

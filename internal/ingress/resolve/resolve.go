@@ -129,7 +129,6 @@ func (r *resolver) addRoutes(i *admit.Ingress, clientErr error) {
 		}
 		r.out.Routes = append(r.out.Routes, route)
 	}
-
 }
 
 func (r *resolver) reportClosed(from model.Origin, err error) {

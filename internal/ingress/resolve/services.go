@@ -47,7 +47,6 @@ func NewServices(rendered, waiting, held []*corev1.Service) *Services {
 			parsed.Problems = append(parsed.Problems, x.annotations[name].Problems...)
 			x.annotations[name] = parsed
 		}
-
 	}
 
 	return x
@@ -73,7 +72,6 @@ func (r *resolver) setAction(route *model.Route, to *networkingv1.IngressService
 	default:
 		r.forward(route, to)
 	}
-
 }
 
 // forward leads a route to a Service of its own namespace. The backend of a missing Service names no Service port, so

@@ -41,7 +41,6 @@ func (s *settings) addAccess(a *model.Access) {
 		s.enable("limits", fmt.Sprintf("%s:%s:%d", bucket(l, l.PerSecond, time.Second), bucket(l, l.PerMinute, time.Minute), cmp.Or(l.Connections, model.MaxRateLimit)))
 		s.setNetworks("unlimited", l.Exempt, "exempt")
 	}
-
 }
 
 // bucket returns the parameters of a leaky bucket: how much a request adds, how much leaks per millisecond, and the

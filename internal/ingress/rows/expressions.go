@@ -51,7 +51,6 @@ func (w *writer) addExpressions(sites []*model.Site) {
 		for _, t := range site.ProtectedTargets {
 			targets[fmt.Sprintf("%s|%s|%s|%X", site.Host, t.Service.Namespace, t.Service.Name, t.Prefix)] = fmt.Sprintf("%d|%s", len(t.Prefix), t.Ingress.Name)
 		}
-
 	}
 
 	// The rows of a site end its scan. Smaller sites come first, so that they do not pay for larger ones.
@@ -76,7 +75,6 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 			printed[key] = true
 			w.add(name, key, value)
 		}
-
 	}
 
 	// No expression may take an ACME challenge.
@@ -90,7 +88,6 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 		} else if urlpath.InACME(r.Path.Value) {
 			add("", ordinaryPattern(r.Path), keepRoute)
 		}
-
 	}
 
 	for _, r := range routes {
@@ -111,7 +108,6 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 		default:
 			add(flags, ordinaryPattern(r.Path), copiedRoute+w.values[r])
 		}
-
 	}
 
 	add("", "", keepRoute)

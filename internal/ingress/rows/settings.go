@@ -60,7 +60,6 @@ func Validate(r *model.Route) error {
 			strings.ContainsFunc(v, unicode.IsControl) || strings.Contains(v, "<no value>") {
 			return fmt.Errorf("the setting %s must be one line of text with 1 to %d bytes", row.Key, MaxSettingBytes)
 		}
-
 	}
 
 	return nil
@@ -91,7 +90,6 @@ func (s *settings) flagIf(condition bool, name string) {
 		s.flags = append(s.flags, name)
 		s.profile = cmp.Or(s.profile, featuresProfile)
 	}
-
 }
 
 func (s *settings) flag(name string) { s.flagIf(true, name) }

@@ -60,7 +60,6 @@ func (s *settings) addTraffic(t *model.Traffic) {
 	} else if t.HashBy != nil {
 		s.addHash(t.HashBy)
 	}
-
 }
 
 func (s *settings) addRewrite(r *model.Rewrite) {
@@ -71,7 +70,6 @@ func (s *settings) addRewrite(r *model.Rewrite) {
 		s.flag("rewrite-redirect")
 		s.set("rewrite-origin", r.Origin)
 	}
-
 }
 
 // addHeaders writes one row, so that an edit is atomic. It has three lists of names to remove, and the constants and
@@ -98,7 +96,6 @@ func (s *settings) addHeaders(h *model.Headers) {
 				variables = fmt.Appendf(variables, "<%%%02X%s:%s>", len(each.Name), each.Name, each.Variable)
 				hasVariables = true
 			}
-
 		}
 
 		count += len(headers)
@@ -166,7 +163,6 @@ func (s *settings) addHash(parts map[string]string) {
 			s.set("hash-"+part, name)
 		}
 	}
-
 }
 
 func (s *settings) addRedirects(a *model.Action) {
@@ -180,7 +176,6 @@ func (s *settings) addRedirects(a *model.Action) {
 		s.flagIf(len(a.ToHost) > len(s.route.Host), "add-www")
 		s.flagIf(len(a.ToHost) < len(s.route.Host), "remove-www")
 	}
-
 }
 
 // encodeLocation returns the code, the start, and a field for each of model.LocationVariables. Such a field is empty if

@@ -154,7 +154,6 @@ func (w *writer) addRoute(r *model.Route) {
 			w.written[row.Key] = true
 			w.add("settings", row.Key, row.Value)
 		}
-
 	}
 
 	for _, list := range s.lists {
@@ -178,7 +177,6 @@ func (w *writer) addRoute(r *model.Route) {
 			w.add("string-prefix", strings.TrimSuffix(key, "/"), copiedRoute+value)
 		}
 	}
-
 }
 
 // valueOf returns the text that ReadRoute reads.
@@ -201,7 +199,6 @@ func valueOf(r *model.Route, s *settings) string {
 	default:
 		return value + fields + "|" + strconv.Itoa(g.LiteralSegments)
 	}
-
 }
 
 // addNetworks adds the rows of a list unless they exist. HAProxy can match an address against only a whole file, so

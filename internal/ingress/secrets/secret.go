@@ -122,7 +122,6 @@ func NewIndex(rendered, waiting, held []*Secret, rejected Rejected, options *par
 		if earlier := x.Current[s.Object]; earlier == nil || earlier.ID != s.ID {
 			x.Current[s.Object] = &Secret{Object: s.Object, ID: s.ID, InvalidReason: cmp.Or(s.InvalidReason, "is held; see its ChangeHeld event")}
 		}
-
 	}
 
 	return x
