@@ -382,13 +382,3 @@ func (a *fakeAgent) applyCount() (applies int) {
 	a.With(func() { applies = a.Applies })
 	return applies
 }
-
-func (a *fakeAgent) token() (token api.Token) {
-	a.With(func() { token = a.Fence })
-	return token
-}
-
-func (a *fakeAgent) plan() (id string) {
-	a.With(func() { id = a.State.AppliedPlanID })
-	return id
-}
