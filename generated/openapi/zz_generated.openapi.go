@@ -2422,6 +2422,13 @@ func schema_pkg_apis_retained_v1alpha1_ChainLink(ref common.ReferenceCallback) c
 							Format:      "int64",
 						},
 					},
+					"heads": {
+						SchemaProps: spec.SchemaProps{
+							Description: "heads holds the newest record of each other chain when this one was written, as CHAIN:SEQUENCE:DIGEST separated by commas.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 				},
 				Required: []string{"namespace", "namespaceUID", "chain", "sequence"},
 			},

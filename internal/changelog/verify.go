@@ -59,7 +59,7 @@ func Verify(keys Keys, records []*views.ChangeRecord, last Head) Result {
 		fleet = FleetOf(records[0])
 	}
 	chains := map[views.Chain][]*views.ChangeRecord{}
-	for _, claimed := range records {
+	for _, claimed := range slices.SortedStableFunc(slices.Values(records), bySequence) {
 		link := claimed.Status.Link
 		if !slices.Contains(Chains, link.Chain) {
 			result.Problems = append(result.Problems, Problem{Fleet: fleet, Reason: ReasonInvalid, Message: fmt.Sprintf("record %q belongs to no chain", claimed.Name)})
@@ -79,8 +79,47 @@ func Verify(keys Keys, records []*views.ChangeRecord, last Head) Result {
 		if head, ok := part.Head[chain]; ok {
 			result.Head[chain] = head
 		}
+		if lost := LostHead(chains, chain); lost.Sequence > 0 && len(part.Problems) == 0 {
+			result.Problems = append(result.Problems, Problem{fleet, chain, lost.Sequence, ReasonRolledBack, "another chain signs this record, but it was removed or replaced"})
+		}
 	}
 	return result
+}
+
+// LostHead returns a head of chain that another chain signs and that chain no longer has, or zero.
+// chains holds a fleet's results of OpenAt by sequence number. It skips the records that the writer
+// of chain's newest record had seen, because a writer records such a loss before anything else.
+func LostHead(chains map[views.Chain][]*views.ChangeRecord, chain views.Chain) Position {
+	own := chains[chain]
+	var seen Head
+	if len(own) > 0 {
+		seen = signedHeads(own[len(own)-1])
+	}
+	for _, other := range Chains {
+		if other == chain {
+			continue
+		}
+		for _, r := range slices.Backward(chains[other]) {
+			if r.Status.Link.Sequence == seen[other].Sequence && PositionOf(r) == seen[other] {
+				break
+			}
+			head, signed := signedHeads(r)[chain]
+			i, found := slices.BinarySearchFunc(own, head.Sequence, func(r *views.ChangeRecord, n int64) int { return cmp.Compare(r.Status.Link.Sequence, n) })
+			if signed && (i == len(own) || found && own[i].Status.Problem == "" && PositionOf(own[i]) != head) {
+				return head
+			}
+		}
+	}
+	return Position{}
+}
+
+func signedHeads(r *views.ChangeRecord) Head {
+	heads, _ := ParseHead(r.Status.Link.Heads) // fails if the other chains were empty
+	return heads
+}
+
+func bySequence(a, b *views.ChangeRecord) int {
+	return cmp.Compare(a.Status.Link.Sequence, b.Status.Link.Sequence)
 }
 
 func sameView(a, b *views.ChangeRecord) bool {
@@ -94,7 +133,7 @@ func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, 
 	report := func(sequence int64, reason, format string, args ...any) {
 		result.Problems = append(result.Problems, Problem{fleet, chain, sequence, reason, fmt.Sprintf(format, args...)})
 	}
-	slices.SortStableFunc(records, func(a, b *views.ChangeRecord) int { return cmp.Compare(a.Status.Link.Sequence, b.Status.Link.Sequence) })
+	slices.SortStableFunc(records, bySequence)
 
 	// 1. Only an authentic record can say where the chain begins.
 	var pruned int64

@@ -87,9 +87,12 @@ func (s *Store) extend(ctx context.Context, id chainID, cut changelog.Cut, chang
 		changes = append([]views.Change{*c.rollback}, changes...)
 	}
 	c.rollback = nil
+	others := s.Head(id.fleet)
+	delete(others, id.name)
 	for len(changes) > 0 {
 		// 1. Continue the newest segment, or begin one.
 		link := changelog.NextLink(id.fleet, id.name, c.newest())
+		link.Heads = others.String()
 		link.Pruned = cut.Records
 		link.PrunedContent = cut.Content
 		next := segment{first: link.Sequence}

@@ -190,3 +190,45 @@ func TestSync_ReportsARollbackUntilItIsRecorded(t *testing.T) {
 		t.Errorf("the gap %v does not begin at the last remaining record", records[3].Status.Gap)
 	}
 }
+
+func TestStore_AnotherChainRevealsALossAfterARestart(t *testing.T) {
+	for _, tc := range []struct {
+		letters string
+		segment int
+		want    string
+	}{
+		{"aAb", 1, "ab(Gap)"},
+		{"ABCDa", 2, "aABC(Gap)"},
+		{"abA", 0, "(Gap)A"},
+	} {
+		t.Run(tc.letters, func(t *testing.T) {
+			c := newCluster(t)
+			r := c.start()
+			for _, letter := range tc.letters {
+				r.add(string(letter))
+			}
+			c.remove(c.names(partRecords)[tc.segment])
+			c.onWrite(func(string, string, func() error) error { return errors.New("unavailable") })
+			if p := c.start().audit(nil).Problems; len(p) != 1 || p[0].Reason != changelog.ReasonRolledBack {
+				t.Errorf("the auditor found %v, want a rollback", p)
+			}
+			c.secrets.Intercept = nil
+			for range 2 {
+				c.start().expect(tc.want)
+			}
+		})
+	}
+}
+
+func TestPrune_ChainsExpireTogether(t *testing.T) {
+	c := newCluster(t)
+	r := c.start()
+	r.add("a")
+	c.now = c.now.Add(c.limits.MaxAge)
+	r.add("A")
+	for _, want := range []string{"aA", ""} {
+		c.check(r.Prune(t.Context(), func(changelog.Fleet) bool { return false }))
+		c.start().expect(want)
+		c.now = c.now.Add(2 * c.limits.MaxAge)
+	}
+}

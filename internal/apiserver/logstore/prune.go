@@ -18,8 +18,7 @@ import (
 // orphanGrace is how long content may wait for the record that another writer is about to append.
 const orphanGrace = 10 * time.Minute
 
-// Prune enforces the limits. It removes a chain as a whole only if its fleet does not exist and it
-// has been idle for Limits.MaxAge.
+// Prune enforces the limits. It removes a chain as a whole only if its fleet does not exist and is idle.
 func (s *Store) Prune(ctx context.Context, exists func(changelog.Fleet) bool) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -38,10 +37,17 @@ func (s *Store) Prune(ctx context.Context, exists func(changelog.Fleet) bool) er
 		if gone {
 			delete(s.groups, id.fleet)
 		}
-		expired := gone && s.chains[id].idleSince(now.Add(-s.opts.Limits.MaxAge))
+		expired := gone && s.isIdle(id.fleet)
 		errs = append(errs, s.pruneChain(ctx, id, cut, expired))
 	}
 	return errors.Join(append(errs, s.removeUnusedContent(ctx), s.load(ctx))...)
+}
+
+// isIdle reports whether all chains of a fleet have been idle for Limits.MaxAge. They expire together,
+// because they sign each other's heads.
+func (s *Store) isIdle(f changelog.Fleet) bool {
+	since := s.opts.Now().Add(-s.opts.Limits.MaxAge)
+	return !slices.ContainsFunc(changelog.Chains, func(name views.Chain) bool { return !s.chains[chainID{f, name}].idleSince(since) })
 }
 
 // lastUses returns the highest sequence number that refers to each group.

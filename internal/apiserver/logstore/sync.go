@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/changelog"
@@ -17,7 +18,7 @@ import (
 )
 
 // Sync loads the key and the segments that changed, and verifies them. If a chain has lost its newest
-// records since the store last saw it, Sync appends a Gap record that says so. Problems reports
+// records that the store or another chain knows, Sync appends a Gap record that says so. Problems reports
 // the loss until that has succeeded.
 func (s *Store) Sync(ctx context.Context) error {
 	s.writing.Lock()
@@ -78,6 +79,10 @@ func (s *Store) load(ctx context.Context) error {
 			if err != nil {
 				return fmt.Errorf("reading Secret %s: %w", m.Name, err)
 			}
+			if revisionOf(secret) != revisionOf(m) {
+				// It may sign a head that is newer than the list.
+				return fmt.Errorf("reading Secret %s: it changed while the log was being loaded", m.Name)
+			}
 			segment = decodeSegment(secret, id, first, keys)
 		}
 		found[id] = append(found[id], segment)
@@ -91,13 +96,35 @@ func (s *Store) load(ctx context.Context) error {
 	s.strays = strays
 	s.mu.Unlock()
 	maps.DeleteFunc(s.groups, func(_ changelog.Fleet, g *group) bool { return !g.intact(chunks) })
+	changed := sets.New[changelog.Fleet]()
 	for id, segments := range found {
 		slices.SortFunc(segments, func(a, b *segment) int { return cmp.Compare(a.first, b.first) })
 		if !slices.Equal(segments, s.chains[id].segments) {
 			s.replaceSegments(id, segments)
+			changed.Insert(id.fleet)
 		}
 	}
+	for f := range changed {
+		s.compareChains(f)
+	}
 	return nil
+}
+
+// compareChains prepares a Gap record for each chain that lacks a head that another one signs.
+func (s *Store) compareChains(f changelog.Fleet) {
+	records := map[views.Chain][]*views.ChangeRecord{}
+	for _, name := range changelog.Chains {
+		records[name] = s.chains[chainID{f, name}].records()
+	}
+	for _, name := range changelog.Chains {
+		id := chainID{f, name}
+		c := s.chains[id]
+		expired := len(c.segments) == 0 && s.isIdle(f)
+		if lost := changelog.LostHead(records, name); lost.Sequence > 0 && c.rollback == nil && !expired {
+			c.rollback = s.rollbackGap(id, lost, c, c)
+			s.setChain(id, c)
+		}
+	}
 }
 
 // replaceSegments verifies a chain that changed in the cluster, and reports the difference.
@@ -110,7 +137,7 @@ func (s *Store) replaceSegments(id chainID, segments []*segment) {
 		if p.Reason != changelog.ReasonRolledBack {
 			after.problems = append(after.problems, p)
 		} else if !expired {
-			after.rollback = s.rollbackGap(id, before, after)
+			after.rollback = s.rollbackGap(id, before.head(), before, after)
 		}
 	}
 	if before.head() != after.head() {
@@ -139,7 +166,7 @@ func (s *Store) replaceSegments(id chainID, segments []*segment) {
 }
 
 // rollbackGap returns the record for the period since the newest record that both chains have.
-func (s *Store) rollbackGap(id chainID, before, after chain) *views.Change {
+func (s *Store) rollbackGap(id chainID, lost changelog.Position, before, after chain) *views.Change {
 	now := s.opts.Now()
 	gap := &views.Period{To: metav1.NewTime(now)}
 	remaining := byName(after)
@@ -152,7 +179,7 @@ func (s *Store) rollbackGap(id chainID, before, after chain) *views.Change {
 	return &views.Change{
 		Type: views.ChangeGap, Time: metav1.NewMicroTime(now), Template: views.TemplateReference{Name: id.fleet.Template},
 		Gap: gap, Reason: changelog.ReasonRolledBack, Summary: "the log was truncated or restored from a backup",
-		Message: fmt.Sprintf("the chain no longer has its head %s", changelog.Head{id.name: before.head()}),
+		Message: fmt.Sprintf("the chain no longer has its head %s", changelog.Head{id.name: lost}),
 	}
 }
 

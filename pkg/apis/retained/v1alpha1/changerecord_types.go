@@ -246,6 +246,9 @@ type ChainLink struct {
 	// prunedContent is the sequence number up to which content had been pruned.
 	// +optional
 	PrunedContent int64 `json:"prunedContent,omitempty"`
+	// heads holds the newest record of each other chain when this one was written, as CHAIN:SEQUENCE:DIGEST separated by commas.
+	// +optional
+	Heads string `json:"heads,omitempty"`
 }
 
 // Envelope is a signed document in the Dead Simple Signing Envelope (DSSE) format.
