@@ -55,7 +55,7 @@ func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
 				verdicts[result.Verdict]++
 				for _, p := range out.Problems {
 					reports := func(f preview.Finding) bool {
-						return f.Reason == string(p.Reason) && strings.HasPrefix(p.Message, f.Message)
+						return f.Reason == string(p.Reason) && strings.HasPrefix(p.Cause(), f.Message)
 					}
 					if p.Object == (model.Object{Kind: "Ingress", Namespace: result.Namespace, Name: result.Name}) && !slices.ContainsFunc(result.Findings, reports) {
 						t.Errorf("the preview lacks %s", p)
