@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -83,6 +84,17 @@ func checkRedirect(next *http.Request, via []*http.Request, allowedHosts []strin
 	return nil
 }
 
+// credentialsFor returns the user and password that the environment has for a URL's scheme, host and
+// port, or nil. Unlike those in a template, auditors cannot read them.
+func credentialsFor(target *url.URL) *url.Userinfo {
+	for entry := range strings.FieldsSeq(os.Getenv("HTTP_RESOURCE_CREDENTIALS")) {
+		if u, err := url.Parse(entry); err == nil && u.Scheme == target.Scheme && strings.EqualFold(u.Host, target.Host) {
+			return u.User
+		}
+	}
+	return nil
+}
+
 // fetch sends a conditional GET request. It returns nil Content and no error if the server
 // responds with 304 Not Modified.
 func fetch(ctx context.Context, transport http.RoundTripper, spec v1alpha1.HTTPResource, last validators) (_ *Content, _ validators, err error) {
@@ -96,6 +108,9 @@ func fetch(ctx context.Context, transport http.RoundTripper, spec v1alpha1.HTTPR
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, spec.URL, http.NoBody)
 	if err != nil {
 		return nil, last, scrub(err)
+	}
+	if request.URL.User == nil {
+		request.URL.User = credentialsFor(request.URL)
 	}
 	request.Header.Set("User-Agent", userAgent)
 	if last.etag != "" {

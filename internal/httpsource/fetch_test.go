@@ -255,3 +255,17 @@ func FuzzScrubHidesCredentials(f *testing.F) {
 		}
 	})
 }
+
+func TestFetch_SendsTheEnvironmentsPasswordOnlyToItsServer(t *testing.T) {
+	server := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		_, password, _ := r.BasicAuth()
+		fmt.Fprint(w, "got:", password)
+	})
+	host := server.Listener.Addr().String()
+	for entry, want := range map[string]string{"http://u:secret@" + host: "got:secret", "https://u:secret@" + host: "got:", "http://u:secret@127.0.0.1:1": "got:"} {
+		t.Setenv("HTTP_RESOURCE_CREDENTIALS", "http://u:other@other.example\n"+entry)
+		if got, _, err := fetchFrom(t, server.URL, validators{}); err != nil || got.Text != want {
+			t.Errorf("with %s: got %v, %v, want %q", entry, got, err, want)
+		}
+	}
+}
