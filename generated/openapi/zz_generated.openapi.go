@@ -2328,7 +2328,7 @@ func schema_pkg_apis_retained_v1alpha1_Certificates(ref common.ReferenceCallback
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "expiringFirst lists up to 10 certificates, earliest expiry first. It includes expired ones.",
+							Description: "expiringFirst lists the certificates by expiry, including expired ones. An intent lists up to 10.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{

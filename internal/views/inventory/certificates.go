@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// maxListedCertificates bounds the size of a view. A fleet can have thousands of certificates.
+	// maxListedCertificates bounds the size of a DeploymentIntent. A checkpoint lists all, as it does its files.
 	maxListedCertificates = 10
 	// maxCertificateNames bounds the memory that the inventory keeps for each certificate.
 	maxCertificateNames = 5
@@ -77,14 +77,21 @@ func (n *Namespace) checkpointCertificates(verdict *checkpoint.Verdict) *views.C
 		}
 		c := *n.files[key].child.certificate
 		c.Path = a.Path
-		at, _ := slices.BinarySearchFunc(summary.ExpiringFirst, c, compareExpiry)
-		summary.ExpiringFirst = slices.Insert(summary.ExpiringFirst, at, c)
-		if len(summary.ExpiringFirst) > maxListedCertificates {
-			summary.ExpiringFirst = summary.ExpiringFirst[:maxListedCertificates]
-			summary.Omitted++
-		}
+		summary.ExpiringFirst = append(summary.ExpiringFirst, c)
 	}
+	slices.SortFunc(summary.ExpiringFirst, compareExpiry)
 	return summary
+}
+
+// firstCertificates limits a checkpoint's list to maxListedCertificates.
+func firstCertificates(all *views.Certificates) *views.Certificates {
+	if len(all.ExpiringFirst) <= maxListedCertificates {
+		return all
+	}
+	first := *all
+	first.ExpiringFirst = slices.Clone(all.ExpiringFirst[:maxListedCertificates])
+	first.Omitted = int32(len(all.ExpiringFirst) - maxListedCertificates)
+	return &first
 }
 
 func compareExpiry(a, b views.Certificate) int {
@@ -104,7 +111,7 @@ func fleetCertificates(checkpoints []*views.RetainedCheckpoint, intended string)
 		if i < 0 || checkpoints[i].Status.Certificates == nil {
 			continue
 		}
-		found := checkpoints[i].Status.Certificates
+		found := firstCertificates(checkpoints[i].Status.Certificates)
 		if found.Unreadable == 0 || StateOf(checkpoints[i]) != checkpoint.Unknown {
 			return found
 		}

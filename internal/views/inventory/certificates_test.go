@@ -73,11 +73,17 @@ func TestCheckpointCertificates_ListsThoseThatExpireFirst(t *testing.T) {
 	add("malformed", checkpoint.Certificate, checkpoint.Verified, nil)
 	add("ca", checkpoint.CA, checkpoint.Verified, nil)
 
-	want := &views.Certificates{Count: 27, Omitted: 15, Unreadable: 2}
-	for day := range 10 {
+	want := &views.Certificates{Count: 27, Unreadable: 2}
+	for day := range 25 {
 		want.ExpiringFirst = append(want.ExpiringFirst, views.Certificate{Path: fmt.Sprint(day), NotAfter: expiry(day)})
 	}
 	if diff := cmp.Diff(want, n.checkpointCertificates(verdict)); diff != "" {
 		t.Errorf("certificates (-want +got):\n%s", diff)
+	}
+	want.ExpiringFirst = want.ExpiringFirst[:10]
+	want.Omitted = 15
+	stored := []*views.RetainedCheckpoint{{Status: views.RetainedCheckpointStatus{Certificates: n.checkpointCertificates(verdict)}}}
+	if diff := cmp.Diff(want, fleetCertificates(stored, "")); diff != "" {
+		t.Errorf("certificates of the fleet (-want +got):\n%s", diff)
 	}
 }

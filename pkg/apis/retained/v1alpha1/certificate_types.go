@@ -8,7 +8,7 @@ import (
 type Certificates struct {
 	// count is the number of certificate files: those listed, those omitted and those unreadable.
 	Count int32 `json:"count"`
-	// expiringFirst lists up to 10 certificates, earliest expiry first. It includes expired ones.
+	// expiringFirst lists the certificates by expiry, including expired ones. An intent lists up to 10.
 	// +optional
 	// +listType=atomic
 	ExpiringFirst []Certificate `json:"expiringFirst,omitempty"`
