@@ -23,12 +23,16 @@ import (
 type ChangeLogOptions struct {
 	// Namespace holds the log. Empty disables the log.
 	Namespace string
+	// KeyFile is the path of the signing key. If it is empty, the key is generated.
+	KeyFile string
 	changelog.Limits
 }
 
 func (o *ChangeLogOptions) addFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&o.Namespace, "change-log-namespace", o.Namespace,
 		"Namespace in which to store the change log and its signing key. Use it for nothing else. If empty, no log is recorded or served.")
+	fs.StringVar(&o.KeyFile, "change-log-key-file", o.KeyFile,
+		"File with the Ed25519 private key that signs the change log, in PEM format. If empty, a key is generated.")
 	fs.DurationVar(&o.MaxAge, "change-log-max-age", o.MaxAge, "How long to keep change records.")
 	fs.IntVar(&o.MaxRecords, "change-log-max-records", o.MaxRecords, "Number of change records to keep in each of a fleet's two chains.")
 	fs.Int64Var(&o.MaxBytes, "change-log-max-bytes", o.MaxBytes, "Stored size of the change log, for all fleets together.")
@@ -42,7 +46,7 @@ func (o *ChangeLogOptions) validate(served []string) (errs []error) {
 		errs = append(errs, fmt.Errorf("--change-log-namespace: %s", problem))
 	}
 	if slices.Contains(served, o.Namespace) {
-		errs = append(errs, errors.New("--change-log-namespace must not be a served namespace, whose controller could read the signing key"))
+		errs = append(errs, errors.New("--change-log-namespace must not be a served namespace, whose controller could erase the log"))
 	}
 	if o.MaxAge < time.Hour || o.MaxRecords < 100 || o.MaxBytes < 1<<20 {
 		errs = append(errs, errors.New("--change-log-max-age, --change-log-max-records and --change-log-max-bytes must be at least 1h, 100 and 1048576"))
@@ -70,6 +74,7 @@ func (o *Options) newRecorder(cluster *restclient.Config, caches *viewfeed.Views
 		Namespaces: client.CoreV1().Namespaces(),
 		Served:     o.Namespaces,
 		Limits:     o.ChangeLog.Limits,
+		KeyFile:    o.ChangeLog.KeyFile,
 		Cache:      caches.Records,
 		Output:     os.Stdout,
 		Metrics:    reg,

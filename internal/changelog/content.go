@@ -32,6 +32,8 @@ type Content struct {
 	Routes []routing.Route
 	// Certificates maps each TLS name to the fingerprint of its certificate.
 	Certificates map[string]string
+	// Versions maps the path of each file that Files must not have to a value that changes with the file.
+	Versions map[string]string
 }
 
 // Each row of encoded content is a tag, three fields of the form LENGTH:BYTES, and a newline. Files
@@ -41,6 +43,7 @@ const (
 	tagFile        = 'F'
 	tagRoute       = 'R'
 	tagCertificate = 'C'
+	tagVersion     = 'V'
 )
 
 func appendField[T string | []byte](out []byte, field T) []byte {
@@ -58,7 +61,7 @@ func appendRow[T string | []byte](out []byte, tag byte, a, b string, c T) []byte
 // cannot test guesses against that digest.
 func (c *Content) Encode(salt [16]byte) []byte {
 	const typicalRowBytes = 128
-	size := typicalRowBytes * (1 + len(c.Files) + len(c.Routes) + len(c.Certificates))
+	size := typicalRowBytes * (1 + len(c.Files) + len(c.Routes) + len(c.Certificates) + len(c.Versions))
 	for _, file := range c.Files {
 		size += len(file)
 	}
@@ -72,6 +75,9 @@ func (c *Content) Encode(salt [16]byte) []byte {
 	for _, name := range slices.Sorted(maps.Keys(c.Certificates)) {
 		out = appendRow(out, tagCertificate, name, "", c.Certificates[name])
 	}
+	for _, path := range slices.Sorted(maps.Keys(c.Versions)) {
+		out = appendRow(out, tagVersion, path, "", c.Versions[path])
+	}
 	return out
 }
 
@@ -80,7 +86,7 @@ func DecodeContent(raw []byte, digest string) (*Content, error) {
 	if len(raw) > MaxContentBytes || Digest(raw) != digest {
 		return nil, ErrContentModified
 	}
-	c := &Content{Files: map[string][]byte{}, Certificates: map[string]string{}}
+	c := &Content{Files: map[string][]byte{}, Certificates: map[string]string{}, Versions: map[string]string{}}
 	for len(raw) > 0 {
 		tag := raw[0]
 		raw = raw[1:]
@@ -105,6 +111,8 @@ func DecodeContent(raw []byte, digest string) (*Content, error) {
 			c.Routes = append(c.Routes, routing.Route{Map: string(fields[0]), Key: string(fields[1]), Backend: string(fields[2])})
 		case tagCertificate:
 			c.Certificates[string(fields[0])] = string(fields[2])
+		case tagVersion:
+			c.Versions[string(fields[0])] = string(fields[2])
 		default:
 			return nil, errMalformed
 		}

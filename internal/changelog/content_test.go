@@ -16,6 +16,7 @@ var sample = &Content{
 	Files:        map[string][]byte{"haproxy.cfg": []byte("global\n3:\xff\x00"), "empty": {}},
 	Routes:       []routing.Route{{Map: "prefix.map", Key: "pay.example/", Backend: "pay"}},
 	Certificates: map[string]string{"pay.example": "fingerprint"},
+	Versions:     map[string]string{"users": "1"},
 }
 
 func TestContent_IsBoundToASaltedDigest(t *testing.T) {

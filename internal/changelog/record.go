@@ -65,7 +65,7 @@ func (s *Signer) Sign(change views.Change, link views.ChainLink) (*views.ChangeR
 	if err != nil {
 		return nil, fmt.Errorf("encoding the record: %w", err)
 	}
-	return decodeRecord(s.seal(RecordType, payload))
+	return DecodeRecord(s.seal(RecordType, payload))
 }
 
 // statement encodes a change without the fields that depend on how its content was stored.
@@ -102,7 +102,7 @@ func (k Keys) Open(e views.Envelope) (*views.ChangeRecord, error) {
 	if err := k.verify(e, RecordType); err != nil {
 		return nil, err
 	}
-	return decodeRecord(e)
+	return DecodeRecord(e)
 }
 
 // OpenAt is like Open, but also requires that the record was signed for the place where it was
@@ -129,7 +129,8 @@ func (k Keys) OpenAt(e views.Envelope, f Fleet, chain views.Chain, sequence int6
 	return newView(status)
 }
 
-func decodeRecord(e views.Envelope) (*views.ChangeRecord, error) {
+// DecodeRecord returns the record in an envelope without verifying it.
+func DecodeRecord(e views.Envelope) (*views.ChangeRecord, error) {
 	if len(e.Payload) > MaxPayloadBytes {
 		return nil, fmt.Errorf("the record is larger than %d bytes", MaxPayloadBytes)
 	}

@@ -76,6 +76,21 @@ func (in *Input) readRecord(raw json.RawMessage, where string) error {
 	return nil
 }
 
+// addStoredRecords adds the records from one of the log's Secrets to the input.
+func (in *Input) addStoredRecords(records []*views.ChangeRecord) error {
+	const emptyRecordBytes = 1 << 10
+	for _, r := range records {
+		if in.namespace != "" && r.Namespace != in.namespace {
+			continue
+		}
+		if err := in.budget.consume(emptyRecordBytes + len(r.Status.Envelope.Payload)); err != nil {
+			return err
+		}
+		in.records = append(in.records, r)
+	}
+	return nil
+}
+
 // logsOf groups records by fleet. It drops identical copies, because saved logs overlap.
 func logsOf(records []*views.ChangeRecord, template string, source *Cluster) []*Log {
 	logs := map[changelog.Fleet]*Log{}

@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	kjson "sigs.k8s.io/json"
 
+	"github.com/holdfast-project/holdfast/internal/apiserver/logstore"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -185,6 +186,11 @@ func (in *Input) decode(raw json.RawMessage, known *inventory.Resource, where st
 	}
 	if len(repeated) > 0 {
 		return fmt.Errorf("%s: %s has duplicate fields: %w", where, kind, errors.Join(repeated...))
+	}
+	if secret, ok := object.(*corev1.Secret); ok {
+		if records := logstore.RecordsIn(secret); records != nil {
+			return in.addStoredRecords(records)
+		}
 	}
 	if object.GetNamespace() == "" {
 		object.SetNamespace(in.namespace)

@@ -168,14 +168,15 @@ func (r *Revision) File(path string) ([]byte, error) {
 	return text, nil
 }
 
-// DiffRevisions lists the routes and certificates that differ, followed by a unified diff of the
-// files. It returns "" if there is no difference.
+// DiffRevisions lists the routes, certificates and secret files that differ, followed by a unified diff of
+// the other files. It returns "" if there is no difference.
 func DiffRevisions(from, to *Revision) string {
 	was := from.content
 	is := to.content
 	var out strings.Builder
 	diffRoutes(&out, was.Routes, is.Routes)
 	diffValues(&out, "certificate for %s: %.16s -> %.16s\n", was.Certificates, is.Certificates)
+	diffValues(&out, "file %s: version %.8s -> %.8s\n", was.Versions, is.Versions)
 	for _, path := range keysOf(was.Files, is.Files) {
 		out.WriteString(udiff.Unified(fmt.Sprintf("%.8s:%s", was.Checksum, path), fmt.Sprintf("%.8s:%s", is.Checksum, path), string(was.Files[path]), string(is.Files[path])))
 	}

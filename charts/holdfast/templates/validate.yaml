@@ -8,7 +8,7 @@ Only this file may use lookup: the cluster's state may refuse an operation, but 
 {{- fail "apiserver.hostNetwork needs another apiserver.containerPort, because the kubelet listens on 10250" }}
 {{- end }}
 {{- if has (include "holdfast.logNamespace" .) (concat (include "holdfast.namespaces" . | fromJsonArray) ($apiserver.extraNamespaces | default list) (list .Release.Namespace)) }}
-{{- fail "apiserver.changeLog.namespace must be used for nothing else, because everyone who can read its Secrets can forge records" }}
+{{- fail "apiserver.changeLog.namespace must be used for nothing else, because everyone who can write its Secrets can erase records" }}
 {{- end }}
 {{- if not (or $full $apiserver.enabled) }}
 {{- fail "apiserver.enabled=false installs only a fleet, so it needs mode=full" }}

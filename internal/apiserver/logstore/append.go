@@ -79,10 +79,11 @@ func (s *Store) appendToChain(ctx context.Context, id chainID, entries []Entry) 
 	return s.extend(ctx, id, changelog.Cut{}, changes...)
 }
 
-// extend signs a pending Gap record and the changes, and stores them with one write per segment.
+// extend signs a pending Gap record, a change of key and the changes, and stores them with one write per segment.
 func (s *Store) extend(ctx context.Context, id chainID, cut changelog.Cut, changes ...views.Change) error {
 	c := s.chains[id]
 	cut = cut.Max(c.cut())
+	changes = append(s.keyChange(id), changes...)
 	if c.rollback != nil && !c.has(*c.rollback, retryWindow) {
 		changes = append([]views.Change{*c.rollback}, changes...)
 	}

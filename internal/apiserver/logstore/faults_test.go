@@ -73,7 +73,7 @@ func TestStore_SurvivesAFailureAtEachWrite(t *testing.T) {
 func TestStore_TwoWritersShareOneChain(t *testing.T) {
 	for _, existing := range []string{"", "a", "ab", "abc"} {
 		for _, rivals := range []string{"p", "pqrs"} {
-			for at := 1; at <= 4; at++ {
+			for at := 1; at <= 5; at++ {
 				t.Run(fmt.Sprintf("%s,%s,request=%d", existing, rivals, at), func(t *testing.T) {
 					c := newCluster(t)
 					r := c.start()

@@ -2,52 +2,151 @@ package logstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"crypto/hmac"
 	"crypto/rand"
+	"crypto/sha256"
 	"fmt"
+	"maps"
+	"os"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/changelog"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// The key is derived from two random parts. One is in a Secret. The other is in a PodTemplate, because
+// that kind has no effect, and the roles view, edit and admin cannot read it.
 const (
-	keySecretName = "signing-key"
-	privateKey    = "private.pem"
-	publicKeys    = "public.pem"
+	keyName    = "signing-key"
+	keyPart    = "part"
+	publicKeys = "public.pem"
+	// ownUID shows that the Secret was updated, because its creator cannot know its UID.
+	ownUID = "uid"
 )
 
-// loadKey returns the signing key, which it generates if there is none, and all public keys. known
-// replaces the earlier public keys if the Secret has lost them.
-func loadKey(ctx context.Context, secrets Secrets, known changelog.Keys) (*changelog.Signer, changelog.Keys, error) {
-	secret, err := secrets.Get(ctx, keySecretName, metav1.GetOptions{})
+// reasonKeyChanged means that the chain continues with another signing key.
+const reasonKeyChanged = "KeyChanged"
+
+func deriveKey(secretPart []byte, templatePart string) *changelog.Signer {
+	mac := hmac.New(sha256.New, []byte(templatePart))
+	mac.Write(secretPart)
+	return changelog.NewSigner([32]byte(mac.Sum(nil)))
+}
+
+// loadKey returns the signing key and all public keys. Without a key file, it replaces both parts
+// unless they give the PodTemplate's newest public key, so a writer of Secrets cannot choose a key.
+func (s *Store) loadKey(ctx context.Context) (*changelog.Signer, changelog.Keys, error) {
+	// 1. Read both objects. The Secret's public keys count only if the PodTemplate has lost them.
+	secret, err := s.opts.Secrets.Get(ctx, keyName, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
-		secret = &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: keySecretName}, Type: secretType}
+		secret = newKeySecret()
 	} else if err != nil {
-		return nil, nil, fmt.Errorf("reading Secret %s: %w", keySecretName, err)
+		return nil, nil, fmt.Errorf("reading Secret %s: %w", keyName, err)
+	}
+	template, err := s.opts.Secrets.GetPodTemplate(ctx, keyName)
+	if apierrors.IsNotFound(err) {
+		template = &corev1.PodTemplate{ObjectMeta: metav1.ObjectMeta{Name: keyName}}
+		template.Template.Spec.Containers = []corev1.Container{{Name: "unused", Image: "unused"}}
+	} else if err != nil {
+		return nil, nil, fmt.Errorf("reading PodTemplate %s: %w", keyName, err)
+	}
+	listed, _ := changelog.ParseKeys([]byte(template.Template.Annotations[publicKeys]))
+	keys := listed
+	if len(keys) == 0 && string(secret.Data[ownUID]) == string(secret.UID) {
+		keys, _ = changelog.ParseKeys(secret.Data[publicKeys])
+	}
+	if len(keys) == 0 {
+		keys = s.keys
 	}
 
-	private := secret.Data[privateKey]
-	if len(private) == 0 {
-		var seed [32]byte
-		rand.Read(seed[:])
-		private = changelog.NewSigner(seed).PrivatePEM()
+	// 2. Choose the key.
+	part := template.Template.Annotations[keyPart]
+	signer := deriveKey(secret.Data[keyPart], part)
+	if s.opts.KeyFile != "" {
+		part = ""
+		signer, err = readKeyFile(s.opts.KeyFile, keys)
+	} else if indexOf(listed, signer) != 0 {
+		secretPart := []byte(rand.Text())
+		part = rand.Text()
+		signer = deriveKey(secretPart, part)
+		secret, err = s.writeKeySecret(ctx, secret, secretPart, keys)
 	}
-	signer, err := changelog.ParseSigner(private)
 	if err != nil {
-		return nil, nil, fmt.Errorf("reading %s of Secret %s: %w", privateKey, keySecretName, err)
+		return nil, nil, err
 	}
-	if stored, err := changelog.ParseKeys(secret.Data[publicKeys]); err == nil {
-		known = stored
-	}
-	keys := signer.Keys().With(known)
-	if !bytes.Equal(keys.PEM(), secret.Data[publicKeys]) {
-		secret.Data = map[string][]byte{privateKey: private, publicKeys: keys.PEM()}
-		if _, err := write(ctx, secrets, secret); err != nil {
-			return nil, nil, err
+
+	// 3. List it in both objects before it signs anything.
+	keys = signer.Keys().With(keys)
+	if indexOf(listed, signer) != 0 {
+		template.Template.Annotations = map[string]string{keyPart: part, publicKeys: string(keys.PEM())}
+		if err := s.opts.Secrets.WritePodTemplate(ctx, template); err != nil {
+			return nil, nil, fmt.Errorf("writing PodTemplate %s: %w", keyName, err)
 		}
 	}
-	return signer, keys, nil
+	_, err = s.writeKeySecret(ctx, secret, secret.Data[keyPart], keys)
+	return signer, keys, err
+}
+
+func indexOf(keys changelog.Keys, signer *changelog.Signer) int {
+	return slices.Index(keys.IDs(), signer.Keys().IDs()[0])
+}
+
+func readKeyFile(path string, keys changelog.Keys) (*changelog.Signer, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("reading the key file: %w", err)
+	}
+	signer, err := changelog.ParseSigner(text)
+	if err != nil {
+		return nil, fmt.Errorf("reading the key file %s: %w", path, err)
+	}
+	if indexOf(keys, signer) > 0 {
+		return nil, fmt.Errorf("the key in %s has been replaced and cannot sign again; provide a new one", path)
+	}
+	return signer, nil
+}
+
+func newKeySecret() *corev1.Secret {
+	return &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: keyName}, Type: secretType}
+}
+
+// writeKeySecret stores the part and the keys, unless secret has them.
+func (s *Store) writeKeySecret(ctx context.Context, secret *corev1.Secret, part []byte, keys changelog.Keys) (*corev1.Secret, error) {
+	data := map[string][]byte{keyPart: part, publicKeys: keys.PEM(), ownUID: []byte(secret.UID)}
+	if maps.EqualFunc(data, secret.Data, bytes.Equal) {
+		return secret, nil
+	}
+	if ptr.Deref(secret.Immutable, false) || secret.Type != secretType {
+		if err := remove(ctx, s.opts.Secrets, keyName, revisionOf(secret)); err != nil {
+			return nil, err
+		}
+		secret = newKeySecret()
+	}
+	secret.Data = data
+	return write(ctx, s.opts.Secrets, secret)
+}
+
+// keyChange returns the record that a chain needs if it ends with another key than the current one.
+func (s *Store) keyChange(id chainID) []views.Change {
+	last := cmp.Or(s.chains[id].newest(views.ChangeUnverified), s.chains[id].newest())
+	if last == nil || len(last.Status.Envelope.Signatures) == 0 {
+		return nil
+	}
+	before := last.Status.Envelope.Signatures[0].Keyid
+	current := s.signer.Keys().IDs()[0]
+	if before == current {
+		return nil
+	}
+	return []views.Change{{
+		Type: views.ChangeHealth, Time: metav1.NewMicroTime(s.opts.Now()), Template: views.TemplateReference{Name: id.fleet.Template},
+		Reason: reasonKeyChanged, Summary: "the signing key changed",
+		Message: fmt.Sprintf("key %q replaces key %.16q in chain %s", current, before, id.name),
+	}}
 }

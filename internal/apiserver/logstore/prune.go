@@ -67,7 +67,7 @@ func (s *Store) usage(id chainID) changelog.Usage {
 	// The newest Deployed record describes what is served now, however old it is.
 	keep := c.newest()
 	if id.name == views.ChainDeployments {
-		keep = cmp.Or(c.newest(views.ChangePruned, views.ChangeGap, views.ChangeUnverified), keep)
+		keep = cmp.Or(c.newest(views.ChangePruned, views.ChangeGap, views.ChangeHealth, views.ChangeUnverified), keep)
 	}
 	if keep != nil {
 		u.Keep = keep.Status.Link.Sequence

@@ -44,15 +44,32 @@ type Secrets interface {
 	Create(ctx context.Context, secret *corev1.Secret, opts metav1.CreateOptions) (*corev1.Secret, error)
 	Update(ctx context.Context, secret *corev1.Secret, opts metav1.UpdateOptions) (*corev1.Secret, error)
 	Delete(ctx context.Context, name string, opts metav1.DeleteOptions) error
+	GetPodTemplate(ctx context.Context, name string) (*corev1.PodTemplate, error)
+	// WritePodTemplate creates a PodTemplate, or updates it if it has a resource version.
+	WritePodTemplate(ctx context.Context, template *corev1.PodTemplate) error
 }
 
 type clusterSecrets struct {
 	corev1client.SecretInterface
-	metadata metadata.ResourceInterface
+	templates corev1client.PodTemplateInterface
+	metadata  metadata.ResourceInterface
 }
 
 func (c clusterSecrets) List(ctx context.Context, opts metav1.ListOptions) (*metav1.PartialObjectMetadataList, error) {
 	return c.metadata.List(ctx, opts)
+}
+
+func (c clusterSecrets) GetPodTemplate(ctx context.Context, name string) (*corev1.PodTemplate, error) {
+	return c.templates.Get(ctx, name, metav1.GetOptions{})
+}
+
+func (c clusterSecrets) WritePodTemplate(ctx context.Context, template *corev1.PodTemplate) (err error) {
+	if template.ResourceVersion == "" {
+		_, err = c.templates.Create(ctx, template, metav1.CreateOptions{})
+	} else {
+		_, err = c.templates.Update(ctx, template, metav1.UpdateOptions{})
+	}
+	return err
 }
 
 // NewSecrets returns a client with a rate limit of its own, so that the log cannot delay other views.
@@ -70,7 +87,7 @@ func NewSecrets(config *rest.Config, namespace string) (Secrets, error) {
 	if err != nil {
 		return nil, fmt.Errorf("creating the change log's metadata client: %w", err)
 	}
-	return clusterSecrets{typed.Secrets(namespace), partial.Resource(corev1.SchemeGroupVersion.WithResource("secrets")).Namespace(namespace)}, nil
+	return clusterSecrets{typed.Secrets(namespace), typed.PodTemplates(namespace), partial.Resource(corev1.SchemeGroupVersion.WithResource("secrets")).Namespace(namespace)}, nil
 }
 
 // revision identifies the content of a Secret. It is zero if the Secret does not exist.

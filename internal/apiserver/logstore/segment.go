@@ -96,6 +96,22 @@ func decodeSegment(secret *corev1.Secret, id chainID, first int64, keys changelo
 	return s
 }
 
+// RecordsIn returns the records that a Secret claims to hold, or nil if it is not a segment. Pass them
+// to changelog.Verify to authenticate them.
+func RecordsIn(secret *corev1.Secret) []*views.ChangeRecord {
+	id, first, ok := parseSegment(&secret.ObjectMeta)
+	if !ok {
+		return nil
+	}
+	records := decodeSegment(secret, id, first, nil).records
+	for i, r := range records {
+		if claimed, err := changelog.DecodeRecord(r.Status.Envelope); err == nil && changelog.FleetOf(claimed) == id.fleet {
+			records[i] = claimed
+		}
+	}
+	return records
+}
+
 func (s *segment) encode() []byte {
 	var text []byte
 	for _, r := range s.records {

@@ -18,6 +18,8 @@ type Options struct {
 	Secrets Secrets
 	Limits  changelog.Limits
 	Now     func() time.Time
+	// KeyFile is the path of the signing key. If it is empty, the key is generated.
+	KeyFile string
 	// OnSet and OnDelete mirror the records of all fleets. OnAppend reports the records that this
 	// store wrote. They are optional, receive shallow copies, and must not call Sync, Append or Prune.
 	OnSet, OnDelete, OnAppend func(*views.ChangeRecord)

@@ -14,21 +14,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/changelog"
 )
 
-func TestStore_KeyRotationKeepsTheChain(t *testing.T) {
-	c := newCluster(t)
-	r := c.start()
-	r.add("a")
-	old := r.Keys()
-	c.edit(keySecretName, func(s *corev1.Secret) { delete(s.Data, privateKey) })
-	r.add("b")
-	c.remove(keySecretName)
-	r.add("c")
-	c.start().expect("abc")
-	if p := changelog.Verify(old, r.Records(edge), nil).Problems; len(p) != 2 || len(r.Keys()) != 3 {
-		t.Errorf("there are %d keys, and the first one gives %v", len(r.Keys()), p)
-	}
-}
-
 func TestStore_ContinuesAfterAMalformedSegment(t *testing.T) {
 	c := newCluster(t)
 	c.limits.MaxRecords = 3
@@ -141,7 +126,7 @@ func TestPrune_KeepsWhatIsServedUntilTheFleetIsGone(t *testing.T) {
 		c.check(r.Prune(t.Context(), never))
 		c.check(r.Sync(t.Context()))
 	}
-	if left := c.names(""); len(left) != 1 || len(r.served) != 0 {
-		t.Errorf("%v and %d views remain, want only the key", left, len(r.served))
+	if left := c.names(""); len(left) != 2 || len(r.served) != 0 {
+		t.Errorf("%v and %d views remain, want only the parts of the key", left, len(r.served))
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 // Sync loads the key and the segments that changed, and verifies them. If a chain has lost its newest
 // records that the store or another chain knows, Sync appends a Gap record that says so. Problems reports
-// the loss until that has succeeded.
+// the loss until that has succeeded. Sync also records a change of key in every chain.
 func (s *Store) Sync(ctx context.Context) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -30,7 +30,7 @@ func (s *Store) Sync(ctx context.Context) error {
 	for _, id := range s.chainIDs() {
 		// One chain that cannot be written must not make the others unreadable.
 		if err := s.extend(ctx, id, changelog.Cut{}); err != nil {
-			klog.FromContext(ctx).Error(err, "Recording a rollback of the change log failed, will retry", "template", klog.KRef(id.fleet.Namespace, id.fleet.Template))
+			klog.FromContext(ctx).Error(err, "Recording a rollback or a new key of the change log failed, will retry", "template", klog.KRef(id.fleet.Namespace, id.fleet.Template))
 		}
 	}
 	return nil
@@ -43,7 +43,7 @@ func (s *Store) load(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("listing the change log's Secrets: %w", err)
 	}
-	signer, keys, err := loadKey(ctx, s.opts.Secrets, s.keys)
+	signer, keys, err := s.loadKey(ctx)
 	if err != nil {
 		return err
 	}

@@ -44,11 +44,14 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 		return nil, err
 	}
 	content.Shape = shapeOf(string(configuration), status.StoredFiles)
+	content.Versions = map[string]string{}
 	var viewable []views.ArtifactStatus
 	for _, f := range status.StoredFiles {
 		if checkpoint.IsContentViewable(f.Family) && f.Object != nil {
 			viewable = append(viewable, f)
 			size += ptr.Deref(f.Size, 0)
+		} else {
+			content.Versions[f.Path] = changelog.Digest([]byte(versionOf(&f)))[:16]
 		}
 	}
 	if content.Shape == r.knownShape || size > maxContentBytes {
@@ -87,14 +90,17 @@ func shapeOf(configuration string, files []views.ArtifactStatus) string {
 		clear(settings)
 	}
 	for i := range files {
-		f := &files[i]
-		identity := f.Checksum
-		if identity == "" && f.Object != nil {
-			identity = f.Object.Name // the Secret cannot be read, but its name depends on its content
-		}
-		fmt.Fprintf(hash, "%q %q\n", f.Path, identity)
+		fmt.Fprintf(hash, "%q %q\n", files[i].Path, versionOf(&files[i]))
 	}
 	return hex.EncodeToString(hash.Sum(nil))
+}
+
+// versionOf returns a value that changes with a file's content, and reveals no more than the view.
+func versionOf(f *views.ArtifactStatus) string {
+	if f.Checksum == "" && f.Object != nil {
+		return f.Object.Name // the Secret cannot be read, but its name depends on its content
+	}
+	return f.Checksum
 }
 
 // fixedSettings returns the arguments of a server line that an endpoint change does not affect.

@@ -187,6 +187,9 @@ func (l *fleetLog) decide(ctx context.Context, at time.Time, o *inventory.Observ
 		l.add(l.deployments.observe(at, o)...)
 	}
 	l.last = o
+	if !l.watchFailedAt.IsZero() {
+		l.integrity.ordinary = ordinary{} // the history may be outdated
+	}
 	l.add(l.integrity.observe(at, o)...)
 	l.add(l.health.observe(at, o)...)
 	for r := l.deployments.nextRequest(o); r != nil; r = l.deployments.nextRequest(o) {

@@ -30,6 +30,7 @@ const (
 // integrity decides the Tampered and Repaired records of one template.
 type integrity struct {
 	open     []*openDamage
+	ordinary ordinary
 	findings []finding
 	// skippedAt is the time of the last Gap record about skipped findings.
 	skippedAt time.Time
@@ -66,7 +67,7 @@ func (g *integrity) resume(c *views.Change) {
 			}
 		}
 	case c.Type == views.ChangeTampered:
-		g.open = append(g.open, &openDamage{Damage: inventory.Damage{Object: object}, written: true})
+		g.open = append(g.open, &openDamage{Damage: inventory.Damage{Object: object, Reason: c.Reason}, written: true})
 	case c.Type == views.ChangeRepaired:
 		g.open = slices.DeleteFunc(g.open, func(d *openDamage) bool { return d.Object == object })
 	}
@@ -82,8 +83,11 @@ func (g *integrity) observe(now time.Time, o *inventory.Observation) []views.Cha
 }
 
 func (g *integrity) observeDamage(now time.Time, o *inventory.Observation) (changes []views.Change) {
+	if g.ordinary == (ordinary{}) && slices.ContainsFunc(g.open, func(d *openDamage) bool { return d.Reason == reasonNotIntended }) {
+		g.ordinary = ordinary{suspect: o.Ordinary, foundAt: now.Add(-streamLag)} // a restart repairs nothing
+	}
 	damaged := map[inventory.File]bool{}
-	for _, found := range o.Damage {
+	for _, found := range slices.Concat(o.Damage, g.ordinary.observe(now, o)) {
 		damaged[found.Object] = true
 		if i := slices.IndexFunc(g.open, func(d *openDamage) bool { return d.Object == found.Object }); i >= 0 {
 			g.open[i].Within = found.Within

@@ -55,6 +55,8 @@ type Config struct {
 	// Served lists the served namespaces. Empty means all namespaces.
 	Served []string
 	Limits changelog.Limits
+	// KeyFile is the path of the signing key. If it is empty, the key is generated.
+	KeyFile string
 	// Cache receives the views. The Recorder is its only writer.
 	Cache *viewcache.Cache[views.ChangeRecord, *views.ChangeRecord]
 	// Output receives each appended record as one line of JSON.
@@ -95,7 +97,8 @@ func New(config Config) *Recorder {
 		progress: &progress{until: map[types.UID]int64{}},
 	}
 	r.store = logstore.New(logstore.Options{
-		Secrets: config.Secrets, Limits: config.Limits, Now: time.Now, OnSet: r.owners.onSet, OnDelete: r.owners.onDelete, OnAppend: r.print,
+		Secrets: config.Secrets, KeyFile: config.KeyFile, Limits: config.Limits, Now: time.Now,
+		OnSet: r.owners.onSet, OnDelete: r.owners.onDelete, OnAppend: r.print,
 	})
 	r.owners.store = r.store
 	return r

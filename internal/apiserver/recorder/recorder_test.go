@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
 
+	"github.com/holdfast-project/holdfast/internal/changelog"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
@@ -446,6 +447,24 @@ func TestRecorder_RevealsNoSecretsOrRouteKeys(t *testing.T) {
 		}
 		if n := strings.Count(public, checkpoint.FileChecksum([]byte(secretText))); n != 1 {
 			w.Errorf("%d files in Secrets have a digest, want only the certificate", n)
+		}
+	})
+}
+
+func TestContent_HasAVersionOfEachSecretFile(t *testing.T) {
+	inWorld(t, func(w *world) {
+		read := func() map[string]string {
+			content, err := readContent(w.Context(), w, &contentRequest{checkpoint: w.state.Checkpoints[0]}, func() *changelog.Content { return nil })
+			if err != nil {
+				w.Fatal(err)
+			}
+			return content.Versions
+		}
+		w.promote("a", 0)
+		before := read()
+		w.state.Checkpoints[0].Status.StoredFiles[2].Checksum = "other users"
+		if after := read(); len(after) != 3 || after["users"] == before["users"] || after["site.pem"] != before["site.pem"] {
+			w.Errorf("the versions changed from %v to %v", before, after)
 		}
 	})
 }

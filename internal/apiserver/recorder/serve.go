@@ -25,7 +25,11 @@ func (r *Recorder) Check(ctx context.Context, namespace string) (warning string,
 		return "", err
 	}
 	if namespace != "" {
-		if _, err := r.owners.refresh(ctx, namespace); err != nil && !apierrors.IsNotFound(err) {
+		_, err := r.owners.refresh(ctx, namespace)
+		if apierrors.IsForbidden(err) {
+			return "", fmt.Errorf("namespace %s was deleted, or lacks the API server's Role; an administrator can pass the log's Secrets to kubectl retained history -f: %w", namespace, err)
+		}
+		if err != nil && !apierrors.IsNotFound(err) {
 			return "", err
 		}
 	}

@@ -32,6 +32,15 @@ type Observation struct {
 	// Intact has an entry for the ordinary HAProxyCfg and for each promoted checkpoint. It is false if that
 	// HAProxyCfg is damaged or still being verified.
 	Intact map[string]bool
+	// Ordinary is nil if the template has no ordinary HAProxyCfg.
+	Ordinary *Ordinary
+}
+
+// Ordinary describes one version of the ordinary HAProxyCfg.
+type Ordinary struct {
+	Object File
+	// Checksum is spec.checksum, and Writers names the last field managers.
+	Checksum, Writers string
 }
 
 // Damage describes an object that fails verification.
@@ -115,10 +124,13 @@ func (n *Namespace) observeCheckpoint(o *Observation, name string) {
 func (n *Namespace) observeOrdinary(o *Observation, name string, output *Output) {
 	published := FindCondition(o.Status.Conditions, views.ConditionPublished)
 	o.Intact[name] = isIntact(published)
+	object := File{v1alpha1.KindCfg, name}
+	if output == n.outputs[name] {
+		o.Ordinary = &Ordinary{Object: object, Checksum: output.content.checksum, Writers: output.writers}
+	}
 	if published.Status != metav1.ConditionFalse {
 		return
 	}
-	object := File{v1alpha1.KindCfg, name}
 	for f := range output.files {
 		// The message of every finding begins with its object.
 		if strings.HasPrefix(published.Message, f.Kind+"/"+f.Name+": ") {

@@ -29,3 +29,15 @@ func TestOrdinaryContent_IsComparedWithItsCheckpoint(t *testing.T) {
 		}
 	}
 }
+
+func TestObserve_HasTheOrdinaryChecksum(t *testing.T) {
+	in := validInput()
+	in.Output.content.checksum = "edited"
+	n := New("edge", nil)
+	n.outputs["cfg"] = in.Output
+	o := &Observation{Status: &views.DeploymentIntentStatus{}, Intact: map[string]bool{}}
+	n.observeOrdinary(o, "cfg", in.Output)
+	if o.Ordinary == nil || o.Ordinary.Checksum != "edited" {
+		t.Errorf("got %+v", o.Ordinary)
+	}
+}

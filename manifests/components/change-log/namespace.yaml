@@ -1,4 +1,4 @@
-# Holds the change log and its signing key. Anyone who can read Secrets or create pods here can
+# Holds the change log and its signing key. Anyone who can read both Secrets and PodTemplates here can
 # forge records.
 apiVersion: v1
 kind: Namespace

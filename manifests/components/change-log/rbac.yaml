@@ -7,6 +7,14 @@ rules:
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, list, create, update, delete]
+# The PodTemplate holds the part of the signing key that readers of Secrets must not get. It starts no pod.
+- apiGroups: [""]
+  resources: [podtemplates]
+  verbs: [create]
+- apiGroups: [""]
+  resources: [podtemplates]
+  resourceNames: [signing-key]
+  verbs: [get, update]
 # The Lease tells the next recorder up to when the log is complete.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]

@@ -138,3 +138,28 @@ func (s *Secrets) Delete(_ context.Context, name string, opts metav1.DeleteOptio
 		return nil
 	})
 }
+
+// PodTemplatePrefix begins the name of a Secret that stands for a PodTemplate, so that snapshots and
+// Intercept cover both kinds.
+const PodTemplatePrefix = "podtemplate/"
+
+// GetPodTemplate returns a PodTemplate.
+func (s *Secrets) GetPodTemplate(ctx context.Context, name string) (*corev1.PodTemplate, error) {
+	secret, err := s.Get(ctx, PodTemplatePrefix+name, metav1.GetOptions{})
+	template := &corev1.PodTemplate{ObjectMeta: secret.ObjectMeta}
+	template.Name = name
+	template.Template.Annotations = secret.StringData
+	return template, err
+}
+
+// WritePodTemplate stores the metadata of a PodTemplate and the annotations of its pod.
+func (s *Secrets) WritePodTemplate(ctx context.Context, template *corev1.PodTemplate) (err error) {
+	secret := &corev1.Secret{ObjectMeta: template.ObjectMeta, StringData: template.Template.Annotations}
+	secret.Name = PodTemplatePrefix + template.Name
+	if secret.ResourceVersion == "" {
+		_, err = s.Create(ctx, secret, metav1.CreateOptions{})
+	} else {
+		_, err = s.Update(ctx, secret, metav1.UpdateOptions{})
+	}
+	return err
+}

@@ -108,7 +108,7 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	// 5. Uninstalling keeps the template, which owns the checkpoints, and the change log.
 	helm(t, "uninstall", "holdfast", "--namespace", system)
 	check(uid, ".metadata.uid", template)
-	kube(t, "-n", logNamespace, "get", "secret", "signing-key")
+	kube(t, "-n", logNamespace, "get", "secret,podtemplate", "signing-key")
 	kube(t, "delete", "--timeout=3m", "namespace", system, logNamespace, edge, "web", "haptic")
 	kube(t, "delete", "--ignore-not-found", "-k", "../../../manifests/base/crd")
 	awaitNoLeftovers(t, before)

@@ -249,7 +249,7 @@ func TestHelm_NeverLeavesDeadAPIService(t *testing.T) {
 		checkNoDeadAPIService(t)
 	}
 	checkNamespaceDeletion(t)
-	kube(t, "-n", logNamespace, "get", "secret", "signing-key")
+	kube(t, "-n", logNamespace, "get", "secret,podtemplate", "signing-key")
 	kube(t, "delete", "--timeout=60s", "namespace", system, logNamespace)
 	awaitNoLeftovers(t, before)
 }

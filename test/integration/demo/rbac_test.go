@@ -71,10 +71,13 @@ func TestRBAC_BuiltInRolesGrantViewsButNotConfig(t *testing.T) {
 			{"get", views.GroupName, "changerecords/config", fleet}:        reads,
 			{"get", views.GroupName, "changerecords/content", fleet}:       reads,
 			{"get", views.GroupName, "deploymentintents/publickey", fleet}: true,
-			{"get", "", "secrets", changeLogNamespace}:                     false,
-			{"get", views.GroupName, "retainedcheckpoints/config", fleet}:  reads,
-			{"get", views.GroupName, "retainedcheckpoints/config", web}:    false,
-			{"list", views.GroupName, "retainedcheckpoints", web}:          false,
+			// The role is bound in the fleet's namespace, so this shows that it never grants the signing key's kind.
+			{"get", "", "podtemplates", fleet}:                            false,
+			{"list", "", "podtemplates", fleet}:                           false,
+			{"get", "", "secrets", changeLogNamespace}:                    false,
+			{"get", views.GroupName, "retainedcheckpoints/config", fleet}: reads,
+			{"get", views.GroupName, "retainedcheckpoints/config", web}:   false,
+			{"list", views.GroupName, "retainedcheckpoints", web}:         false,
 		}
 		for _, resource := range []string{"retainedcheckpoints", "deploymentintents", "changerecords"} {
 			for _, verb := range []string{"get", "list", "watch"} {
@@ -102,6 +105,7 @@ func TestRBAC_ServiceAccountsHaveLeastPrivilege(t *testing.T) {
 	for user, want := range map[string]map[permission]bool{
 		account(fleet, "holdfast-controller"): {
 			{"get", "", "secrets", changeLogNamespace}:                        false,
+			{"get", "", "podtemplates", changeLogNamespace}:                   false,
 			{"create", "", "secrets", changeLogNamespace}:                     false,
 			{"update", "", "secrets", fleet}:                                  true,
 			{"update", "", "secrets", web}:                                    false,

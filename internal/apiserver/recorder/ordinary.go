@@ -1,0 +1,62 @@
+package recorder
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// reasonNotIntended means that the ordinary output got a checksum that no intent had.
+const reasonNotIntended = "NotIntended"
+
+// ordinary finds an ordinary output that was modified together with its checksum.
+type ordinary struct {
+	// accepted is the last version that needed no record. The first one cannot be judged, because its age is unknown.
+	accepted *inventory.Ordinary
+	// suspect has waited for its intent since foundAt, or is nil.
+	suspect *inventory.Ordinary
+	foundAt time.Time
+}
+
+// observe returns the damage of a version whose intent has not arrived in time, even if that version is gone.
+func (d *ordinary) observe(now time.Time, o *inventory.Observation) []inventory.Damage {
+	switch {
+	case o.Ordinary == nil || d.suspect != nil:
+	case d.accepted == nil:
+		d.accepted = o.Ordinary
+	case d.accepted.Checksum != o.Ordinary.Checksum:
+		d.suspect = o.Ordinary
+		d.foundAt = now
+	}
+	if d.suspect != nil && mayBeIntended(d.suspect.Checksum, d.foundAt, o) {
+		d.accepted = d.suspect
+		d.suspect = nil
+	}
+	if d.suspect == nil || now.Sub(d.foundAt) < streamLag {
+		return nil
+	}
+	damage := inventory.Damage{
+		Object: d.suspect.Object, Within: d.suspect.Object.Name, Writers: d.suspect.Writers,
+		Reason: reasonNotIntended, Message: fmt.Sprintf("no intent had spec.checksum %.80q", d.suspect.Checksum),
+	}
+	if o.Ordinary == nil || o.Ordinary.Checksum != d.suspect.Checksum {
+		d.suspect = nil
+	}
+	return []inventory.Damage{damage}
+}
+
+// mayBeIntended reports whether the history has a checksum, or omits outputs that could have been published at that
+// time: those within a series, and those before its oldest entry. HAPTIC keeps no history.
+func mayBeIntended(checksum string, at time.Time, o *inventory.Observation) bool {
+	for i, e := range o.Changes {
+		omits := e.Checksum != e.Change.Checksum || e.Last.After(e.First) || i == 0 && e.Change.Number > 1
+		recent := at.Sub(e.Last) < publishLag && (i == 0 || e.First.Sub(at) < streamLag)
+		if e.Checksum == checksum || e.Change.Checksum == checksum || omits && recent {
+			return true
+		}
+	}
+	return len(o.Changes) == 0 || slices.ContainsFunc(o.Checkpoints, func(c *views.RetainedCheckpoint) bool { return c.Status.Checksum == checksum })
+}
