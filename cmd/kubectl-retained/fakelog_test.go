@@ -86,7 +86,7 @@ func (l *fakeLog) deploy(at int, backend string, withContent bool) {
 func (l *fakeLog) append(at int, change views.Change) *views.ChangeRecord {
 	change.Time = metav1.NewMicroTime(minute(at))
 	change.Template.Name = "web"
-	chain := changelog.ChainOf(change.Type)
+	chain := changelog.ChainOf(&change)
 	var last *views.ChangeRecord
 	for _, r := range l.records {
 		if r.Status.Link.Chain == chain {

@@ -43,7 +43,7 @@ const historyExamples = `  # Show what happened in the last day
 
 type historyOptions struct {
 	*options
-	patch, verify           bool
+	patch, verify, weakened bool
 	since, until, key, head string
 }
 
@@ -67,6 +67,7 @@ func newHistoryCommand(o *options) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.BoolVarP(&h.patch, "patch", "p", false, "Show the changes in each output as a diff.")
+	flags.BoolVar(&h.weakened, "weakened", false, "Show only the losses of protection, and the gaps that could hide one.")
 	flags.StringVar(&h.since, "since", "", "Omit records before this time.")
 	flags.StringVar(&h.until, "until", "", "Omit records after this time.")
 	flags.BoolVar(&h.verify, "verify", false, "Verify the whole log instead of printing it.")
@@ -74,7 +75,7 @@ func newHistoryCommand(o *options) *cobra.Command {
 	flags.StringVar(&h.head, "head", "", "Head that an earlier --verify printed. The log must still contain it.")
 	o.color.addFlag(cmd)
 	o.addFlags(cmd, "Show", cli.ScreenFormats...)
-	for _, name := range []string{"patch", "since", "until", "output"} {
+	for _, name := range []string{"patch", "weakened", "since", "until", "output"} {
 		cmd.MarkFlagsMutuallyExclusive("verify", name)
 	}
 	return cmd
@@ -100,7 +101,7 @@ func (h *historyOptions) runPrint(ctx context.Context, template string) error {
 		return fmt.Errorf("template %q has no change records", template)
 	}
 	var text strings.Builder
-	if err := cli.PrintHistory(ctx, &text, logs, cli.HistoryOptions{Since: since, Until: until, Patch: h.patch, Format: h.output}); err != nil {
+	if err := cli.PrintHistory(ctx, &text, logs, cli.HistoryOptions{Since: since, Until: until, Patch: h.patch, Weakened: h.weakened, Format: h.output}); err != nil {
 		return err
 	}
 	_, err = io.WriteString(h.Out, h.color.formatDiff(text.String(), h.Out))

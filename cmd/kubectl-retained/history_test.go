@@ -40,6 +40,24 @@ func TestHistory_Output(t *testing.T) {
 	l.expect("history -p", exitError, "-n edge --clusterrole=retained-config-reader")
 }
 
+func TestHistory_Weakened(t *testing.T) {
+	l := newFakeLog(t)
+	l.append(55, views.Change{Type: views.ChangeWeakened, Reported: &views.ReportedChange{
+		Time: metav1.NewTime(minute(55)), Namespace: "web", Weakened: []views.WeakenedIngress{{Name: "pay", Before: "Restricted (AllowList)", After: "Public", Reason: "SourcesWidened"}},
+	}})
+	l.expect("history --weakened", 0, "Ingress web/pay (author unknown): SourcesWidened Restricted (AllowList) -> Public")
+	l.expect("history --weakened", 0, "Gap")
+	l.expect("history --weakened --until 2025-03-01T12:36:00Z --since 2025-03-01T12:00:00Z", 0, "No change records")
+	l.expect("history --verify --key KEY --head "+l.head(), 0, "access:1:")
+}
+
+func TestConfigAt_SaysThatRecordsWerePruned(t *testing.T) {
+	l := newFakeLog(t)
+	l.records[7].Status.Link.Pruned = 1
+	l.records = l.records[1:]
+	l.expect("config --at 2025-03-01T12:05:00Z", exitError, "before 2025-03-01T12:10:00Z were pruned")
+}
+
 func TestHistory_VerifyDetectsTampering(t *testing.T) {
 	for name, tamper := range map[string]func(*fakeLog){
 		"decoded field": func(l *fakeLog) { l.records[1].Status.Reported.Causes[0].FieldManager = "other" },

@@ -92,6 +92,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		retainedv1alpha1.Signature{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_Signature(ref),
 		retainedv1alpha1.TemplateReference{}.OpenAPIModelName():               schema_pkg_apis_retained_v1alpha1_TemplateReference(ref),
 		retainedv1alpha1.Warning{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Warning(ref),
+		retainedv1alpha1.WeakenedIngress{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_WeakenedIngress(ref),
 		v1.APIGroup{}.OpenAPIModelName():                                      schema_pkg_apis_meta_v1_APIGroup(ref),
 		v1.APIGroupList{}.OpenAPIModelName():                                  schema_pkg_apis_meta_v1_APIGroupList(ref),
 		v1.APIResource{}.OpenAPIModelName():                                   schema_pkg_apis_meta_v1_APIResource(ref),
@@ -2387,7 +2388,7 @@ func schema_pkg_apis_retained_v1alpha1_ChainLink(ref common.ReferenceCallback) c
 					},
 					"chain": {
 						SchemaProps: spec.SchemaProps{
-							Description: "chain is deployments or events.",
+							Description: "chain is deployments, access or events.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2445,7 +2446,7 @@ func schema_pkg_apis_retained_v1alpha1_Change(ref common.ReferenceCallback) comm
 				Properties: map[string]spec.Schema{
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "type is Deployed, Tampered, Repaired, Health, Gap, Pruned or Unverified.",
+							Description: "type is Deployed, Weakened, Tampered, Repaired, Health, Gap, Pruned or Unverified.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2688,7 +2689,7 @@ func schema_pkg_apis_retained_v1alpha1_ChangeRecordStatus(ref common.ReferenceCa
 				Properties: map[string]spec.Schema{
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "type is Deployed, Tampered, Repaired, Health, Gap, Pruned or Unverified.",
+							Description: "type is Deployed, Weakened, Tampered, Repaired, Health, Gap, Pruned or Unverified.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -3906,12 +3907,37 @@ func schema_pkg_apis_retained_v1alpha1_ReportedChange(ref common.ReferenceCallba
 							Format:      "",
 						},
 					},
+					"namespace": {
+						SchemaProps: spec.SchemaProps{
+							Description: "namespace is the namespace of the Ingresses in weakened.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"weakened": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "weakened lists up to 10 losses of protection. If there were more, incomplete is true.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(retainedv1alpha1.WeakenedIngress{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
 				},
 				Required: []string{"time"},
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ChangedObject{}.OpenAPIModelName(), retainedv1alpha1.RoutingDiff{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			retainedv1alpha1.ChangedObject{}.OpenAPIModelName(), retainedv1alpha1.RoutingDiff{}.OpenAPIModelName(), retainedv1alpha1.WeakenedIngress{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -4417,6 +4443,59 @@ func schema_pkg_apis_retained_v1alpha1_Warning(ref common.ReferenceCallback) com
 					},
 				},
 				Required: []string{"reason", "message"},
+			},
+		},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_WeakenedIngress(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "WeakenedIngress describes requests that an Ingress protected, and that have less protection now.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "name is the name of the Ingress. Another Ingress may serve the requests now.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"before": {
+						SchemaProps: spec.SchemaProps{
+							Description: "before is Public, Restricted, Authenticated or None, followed by the kinds of protection.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"after": {
+						SchemaProps: spec.SchemaProps{
+							Description: "after is the new access, in the same form.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reason is Opened, SourcesWidened, TrustedProxiesWidened, AuthenticationRemoved or AuthenticationChanged.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"fieldManager": {
+						SchemaProps: spec.SchemaProps{
+							Description: "fieldManager is the name that the author of the edit gave itself. It is absent if the author is unknown.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"name", "before", "after", "reason"},
 			},
 		},
 	}

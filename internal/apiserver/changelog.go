@@ -34,7 +34,7 @@ func (o *ChangeLogOptions) addFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&o.KeyFile, "change-log-key-file", o.KeyFile,
 		"File with the Ed25519 private key that signs the change log, in PEM format. If empty, a key is generated.")
 	fs.DurationVar(&o.MaxAge, "change-log-max-age", o.MaxAge, "How long to keep change records.")
-	fs.IntVar(&o.MaxRecords, "change-log-max-records", o.MaxRecords, "Number of change records to keep in each of a fleet's two chains.")
+	fs.IntVar(&o.MaxRecords, "change-log-max-records", o.MaxRecords, "Number of change records to keep in each of a fleet's chains.")
 	fs.Int64Var(&o.MaxBytes, "change-log-max-bytes", o.MaxBytes, "Stored size of the change log, for all fleets together.")
 }
 

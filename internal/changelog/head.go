@@ -34,7 +34,7 @@ func (h Head) String() string {
 	return strings.Join(parts, ",")
 }
 
-var positionPattern = regexp.MustCompile("^(deployments|events):([1-9][0-9]{0,17}):([0-9a-f]{64})$")
+var positionPattern = regexp.MustCompile("^(deployments|access|events):([1-9][0-9]{0,17}):([0-9a-f]{64})$")
 
 // ParseHead decodes a head that is not empty.
 func ParseHead(text string) (Head, error) {

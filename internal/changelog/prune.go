@@ -77,7 +77,7 @@ func (p *pruning) dropGroup() {
 	p.Groups = p.Groups[1:]
 }
 
-// expendability orders what a namespace loses: content, then deployments, then events.
+// expendability orders what a namespace loses: content, then deployments, then the larger of the other chains.
 func (p *pruning) expendability() int {
 	switch {
 	case len(p.Groups) > 0:

@@ -25,7 +25,7 @@ const (
 )
 
 // Chains lists the chains of a fleet.
-var Chains = []views.Chain{views.ChainDeployments, views.ChainEvents}
+var Chains = []views.Chain{views.ChainDeployments, views.ChainAccess, views.ChainEvents}
 
 // Fleet identifies a log. A recreated template continues the log, but a recreated namespace does not.
 type Fleet struct {
@@ -39,10 +39,21 @@ func FleetOf(r *views.ChangeRecord) Fleet {
 	return Fleet{Namespace: r.Status.Link.Namespace, NamespaceUID: r.Status.Link.NamespaceUID, Template: r.Status.Template.Name}
 }
 
-// ChainOf returns the chain for the recorder's records of a type.
-func ChainOf(t views.ChangeType) views.Chain {
-	if t == views.ChangeDeployed {
+// Reasons of the Gap records in the access chain.
+const (
+	// ReasonAccessNotCompared means that the leader could not compare the access of an output with that of the previous one.
+	ReasonAccessNotCompared = "AccessNotCompared"
+	// ReasonWeakeningsDropped means that losses of protection exceeded a bound, or that the controller's list of them was lost.
+	ReasonWeakeningsDropped = "WeakeningsDropped"
+)
+
+// ChainOf returns the chain for one of the recorder's records.
+func ChainOf(c *views.Change) views.Chain {
+	switch {
+	case c.Type == views.ChangeDeployed:
 		return views.ChainDeployments
+	case c.Type == views.ChangeWeakened, c.Type == views.ChangeGap && (c.Reason == ReasonAccessNotCompared || c.Reason == ReasonWeakeningsDropped):
+		return views.ChainAccess
 	}
 	return views.ChainEvents
 }
@@ -87,7 +98,7 @@ func bounded(c views.Change) views.Change {
 		Summary: short(c.Summary), Reason: short(c.Reason), Checksum: short(c.Checksum), Message: "the details were too large to record",
 	}
 	if r := c.Reported; r != nil {
-		b.Reported = &views.ReportedChange{Time: r.Time, Number: r.Number, Epoch: r.Epoch, Incomplete: true}
+		b.Reported = &views.ReportedChange{Time: r.Time, Number: r.Number, Epoch: r.Epoch, Namespace: short(r.Namespace), Incomplete: true}
 	}
 	return b
 }

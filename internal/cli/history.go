@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 
 const (
 	noRecordsText = "No change records were found.\n"
+	unknownAuthor = "author unknown"
 	// detailsIndent is the column in which the details of a record start.
 	detailsIndent = 24
 	// reportingDelay is how long a report normally takes at most. Its time has only whole seconds.
@@ -28,6 +30,8 @@ type HistoryOptions struct {
 	Since, Until time.Time
 	// Patch adds a diff to each record that has content.
 	Patch bool
+	// Weakened selects the access chain, and all gaps.
+	Weakened bool
 	// Format is one of ScreenFormats.
 	Format string
 }
@@ -35,6 +39,9 @@ type HistoryOptions struct {
 // includes reports whether a record concerns the selected period. A gap is recorded after its end,
 // and the time of an unverified record is unknown.
 func (o *HistoryOptions) includes(r *views.ChangeRecord) bool {
+	if o.Weakened && r.Status.Link.Chain != views.ChainAccess && r.Status.Type != views.ChangeGap {
+		return false
+	}
 	begun := o.Until.IsZero() || !isAfter(r, o.Until) || r.Status.Gap != nil && !r.Status.Gap.From.After(o.Until)
 	begun = begun || isLate(&r.Status) && !r.Status.Reported.Time.After(o.Until)
 	return begun && !r.Status.Time.Time.Before(o.Since) || r.Status.Type == views.ChangeUnverified
@@ -100,13 +107,20 @@ func detailsOf(s *views.ChangeRecordStatus) []string {
 		if isLate(s) {
 			add("reported time: ", formatTime(r.Time.Time))
 		}
-		for i := range r.Causes {
-			add("cause: ", describeObject(&r.Causes[i]))
+		for _, w := range r.Weakened {
+			add("", fmt.Sprintf("Ingress %s/%s (%s): %s", r.Namespace, w.Name, cmp.Or(w.FieldManager, unknownAuthor), w.Reason))
+			add("", w.Before+" -> "+w.After)
+		}
+		for _, cause := range r.Causes {
+			cause.FieldManager = cmp.Or(cause.FieldManager, unknownAuthor)
+			add("cause: ", describeObject(&cause))
 		}
 		if r.OmittedCauses > 0 {
 			add("cause: ", fmt.Sprintf("%d more objects", r.OmittedCauses))
 		}
-		if r.Incomplete {
+		if r.Incomplete && s.Type == views.ChangeWeakened {
+			add("", "further Ingresses are not listed")
+		} else if r.Incomplete {
 			add("", "the controller may not know all causes")
 		}
 		if r.Diff != nil {

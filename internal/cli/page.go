@@ -210,7 +210,7 @@ func (in *Input) timelineRecords(intent *views.DeploymentIntent) (records []*vie
 
 // needsAttention reports whether a record is about a problem.
 func needsAttention(s *views.ChangeRecordStatus) bool {
-	return slices.Contains([]views.ChangeType{views.ChangeTampered, views.ChangeGap, views.ChangeUnverified}, s.Type) ||
+	return slices.Contains([]views.ChangeType{views.ChangeWeakened, views.ChangeTampered, views.ChangeGap, views.ChangeUnverified}, s.Type) ||
 		s.Outcome == views.OutcomeRefused || s.Outcome == views.OutcomeRecovery || s.Condition != nil && s.Condition.Status != metav1.ConditionTrue
 }
 

@@ -109,7 +109,7 @@ func (l *Log) find(ref string, now time.Time) (*Revision, error) {
 		found.Warnings = append(found.Warnings, text)
 	}
 	for _, r := range l.Records {
-		if gap := r.Status.Gap; gap != nil && !gap.From.After(at) && !isAfter(current, gap.To.Time) {
+		if gap := r.Status.Gap; gap != nil && r.Status.Link.Chain != views.ChainAccess && !gap.From.After(at) && !isAfter(current, gap.To.Time) {
 			found.Warnings = append(found.Warnings, "changes may be missing "+describeGap(gap))
 		}
 	}
@@ -119,7 +119,7 @@ func (l *Log) find(ref string, now time.Time) (*Revision, error) {
 func (l *Log) isInGap(at time.Time) bool {
 	return slices.ContainsFunc(l.Records, func(r *views.ChangeRecord) bool {
 		gap := r.Status.Gap
-		return gap != nil && !gap.From.After(at) && !at.After(gap.To.Time)
+		return gap != nil && r.Status.Link.Chain != views.ChainAccess && !gap.From.After(at) && !at.After(gap.To.Time)
 	})
 }
 
@@ -149,6 +149,8 @@ func (l *Log) deploymentsAround(at time.Time) (current, next *views.ChangeRecord
 	switch {
 	case broken:
 		return nil, nil, fmt.Errorf("the change log of %s is damaged around %s; run history --verify for details", l, formatTime(at))
+	case current == nil && len(chain) > 0 && chain[len(chain)-1].Status.Link.Pruned > 0:
+		return nil, nil, fmt.Errorf("the deployments of %s before %s were pruned from the change log", l, formatTime(cmp.Or(next, chain[0]).Status.Time.Time))
 	case current == nil:
 		return nil, nil, fmt.Errorf("the change log of %s has no deployment at or before %s", l, formatTime(at))
 	}

@@ -102,6 +102,7 @@ func claimWith(retained RetainedLease, election ElectionLease, t Term) (ClaimSte
 	intent.RejectedCanaries = last.RejectedCanaries
 	if stored.isFor(t.TemplateUID) {
 		intent.History = stored.Intent.History
+		intent.Weakenings = stored.Intent.Weakenings
 	}
 	step := ClaimStep{Step: StepWrite, Intent: intent, Adopted: election.LegacyIntent.Text}
 	switch {

@@ -38,10 +38,12 @@ type Output struct {
 	// Position is the output's render sequence, with the epoch that the term sends to pods.
 	Position Position
 	// Change describes how the output differs from the one with the checksum Previous. It is nil if they differ only
-	// in servers. The history sets its Number and Checksum.
+	// in servers, and no routed Service has changed. The history sets its Number and Checksum.
 	Change   *Change
 	Previous string
 	Time     time.Time
+	// Weakenings need no Number, Time or Checksum.
+	Weakenings []Weakening
 	// Outcomes holds the outcomes of earlier outputs that the term knows about, by checksum.
 	Outcomes map[string]DeploymentOutcome
 	// Inputs references the proven inputs that the output was rendered from.
@@ -103,7 +105,8 @@ func (h *History) UnmarshalJSON(raw []byte) error {
 
 // withOutput returns the history after recording o in the given epoch. It does not modify h.
 func (h History) withOutput(o Output, epoch uint64) History {
-	if len(h) > 0 && h[0].PlanID == o.PlanID && h[0].Checksum == o.Checksum {
+	same := len(h) > 0 && h[0].PlanID == o.PlanID && h[0].Checksum == o.Checksum
+	if same && !o.addsCausesTo(h[0].Change) {
 		return h // the same output was recorded again, possibly by the next term
 	}
 	now := o.Time.UTC().Truncate(time.Second)
@@ -126,6 +129,9 @@ func (h History) withOutput(o Output, epoch uint64) History {
 		return append(History{next}, slices.Delete(earlier, newest, newest+1)...).truncate()
 	}
 
+	if continues && o.Checksum == o.Previous {
+		next.Outcome = earlier[newest].Outcome
+	}
 	next.Change = new(*cmp.Or(o.Change, &Change{}))
 	next.Change.Checksum = o.Checksum
 	next.Change.Incomplete = next.Change.Incomplete || newest >= 0 && !continues
@@ -134,6 +140,11 @@ func (h History) withOutput(o Output, epoch uint64) History {
 		next.Change.Number += earlier[newest].Change.Number
 	}
 	return append(History{next}, earlier...).truncate()
+}
+
+// addsCausesTo reports whether o has a change that left the output as it was, and that is not the recorded one.
+func (o Output) addsCausesTo(recorded *Change) bool {
+	return o.Change != nil && o.Checksum == o.Previous && (recorded == nil || !slices.Equal(recorded.Causes, o.Change.Causes))
 }
 
 // withRecovery returns the history after the active recovery changes from previous to current. It

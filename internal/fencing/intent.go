@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 )
 
-// maxIntentBytes limits the size of an encoded intent. Holdfast writes less than 40 KiB, but the
+// maxIntentBytes limits the size of an encoded intent. Holdfast writes less than 56 KiB, but the
 // API server allows 256 KiB of annotations.
 const maxIntentBytes = 64 << 10
 
@@ -33,6 +33,8 @@ type Intent struct {
 	Active *ActiveRecovery `json:"active,omitempty"`
 	// History is empty in intents that were not written by Holdfast.
 	History History `json:"history,omitempty"`
+	// Weakenings lists the recent losses of protection.
+	Weakenings Weakenings `json:"weakenings,omitempty"`
 	// Inputs is empty in records written by HAPTIC.
 	Inputs Inputs `json:"inputs,omitzero"`
 	// Recorded is the epoch and render sequence at which the output was last recorded. Unlike
@@ -185,6 +187,9 @@ func Amend(election ElectionLease, retained RetainedLease, t Term, change func(*
 // first applied.
 func (i *Intent) Record(o Output) {
 	i.History = i.History.withOutput(o, i.Epoch)
+	if !i.Matches(o.PlanID, o.Checksum) { // otherwise an earlier attempt was stored
+		i.Weakenings = i.Weakenings.withOutput(o)
+	}
 	i.PlanID = o.PlanID
 	i.Checksum = o.Checksum
 	i.Inputs = o.Inputs

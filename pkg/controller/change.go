@@ -5,6 +5,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"sync"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
@@ -57,7 +58,7 @@ func inheritedFrom(intent fencing.Intent, stored *checkpoint.Output, objects ren
 
 // changeTo describes the next output. It returns nil if only servers differ. template identifies the template
 // of that output.
-func (last lastRecorded) changeTo(next core.Record, template fencing.ChangeCause) *fencing.Change {
+func (last lastRecorded) changeTo(next core.Record, changes []render.Change, template fencing.ChangeCause) *fencing.Change {
 	if plan.DifferOnlyInServers(last.plan, next.Output.Prepared.Plan) {
 		return nil
 	}
@@ -73,7 +74,6 @@ func (last lastRecorded) changeTo(next core.Record, template fencing.ChangeCause
 	if last.template != next.Template {
 		c.Causes = append(c.Causes, template)
 	}
-	changes := last.changedObjects(next.Objects)
 	// Endpoints and statuses change all the time, so they are causes only if nothing else has changed.
 	if edits := slices.DeleteFunc(slices.Clone(changes), isRoutineChange); len(edits)+len(c.Causes) > 0 {
 		changes = edits
@@ -96,22 +96,82 @@ func (last lastRecorded) changedObjects(objects render.Snapshot) []render.Change
 	})
 }
 
+// changedServices returns the routed Services that were created, or whose selector, ports or type changed. That sends
+// requests to other pods, although the output may stay the same.
+func changedServices(changes []render.Change, routed render.ServiceBackends) (causes []fencing.ChangeCause) {
+	target := func(o *unstructured.Unstructured) []any {
+		spec, _ := o.Object["spec"].(map[string]any)
+		return []any{spec["selector"], spec["ports"], spec["type"]}
+	}
+	isRouted := sync.OnceValue(func() map[[2]string]bool {
+		names := make(map[[2]string]bool, len(routed))
+		for _, b := range routed {
+			names[[2]string{b.Key.Namespace, b.Key.Service}] = true
+		}
+		return names
+	})
+	for _, c := range changes {
+		changed := c.New != nil && c.New.GetKind() == "Service" && (c.Old == nil || !reflect.DeepEqual(target(c.Old), target(c.New)))
+		if changed && isRouted()[[2]string{c.Key.Namespace, c.Key.Name}] {
+			causes = append(causes, causeOf(c))
+		}
+	}
+	return causes
+}
+
+// withServices returns c, or a change that only names the Services if c is nil.
+func withServices(c *fencing.Change, services []fencing.ChangeCause) *fencing.Change {
+	if c != nil || len(services) == 0 {
+		return c
+	}
+	listed := min(len(services), fencing.MaxChangeNames)
+	return &fencing.Change{Causes: services[:listed], OmittedCauses: len(services) - listed}
+}
+
 // isRoutineChange reports whether a change affects only endpoints or the status of an object.
 func isRoutineChange(c render.Change) bool {
-	content := func(o *unstructured.Unstructured) []any {
-		fields := maps.Clone(o.Object)
-		delete(fields, "metadata")
-		delete(fields, "status")
-		return []any{fields, o.GetUID(), o.GetLabels(), o.GetAnnotations()}
+	return build.IsEndpointChange(c) || c.Old != nil && c.New != nil && reflect.DeepEqual(editable(c.Old), editable(c.New))
+}
+
+// editable returns the fields of an object that its author chooses, and its UID.
+func editable(o *unstructured.Unstructured) map[string]any {
+	fields := maps.Clone(o.Object)
+	metadata, _ := fields["metadata"].(map[string]any)
+	fields["metadata"] = map[string]any{"uid": metadata["uid"], "labels": metadata["labels"], "annotations": metadata["annotations"]}
+	delete(fields, "status")
+	return fields
+}
+
+// setsFields reports whether an edit has added or changed a value. Kubernetes records no field manager for a removal.
+func setsFields(before, after any) bool {
+	switch after := after.(type) {
+	case map[string]any:
+		fields, _ := before.(map[string]any)
+		for name, value := range after {
+			if setsFields(fields[name], value) {
+				return true
+			}
+		}
+		return false
+	case []any:
+		items, _ := before.([]any)
+		for _, item := range items {
+			if len(after) > 0 && !setsFields(item, after[0]) {
+				after = after[1:]
+			}
+		}
+		return len(after) > 0
 	}
-	return build.IsEndpointChange(c) || c.Old != nil && c.New != nil && reflect.DeepEqual(content(c.Old), content(c.New))
+	return after != nil && !reflect.DeepEqual(before, after)
 }
 
 func causeOf(c render.Change) fencing.ChangeCause {
 	cause := fencing.ChangeCause{Kind: cmp.Or(c.New, c.Old).GetKind(), Namespace: c.Key.Namespace, Name: c.Key.Name, Deleted: c.New == nil}
 	if c.New != nil && c.Key.Resource != render.DocumentResource {
 		cause.ResourceVersion = c.New.GetResourceVersion()
-		cause.FieldManager = watches.FieldManagerOf(c.New)
+		if c.Old == nil || setsFields(editable(c.Old), editable(c.New)) {
+			cause.FieldManager = watches.FieldManagerOf(c.New)
+		}
 	}
 	return cause
 }

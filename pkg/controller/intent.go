@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/ingress/access"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
@@ -30,6 +31,8 @@ type intentWriter struct {
 	// last is what the next change is compared with. templateCause identifies a revision of the template by its hash.
 	last          lastRecorded
 	templateCause func(hash string) fencing.ChangeCause
+	// removed are the protected paths that this term has stopped serving.
+	removed []access.Removed
 	// inputs are the references to the stored inputs in the last confirmed intent, and writtenAt is
 	// the time of that write. Until this term's first write they are the predecessor's.
 	inputs    fencing.Inputs
@@ -58,7 +61,9 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 	newOutput := w.unconfirmed || output != w.current
 	// After a change of the key, write every signed field again. The old key may have been used to forge them.
 	newKey := !bytes.Equal(key, w.key)
-	if !newOutput && !newKey && reflect.DeepEqual(inputs, w.inputs) {
+	changes := w.last.changedObjects(record.Objects)
+	services := changedServices(changes, record.Output.Services)
+	if !newOutput && !newKey && len(services) == 0 && reflect.DeepEqual(inputs, w.inputs) {
 		w.last = recordedFrom(record)
 		return nil
 	}
@@ -69,9 +74,13 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 	described := w.describe(output, inputs)
 	described.Canary = record.Canary
 	described.Previous = w.last.id.Checksum
+	difference := access.Difference{Removed: w.removed}
 	if described.Checksum != described.Previous {
-		described.Change = w.last.changeTo(record, w.templateCause(record.Template))
+		described.Change = w.last.changeTo(record, changes, w.templateCause(record.Template))
+		difference = w.last.accessTo(output.Plan.Maps, w.removed)
 	}
+	described.Change = withServices(described.Change, services)
+	described.Weakenings = describeWeakenings(difference, changes)
 	err := w.term.Record(ctx, described)
 	w.unconfirmed = err != nil
 	w.canaryUnconfirmed = err != nil
@@ -79,6 +88,7 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 		return err
 	}
 	w.last = recordedFrom(record)
+	w.removed = difference.Removed
 	w.inputs = inputs
 	w.canary = described.Canary
 	w.writtenAt = time.Now()

@@ -66,7 +66,7 @@ func (s *Store) appendToChain(ctx context.Context, id chainID, entries []Entry) 
 	var changes []views.Change
 	for _, e := range entries {
 		e.Change.Template.Name = id.fleet.Template
-		if changelog.ChainOf(e.Change.Type) != id.name || s.chains[id].has(e.Change, len(entries)+retryWindow) {
+		if changelog.ChainOf(&e.Change) != id.name || s.chains[id].has(e.Change, len(entries)+retryWindow) {
 			continue
 		}
 		if e.Content != nil {

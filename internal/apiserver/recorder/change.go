@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -55,6 +56,9 @@ var summaries = map[string]string{
 	reasonWriteFailed:       "the log could not be written",
 	reasonOverloaded:        "the recorder could not keep up",
 	reasonTooMuchDrift:      "further drift is not recorded",
+
+	changelog.ReasonAccessNotCompared: "access could not be compared with the previous output",
+	changelog.ReasonWeakeningsDropped: "some losses of protection have no record",
 }
 
 // maxTextBytes bounds each text in a record.
@@ -103,6 +107,10 @@ func reportedChange(now time.Time, e *fencing.HistoryEntry) views.Change {
 		diff.Certificates = append(diff.Certificates, clean(name))
 	}
 	c := newChange(views.ChangeDeployed, now, "", summarize(diff))
+	onlyServices := len(in.Causes) > 0 && !slices.ContainsFunc(in.Causes, func(cause fencing.ChangeCause) bool { return cause.Kind != "Service" })
+	if onlyServices && c.Summary == otherChange {
+		c.Summary = "a Service changed"
+	}
 	c.Checksum = clean(in.Checksum)
 	c.Outcome = outcomeOf(e)
 	c.Reported = &views.ReportedChange{
@@ -132,6 +140,8 @@ func outcomeOf(e *fencing.HistoryEntry) views.HistoryOutcome {
 	return views.OutcomePending
 }
 
+const otherChange = "configuration changed"
+
 // summarize mentions backends only if no route has changed, because most of them come and go with their routes.
 func summarize(d *views.RoutingDiff) string {
 	parts := describeCounts("route", d.Routes)
@@ -139,7 +149,7 @@ func summarize(d *views.RoutingDiff) string {
 		parts = describeCounts("backend", d.Backends)
 	}
 	parts = append(parts, describeCounts("certificate", d.TLSNames)...)
-	return cmp.Or(strings.Join(parts, ", "), "configuration changed")
+	return cmp.Or(strings.Join(parts, ", "), otherChange)
 }
 
 func describeCounts(noun string, c views.ChangeCounts) (parts []string) {

@@ -206,6 +206,8 @@ func (w *world) describe(record *views.ChangeRecord) string {
 	text := string(s.Type) + " " + s.Reason
 	if s.Object != nil {
 		text += " " + s.Object.FieldManager
+	} else if s.Reported != nil && s.Link.Chain == views.ChainAccess {
+		text += " " + s.Reported.Namespace
 	} else if s.Reported != nil {
 		text += " " + s.Reported.Causes[0].FieldManager
 	}

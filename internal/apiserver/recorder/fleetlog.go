@@ -38,6 +38,7 @@ type fleetLog struct {
 	id changelog.Fleet
 
 	deployments deployments
+	weakenings  weakenings
 	integrity   integrity
 	health      health
 	unread      unread
@@ -131,6 +132,7 @@ func (l *fleetLog) start(ctx context.Context) error {
 // resume resets the decisions to the stored records. It returns the time of the template's newest record.
 func (l *fleetLog) resume(ctx context.Context) (newest time.Time) {
 	l.deployments = deployments{}
+	l.weakenings = weakenings{tenants: map[string]*tenant{}, seenAt: l.inbox.created}
 	l.integrity = integrity{}
 	l.health = newHealth()
 	l.content = nil
@@ -140,6 +142,7 @@ func (l *fleetLog) resume(ctx context.Context) (newest time.Time) {
 			continue
 		}
 		l.deployments.resume(c)
+		l.weakenings.resume(c)
 		l.integrity.resume(c)
 		l.health.resume(c)
 		if c.Time.After(newest) {
@@ -180,6 +183,7 @@ func (l *fleetLog) decide(ctx context.Context, at time.Time, o *inventory.Observ
 	if o == nil {
 		l.closed = true
 		l.addDeployed(ctx, at.Add(contentTimeout))
+		l.add(l.weakenings.observe(at.Add(weakenedBurst*weakenedInterval), nil)...)
 		l.add(newChange(views.ChangeHealth, at, reasonTemplateDeleted, summaries[reasonTemplateDeleted]))
 		return
 	}
@@ -190,6 +194,7 @@ func (l *fleetLog) decide(ctx context.Context, at time.Time, o *inventory.Observ
 	if !l.watchFailedAt.IsZero() {
 		l.integrity.ordinary = ordinary{} // the history may be outdated
 	}
+	l.add(l.weakenings.observe(at, o.Weakenings)...)
 	l.add(l.integrity.observe(at, o)...)
 	l.add(l.health.observe(at, o)...)
 	for r := l.deployments.nextRequest(o); r != nil; r = l.deployments.nextRequest(o) {
@@ -243,7 +248,7 @@ func (l *fleetLog) addEntry(e logstore.Entry) {
 				other.Change.NoContent = tooMuchContent
 			}
 		}
-		if changelog.ChainOf(other.Change.Type) == changelog.ChainOf(e.Change.Type) {
+		if changelog.ChainOf(&other.Change) == changelog.ChainOf(&e.Change) {
 			records++
 		}
 		if records > maxUnwritten {

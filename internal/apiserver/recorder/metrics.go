@@ -44,7 +44,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		}),
 	}
 	// increase() misses the first record of a series that does not start at 0.
-	for _, kind := range []views.ChangeType{views.ChangeDeployed, views.ChangeTampered, views.ChangeRepaired, views.ChangeHealth, views.ChangeGap, views.ChangePruned} {
+	for _, kind := range []views.ChangeType{views.ChangeDeployed, views.ChangeWeakened, views.ChangeTampered, views.ChangeRepaired, views.ChangeHealth, views.ChangeGap, views.ChangePruned} {
 		m.records.WithLabelValues(string(kind))
 	}
 	return m

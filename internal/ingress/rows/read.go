@@ -17,6 +17,7 @@ type Route struct {
 	Backend, Namespace, Ingress, Service string
 	// ID starts the keys of the settings of the Ingress, and PathID those of this route alone.
 	ID, PathID string
+	flags      string
 }
 
 // ReadRoute reads the value of a row. It does not allocate, because the agent calls it for every response.
@@ -26,7 +27,7 @@ func ReadRoute(value string) Route {
 	for i := range fields {
 		fields[i], value, _ = strings.Cut(value, "|")
 	}
-	return Route{Backend: fields[0], Namespace: fields[1], Ingress: fields[2], Service: fields[3], ID: fields[4], PathID: fields[6]}
+	return Route{Backend: fields[0], Namespace: fields[1], Ingress: fields[2], Service: fields[3], ID: fields[4], flags: fields[5], PathID: fields[6]}
 }
 
 // ReadLine reads the value in a line of a map file.

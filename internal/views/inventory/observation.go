@@ -25,6 +25,8 @@ type Observation struct {
 	// Changes holds the history entries that have a Change, oldest first. Their outcomes include what the pods report.
 	Changes []fencing.HistoryEntry
 	Drift   []fleetstatus.Drift
+	// Weakenings is ordered oldest first.
+	Weakenings []fencing.Weakening
 	// Checkpoints holds the promoted checkpoints whose content is intact, oldest first.
 	Checkpoints []*views.RetainedCheckpoint
 	// Damage lists the damaged objects. A shared file is listed once for each HAProxyCfg.
@@ -71,7 +73,9 @@ func (n *Namespace) Observe(v *views.DeploymentIntent) *Observation {
 	if leases.Report != nil {
 		o.Drift = leases.Report.Drift
 	}
-	history := fencing.Effective(leases.Election, leases.Retained, t.UID).Intent.History
+	intent := fencing.Effective(leases.Election, leases.Retained, t.UID).Intent
+	o.Weakenings = intent.Weakenings[max(0, len(intent.Weakenings)-fencing.MaxWeakenings):]
+	history := intent.History
 	for _, e := range slices.Backward(history[:min(len(history), maxObservedEntries)]) {
 		if e.Change == nil {
 			continue

@@ -19,7 +19,7 @@ const wide = 1
 var columns = []metav1.TableColumnDefinition{
 	{Name: "Name", Type: "string", Format: "name", Description: "Name of the object."},
 	{Name: "Time", Type: "string", Description: "When the recorder saw the change."},
-	{Name: "Type", Type: "string", Description: "Deployed, Tampered, Repaired, Health, Gap, Pruned or Unverified."},
+	{Name: "Type", Type: "string", Description: "Deployed, Weakened, Tampered, Repaired, Health, Gap, Pruned or Unverified."},
 	{Name: "Summary", Type: "string", Description: "Description of the change."},
 	{Name: "Cause", Type: "string", Description: "First object that the controller reported, and the field manager that last wrote it."},
 	{Name: "Reason", Type: "string", Priority: wide, Description: "Machine-readable code for the change."},
@@ -36,6 +36,9 @@ func cells(v *views.ChangeRecord, _ string) []any {
 func causeOf(c *views.Change) string {
 	if c.Object != nil {
 		return c.Object.FieldManager
+	}
+	if r := c.Reported; r != nil && len(r.Weakened) > 0 {
+		return fmt.Sprintf("ingress %s/%s (%s)", r.Namespace, r.Weakened[0].Name, cmp.Or(r.Weakened[0].FieldManager, "author unknown"))
 	}
 	if c.Reported == nil || len(c.Reported.Causes) == 0 {
 		return ""

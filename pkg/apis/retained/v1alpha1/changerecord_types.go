@@ -41,8 +41,10 @@ type ChangeType string
 
 // Values of ChangeType.
 const (
-	// ChangeDeployed means that the intended output changed in more than its servers.
+	// ChangeDeployed means that the intended output changed in more than its servers, or that a routed Service changed.
 	ChangeDeployed ChangeType = "Deployed"
+	// ChangeWeakened means that an output may admit requests that the previous one refused.
+	ChangeWeakened ChangeType = "Weakened"
 	// ChangeTampered means that a stored object stopped verifying, or that an agent found drift.
 	ChangeTampered ChangeType = "Tampered"
 	// ChangeRepaired means that the subject of a Tampered record is intact again.
@@ -59,7 +61,7 @@ const (
 
 // Change is what a record states. The recorder observed everything outside of reported itself.
 type Change struct {
-	// type is Deployed, Tampered, Repaired, Health, Gap, Pruned or Unverified.
+	// type is Deployed, Weakened, Tampered, Repaired, Health, Gap, Pruned or Unverified.
 	Type ChangeType `json:"type"`
 	// time is when the recorder saw the change, by its own clock.
 	Time metav1.MicroTime `json:"time"`
@@ -126,6 +128,28 @@ type ReportedChange struct {
 	// incomplete is true if diff or causes may lack something, for example after a leader change.
 	// +optional
 	Incomplete bool `json:"incomplete,omitempty"`
+	// namespace is the namespace of the Ingresses in weakened.
+	// +optional
+	Namespace string `json:"namespace,omitempty"`
+	// weakened lists up to 10 losses of protection. If there were more, incomplete is true.
+	// +optional
+	// +listType=atomic
+	Weakened []WeakenedIngress `json:"weakened,omitempty"`
+}
+
+// WeakenedIngress describes requests that an Ingress protected, and that have less protection now.
+type WeakenedIngress struct {
+	// name is the name of the Ingress. Another Ingress may serve the requests now.
+	Name string `json:"name"`
+	// before is Public, Restricted, Authenticated or None, followed by the kinds of protection.
+	Before string `json:"before"`
+	// after is the new access, in the same form.
+	After string `json:"after"`
+	// reason is Opened, SourcesWidened, TrustedProxiesWidened, AuthenticationRemoved or AuthenticationChanged.
+	Reason string `json:"reason"`
+	// fieldManager is the name that the author of the edit gave itself. It is absent if the author is unknown.
+	// +optional
+	FieldManager string `json:"fieldManager,omitempty"`
 }
 
 // RoutingDiff summarizes the difference between two routing tables.
@@ -216,13 +240,15 @@ type RecordedContent struct {
 	Index int32 `json:"index"`
 }
 
-// Chain names one of a fleet's two chains of records.
+// Chain names one of a fleet's chains of records.
 type Chain string
 
-// Values of Chain. Both chains can also have records about themselves, of type Gap or Pruned.
+// Values of Chain. Each chain can also have records about itself, of type Gap or Pruned.
 const (
 	// ChainDeployments has the Deployed records.
 	ChainDeployments Chain = "deployments"
+	// ChainAccess has the Weakened records.
+	ChainAccess Chain = "access"
 	// ChainEvents has all other records, so that frequent deployments cannot displace them.
 	ChainEvents Chain = "events"
 )
@@ -233,7 +259,7 @@ type ChainLink struct {
 	Namespace string `json:"namespace"`
 	// namespaceUID is the UID of that namespace.
 	NamespaceUID types.UID `json:"namespaceUID"`
-	// chain is deployments or events.
+	// chain is deployments, access or events.
 	Chain Chain `json:"chain"`
 	// sequence is the record's number in the chain, from 1.
 	Sequence int64 `json:"sequence"`

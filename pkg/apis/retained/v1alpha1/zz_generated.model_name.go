@@ -201,3 +201,8 @@ func (in TemplateReference) OpenAPIModelName() string {
 func (in Warning) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.Warning"
 }
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in WeakenedIngress) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.WeakenedIngress"
+}

@@ -1,0 +1,143 @@
+package recorder
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/changelog"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const (
+	// A namespace gets weakenedBurst records at once, and then one merged record per weakenedInterval. It thus needs
+	// weeks to displace the records of others.
+	weakenedBurst    = 10
+	weakenedInterval = 15 * time.Minute
+	// droppedKey is the tenant of the Gap records for dropped entries. No result of clean equals it.
+	droppedKey = "\x00"
+)
+
+// weakenings decides the records of the access chain.
+type weakenings struct {
+	// tenants is keyed by namespace. Outputs that were not compared have the empty key.
+	tenants map[string]*tenant
+	// number and seenAt belong to the newest known entry of the Lease.
+	number uint64
+	seenAt time.Time
+}
+
+type tenant struct {
+	// number and checksum identify the tenant's newest known entry.
+	number   uint64
+	checksum string
+	// restoredAt is when the tenant has its whole burst again. held waits for its turn, and may be nil.
+	restoredAt time.Time
+	held       *views.Change
+}
+
+func (t *tenant) charge(now time.Time) {
+	t.restoredAt = now.Add(max(0, t.restoredAt.Sub(now)) + weakenedInterval)
+}
+
+func (w *weakenings) tenant(key string) *tenant {
+	if w.tenants[key] == nil {
+		w.tenants[key] = &tenant{}
+	}
+	return w.tenants[key]
+}
+
+// resume takes note of a stored record. Call it in the order of the chain.
+func (w *weakenings) resume(c *views.Change) {
+	if changelog.ChainOf(c) != views.ChainAccess || c.Reported == nil {
+		return
+	}
+	t := w.tenant(c.Reported.Namespace)
+	t.number = c.Reported.Number
+	t.checksum = c.Checksum
+	t.charge(c.Time.Time)
+	w.number = max(w.number, t.number)
+	w.seenAt = c.Time.Time
+}
+
+// observe takes the new entries of the Lease, and returns the records that are due.
+func (w *weakenings) observe(now time.Time, entries []fencing.Weakening) (due []views.Change) {
+	// A namespace loses its oldest entries first, so all are new unless the newest known one is among them.
+	firstNew := map[string]int{}
+	for i, e := range entries {
+		if t := w.tenant(clean(e.Namespace)); t.number == e.Number && t.checksum == clean(e.Checksum) {
+			firstNew[clean(e.Namespace)] = i + 1
+		}
+	}
+	for i, e := range entries {
+		if namespace := clean(e.Namespace); i >= firstNew[namespace] {
+			firstNew[namespace] = i + 1
+			w.hold(now, w.tenant(namespace), &e)
+			due = append(due, w.tenant(namespace).takeDue(now)...)
+		}
+	}
+
+	for _, key := range slices.Sorted(maps.Keys(w.tenants)) {
+		due = append(due, w.tenants[key].takeDue(now)...)
+		// An empty list may only mean that the Lease has not been read.
+		if len(entries) > 0 && firstNew[key] == 0 && w.tenants[key].restoredAt.Before(now) {
+			delete(w.tenants, key)
+		}
+	}
+	return due
+}
+
+// hold merges an entry into the tenant's next record.
+func (w *weakenings) hold(now time.Time, t *tenant, e *fencing.Weakening) {
+	if e.Number != w.number+1 {
+		w.noteDropped(w.seenAt, now)
+	}
+	w.number = e.Number
+	w.seenAt = now
+	t.number = e.Number
+	t.checksum = clean(e.Checksum)
+
+	if t.held == nil {
+		t.held = &views.Change{Reported: &views.ReportedChange{Time: reportedTime(e.Time), Namespace: clean(e.Namespace)}}
+	}
+	r := t.held.Reported
+	r.Number = e.Number
+	r.Incomplete = r.Incomplete || e.Truncated
+	for _, in := range e.Ingresses {
+		next := views.WeakenedIngress{Name: clean(in.Name), Before: clean(in.Before), After: clean(in.After), Reason: clean(in.Reason), FieldManager: clean(in.FieldManager)}
+		if !slices.Contains(r.Weakened, next) {
+			r.Incomplete = r.Incomplete || len(r.Weakened) == fencing.MaxChangeNames
+			r.Weakened = listed(append(r.Weakened, next))
+		}
+	}
+	if r.Incomplete {
+		w.noteDropped(r.Time.Time, now)
+	}
+
+	*t.held = newChange(views.ChangeWeakened, now, "", fmt.Sprintf("access was weakened in namespace %s", r.Namespace))
+	if r.Namespace == "" {
+		*t.held = newGap(changelog.ReasonAccessNotCompared, r.Time.Time, now)
+	}
+	t.held.Checksum = t.checksum
+	t.held.Reported = r
+}
+
+func (w *weakenings) noteDropped(from, now time.Time) {
+	t := w.tenant(droppedKey)
+	if t.held != nil && t.held.Gap.From.Time.Before(from) {
+		from = t.held.Gap.From.Time
+	}
+	t.held = new(newGap(changelog.ReasonWeakeningsDropped, from, now))
+}
+
+func (t *tenant) takeDue(now time.Time) []views.Change {
+	if t.held == nil || t.restoredAt.Sub(now) > (weakenedBurst-1)*weakenedInterval {
+		return nil
+	}
+	due := *t.held
+	t.held = nil
+	t.charge(now)
+	return []views.Change{due}
+}

@@ -1,0 +1,71 @@
+package recorder
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// weaken records an output twice, as a leader does after a lost response.
+func (w *world) weaken(tenant string, ingress int) {
+	intent := fencing.Intent{Weakenings: w.state.Weakenings}
+	entry := fencing.Weakening{Namespace: tenant, Ingresses: []fencing.WeakenedIngress{{Name: fmt.Sprint(ingress)}}}
+	for range 2 {
+		intent.Record(fencing.Output{PlanID: "plan", Checksum: checksumOf(tenant, ingress), Time: time.Now(), Weakenings: []fencing.Weakening{entry}})
+	}
+	w.state.Weakenings = intent.Weakenings
+}
+
+func TestWeakened_IsRecordedOnceInItsOwnChain(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.weaken("shop", 0)
+		w.weaken("", 0)
+		for _, got := range w.want("Weakened shop", "Gap AccessNotCompared") {
+			if got.Link.Chain != views.ChainAccess {
+				w.Errorf("the %s record is in the chain %s", got.Type, got.Link.Chain)
+			}
+		}
+		w.stop()
+		w.weaken("shop", 1)
+		w.start()
+		w.want("Weakened shop", "Gap RecorderStarted")
+
+		w.state.Weakenings = nil // the Lease is lost
+		w.weaken("shop", 2)
+		w.want("Weakened shop", "Gap WeakeningsDropped")
+	})
+}
+
+func TestWeakened_NoisyTenantDisplacesOnlyItself(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.weaken("shop", 0)
+		for i := range 200 {
+			w.weaken("noisy", i)
+		}
+		w.want(slices.Concat([]string{"Weakened shop"}, slices.Repeat([]string{"Weakened noisy"}, weakenedBurst), []string{"Gap WeakeningsDropped"})...)
+		w.weaken("shop", 1)
+		w.want("Weakened shop")
+		w.after(weakenedInterval)
+		if got := w.want("Weakened noisy")[0].Reported; len(got.Weakened) != fencing.MaxChangeNames || !got.Incomplete {
+			w.Errorf("the merged record reports %+v", got)
+		}
+		w.after(3 * time.Hour)
+		w.want()
+	})
+}
+
+func TestDeployed_ServiceChangeKeepsItsOutput(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.deploy("pay")
+		w.intend("pay")
+		w.state.Changes[1].Change.Routes = fencing.ChangeCounts{}
+		w.state.Changes[1].Change.Causes[0].Kind = "Service"
+		if got := w.want("Deployed to-pay [pay]", "Deployed to-pay [pay]")[1].Summary; got != "a Service changed" {
+			w.Errorf("summary = %q", got)
+		}
+	})
+}

@@ -1,0 +1,164 @@
+// Package access computes who can reach each host and path of an output, and what another output weakens. It reads only
+// map rows, and assumes the rules of the shipped Ingress library. The package is pure.
+package access
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/auth/policy"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+)
+
+// Level says who can use a route. A lower level is more open.
+type Level int
+
+const (
+	// Public routes admit anonymous clients from a large part of the internet.
+	Public Level = iota
+	// Restricted routes admit anonymous clients only from some networks.
+	Restricted
+	// Authenticated routes run a check of every client's credentials. That check need not be sound.
+	Authenticated
+	// None means that the route is closed, or that there is no route.
+	None
+)
+
+func (l Level) String() string {
+	return [...]string{"Public", "Restricted", "Authenticated", "None"}[l]
+}
+
+// clientModes is ordered by strictness.
+var clientModes = []string{"", "optional_no_ca", "optional", "on"}
+
+// Access is the effective access of a route. It shares no memory with the output.
+type Access struct {
+	// Namespace is empty if there is no route. Ingress is also empty for the operator's default backend.
+	Namespace, Ingress string
+	Level              Level
+	// Kinds lists the protections that have an effect.
+	Kinds []string
+
+	// admitted pass the source lists. exempt are those of them that need neither a password nor the server's consent.
+	admitted, exempt clients
+	proxies          networks
+	// methods identifies the password file and the authentication server. If either is set, one of two suffices.
+	methods []string
+	either  bool
+	// clientMode is an index of clientModes.
+	clientMode              int
+	clientCA, clientSubject string
+}
+
+// String returns a text such as "Authenticated (AllowList, BasicAuth)". It has no settings.
+func (a *Access) String() string {
+	if len(a.Kinds) == 0 {
+		return a.Level.String()
+	}
+	return fmt.Sprintf("%s (%s)", a.Level, strings.Join(a.Kinds, ", "))
+}
+
+func newAccess(host string, route rows.Route, c rows.Checks) *Access {
+	a := &Access{Namespace: strings.Clone(route.Namespace), Ingress: strings.Clone(route.Ingress), Level: None}
+	listed := clients{allow: everyone, deny: union(c.Deny)}
+	if c.HasAllow {
+		listed.allow = union(c.Allow)
+	}
+	a.admitted = listed
+	switch {
+	case c.Policy == nil:
+		a.exempt = listed
+	case c.Policy.Any && c.HasAllow:
+		a.exempt = listed
+		a.admitted.allow = everyone
+	}
+	if c.Closed || route.Backend == "" || route.Backend == rows.NoRoute || a.admitted.isEmpty() {
+		return a
+	}
+
+	p := cmp.Or(c.Policy, &policy.Policy{})
+	a.methods = methodsOf(p, host)
+	a.either = p.Any && len(a.methods) > 1
+	a.proxies = union(c.Proxies)
+	a.clientMode = slices.Index(clientModes, c.ClientMode)
+	a.clientCA = strings.Clone(c.ClientCA)
+	a.clientSubject = strings.Clone(c.ClientSubject)
+
+	open := a.exempt.arePublic()
+	switch {
+	case c.ClientMode == "on", a.exempt.isEmpty():
+		a.Level = Authenticated
+	case open:
+		a.Level = Public
+	default:
+		a.Level = Restricted
+	}
+	a.addKind("AllowList", c.HasAllow && !listed.arePublic())
+	a.addKind("DenyList", len(intersection(a.admitted.allow, listed.deny)) > 0)
+	a.addKind("BasicAuth", p.Basic != nil && !open)
+	a.addKind("ExternalAuth", p.External != nil && !open)
+	a.addKind("ClientCertificate", c.ClientMode == "on")
+	return a
+}
+
+func (a *Access) addKind(kind string, effective bool) {
+	if effective {
+		a.Kinds = append(a.Kinds, kind)
+	}
+}
+
+// methodsOf returns a digest of the settings that decide each method's verdict.
+func methodsOf(p *policy.Policy, host string) (methods []string) {
+	if p.Basic != nil {
+		methods = append(methods, model.Digest(p.Basic.File))
+	}
+	if e := p.External; e != nil {
+		target := cmp.Or(e.Targets[host], e.Targets[policy.AllHosts])
+		methods = append(methods, model.Digest(fmt.Sprintf("%v %q %q %q %q %q", target, e.Host, e.Path, e.Query, e.Method, e.RequestHeaders)))
+	}
+	return methods
+}
+
+// isProtected reports whether a route exists and can refuse a client.
+func (a *Access) isProtected() bool {
+	return a.Namespace != "" && (a.Level != Public || a.clientMode > 0 || len(a.exempt.deny) > 0 || !slices.Equal(a.exempt.allow, everyone))
+}
+
+// weakenedBy says why next may admit a request that the protected route a refuses. It returns "" if next cannot.
+func (a *Access) weakenedBy(next *Access) string {
+	switch {
+	case next.Level == None:
+		return ""
+	case a.Level == None:
+		return "Opened"
+	case next.clientMode < a.clientMode, len(next.methods) == 0 && !a.exempt.containsAll(a.admitted) && !a.exempt.containsAll(next.exempt):
+		return "AuthenticationRemoved"
+	case !a.admitted.containsAll(next.admitted), !a.exempt.containsAll(next.exempt):
+		return "SourcesWidened"
+	case a.dependsOnSource() && !a.proxies.containsAll(next.proxies):
+		return "TrustedProxiesWidened"
+	case a.clientCA != "" && a.clientCA != next.clientCA, a.clientSubject != "" && a.clientSubject != next.clientSubject,
+		!a.exempt.containsAll(next.admitted) && !a.acceptsUsersOf(next):
+		return "AuthenticationChanged"
+	}
+	return ""
+}
+
+func (a *Access) dependsOnSource() bool {
+	return len(a.admitted.deny) > 0 || !slices.Equal(a.admitted.allow, everyone) || !a.exempt.isEmpty() && !slices.Equal(a.exempt.allow, everyone)
+}
+
+// acceptsUsersOf reports whether every request that passes the methods of next passes those of a.
+func (a *Access) acceptsUsersOf(next *Access) bool {
+	kept := len(slices.DeleteFunc(slices.Clone(a.methods), func(m string) bool { return !slices.Contains(next.methods, m) }))
+	switch {
+	case next.either:
+		return a.either && kept == len(next.methods)
+	case a.either:
+		return kept > 0
+	}
+	return kept == len(a.methods)
+}

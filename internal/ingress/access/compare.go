@@ -1,0 +1,203 @@
+package access
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+)
+
+const (
+	// maxSteps bounds the work for one host with expressions, which is not linear.
+	maxSteps = 1_000_000
+	// maxRemoved bounds Difference.Removed for each namespace, and maxAllRemoved in total. The oldest paths are forgotten.
+	maxRemoved, maxAllRemoved = 300, 3000
+)
+
+// Weakening says that a request which one route refused may be admitted by the route that takes it now.
+type Weakening struct {
+	Before, After *Access
+	Reason        string
+}
+
+// Removed is a protected path that no route took over.
+type Removed struct {
+	host, path string
+	access     *Access
+}
+
+// Difference is the result of Compare.
+type Difference struct {
+	// Weakened is sorted by the namespace of Before, and then has the most open results first.
+	Weakened []Weakening
+	// Removed is for the next comparison, so that deleting and recreating an Ingress hides nothing.
+	Removed []Removed
+	// Incomplete means that a host had too many expressions to compare, or that the template has left the Ingress library.
+	Incomplete bool
+}
+
+type comparison struct {
+	Difference
+	before, after *Table
+	compared      map[[2]*Access]bool
+}
+
+// Compare returns what after weakens. A route for requests that had none weakens nothing, unless they are in removed.
+// Only the hosts whose rows differ are evaluated. Two expressions are assumed to overlap if their literal starts do.
+func Compare(before, after rows.Maps, removed []Removed) Difference {
+	if !after.AreOfLibrary() {
+		return Difference{Removed: removed, Incomplete: before.AreOfLibrary()}
+	}
+	changed := rows.ChangedHosts(before, after)
+	if len(changed) == 0 {
+		return Difference{Removed: removed}
+	}
+	wanted := map[string]bool{model.AnyHost: true}
+	want := func(host string) {
+		wanted[host] = true
+		wanted[model.WildcardOf(host)] = true
+	}
+	for host := range changed {
+		want(host)
+	}
+	for _, r := range removed {
+		want(r.host)
+	}
+	isWanted := func(host string) bool { return wanted[host] }
+	c := comparison{before: newTable(before, isWanted), after: newTable(after, isWanted), compared: map[[2]*Access]bool{}}
+
+	for _, r := range removed {
+		routes := c.after.candidates(c.after.site(r.host), r.path)
+		if len(routes) > 1 && routes[len(routes)-1].Namespace == "" {
+			routes = routes[:len(routes)-1] // an expression has taken the path over
+		}
+		for _, is := range routes {
+			c.compareRoutes(r.host, r.path, r.access, is.Access)
+		}
+	}
+	for _, host := range slices.Sorted(maps.Keys(changed)) {
+		if !c.compareHost(host) {
+			c.Incomplete = true
+		}
+	}
+
+	c.Removed = newest(c.Removed)
+	slices.SortStableFunc(c.Weakened, func(a, b Weakening) int {
+		return cmp.Or(cmp.Compare(a.Before.Namespace, b.Before.Namespace), cmp.Compare(a.After.Level, b.After.Level))
+	})
+	return c.Difference
+}
+
+// compareHost returns false if it exceeds maxSteps.
+func (c *comparison) compareHost(host string) bool {
+	before := c.before.site(host)
+	after := c.after.site(host)
+	if !c.before.hasProtection(before) {
+		return true
+	}
+	paths := startsOf(before, after)
+	scanned := len(before.Scan) + len(after.Scan)
+	if scanned > 0 {
+		paths = withOtherCases(paths)
+	}
+
+	steps := 0
+	for _, start := range paths {
+		// No route continues with NUL, so the last path stands for all that have no longer start.
+		for _, path := range []string{cmp.Or(strings.TrimSuffix(start, "/"), "/"), start, start + "\x00"} {
+			steps += scanned + c.comparePath(host, path, c.before.candidates(before, path), c.after.candidates(after, path))
+		}
+		if steps > maxSteps {
+			return false
+		}
+	}
+	return len(paths) > 0
+}
+
+// comparePath compares the pairs of routes that one request can take. It cannot match an expression in only one output.
+func (c *comparison) comparePath(host, path string, before, after []candidate) (steps int) {
+	unmatched := map[string]bool{}
+	for _, was := range before {
+		for _, is := range after {
+			steps++
+			if !unmatched[is.key] {
+				c.compareRoutes(host, path, was.Access, is.Access)
+			}
+			if is.key == was.key {
+				break
+			}
+		}
+		unmatched[was.key] = true
+	}
+	return steps
+}
+
+func (c *comparison) compareRoutes(host, path string, was, is *Access) {
+	switch pair := [2]*Access{was, is}; {
+	case !was.isProtected():
+	case is.Namespace == "" && is.Level == None:
+		c.Removed = append(c.Removed, Removed{strings.Clone(host), strings.Clone(path), was})
+	case !c.compared[pair]:
+		c.compared[pair] = true
+		if reason := was.weakenedBy(is); reason != "" {
+			c.Weakened = append(c.Weakened, Weakening{was, is, reason})
+		}
+	}
+}
+
+// startsOf returns the paths at which the choice of a route can change.
+func startsOf(sites ...*rows.Site) []string {
+	paths := []string{"/"}
+	for _, s := range sites {
+		paths = slices.AppendSeq(slices.AppendSeq(paths, maps.Keys(s.Exact)), maps.Keys(s.Prefixes))
+		for _, row := range s.Scan {
+			if start := urlpath.Escape(strings.ReplaceAll(row.Start, "%", "%25")); strings.HasPrefix(start, "/") {
+				paths = append(paths, start, strings.TrimSuffix(start, "/")+"/")
+			}
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
+
+// withOtherCases adds the spellings of each path that an expression matches, but that belong to a shorter ordinary path.
+// It returns nil if there are too many.
+func withOtherCases(paths []string) []string {
+	all := slices.Clone(paths)
+	for _, path := range paths {
+		if len(all)*len(paths) > maxSteps {
+			return nil
+		}
+		for _, start := range paths {
+			if len(start) < len(path) && strings.EqualFold(start, path[:len(start)]) {
+				all = append(all, start+strings.Map(swapCase, path[len(start):]))
+			}
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+func swapCase(r rune) rune {
+	if unicode.IsUpper(r) {
+		return unicode.ToLower(r)
+	}
+	return unicode.ToUpper(r)
+}
+
+func newest(all []Removed) (kept []Removed) {
+	counts := map[string]int{}
+	for _, r := range slices.Backward(all) {
+		counts[r.access.Namespace]++
+		if counts[r.access.Namespace] <= maxRemoved && len(kept) < maxAllRemoved {
+			kept = append(kept, r)
+		}
+	}
+	slices.Reverse(kept)
+	return kept
+}

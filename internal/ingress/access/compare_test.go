@@ -1,0 +1,61 @@
+package access
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+// restrictedSites returns the maps of sites that have allow lists, except for the one with the number open.
+func restrictedSites(count, open int, proxies ...netip.Prefix) rows.Maps {
+	f := &model.Fleet{TrustedProxies: proxies}
+	for i := range count {
+		r := &model.Route{Host: fmt.Sprintf("app%d.example", i), Path: model.Path{Kind: model.Segments, Value: "/"}}
+		r.From.Object = model.Object{Kind: "Ingress", Namespace: "web", Name: r.Host}
+		r.Action = model.Action{Kind: model.Forward, Backend: &model.Backend{Name: "app"}}
+		if i != open {
+			r.Access.Sources = &model.Sources{Allow: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}
+		}
+		f.Sites = append(f.Sites, &model.Site{Host: r.Host, Routes: []*model.Route{r}})
+	}
+	tables := rows.Write(f)
+	maps := rows.Maps{}
+	for _, name := range []string{"hosts", "exact", "prefix", "settings", "sources"} {
+		m := plan.Map{Path: "maps/" + name + ".map"}
+		text, _ := tables.Map(name)
+		for line := range strings.Lines(text) {
+			key, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+			m.Entries = append(m.Entries, plan.MapEntry{Key: key, Value: value})
+		}
+		maps[m.Path] = m
+	}
+	return maps
+}
+
+func TestCompare_TrustedProxyWeakensSourceLists(t *testing.T) {
+	got := Compare(restrictedSites(2, 0), restrictedSites(2, 0, model.AllNetworks...), nil).Weakened
+	if len(got) != 1 || got[0].Reason != "TrustedProxiesWidened" {
+		t.Errorf("got %v, want the restricted site", got)
+	}
+}
+
+func TestCompare_LeavingTheLibraryIsIncomplete(t *testing.T) {
+	if !Compare(restrictedSites(2, 0), nil, nil).Incomplete {
+		t.Error("the comparison claims to be complete")
+	}
+}
+
+func BenchmarkCompare_OneOf3000(b *testing.B) {
+	before := restrictedSites(3000, -1)
+	after := restrictedSites(3000, 1500)
+	for b.Loop() {
+		if got := Compare(before, after, nil).Weakened; len(got) != 1 {
+			b.Fatal(got)
+		}
+	}
+}

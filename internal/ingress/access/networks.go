@@ -1,0 +1,68 @@
+package access
+
+import (
+	"math"
+	"slices"
+	"strings"
+)
+
+// networks is a set of addresses in the notation of rows.Checks. It is sorted, and as short as possible.
+type networks []string
+
+var everyone = networks{"4:", "6:"}
+
+// publicShare is the part of an address family above which a set counts as public. All global IPv6 addresses are in 2000::/3.
+const publicShare = 1.0 / 16
+
+func union(lists ...[]string) (set networks) {
+	for _, next := range slices.Sorted(slices.Values(slices.Concat(lists...))) {
+		if len(set) > 0 && strings.HasPrefix(next, set[len(set)-1]) {
+			continue
+		}
+		for len(set) > 0 && strings.HasSuffix(next, "1") && set[len(set)-1] == next[:len(next)-1]+"0" {
+			set = set[:len(set)-1]
+			next = next[:len(next)-1]
+		}
+		set = append(set, strings.Clone(next)) // the set may outlive the text of its map
+	}
+	return set
+}
+
+func (n networks) contains(network string) bool {
+	at, found := slices.BinarySearch(n, network)
+	return found || at > 0 && strings.HasPrefix(network, n[at-1])
+}
+
+func (n networks) containsAll(other networks) bool {
+	return !slices.ContainsFunc(other, func(network string) bool { return !n.contains(network) })
+}
+
+// clients are the addresses in allow that are not in deny.
+type clients struct{ allow, deny networks }
+
+func (c clients) isEmpty() bool { return c.deny.containsAll(c.allow) }
+
+func (c clients) containsAll(other clients) bool {
+	return union(c.allow, other.deny).containsAll(other.allow) && other.deny.containsAll(intersection(c.deny, other.allow))
+}
+
+func intersection(a, b networks) networks {
+	within := func(inner, outer networks) []string {
+		return slices.DeleteFunc(slices.Clone(inner), func(network string) bool { return !outer.contains(network) })
+	}
+	return union(within(a, b), within(b, a))
+}
+
+func (c clients) arePublic() bool {
+	denied := intersection(c.allow, c.deny)
+	return slices.ContainsFunc(everyone, func(family string) bool { return c.allow.share(family)-denied.share(family) > publicShare })
+}
+
+func (n networks) share(family string) (sum float64) {
+	for _, network := range n {
+		if bits, ok := strings.CutPrefix(network, family); ok {
+			sum += math.Ldexp(1, -len(bits))
+		}
+	}
+	return sum
+}

@@ -1,0 +1,92 @@
+package access
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+)
+
+// Table routes requests as the Ingress library does. It is not safe for concurrent use.
+type Table struct {
+	sites  map[string]*rows.Site
+	checks rows.CheckReader
+	cache  map[hostRoute]*Access
+}
+
+type hostRoute struct {
+	host  string
+	route rows.Route
+}
+
+// candidate is a route that a request may take. key identifies its expression, and is empty for the ordinary route.
+type candidate struct {
+	key string
+	*Access
+}
+
+var noSite = &rows.Site{}
+
+// New returns the table of a plan's maps.
+func New(maps rows.Maps) *Table { return newTable(maps, func(string) bool { return true }) }
+
+func newTable(maps rows.Maps, wanted func(host string) bool) *Table {
+	return &Table{sites: maps.Sites(wanted), checks: rows.CheckReader{Maps: maps}, cache: map[hostRoute]*Access{}}
+}
+
+// Lookup returns the access of a host and a normalized path. Where expressions decide, it returns the most open of the
+// routes that could match, with the kinds that all of them have.
+func (t *Table) Lookup(host, path string) *Access {
+	routes := t.candidates(t.site(host), path)
+	open := *slices.MinFunc(routes, func(a, b candidate) int { return cmp.Compare(a.Level, b.Level) }).Access
+	open.Kinds = slices.DeleteFunc(slices.Clone(open.Kinds), func(kind string) bool {
+		return slices.ContainsFunc(routes, func(r candidate) bool { return r.Level != None && !slices.Contains(r.Kinds, kind) })
+	})
+	return &open
+}
+
+func (t *Table) site(host string) *rows.Site {
+	return cmp.Or(t.sites[host], t.sites[model.WildcardOf(host)], t.sites[model.AnyHost], noSite)
+}
+
+// candidates returns at least one route. The first that matches takes the request, and the last one is certain to match.
+func (t *Table) candidates(s *rows.Site, path string) (found []candidate) {
+	ordinary := s.Exact[path]
+	for prefix := path + "/"; ordinary == "" && prefix != ""; prefix = prefix[:len(prefix)-1] {
+		ordinary = s.Prefixes[prefix]
+	}
+	ordinary = cmp.Or(ordinary, s.Fallback)
+
+	decoded := urlpath.Decode(path)
+	for _, row := range s.Scan {
+		if possible, certain := row.Match(decoded); possible {
+			found = append(found, candidate{row.Key, t.access(s, cmp.Or(row.Value, ordinary))})
+			if certain {
+				return found
+			}
+		}
+	}
+	return append(found, candidate{"", t.access(s, ordinary)})
+}
+
+func (t *Table) access(s *rows.Site, value string) *Access {
+	key := hostRoute{s.Host, rows.ReadRoute(value)}
+	key.route.PathID = ""
+	if t.cache[key] == nil {
+		t.cache[key] = newAccess(s.Host, key.route, t.checks.Read(s.Host, key.route))
+	}
+	return t.cache[key]
+}
+
+func (t *Table) hasProtection(s *rows.Site) bool {
+	for _, values := range []map[string]string{s.Exact, s.Prefixes} {
+		for _, value := range values {
+			if t.access(s, value).isProtected() {
+				return true
+			}
+		}
+	}
+	return t.access(s, s.Fallback).isProtected() || slices.ContainsFunc(s.Scan, func(row rows.ScanRow) bool { return t.access(s, row.Value).isProtected() })
+}

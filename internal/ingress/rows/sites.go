@@ -1,0 +1,176 @@
+package rows
+
+import (
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+const (
+	hostsMap    = "maps/hosts.map"
+	exactMap    = "maps/exact.map"
+	prefixMap   = "maps/prefix.map"
+	subjectsMap = "maps/subjects.map"
+)
+
+// routeMaps are the paths of the maps whose values are routes.
+var routeMaps = func() []string {
+	paths := []string{hostsMap, exactMap, prefixMap}
+	for number := range regexMaps {
+		paths = append(paths, fmt.Sprintf("maps/regex-%d.map", number))
+	}
+	return paths
+}()
+
+// Maps are the maps of a plan, by path.
+type Maps map[string]plan.Map
+
+// Site has the routes of one host, as values for ReadRoute.
+type Site struct {
+	Host, Fallback string
+	// Exact and Prefixes are keyed by path. A prefix is compared with the request's path plus a slash.
+	Exact, Prefixes map[string]string
+	// Scan is tried in order, and overrides the other routes.
+	Scan []ScanRow
+}
+
+// ScanRow is a row of a map of expressions.
+type ScanRow struct {
+	// Value is empty if the row keeps the ordinary route.
+	Key, Value string
+	// Start begins every decoded path that matches. rest is the remainder of the pattern.
+	Start, rest string
+	ignoresCase bool
+}
+
+// Match reports whether the row may match a decoded path, and whether that is certain. It evaluates only literal paths.
+func (r *ScanRow) Match(path string) (possible, certain bool) {
+	start := path[:min(len(path), len(r.Start))]
+	if start != r.Start && !(r.ignoresCase && strings.EqualFold(start, r.Start)) {
+		return false, false
+	}
+	switch rest := path[len(start):]; r.rest {
+	case "", ")":
+		return true, true
+	case `\z`:
+		return rest == "", true
+	case `(?:/|\z)`:
+		return rest == "" || rest[0] == '/', true
+	}
+	return true, false
+}
+
+// literalStart matches a result of urlpath.QuoteLiteral, which ordinaryPattern may have put into a lookahead.
+var literalStart = regexp.MustCompile(`^(?:\(\?=)?((?:[\w/~]|\\[.-]|\\x[0-9a-f]{2})*)`)
+
+func unquoteLiteral(pattern string) string {
+	text, _ := url.PathUnescape(strings.ReplaceAll(strings.ReplaceAll(pattern, `\x`, "%"), `\`, "")) // the escapes are valid
+	return text
+}
+
+func readScanRow(key, pattern, value string) ScanRow {
+	found := literalStart.FindStringSubmatch(pattern)
+	r := ScanRow{Key: pattern, Start: unquoteLiteral(found[1]), rest: pattern[len(found[0]):], ignoresCase: strings.HasPrefix(key, ignoreCase)}
+	if r.ignoresCase {
+		r.Key = ignoreCase + pattern
+	}
+	if r.Start != "" && strings.IndexAny(r.rest, "?*{") == 0 {
+		r.Start = r.Start[:len(r.Start)-1] // the last character is optional
+	}
+	if value != keepRoute {
+		r.Value = value
+	}
+	return r
+}
+
+// splitKey returns the host of a route's key, and its path or pattern.
+func splitKey(key string) (host, path string) {
+	if expression, ok := strings.CutPrefix(ReadKey(key), "(?s)^"); ok {
+		host, path, _ = strings.Cut(expression, `\|`)
+		return unquoteLiteral(host), path
+	}
+	host, _, _ = strings.Cut(key, "/")
+	return host, key[len(host):]
+}
+
+// AreOfLibrary reports whether the maps have the layout of the Ingress library.
+func (m Maps) AreOfLibrary() bool {
+	return !slices.ContainsFunc([]string{hostsMap, exactMap, prefixMap, SettingsMap, SourcesMap}, func(path string) bool { return m[path].Path == "" })
+}
+
+// Sites returns the wanted sites by host.
+func (m Maps) Sites(wanted func(host string) bool) map[string]*Site {
+	sites := map[string]*Site{}
+	for _, file := range routeMaps {
+		for _, row := range m[file].Entries {
+			host, path := splitKey(row.Key)
+			value := strings.TrimPrefix(row.Value, copiedRoute)
+			switch site := sites[host]; {
+			case site == nil && file == hostsMap && wanted(host):
+				sites[host] = &Site{Host: host, Fallback: value, Exact: map[string]string{}, Prefixes: map[string]string{}}
+			case site == nil, file == hostsMap, value == pathTooLong:
+			case file == exactMap:
+				setFirst(site.Exact, path, value)
+			case file == prefixMap:
+				setFirst(site.Prefixes, path, value)
+			default:
+				site.Scan = append(site.Scan, readScanRow(row.Key, path, value))
+			}
+		}
+	}
+	return sites
+}
+
+// setFirst keeps the first of several rows with one key, as HAProxy does.
+func setFirst(values map[string]string, key, value string) {
+	if values[key] == "" {
+		values[key] = value
+	}
+}
+
+// ChangedHosts returns the hosts whose routes or settings may differ.
+func ChangedHosts(before, after Maps) map[string]bool {
+	ids := map[string]bool{}
+	all := len(changedRows(before, after, subjectsMap)) > 0
+	for _, row := range slices.Concat(changedRows(before, after, SettingsMap), changedRows(before, after, SourcesMap)) {
+		ids[ReadID(row.Key)] = true
+		all = all || !strings.Contains(row.Key, "|") // a trusted proxy
+	}
+
+	hosts := map[string]bool{}
+	for _, file := range routeMaps {
+		for _, row := range changedRows(before, after, file) {
+			host, _ := splitKey(row.Key)
+			hosts[host] = true
+		}
+		if !all && len(ids) == 0 {
+			continue
+		}
+		for _, row := range after[file].Entries {
+			if host, _ := splitKey(row.Key); all || ids[host] || ids[ReadRoute(row.Value).ID] {
+				hosts[host] = true
+			}
+		}
+	}
+	return hosts
+}
+
+// changedRows returns the rows of both versions of a map, except for a sequence that they have in common.
+func changedRows(before, after Maps, file string) (changed []plan.MapEntry) {
+	// lookahead is the largest insertion after which the comparison finds the common rows again.
+	const lookahead = 64
+	rest := after[file].Entries
+	for _, row := range before[file].Entries {
+		if at := slices.Index(rest[:min(len(rest), lookahead)], row); at >= 0 {
+			changed = append(changed, rest[:at]...)
+			rest = rest[at+1:]
+		} else {
+			changed = append(changed, row)
+		}
+	}
+	return append(changed, rest...)
+}

@@ -1,0 +1,159 @@
+package render
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/access"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/test/framework/certificates"
+)
+
+const (
+	fromOffice  = "allowlist-source-range: 127.0.0.2"
+	byPassword  = "auth-type: basic;auth-secret: users"
+	byLogin     = "auth-url: 'http://login/'"
+	unprotected = "proxy-read-timeout: '5'"
+)
+
+// accessYAML returns an Ingress with annotations that are separated by semicolons. A path is exact if it starts with "=",
+// and an expression if it has a group. The empty path is the default backend.
+func accessYAML(name, host, path, annotations string) string {
+	if strings.Contains(path, "(") {
+		annotations += ";" + useRegex
+	}
+	text := strings.Replace(annotatedYAML("/"+name, strings.Split(annotations, ";")...), "shop.example", host, 1)
+	switch {
+	case path == "":
+		return strings.Replace(text, "rules:", "defaultBackend: {service: {name: web, port: {number: 80}}}, rules:", 1)
+	case path[0] == '=':
+		return strings.Replace(withPath(path[1:], text), "Prefix", "Exact", 1)
+	}
+	return withPath(path, text)
+}
+
+// Each round edits one Ingress of every domain, and then sends anonymous requests from three addresses.
+func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
+	const domains, rounds = 12, 8
+	protections := []string{
+		"", "", "", "", "", "", "", "", unprotected, unprotected, unprotected, fromOffice, fromOffice + "/31", byPassword, byLogin, byPassword + ";" + fromOffice,
+		byLogin + ";satisfy: any;" + fromOffice, byPassword + ";satisfy: any;allowlist-source-range: 0.0.0.0/0", byPassword + ";satisfy: any",
+		"denylist-source-range: 127.0.0.3", "denylist-source-range: 127.0.0.2;" + fromOffice, "allowlist-source-range: '0.0.0.0/1,128.0.0.0/1'",
+		"allowlist-source-range: invalid", byPassword + ";permanent-redirect: 'https://a.example'",
+	}
+	routes := [][2]string{{"*", "/"}, {"a", ""}, {"a", "/"}, {"a", "/a"}, {"a", "=/a/b"}, {"b", "/a"}, {"b", "/a/b"}, {"b", "/a/(b|c)"}}
+	random := rand.New(rand.NewPCG(1, 2))
+	p := startAuthPod(t)
+	base := startApp(t, respondOK) + loginYAML("shop", startLogin(t, fakeLogin))
+	ingresses := make([]string, domains*len(routes))
+	var before rows.Maps
+	refused := map[string]bool{}
+	opened := 0
+	for round := range rounds {
+		for i := range ingresses {
+			domain := i / len(routes)
+			if route := routes[i%len(routes)]; round == 0 || (round+domain)%len(routes) == i%len(routes) {
+				ingresses[i] = protections[random.IntN(len(protections))]
+				if ingresses[i] != "" {
+					ingresses[i] = accessYAML(fmt.Sprintf("d%d-%d", domain, i), fmt.Sprintf("%s.d%d.example", route[0], domain), route[1], ingresses[i])
+				}
+			}
+		}
+		out := p.render(base+strings.Join(ingresses, ""), passwordSecret("users", "auth", "ann:"+apr1Hash))
+		p.Deploy(out.Output)
+		table := access.New(out.Plan.Maps)
+		weakened := access.Compare(before, out.Plan.Maps, nil).Weakened
+		before = out.Plan.Maps
+
+		connections := map[string]net.Conn{}
+		for i := range 2 * domains {
+			host := fmt.Sprintf("%c.d%d.example", "ab"[i%2], i/2)
+			reported := slices.ContainsFunc(weakened, func(w access.Weakening) bool { return strings.HasPrefix(w.Before.Ingress, fmt.Sprintf("d%d-", i/2)) })
+			for _, path := range []string{"/", "/a", "/ab", "/a/b", "/a/B", "/a/b/c", "/a/c"} {
+				observed := access.None
+				for source, level := range map[string]access.Level{"127.0.0.1": access.Public, "127.0.0.2": access.Restricted, "127.0.0.3": access.Restricted} {
+					if connections[source] == nil {
+						connections[source] = p.connect(source)
+					}
+					status := exchange(t, connections[source], "GET "+path+" HTTP/1.1", "Host: "+host).status
+					request := host + path + " from " + source
+					if status < http.StatusBadRequest {
+						observed = min(observed, level)
+					} else if status == http.StatusUnauthorized {
+						observed = min(observed, access.Authenticated)
+					}
+					if refused[request] && status < http.StatusBadRequest {
+						opened++
+						if !reported {
+							t.Errorf("round %d: %s is admitted now, but no weakening is reported", round, request)
+						}
+					}
+					refused[request] = status == http.StatusUnauthorized || status == http.StatusForbidden
+				}
+				// Only a host with expressions may be judged more open than it is.
+				if got := table.Lookup(host, path); got.Level > observed || got.Level < observed && host[0] == 'a' {
+					t.Errorf("round %d: %s%s is %s by Ingress %s, but requests show %s", round, host, path, got, got.Ingress, observed)
+				}
+			}
+		}
+	}
+	if opened < 50 {
+		t.Errorf("only %d requests were opened, which tests too little", opened)
+	}
+}
+
+func TestIngressLibrary_Weakenings(t *testing.T) {
+	const verify = "auth-tls-secret: shop/ca"
+	admin := func(annotations string) string { return accessYAML("admin", "shop.example", "/admin", annotations) }
+	alone := func(annotations string) string { return accessYAML("alone", "alone.example", "/", annotations) }
+	pattern := func(annotations string) string { return accessYAML("api", "shop.example", "/(a|b)/x", annotations) }
+	ca, _ := certificates.NewAuthority(t, "ca").Issue("ca", nil)
+	certificate, key := keyPair(t, "alone.example")
+	secure := func(annotations string) string {
+		return strings.Replace(alone(annotations), "rules:", "tls: [{hosts: [alone.example], secretName: tls}], rules:", 1)
+	}
+	// Each case has the expected report, and then the Ingresses of consecutive outputs.
+	for name, tc := range map[string][]string{
+		"timeout":              {"", admin(byLogin + ";" + fromOffice), admin(byLogin + ";" + fromOffice + ";" + unprotected)},
+		"beside an expression": {"", pattern(fromOffice) + admin(byLogin), pattern(fromOffice) + admin(byLogin+";"+unprotected)},
+		"narrower list":        {"", admin(fromOffice + "/31"), admin(fromOffice)},
+		"joined networks":      {"", admin("allowlist-source-range: '127.0.0.2,127.0.0.3'"), admin(fromOffice + "/31")},
+		"second method":        {"", admin(byLogin), admin(byLogin + ";" + byPassword)},
+		"new and deleted host": {"", "", alone(fromOffice), ""},
+		"wider list":           {"SourcesWidened: Restricted (AllowList) -> Restricted (AllowList)", admin(fromOffice), admin(fromOffice + "/31")},
+		"shorter prefix":       {"AuthenticationRemoved: Authenticated (BasicAuth) -> Public", admin(byPassword), ""},
+		"recreated":            {"SourcesWidened: Restricted (AllowList) -> Public", alone(fromOffice), "", admin(byLogin), admin(byLogin) + alone(unprotected)},
+		"other server":         {"AuthenticationChanged: Authenticated (ExternalAuth) -> Authenticated (ExternalAuth)", admin(byLogin), admin("auth-url: 'http://web/'")},
+		"either method": {
+			"AuthenticationChanged: Authenticated (ExternalAuth) -> Authenticated (BasicAuth, ExternalAuth)", admin(byLogin), admin(byLogin + ";satisfy: any;" + byPassword),
+		},
+		"optional certificate": {"AuthenticationRemoved: Authenticated (ClientCertificate) -> Public", secure(verify), secure(verify + ";auth-tls-verify-client: optional")},
+		"other subject": {
+			"AuthenticationChanged: Authenticated (ClientCertificate) -> Authenticated (ClientCertificate)",
+			secure(verify + ";auth-tls-match-cn: CN=a"), secure(verify + ";auth-tls-match-cn: CN=b"),
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var before rows.Maps
+			var d access.Difference
+			var got []string
+			for _, objects := range tc[1:] {
+				after := renderObjects(t, servingYAML(80, "")+loginYAML("shop", 80)+objects,
+					passwordSecret("users", "auth", "ann:"+apr1Hash), caSecret("shop", "ca", ca, nil), tlsSecret("shop", "tls", certificate, key)).Plan.Maps
+				d = access.Compare(before, after, d.Removed)
+				before = after
+				for _, w := range d.Weakened {
+					got = append(got, fmt.Sprintf("%s: %s -> %s", w.Reason, w.Before, w.After))
+				}
+			}
+			if text := strings.Join(slices.Compact(got), "; "); text != tc[0] || d.Incomplete {
+				t.Errorf("got %q (incomplete: %t), want %q", text, d.Incomplete, tc[0])
+			}
+		})
+	}
+}

@@ -1,0 +1,66 @@
+package controller
+
+import (
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/ingress/access"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+)
+
+// accessTo compares the access of the last output with that of the next one.
+func (last lastRecorded) accessTo(next rows.Maps, removed []access.Removed) access.Difference {
+	if last.plan == nil {
+		return access.Difference{Incomplete: last.id.Checksum != "" && next.AreOfLibrary()}
+	}
+	return access.Compare(last.plan.Maps, next, removed)
+}
+
+// describeWeakenings returns one entry for each namespace. changes are the inputs that changed with the output.
+func describeWeakenings(d access.Difference, changes []render.Change) (entries []fencing.Weakening) {
+	for _, w := range d.Weakened {
+		namespace := fleet.Truncate(w.Before.Namespace, maxChangeNameBytes)
+		if len(entries) == 0 || entries[len(entries)-1].Namespace != namespace {
+			entries = append(entries, fencing.Weakening{Namespace: namespace})
+		}
+		entry := &entries[len(entries)-1]
+		if entry.Truncated {
+			continue
+		}
+		next := fencing.WeakenedIngress{
+			Name: fleet.Truncate(w.Before.Ingress, maxChangeNameBytes), Before: w.Before.String(), After: w.After.String(), Reason: w.Reason,
+			FieldManager: authorOf(w, changes),
+		}
+		switch {
+		case slices.Contains(entry.Ingresses, next):
+		case len(entry.Ingresses) < fencing.MaxChangeNames:
+			entry.Ingresses = append(entry.Ingresses, next)
+		default:
+			entry.Truncated = true
+		}
+	}
+	if d.Incomplete {
+		entries = append(entries, fencing.Weakening{})
+	}
+	return entries
+}
+
+// authorOf returns a field manager only if exactly one of the Ingresses before and after has changed.
+func authorOf(w access.Weakening, changes []render.Change) string {
+	var authors []string
+	for _, c := range changes {
+		names := func(a *access.Access) bool { return c.Key.Name == a.Ingress && c.Key.Namespace == a.Namespace }
+		if !names(w.Before) && !names(w.After) || isRoutineChange(c) {
+			continue
+		}
+		if cause := causeOf(c); cause.Kind == "Ingress" {
+			authors = append(authors, cause.FieldManager)
+		}
+	}
+	if len(authors) != 1 {
+		return ""
+	}
+	return authors[0]
+}

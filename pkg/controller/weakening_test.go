@@ -1,0 +1,88 @@
+package controller
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+func TestIntent_ListsWeakenings(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		annotate := func(annotations string) {
+			s.putYAML("Ingress", "shop/admin", `{metadata: {annotations: {`+annotations+`}, managedFields: [{manager: helm, time: "2026-01-01T00:00:00Z"}]},
+				spec: {ingressClassName: holdfast, rules: [{host: shop.example, http: {paths: [
+				{path: /admin, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]}}`)
+		}
+		const allow = "nginx.ingress.kubernetes.io/allowlist-source-range: "
+		s.useIngressLibrary("{}", "[]")
+		annotate(allow + "10.0.0.0/16")
+		s.restart()
+		pass(time.Minute)
+		s.restart(func() { annotate(allow + "10.0.0.0/8") })
+		annotate("")
+		for i := range 55 {
+			pass(time.Second)
+			annotate(fmt.Sprintf("nginx.ingress.kubernetes.io/proxy-read-timeout: '%d'", i+1))
+		}
+		pass(time.Minute)
+		s.restart()
+
+		var got [][]fencing.WeakenedIngress
+		for _, w := range s.intent().Weakenings {
+			got = append(got, w.Ingresses)
+		}
+		want := [][]fencing.WeakenedIngress{
+			{{Name: "admin", Before: "Restricted (AllowList)", After: "Restricted (AllowList)", Reason: "SourcesWidened", FieldManager: "helm"}},
+			{{Name: "admin", Before: "Restricted (AllowList)", After: "Public", Reason: "SourcesWidened"}},
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("weakenings (-want +got):\n%s", diff)
+		}
+	})
+}
+
+func TestWeakenings_LeaderWithoutCheckpointReportsAGap(t *testing.T) {
+	next := rows.Maps{}
+	for _, path := range []string{"maps/hosts.map", "maps/exact.map", "maps/prefix.map", rows.SettingsMap, rows.SourcesMap} {
+		next[path] = plan.Map{Path: path}
+	}
+	last := inheritedFrom(fencing.Intent{PlanID: "plan", Checksum: "sum"}, nil, nil)
+	if diff := cmp.Diff([]fencing.Weakening{{}}, describeWeakenings(last.accessTo(next, nil), nil)); diff != "" {
+		t.Errorf("weakenings (-want +got):\n%s", diff)
+	}
+}
+
+func TestHistory_NamesRoutedServiceWithAnotherSelector(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.useIngressLibrary("{}", "[]")
+		s.restart()
+		first := s.intent()
+		edit := func(name, label, selector string) {
+			s.putYAML("Service", name, `{metadata: {labels: {a: `+label+`}}, spec: {selector: {app: `+selector+`}, ports: [{name: http, port: 80}]}}`)
+			pass(time.Second)
+		}
+		edit("shop/web", "a", "blog")
+		edit("shop/web", "a", "shop")
+		edit("shop/web", "b", "shop")
+		edit("shop/unrouted", "a", "shop")
+		pass(time.Minute)
+		s.restart()
+		s.restart(func() { edit("shop/web", "b", "wiki") })
+
+		got := s.intent()
+		if added := len(got.History) - len(first.History); added != 3 || got.Checksum != first.Checksum {
+			t.Fatalf("got %d new entries and output %s, want 3 and %s", added, got.Checksum, first.Checksum)
+		}
+		for _, e := range got.History[:3] {
+			if causes := e.Change.Causes; len(causes) != 1 || causes[0].Kind != "Service" || causes[0].Name != "web" {
+				t.Errorf("causes = %+v, want the Service web", causes)
+			}
+		}
+	})
+}
