@@ -147,7 +147,6 @@ func TestDecide_LeavingOutAnIngressOpensNoProtectedPath(t *testing.T) {
 				}
 			}
 		}
-
 	}
 
 	if checked < int(*propertyCases) {
@@ -213,6 +212,5 @@ func TestDecide_OnlyAHeldEditClosesTheServedRevision(t *testing.T) {
 				t.Errorf("%+v, held = %t: %s", tc, isHeld, got)
 			}
 		}
-
 	}
 }

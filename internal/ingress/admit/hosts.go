@@ -110,7 +110,6 @@ func (h *Hosts) admitClaims(i *Ingress, problems model.Problems) {
 			problems.Add(h.Taken(rule.From, rule.Host))
 		}
 	}
-
 }
 
 func (h *Hosts) admitClaim(i *Ingress, c *parse.Claim, problems model.Problems) {
@@ -207,6 +206,5 @@ func (h *Hosts) ReportWildcardExceptions(problems model.Problems) {
 					wildcard, host, site.Owner).AsDifference())
 			}
 		}
-
 	}
 }

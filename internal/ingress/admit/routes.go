@@ -106,7 +106,6 @@ func (h *Hosts) AddAliases(ingresses []*Ingress, problems model.Problems) {
 				})
 			}
 		}
-
 	}
 }
 

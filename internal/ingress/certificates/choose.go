@@ -127,7 +127,6 @@ func (d *chooser) addOffers(i *admit.Ingress) {
 			}
 		}
 	}
-
 }
 
 func (d *chooser) provides(secret *secrets.Secret, host string) bool {

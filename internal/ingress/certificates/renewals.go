@@ -96,10 +96,8 @@ func (d *chooser) reportHeldRenewals(chosen map[string][]candidate) {
 					d.reportHeldRenewal(name.From, c.secret.String(), c.pair)
 				}
 			}
-
 		}
 	}
-
 }
 
 // isOutdated reports whether the newest revision of the candidate's Secret has other content. Either this package

@@ -72,5 +72,4 @@ func (f *Fleet) Routes(yield func(*Route) bool) {
 			}
 		}
 	}
-
 }

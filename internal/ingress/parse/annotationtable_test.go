@@ -146,5 +146,4 @@ func TestNewIngress_ProblemsQuoteNoAnnotationValues(t *testing.T) {
 			}
 		}
 	}
-
 }

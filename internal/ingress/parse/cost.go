@@ -183,7 +183,6 @@ func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse) Size {
 				m.addRows(1, len(host))
 			}
 		}
-
 	}
 
 	annotated, tls := SecretNames(i.Source)
@@ -215,7 +214,6 @@ func (m *meter) addAnnotations(i *Ingress) {
 			m.valueBytes += flagBytes
 		}
 	}
-
 }
 
 // addHost counts the host map, a path map and the TLS map, which a wildcard of another Ingress can put the host into.

@@ -113,7 +113,6 @@ func (i *Ingress) Claims(yield func(*Claim) bool) {
 			}
 		}
 	}
-
 }
 
 // ObjectOf returns the name of an Ingress.

@@ -67,7 +67,6 @@ func (c closer) closeBypasses(protected bool) {
 				}
 			}
 		}
-
 	}
 }
 
@@ -231,7 +230,6 @@ func (p *protector) closeIfShadowed(s *site, r *model.Route) {
 			return
 		}
 	}
-
 }
 
 func hasPrefixFold(text, prefix string) bool {
