@@ -42,6 +42,8 @@ type Access struct {
 	// Kinds lists the protections that have an effect.
 	Kinds []string
 
+	// listed is the number of networks in the source lists.
+	listed int
 	// admitted pass the source lists. exempt are those of them that need neither a password nor the server's consent.
 	admitted, exempt clients
 	proxies          networks
@@ -62,7 +64,7 @@ func (a *Access) String() string {
 }
 
 func newAccess(host string, route rows.Route, c rows.Checks) *Access {
-	a := &Access{Namespace: strings.Clone(route.Namespace), Ingress: strings.Clone(route.Ingress), Level: None}
+	a := &Access{Namespace: strings.Clone(route.Namespace), Ingress: strings.Clone(route.Ingress), Level: None, listed: len(c.Allow) + len(c.Deny)}
 	listed := clients{allow: everyone, deny: union(c.Deny)}
 	if c.HasAllow {
 		listed.allow = union(c.Allow)

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxSteps bounds the work for one host with expressions, which is not linear.
+	// maxSteps bounds the work for the hosts of one namespace, which is not linear. A step handles one route or network.
 	maxSteps = 1_000_000
 	// maxRemoved bounds Difference.Removed for each namespace, and maxAllRemoved in total. The oldest paths are forgotten.
 	maxRemoved, maxAllRemoved = 300, 3000
@@ -37,7 +37,7 @@ type Difference struct {
 	Weakened []Weakening
 	// Removed is for the next comparison, so that deleting and recreating an Ingress hides nothing.
 	Removed []Removed
-	// Incomplete means that a host had too many expressions to compare, or that the template has left the Ingress library.
+	// Incomplete means that a namespace had too much to compare, or that the template has left the Ingress library.
 	Incomplete bool
 }
 
@@ -45,6 +45,8 @@ type comparison struct {
 	Difference
 	before, after *Table
 	compared      map[[2]*Access]bool
+	// steps is the work done for the namespace whose host is being compared.
+	steps int
 }
 
 // Compare returns what after weakens. A route for requests that had none weakens nothing, unless they are in removed.
@@ -80,10 +82,14 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 			c.compareRoutes(r.host, r.path, r.access, is.Access)
 		}
 	}
+	spent := map[string]int{}
 	for _, host := range slices.Sorted(maps.Keys(changed)) {
-		if !c.compareHost(host) {
+		owner := ownerOf(cmp.Or(c.before.sites[host], c.after.site(host)))
+		c.steps = spent[owner]
+		if c.steps > maxSteps || !c.compareHost(host) {
 			c.Incomplete = true
 		}
+		spent[owner] = c.steps
 	}
 
 	c.Removed = newest(c.Removed)
@@ -91,6 +97,19 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 		return cmp.Or(cmp.Compare(a.Before.Namespace, b.Before.Namespace), cmp.Compare(a.After.Level, b.After.Level))
 	})
 	return c.Difference
+}
+
+// ownerOf returns the namespace of a site's routes, or the last in order if there are several.
+func ownerOf(s *rows.Site) (owner string) {
+	for _, values := range []map[string]string{s.Exact, s.Prefixes} {
+		for _, value := range values {
+			owner = max(owner, rows.ReadRoute(value).Namespace)
+		}
+	}
+	for _, row := range s.Scan {
+		owner = max(owner, rows.ReadRoute(row.Value).Namespace)
+	}
+	return cmp.Or(owner, rows.ReadRoute(s.Fallback).Namespace)
 }
 
 // compareHost returns false if it exceeds maxSteps.
@@ -103,16 +122,17 @@ func (c *comparison) compareHost(host string) bool {
 	paths := startsOf(before, after)
 	scanned := len(before.Scan) + len(after.Scan)
 	if scanned > 0 {
+		c.steps += len(paths) * len(paths)
 		paths = withOtherCases(paths)
 	}
 
-	steps := 0
 	for _, start := range paths {
 		// No route continues with NUL, so the last path stands for all that have no longer start.
 		for _, path := range []string{cmp.Or(strings.TrimSuffix(start, "/"), "/"), start, start + "\x00"} {
-			steps += scanned + c.comparePath(host, path, c.before.candidates(before, path), c.after.candidates(after, path))
+			c.steps += scanned
+			c.comparePath(host, path, c.before.candidates(before, path), c.after.candidates(after, path))
 		}
-		if steps > maxSteps {
+		if c.steps > maxSteps {
 			return false
 		}
 	}
@@ -120,11 +140,14 @@ func (c *comparison) compareHost(host string) bool {
 }
 
 // comparePath compares the pairs of routes that one request can take. It cannot match an expression in only one output.
-func (c *comparison) comparePath(host, path string, before, after []candidate) (steps int) {
+func (c *comparison) comparePath(host, path string, before, after []candidate) {
 	unmatched := map[string]bool{}
 	for _, was := range before {
 		for _, is := range after {
-			steps++
+			c.steps++
+			if c.steps > maxSteps {
+				return
+			}
 			if !unmatched[is.key] {
 				c.compareRoutes(host, path, was.Access, is.Access)
 			}
@@ -134,7 +157,6 @@ func (c *comparison) comparePath(host, path string, before, after []candidate) (
 		}
 		unmatched[was.key] = true
 	}
-	return steps
 }
 
 func (c *comparison) compareRoutes(host, path string, was, is *Access) {
@@ -143,6 +165,7 @@ func (c *comparison) compareRoutes(host, path string, was, is *Access) {
 	case is.Namespace == "" && is.Level == None:
 		c.Removed = append(c.Removed, Removed{strings.Clone(host), strings.Clone(path), was})
 	case !c.compared[pair]:
+		c.steps += was.listed + is.listed
 		c.compared[pair] = true
 		if reason := was.weakenedBy(is); reason != "" {
 			c.Weakened = append(c.Weakened, Weakening{was, is, reason})

@@ -50,6 +50,24 @@ func TestCompare_LeavingTheLibraryIsIncomplete(t *testing.T) {
 	}
 }
 
+func TestCompare_BoundsTheWorkOfEachNamespace(t *testing.T) {
+	before := restrictedSites(1, -1)
+	add := func(path, key, value string) {
+		before[path] = plan.Map{Path: path, Entries: append(before[path].Entries, plan.MapEntry{Key: key, Value: value})}
+	}
+	// Each of these hosts is within the bound, and is compared before the restricted site.
+	for host := range 20 {
+		add("maps/hosts.map", fmt.Sprintf("a%d", host), rows.NoRoute)
+		for path := range 100 {
+			add("maps/regex-0.map", fmt.Sprintf(`(?s)^a%d\|/p%03d[ab]`, host, path), rows.ClosedBackend+"|costly|app")
+		}
+	}
+	got := Compare(before, restrictedSites(1, 0), nil)
+	if !got.Incomplete || len(got.Weakened) != 1 {
+		t.Errorf("got incomplete %t and %v, want true and the other namespace's site", got.Incomplete, got.Weakened)
+	}
+}
+
 func BenchmarkCompare_OneOf3000(b *testing.B) {
 	before := restrictedSites(3000, -1)
 	after := restrictedSites(3000, 1500)
