@@ -21,6 +21,9 @@ rules:
   # namespaces would miss requests across all namespaces.
   - group: ""
     resources: [secrets]
+  # A PodTemplate holds one part of the change log's signing key, so no later rule may log its body.
+  - group: ""
+    resources: [podtemplates]
 # Writes to the other inputs of the Ingress template. Add the resources that your template watches.
 - level: Metadata
   verbs: [create, update, patch, delete, deletecollection]

@@ -79,12 +79,16 @@ func TestAuditPolicy_DocumentedQueryListsReaders(t *testing.T) {
 		{"dave", "", http.MethodGet, views + "retainedcheckpoints"},
 		{"dave", "", http.MethodGet, stored + "namespaces/other/haproxycfgs"},
 		{"dave", "", http.MethodGet, "/healthz"},
+		{"dave", "", http.MethodGet, "/api/v1/podtemplates"},
 	} {
 		req := httptest.NewRequestWithContext(request.WithUser(t.Context(), &user.DefaultInfo{Name: r.user}), r.method, r.path, nil)
 		if r.as != "" {
 			req.Header.Set("Impersonate-User", r.as)
 		}
 		handler.ServeHTTP(httptest.NewRecorder(), req)
+	}
+	if !strings.Contains(log.String(), "podtemplates") {
+		t.Error("no rule matches PodTemplates, so a later rule could log a part of the signing key")
 	}
 	file := filepath.Join(t.TempDir(), "audit.log")
 	if err := os.WriteFile(file, log.Bytes(), 0o600); err != nil {
