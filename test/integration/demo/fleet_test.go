@@ -17,29 +17,17 @@ import (
 
 const template = "edge"
 
-func TestFleet_BackendChangeIsServedAndRetained(t *testing.T) {
+func TestFleet_EndpointChangeNeedsNoCheckpoint(t *testing.T) {
+	eventually(t, "earlier changes are retained", recoverable)
 	before := mustNewest(t)
-	kube(t, "-n", web, "scale", "deployment/blog", "--replicas=2")
-	defer func() {
-		scaledUp := mustNewest(t)
-		kube(t, "-n", web, "scale", "deployment/blog", "--replicas=1")
-		// Requests avoid the stopped pod even before the controller has removed it.
-		eventually(t, "the removal of the pod is retained", func(ctx context.Context) error {
-			now, err := newest(ctx)
-			if err == nil && now.Name == scaledUp.Name {
-				err = fmt.Errorf("checkpoint %s is still the newest", now.Name)
-			}
-			return err
-		})
-		eventually(t, "one blog pod serves again", func(ctx context.Context) error { return wantBackendPods(ctx, "blog.example", 1) })
+	for _, blogs := range []int{2, 1} {
+		kube(t, "-n", web, "scale", "deployment/blog", fmt.Sprintf("--replicas=%d", blogs))
+		eventually(t, "each blog pod responds through every proxy", func(ctx context.Context) error { return wantBackendPods(ctx, "blog.example", blogs) })
 		eventually(t, "the newest checkpoint is recoverable", recoverable)
-	}()
-	eventually(t, "both blog pods respond through every proxy", func(ctx context.Context) error {
-		return wantBackendPods(ctx, "blog.example", 2)
-	})
-	eventually(t, "a new checkpoint is the newest, the old one its predecessor", func(ctx context.Context) error {
-		return supersedes(ctx, before)
-	})
+		if now := mustNewest(t); now.Name != before.Name {
+			t.Errorf("with %d pods, the newest checkpoint is %s, want %s", blogs, now.Name, before.Name)
+		}
+	}
 }
 
 func TestFleet_MapChangeIsServedAndRetained(t *testing.T) {

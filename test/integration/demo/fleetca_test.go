@@ -39,9 +39,14 @@ func TestFleetCA_ManualRotationNeedsNoRestart(t *testing.T) {
 		}
 		return nil
 	})
+	kube(t, "-n", web, "create", "ingress", "rotated", "--class=holdfast", "--rule=rotated.example/*=blog:http")
+	defer func() {
+		kube(t, "-n", web, "delete", "ingress", "rotated")
+		awaitNotServed(t, "rotated.example")
+	}()
 	for _, blogs := range []int{2, 1} {
 		kube(t, "-n", web, "scale", "deployment/blog", fmt.Sprintf("--replicas=%d", blogs))
-		eventually(t, "a change is served by every proxy", func(ctx context.Context) error { return wantBackendPods(ctx, "blog.example", blogs) })
+		eventually(t, "a change is served by every proxy", func(ctx context.Context) error { return wantBackendPods(ctx, "rotated.example", blogs) })
 	}
 	fmt.Printf("fleet CA rotation: replaced the CA and served two changes within %.0f s\n", time.Since(began).Seconds())
 	if after := restartCounts(t); after != before {
