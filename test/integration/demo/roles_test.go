@@ -75,6 +75,7 @@ func runAs(t *testing.T, user, namespace, command string) (code int, output stri
 	}
 	cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+filepath.Join(os.Getenv("HOLDFAST_DEVCLUSTER"), "kubeconfig"))
+	cmd.Env = append(cmd.Env, "PATH="+os.Getenv(owncluster.BinVariable)+":"+os.Getenv("PATH")) // drill needs HAProxy
 	out, err := cmd.CombinedOutput()
 	if exit := (*exec.ExitError)(nil); err != nil && !errors.As(err, &exit) {
 		t.Fatal(err)
