@@ -39,7 +39,7 @@ func TestChart_AcceptsAllLibrarySettings(t *testing.T) {
 	}
 	check(t, render(t, string(values)), map[string]string{template + settings + "custom": "{own: value}"})
 
-	options, err := os.ReadFile("../../../internal/ingress/options.go")
+	options, err := os.ReadFile("../../../internal/ingress/parse/options.go")
 	if err != nil {
 		t.Fatal(err)
 	}
