@@ -117,7 +117,9 @@ func (w *world) reportsBlocked() bool {
 // actAsOperator does what the documents ask of people after faults that were not theirs. They edit a harmless input that
 // a pod has rejected, and confirm the deletions that the gate charges to a template if it has no base to compare with.
 func (s *schedule) actAsOperator() {
-	if s.inputs.state == inputsGood && string(s.leases.report.Rendering.Reason) == core.ReasonWouldRemoveRoutes && s.baseMayFail() && !s.mayBeBlocked() {
+	// A harmful template renders every route too. Only its canary shows the harm, and the gate comes first.
+	rendersAll := s.inputs.state == inputsGood || s.inputs.state == inputsHarmful
+	if rendersAll && string(s.leases.report.Rendering.Reason) == core.ReasonWouldRemoveRoutes && s.baseMayFail() && !s.mayBeBlocked() {
 		value := s.offeredOverride()
 		if value != "" && !slices.ContainsFunc(s.overrides, func(o *override) bool { return o.value == value }) {
 			s.must(s.override(""))
