@@ -72,6 +72,11 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		retainedv1alpha1.DeploymentIntentStatus{}.OpenAPIModelName():          schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref),
 		retainedv1alpha1.Envelope{}.OpenAPIModelName():                        schema_pkg_apis_retained_v1alpha1_Envelope(ref),
 		retainedv1alpha1.HeldChange{}.OpenAPIModelName():                      schema_pkg_apis_retained_v1alpha1_HeldChange(ref),
+		retainedv1alpha1.IngressCertificate{}.OpenAPIModelName():              schema_pkg_apis_retained_v1alpha1_IngressCertificate(ref),
+		retainedv1alpha1.IngressFleet{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressFleet(ref),
+		retainedv1alpha1.IngressProblem{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_IngressProblem(ref),
+		retainedv1alpha1.IngressRoute{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressRoute(ref),
+		retainedv1alpha1.IngressSummary{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_IngressSummary(ref),
 		retainedv1alpha1.Intent{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Intent(ref),
 		retainedv1alpha1.LeaseReference{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_LeaseReference(ref),
 		retainedv1alpha1.ObjectReference{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_ObjectReference(ref),
@@ -89,6 +94,9 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		retainedv1alpha1.RetainedCheckpointStatus{}.OpenAPIModelName():        schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref),
 		retainedv1alpha1.Routing{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Routing(ref),
 		retainedv1alpha1.RoutingDiff{}.OpenAPIModelName():                     schema_pkg_apis_retained_v1alpha1_RoutingDiff(ref),
+		retainedv1alpha1.ServedIngress{}.OpenAPIModelName():                   schema_pkg_apis_retained_v1alpha1_ServedIngress(ref),
+		retainedv1alpha1.ServedIngressList{}.OpenAPIModelName():               schema_pkg_apis_retained_v1alpha1_ServedIngressList(ref),
+		retainedv1alpha1.ServedIngressStatus{}.OpenAPIModelName():             schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref),
 		retainedv1alpha1.Signature{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_Signature(ref),
 		retainedv1alpha1.TemplateReference{}.OpenAPIModelName():               schema_pkg_apis_retained_v1alpha1_TemplateReference(ref),
 		retainedv1alpha1.Warning{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Warning(ref),
@@ -3393,6 +3401,342 @@ func schema_pkg_apis_retained_v1alpha1_HeldChange(ref common.ReferenceCallback) 
 	}
 }
 
+func schema_pkg_apis_retained_v1alpha1_IngressCertificate(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "IngressCertificate describes a served certificate. It has no DNS names, because they may be another tenant's.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"notAfter": {
+						SchemaProps: spec.SchemaProps{
+							Description: "notAfter is when the certificate expires.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"fingerprint": {
+						SchemaProps: spec.SchemaProps{
+							Description: "fingerprint is the SHA-256 digest of the DER-encoded certificate, as 64 hex digits.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"notAfter", "fingerprint"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_IngressFleet(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "IngressFleet describes what one fleet serves for an Ingress.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"namespace": {
+						SchemaProps: spec.SchemaProps{
+							Description: "namespace is the namespace of the fleet's template.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "name is the name of the fleet's template.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"state": {
+						SchemaProps: spec.SchemaProps{
+							Description: "state is Served, Degraded, Closed, Pending, Removing or Unknown.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"access": {
+						SchemaProps: spec.SchemaProps{
+							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"certificateNotAfter": {
+						SchemaProps: spec.SchemaProps{
+							Description: "certificateNotAfter is when the first of the served certificates expires.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reason is a machine-readable code for the worst problem.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "message explains the reason.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"snippets": {
+						SchemaProps: spec.SchemaProps{
+							Description: "snippets is true if the template adds its own HAProxy rules. They are trusted not to change access.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"routes": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "routes lists the hosts and paths of the served revision.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(retainedv1alpha1.IngressRoute{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"omittedRoutes": {
+						SchemaProps: spec.SchemaProps{
+							Description: "omittedRoutes is the number of further routes. The state and the access include them.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"problems": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "problems lists the problems of the served revision, worst first.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(retainedv1alpha1.IngressProblem{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"omittedProblems": {
+						SchemaProps: spec.SchemaProps{
+							Description: "omittedProblems is the number of further problems.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+				},
+				Required: []string{"namespace", "name", "state", "access"},
+			},
+		},
+		Dependencies: []string{
+			retainedv1alpha1.IngressProblem{}.OpenAPIModelName(), retainedv1alpha1.IngressRoute{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_IngressProblem(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "IngressProblem is one problem of an Ingress.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reason is a machine-readable code for the problem.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"field": {
+						SchemaProps: spec.SchemaProps{
+							Description: "field is the field or annotation that has the problem.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "message describes the problem.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"fix": {
+						SchemaProps: spec.SchemaProps{
+							Description: "fix says how to solve it.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"reason", "message"},
+			},
+		},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_IngressRoute(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "IngressRoute describes what happens to the requests for one host and path.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"host": {
+						SchemaProps: spec.SchemaProps{
+							Description: "host is the host name or wildcard. It is absent if the route matches all hosts.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"path": {
+						SchemaProps: spec.SchemaProps{
+							Description: "path is the path or the regular expression. It is absent for a default backend.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"pathType": {
+						SchemaProps: spec.SchemaProps{
+							Description: "pathType says how the path is matched.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"action": {
+						SchemaProps: spec.SchemaProps{
+							Description: "action is what the proxies do with a request.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"service": {
+						SchemaProps: spec.SchemaProps{
+							Description: "service is the Service and port that receive the requests.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"access": {
+						SchemaProps: spec.SchemaProps{
+							Description: "access says who can reach the path. An unserved path has the access of the route that takes its requests.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"protections": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "protections lists the protections that have an effect: AllowList, DenyList, BasicAuth, ExternalAuth and ClientCertificate.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"certificate": {
+						SchemaProps: spec.SchemaProps{
+							Description: "certificate is the host's certificate.",
+							Ref:         ref(retainedv1alpha1.IngressCertificate{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"action", "access"},
+			},
+		},
+		Dependencies: []string{
+			retainedv1alpha1.IngressCertificate{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_IngressSummary(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "IngressSummary has the table columns of an Ingress.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"state": {
+						SchemaProps: spec.SchemaProps{
+							Description: "state is Served, Degraded, Closed, Pending, Removing or Unknown.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"access": {
+						SchemaProps: spec.SchemaProps{
+							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"certificateNotAfter": {
+						SchemaProps: spec.SchemaProps{
+							Description: "certificateNotAfter is when the first of the served certificates expires.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reason is a machine-readable code for the worst problem.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "message explains the reason.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"state", "access"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
 func schema_pkg_apis_retained_v1alpha1_Intent(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -4356,6 +4700,197 @@ func schema_pkg_apis_retained_v1alpha1_RoutingDiff(ref common.ReferenceCallback)
 		},
 		Dependencies: []string{
 			retainedv1alpha1.ChangeCounts{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_ServedIngress(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ServedIngress is a read-only view of what the fleets serve for an Ingress, and of who can reach it. Routes and access come from the map rows of a verified checkpoint, and not from annotations.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "metadata has the name and the namespace of the Ingress.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
+						},
+					},
+					"status": {
+						SchemaProps: spec.SchemaProps{
+							Description: "status is computed by the server.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(retainedv1alpha1.ServedIngressStatus{}.OpenAPIModelName()),
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			retainedv1alpha1.ServedIngressStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_ServedIngressList(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ServedIngressList is a list of ServedIngresses.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "metadata is the standard list metadata.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ListMeta{}.OpenAPIModelName()),
+						},
+					},
+					"items": {
+						SchemaProps: spec.SchemaProps{
+							Description: "items are the ServedIngresses, sorted by namespace and name.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(retainedv1alpha1.ServedIngress{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+				},
+				Required: []string{"items"},
+			},
+		},
+		Dependencies: []string{
+			retainedv1alpha1.ServedIngress{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ServedIngressStatus has the worst state, the most open access and the first expiry of all fleets.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"state": {
+						SchemaProps: spec.SchemaProps{
+							Description: "state is Served, Degraded, Closed, Pending, Removing or Unknown.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"access": {
+						SchemaProps: spec.SchemaProps{
+							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"certificateNotAfter": {
+						SchemaProps: spec.SchemaProps{
+							Description: "certificateNotAfter is when the first of the served certificates expires.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reason is a machine-readable code for the worst problem.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "message explains the reason.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"ingressUID": {
+						SchemaProps: spec.SchemaProps{
+							Description: "ingressUID is the UID of the Ingress.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"fleets": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "fleets lists the fleets that serve the Ingress or its class, sorted by namespace and name.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(retainedv1alpha1.IngressFleet{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"conditions": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-map-keys": []interface{}{
+									"type",
+								},
+								"x-kubernetes-list-type": "map",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "conditions are Served and Pending.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1.Condition{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+				},
+				Required: []string{"state", "access"},
+			},
+		},
+		Dependencies: []string{
+			retainedv1alpha1.IngressFleet{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 

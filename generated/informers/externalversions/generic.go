@@ -58,6 +58,8 @@ func (f *sharedInformerFactory) ForResource(resource schema.GroupVersionResource
 		return &genericInformer{resource: resource.GroupResource(), informer: f.Retained().V1alpha1().DeploymentIntents().Informer()}, nil
 	case retainedv1alpha1.SchemeGroupVersion.WithResource("retainedcheckpoints"):
 		return &genericInformer{resource: resource.GroupResource(), informer: f.Retained().V1alpha1().RetainedCheckpoints().Informer()}, nil
+	case retainedv1alpha1.SchemeGroupVersion.WithResource("servedingresses"):
+		return &genericInformer{resource: resource.GroupResource(), informer: f.Retained().V1alpha1().ServedIngresses().Informer()}, nil
 
 	}
 

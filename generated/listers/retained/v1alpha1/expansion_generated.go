@@ -27,3 +27,11 @@ type RetainedCheckpointListerExpansion interface{}
 // RetainedCheckpointNamespaceListerExpansion allows custom methods to be added to
 // RetainedCheckpointNamespaceLister.
 type RetainedCheckpointNamespaceListerExpansion interface{}
+
+// ServedIngressListerExpansion allows custom methods to be added to
+// ServedIngressLister.
+type ServedIngressListerExpansion interface{}
+
+// ServedIngressNamespaceListerExpansion allows custom methods to be added to
+// ServedIngressNamespaceLister.
+type ServedIngressNamespaceListerExpansion interface{}

@@ -1,4 +1,4 @@
-// Package v1alpha1 defines the read-only kinds RetainedCheckpoint, DeploymentIntent and ChangeRecord. These
+// Package v1alpha1 defines the read-only kinds RetainedCheckpoint, DeploymentIntent, ServedIngress and ChangeRecord. These
 // views are computed from stored objects and Leases and are never stored themselves. They contain
 // no file content or private keys.
 //

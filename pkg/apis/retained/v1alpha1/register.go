@@ -27,6 +27,7 @@ func AddToScheme(scheme *runtime.Scheme) error {
 		&RetainedCheckpoint{}, &RetainedCheckpointList{},
 		&DeploymentIntent{}, &DeploymentIntentList{},
 		&ChangeRecord{}, &ChangeRecordList{},
+		&ServedIngress{}, &ServedIngressList{},
 		&RetainedCheckpointConfigOptions{},
 	)
 	metav1.AddToGroupVersion(scheme, SchemeGroupVersion)

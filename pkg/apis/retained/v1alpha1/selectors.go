@@ -21,6 +21,8 @@ const (
 	FieldRecoverable  = "status.recoverable"
 	FieldReady        = "status.ready"
 	FieldType         = "status.type"
+	FieldAccess       = "status.access"
+	FieldPublic       = "status.public"
 )
 
 // fieldValidators maps a selectable field to a function that rejects values that can never match.
@@ -40,10 +42,17 @@ var selectableFields = map[string]fieldValidators{
 		FieldVerified:        validateStatus,
 		FieldRecoverable:     validateStatus,
 	},
+	"ServedIngress": {
+		"metadata.name":      validateName,
+		"metadata.namespace": validateName,
+		FieldState:           oneOf(IngressServed, IngressDegraded, IngressClosed, IngressPending, IngressRemoving, IngressUnknown),
+		FieldAccess:          oneOf(AccessPublic, AccessUnknown, AccessRestricted, AccessAuthenticated, AccessNone),
+		FieldPublic:          validateStatus,
+	},
 	"ChangeRecord": {
 		"metadata.name":      validateName,
 		"metadata.namespace": validateName,
-		FieldType:            oneOf(ChangeDeployed, ChangeTampered, ChangeRepaired, ChangeHealth, ChangeGap, ChangePruned, ChangeUnverified),
+		FieldType:            oneOf(ChangeDeployed, ChangeWeakened, ChangeTampered, ChangeRepaired, ChangeHealth, ChangeGap, ChangePruned, ChangeUnverified),
 		FieldTemplateName:    validateName,
 		FieldChecksum:        validateChecksum,
 	},

@@ -103,6 +103,31 @@ func (in HeldChange) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in IngressCertificate) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.IngressCertificate"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in IngressFleet) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.IngressFleet"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in IngressProblem) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.IngressProblem"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in IngressRoute) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.IngressRoute"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in IngressSummary) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.IngressSummary"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in Intent) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.Intent"
 }
@@ -185,6 +210,21 @@ func (in Routing) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in RoutingDiff) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.RoutingDiff"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ServedIngress) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ServedIngress"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ServedIngressList) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ServedIngressList"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ServedIngressStatus) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ServedIngressStatus"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.

@@ -16,6 +16,8 @@ type Interface interface {
 	DeploymentIntents() TypedDeploymentIntentInformer
 	// RetainedCheckpoints returns a RetainedCheckpointInformer.
 	RetainedCheckpoints() TypedRetainedCheckpointInformer
+	// ServedIngresses returns a ServedIngressInformer.
+	ServedIngresses() TypedServedIngressInformer
 }
 
 type version struct {
@@ -42,4 +44,9 @@ func (v *version) DeploymentIntents() TypedDeploymentIntentInformer {
 // RetainedCheckpoints returns a TypedRetainedCheckpointInformer.
 func (v *version) RetainedCheckpoints() TypedRetainedCheckpointInformer {
 	return &retainedCheckpointInformer{factory: v.factory, namespace: v.namespace, tweakListOptions: v.tweakListOptions}
+}
+
+// ServedIngresses returns a TypedServedIngressInformer.
+func (v *version) ServedIngresses() TypedServedIngressInformer {
+	return &servedIngressInformer{factory: v.factory, namespace: v.namespace, tweakListOptions: v.tweakListOptions}
 }

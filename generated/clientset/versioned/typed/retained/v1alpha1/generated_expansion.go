@@ -9,3 +9,5 @@ type ChangeRecordExpansion interface{}
 type DeploymentIntentExpansion interface{}
 
 type RetainedCheckpointExpansion interface{}
+
+type ServedIngressExpansion interface{}

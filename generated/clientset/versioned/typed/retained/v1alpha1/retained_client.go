@@ -17,6 +17,7 @@ type RetainedV1alpha1Interface interface {
 	ChangeRecordsGetter
 	DeploymentIntentsGetter
 	RetainedCheckpointsGetter
+	ServedIngressesGetter
 }
 
 // RetainedV1alpha1Client is used to interact with features provided by the retained.haproxy-haptic.org group.
@@ -34,6 +35,10 @@ func (c *RetainedV1alpha1Client) DeploymentIntents(namespace string) DeploymentI
 
 func (c *RetainedV1alpha1Client) RetainedCheckpoints(namespace string) RetainedCheckpointInterface {
 	return newRetainedCheckpoints(c, namespace)
+}
+
+func (c *RetainedV1alpha1Client) ServedIngresses(namespace string) ServedIngressInterface {
+	return newServedIngresses(c, namespace)
 }
 
 // NewForConfig creates a new RetainedV1alpha1Client for the given config.

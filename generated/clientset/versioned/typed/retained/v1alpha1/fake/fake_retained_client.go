@@ -26,6 +26,10 @@ func (c *FakeRetainedV1alpha1) RetainedCheckpoints(namespace string) v1alpha1.Re
 	return newFakeRetainedCheckpoints(c, namespace)
 }
 
+func (c *FakeRetainedV1alpha1) ServedIngresses(namespace string) v1alpha1.ServedIngressInterface {
+	return newFakeServedIngresses(c, namespace)
+}
+
 // RESTClient returns a RESTClient that is used to communicate
 // with API server by this client implementation.
 func (c *FakeRetainedV1alpha1) RESTClient() rest.Interface {

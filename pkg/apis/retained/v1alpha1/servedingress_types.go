@@ -1,0 +1,187 @@
+package v1alpha1
+
+import (
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+)
+
+// ServedIngress is a read-only view of what the fleets serve for an Ingress, and of who can reach it. Routes and
+// access come from the map rows of a verified checkpoint, and not from annotations.
+//
+// +genclient
+// +genclient:onlyVerbs=get,list,watch
+// +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
+// +kubebuilder:object:root=true
+type ServedIngress struct {
+	metav1.TypeMeta `json:",inline"`
+	// metadata has the name and the namespace of the Ingress.
+	metav1.ObjectMeta `json:"metadata,omitempty"`
+
+	// status is computed by the server.
+	Status ServedIngressStatus `json:"status,omitempty"`
+}
+
+// Condition types of a ServedIngress.
+const (
+	// ConditionServed is True if every fleet of an Ingress serves its current revision as declared.
+	ConditionServed = "Served"
+	// ConditionPending is True if an edit or the deletion of an Ingress has not taken effect yet. It is Unknown if the
+	// server cannot read Ingresses.
+	ConditionPending = "Pending"
+)
+
+// IngressState says what became of an Ingress or of one of its paths.
+type IngressState string
+
+// Values of IngressState.
+const (
+	// IngressServed means that it works as declared.
+	IngressServed IngressState = "Served"
+	// IngressDegraded means that it is served only in part, or not entirely as declared.
+	IngressDegraded IngressState = "Degraded"
+	// IngressClosed means that no request reaches its Services.
+	IngressClosed IngressState = "Closed"
+	// IngressPending means that its current revision is not served yet. The routes are those of the served revision.
+	IngressPending IngressState = "Pending"
+	// IngressRemoving means that it was deleted, but a fleet still has its routes.
+	IngressRemoving IngressState = "Removing"
+	// IngressUnknown means that no verified checkpoint says what is served.
+	IngressUnknown IngressState = "Unknown"
+)
+
+// Access says who can reach a path.
+type Access string
+
+// Values of Access.
+const (
+	// AccessPublic means that anonymous clients from a large part of the internet are admitted.
+	AccessPublic Access = "Public"
+	// AccessUnknown means that the server cannot tell what the proxies enforce. The path may be public.
+	AccessUnknown Access = "Unknown"
+	// AccessRestricted means that anonymous clients are admitted only from some networks.
+	AccessRestricted Access = "Restricted"
+	// AccessAuthenticated means that the credentials of every client are checked. The check need not be sound.
+	AccessAuthenticated Access = "Authenticated"
+	// AccessNone means that no client is admitted.
+	AccessNone Access = "None"
+)
+
+// ServedIngressStatus has the worst state, the most open access and the first expiry of all fleets.
+type ServedIngressStatus struct {
+	IngressSummary `json:",inline"`
+	// ingressUID is the UID of the Ingress.
+	// +optional
+	IngressUID types.UID `json:"ingressUID,omitempty"`
+	// fleets lists the fleets that serve the Ingress or its class, sorted by namespace and name.
+	// +optional
+	// +listType=atomic
+	Fleets []IngressFleet `json:"fleets,omitempty"`
+	// conditions are Served and Pending.
+	// +optional
+	// +listType=map
+	// +listMapKey=type
+	Conditions []metav1.Condition `json:"conditions,omitempty"`
+}
+
+// IngressSummary has the table columns of an Ingress.
+type IngressSummary struct {
+	// state is Served, Degraded, Closed, Pending, Removing or Unknown.
+	State IngressState `json:"state"`
+	// access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order.
+	Access Access `json:"access"`
+	// certificateNotAfter is when the first of the served certificates expires.
+	// +optional
+	CertificateNotAfter *metav1.Time `json:"certificateNotAfter,omitempty"`
+	// reason is a machine-readable code for the worst problem.
+	// +optional
+	Reason string `json:"reason,omitempty"`
+	// message explains the reason.
+	// +optional
+	Message string `json:"message,omitempty"`
+}
+
+// IngressFleet describes what one fleet serves for an Ingress.
+type IngressFleet struct {
+	// namespace is the namespace of the fleet's template.
+	Namespace string `json:"namespace"`
+	// name is the name of the fleet's template.
+	Name           string `json:"name"`
+	IngressSummary `json:",inline"`
+	// snippets is true if the template adds its own HAProxy rules. They are trusted not to change access.
+	// +optional
+	Snippets bool `json:"snippets,omitempty"`
+	// routes lists the hosts and paths of the served revision.
+	// +optional
+	// +listType=atomic
+	Routes []IngressRoute `json:"routes,omitempty"`
+	// omittedRoutes is the number of further routes. The state and the access include them.
+	// +optional
+	OmittedRoutes int32 `json:"omittedRoutes,omitempty"`
+	// problems lists the problems of the served revision, worst first.
+	// +optional
+	// +listType=atomic
+	Problems []IngressProblem `json:"problems,omitempty"`
+	// omittedProblems is the number of further problems.
+	// +optional
+	OmittedProblems int32 `json:"omittedProblems,omitempty"`
+}
+
+// IngressRoute describes what happens to the requests for one host and path.
+type IngressRoute struct {
+	// host is the host name or wildcard. It is absent if the route matches all hosts.
+	// +optional
+	Host string `json:"host,omitempty"`
+	// path is the path or the regular expression. It is absent for a default backend.
+	// +optional
+	Path string `json:"path,omitempty"`
+	// pathType says how the path is matched.
+	// +optional
+	PathType string `json:"pathType,omitempty"`
+	// action is what the proxies do with a request.
+	Action string `json:"action"`
+	// service is the Service and port that receive the requests.
+	// +optional
+	Service string `json:"service,omitempty"`
+	// access says who can reach the path. An unserved path has the access of the route that takes its requests.
+	Access Access `json:"access"`
+	// protections lists the protections that have an effect: AllowList, DenyList, BasicAuth, ExternalAuth and ClientCertificate.
+	// +optional
+	// +listType=atomic
+	Protections []string `json:"protections,omitempty"`
+	// certificate is the host's certificate.
+	// +optional
+	Certificate *IngressCertificate `json:"certificate,omitempty"`
+}
+
+// IngressCertificate describes a served certificate. It has no DNS names, because they may be another tenant's.
+type IngressCertificate struct {
+	// notAfter is when the certificate expires.
+	NotAfter metav1.Time `json:"notAfter"`
+	// fingerprint is the SHA-256 digest of the DER-encoded certificate, as 64 hex digits.
+	Fingerprint string `json:"fingerprint"`
+}
+
+// IngressProblem is one problem of an Ingress.
+type IngressProblem struct {
+	// reason is a machine-readable code for the problem.
+	Reason string `json:"reason"`
+	// field is the field or annotation that has the problem.
+	// +optional
+	Field string `json:"field,omitempty"`
+	// message describes the problem.
+	Message string `json:"message"`
+	// fix says how to solve it.
+	// +optional
+	Fix string `json:"fix,omitempty"`
+}
+
+// ServedIngressList is a list of ServedIngresses.
+//
+// +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
+type ServedIngressList struct {
+	metav1.TypeMeta `json:",inline"`
+	// metadata is the standard list metadata.
+	metav1.ListMeta `json:"metadata,omitempty"`
+	// items are the ServedIngresses, sorted by namespace and name.
+	Items []ServedIngress `json:"items"`
+}
