@@ -1,0 +1,40 @@
+package served
+
+import (
+	"cmp"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+var (
+	worstStateFirst = []views.IngressState{
+		views.IngressRemoving, views.IngressPending, views.IngressUnknown, views.IngressClosed, views.IngressDegraded, views.IngressServed,
+	}
+	mostOpenFirst = []views.Access{views.AccessPublic, views.AccessUnknown, views.AccessRestricted, views.AccessAuthenticated, views.AccessNone}
+)
+
+// Merge sorts the fleets of an Ingress, of which there must be at least one, and returns its status without conditions.
+// The status has the worst state, the most open access and the first expiry, so no fleet can hide what another one serves.
+func Merge(uid types.UID, fleets []views.IngressFleet) views.ServedIngressStatus {
+	slices.SortFunc(fleets, func(a, b views.IngressFleet) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+	})
+	s := fleets[0].IngressSummary
+	for _, f := range fleets[1:] {
+		if slices.Index(worstStateFirst, f.State) < slices.Index(worstStateFirst, s.State) || f.State == s.State && s.Reason == "" {
+			s.State = f.State
+			s.Reason = f.Reason
+			s.Message = f.Message
+		}
+		if slices.Index(mostOpenFirst, f.Access) < slices.Index(mostOpenFirst, s.Access) {
+			s.Access = f.Access
+		}
+		if s.CertificateNotAfter == nil || f.CertificateNotAfter.Before(s.CertificateNotAfter) {
+			s.CertificateNotAfter = f.CertificateNotAfter
+		}
+	}
+	return views.ServedIngressStatus{IngressSummary: s, IngressUID: uid, Fleets: fleets}
+}
