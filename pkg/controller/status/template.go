@@ -20,6 +20,10 @@ import (
 // client keeps changing the status.
 const repairDelay = time.Second
 
+// batchDelay is the time from Set to its write. One change sets conditions from several goroutines, such as
+// Validated and then Ready, and the delay lets them share a write.
+const batchDelay = 10 * time.Millisecond
+
 // TemplateClient is the part of the generated client that a TemplateWriter uses.
 type TemplateClient interface {
 	Get(ctx context.Context, name string, opts metav1.GetOptions) (*v1alpha1.HAProxyTemplateConfig, error)
@@ -67,7 +71,7 @@ func (w *TemplateWriter) Set(conditions ...metav1.Condition) {
 	defer w.mu.Unlock()
 	for _, condition := range conditions {
 		if meta.SetStatusCondition(&w.desired, condition) {
-			w.queue.Add(w.key)
+			w.queue.AddAfter(w.key, batchDelay)
 		}
 	}
 }

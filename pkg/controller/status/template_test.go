@@ -137,15 +137,15 @@ func TestTemplateWriter_ConvergesWhileCacheIsBehind(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withTemplateWriter(t, true, func(t *testing.T, s *fakeTemplateAPI, w *TemplateWriter) {
 				w.Set(validated("A"))
-				s.expect(t, 0, "A", 1)
+				s.expect(t, batchDelay, "A", 1)
 				s.set(func() {
 					s.stale = s.stored
 					s.responseErr = responseErr
 				})
 				w.Set(validated("B"))
-				s.expect(t, 0, "B", 2)
+				s.expect(t, batchDelay, "B", 2)
 				w.Set(validated("A"))
-				s.expect(t, 0, "A", 3)
+				s.expect(t, batchDelay, "A", 3)
 			})
 		})
 	}
@@ -165,7 +165,7 @@ func TestTemplateWriter_RetriesUntilFenced(t *testing.T) {
 		s.expect(t, maxRetryDelay, "B", 1)
 		s.set(func() { s.termErr = fencing.ErrFenced })
 		w.Set(validated("C"))
-		s.expect(t, 0, "B", 1)
+		s.expect(t, batchDelay, "B", 1)
 		s.set(func() { s.termErr = nil })
 		s.expect(t, time.Hour, "B", 1)
 	})
@@ -192,10 +192,19 @@ func TestTemplateWriter_IgnoresRecreatedTemplate(t *testing.T) {
 func TestTemplateWriter_FollowerRemovesConditionOnce(t *testing.T) {
 	withTemplateWriter(t, false, func(t *testing.T, s *fakeTemplateAPI, w *TemplateWriter) {
 		w.Set(validated("A"))
-		s.expect(t, 0, "A", 1)
+		s.expect(t, batchDelay, "A", 1)
 		w.Set(metav1.Condition{Type: v1alpha1.ConditionValidated})
-		s.expect(t, 0, "", 2)
+		s.expect(t, batchDelay, "", 2)
 		s.edit(func(o *v1alpha1.HAProxyTemplateConfig) { o.Status.Conditions = []metav1.Condition{validated("Other")} })
 		s.expect(t, time.Hour, "Other", 2)
+	})
+}
+
+func TestTemplateWriter_WritesConditionsOfOneChangeTogether(t *testing.T) {
+	withTemplateWriter(t, true, func(t *testing.T, s *fakeTemplateAPI, w *TemplateWriter) {
+		w.Set(validated("A"))
+		synctest.Wait()
+		w.Set(metav1.Condition{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: "B"})
+		s.expect(t, batchDelay, "AB", 1)
 	})
 }
