@@ -247,6 +247,13 @@ func TestRepeats(t *testing.T) {
 		second := runOne(t, Options{Seed: seed})
 		if fmt.Sprint(first.Trace.Decisions) == fmt.Sprint(second.Trace.Decisions) {
 			same++
+			continue
+		}
+		for i, d := range first.Trace.Decisions[:min(len(first.Trace.Decisions), len(second.Trace.Decisions))] {
+			if other := second.Trace.Decisions[i]; fmt.Sprint(d) != fmt.Sprint(other) {
+				t.Logf("seed %d, decision %d: first %s, then %s", seed, i+1, d, other)
+				break
+			}
 		}
 	}
 	fmt.Printf("sim seeds %d repeated %d share %.2f\n", *repeats, same, float64(same)/float64(*repeats))
