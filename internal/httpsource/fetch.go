@@ -1,6 +1,7 @@
 package httpsource
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -84,15 +85,32 @@ func checkRedirect(next *http.Request, via []*http.Request, allowedHosts []strin
 	return nil
 }
 
-// credentialsFor returns the user and password that the environment has for a URL's scheme, host and
-// port, or nil. Unlike those in a template, auditors cannot read them.
-func credentialsFor(target *url.URL) *url.Userinfo {
-	for entry := range strings.FieldsSeq(os.Getenv("HTTP_RESOURCE_CREDENTIALS")) {
-		if u, err := url.Parse(entry); err == nil && u.Scheme == target.Scheme && strings.EqualFold(u.Host, target.Host) {
-			return u.User
+// credentialsVariable names the environment variable with the passwords of HTTP resources. Unlike a template,
+// auditors cannot read it.
+const credentialsVariable = "HTTP_RESOURCE_CREDENTIALS"
+
+// authenticate adds the user and password that the environment has for the request's origin, if any. It returns a
+// hint about the last malformed entry, or "". Such an entry must not fail the resources that do not need it.
+func authenticate(request *http.Request) (hint string) {
+	for i, entry := range strings.Fields(os.Getenv(credentialsVariable)) {
+		u, err := url.Parse(entry)
+		if err != nil || u.User == nil {
+			hint = fmt.Sprintf("entry %d of %s is not a percent-encoded URL with a user and password", i+1, credentialsVariable)
+		} else if origin(u) == origin(request.URL) {
+			request.URL.User = u.User
+			return ""
 		}
 	}
-	return nil
+	return hint
+}
+
+// origin returns the scheme, host and port of a URL, as RFC 6454 compares them.
+func origin(u *url.URL) [3]string {
+	defaultPort := "80"
+	if u.Scheme == "https" {
+		defaultPort = "443"
+	}
+	return [3]string{u.Scheme, strings.ToLower(u.Hostname()), cmp.Or(u.Port(), defaultPort)}
 }
 
 // fetch sends a conditional GET request. It returns nil Content and no error if the server
@@ -109,9 +127,7 @@ func fetch(ctx context.Context, transport http.RoundTripper, spec v1alpha1.HTTPR
 	if err != nil {
 		return nil, last, scrub(err)
 	}
-	if request.URL.User == nil {
-		request.URL.User = credentialsFor(request.URL)
-	}
+	hint := authenticate(request)
 	request.Header.Set("User-Agent", userAgent)
 	if last.etag != "" {
 		request.Header.Set("If-None-Match", last.etag)
@@ -133,6 +149,8 @@ func fetch(ctx context.Context, transport http.RoundTripper, spec v1alpha1.HTTPR
 	switch {
 	case response.StatusCode == http.StatusNotModified && last != (validators{}):
 		return nil, last, nil
+	case response.StatusCode == http.StatusUnauthorized && hint != "":
+		return nil, last, fmt.Errorf("%w; %s", &statusError{status: response.StatusCode}, hint)
 	case response.StatusCode != http.StatusOK:
 		seconds, _ := strconv.Atoi(response.Header.Get("Retry-After")) // the HTTP-date form is ignored
 		return nil, last, &statusError{response.StatusCode, seconds}

@@ -269,3 +269,20 @@ func TestFetch_SendsTheEnvironmentsPasswordOnlyToItsServer(t *testing.T) {
 		}
 	}
 }
+
+func TestAuthenticate_IgnoresCaseAndDefaultPort(t *testing.T) {
+	t.Setenv(credentialsVariable, "https://u:secret@Lists.example:443")
+	request := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "https://lists.example/a", nil)
+	if hint := authenticate(request); hint != "" || request.URL.User.Username() != "u" {
+		t.Errorf("got user %q and hint %q, want user u and no hint", request.URL.User.Username(), hint)
+	}
+}
+
+func TestFetch_NamesMalformedCredentialsWithoutQuotingThem(t *testing.T) {
+	server := serve(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
+	t.Setenv(credentialsVariable, "http://u:other@other.example http://u:secret%@host")
+	_, _, err := fetchFrom(t, server.URL, validators{})
+	if text := fmt.Sprint(err); !strings.Contains(text, "entry 2 of") || strings.Contains(text, "secret") {
+		t.Errorf("got %q, want an error that names entry 2 without its password", text)
+	}
+}

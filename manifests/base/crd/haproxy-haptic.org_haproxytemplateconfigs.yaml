@@ -225,12 +225,16 @@ spec:
                         Defaults to 5s.
                       type: string
                     url:
-                      description: |-
-                        url is the http or https URL of the document. Its user information and query are never shown
-                        in logs, events or conditions.
+                      description: url is the http or https URL of the document. Its
+                        query is never shown in logs, events or conditions.
                       maxLength: 2048
                       pattern: ^https?://
                       type: string
+                      x-kubernetes-validations:
+                      - message: must not contain a user or password, because auditors
+                          can read the template; set HTTP_RESOURCE_CREDENTIALS on
+                          the controller instead
+                        rule: '!self.matches(''^[^/]*//[^/?#]*@'')'
                   required:
                   - url
                   type: object

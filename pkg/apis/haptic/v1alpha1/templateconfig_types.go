@@ -250,8 +250,8 @@ type WatchedResource struct {
 // once an output rendered from it has passed HAProxy's configuration check. Until then, and while
 // the document cannot be fetched, the last accepted content stays in use.
 type HTTPResource struct {
-	// url is the http or https URL of the document. Its user information and query are never shown
-	// in logs, events or conditions.
+	// url is the http or https URL of the document. Its query is never shown in logs, events or conditions.
+	// +kubebuilder:validation:XValidation:rule="!self.matches('^[^/]*//[^/?#]*@')",message="must not contain a user or password, because auditors can read the template; set HTTP_RESOURCE_CREDENTIALS on the controller instead"
 	// +kubebuilder:validation:Pattern=`^https?://`
 	// +kubebuilder:validation:MaxLength=2048
 	URL string `json:"url"`
