@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -16,7 +17,7 @@ func (s *scenario) useDocuments(critical bool, a, b string) {
 	for name, body := range map[string]string{"a": a, "b": b} {
 		s.web.serve("/"+name, body)
 		s.spec.HTTPResources[name] = v1alpha1.HTTPResource{
-			URL: "http://user:secret@host/" + name + "?token=secret", Critical: critical, Interval: &metav1.Duration{Duration: 10 * time.Second},
+			URL: "http://host/" + name + "?token=secret", Critical: critical, Interval: &metav1.Duration{Duration: 10 * time.Second},
 		}
 	}
 }
@@ -154,4 +155,17 @@ func TestHTTPResource_BodyIsNotStoredIfForbidden(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestHTTPResource_CRDRejectsCredentialsInURL(t *testing.T) {
+	install(t, func(t *testing.T, in *installation) {
+		for url, rejected := range map[string]bool{"https://u:p@host/": true, "http://token@host": true, "https://host/list@v1": false} {
+			template := &v1alpha1.HAProxyTemplateConfig{ObjectMeta: metav1.ObjectMeta{Name: tplName}, Spec: version(1)}
+			template.Spec.HTTPResources = map[string]v1alpha1.HTTPResource{"a": {URL: url}}
+			_, err := in.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Create(t.Context(), template, metav1.CreateOptions{})
+			if apierrors.IsInvalid(err) != rejected {
+				t.Errorf("creating a template with %s: got %v, want rejected=%t", url, err, rejected)
+			}
+		}
+	})
 }

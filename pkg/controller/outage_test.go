@@ -17,7 +17,7 @@ func fetching() v1alpha1.HAProxyTemplateConfigSpec {
 	spec := version(1)
 	spec.HAProxyConfig.Template = "global\n  default-path config\n# {{ http \"list\" }}\n"
 	spec.HTTPResources = map[string]v1alpha1.HTTPResource{"list": {
-		URL: "https://user:secret@lists.example.org/list?token=secret", Critical: true, Retain: new(false), Interval: &metav1.Duration{Duration: 10 * time.Second},
+		URL: "https://lists.example.org/list?token=secret", Critical: true, Retain: new(false), Interval: &metav1.Duration{Duration: 10 * time.Second},
 	}}
 	return spec
 }

@@ -115,7 +115,7 @@ func TestReconciler_InvalidOutputIsNeitherRecordedNorDeployed(t *testing.T) {
 			s.apply()
 		}, []string{`InputUnavailable watched resource "absent"`}},
 		{"invalid HTTP resource", func(s *scenario) {
-			s.spec.HTTPResources = map[string]v1alpha1.HTTPResource{"a": {URL: "http://user:secret@/"}}
+			s.spec.HTTPResources = map[string]v1alpha1.HTTPResource{"a": {URL: "http:///?token=secret"}}
 			s.apply()
 		}, []string{`TemplateInvalid httpResource "a": url`}},
 		{"output too large to store", func(s *scenario) {
