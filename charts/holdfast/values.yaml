@@ -46,6 +46,8 @@ ingress:
   # The IngressClass of the first fleet. Each further entry of `namespaces` gets
   # `<className>-<namespace>`.
   className: holdfast
+  # Further IngressClasses to create and serve, with the same suffixes. To rename the class, list the old name here.
+  additionalClassNames: []
   # Make the first fleet's class the cluster's default IngressClass.
   defaultClass: false
   # Settings that are merged into the template's `extraContext`, such as `trustedProxies`,

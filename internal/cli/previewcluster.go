@@ -55,7 +55,7 @@ func (c *Cluster) PreviewInput(ctx context.Context, request *preview.Request) (*
 		optional(listInto(ctx, everywhere, appsv1.SchemeGroupVersion, "daemonsets", &in.Workloads), "DaemonSets"))
 
 	// 2. Read the ConfigMap of ingress-nginx.
-	configMaps := in.ConfigMapNames(request.Class)
+	configMaps := in.ConfigMapNames(request)
 	if len(configMaps) == 0 {
 		err = errors.Join(err, optional(listInto(ctx, everywhere, corev1.SchemeGroupVersion, "configmaps", &in.ConfigMaps), "ConfigMaps"))
 	}

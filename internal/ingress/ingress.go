@@ -114,14 +114,15 @@ func (d *Decider) Decide(in *Input) *Result {
 	}
 }
 
-// membership returns a function that is true for the Ingresses of the class whose namespace is not being deleted.
+// membership returns a function that is true for the Ingresses of the served classes whose namespace is not being deleted.
 func (d *Decider) membership(in *Input) func(*networkingv1.Ingress) bool {
+	served := d.Options.Classes()
 	terminating := map[string]bool{}
 	for _, n := range in.Namespaces {
 		terminating[n.Name] = n.DeletionTimestamp != nil
 	}
 	return func(i *networkingv1.Ingress) bool {
-		return !terminating[i.Namespace] && parse.HasClass(i, d.Options.Class, in.Classes)
+		return !terminating[i.Namespace] && parse.HasClass(i, served, in.Classes)
 	}
 }
 

@@ -94,7 +94,7 @@ func (d *Decider) newReport(in *Input, rendered []*parse.Ingress, objects resolv
 		r.Served = append(r.Served, i.Source)
 	}
 	for _, i := range slices.Concat(in.Ingresses, in.Held.Ingresses) {
-		if name := parse.ObjectOf(i); !hasHost[name] && parse.HasClass(i, d.Options.Class, in.Classes) {
+		if name := parse.ObjectOf(i); !hasHost[name] && parse.HasClass(i, d.Options.Classes(), in.Classes) {
 			r.Unserved = append(r.Unserved, i)
 		}
 	}

@@ -49,13 +49,10 @@ func (s *Scope) Add(i *networkingv1.Ingress) {
 
 func (s *Scope) isFull() bool { return len(s.namespaces) >= maxScopeSize }
 
-// HasClass reports whether an Ingress with these annotations and this spec.ingressClassName may be served. That is
-// true without a class, because the served class can become the default.
-func (s *Scope) HasClass(annotations map[string]string, className string) bool {
-	if class, ok := annotations[parse.ClassAnnotation]; ok {
-		return class == s.options.Class
-	}
-	return className == "" || className == s.options.Class
+// HasClass reports whether an Ingress of a class may be served. That is true without a class, because a served class
+// can become the default.
+func (s *Scope) HasClass(class string) bool {
+	return class == "" || slices.Contains(s.options.Classes(), class)
 }
 
 // HasNamespace reports whether the Services and Secrets of a namespace are in scope. That includes unused ones, so

@@ -48,13 +48,16 @@ func (w *Workload) flags() map[string]string {
 	return nil
 }
 
-// controllers returns the flags of each installation of ingress-nginx that may serve the class.
-func (in *Input) controllers(class string) (out []map[string]string) {
-	at := slices.IndexFunc(in.Classes, func(c *networkingv1.IngressClass) bool { return c.Name == class && c.Spec.Controller != "" })
+// controllers returns the flags of each installation of ingress-nginx that may serve one of the classes.
+func (in *Input) controllers(r *Request) (out []map[string]string) {
+	options, _ := r.Options() // Run reports the error
 	for _, w := range in.Workloads {
 		flags := w.flags()
-		if flags != nil && (at < 0 || cmp.Or(flags["--ingress-class"], "nginx") == class ||
-			cmp.Or(flags["--controller-class"], "k8s.io/ingress-nginx") == in.Classes[at].Spec.Controller) {
+		serves := func(class string) bool {
+			at := slices.IndexFunc(in.Classes, func(c *networkingv1.IngressClass) bool { return c.Name == class && c.Spec.Controller != "" })
+			return at < 0 || cmp.Or(flags["--ingress-class"], "nginx") == class || cmp.Or(flags["--controller-class"], "k8s.io/ingress-nginx") == in.Classes[at].Spec.Controller
+		}
+		if flags != nil && slices.ContainsFunc(options.Classes(), serves) {
 			out = append(out, flags)
 		}
 	}
@@ -62,8 +65,8 @@ func (in *Input) controllers(class string) (out []map[string]string) {
 }
 
 // ConfigMapNames returns the ConfigMaps that the workloads of ingress-nginx name for their settings.
-func (in *Input) ConfigMapNames(class string) (out []model.Object) {
-	for _, flags := range in.controllers(class) {
+func (in *Input) ConfigMapNames(r *Request) (out []model.Object) {
+	for _, flags := range in.controllers(r) {
 		if namespace, name, ok := strings.Cut(flags["--configmap"], "/"); ok {
 			out = append(out, model.Object{Kind: "ConfigMap", Namespace: namespace, Name: name})
 		}
@@ -84,7 +87,7 @@ func mayConfigureIngressNginx(c *corev1.ConfigMap) bool {
 
 // compareController reports the flags and settings of ingress-nginx that Holdfast does not read.
 func (p *preview) compareController() {
-	controllers := p.in.controllers(p.Class)
+	controllers := p.in.controllers(&p.Request)
 	if len(controllers) == 0 {
 		p.notChecked("the flags of ingress-nginx, such as --default-ssl-certificate, because its Deployment or DaemonSet was not found")
 	}
@@ -96,7 +99,7 @@ func (p *preview) compareController() {
 		p.addGlobal(Finding{Works, findingSetting, "redirectToHTTPS is false, but ingress-nginx redirects the hosts in spec.tls by default", ""})
 	}
 
-	named := p.in.ConfigMapNames(p.Class)
+	named := p.in.ConfigMapNames(&p.Request)
 	configMaps := slices.DeleteFunc(slices.Clone(p.in.ConfigMaps), func(c *corev1.ConfigMap) bool { return !slices.Contains(named, configMapObject(c)) })
 	if len(configMaps) == 0 {
 		configMaps = slices.DeleteFunc(slices.Clone(p.in.ConfigMaps), func(c *corev1.ConfigMap) bool { return !mayConfigureIngressNginx(c) })

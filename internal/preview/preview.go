@@ -41,7 +41,7 @@ type Input struct {
 
 // Request says what to preview.
 type Request struct {
-	// Class is the IngressClass that Holdfast would serve.
+	// Class is the IngressClass that Holdfast would serve. Settings can name additional ones.
 	Class string
 	// IsDefaultClass makes it the default class, whatever the IngressClasses say.
 	IsDefaultClass bool
@@ -133,10 +133,11 @@ func Run(in *Input, request Request) (*Report, error) {
 	return p.report, nil
 }
 
-// Select returns the Ingresses that a fleet with the requested class would serve, oldest first.
+// Select returns the Ingresses that a fleet with the requested classes would serve, oldest first.
 func (in *Input) Select(r *Request) []*networkingv1.Ingress {
 	classes := in.classesFor(r)
-	selected := slices.DeleteFunc(slices.Clone(in.Ingresses), func(i *networkingv1.Ingress) bool { return !parse.HasClass(i, r.Class, classes) })
+	options, _ := r.Options() // Run reports the error
+	selected := slices.DeleteFunc(slices.Clone(in.Ingresses), func(i *networkingv1.Ingress) bool { return !parse.HasClass(i, options.Classes(), classes) })
 	slices.SortFunc(selected, parse.ByAge)
 	return selected
 }

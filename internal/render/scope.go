@@ -71,8 +71,7 @@ func (f *ChangeFilter) extendScope(ingresses []*unstructured.Unstructured) {
 func (f *ChangeFilter) isInScope(o *unstructured.Unstructured) bool {
 	switch o.GetKind() {
 	case "Ingress":
-		className, _, _ := unstructured.NestedString(o.Object, "spec", "ingressClassName")
-		return f.scope.HasClass(o.GetAnnotations(), className)
+		return f.scope.HasClass(ClassOf(o))
 	case "EndpointSlice":
 		return f.strict
 	case "Service":

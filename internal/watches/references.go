@@ -37,7 +37,7 @@ const (
 )
 
 // Of returns the watchedResources of a template in the form that Set needs: a selector for referenced
-// Secrets ends with the served class and the shared CA Secrets, and strict mode also watches EndpointSlices.
+// Secrets ends with the served classes and the shared CA Secrets, and strict mode also watches EndpointSlices.
 func Of(spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]v1alpha1.WatchedResource {
 	resources := maps.Clone(spec.WatchedResources)
 	for name, r := range resources {
@@ -58,7 +58,8 @@ const (
 
 func optionSelectors(spec *v1alpha1.HAProxyTemplateConfigSpec) string {
 	options := render.IngressOptions(spec)
-	return classSelector + strings.Join(slices.Concat([]string{fieldselector.EscapeValue(options.Class)}, options.SharedClientCAs, options.SharedAuthSecrets), sharedSelector)
+	classes := fieldselector.EscapeValue(strings.Join(options.Classes(), " "))
+	return classSelector + strings.Join(slices.Concat([]string{classes}, options.SharedClientCAs, options.SharedAuthSecrets), sharedSelector)
 }
 
 func selectsReferences(r v1alpha1.WatchedResource) bool {
@@ -73,7 +74,8 @@ type referenceWatch struct {
 	ctx    context.Context
 	wg     *sync.WaitGroup
 	// selector is the fieldSelector that contains referencedName.
-	selector, class string
+	selector string
+	classes  []string
 	// shared are Options.SharedClientCAs and SharedAuthSecrets, which are always watched.
 	shared []string
 
@@ -109,8 +111,8 @@ type secretWatch struct {
 func newReferenceWatch(ctx context.Context, wg *sync.WaitGroup, parent *watch) *referenceWatch {
 	selector, rest, _ := strings.Cut(parent.resource.FieldSelector, classSelector)
 	options := strings.Split(rest, sharedSelector)
-	class, _ := fieldselector.UnescapeValue(options[0]) // Of has escaped it
-	return &referenceWatch{parent: parent, ctx: ctx, wg: wg, selector: selector, class: class, shared: options[1:], secrets: map[cache.ObjectName]*secretWatch{}}
+	classes, _ := fieldselector.UnescapeValue(options[0]) // Of has escaped it
+	return &referenceWatch{parent: parent, ctx: ctx, wg: wg, selector: selector, classes: strings.Split(classes, " "), shared: options[1:], secrets: map[cache.ObjectName]*secretWatch{}}
 }
 
 // addTo adds the Secrets that the Ingresses in s and in accepted name, unless s has them already. It returns
@@ -214,7 +216,7 @@ func (r *referenceWatch) readSources() (served []*referrer, present sets.Set[cac
 	namespaces, _ := r.parent.namespaces(true) // it fails only for cluster-scoped resources
 	for _, i := range referrers {
 		inScope := namespaces[0] == "" || slices.Contains(namespaces, i.header.Namespace)
-		if inScope && len(i.annotated)+len(i.tls) > 0 && parse.HasClass(i.header, r.class, classes) {
+		if inScope && len(i.annotated)+len(i.tls) > 0 && parse.HasClass(i.header, r.classes, classes) {
 			served = append(served, i)
 		}
 	}

@@ -696,18 +696,41 @@ func TestRemovalLimit_AllowsRenamingBackendsAndKeys(t *testing.T) {
 	})
 }
 
-func TestRemovalLimit_IsEvaluatedAgainWhenObjectsChange(t *testing.T) {
-	runTenants(t, func(_ *testing.T, s *tenants) {
-		s.restart()
-		s.setClass("holdfast", "public")
-		sameLeader.do(s)
-		s.refusal("WouldRemoveRoutes")
-		for _, site := range []string{"shop", "blog"} {
-			s.putYAML("Ingress", site+"/web", `spec: {ingressClassName: public, rules: [`+rule(site+".example", "/", "web")+`]}`)
-		}
-		pass(10 * time.Second)
-		s.expectUp(0, "shop", "blog")
-		s.expectCondition(v1alpha1.ConditionValidated, "True")
+func TestClasses_RenameHasNoGap(t *testing.T) {
+	move := func(s *tenants, site string) {
+		s.putYAML("Ingress", site+"/web", `spec: {ingressClassName: public, rules: [`+rule(site+".example", "/", "web")+`]}`)
+	}
+	t.Run("the gate has refused the template", func(t *testing.T) {
+		runTenants(t, func(_ *testing.T, s *tenants) {
+			s.addSites("wiki")
+			s.restart()
+			s.keepUp("shop", "blog", "wiki")
+			s.setClass("holdfast", "public")
+			sameLeader.do(s)
+			s.refusal("WouldRemoveRoutes")
+			move(s, "wiki")
+			newLeader.do(s)
+			move(s, "shop")
+			move(s, "blog")
+			pass(10 * time.Second)
+			s.expectUp(0, "shop", "blog", "wiki")
+			s.expectCondition(v1alpha1.ConditionValidated, "True")
+		})
+	})
+	t.Run("one sync adds the class", func(t *testing.T) {
+		runTenants(t, func(_ *testing.T, s *tenants) {
+			s.restart()
+			s.keepUp("shop", "blog")
+			s.setClass("holdfast", "public")
+			settings := &s.spec.TemplatingSettings.ExtraContext.Raw
+			*settings = bytes.Replace(*settings, []byte(`"class":`), []byte(`"additionalClasses":["holdfast"],"class":`), 1)
+			s.apply()
+			pass(time.Millisecond)
+			move(s, "shop")
+			pass(time.Minute)
+			s.expectUp(0, "shop", "blog")
+			s.expectCondition(v1alpha1.ConditionValidated, "True")
+		})
 	})
 }
 

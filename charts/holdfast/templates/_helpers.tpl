@@ -36,9 +36,9 @@
 {{- dig "metadata" "annotations" "meta.helm.sh/release-namespace" "" . }}/{{ dig "metadata" "annotations" "meta.helm.sh/release-name" "" . }}
 {{- end }}
 
-{{- /* The IngressClass of a fleet. Arguments: root, namespace. */}}
+{{- /* The IngressClass of a fleet. Arguments: root, namespace, and optionally name. */}}
 {{- define "holdfast.ingressClass" }}
-{{- .root.Values.ingress.className }}
+{{- .name | default .root.Values.ingress.className }}
 {{- if ne .namespace (include "holdfast.fleets" .root | fromJsonArray | first) }}-{{ .namespace }}{{ end }}
 {{- end }}
 

@@ -174,6 +174,11 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 			"ClusterRoleBinding//holdfast-controller-ingress subjects.1.namespace": "'1'",
 			apiserver + container + "args.-1":                                      "--namespaces=a,1,c",
 		}},
+		{"additional classes", "setupJob: {enabled: false}\nnamespaces: [a, b]\ningress: {additionalClassNames: [old], defaultClass: true}", map[string]string{
+			"IngressClass//old metadata.annotations":                                "null",
+			"IngressClass//old-b metadata.name":                                     "old-b",
+			"HAProxyTemplateConfig/b/edge" + settings + "ingress.additionalClasses": "[old-b]",
+		}},
 		{"own template", "ingress: {enabled: false}", map[string]string{
 			template: "null", "IngressClass//holdfast": "null", "ClusterRole//holdfast-controller-ingress": "null",
 			"ClusterRoleBinding//holdfast-endpoints subjects.0.name": "holdfast-controller",

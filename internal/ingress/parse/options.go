@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -21,6 +22,8 @@ import (
 type Options struct {
 	// Class names the IngressClass that is served.
 	Class string `json:"class"`
+	// AdditionalClasses are served too. All classes share one set of hosts and one capacity.
+	AdditionalClasses []string `json:"additionalClasses"`
 	// HostOwners assigns hosts to namespaces, regardless of the age of their Ingresses.
 	HostOwners map[string]string `json:"hostOwners"`
 	// SharedHosts are hosts on which every namespace may add paths.
@@ -88,6 +91,9 @@ type ServicePort struct {
 // Complete validates the options, converts their hosts to canonical form, and fills in the kinds
 // of the object references.
 func (o *Options) Complete() error {
+	if len(o.AdditionalClasses) > 0 && slices.Contains(o.Classes(), "") {
+		return errors.New("additionalClasses: expected names that are not empty, and a class")
+	}
 	pinned := make(map[string]string, len(o.HostOwners))
 	for given, namespace := range o.HostOwners {
 		host, err := canonicalHost(given)
@@ -131,6 +137,9 @@ func (o *Options) Complete() error {
 	o.FallbackCertificate.Kind = "Secret"
 	return nil
 }
+
+// Classes returns Class and AdditionalClasses.
+func (o *Options) Classes() []string { return append([]string{o.Class}, o.AdditionalClasses...) }
 
 // LimitsOf returns the limits that apply to a namespace.
 func (o *Options) LimitsOf(namespace string) Limits {

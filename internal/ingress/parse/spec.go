@@ -26,18 +26,18 @@ func SameClass(a, b *networkingv1.Ingress) bool {
 	return a.Annotations[ClassAnnotation] == b.Annotations[ClassAnnotation] && ptr.Equal(a.Spec.IngressClassName, b.Spec.IngressClassName)
 }
 
-// HasClass reports whether an Ingress has the served class. The deprecated annotation takes
+// HasClass reports whether an Ingress has a served class. The deprecated annotation takes
 // precedence over spec.ingressClassName, as the Ingress API recommends. An Ingress without a class
-// matches if the served class is the cluster's default.
-func HasClass(i *networkingv1.Ingress, served string, classes []*networkingv1.IngressClass) bool {
+// matches if a served class is the cluster's default.
+func HasClass(i *networkingv1.Ingress, served []string, classes []*networkingv1.IngressClass) bool {
 	if class, ok := i.Annotations[ClassAnnotation]; ok {
-		return class == served
+		return slices.Contains(served, class)
 	}
 	if i.Spec.IngressClassName != nil {
-		return *i.Spec.IngressClassName == served
+		return slices.Contains(served, *i.Spec.IngressClassName)
 	}
 	return slices.ContainsFunc(classes, func(c *networkingv1.IngressClass) bool {
-		return c.Name == served && c.Annotations[networkingv1.AnnotationIsDefaultIngressClass] == "true"
+		return slices.Contains(served, c.Name) && c.Annotations[networkingv1.AnnotationIsDefaultIngressClass] == "true"
 	})
 }
 

@@ -119,7 +119,7 @@ func (m *Machine) sortChanges() (main []Key) {
 	deleting := m.namespacesWithDeletions()
 	byNamespace := map[string][]Key{}
 	var noRoom []Key
-	for _, key := range m.keysWhere(func(c *change) bool { return !queued.Has(c.Key) }) {
+	for _, key := range m.keysWhere(func(c *change) bool { return !queued.Has(c.Key) && !m.needsTemplate(c) }) {
 		if m.changes[key].hold.lacksRoom() {
 			noRoom = append(noRoom, key)
 		} else {
@@ -165,15 +165,15 @@ func (m *Machine) queueRetries(held []Key) {
 	}
 }
 
-// queueTemplate queues a new template if it is due, with the held changes that it may need.
+// queueTemplate queues a new template if it is due, with the held changes that it may need, and the changes that need it.
 func (m *Machine) queueTemplate() {
 	switch newest := &m.in.Newest; {
 	case newest.Template == m.base.Template, !newest.loaded(), m.intended() == nil, m.canaryFailure() != nil:
 	case slices.ContainsFunc(m.queue, batch.hasTemplate):
 	case m.template == nil, m.hasReached(m.template.dueAt()):
-		held := m.keysWhere(func(c *change) bool {
-			return c.hold.isCheap() && !c.hold.lacksRoom()
+		keys := m.keysWhere(func(c *change) bool {
+			return c.hold.isCheap() && !c.hold.lacksRoom() || m.needsTemplate(c)
 		})
-		m.queue = append(m.queue, batch{template: newest.Template, keys: held})
+		m.queue = append(m.queue, batch{template: newest.Template, keys: keys})
 	}
 }

@@ -6,6 +6,10 @@
 {{- with $.Values.commonLabels }}{{ $_ := set $template.metadata "labels" . }}{{ end }}
 {{- $context := $template.spec.templatingSettings.extraContext }}
 {{- $_ := set $context.ingress "class" (include "holdfast.ingressClass" (dict "root" $ "namespace" $namespace)) }}
+{{- range $.Values.ingress.additionalClassNames }}
+{{- $class := include "holdfast.ingressClass" (dict "root" $ "namespace" $namespace "name" .) }}
+{{- $_ := set $context.ingress "additionalClasses" (append ($context.ingress.additionalClasses | default list) $class) }}
+{{- end }}
 {{- $_ := set $context.ingress.publishService "namespace" $namespace }}
 {{- $_ := set $context.ingress.fallbackCertificate "namespace" $namespace }}
 {{- include "holdfast.setListeners" (dict "root" $ "spec" $template.spec) }}
