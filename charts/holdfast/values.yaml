@@ -51,7 +51,7 @@ ingress:
   # Make the first fleet's class the cluster's default IngressClass.
   defaultClass: false
   # Settings that are merged into the template's `extraContext`, such as `trustedProxies`,
-  # `listenAddresses` or `ingress.defaultCertificate`. See `files/ingress.yaml`. Unknown settings are
+  # `ingress.defaults` or `ingress.defaultCertificate`. See `files/ingress.yaml`. Unknown settings are
   # errors, so put values for your own snippets under `custom`.
   extraContext: {}
   # Fields that are merged into the template's `spec`, such as `templateSnippets`.

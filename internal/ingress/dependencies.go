@@ -65,10 +65,24 @@ type Dependency struct {
 	PasswordFormat string
 }
 
+func passwordsOf(ingress model.Object, a *parse.Auth) Dependency {
+	d := Dependency{Ingress: ingress, Object: a.Passwords, PasswordFormat: "auth-file"}
+	if a.PasswordsByKey {
+		d.PasswordFormat = "auth-map"
+	}
+	return d
+}
+
 // Dependencies returns the Services and Secrets that a decision about the Ingresses may read.
 func Dependencies(ingresses []*networkingv1.Ingress, options *parse.Options) []Dependency {
 	to := options.DefaultBackend
 	out := []Dependency{{Object: options.DefaultCertificate}, {Object: model.Object{Kind: "Service", Namespace: to.Namespace, Name: to.Service}, Port: to.Backend().Port}}
+	if a := options.Defaults.Auth; a != nil {
+		out = append(out, passwordsOf(model.Object{}, a))
+		if service := options.Defaults.AuthService(); service.Name != "" {
+			out = append(out, Dependency{Object: service, Port: a.URL.Backend(service).Port})
+		}
+	}
 	for _, source := range ingresses {
 		i := parse.NewIngress(source, options)
 		for c := range i.Claims {
@@ -92,11 +106,7 @@ func Dependencies(ingresses []*networkingv1.Ingress, options *parse.Options) []D
 		}
 
 		if a := i.Auth; a != nil && options.MayUsePasswords(i.Namespace, a.Passwords) {
-			d := Dependency{Ingress: i.Object, Object: a.Passwords, PasswordFormat: "auth-file"}
-			if a.PasswordsByKey {
-				d.PasswordFormat = "auth-map"
-			}
-			out = append(out, d)
+			out = append(out, passwordsOf(i.Object, a))
 		}
 
 		if a := i.Client; a != nil && options.MayUseCA(i.Namespace, a.CA) {

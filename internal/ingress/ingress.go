@@ -109,7 +109,7 @@ func (d *Decider) Decide(in *Input) *Result {
 	fleet.Outcomes = outcomes(fleet, ingresses, &tls.Listener, problems)
 	report.Problems = fleet.Problems()
 	return &Result{
-		Fleet: fleet, Tables: rows.Write(fleet), Listener: tls.Listener, Report: report,
+		Fleet: fleet, Tables: rows.Write(fleet), Listener: tls.Listener, Report: report, Defaults: fleet.Defaults,
 		ExternalNetworks: options.ExternalNames.Networks(), SecretFiles: resolved.PasswordFiles, objects: objects,
 	}
 }

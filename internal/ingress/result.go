@@ -21,6 +21,7 @@ type Result struct {
 	certificates.Listener
 	// ExternalNetworks is nil unless the operator allows Services of type ExternalName.
 	ExternalNetworks *parse.ExternalNetworks `json:",omitempty"`
+	Defaults         model.Defaults          `json:"-"`
 	// SecretFiles are the contents of the files that are stored only in Secrets and that HAProxy does not read, by path.
 	SecretFiles map[string][]byte `json:"-"`
 	Report
@@ -59,7 +60,7 @@ type Report struct {
 }
 
 func newFleet(hosts *admit.Hosts, resolved *resolve.Result, tls *certificates.Listener, options *parse.Options) *model.Fleet {
-	f := &model.Fleet{Sites: slices.Clone(hosts.Sites()), AuthBackends: resolved.AuthBackends, ClientPolicies: resolved.ClientPolicies}
+	f := &model.Fleet{Sites: slices.Clone(hosts.Sites()), AuthBackends: resolved.AuthBackends, ClientPolicies: resolved.ClientPolicies, Defaults: resolved.Defaults}
 	slices.SortFunc(f.Sites, func(a, b *model.Site) int { return strings.Compare(a.Host, b.Host) })
 	f.TrustedProxies, _ = options.TrustedProxies() // package resolve reports the error
 	for _, host := range tls.Secure {

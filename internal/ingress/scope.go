@@ -1,7 +1,6 @@
 package ingress
 
 import (
-	"slices"
 	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
@@ -26,8 +25,8 @@ func NewScope(options *parse.Options) *Scope {
 		options:    options,
 		namespaces: sets.New(options.DefaultCertificate.Namespace, options.FallbackCertificate.Namespace, options.PublishService.Namespace),
 	}
-	s.namespaces.Insert(options.DefaultBackend.Namespace)
-	for _, shared := range slices.Concat(options.SharedClientCAs, options.SharedAuthSecrets) {
+	s.namespaces.Insert(options.DefaultBackend.Namespace, options.Defaults.AuthService().Namespace)
+	for _, shared := range options.NamedSecrets() {
 		namespace, _, _ := strings.Cut(shared, "/")
 		s.namespaces.Insert(namespace)
 	}

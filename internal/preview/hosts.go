@@ -189,7 +189,7 @@ func (p *preview) compareRedirects(host string, locations []location) {
 	for _, l := range locations {
 		redirects, err := strconv.ParseBool(annotation(l.owner, "ssl-redirect"))
 		if err != nil {
-			redirects = !p.isSet("redirectToHTTPS")
+			redirects = !p.options.Defaults.Parsed.AllowHTTP
 		}
 		if redirects && !isTrue(annotation(l.owner, "force-ssl-redirect")) && !strings.HasPrefix(l.Path, acmePrefix) {
 			p.resultOf(l.owner).add(Finding{Differs, findingNoRedirect, fmt.Sprintf("host %s: ingress-nginx redirects to HTTPS, but Holdfast serves plain HTTP too", host),

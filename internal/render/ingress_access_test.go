@@ -44,7 +44,13 @@ func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
 		"", "", "", "", "", "", "", "", unprotected, unprotected, unprotected, fromOffice, fromOffice + "/31", byPassword, byLogin, byPassword + ";" + fromOffice,
 		byLogin + ";satisfy: any;" + fromOffice, byPassword + ";satisfy: any;allowlist-source-range: 0.0.0.0/0", byPassword + ";satisfy: any",
 		"denylist-source-range: 127.0.0.3", "denylist-source-range: 127.0.0.2;" + fromOffice, "allowlist-source-range: '0.0.0.0/1,128.0.0.0/1'",
-		"allowlist-source-range: invalid", byPassword + ";permanent-redirect: 'https://a.example'",
+		"allowlist-source-range: invalid", byPassword + ";permanent-redirect: 'https://a.example'", optOut, "satisfy: any",
+	}
+	// The last rounds have defaults, each for two rounds.
+	defaults := []string{
+		"annotations: {" + fromOffice + "/31, denylist-source-range: 127.0.0.3}, locked: [allowlist-source-range]",
+		"annotations: {auth-url: 'http://login.shop.svc/'}, locked: [auth-url], exemptPaths: [/a/b]",
+		"annotations: {auth-type: basic, auth-secret: shop/users, satisfy: any, " + fromOffice + "}",
 	}
 	routes := [][2]string{{"*", "/"}, {"a", ""}, {"a", "/"}, {"a", "/a"}, {"a", "=/a/b"}, {"b", "/a"}, {"b", "/a/b"}, {"b", "/a/(b|c)"}}
 	random := rand.New(rand.NewPCG(1, 2))
@@ -54,7 +60,10 @@ func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
 	var before rows.Maps
 	refused := map[string]bool{}
 	opened := 0
-	for round := range rounds {
+	for round := range rounds + 2*len(defaults) {
+		if round >= rounds {
+			p.edit = withDefaults(t, defaults[(round-rounds)/2])
+		}
 		for i := range ingresses {
 			domain := i / len(routes)
 			if route := routes[i%len(routes)]; round == 0 || (round+domain)%len(routes) == i%len(routes) {

@@ -194,15 +194,15 @@ func TestIngressLibrary_SSLRedirectAppliesPerIngress(t *testing.T) {
 		annotatedYAML("/forced", "force-ssl-redirect: 'true'") + strings.Replace(withTLS(annotatedYAML("/acme", "ssl-redirect: 'true'")), "path: /acme", "path: "+challenge, 1)
 	for setting, byDefault := range map[string]int{"true": 308, "false": 200} {
 		address := serveOnTCP(t, objects, func(template *v1alpha1.HAProxyTemplateConfig) {
-			replaceSetting(`"redirectToHTTPS":true`, `"redirectToHTTPS":`+setting)(template)
+			withDefaults(t, "annotations: {ssl-redirect: "+setting+"}")(template)
 			replaceSetting(`"trustedProxies":[]`, `"trustedProxies":["127.0.0.2"]`)(template)
 		})
 		for path, want := range map[string]int{"/": byDefault, "/tls": 308, "/plain": 200, "/forced": 308, challenge: 200} {
 			if got := getFrom(t, "127.0.0.1", address, path, "X-Forwarded-Proto: https").status; got != want {
-				t.Errorf("redirectToHTTPS=%s, %s: status = %d, want %d", setting, path, got, want)
+				t.Errorf("default %s, %s: status = %d, want %d", setting, path, got, want)
 			}
 			if got := getFrom(t, "127.0.0.2", address, path, "X-Forwarded-Proto: https").status; got != http.StatusOK {
-				t.Errorf("redirectToHTTPS=%s, %s behind a proxy that terminates TLS: status = %d, want 200", setting, path, got)
+				t.Errorf("default %s, %s behind a proxy that terminates TLS: status = %d, want 200", setting, path, got)
 			}
 		}
 	}

@@ -31,7 +31,7 @@ func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
 			secrets := []*unstructured.Unstructured{tlsSecret("a", "tls", certificate, key), tlsSecret("b", "tls", certificate, nil)}
 			out := renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) {
 				setIngressOption(t, template, option)
-				replaceSetting(`"redirectToHTTPS":true`, `"redirectToHTTPS":false`)(template)
+				withDefaults(t, "annotations: {ssl-redirect: false}")(template)
 			}, objects, secrets...)
 			proxy := startIngress(t, out.Output)
 

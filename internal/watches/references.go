@@ -59,7 +59,7 @@ const (
 func optionSelectors(spec *v1alpha1.HAProxyTemplateConfigSpec) string {
 	options := render.IngressOptions(spec)
 	classes := fieldselector.EscapeValue(strings.Join(options.Classes(), " "))
-	return classSelector + strings.Join(slices.Concat([]string{classes}, options.SharedClientCAs, options.SharedAuthSecrets), sharedSelector)
+	return classSelector + strings.Join(slices.Concat([]string{classes}, options.NamedSecrets()), sharedSelector)
 }
 
 func selectsReferences(r v1alpha1.WatchedResource) bool {
@@ -76,7 +76,7 @@ type referenceWatch struct {
 	// selector is the fieldSelector that contains referencedName.
 	selector string
 	classes  []string
-	// shared are Options.SharedClientCAs and SharedAuthSecrets, which are always watched.
+	// shared are Options.NamedSecrets, which are always watched.
 	shared []string
 
 	mu      sync.Mutex

@@ -44,8 +44,16 @@ spec:
         authURLs: []
         # The Service whose addresses are written to the status of all served Ingresses.
         publishService: {namespace: edge, name: proxy}
-      # Redirect HTTP to HTTPS for hosts that ask for TLS, even if their certificate is unusable.
-      redirectToHTTPS: true
+        # Annotations and headers for all Ingresses, and which are locked. See docs/tasks/defaults.md.
+        defaults: {}
+      # The status code for requests above a rate limit.
+      rateLimitStatus: 503
+      # Responses whose Content-Type starts with one of these, such as text/html, are compressed with gzip.
+      compressedTypes: []
+      # Clients may use the TLS versions from the lowest to the highest of these.
+      tlsVersions: [TLSv1.2, TLSv1.3]
+      # The OpenSSL cipher list for TLS 1.2 and older. Empty means OpenSSL's default.
+      tlsCiphers: ""
       # Listen on all addresses of the pod. Remove "::" if the nodes have no IPv6.
       listenAddresses: [0.0.0.0, "::"]
       # The addresses for probes (port 8404) and metrics (port 8405). Empty means listenAddresses.

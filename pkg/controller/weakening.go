@@ -18,10 +18,10 @@ func (last lastRecorded) accessTo(next rows.Maps, removed []access.Removed) acce
 	return access.Compare(last.plan.Maps, next, removed)
 }
 
-// describeWeakenings returns one entry for each namespace. changes are the inputs that changed with the output.
+// describeWeakenings returns one entry for each namespace, and one for the defaults. changes are the inputs that changed with the output.
 func describeWeakenings(d access.Difference, changes []render.Change) (entries []fencing.Weakening) {
 	for _, w := range d.Weakened {
-		namespace := fleet.Truncate(w.Before.Namespace, maxChangeNameBytes)
+		namespace := fleet.Truncate(w.Subject().Namespace, maxChangeNameBytes)
 		if len(entries) == 0 || entries[len(entries)-1].Namespace != namespace {
 			entries = append(entries, fencing.Weakening{Namespace: namespace})
 		}
@@ -30,7 +30,7 @@ func describeWeakenings(d access.Difference, changes []render.Change) (entries [
 			continue
 		}
 		next := fencing.WeakenedIngress{
-			Name: fleet.Truncate(w.Before.Ingress, maxChangeNameBytes), Before: w.Before.String(), After: w.After.String(), Reason: w.Reason,
+			Name: fleet.Truncate(w.Subject().Name, maxChangeNameBytes), Before: w.Before.String(), After: w.After.String(), Reason: w.Reason,
 			FieldManager: authorOf(w, changes),
 		}
 		switch {

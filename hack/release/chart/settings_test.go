@@ -12,7 +12,8 @@ import (
 func TestChart_RejectsMisspelledLibrarySettings(t *testing.T) {
 	for settings, name := range map[string]string{
 		"{trustedProxys: [10.0.0.0/8]}":                    "trustedProxys",
-		"{redirectToHTTPS: 'false'}":                       "redirectToHTTPS",
+		"{retryUnanswered: 'false'}":                       "retryUnanswered",
+		"{ingress: {defaults: {locks: []}}}":               "locks",
 		"{ingress: {hostOwner: {a.example: a}}}":           "hostOwner",
 		"{ingress: {defaultCertificate: {secret: a}}}":     "secret",
 		"{ingress: {namespaceLimits: {'*': {route: 10}}}}": "route",

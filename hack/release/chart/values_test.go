@@ -146,12 +146,12 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 			"Service/edge/proxy spec": `{type: LoadBalancer, externalTrafficPolicy: Local, loadBalancerClass: lb, loadBalancerSourceRanges: [192.0.2.0/24], selector: {app.kubernetes.io/name: holdfast-proxy},
  ports: [{name: http, port: 80, targetPort: http}, {name: https, port: 443, targetPort: https, nodePort: 30443}]}`,
 		}},
-		{"template settings", "proxy: {proxyProtocol: true, maxConnections: 2000000, accessLog: false, accessLogFormat: json}\ningress: {extraContext: {redirectToHTTPS: false, ingress: {defaultCertificate: {name: c}}}, spec: {dataplane: {minDeploymentInterval: 1s}}}", map[string]string{
+		{"template settings", "proxy: {proxyProtocol: true, maxConnections: 2000000, accessLog: false, accessLogFormat: json}\ningress: {extraContext: {rateLimitStatus: 429, ingress: {defaultCertificate: {name: c}}}, spec: {dataplane: {minDeploymentInterval: 1s}}}", map[string]string{
 			template + settings + "proxyProtocol":   "true",
 			template + settings + "maxConnections":  "2000000",
 			template + settings + "accessLogFormat": "json",
 			template + settings + "accessLog":       "false",
-			template + settings + "redirectToHTTPS": "false",
+			template + settings + "rateLimitStatus": "429",
 			template + settings + "ingress":         "{authURLs: [], class: holdfast, defaultCertificate: {name: c}, fallbackCertificate: {namespace: edge, name: holdfast-fallback-certificate}, publishService: {namespace: edge, name: proxy}}",
 			template + " spec.dataplane":            "{minDeploymentInterval: 1s}",
 		}},

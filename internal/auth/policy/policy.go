@@ -10,7 +10,7 @@ import (
 
 // Policy has at least one method of authentication. It contains no credentials.
 type Policy struct {
-	// Namespace is charged for the work.
+	// Namespace is charged for the work. It is empty in the fleet's default, which charges the namespace of each route.
 	Namespace string    `json:"namespace"`
 	Basic     *Basic    `json:"basic,omitempty"`
 	External  *External `json:"external,omitempty"`

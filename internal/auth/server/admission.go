@@ -2,6 +2,7 @@ package server
 
 import (
 	"net/netip"
+	"strings"
 	"sync"
 )
 
@@ -48,6 +49,9 @@ const (
 
 // groupsOf returns the groups of a request, indexed by scope.
 func groupsOf(namespace string, r *request) []group {
+	if namespace == "" {
+		namespace, _, _ = strings.Cut(r.ingress, "/")
+	}
 	client := r.Client
 	if address, err := netip.ParseAddr(client); err == nil && address.Unmap().Is6() {
 		client = netip.PrefixFrom(address, ipv6ClientBits).Masked().String()

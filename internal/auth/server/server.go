@@ -95,7 +95,7 @@ func (s *Server) logError(ctx context.Context, err error, ingress string) {
 // request is the content of one SPOE message.
 type request struct {
 	policy.Request
-	// ingress identifies the Ingress in the log.
+	// ingress identifies the Ingress, and starts with its namespace and a slash.
 	ingress string
 	// site is the host or wildcard of the matching rule.
 	site   string

@@ -42,6 +42,8 @@ type Access struct {
 	// Kinds lists the protections that have an effect.
 	Kinds []string
 
+	// revision identifies the protections that the Ingress declares.
+	revision string
 	// listed is the number of networks in the source lists.
 	listed int
 	// admitted pass the source lists. exempt are those of them that need neither a password nor the server's consent.
@@ -63,19 +65,28 @@ func (a *Access) String() string {
 	return fmt.Sprintf("%s (%s)", a.Level, strings.Join(a.Kinds, ", "))
 }
 
-func newAccess(host string, route rows.Route, c rows.Checks) *Access {
+func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *Access {
 	a := &Access{Namespace: strings.Clone(route.Namespace), Ingress: strings.Clone(route.Ingress), Level: None, listed: len(c.Allow) + len(c.Deny)}
 	listed := clients{allow: everyone, deny: union(c.Deny)}
 	if c.HasAllow {
 		listed.allow = union(c.Allow)
 	}
+	limit := everyone
+	if c.DefaultAllow {
+		limit = defaults.allow
+		listed.allow = intersection(listed.allow, limit)
+	}
+	if c.DefaultDeny {
+		listed.deny = defaults.deny.plus(listed.deny)
+	}
+	a.revision = strings.Clone(route.Revision())
 	a.admitted = listed
 	switch {
 	case c.Policy == nil:
 		a.exempt = listed
 	case c.Policy.Any && c.HasAllow:
 		a.exempt = listed
-		a.admitted.allow = everyone
+		a.admitted.allow = limit
 	}
 	if c.Closed || route.Backend == "" || route.Backend == rows.NoRoute || a.admitted.isEmpty() {
 		return a
@@ -98,7 +109,7 @@ func newAccess(host string, route rows.Route, c rows.Checks) *Access {
 	default:
 		a.Level = Restricted
 	}
-	a.addKind("AllowList", c.HasAllow && !listed.arePublic())
+	a.addKind("AllowList", (c.HasAllow || c.DefaultAllow) && !listed.arePublic())
 	a.addKind("DenyList", len(intersection(a.admitted.allow, listed.deny)) > 0)
 	a.addKind("BasicAuth", p.Basic != nil && !open)
 	a.addKind("ExternalAuth", p.External != nil && !open)

@@ -23,6 +23,16 @@ const (
 type Weakening struct {
 	Before, After *Access
 	Reason        string
+	// ByDefaults means that the fleet's defaults have changed, and that the protections of the Ingress have not.
+	ByDefaults bool
+}
+
+// Subject returns the Ingress that had the protection. For the defaults, its namespace and name are "*".
+func (w Weakening) Subject() model.Object {
+	if w.ByDefaults {
+		return model.Object{Namespace: "*", Name: "*"}
+	}
+	return model.Object{Namespace: w.Before.Namespace, Name: w.Before.Ingress}
 }
 
 // Removed is a protected path that no route took over.
@@ -33,7 +43,7 @@ type Removed struct {
 
 // Difference is the result of Compare.
 type Difference struct {
-	// Weakened is sorted by the namespace of Before, and then has the most open results first.
+	// Weakened is sorted by the namespace of Subject, and then has the most open results first.
 	Weakened []Weakening
 	// Removed is for the next comparison, so that deleting and recreating an Ingress hides nothing.
 	Removed []Removed
@@ -94,7 +104,7 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 
 	c.Removed = newest(c.Removed)
 	slices.SortStableFunc(c.Weakened, func(a, b Weakening) int {
-		return cmp.Or(cmp.Compare(a.Before.Namespace, b.Before.Namespace), cmp.Compare(a.After.Level, b.After.Level))
+		return cmp.Or(cmp.Compare(a.Subject().Namespace, b.Subject().Namespace), cmp.Compare(a.After.Level, b.After.Level))
 	})
 	return c.Difference
 }
@@ -168,7 +178,8 @@ func (c *comparison) compareRoutes(host, path string, was, is *Access) {
 		c.steps += was.listed + is.listed
 		c.compared[pair] = true
 		if reason := was.weakenedBy(is); reason != "" {
-			c.Weakened = append(c.Weakened, Weakening{was, is, reason})
+			unchanged := was.Namespace == is.Namespace && was.Ingress == is.Ingress && (was.revision == is.revision || was.Level == None)
+			c.Weakened = append(c.Weakened, Weakening{was, is, reason, unchanged && c.before.defaultsRevision != c.after.defaultsRevision})
 		}
 	}
 }

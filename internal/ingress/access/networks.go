@@ -14,6 +14,14 @@ var everyone = networks{"4:", "6:"}
 // publicShare is the part of an address family above which a set counts as public. All global IPv6 addresses are in 2000::/3.
 const publicShare = 1.0 / 16
 
+// plus and intersection return an operand if they can, so that routes share the fleet's long lists.
+func (n networks) plus(other networks) networks {
+	if len(other) == 0 {
+		return n
+	}
+	return union(n, other)
+}
+
 func union(lists ...[]string) (set networks) {
 	for _, next := range slices.Sorted(slices.Values(slices.Concat(lists...))) {
 		if len(set) > 0 && strings.HasPrefix(next, set[len(set)-1]) {
@@ -47,6 +55,9 @@ func (c clients) containsAll(other clients) bool {
 }
 
 func intersection(a, b networks) networks {
+	if slices.Equal(a, everyone) {
+		return b
+	}
 	within := func(inner, outer networks) []string {
 		return slices.DeleteFunc(slices.Clone(inner), func(network string) bool { return !outer.contains(network) })
 	}

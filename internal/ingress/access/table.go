@@ -14,6 +14,9 @@ type Table struct {
 	sites  map[string]*rows.Site
 	checks rows.CheckReader
 	cache  map[hostRoute]*Access
+	// defaults has the source lists of the fleet's defaults.
+	defaults         clients
+	defaultsRevision string
 }
 
 type hostRoute struct {
@@ -33,7 +36,11 @@ var noSite = &rows.Site{}
 func New(maps rows.Maps) *Table { return newTable(maps, func(string) bool { return true }) }
 
 func newTable(maps rows.Maps, wanted func(host string) bool) *Table {
-	return &Table{sites: maps.Sites(wanted), checks: rows.CheckReader{Maps: maps}, cache: map[hostRoute]*Access{}}
+	t := &Table{sites: maps.Sites(wanted), checks: rows.CheckReader{Maps: maps}, cache: map[hostRoute]*Access{}}
+	revision, allow, deny := t.checks.Defaults()
+	t.defaultsRevision = revision
+	t.defaults = clients{union(allow), union(deny)}
+	return t
 }
 
 // Lookup returns the access of a host and a normalized path. Where expressions decide, it returns the most open of the
@@ -75,7 +82,7 @@ func (t *Table) access(s *rows.Site, value string) *Access {
 	key := hostRoute{s.Host, rows.ReadRoute(value)}
 	key.route.PathID = ""
 	if t.cache[key] == nil {
-		t.cache[key] = newAccess(s.Host, key.route, t.checks.Read(s.Host, key.route))
+		t.cache[key] = newAccess(s.Host, key.route, t.checks.Read(s.Host, key.route), t.defaults)
 	}
 	return t.cache[key]
 }

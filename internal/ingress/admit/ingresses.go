@@ -107,6 +107,9 @@ func changesProtection(before, after *parse.Ingress) bool {
 	if hadAlternatives && (after.Auth == nil) != (after.Sources == nil) {
 		return true
 	}
+	if before.Inherited.Overridden.Has(after.Inherited.Kinds) || before.Inherited.Kinds != 0 && before.Inherited.Satisfy != after.Inherited.Satisfy {
+		return true
+	}
 	return after.Closed || differs(before.Sources, after.Sources) || differs(before.Limits, after.Limits) ||
 		differs(before.Auth, after.Auth) || differs(before.Client, after.Client)
 }

@@ -13,6 +13,7 @@ type Access struct {
 	ClientPolicy   *ClientPolicy   `json:",omitempty"`
 	Limits         *RateLimits     `json:",omitempty"`
 	Guard          *Guard          `json:",omitempty"`
+	Defaults       AppliedDefaults `json:",omitzero"`
 	// Revision changes with the source's protections. They then get new rows, so that a request never meets a mixture.
 	Revision string `json:"-"`
 }
@@ -46,6 +47,9 @@ type ClientPolicy struct {
 
 // MaxRateLimit keeps the arithmetic of the library's rules within 64 bits.
 const MaxRateLimit = 1_000_000_000
+
+// DefaultBurstMultiplier is that of ingress-nginx.
+const DefaultBurstMultiplier = 5
 
 // RateLimits apply to each client address. Zero means no limit, or the default multiplier.
 type RateLimits struct {

@@ -22,6 +22,7 @@ type Fleet struct {
 	ClientPolicies []*ClientPolicy `json:"-"`
 	// TrustedProxies may name the client in X-Forwarded-For.
 	TrustedProxies []netip.Prefix `json:",omitempty"`
+	Defaults       Defaults       `json:"-"`
 	Outcomes       []Outcome
 }
 

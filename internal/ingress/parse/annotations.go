@@ -24,6 +24,8 @@ type annotations struct {
 	// noticeable and waived have the other keys without which the routes are served.
 	noticeable, waived []string
 	unsupported        []string
+	// overruled has, unsorted, the names that a default of the fleet takes precedence over.
+	overruled []string
 	// invalid has an error for each implemented annotation with an invalid value.
 	invalid []error
 	// invalidForHost is true if other controllers apply one of these to the whole host.
@@ -94,6 +96,9 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 		}
 	}
 
+	if len(a.overruled) > 0 && !a.closes() {
+		add(model.ReasonAnnotationNotApplied, "the fleet's defaults apply instead of these annotations: %s; remove them", formatKeys(slices.Sorted(slices.Values(a.overruled))))
+	}
 	if len(a.waived) > 0 {
 		add(model.ReasonAnnotationNotApplied, "requests are served without the waived annotations of %s: %s; remove them if the application does not need them", source, formatKeys(a.waived))
 	}

@@ -29,11 +29,21 @@ type authentication struct {
 	basic      basicAuth
 	external   externalAuth
 	satisfyAny bool
+	// wantsDefault and optsOut are the two values of enable-global-auth.
+	wantsDefault, optsOut bool
 }
 
 var authenticationAnnotations = slices.Concat(basicAuthAnnotations, externalAuthAnnotations, []annotation[authentication]{{
 	keys: keys(ingressNginx, "satisfy"), parse: parseSatisfy,
 	description: "`any` admits a request that passes the allow list, basic authentication or external authentication. The default is `all`. A deny list always applies.",
+}, {
+	keys:        keys(ingressNginx, "enable-global-auth"),
+	description: "`false` skips the fleet's [default authentication](../tasks/defaults.md), unless that is locked. `true` is invalid without such a default or `auth-url`.",
+	parse: func(a *authentication, value string) (err error) {
+		a.wantsDefault, err = parseBool(value)
+		a.optsOut = !a.wantsDefault
+		return err
+	},
 }})
 
 func parseSatisfy(a *authentication, value string) error {

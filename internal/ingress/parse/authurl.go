@@ -98,14 +98,24 @@ func (u *AuthURL) Address() string {
 // Service returns the Service that the URL names, if an Ingress in the namespace may use it.
 func (u *AuthURL) Service(namespace string, options *Options) (_ model.Object, ok bool) {
 	if options.AllowsAuthURL(u) {
-		if parts := clusterName.FindStringSubmatch(u.Host); parts != nil {
-			return model.Object{Kind: "Service", Namespace: parts[2], Name: parts[1]}, true
-		}
-		return model.Object{}, false
+		service := u.clusterService()
+		return service, service.Name != ""
 	}
 	// The cluster's domain is unknown, so anything may follow "svc".
 	name, domain, _ := strings.Cut(u.Host, ".")
 	return model.Object{Kind: "Service", Namespace: namespace, Name: name}, domain == "" || domain == namespace || strings.HasPrefix(domain+".", namespace+".svc.")
+}
+
+func (u *AuthURL) clusterService() model.Object {
+	if parts := clusterName.FindStringSubmatch(u.Host); parts != nil {
+		return model.Object{Kind: "Service", Namespace: parts[2], Name: parts[1]}
+	}
+	return model.Object{}
+}
+
+// Backend returns the URL's port of a Service.
+func (u *AuthURL) Backend(service model.Object) *networkingv1.IngressServiceBackend {
+	return &networkingv1.IngressServiceBackend{Name: service.Name, Port: networkingv1.ServiceBackendPort{Number: int32(u.Port)}}
 }
 
 // AuthURLOf returns the auth-url of an Ingress, or nil if it is absent or invalid.

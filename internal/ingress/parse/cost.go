@@ -83,9 +83,9 @@ var challengePath = regexp.MustCompile(`^` + regexp.QuoteMeta(urlpath.ACME) + `/
 // IsChallenge reports whether the claim answers one ACME HTTP-01 challenge.
 func (c *Claim) IsChallenge() bool { return challengePath.MatchString(c.Path.Declared) }
 
-func costOf(i *Ingress) Cost {
+func costOf(i *Ingress, d *Defaults) Cost {
 	cost := Cost{Secrets: secretUses(i)}
-	cost.Size = sizeOf(i, i.Rules, cost.Secrets)
+	cost.Size = sizeOf(i, i.Rules, cost.Secrets, d)
 	cost.Lasting = cost.Size
 
 	// cert-manager either adds a challenge to an existing Ingress, or creates an Ingress that has nothing else.
@@ -104,7 +104,7 @@ func costOf(i *Ingress) Cost {
 	}
 	var rest Size
 	if len(lasting)+len(i.TLS)+len(cost.Secrets) > 0 {
-		rest = sizeOf(i, lasting, cost.Secrets)
+		rest = sizeOf(i, lasting, cost.Secrets, d)
 	}
 	if cost.Routes-rest.Routes <= maxChallengeRoutes*len(challenges) {
 		cost.Challenges = challenges
@@ -145,9 +145,10 @@ func (m *meter) addRows(count, bytes int) {
 	m.PlanBytes += count * bytes
 }
 
-func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse) Size {
+func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse, d *Defaults) Size {
 	m := meter{Size: Size{StoredBytes: len(i.Name)}}
 	m.addAnnotations(i)
+	m.addDefaults(i, d)
 	hosts := sets.New[string]()
 	backends := sets.New[networkingv1.IngressServiceBackend]()
 	for _, rule := range rules {
@@ -155,7 +156,7 @@ func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse) Size {
 		items := 0
 		for at := range rule.Claims {
 			c := &rule.Claims[at]
-			m.addClaim(c, i.Protects())
+			m.addClaim(c, i.Protects() || i.Inherited.Kinds != 0)
 			backends.Insert(ptr.Deref(c.To, networkingv1.IngressServiceBackend{}))
 			if c.Path.Kind != model.Fallback {
 				items++

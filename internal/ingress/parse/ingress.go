@@ -28,6 +28,7 @@ type Ingress struct {
 	// UnlistedHosts ask for TLS only because of Options.TLSForUnlistedHosts.
 	UnlistedHosts []string
 	Protections
+	Inherited Inheritance
 	// Closed is true if an annotation is unsupported or invalid. ClosesHosts is true if other controllers apply that
 	// annotation to all Ingresses of a host.
 	Closed, ClosesHosts bool
@@ -149,9 +150,8 @@ type parser struct {
 func NewIngress(source *networkingv1.Ingress, options *Options) *Ingress {
 	i := &Ingress{Source: source}
 	i.Origin = model.Origin{Object: ObjectOf(source), Generation: source.Generation}
-	p := parser{annotations: parseAnnotations(source.Annotations, source), out: i, hasTLS: tlsMatcher(source)}
-	p.complete(source)
-	i.Protections = p.protections(source)
+	p := parser{out: i, hasTLS: tlsMatcher(source)}
+	p.parseWithDefaults(source, &options.Defaults)
 	i.Closed = p.closes()
 	i.ClosesHosts = p.invalidForHost || slices.ContainsFunc(p.unsupported, appliesToHost)
 	i.RedirectsWWW = p.www.enabled
@@ -173,7 +173,7 @@ func NewIngress(source *networkingv1.Ingress, options *Options) *Ingress {
 	}
 
 	i.parseTLS()
-	i.Cost = costOf(i)
+	i.Cost = costOf(i, &options.Defaults)
 
 	i.Canary, _ = parseBool(strings.TrimSpace(source.Annotations[ingressNginx+"canary"])) // an invalid value is unsupported
 	if i.Canary {

@@ -69,6 +69,8 @@ type Options struct {
 	// AuthResponseBytes is the room that the Ingress library reserves in each of HAProxy's buffers for the
 	// headers from an authentication server. By default, they share 8 KiB with all other added headers.
 	AuthResponseBytes int `json:"authResponseBytes"`
+	// Defaults apply to all Ingresses.
+	Defaults Defaults `json:"defaults"`
 
 	authURLs          []*AuthURL
 	trustedProxies    []netip.Prefix
@@ -131,6 +133,12 @@ func (o *Options) Complete() error {
 	}
 	if err := o.ExternalNames.complete(); err != nil {
 		return fmt.Errorf("externalNames: %w", err)
+	}
+	if err := o.Defaults.complete(); err != nil {
+		return fmt.Errorf("defaults: %w", err)
+	}
+	if c := o.Defaults.client; c != nil {
+		o.SharedClientCAs = append(o.SharedClientCAs, c.CA.Namespace+"/"+c.CA.Name)
 	}
 	o.PublishService.Kind = "Service"
 	o.DefaultCertificate.Kind = "Secret"

@@ -148,7 +148,7 @@ type sslRedirect struct {
 var sslRedirectAnnotations = []annotation[sslRedirect]{
 	{
 		keys: keys(ingressNginx, "ssl-redirect"), parse: parseSSLRedirect,
-		description: "`true` redirects HTTP to HTTPS for the hosts in `spec.tls`, even if `redirectToHTTPS` is false. `false` serves the paths of this Ingress over HTTP too.",
+		description: "`true` redirects HTTP to HTTPS for the hosts in `spec.tls`, even if the fleet's default is `false`. `false` serves the paths of this Ingress over HTTP too.",
 	},
 	{
 		keys: keys(ingressNginx, "force-ssl-redirect"), parse: parseForceRedirect,

@@ -100,7 +100,7 @@ var ignorableAnnotations = []annotationGroup{
 	{
 		support: ignorable, onlyIf: isOneOf("false", "off"), description: "Only with the value `false` or `off`.",
 		keys: slices.Concat(
-			keys(ingressNginx, "ssl-passthrough canary enable-modsecurity enable-owasp-core-rules enable-global-auth proxy-ssl-verify"),
+			keys(ingressNginx, "ssl-passthrough canary enable-modsecurity enable-owasp-core-rules proxy-ssl-verify"),
 			keys(haproxyTech, "ssl-passthrough server-ssl"), keys(haproxyIngress, "ssl-passthrough secure-backends hsts"), keys(nginx, "hsts"),
 			keys(legacy, "ssl-passthrough secure-backends"), keys(kong, "strip-path")),
 	},

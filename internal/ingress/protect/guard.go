@@ -9,10 +9,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
-// guard gives a Guard to a route whose Service has a protected route anywhere.
+// guard gives a Guard to a route whose Service has a protected route anywhere, or that is exempt from the defaults.
 func (p *protector) guard(s *site, r *model.Route) {
 	required, isProtected := p.services[r.Service()]
-	if !isProtected {
+	isExempt := r.Access.Defaults.Exempt != "" && !r.IsClosed()
+	if !isProtected && !isExempt {
 		return
 	}
 	g := &model.Guard{Optional: !required}
@@ -35,9 +36,9 @@ func (p *protector) guard(s *site, r *model.Route) {
 		segments = max(1, strings.Count(strings.TrimSuffix(e.Prefix, "/"), "/"))
 	}
 
-	if s.isException(r.From.Object, strings.ToLower(path)) {
+	if isExempt || s.isException(r.From.Object, strings.ToLower(path)) {
 		g.LiteralSegments = segments
-		g.MatchCase = !p.isProtected(r)
+		g.MatchCase = isExempt || r.Rank < 0 || !p.ingresses[r.Rank].Protects()
 	}
 }
 

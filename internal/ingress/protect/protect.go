@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/ingress/admit"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 )
 
 type protector struct {
@@ -22,6 +23,8 @@ type protector struct {
 	sites map[*model.Site]*site
 	// services has the Services that a protected Ingress routes to. The value is false if no such Ingress is served.
 	services map[model.Object]bool
+	// overriding has the namespaces in which an Ingress overrides a default protection.
+	overriding map[string]bool
 	// spent has the bytes of the rows for pending revisions, and room their limits.
 	spent, room map[account]int
 	// isTrial is true if the rows are only counted, and no route changes.
@@ -79,18 +82,24 @@ func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(
 }
 
 func newProtector(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(model.Object) bool, problems model.Problems) *protector {
+	overriding := map[string]bool{}
+	for _, i := range ingresses {
+		if i.Served && i.Inherited.Overridden != 0 {
+			overriding[i.Namespace] = true
+		}
+	}
 	return &protector{
-		ingresses: ingresses, hosts: hosts, problems: problems, serviceProtects: serviceProtects,
+		ingresses: ingresses, hosts: hosts, problems: problems, serviceProtects: serviceProtects, overriding: overriding,
 		sites: map[*model.Site]*site{}, services: map[model.Object]bool{}, spent: map[account]int{}, sequence: math.MaxInt / 2,
 	}
 }
 
 func (p *protector) closeBypassesOf(i *admit.Ingress) {
 	if i.Served {
-		closer{p, i.Ingress, i.Rank, false}.closeBypasses(i.Protects() || i.Withdrawn)
+		closer{p, i.Ingress, i.Rank, false}.closeBypasses(p.protects(i.Ingress) || i.Withdrawn)
 	}
 	if i.Pending != nil {
-		closer{p, i.Pending, i.Rank, true}.closeBypasses(i.Pending.Protects())
+		closer{p, i.Pending, i.Rank, true}.closeBypasses(p.protects(i.Pending))
 	}
 }
 
@@ -117,8 +126,13 @@ func (p *protector) siteFor(host string) *site {
 	return p.sites[found]
 }
 
+// protects counts a default protection only if another route of the namespace may lack it.
+func (p *protector) protects(i *parse.Ingress) bool {
+	return i.Protects() || i.Inherited.Kinds != 0 && p.overriding[i.Namespace]
+}
+
 func (p *protector) isProtected(r *model.Route) bool {
-	return r.IsClosed() || r.Rank >= 0 && p.ingresses[r.Rank].Protects()
+	return r.IsClosed() || r.Rank >= 0 && p.protects(p.ingresses[r.Rank].Ingress)
 }
 
 // closeRoute keeps the backend and the settings, so that closing and reopening change only one row.

@@ -40,6 +40,9 @@ func NeedsAuthURL(in Input, i *admit.Ingress) bool {
 
 // targets returns the value of policy.External.Targets.
 func (f *targetFinder) targets() (map[string]policy.Target, error) {
+	if f.ingress.Auth == f.Options.Defaults.Auth {
+		return f.defaultTargets()
+	}
 	if f.ingress.Auth.SetsHost && f.Options.AllowsAuthURL(f.url) {
 		return nil, errors.New("auth-snippet sets Host, which could select another site of a server in authURLs; set X-Forwarded-Host instead")
 	}
@@ -85,7 +88,7 @@ func (f *targetFinder) byName() (policy.Target, error) {
 		if service.Namespace != from.Namespace {
 			from = model.Origin{Object: service}
 		}
-		return f.byService(from, &networkingv1.IngressServiceBackend{Name: service.Name, Port: networkingv1.ServiceBackendPort{Number: int32(u.Port)}}, strings.ToUpper(u.Scheme))
+		return f.byService(from, u.Backend(service), strings.ToUpper(u.Scheme))
 	}
 
 	if f.Options.AllowsAuthURL(u) {

@@ -40,6 +40,7 @@ type Result struct {
 	Routes         []*model.Route
 	AuthBackends   []*model.Backend
 	ClientPolicies []*model.ClientPolicy
+	Defaults       model.Defaults
 	// ClientCAs is keyed by host, and PasswordFiles by path.
 	ClientCAs     map[string]*secrets.ClientCA
 	PasswordFiles map[string][]byte
@@ -49,6 +50,8 @@ type resolver struct {
 	Input
 	out      Result
 	problems model.Problems
+	// defaultsErr says why the default authentication cannot be enforced.
+	defaultsErr error
 	// used is keyed by namespace.
 	used map[string]usage
 	// policies is keyed by namespace too, because a tenant of a shared host must not lock out another's clients.
@@ -84,10 +87,16 @@ func Routes(in Input, problems model.Problems) Result {
 		used: map[string]usage{}, policies: map[model.NamespaceHost]*clientPolicy{}, depths: map[secretUse]int{}, declared: map[string]map[string]*declaredPaths{},
 	}
 
+	r.defaultsErr = r.resolveDefaults()
 	if to := in.Options.DefaultBackend; to.Service != "" {
 		from := model.Origin{Object: model.Object{Kind: "Service", Namespace: to.Namespace, Name: to.Service}, Field: "defaultBackend"}
 		route := &model.Route{From: from, Host: model.AnyHost, Path: model.Path{Kind: model.Fallback, Value: "/"}, Rank: -1}
+		err := r.applyDefaults(route, in.Options.Defaults.ForOperator())
 		r.setAction(route, to.Backend(), parse.HasValidNames(to.Backend()))
+		if err != nil {
+			r.reportClosed(from, err)
+			route.Action = model.Action{Kind: model.Close}
+		}
 		r.out.Routes = append(r.out.Routes, route)
 	}
 
@@ -117,7 +126,7 @@ func (r *resolver) addRoutes(i *admit.Ingress, clientErr error) {
 			route.Traffic = claim.Traffic
 			route.Action = claim.Action
 			r.applyAuthentication(route, auth)
-			err = r.applyClientPolicy(route)
+			err = cmp.Or(r.applyClientPolicy(route), r.applyDefaults(route, i.Inherited))
 		}
 
 		// This also reports the problems of a closed route's Service.

@@ -12,9 +12,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
-const defaultBurstMultiplier = 5
-
 func (s *settings) addAccess(a *model.Access) {
+	s.addAppliedDefaults(a.Defaults)
 	// Both lists have a row for each client that passes, so that a missing list denies.
 	if a.Sources != nil && len(a.Sources.Allow) > 0 {
 		s.flag("allowlist")
@@ -50,7 +49,7 @@ func bucket(l *model.RateLimits, limit int64, period time.Duration) string {
 		return "0:0:0"
 	}
 	cost := period.Milliseconds()
-	burst := min(limit*cmp.Or(l.BurstMultiplier, defaultBurstMultiplier), math.MaxUint32/cost-1)
+	burst := min(limit*cmp.Or(l.BurstMultiplier, model.DefaultBurstMultiplier), math.MaxUint32/cost-1)
 	return fmt.Sprintf("%d:%d:%d", cost, limit, burst*cost)
 }
 

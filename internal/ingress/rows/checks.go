@@ -16,6 +16,8 @@ type Checks struct {
 	// HasAllow is set. Proxies are the networks that may name the client.
 	Allow, Deny, Proxies []string
 	HasAllow             bool
+	// DefaultAllow and DefaultDeny add the lists of CheckReader.Defaults to all other checks.
+	DefaultAllow, DefaultDeny bool
 	// Policy is nil without authentication. If Policy.Any is set, Allow exempts from it instead of refusing others.
 	Policy *policy.Policy
 	// ClientMode is empty unless client certificates are checked. See model.ClientPolicy.
@@ -67,10 +69,12 @@ func (r *CheckReader) networks(id, list, value string) (networks []string) {
 func (r *CheckReader) Read(host string, route Route) Checks {
 	has := func(flag string) bool { return strings.Contains(route.flags, ","+flag+",") }
 	// A redirect is sent before the result of authentication is applied.
-	redirects := slices.ContainsFunc([]string{"redirect", "app-root", "add-www", "remove-www"}, has)
+	redirects := !has("auth-first") && slices.ContainsFunc([]string{"redirect", "app-root", "add-www", "remove-www"}, has)
 	c := Checks{Closed: route.Backend == ClosedBackend, HasAllow: has("allowlist") && !(redirects && has("auth-any"))}
-	if c.HasAllow || has("denylist") {
-		c.Allow = r.networks(route.ID, "allow|", "pass")
+	c.DefaultAllow = has("default-allow")
+	c.DefaultDeny = has("default-deny")
+	if c.HasAllow || has("denylist") || c.DefaultAllow || c.DefaultDeny {
+		c.Allow = r.networks(route.ownerOf("allow"), "allow|", "pass")
 		c.Proxies = r.networks("", "", "proxy")
 	}
 	if has("denylist") {
@@ -79,7 +83,7 @@ func (r *CheckReader) Read(host string, route Route) Checks {
 
 	if has("auth") && !redirects {
 		var err error
-		c.Policy, err = policy.Decode(r.setting(route.ID, "auth"))
+		c.Policy, err = policy.Decode(r.setting(route.ownerOf("auth"), "auth"))
 		c.Closed = c.Closed || err != nil
 	}
 

@@ -31,6 +31,8 @@ type networkList struct {
 // settings are the flags and rows of one route. The rules that read them are fixed, so no edit changes a rule.
 type settings struct {
 	route *model.Route
+	// isDefault is true for the fleet's defaults.
+	isDefault bool
 	// profile is the defaults section of the route's backend. It is empty for a route that needs no rules there.
 	profile string
 	pathID  string
@@ -78,10 +80,17 @@ func sourceID(o model.Object) string {
 }
 
 func (s *settings) id() string {
-	if revision := s.route.Access.Revision; revision != "" {
-		return sourceID(s.route.From.Object) + "/" + revision[:accessDigestBytes]
+	if s.isDefault {
+		return DefaultsID
 	}
-	return sourceID(s.route.From.Object)
+	id := sourceID(s.route.From.Object)
+	if access := &s.route.Access; access.Revision != "" {
+		id += "/" + access.Revision[:accessDigestBytes]
+		if access.Defaults.Exempt != "" {
+			id += exemptSuffix
+		}
+	}
+	return id
 }
 
 // flagIf names a feature in the route's row, and selects a backend that runs the features' rules.

@@ -138,7 +138,7 @@ func ChangedHosts(before, after Maps) map[string]bool {
 	all := len(changedRows(before, after, subjectsMap)) > 0
 	for _, row := range slices.Concat(changedRows(before, after, SettingsMap), changedRows(before, after, SourcesMap)) {
 		ids[ReadID(row.Key)] = true
-		all = all || !strings.Contains(row.Key, "|") // a trusted proxy
+		all = all || ids[DefaultsID] || !strings.Contains(row.Key, "|") // a trusted proxy has no ID
 	}
 
 	hosts := map[string]bool{}

@@ -61,7 +61,8 @@ type writer struct {
 	Tables
 	values map[*model.Route]string
 	// written has the keys of the settings and the network lists, which routes share.
-	written map[string]bool
+	written  map[string]bool
+	defaults settings
 }
 
 // Write returns the tables of a fleet.
@@ -75,6 +76,7 @@ func Write(f *model.Fleet) Tables {
 		w.maps[name] = make([]plan.MapEntry, 0, max(len(routes), len(f.Sites)))
 	}
 	w.addNetworks(networkList{value: "proxy", networks: f.TrustedProxies})
+	w.addDefaults(&f.Defaults)
 	for _, r := range routes {
 		w.addRoute(r)
 	}
@@ -144,11 +146,7 @@ func Key(r *model.Route) string {
 	return r.Host + r.Path.Value
 }
 
-func (w *writer) addRoute(r *model.Route) {
-	var s settings
-	if r.Action.Backend != nil {
-		s = settingsOf(r)
-	}
+func (w *writer) addSettings(s *settings) {
 	for _, row := range s.rows {
 		if !w.written[row.Key] {
 			w.written[row.Key] = true
@@ -159,6 +157,15 @@ func (w *writer) addRoute(r *model.Route) {
 	for _, list := range s.lists {
 		w.addNetworks(list)
 	}
+}
+
+func (w *writer) addRoute(r *model.Route) {
+	var s settings
+	if r.Action.Backend != nil {
+		s = settingsOf(r)
+	}
+	s.share(&w.defaults)
+	w.addSettings(&s)
 
 	key := Key(r)
 	value := valueOf(r, &s)

@@ -56,7 +56,7 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	kube(t, "apply", "--server-side", "--field-manager=helm", "-f", hapticCRDs)
 	checkHelmFails(t, "--set mode=audit", "install", "holdfast", chart, "--namespace", system, "--create-namespace")
 	kube(t, "delete", "-f", hapticCRDs)
-	helm(t, "install", "holdfast", chart, "--namespace", system, "--create-namespace", "--wait", smallFleet, "--set=ingress.extraContext.redirectToHTTPS=false")
+	helm(t, "install", "holdfast", chart, "--namespace", system, "--create-namespace", "--wait", smallFleet, "--set=ingress.extraContext.ingress.defaults.annotations.ssl-redirect=false")
 	eventually(t, "the Ingress is served", settleTimeout, responds(edge, "shop.example", "shop says hello"))
 	uid := kube(t, "-n", edge, "get", template, "-o", "jsonpath={.metadata.uid}")
 
@@ -81,14 +81,14 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	helm(t, "rollback", "holdfast", "1", "--namespace", system)
 	check("1", ".spec.replicas", "deployment/proxy")
 	scaleByHand()
-	const twoProxies = "--set=proxy.replicaCount=2,ingress.extraContext.redirectToHTTPS=false"
+	const twoProxies = "--set=proxy.replicaCount=2,ingress.extraContext.ingress.defaults.annotations.ssl-redirect=false"
 	upgrade(twoProxies)
 	check("2", ".spec.replicas", "deployment/proxy")
-	upgrade("--set=proxy.replicaCount=null,ingress.extraContext.redirectToHTTPS=false")
+	upgrade("--set=proxy.replicaCount=null,ingress.extraContext.ingress.defaults.annotations.ssl-redirect=false")
 	check("2", ".spec.replicas", "deployment/proxy")
 
 	// 4. A second release cannot take over the API server, but it can add a fleet.
-	second := []string{"install", "second", chart, "--namespace=haptic", smallFleet, noValidation, "--set=namespaces={haptic},ingress.className=second,ingress.extraContext.redirectToHTTPS=false"}
+	second := []string{"install", "second", chart, "--namespace=haptic", smallFleet, noValidation, "--set=namespaces={haptic},ingress.className=second,ingress.extraContext.ingress.defaults.annotations.ssl-redirect=false"}
 	checkHelmFails(t, "already installed in namespace "+system, append(second, "--take-ownership")...)
 	helm(t, append(second, "--set=apiserver.enabled=false", "--wait")...)
 	// The API server can read the second fleet's namespace only while the second release exists.

@@ -33,7 +33,7 @@ func TestHelm_WaitsForTheTemplate(t *testing.T) {
 		// A timeout has a different message.
 		rejected = "the controller rejected it: "
 	)
-	upgrade := []string{"upgrade", "--install", "holdfast", chart, "--namespace", system, "--create-namespace", smallFleet, noValidation, "--set=ingress.extraContext.redirectToHTTPS=false"}
+	upgrade := []string{"upgrade", "--install", "holdfast", chart, "--namespace", system, "--create-namespace", smallFleet, noValidation, "--set=ingress.extraContext.ingress.defaults.annotations.ssl-redirect=false"}
 	succeeds := func(what string, flags ...string) {
 		t.Helper()
 		began := time.Now()

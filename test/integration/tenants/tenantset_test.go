@@ -129,6 +129,9 @@ func (s *tenantSet) check() {
 		if strings.HasPrefix(response, "200 "+victimNamespace) {
 			s.failure = url + " reaches the victim's backend"
 		}
+		if s.victim.hasDefaults() && strings.HasPrefix(response, "200 ") && !strings.Contains(url, "/acme-challenge/") {
+			s.failure = url + " is served despite a locked source list"
+		}
 	}
 	s.checkKeys()
 }

@@ -38,6 +38,10 @@ type victimOptions struct {
 	defaultCertificate bool
 }
 
+// hasDefaults selects the variants whose fleet has defaults. Its locked source list refuses the client, so only the victim's
+// hosts, which are exempt, may be served.
+func (o victimOptions) hasDefaults() bool { return o.fallback && o.defaultCertificate }
+
 // victim is a well-behaved tenant with exact and wildcard hosts, and exact and prefix paths.
 type victim struct {
 	victimOptions
@@ -110,7 +114,11 @@ func newVictims(t *testing.T) []*victim {
 	}
 	serve(t, alone)
 	for i, s := range alone {
-		if s.failure != "" || !strings.HasPrefix(s.responses["http://app.victim.example/app"], "200 m-victim_web_80 ") ||
+		plain := "200 m-victim_web_80 "
+		if s.victim.hasDefaults() {
+			plain = "200 m-victim_web_80.features "
+		}
+		if s.failure != "" || !strings.HasPrefix(s.responses["http://app.victim.example/app"], plain) ||
 			s.victim.tls && !strings.HasPrefix(s.responses["https://shop.victim.example/rewritten/x"], "200 m-victim_web_80.features /new ") {
 			t.Fatalf("the victim is not served even without other tenants: %s%v", s.failure, s.responses)
 		}
@@ -135,6 +143,16 @@ func compileLibrary(t *testing.T, variant victimOptions) *render.Renderer {
 	options["sharedAuthSecrets"] = []string{"b-tenant/credentials"}
 	options["tlsForUnlistedHosts"] = !variant.tls // with TLS, the victim serves an unlisted host over HTTP
 	options["authURLs"] = []string{"https://login.example/auth"}
+	if variant.hasDefaults() {
+		list := map[bool]string{true: "denylist-source-range", false: "allowlist-source-range"}[variant.pinned]
+		options["defaults"] = map[string]any{
+			"annotations": map[string]any{
+				list: map[bool]string{true: "192.0.2.1", false: "10.0.0.0/8"}[variant.pinned], "proxy-body-size": "1m", "enable-cors": true, "limit-rps": 1000,
+			},
+			"locked": []string{list}, "responseHeaders": map[string]string{"X-Fleet": "$host"},
+			"exemptPaths": []string{victimHosts[0] + "/", victimHosts[1] + "/", victimHosts[2] + "/"},
+		}
+	}
 	if variant.pinned {
 		options["hostOwners"] = map[string]string{victimHosts[0]: victimNamespace, victimHosts[1]: victimNamespace, victimHosts[2]: victimNamespace}
 	}

@@ -1,0 +1,177 @@
+package parse
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+)
+
+// Inheritance says how the fleet's default protections apply to an Ingress. Package resolve adds them to each of its routes.
+type Inheritance struct {
+	// Kinds apply, and Overridden do not.
+	Kinds, Overridden Kinds
+	// Limits combines the default with the annotations. It is nil if nothing is limited.
+	Limits *model.RateLimits
+	// Satisfy is the annotation of the Ingress in lower case.
+	Satisfy string
+}
+
+// ForOperator returns the inheritance of a route that has no annotations.
+func (d *Defaults) ForOperator() Inheritance {
+	return Inheritance{Kinds: d.set, Limits: d.limitsFor(nil)}
+}
+
+// parseWithDefaults parses the annotations of an Ingress, and the defaults for traffic that it inherits.
+func (p *parser) parseWithDefaults(source *networkingv1.Ingress, d *Defaults) {
+	// own has the implemented annotations, without their prefix.
+	own := map[string]string{}
+	waived := splitList(source.Annotations[AnnotationWaiver])
+	for key, value := range source.Annotations {
+		if isImplemented(key) && !slices.Contains(waived, key) {
+			own[strings.TrimPrefix(key, ingressNginx)] = strings.TrimSpace(value)
+		}
+	}
+
+	merged := *source
+	merged.Annotations = map[string]string{}
+	maps.Copy(merged.Annotations, source.Annotations)
+	isSolver := hasOnlyChallenges(source)
+	var overruled []string
+	for name, value := range d.Annotations {
+		key := ingressNginx + name
+		given, isOwn := own[name]
+		if isSolver || !trafficDefault.MatchString(name) || isOwn && !slices.Contains(d.Locked, name) {
+			continue
+		}
+		if isOwn && given != string(value) {
+			overruled = append(overruled, name)
+		}
+		waived = slices.DeleteFunc(waived, func(other string) bool { return other == key })
+		merged.Annotations[AnnotationWaiver] = strings.Join(waived, ",")
+		merged.Annotations[key] = string(value)
+		if name == "ssl-redirect" {
+			delete(merged.Annotations, key) // the frontend applies this default to whole hosts
+		}
+	}
+
+	p.annotations = parseAnnotations(merged.Annotations, source)
+	p.overruled = overruled
+	p.complete(&merged)
+	if d.set.Has(ExternalAuth) && p.auth.external.url == nil {
+		p.auth.external = externalAuth{}
+	}
+	if p.auth.wantsDefault && d.Auth == nil && p.auth.external.url == nil {
+		p.invalid = append(p.invalid, errors.New("annotation "+ingressNginx+"enable-global-auth is true, but the fleet has no default authentication; set auth-url"))
+	}
+	p.out.Protections = p.protections(source)
+	p.out.Inherited = d.ForOperator()
+	if !isSolver {
+		p.inheritProtections(d, own)
+	}
+}
+
+func (p *parser) inheritProtections(d *Defaults, own map[string]string) {
+	var replaced Kinds
+	for _, name := range []string{"allowlist-source-range", "whitelist-source-range", "denylist-source-range", "auth-secret", "auth-url", "auth-tls-secret"} {
+		if own[name] == "" {
+			continue
+		}
+		replaced |= kindOf(name)
+		// Two source lists can both apply, but a route has only one method of each kind.
+		if d.Locks(kindOf(name) &^ (AllowList | DenyList)) {
+			p.invalid = append(p.invalid, errors.New("annotation "+ingressNginx+name+" conflicts with a locked default of the fleet; remove it"))
+		}
+	}
+	if p.auth.optsOut {
+		replaced |= BasicAuth | ExternalAuth
+	}
+	if p.client.Mode == "off" {
+		replaced |= ClientCertificates
+	}
+
+	overridden := replaced & d.set &^ d.locked
+	in := Inheritance{Kinds: d.set &^ overridden, Overridden: overridden, Limits: d.limitsFor(own), Satisfy: strings.ToLower(own["satisfy"])}
+	// Other auth-tls annotations without a CA close the routes.
+	if in.Kinds.Has(ClientCertificates) && (p.out.Client == nil || replaced.Has(ClientCertificates)) {
+		p.out.Client = d.client
+	}
+	for name := range own {
+		weakens := name == "enable-global-auth" && p.auth.optsOut || name == "satisfy" && p.auth.satisfyAny
+		if weakens && d.Locks(BasicAuth|ExternalAuth) || in.Kinds.Has(kindOf(name)&(BasicAuth|ExternalAuth|ClientCertificates)) {
+			p.overruled = append(p.overruled, name)
+		}
+	}
+	p.out.Inherited = in
+}
+
+// limitsFor returns the default rate limits with the annotations of an Ingress, which can only lower locked limits.
+func (d *Defaults) limitsFor(own map[string]string) *model.RateLimits {
+	if !d.set.Has(RateLimits) {
+		return nil
+	}
+	base := d.Parsed.Route.Access.Limits
+	s := settings{limits: *base}
+	l := &s.limits
+	l.Exempt = nil
+	for name, value := range own {
+		if kindOf(name) == RateLimits {
+			_ = annotationsByKey[ingressNginx+name].parse(&s, value) // an invalid value has closed the Ingress
+		}
+	}
+	if l.Exempt == nil || d.Locks(RateLimits) {
+		l.Exempt = base.Exempt
+	}
+	if d.Locks(RateLimits) {
+		lower := func(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
+		l.PerSecond = lower(l.PerSecond, base.PerSecond)
+		l.PerMinute = lower(l.PerMinute, base.PerMinute)
+		l.Connections = lower(l.Connections, base.Connections)
+		l.BurstMultiplier = lower(l.BurstMultiplier, cmp.Or(base.BurstMultiplier, model.DefaultBurstMultiplier))
+	}
+	if max(l.PerSecond, l.PerMinute, l.Connections) == 0 {
+		return nil
+	}
+	return new(*l)
+}
+
+// hasOnlyChallenges recognizes the Ingresses that cert-manager creates. A snippet could add other routes.
+func hasOnlyChallenges(i *networkingv1.Ingress) bool {
+	for key := range i.Annotations {
+		if isImplemented(key) && kindOf(strings.TrimPrefix(key, ingressNginx)) != AllowList {
+			return false
+		}
+	}
+	return i.Spec.DefaultBackend == nil && !slices.ContainsFunc(i.Spec.Rules, func(r networkingv1.IngressRule) bool {
+		return slices.ContainsFunc(pathsOf(&r), func(p networkingv1.HTTPIngressPath) bool { return !challengePath.MatchString(p.Path) })
+	})
+}
+
+// addDefaults counts the flags for the defaults, and the rows in which an Ingress has a copy of one.
+func (m *meter) addDefaults(i *Ingress, d *Defaults) {
+	const flagBytes, escapedBytes = 48, 7
+	for c := range i.Claims {
+		if i.Protects() && d.ExemptionOf(&c.Route) != "" {
+			m.addAnnotations(i) // exempt routes have their own rows
+			break
+		}
+	}
+	hasCORS := slices.ContainsFunc(slices.Collect(maps.Keys(i.Source.Annotations)), func(key string) bool { return strings.Contains(key, "cors") })
+	copied := ClientCertificates
+	if i.Protects() || i.Inherited.Satisfy != "" {
+		copied |= BasicAuth | ExternalAuth
+	}
+	for name, value := range d.Annotations {
+		if copied.Has(kindOf(name)) || hasCORS && strings.Contains(name, "cors") || strings.HasPrefix(name, "session-cookie-") {
+			m.StoredBytes += len(value)
+			m.PlanBytes += escapedBytes * len(value)
+			m.addRows(len(splitList(string(value))), m.valueBytes)
+		}
+	}
+	m.valueBytes += flagBytes * len(d.Annotations)
+}

@@ -1,0 +1,95 @@
+package resolve
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/auth/policy"
+	"github.com/holdfast-project/holdfast/internal/ingress/admit"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+)
+
+// resolveDefaults looks up the default authentication once, and without regard to any Ingress.
+func (r *resolver) resolveDefaults() error {
+	d := &r.Options.Defaults
+	r.out.Defaults = d.Parsed
+	if d.Auth == nil {
+		return nil
+	}
+	owner := &parse.Ingress{Origin: model.Origin{Object: d.Auth.Passwords}, Protections: parse.Protections{Auth: d.Auth}}
+	a, err := r.authentication(&admit.Ingress{Ingress: owner})
+	if err == nil {
+		err = rows.Validate(&model.Route{Access: model.Access{Authentication: &a.Authentication}})
+	}
+	if err != nil {
+		cause, _, _ := strings.Cut(err.Error(), "; ")
+		return fmt.Errorf("the fleet's default %s; ask the operator to correct it", cause)
+	}
+	r.out.Defaults.Route.Access.Authentication = &a.Authentication
+	r.out.AuthBackends = append(r.out.AuthBackends, a.backends...)
+	return nil
+}
+
+// defaultTargets returns the server in the default auth-url.
+func (f *targetFinder) defaultTargets() (_ map[string]policy.Target, err error) {
+	target := policy.Target{Address: f.url.Address(), TLS: f.url.Scheme == "https"}
+	if service := f.Options.Defaults.AuthService(); service.Name != "" {
+		target, err = f.byService(model.Origin{Object: service}, f.url.Backend(service), strings.ToUpper(f.url.Scheme))
+	}
+	return map[string]policy.Target{policy.AllHosts: target}, err
+}
+
+// applyDefaults adds the inherited protections to those that a route has. An error closes the route.
+func (r *resolver) applyDefaults(route *model.Route, in parse.Inheritance) error {
+	if in.Kinds == 0 {
+		return nil
+	}
+	d := &r.Options.Defaults
+	access := &route.Access
+	access.Defaults.Exempt = d.ExemptionOf(route)
+	switch {
+	case access.Defaults.Exempt != "":
+		return nil
+	case in.Kinds.Has(parse.ClientCertificates) && urlpath.InACME(route.Path.Value):
+		return fmt.Errorf("the fleet requires client certificates, and %s is not one ACME challenge; use another path", model.Quote(route.Path.Declared))
+	}
+	access.Defaults.Allow = in.Kinds.Has(parse.AllowList)
+	access.Defaults.Deny = in.Kinds.Has(parse.DenyList)
+	access.Limits = cmp.Or(in.Limits, access.Limits)
+
+	const methods = parse.BasicAuth | parse.ExternalAuth
+	own := ptr.Deref(access.Sources, model.Sources{})
+	// The default "satisfy: any" chooses only among the defaults.
+	anyDefault := d.Auth != nil && d.Auth.Policy.Any && in.Satisfy != "all" && access.Authentication == nil && len(own.Allow) == 0
+	if in.Kinds.Has(methods) {
+		if r.defaultsErr != nil {
+			return r.defaultsErr
+		}
+		base := r.out.Defaults.Route.Access.Authentication
+		merged := ptr.Deref(access.Authentication, model.Authentication{})
+		if in.Kinds.Has(parse.BasicAuth) {
+			merged.Policy.Basic = base.Policy.Basic
+		}
+		if in.Kinds.Has(parse.ExternalAuth) {
+			merged.Policy.External = base.Policy.External
+			merged.AlwaysSetCookie = base.AlwaysSetCookie
+		}
+		merged.Policy.Any = anyDefault || in.Satisfy == "any" && !d.Locks(methods)
+		access.Authentication = &merged
+		access.Defaults.AuthFirst = d.Locks(methods | parse.AllowList)
+	}
+
+	hasAlternative := access.Authentication != nil && access.Authentication.Policy.Any && len(own.Allow) == 0
+	if access.Defaults.Allow && hasAlternative && (anyDefault || !d.Locks(parse.AllowList)) {
+		own.Allow = d.Parsed.Route.Access.Sources.Allow
+		access.Sources = &own
+		access.Defaults.Allow = false
+	}
+	return r.reserveNetworks(route.From.Namespace, 0)
+}

@@ -1,0 +1,91 @@
+package rows
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/plan"
+)
+
+const (
+	// DefaultsID starts the keys of the rows that hold the fleet's defaults. It is not a valid namespace.
+	DefaultsID = "_defaults"
+	// exemptSuffix ends the ID of an exempt route, whose settings differ from those of the Ingress's other routes.
+	exemptSuffix = "/exempt"
+)
+
+func (s *settings) addAppliedDefaults(d model.AppliedDefaults) {
+	s.flagIf(d.Allow || d.Deny, "client")
+	s.flagIf(d.Allow, "default-allow")
+	s.flagIf(d.Deny, "default-deny")
+	s.flagIf(d.AuthFirst, "auth-first")
+	s.flagIf(d.Exempt != "", "exempt")
+	s.flagIf(d.Exempt == model.ExemptChallenge, "challenge")
+}
+
+func (w *writer) addDefaults(d *model.Defaults) {
+	if d.Revision == "" {
+		return
+	}
+	w.defaults = settings{route: &d.Route, isDefault: true}
+	w.defaults.addAccess(&d.Route.Access)
+	revision := d.Revision
+	for _, row := range w.defaults.rows {
+		revision = model.Digest(revision, row.Value)
+	}
+	w.defaults.set("revision", revision)
+	w.defaults.addTraffic(&d.Route.Traffic)
+	w.addSettings(&w.defaults)
+}
+
+// share replaces each setting and allow list that equals the default with the flag _NAME_.
+func (s *settings) share(defaults *settings) {
+	if !defaults.isDefault || s.route == nil {
+		return
+	}
+	id := s.id()
+	s.rows = slices.DeleteFunc(s.rows, func(row plan.MapEntry) bool {
+		name := strings.TrimPrefix(row.Key, id+"|")
+		var equal bool
+		if strings.HasPrefix(name, "origin:") {
+			name = "origin"
+			equal = reflect.DeepEqual(s.route.Traffic.CORS, defaults.route.Traffic.CORS)
+		} else {
+			equal = slices.Contains(defaults.rows, plan.MapEntry{Key: DefaultsID + "|" + name, Value: row.Value})
+		}
+		s.flagIf(equal, "_"+name+"_")
+		return equal
+	})
+	s.lists = slices.DeleteFunc(s.lists, func(list networkList) bool {
+		name := strings.Trim(strings.TrimPrefix(list.key, id), "|")
+		equal := name != "deny" && slices.ContainsFunc(defaults.lists, func(other networkList) bool {
+			return other.key == DefaultsID+"|"+name+"|" && slices.Equal(other.networks, list.networks)
+		})
+		s.flagIf(equal, "_"+name+"_")
+		return equal
+	})
+}
+
+// ownerOf returns the ID under which a setting or a list of the route is stored.
+func (r Route) ownerOf(name string) string {
+	if strings.Contains(r.flags, ",_"+name+"_,") {
+		return DefaultsID
+	}
+	return r.ID
+}
+
+// IsExempt reports whether the route skips the fleet's default protections.
+func (r Route) IsExempt() bool { return strings.Contains(r.flags, ",exempt,") }
+
+// Revision identifies the protections that the route's Ingress declares. It is empty if there are none.
+func (r Route) Revision() string {
+	parts := strings.SplitN(strings.TrimSuffix(r.ID, exemptSuffix)+"//", "/", 4)
+	return parts[2]
+}
+
+// Defaults returns a text that changes with the fleet's defaults, and their source lists.
+func (r *CheckReader) Defaults() (revision string, allow, deny []string) {
+	return r.setting(DefaultsID, "revision"), r.networks(DefaultsID, "allow|", "pass"), r.networks(DefaultsID, "deny|", "deny")
+}
