@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"slices"
 	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"

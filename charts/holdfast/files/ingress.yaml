@@ -45,8 +45,16 @@ spec:
         authURLs: []
         # The Service whose addresses are written to the status of all served Ingresses.
         publishService: {namespace: edge, name: proxy}
-      # Redirect HTTP to HTTPS for hosts that ask for TLS, even if their certificate is unusable.
-      redirectToHTTPS: true
+        # Annotations and headers for all Ingresses, and which are locked. See docs/tasks/defaults.md.
+        defaults: {}
+      # The status code for requests above a rate limit.
+      rateLimitStatus: 503
+      # Responses whose Content-Type starts with one of these, such as text/html, are compressed with gzip.
+      compressedTypes: []
+      # Clients may use the TLS versions from the lowest to the highest of these.
+      tlsVersions: [TLSv1.2, TLSv1.3]
+      # The OpenSSL cipher list for TLS 1.2 and older. Empty means OpenSSL's default.
+      tlsCiphers: ""
       # Listen on all addresses of the pod. Remove "::" if the nodes have no IPv6.
       listenAddresses: [0.0.0.0, "::"]
       # The addresses for probes (port 8404) and metrics (port 8405). Empty means listenAddresses.
@@ -92,7 +100,7 @@ spec:
         { var(txn.flags) -m sub ,{{ . }}, }
     setting:
       template: |-
-        var(txn.id),concat(|{{ . }}),map_str({{ mapPath "settings.map" }})
+        {{ include "owner" . }},concat(|{{ . }}),map_str({{ mapPath "settings.map" }})
     pathSetting:
       template: |-
         var(txn.pathid),concat(|{{ . }}),map_str({{ mapPath "settings.map" }})
@@ -107,6 +115,7 @@ spec:
         {{ include "clientAddress" . }}
         {{ include "clientCertificates" . }}
         {{ include "sourceLists" . }}
+        {{ include "defaultSources" . }}
         {{ include "corsOrigin" . }}
         http-request allow if { var(txn.denied) -m found } || { var(txn.ambiguous) -m found } || cors_allowed METH_OPTIONS
         {{ include "rateLimits" . }}
@@ -125,12 +134,15 @@ spec:
         # The frontend leaves this to routes with source lists, so that a denied client always gets 403.
         http-request deny deny_status 400 if { var(txn.ambiguous) -m found }
         {{ include "cors" . }}
-        http-request return status 503 content-type text/plain string "too many requests from this client\n" if { var(txn.over_limit) -m found }
+        {{- if not (regexMatch "^[45][0-9][0-9]$" (toString .rateLimitStatus)) }}{{ fail "rateLimitStatus must be between 400 and 599" }}{{ end }}
+        http-request return status {{ .rateLimitStatus }} content-type text/plain string "too many requests from this client\n" if { var(txn.over_limit) -m found }
+        {{ include "defaultChecks" . }}
         {{ include "redirects" . }}
         {{ include "bodySize" . }}
         {{ include "authentication" . }}
         {{ include "headers" . }}
         {{ include "rewrite" . }}
+        {{ with (ingress).Defaults.RequestHeaders }}{{ if .Locked }}{{ include "defaultRequestHeaders" . }}{{ end }}{{ end }}
         {{ include "externalName" . }}
         {{ include "timeouts" . }}
     # Text from clients is shortened and escaped, so that it can neither forge nor displace a field.
@@ -186,21 +198,25 @@ spec:
     authentication:
       template: |
         {{- $external := include "has" "auth-url" }}
-        http-request deny deny_status 503 if {{ include "has" "auth" }} !{ var(txn.auth.status) -m found }
-        {{ include "matchClient" (dict "list" "allow" "flag" "auth-any") }}
-        http-request set-var(txn.auth.status) int(200) if {{ include "has" "auth-any" }} {{ include "has" "allowlist" }} { var(txn.listed) -m str pass }
-        http-request return status 302 hdr Location %[var(txn.auth.location)] if { var(txn.auth.status) -m int 302 }
-        http-request return status 401 hdr WWW-Authenticate %[var(txn.auth.challenge)] content-type text/plain string "authentication required\n" if { var(txn.auth.status) -m int 401 }
-        {{- range list 400 500 503 }}
-        http-request deny deny_status {{ . }} if { var(txn.auth.status) -m int {{ . }} }
-        {{- end }}
-        http-request deny if {{ include "has" "auth" }} !{ var(txn.auth.status) -m int 200 }
+        {{ include "authVerdict" "auth" }}
         http-request del-header Authorization if {{ include "has" "auth-basic" }} !{{ include "has" "pass-authorization" }}
         http-request del-headers-bin var(txn.auth.spoofed) if {{ $external }}
         http-request add-headers-bin var(txn.auth.identity) if {{ $external }}
         acl passes_cookies status 200 201 204 206 301 302 303 304 307 308
         acl passes_cookies var(txn.flags) -m sub ,auth-cookies,
         http-after-response add-headers-bin var(txn.auth.cookies) if { var(txn.auth.cookies) -m found } passes_cookies
+    # Responds to a client that is not authenticated, on the routes with the given flag.
+    authVerdict:
+      template: |
+        http-request deny deny_status 503 if {{ include "has" . }} !{ var(txn.auth.status) -m found }
+        {{ include "matchClient" (dict "list" "allow" "flag" "auth-any") }}
+        http-request set-var(txn.auth.status) int(200) if {{ include "has" "auth-any" }} {{ include "has" "allowlist" }} { var(txn.listed) -m str pass }
+        http-request return status 302 hdr Location %[var(txn.auth.location)] if { var(txn.auth.status) -m int 302 } {{ include "has" $ }}
+        http-request return status 401 hdr WWW-Authenticate %[var(txn.auth.challenge)] content-type text/plain string "authentication required\n" if { var(txn.auth.status) -m int 401 } {{ include "has" $ }}
+        {{- range list 400 500 503 }}
+        http-request deny deny_status {{ . }} if { var(txn.auth.status) -m int {{ . }} } {{ include "has" $ }}
+        {{- end }}
+        http-request deny if {{ include "has" . }} !{ var(txn.auth.status) -m int 200 }
     # proxy-body-size
     bodySize:
       template: |
@@ -250,7 +266,7 @@ spec:
     # Sets txn.listed to the value of the longest network in a list that contains the client, or to "none".
     matchClient:
       template: |
-        http-request set-var(txn.listed) var(txn.id),concat(|{{ .list }}|,txn.bits),map_beg({{ mapPath "sources.map" }},none) if {{ include "has" .flag }}
+        http-request set-var(txn.listed) {{ include "owner" .list }},concat(|{{ .list }}|,txn.bits),map_beg({{ mapPath "sources.map" }},none) if {{ include "has" .flag }}
     # auth-tls-*
     clientCertificates:
       template: |
@@ -299,8 +315,8 @@ spec:
         http-request set-var(txn.cors) {{ include "setting" "cors" }} if {{ include "has" "cors" }}
         acl cors_has_list var(txn.cors) -m beg listed
         acl cors_has_origin req.fhdr(Origin,1),lower,set-var(txn.origin) -m reg '^[^*]{1,300}$'
-        acl cors_listed var(txn.id),concat(|origin:,txn.origin),map_str({{ mapPath "settings.map" }}) -m found
-        acl cors_listed var(txn.id),concat(|origin:,txn.origin),regsub(://[a-z0-9-]+[.],://*.),map_str({{ mapPath "settings.map" }}) -m found
+        acl cors_listed {{ include "owner" "origin" }},concat(|origin:,txn.origin),map_str({{ mapPath "settings.map" }}) -m found
+        acl cors_listed {{ include "owner" "origin" }},concat(|origin:,txn.origin),regsub(://[a-z0-9-]+[.],://*.),map_str({{ mapPath "settings.map" }}) -m found
         http-request set-var(txn.cors_origin) str(*) if { var(txn.cors) -m beg any }
         http-request set-var(txn.cors_origin) req.fhdr(Origin,1) if cors_has_list cors_has_origin cors_listed
         acl cors_allowed var(txn.cors_origin) -m found
@@ -316,6 +332,56 @@ spec:
         http-after-response set-header Access-Control-Allow-Headers %[var(txn.cors),field(4,|)] if cors_allowed
         http-after-response set-header Access-Control-Expose-Headers %[var(txn.cors),field(5,|)] if cors_allowed { var(txn.cors),field(5,|) -m reg . }
         http-after-response set-header Access-Control-Max-Age %[var(txn.cors),field(6,|)] if cors_allowed
+    # The ID under which a setting or a list is stored. A route has the flag _NAME_ if it shares the fleet's default.
+    owner:
+      template: |-
+        {{ if (ingress).Defaults.Revision }}var(txn.flags),concat(|,txn.id),regsub(_{{ . }}_.*,|_defaults),field(2,|){{ else }}var(txn.id){{ end }}
+    # The default source lists, which apply in addition to all other checks.
+    defaultSources:
+      template: |
+        {{- if (ingress).Defaults.Revision }}
+        {{- range list "allow" "deny" }}
+        http-request set-var(txn.denied) bool(true) if {{ include "has" (print "default-" .) }} !{ str(_defaults|{{ . }}|),concat(,txn.bits),map_beg({{ mapPath "sources.map" }}) -m str pass }
+        {{- end }}
+        {{- end }}
+    # Keeps ACME challenges, and the responses that a profile generates, from going around a default protection.
+    defaultChecks:
+      template: |
+        {{- if (ingress).Defaults.Revision }}
+        acl challenge_request pathq -m reg '^/[.]well-known/acme-challenge/[A-Za-z0-9_-]+$'
+        http-request deny if {{ include "has" "challenge" }} !challenge_request || {{ include "has" "challenge" }} !METH_GET
+        {{ include "authVerdict" "auth-first" }}
+        {{- end }}
+    # The log format for the value of a default header.
+    headerValue:
+      template: |-
+        {{- $variables := dict "id" "var(txn.request_id)" "client" "var(txn.header_client)" "host" "var(txn.host)" "authority" "var(txn.header_authority)"
+            "scheme" "var(txn.header_scheme)" "method" "method" "origin" "var(txn.header_origin)" }}
+        {{- with .Variable }}%[{{ get $variables . }},bytes(0,239)]{{ else }}'{{ .Value | replace "%" "%%" | replace "'" `'"'"'` }}'{{ end }}
+    defaultRequestHeaders:
+      template: |
+        {{- range .Remove }}
+        http-request del-header '^{{ regexReplaceAll "[-_.]" . "[-_.]" }}$' -m reg
+        {{- end }}
+        {{- range .Add }}
+        http-request add-header {{ .Name }} {{ include "headerValue" . }}
+        {{- end }}
+    defaultResponseHeaders:
+      template: |
+        {{- $fetches := dict "client" "req.fhdr(X-Real-IP)" "authority" "req.fhdr(Host)" "scheme" "req.hdr(X-Forwarded-Proto,1)" "origin" "req.fhdr(Origin)" }}
+        {{- range list .RequestHeaders.Add .ResponseHeaders.Add }}{{ range . }}{{ if hasKey $fetches .Variable }}
+        http-request set-var(txn.header_{{ .Variable }}) {{ get $fetches .Variable }}
+        {{- end }}{{ end }}{{ end }}
+        {{- range .ResponseHeaders.Remove }}
+        acl keeps_{{ . }} var(txn.handover) -m found
+        {{- if not $.ResponseHeaders.Locked }}
+        acl keeps_{{ . }} var(txn.headers),field(3,|),b64dec,hex -m sub {{ printf "%02X%X" (len .) . }}
+        {{- end }}
+        http-after-response del-header {{ . }} unless keeps_{{ . }}
+        {{- end }}
+        {{- range .ResponseHeaders.Add }}
+        http-after-response add-header {{ .Name }} {{ include "headerValue" . }} unless keeps_{{ .Name }}
+        {{- end }}
     # Services of type ExternalName. No earlier rule may skip these, or the proxy would connect to itself.
     externalName:
       template: |
@@ -576,8 +642,17 @@ spec:
           tune.maxrewrite {{ $reserved }}
           # Required by normalize-uri.
           expose-experimental-directives
-          # Current browsers do not support older versions either.
-          ssl-default-bind-options ssl-min-ver TLSv1.2
+          {{- $versions := sortAlpha .tlsVersions }}
+          {{- if not (regexMatch "^(TLSv1[.][0-3] ?)+$" (join " " $versions)) }}{{ fail "tlsVersions must be a list such as [TLSv1.2, TLSv1.3]" }}{{ end }}
+          ssl-default-bind-options ssl-min-ver {{ first $versions }} ssl-max-ver {{ last $versions }}
+      {{- with .tlsCiphers }}
+          {{- if not (regexMatch "^[A-Za-z0-9_:!+@=.-]+$" .) }}{{ fail "tlsCiphers must be an OpenSSL cipher list with colons" }}{{ end }}
+          ssl-default-bind-ciphers {{ . }}
+      {{- end }}
+      {{- with (ingress).Defaults.Revision }}
+          # Routes share the rows of the defaults. A reload changes both in one step.
+          set-var proc.defaults str({{ . }})
+      {{- end }}
 
       # The pod's container "auth". This backend comes first, so that it inherits no HTTP settings.
       backend holdfast_auth
@@ -785,6 +860,8 @@ spec:
           http-request set-pathq %[var(txn.pathq)] if unusual_path
       {{- include "requestRules" . }}
           {{- include "forwardedFor" . | trim | nindent 4 }}
+          {{- with include "defaultResponseHeaders" (ingress).Defaults | trim }}{{ nindent 4 . }}{{ end }}
+          {{- with include "defaultRequestHeaders" (ingress).Defaults.RequestHeaders | trim }}{{ nindent 4 . }}{{ end }}
           # Select the most specific host: the exact name, then its wildcard, then "*".
           acl known_site var(txn.host),set-var(txn.site),map_str({{ mapPath "hosts.map" }}) -m found
           acl known_site var(txn.host),regsub(^[^.]*,*),set-var(txn.site),map_str({{ mapPath "hosts.map" }}) -m found
@@ -807,7 +884,7 @@ spec:
           # If an application responded to CONNECT with 200, HAProxy would pass on further requests unchecked. WebSockets
           # over HTTP/2 count as GET.
           http-request deny deny_status 400 if METH_CONNECT
-      {{- if .redirectToHTTPS }}
+      {{- if not (ingress).Defaults.AllowHTTP }}
           # Redirect the hosts that ask for TLS.
           acl asks_for_tls var(txn.host),map_str({{ mapPath "tls.map" }}) -m found
           acl asks_for_tls var(txn.site),map_str({{ mapPath "tls.map" }}) -m found
@@ -833,14 +910,14 @@ spec:
           # The remaining request rules concern only routes that have flags or are guarded.
           http-request allow unless { var(txn.route) -m sub |, ||| }
           {{- include "ambiguousPath" . | trim | nindent 4 }}
-          acl has_source_list var(txn.route) -m sub ,allowlist, ,denylist,
+          acl has_source_list var(txn.route) -m sub ,allowlist, ,denylist, ,default-allow, ,default-deny,
           http-request deny deny_status 400 if unusual_path guarded ambiguous_path { bool(true),set-var(txn.ambiguous) -m found } !has_source_list
           # Only forward proxies get a whole URL over HTTP/1. In http://host?/public, HAProxy takes the query for the path.
           http-request deny deny_status 400 if !{ url -m beg / } !{ fc_http_major 2 } guarded { bool(true),set-var(txn.ambiguous) -m found } !has_source_list
           # The host %61dmin.example matches *.example, but URL parsers read admin.example.
           http-request deny deny_status 400 if { req.fhdr(Host) -m reg '[^][\w.:-]' } guarded
           # A quiet HTTP/2 stream also ends with the client's timeout, which only a frontend can set.
-          http-request set-timeout client var(txn.route),field(5,|),concat(|timeout),map_str({{ mapPath "settings.map" }}) if { var(txn.route) -m sub ,client-timeout, }
+          http-request set-timeout client var(txn.route),{{ if (ingress).Defaults.Revision }}regsub(.*[^a-z0-9]_timeout_.*,||||_defaults),{{ end }}field(5,|),concat(|timeout),map_str({{ mapPath "settings.map" }}) if { var(txn.route) -m sub ,client-timeout, }
           http-request redirect scheme https code 308 if { var(txn.route) -m sub ,https-only, } plain_http
           {{- range splitList "\n" (include "access" .) }}{{ with trim . }}
           {{ . }}
@@ -851,6 +928,15 @@ spec:
           http-after-response set-header Server holdfast unless { res.fhdr(Server) -m found }
           # Disable keep-alive when connections run short.
           http-after-response set-header Connection close if { fe_conn gt {{ div (mul $clients 3) 4 }} } !{ status 101 }
+      {{- with .compressedTypes }}
+          {{- if not (regexMatch "^([a-z]+/[a-z0-9.+-]* ?)+$" (join " " .)) }}{{ fail "compressedTypes must be a list such as [text/, application/json]" }}{{ end }}
+          filter comp-res
+          compression algo-res gzip
+          compression minsize-res 256
+          {{- range . }}
+          compression type-res {{ . }}
+          {{- end }}
+      {{- end }}
           # Keep this line last. After it, HAProxy finds no files until default-path is set again.
           filter spoe engine auth config {{ filePath "auth.spoe" }}
 
@@ -907,8 +993,8 @@ spec:
       backend no_route
           http-request return status 404 content-type text/plain string "no such host or path\n"
       {{- /* A misspelled setting would otherwise be ignored. */}}
-      {{- range $name, $_ := omit . "template" "custom" "ingress" "redirectToHTTPS" "listenAddresses" "statusAddresses" "metricsAddresses"
-          "maxHeaderBytes" "hsts" "healthPath" "retryUnanswered"
+      {{- range $name, $_ := omit . "template" "custom" "ingress" "listenAddresses" "statusAddresses" "metricsAddresses"
+          "maxHeaderBytes" "hsts" "healthPath" "retryUnanswered" "rateLimitStatus" "compressedTypes" "tlsVersions" "tlsCiphers"
           "httpPort" "httpsPort" "trustedProxies" "proxyProtocol" "accessLog" "accessLogFormat" "maxConnections" "probeConnections" }}
       {{- fail (printf "templatingSettings.extraContext has the unknown setting %s; correct its name, or move it to extraContext.custom" $name) }}
       {{- end }}
