@@ -125,7 +125,12 @@ func TestPreview_Verdicts(t *testing.T) {
 		},
 		{name: "beside an expression", objects: nginxIngress("a/a", "x.example/a/.*", "use-regex: 'true'") + sibling("/b"), want: "0 a=works b=works"},
 		{name: "affinity with TLS", objects: tlsIngress + sibling("/b", "affinity: cookie"), want: "0 a=works b=works"},
-		{name: "canary", objects: plainIngress + sibling("/", "canary: 'true'"), want: "1 a=differs Canary b=refused AnnotationUnsupported Canary"},
+		{name: "canary", objects: plainIngress + sibling("/", "canary: 'true'"), want: "0 a=works b=works"},
+		{name: "canary without a main path", objects: plainIngress + sibling("/x", "canary: 'true'"), want: "1 a=works b=refused CanaryIgnored"},
+		{name: "cached authentication", objects: sibling("/", "auth-cache-key: $host"), want: "1 b=differs AnnotationNotApplied"},
+		{name: "error pages", objects: sibling("/", "custom-http-errors: '404'"), want: "1 b=differs AnnotationNotApplied"},
+		{name: "standby", objects: sibling("/", "default-backend: sorry"), want: "0 b=works"},
+		{name: "same zone", objects: plainIngress + webService("ports: [{port: 80}], trafficDistribution: PreferSameZone"), want: "1 a=differs Topology"},
 		{name: "server snippet", objects: plainIngress + sibling("/b", "server-snippet: 'add_header A b;'"), want: "1 a=differs HostWideAnnotation b=works"},
 		{name: "limit", objects: plainIngress + sibling("/b"), settings: "ingress: {namespaceLimits: {a: {routes: 1}}}", want: "1 a=works b=refused CapacityExceeded"},
 		{

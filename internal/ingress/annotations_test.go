@@ -217,16 +217,16 @@ func TestDecide_BoundsSourceListsPerNamespace(t *testing.T) {
 
 func TestDecide_CanaryOwnsNothing(t *testing.T) {
 	const site = "x.example/ a_web_80"
-	const reported = site + "; AnnotationUnsupported a/canary"
+	const reported = site + "; CanaryIgnored a/canary"
 	tests := []struct{ name, canary, annotations, want string }{
-		{"older", "1 a/canary x.example/", "canary=true & canary-weight=0", reported},
-		{"other spelling", "1 a/canary x.example/", "canary=True", reported},
-		{"other paths", "3 a/canary =x.example/ x.example/api ~x.example/(a|b) default", "canary=true & use-regex=true", reported},
-		{"annotations for the host", "1 a/canary x.example/ tls:s", "canary=true & auth-tls-secret=x & server-snippet=x", reported},
+		{"older", "1 a/canary x.example/", "canary=true & canary-weight=0", site},
+		{"other spelling", "1 a/canary x.example/", "canary=True", site},
+		{"other paths", "3 a/canary =x.example/ x.example/api ~x.example/(a|b) default", "canary=true & use-regex=true", site + strings.Repeat("; CanaryIgnored a/canary", 4)},
+		{"annotations for the host", "1 a/canary x.example/ tls:s", "canary=true & auth-tls-secret=x & server-snippet=x", site + "; AnnotationNotApplied a/canary"},
 		{"waived", "1 a/canary x.example/api", "canary=true & " + parse.AnnotationWaiver + "=" + ingressNginx + "canary", reported},
-		{"other namespace", "1 b/canary x.example/", "canary=true", site + "; AnnotationUnsupported b/canary"},
+		{"other namespace", "1 b/canary x.example/", "canary=true", site + "; CanaryIgnored b/canary"},
 		{"omitted", "held 1 a/canary x.example/", "canary=true", site},
-		{"no canary", "1 a/canary x.example/api", "canary=false", site + "; x.example/api/ a_web_80; AnnotationIgnored a/canary"},
+		{"no canary", "1 a/canary x.example/api", "canary=false", site + "; x.example/api/ a_web_80"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {

@@ -91,6 +91,8 @@ func Dependencies(ingresses []*networkingv1.Ingress, options *parse.Options) []D
 			}
 		}
 
+		out = append(out, Dependency{Ingress: i.Object, Object: i.Sibling("Service", i.Standby), Port: networkingv1.ServiceBackendPort{Number: 80}}) // any port will do
+
 		for _, entry := range i.TLS {
 			d := Dependency{Ingress: i.Object, Object: i.Sibling("Secret", entry.Secret)}
 			for _, name := range entry.Names {

@@ -83,7 +83,7 @@ func (d *Decider) Decide(in *Input) *Result {
 	ingresses := admit.Revisions(rendered, waiting, held, inFleet, problems)
 	hosts := admit.AssignHosts(ingresses, options, problems)
 
-	// 3. Resolve the admitted claims into routes, and admit one route for each path.
+	// 3. Resolve the admitted claims into routes, and admit one route for each path. Then add canaries and standbys.
 	objects := resolve.Input{
 		Ingresses: ingresses, Hosts: hosts, Options: options,
 		Services: resolve.NewServices(in.Services, in.Waiting.Services, in.Held.Services),
@@ -92,6 +92,7 @@ func (d *Decider) Decide(in *Input) *Result {
 
 	resolved := resolve.Routes(objects, problems)
 	hosts.PlaceRoutes(resolved.Routes, problems)
+	canaries := resolve.Shares(objects, rendered, problems)
 
 	// 4. Protect the routes against detours. Aliases then get the hosts that are still free.
 	protect.Apply(ingresses, hosts, objects.Services.Protects, problems)
@@ -105,8 +106,8 @@ func (d *Decider) Decide(in *Input) *Result {
 
 	// 6. Write the rows, and report.
 	fleet := newFleet(hosts, &resolved, &tls.Listener, options)
-	report := d.newReport(in, rendered, objects, &tls, problems)
-	fleet.Outcomes = outcomes(fleet, ingresses, &tls.Listener, problems)
+	report := d.newReport(in, rendered, canaries, objects, &tls, problems)
+	fleet.Outcomes = append(canaryOutcomes(canaries, problems), outcomes(fleet, ingresses, &tls.Listener, problems)...)
 	report.Problems = fleet.Problems()
 	return &Result{
 		Fleet: fleet, Tables: rows.Write(fleet), Listener: tls.Listener, Report: report, Defaults: fleet.Defaults,

@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/admit"
 	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/resolve"
 )
 
 // outcomes returns an outcome for each path and TLS name of the served Ingresses, and for each other field with problems.
@@ -68,5 +69,19 @@ func appendDeclared(out []model.Outcome, i *admit.Ingress, f *model.Fleet, route
 		}
 	}
 
+	return out
+}
+
+// canaryOutcomes returns an outcome for each path of a canary.
+func canaryOutcomes(paths []resolve.CanaryPath, problems model.Problems) (out []model.Outcome) {
+	for _, c := range paths {
+		state := model.Closed
+		if slices.ContainsFunc(c.Main, func(r *model.Route) bool { return !r.IsClosed() }) {
+			state = model.Served
+		} else if len(c.Main) > 0 {
+			problems.Report(c.From, model.ReasonCanaryIgnored, "host %s, path %s: the path of the main Ingress is closed; see its events", c.Host, model.Quote(c.Path.Declared))
+		}
+		out = append(out, problems.Take(c.From, state))
+	}
 	return out
 }

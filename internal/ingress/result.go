@@ -80,7 +80,7 @@ func newFleet(hosts *admit.Hosts, resolved *resolve.Result, tls *certificates.Li
 	return f
 }
 
-func (d *Decider) newReport(in *Input, rendered []*parse.Ingress, objects resolve.Input, tls *certificates.Result, problems model.Problems) Report {
+func (d *Decider) newReport(in *Input, rendered []*parse.Ingress, canaries []resolve.CanaryPath, objects resolve.Input, tls *certificates.Result, problems model.Problems) Report {
 	r := Report{
 		ServedCertificates: tls.ServedCertificates, KeptCertificates: tls.KeptCertificates, NamesWithoutCertificate: tls.NamesWithoutCertificate,
 		RenderAgainAt: tls.RenderAgainAt, CertificateFiles: len(tls.Certificates),
@@ -90,6 +90,9 @@ func (d *Decider) newReport(in *Input, rendered []*parse.Ingress, objects resolv
 	hasHost := make(map[model.Object]bool, len(rendered))
 	for _, i := range objects.Ingresses {
 		hasHost[i.Object] = i.HasHost
+	}
+	for _, c := range canaries {
+		hasHost[c.From.Object] = hasHost[c.From.Object] || len(c.Main) > 0
 	}
 	for _, i := range rendered {
 		r.Served = append(r.Served, i.Source)
@@ -130,6 +133,9 @@ func (d *Decider) addresses(services *resolve.Services, problems model.Problems)
 // Ingress library.
 func (r *Result) NeedsRules() (model.Object, bool) {
 	for route := range r.Fleet.Routes {
+		if shares := route.Action.Shares; len(shares) > 0 {
+			return shares[0].From.Object, true
+		}
 		if guard := route.Access.Guard; route.Path.Kind == model.Expression || rows.HasSettings(route) || guard != nil && !guard.Optional {
 			return route.From.Object, true
 		}

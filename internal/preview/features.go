@@ -1,9 +1,11 @@
 package preview
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"regexp"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -15,7 +17,7 @@ import (
 func (p *preview) noteBodyLimits() {
 	for _, i := range p.ingresses {
 		if size := annotation(i, "proxy-body-size"); size != "" && size[0] != '0' {
-			p.resultOf(i).add(Finding{Works, findingBodySize, "proxy-body-size limits only the requests that have a Content-Length header", ""})
+			p.resultOf(i).add(Finding{Works, findingBodySize, "proxy-body-size limits only the requests that have a Content-Length header, so a larger chunked body reaches the application", ""})
 		}
 	}
 }
@@ -52,5 +54,22 @@ func (p *preview) checkExternalNames() {
 			continue
 		}
 		result.add(Finding{Works, findingExternalName, fmt.Sprintf("%s must resolve to an address that externalNames allows, which was not checked", d.Object), ""})
+	}
+}
+
+// checkTopology reports the Services that ask for nearby endpoints.
+func (p *preview) checkTopology() {
+	prefersNearby := map[model.Object]bool{}
+	for _, s := range p.in.Services {
+		mode := cmp.Or(s.Annotations[corev1.DeprecatedAnnotationTopologyAwareHints], s.Annotations[corev1.AnnotationTopologyMode])
+		prefersNearby[model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name}] = s.Spec.TrafficDistribution != nil || strings.EqualFold(mode, "auto")
+	}
+	for r := range p.decision.Fleet.Routes {
+		for _, share := range append([]model.Share{{From: r.From, Backend: r.Action.Backend}}, r.Action.Shares...) {
+			if b, result := share.Backend, p.results[share.From.Object]; b != nil && result != nil && prefersNearby[b.Service] && !b.Reference.Key.ClusterIP {
+				result.add(Finding{Differs, findingTopology, fmt.Sprintf("%s prefers nearby endpoints, but requests go to all zones, unlike with --enable-topology-aware-routing", b.Service),
+					"accept the traffic between zones, or set service-upstream"})
+			}
+		}
 	}
 }

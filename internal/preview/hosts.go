@@ -43,6 +43,9 @@ func (l location) needsRegex() bool {
 func (p *preview) compareHosts() {
 	byHost := map[string][]location{}
 	for _, i := range p.ingresses {
+		if isTrue(annotation(i, "canary")) {
+			continue // it adds no location
+		}
 		for _, rule := range i.Spec.Rules {
 			host := parse.RuleHost(rule.Host)
 			if rule.HTTP != nil && len(rule.HTTP.Paths) == 0 {
@@ -61,7 +64,6 @@ func (p *preview) compareHosts() {
 	for _, host := range slices.Sorted(maps.Keys(byHost)) {
 		locations := byHost[host]
 		p.comparePaths(host, locations)
-		p.compareCanaries(host, locations)
 		p.compareHostWide(host, locations)
 		p.compareRedirects(host, locations)
 		_, domain, _ := strings.Cut(host, ".")
@@ -143,21 +145,6 @@ func (p *preview) reportOverlaps(host string, l location, locations []location) 
 			host, l.Path, objectOf(l.owner), other.Path, objectOf(other.owner)), "change the paths so that they do not overlap, because Holdfast may choose the other one"}
 		p.resultOf(l.owner).add(f)
 		p.resultOf(other.owner).add(f)
-	}
-}
-
-func (p *preview) compareCanaries(host string, locations []location) {
-	canaries := map[string]*networkingv1.Ingress{}
-	for _, l := range locations {
-		if isTrue(annotation(l.owner, "canary")) {
-			canaries[l.Path] = l.owner
-		}
-	}
-	for _, l := range locations {
-		if canary := canaries[l.Path]; canary != nil {
-			p.resultOf(l.owner).add(Finding{Differs, findingCanary, fmt.Sprintf("host %s: requests are not split with the canary %s", host, objectOf(canary)),
-				"finish the rollout and delete the canary, or let one Service select the pods of both versions"})
-		}
 	}
 }
 

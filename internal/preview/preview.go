@@ -106,6 +106,7 @@ func Run(in *Input, request Request) (*Report, error) {
 
 	// 2. Compare with ingress-nginx.
 	p.checkExternalNames()
+	p.checkTopology()
 	p.noteBodyLimits()
 	p.notePassthrough()
 	p.compareHosts()

@@ -77,7 +77,7 @@ const (
 	findingBodySize      = "BodySize"
 	findingExternalName  = "ExternalName"
 	findingPassthrough   = "Passthrough"
-	findingCanary        = "Canary"
+	findingTopology      = "Topology"
 	findingHostWide      = "HostWideAnnotation"
 	findingNoCertificate = "NoCertificate"
 	findingNoRedirect    = "NoRedirect"

@@ -37,6 +37,18 @@ func accessYAML(name, host, path, annotations string) string {
 	return withPath(path, text)
 }
 
+// withShare sends all requests of an Ingress to the Service next: through a canary without annotations if kind is 1,
+// and through default-backend if it is 2.
+func withShare(ingress string, kind int) string {
+	switch kind {
+	case 1:
+		return ingress + canaryOf(ingress, "canary-weight: '100'")
+	case 2:
+		return strings.NewReplacer("name: web", "name: absent", "annotations: {", "annotations: {nginx.ingress.kubernetes.io/default-backend: next, ").Replace(ingress)
+	}
+	return ingress
+}
+
 // Each round edits one Ingress of every domain, and then sends anonymous requests from three addresses.
 func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
 	const domains, rounds = 12, 8
@@ -56,6 +68,7 @@ func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	p := startAuthPod(t)
 	base := startApp(t, respondOK) + loginYAML("shop", startLogin(t, fakeLogin))
+	base += versionYAML(t, "next")
 	ingresses := make([]string, domains*len(routes))
 	var before rows.Maps
 	refused := map[string]bool{}
@@ -70,6 +83,7 @@ func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
 				ingresses[i] = protections[random.IntN(len(protections))]
 				if ingresses[i] != "" {
 					ingresses[i] = accessYAML(fmt.Sprintf("d%d-%d", domain, i), fmt.Sprintf("%s.d%d.example", route[0], domain), route[1], ingresses[i])
+					ingresses[i] = withShare(ingresses[i], (round+i)%3)
 				}
 			}
 		}

@@ -34,19 +34,20 @@ type Loss struct {
 //
 // Closing a route is not a loss, nor is the removal of a backend whose routes were all closed. A closed
 // route serves nothing, so it cannot be lost either. Otherwise a tenant could cause a loss by editing a
-// rejected Ingress, whose protected paths are closed.
+// rejected Ingress, whose protected paths are closed. Nor is the end of a share a loss, if its routes have servers.
 func Lost(before, after *Table) Loss {
 	before = before.orEmpty()
 	after = after.orEmpty()
 	d := diffTargets(before, after)
+	spare := spareBackends(before, after)
 	loss := Loss{
 		Routes:   filter(d.Routes.Removed, func(r Route) bool { return r.Backend != rows.ClosedBackend }),
-		Backends: filter(d.Backends.Changed, func(name string) bool { return after.servers(name) == 0 }),
+		Backends: filter(d.Backends.Changed, func(name string) bool { return after.servers(name) == 0 && !spare.Has(name) }),
 		TLSNames: d.TLSNames.Removed,
 	}
 	if len(d.Backends.Removed) > 0 {
 		closed := closedBackends(before, after, d.Routes.Changed)
-		gone := filter(d.Backends.Removed, func(name string) bool { return name != rows.ClosedBackend && !closed.Has(name) })
+		gone := filter(d.Backends.Removed, func(name string) bool { return name != rows.ClosedBackend && !closed.Has(name) && !spare.Has(name) })
 		loss.EmptyBackends = filter(gone, func(name string) bool { return before.servers(name) == 0 })
 		loss.Backends = append(loss.Backends, gone...)
 		slices.Sort(loss.Backends)
@@ -75,7 +76,8 @@ func closedBackends(before, after *Table, changed []Route) sets.Set[string] {
 	return closed
 }
 
-// MergedBackends returns how many backends after saves by combining those that had a server in common.
+// MergedBackends returns how many backends after saves by combining those that had a server in common, and by
+// returning the requests of shares to their routes.
 func MergedBackends(before, after *Table) int {
 	before = before.orEmpty()
 	after = after.orEmpty()
@@ -94,7 +96,11 @@ func MergedBackends(before, after *Table) int {
 			targets.Insert(m.to)
 		}
 	}
-	return max(0, len(sources)-len(targets))
+	// Shares are counted on both sides, because a renamed backend has not ended.
+	withServers := func(t *Table) int {
+		return len(filter(spareBackends(t, after).UnsortedList(), func(name string) bool { return t.servers(name) > 0 }))
+	}
+	return max(0, len(sources)-len(targets)) + max(0, withServers(before)-withServers(after))
 }
 
 // filter returns a new list of the items to keep, or nil if there are none.

@@ -147,11 +147,12 @@ func (t *Table) backendOf(path, key string) string {
 func (t *Table) Counts() Counts { return t.orEmpty().counts }
 
 // ForwardingBackends counts the backends that pass requests on, and those of them that have no servers and therefore
-// respond with 503. Closed routes and redirects need no servers, so their backends are in neither count.
+// respond with 503. Closed routes, redirects and idle shares need no servers, so their backends are in neither count.
 func (t *Table) ForwardingBackends() (total, withoutEndpoints int) {
 	t = t.orEmpty()
+	spare := spareBackends(t, t)
 	for name := range t.plan.Backends {
-		if t.servers(name) == 0 && !rows.RespondsItself(name) {
+		if t.servers(name) == 0 && !rows.RespondsItself(name) && !spare.Has(name) {
 			withoutEndpoints++
 		}
 	}
@@ -167,6 +168,11 @@ func (t *Table) Ingresses() sets.Set[model.Object] {
 				route := rows.ReadRoute(entry.Value)
 				all.Insert(model.Object{Kind: "Ingress", Namespace: route.Namespace, Name: route.Ingress})
 			}
+		}
+	}
+	for _, shares := range t.orEmpty().shares() {
+		for _, share := range shares {
+			all.Insert(model.Object{Kind: "Ingress", Namespace: share.Namespace, Name: share.Ingress})
 		}
 	}
 	return all

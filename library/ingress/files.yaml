@@ -26,7 +26,7 @@ maps:
   sources.map:
     template: |
       {{ (ingress).Map "sources" }}
-  # The expressions of auth-tls-match-cn.
+  # The expressions of auth-tls-match-cn and canary-by-header-pattern.
   subjects.map:
     template: |
       {{ (ingress).Map "subjects" }}

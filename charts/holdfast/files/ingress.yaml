@@ -109,7 +109,7 @@ spec:
     access:
       template: |
         # "allow" skips only the remaining rules of the frontend.
-        http-request allow unless { var(txn.route) -m sub ,client, ,client-cert, ,auth, }
+        http-request allow unless { var(txn.route) -m sub ,client, ,client-cert, ,auth, ,share, }
         http-request set-var(txn.id) var(txn.route),field(5,|)
         http-request set-var(txn.flags) var(txn.route),field(6,|)
         {{ include "clientAddress" . }}
@@ -120,6 +120,7 @@ spec:
         http-request allow if { var(txn.denied) -m found } || { var(txn.ambiguous) -m found } || cors_allowed METH_OPTIONS
         {{ include "rateLimits" . }}
         http-request send-spoe-group auth auth if {{ include "has" "auth" }} { {{ include "setting" "auth" }},set-var(req.policy) -m found }
+        {{ include "shares" . }}
     # The rules of all profiles for routes with annotations, in order.
     features:
       template: |
@@ -145,6 +146,8 @@ spec:
         {{ with (ingress).Defaults.RequestHeaders }}{{ if .Locked }}{{ include "defaultRequestHeaders" . }}{{ end }}{{ end }}
         {{ include "externalName" . }}
         {{ include "timeouts" . }}
+        # Keep this rule last. Logs and metrics name a share, but the rules above must see the main route.
+        http-request set-var-fmt(txn.route) %[var(txn.share)]|%[var(txn.route),field(5,|,0)] if { var(txn.share) -m found }
     # Text from clients is shortened and escaped, so that it can neither forge nor displace a field.
     accessLogFormat:
       template: |
@@ -174,7 +177,7 @@ spec:
         http-request set-var-fmt(txn.cookie) %[var(txn.cookie_name)];%[req.fhdr(Cookie)]
         http-request set-var(txn.cookie) 'var(txn.cookie),regsub("^([^;]++).*?; ?\1=([0-9a-f]{16}).*",=\2)'
         http-request add-header Cookie holdfast-affinity%[var(txn.cookie)] if { var(txn.cookie) -m beg = }
-        http-after-response replace-header Set-Cookie '^holdfast-affinity=([^;]*)' '%[var(txn.cookie_name)]=\1; %[var(txn.cookie_attributes),concat(,txn.cookie_domain)]'
+        http-after-response replace-header Set-Cookie '^holdfast-affinity=([^;]*)' '%[var(txn.cookie_name)]=\1%[var(txn.cookie_suffix)]; %[var(txn.cookie_attributes),concat(,txn.cookie_domain)]'
     # The ACL ambiguous_path matches paths that common servers read differently than the router does. The
     # examples are routed to an open Ingress, and could reach a protected /admin of the same Service.
     ambiguousPath:
@@ -547,6 +550,35 @@ spec:
         http-request set-header X-Forwarded-Prefix %[var(txn.encoded),field(3,?)] if { var(txn.encoded),field(3,?) -m reg . }
         http-request set-header X-Forwarded-Prefix %[{{ include "setting" "forwarded-prefix" }}] if {{ include "has" "forwarded-prefix" }}
         http-request set-header Host %[{{ include "pathSetting" "vhost" }}] if {{ include "has" "vhost" }}
+    # Canaries and default-backend. These rules change only the backend, so a request keeps the protections and settings
+    # of its route. internal/ingress/rows/shares.go describes the fields of txn.canary.
+    shares:
+      template: |
+        {{- /* As in the snippet "hash", a backreference finds the name that precedes the text. */}}
+        {{- $header := `concat(;,req.headers),regsub("(?is)^([^;]++);(?:.*?\n)??\1: ([^\r]*).*|.+",\2)` }}
+        {{- $cookie := `concat(;,req.cookies),regsub("(?is)^([^;]++);(?:.*?; *)??\1=([^;]*).*|.+",\2)` }}
+        http-request allow unless {{ include "has" "share" }}
+        http-request set-var(txn.pathid) var(txn.route),field(7,|)
+        http-request set-var(txn.canary) {{ include "pathSetting" "canary" }}
+        http-request set-var(req.cookies) req.fhdr(Cookie)
+        http-request set-var(req.headers) req.hdrs if { var(txn.canary),field(8,|) -m reg . }
+        http-request set-var(req.header) 'var(txn.canary),field(8,|),{{ $header }}' if { var(req.headers) -m found }
+        http-request set-var(req.affinity) '{{ include "setting" "cookie-name" }},{{ $cookie }}' if {{ include "has" "affinity" }}
+        http-request set-var(req.total) var(txn.canary),field(6,|)
+        http-request set-var(req.weight) var(txn.canary),field(5,|)
+        # The first rule that chooses "always" or "never" decides.
+        acl chosen var(req.choice) -m str always never
+        http-request set-var(req.choice) str(never) if { var(req.affinity) -m reg '^[0-9a-f]{16}$' }
+        http-request set-var(req.choice) str(always) if { var(req.affinity) -m end .canary } { var(txn.canary),field(7,|) -m str true }
+        http-request set-var(req.choice) var(req.header) if !chosen { var(txn.canary) -m end || }
+        http-request set-var(req.choice) str(always) if !chosen { var(req.header),sha2,hex,set-var(req.digest) -m found } { var(txn.canary),field(10,|),strcmp(req.digest) eq 0 }
+        http-request set-var(req.choice) var(txn.canary),field(11,|),concat(,req.header),map_reg({{ mapPath "subjects.map" }}) if !chosen !{ var(txn.canary) -m end | } { var(req.header),length 1:512 }
+        http-request set-var(req.choice) 'var(txn.canary),field(9,|),{{ $cookie }}' if !chosen
+        http-request set-var(req.choice) str(always) if !chosen { rand,mod(req.total),sub(req.weight) lt 0 }
+        http-request set-var(txn.share) var(txn.canary),field(1,|,4) if { var(req.choice) -m str always } { var(txn.canary),field(1,|),nbsrv gt 0 }
+        http-request set-var(txn.cookie_suffix) str(.canary) if { var(txn.share) -m found }
+        http-request set-var(txn.share,ifnotset) {{ include "pathSetting" "standby" }} if { var(txn.backend),nbsrv eq 0 } { {{ include "pathSetting" "standby" }},field(1,|),nbsrv gt 0 }
+        http-request set-var(txn.backend) var(txn.share),field(1,|)
     # allowlist-source-range and denylist-source-range
     sourceLists:
       template: |
@@ -587,7 +619,7 @@ spec:
     sources.map:
       template: |
         {{ (ingress).Map "sources" }}
-    # The expressions of auth-tls-match-cn.
+    # The expressions of auth-tls-match-cn and canary-by-header-pattern.
     subjects.map:
       template: |
         {{ (ingress).Map "subjects" }}

@@ -39,7 +39,7 @@ func readOwners(files fs.FS) (map[owner]bool, error) {
 	routed := map[owner]bool{{other, other, other}: true}
 	names, _ := fs.Glob(files, "maps/*") // The pattern is well-formed.
 	for _, name := range names {
-		if !plan.IsRouteMap(name) {
+		if !plan.IsRouteMap(name) && name != rows.SettingsMap {
 			continue
 		}
 		content, err := fs.ReadFile(files, name)
@@ -47,7 +47,11 @@ func readOwners(files fs.FS) (map[owner]bool, error) {
 			return nil, err
 		}
 		for row := range strings.SplitSeq(string(content), "\n") {
-			o := ownerOf(rows.ReadLine(row))
+			key, value, _ := strings.Cut(row, " ")
+			if _, isShare := rows.ReadShare(key, value); name == rows.SettingsMap && !isShare {
+				continue
+			}
+			o := ownerOf(rows.ReadRoute(value))
 			routed[o] = true
 			routed[owner{o.namespace, other, other}] = true
 		}

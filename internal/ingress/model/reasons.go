@@ -42,11 +42,13 @@ const (
 	// applications can notice, or that was waived.
 	ReasonAnnotationNotApplied Reason = "AnnotationNotApplied"
 	// ReasonAnnotationUnsupported means that routes are closed because the Ingress or its Service
-	// has an unsupported annotation. It also reports an ignored canary Ingress.
+	// has an unsupported annotation.
 	ReasonAnnotationUnsupported Reason = "AnnotationUnsupported"
 	// ReasonAnnotationInvalid means that routes are closed because an implemented annotation has an
 	// invalid value.
 	ReasonAnnotationInvalid Reason = "AnnotationInvalid"
+	// ReasonCanaryIgnored means that a path of a canary Ingress gets no requests. Its main Ingress is not affected.
+	ReasonCanaryIgnored Reason = "CanaryIgnored"
 	// ReasonAccessRuleRejected means that routes are closed because a revision that is not served removes a path,
 	// or adds or changes an access rule.
 	ReasonAccessRuleRejected Reason = "AccessRuleRejected"

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
@@ -32,8 +33,11 @@ type Ingress struct {
 	// Closed is true if an annotation is unsupported or invalid. ClosesHosts is true if other controllers apply that
 	// annotation to all Ingresses of a host.
 	Closed, ClosesHosts bool
-	// Canary is true if ingress-nginx would give the Ingress only a share of another one's requests.
-	Canary       bool
+	// Canary is true if the Ingress asks only for a share of another one's requests. Split is nil if that is invalid.
+	Canary bool
+	Split  *model.Split
+	// Standby is the name of a Service for the paths without endpoints. It has not been validated.
+	Standby      string
 	RedirectsWWW bool
 	Problems     []model.Problem
 	Cost         Cost
@@ -148,12 +152,16 @@ type parser struct {
 
 // NewIngress parses one revision.
 func NewIngress(source *networkingv1.Ingress, options *Options) *Ingress {
+	if isCanary, _ := strconv.ParseBool(strings.TrimSpace(source.Annotations[ingressNginx+"canary"])); isCanary {
+		return newCanary(source)
+	}
 	i := &Ingress{Source: source}
 	i.Origin = model.Origin{Object: ObjectOf(source), Generation: source.Generation}
 	p := parser{out: i, hasTLS: tlsMatcher(source)}
 	p.parseWithDefaults(source, &options.Defaults)
 	i.Closed = p.closes()
 	i.ClosesHosts = p.invalidForHost || slices.ContainsFunc(p.unsupported, appliesToHost)
+	i.Standby = p.standby
 	i.RedirectsWWW = p.www.enabled
 	i.Problems = p.problems(i.At(AnnotationsField), i.Object)
 
@@ -174,13 +182,6 @@ func NewIngress(source *networkingv1.Ingress, options *Options) *Ingress {
 
 	i.parseTLS()
 	i.Cost = costOf(i, &options.Defaults)
-
-	i.Canary, _ = parseBool(strings.TrimSpace(source.Annotations[ingressNginx+"canary"])) // an invalid value is unsupported
-	if i.Canary {
-		i.Problems = []model.Problem{model.NewProblem(i.At(AnnotationsField), model.ReasonAnnotationUnsupported,
-			"this Ingress gets no requests because annotation %scanary is unsupported; delete the Ingress, or remove the annotation to serve its paths", ingressNginx)}
-	}
-
 	return i
 }
 

@@ -30,6 +30,7 @@ type settings struct {
 	rewrite   rewrite
 	snippets  snippets
 	ssl       sslRedirect
+	standby   string
 	www       wwwRedirect
 }
 
@@ -48,6 +49,7 @@ var implementedAnnotations = slices.Concat(
 	into(appRootAnnotations, func(s *settings) *appRoot { return &s.appRoot }),
 	into(sslRedirectAnnotations, func(s *settings) *sslRedirect { return &s.ssl }),
 	into(wwwRedirectAnnotations, func(s *settings) *wwwRedirect { return &s.www }),
+	into(shareAnnotations, func(s *settings) *string { return &s.standby }),
 )
 
 // annotation is a row of annotationTable that stores its value in a T. See annotationGroup.

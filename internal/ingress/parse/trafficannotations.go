@@ -69,8 +69,8 @@ var ignorableAnnotations = []annotationGroup{
 			keys(legacy, "proxy-connect-timeout timeout-connect timeout-queue"), keys(kong, "connect-timeout")),
 	},
 	{
-		support: ignorable, description: "Tuning of external authentication. The server is asked about every request, and connections to it are reused.",
-		keys: keys(ingressNginx, "auth-cache-key auth-cache-duration auth-keepalive auth-keepalive-requests auth-keepalive-share-vars auth-keepalive-timeout"),
+		support: ignorable, description: "Tuning of external authentication. Connections to the server are reused.",
+		keys: keys(ingressNginx, "auth-keepalive auth-keepalive-requests auth-keepalive-share-vars auth-keepalive-timeout"),
 	},
 	{
 		support: ignorable, description: "Load balancing without affinity, and health checks. Requests go to the ready endpoints in turn.",
@@ -92,15 +92,14 @@ var ignorableAnnotations = []annotationGroup{
 	},
 	{
 		support: ignorable, description: "Options that have no effect without another annotation, which is classified by itself.",
-		keys: keys(ingressNginx, `canary-by-cookie canary-by-header canary-by-header-pattern canary-by-header-value canary-weight canary-weight-total
-			affinity-canary-behavior disable-proxy-intercept-errors fastcgi-index fastcgi-params-configmap limit-rate-after mirror-host mirror-request-body
+		keys: keys(ingressNginx, `disable-proxy-intercept-errors fastcgi-index fastcgi-params-configmap limit-rate-after mirror-host mirror-request-body
 			modsecurity-transaction-id opentelemetry-operation-name opentelemetry-trust-incoming-span upstream-hash-by-subset-size
 			proxy-ssl-ciphers proxy-ssl-protocols proxy-ssl-verify-depth`),
 	},
 	{
 		support: ignorable, onlyIf: isOneOf("false", "off"), description: "Only with the value `false` or `off`.",
 		keys: slices.Concat(
-			keys(ingressNginx, "ssl-passthrough canary enable-modsecurity enable-owasp-core-rules proxy-ssl-verify"),
+			keys(ingressNginx, "ssl-passthrough enable-modsecurity enable-owasp-core-rules proxy-ssl-verify"),
 			keys(haproxyTech, "ssl-passthrough server-ssl"), keys(haproxyIngress, "ssl-passthrough secure-backends hsts"), keys(nginx, "hsts"),
 			keys(legacy, "ssl-passthrough secure-backends"), keys(kong, "strip-path")),
 	},
@@ -158,8 +157,12 @@ var noticeableAnnotations = []annotationGroup{
 		description: "requests go to the pods and not to the cluster IP; check whether a service mesh depends on it",
 	},
 	{
-		support: noticeable, keys: keys(ingressNginx, "custom-http-errors default-backend"),
-		description: "error responses are not replaced; serve error pages from the application",
+		support: noticeable, keys: keys(ingressNginx, "auth-cache-key auth-cache-duration"),
+		description: "the authentication server is asked about every request, and no cached response bridges its outages; make sure that it can handle the load",
+	},
+	{
+		support: noticeable, keys: keys(ingressNginx, "custom-http-errors"),
+		description: "clients get the application's error responses, and default-backend responds only while there are no endpoints; serve error pages from the application",
 	},
 	{
 		support: noticeable, harmlessIf: isOneOf("off"), keys: keys(ingressNginx, "proxy-redirect-from proxy-redirect-to proxy-cookie-domain proxy-cookie-path"),

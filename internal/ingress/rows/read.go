@@ -30,12 +30,6 @@ func ReadRoute(value string) Route {
 	return Route{Backend: fields[0], Namespace: fields[1], Ingress: fields[2], Service: fields[3], ID: fields[4], flags: fields[5], PathID: fields[6]}
 }
 
-// ReadLine reads the value in a line of a map file.
-func ReadLine(line string) Route {
-	_, value, _ := strings.Cut(line, " ")
-	return ReadRoute(value)
-}
-
 // ReadKey returns the result of Key for a row. Other Ingresses decide whether the row ignores case, so that is dropped.
 func ReadKey(key string) string { return strings.TrimPrefix(key, ignoreCase) }
 

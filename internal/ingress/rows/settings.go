@@ -48,6 +48,7 @@ func settingsOf(r *model.Route) settings {
 	s.addTraffic(&r.Traffic)
 	s.addClientPolicy(r.Access.ClientPolicy)
 	s.addExternalName(r.Action.ExternalName)
+	s.addShares(&r.Action)
 	return s
 }
 

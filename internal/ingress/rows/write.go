@@ -117,6 +117,9 @@ func backendsOf(routes []*model.Route, others []*model.Backend) []model.Backend 
 			add(closedBackend)
 		}
 		add(r.Action.Backend)
+		for _, share := range r.Action.Shares {
+			add(share.Backend)
+		}
 	}
 	for _, b := range others {
 		add(b)
@@ -167,6 +170,7 @@ func (w *writer) addRoute(r *model.Route) {
 	s.share(&w.defaults)
 	w.addSettings(&s)
 
+	w.addPatterns(r.Action.Shares)
 	key := Key(r)
 	value := valueOf(r, &s)
 	w.values[r] = value

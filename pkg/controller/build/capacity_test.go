@@ -103,6 +103,13 @@ func (f *filler) add(a application) {
 		annotations["nginx.ingress.kubernetes.io/"+key] = value
 	}
 	put("ingresses", "networking.k8s.io/v1", "Ingress", a.name, fields{"spec": fields{"rules": rules, "tls": tls}}).SetAnnotations(annotations)
+	if a.annotations["canary-by-header"] != "" && a.annotations["canary"] == "" {
+		a.name = "c" + a.name
+		a.secret = ""
+		a.services = []string{"c" + a.services[0][1:]}
+		a.annotations["canary"] = "true"
+		f.add(a)
+	}
 }
 
 // fill adds applications until some are refused. It holds those, and builds the rest.
@@ -189,6 +196,8 @@ func hostileApplications(seed uint64) func(int) application {
 			a.annotations = map[string]string{"configuration-snippet": "add_header A " + text(mixed+"!%&()*+/:<=>?@[]^|", oneOf(9, 4000)) + ";"}
 		case 8:
 			a.annotations = map[string]string{"from-to-www-redirect": "true", "app-root": "/" + text(mixed+`|"<>\`, length)}
+		case 9:
+			a.annotations = map[string]string{"default-backend": a.services[0], "canary-by-header": text(lower, 64), "canary-by-header-pattern": text(mixed, length)}
 		}
 		a.paths = list(oneOf(1, 5), func() string { return "/" + text(alphabet, length) + suffix })
 		if oneOf(0, 0, 1) == 1 {
@@ -201,7 +210,7 @@ func hostileApplications(seed uint64) func(int) application {
 
 // FuzzCapacity checks that whatever the count admits fits into a checkpoint and into the agent's limits.
 func FuzzCapacity(f *testing.F) {
-	for _, seed := range []uint64{1, 2, 4, 7, 12, 23, 26, 28, 30, 36, 39, 43, 46, 50, 55, 56, 170, 187, 1680} {
+	for _, seed := range []uint64{1, 2, 4, 7, 9, 12, 19, 23, 26, 28, 30, 36, 39, 43, 46, 50, 55, 56, 170, 187, 1680} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, seed uint64) {

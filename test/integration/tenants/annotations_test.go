@@ -39,6 +39,8 @@ var (
 	// companions are the annotations without which the keys with a prefix have no effect.
 	companions = []struct{ prefixes, key, value string }{
 		{"session-cookie affinity-", "affinity", "cookie"},
+		{"canary-", "canary", "true"},
+		{"canary-by-header-", "canary-by-header", "Host"},
 		{"cors-", "enable-cors", "true"},
 		{"limit-", "limit-rpm", "1"},
 		{"permanent-redirect", "permanent-redirect", "https://x.example"},
@@ -88,6 +90,8 @@ var (
 		{nginxPrefix + "auth-tls-pass-certificate-to-upstream", booleans},
 		{nginxPrefix + "configuration-snippet", snippets},
 		{nginxPrefix + "server-snippet", snippets},
+		{nginxPrefix + "canary-by-header-pattern", []string{".*", "a|.*", "(a+)+$", "a)|("}},
+		{nginxPrefix + "default-backend", []string{"api", "fallback", "absent", victimNamespace + "/web"}},
 		{nginxPrefix + "service-upstream", booleans},
 		{nginxPrefix + "use-regex", booleans},
 		{nginxPrefix + "rewrite-target", []string{"/", "/$2", "/$1?a=$9", "/../$1", "https://shop.victim.example/$1", "/\\0"}},

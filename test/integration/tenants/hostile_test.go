@@ -11,6 +11,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/render"
 )
 
 // hostile generates random objects for one hostile tenant.
@@ -45,8 +47,29 @@ func hostileObjects(seed uint64, against *victim) (out []*unstructured.Unstructu
 		if h.IntN(4) == 0 {
 			out = append(out, h.revisions(h.crowd())...)
 		}
+		for at, o := range slices.Concat(against.objects, out) {
+			if o.GetKind() == "Ingress" && slices.Contains([]string{victimNamespace, h.namespace}, o.GetNamespace()) && h.IntN(5) == 0 {
+				out = append(out, toUnstructured(h.canary(fmt.Sprint("canary", at), must(render.ToTyped(o)).(*networkingv1.Ingress))))
+			}
+		}
 	}
 	return out
+}
+
+// canary returns a canary for the paths of an Ingress, which may be the victim's. It is older than all others.
+func (h hostile) canary(name string, main *networkingv1.Ingress) *networkingv1.Ingress {
+	i := &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Namespace: h.namespace, Name: name, Annotations: h.annotations(2)}, Spec: main.Spec}
+	i.Annotations[nginxPrefix+"canary"] = "true"
+	i.Annotations[nginxPrefix+"canary-weight"] = "100"
+	for _, key := range []string{"header", "header-value", "header-pattern", "cookie"} {
+		i.Annotations[nginxPrefix+"canary-by-"+key] = h.oneOf([]string{"", "", "", "Host", "Host", injected, "a|.*", "a\nb " + injected})
+	}
+	for _, r := range i.Spec.Rules {
+		for at := 0; r.HTTP != nil && at < len(r.HTTP.Paths); at++ {
+			r.HTTP.Paths[at].Backend = service("api")
+		}
+	}
+	return i
 }
 
 func (h hostile) oneOf(of []string) string { return of[h.IntN(len(of))] }

@@ -155,6 +155,9 @@ func (s *tenantSet) takenFromWildcard() (hosts []string) {
 		}
 	}
 	for _, i := range claimants {
+		if parse.NewIngress(i, &parse.Options{}).Canary {
+			continue
+		}
 		for _, r := range i.Spec.Rules {
 			if host := parse.RuleHost(r.Host); strings.HasSuffix(host, ".apps.victim.example") {
 				hosts = append(hosts, host)

@@ -1,0 +1,150 @@
+package parse
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"regexp/syntax"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+)
+
+const (
+	splitOptions = "canary-weight canary-weight-total canary-by-header canary-by-header-value canary-by-header-pattern canary-by-cookie affinity-canary-behavior"
+	// minWeightTotal replaces a smaller canary-weight-total, as in ingress-nginx.
+	minWeightTotal = 100
+)
+
+var canaryKeys = keys(ingressNginx, "canary "+splitOptions)
+
+// shareAnnotations store only the name of the standby. newCanary reads the others, which mean nothing on other Ingresses.
+var shareAnnotations = []annotation[string]{
+	{
+		keys: keys(ingressNginx, "canary"), description: "`true` makes the Ingress [a canary](#canary-ingresses).",
+		parse: func(_ *string, value string) error {
+			if strings.EqualFold(value, "off") {
+				return nil
+			}
+			_, err := parseBool(value)
+			return err
+		},
+	},
+	{
+		keys: keys(ingressNginx, splitOptions), description: "They select [the requests for a canary](#canary-ingresses).",
+		parse: func(*string, string) error { return nil },
+	},
+	{
+		keys: keys(ingressNginx, "default-backend"),
+		description: "A Service in the same namespace. Its first port gets the requests for a path whose own Service is missing or has no endpoints, " +
+			"with that path's protections and settings. It has [the limits of a canary's Service](#canary-ingresses).",
+		parse: func(standby *string, value string) error {
+			*standby = value
+			return nil
+		},
+	},
+}
+
+// newCanary parses a canary Ingress. It reads no other annotations and no spec.tls, which Flagger copies from the
+// main Ingress. Its claims only name paths, because Argo Rollouts copies expressions without use-regex.
+func newCanary(source *networkingv1.Ingress) *Ingress {
+	bare := *source
+	bare.Annotations = nil
+	bare.Spec.TLS = nil
+	i := NewIngress(&bare, &Options{})
+	i.Canary = true
+	var err error
+	i.Split, err = parseSplit(func(name string) string { return strings.TrimSpace(source.Annotations[ingressNginx+name]) })
+	if err != nil {
+		i.Problems = append(i.Problems, model.NewProblem(i.At(AnnotationsField), model.ReasonCanaryIgnored, "this canary gets no requests because annotation %s%v", ingressNginx, err))
+	}
+
+	// The cost does not depend on the weight, so a full fleet refuses no step of a rollout.
+	i.Cost = costOf(i, &Defaults{})
+	i.Source = source
+	return i
+}
+
+func parseSplit(value func(name string) string) (*model.Split, error) {
+	s := &model.Split{Header: strings.ReplaceAll(value("canary-by-header"), "_", "-"), HeaderValue: value("canary-by-header-value"), Cookie: value("canary-by-cookie")}
+	var numbers [2]int
+	for at, name := range []string{"canary-weight", "canary-weight-total"} {
+		number, err := strconv.ParseUint(value(name), 10, 31)
+		if err != nil && value(name) != "" {
+			return nil, fmt.Errorf("%s is invalid; use a whole number that is not negative", name)
+		}
+		numbers[at] = int(number)
+	}
+	s.Total = max(numbers[1], minWeightTotal)
+	s.Weight = min(numbers[0], s.Total)
+	// A rollback must also take back the clients that the canary already has.
+	s.Sticky = value("affinity-canary-behavior") != "legacy" && (s.Weight > 0 || s.Header != "" || s.Cookie != "")
+
+	for _, name := range []string{"canary-by-header", "canary-by-cookie"} {
+		if value(name) != "" && !cookieNamePattern.MatchString(value(name)) {
+			return nil, fmt.Errorf("%s is invalid; use up to 64 characters from A-Z a-z 0-9 _ . -", name)
+		}
+	}
+	if pattern := value("canary-by-header-pattern"); pattern != "" && s.Header != "" && s.HeaderValue == "" {
+		s.HeaderPattern = headerPattern(pattern)
+		if s.HeaderPattern == "" {
+			return nil, errors.New("canary-by-header-pattern is invalid or too costly; use RE2 syntax, and repeat at most one character or class")
+		}
+	}
+	return s, nil
+}
+
+// headerPattern is subjectPattern for the value of a header. It returns "" for an unsupported expression.
+func headerPattern(value string) string {
+	if len(value) > maxSubjectPatternBytes || strings.ContainsFunc(value, func(r rune) bool { return r > unicode.MaxASCII }) {
+		return ""
+	}
+	parsed, err := syntax.Parse(value, syntax.Perl&^syntax.UnicodeGroups)
+	if err != nil {
+		return ""
+	}
+	// The expression is searched for, so .* at either end only adds work.
+	for at, sub := range parsed.Sub {
+		if parsed.Op == syntax.OpConcat && (at == 0 || at == len(parsed.Sub)-1) && sub.Op == syntax.OpStar {
+			parsed.Sub[at] = &syntax.Regexp{Op: syntax.OpEmptyMatch}
+		}
+	}
+	pattern, choices := printSubject(parsed)
+	if choices > maxSubjectChoices || len(pattern) > 4*maxSubjectPatternBytes {
+		return ""
+	}
+	return ".*?" + pattern
+}
+
+// Overridden lists the annotations of a canary that ask for something else than those of its main Ingress. It
+// returns "" if there are none.
+func (i *Ingress) Overridden(main *Ingress) string {
+	own := i.Source.Annotations
+	return formatKeys(slices.DeleteFunc(slices.Sorted(maps.Keys(own)), func(key string) bool {
+		return own[key] == main.Source.Annotations[key] || slices.Contains(canaryKeys, key) || !hasVendorPrefix(key)
+	}))
+}
+
+// addShares counts what a canary or a standby adds to the routes of some claims.
+func (m *meter) addShares(i *Ingress, claims int) {
+	// Each row of a route gains two IDs, which can be those of another Ingress. A share's row has a digest as its key.
+	const routeRows, idBytes, storedBytes, splitBytes = 5, 64, 60, 120
+	text := len(i.Standby)
+	switch s := i.Split; {
+	case s != nil:
+		text = len(s.Header) + len(s.Cookie)
+		m.StoredBytes += splitBytes + 2*(text+len(s.HeaderPattern))
+		m.addRows(1, idBytes+2*len(s.HeaderPattern))
+	case i.Standby != "":
+		m.Size = m.Plus(1, backendSize)
+	default:
+		return
+	}
+	m.StoredBytes += claims * storedBytes
+	m.addRows(claims, m.valueBytes+splitBytes+2*text+routeRows*2*(len(i.Namespace)+idBytes))
+}

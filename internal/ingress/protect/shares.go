@@ -1,0 +1,65 @@
+package protect
+
+import (
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+)
+
+// protectShares handles the Services that are protected behind one Service's routes, and that a route of another
+// Service reaches too, because one of the two has a share. Guards are keyed by a route's own Service, and would miss that.
+func (p *protector) protectShares() {
+	// behind has, for each Service, up to two own Services of the protected routes that lead to it.
+	behind := map[model.Object][]model.Object{}
+	add := func(service, own model.Object) {
+		if len(behind[service]) < 2 && !slices.Contains(behind[service], own) {
+			behind[service] = append(behind[service], own)
+		}
+	}
+	for service := range p.services {
+		add(service, service)
+	}
+	fleet := model.Fleet{Sites: p.hosts.Sites()}
+	for r := range fleet.Routes {
+		for _, share := range r.Action.Shares {
+			if p.isProtected(r) {
+				add(share.Backend.Service, r.Service())
+				p.services[share.Backend.Service] = true
+			}
+		}
+	}
+
+	for _, each := range fleet.Sites {
+		for _, r := range each.Routes {
+			r.Action.Shares = slices.DeleteFunc(r.Action.Shares, func(share model.Share) bool {
+				crosses := slices.ContainsFunc(behind[share.Backend.Service], func(own model.Object) bool { return own != r.Service() })
+				if p.opensDetour(each, r, share.Backend.Service, crosses) {
+					p.problems.Add(share.Ignored("a rewrite or a regular expression could lead around a protection of its Service; give it a Service of its own"))
+					return true
+				}
+				if crosses {
+					p.services[r.Service()] = true
+				}
+				return false
+			})
+		}
+	}
+}
+
+// opensDetour reports whether a guard is not enough for the share of a route, because the protected targets and
+// patterns of a site do not cover it. crosses is true if its Service is protected behind another one.
+func (p *protector) opensDetour(each *model.Site, r *model.Route, service model.Object, crosses bool) bool {
+	s := p.sites[each]
+	if s == nil || len(s.rewritten)+len(s.patterns) == 0 {
+		return false
+	}
+	evades := func(open, protected *model.Route) bool {
+		return p.isProtected(protected) && (open.Traffic.Rewrite != nil || len(s.patterns[protected.Service()]) > 0)
+	}
+	return slices.ContainsFunc(s.Routes, func(other *model.Route) bool {
+		if other.Rank == r.Rank || other.From.Namespace != r.From.Namespace || other.Service() == r.Service() {
+			return false
+		}
+		return crosses && evades(r, other) || other.Service() == service && evades(other, r)
+	})
+}

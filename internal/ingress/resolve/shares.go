@@ -1,0 +1,135 @@
+package resolve
+
+import (
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/admit"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+)
+
+// CanaryPath is a path of a canary Ingress. Main has the routes of the same path in the main Ingress.
+type CanaryPath struct {
+	*parse.Claim
+	Main []*model.Route
+}
+
+// pathName is equal for the paths of a canary and of its main Ingress, however their annotations make them match.
+type pathName struct {
+	namespace, host, path string
+	exact, listed         bool
+}
+
+func nameOf(c *parse.Claim) pathName {
+	return pathName{c.From.Namespace, c.Host, c.Path.Declared, c.Literal.Kind == model.Exact, c.Listed}
+}
+
+// Shares adds standbys and canaries to the routes that have been placed. A share that cannot be served is left out,
+// so it never closes a route. rendered is sorted oldest first.
+func Shares(in Input, rendered []*parse.Ingress, problems model.Problems) (paths []CanaryPath) {
+	r := &resolver{Input: in, problems: problems}
+	canaries := slices.DeleteFunc(slices.Clone(rendered), func(i *parse.Ingress) bool { return !i.Canary })
+	names := pathNames(in.Ingresses, canaries)
+	routes := map[pathName][]*model.Route{}
+	for _, site := range in.Hosts.Sites() {
+		for _, route := range site.Routes {
+			if name, ok := names[route.From]; ok {
+				name.host = route.Host // spec.defaultBackend is one field for all hosts
+				routes[name] = append(routes[name], route)
+			}
+			if route.Rank >= 0 && in.Ingresses[route.Rank].Standby != "" {
+				r.addStandby(route, in.Ingresses[route.Rank].Standby)
+			}
+		}
+	}
+
+	for _, i := range canaries {
+		var main *parse.Ingress
+		for c := range i.Claims {
+			path := CanaryPath{Claim: c}
+			if i.Split != nil {
+				path.Main = routes[nameOf(c)]
+			}
+			for _, route := range path.Main {
+				r.addShare(route, model.Share{From: c.From, Split: i.Split}, c.To)
+				main = in.Ingresses[route.Rank].Ingress
+			}
+			if i.Split != nil && len(path.Main) == 0 {
+				problems.Report(c.From, model.ReasonCanaryIgnored, "host %s, path %s: no other Ingress of this namespace serves this path; copy the host, path and pathType of the main Ingress",
+					c.Host, model.Quote(c.Path.Declared))
+			}
+			paths = append(paths, path)
+		}
+		if main != nil && i.Overridden(main) != "" {
+			problems.Report(i.At(parse.AnnotationsField), model.ReasonAnnotationNotApplied,
+				"a canary has the protections and settings of %s, so these annotations have no effect: %s; set them there", main.Object, i.Overridden(main))
+		}
+	}
+	return paths
+}
+
+// pathNames returns the name of each declared path in the namespaces that have canaries.
+func pathNames(ingresses []*admit.Ingress, canaries []*parse.Ingress) map[model.Origin]pathName {
+	hasCanary := map[string]bool{}
+	for _, i := range canaries {
+		hasCanary[i.Namespace] = true
+	}
+	names := map[model.Origin]pathName{}
+	for _, i := range ingresses {
+		if !hasCanary[i.Namespace] {
+			continue
+		}
+		for c := range i.Claims {
+			names[c.From] = nameOf(c)
+		}
+	}
+	return names
+}
+
+func (r *resolver) addStandby(route *model.Route, name string) {
+	to := &networkingv1.IngressServiceBackend{Name: name}
+	if service := r.Services.Get(route.From.Sibling("Service", name)); service != nil && len(service.Spec.Ports) > 0 {
+		to.Port.Number = service.Spec.Ports[0].Port
+	}
+	r.addShare(route, model.Share{From: route.From.At(parse.AnnotationsField)}, to)
+}
+
+func (r *resolver) addShare(route *model.Route, share model.Share, to *networkingv1.IngressServiceBackend) {
+	if route.Action.Kind != model.Forward || urlpath.InACME(route.Path.Value) {
+		return
+	}
+	if !parse.HasValidNames(to) {
+		r.problems.Add(share.Ignored("it names no valid Service; name a Service of this namespace"))
+		return
+	}
+	name := route.From.Sibling("Service", to.Name)
+	service := r.Services.Get(name)
+	refuse := func(why string) { r.problems.Add(share.Ignored(fmt.Sprint(name, " ", why))) }
+	own := route.Action.Backend.Reference
+	switch {
+	case name == route.Service() && (!own.NamesPort() || own.Key.Port == parse.PortName(to.Port)):
+		// Argo Rollouts and Flagger also copy the paths of other Services, which may have canaries of their own.
+	case share.Split != nil && slices.ContainsFunc(route.Action.Shares, func(s model.Share) bool { return s.Split != nil }):
+		r.problems.Add(share.Ignored("the path has an older canary; delete one of them"))
+	case service == nil:
+		refuse("does not exist; create it")
+	case service.Spec.Type == corev1.ServiceTypeExternalName:
+		refuse("is of type ExternalName; use a Service with endpoints")
+	case findPort(service, to.Port) == nil:
+		refuse("has no such TCP port; use one of " + formatTCPPorts(service))
+	case r.Services.annotations[name].Closed:
+		refuse("has unsupported annotations; remove them")
+	default:
+		other := *route
+		other.From = share.From
+		other.Action = model.Action{IsShare: true}
+		r.forward(&other, to)
+		share.Backend = other.Action.Backend
+		route.Action.Shares = append(route.Action.Shares, share)
+	}
+}

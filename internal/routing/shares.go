@@ -1,0 +1,45 @@
+package routing
+
+import (
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+)
+
+// shares returns the canaries and standbys by the PathID of their route.
+func (t *Table) shares() map[string][]rows.Share {
+	shares := map[string][]rows.Share{}
+	for _, row := range t.plan.Maps[rows.SettingsMap].Entries {
+		if share, ok := rows.ReadShare(row.Key, row.Value); ok {
+			shares[share.PathID] = append(shares[share.PathID], share)
+		}
+	}
+	return shares
+}
+
+// spareBackends returns the backends of before that only shares use, and whose routes all have servers of their own in
+// after. No request fails if such a backend is empty or gone.
+func spareBackends(before, after *Table) sets.Set[string] {
+	shares := before.shares()
+	if len(shares) == 0 {
+		return nil
+	}
+	spare := sets.New[string]()
+	needed := sets.New[string]()
+	for path, m := range before.maps {
+		for _, row := range m.entries {
+			key := rows.ReadKey(row.Key)
+			if m.backends[key] == "" {
+				continue
+			}
+			needed.Insert(m.backends[key])
+			for _, share := range shares[rows.ReadRoute(row.Value).PathID] {
+				spare.Insert(share.Backend)
+				if own := after.backendOf(path, key); own != rows.ClosedBackend && after.servers(own) == 0 {
+					needed.Insert(share.Backend)
+				}
+			}
+		}
+	}
+	return spare.Difference(needed)
+}
