@@ -25,6 +25,9 @@ It reads Ingresses, IngressClasses, Services, the Secrets that Ingresses name,
 and the workload and the ConfigMap of ingress-nginx. Services and Secrets that
 are forbidden, or absent from the files, are listed and assumed to be valid.
 
+-o values prints a values file for the chart, with the settings of the ConfigMap
+and those that admit more Ingresses. It lists the keys that it cannot carry over.
+
 Exit codes:
   0  everything works
   1  an Ingress or a setting of ingress-nginx differs or is refused
@@ -82,7 +85,7 @@ func newPreviewCommand(o *options) *cobra.Command {
 			return cli.PrintPreview(o.Out, report, o.output)
 		},
 	}
-	o.addFlags(cmd, "Check", "table", "json")
+	o.addFlags(cmd, "Check", "table", "json", "values")
 	cmd.Flag("all-namespaces").Usage = "Check all namespaces. This is the default unless -n is set."
 	flags := cmd.Flags()
 	flags.StringVar(&request.Class, "class", "nginx", "Check the Ingresses of this IngressClass.")

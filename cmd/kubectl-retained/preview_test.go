@@ -206,6 +206,31 @@ func TestPreview_PrintedValuesAdmitRefusedIngresses(t *testing.T) {
 	}
 }
 
+func TestPreview_CarriesConfigMapOver(t *testing.T) {
+	objects := plainIngress + "---\n{apiVersion: v1, kind: ConfigMap, metadata: {namespace: old, name: headers}, data: {X-Token: hunter2}}\n" +
+		nginxConfigMap(`whitelist-source-range: 10.0.0.0/8, block-cidrs: 10.0.0.1, proxy-body-size: 1k, limit-req-status-code: '429', worker-processes: '2',
+			global-auth-url: 'http://login.sso.svc/', global-auth-signin: /login, proxy-set-headers: old/headers, hide-headers: Server, hsts-preload: 'true',
+			use-gzip: 'true', gzip-types: text/css, ssl-protocols: TLSv1.3, proxy-real-ip-cidr: 0.0.0.0/0`)
+	want, err := yaml.YAMLToJSON([]byte(`ingress: {extraContext: {rateLimitStatus: 429, compressedTypes: [text/html, text/css], tlsVersions: [TLSv1.3],
+		hsts: max-age=31536000; includeSubDomains; preload, ingress: {defaults: {locked: [denylist-source-range], requestHeaders: {x-token: hunter2}, responseHeaders: {server: ''},
+		annotations: {whitelist-source-range: 10.0.0.0/8, denylist-source-range: 10.0.0.1, proxy-body-size: 1k, auth-url: 'http://login.sso.svc/', auth-signin: /login}}}}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+	if got, _ := yaml.YAMLToJSON([]byte(out)); !slices.Equal(got, want) || !strings.Contains(out, "# Not carried over: worker-processes") {
+		t.Errorf("got:\n%s\nwant %s", out, want)
+	}
+	if got, _ := previewSummary(t, objects, "-f", "-"); !strings.HasPrefix(got, "1 a=differs GlobalProtection") {
+		t.Errorf("without the values: result = %q", got)
+	}
+	values := t.TempDir() + "/values.yaml"
+	write(t, values, out)
+	if got, report := previewSummary(t, objects, "-f", "-", "--values", values); got != "0 a=works" || fmt.Sprint(report.NotCarriedOver) != "[proxy-real-ip-cidr worker-processes]" {
+		t.Errorf("with the values: result = %q, not carried over: %q", got, report.NotCarriedOver)
+	}
+}
+
 func TestPreview_NamesSkippedFilesOfDirectory(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir+"/a.yaml", plainIngress)

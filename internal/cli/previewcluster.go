@@ -62,6 +62,9 @@ func (c *Cluster) PreviewInput(ctx context.Context, request *preview.Request) (*
 	for _, name := range configMaps {
 		err = errors.Join(err, optional(getInto(ctx, c, "configmaps", name, &in.ConfigMaps), "the ConfigMaps of namespace "+name.Namespace))
 	}
+	for _, name := range in.MissingConfigMaps() {
+		err = errors.Join(err, optional(getInto(ctx, c, "configmaps", name, &in.ConfigMaps), "the headers in "+name.String()))
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -10,10 +10,13 @@ import (
 	"github.com/holdfast-project/holdfast/internal/preview"
 )
 
-// PrintPreview prints a preview as text, or as JSON if format is "json".
+// PrintPreview prints a preview as text, unless format is "json" or "values".
 func PrintPreview(out io.Writer, r *preview.Report, format string) error {
 	if format == "json" {
 		return printJSON(out, r)
+	}
+	if format == "values" {
+		return printValues(out, r)
 	}
 	var text strings.Builder
 	for _, i := range r.Ingresses {
@@ -26,6 +29,9 @@ func PrintPreview(out io.Writer, r *preview.Report, format string) error {
 	if len(r.Controller) > 0 {
 		text.WriteString("\nWarnings about the controller's configuration:\n")
 		printFindings(&text, "  ", r.Controller)
+	}
+	if len(r.NotCarriedOver) > 0 {
+		fmt.Fprintf(&text, "\nNo setting replaces these keys of the ConfigMap: %s\n", printable(strings.Join(r.NotCarriedOver, ", ")))
 	}
 	if len(r.NotChecked) > 0 {
 		text.WriteString("\nNot checked:\n")
@@ -43,6 +49,22 @@ func PrintPreview(out io.Writer, r *preview.Report, format string) error {
 	fmt.Fprintf(&text, "\nIngresses of class %s: %d (works: %d, differs: %d, refused: %d)\n",
 		printable(r.Class), len(r.Ingresses), r.Summary[preview.Works], r.Summary[preview.Differs], r.Summary[preview.Refused])
 	_, err := io.WriteString(out, text.String())
+	return err
+}
+
+func printValues(out io.Writer, r *preview.Report) error {
+	values, err := yaml.Marshal(map[string]any{"ingress": map[string]any{"extraContext": r.Values}})
+	if err != nil {
+		return fmt.Errorf("encoding the values: %w", err)
+	}
+	lines := []string{"# Review these values, because some extend what tenants may do. Then repeat the preview with --values."}
+	for _, key := range r.NotCarriedOver {
+		lines = append(lines, "# Not carried over: "+printable(key))
+	}
+	for _, subject := range r.NotChecked {
+		lines = append(lines, "# Not checked: "+printable(subject))
+	}
+	_, err = fmt.Fprintf(out, "%s\n%s", strings.Join(lines, "\n"), values)
 	return err
 }
 

@@ -14,11 +14,12 @@ const defaultReservedBytes = 8 << 10
 
 // compareAuthBuffers reports the Ingresses for which ingress-nginx accepts larger headers from an authentication server.
 // globalSize is the proxy-buffer-size of its ConfigMap, if any.
-func (p *preview) compareAuthBuffers(globalSize string) {
+func (p *preview) compareAuthBuffers(globalSize string, hasGlobalAuth bool) {
 	largest := 0
 	for _, i := range p.ingresses {
 		size := min(parseBufferSize(cmp.Or(annotation(i, "proxy-buffer-size"), globalSize)), policy.MaxResponseBytes)
-		if !p.shows(i.Namespace) || !hasAnnotation(i, "auth-url") || size <= max(defaultReservedBytes, p.options.AuthResponseBytes) {
+		asksServer := hasAnnotation(i, "auth-url") || hasGlobalAuth && annotation(i, "enable-global-auth") != "false"
+		if !p.shows(i.Namespace) || !asksServer || size <= max(defaultReservedBytes, p.options.AuthResponseBytes) {
 			continue
 		}
 		p.resultOf(i).add(Finding{

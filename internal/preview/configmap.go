@@ -2,11 +2,14 @@ package preview
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 )
 
 // globalSetting is a group of keys in the ConfigMap of ingress-nginx.
@@ -14,29 +17,34 @@ type globalSetting struct {
 	// keys are separated by spaces. harmless has the values that match what Holdfast does, besides an empty one.
 	keys     string
 	harmless []string
-	fix      string
+	// fix is for a value that cannot be carried over.
+	fix string
 	// protects is true if requests that the setting denies could reach the applications.
 	protects bool
 	// isOverridden is set if annotations can replace the key.
 	isOverridden func(i *networkingv1.Ingress, key string) bool
-	// replacedBy is the setting of the Ingress library that has the same purpose.
-	replacedBy string
+	// isReplaced is set if the operator may have to choose another value.
+	isReplaced func(*parse.Options) bool
 }
 
 var off = []string{"false", "off", "0"}
 
 var globalSettings = []globalSetting{
 	{
-		keys: "whitelist-source-range allowlist-source-range", protects: true, fix: "set the annotation allowlist-source-range on each Ingress",
+		keys: "whitelist-source-range allowlist-source-range", protects: true, fix: sameAnnotation,
 		isOverridden: func(i *networkingv1.Ingress, _ string) bool {
 			return hasAnnotation(i, "allowlist-source-range") || hasAnnotation(i, "whitelist-source-range")
 		},
 	},
 	{
-		keys: "global-auth-url", protects: true, fix: "set the annotation auth-url on each Ingress",
+		keys: "global-auth-url", protects: true, fix: "set auth-url in ingress.defaults.annotations, with a full host name such as NAME.NAMESPACE.svc",
+		isReplaced: func(o *parse.Options) bool { return o.Defaults.Annotations["auth-url"] != "" },
 		isOverridden: func(i *networkingv1.Ingress, _ string) bool {
 			return hasAnnotation(i, "auth-url") || annotation(i, "enable-global-auth") == "false"
 		},
+	},
+	{
+		keys: "global-auth-snippet global-auth-response-headers global-auth-method", protects: true, fix: "correct it and global-auth-url, and repeat the preview",
 	},
 	{keys: "denylist-source-range force-ssl-redirect", harmless: off, protects: true, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "block-cidrs block-user-agents block-referers", protects: true, fix: "deny these requests in the template's requestRules"},
@@ -45,13 +53,15 @@ var globalSettings = []globalSetting{
 	{keys: "proxy-body-size", harmless: off, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "proxy-read-timeout proxy-send-timeout", harmless: []string{"60"}, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "app-root upstream-hash-by", isOverridden: hasAnnotation, fix: sameAnnotation},
-	{keys: "use-forwarded-headers enable-real-ip", harmless: off, replacedBy: "trustedProxies", fix: "set trustedProxies, or source lists apply to the load balancer's address"},
+	{keys: "use-forwarded-headers enable-real-ip", harmless: off, isReplaced: trustsProxies, fix: "set trustedProxies, or source lists apply to the load balancer's address"},
 	{keys: "forwarded-for-header", harmless: []string{"x-forwarded-for"}, fix: "let the load balancer send X-Forwarded-For"},
-	{keys: "use-proxy-protocol", harmless: off, replacedBy: "proxyProtocol", fix: "set proxyProtocol"},
-	{keys: "ssl-redirect", harmless: []string{"true"}, replacedBy: "redirectToHTTPS", fix: "set redirectToHTTPS to false"},
-	{keys: "hsts hsts-max-age hsts-preload", harmless: off, replacedBy: "hsts", fix: "set hsts"},
-	{keys: "add-headers proxy-set-headers hide-headers", fix: "change these headers in the template's requestRules, or in a configuration-snippet"},
+	{keys: "use-proxy-protocol", harmless: off, fix: "set proxyProtocol"},
+	{keys: "ssl-redirect", harmless: []string{"true"}, fix: sameAnnotation},
+	{keys: "hsts hsts-preload", harmless: off, fix: "set hsts"},
+	{keys: "add-headers proxy-set-headers hide-headers", fix: "include the ConfigMap that it names in the input, or set the supported headers in ingress.defaults"},
 	{keys: "ssl-protocols ssl-ciphers ssl-ecdh-curve", harmless: []string{"tlsv1.2 tlsv1.3"}, fix: "change the TLS options in the template's global section"},
+	{keys: "limit-req-status-code limit-conn-status-code", harmless: []string{"503"}, fix: "choose one rateLimitStatus"},
+	{keys: "disable-access-log", harmless: off},
 	{keys: "no-auth-locations no-tls-redirect-locations", harmless: []string{"/.well-known/acme-challenge"}, fix: "give these paths an Ingress of their own"},
 	{
 		keys: "use-gzip enable-brotli custom-http-errors limit-rate service-upstream use-geoip2 enable-opentelemetry main-snippet stream-snippet", harmless: off,
@@ -60,6 +70,11 @@ var globalSettings = []globalSetting{
 }
 
 const sameAnnotation = "set the annotation of the same name on each Ingress that needs it"
+
+func trustsProxies(o *parse.Options) bool {
+	networks, _ := o.TrustedProxies()
+	return len(networks) > 0
+}
 
 func hasAnnotation(i *networkingv1.Ingress, name string) bool { return annotation(i, name) != "" }
 
@@ -71,41 +86,56 @@ func (s *globalSetting) keysIn(c *corev1.ConfigMap) []string {
 	})
 }
 
-// isSet reports whether the operator has changed a setting of the Ingress library from its default.
-func (p *preview) isSet(name string) bool {
-	switch value := p.Settings[name].(type) {
-	case bool:
-		return value != (name == "redirectToHTTPS")
-	case []any:
-		return len(value) > 0
-	case string:
-		return value != ""
-	}
-	return p.Settings[name] != nil
-}
-
-// compareConfigMap reports each setting once. A protection, or a default for an annotation, is also reported on the
-// Ingresses that lose it.
+// compareConfigMap translates each key, and reports it unless the operator's settings have the result.
 func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
-	for _, s := range globalSettings {
-		if p.isSet(s.replacedBy) {
+	data := map[string]string{}
+	for key, value := range c.Data {
+		value = strings.TrimSpace(value)
+		if validValues[key] == nil || validValues[key].MatchString(value) {
+			data[key] = value
+		}
+	}
+
+	// In this order, global-auth-url precedes the keys that are invalid without it.
+	for _, key := range slices.Backward(slices.Sorted(maps.Keys(c.Data))) {
+		s := globalSetting{keys: key}
+		if at := slices.IndexFunc(globalSettings, func(s globalSetting) bool { return slices.Contains(strings.Fields(s.keys), key) }); at >= 0 {
+			s = globalSettings[at]
+		}
+		if !slices.Contains(s.keysIn(c), key) {
 			continue
 		}
-		for _, key := range s.keysIn(c) {
-			f := Finding{Differs, findingSetting, fmt.Sprintf("%s sets %s, which Holdfast does not read", configMapObject(c), key), s.fix}
-			if s.protects {
-				f.Reason = findingProtection
-				f.Message += ", so any protection in it would be lost"
+		wanted := p.in.translate(data, key)
+		values := merged(p.report.Values, wanted)
+		if _, err := parse.OptionsFrom(values); err == nil && wanted != nil && data[key] != "" {
+			p.report.Values = values
+			s.fix = "install the chart with the file that -o values prints"
+			if includes(p.Settings, wanted) {
+				continue
 			}
-			for _, i := range p.ingresses {
-				if !p.shows(i.Namespace) || s.isOverridden != nil && s.isOverridden(i, key) {
-					continue
-				}
-				p.addGlobal(f)
-				if s.protects || s.isOverridden != nil {
-					p.resultOf(i).add(f)
-				}
-			}
+		} else {
+			p.report.NotCarriedOver = slices.Insert(p.report.NotCarriedOver, 0, key)
+		}
+		if s.fix != "" && (s.isReplaced == nil || !s.isReplaced(&p.options)) {
+			p.reportSetting(c, key, &s)
+		}
+	}
+}
+
+// reportSetting also reports a protection, or a default for an annotation, on the Ingresses that lose it.
+func (p *preview) reportSetting(c *corev1.ConfigMap, key string, s *globalSetting) {
+	f := Finding{Differs, findingSetting, fmt.Sprintf("%s sets %s, which the fleet's settings lack", configMapObject(c), key), s.fix}
+	if s.protects {
+		f.Reason = findingProtection
+		f.Message += ", so any protection in it would be lost"
+	}
+	for _, i := range p.ingresses {
+		if !p.shows(i.Namespace) || s.isOverridden != nil && s.isOverridden(i, key) {
+			continue
+		}
+		p.addGlobal(f)
+		if s.protects || s.isOverridden != nil {
+			p.resultOf(i).add(f)
 		}
 	}
 }

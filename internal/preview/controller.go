@@ -95,9 +95,6 @@ func (p *preview) compareController() {
 		p.compareFlags(flags)
 	}
 	p.reportClassless(slices.ContainsFunc(controllers, func(flags map[string]string) bool { return isTrue(flags["--watch-ingress-without-class"]) }))
-	if p.Settings["redirectToHTTPS"] == false {
-		p.addGlobal(Finding{Works, findingSetting, "redirectToHTTPS is false, but ingress-nginx redirects the hosts in spec.tls by default", ""})
-	}
 
 	named := p.in.ConfigMapNames(&p.Request)
 	configMaps := slices.DeleteFunc(slices.Clone(p.in.ConfigMaps), func(c *corev1.ConfigMap) bool { return !slices.Contains(named, configMapObject(c)) })
@@ -112,7 +109,7 @@ func (p *preview) compareController() {
 		p.compareConfigMap(c)
 		bufferSize = cmp.Or(bufferSize, c.Data["proxy-buffer-size"])
 	}
-	p.compareAuthBuffers(bufferSize)
+	p.compareAuthBuffers(bufferSize, slices.ContainsFunc(configMaps, func(c *corev1.ConfigMap) bool { return c.Data["global-auth-url"] != "" }))
 }
 
 func configMapObject(c *corev1.ConfigMap) model.Object {

@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -178,7 +179,7 @@ func (p *preview) compareRedirects(host string, locations []location) {
 		if err != nil {
 			redirects = !p.options.Defaults.Parsed.AllowHTTP
 		}
-		if redirects && !isTrue(annotation(l.owner, "force-ssl-redirect")) && !strings.HasPrefix(l.Path, acmePrefix) {
+		if redirects && !isTrue(cmp.Or(annotation(l.owner, "force-ssl-redirect"), string(p.options.Defaults.Annotations["force-ssl-redirect"]))) && !strings.HasPrefix(l.Path, acmePrefix) {
 			p.resultOf(l.owner).add(Finding{Differs, findingNoRedirect, fmt.Sprintf("host %s: ingress-nginx redirects to HTTPS, but Holdfast serves plain HTTP too", host),
 				"list the host in spec.tls of an Ingress in the namespace that owns it, or set force-ssl-redirect"})
 			if p.shows(l.owner.Namespace) && !p.options.TLSForUnlistedHosts {
@@ -202,7 +203,7 @@ func (p *preview) reportNoCertificate(host string, locations []location) {
 			// ingress-nginx uses any certificate of the Ingress that is valid for the host.
 			result.add(Finding{Differs, findingNoCertificate, fmt.Sprintf("host %s gets no trusted certificate", host),
 				"list the host in spec.tls of an Ingress in the namespace that owns it, or set defaultCertificate"})
-		case isTrue(annotation(l.owner, "force-ssl-redirect")) && !p.isSet("trustedProxies"):
+		case isTrue(annotation(l.owner, "force-ssl-redirect")) && !trustsProxies(&p.options):
 			result.add(Finding{Differs, findingNoCertificate, fmt.Sprintf("host %s is redirected to HTTPS, but gets no trusted certificate", host),
 				"set defaultCertificate or, if a load balancer terminates TLS, add it to trustedProxies"})
 		}

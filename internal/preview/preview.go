@@ -118,6 +118,7 @@ func Run(in *Input, request Request) (*Report, error) {
 			return nil, fmt.Errorf("suggesting %s: %w", option, err)
 		}
 	}
+	p.report.Values = merged(settings{"ingress": p.report.SuggestedSettings}, p.report.Values)
 	for _, result := range p.results {
 		if p.shows(result.Namespace) {
 			slices.SortStableFunc(result.Findings, func(a, b Finding) int { return b.Verdict.rank() - a.Verdict.rank() })

@@ -32,6 +32,10 @@ type Report struct {
 	Incomplete bool `json:"incomplete"`
 	// SuggestedSettings has the entries with which more Ingresses work, in the form of extraContext.ingress.
 	SuggestedSettings map[string]any `json:"suggestedSettings"`
+	// NotCarriedOver has the keys of the ConfigMap that no setting replaces.
+	NotCarriedOver []string `json:"notCarriedOver,omitempty"`
+	// Values is the extraContext with the other keys and SuggestedSettings. It quotes the ConfigMap, so it is printed only on request.
+	Values map[string]any `json:"-"`
 	// Summary counts the Ingresses by verdict.
 	Summary map[Verdict]int `json:"summary"`
 }

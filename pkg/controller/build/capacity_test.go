@@ -35,7 +35,7 @@ type filler struct {
 	authority *testcerts.Authority
 }
 
-func newFiller(t testing.TB, limit int) *filler {
+func newFiller(t testing.TB, limit int, options ...string) *filler {
 	f := &filler{TB: t, attempt: Attempt{Objects: render.Snapshot{}, Served: &Served{}}, authority: testcerts.NewAuthority(t, "authority")}
 	raw, err := os.ReadFile("../../../manifests/examples/ingress.yaml")
 	f.must(err)
@@ -43,7 +43,7 @@ func newFiller(t testing.TB, limit int) *filler {
 	f.must(yaml.Unmarshal(raw, template))
 	template.Spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(4 << 10))
 	values := &template.Spec.TemplatingSettings.ExtraContext.Raw
-	*values = bytes.Replace(*values, []byte(`"class":`), []byte(`"namespaceLimits":{"*":{}},"class":`), 1)
+	*values = bytes.Replace(*values, []byte(`"class":`), []byte(`"namespaceLimits":{"*":{}},`+strings.Join(options, "")+`"class":`), 1)
 	f.renderer, err = render.Compile(template)
 	f.must(err)
 	publisher := publish.New(publish.SettingsFor(template), publish.Clients{}, nil, nil, publish.NewMetrics(prometheus.NewRegistry()))
@@ -210,7 +210,7 @@ func hostileApplications(seed uint64) func(int) application {
 
 // FuzzCapacity checks that whatever the count admits fits into a checkpoint and into the agent's limits.
 func FuzzCapacity(f *testing.F) {
-	for _, seed := range []uint64{1, 2, 4, 7, 9, 12, 19, 23, 26, 28, 30, 36, 39, 43, 46, 50, 55, 56, 170, 187, 1680} {
+	for _, seed := range []uint64{1, 2, 3, 4, 7, 9, 12, 19, 23, 26, 28, 30, 36, 39, 43, 46, 50, 55, 56, 170, 187, 1680} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, seed uint64) {
@@ -218,7 +218,11 @@ func FuzzCapacity(f *testing.F) {
 		if *fullFleet {
 			limit = publish.MaxCheckpointBytes
 		}
-		output, usage := newFiller(t, limit).fill(hostileApplications(seed))
+		defaults := ""
+		if seed%10 == 3 {
+			defaults = `"defaults":{"annotations":{"denylist-source-range":"::1","auth-url":"https://login.example/","limit-rps":1,"enable-cors":true,"affinity":"cookie"}},`
+		}
+		output, usage := newFiller(t, limit, defaults).fill(hostileApplications(seed))
 		counted := output.Ingresses.Usage
 		if usage.Measured > counted.Share(limit) {
 			t.Errorf("the output takes %.2f of the fleet, but %.2f was counted", usage.Measured, counted.Share(limit))

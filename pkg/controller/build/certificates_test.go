@@ -75,7 +75,7 @@ func TestJudge_RejectedCertificateFailsOnlyIfItIsServed(t *testing.T) {
 	if got := build(library, Attempt{Objects: weak, Certificates: served}); got.Failure != nil || got.Output.ID != first.ID {
 		t.Errorf("renewal with a weak key: %+v, want the served output", got.Failure)
 	}
-	stricter := strings.Replace(library, "ssl-default-bind-options ssl-min-ver TLSv1.2", "ssl-security-level 3", 1)
+	stricter := strings.Replace(library, "# Required by normalize-uri.", "ssl-security-level 3", 1)
 	if got := build(stricter, Attempt{Objects: strong, Certificates: served}); got.Failure == nil || got.Failure.Reason != ReasonCheckFailed {
 		t.Errorf("template that rejects the served certificate: %+v, want a failed check", got.Failure)
 	}

@@ -1,0 +1,197 @@
+package preview
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+)
+
+// settings are a part of the template's extraContext, as decoded JSON.
+type settings = map[string]any
+
+// gzipTypes is the default of ingress-nginx, without text/html.
+const gzipTypes = `application/atom+xml application/javascript application/x-javascript application/json application/rss+xml application/vnd.ms-fontobject
+	application/x-font-ttf application/x-web-app-manifest+json application/xhtml+xml application/xml font/opentype image/svg+xml image/x-icon
+	text/css text/javascript text/plain text/x-component`
+
+// validValues has the forms that the Ingress library accepts. Package parse validates the other keys.
+var validValues = map[string]*regexp.Regexp{
+	"limit-req-status-code":  regexp.MustCompile(`^[45]\d\d$`),
+	"limit-conn-status-code": regexp.MustCompile(`^[45]\d\d$`),
+	"ssl-protocols":          regexp.MustCompile(`^(TLSv1(\.[1-3])?(\s+|$))+$`),
+	"ssl-ciphers":            regexp.MustCompile(`^[\w:!+@=.-]+$`),
+	"gzip-types":             regexp.MustCompile(`^([a-z]+/[a-z0-9.+-]+(\s+|$))+$`),
+	"hsts-max-age":           regexp.MustCompile(`^\d+$`),
+}
+
+// shortServiceURL relies on the DNS search path of a pod. Holdfast would take it for a public name.
+var shortServiceURL = regexp.MustCompile(`^https?://[\w-]+\.[\w-]+(:|/|$)`)
+
+func defaultsOf(field string, value any) settings {
+	return settings{"ingress": settings{"defaults": settings{field: value}}}
+}
+
+func listOf(text string) (out []any) {
+	for word := range strings.FieldsSeq(strings.ReplaceAll(text, ",", " ")) {
+		out = append(out, word)
+	}
+	return out
+}
+
+// translate returns the settings that replace a key, or nil if there are none. data has only trimmed and valid values.
+func (in *Input) translate(data map[string]string, key string) settings {
+	value := data[key]
+	switch key {
+	case "proxy-body-size", "proxy-read-timeout", "proxy-send-timeout", "upstream-hash-by", "ssl-redirect", "force-ssl-redirect", "whitelist-source-range", "allowlist-source-range",
+		"global-auth-url", "global-auth-method", "global-auth-signin", "global-auth-signin-redirect-param", "global-auth-response-headers",
+		"global-auth-request-redirect", "global-auth-snippet", "global-auth-always-set-cookie":
+		if key != "global-auth-url" || !shortServiceURL.MatchString(value) {
+			return defaultsOf("annotations", settings{strings.TrimPrefix(key, "global-"): value})
+		}
+	case "denylist-source-range":
+		return defaultsOf("annotations", settings{key: strings.Trim(value+","+data["block-cidrs"], ",")})
+	case "block-cidrs":
+		return merged(in.translate(data, "denylist-source-range"), defaultsOf("locked", listOf("denylist-source-range")))
+	case "service-upstream":
+		return merged(defaultsOf("annotations", settings{key: value}), settings{"ingress": settings{"serviceUpstreamNamespaces": listOf("*")}})
+	case "no-auth-locations":
+		// Exempt paths would skip the source lists too.
+		if data["global-auth-url"] != "" && data["whitelist-source-range"]+data["allowlist-source-range"]+data["denylist-source-range"]+data["block-cidrs"] == "" {
+			return defaultsOf("exemptPaths", listOf(value))
+		}
+	case "add-headers", "proxy-set-headers", "hide-headers":
+		return in.translateHeaders(data, key)
+	case "limit-req-status-code", "limit-conn-status-code":
+		if code, _ := strconv.Atoi(value); value == cmp.Or(data["limit-req-status-code"], value) {
+			return settings{"rateLimitStatus": code}
+		}
+	case "use-gzip", "gzip-types":
+		if isTrue(data["use-gzip"]) {
+			return settings{"compressedTypes": listOf("text/html " + cmp.Or(data["gzip-types"], gzipTypes))}
+		}
+	case "ssl-protocols":
+		return settings{"tlsVersions": listOf(strings.ReplaceAll(strings.Join(strings.Fields(value), " ")+" ", "TLSv1 ", "TLSv1.0 "))}
+	case "ssl-ciphers":
+		return settings{"tlsCiphers": value}
+	case "hsts", "hsts-max-age", "hsts-include-subdomains", "hsts-preload":
+		return translateHSTS(data)
+	case "use-proxy-protocol":
+		return settings{"proxyProtocol": isTrue(value)}
+	case "disable-access-log":
+		return settings{"accessLog": !isTrue(value)}
+	case "use-forwarded-headers", "enable-real-ip", "proxy-real-ip-cidr":
+		return translateProxies(data)
+	}
+	return nil
+}
+
+func translateHSTS(data map[string]string) settings {
+	if !isTrue(cmp.Or(data["hsts"], "true")) {
+		return settings{}
+	}
+	header := "max-age=" + cmp.Or(data["hsts-max-age"], "31536000")
+	if isTrue(cmp.Or(data["hsts-include-subdomains"], "true")) {
+		header += "; includeSubDomains"
+	}
+	if isTrue(data["hsts-preload"]) {
+		header += "; preload"
+	}
+	return settings{"hsts": header}
+}
+
+// translateProxies never trusts all addresses, as ingress-nginx does by default, because any client could then pass a source list.
+func translateProxies(data map[string]string) settings {
+	networks := listOf(data["proxy-real-ip-cidr"])
+	for _, each := range networks {
+		text, _ := each.(string)
+		network, _ := netip.ParsePrefix(text)
+		if _, err := netip.ParseAddr(text); err != nil && network.Bits() <= 0 {
+			return nil
+		}
+	}
+	// With the PROXY protocol, the networks are those that may send its header.
+	if len(networks) == 0 || isTrue(data["use-proxy-protocol"]) || !isTrue(data["use-forwarded-headers"]) && !isTrue(data["enable-real-ip"]) {
+		return nil
+	}
+	return settings{"trustedProxies": networks}
+}
+
+func (in *Input) translateHeaders(data map[string]string, key string) settings {
+	headers := in.headersIn(data[key])
+	if key == "hide-headers" {
+		headers = settings{}
+		added := in.headersIn(data["add-headers"])
+		for name := range strings.FieldsSeq(strings.ToLower(strings.ReplaceAll(data[key], ",", " "))) {
+			headers[name] = cmp.Or[any](added[name], "")
+		}
+	}
+	switch {
+	case headers == nil:
+		return nil
+	case key == "proxy-set-headers":
+		return defaultsOf("requestHeaders", headers)
+	}
+	return defaultsOf("responseHeaders", headers)
+}
+
+// headersIn returns the headers in the ConfigMap "namespace/name", or nil if it is not in the input.
+func (in *Input) headersIn(name string) settings {
+	at := slices.IndexFunc(in.ConfigMaps, func(c *corev1.ConfigMap) bool { return c.Namespace+"/"+c.Name == name })
+	if at < 0 {
+		return nil
+	}
+	headers := settings{}
+	for header, value := range in.ConfigMaps[at].Data {
+		headers[strings.ToLower(header)] = strings.TrimSpace(value)
+	}
+	return headers
+}
+
+// MissingConfigMaps returns the ConfigMaps with headers that the others name.
+func (in *Input) MissingConfigMaps() (out []model.Object) {
+	for _, c := range in.ConfigMaps {
+		for _, key := range []string{"add-headers", "proxy-set-headers"} {
+			if namespace, name, ok := strings.Cut(c.Data[key], "/"); ok && in.headersIn(c.Data[key]) == nil {
+				out = append(out, model.Object{Kind: "ConfigMap", Namespace: namespace, Name: name})
+			}
+		}
+	}
+	return slices.DeleteFunc(out, func(o model.Object) bool { return !parse.IsValidName(o) })
+}
+
+// merged returns a with the entries of b at any depth. It modifies neither.
+func merged(a, b settings) settings {
+	out := settings{}
+	maps.Copy(out, a)
+	for key, value := range b {
+		if inner, ok := value.(settings); ok {
+			earlier, _ := a[key].(settings)
+			value = merged(earlier, inner)
+		}
+		out[key] = value
+	}
+	return out
+}
+
+// includes reports whether have has all the values of want at any depth.
+func includes(have, want any) bool {
+	switch want := want.(type) {
+	case settings:
+		inner, _ := have.(settings)
+		return !slices.ContainsFunc(slices.Collect(maps.Keys(want)), func(key string) bool { return !includes(inner[key], want[key]) })
+	case []any:
+		list, _ := have.([]any)
+		return !slices.ContainsFunc(want, func(entry any) bool { return !slices.Contains(list, entry) })
+	}
+	return fmt.Sprint(have) == fmt.Sprint(want)
+}
