@@ -44,6 +44,8 @@ type Output struct {
 	Time     time.Time
 	// Weakenings need no Number, Time or Checksum.
 	Weakenings []Weakening
+	// AccessChanged has the Ingresses of each namespace whose access differs from that in Previous. It is nil if that is unknown.
+	AccessChanged map[string][]string
 	// Outcomes holds the outcomes of earlier outputs that the term knows about, by checksum.
 	Outcomes map[string]DeploymentOutcome
 	// Inputs references the proven inputs that the output was rendered from.

@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 )
 
-// maxIntentBytes limits the size of an encoded intent. Holdfast writes less than 56 KiB, but the
+// maxIntentBytes limits the size of an encoded intent. Holdfast writes less than 61 KiB, but the
 // API server allows 256 KiB of annotations.
 const maxIntentBytes = 64 << 10
 
@@ -35,6 +35,8 @@ type Intent struct {
 	History History `json:"history,omitempty"`
 	// Weakenings lists the recent losses of protection.
 	Weakenings Weakenings `json:"weakenings,omitempty"`
+	// AccessTrail tells readers which parts of an earlier checkpoint still describe the fleet.
+	AccessTrail AccessTrail `json:"accessTrail,omitempty"`
 	// Inputs is empty in records written by HAPTIC.
 	Inputs Inputs `json:"inputs,omitzero"`
 	// Recorded is the epoch and render sequence at which the output was last recorded. Unlike
@@ -190,6 +192,7 @@ func (i *Intent) Record(o Output) {
 	if !i.Matches(o.PlanID, o.Checksum) { // otherwise an earlier attempt was stored
 		i.Weakenings = i.Weakenings.withOutput(o)
 	}
+	i.AccessTrail = i.AccessTrail.withOutput(o, i.Checksum)
 	i.PlanID = o.PlanID
 	i.Checksum = o.Checksum
 	i.Inputs = o.Inputs

@@ -14,8 +14,8 @@ const (
 	weakeningsKeptFor = 24 * time.Hour
 )
 
-// Weakening reports the Ingresses of one namespace whose access an output has weakened. Without a namespace, it
-// reports that the output could not be compared with the previous one.
+// Weakening reports the Ingresses of one namespace whose access an output has weakened. Without Ingresses, it
+// reports that the namespace, or else the whole output, could not be compared with the previous one.
 type Weakening struct {
 	// Number is one higher than that of the previous entry, so a reader can tell that entries were dropped.
 	Number    uint64    `json:"number"`

@@ -2,6 +2,7 @@ package fleetstatus
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 )
@@ -41,4 +42,25 @@ func (s EndpointState) IsStale() bool { return s == EndpointsUnconfirmed || s ==
 func firstNamespaces(names []string) []string {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	return names[:min(len(names), endpoints.MaxListedNamespaces)]
+}
+
+// maxBackendBytes bounds Report.EmptyBackends. It is enough for about 300 names.
+const maxBackendBytes = 10 << 10
+
+// firstBackends returns the names that fit into maxBackendBytes. Namespaces take turns, so that none displaces the others.
+func firstBackends(names []string) []string {
+	names = slices.Sorted(slices.Values(names))
+	turn := map[string]int{}
+	counts := map[string]int{}
+	for _, name := range names {
+		namespace, _, _ := strings.Cut(name, "_")
+		counts[namespace]++
+		turn[name] = counts[namespace]
+	}
+	slices.SortStableFunc(names, func(a, b string) int { return turn[a] - turn[b] })
+	size := 0
+	return slices.DeleteFunc(names, func(name string) bool {
+		size += len(name) + len(`"",`)
+		return size > maxBackendBytes
+	})
 }

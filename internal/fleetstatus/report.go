@@ -69,6 +69,9 @@ type Report struct {
 	UnknownNamespaces []string `json:"unknownNamespaces,omitempty"`
 	LimitedNamespaces []string `json:"limitedNamespaces,omitempty"`
 
+	// EmptyBackends names the backends without endpoints, within maxBackendBytes. It also waits for the next periodic report.
+	EmptyBackends []string `json:"emptyBackends,omitempty"`
+
 	// Drift lists the recent findings of the agents, oldest first.
 	Drift []Drift `json:"drift,omitempty"`
 
@@ -143,6 +146,7 @@ func (r *Report) Succeed(stored *Report, now time.Time) {
 	}
 	if r.Routing == nil {
 		r.Routing = stored.Routing
+		r.EmptyBackends = stored.EmptyBackends
 		r.Held = stored.Held
 		r.OmittedHeld = stored.OmittedHeld
 	}
@@ -215,6 +219,7 @@ func (r *Report) bound() {
 	for i, name := range r.Waiting {
 		r.Waiting[i] = truncate(name, maxDetailBytes)
 	}
+	r.EmptyBackends = firstBackends(r.EmptyBackends)
 	r.UnknownNamespaces = firstNamespaces(r.UnknownNamespaces)
 	r.LimitedNamespaces = firstNamespaces(r.LimitedNamespaces)
 	for _, v := range r.verdicts() {

@@ -74,7 +74,7 @@ func parseCRTLists(output *checkpoint.Output) (lists *crtLists, ok bool) {
 	files := make(map[string][]byte, len(output.Artifacts))
 	for _, a := range output.Artifacts {
 		// An SPOE file can load a certificate that the configuration does not name.
-		if a.Family == checkpoint.General && !listPaths[a.RuntimePath] && bytes.Contains(a.Content, []byte(".pem")) {
+		if a.Family == checkpoint.General && a.RuntimePath != plan.OutcomesPath && !listPaths[a.RuntimePath] && bytes.Contains(a.Content, []byte(".pem")) {
 			return nil, false
 		}
 		files[a.RuntimePath] = a.Content
@@ -107,7 +107,7 @@ func parseCRTLists(output *checkpoint.Output) (lists *crtLists, ok bool) {
 	// 3. Treat every other file, except for maps, as a TLS setting. It may be a CA or a key.
 	for _, a := range output.Artifacts {
 		affectsOnlyItsUsers := (lineFiles[a.RuntimePath] || a.Family == checkpoint.SecretFile && !a.ReloadOnChange) && !named[path.Base(a.RuntimePath)]
-		if a.Family != checkpoint.Map && !affectsOnlyItsUsers && !listPaths[a.RuntimePath] && !lists.listedOnly[a.RuntimePath] {
+		if a.Family != checkpoint.Map && a.RuntimePath != plan.OutcomesPath && !affectsOnlyItsUsers && !listPaths[a.RuntimePath] && !lists.listedOnly[a.RuntimePath] {
 			hashFields(settings, []byte(a.RuntimePath), a.Content)
 		}
 	}

@@ -111,7 +111,7 @@ func (d *Decider) Decide(in *Input) *Result {
 	report.Problems = fleet.Problems()
 	return &Result{
 		Fleet: fleet, Tables: rows.Write(fleet), Listener: tls.Listener, Report: report, Defaults: fleet.Defaults,
-		ExternalNetworks: options.ExternalNames.Networks(), SecretFiles: resolved.PasswordFiles, objects: objects,
+		ExternalNetworks: options.ExternalNames.Networks(), SecretFiles: resolved.PasswordFiles, objects: objects, rendered: rendered,
 	}
 }
 

@@ -28,7 +28,8 @@ type Result struct {
 	// Fleet is the model from which the tables were written. It is not part of the API.
 	Fleet *model.Fleet `json:"-"`
 
-	objects resolve.Input
+	objects  resolve.Input
+	rendered []*parse.Ingress
 }
 
 // Report is the information that the controller publishes as Ingress events and status.

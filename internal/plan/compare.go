@@ -10,7 +10,7 @@ import (
 
 // DifferOnlyInServers reports whether two plans describe the same output, except for the names,
 // literal addresses, ports, weights, states and order of the servers in their backends. Servers
-// may be added or removed. It is symmetric, and true for equal plans.
+// may be added or removed. It is symmetric, and true for equal plans. It ignores the content of OutcomesPath.
 //
 // Every other difference makes it false, including a changed host name, a server keyword that only
 // one of the two backends has, and a server line that was not generated from a backend record.
@@ -24,7 +24,8 @@ func DifferOnlyInServers(a, b *Plan) bool {
 			x.TextDigest == a.Backends[x.Name].TextDigest && y.TextDigest == b.Backends[y.Name].TextDigest
 	}
 	sameFile := func(x, y File) bool {
-		return x == y || x.Path == ConfigPath && y.Path == ConfigPath && sectionsCoverConfig(a, x) && sectionsCoverConfig(b, y)
+		return x == y || x.Path == OutcomesPath && y.Path == OutcomesPath ||
+			x.Path == ConfigPath && y.Path == ConfigPath && sectionsCoverConfig(a, x) && sectionsCoverConfig(b, y)
 	}
 	sameMap := func(x, y Map) bool {
 		return x.Path == y.Path && x.Ordered == y.Ordered && (sliceutil.Shared(x.Entries, y.Entries) || slices.Equal(x.Entries, y.Entries))

@@ -18,6 +18,7 @@ import (
 //   - Whole backends. A new backend must have the same settings and the same preceding defaults as
 //     an accepted one.
 //   - Entries of maps that are only looked up as text. HAProxy does not parse those.
+//   - The content of OutcomesPath.
 //   - Blank lines and comments. A comment that names a Service port counts as a server.
 //
 // Nothing else in the configuration, such as default_backend, may refer to an added or removed
@@ -43,7 +44,7 @@ func inheritsFiles(accepted, next []File, text []byte) bool {
 		switch {
 		case before.Path != after.Path || before.Kind != after.Kind:
 			return false
-		case after.Kind == FileConfig:
+		case after.Kind == FileConfig, after.Path == OutcomesPath:
 			return true
 		case before.Digest == after.Digest && before.Seal == after.Seal && before.Size == after.Size && after.Digest+after.Seal != "":
 			return true

@@ -7,6 +7,10 @@ const SchemaVersion = 1
 // ConfigPath is the runtime path of the configuration in every plan.
 const ConfigPath = "haproxy.cfg"
 
+// OutcomesPath is the runtime path of the file that says what became of each Ingress. HAProxy does not read it, and no
+// template can declare a file there.
+const OutcomesPath = "holdfast.outcomes"
+
 // Values of Section.Kind. A core section is any text that is neither a profile nor a backend.
 const (
 	SectionCore    = "core"

@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
 	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
+	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -50,6 +51,8 @@ type Renderer struct {
 	// conversion from unstructured objects, by watched resource.
 	ingress      ingress.Decider
 	typedObjects map[string]*typedKind
+	// stored describes the template in the outcomes.
+	stored ingress.StoredTemplate
 	// rejected has the arguments of Reject.
 	rejected secrets.Rejected
 	// lastFiles are the auxiliary files of the previous output. They are empty before the first one.
@@ -72,6 +75,8 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.stored.Classes = []string{r.ingress.Options.Class}
+	r.stored.Modified, r.stored.Extended = library.Compare(spec)
 	r.indexPaths, err = parseResources(spec.WatchedResources)
 	if err != nil {
 		return nil, err

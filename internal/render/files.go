@@ -2,6 +2,7 @@ package render
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"path"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
@@ -16,7 +18,7 @@ import (
 // auxiliaryFiles are all files of an output except the configuration. Consecutive outputs share them
 // if none has changed, so they must not be modified.
 type auxiliaryFiles struct {
-	// declared has the contents of the template's own files, and certificates has those that the
+	// declared has the contents of the template's own files and the outcomes, and certificates has those that the
 	// "certificate" function added. Both are keyed by path.
 	declared, certificates map[string][]byte
 	// secretFiles has the secret files of the "ingress" function.
@@ -56,6 +58,7 @@ func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFile
 	var secretFiles map[string][]byte
 	if r.routes != nil {
 		secretFiles = r.routes.SecretFiles
+		declared[plan.OutcomesPath] = ingress.EncodeOutcomes(r.routes, r.stored)
 	}
 	if files := 1 + len(declared) + len(r.addedCerts) + len(secretFiles); files > api.MaxFiles {
 		return nil, tooLarge("%d files exceed the limit of %d", files, api.MaxFiles)
@@ -71,7 +74,7 @@ func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFile
 func (r *Renderer) describeFiles(declared, certificates, secretFiles map[string][]byte) *auxiliaryFiles {
 	output := checkpoint.Output{Artifacts: make([]checkpoint.Artifact, 0, len(declared)+len(certificates))}
 	for path, content := range declared {
-		output.Artifacts = append(output.Artifacts, newArtifact(path, r.files[path], content))
+		output.Artifacts = append(output.Artifacts, newArtifact(path, cmp.Or(r.files[path], checkpoint.General), content))
 	}
 	// Sorting the paths is much cheaper than moving thousands of artifacts in SortArtifacts.
 	for _, path := range slices.Sorted(maps.Keys(certificates)) {
@@ -110,7 +113,7 @@ func (r *Renderer) describeFiles(declared, certificates, secretFiles map[string]
 func newArtifact(file string, family checkpoint.Family, content []byte) checkpoint.Artifact {
 	d := checkpoint.Descriptor{
 		Family: family, Path: file, RuntimePath: file, Name: path.Base(file),
-		ReloadOnChange: family == checkpoint.General, // HAProxy reads general files only at startup
+		ReloadOnChange: family == checkpoint.General && file != plan.OutcomesPath, // HAProxy reads general files only at startup
 	}
 	if family == checkpoint.Map {
 		d.Name = file

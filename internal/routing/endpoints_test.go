@@ -52,8 +52,8 @@ func TestWithEndpoints(t *testing.T) {
 			if loss := Lost(before, others[0]); loss.IsEmpty() == tc.lost {
 				t.Errorf("Lost() = %s, want a loss: %t", loss, tc.lost)
 			}
-			if total, empty := before.ForwardingBackends(); total != 1 || empty != tc.emptyBefore {
-				t.Errorf("ForwardingBackends() = %d, %d, want 1, %d", total, empty, tc.emptyBefore)
+			if total, empty := before.ForwardingBackends(); total != 1 || len(empty) != tc.emptyBefore {
+				t.Errorf("ForwardingBackends() = %d, %q, want 1, %d", total, empty, tc.emptyBefore)
 			}
 		})
 	}

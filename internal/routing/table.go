@@ -146,17 +146,17 @@ func (t *Table) backendOf(path, key string) string {
 // Counts returns the size of the table. Unknown TLS names are not counted.
 func (t *Table) Counts() Counts { return t.orEmpty().counts }
 
-// ForwardingBackends counts the backends that pass requests on, and those of them that have no servers and therefore
-// respond with 503. Closed routes, redirects and idle shares need no servers, so their backends are in neither count.
-func (t *Table) ForwardingBackends() (total, withoutEndpoints int) {
+// ForwardingBackends counts the backends that pass requests on, and names those of them that have no servers and therefore
+// respond with 503. Closed routes, redirects and idle shares need no servers, so their backends are in neither result.
+func (t *Table) ForwardingBackends() (total int, withoutEndpoints []string) {
 	t = t.orEmpty()
 	spare := spareBackends(t, t)
 	for name := range t.plan.Backends {
 		if t.servers(name) == 0 && !rows.RespondsItself(name) && !spare.Has(name) {
-			withoutEndpoints++
+			withoutEndpoints = append(withoutEndpoints, name)
 		}
 	}
-	return t.counts.BackendsWithServers + withoutEndpoints, withoutEndpoints
+	return t.counts.BackendsWithServers + len(withoutEndpoints), withoutEndpoints
 }
 
 // Ingresses returns the Ingresses that the open routes of the Ingress library name. Each call computes a new set.

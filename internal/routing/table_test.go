@@ -264,7 +264,7 @@ func FuzzNew_IncrementalEqualsFresh(f *testing.F) {
 
 func TestTable_ForwardingBackendsExcludeRedirectsAndClosedRoutes(t *testing.T) {
 	table := site{backends: map[string]int{"a_web_80": 1, "a_web_redirect": 0, "a_redirect": 0, "b_redirect": 0, "own_redirect": 1, rows.ClosedBackend: 0}}.table()
-	if total, empty := table.ForwardingBackends(); total != 3 || empty != 1 {
-		t.Errorf("ForwardingBackends() = %d, %d, want 3, 1", total, empty)
+	if total, empty := table.ForwardingBackends(); total != 3 || len(empty) != 1 {
+		t.Errorf("ForwardingBackends() = %d, %q, want 3, 1", total, empty)
 	}
 }

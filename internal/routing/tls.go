@@ -124,7 +124,7 @@ func newTLSTable(p *plan.Plan, configuration []byte, content func(string) []byte
 // sameTLSFiles compares the records of all files that can be certificates or crt-lists.
 func sameTLSFiles(a, b *plan.Plan) bool {
 	return slices.EqualFunc(a.Files, b.Files, func(x, y plan.File) bool {
-		return x == y || x.Kind == y.Kind && (x.Kind == plan.FileConfig || x.Kind == plan.FileMap)
+		return x == y || x.Kind == y.Kind && (x.Kind == plan.FileConfig || x.Kind == plan.FileMap || x.Path == plan.OutcomesPath && y.Path == x.Path)
 	})
 }
 
@@ -247,11 +247,11 @@ func (b *tlsBuilder) readList(file plan.File) ([]plan.CRTListEntry, bool) {
 		return entries, true
 	}
 	content := b.content(file.Path)
-	return parseCRTList(string(content)), content != nil || file.Size == 0
+	return ParseCRTList(string(content)), content != nil || file.Size == 0
 }
 
-// parseCRTList parses lines of the form "FILE [OPTIONS] FILTER...". It drops the options.
-func parseCRTList(text string) (entries []plan.CRTListEntry) {
+// ParseCRTList parses lines of the form "FILE [OPTIONS] FILTER...". It drops the options.
+func ParseCRTList(text string) (entries []plan.CRTListEntry) {
 	for line := range strings.Lines(text) {
 		if before, rest, ok := strings.Cut(line, "["); ok && !strings.Contains(before, "#") {
 			_, after, _ := strings.Cut(rest, "]")

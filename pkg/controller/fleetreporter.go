@@ -173,8 +173,9 @@ func (r *fleetReporter) compose() (fleetstatus.Report, loopState) {
 	}
 	report := fleetstatus.Report{
 		TemplateUID: string(r.writer.Template.GetUID()), Holder: r.holder, Generation: state.generation, Drift: r.fleet.Drift(),
-		Rendering: state.rendering(waited), Source: state.source(), Routing: state.routing(r.endpoints), Held: state.held, Rehearsal: rehearsal,
+		Rendering: state.rendering(waited), Source: state.source(), Held: state.held, Rehearsal: rehearsal,
 	}
+	report.Routing, report.EmptyBackends = state.routing(r.endpoints)
 	if report.Rendering.IsFalse() {
 		report.Waiting = state.Waiting
 	}

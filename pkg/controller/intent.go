@@ -81,6 +81,9 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 	}
 	described.Change = withServices(described.Change, services)
 	described.Weakenings = describeWeakenings(difference, changes)
+	if w.last.template == record.Template { // other rules can give the same rows another meaning
+		described.AccessChanged = difference.Changed
+	}
 	err := w.term.Record(ctx, described)
 	w.unconfirmed = err != nil
 	w.canaryUnconfirmed = err != nil

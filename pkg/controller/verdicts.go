@@ -101,12 +101,12 @@ func (s *loopState) source() fleetstatus.Source {
 	return fleetstatus.SourceFreshRender
 }
 
-// routing returns the counts of the deployed output, or nil if there is none.
-func (s *loopState) routing(lookup routing.Lookup) *fleetstatus.Routing {
+// routing returns the counts of the deployed output, or nil if there is none, and its backends without endpoints.
+func (s *loopState) routing(lookup routing.Lookup) (*fleetstatus.Routing, []string) {
 	if s.deployed == nil {
-		return nil
+		return nil, nil
 	}
 	table, _ := routing.WithEndpoints(lookup, s.deployed.Table)
 	backends, empty := table.ForwardingBackends()
-	return &fleetstatus.Routing{Routes: int32(table.Counts().Routes), Backends: int32(backends), BackendsWithoutEndpoints: int32(empty)}
+	return &fleetstatus.Routing{Routes: int32(table.Counts().Routes), Backends: int32(backends), BackendsWithoutEndpoints: int32(len(empty))}, empty
 }

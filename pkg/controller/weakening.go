@@ -41,6 +41,9 @@ func describeWeakenings(d access.Difference, changes []render.Change) (entries [
 			entry.Truncated = true
 		}
 	}
+	for _, namespace := range d.Skipped {
+		entries = append(entries, fencing.Weakening{Namespace: fleet.Truncate(namespace, maxChangeNameBytes)})
+	}
 	if d.Incomplete {
 		entries = append(entries, fencing.Weakening{})
 	}

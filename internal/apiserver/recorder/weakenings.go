@@ -99,12 +99,13 @@ func (w *weakenings) hold(now time.Time, t *tenant, e *fencing.Weakening) {
 	t.number = e.Number
 	t.checksum = clean(e.Checksum)
 
-	if t.held == nil {
+	merged := t.held != nil
+	if !merged {
 		t.held = &views.Change{Reported: &views.ReportedChange{Time: reportedTime(e.Time), Namespace: clean(e.Namespace)}}
 	}
 	r := t.held.Reported
 	r.Number = e.Number
-	r.Incomplete = r.Incomplete || e.Truncated
+	r.Incomplete = r.Incomplete || e.Truncated || merged && (len(r.Weakened) == 0) != (len(e.Ingresses) == 0)
 	for _, in := range e.Ingresses {
 		next := views.WeakenedIngress{Name: clean(in.Name), Before: clean(in.Before), After: clean(in.After), Reason: clean(in.Reason), FieldManager: clean(in.FieldManager)}
 		if !slices.Contains(r.Weakened, next) {
@@ -117,7 +118,7 @@ func (w *weakenings) hold(now time.Time, t *tenant, e *fencing.Weakening) {
 	}
 
 	*t.held = newChange(views.ChangeWeakened, now, "", fmt.Sprintf("access was weakened in namespace %s", r.Namespace))
-	if r.Namespace == "" {
+	if len(r.Weakened) == 0 {
 		*t.held = newGap(changelog.ReasonAccessNotCompared, r.Time.Time, now)
 	}
 	t.held.Checksum = t.checksum

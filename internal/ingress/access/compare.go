@@ -14,7 +14,8 @@ import (
 
 const (
 	// maxSteps bounds the work for the hosts of one namespace, which is not linear. A step handles one route or network.
-	maxSteps = 1_000_000
+	// maxAllSteps is the work for all namespaces after which that bound shrinks.
+	maxSteps, maxAllSteps = 1_000_000, 5_000_000
 	// maxRemoved bounds Difference.Removed for each namespace, and maxAllRemoved in total. The oldest paths are forgotten.
 	maxRemoved, maxAllRemoved = 300, 3000
 )
@@ -47,7 +48,11 @@ type Difference struct {
 	Weakened []Weakening
 	// Removed is for the next comparison, so that deleting and recreating an Ingress hides nothing.
 	Removed []Removed
-	// Incomplete means that a namespace had too much to compare, or that the template has left the Ingress library.
+	// Changed has the sorted Ingresses of each namespace whose access may differ in either direction. It is nil if any may.
+	Changed map[string][]string
+	// Skipped are the namespaces that had too much to compare.
+	Skipped []string
+	// Incomplete means that nothing was compared, although one of the outputs is from the Ingress library.
 	Incomplete bool
 }
 
@@ -56,7 +61,8 @@ type comparison struct {
 	before, after *Table
 	compared      map[[2]*Access]bool
 	// steps is the work done for the namespace whose host is being compared.
-	steps int
+	steps  int
+	budget budget
 }
 
 // Compare returns what after weakens. A route for requests that had none weakens nothing, unless they are in removed.
@@ -67,7 +73,7 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 	}
 	changed := rows.ChangedHosts(before, after)
 	if len(changed) == 0 {
-		return Difference{Removed: removed}
+		return Difference{Removed: removed, Changed: map[string][]string{}}
 	}
 	wanted := map[string]bool{model.AnyHost: true}
 	want := func(host string) {
@@ -92,14 +98,19 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 			c.compareRoutes(r.host, r.path, r.access, is.Access)
 		}
 	}
-	spent := map[string]int{}
+	// The reverse comparison finds what has become stronger, which a pod that lags does not enforce yet.
+	reverse := comparison{before: c.after, after: c.before, compared: map[[2]*Access]bool{}}
+	c.Changed = map[string][]string{}
 	for _, host := range slices.Sorted(maps.Keys(changed)) {
 		owner := ownerOf(cmp.Or(c.before.sites[host], c.after.site(host)))
-		c.steps = spent[owner]
-		if c.steps > maxSteps || !c.compareHost(host) {
-			c.Incomplete = true
+		complete := c.compareWithinBudget(owner, host)
+		if !complete && !slices.Contains(c.Skipped, owner) {
+			c.Skipped = append(c.Skipped, owner)
 		}
-		spent[owner] = c.steps
+		c.noteRows(host, !complete || !reverse.compareWithinBudget(owner, host))
+	}
+	for _, w := range slices.Concat(c.Weakened, reverse.Weakened) {
+		c.noteChanged(w.Before.Namespace, w.Before.Ingress)
 	}
 
 	c.Removed = newest(c.Removed)
@@ -122,6 +133,14 @@ func ownerOf(s *rows.Site) (owner string) {
 	return cmp.Or(owner, rows.ReadRoute(s.Fallback).Namespace)
 }
 
+func (c *comparison) compareWithinBudget(owner, host string) bool {
+	start := maxSteps - c.budget.remaining(owner)
+	c.steps = start
+	complete := start <= maxSteps && c.compareHost(host)
+	c.budget.spend(owner, min(c.steps, maxSteps+1)-min(start, maxSteps+1))
+	return complete
+}
+
 // compareHost returns false if it exceeds maxSteps.
 func (c *comparison) compareHost(host string) bool {
 	before := c.before.site(host)
@@ -133,6 +152,9 @@ func (c *comparison) compareHost(host string) bool {
 	scanned := len(before.Scan) + len(after.Scan)
 	if scanned > 0 {
 		c.steps += len(paths) * len(paths)
+		if c.steps > maxSteps {
+			return false
+		}
 		paths = withOtherCases(paths)
 	}
 

@@ -63,8 +63,8 @@ func TestCompare_BoundsTheWorkOfEachNamespace(t *testing.T) {
 		}
 	}
 	got := Compare(before, restrictedSites(1, 0), nil)
-	if !got.Incomplete || len(got.Weakened) != 1 {
-		t.Errorf("got incomplete %t and %v, want true and the other namespace's site", got.Incomplete, got.Weakened)
+	if len(got.Skipped) != 1 || len(got.Changed[got.Skipped[0]]) == 0 || len(got.Weakened) != 1 {
+		t.Errorf("got skipped %q and %v, want one namespace and the other namespace's site", got.Skipped, got.Weakened)
 	}
 }
 

@@ -17,6 +17,7 @@ type Table struct {
 	// defaults has the source lists of the fleet's defaults.
 	defaults         clients
 	defaultsRevision string
+	budget           budget
 }
 
 type hostRoute struct {
@@ -45,8 +46,9 @@ func newTable(maps rows.Maps, wanted func(host string) bool) *Table {
 
 // Lookup returns the access of a host and a normalized path. Where expressions decide, it returns the most open of the
 // routes that could match, with the kinds that all of them have.
-func (t *Table) Lookup(host, path string) *Access {
-	routes := t.candidates(t.site(host), path)
+func (t *Table) Lookup(host, path string) *Access { return mostOpen(t.candidates(t.site(host), path)) }
+
+func mostOpen(routes []candidate) *Access {
 	open := *slices.MinFunc(routes, func(a, b candidate) int { return cmp.Compare(a.Level, b.Level) }).Access
 	open.Kinds = slices.DeleteFunc(slices.Clone(open.Kinds), func(kind string) bool {
 		return slices.ContainsFunc(routes, func(r candidate) bool { return r.Level != None && !slices.Contains(r.Kinds, kind) })
@@ -59,6 +61,7 @@ func (t *Table) site(host string) *rows.Site {
 }
 
 // candidates returns at least one route. The first that matches takes the request, and the last one is certain to match.
+// After maxSteps, a public route stands for the remaining ones.
 func (t *Table) candidates(s *rows.Site, path string) (found []candidate) {
 	ordinary := s.Exact[path]
 	for prefix := path + "/"; ordinary == "" && prefix != ""; prefix = prefix[:len(prefix)-1] {
@@ -67,7 +70,11 @@ func (t *Table) candidates(s *rows.Site, path string) (found []candidate) {
 	ordinary = cmp.Or(ordinary, s.Fallback)
 
 	decoded := urlpath.Decode(path)
+	limit := t.checks.Steps + maxSteps
 	for _, row := range s.Scan {
+		if t.checks.Steps > limit {
+			return append(found, candidate{"", &Access{Level: Public, admitted: clients{allow: everyone}, exempt: clients{allow: everyone}}})
+		}
 		if possible, certain := row.Match(decoded); possible {
 			found = append(found, candidate{row.Key, t.access(s, cmp.Or(row.Value, ordinary))})
 			if certain {
@@ -82,6 +89,7 @@ func (t *Table) access(s *rows.Site, value string) *Access {
 	key := hostRoute{s.Host, rows.ReadRoute(value)}
 	key.route.PathID = ""
 	if t.cache[key] == nil {
+		t.checks.Steps += (len(t.defaults.allow) + len(t.defaults.deny)) / 4
 		t.cache[key] = newAccess(s.Host, key.route, t.checks.Read(s.Host, key.route), t.defaults)
 	}
 	return t.cache[key]

@@ -24,6 +24,8 @@ import (
 type Ingress struct {
 	model.Origin
 	Source *networkingv1.Ingress
+	// Digest is the result of the function Digest.
+	Digest string
 	Rules  []Rule
 	TLS    []TLSEntry
 	// UnlistedHosts ask for TLS only because of Options.TLSForUnlistedHosts.
@@ -155,7 +157,7 @@ func NewIngress(source *networkingv1.Ingress, options *Options) *Ingress {
 	if isCanary, _ := strconv.ParseBool(strings.TrimSpace(source.Annotations[ingressNginx+"canary"])); isCanary {
 		return newCanary(source)
 	}
-	i := &Ingress{Source: source}
+	i := &Ingress{Source: source, Digest: Digest(source)}
 	i.Origin = model.Origin{Object: ObjectOf(source), Generation: source.Generation}
 	p := parser{out: i, hasTLS: tlsMatcher(source)}
 	p.parseWithDefaults(source, &options.Defaults)

@@ -27,6 +27,8 @@ type Checks struct {
 // CheckReader reads the checks of routes. It is not safe for concurrent use.
 type CheckReader struct {
 	Maps Maps
+	// Steps measures the work so far. A step is about the cost of one network.
+	Steps int
 	// byID has the settings and networks. The trusted proxies have the empty ID.
 	byID map[string][]plan.MapEntry
 }
@@ -44,12 +46,14 @@ func (r *CheckReader) rowsOf(id string) []plan.MapEntry {
 			}
 		}
 	}
+	r.Steps += len(r.byID[id]) / 16
 	return r.byID[id]
 }
 
 func (r *CheckReader) setting(id, name string) string {
 	for _, row := range r.rowsOf(id) {
 		if row.Key == name {
+			r.Steps += len(row.Value) / 16
 			return row.Value
 		}
 	}
@@ -62,6 +66,7 @@ func (r *CheckReader) networks(id, list, value string) (networks []string) {
 			networks = append(networks, bits)
 		}
 	}
+	r.Steps += len(networks)
 	return networks
 }
 
@@ -95,6 +100,7 @@ func (r *CheckReader) Read(host string, route Route) Checks {
 	c.Closed = c.Closed || !found
 	c.ClientCA = ca
 	c.ClientMode, _, _ = strings.Cut(options, ",")
+	r.Steps += len(r.Maps[subjectsMap].Entries)
 	start := "^" + id
 	for _, row := range r.Maps[subjectsMap].Entries {
 		if subject, ok := strings.CutPrefix(row.Key, start); ok && strings.Contains(options, ",subject,") {

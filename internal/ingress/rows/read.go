@@ -30,6 +30,15 @@ func ReadRoute(value string) Route {
 	return Route{Backend: fields[0], Namespace: fields[1], Ingress: fields[2], Service: fields[3], ID: fields[4], flags: fields[5], PathID: fields[6]}
 }
 
+// ServicePort returns a text such as "web:80". It lacks the port if the backend's name was shortened.
+func (r Route) ServicePort() string {
+	name, _, _ := strings.Cut(r.Backend, ".")
+	if port, ok := strings.CutPrefix(name, r.Namespace+"_"+r.Service+"_"); ok && !strings.Contains(port, "_") {
+		return r.Service + ":" + port
+	}
+	return r.Service
+}
+
 // ReadKey returns the result of Key for a row. Other Ingresses decide whether the row ignores case, so that is dropped.
 func ReadKey(key string) string { return strings.TrimPrefix(key, ignoreCase) }
 

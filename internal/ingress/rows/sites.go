@@ -1,12 +1,14 @@
 package rows
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -38,6 +40,42 @@ type Site struct {
 	Scan []ScanRow
 }
 
+// Row is a path and its route, as a value for ReadRoute.
+type Row struct {
+	model.Key
+	Route string
+}
+
+// Rows returns each route of the site once, sorted by path.
+func (s *Site) Rows() (all []Row) {
+	add := func(kind model.PathKind, path, value string) {
+		if ReadRoute(value).Namespace != "" {
+			all = append(all, Row{model.Key{Host: s.Host, Kind: kind, Value: path}, value})
+		}
+	}
+	add(model.Fallback, "", s.Fallback)
+	for path, value := range s.Exact {
+		add(model.Exact, path, value)
+	}
+	for path, value := range s.Prefixes {
+		if wider, isSegments := strings.CutSuffix(path, "/"); !isSegments || s.Prefixes[wider] != value {
+			add(model.Prefix(path).Kind, path, value)
+		}
+	}
+	for _, row := range s.Scan {
+		if !row.copied {
+			add(model.Expression, ReadKey(row.Key), row.Value)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Row) int { return cmp.Or(cmp.Compare(a.Value, b.Value), cmp.Compare(a.Kind, b.Kind)) })
+	return all
+}
+
+// IsLibraryMap reports whether Maps needs the file with a path.
+func IsLibraryMap(path string) bool {
+	return slices.Contains(routeMaps, path) || path == SettingsMap || path == SourcesMap || path == subjectsMap
+}
+
 // ScanRow is a row of a map of expressions.
 type ScanRow struct {
 	// Value is empty if the row keeps the ordinary route.
@@ -45,6 +83,8 @@ type ScanRow struct {
 	// Start begins every decoded path that matches. rest is the remainder of the pattern.
 	Start, rest string
 	ignoresCase bool
+	// copied means that the route also has an ordinary row.
+	copied bool
 }
 
 // Match reports whether the row may match a decoded path, and whether that is certain. It evaluates only literal paths.
@@ -82,7 +122,7 @@ func readScanRow(key, pattern, value string) ScanRow {
 		r.Start = r.Start[:len(r.Start)-1] // the last character is optional
 	}
 	if value != keepRoute {
-		r.Value = value
+		r.Value, r.copied = strings.CutPrefix(value, copiedRoute)
 	}
 	return r
 }
@@ -118,7 +158,7 @@ func (m Maps) Sites(wanted func(host string) bool) map[string]*Site {
 			case file == prefixMap:
 				setFirst(site.Prefixes, path, value)
 			default:
-				site.Scan = append(site.Scan, readScanRow(row.Key, path, value))
+				site.Scan = append(site.Scan, readScanRow(row.Key, path, row.Value))
 			}
 		}
 	}

@@ -1,0 +1,109 @@
+package access
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+)
+
+// budget has the steps that were spent on each namespace.
+type budget struct {
+	spent map[string]int
+	total int
+}
+
+// remaining returns the steps that a namespace has left. After maxAllSteps, only small namespaces have any.
+func (b *budget) remaining(namespace string) int {
+	switch {
+	case b.total > 2*maxAllSteps:
+		return -1
+	case b.total > maxAllSteps:
+		return maxSteps/100 - b.spent[namespace]
+	}
+	return maxSteps - b.spent[namespace]
+}
+
+func (b *budget) spend(namespace string, steps int) {
+	if b.spent == nil {
+		b.spent = map[string]int{}
+	}
+	b.spent[namespace] += steps
+	b.total += steps
+}
+
+// Rows yields the routes of all sites, sorted by host.
+func (t *Table) Rows(yield func(rows.Row) bool) {
+	for _, host := range slices.Sorted(maps.Keys(t.sites)) {
+		for _, row := range t.sites[host].Rows() {
+			if !yield(row) {
+				return
+			}
+		}
+	}
+}
+
+// Judge returns the access of a namespace's path, and the routes that decide it. row.Route is empty for a path that has no
+// row. Longer paths of other routes do not count. It returns nil once the namespace has caused too much work.
+func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []*Access) {
+	// Each prefix of the path is hashed.
+	t.budget.spend(namespace, min(maxSteps+1, len(row.Value)*len(row.Value)>>12))
+	if t.budget.remaining(namespace) < 0 {
+		return nil, nil
+	}
+	s := t.site(row.Host)
+	before := t.checks.Steps
+	var routes []candidate
+	if row.Route != "" {
+		routes = append(routes, candidate{Access: t.access(s, row.Route)})
+	}
+	switch {
+	case row.Route != "" && (len(s.Scan) == 0 || row.Kind == model.Expression || row.Kind == model.Fallback):
+	case row.Kind == model.Exact:
+		routes = append(routes, t.candidates(s, row.Value)...)
+	default:
+		routes = append(routes, t.candidates(s, row.Value+"\x00")...)
+	}
+	t.budget.spend(namespace, t.checks.Steps-before+len(s.Scan))
+	if t.budget.remaining(namespace) < 0 {
+		return nil, nil
+	}
+	for _, r := range routes {
+		deciding = append(deciding, r.Access)
+	}
+	return mostOpen(routes), deciding
+}
+
+// noteRows adds the Ingresses that have a row in only one output, or whose row has other protections, to Changed. It adds
+// all Ingresses of the host if all is set.
+func (c *comparison) noteRows(host string, all bool) {
+	type judged struct {
+		model.Key
+		namespace, ingress, access string
+	}
+	sides := map[judged]int{}
+	for side, t := range []*Table{c.before, c.after} {
+		s := cmp.Or(t.sites[host], noSite)
+		for _, row := range s.Rows() {
+			route := rows.ReadRoute(row.Route)
+			if all {
+				c.noteChanged(route.Namespace, route.Ingress)
+			} else {
+				sides[judged{row.Key, route.Namespace, route.Ingress, t.access(s, row.Route).String()}] |= 1 << side
+			}
+		}
+	}
+	for row, found := range sides {
+		if found != 0b11 {
+			c.noteChanged(row.namespace, row.ingress)
+		}
+	}
+}
+
+func (c *comparison) noteChanged(namespace, ingress string) {
+	if at, found := slices.BinarySearch(c.Changed[namespace], ingress); !found {
+		c.Changed[namespace] = slices.Insert(c.Changed[namespace], at, ingress)
+	}
+}

@@ -1,0 +1,181 @@
+package ingress
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+)
+
+const (
+	// MaxStoredProblems bounds the problems of one Ingress.
+	MaxStoredProblems = 10
+	// maxProblemBytes is divided among the namespaces with problems. Beyond its share, a namespace's Ingresses keep one reason
+	// each. The rest of an Ingress's line is smaller than its parse.Cost, so the file fits whenever the checkpoint does.
+	maxProblemBytes = 384 << 10
+	// maxStoredIngresses exceeds the capacity of a fleet.
+	maxStoredIngresses = 20_000
+)
+
+// StoredTemplate is the first line of the file plan.OutcomesPath.
+type StoredTemplate struct {
+	Classes []string
+	// Modified means that the rules are not those of the shipped library. Extended means that there are further snippets.
+	Modified, Extended bool `json:",omitempty"`
+}
+
+// StoredIngress is any other line of that file. It has no annotation's value, and no name from another namespace.
+type StoredIngress struct {
+	// Digest is the parse.Digest of the served revision. It is empty if the Ingress only closes paths.
+	Namespace, Name, UID, Digest string    `json:"-"`
+	Created                      time.Time `json:"-"`
+	// Differs means that something does not work as declared, and Closed that no path does.
+	Differs, Closed bool `json:",omitempty"`
+	// Unserved are the declared paths that have no row of this Ingress. An expression is reduced to its literal start.
+	Unserved []model.Key `json:",omitempty"`
+	// Problems has the worst first. Omitted counts the others.
+	Problems []StoredProblem `json:",omitempty"`
+	Omitted  int32           `json:",omitempty"`
+}
+
+// StoredProblem is the part of a model.Problem that every reader of the namespace may see.
+type StoredProblem struct {
+	Reason, Field, Message, Fix string `json:",omitempty"`
+}
+
+// EncodeOutcomes returns the file plan.OutcomesPath. docs/design/stored-format.md describes it.
+func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
+	details := r.storedProblems()
+	detailsOf := func(o model.Object) *StoredIngress {
+		details[o] = cmp.Or(details[o], &StoredIngress{})
+		return details[o]
+	}
+	for _, o := range r.Fleet.Outcomes {
+		if o.State != model.Served {
+			detailsOf(o.From.Object).Differs = true
+			detailsOf(o.From.Object).Closed = true
+		}
+	}
+	for _, o := range r.Fleet.Outcomes {
+		if d := details[o.From.Object]; d != nil && o.State <= model.Differs && (strings.Contains(o.From.Field, ".paths[") || o.From.Field == "spec.defaultBackend") {
+			d.Closed = false
+		}
+	}
+	owners := make(map[model.Key]*model.Route, len(r.rendered))
+	hasRows := make(map[model.Object]bool, len(r.rendered))
+	for route := range r.Fleet.Routes {
+		hasRows[route.From.Object] = true
+		if !route.Path.Shadow {
+			owners[route.Key()] = route
+		}
+	}
+
+	out, _ := json.Marshal(template) // these types always encode
+	out = append(slices.Grow(out, 100*len(r.rendered)), '\n')
+	for _, i := range r.rendered {
+		for c := range i.Claims {
+			if owner := owners[c.Key()]; c.Host != "" && c.Path.Kind != "" && (owner == nil || owner.From.Object != i.Object) {
+				d := detailsOf(i.Object)
+				d.Unserved = append(d.Unserved, model.Key{Host: c.Host, Kind: c.Path.Kind, Value: c.Path.Value})
+			}
+		}
+		out = appendLine(out, i, i.Digest, details[i.Object])
+	}
+	for _, i := range r.objects.Ingresses {
+		if !i.Served && hasRows[i.Object] {
+			out = appendLine(out, i.Ingress, "", &StoredIngress{Closed: true})
+		}
+	}
+	return out
+}
+
+func appendLine(out []byte, i *parse.Ingress, digest string, details *StoredIngress) []byte {
+	for _, field := range []string{i.Namespace, i.Name, string(i.Source.UID), digest} {
+		out = append(append(out, field...), ' ')
+	}
+	out = strconv.AppendInt(out, max(0, i.Source.CreationTimestamp.Unix()), 10)
+	if details != nil {
+		text, _ := json.Marshal(details) // these types always encode
+		out = append(append(out, ' '), text...)
+	}
+	return append(out, '\n')
+}
+
+func (r *Result) storedProblems() map[model.Object]*StoredIngress {
+	spent := map[string]int{}
+	for _, p := range r.Problems {
+		spent[p.Namespace] = 0
+	}
+	details := map[model.Object]*StoredIngress{}
+	for _, p := range slices.SortedStableFunc(slices.Values(r.Problems), func(a, b model.Problem) int { return cmp.Compare(b.Effect, a.Effect) }) {
+		d := cmp.Or(details[p.Object], &StoredIngress{})
+		details[p.Object] = d
+		switch total := spent[p.Namespace] + len(p.Field) + len(p.Message) + len(p.Fix); {
+		case len(d.Problems) < MaxStoredProblems && total <= maxProblemBytes/len(spent):
+			spent[p.Namespace] = total
+			d.Problems = append(d.Problems, StoredProblem{string(p.Reason), p.Field, withoutOthers(p.Message, p.Namespace), withoutOthers(p.Fix, p.Namespace)})
+		case len(d.Problems) == 0:
+			d.Problems = []StoredProblem{{Reason: string(p.Reason)}}
+		default:
+			d.Omitted++
+		}
+	}
+	return details
+}
+
+// mention matches the ways in which a message names a namespace, its object, or its host below a wildcard.
+var mention = regexp.MustCompile(`(?:Ingress|Service|Secret) ([a-z0-9-]+)/[a-z0-9.-]+|(requests for \S+, which belongs )?\b(to|for|only|in|of) namespace ([a-z0-9-]+)`)
+
+// withoutOthers removes the names of other tenants from a message.
+func withoutOthers(text, namespace string) string {
+	// The expression is slow, and most messages name only the Ingress's own objects.
+	isOwn := func(kind string) bool { return strings.Count(text, kind) == strings.Count(text, kind+namespace+"/") }
+	if !strings.Contains(text, "namespace ") && isOwn("Ingress ") && isOwn("Service ") && isOwn("Secret ") {
+		return text
+	}
+	return mention.ReplaceAllStringFunc(text, func(match string) string {
+		switch found := mention.FindStringSubmatch(match); {
+		case found[1]+found[4] == namespace:
+			return match
+		case found[1] != "":
+			return "another namespace's " + strings.Fields(match)[0]
+		case found[2] != "":
+			return "requests for a host of another namespace"
+		default:
+			return found[3] + " another namespace"
+		}
+	})
+}
+
+// DecodeOutcomes reads a result of EncodeOutcomes. The result shares memory with text, and its strings are not validated.
+func DecodeOutcomes(text string) (template StoredTemplate, all []StoredIngress, _ error) {
+	// maxObjects bounds the memory for paths and problems, whose encoding can be as short as "{}".
+	const maxObjects = 500_000
+	header, rest, _ := strings.Cut(text, "\n")
+	if strings.Count(rest, "\n") > maxStoredIngresses || strings.Count(text, ",") > maxObjects || json.Unmarshal([]byte(header), &template) != nil {
+		return template, nil, errors.New("the outcomes are malformed or too large")
+	}
+	for line := range strings.Lines(rest) {
+		var i StoredIngress
+		fields := append(strings.SplitN(strings.TrimSuffix(line, "\n"), " ", 6), "{}")
+		if len(fields) < 6 || json.Unmarshal([]byte(fields[5]), &i) != nil {
+			return template, nil, fmt.Errorf("line %d of the outcomes is malformed", len(all)+2)
+		}
+		created, _ := strconv.ParseUint(fields[4], 10, 36) // a malformed time precedes every namespace
+		i.Namespace = fields[0]
+		i.Name = fields[1]
+		i.UID = fields[2]
+		i.Digest = fields[3]
+		i.Created = time.Unix(int64(created), 0).UTC()
+		all = append(all, i)
+	}
+	return template, all, nil
+}

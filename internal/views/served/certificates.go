@@ -1,0 +1,54 @@
+package served
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/routing"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// These are files of the Ingress library.
+const (
+	crtListPath = "files/certificates.txt"
+	tlsMapPath  = "maps/tls.map"
+)
+
+// certificateIndex has the certificate that expires first for each SNI filter, including the negative ones. The value is
+// nil if the certificate is unreadable.
+type certificateIndex map[string]*views.IngressCertificate
+
+func newCertificateIndex(files map[string][]byte, all []views.Certificate) certificateIndex {
+	byPath := make(map[string]*views.IngressCertificate, len(all))
+	for _, c := range all {
+		byPath[c.Path] = &views.IngressCertificate{NotAfter: c.NotAfter, Fingerprint: c.Fingerprint}
+	}
+	index := certificateIndex{}
+	var fallback *views.IngressCertificate
+	for _, line := range routing.ParseCRTList(string(files[crtListPath])) {
+		c := byPath[line.Cert]
+		if strings.HasPrefix(line.Cert, "ssl/_default") {
+			fallback = cmp.Or(fallback, c)
+		}
+		for _, name := range line.SNIFilters {
+			if other := index[name]; other == nil || c != nil && c.NotAfter.Before(&other.NotAfter) {
+				index[name] = c
+			}
+		}
+	}
+	for row := range plan.MapLines(string(files[tlsMapPath])) {
+		if _, listed := index[row.Key]; !listed && index.of(row.Key) == nil && fallback != nil {
+			index[row.Key] = fallback
+		}
+	}
+	return index
+}
+
+func (x certificateIndex) of(host string) *views.IngressCertificate {
+	if c, listed := x[host]; listed || x["!"+host] != nil {
+		return c
+	}
+	return x[model.WildcardOf(host)]
+}

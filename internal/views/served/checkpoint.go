@@ -1,0 +1,246 @@
+package served
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/access"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/plan"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const (
+	// MaxBytes and maxWords bound the input of Load. The size limit of a plan keeps a real fleet below both.
+	MaxBytes = 2 * api.MaxPlanBytes
+	maxWords = 1 << 20
+	// maxRoutes bounds the listed routes of an Ingress, and maxAllRoutes those of a fleet.
+	maxRoutes, maxAllRoutes = 50, 50_000
+	// maxDependencies bounds the Ingresses on which the access of one depends. With more, it depends on all.
+	maxDependencies = 16
+	maxClasses      = 64
+	// maxTextBytes bounds a message or a path, and maxNameBytes any other string.
+	maxTextBytes, maxNameBytes = 1024, 253
+)
+
+// ErrNoIngresses means that the output's template does not call the function "ingress".
+var ErrNoIngresses = errors.New("the output does not describe Ingresses")
+
+// Entry is what one fleet serves for one Ingress. Its slices are shared, and must not be modified.
+type Entry struct {
+	// Digest is the parse.Digest of the served revision, or empty if none is served.
+	Namespace, Name, UID, Digest string
+	Created                      time.Time
+	// Status lacks the name of the fleet.
+	Status views.IngressFleet
+}
+
+type loadedEntry struct {
+	Entry
+	// dependencies are the other Ingresses that can take requests for the paths. If dependsOnAll is set, any can.
+	dependencies []string
+	dependsOnAll bool
+	forwards     []forward
+}
+
+type forward struct{ backend, service string }
+
+// Checkpoint has the Ingresses of one output. It is immutable.
+type Checkpoint struct {
+	Classes  []string
+	checksum string
+	modified bool
+	entries  []loadedEntry
+}
+
+// Reads reports whether Load needs the file with a runtime path.
+func Reads(path string) bool {
+	return rows.IsLibraryMap(path) || path == plan.OutcomesPath || path == crtListPath || path == tlsMapPath
+}
+
+// Load evaluates the verified files of an output, by runtime path. They may be hostile. The result does not refer to them.
+func Load(checksum string, files map[string][]byte, certificates []views.Certificate) (*Checkpoint, error) {
+	if files[plan.OutcomesPath] == nil {
+		return nil, ErrNoIngresses
+	}
+	maps := rows.Maps{}
+	var size, words int
+	for path, content := range files {
+		size += len(content)
+		words += bytes.Count(content, []byte("\n")) + bytes.Count(content, []byte(" ")) + bytes.Count(content, []byte("\t"))
+		if size > MaxBytes || words > maxWords {
+			return nil, fmt.Errorf("the files exceed %d bytes or %d words", MaxBytes, maxWords)
+		}
+		if rows.IsLibraryMap(path) {
+			maps[path] = plan.Map{Path: path, Entries: plan.MapEntries(content)}
+		}
+	}
+	template, stored, err := ingress.DecodeOutcomes(string(files[plan.OutcomesPath]))
+	if err != nil {
+		return nil, err
+	}
+
+	l := loader{table: access.New(maps), certificates: newCertificateIndex(files, certificates), room: maxAllRoutes}
+	paths := map[[2]string][]rows.Row{}
+	for row := range l.table.Rows {
+		route := rows.ReadRoute(row.Route)
+		name := [2]string{route.Namespace, route.Ingress}
+		paths[name] = append(paths[name], row)
+	}
+	c := &Checkpoint{checksum: checksum, modified: template.Modified || !maps.AreOfLibrary(), entries: make([]loadedEntry, 0, len(stored))}
+	for _, class := range template.Classes[:min(len(template.Classes), maxClasses)] {
+		c.Classes = append(c.Classes, clean(class, maxNameBytes))
+	}
+	byName := func(a, b ingress.StoredIngress) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+	}
+	slices.SortStableFunc(stored, byName)
+	for _, i := range slices.CompactFunc(stored, func(a, b ingress.StoredIngress) bool { return byName(a, b) == 0 }) {
+		if len(validation.IsDNS1123Label(i.Namespace))+len(validation.IsDNS1123Subdomain(i.Name)) == 0 {
+			e := l.load(&i, paths[[2]string{i.Namespace, i.Name}])
+			e.Status.Snippets = template.Extended
+			c.entries = append(c.entries, e)
+		}
+	}
+	return c, nil
+}
+
+type loader struct {
+	table        *access.Table
+	certificates certificateIndex
+	// room is what remains of maxAllRoutes.
+	room int
+}
+
+func (l *loader) load(i *ingress.StoredIngress, paths []rows.Row) loadedEntry {
+	e := loadedEntry{Entry: Entry{
+		Namespace: strings.Clone(i.Namespace), Name: strings.Clone(i.Name), UID: clean(i.UID, maxNameBytes), Digest: clean(i.Digest, maxNameBytes), Created: i.Created,
+	}}
+	s := &e.Status
+	switch {
+	case i.Closed:
+		s.State = views.IngressClosed
+	case i.Differs:
+		s.State = views.IngressDegraded
+	default:
+		s.State = views.IngressServed
+	}
+	s.OmittedProblems = max(0, i.Omitted)
+	for _, p := range slices.Backward(i.Problems[:min(len(i.Problems), ingress.MaxStoredProblems)]) {
+		addProblem(s, views.IngressProblem{
+			Reason: cleanReason(p.Reason), Field: clean(p.Field, maxNameBytes), Fix: clean(p.Fix, maxTextBytes),
+			Message: cmp.Or(clean(p.Message, maxTextBytes), "this namespace has too many problems to describe; see the events of the Ingress"),
+		})
+	}
+
+	for _, key := range i.Unserved {
+		paths = append(paths, rows.Row{Key: key})
+	}
+	var routes []views.IngressRoute
+	backends := sets.New[string]()
+	for _, row := range paths {
+		r := l.route(&e, row)
+		routes = append(routes, r)
+		if r.Certificate != nil && (s.CertificateNotAfter == nil || r.Certificate.NotAfter.Before(s.CertificateNotAfter)) {
+			s.CertificateNotAfter = &r.Certificate.NotAfter
+		}
+		if backend := rows.ReadRoute(row.Route).Backend; r.Service != "" && !backends.Has(backend) {
+			backends.Insert(backend)
+			e.forwards = append(e.forwards, forward{strings.Clone(backend), r.Service})
+		}
+	}
+	slices.SortStableFunc(routes, func(a, b views.IngressRoute) int {
+		return slices.Index(mostOpenFirst, a.Access) - slices.Index(mostOpenFirst, b.Access)
+	})
+	s.Access = views.AccessNone
+	if len(routes) > 0 {
+		s.Access = routes[0].Access
+	}
+	if s.Access == views.AccessUnknown {
+		addProblem(s, views.IngressProblem{Reason: "AccessNotComputed", Message: "the routes of this namespace take too long to evaluate", Fix: "use fewer regular expressions"})
+	}
+	s.Routes = slices.Clone(routes[:min(len(routes), maxRoutes, l.room)])
+	s.OmittedRoutes = int32(len(routes) - len(s.Routes))
+	l.room -= len(s.Routes)
+	return e
+}
+
+// pathTypes has the name of each kind of path in the API.
+var pathTypes = map[model.PathKind]string{
+	model.Exact: "Exact", model.Segments: "Prefix", model.StringPrefix: "StringPrefix", model.Expression: "RegularExpression", model.Fallback: "DefaultBackend",
+}
+
+// route describes one path, and adds the Ingresses that decide its access to e.
+func (l *loader) route(e *loadedEntry, row rows.Row) views.IngressRoute {
+	r := views.IngressRoute{Path: clean(row.Value, maxTextBytes), PathType: pathTypes[row.Kind], Access: views.AccessUnknown}
+	if row.Host != model.AnyHost {
+		r.Host = clean(row.Host, maxNameBytes)
+	}
+	switch route := rows.ReadRoute(row.Route); {
+	case row.Route == "":
+		r.Action = "NotServed"
+	case route.Backend == rows.ClosedBackend:
+		r.Action = string(model.Close)
+	case rows.RespondsItself(route.Backend):
+		r.Action = string(model.Redirect)
+	default:
+		r.Action = string(model.Forward)
+		r.Service = clean(route.ServicePort(), maxNameBytes)
+	}
+	if row.Route != "" {
+		r.Certificate = l.certificates.of(row.Host)
+	}
+
+	open, deciding := l.table.Judge(e.Namespace, row)
+	if open != nil {
+		r.Access = views.Access(open.Level.String())
+		r.Protections = open.Kinds
+	}
+	for _, a := range deciding {
+		switch name := a.Namespace + "/" + a.Ingress; {
+		case a.Namespace == e.Namespace && a.Ingress == e.Name, slices.Contains(e.dependencies, name):
+		case a.Namespace == "", len(e.dependencies) == maxDependencies, len(name) > 2*maxNameBytes:
+			e.dependsOnAll = true
+		default:
+			e.dependencies = append(e.dependencies, name)
+		}
+	}
+	return r
+}
+
+// addProblem puts a problem first. It does not modify the previous list.
+func addProblem(s *views.IngressFleet, p views.IngressProblem) {
+	s.Problems = append([]views.IngressProblem{p}, s.Problems...)
+	s.Reason = p.Reason
+	s.Message = p.Message
+}
+
+// clean returns a copy of at most limit bytes of text, without the characters that are unsafe in a terminal.
+func clean(text string, limit int) string {
+	return strings.Clone(strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) || r == unicode.ReplacementChar {
+			return -1
+		}
+		return r
+	}, text[:min(len(text), limit)]))
+}
+
+// cleanReason returns a reason that is valid in a condition.
+func cleanReason(reason string) string {
+	if reason == "" || len(reason) > 64 || strings.ContainsFunc(reason, func(r rune) bool { return r > unicode.MaxASCII || !unicode.IsLetter(r) }) {
+		return "Unknown"
+	}
+	return reason
+}

@@ -1,0 +1,136 @@
+package served
+
+import (
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const askOperator = "if this lasts, ask the fleet's operator to run kubectl retained status"
+
+// Live is what is known about a fleet apart from its checkpoint.
+type Live struct {
+	Intent fencing.Intent
+	// Report is the last report, even if it has expired. It may be nil.
+	Report *fleetstatus.Report
+	// Unknown is a reason code if the caller cannot verify the checkpoint.
+	Unknown string
+}
+
+// Stored returns the entries for a fleet that runs exactly this checkpoint.
+func (c *Checkpoint) Stored() []Entry {
+	return c.Entries(Live{Intent: fencing.Intent{Checksum: c.checksum}, Report: &fleetstatus.Report{}})
+}
+
+// Entries returns the Ingresses, sorted by namespace and name. They claim only the protections that the checkpoint, the
+// intended output and the outputs of the pods have in common.
+func (c *Checkpoint) Entries(live Live) []Entry {
+	changed, reason, cause := c.doubts(&live)
+	hasChanged := func(name string) bool { return changed.Has(name) || changed.Has(name[:strings.IndexByte(name, '/')+1]) }
+	empty := sets.New[string]()
+	if live.Report != nil {
+		empty.Insert(live.Report.EmptyBackends...)
+	}
+
+	entries := make([]Entry, len(c.entries))
+	for i := range c.entries {
+		e := &c.entries[i]
+		entries[i] = e.Entry
+		s := &entries[i].Status
+		if at := slices.IndexFunc(e.forwards, func(f forward) bool { return empty.Has(f.backend) }); at >= 0 && s.State != views.IngressClosed && s.Reason != string(model.ReasonServiceNotFound) {
+			s.State = views.IngressDegraded
+			addProblem(s, views.IngressProblem{
+				Reason: "NoEndpoints", Message: "requests get 503 because Service " + e.forwards[at].service + " has no ready endpoints",
+				Fix: "check the Service's selector and the readiness of its pods",
+			})
+		}
+		switch {
+		case reason != "":
+			withdrawProtections(s, views.AccessUnknown)
+			addProblem(s, views.IngressProblem{Reason: reason, Message: "access is unknown because " + cause, Fix: askOperator})
+		case len(changed) > 0 && (e.dependsOnAll || hasChanged(e.Namespace+"/"+e.Name) || slices.ContainsFunc(e.dependencies, hasChanged)):
+			withdrawProtections(s, views.AccessPublic)
+			if s.Access == views.AccessUnknown {
+				s.Problems = append(slices.Clip(s.Problems), accessChanging)
+			}
+			if s.Access == views.AccessUnknown && s.State == views.IngressServed {
+				s.Reason = accessChanging.Reason
+				s.Message = accessChanging.Message
+			}
+		}
+	}
+	return entries
+}
+
+var accessChanging = views.IngressProblem{Reason: "AccessChanging", Message: "a change of access is not yet verified for all proxies", Fix: askOperator}
+
+// withdrawProtections makes every access other than kept unknown.
+func withdrawProtections(s *views.IngressFleet, kept views.Access) {
+	if s.Access != kept {
+		s.Access = views.AccessUnknown
+	}
+	s.Routes = slices.Clone(s.Routes)
+	for i := range s.Routes {
+		s.Routes[i].Protections = nil
+		if s.Routes[i].Access != kept {
+			s.Routes[i].Access = views.AccessUnknown
+		}
+	}
+}
+
+// doubts returns the Ingresses whose access the checkpoint may not describe, or why that is so for all.
+func (c *Checkpoint) doubts(live *Live) (changed sets.Set[string], reason, cause string) {
+	names, known := live.Intent.AccessChangedSince(c.checksum)
+	switch canary := live.Intent.Canary; {
+	case live.Unknown != "":
+		return nil, live.Unknown, "the fleet's checkpoint is not verified"
+	case c.modified:
+		return nil, "LibraryModified", "the fleet's rules differ from the Ingress library of its controller"
+	case !known:
+		return nil, accessChanging.Reason, "too much has changed since the fleet's last checkpoint"
+	case canary != nil && !canary.IsRejected():
+		return nil, accessChanging.Reason, "a proxy is testing another configuration"
+	case live.Report == nil:
+		return nil, "ProxiesUnverified", "no controller has reported on the proxies"
+	case slices.ContainsFunc(live.Report.Drift, func(d fleetstatus.Drift) bool { return d.Repaired.IsZero() }):
+		return nil, "ProxiesUnverified", "a proxy differs from its configuration"
+	}
+	changed = sets.New(names...)
+	for _, pod := range live.Report.Pods {
+		if !pod.Ready {
+			continue
+		}
+		names, known = live.Intent.AccessChangedSince(pod.Checksum)
+		if !known || pod.State != fleetstatus.PodCurrent {
+			return nil, "ProxiesUnverified", "a proxy may not run the intended configuration"
+		}
+		changed.Insert(names...)
+	}
+	return changed, "", ""
+}
+
+// WhyPending says why the newest revision of an Ingress is not served. It quotes no error, because the template's may
+// name other tenants.
+func (l Live) WhyPending(namespace, name string) views.IngressProblem {
+	if l.Report != nil {
+		input := "ingresses " + namespace + "/" + name
+		at := slices.IndexFunc(l.Report.Held, func(h fleetstatus.HeldChange) bool { return h.Input == input })
+		switch {
+		case at >= 0 && l.Report.Held[at].Reason == string(model.ReasonCapacityExceeded):
+			return views.IngressProblem{
+				Reason: l.Report.Held[at].Reason, Message: "the namespace or the fleet has no room for this revision", Fix: "remove routes, or ask the fleet's operator for more",
+			}
+		case at >= 0:
+			return views.IngressProblem{Reason: "ChangeHeld", Message: "this revision is held with the reason " + l.Report.Held[at].Reason, Fix: "see the ChangeHeld event of the Ingress"}
+		case l.Report.Rendering.IsFalse():
+			return views.IngressProblem{Reason: "FleetBlocked", Message: "the fleet does not deploy changes", Fix: askOperator}
+		}
+	}
+	return views.IngressProblem{Reason: "Progressing", Message: "no verified checkpoint has this change yet", Fix: "if this lasts, see the events of the Ingress"}
+}
