@@ -49,10 +49,9 @@ func withShare(ingress string, kind int) string {
 	return ingress
 }
 
-// Each round edits one Ingress of every domain, and then sends anonymous requests from three addresses.
-func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
-	const domains, rounds = 12, 8
-	protections := []string{
+// The generated tests give each route, a host label and a path, one of the protections. The empty one omits the Ingress.
+var (
+	accessProtections = []string{
 		"", "", "", "", "", "", "", "", unprotected, unprotected, unprotected, fromOffice, fromOffice + "/31", byPassword, byLogin, byPassword + ";" + fromOffice,
 		byLogin + ";satisfy: any;" + fromOffice, byPassword + ";satisfy: any;allowlist-source-range: 0.0.0.0/0", byPassword + ";satisfy: any",
 		"denylist-source-range: 127.0.0.3", "denylist-source-range: 127.0.0.2;" + fromOffice, "allowlist-source-range: '0.0.0.0/1,128.0.0.0/1'",
@@ -64,7 +63,14 @@ func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
 		"annotations: {auth-url: 'http://login.shop.svc/'}, locked: [auth-url], exemptPaths: [/a/b]",
 		"annotations: {auth-type: basic, auth-secret: shop/users, satisfy: any, " + fromOffice + "}",
 	}
-	routes := [][2]string{{"*", "/"}, {"a", ""}, {"a", "/"}, {"a", "/a"}, {"a", "=/a/b"}, {"b", "/a"}, {"b", "/a/b"}, {"b", "/a/(b|c)"}}
+	accessRoutes = [][2]string{{"*", "/"}, {"a", ""}, {"a", "/"}, {"a", "/a"}, {"a", "=/a/b"}, {"b", "/a"}, {"b", "/a/b"}, {"b", "/a/(b|c)"}}
+)
+
+// Each round edits one Ingress of every domain, and then sends anonymous requests from three addresses.
+func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
+	const domains, rounds = 12, 8
+	protections := accessProtections
+	routes := accessRoutes
 	random := rand.New(rand.NewPCG(1, 2))
 	p := startAuthPod(t)
 	base := startApp(t, respondOK) + loginYAML("shop", startLogin(t, fakeLogin))

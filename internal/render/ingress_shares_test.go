@@ -174,8 +174,8 @@ func TestIngressLibrary_RoutingTableSeesCanaries(t *testing.T) {
 	}
 	for _, ended := range []*routing.Table{table(site), table(site + withoutEndpoints(canary))} {
 		_, empty := ended.ForwardingBackends()
-		if loss := routing.Lost(during, ended); !loss.IsEmpty() || empty > 0 || routing.MergedBackends(during, ended) != 1 {
-			t.Errorf("ending the canary loses %s and leaves %d empty backends, want only a merged backend", loss, empty)
+		if loss := routing.Lost(during, ended); !loss.IsEmpty() || len(empty) > 0 || routing.MergedBackends(during, ended) != 1 {
+			t.Errorf("ending the canary loses %s and leaves %d empty backends, want only a merged backend", loss, len(empty))
 		}
 	}
 	if routing.Lost(table(withoutEndpoints(site)+canary), table(withoutEndpoints(site))).IsEmpty() {

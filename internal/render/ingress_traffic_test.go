@@ -33,12 +33,20 @@ func renderObjects(t *testing.T, objects string, secrets ...*unstructured.Unstru
 	return renderEdited(t, unchanged, objects, secrets...)
 }
 
-// renderEdited is like renderObjects, but calls edit on the template first.
+const heldMarker = "# held\n"
+
+// renderEdited is like renderObjects, but calls edit on the template first. The Ingresses after heldMarker are held.
 func renderEdited(t *testing.T, edit func(*v1alpha1.HAProxyTemplateConfig), objects string, secrets ...*unstructured.Unstructured) *Output {
 	t.Helper()
 	template := loadTemplate(t, ingressTemplate)
 	edit(template)
+	objects, held, _ := strings.Cut(objects, heldMarker)
 	snapshot := readObjects(t, []byte(objects), template)
+	if held != "" {
+		ingresses := snapshot["ingresses"]
+		ingresses.Held = readObjects(t, []byte(held), template)["ingresses"].Objects
+		snapshot["ingresses"] = ingresses
+	}
 	kind := snapshot["certificates"]
 	kind.Objects = append(kind.Objects, secrets...)
 	snapshot["certificates"] = kind

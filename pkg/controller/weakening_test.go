@@ -24,6 +24,7 @@ func TestIntent_ListsWeakenings(t *testing.T) {
 		annotate(allow + "10.0.0.0/16")
 		s.restart()
 		pass(time.Minute)
+		first := s.intent().Checksum
 		s.restart(func() { annotate(allow + "10.0.0.0/8") })
 		annotate("")
 		for i := range 55 {
@@ -33,6 +34,9 @@ func TestIntent_ListsWeakenings(t *testing.T) {
 		pass(time.Minute)
 		s.restart()
 
+		if names, known := s.intent().AccessChangedSince(first); !known || fmt.Sprint(names) != "[shop/admin shop/admin]" {
+			t.Errorf("changed access = %q (known: %t), want shop/admin twice", names, known)
+		}
 		var got [][]fencing.WeakenedIngress
 		for _, w := range s.intent().Weakenings {
 			got = append(got, w.Ingresses)

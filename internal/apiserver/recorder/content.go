@@ -1,11 +1,13 @@
 package recorder
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -33,8 +35,9 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 		return text, err
 	}
 
-	// 1. The configuration decides whether the files are needed.
-	content := &changelog.Content{Checksum: status.Checksum, Shape: shapeOf("", status.StoredFiles)}
+	// 1. The configuration decides whether the files are needed. The outcomes count only if it names them.
+	files := slices.DeleteFunc(slices.Clone(status.StoredFiles), func(f views.ArtifactStatus) bool { return f.Path == plan.OutcomesPath })
+	content := &changelog.Content{Checksum: status.Checksum, Shape: shapeOf("", files)}
 	size := status.Configuration.Size
 	if size > maxContentBytes {
 		return content, nil
@@ -43,10 +46,13 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 	if err != nil {
 		return nil, err
 	}
-	content.Shape = shapeOf(string(configuration), status.StoredFiles)
+	if bytes.Contains(configuration, []byte(plan.OutcomesPath)) {
+		files = status.StoredFiles
+	}
+	content.Shape = shapeOf(string(configuration), files)
 	content.Versions = map[string]string{}
 	var viewable []views.ArtifactStatus
-	for _, f := range status.StoredFiles {
+	for _, f := range files {
 		if checkpoint.IsContentViewable(f.Family) && f.Object != nil {
 			viewable = append(viewable, f)
 			size += ptr.Deref(f.Size, 0)

@@ -60,11 +60,11 @@ func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []
 		routes = append(routes, candidate{Access: t.access(s, row.Route)})
 	}
 	switch {
-	case row.Route != "" && (len(s.Scan) == 0 || row.Kind == model.Expression || row.Kind == model.Fallback):
+	case row.Route != "" && (len(s.Scan) == 0 && row.Kind != model.Fallback || row.Kind == model.Expression):
 	case row.Kind == model.Exact:
 		routes = append(routes, t.candidates(s, row.Value)...)
 	default:
-		routes = append(routes, t.candidates(s, row.Value+"\x00")...)
+		routes = append(routes, t.candidates(s, cmp.Or(row.Value, "/")+"\x00")...)
 	}
 	t.budget.spend(namespace, t.checks.Steps-before+len(s.Scan))
 	if t.budget.remaining(namespace) < 0 {

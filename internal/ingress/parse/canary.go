@@ -67,6 +67,7 @@ func newCanary(source *networkingv1.Ingress) *Ingress {
 	// The cost does not depend on the weight, so a full fleet refuses no step of a rollout.
 	i.Cost = costOf(i, &Defaults{})
 	i.Source = source
+	i.Digest = Digest(source)
 	return i
 }
 

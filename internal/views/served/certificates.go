@@ -16,8 +16,13 @@ const (
 	tlsMapPath  = "maps/tls.map"
 )
 
-// certificateIndex has the certificate that expires first for each SNI filter, including the negative ones. The value is
-// nil if the certificate is unreadable.
+// ReasonCertificateUnread means that a certificate is served, but that its Secret could not be read.
+const ReasonCertificateUnread = "CertificateUnread"
+
+// unread stands for such a certificate.
+var unread = &views.IngressCertificate{}
+
+// certificateIndex has the certificate that expires first for each SNI filter, including the negative ones.
 type certificateIndex map[string]*views.IngressCertificate
 
 func newCertificateIndex(files map[string][]byte, all []views.Certificate) certificateIndex {
@@ -28,18 +33,18 @@ func newCertificateIndex(files map[string][]byte, all []views.Certificate) certi
 	index := certificateIndex{}
 	var fallback *views.IngressCertificate
 	for _, line := range routing.ParseCRTList(string(files[crtListPath])) {
-		c := byPath[line.Cert]
+		c := cmp.Or(byPath[line.Cert], unread)
 		if strings.HasPrefix(line.Cert, "ssl/_default") {
 			fallback = cmp.Or(fallback, c)
 		}
 		for _, name := range line.SNIFilters {
-			if other := index[name]; other == nil || c != nil && c.NotAfter.Before(&other.NotAfter) {
+			if other := index[name]; other == nil || c.NotAfter.Before(&other.NotAfter) {
 				index[name] = c
 			}
 		}
 	}
 	for row := range plan.MapLines(string(files[tlsMapPath])) {
-		if _, listed := index[row.Key]; !listed && index.of(row.Key) == nil && fallback != nil {
+		if index.of(row.Key) == nil {
 			index[row.Key] = fallback
 		}
 	}

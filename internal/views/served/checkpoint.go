@@ -152,6 +152,10 @@ func (l *loader) load(i *ingress.StoredIngress, paths []rows.Row) loadedEntry {
 	backends := sets.New[string]()
 	for _, row := range paths {
 		r := l.route(&e, row)
+		if r.Certificate == unread {
+			r.Certificate = nil
+			appendProblem(s, views.IngressProblem{Reason: ReasonCertificateUnread, Message: "the expiry of a certificate is unknown, because the fleet's copy of its Secret was not read"})
+		}
 		routes = append(routes, r)
 		if r.Certificate != nil && (s.CertificateNotAfter == nil || r.Certificate.NotAfter.Before(s.CertificateNotAfter)) {
 			s.CertificateNotAfter = &r.Certificate.NotAfter
@@ -225,6 +229,15 @@ func addProblem(s *views.IngressFleet, p views.IngressProblem) {
 	s.Problems = append([]views.IngressProblem{p}, s.Problems...)
 	s.Reason = p.Reason
 	s.Message = p.Message
+}
+
+// appendProblem puts a problem last, unless it is listed. It does not modify the previous list.
+func appendProblem(s *views.IngressFleet, p views.IngressProblem) {
+	if !slices.Contains(s.Problems, p) {
+		s.Problems = append(slices.Clip(s.Problems), p)
+	}
+	s.Reason = s.Problems[0].Reason
+	s.Message = s.Problems[0].Message
 }
 
 // clean returns a copy of at most limit bytes of text, without the characters that are unsafe in a terminal.

@@ -23,11 +23,6 @@ type Live struct {
 	Unknown string
 }
 
-// Stored returns the entries for a fleet that runs exactly this checkpoint.
-func (c *Checkpoint) Stored() []Entry {
-	return c.Entries(Live{Intent: fencing.Intent{Checksum: c.checksum}, Report: &fleetstatus.Report{}})
-}
-
 // Entries returns the Ingresses, sorted by namespace and name. They claim only the protections that the checkpoint, the
 // intended output and the outputs of the pods have in common.
 func (c *Checkpoint) Entries(live Live) []Entry {
@@ -57,11 +52,7 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 		case len(changed) > 0 && (e.dependsOnAll || hasChanged(e.Namespace+"/"+e.Name) || slices.ContainsFunc(e.dependencies, hasChanged)):
 			withdrawProtections(s, views.AccessPublic)
 			if s.Access == views.AccessUnknown {
-				s.Problems = append(slices.Clip(s.Problems), accessChanging)
-			}
-			if s.Access == views.AccessUnknown && s.State == views.IngressServed {
-				s.Reason = accessChanging.Reason
-				s.Message = accessChanging.Message
+				appendProblem(s, accessChanging)
 			}
 		}
 	}

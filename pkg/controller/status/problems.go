@@ -26,6 +26,8 @@ const (
 	// eventHostServed means that another namespace has released a host, so this Ingress now serves
 	// it. It ends a HostTaken problem.
 	eventHostServed = "HostServed"
+	// eventProblemResolved ends all other problems of an Ingress that have one reason. Their events stay for an hour.
+	eventProblemResolved = "ProblemResolved"
 )
 
 // problemReporter emits events about the problems of Ingresses. One goroutine uses it.
@@ -76,12 +78,18 @@ func (o *problemReporter) update(r ingress.Report) {
 		}
 		problems[key] = state
 		taken[problemKey{key.uid, model.Problem{Host: p.Host}}] = true
+		taken[problemKey{key.uid, model.Problem{Reason: p.Reason}}] = true
 	}
 	for key, before := range o.problems {
 		i, isIngress := before.object.(*networkingv1.Ingress)
 		if now := served[key.Object]; key.Host != "" && !before.sent.IsZero() && isIngress && now != nil && now.UID == i.UID && reflect.DeepEqual(now.Spec, i.Spec) &&
 			!taken[problemKey{key.uid, model.Problem{Host: key.Host}}] {
 			o.events.Event(now, corev1.EventTypeNormal, eventHostServed, "host "+key.Host+" is now served for this Ingress because no other namespace claims it")
+		}
+		reason := problemKey{key.uid, model.Problem{Reason: key.Reason}}
+		if now := served[key.Object]; key.Host == "" && !before.sent.IsZero() && now != nil && now.UID == key.uid && !taken[reason] {
+			taken[reason] = true
+			o.events.Event(now, corev1.EventTypeNormal, eventProblemResolved, "the "+string(key.Reason)+" warning no longer applies")
 		}
 	}
 	o.problems = problems
