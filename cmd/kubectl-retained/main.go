@@ -66,7 +66,7 @@ func newCommand(name string, streams genericiooptions.IOStreams, code *int) *cob
 	}
 	cmd.SetUsageTemplate(strings.ReplaceAll(cmd.UsageTemplate(), ".FlagUsages", ".FlagUsagesWrapped 80"))
 	for _, create := range []func(*options) *cobra.Command{
-		newCheckCommand, newStatusCommand, newListCommand, newVerifyCommand, newDrillCommand,
+		newCheckCommand, newStatusCommand, newListCommand, newIngressesCommand, newVerifyCommand, newDrillCommand,
 		newDiffCommand, newConfigCommand, newExportCommand, newHistoryCommand, newReportCommand, newPreviewCommand,
 		newPublicKeyCommand,
 	} {

@@ -129,8 +129,9 @@ func readStatus(ctx context.Context, o *options, query clusterQuery) (*cli.Statu
 }
 
 const reportHelp = `Generate an HTML report, for example to share after an incident. It contains the
-result of the status command, a timeline from the change log, the
-verification result of each checkpoint, and the changes between checkpoints.
+result of the status command, a timeline from the change log, the state and
+access of each Ingress, the verification result of each checkpoint, and the
+changes between checkpoints.
 
 The report is a single file with no scripts or external resources. It includes
 the names of files, backends and pods, but no file content, private keys or

@@ -49,7 +49,7 @@ type fixture struct {
 	others []runtime.Object
 }
 
-func output(t testing.TB, hosts string) *checkpoint.Output {
+func output(t testing.TB, hosts string, extra ...checkpoint.Artifact) *checkpoint.Output {
 	t.Helper()
 	sections := []string{
 		"global\n    " + configBytes + "\n\n",
@@ -96,6 +96,7 @@ func output(t testing.TB, hosts string) *checkpoint.Output {
 			artifact(checkpoint.CRTList, "ssl/list.txt", "ssl/shop_example.pem [alpn h2] shop.example\n"+strings.Repeat("# filler\n", 300)),
 		},
 	}
+	o.Artifacts = append(o.Artifacts, extra...)
 	o.SortArtifacts()
 	addFile := func(path, kind string, content []byte) {
 		p.Files = append(p.Files, plan.File{Path: path, Kind: kind, Digest: plan.Digest(content), Size: int64(len(content))})
@@ -125,14 +126,14 @@ func artifact(family checkpoint.Family, path, content string) checkpoint.Artifac
 }
 
 // newFixture stores two outputs in the same way as the controller's publisher.
-func newFixture(t testing.TB) *fixture {
+func newFixture(t testing.TB, extra ...checkpoint.Artifact) *fixture {
 	t.Helper()
 	e := &fixture{}
 	e.template = &v1alpha1.HAProxyTemplateConfig{ObjectMeta: e.meta(templateName, templateUID)}
 	e.template.Spec.PodSelector.MatchLabels = map[string]string{"app": "proxy"}
 	e.template.Spec.HAProxyConfig.Template = "global\n"
 	older := output(t, "old.example app\n")
-	newer := output(t, "shop.example app\n")
+	newer := output(t, "shop.example app\n", extra...)
 	e.predecessor = e.store(t, older, "10000000-0000-4000-8000-00000000000a")
 	e.newest = e.store(t, newer, "10000000-0000-4000-8000-00000000000b")
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
@@ -34,6 +35,8 @@ type page struct {
 	NoTemplate string
 	Elsewhere  []string
 	Notices    []Notice
+	// IngressesForbidden means that the user may not list the ServedIngresses of all namespaces.
+	IngressesForbidden bool
 }
 
 type pageTemplate struct {
@@ -44,6 +47,7 @@ type pageTemplate struct {
 	// Records is the size of the change log, of which the timeline shows the newest ShownRecords.
 	Records, ShownRecords int
 	Checkpoints           []pageCheckpoint
+	Ingresses             map[string]views.IngressSummary
 }
 
 type pageCheckpoint struct {
@@ -62,6 +66,8 @@ type pageCheckpoint struct {
 func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
 	p := page{Written: now, Live: s.report.input.live || s.report.viewSource != nil, Elsewhere: s.report.otherTemplates, Notices: s.report.Notices}
 	p.NoTemplate = s.report.noTemplateText()
+	ingresses, err := s.report.Ingresses() // the page already shows unverified checkpoints
+	p.IngressesForbidden = apierrors.IsForbidden(err)
 	var names []string
 	for _, intent := range s.Intents {
 		checkpoints := s.report.checkpointsOf(intent)
@@ -71,6 +77,12 @@ func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
 			Timeline: s.report.input.timeline(intent, records, checkpoints), Records: total, ShownRecords: len(records),
 		}
 		names = append(names, shown.Name)
+		shown.Ingresses = map[string]views.IngressSummary{}
+		for _, v := range ingresses {
+			if at := slices.IndexFunc(v.Status.Fleets, func(f views.IngressFleet) bool { return f.Namespace+"/"+f.Name == shown.Name }); at >= 0 {
+				shown.Ingresses[v.Namespace+"/"+v.Name] = v.Status.Fleets[at].IngressSummary
+			}
+		}
 		for k, c := range checkpoints {
 			shown.Checkpoints = append(shown.Checkpoints, s.report.input.pageCheckpoint(c, checkpoints[k+1:]))
 		}

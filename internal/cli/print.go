@@ -196,18 +196,8 @@ func (p *Printer) PrintList(report *Report, withNamespace bool) error {
 	if p.Format != "table" && p.Format != "wide" {
 		return p.Print(only)
 	}
-	if len(only.Checkpoints) > 0 {
-		printer := printers.NewTablePrinter(printers.PrintOptions{WithNamespace: withNamespace, Wide: p.Format == "wide"})
-		var text bytes.Buffer // the table printer ignores write errors, so buffer its output
-		err := printer.PrintObj(tableOf(only), &text)
-		if err == nil {
-			_, err = p.Out.Write(text.Bytes())
-		}
-		if err != nil {
-			return fmt.Errorf("printing the list: %w", err)
-		}
-	} else if _, err := fmt.Fprintln(p.ErrOut, "No checkpoints found."); err != nil {
-		return err
+	if err := p.printTable(tableOf(only), withNamespace, "No checkpoints found."); err != nil {
+		return fmt.Errorf("printing the list: %w", err)
 	}
 	return p.printNotices(report)
 }
@@ -217,14 +207,31 @@ func tableOf(report *Report) *metav1.Table {
 	t := &metav1.Table{ColumnDefinitions: slices.Clone(columns.Definitions)}
 	for i := range report.Checkpoints {
 		v := report.Checkpoints[i].View
-		row := metav1.TableRow{Object: runtime.RawExtension{Object: v}}
-		for _, cell := range columns.Cells(v, metatable.ConvertToHumanReadableDateType(v.CreationTimestamp)) {
-			if cell != "" {
-				cell = printable(fmt.Sprint(cell))
-			}
-			row.Cells = append(row.Cells, cell)
-		}
-		t.Rows = append(t.Rows, row)
+		cells := columns.Cells(v, metatable.ConvertToHumanReadableDateType(v.CreationTimestamp))
+		t.Rows = append(t.Rows, metav1.TableRow{Object: runtime.RawExtension{Object: v}, Cells: printableCells(cells)})
 	}
 	return t
+}
+
+// printTable prints a table, or the text ifEmpty to ErrOut.
+func (p *Printer) printTable(table *metav1.Table, withNamespace bool, ifEmpty string) error {
+	if len(table.Rows) == 0 {
+		_, err := fmt.Fprintln(p.ErrOut, ifEmpty)
+		return err
+	}
+	var text bytes.Buffer // the table printer ignores write errors, so buffer its output
+	if err := printers.NewTablePrinter(printers.PrintOptions{WithNamespace: withNamespace, Wide: p.Format == "wide"}).PrintObj(table, &text); err != nil {
+		return err
+	}
+	_, err := text.WriteTo(p.Out)
+	return err
+}
+
+func printableCells(cells []any) []any {
+	for i, cell := range cells {
+		if cell != "" {
+			cells[i] = printable(fmt.Sprint(cell))
+		}
+	}
+	return cells
 }

@@ -140,6 +140,7 @@ func (c *Cluster) StatusWithDetails(ctx context.Context) (*Report, error) {
 		}
 		report.input.forbiddenKinds[kind] = apierrors.IsForbidden(err)
 	}
+	report.ingresses, report.ingressesError = listViews[views.ServedIngress](ctx, &Cluster{client: c.client}, ingressViews) // in all namespaces
 	report.input.records, err = c.records(ctx, "")
 	if err != nil {
 		report.addNotice("", checkpoint.Note, checkpoint.ReasonNotGiven, "the change log is not shown: %v", err)

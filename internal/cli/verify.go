@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/internal/views/served"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -37,6 +38,10 @@ type Report struct {
 	templatesUnknown bool
 	// permitted says which of the commands that the status suggests the user may run. It is nil for files.
 	permitted map[permission]bool
+	// ingresses and ingressesError are from the aggregated API. Without it, live has the Leases of each of Intents.
+	ingresses      []*views.ServedIngress
+	ingressesError error
+	live           map[*views.DeploymentIntent]served.Live
 }
 
 // Checkpoint is the verification result for one stored checkpoint.
@@ -132,7 +137,7 @@ func (r *Report) addNotice(namespace string, state checkpoint.State, reason chec
 
 // Verify verifies all objects in the input, using the same logic as the aggregated API server.
 func Verify(in *Input) (*Report, error) {
-	r := &Report{input: in}
+	r := &Report{input: in, live: map[*views.DeploymentIntent]served.Live{}}
 	var namespaces []string
 	for _, id := range in.sortedKeys() {
 		namespaces = append(namespaces, id.namespace)
@@ -204,6 +209,9 @@ func (r *Report) verifyNamespace(namespace string) error {
 	}
 	for _, template := range objectsOf[*unstructured.Unstructured](r.input, namespace) {
 		r.Intents = append(r.Intents, intents[template.GetName()])
+		if o := inv.Observe(intents[template.GetName()]); o != nil {
+			r.live[intents[template.GetName()]] = served.Live{Intent: o.Intent, Report: o.Report}
+		}
 	}
 	return nil
 }

@@ -48,6 +48,7 @@ var errNoResponse = errors.New("no response")
 const (
 	checkpointViews = "retainedcheckpoints"
 	intentViews     = "deploymentintents"
+	ingressViews    = "servedingresses"
 	recordViews     = "changerecords"
 )
 
@@ -177,7 +178,7 @@ func selectViews[T any](ctx context.Context, c *Cluster, resource string, option
 		items, err = c.list(ctx, views.SchemeGroupVersion, resource, options)
 		return err
 	})
-	if apierrors.IsForbidden(err) {
+	if apierrors.IsForbidden(err) && resource != ingressViews {
 		return nil, fmt.Errorf("listing %s (requires the retained-viewer role): %w", resource, err)
 	}
 	if err != nil {

@@ -143,7 +143,7 @@ func TestView_AgreesWithRequests(t *testing.T) {
 	for domain := range domains {
 		names = append(names, fmt.Sprintf("*.d%d.example", domain))
 	}
-	certificate, key := keyPair(t, names...)
+	certificate, key := keyPair(t, names[0], names[1:]...)
 	ca, _ := certificates.NewAuthority(t, "ca").Issue("ca", nil)
 	base := strings.Replace(startApp(t, respondOK), "holdfast", "other", 1) + loginYAML("shop", startLogin(t, fakeLogin))
 
@@ -162,7 +162,7 @@ func TestView_AgreesWithRequests(t *testing.T) {
 			}
 			if status := exchange(t, connection, "GET "+path+" HTTP/1.1", "Host: "+host).status; status < http.StatusBadRequest {
 				level = min(level, admitted)
-			} else if status == http.StatusUnauthorized || status == http.StatusBadRequest {
+			} else if status == http.StatusUnauthorized { // a missing certificate is refused even if no source is admitted
 				level = min(level, 3)
 			}
 			connection.Close()

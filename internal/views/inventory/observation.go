@@ -17,9 +17,12 @@ import (
 // maxObservedEntries bounds the history of an Observation, which anyone who may write the Lease can extend.
 const maxObservedEntries = 64
 
-// Observation is the state of a fleet at one moment, as far as the change log needs it. It is immutable.
+// Observation is the state of a fleet at one moment, as far as the change log and the views of Ingresses need it. It is immutable.
 type Observation struct {
 	Status *views.DeploymentIntentStatus
+	Intent fencing.Intent
+	// Report is the leader's last report, even if it has expired. It may be nil.
+	Report *fleetstatus.Report
 	// Created is when the template was created.
 	Created time.Time
 	// Changes holds the history entries that have a Change, oldest first. Their outcomes include what the pods report.
@@ -74,6 +77,8 @@ func (n *Namespace) Observe(v *views.DeploymentIntent) *Observation {
 		o.Drift = leases.Report.Drift
 	}
 	intent := fencing.Effective(leases.Election, leases.Retained, t.UID).Intent
+	o.Intent = intent
+	o.Report = leases.Report
 	o.Weakenings = intent.Weakenings[max(0, len(intent.Weakenings)-fencing.MaxWeakenings):]
 	history := intent.History
 	for _, e := range slices.Backward(history[:min(len(history), maxObservedEntries)]) {

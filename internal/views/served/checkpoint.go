@@ -1,3 +1,4 @@
+// Package served computes the content of ServedIngresses. It is pure, and the API server and the plugin share it.
 package served
 
 import (

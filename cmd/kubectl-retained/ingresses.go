@@ -1,0 +1,62 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holdfast-project/holdfast/internal/cli"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const ingressesHelp = `List what is served for each Ingress, who can reach it, and when its first
+certificate expires.
+
+The command reads the ServedIngresses of the aggregated API. With -f, it
+computes them from the checkpoints in a backup or an export, and -n selects the
+namespace of the fleet. Files do not show whether an edit is pending.
+
+Exit codes:
+  0  the list was printed
+  2  the list omits a fleet whose checkpoint cannot be read or verified
+  3  invalid usage, or the input cannot be read`
+
+const ingressesExamples = `  # List the Ingresses whose certificates expire within 30 days
+  %[1]s ingresses -A --expires-within 720h
+
+  # Show the routes and problems that a backup contains
+  %[1]s ingresses -f edge.yaml -o yaml`
+
+func newIngressesCommand(o *options) *cobra.Command {
+	var within time.Duration
+	cmd := &cobra.Command{
+		Use:     "ingresses [-f FILE|DIR|-]...",
+		Short:   "List the state, access and certificate of each Ingress",
+		Long:    ingressesHelp,
+		Example: ingressesExamples,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			report, err := o.read(cmd.Context(), (*cli.Cluster).Ingresses)
+			if err != nil {
+				return err
+			}
+			all, omitted := report.Ingresses()
+			now := time.Now()
+			if cmd.Flag("expires-within").Changed {
+				all = slices.DeleteFunc(all, func(v *views.ServedIngress) bool { return !cli.MayExpireBy(v, now.Add(within)) })
+			}
+			printer := cli.Printer{Out: o.Out, ErrOut: o.ErrOut, Format: o.output}
+			err = printer.PrintIngresses(all, now)
+			if err == nil && omitted != nil {
+				*o.exitCode = int(cli.ResultUnknown)
+				_, err = fmt.Fprintf(o.ErrOut, "Warning: the list is incomplete: %v\n", omitted)
+			}
+			return err
+		},
+	}
+	cmd.Flags().DurationVar(&within, "expires-within", 0, "List only Ingresses with a certificate that expires within this time, or whose expiry is unknown.")
+	o.addFlags(cmd, "List", cli.ListFormats...)
+	return cmd
+}

@@ -1,0 +1,128 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/internal/views/served"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/registry/servedingress/columns"
+)
+
+// Ingresses returns a report with only the ServedIngresses of the aggregated API.
+func (c *Cluster) Ingresses(ctx context.Context) (*Report, error) {
+	found, err := listViews[views.ServedIngress](ctx, c, ingressViews)
+	report := c.reportFromViews(nil, nil)
+	report.ingresses = found
+	if coverage := c.coverage.Load(); coverage != nil && strings.HasPrefix(*coverage, omittedWarning) {
+		report.ingressesError = errors.New(printable(*coverage))
+	}
+	return report, err
+}
+
+// Ingresses returns the ServedIngresses, sorted by namespace and name. Unless the report is from the aggregated API, they
+// are computed from one checkpoint of each fleet, and are never Pending. The error names the fleets that the result omits.
+func (r *Report) Ingresses() (all []*views.ServedIngress, omitted error) {
+	if r.viewSource != nil {
+		return r.ingresses, r.ingressesError
+	}
+	if len(r.Intents) == 0 {
+		return nil, errors.New("the input has no HAProxyTemplateConfig")
+	}
+	byName := map[string]*views.ServedIngress{}
+	for _, intent := range r.Intents {
+		entries, err := r.entriesOf(intent)
+		if err != nil && !errors.Is(err, served.ErrNoIngresses) {
+			omitted = errors.Join(omitted, fmt.Errorf("fleet %s/%s: %w", printable(intent.Namespace), printable(intent.Name), err))
+		}
+		for _, e := range entries {
+			e.Status.Namespace = intent.Namespace
+			e.Status.Name = intent.Name
+			key := e.Namespace + " " + e.Name
+			v := cmp.Or(byName[key], &views.ServedIngress{ObjectMeta: metav1.ObjectMeta{Namespace: e.Namespace, Name: e.Name}})
+			v.Status = served.Merge(types.UID(e.UID), append(v.Status.Fleets, e.Status))
+			byName[key] = v
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(byName)) {
+		all = append(all, byName[key])
+	}
+	return all, omitted
+}
+
+// entriesOf evaluates the intended checkpoint, or else the newest one. Missing Leases are assumed to agree with it.
+func (r *Report) entriesOf(intent *views.DeploymentIntent) ([]served.Entry, error) {
+	all := r.checkpointsOf(intent)
+	if len(all) == 0 {
+		return nil, errors.New("there is no checkpoint")
+	}
+	v := all[max(0, slices.IndexFunc(all, func(v *views.RetainedCheckpoint) bool { return v.Name == intent.Status.Checkpoint }))]
+	c := r.checkpoint(objectKey{checkpoint.KindCfg, v.Namespace, v.Status.StoredName})
+	unverified := fmt.Errorf("checkpoint %.8s is not verified; run the verify command for details", printable(v.Status.Checksum))
+	if c.Verdict.State == checkpoint.Damaged || c.Verdict.PlanID == "" {
+		return nil, unverified
+	}
+	files := map[string][]byte{}
+	budget := checkpoint.NewBudget()
+	for _, a := range c.Verdict.Artifacts {
+		if !served.Reads(a.RuntimePath) {
+			continue
+		}
+		if a.State != checkpoint.Verified {
+			return nil, unverified
+		}
+		_, stored := inventory.Child(r.input.objects[objectKey{a.Kind, v.Namespace, a.Object}].object)
+		content, err := checkpoint.DecodeContent(stored.Text, stored.Compressed, budget)
+		if err != nil {
+			return nil, err
+		}
+		files[a.RuntimePath] = content
+	}
+	loaded, err := served.Load(v.Status.Checksum, files, ptr.Deref(v.Status.Certificates, views.Certificates{}).ExpiringFirst)
+	if err != nil {
+		return nil, err
+	}
+	live := r.live[intent]
+	live.Intent.Checksum = cmp.Or(live.Intent.Checksum, v.Status.Checksum)
+	live.Report = cmp.Or(live.Report, &fleetstatus.Report{})
+	return loaded.Entries(live), nil
+}
+
+// MayExpireBy reports whether an Ingress has a certificate that expires by a time, or whose expiry is unknown.
+func MayExpireBy(v *views.ServedIngress, t time.Time) bool {
+	if expiry := v.Status.CertificateNotAfter; expiry != nil && !expiry.After(t) {
+		return true
+	}
+	return slices.ContainsFunc(v.Status.Fleets, func(f views.IngressFleet) bool {
+		return f.State == views.IngressUnknown || slices.ContainsFunc(f.Problems, func(p views.IngressProblem) bool { return p.Reason == served.ReasonCertificateUnread })
+	})
+}
+
+// PrintIngresses prints ServedIngresses as the aggregated API does.
+func (p *Printer) PrintIngresses(all []*views.ServedIngress, now time.Time) error {
+	list := listOf(&Report{})
+	table := &metav1.Table{ColumnDefinitions: slices.Clone(columns.Definitions)}
+	for _, v := range all {
+		v.SetGroupVersionKind(views.SchemeGroupVersion.WithKind("ServedIngress"))
+		list.Items = append(list.Items, runtime.RawExtension{Object: v})
+		table.Rows = append(table.Rows, metav1.TableRow{Object: runtime.RawExtension{Object: v}, Cells: printableCells(columns.Cells(v, now))})
+	}
+	if p.Format != "table" && p.Format != "wide" {
+		return p.printObjects(list)
+	}
+	return p.printTable(table, true, "No Ingresses found.")
+}
