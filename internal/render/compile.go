@@ -75,7 +75,7 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.stored.Classes = []string{r.ingress.Options.Class}
+	r.stored.Classes = r.ingress.Options.Classes()
 	r.stored.Modified, r.stored.Extended = library.Compare(spec)
 	r.indexPaths, err = parseResources(spec.WatchedResources)
 	if err != nil {
