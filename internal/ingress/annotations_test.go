@@ -281,7 +281,9 @@ func TestDecide_RejectsUnsafeRewrites(t *testing.T) {
 
 func TestSnippets_AnythingElseClosesRoute(t *testing.T) {
 	for _, snippet := range []string{
-		"deny all;", "add_header A b; return 403;", "if ($a) { add_header A b; }", "add_header A;", "add_header A b never;", "more_set_headers;",
+		"deny hunter2;", "return 200 hunter2;", "return 301;", "return 301 '';", "rewrite ^/a /b;", "rewrite ^/a /b last;", "rewrite ^/a b redirect;", "rewrite a)(b /b break;",
+		"location /a { proxy_pass http://hunter2; }", "location /a { rewrite ^ /b break; }", "location @a { deny all; }", "allow 10.0.0.1; deny 10.0.0.0/8;",
+		"if ($a) { add_header A b; }", "add_header A;", "add_header A b never;", "more_set_headers;",
 		`add_header A "b\r\nC: d";`, "add_header A \"b\nC: d\";", "add_header A \"b\x00\";", `add_header "A: b" c;`, "add_header :status 200;",
 		`more_set_headers -s 404 "A: b";`, `more_clear_headers "X-*";`, "add_header Content-Length 0;", "proxy_hide_header transfer_encoding;",
 		"proxy_set_header Host y.example;", "proxy_set_header Upgrade h2c;", "proxy_set_header Connection X-Real-IP;", `proxy_set_header CDN-Loop "";`,
@@ -298,7 +300,7 @@ func TestSnippets_AnythingElseClosesRoute(t *testing.T) {
 
 func TestSnippets_OtherServerSnippetsCloseHost(t *testing.T) {
 	both := []string{"x.example/", "x.example/b/"}
-	for snippet, want := range map[string][]string{"add_header A b;": nil, "deny all;": both, "more_clear_input_headers X-User;": both} {
+	for snippet, want := range map[string][]string{"add_header A b;": nil, "deny all;": both[:1], "rewrite ^ /b break;": both, "more_clear_input_headers X-User;": both} {
 		in := inputOf(t, "1 a/a x.example/; 2 a/b x.example/b")
 		in.Ingresses[1].Annotations = annotationsOf("server-snippet=" + snippet)
 		if diff := cmp.Diff(want, closedRoutes(decide(t, in, parse.Options{}))); diff != "" {
@@ -336,7 +338,7 @@ func TestParseLocation_SplitsAtVariables(t *testing.T) {
 		"https://a.example/b|c":                "https://a.example/b%7Cc",
 		"https://a.example$request_uri":        "https://a.example||||+",
 		"$scheme://${best_http_host}/x":        "|+://||+/x",
-		"https://a.example/$1":                 "",
+		"https://$1.example/":                  "",
 		"https://a.example/$":                  "",
 		"https://$hostname":                    "",
 		"https://$host/$host":                  "",
@@ -371,4 +373,20 @@ func FuzzSnippets(f *testing.F) {
 			t.Errorf("row = %q, want nine fields without separators", row)
 		}
 	})
+}
+
+func TestSnippets_UnservedRevisionRefusesForHost(t *testing.T) {
+	in := inputOf(t, "1 a/a x.example/; held 2 a/b x.example/b; held 3 b/c x.example/c")
+	for _, i := range in.Held.Ingresses {
+		i.Annotations = annotationsOf("server-snippet=location /from-" + i.Name + " { deny all; } rewrite ^/a /b redirect;")
+	}
+	var got []string
+	for r := range decide(t, in, parse.Options{}).Fleet.Routes {
+		if r.Path.Snippet != nil {
+			got = append(got, fmt.Sprintf("%s %s", r.Action.Kind, r.Path.Declared))
+		}
+	}
+	if diff := cmp.Diff([]string{"Close /from-b"}, got); diff != "" {
+		t.Errorf("routes of snippets (-want +got):\n%s", diff)
+	}
 }

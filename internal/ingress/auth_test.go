@@ -76,6 +76,13 @@ func TestExternalAuth_Targets(t *testing.T) {
 		{"https://$host/oauth2/auth", "1 a/a x.example/admin; 2 a/public x.example/", noPath},
 		{"https://$host/oauth2/auth", "1 a/a x.example/oauth2", "requires authentication itself"},
 		{"https://$host/oauth2/auth", "1 a/a x.example/; held 2 a/login x.example/oauth2", "not served"},
+		{"https://$host/check", "1 a/a s.example/; 2 b/login s.example/check", "[>b_web_80]"},
+		{"https://$host/check", "1 a/a s.example/; 2 c/thief s.example/check; 3 b/login s.example/check", "[>b_web_80]"},
+		{"https://s.example/check", "1 a/a x.example/; 2 b/login s.example/check", "[>b_web_80]"},
+		{"https://$host/check", "1 a/a s.example/; 2 c/login s.example/check", "SERVICE.NAMESPACE"},
+		{"https://$host/other", "1 a/a s.example/; 2 b/login s.example/other", "SERVICE.NAMESPACE"},
+		{"https://$host/check", "1 a/a s.example/; held 2 b/login s.example/check", noPath},
+		{"https://$host/check", "1 a/a x.example/; 2 b/login x.example/check", noPath},
 		{"https://y.example/check", "1 a/a x.example/; 2 a/login y.example/", own},
 		{"https://y.example/check.php", "1 a/a x.example/; 2 a/site y.example/; 3 a/login ~y.example/check", noPath},
 		{"https://y.example/v1/check.php", "1 a/a x.example/; 2 a/site y.example/v1; 3 a/login ~y.example/v1/check", noPath},
@@ -92,7 +99,7 @@ func TestExternalAuth_Targets(t *testing.T) {
 			alias.Name = "alias"
 			alias.Spec.Type = corev1.ServiceTypeExternalName
 			in.Services = append(in.Services, alias)
-			options := parse.Options{AuthURLs: []string{"https://sso.example/auth/", "http://web.b.svc/check"}}
+			options := parse.Options{AuthURLs: []string{"https://sso.example/auth/", "http://web.b.svc/check"}, SharedHosts: []string{"s.example"}}
 			if got := authTargets(t, decide(t, in, options)); !strings.Contains(got, tc.want) {
 				t.Errorf("got %s, want %s", got, tc.want)
 			}

@@ -28,7 +28,8 @@ var propertyCases = flag.Uint64("cases", 256, "number of random fleets for each 
 var sampleAnnotations = []string{
 	"", "", "", "use-regex=true", "use-regex=true", "rewrite-target=/$1", "rewrite-target=/api", "allowlist-source-range=10.0.0.0/8", "denylist-source-range=10.1.0.0/16",
 	"limit-rps=1", "auth-type=basic & auth-secret=users", "auth-type=basic & auth-secret=a/users", "auth-url=http://web/", "auth-url=http://web.a.svc/",
-	"auth-url=http://$host/api/v1", "auth-url=http://x.example/api", "auth-tls-secret=a/ca", "server-snippet=deny all;", "configuration-snippet=deny all;",
+	"auth-url=http://$host/api/v1", "auth-url=http://x.example/api", "auth-tls-secret=a/ca", "server-snippet=internal;",
+	"server-snippet=deny all;", "configuration-snippet=deny all;",
 	"app-root=/app", "from-to-www-redirect=true", "permanent-redirect=https://y.example", "ssl-redirect=true", "service-upstream=true", "affinity=cookie",
 	"upstream-hash-by=$host", "backend-protocol=HTTPS", "enable-cors=true", "proxy-read-timeout=600", "canary=true", "default-backend=web",
 }

@@ -66,6 +66,7 @@ func (p *preview) compareHosts() {
 		locations := byHost[host]
 		p.comparePaths(host, locations)
 		p.compareHostWide(host, locations)
+		p.reportSnippets(host, locations)
 		p.compareRedirects(host, locations)
 		_, domain, _ := strings.Cut(host, ".")
 		if !certified.HasAny(host, "*."+domain) && p.options.DefaultCertificate.Name == "" {
@@ -149,6 +150,21 @@ func (p *preview) reportOverlaps(host string, l location, locations []location) 
 	}
 }
 
+// reportSnippets tells each Ingress how many routes its snippets have on a host.
+func (p *preview) reportSnippets(host string, locations []location) {
+	counts := map[model.Object]int{}
+	for _, r := range ptr.Deref(p.decision.Fleet.Site(host), model.Site{}).Routes {
+		if r.Path.Snippet != nil {
+			counts[r.From.Object]++
+		}
+	}
+	for _, l := range locations {
+		if count := counts[objectOf(l.owner)]; count > 0 {
+			p.resultOf(l.owner).add(Finding{Works, findingPathMatching, fmt.Sprintf("host %s: the location, return and rewrite directives of the snippets become routes (%d)", host, count), ""})
+		}
+	}
+}
+
 // compareHostWide reports the annotations that ingress-nginx takes from the oldest Ingress for the whole host.
 func (p *preview) compareHostWide(host string, locations []location) {
 	for _, name := range []string{"server-snippet", "ssl-ciphers", "ssl-passthrough", "auth-tls-secret"} {
@@ -158,7 +174,8 @@ func (p *preview) compareHostWide(host string, locations []location) {
 		}
 		source := locations[at].owner
 		for _, l := range locations {
-			isInherited := name == "auth-tls-secret" && l.owner.Namespace == source.Namespace
+			isInherited := l.owner.Namespace == source.Namespace &&
+				(name == "auth-tls-secret" || name == "server-snippet" && annotation(l.owner, name) == "" && !strings.Contains(annotation(source, name), "_header"))
 			if !isInherited && annotation(l.owner, name) != annotation(source, name) {
 				p.resultOf(l.owner).add(Finding{Differs, findingHostWide, fmt.Sprintf("host %s: ingress-nginx applies the %s of %s to this Ingress too", host, name, objectOf(source)),
 					"keep the Ingresses of the host in one namespace and give them the same annotation, or remove it"})

@@ -51,10 +51,13 @@ func withShare(ingress string, kind int) string {
 
 // The generated tests give each route, a host label and a path, one of the protections. The empty one omits the Ingress.
 var (
+hideSemicolons = strings.NewReplacer(";", `\x3b`).Replace
 	accessProtections = []string{
 		"", "", "", "", "", "", "", "", unprotected, unprotected, unprotected, fromOffice, fromOffice + "/31", byPassword, byLogin, byPassword + ";" + fromOffice,
 		byLogin + ";satisfy: any;" + fromOffice, byPassword + ";satisfy: any;allowlist-source-range: 0.0.0.0/0", byPassword + ";satisfy: any",
 		"denylist-source-range: 127.0.0.3", "denylist-source-range: 127.0.0.2;" + fromOffice, "allowlist-source-range: '0.0.0.0/1,128.0.0.0/1'",
+		hideSemicolons(inLocation("allow 127.0.0.2; deny all;")), hideSemicolons(inServer("deny 127.0.0.3;")), hideSemicolons(inServer("location /a/b { deny all; }")),
+		hideSemicolons(inLocation("location = /a/c { return 403; }")), byPassword + ";" + hideSemicolons(inLocation("rewrite ^/a/c / redirect; location /a/b { return 301 /; }")),
 		"allowlist-source-range: invalid", byPassword + ";permanent-redirect: 'https://a.example'", optOut, "satisfy: any",
 	}
 	// The last rounds have defaults, each for two rounds.
@@ -154,6 +157,8 @@ func TestIngressLibrary_Weakenings(t *testing.T) {
 		"joined networks":      {"", admin("allowlist-source-range: '127.0.0.2,127.0.0.3'"), admin(fromOffice + "/31")},
 		"second method":        {"", admin(byLogin), admin(byLogin + ";" + byPassword)},
 		"new and deleted host": {"", "", alone(fromOffice), ""},
+		"removed location":     {"Opened: None -> Public", alone(`server-snippet: "location ~ php$ { deny all\x3b }"`), alone(unprotected)},
+		"added location":       {"", admin(byLogin), admin(byLogin + `;server-snippet: "location /x { deny all\x3b } location /y { return 301 /\x3b }"`)},
 		"wider list":           {"SourcesWidened: Restricted (AllowList) -> Restricted (AllowList)", admin(fromOffice), admin(fromOffice + "/31")},
 		"shorter prefix":       {"AuthenticationRemoved: Authenticated (BasicAuth) -> Public", admin(byPassword), ""},
 		"recreated":            {"SourcesWidened: Restricted (AllowList) -> Public", alone(fromOffice), "", admin(byLogin), admin(byLogin) + alone(unprotected)},

@@ -241,9 +241,10 @@ var realServers = map[string]func(t *testing.T) int{
 	"nginx": func(t *testing.T) int { return startNginx(t, "return 200 $uri;") },
 }
 
-// startNginx runs nginx with the given directives in its server block, and returns its port.
-func startNginx(t *testing.T, directives string) int {
+// startNginx runs nginx with the given directives in its server blocks, and returns its port.
+func startNginx(t *testing.T, servers ...string) int {
 	port := freePort(t)
+	directives := strings.Join(servers, fmt.Sprintf("}\nserver { listen 127.0.0.1:%d; ", port))
 	dir := t.TempDir()
 	text, err := os.ReadFile("testdata/pathservers/nginx.conf")
 	if err == nil {

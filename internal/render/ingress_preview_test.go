@@ -104,7 +104,7 @@ func randomCluster(random *rand.Rand) string {
 	for n := range 120 {
 		namespace := usually("a", "b")
 		annotation := pick("proxy-read-timeout: '5'", "set-real-ip-from: x", "server-alias: x", "use-regex: 'true'", "rewrite-target: /$2", pick("affinity: cookie", "service-upstream: 'true'"),
-			pick("canary: 'true'", "server-snippet: 'deny all;'", "atuh-url: x", "auth-url: 'https://login.test/'", "auth-tls-secret: missing", "ssl-redirect: maybe"))
+			pick("canary: 'true'", "server-snippet: 'internal;'", "atuh-url: x", "auth-url: 'https://login.test/'", "auth-tls-secret: missing", "ssl-redirect: maybe"))
 		fmt.Fprintf(&text, `---
 {apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: %[1]s, name: app%[2]d, creationTimestamp: "2026-01-1%[3]dT00:00:00Z",
  annotations: {nginx.ingress.kubernetes.io/%[4]s}}, spec: {ingressClassName: %[5]s, tls: [%[6]s],

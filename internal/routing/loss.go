@@ -41,7 +41,7 @@ func Lost(before, after *Table) Loss {
 	d := diffTargets(before, after)
 	spare := spareBackends(before, after)
 	loss := Loss{
-		Routes:   filter(d.Routes.Removed, func(r Route) bool { return r.Backend != rows.ClosedBackend }),
+		Routes:   filter(d.Routes.Removed, func(r Route) bool { return r.Backend != rows.ClosedBackend && !rows.IsSnippet(r.Key) }),
 		Backends: filter(d.Backends.Changed, func(name string) bool { return after.servers(name) == 0 && !spare.Has(name) }),
 		TLSNames: d.TLSNames.Removed,
 	}
@@ -68,7 +68,7 @@ func closedBackends(before, after *Table, changed []Route) sets.Set[string] {
 	}
 	for path, m := range before.maps {
 		for key, backend := range m.backends {
-			if after.backendOf(path, key) != rows.ClosedBackend {
+			if after.backendOf(path, key) != rows.ClosedBackend && !rows.IsSnippet(key) {
 				closed.Delete(backend)
 			}
 		}

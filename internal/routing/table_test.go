@@ -157,6 +157,7 @@ func TestLost(t *testing.T) {
 		{"a key no longer names a backend", site{rows: "1 a\ntoken alice", backends: servers{"a": 1}}, site{rows: "1 no_route", backends: servers{"a": 1}}, Loss{Routes: []Route{{"m", "1", "a"}}}},
 		{"backends", site{backends: servers{"a": 1, "b": 1, "c": 0}}, site{backends: servers{"b": 0}}, Loss{Backends: []string{"a", "b", "c"}, EmptyBackends: []string{"c"}}},
 		{"a route closes", site{rows: "1 a", backends: servers{"a": 1}}, site{rows: "1 closed_route", backends: servers{rows.ClosedBackend: 0}}, Loss{}},
+		{"a route with a snippet closes", site{rows: "1 a\n(?s)^h(?-i)/x a", backends: servers{"a": 1}}, site{rows: "1 closed_route", backends: servers{rows.ClosedBackend: 0}}, Loss{}},
 		{"a closed route is removed", site{rows: "1 closed_route", backends: servers{rows.ClosedBackend: 0}}, site{}, Loss{}},
 		{
 			"one route closes and one is removed", site{rows: "1 a\n2 a", backends: servers{"a": 1}}, site{rows: "1 closed_route", backends: servers{rows.ClosedBackend: 0}},

@@ -194,7 +194,8 @@ spec:
         # /admin/., which servlet containers and Go read as the exact path /admin
         acl ambiguous_path path -m reg -i '(/|%2f)([.]|%2e)(;[^/]*)?$'
         # /users/;a/edit, if /users/[^/]+/edit is protected. The depth then starts with a plus sign.
-        acl ambiguous_path var(txn.depth),bytes(0,1),concat(,txn.pathq) -m reg -i '^[+][^?]*(;|%2f|/([.]|%2e)?/)'
+        # Also /admin%0A, because $ matches before a final newline.
+        acl ambiguous_path var(txn.depth),bytes(0,1),concat(,txn.pathq) -m reg -i '^[+][^?]*(;|%2f|%0a|/([.]|%2e)?/)'
         # /admin/public;x, if /admin/public is an exception. Count the segments before the first one that routing changes.
         acl ambiguous_path "path,regsub('/([^/]*(;|%(2[d-f]|3[0-9]|[46][1-9a-f]|[57][0-9a]|5f|7e))|/|[.](?![^/])).*',,i),regsub([^/]+,,g),length,sub(txn.depth)" -m int lt 0
     # External and basic authentication. The frontend has asked holdfast-auth, which sets txn.auth.*.
@@ -475,11 +476,12 @@ spec:
         http-request sc-set-gpt(1,2) var(txn.limits),field(4,:),add(txn.level1) if limited
     # Redirects other than those to HTTPS.
     # A row has the code, the start of the URL, and then "+" and the following text for each variable in use.
+    # If ">" precedes the code, the snippet "rewrite" completes the URL and responds.
     redirects:
       template: |
         {{- $scheme := "req.fhdr(X-Forwarded-Proto),field(1,','),regsub('^(?!http(?!.)).*',https)" }}
         http-request set-var(txn.redirect) {{ include "setting" "redirect" }} if {{ include "has" "redirect" }}
-        http-request set-var(txn.redirect) {{ include "setting" "app-root" }} if {{ include "has" "app-root" }}
+        http-request set-var(txn.redirect) {{ include "pathSetting" "location" }} if {{ include "has" "location" }}
         http-request set-var-fmt(txn.location) %[var(txn.redirect),field(2,|)] if { var(txn.redirect) -m found }
         {{- range $at, $value := list $scheme "var(txn.host)" "req.fhdr(Host)" "pathq" "var(txn.path)" "query,regsub(.+,?)" "query" }}
         {{- $field := printf "var(txn.redirect),field(%d,|)" (add $at 3) }}
@@ -546,7 +548,9 @@ spec:
         http-request set-var(txn.query) query,regsub(^,&) if rewrites !{{ include "has" "drop-query" }} { query -m reg . }
         http-request set-pathq %[var(txn.encoded),field(1,?,2)]%[var(txn.query)] if { var(txn.encoded),field(2,?) -m reg . }
         http-request set-pathq %[var(txn.encoded),field(1,?)]%[var(txn.query),regsub(^&,?)] if rewrites !{ var(txn.encoded),field(2,?) -m reg . }
-        http-request redirect location %[{{ include "setting" "rewrite-origin" }}]%[pathq] code 302 if rewrites {{ include "has" "rewrite-redirect" }}
+        {{- range list 301 302 303 307 308 }}
+        http-request redirect location %[var(txn.location)]%[pathq] code {{ . }} if { var(txn.redirect) -m beg >{{ . }} }
+        {{- end }}
         http-request set-header X-Forwarded-Prefix %[var(txn.encoded),field(3,?)] if { var(txn.encoded),field(3,?) -m reg . }
         http-request set-header X-Forwarded-Prefix %[{{ include "setting" "forwarded-prefix" }}] if {{ include "has" "forwarded-prefix" }}
         http-request set-header Host %[{{ include "pathSetting" "vhost" }}] if {{ include "has" "vhost" }}
@@ -994,6 +998,10 @@ spec:
           timeout connect 5s
 
       defaults closed from services
+          # A snippet's deny or return has its status as a flag.
+      {{- range list 401 403 404 405 410 503 }}
+          http-request return status {{ . }} content-type text/plain string "this path is not available\n" if { var(txn.route) -m sub |,{{ . }}, }
+      {{- end }}
           http-request return status 403 content-type text/plain string "this route is closed; see the events of its Ingress\n"
 
       # This profile comes last, because it applies to all later sections that name none.

@@ -104,6 +104,9 @@ func (h *Hosts) admitClaims(i *Ingress, problems model.Problems) {
 			for at := range rule.Claims {
 				h.admitClaim(i, &rule.Claims[at], problems)
 			}
+			for at := range rule.Snippets {
+				h.admitClaim(i, &rule.Snippets[at], problems)
+			}
 		case rule.Host == model.AnyHost:
 			problems.Report(rule.From, model.ReasonHostMissing, "rules without a host are not allowed in namespace %s; set a host, or add the namespace to hostlessNamespaces", i.Namespace)
 		default:

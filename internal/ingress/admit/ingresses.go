@@ -111,7 +111,7 @@ func changesProtection(before, after *parse.Ingress) bool {
 		return true
 	}
 	return after.Closed || differs(before.Sources, after.Sources) || differs(before.Limits, after.Limits) ||
-		differs(before.Auth, after.Auth) || differs(before.Client, after.Client)
+		differs(before.Auth, after.Auth) || differs(before.Client, after.Client) || after.Refusals != "" && after.Refusals != before.Refusals
 }
 
 func differs[T any](before, after *T) bool { return after != nil && !reflect.DeepEqual(before, after) }

@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"cmp"
 	"net/netip"
 	"strings"
 
@@ -22,6 +23,11 @@ func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 	steps := map[model.NamespaceHost]int{}
 	for _, r := range routes {
 		site := h.sites[r.Host]
+		if r.Path.Snippet != nil {
+			r.Action.Kind = cmp.Or(r.Action.Kind, model.Close)
+			site.Snippets = append(site.Snippets, r)
+			continue
+		}
 		first := placed[r.Key()]
 		isForeignFallback := r.Path.Kind == model.Fallback && r.Host != model.AnyHost && site.Owner != r.From.Namespace
 		if isForeignFallback || first != nil && conflict(first, r) {
@@ -64,7 +70,7 @@ func PathTaken(loser, winner *model.Route) model.Problem {
 
 // conflict reports whether two routes with the same key may treat requests differently.
 func conflict(a, b *model.Route) bool {
-	return rows.BackendOf(a) != rows.BackendOf(b) || a.From.Object != b.From.Object && (a.IsClosed() || rows.HasSettings(a) || rows.HasSettings(b))
+	return rows.BackendOf(a) != rows.BackendOf(b) || a.From.Object != b.From.Object && (a.IsClosed() || a.HasSnippets || b.HasSnippets || rows.HasSettings(a) || rows.HasSettings(b))
 }
 
 // widen lets paths match as string prefixes, unless they could take requests from another namespace.

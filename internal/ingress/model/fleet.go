@@ -37,11 +37,16 @@ type Site struct {
 	// Routes are sorted by precedence once package protect has run.
 	Routes           []*Route          `json:",omitempty"`
 	ProtectedTargets []ProtectedTarget `json:",omitempty"`
+	// Snippets has the routes of snippets until package protect moves them to Routes.
+	Snippets []*Route `json:"-"`
 }
 
-// HasExpressions reports whether a route is a regular expression.
+// WithSnippets returns Routes and Snippets. The result must not be modified.
+func (s *Site) WithSnippets() []*Route { return append(slices.Clip(s.Routes), s.Snippets...) }
+
+// HasExpressions reports whether a declared path is a regular expression.
 func (s *Site) HasExpressions() bool {
-	return slices.ContainsFunc(s.Routes, func(r *Route) bool { return r.Path.Kind == Expression })
+	return slices.ContainsFunc(s.Routes, func(r *Route) bool { return r.Path.Kind == Expression && r.Path.Snippet == nil })
 }
 
 // TLS names the Secrets whose certificates a site presents. There may be none.

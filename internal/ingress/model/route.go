@@ -19,6 +19,8 @@ type Route struct {
 	Access  Access  `json:",omitzero"`
 	Traffic Traffic `json:",omitzero"`
 	Action  Action
+	// HasSnippets is true if routes of a snippet take some of the requests.
+	HasSnippets bool `json:"-"`
 	// Rank is the position of From among all sources, oldest first. Sequence orders the routes of one source.
 	Rank, Sequence int `json:"-"`
 }
@@ -41,7 +43,7 @@ func (r *Route) Key() Key {
 	return Key{r.Host, r.Path.Kind, r.Path.Value}
 }
 
-// IsClosed reports whether all requests get 403.
+// IsClosed reports whether all requests are refused.
 func (r *Route) IsClosed() bool { return r.Action.Kind == Close }
 
 // Service returns the Service that gets the requests, or the zero value.
@@ -50,6 +52,14 @@ func (r *Route) Service() Object {
 		return Object{}
 	}
 	return r.Action.Backend.Service
+}
+
+// OwnLocation returns the target of a redirect that the other routes of the source may not share, or nil.
+func (r *Route) OwnLocation() *Location {
+	if r.Path.Kind == Expression || urlpath.InACME(r.Path.Value) {
+		return r.Action.Location
+	}
+	return r.Action.AppRoot
 }
 
 // PathKind says how a Path is matched.
@@ -79,6 +89,19 @@ type Path struct {
 	// Respelling marks another spelling of a protected path. Expressions match decoded paths, so it does not compete
 	// with them. Shadow marks a closed path that competes only with them.
 	Respelling, Shadow bool `json:",omitempty"`
+	// Snippet is set for an expression that stands for a directive. It does not change how the site's paths are matched.
+	Snippet *Snippet `json:",omitempty"`
+}
+
+// Snippet describes a location, a return or a rewrite.
+type Snippet struct {
+	// Declared has the arguments that select the requests.
+	Declared string `json:",omitempty"`
+	// WholeHost is false if the route takes requests only from the path with the same origin. Refuses is true if it is
+	// meant to be closed, and Literal if its author wrote no regular expression.
+	WholeHost, Refuses, Literal bool `json:",omitempty"`
+	// PrefixBytes is the length of a location that is a prefix, or else 0.
+	PrefixBytes int `json:",omitempty"`
 }
 
 // Prefix returns the path that matches everything that starts with a canonical value.
@@ -124,6 +147,8 @@ const (
 // Action is what happens to a request that Access admits.
 type Action struct {
 	Kind ActionKind
+	// Status replaces 403 if a snippet closes the route on purpose.
+	Status int `json:",omitempty"`
 	// Backend may be nil for a closed route, which never uses it.
 	Backend *Backend `json:",omitempty"`
 	// Shares has at most one canary and one standby, and only for the kind Forward.
@@ -144,6 +169,8 @@ type Location struct {
 	Code  int
 	Start string
 	Parts []LocationPart `json:",omitempty"`
+	// Rewritten appends the result of Traffic.Rewrite. Authentication then applies first.
+	Rewritten bool `json:",omitempty"`
 }
 
 // LocationPart is one of LocationVariables and the text that follows it.

@@ -28,9 +28,8 @@ type Traffic struct {
 
 // Rewrite replaces the path of a request. $1 to $9 stand for the groups of the route's expression.
 type Rewrite struct {
-	// Origin has a scheme and a host if the client is redirected to the result.
-	Origin, Path, Query, ForwardedPrefix string `json:",omitempty"`
-	DropQuery                            bool   `json:",omitempty"`
+	Path, Query, ForwardedPrefix string `json:",omitempty"`
+	DropQuery                    bool   `json:",omitempty"`
 	// FixedBytes is the length of the start of the result that no client can choose.
 	FixedBytes int
 }

@@ -99,6 +99,9 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 	if len(a.overruled) > 0 && !a.closes() {
 		add(model.ReasonAnnotationNotApplied, "the fleet's defaults apply instead of these annotations: %s; remove them", formatKeys(slices.Sorted(slices.Values(a.overruled))))
 	}
+	if a.snippets.server.hasIdleAllow || a.snippets.location.hasIdleAllow {
+		add(model.ReasonAnnotationNotApplied, "all clients get 403 in a snippet's location with allow or deny, where nginx sends 404 to those that it admits; give that path an Ingress with a source list")
+	}
 	if len(a.waived) > 0 {
 		add(model.ReasonAnnotationNotApplied, "requests are served without the waived annotations of %s: %s; remove them if the application does not need them", source, formatKeys(a.waived))
 	}

@@ -123,7 +123,8 @@ func parseAuthSnippet(a *authentication, value string) error {
 		return fmt.Errorf("it has more than %d directives", maxAuthHeaders)
 	}
 	a.external.aliases = map[string]string{}
-	for i, words := range directives {
+	for i, d := range directives {
+		words := d.words
 		alias := aliasPattern.FindStringSubmatch(strings.Join(words[1:], " "))
 		switch {
 		case words[0] == "proxy_set_header" && len(words) == 3:

@@ -85,6 +85,18 @@ func (o *Options) AllowsAuthURL(u *AuthURL) bool {
 	})
 }
 
+// TrustedForms returns the path of a URL on each server for which AuthURLs allows that path.
+func (o *Options) TrustedForms(u *AuthURL) (out []*AuthURL) {
+	for _, entry := range o.authURLs {
+		form := new(*entry)
+		form.Path = u.Path
+		if o.AllowsAuthURL(form) {
+			out = append(out, form)
+		}
+	}
+	return out
+}
+
 // Address returns the host and port to connect to. A final dot turns off the DNS search path, in which the
 // Service example of a namespace com would answer for example.com.
 func (u *AuthURL) Address() string {

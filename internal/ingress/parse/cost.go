@@ -94,8 +94,8 @@ func costOf(i *Ingress, d *Defaults) Cost {
 	for _, rule := range i.Rules {
 		others := slices.DeleteFunc(slices.Clone(rule.Claims), func(c Claim) bool { return c.IsChallenge() })
 		challenges = append(challenges, slices.Repeat([]string{rule.Host}, len(rule.Claims)-len(others))...)
-		if len(others) > 0 || len(rule.Claims) == 0 {
-			lasting = append(lasting, Rule{Host: rule.Host, Claims: others})
+		if len(others) > 0 || len(rule.Claims) == 0 || len(rule.Snippets) > 0 {
+			lasting = append(lasting, Rule{Host: rule.Host, Claims: others, Snippets: rule.Snippets})
 		}
 	}
 
@@ -165,7 +165,10 @@ func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse, d *Defaults) Size {
 			}
 		}
 
-		m.items += max(1, items)
+		for at := range rule.Snippets {
+			m.addClaim(&rule.Snippets[at], i.Protects())
+		}
+		m.items += max(1, items+len(rule.Snippets))
 	}
 
 	m.addShares(i, claims)
@@ -211,7 +214,7 @@ func (m *meter) addAnnotations(i *Ingress) {
 			m.StoredBytes += len(value) + len(urlpath.Escape(value)) + words*wordBytes
 			m.PlanBytes += escapedBytes * len(value)
 			m.addRows(words, id+fixedBytes)
-			if group.restrictsAccess {
+			if group.restrictsAccess || i.Sources != nil && strings.HasSuffix(key, "-snippet") {
 				m.StoredBytes += flagBytes // digests in the keys
 				m.PlanBytes += words * networkBytes
 			}
@@ -258,14 +261,19 @@ func (m *meter) addClaim(c *Claim, protected bool) {
 		rows += 1 + max(len(c.Targets), len(urlpath.Respellings(c.Path.Value)))
 	}
 	service := ptr.Deref(c.To, networkingv1.IngressServiceBackend{}).Name
-	m.StoredBytes += 2*text + len(pattern)/2
-	m.addRows(rows, len(c.Host)+len(pattern)+strings.Count(pattern, `\`)+m.valueBytes+2*len(service))
+	m.StoredBytes += 2*text + (len(pattern)+c.outerBytes)/2
+	m.addRows(rows, len(c.Host)+c.outerBytes+len(pattern)+strings.Count(pattern, `\`)+m.valueBytes+2*len(service))
 
 	// A setting for one path has a digest as its key.
 	const digestRows, escapedBytes, nameBytes = 5, 6, 253
 	if r := c.Traffic.Rewrite; r != nil {
 		all := r.Path + r.Query + r.Query + r.ForwardedPrefix
 		m.PlanBytes += len(all) + escapedBytes*(2*strings.Count(all, "&")+strings.Count(all, "+")+strings.Count(all, "$"))
+	}
+
+	if l := c.OwnLocation(); l != nil {
+		m.addRows(digestRows, 0)
+		m.addRows(1, m.valueBytes+len(fmt.Sprint(*l))+escapedBytes*strings.Count(fmt.Sprint(*l), "&"))
 	}
 
 	if a := c.Traffic.Affinity; a != nil {

@@ -35,6 +35,8 @@ type Ingress struct {
 	// Closed is true if an annotation is unsupported or invalid. ClosesHosts is true if other controllers apply that
 	// annotation to all Ingresses of a host.
 	Closed, ClosesHosts bool
+	// HostSources is a digest of the allow and deny directives of server-snippet, if they exclude a client.
+	HostSources string
 	// Canary is true if the Ingress asks only for a share of another one's requests. Split is nil if that is invalid.
 	Canary bool
 	Split  *model.Split
@@ -51,6 +53,8 @@ type Protections struct {
 	Limits  *model.RateLimits
 	Auth    *Auth
 	Client  *ClientAuth
+	// Refusals is a digest of the snippets if they refuse some paths.
+	Refusals string
 }
 
 // Rule has the claims for one host.
@@ -59,6 +63,8 @@ type Rule struct {
 	// Host is a result of RuleHost.
 	Host   string
 	Claims []Claim
+	// Snippets has the claims for the directives of snippets, in order.
+	Snippets []Claim
 	// Implicit marks the rule for all hosts that stands in if an Ingress has none.
 	Implicit bool
 }
@@ -82,6 +88,8 @@ type Claim struct {
 	Targets []string
 	// Indirect is true if the Ingress is meant to redirect, rewrite or authenticate requests, even if that is waived.
 	Indirect bool
+	// outerBytes bounds the pattern of the path from which the claim of a snippet takes requests.
+	outerBytes int
 }
 
 // HasValidNames reports whether the Service and port names are safe to print in a configuration. The API server
@@ -160,7 +168,7 @@ func NewIngress(source *networkingv1.Ingress, options *Options) *Ingress {
 	i := &Ingress{Source: source, Digest: Digest(source)}
 	i.Origin = model.Origin{Object: ObjectOf(source), Generation: source.Generation}
 	p := parser{out: i, hasTLS: tlsMatcher(source)}
-	p.parseWithDefaults(source, &options.Defaults)
+	p.parseWithDefaults(source, options)
 	i.Closed = p.closes()
 	i.ClosesHosts = p.invalidForHost || slices.ContainsFunc(p.unsupported, appliesToHost)
 	i.Standby = p.standby
@@ -180,6 +188,10 @@ func NewIngress(source *networkingv1.Ingress, options *Options) *Ingress {
 		if source.Spec.DefaultBackend != nil {
 			i.Rules[0].Claims = []Claim{p.fallback(model.AnyHost)}
 		}
+	}
+
+	for at := range i.Rules {
+		p.addSnippets(&i.Rules[at])
 	}
 
 	i.parseTLS()
@@ -204,7 +216,9 @@ func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
 
 	if p.out.Source.Spec.DefaultBackend != nil {
 		rule.Claims = append(rule.Claims, p.fallback(rule.Host))
-	} else if given.HTTP == nil {
+	} else if given.HTTP == nil && p.redirect().location != nil {
+		rule.Claims = append(rule.Claims, p.claim(from, rule.Host, model.Path{Kind: model.Fallback, Value: "/"}))
+	} else if given.HTTP == nil && p.appRoot.location == nil && len(p.snippets.server.ordered()) == 0 {
 		rule.Claims = append(rule.Claims, Claim{Route: model.Route{From: from, Host: rule.Host}, Err: errors.New("the rule has no paths and the Ingress has no defaultBackend")})
 	}
 
@@ -266,9 +280,16 @@ func (p *parser) claim(from model.Origin, host string, path model.Path) Claim {
 	c.Traffic.HTTPSOnly = (p.ssl.force || p.ssl.redirectTLSHosts && p.hasTLS(host)) && !urlpath.InACME(path.Value)
 	c.Traffic.AllowHTTP = p.ssl.allowHTTP && !c.Traffic.HTTPSOnly
 	p.rewrite.apply(&c)
-	c.Action.Location = p.redirects.location()
+	if c.inACME() {
+		p.redirects.target().apply(&c, "")
+	} else {
+		p.redirect().apply(&c, "")
+	}
 	if path.Kind == model.Exact && path.Value == "/" {
 		c.Action.AppRoot = p.appRoot.location
 	}
 	return c
 }
+
+// redirect returns the redirect for all paths, or the zero value.
+func (p *parser) redirect() target { return cmp.Or(p.snippets.redirect(), p.redirects.target()) }

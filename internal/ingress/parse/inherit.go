@@ -28,7 +28,8 @@ func (d *Defaults) ForOperator() Inheritance {
 }
 
 // parseWithDefaults parses the annotations of an Ingress, and the defaults for traffic that it inherits.
-func (p *parser) parseWithDefaults(source *networkingv1.Ingress, d *Defaults) {
+func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Options) {
+	d := &options.Defaults
 	// own has the implemented annotations, without their prefix.
 	own := map[string]string{}
 	waived := splitList(source.Annotations[AnnotationWaiver])
@@ -62,6 +63,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, d *Defaults) {
 
 	p.annotations = parseAnnotations(merged.Annotations, source)
 	p.overruled = overruled
+	p.completeSnippets(options)
 	p.complete(&merged)
 	if d.set.Has(ExternalAuth) && p.auth.external.url == nil {
 		p.auth.external = externalAuth{}

@@ -17,13 +17,13 @@ import (
 const maxLocationBytes = 2000
 
 var (
-	locationAliases         = map[string]string{"best_http_host": "http_host", "query_string": "args"}
+	locationAliases         = map[string]string{"best_http_host": "http_host", "query_string": "args", "server_name": "host"}
 	locationVariablePattern = regexp.MustCompile(`^(?:\w+|\{\w+\})`)
 	absoluteLocationPattern = regexp.MustCompile(`^((?i:https?)|\$scheme|\$\{scheme\})://[^/]`)
 )
 
 type redirects struct {
-	permanent, temporal         *model.Location
+	permanent, temporal         target
 	permanentCode, temporalCode int
 }
 
@@ -31,9 +31,10 @@ var redirectsAnnotations = []annotation[redirects]{
 	{
 		keys: keys(ingressNginx, "permanent-redirect"),
 		description: "Responds with a redirect to this URL. The Service need not exist. The URL can use each of `$scheme`, `$host`, `$http_host`, " +
-			"`$request_uri`, `$uri`, `$is_args` and `$args` once, in this order. Source lists apply first, but authentication does not.",
+			"`$request_uri`, `$uri`, `$is_args` and `$args` once, in this order. Its path can instead have `$1` to `$9`, as in `rewrite-target`. " +
+			"Source lists apply first, and authentication only if the URL has such a group. A rule without paths redirects its whole host.",
 		parse: func(s *redirects, value string) (err error) {
-			s.permanent, err = parseLocation(value)
+			s.permanent, err = parseRedirect(value, 0)
 			return err
 		},
 	},
@@ -47,7 +48,7 @@ var redirectsAnnotations = []annotation[redirects]{
 	{
 		keys: keys(ingressNginx, "temporal-redirect"), description: "Like `permanent-redirect`, over which it takes precedence.",
 		parse: func(s *redirects, value string) (err error) {
-			s.temporal, err = parseLocation(value)
+			s.temporal, err = parseRedirect(value, 0)
 			return err
 		},
 	},
@@ -110,12 +111,12 @@ func escapeLocation(text string) string {
 	return string(out)
 }
 
-func (s *redirects) location() *model.Location {
+func (s *redirects) target() target {
 	switch {
-	case s.temporal != nil:
-		s.temporal.Code = cmp.Or(s.temporalCode, http.StatusFound)
-	case s.permanent != nil:
-		s.permanent.Code = cmp.Or(s.permanentCode, http.StatusMovedPermanently)
+	case s.temporal.location != nil:
+		s.temporal.location.Code = cmp.Or(s.temporalCode, http.StatusFound)
+	case s.permanent.location != nil:
+		s.permanent.location.Code = cmp.Or(s.permanentCode, http.StatusMovedPermanently)
 	}
 
 	return cmp.Or(s.temporal, s.permanent)

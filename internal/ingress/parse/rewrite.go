@@ -3,7 +3,9 @@ package parse
 import (
 	"cmp"
 	"fmt"
+	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
@@ -13,9 +15,10 @@ import (
 // rewrite holds the annotations that change how paths are matched and passed on.
 type rewrite struct {
 	useRegex bool
-	// target is the value of rewrite-target. origin, path and query are its parts.
-	target, origin, path, query string
-	forwardedPrefix             string
+	// target is the value of rewrite-target, and to its meaning.
+	target          string
+	to              target
+	forwardedPrefix string
 }
 
 var rewriteAnnotations = []annotation[rewrite]{
@@ -39,8 +42,10 @@ const (
 )
 
 var (
-	targetPattern          = regexp.MustCompile(`^(https?://[A-Za-z0-9.-]+(?::[0-9]+)?)?(` + targetText + `)(?:\?(` + targetText + `))?\??$`)
+	targetPattern          = regexp.MustCompile(`^(` + targetText + `)(?:\?(` + targetText + `))?\??$`)
 	forwardedPrefixPattern = regexp.MustCompile(`^` + targetText + `$`)
+	targetOrigin           = regexp.MustCompile(`^(?:https?|\$scheme|\$\{scheme\})://(?:[A-Za-z0-9.-]|\$(?:(?:best_)?http_)?host\b|\$\{(?:http_)?host\})+(?::[0-9]+)?`)
+	startsWithPath         = regexp.MustCompile(`^(/|\$\{?([1-9]|uri|request_uri))`)
 	bracedGroupReference   = regexp.MustCompile(`\$\{([1-9])\}`)
 )
 
@@ -49,16 +54,69 @@ func parseUseRegex(s *rewrite, value string) (err error) {
 	return err
 }
 
-func parseRewriteTarget(s *rewrite, value string) error {
-	parts := targetPattern.FindStringSubmatch(bracedGroupReference.ReplaceAllString(value, "$$$1"))
-	if parts == nil || len(value) > maxTargetBytes || strings.HasPrefix(value, "http") && strings.Contains(value, "://") && (parts[1] == "" || strings.HasSuffix(parts[1], ".")) {
-		return withValue(value, fmt.Errorf("expected a path or a URL of up to %d bytes without escapes; use no variables other than $1 to $9, and none in the host", maxTargetBytes))
+func parseRewriteTarget(s *rewrite, value string) (err error) {
+	s.to, err = parseReplacement(value, http.StatusFound)
+	if err == nil {
+		s.target = value
 	}
-	s.target = value
-	s.origin = parts[1]
-	s.path = parts[2]
-	s.query = parts[3]
-	return nil
+	return err
+}
+
+// target is a redirect, a rewrite, or a redirect to the result of a rewrite. The zero value changes nothing.
+type target struct {
+	location *model.Location
+	rewrite  *model.Rewrite
+}
+
+// absolute completes a redirect to a path, as nginx does.
+func absolute(url string) string {
+	if !startsWithPath.MatchString(url) {
+		return url
+	}
+	return "$scheme://${http_host}" + url
+}
+
+func hasGroup(text string) bool {
+	return model.GroupReference.MatchString(text) || bracedGroupReference.MatchString(text)
+}
+
+// parseRedirect parses the URL of a return, which drops the client's query unless it names it.
+func parseRedirect(url string, code int) (t target, err error) {
+	if hasGroup(url) && absoluteLocationPattern.MatchString(url) {
+		url, keepsQuery := strings.CutSuffix(url, "$is_args$args")
+		if !keepsQuery {
+			url += "?"
+		}
+		return parseReplacement(url, code)
+	}
+	t.location, err = parseLocation(url)
+	if t.location != nil {
+		t.location.Code = code
+	}
+	return t, err
+}
+
+// parseReplacement parses the replacement of a rewrite, which keeps the client's query unless it ends with "?". A URL
+// redirects with the code.
+func parseReplacement(value string, code int) (t target, err error) {
+	origin := targetOrigin.FindString(value)
+	parts := targetPattern.FindStringSubmatch(bracedGroupReference.ReplaceAllString(value[len(origin):], "$$$1"))
+	url, dropsQuery := strings.CutSuffix(value, "?")
+	if parts == nil && origin != "" && !hasGroup(value) {
+		if !dropsQuery && !strings.Contains(url, "request_uri") && !strings.ContainsAny(url, "?#") && !strings.Contains(url, "$args") {
+			url += "$is_args$args"
+		}
+		return parseRedirect(url, code)
+	}
+	if parts == nil || len(value) > maxTargetBytes || strings.HasPrefix(value, "http") && strings.Contains(value, "://") && origin == "" || strings.TrimRight(origin, ".-") != origin {
+		return t, withValue(value, fmt.Errorf("expected a path or a URL of up to %d bytes without escapes; use only $1 to $9 in the path, and only $scheme and $host before it", maxTargetBytes))
+	}
+	t, err = parseRedirect(origin, code)
+	if t.location != nil {
+		t.location.Rewritten = true
+	}
+	t.rewrite = &model.Rewrite{Path: parts[1], Query: parts[2], DropQuery: dropsQuery}
+	return t, err
 }
 
 func parseForwardedPrefix(s *rewrite, value string) error {
@@ -88,16 +146,46 @@ func (s *rewrite) apply(c *Claim) {
 		return
 	}
 
-	fixed, rest, _ := strings.Cut(s.path+"/", "$")
+	s.to.apply(c, s.forwardedPrefix)
+}
+
+func (t target) apply(c *Claim, forwardedPrefix string) {
+	if t.location != nil {
+		c.Action.Location = t.location
+		c.Traffic.Rewrite = nil
+	}
+	if t.rewrite == nil {
+		return
+	}
+	e := c.Path.Expression
+	if e == nil {
+		c.Action.Location = t.withoutGroups()
+		return
+	}
+
+	fixed, rest, _ := strings.Cut(t.rewrite.Path+"/", "$")
 	starts := []string{""}
 	if rest != "" && int(rest[0]-'1') < e.Groups() {
 		starts = e.GroupStarts(int(rest[0] - '1'))
 	}
 	c.Targets = targets(fixed, starts)
-	c.Traffic.Rewrite = &model.Rewrite{
-		Origin: s.origin, Path: s.path, Query: s.query, ForwardedPrefix: s.forwardedPrefix,
-		DropQuery: strings.HasSuffix(s.target, "?"), FixedBytes: len(urlpath.CommonPrefix(c.Targets)),
+	c.Traffic.Rewrite = new(*t.rewrite)
+	c.Traffic.Rewrite.ForwardedPrefix = forwardedPrefix
+	c.Traffic.Rewrite.FixedBytes = len(urlpath.CommonPrefix(c.Targets))
+}
+
+// withoutGroups returns the redirect for a path that is no expression. Its groups are empty.
+func (t target) withoutGroups() *model.Location {
+	l := &model.Location{Code: t.location.Code, Start: t.location.Start, Parts: slices.Clone(t.location.Parts)}
+	end := &l.Start
+	if len(l.Parts) > 0 {
+		end = &l.Parts[len(l.Parts)-1].Text
 	}
+	*end += model.GroupReference.ReplaceAllString(strings.TrimSuffix(t.rewrite.Path+"?"+t.rewrite.Query, "?"), "")
+	if !t.rewrite.DropQuery {
+		l.Parts = append(l.Parts, model.LocationPart{Variable: "is_args"}, model.LocationPart{Variable: "args"})
+	}
+	return l
 }
 
 func targets(fixed string, starts []string) (out []string) {

@@ -2,7 +2,6 @@ package parse
 
 import (
 	"errors"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -10,25 +9,25 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 )
 
-// snippets has the header directives of configuration-snippet and of server-snippet.
+// snippets has the directives of configuration-snippet and of server-snippet.
 type snippets struct {
-	location, server headerEdits
+	location, server block
 }
 
 var snippetsAnnotations = []annotation[snippets]{{
 	keys:        keys(ingressNginx, "configuration-snippet"),
-	description: "Only [directives that set or hide headers](#header-snippets).",
+	description: "Only directives for [headers](#header-snippets), and [`allow`, `deny`, `return`, `rewrite` and `location`](snippets.md).",
 	parse:       func(s *snippets, value string) error { return s.location.parse(value, false) },
 }, {
 	keys:        keys(ingressNginx, "server-snippet"),
-	description: "Only [directives that set or hide response headers](#header-snippets). They apply to the paths of this Ingress, and not to the whole host.",
+	description: "Like `configuration-snippet`, but for the whole host. Headers apply only to the paths of this Ingress.",
 	parse:       func(s *snippets, value string) error { return s.server.parse(value, true) },
 }}
 
 // merged applies nginx's rules of inheritance from a server to a location. Request headers are never inherited,
 // because every location of ingress-nginx sets some.
 func (s *snippets) merged() *headerEdits {
-	e := s.location
+	e := s.location.headerEdits
 	e.replaced = slices.Concat(s.server.replaced, e.replaced)
 	if len(e.hidden) == 0 {
 		e.hidden = s.server.hidden
@@ -48,20 +47,6 @@ func staticVariables(i *networkingv1.Ingress) map[string]string {
 		values["service_port"] = PortName(ports[0].Port)
 	}
 	return values
-}
-
-func (e *headerEdits) parse(text string, inServer bool) error {
-	const fix = "; only directives that set or hide headers are supported, so move the rest to annotations or to the application"
-	directives, err := parseDirectives(text)
-	if err != nil {
-		return fmt.Errorf("%w"+fix, err)
-	}
-	for i, words := range directives {
-		if err := e.addDirective(words[0], words[1:], inServer); err != nil {
-			return fmt.Errorf("directive %d%s %w"+fix, i+1, directiveLabel(words[0]), err)
-		}
-	}
-	return nil
 }
 
 func (e *headerEdits) addDirective(name string, args []string, inServer bool) error {
@@ -142,7 +127,9 @@ func (l *headerList) addLines(lines []string, withoutValues bool) error {
 
 // directiveName matches the names of common nginx directives. Another word may be a misplaced credential.
 var directiveName = regexp.MustCompile(`^(allow|deny|return|rewrite|set|expires|internal|include|satisfy|gzip|root|alias|if|location|map|break|charset|etag|index|resolver|mirror|modsecurity|` +
-	`(add|more|proxy|grpc|auth|ssl|limit|client|gzip|sub|error|access|try|real|set|keepalive|large|rewrite|content|header|body|log|default|server|send|chunked|fastcgi|modsecurity)_[a-z_]{1,32})$`)
+	`brotli|types|autoindex|sendfile|http2|` +
+	`(add|more|proxy|grpc|auth|ssl|limit|client|gzip|sub|error|access|try|real|set|keepalive|large|rewrite|content|header|body|log|default|server|send|chunked|fastcgi|modsecurity|` +
+	`mirror|brotli|http2|underscores|ignore|absolute|port|merge|tcp|opentracing|opentelemetry|uwsgi|lua|charset|valid)_[a-z_]{1,32})$`)
 
 func directiveLabel(word string) string {
 	if !directiveName.MatchString(word) {

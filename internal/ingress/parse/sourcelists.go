@@ -45,8 +45,12 @@ func parseNetworks(entries []string) ([]netip.Prefix, error) {
 		}
 		out = append(out, network)
 	}
+	return sortNetworks(out), nil
+}
+
+func sortNetworks(out []netip.Prefix) []netip.Prefix {
 	slices.SortFunc(out, func(a, b netip.Prefix) int { return cmp.Or(a.Addr().Compare(b.Addr()), a.Bits()-b.Bits()) })
-	return slices.Compact(out), nil
+	return slices.Compact(out)
 }
 
 func parseSourceList(value string) ([]netip.Prefix, error) {

@@ -44,6 +44,9 @@ func (c closer) closeBypasses(protected bool) {
 		if mayUse && c.revision.ClosesHosts && !rule.Implicit {
 			c.closeHost(rule)
 		}
+		if mayUse {
+			c.protectSnippets(rule, protected)
+		}
 		for at := range rule.Claims {
 			claim := &rule.Claims[at]
 			service := claim.Target()
@@ -215,7 +218,7 @@ func (p *protector) closeIfShadowed(s *site, r *model.Route) {
 	if r.IsClosed() || urlpath.InACME(path) {
 		return
 	}
-	if start, ok := s.overflow[r.From.Namespace]; ok && (r.Traffic.Rewrite != nil || overlap(start, strings.TrimSuffix(r.Path.Start(), "/"))) {
+	if start, ok := s.overflow[r.From.Namespace]; ok && (r.Traffic.Rewrite != nil || r.HasSnippets || overlap(start, strings.TrimSuffix(r.Path.Start(), "/"))) {
 		p.problems.Report(r.From, model.ReasonAccessRuleRejected, "host %s: requests get 403, because the Ingresses of this namespace that are not served "+
 			"have too many protected paths to close each one; correct or delete those Ingresses", s.Host)
 		closeRoute(r)

@@ -26,7 +26,8 @@ type contender struct {
 
 // order sorts the routes of a site by precedence. Without expressions, an exact path wins, and then the longest prefix.
 func (p *protector) order(s *site) {
-	if !s.HasExpressions() {
+	isShared := s.Shared || s.Host == model.AnyHost
+	if !s.HasExpressions() && !(isShared && len(s.Snippets) > 0) {
 		slices.SortFunc(s.Routes, func(a, b *model.Route) int {
 			return cmp.Or(kindFirst(model.Exact, a, b), kindFirst(model.Fallback, b, a), len(b.Path.Value)-len(a.Path.Value), model.ByAge(a, b))
 		})
@@ -53,7 +54,7 @@ func (p *protector) order(s *site) {
 	}
 
 	slices.SortStableFunc(all, byLength)
-	if s.Shared || s.Host == model.AnyHost {
+	if isShared {
 		p.orderShared(all)
 	} else {
 		raiseProtected(all)
@@ -169,8 +170,7 @@ func (p *protector) orderShared(all []contender) {
 		if c.protected {
 			protected[r.From.Namespace] = append(protected[r.From.Namespace], c)
 		}
-		isChallenge := c.expression == nil && urlpath.InACME(r.Path.Value)
-		if !isChallenge && slices.ContainsFunc(protected[r.From.Namespace], func(other *contender) bool { return other.outranks(c) }) {
+		if !isChallenge(r) && slices.ContainsFunc(protected[r.From.Namespace], func(other *contender) bool { return other.outranks(c) }) {
 			closeRoute(r)
 			p.problems.Report(r.From, model.ReasonPathTaken,
 				"host %s, path %s: requests get 403, because a longer regular expression may protect them; start that expression with a more specific prefix", r.Host, model.Quote(c.prefix))

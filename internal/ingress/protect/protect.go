@@ -2,7 +2,7 @@
 // rewrite, or a revision that is not served.
 //
 // It only restricts. It adds closed routes, closes or guards existing ones, and orders the routes of each site. It
-// never adds an open route, and never changes where one leads.
+// never invents an open route, and never changes where one leads.
 package protect
 
 import (
@@ -50,6 +50,10 @@ type site struct {
 	servedShadows map[string]int
 	// overflow has, by namespace, the common start of the protected paths for whose rows there was no room.
 	overflow map[string]string
+	// hostSources has, by namespace, the oldest revision with a source list for the whole host.
+	hostSources map[string]*parse.Ingress
+	// pending has the refusals for the whole host of revisions that are not served.
+	pending []*model.Route
 }
 
 type target struct {
@@ -73,12 +77,14 @@ func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(
 		s := cmp.Or(p.sites[each], &site{Site: each})
 		for _, r := range s.Routes {
 			p.closeIfShadowed(s, r)
+			p.closeIfUnlisted(s, r)
 			p.guard(s, r)
 		}
 
 		p.narrow(s)
 		s.listTargets()
 		p.order(s)
+		p.orderSnippets(s)
 	}
 }
 
@@ -111,11 +117,13 @@ func (p *protector) siteFor(host string) *site {
 		s := &site{
 			Site: found, wasEmpty: len(found.Routes) == 0, byKey: map[model.Key]*model.Route{}, prefixes: map[string]model.Object{}, targets: map[target]model.Object{},
 			patterns: map[model.Object][]model.Object{}, shadows: map[string][]shadow{}, overflow: map[string]string{}, rewritten: map[model.Object]bool{},
-			servedShadows: map[string]int{},
+			servedShadows: map[string]int{}, hostSources: map[string]*parse.Ingress{},
 		}
 
 		for _, r := range found.Routes {
 			s.byKey[r.Key()] = r
+		}
+		for _, r := range found.WithSnippets() {
 			if r.Traffic.Rewrite != nil && r.Action.Kind == model.Forward {
 				s.rewritten[r.Service()] = true
 			}

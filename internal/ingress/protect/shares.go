@@ -30,7 +30,7 @@ func (p *protector) protectShares() {
 	}
 
 	for _, each := range fleet.Sites {
-		for _, r := range each.Routes {
+		for _, r := range each.WithSnippets() {
 			r.Action.Shares = slices.DeleteFunc(r.Action.Shares, func(share model.Share) bool {
 				crosses := slices.ContainsFunc(behind[share.Backend.Service], func(own model.Object) bool { return own != r.Service() })
 				if p.opensDetour(each, r, share.Backend.Service, crosses) {
@@ -56,7 +56,7 @@ func (p *protector) opensDetour(each *model.Site, r *model.Route, service model.
 	evades := func(open, protected *model.Route) bool {
 		return p.isProtected(protected) && (open.Traffic.Rewrite != nil || len(s.patterns[protected.Service()]) > 0)
 	}
-	return slices.ContainsFunc(s.Routes, func(other *model.Route) bool {
+	return slices.ContainsFunc(s.WithSnippets(), func(other *model.Route) bool {
 		if other.Rank == r.Rank || other.From.Namespace != r.From.Namespace || other.Service() == r.Service() {
 			return false
 		}

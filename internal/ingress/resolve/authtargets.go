@@ -34,7 +34,7 @@ func NeedsAuthURL(in Input, i *admit.Ingress) bool {
 		return false
 	}
 	r := &resolver{Input: in, problems: model.Problems{}, declared: map[string]map[string]*declaredPaths{}}
-	_, err := (&targetFinder{resolver: r, ingress: i, url: i.Auth.URL}).byName()
+	_, err := (&targetFinder{resolver: r, ingress: i, url: i.Auth.URL}).byName(i.Auth.URL)
 	return errors.Is(err, errAuthURLForbidden)
 }
 
@@ -48,7 +48,7 @@ func (f *targetFinder) targets() (map[string]policy.Target, error) {
 	}
 
 	if f.url.Host != "" {
-		target, err := f.byName()
+		target, err := f.byName(f.url)
 		return map[string]policy.Target{policy.AllHosts: target}, err
 	}
 
@@ -81,8 +81,7 @@ func (f *targetFinder) targets() (map[string]policy.Target, error) {
 	return targets, nil
 }
 
-func (f *targetFinder) byName() (policy.Target, error) {
-	u := f.url
+func (f *targetFinder) byName(u *parse.AuthURL) (policy.Target, error) {
 	if service, ok := u.Service(f.ingress.Namespace, f.Options); ok {
 		from := f.ingress.At(parse.AnnotationsField)
 		if service.Namespace != from.Namespace {
@@ -97,7 +96,34 @@ func (f *targetFinder) byName() (policy.Target, error) {
 	if f.declaredPathsOf(f.ingress.Namespace)[u.Host] != nil {
 		return f.byRoute(u.Host)
 	}
+	if trusted := f.trustedRoute(u.Host); trusted != nil {
+		return f.byName(trusted)
+	}
 	return policy.Target{}, errAuthURLForbidden
+}
+
+// trustedRoute returns the URL with the name of a Service in Options.AuthURLs, if the namespace of that Service routes
+// the URL to it on a host. The routes of all other namespaces are irrelevant, so they cannot capture the requests.
+func (f *targetFinder) trustedRoute(host string) *parse.AuthURL {
+	if f.ingress.Auth.SetsHost || f.url.Port != 80 && f.url.Port != 443 && f.url.Host != "" {
+		return nil
+	}
+	literal, _, _ := strings.Cut(f.url.Path, "$")
+	for _, u := range f.Options.TrustedForms(f.url) {
+		name, _ := u.Service("", f.Options)
+		service := f.Services.Get(name)
+		if service == nil || !f.Hosts.MayUse(name.Namespace, host) {
+			continue
+		}
+		to, isRoot := cmp.Or(f.declaredPathsOf(name.Namespace)[host], &declaredPaths{}).match(literal)
+		if isRoot || !to.served || to.closed || to.Indirect || to.Action.Location != nil || to.Target() != name {
+			continue
+		}
+		if port := findPort(service, to.To.Port); port != nil && int(port.Port) == u.Port {
+			return u
+		}
+	}
+	return nil
 }
 
 // byService returns the target for a Service in the namespace of from.
@@ -132,10 +158,16 @@ func (f *targetFinder) byRoute(host string) (policy.Target, error) {
 	paths := cmp.Or(f.declaredPathsOf(i.Namespace)[host], &declaredPaths{})
 	literal, _, _ := strings.Cut(f.url.Path, "$")
 	to, isRoot := paths.match(literal)
+	if to.Claim == nil || isRoot {
+		if u := f.trustedRoute(host); u != nil {
+			return f.byName(u)
+		}
+	}
 	switch {
 	// Only on a host of its own is the prefix "/" certain to be the authentication server.
 	case to.Claim == nil, isRoot && (paths.hasPatterns || i.Names(host) || f.Options.IsShared(host) || f.Hosts.OwnerOf(host) != i.Namespace):
-		return policy.Target{}, errors.New("no Ingress of this namespace has a literal path for it; add an Ingress for a path such as /oauth2, or name the Service")
+		return policy.Target{}, errors.New("no Ingress of this namespace has a literal path for it; add an Ingress for a path such as /oauth2, name the Service or, " +
+			"if another namespace routes that path, ask the operator to add http://SERVICE.NAMESPACE.svc:PORT/PATH to the template's ingress.authURLs")
 	case f.url.Port != 80 && f.url.Port != 443 && f.url.Host != "":
 		return policy.Target{}, errAuthURLForbidden // Another server may listen on that port.
 	case !to.served:

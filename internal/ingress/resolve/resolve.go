@@ -119,7 +119,7 @@ func (r *resolver) addRoutes(i *admit.Ingress, clientErr error) {
 		if closed && !claim.Listed && claim.Action.AppRoot != nil {
 			continue
 		}
-		route := &model.Route{From: claim.From, Host: claim.Host, Path: claim.Path, Rank: i.Rank, Sequence: len(r.out.Routes)}
+		route := &model.Route{From: claim.From, Host: claim.Host, Path: claim.Path, HasSnippets: claim.HasSnippets, Rank: i.Rank, Sequence: len(r.out.Routes)}
 		var err error
 		if !closed {
 			route.Access = claim.Access

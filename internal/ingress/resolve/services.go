@@ -62,9 +62,12 @@ func (x *Services) Protects(name model.Object) bool { return x.closing[name] }
 func (r *resolver) setAction(route *model.Route, to *networkingv1.IngressServiceBackend, validNames bool) {
 	route.Traffic.Host = r.hostHeader(route, to)
 	switch {
+	case route.IsClosed():
 	case route.Action.Location != nil, route.Action.AppRoot != nil:
 		route.Action.Kind = model.Redirect
 		route.Action.Backend = rows.RedirectBackend(route.From.Namespace)
+	case to == nil && (route.Path.Snippet != nil || route.Path.Kind == model.Fallback && route.From.Field != "spec.defaultBackend"):
+		// This is a redirect of a closed Ingress.
 	case to == nil:
 		r.problems.Report(route.From, model.ReasonBackendUnsupported, "resource backends are not supported; use a Service")
 	case !validNames:

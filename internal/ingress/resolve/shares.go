@@ -37,7 +37,10 @@ func Shares(in Input, rendered []*parse.Ingress, problems model.Problems) (paths
 	names := pathNames(in.Ingresses, canaries)
 	routes := map[pathName][]*model.Route{}
 	for _, site := range in.Hosts.Sites() {
-		for _, route := range site.Routes {
+		for _, route := range site.WithSnippets() {
+			if route.Path.Snippet != nil && route.Action.Kind != model.Forward {
+				continue
+			}
 			if name, ok := names[route.From]; ok {
 				name.host = route.Host // spec.defaultBackend is one field for all hosts
 				routes[name] = append(routes[name], route)

@@ -73,8 +73,8 @@ func (r *CheckReader) networks(id, list, value string) (networks []string) {
 // Read is the inverse of addAccess and addClientPolicy, for a route of a site.
 func (r *CheckReader) Read(host string, route Route) Checks {
 	has := func(flag string) bool { return strings.Contains(route.flags, ","+flag+",") }
-	// A redirect is sent before the result of authentication is applied.
-	redirects := !has("auth-first") && slices.ContainsFunc([]string{"redirect", "app-root", "add-www", "remove-www"}, has)
+	// A redirect is sent before the result of authentication is applied, unless it needs a rewrite.
+	redirects := !has("auth-first") && slices.ContainsFunc([]string{"redirect", "location", "add-www", "remove-www"}, has) && !has("rewrite")
 	c := Checks{Closed: route.Backend == ClosedBackend, HasAllow: has("allowlist") && !(redirects && has("auth-any"))}
 	c.DefaultAllow = has("default-allow")
 	c.DefaultDeny = has("default-deny")

@@ -17,8 +17,8 @@ const (
 	// regexMaps is the number of maps among which the sites with expressions are divided. HAProxy tries every row of
 	// such a map in turn.
 	regexMaps = 8
-	// maxScannedPathBytes is the longest ordinary path that is printed as an expression.
-	maxScannedPathBytes = 2000
+	// MaxScannedPathBytes is the longest ordinary path that is printed as an expression.
+	MaxScannedPathBytes = 2000
 	ignoreCase          = "(?i)"
 	// rewriteMark separates a route from its rewrite.
 	rewriteMark = ">"
@@ -44,7 +44,7 @@ func (w *writer) addExpressions(sites []*model.Site) {
 	scanned := map[*model.Site][]*model.Route{}
 	targets := map[string]string{}
 	for _, site := range sites {
-		if site.HasExpressions() {
+		if slices.ContainsFunc(site.Routes, func(r *model.Route) bool { return r.Path.Kind == model.Expression }) {
 			scanned[site] = slices.DeleteFunc(slices.Clone(site.Routes), func(r *model.Route) bool { return r.Path.Kind == model.Fallback || r.Path.Respelling })
 		}
 
@@ -82,9 +82,11 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 		add("", urlpath.QuoteLiteral(urlpath.ACME), keepRoute)
 	}
 	hasExpressions := map[string]bool{}
+	ignoresCase := map[string]bool{}
 	for _, r := range routes {
 		if r.Path.Kind == model.Expression {
 			hasExpressions[r.From.Namespace] = true
+			ignoresCase[r.From.Namespace] = ignoresCase[r.From.Namespace] || r.Path.Snippet == nil
 		} else if urlpath.InACME(r.Path.Value) {
 			add("", ordinaryPattern(r.Path), keepRoute)
 		}
@@ -92,7 +94,7 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 
 	for _, r := range routes {
 		flags := ignoreCase
-		if g := r.Access.Guard; g != nil && g.MatchCase {
+		if g := r.Access.Guard; g != nil && g.MatchCase || !ignoresCase[r.From.Namespace] {
 			flags = ""
 		}
 		switch e := r.Path.Expression; {
@@ -103,7 +105,7 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 			add(flags, e.Pattern, w.values[r]+encodeRewrite(r.Traffic.Rewrite, e))
 		case !hasExpressions[r.From.Namespace]:
 			add("", ordinaryPattern(r.Path), keepRoute)
-		case len(urlpath.Decode(r.Path.Value)) > maxScannedPathBytes:
+		case len(urlpath.Decode(r.Path.Value)) > MaxScannedPathBytes:
 			add(flags, ordinaryPattern(r.Path), keepRoute)
 		default:
 			add(flags, ordinaryPattern(r.Path), copiedRoute+w.values[r])
@@ -113,12 +115,25 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 	add("", "", keepRoute)
 }
 
+// ExpressionOf returns the expression that matches the requests of a path.
+func ExpressionOf(p model.Path) *urlpath.Expression {
+	switch {
+	case p.Expression != nil:
+		return p.Expression
+	case p.Kind == model.Fallback:
+		return &urlpath.Expression{Prefix: "/"}
+	case p.Widened:
+		return &urlpath.Expression{Pattern: ordinaryPattern(p), Prefix: strings.TrimSuffix(p.Start(), "/")}
+	}
+	return &urlpath.Expression{Pattern: ordinaryPattern(p), Prefix: p.Start()}
+}
+
 // ordinaryPattern returns the pattern for an ordinary path. No expression is printed like it.
 func ordinaryPattern(p model.Path) string {
 	path := urlpath.Decode(p.Value)
 	switch {
-	case len(path) > maxScannedPathBytes:
-		return "(?=" + urlpath.QuoteLiteral(path[:maxScannedPathBytes]) + ")"
+	case len(path) > MaxScannedPathBytes:
+		return "(?=" + urlpath.QuoteLiteral(path[:MaxScannedPathBytes]) + ")"
 	case p.Widened:
 		return "(?=" + urlpath.QuoteLiteral(strings.TrimSuffix(path, "/")) + ")"
 	case p.Kind == model.Exact:

@@ -85,18 +85,30 @@ type ScanRow struct {
 	ignoresCase bool
 	// copied means that the route also has an ordinary row.
 	copied bool
+	// outer must match too. It is the path or the location around a directive of a snippet.
+	outer []ScanRow
 }
 
 // Match reports whether the row may match a decoded path, and whether that is certain. It evaluates only literal paths.
 func (r *ScanRow) Match(path string) (possible, certain bool) {
+	possible, certain = r.matchOwn(path)
+	for _, outer := range r.outer {
+		may, must := outer.matchOwn(path)
+		possible = possible && may
+		certain = certain && must
+	}
+	return possible, certain
+}
+
+func (r *ScanRow) matchOwn(path string) (possible, certain bool) {
 	start := path[:min(len(path), len(r.Start))]
 	if start != r.Start && !(r.ignoresCase && strings.EqualFold(start, r.Start)) {
 		return false, false
 	}
 	switch rest := path[len(start):]; r.rest {
-	case "", ")":
+	case "", ")", ".*", "(.*)":
 		return true, true
-	case `\z`:
+	case `\z`, "$":
 		return rest == "", true
 	case `(?:/|\z)`:
 		return rest == "" || rest[0] == '/', true
@@ -112,17 +124,41 @@ func unquoteLiteral(pattern string) string {
 	return text
 }
 
+// snippetPart matches the start of a result of urlpath.ParseSearch, with the end of the lookahead before it.
+var snippetPart = regexp.MustCompile(`\)?(?:\(\?=)?\(\?-?i\)`)
+
+// IsSnippet reports whether the row with a result of ReadKey stands for a directive of a snippet. Such a row
+// disappears when its path is closed.
+func IsSnippet(key string) bool {
+	return strings.HasPrefix(key, "(?s)^") && snippetPart.MatchString(key)
+}
+
 func readScanRow(key, pattern, value string) ScanRow {
-	found := literalStart.FindStringSubmatch(pattern)
-	r := ScanRow{Key: pattern, Start: unquoteLiteral(found[1]), rest: pattern[len(found[0]):], ignoresCase: strings.HasPrefix(key, ignoreCase)}
-	if r.ignoresCase {
-		r.Key = ignoreCase + pattern
+	var outer []ScanRow
+	ignoresCase := strings.HasPrefix(key, ignoreCase)
+	start := 0
+	for _, at := range snippetPart.FindAllStringIndex(pattern, -1) {
+		outer = append(outer, readPattern(strings.TrimPrefix(pattern[start:at[0]], "(?="), ignoresCase))
+		start = at[1]
+		ignoresCase = strings.HasSuffix(pattern[:start], ignoreCase)
 	}
-	if r.Start != "" && strings.IndexAny(r.rest, "?*{") == 0 {
-		r.Start = r.Start[:len(r.Start)-1] // the last character is optional
+	r := readPattern(pattern[start:], ignoresCase)
+	r.outer = outer
+	r.Key = pattern
+	if strings.HasPrefix(key, ignoreCase) {
+		r.Key = ignoreCase + pattern
 	}
 	if value != keepRoute {
 		r.Value, r.copied = strings.CutPrefix(value, copiedRoute)
+	}
+	return r
+}
+
+func readPattern(pattern string, ignoresCase bool) ScanRow {
+	found := literalStart.FindStringSubmatch(pattern)
+	r := ScanRow{Start: unquoteLiteral(found[1]), rest: pattern[len(found[0]):], ignoresCase: ignoresCase}
+	if r.Start != "" && strings.IndexAny(r.rest, "?*{") == 0 {
+		r.Start = r.Start[:len(r.Start)-1] // the last character is optional
 	}
 	return r
 }

@@ -66,10 +66,6 @@ func (s *settings) addRewrite(r *model.Rewrite) {
 	s.flag("rewrite")
 	s.flagIf(model.GroupReference.MatchString(r.Query), "query-groups")
 	s.flagIf(r.DropQuery, "drop-query")
-	if r.Origin != "" {
-		s.flag("rewrite-redirect")
-		s.set("rewrite-origin", r.Origin)
-	}
 }
 
 // addHeaders writes one row, so that an edit is atomic. It has three lists of names to remove, and the constants and
@@ -166,10 +162,10 @@ func (s *settings) addHash(parts map[string]string) {
 }
 
 func (s *settings) addRedirects(a *model.Action) {
-	if a.AppRoot != nil {
-		s.enable("app-root", encodeLocation(a.AppRoot))
-	}
-	if a.Location != nil {
+	if l := s.route.OwnLocation(); l != nil {
+		s.flag("location")
+		s.setForPath("location", encodeLocation(l))
+	} else if a.Location != nil {
 		s.enable("redirect", encodeLocation(a.Location))
 	}
 	if a.ToHost != "" {
@@ -185,7 +181,11 @@ func encodeLocation(l *model.Location) string {
 	for _, part := range l.Parts {
 		fields[slices.Index(model.LocationVariables, part.Variable)] = "+" + part.Text
 	}
-	return strings.TrimRight(strconv.Itoa(l.Code)+"|"+l.Start+"|"+strings.Join(fields, "|"), "|")
+	code := strconv.Itoa(l.Code)
+	if l.Rewritten {
+		code = rewriteMark + code
+	}
+	return strings.TrimRight(code+"|"+l.Start+"|"+strings.Join(fields, "|"), "|")
 }
 
 func (s *settings) addExternalName(name string) {

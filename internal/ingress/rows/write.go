@@ -202,6 +202,9 @@ func valueOf(r *model.Route, s *settings) string {
 	if len(s.flags) > 0 && !r.IsClosed() {
 		fields = "|" + s.id() + "|," + strings.Join(s.flags, ",") + ",|" + s.pathID
 	}
+	if r.Action.Status != 0 {
+		fields = "||," + strconv.Itoa(r.Action.Status) + ",|"
+	}
 	switch g := r.Access.Guard; {
 	case g == nil:
 		return value + strings.TrimRight(fields, "|")

@@ -56,7 +56,7 @@ metadata:
   namespace: b
   name: d
   annotations:
-    nginx.ingress.kubernetes.io/configuration-snippet: 'deny all;'
+    nginx.ingress.kubernetes.io/configuration-snippet: 'internal;'
 spec:
   tls: [{hosts: [z.example]}]
   rules:

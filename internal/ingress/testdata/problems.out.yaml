@@ -95,10 +95,9 @@ Outcomes:
   State: Differs
 - From: Ingress b/d metadata.annotations
   Problems:
-  - Fix: only directives that set or hide headers are supported, so move the rest
-      to annotations or to the application
+  - Fix: move what snippets do not support to annotations or to the application
     Message: 'requests get 403 because annotation nginx.ingress.kubernetes.io/configuration-snippet
-      is invalid: directive 1 (deny) is not supported'
+      is invalid: directive 1 (internal) is not supported'
     Reason: AnnotationInvalid
   State: Closed
 Sites:

@@ -199,6 +199,12 @@ func hostileApplications(seed uint64) func(int) application {
 		case 9:
 			a.annotations = map[string]string{"default-backend": a.services[0], "canary-by-header": text(lower, 64), "canary-by-header-pattern": text(mixed, length)}
 		}
+		if seed%20 == 17 {
+			rules := list(oneOf(1, 8), func() string {
+				return "rewrite /" + text(mixed, oneOf(2, 200)) + "(.*) /" + text(mixed+"&", oneOf(1, 400)) + []string{"$1 break;", "$1 redirect;", "$uri redirect;"}[oneOf(0, 1, 2)]
+			})
+			a.annotations = map[string]string{"configuration-snippet": strings.Join(rules, ""), "server-snippet": "deny ::1; location /" + text(mixed, length) + " { deny all; }"}
+		}
 		a.paths = list(oneOf(1, 5), func() string { return "/" + text(alphabet, length) + suffix })
 		if oneOf(0, 0, 1) == 1 {
 			a.namespace = "a"
@@ -210,7 +216,7 @@ func hostileApplications(seed uint64) func(int) application {
 
 // FuzzCapacity checks that whatever the count admits fits into a checkpoint and into the agent's limits.
 func FuzzCapacity(f *testing.F) {
-	for _, seed := range []uint64{1, 2, 3, 4, 7, 9, 12, 19, 23, 26, 28, 30, 36, 39, 43, 46, 50, 55, 56, 170, 187, 1680} {
+	for _, seed := range []uint64{1, 2, 3, 4, 7, 9, 12, 19, 23, 26, 28, 30, 36, 39, 43, 46, 50, 55, 56, 57, 77, 170, 187, 1680} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, seed uint64) {

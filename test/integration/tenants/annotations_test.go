@@ -28,12 +28,14 @@ var (
 	timeouts = []string{"1", "600", "600s", "1.5h", "0", "-1", "2147483648", "99999999999999999999", "1e3"}
 	booleans = []string{"true", "false", "True", "yes"}
 	numbers  = []string{"1", "2", "302", "308", "0", "-1", "4294967296"}
-	urls     = []string{"https://login.example/auth", "https://shop.victim.example/$request_uri", "https://$host/start?rd=$escaped_request_uri", "//x", "https://x/%[env(HOME)]|,a,"}
+	urls     = []string{"https://$host/$1", "https://login.example/auth", "https://shop.victim.example/$request_uri", "https://$host/start?rd=$escaped_request_uri", "//x", "https://x/%[env(HOME)]|,a,"}
 	headers  = []string{"X-User", "X-A, X-B", "Host", "Content-Length", "X-Forwarded-For", "*"}
 	secrets  = []string{"credentials", "credentials", "tls0", "absent", victimNamespace + "/tls", "../credentials", "b-tenant/credentials"}
 	snippets = []string{
 		"add_header X-A b;", `more_set_headers "X-Victim: no";`, "proxy_set_header Host shop.victim.example;", "proxy_hide_header X-Victim;",
 		"proxy_set_header X-Forwarded-Method $request_method;", `add_header X-A "b\r\nX-B: c";`, "add_header Content-Length 1;", "deny all;",
+		"allow 10.0.0.0/8; deny all;", "return 404;", "return 301 https://x.example$request_uri;", "rewrite ^/(.*)$ /x/$1 break;", "rewrite (.*) https://$host/$1 permanent;",
+		"location / { deny all; }", `location ~* "\.php$|/" { return 302 /%[env(HOME)]; }`, "location ~ /(.*)/(.*)x { rewrite ^ /x redirect; }", `rewrite "a)|(b" / break;`,
 	}
 
 	// companions are the annotations without which the keys with a prefix have no effect.

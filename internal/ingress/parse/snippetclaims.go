@@ -1,0 +1,111 @@
+package parse
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+)
+
+// maxSnippetRoutes bounds the product of the paths of an Ingress and the rules of its snippets.
+const maxSnippetRoutes = 2000
+
+// completeSnippets checks the snippets against the rest of the Ingress, and applies their source lists.
+func (p *parser) completeSnippets(options *Options) {
+	server := &p.snippets.server
+	location := &p.snippets.location
+	if server.text == "" && location.text == "" {
+		return
+	}
+	rules := p.out.Source.Spec.Rules
+	shared := len(rules) == 0
+	routes := 0
+	for _, rule := range rules {
+		shared = shared || rule.Host == "" || options.IsShared(RuleHost(rule.Host))
+		routes += len(server.ordered()) + (1+len(pathsOf(&rule)))*len(location.ordered())
+	}
+
+	var err error
+	switch {
+	case shared && (len(server.ordered()) > 0 || location.refuses()):
+		err = errors.New("a snippet has a location, return or rewrite that cannot be enforced on a host that other namespaces may use; give that path an Ingress with a source list or a redirect")
+	case routes > maxSnippetRoutes:
+		err = fmt.Errorf("the location, return and rewrite directives need more than %d routes; split the Ingress", maxSnippetRoutes)
+	case server.deniesRest && p.auth.satisfyAny:
+		err = errors.New("allow and deny in a server-snippet cannot be combined with satisfy: any; use allowlist-source-range")
+	}
+	if err != nil {
+		p.invalid = append(p.invalid, err)
+		p.invalidForHost = p.invalidForHost || len(server.ordered()) > 0 || server.restricts()
+		p.snippets = snippets{}
+		return
+	}
+
+	for _, b := range []*block{server, location} {
+		if b.restricts() {
+			b.narrow(&p.sources)
+			p.accessDigest = model.Digest(p.accessDigest, fmt.Sprint(b.accessList))
+		}
+	}
+	if server.restricts() {
+		p.out.HostSources = model.Digest(fmt.Sprint(server.allow, server.deny, server.deniesRest))
+	}
+}
+
+// refusals returns the value of Protections.Refusals.
+func (s *snippets) refusals() string {
+	if !s.server.refuses() && !s.location.refuses() {
+		return ""
+	}
+	return model.Digest(s.server.text, s.location.text)
+}
+
+// redirect returns the target of a return for all requests of the Ingress, or the zero value.
+func (s *snippets) redirect() target {
+	return cmp.Or(s.server.returned, s.location.returned, &snippetRule{}).target
+}
+
+// addSnippets derives the claims for the rules of the snippets.
+func (p *parser) addSnippets(rule *Rule) {
+	for _, each := range p.snippets.server.ordered() {
+		each.WholeHost = true
+		rule.Snippets = append(rule.Snippets, p.snippetClaim(p.claim(p.out.At(AnnotationsField), rule.Host, model.Prefix("/")), each))
+	}
+	rules := p.snippets.location.ordered()
+	for at := range rule.Claims {
+		c := &rule.Claims[at]
+		if c.Err != nil || c.Action.AppRoot != nil || c.inACME() {
+			continue
+		}
+		c.HasSnippets = len(rules) > 0
+		c.Indirect = c.Indirect || slices.ContainsFunc(rules, func(r snippetRule) bool { return r.status == 0 || r.match == everyPath })
+		for _, each := range rules {
+			rule.Snippets = append(rule.Snippets, p.snippetClaim(*c, each))
+		}
+	}
+}
+
+func (c *Claim) inACME() bool { return c.Path.Kind != model.Expression && urlpath.InACME(c.Path.Value) }
+
+// snippetClaim returns the claim for those requests of c that a rule matches.
+func (p *parser) snippetClaim(c Claim, rule snippetRule) Claim {
+	c.outerBytes = len(urlpath.QuoteLiteral(c.Path.Value))
+	if e := c.Path.Expression; e != nil {
+		c.outerBytes = 2 * len(e.Pattern)
+	}
+	rule.Refuses = rule.status != 0
+	c.Path = model.Path{Kind: model.Expression, Value: c.Path.Value, Declared: cmp.Or(rule.Declared, c.Path.Declared, "/"), Expression: rule.match, Snippet: &rule.Snippet}
+	c.Action = model.Action{}
+	c.Targets = nil
+	c.Traffic.Rewrite = nil
+	c.Traffic.ForwardedPrefix = ""
+	if rule.Refuses {
+		c.Action = model.Action{Kind: model.Close, Status: rule.status}
+	} else {
+		rule.apply(&c, p.rewrite.forwardedPrefix)
+	}
+	return c
+}

@@ -1,0 +1,258 @@
+package parse
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+)
+
+// snippetRule is a return, a rewrite or the end of a location. The first rule that matches a request decides.
+type snippetRule struct {
+	model.Snippet
+	match *urlpath.Expression
+	// Either status is set, or the target of a redirect or a rewrite.
+	status int
+	target
+	// precedence orders locations, the highest first.
+	precedence int
+}
+
+// block is a snippet, or a location in it.
+type block struct {
+	headerEdits
+	accessList
+	text     string
+	inServer bool
+	// scope is nil outside a location.
+	scope            *urlpath.Expression
+	rules, locations []snippetRule
+	// returned is the first return, after which nginx runs no further return or rewrite.
+	returned *snippetRule
+	// hasIdleAllow is true if a location admits some clients, although it has nothing to serve them.
+	hasIdleAllow bool
+}
+
+var (
+	everyPath, _    = urlpath.ParseSearch("^", false)
+	literalLocation = regexp.MustCompile(`^/[\w/.~@:,+=*$-]*$`)
+	redirectCodes   = []int{301, 302, 303, 307, 308}
+	// refusalCodes are the statuses of the profile "closed" in the Ingress library.
+	refusalCodes = []int{401, 403, 404, 405, 410, 503}
+)
+
+func (b *block) parse(text string, inServer bool) error {
+	b.text = text
+	b.inServer = inServer
+	directives, err := parseDirectives(text)
+	if err == nil {
+		err = b.addAll(directives)
+	}
+	if err != nil {
+		*b = block{}
+		return fmt.Errorf("%w; move what snippets do not support to annotations or to the application", err)
+	}
+	slices.SortStableFunc(b.locations, func(x, y snippetRule) int { return cmp.Compare(y.precedence, x.precedence) })
+	return nil
+}
+
+func (b *block) addAll(directives []directive) error {
+	for at, d := range directives {
+		if err := b.add(d); err != nil {
+			return fmt.Errorf("directive %d%s %w", at+1, directiveLabel(d.words[0]), err)
+		}
+	}
+	return nil
+}
+
+func (b *block) add(d directive) error {
+	switch name, args := d.words[0], d.words[1:]; {
+	case name == "location" && len(args) > 0 && len(args) < 3:
+		return b.addLocation(args, d.block)
+	case (name == "allow" || name == "deny") && len(args) == 1:
+		return b.addAccess(name == "allow", args[0])
+	case name == "return" && len(args) > 0 && len(args) < 3:
+		return b.addReturn(args)
+	case name == "rewrite" && len(args) > 1 && len(args) < 4:
+		return b.addRewrite(args[0], args[1], strings.Join(args[2:], ""))
+	case b.scope == nil:
+		return b.addDirective(name, args, b.inServer)
+	case (name == "access_log" || name == "log_not_found") && slices.Equal(args, []string{"off"}):
+		return nil
+	}
+	return errors.New("is not supported in a location")
+}
+
+func (b *block) addReturn(args []string) (err error) {
+	if len(args) == 1 && absoluteLocationPattern.MatchString(args[0]) {
+		args = []string{"302", args[0]}
+	}
+	rule := snippetRule{match: cmp.Or(b.scope, everyPath)}
+	switch code, _ := strconv.Atoi(args[0]); {
+	case slices.Contains(redirectCodes, code) && len(args) == 2 && args[1] != "":
+		rule.target, err = parseRedirect(absolute(args[1]), code)
+	case slices.Contains(refusalCodes, code):
+		rule.status = code
+	case code == 444: // nginx closes the connection
+		rule.status = http.StatusForbidden
+	default:
+		return fmt.Errorf("has an unsupported status; use one of %v with a URL, or one of %v", redirectCodes, refusalCodes)
+	}
+	if err != nil {
+		return fmt.Errorf("has an unsupported URL: %w", err)
+	}
+	b.returned = cmp.Or(b.returned, &rule)
+	return nil
+}
+
+func (b *block) addRewrite(source, replacement, flag string) error {
+	match, err := urlpath.ParseSearch(source, false)
+	if err != nil {
+		return fmt.Errorf("is unusable: %w", err)
+	}
+	rule := snippetRule{match: match, Snippet: model.Snippet{Declared: source}}
+	forwards := flag == "break" && !b.inServer && b.scope == nil
+	switch {
+	case flag == "permanent":
+		rule.target, err = parseReplacement(absolute(replacement), http.StatusMovedPermanently)
+	case flag == "redirect", absoluteLocationPattern.MatchString(replacement):
+		rule.target, err = parseReplacement(absolute(replacement), http.StatusFound)
+	case forwards:
+		rule.target, err = parseReplacement(replacement, http.StatusFound)
+	default:
+		return errors.New("would make nginx choose a location again, or serve a file; end it with redirect or permanent, or with break directly in a configuration-snippet")
+	}
+	if err != nil {
+		return fmt.Errorf("has an unsupported replacement: %w", err)
+	}
+	if rule.location == nil && !forwards {
+		return errors.New("needs a path or a URL")
+	}
+	if b.scope != nil {
+		rule.match = match.Within(b.scope)
+	}
+	if b.returned == nil {
+		b.rules = append(b.rules, rule)
+	}
+	return nil
+}
+
+// addLocation adds rules for all requests of a location. It inherits no proxy_pass, so none of them reaches a Service.
+func (b *block) addLocation(args []string, directives []directive) (err error) {
+	path := args[len(args)-1]
+	place := model.Snippet{Declared: strings.Join(args, " "), Literal: true}
+	precedence := len(path)
+	var inner block
+	switch modifier := strings.Join(args[:len(args)-1], ""); {
+	case modifier == "~", modifier == "~*":
+		place.Literal = false
+		precedence = math.MaxInt - 1
+		inner.scope, err = urlpath.ParseSearch(path, modifier == "~*")
+	case !literalLocation.MatchString(path), !slices.Contains([]string{"", "=", "^~"}, modifier):
+		err = errors.New("expected a plain path or a regular expression")
+	case modifier == "=":
+		precedence = math.MaxInt
+		inner.scope, err = urlpath.ParseSearch("^"+regexp.QuoteMeta(path)+"$", false)
+	default:
+		place.PrefixBytes = len(path)
+		inner.scope, err = urlpath.ParseSearch("^"+regexp.QuoteMeta(path), false)
+	}
+	if err == nil {
+		err = inner.addAll(directives)
+	}
+	if err != nil {
+		return fmt.Errorf("is unusable: %w", err)
+	}
+
+	last := snippetRule{match: inner.scope, status: http.StatusNotFound}
+	switch {
+	case inner.returned != nil: // nginx returns before it checks access
+		last = *inner.returned
+	case inner.restricts():
+		last.status = http.StatusForbidden
+		b.hasIdleAllow = b.hasIdleAllow || len(inner.allow) > 0 || !inner.deniesRest
+	case len(inner.rules) == 0:
+		return errors.New("has no deny, return or rewrite")
+	}
+	for _, rule := range append(inner.rules, last) {
+		rule.Snippet = place
+		rule.precedence = precedence
+		b.locations = append(b.locations, rule)
+	}
+	return nil
+}
+
+// ordered returns the rules in the order of nginx. A server runs its own before it chooses a location.
+func (b *block) ordered() []snippetRule {
+	rules := b.rules
+	// A path's own route sends its redirect, because the URL can have the groups of that path.
+	if b.returned != nil && (b.inServer || b.returned.status != 0) {
+		rules = append(slices.Clip(rules), *b.returned)
+	}
+	if b.inServer {
+		return slices.Concat(rules, b.locations)
+	}
+	return slices.Concat(b.locations, rules)
+}
+
+func (b *block) refuses() bool {
+	return slices.ContainsFunc(b.ordered(), func(r snippetRule) bool { return r.status != 0 })
+}
+
+// accessList has allow and deny directives, of which the first match wins.
+type accessList struct {
+	allow, deny       []netip.Prefix
+	ended, deniesRest bool
+}
+
+func (l *accessList) restricts() bool { return l.deniesRest || len(l.deny) > 0 }
+
+func (l *accessList) addAccess(allows bool, clients string) error {
+	switch networks, err := parseNetworks([]string{clients}); {
+	case l.ended:
+	case clients == "all":
+		l.ended = true
+		l.deniesRest = !allows
+	case err != nil:
+		return errors.New("needs an IP address, a CIDR or all")
+	case len(within(networks, slices.Concat(l.allow, l.deny))) > 0: // an earlier directive decides
+	case allows:
+		l.allow = append(l.allow, networks[0])
+	case len(within(l.allow, networks)) > 0:
+		return errors.New("covers an earlier allow; deny all, or only the other parts of the network")
+	default:
+		l.deny = append(l.deny, networks[0])
+	}
+	return nil
+}
+
+// narrow leaves only the clients that the list admits too.
+func (l *accessList) narrow(s *model.Sources) {
+	s.Deny = slices.Concat(s.Deny, l.deny)
+	if l.deniesRest {
+		if len(s.Allow) == 0 {
+			s.Allow = model.AllNetworks
+		}
+		s.Allow = sortNetworks(slices.Concat(within(s.Allow, l.allow), within(l.allow, s.Allow)))
+		if len(s.Allow) == 0 {
+			s.Deny = slices.Clone(model.AllNetworks)
+		}
+	}
+	s.Deny = sortNetworks(s.Deny)
+}
+
+// within returns the networks of inner that one of outer contains.
+func within(inner, outer []netip.Prefix) []netip.Prefix {
+	return slices.DeleteFunc(slices.Clone(inner), func(n netip.Prefix) bool {
+		return !slices.ContainsFunc(outer, func(o netip.Prefix) bool { return o.Bits() <= n.Bits() && o.Contains(n.Addr()) })
+	})
+}

@@ -1,0 +1,157 @@
+package protect
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+)
+
+// maxSnippetSteps bounds the backtracking for one request among the snippets of one namespace on one host. Each route
+// counts as at least minSnippetSteps, which bounds their number.
+const maxSnippetSteps, minSnippetSteps = 1_000_000, 2000
+
+// protectSnippets notes what the snippets of a revision protect beyond its own routes.
+func (c closer) protectSnippets(rule parse.Rule, protected bool) {
+	if len(rule.Snippets) == 0 && c.revision.HostSources == "" {
+		return
+	}
+	s := c.siteFor(rule.Host)
+	if s.Host != rule.Host {
+		if protected {
+			c.overflow(s, model.Prefix("/"))
+		}
+		return
+	}
+	if namespace := c.revision.Namespace; c.revision.HostSources != "" && !rule.Implicit {
+		s.hostSources[namespace] = cmp.Or(s.hostSources[namespace], c.revision)
+	}
+
+	served := c.ingresses[c.rank]
+	isEnforced := served.Served && served.Refusals == c.revision.Refusals && served.Names(rule.Host)
+	for at := 0; protected && at < len(rule.Snippets); at++ {
+		claim := &rule.Snippets[at]
+		for _, prefix := range claim.Targets {
+			c.addTarget(s, claim, prefix)
+		}
+		if !isEnforced && claim.IsClosed() && claim.Path.Snippet.WholeHost && c.spend(s, claim.Path, 2*len(claim.Path.Expression.Pattern)) {
+			c.sequence++
+			s.pending = append(s.pending, &model.Route{From: claim.From, Host: s.Host, Path: claim.Path, Action: claim.Action, Rank: c.rank, Sequence: c.sequence})
+		}
+	}
+}
+
+// closeIfUnlisted closes a route that lacks the source list of its host's server-snippet.
+func (p *protector) closeIfUnlisted(s *site, r *model.Route) {
+	source := s.hostSources[r.From.Namespace]
+	if source == nil || r.Rank < 0 || source.Object == r.From.Object || source.HostSources == p.ingresses[r.Rank].HostSources || r.IsClosed() || isChallenge(r) {
+		return
+	}
+	p.problems.Report(r.From, model.ReasonPathTaken,
+		"host %s: requests get 403, because the server-snippet of %s has allow or deny for the whole host; copy those directives to the server-snippet of this Ingress", s.Host, source.Object)
+	closeRoute(r)
+}
+
+func isChallenge(r *model.Route) bool {
+	return r.Path.Kind != model.Expression && urlpath.InACME(r.Path.Value)
+}
+
+// orderSnippets moves the routes of snippets among the ordered routes of a site: each directly before the route of
+// its path, and those for the whole host where nginx would try them.
+func (p *protector) orderSnippets(s *site) {
+	all := slices.Concat(s.Snippets, s.pending)
+	if len(all) == 0 {
+		return
+	}
+	s.Snippets = nil
+	var forHost []*model.Route
+	byPath := map[model.Origin][]*model.Route{}
+	for _, r := range all {
+		if r.Path.Snippet.WholeHost {
+			forHost = append(forHost, r)
+		} else {
+			byPath[r.From] = append(byPath[r.From], r)
+		}
+	}
+	guardRefusals(s, all)
+
+	var ordered []*model.Route
+	steps := map[string]int{}
+	placed := map[model.Key]bool{}
+	// place returns false if there is no room for the route.
+	place := func(r *model.Route) bool {
+		if placed[r.Key()] {
+			return true
+		}
+		total := steps[r.From.Namespace] + max(r.Path.Expression.Steps, minSnippetSteps)
+		if total > maxSnippetSteps || len(r.Path.Expression.Pattern) > rows.MaxScannedPathBytes {
+			p.problems.Report(r.From, model.ReasonPathUnsupported, "host %s: requests get 403, because its snippets take too long to match; use fewer or simpler location and rewrite directives", s.Host)
+			return false
+		}
+		steps[r.From.Namespace] = total
+		placed[r.Key()] = true
+		ordered = append(ordered, r)
+		return true
+	}
+
+	hostFits := true
+	placeForHost := func(length int) {
+		forHost = slices.DeleteFunc(forHost, func(r *model.Route) bool {
+			isDue := cmp.Or(r.Path.Snippet.PrefixBytes, length) >= length
+			hostFits = hostFits && (!isDue || place(r))
+			return isDue
+		})
+	}
+	if s.HasExpressions() {
+		placeForHost(0)
+	}
+	for _, r := range s.Routes {
+		// An exact path and a longer prefix win over a location with a prefix.
+		if r.Path.Kind == model.Exact {
+			placeForHost(urlpath.MaxBytes)
+		} else {
+			placeForHost(len(urlpath.Decode(strings.TrimSuffix(r.Path.Value, "/"))))
+		}
+		if !hostFits && !isChallenge(r) {
+			closeRoute(r)
+		}
+		for _, rule := range byPath[r.From] {
+			if r.IsClosed() {
+				break
+			}
+			rule.Path.Expression = rule.Path.Expression.Within(rows.ExpressionOf(r.Path))
+			p.guard(s, rule)
+			rule.Access.Guard = cmp.Or(r.Access.Guard, rule.Access.Guard)
+			if !place(rule) {
+				closeRoute(r)
+			}
+		}
+		ordered = append(ordered, r)
+	}
+	placeForHost(0)
+	s.Routes = ordered
+}
+
+// guardRefusals rejects the spellings that nginx or the application could match against a refusal, although the router
+// does not: /admin/..;/x against /admin, and /x;.php against \.php$. A shared site has no refusals.
+func guardRefusals(s *site, snippets []*model.Route) {
+	refusals := slices.DeleteFunc(slices.Clone(snippets), func(r *model.Route) bool { return !r.Path.Snippet.Refuses })
+	hasPatterns := slices.ContainsFunc(refusals, func(r *model.Route) bool { return !r.Path.Snippet.Literal })
+	for _, r := range s.Routes {
+		if len(refusals) == 0 || r.IsClosed() {
+			continue
+		}
+		g := cmp.Or(r.Access.Guard, &model.Guard{})
+		g.Optional = false
+		g.LiteralSeparators = g.LiteralSeparators || hasPatterns
+		g.LiteralSegments = max(g.LiteralSegments, strings.Count(strings.TrimSuffix(r.Path.Value, "/"), "/"))
+		if r.Path.Kind == model.Exact {
+			g.LiteralSegments = strings.Count(r.Path.Value, "/")
+		}
+		r.Access.Guard = g
+	}
+}

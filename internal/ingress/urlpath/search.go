@@ -1,0 +1,52 @@
+package urlpath
+
+import (
+	"cmp"
+	"regexp"
+	"strings"
+)
+
+// ParseSearch parses an expression of a snippet. Unlike a path, it matches anywhere unless it starts with ^. The
+// pattern starts with (?i) or (?-i), which no other pattern contains.
+func ParseSearch(source string, ignoreCase bool) (*Expression, error) {
+	source, hasFlag := strings.CutPrefix(source, "(?i)")
+	if strings.HasSuffix(source, "(.*)$") {
+		source = strings.TrimSuffix(source, "$") // it has no effect, except on the estimate of the steps
+	}
+	e, err := ParseExpression(source, false)
+	if err == nil && !needsNoSearch.MatchString(source) {
+		e, err = ParseExpression(".*?(?:"+source+")", false)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if ignoreCase || hasFlag {
+		e.Pattern = "(?i)" + e.Pattern
+	} else {
+		e.Pattern = "(?-i)" + e.Pattern
+	}
+	return e, nil
+}
+
+var (
+	captureStart  = regexp.MustCompile(`\(\??`)
+	needsNoSearch = regexp.MustCompile(`^\^|^(\.\*|\(\.\*\))[^|]*$`)
+)
+
+// Within returns the expression for the paths that outer matches too. It has only the groups of e.
+func (e *Expression) Within(outer *Expression) *Expression {
+	both := *e
+	both.Pattern = "(?=" + captureStart.ReplaceAllStringFunc(outer.Pattern, func(start string) string {
+		if start == "(" {
+			return "(?:"
+		}
+		return start
+	}) + ")" + e.Pattern
+	both.Steps += outer.Steps
+	both.MaxPathBytes = cmp.Or(min(e.MaxPathBytes, outer.MaxPathBytes), e.MaxPathBytes, outer.MaxPathBytes)
+	// The limit applies below Prefix, and outer is evaluated first.
+	if outer.MaxPathBytes > 0 || !strings.HasPrefix(e.Prefix, outer.Prefix) {
+		both.Prefix = outer.Prefix
+	}
+	return &both
+}
