@@ -73,6 +73,9 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 	hasRows := make(map[model.Object]bool, len(r.rendered))
 	for route := range r.Fleet.Routes {
 		hasRows[route.From.Object] = true
+		if d := details[route.From.Object]; d != nil && route.Action.Kind == model.Redirect && route.Action.Location != nil {
+			d.Closed = false // a redirect needs no declared path
+		}
 		if !route.Path.Shadow {
 			owners[route.Key()] = route
 		}

@@ -51,7 +51,7 @@ func withShare(ingress string, kind int) string {
 
 // The generated tests give each route, a host label and a path, one of the protections. The empty one omits the Ingress.
 var (
-hideSemicolons = strings.NewReplacer(";", `\x3b`).Replace
+	hideSemicolons    = strings.NewReplacer(";", `\x3b`).Replace
 	accessProtections = []string{
 		"", "", "", "", "", "", "", "", unprotected, unprotected, unprotected, fromOffice, fromOffice + "/31", byPassword, byLogin, byPassword + ";" + fromOffice,
 		byLogin + ";satisfy: any;" + fromOffice, byPassword + ";satisfy: any;allowlist-source-range: 0.0.0.0/0", byPassword + ";satisfy: any",
@@ -59,12 +59,6 @@ hideSemicolons = strings.NewReplacer(";", `\x3b`).Replace
 		hideSemicolons(inLocation("allow 127.0.0.2; deny all;")), hideSemicolons(inServer("deny 127.0.0.3;")), hideSemicolons(inServer("location /a/b { deny all; }")),
 		hideSemicolons(inLocation("location = /a/c { return 403; }")), byPassword + ";" + hideSemicolons(inLocation("rewrite ^/a/c / redirect; location /a/b { return 301 /; }")),
 		"allowlist-source-range: invalid", byPassword + ";permanent-redirect: 'https://a.example'", optOut, "satisfy: any",
-	}
-	// The last rounds have defaults, each for two rounds.
-	defaults := []string{
-		"annotations: {" + fromOffice + "/31, denylist-source-range: 127.0.0.3}, locked: [allowlist-source-range]",
-		"annotations: {auth-url: 'http://login.shop.svc/'}, locked: [auth-url], exemptPaths: [/a/b]",
-		"annotations: {auth-type: basic, auth-secret: shop/users, satisfy: any, " + fromOffice + "}",
 	}
 	accessRoutes = [][2]string{{"*", "/"}, {"a", ""}, {"a", "/"}, {"a", "/a"}, {"a", "=/a/b"}, {"b", "/a"}, {"b", "/a/b"}, {"b", "/a/(b|c)"}}
 )
@@ -74,6 +68,12 @@ func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
 	const domains, rounds = 12, 8
 	protections := accessProtections
 	routes := accessRoutes
+	// The last rounds have defaults, each for two rounds.
+	defaults := []string{
+		"annotations: {" + fromOffice + "/31, denylist-source-range: 127.0.0.3}, locked: [allowlist-source-range]",
+		"annotations: {auth-url: 'http://login.shop.svc/'}, locked: [auth-url], exemptPaths: [/a/b]",
+		"annotations: {auth-type: basic, auth-secret: shop/users, satisfy: any, " + fromOffice + "}",
+	}
 	random := rand.New(rand.NewPCG(1, 2))
 	p := startAuthPod(t)
 	base := startApp(t, respondOK) + loginYAML("shop", startLogin(t, fakeLogin))

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -176,6 +177,12 @@ func TestView_AgreesWithRequests(t *testing.T) {
 		for _, e := range loadView(t, stored, `"Modified":true`, `"Modified":false`).Entries(live) {
 			for _, r := range e.Status.Routes {
 				path := map[string]string{"Exact": r.Path, "Prefix": r.Path + "z", "StringPrefix": r.Path + "z", "DefaultBackend": "/z", "RegularExpression": "/a/c"}[r.PathType]
+				if outer, own, isSnippet := strings.Cut(r.Path, "(?-i)"); isSnippet {
+					path = strings.TrimSuffix(own+"z", "$z")
+					if !regexp.MustCompile("^" + strings.ReplaceAll(outer, "(?=", "(")).MatchString(path) {
+						continue // the directive is outside the path of its Ingress
+					}
+				}
 				level := observe(strings.Replace(r.Host, "*", "z", 1), path)
 				if max(slices.Index(order, r.Access), slices.Index(order, e.Status.Access)) > level || situation == "settled" && r.Access == views.AccessUnknown {
 					t.Errorf("%s: Ingress %s is %s with %+v, but requests show %s", situation, e.Name, e.Status.Access, r, order[level])

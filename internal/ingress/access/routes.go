@@ -60,7 +60,9 @@ func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []
 		routes = append(routes, candidate{Access: t.access(s, row.Route)})
 	}
 	switch {
-	case row.Route != "" && (len(s.Scan) == 0 && row.Kind != model.Fallback || row.Kind == model.Expression):
+	case row.Route != "" && row.Kind == model.Expression:
+		routes = append(routes, t.beforeSnippet(s, row.Value)...)
+	case row.Route != "" && len(s.Scan) == 0 && row.Kind != model.Fallback:
 	case row.Kind == model.Exact:
 		routes = append(routes, t.candidates(s, row.Value)...)
 	default:
@@ -106,4 +108,23 @@ func (c *comparison) noteChanged(namespace, ingress string) {
 	if at, found := slices.BinarySearch(c.Changed[namespace], ingress); !found {
 		c.Changed[namespace] = slices.Insert(c.Changed[namespace], at, ingress)
 	}
+}
+
+// beforeSnippet returns the routes that can take the path of a snippet's directive away from it.
+func (t *Table) beforeSnippet(s *rows.Site, pattern string) []candidate {
+	at := slices.IndexFunc(s.Scan, func(r rows.ScanRow) bool { return r.IsSnippet() && rows.ReadKey(r.Key) == pattern })
+	if at < 0 {
+		return nil
+	}
+	own := &s.Scan[at]
+	for _, path := range []string{cmp.Or(own.Start, "/") + "\x00", own.Start} {
+		if possible, _ := own.Match(path); possible {
+			found := t.candidates(s, path)
+			if end := slices.IndexFunc(found, func(c candidate) bool { return c.key == own.Key }); end >= 0 {
+				return found[:end]
+			}
+			return found
+		}
+	}
+	return nil
 }
