@@ -55,15 +55,28 @@ func TestDefaults_Protections(t *testing.T) {
 		{"/server", []string{byLogin}, "403 200 200", "403 403 403"},
 		{"/forged", []string{"auth-snippet: 'proxy_set_header Verdict 200;'"}, "403 401 200", "403 401 200"},
 		{"/moved", []string{"permanent-redirect: 'https://a.example'"}, "403 301 301", "403 401 301"},
+		{"/allow", []string{"configuration-snippet: 'allow 127.0.0.0/8; deny all;'"}, "403 401 200", "403 401 200"},
+		{"/return", []string{"configuration-snippet: 'return 302 https://a.example;'"}, "403 302 302", "403 401 302"},
+		{"/location", []string{"server-snippet: 'location /location { return 302 https://a.example; }'"}, "403 302 302", "403 401 302"},
+		{"/free/snippet", []string{"configuration-snippet: 'rewrite ^ /plain break;'"}, "403 401 200", "403 401 200"},
+		{"/canary", []string{unprotected}, "403 401 200", "403 401 200"},
+		{"/standby", []string{unprotected}, "403 401 200", "403 401 200"},
 		{"/free", []string{unprotected}, "200 200 200", "200 200 200"},
 		{"/freer", []string{unprotected}, "403 401 200", "403 401 200"},
 		{"/free/own", []string{fromOffice}, "403 200 200", "403 200 200"},
 		{"/free/rewritten", []string{"rewrite-target: /plain"}, "403 401 200", "403 401 200"},
 		{challenge, []string{unprotected}, "200 200 200", "200 200 200"},
 	}
-	objects := base
+	objects := base + versionYAML(t, "next")
 	for i, tc := range cases {
-		objects += withPath(tc.path, annotatedYAML(fmt.Sprint("/i", i), tc.annotations...))
+		ingress := withPath(tc.path, annotatedYAML(fmt.Sprint("/i", i), tc.annotations...))
+		switch tc.path {
+		case "/canary":
+			ingress += canaryOf(ingress, "canary-weight: '100'", optOut, "allowlist-source-range: 0.0.0.0/0")
+		case "/standby":
+			ingress = withShare(ingress, 2)
+		}
+		objects += ingress
 	}
 	for _, locked := range []string{"", "auth-url, allowlist-source-range"} {
 		p.edit = withDefaults(t, "annotations: {"+fromOffice+", "+defaultLogin+"}, exemptPaths: [/free, other.example/], locked: ["+locked+"]")
@@ -82,6 +95,9 @@ func TestDefaults_Protections(t *testing.T) {
 			if got := fmt.Sprint(get("127.0.0.1", "401"), get("127.0.0.2", "401"), get("127.0.0.2", "200")); got != want {
 				t.Errorf("locked %q, %s: got %s, want %s", locked, tc.path, got, want)
 			}
+		}
+		for _, path := range []string{"/canary", "/standby"} {
+			p.expect(authCase{name: path, source: "127.0.0.2", path: path, send: []string{"Verdict: 200"}, status: 200, has: []string{"next " + path}})
 		}
 		for path, status := range map[string]int{"/plain/../free": 400, "/free;x": 400, "/FREE": 403, "/freedom": 403, challenge + "/x": 403, challenge + "?x": 403, challenge + "2": 403} {
 			p.expect(authCase{name: path, path: path, status: status})
