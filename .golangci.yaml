@@ -33,6 +33,7 @@ linters:
           - "**/internal/redact/*.go"
           - "**/internal/selection/*.go"
           - "**/internal/views/inventory/*.go"
+          - "**/internal/views/served/*.go"
           - "**/internal/ingress/**"
           - "**/internal/preview/*.go"
           - "**/internal/routing/*.go"

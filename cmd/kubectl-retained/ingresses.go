@@ -14,9 +14,10 @@ import (
 const ingressesHelp = `List what is served for each Ingress, who can reach it, and when its first
 certificate expires.
 
-The command reads the ServedIngresses of the aggregated API. With -f, it
-computes them from the checkpoints in a backup or an export, and -n selects the
-namespace of the fleet. Files do not show whether an edit is pending.
+The command reads the ServedIngresses of the aggregated API. If that is
+unavailable, or with -f for a backup or an export, it computes them from the
+checkpoints. Then -n selects the namespace of the fleet, and no edit is shown as
+Pending.
 
 Exit codes:
   0  the list was printed
@@ -38,7 +39,7 @@ func newIngressesCommand(o *options) *cobra.Command {
 		Example: ingressesExamples,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			report, err := o.read(cmd.Context(), (*cli.Cluster).Ingresses)
+			report, err := o.readViews(cmd.Context(), (*cli.Cluster).Ingresses)
 			if err != nil {
 				return err
 			}

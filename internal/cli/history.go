@@ -107,6 +107,9 @@ func detailsOf(s *views.ChangeRecordStatus) []string {
 		if isLate(s) {
 			add("reported time: ", formatTime(r.Time.Time))
 		}
+		if s.Gap != nil {
+			add("namespace: ", r.Namespace)
+		}
 		for _, w := range r.Weakened {
 			add("", fmt.Sprintf("Ingress %s/%s (%s): %s", r.Namespace, w.Name, cmp.Or(w.FieldManager, unknownAuthor), w.Reason))
 			add("", w.Before+" -> "+w.After)

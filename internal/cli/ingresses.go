@@ -23,7 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/registry/servedingress/columns"
 )
 
-// Ingresses returns a report with only the ServedIngresses of the aggregated API.
+// Ingresses returns a report with only the ServedIngresses of the aggregated API. It has the same fallback as List.
 func (c *Cluster) Ingresses(ctx context.Context) (*Report, error) {
 	found, err := listViews[views.ServedIngress](ctx, c, ingressViews)
 	report := c.reportFromViews(nil, nil)
@@ -31,7 +31,7 @@ func (c *Cluster) Ingresses(ctx context.Context) (*Report, error) {
 	if coverage := c.coverage.Load(); coverage != nil && strings.HasPrefix(*coverage, omittedWarning) {
 		report.ingressesError = errors.New(printable(*coverage))
 	}
-	return report, err
+	return c.fallBackToStored(ctx, report, err)
 }
 
 // Ingresses returns the ServedIngresses, sorted by namespace and name. Unless the report is from the aggregated API, they
@@ -124,5 +124,9 @@ func (p *Printer) PrintIngresses(all []*views.ServedIngress, now time.Time) erro
 	if p.Format != "table" && p.Format != "wide" {
 		return p.printObjects(list)
 	}
-	return p.printTable(table, true, "No Ingresses found.")
+	if len(all) == 0 {
+		_, err := fmt.Fprintln(p.Out, "No Ingresses found.")
+		return err
+	}
+	return p.printTable(table, true)
 }

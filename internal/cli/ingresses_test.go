@@ -16,7 +16,7 @@ func TestIngresses_FromFiles(t *testing.T) {
 		artifact(checkpoint.Map, "maps/sources.map", "id|allow|4:00001010 pass\n"),
 		artifact(checkpoint.Map, "maps/exact.map", ""), artifact(checkpoint.Map, "maps/settings.map", ""))
 	e.report = nil
-	for name, report := range map[string]*Report{"backup": mustVerify(t, e.yaml(t)), "export": verifyDirectory(t, writeExport(t, exportOf(t, e, "", false), "export"))} {
+	for name, report := range map[string]*Report{"backup": mustVerify(t, e.yaml(t)), "export": verifyDirectory(t, writeExport(t, exportOf(t, e, e.newest.Name, false), "export"))} {
 		all, err := report.Ingresses()
 		if err != nil || len(all) != 1 || !MayExpireBy(all[0], exportedAt) {
 			t.Fatalf("%s: got %v and %v, want one Ingress whose certificate may expire", name, all, err)

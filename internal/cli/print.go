@@ -196,7 +196,11 @@ func (p *Printer) PrintList(report *Report, withNamespace bool) error {
 	if p.Format != "table" && p.Format != "wide" {
 		return p.Print(only)
 	}
-	if err := p.printTable(tableOf(only), withNamespace, "No checkpoints found."); err != nil {
+	if len(only.Checkpoints) == 0 {
+		if _, err := fmt.Fprintln(p.ErrOut, "No checkpoints found."); err != nil {
+			return err
+		}
+	} else if err := p.printTable(tableOf(only), withNamespace); err != nil {
 		return fmt.Errorf("printing the list: %w", err)
 	}
 	return p.printNotices(report)
@@ -213,12 +217,7 @@ func tableOf(report *Report) *metav1.Table {
 	return t
 }
 
-// printTable prints a table, or the text ifEmpty to ErrOut.
-func (p *Printer) printTable(table *metav1.Table, withNamespace bool, ifEmpty string) error {
-	if len(table.Rows) == 0 {
-		_, err := fmt.Fprintln(p.ErrOut, ifEmpty)
-		return err
-	}
+func (p *Printer) printTable(table *metav1.Table, withNamespace bool) error {
 	var text bytes.Buffer // the table printer ignores write errors, so buffer its output
 	if err := printers.NewTablePrinter(printers.PrintOptions{WithNamespace: withNamespace, Wide: p.Format == "wide"}).PrintObj(table, &text); err != nil {
 		return err

@@ -163,7 +163,7 @@ func BenchmarkDecide(b *testing.B) {
 	}
 
 	d := Decider{Options: parse.Options{Class: "holdfast"}}
-	d.Decide(in)
+	result := d.Decide(in)
 	cpu := func() int64 {
 		var usage syscall.Rusage
 		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // the arguments are valid
@@ -173,6 +173,7 @@ func BenchmarkDecide(b *testing.B) {
 	changes := Changes{Changed: sets.New(parse.ObjectOf(in.Ingresses[0]))}
 	for name, work := range map[string]func(){
 		"Decide": func() { d.Decide(in) },
+		"Encode": func() { EncodeOutcomes(result, StoredTemplate{}) },
 		"Admit":  func() { d.Admit(in, changes, 2*admit.DefaultStoredBytes) },
 	} {
 		b.Run(name, func(b *testing.B) {

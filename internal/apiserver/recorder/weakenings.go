@@ -118,7 +118,7 @@ func (w *weakenings) hold(now time.Time, t *tenant, e *fencing.Weakening) {
 	}
 
 	*t.held = newChange(views.ChangeWeakened, now, "", fmt.Sprintf("access was weakened in namespace %s", r.Namespace))
-	if len(r.Weakened) == 0 {
+	if r.Namespace == "" || len(r.Weakened) == 0 {
 		*t.held = newGap(changelog.ReasonAccessNotCompared, r.Time.Time, now)
 	}
 	t.held.Checksum = t.checksum

@@ -69,3 +69,11 @@ func TestDeployed_ServiceChangeKeepsItsOutput(t *testing.T) {
 		}
 	})
 }
+
+func TestWeakened_SkippedNamespaceIsNamed(t *testing.T) {
+	w := weakenings{tenants: map[string]*tenant{}}
+	got := w.observe(time.Unix(1, 0), []fencing.Weakening{{Number: 1, Namespace: "large"}})
+	if len(got) != 1 || got[0].Gap == nil || got[0].Reported.Namespace != "large" {
+		t.Errorf("got %+v, want a gap of the namespace", got)
+	}
+}

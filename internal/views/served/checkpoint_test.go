@@ -6,6 +6,7 @@ import (
 	"testing"
 	"unicode"
 
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -26,4 +27,15 @@ func FuzzLoad(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestWhyPending_QuotesNoError(t *testing.T) {
+	live := Live{Report: &fleetstatus.Report{Rendering: fleetstatus.False("RenderFailed", "secret"), Held: []fleetstatus.HeldChange{
+		{Input: "ingresses a/held", Reason: "RenderFailed"}, {Input: "ingresses a/large", Reason: "CapacityExceeded"}, {Input: "services a/web"},
+	}}}
+	for name, want := range map[string]string{"held": "ChangeHeld", "large": "CapacityExceeded", "web": "FleetBlocked"} {
+		if got := live.WhyPending("a", name); got.Reason != want || strings.Contains(got.Message, "secret") {
+			t.Errorf("%s: got %v, want %s", name, got, want)
+		}
+	}
 }
