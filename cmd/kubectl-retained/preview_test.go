@@ -131,7 +131,7 @@ func TestPreview_Verdicts(t *testing.T) {
 		{name: "error pages", objects: sibling("/", "custom-http-errors: '404'"), want: "1 b=differs AnnotationNotApplied"},
 		{name: "standby", objects: sibling("/", "default-backend: sorry"), want: "0 b=works"},
 		{name: "same zone", objects: plainIngress + webService("ports: [{port: 80}], trafficDistribution: PreferSameZone"), want: "1 a=differs Topology"},
-		{name: "location", objects: plainIngress + sibling("/b", "server-snippet: 'location /hunter2 { deny all; }'"), want: "0 a=works b=works PathMatching"},
+		{name: "location", objects: plainIngress + sibling("/b", "server-snippet: 'location /hunter2 { deny all; }'"), want: "0 a=works b=works"},
 		{name: "server snippet", objects: plainIngress + sibling("/b", "server-snippet: 'add_header A b;'"), want: "1 a=differs HostWideAnnotation b=works"},
 		{name: "limit", objects: plainIngress + sibling("/b"), settings: "ingress: {namespaceLimits: {a: {routes: 1}}}", want: "1 a=works b=refused CapacityExceeded"},
 		{
