@@ -76,6 +76,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		retainedv1alpha1.IngressFleet{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressFleet(ref),
 		retainedv1alpha1.IngressProblem{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_IngressProblem(ref),
 		retainedv1alpha1.IngressRoute{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressRoute(ref),
+		retainedv1alpha1.IngressShare{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressShare(ref),
 		retainedv1alpha1.IngressSummary{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_IngressSummary(ref),
 		retainedv1alpha1.Intent{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Intent(ref),
 		retainedv1alpha1.LeaseReference{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_LeaseReference(ref),
@@ -1506,7 +1507,7 @@ func schema_pkg_apis_haptic_v1alpha1_HTTPResource(ref common.ReferenceCallback) 
 				Properties: map[string]spec.Schema{
 					"url": {
 						SchemaProps: spec.SchemaProps{
-							Description: "url is the http or https URL of the document. Its user information and query are never shown in logs, events or conditions.",
+							Description: "url is the http or https URL of the document. Its query is never shown in logs, events or conditions.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -3676,12 +3677,75 @@ func schema_pkg_apis_retained_v1alpha1_IngressRoute(ref common.ReferenceCallback
 							Ref:         ref(retainedv1alpha1.IngressCertificate{}.OpenAPIModelName()),
 						},
 					},
+					"exempt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "exempt is true if the path skips the fleet's default protections.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"shares": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "shares lists the other Services that get some of the requests. A canary Ingress has the routes of its main Ingress.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(retainedv1alpha1.IngressShare{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
 				},
 				Required: []string{"action", "access"},
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.IngressCertificate{}.OpenAPIModelName()},
+			retainedv1alpha1.IngressCertificate{}.OpenAPIModelName(), retainedv1alpha1.IngressShare{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_IngressShare(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "IngressShare is a canary or the Service in the annotation default-backend. It has the access of its route.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"ingress": {
+						SchemaProps: spec.SchemaProps{
+							Description: "ingress is the name of the Ingress that declares the share.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"service": {
+						SchemaProps: spec.SchemaProps{
+							Description: "service is the Service and port. It gets requests only while it has endpoints.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"requests": {
+						SchemaProps: spec.SchemaProps{
+							Description: "requests describes which requests it gets, such as \"header X-Canary, 30 of 100\".",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"ingress", "service", "requests"},
+			},
+		},
 	}
 }
 

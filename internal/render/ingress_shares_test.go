@@ -182,3 +182,28 @@ func TestIngressLibrary_RoutingTableSeesCanaries(t *testing.T) {
 		t.Error("ending a canary that has the only servers is no loss")
 	}
 }
+
+func TestView_ShowsShares(t *testing.T) {
+	main := accessYAML("app", "a.example", "/(a|b)", fromOffice+";default-backend: next")
+	open := accessYAML("open", "b.example", "/", unprotected)
+	site := versionYAML(t, "web") + versionYAML(t, "next") + main + open
+	out := renderObjects(t, site+canaryOf(main, "canary-weight: '30'", "canary-by-header: X-Try", "canary-by-header-value: hunter2"))
+	const want = "Served Restricted 1 [{app next:80 all while the route's Service has no endpoints} {canary-app next:80 header X-Try, 30 of 100}]\n"
+	for _, e := range loadView(t, out).Entries(liveAfter(out, out))[:2] {
+		if got := fmt.Sprintln(e.Status.State, e.Status.Access, len(e.Status.Routes), e.Status.Routes[0].Shares); got != want {
+			t.Errorf("%s: got %s, want %s", e.Name, got, want)
+		}
+	}
+	if len(out.Unserved) > 0 {
+		t.Errorf("%s gets no address", out.Unserved[0].Name)
+	}
+	for _, tc := range [][2]string{
+		{site + canaryOf(main, "canary-weight: '60'"), "Restricted"},
+		{site + strings.Replace(canaryOf(open), "canary-open", "canary-app", 1), "Unknown"},
+		{strings.Replace(site, fromOffice, unprotected, 1) + canaryOf(main), "Unknown"},
+	} {
+		if got := loadView(t, out).Entries(liveAfter(out, out, renderObjects(t, tc[0])))[1].Status.Access; string(got) != tc[1] {
+			t.Errorf("access of the canary after an edit = %s, want %s", got, tc[1])
+		}
+	}
+}

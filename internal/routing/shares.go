@@ -6,21 +6,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 )
 
-// shares returns the canaries and standbys by the PathID of their route.
-func (t *Table) shares() map[string][]rows.Share {
-	shares := map[string][]rows.Share{}
-	for _, row := range t.plan.Maps[rows.SettingsMap].Entries {
-		if share, ok := rows.ReadShare(row.Key, row.Value); ok {
-			shares[share.PathID] = append(shares[share.PathID], share)
-		}
-	}
-	return shares
-}
-
 // spareBackends returns the backends of before that only shares use, and whose routes all have servers of their own in
 // after. No request fails if such a backend is empty or gone.
 func spareBackends(before, after *Table) sets.Set[string] {
-	shares := before.shares()
+	shares := rows.Maps(before.plan.Maps).Shares()
 	if len(shares) == 0 {
 		return nil
 	}

@@ -170,7 +170,7 @@ func (t *Table) Ingresses() sets.Set[model.Object] {
 			}
 		}
 	}
-	for _, shares := range t.orEmpty().shares() {
+	for _, shares := range rows.Maps(t.orEmpty().plan.Maps).Shares() {
 		for _, share := range shares {
 			all.Insert(model.Object{Kind: "Ingress", Namespace: share.Namespace, Name: share.Ingress})
 		}

@@ -63,6 +63,20 @@ func ReadShare(key, value string) (s Share, ok bool) {
 		return s, false
 	}
 	var f [9]string
-	copy(f[:], strings.Split(value, "|"))
+	copy(f[:], strings.SplitN(value, "|", len(f)+1))
 	return Share{Route{Backend: f[0], Namespace: f[1], Ingress: f[2], Service: f[3], PathID: id}, f[4], f[5], f[7], f[8]}, true
+}
+
+// IsCanary is false for a standby.
+func (s Share) IsCanary() bool { return s.Total != "" }
+
+// Shares returns the shares by the PathID of their route. Each has at most two, even if the maps are hostile.
+func (m Maps) Shares() map[string][]Share {
+	shares := map[string][]Share{}
+	for _, row := range m[SettingsMap].Entries {
+		if share, ok := ReadShare(row.Key, row.Value); ok && len(shares[share.PathID]) < 2 {
+			shares[share.PathID] = append(shares[share.PathID], share)
+		}
+	}
+	return shares
 }

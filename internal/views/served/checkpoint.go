@@ -93,12 +93,18 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 		return nil, err
 	}
 
-	l := loader{table: access.New(maps), certificates: newCertificateIndex(files, certificates), room: maxAllRoutes}
+	l := loader{table: access.New(maps), certificates: newCertificateIndex(files, certificates), shares: maps.Shares(), room: maxAllRoutes}
 	paths := map[[2]string][]rows.Row{}
 	for row := range l.table.Rows {
 		route := rows.ReadRoute(row.Route)
 		name := [2]string{route.Namespace, route.Ingress}
 		paths[name] = append(paths[name], row)
+		for _, share := range l.shares[route.PathID] {
+			if share.IsCanary() {
+				name[1] = share.Ingress
+				paths[name] = append(paths[name], row)
+			}
+		}
 	}
 	c := &Checkpoint{checksum: checksum, modified: template.Modified || !maps.AreOfLibrary(), entries: make([]loadedEntry, 0, len(stored))}
 	for _, class := range template.Classes[:min(len(template.Classes), maxClasses)] {
@@ -121,6 +127,7 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 type loader struct {
 	table        *access.Table
 	certificates certificateIndex
+	shares       map[string][]rows.Share
 	// room is what remains of maxAllRoutes.
 	room int
 }
@@ -203,8 +210,12 @@ func (l *loader) route(e *loadedEntry, row rows.Row) views.IngressRoute {
 	default:
 		r.Action = string(model.Forward)
 		r.Service = clean(route.ServicePort(), maxNameBytes)
+		for _, share := range l.shares[route.PathID] {
+			r.Shares = append(r.Shares, describeShare(share))
+		}
 	}
 	if row.Route != "" {
+		r.Exempt = rows.ReadRoute(row.Route).IsExempt()
 		r.Certificate = l.certificates.of(row.Host)
 	}
 

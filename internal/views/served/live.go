@@ -41,7 +41,7 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 		if at := slices.IndexFunc(e.forwards, func(f forward) bool { return empty.Has(f.backend) }); at >= 0 && s.State != views.IngressClosed && s.Reason != string(model.ReasonServiceNotFound) {
 			s.State = views.IngressDegraded
 			addProblem(s, views.IngressProblem{
-				Reason: "NoEndpoints", Message: "requests get 503 because Service " + e.forwards[at].service + " has no ready endpoints",
+				Reason: "NoEndpoints", Message: "Service " + e.forwards[at].service + " has no ready endpoints, so requests get 503 unless a canary or default-backend takes them",
 				Fix: "check the Service's selector and the readiness of its pods",
 			})
 		}

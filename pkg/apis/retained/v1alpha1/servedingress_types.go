@@ -151,6 +151,23 @@ type IngressRoute struct {
 	// certificate is the host's certificate.
 	// +optional
 	Certificate *IngressCertificate `json:"certificate,omitempty"`
+	// exempt is true if the path skips the fleet's default protections.
+	// +optional
+	Exempt bool `json:"exempt,omitempty"`
+	// shares lists the other Services that get some of the requests. A canary Ingress has the routes of its main Ingress.
+	// +optional
+	// +listType=atomic
+	Shares []IngressShare `json:"shares,omitempty"`
+}
+
+// IngressShare is a canary or the Service in the annotation default-backend. It has the access of its route.
+type IngressShare struct {
+	// ingress is the name of the Ingress that declares the share.
+	Ingress string `json:"ingress"`
+	// service is the Service and port. It gets requests only while it has endpoints.
+	Service string `json:"service"`
+	// requests describes which requests it gets, such as "header X-Canary, 30 of 100".
+	Requests string `json:"requests"`
 }
 
 // IngressCertificate describes a served certificate. It has no DNS names, because they may be another tenant's.

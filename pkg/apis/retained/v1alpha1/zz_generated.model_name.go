@@ -123,6 +123,11 @@ func (in IngressRoute) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in IngressShare) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.IngressShare"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in IngressSummary) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.IngressSummary"
 }
