@@ -61,6 +61,7 @@ func TestIngressLibrary_Shares(t *testing.T) {
 		"closed":         {pair("auth-type: digest", all), "", "403"},
 		"copied":         {pair(unprotected, all, "server-snippet: unknown", "auth-tls-secret: absent"), "", "200 next"},
 		"rewritten":      {rewriting + canaryOf(rewriting, all) + admin + canaryOf(admin, all), "/app/x", "200 next /x", "/app/admin", "403"},
+		"snippet":        {annotatedYAML("/app", "configuration-snippet: 'rewrite ^/app/(.*)$ /v2/$1 break;'") + canaryOf(annotatedYAML("/app", unprotected), all), "/app/x", "200 next /v2/x"},
 		"detour":         {rewriting + canaryOf(rewriting, all) + to("web", "next", admin), "/app/admin", "200 web"},
 		"guarded":        {pair(unprotected, all) + to("web", "next", admin), "/admin/../app", "400", "", "200 next"},
 		"other-rollout":  {pair(unprotected, all) + to("canary-app", "a", to("next", "web", canaryOf(annotatedYAML("/app", unprotected)))), "", "200 next"},
@@ -204,6 +205,18 @@ func TestView_ShowsShares(t *testing.T) {
 	} {
 		if got := loadView(t, out).Entries(liveAfter(out, out, renderObjects(t, tc[0])))[1].Status.Access; string(got) != tc[1] {
 			t.Errorf("access of the canary after an edit = %s, want %s", got, tc[1])
+		}
+	}
+}
+
+func TestIngressLibrary_SharesKeepLockedDefaults(t *testing.T) {
+	const open = "allowlist-source-range: 0.0.0.0/0"
+	objects := versionYAML(t, "web") + versionYAML(t, "next") + annotatedYAML("/a", unprotected) +
+		canaryOf(annotatedYAML("/a", unprotected), "canary-weight: '100'", open) + withShare(annotatedYAML("/b", open), 2)
+	address := serveOnTCP(t, objects, withDefaults(t, "annotations: {"+fromOffice+"}, locked: [allowlist-source-range]"))
+	for _, path := range []string{"/a", "/b"} {
+		if status, body := getFrom(t, "127.0.0.1", address, path).status, getFrom(t, "127.0.0.2", address, path).body; status != http.StatusForbidden || body != "next "+path {
+			t.Errorf("%s: others get %d and the office %q, want 403 and the Service next", path, status, body)
 		}
 	}
 }

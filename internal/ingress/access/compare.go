@@ -101,6 +101,7 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 	// The reverse comparison finds what has become stronger, which a pod that lags does not enforce yet.
 	reverse := comparison{before: c.after, after: c.before, compared: map[[2]*Access]bool{}}
 	c.Changed = map[string][]string{}
+	c.noteCanaries(before.Shares(), after.Shares())
 	for _, host := range slices.Sorted(maps.Keys(changed)) {
 		owner := ownerOf(cmp.Or(c.before.sites[host], c.after.site(host)))
 		complete := c.compareWithinBudget(owner, host)
@@ -118,6 +119,19 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 		return cmp.Or(cmp.Compare(a.Subject().Namespace, b.Subject().Namespace), cmp.Compare(a.After.Level, b.After.Level))
 	})
 	return c.Difference
+}
+
+// noteCanaries notes the canaries that have joined or left a route, because they have the access of their routes.
+func (c *comparison) noteCanaries(before, after map[string][]rows.Share) {
+	for _, pair := range [][2]map[string][]rows.Share{{before, after}, {after, before}} {
+		for _, id := range slices.Sorted(maps.Keys(pair[0])) {
+			for _, share := range pair[0][id] {
+				if share.IsCanary() && !slices.ContainsFunc(pair[1][id], func(other rows.Share) bool { return other.Ingress == share.Ingress }) {
+					c.noteChanged(share.Namespace, share.Ingress)
+				}
+			}
+		}
+	}
 }
 
 // ownerOf returns the namespace of a site's routes, or the last in order if there are several.

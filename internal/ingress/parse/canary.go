@@ -131,21 +131,32 @@ func (i *Ingress) Overridden(main *Ingress) string {
 	}))
 }
 
-// addShares counts what a canary or a standby adds to the routes of some claims.
-func (m *meter) addShares(i *Ingress, claims int) {
+// addShares counts what a canary or a standby adds to routes. A canary cannot know the routes that the snippets of its
+// main Ingress add, so those are always charged for one.
+func (m *meter) addShares(i *Ingress, rules []Rule) {
 	// Each row of a route gains two IDs, which can be those of another Ingress. A share's row has a digest as its key.
-	const routeRows, idBytes, storedBytes, splitBytes = 5, 64, 60, 120
-	text := len(i.Standby)
-	switch s := i.Split; {
-	case s != nil:
-		text = len(s.Header) + len(s.Cookie)
-		m.StoredBytes += splitBytes + 2*(text+len(s.HeaderPattern))
-		m.addRows(1, idBytes+2*len(s.HeaderPattern))
-	case i.Standby != "":
-		m.Size = m.Plus(1, backendSize)
-	default:
-		return
+	const routeRows, idBytes, storedBytes, splitBytes, longestCanaryBytes = 5, 64, 60, 120, 512
+	add := func(routes, text int) {
+		m.StoredBytes += routes * storedBytes
+		m.addRows(routes, m.valueBytes+splitBytes+text+routeRows*2*(len(i.Namespace)+idBytes))
 	}
-	m.StoredBytes += claims * storedBytes
-	m.addRows(claims, m.valueBytes+splitBytes+2*text+routeRows*2*(len(i.Namespace)+idBytes))
+	var claims, derived int
+	for _, rule := range rules {
+		claims += len(rule.Claims)
+		for at := range rule.Snippets {
+			if rule.Snippets[at].To != nil {
+				derived++
+			}
+		}
+	}
+	add(derived, longestCanaryBytes)
+	if s := i.Split; s != nil {
+		add(claims, len(s.Header)+len(s.Cookie))
+		m.StoredBytes += splitBytes + 2*(len(s.Header)+len(s.Cookie)+len(s.HeaderPattern))
+		m.addRows(1, idBytes+2*len(s.HeaderPattern))
+	}
+	if i.Standby != "" {
+		add(claims+derived, 2*len(i.Standby))
+		m.Size = m.Plus(1, backendSize)
+	}
 }

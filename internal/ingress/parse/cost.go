@@ -151,9 +151,7 @@ func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse, d *Defaults) Size {
 	m.addDefaults(i, d)
 	hosts := sets.New[string]()
 	backends := sets.New[networkingv1.IngressServiceBackend]()
-	claims := 0
 	for _, rule := range rules {
-		claims += len(rule.Claims)
 		hosts.Insert(rule.Host)
 		items := 0
 		for at := range rule.Claims {
@@ -171,7 +169,7 @@ func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse, d *Defaults) Size {
 		m.items += max(1, items+len(rule.Snippets))
 	}
 
-	m.addShares(i, claims)
+	m.addShares(i, rules)
 	for b := range backends {
 		m.Size = m.Plus(1, backendSize)
 		// The usual name of a port compresses as well as a number.

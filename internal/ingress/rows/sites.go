@@ -230,7 +230,7 @@ func ChangedHosts(before, after Maps) map[string]bool {
 			continue
 		}
 		for _, row := range after[file].Entries {
-			if host, _ := splitKey(row.Key); all || ids[host] || ids[ReadRoute(row.Value).ID] {
+			if host, _ := splitKey(row.Key); all || ids[host] || ids[ReadRoute(row.Value).ID] || ids[ReadRoute(row.Value).PathID] {
 				hosts[host] = true
 			}
 		}
