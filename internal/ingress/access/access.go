@@ -41,8 +41,6 @@ type Access struct {
 	Level              Level
 	// Kinds lists the protections that have an effect.
 	Kinds []string
-	// Exempt is true if the route skips the fleet's default protections.
-	Exempt bool
 
 	// revision identifies the protections that the Ingress declares.
 	revision string
@@ -81,7 +79,6 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 	if c.DefaultDeny {
 		listed.deny = defaults.deny.plus(listed.deny)
 	}
-	a.Exempt = route.IsExempt()
 	a.revision = strings.Clone(route.Revision())
 	a.admitted = listed
 	switch {
