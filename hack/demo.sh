@@ -143,7 +143,7 @@ routes_of_newest() {
 
 show() {
 	local cmd pod_ip host
-	for cmd in "get ingress -A" "get retainedcheckpoints -A" "get deploymentintents -A"; do
+	for cmd in "get servedingresses -A" "get retainedcheckpoints -A" "get deploymentintents -A"; do
 		printf '\n$ kubectl %s\n' "$cmd"
 		# shellcheck disable=SC2086
 		kube $cmd

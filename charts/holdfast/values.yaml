@@ -360,6 +360,14 @@ apiserver:
     enabled: true
     # The namespace of the log and its signing key. Use it for nothing else. It outlives the release.
     namespace: holdfast-log
+  servedIngresses:
+    # In full mode, serve a ServedIngress for each Ingress. See `docs/tasks/inspect-ingresses.md`.
+    enabled: true
+    # Allow the API server to read all Ingresses. If false, it cannot tell whether an edit is pending.
+    watchIngresses: true
+    # Maps a fleet's namespace to the namespaces on which it may report, or to `["*"]` for all. By
+    # default, the fleets of this release report on all, and those of `extraNamespaces` on none.
+    fleets: {}
   # The image of the API server. Empty fields follow the chart's version.
   image:
     repository: ""

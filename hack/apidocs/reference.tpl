@@ -19,7 +19,8 @@ available from `kubectl explain`.
 
 Each kind lists the fields that you can use with `--field-selector`. On the views, `status.verified` and `status.recoverable` are not
 fields of the object. They select by the status of the `Verified` or `Recoverable` condition: `True`, `False` or `Unknown`. On a
-DeploymentIntent, `status.checksum` selects by `status.intent.checksum`.
+DeploymentIntent, `status.checksum` selects by `status.intent.checksum`. On a ServedIngress, `status.public` is `True` for the access Public,
+`Unknown` for Unknown, and otherwise `False`.
 
 The aggregated API server responds with 400 Bad Request to a value that can never match, such as a misspelled state.
 

@@ -24,8 +24,10 @@ import (
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	"github.com/holdfast-project/holdfast/internal/apiserver/active"
+	"github.com/holdfast-project/holdfast/internal/apiserver/ingressfeed"
 	"github.com/holdfast-project/holdfast/internal/apiserver/recorder"
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewfeed"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/registry"
 	"github.com/holdfast-project/holdfast/pkg/registry/changerecord"
@@ -62,6 +64,8 @@ type server struct {
 	replica *active.Replica
 	// recorder is nil if the change log is disabled.
 	recorder *recorder.Recorder
+	// ingresses is nil if ServedIngresses are disabled.
+	ingresses *ingressfeed.Feed
 }
 
 // install creates the generic API server and installs the API group.
@@ -91,6 +95,9 @@ func (s *server) install() (*genericapiserver.GenericAPIServer, error) {
 	if s.recorder != nil {
 		maps.Copy(resources, changerecord.NewStorage(s.views.Records, s.namespaces, s.recorder).Resources(checkpoints))
 	}
+	if s.ingresses != nil {
+		resources["servedingresses"] = s.ingressStorage()
+	}
 	group.VersionedResourcesStorageMap[views.SchemeGroupVersion.Version] = resources
 	if err := generic.InstallAPIGroup(&group); err != nil {
 		return nil, fmt.Errorf("installing group %s: %w", views.GroupName, err)
@@ -117,6 +124,9 @@ func (s *server) run(ctx context.Context) error {
 	feedCtx, stopFeed := context.WithCancel(context.WithoutCancel(ctx))
 	var running sync.WaitGroup
 	running.Go(func() { s.feed.Run(feedCtx) })
+	if s.ingresses != nil {
+		running.Go(func() { s.ingresses.Run(feedCtx, s.feed) })
+	}
 	if s.recorder != nil {
 		running.Go(func() {
 			s.recorder.Run(feedCtx, s.feed, func() bool { return s.replica == nil || s.replica.IsActive() })
@@ -189,15 +199,24 @@ func run(ctx context.Context, o *Options, reg prometheus.Registerer) error {
 	if err != nil {
 		return err
 	}
-	if log != nil {
-		feedConfig.Observe = log.Observe
+	ingresses, err := o.newIngressFeed(clientConfig, caches)
+	if err != nil {
+		return err
+	}
+	feedConfig.Observe = func(namespace, template string, observed *inventory.Observation) {
+		if log != nil {
+			log.Observe(namespace, template, observed)
+		}
+		if ingresses != nil {
+			ingresses.Observe(namespace, template, observed)
+		}
 	}
 	feed := viewfeed.New(feedConfig)
 	replica, err := o.newReplica(clientConfig, caches, feed, reg)
 	if err != nil {
 		return err
 	}
-	return (&server{config, caches, feed, o.Namespaces, replica, log}).run(ctx)
+	return (&server{config, caches, feed, o.Namespaces, replica, log, ingresses}).run(ctx)
 }
 
 // newReplica returns nil if active-replica election is disabled.

@@ -36,7 +36,7 @@ type settings struct {
 
 func main() {
 	var s settings
-	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except routes, apps, requests, peers, scale and docs)")
+	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except routes, apps, ingresses, requests, peers, scale and docs)")
 	flag.IntVar(&s.checkpoints, "checkpoints", 1000, "number of checkpoints to store")
 	flag.IntVar(&s.certificates, "certificates", 3000, "number of certificates of the fleet in the restart benchmark")
 	flag.IntVar(&s.rounds, "rounds", 200, "number of rounds in the tamper benchmark")
@@ -45,7 +45,7 @@ func main() {
 	flag.DurationVar(&s.window, "window", time.Minute, "duration of each measurement of CPU usage and etcd writes under churn; the requests benchmark loads each proxy for a quarter of it")
 	flag.DurationVar(&s.idle, "idle", time.Minute, "duration of the measurement of idle CPU usage in the peers benchmark; use a multiple of driftPreventionInterval")
 	s.applications = []int{3000}
-	flag.Func("applications", "comma-separated numbers of applications in the peers benchmark (default 3000)", sizesFlag(&s.applications, minApplications))
+	flag.Func("applications", "comma-separated numbers of applications in the peers and ingresses benchmarks (default 3000)", sizesFlag(&s.applications, minApplications))
 	flag.IntVar(&s.baseline, "baseline", 300, "number of applications of a small fleet: each fleet of the scale benchmark, and the reference for the cost of a change in the peers benchmark (0 for none)")
 	flag.IntVar(&s.changes, "changes", 5, "number of changes of each kind whose median latency the peers benchmark reports")
 	flag.BoolVar(&s.withTraefik, "traefik", true, "also measure Traefik in the peers benchmark")
@@ -111,6 +111,7 @@ func benchmarks() []benchmark {
 		{name: "publication", measure: measurePublication},
 		{name: "routes", measure: measureRoutes, demo: true},
 		{name: "apps", measure: measureApps, demo: true},
+		{name: "ingresses", measure: measureIngresses, demo: true},
 		{name: "requests", measure: measureRequestCost, local: true, demo: true},
 		{name: "peers", measure: measurePeers, demo: true},
 		{name: "scale", measure: measureScale, demo: true},

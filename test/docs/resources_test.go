@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/yaml"
@@ -18,6 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/registry/changerecord"
 	"github.com/holdfast-project/holdfast/pkg/registry/deploymentintent"
 	"github.com/holdfast-project/holdfast/pkg/registry/retainedcheckpoint"
+	"github.com/holdfast-project/holdfast/pkg/registry/servedingress"
 	"github.com/holdfast-project/holdfast/test/framework/reference"
 )
 
@@ -35,6 +37,7 @@ func TestReference_Resources(t *testing.T) {
 	resources := append([]resourceInfo{
 		viewInfo(t, retainedcheckpoint.NewStorage(nil, registry.Coverage{}), "config", "attestation"),
 		viewInfo(t, deploymentintent.NewStorage(nil, registry.Coverage{}), "publickey"),
+		viewInfo(t, servedingress.NewStorage(nil, registry.Coverage{}, nil)),
 		viewInfo(t, changerecord.NewStorage(nil, nil, nil), "config", "content"),
 	}, crdInfos(t)...)
 
@@ -63,7 +66,6 @@ func TestReference_Resources(t *testing.T) {
 // viewStorage is the part of a view's REST storage that describes the resource.
 type viewStorage interface {
 	New() runtime.Object
-	GetSingularName() string
 	ShortNames() []string
 	ConvertToTable(ctx context.Context, object, options runtime.Object) (*metav1.Table, error)
 }
@@ -75,8 +77,9 @@ func viewInfo(t *testing.T, storage viewStorage, subresources ...string) resourc
 		t.Fatal(err)
 	}
 	kind := reflect.TypeOf(storage.New()).Elem().Name()
+	plural, _ := meta.UnsafeGuessKindToResource(views.SchemeGroupVersion.WithKind(kind))
 	return resourceInfo{
-		kind: kind, apiVersion: views.SchemeGroupVersion.String(), plural: storage.GetSingularName() + "s",
+		kind: kind, apiVersion: views.SchemeGroupVersion.String(), plural: plural.Resource,
 		shortNames: storage.ShortNames(), subresources: subresources, selectors: views.SelectableFields(kind),
 		columns: table.ColumnDefinitions,
 	}

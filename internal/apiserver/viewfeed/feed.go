@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/util/workqueue"
@@ -114,6 +115,8 @@ type Views struct {
 	Intents     *viewcache.Cache[views.DeploymentIntent, *views.DeploymentIntent]
 	// Records is filled by the recorder.
 	Records *viewcache.Cache[views.ChangeRecord, *views.ChangeRecord]
+	// Ingresses is filled by package ingressfeed.
+	Ingresses *viewcache.Cache[views.ServedIngress, *views.ServedIngress]
 }
 
 // NewViews returns empty caches. Their resource versions are higher than those of any process that
@@ -127,10 +130,24 @@ func NewViews(start time.Time, metrics *Metrics) *Views {
 		Intents: viewcache.New[views.DeploymentIntent](viewcache.Options[views.DeploymentIntent]{
 			Versions: versions, Fields: inventory.IntentFields, OnSlowWatcher: metrics.SlowWatchers.Inc,
 		}),
+		Ingresses: viewcache.New[views.ServedIngress](viewcache.Options[views.ServedIngress]{
+			Versions: versions, Fields: ingressFields, OnSlowWatcher: metrics.SlowWatchers.Inc,
+		}),
 		Records: viewcache.New[views.ChangeRecord](viewcache.Options[views.ChangeRecord]{
 			Versions: versions, Fields: recordFields, OnSlowWatcher: metrics.SlowWatchers.Inc,
 		}),
 	}
+}
+
+func ingressFields(v *views.ServedIngress) fields.Set {
+	public := metav1.ConditionFalse
+	switch v.Status.Access {
+	case views.AccessPublic:
+		public = metav1.ConditionTrue
+	case views.AccessUnknown:
+		public = metav1.ConditionUnknown
+	}
+	return fields.Set{views.FieldState: string(v.Status.State), views.FieldAccess: string(v.Status.Access), views.FieldPublic: string(public)}
 }
 
 func recordFields(v *views.ChangeRecord) fields.Set {
@@ -141,6 +158,7 @@ func recordFields(v *views.ChangeRecord) fields.Set {
 func (v *Views) Restart(versions *viewcache.Versions) {
 	v.Checkpoints.Restart(versions)
 	v.Intents.Restart(versions)
+	v.Ingresses.Restart(versions)
 	v.Records.Restart(versions)
 }
 
@@ -148,5 +166,6 @@ func (v *Views) Restart(versions *viewcache.Versions) {
 func (v *Views) Close() {
 	v.Checkpoints.Close()
 	v.Intents.Close()
+	v.Ingresses.Close()
 	v.Records.Close()
 }

@@ -71,7 +71,8 @@ func (w *simulation) newReplica(versions *viewcache.Versions) *replica {
 		Intents: viewcache.New[views.DeploymentIntent](viewcache.Options[views.DeploymentIntent]{
 			Versions: versions, Fields: inventory.IntentFields, HistoryLimit: historyLimit, OnSlowWatcher: func() {},
 		}),
-		Records: viewcache.New[views.ChangeRecord](viewcache.Options[views.ChangeRecord]{Versions: versions, Fields: recordFields}),
+		Ingresses: viewcache.New[views.ServedIngress](viewcache.Options[views.ServedIngress]{Versions: versions, Fields: ingressFields}),
+		Records:   viewcache.New[views.ChangeRecord](viewcache.Options[views.ChangeRecord]{Versions: versions, Fields: recordFields}),
 	}
 	r.feed = New(Config{Client: r, Views: r.views, Metrics: w.metrics})
 	r.feed.tasks = manualQueue{enqueue: r.enqueue}

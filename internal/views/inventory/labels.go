@@ -16,9 +16,9 @@ var ownershipDomains = []string{
 // ownershipLabels are the labels without a prefix that older Helm charts use for the same purpose.
 var ownershipLabels = []string{"chart", "heritage", "release"}
 
-// viewLabels returns the labels of a stored object that its view gets. It omits ownership labels, or deployment tools
+// ViewLabels returns the labels of a stored object that its view gets. It omits ownership labels, or deployment tools
 // would take the read-only view for one of their objects and try to prune it.
-func viewLabels(stored map[string]string) map[string]string {
+func ViewLabels(stored map[string]string) map[string]string {
 	labels := maps.Clone(stored)
 	maps.DeleteFunc(labels, func(key, _ string) bool { return isOwnershipLabel(key) })
 	if len(labels) == 0 {

@@ -225,7 +225,7 @@ func readTemplate(o *unstructured.Unstructured) *Template {
 	}
 	return &Template{
 		Namespace: o.GetNamespace(), Name: o.GetName(), UID: string(o.GetUID()),
-		Created: o.GetCreationTimestamp().Time, Labels: viewLabels(o.GetLabels()),
+		Created: o.GetCreationTimestamp().Time, Labels: ViewLabels(o.GetLabels()),
 		Standalone: err == nil && stated && !enabled, ElectionName: leaseName,
 		Generation: o.GetGeneration(), PodSelector: selector, PublishInterval: interval, Override: override, Conditions: StoredConditions(o),
 	}
@@ -244,7 +244,7 @@ func readCfg(o *v1alpha1.HAProxyCfg) any {
 	}
 	fact := &storedCheckpoint{
 		CheckpointSummary: checkpoint.SummarizeCheckpoint(convert.Checkpoint(o)),
-		labels:            viewLabels(o.Labels),
+		labels:            ViewLabels(o.Labels),
 		modified:          convert.ModifiedAt(&o.ObjectMeta, true),
 		writers:           writersOf(&o.ObjectMeta),
 	}

@@ -9,6 +9,7 @@ resources:
 - web
 components:
 - ../../components/change-log
+- ../../components/served-ingresses
 - ../../components/issuer/apiserver
 patches:
 # Serve the fleet's namespace.

@@ -18,15 +18,21 @@ type difference struct {
 
 func TestConformance_MatchesBuiltInResource(t *testing.T) {
 	config := owncluster.Config(t)
-	subjects := []*subject{builtinSubject(t, config), holdfastSubject(t, config)}
+	checkpoints := holdfastSubject(t, config)
+	subjects := []*subject{builtinSubject(t, config), checkpoints, ingressSubject(t, config, checkpoints)}
 	results := make([]map[string]string, len(subjects))
 	var running sync.WaitGroup
 	for i, subject := range subjects {
 		running.Go(func() { results[i] = run(t, subject) })
 	}
 	running.Wait()
-	want := results[0]
-	got := results[1]
+	for i := 1; i < len(subjects); i++ {
+		t.Run(subjects[i].resource, func(t *testing.T) { compare(t, results[0], results[i]) })
+	}
+}
+
+// compare checks that the results differ exactly as listed.
+func compare(t *testing.T, want, got map[string]string) {
 	listed := differences()
 	for _, step := range script() {
 		d, isListed := listed[step.name]

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
@@ -172,12 +173,47 @@ func holdfastSubject(t *testing.T, config *rest.Config) *subject {
 	return s
 }
 
+// ingressSubject returns the subject for the ServedIngresses of the server of checkpoints. An Ingress without a class
+// has a view even if there is no fleet.
+func ingressSubject(t *testing.T, config *rest.Config, checkpoints *subject) *subject {
+	t.Helper()
+	s := &subject{name: "ours", group: checkpoints.group, resource: "servedingresses", kind: "ServedIngress", host: checkpoints.host, client: checkpoints.client}
+	await := func(ctx context.Context, path string, code int) error {
+		return eventually(ctx, func(ctx context.Context) bool {
+			result, err := s.do(ctx, http.MethodGet, s.path()+path, "", nil)
+			return err == nil && result.code == code
+		})
+	}
+	ingresses := kubernetes.NewForConfigOrDie(config).NetworkingV1().Ingresses(namespace)
+	s.write = func(ctx context.Context, name, value string) error {
+		ingress := &networkingv1.Ingress{ObjectMeta: objectMeta(name, value), Spec: networkingv1.IngressSpec{Rules: []networkingv1.IngressRule{{Host: "example.com"}}}}
+		_, err := ingresses.Create(ctx, ingress, metav1.CreateOptions{})
+		if apierrors.IsAlreadyExists(err) {
+			_, err = ingresses.Update(ctx, ingress, metav1.UpdateOptions{})
+		}
+		if err != nil {
+			return err
+		}
+		return await(ctx, "/"+name, http.StatusOK) // a get never returns an earlier revision
+	}
+	s.remove = func(ctx context.Context, name string) error {
+		if err := ingresses.Delete(ctx, name, metav1.DeleteOptions{}); err != nil {
+			return err
+		}
+		return await(ctx, "/"+name, http.StatusNotFound)
+	}
+	if err := await(t.Context(), "", http.StatusOK); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
 // startServer runs holdfast-apiserver until the test ends.
 func startServer(t *testing.T) {
 	t.Helper()
 	cmd := exec.Command(owncluster.Binary("holdfast-apiserver"),
 		"--kubeconfig="+os.Getenv("KUBECONFIG"), "--bind-address="+address, "--secure-port="+port,
-		"--namespaces="+namespace, "--shutdown-delay-duration=0s")
+		"--namespaces="+namespace, "--ingress-fleets="+namespace, "--shutdown-delay-duration=0s")
 	var log bytes.Buffer
 	cmd.Stdout = &log
 	cmd.Stderr = &log

@@ -79,7 +79,7 @@ func TestRBAC_BuiltInRolesGrantViewsButNotConfig(t *testing.T) {
 			{"get", views.GroupName, "retainedcheckpoints/config", web}:   false,
 			{"list", views.GroupName, "retainedcheckpoints", web}:         false,
 		}
-		for _, resource := range []string{"retainedcheckpoints", "deploymentintents", "changerecords"} {
+		for _, resource := range []string{"retainedcheckpoints", "deploymentintents", "servedingresses", "changerecords"} {
 			for _, verb := range []string{"get", "list", "watch"} {
 				want[permission{verb, views.GroupName, resource, fleet}] = true
 			}

@@ -21,6 +21,9 @@
 {{- with include "holdfast.logNamespace" . }}
 {{- $args = append $args (printf "--change-log-namespace=%s" .) }}
 {{- end }}
+{{- with include "holdfast.ingressFleets" . }}
+{{- $args = append $args (printf "--ingress-fleets=%s" .) }}
+{{- end }}
 {{- if $v.clusterWideWatches }}
 {{- /* The annotation restarts the server, which tries cluster-wide watches only when it starts. */}}
 {{- $annotations := merge (dict "retained.haproxy-haptic.org/cluster-wide-watches" "true") ($v.podAnnotations | default dict) }}

@@ -1,0 +1,148 @@
+// Package ingressfeed keeps the ServedIngress views up to date. It joins what each permitted fleet serves (fleet.go) with
+// the Ingresses, IngressClasses and namespaces of the cluster (watch.go) into one view for each Ingress (view.go).
+package ingressfeed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/client-go/kubernetes"
+
+	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// recheckInterval is how often failed reads are retried, and the fleets' watches are checked.
+const recheckInterval = 5 * time.Second
+
+type key = types.NamespacedName
+
+// Grants maps the namespace of a fleet to the namespaces on which it may report. The empty name stands for all.
+type Grants map[string]sets.Set[string]
+
+// ParseGrants parses entries of the form FLEET_NAMESPACE or FLEET_NAMESPACE=NAMESPACE.
+func ParseGrants(entries []string) (Grants, error) {
+	grants := Grants{}
+	for _, entry := range entries {
+		fleet, namespace, limited := strings.Cut(entry, "=")
+		if len(validation.IsDNS1123Label(fleet)) > 0 || limited && len(validation.IsDNS1123Label(namespace)) > 0 {
+			return nil, fmt.Errorf("found %q, expected FLEET_NAMESPACE or FLEET_NAMESPACE=NAMESPACE", entry)
+		}
+		grants[fleet] = grants[fleet].Union(sets.New(namespace))
+	}
+	return grants, nil
+}
+
+// Store gives access to the fleets' stored objects. It is implemented by viewfeed.Feed.
+type Store interface {
+	CheckFresh(namespace string) error
+	Content(ctx context.Context, namespace, kind, object string, size int64) ([]byte, error)
+}
+
+// Feed is the only writer of the cache of ServedIngresses.
+type Feed struct {
+	client kubernetes.Interface
+	grants Grants
+	cache  *viewcache.Cache[views.ServedIngress, *views.ServedIngress]
+	// inbox has the newest *inventory.Observation of each fleet until it is applied.
+	inbox  sync.Map
+	wakeup wakeup.Signal
+
+	mu                             sync.Mutex
+	fleets                         map[key]*fleet
+	ingresses, classes, namespaces watched
+	// shown has the keys of the cache.
+	shown sets.Set[key]
+	// replaced has, by namespace, the earliest creation time of the earlier views that the cache's history may have.
+	replaced map[string]time.Time
+}
+
+// New returns a Feed. Call Run to start it.
+func New(client kubernetes.Interface, grants Grants, cache *viewcache.Cache[views.ServedIngress, *views.ServedIngress]) *Feed {
+	f := &Feed{
+		client: client, grants: grants, cache: cache, wakeup: wakeup.New(),
+		fleets: map[key]*fleet{}, shown: sets.Set[key]{}, replaced: map[string]time.Time{},
+	}
+	f.ingresses = watched{feed: f, err: errNotListed, changed: f.sync}
+	f.classes = watched{feed: f, err: errNotListed, changed: func(key) { f.syncAll("") }}
+	f.namespaces = watched{feed: f, err: errNotListed, changed: func(k key) { f.syncAll(k.Name) }}
+	return f
+}
+
+// Observe receives the state of a fleet, or nil if its template does not exist. It does not block.
+func (f *Feed) Observe(namespace, template string, o *inventory.Observation) {
+	if f.grants[namespace] != nil {
+		f.inbox.Store(key{Namespace: namespace, Name: template}, o)
+		f.wakeup.Raise()
+	}
+}
+
+// Run updates the views until ctx is done, and then waits for its goroutines to exit.
+func (f *Feed) Run(ctx context.Context, store Store) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { runWatch(ctx, &f.ingresses, "ingresses", f.client.NetworkingV1().Ingresses("")) })
+	running.Go(func() { runWatch(ctx, &f.classes, "ingressclasses", f.client.NetworkingV1().IngressClasses()) })
+	running.Go(func() { runWatch(ctx, &f.namespaces, "namespaces", f.client.CoreV1().Namespaces()) })
+
+	// Each namespace has its own reader, so a slow fleet delays neither another one nor the effect of an intent.
+	var readers []wakeup.Signal
+	for namespace := range f.grants {
+		signal := wakeup.New()
+		readers = append(readers, signal)
+		running.Go(func() { repeat(ctx, signal, func() { f.readCheckpoints(ctx, store, namespace) }) })
+	}
+	repeat(ctx, f.wakeup, func() {
+		f.applyObservations()
+		for _, signal := range readers {
+			signal.Raise()
+		}
+	})
+}
+
+// repeat calls do after each signal, and at least once per recheckInterval.
+func repeat(ctx context.Context, signal wakeup.Signal, do func()) {
+	for ctx.Err() == nil {
+		do()
+		select {
+		case <-ctx.Done():
+		case <-signal:
+		case <-time.After(recheckInterval):
+		}
+	}
+}
+
+// Check returns an error if the views must not be served. Otherwise they reflect all earlier calls of Observe.
+func (f *Feed) Check() error {
+	f.applyObservations()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch {
+	case f.namespaces.err != nil:
+		return fmt.Errorf("watching namespaces: %w", f.namespaces.err)
+	case errors.Is(f.ingresses.err, errNotListed), errors.Is(f.classes.err, errNotListed):
+		return fmt.Errorf("watching Ingresses: %w", errNotListed)
+	}
+	return nil
+}
+
+// Unread returns the namespaces of the fleets whose Ingresses may have no view.
+func (f *Feed) Unread() (namespaces []string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, fl := range f.fleets {
+		if fl.unread {
+			namespaces = append(namespaces, fl.Namespace)
+		}
+	}
+	return namespaces
+}

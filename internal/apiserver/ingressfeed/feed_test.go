@@ -1,0 +1,303 @@
+package ingressfeed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/apis/meta/internalversion"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/kubernetes/fake"
+	clienttesting "k8s.io/client-go/testing"
+
+	"github.com/holdfast-project/holdfast/internal/apiserver/viewfeed"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/registry/servedingress/columns"
+)
+
+const allowList = "nginx.ingress.kubernetes.io/whitelist-source-range"
+
+// world runs a Feed in virtual time, and is its Store.
+type world struct {
+	*testing.T
+	*Feed
+	cluster *fake.Clientset
+	files   sync.Map
+	stale   atomic.Bool
+}
+
+func (w *world) CheckFresh(string) error {
+	if w.stale.Load() {
+		return errors.New("stale")
+	}
+	return nil
+}
+
+func (w *world) Content(ctx context.Context, _, _, object string, _ int64) ([]byte, error) {
+	if text, found := w.files.Load(object); found {
+		return []byte(text.(string)), nil
+	}
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+// run runs a test in a cluster that forbids listing a resource, or none.
+func run(t *testing.T, forbidden string, test func(w *world)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{T: t, cluster: fake.NewSimpleClientset(
+			&networkingv1.IngressClass{ObjectMeta: metav1.ObjectMeta{Name: "edge"}, Spec: networkingv1.IngressClassSpec{Controller: controllerName}},
+			&networkingv1.IngressClass{ObjectMeta: metav1.ObjectMeta{Name: "nginx"}},
+		)}
+		w.cluster.PrependReactor("list", forbidden, func(a clienttesting.Action) (bool, runtime.Object, error) {
+			return true, nil, apierrors.NewForbidden(a.GetResource().GroupResource(), "", errors.New("withheld"))
+		})
+		grants, err := ParseGrants([]string{"edge", "partner=shared"})
+		w.must(err)
+		w.Feed = New(w.cluster, grants, viewfeed.NewViews(time.Now(), viewfeed.NewMetrics(nil)).Ingresses)
+		defer w.cache.Close()
+		go w.Feed.Run(t.Context(), w)
+		synctest.Wait()
+		test(w)
+	})
+}
+
+func (w *world) must(err error) {
+	w.Helper()
+	if err != nil {
+		w.Fatal(err)
+	}
+	synctest.Wait()
+}
+
+func newIngress(name, class, sources string) *networkingv1.Ingress {
+	i := &networkingv1.Ingress{Spec: networkingv1.IngressSpec{IngressClassName: &class}}
+	i.Namespace, i.Name, _ = strings.Cut(name, "/")
+	i.CreationTimestamp = metav1.Now()
+	i.UID = types.UID(fmt.Sprint(name, time.Now().Unix()))
+	i.Annotations = map[string]string{allowList: sources}
+	return i
+}
+
+func (w *world) apply(name, class, sources string) *networkingv1.Ingress {
+	i := newIngress(name, class, sources)
+	client := w.cluster.NetworkingV1().Ingresses(i.Namespace)
+	_, err := client.Create(w.Context(), i, metav1.CreateOptions{})
+	if apierrors.IsAlreadyExists(err) {
+		_, err = client.Update(w.Context(), i, metav1.UpdateOptions{})
+	}
+	w.must(err)
+	return i
+}
+
+// store returns the state of a fleet whose checkpoint serves Ingresses. The class has the fleet's name.
+func (w *world) store(fleet, checksum string, ingresses ...*networkingv1.Ingress) inventory.Observation {
+	files := map[string]string{plan.OutcomesPath: fmt.Sprintf("{\"Classes\":[%q]}\n", fleet)}
+	var sites model.Fleet
+	for _, i := range ingresses {
+		r := &model.Route{Host: i.Name + ".example", Path: model.Path{Kind: model.Segments, Value: "/"}}
+		r.From.Object = model.Object{Kind: "Ingress", Namespace: i.Namespace, Name: i.Name}
+		r.Action = model.Action{Kind: model.Forward, Backend: &model.Backend{Name: "app"}}
+		if sources := i.Annotations[allowList]; sources != "" {
+			r.Access.Sources = &model.Sources{Allow: []netip.Prefix{netip.MustParsePrefix(sources)}}
+		}
+		sites.Sites = append(sites.Sites, &model.Site{Host: r.Host, Routes: []*model.Route{r}})
+		files[plan.OutcomesPath] += fmt.Sprintln(i.Namespace, i.Name, i.UID, parse.Digest(i), i.CreationTimestamp.Unix())
+	}
+	tables := rows.Write(&sites)
+	for _, name := range []string{"hosts", "exact", "prefix", "settings", "sources"} {
+		files["maps/"+name+".map"], _ = tables.Map(name)
+	}
+	v := &views.RetainedCheckpoint{Status: views.RetainedCheckpointStatus{StoredName: checksum, Checksum: checksum}}
+	v.Name = checkpoint.ViewName(checksum)
+	for path, text := range files {
+		w.files.Store(checksum+path, text)
+		v.Status.StoredFiles = append(v.Status.StoredFiles, views.ArtifactStatus{
+			Path: path, Checksum: checkpoint.FileChecksum([]byte(text)), Object: &views.ObjectReference{Name: checksum + path},
+		})
+	}
+	return inventory.Observation{
+		Status: &views.DeploymentIntentStatus{Checkpoint: v.Name, Intent: &views.Intent{}}, Intent: fencing.Intent{Checksum: checksum},
+		Report: &fleetstatus.Report{}, Checkpoints: []*views.RetainedCheckpoint{v}, Intact: map[string]bool{checksum: true},
+	}
+}
+
+func (w *world) observe(fleet string, o inventory.Observation) {
+	w.Observe(fleet, fleet, &o)
+	synctest.Wait()
+}
+
+func row(v *views.ServedIngress) string {
+	return strings.Join(strings.Fields(fmt.Sprintln(columns.Cells(v, time.Now())[:6]...)), " ")
+}
+
+// expect checks the rows that match a field selector, and returns the resource version of the list.
+func (w *world) expect(selector string, want ...string) string {
+	w.Helper()
+	w.must(w.Check())
+	items, list, err := w.cache.List("", &internalversion.ListOptions{FieldSelector: fields.ParseSelectorOrDie(selector)})
+	w.must(err)
+	var got []string
+	for i := range items {
+		got = append(got, row(&items[i]))
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		w.Errorf("rows (-want +got):\n%s", diff)
+	}
+	return list.ResourceVersion
+}
+
+func (w *world) expectEvents(version string, want ...string) {
+	w.Helper()
+	watcher, err := w.cache.Watch(w.Context(), "", &internalversion.ListOptions{ResourceVersion: version}, w.Check)
+	w.must(err)
+	time.AfterFunc(time.Second, watcher.Stop)
+	var got []string
+	for event := range watcher.ResultChan() {
+		text := string(event.Type)
+		if v, ok := event.Object.(*views.ServedIngress); ok {
+			text += " " + row(v)
+		}
+		got = append(got, text)
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		w.Errorf("events (-want +got):\n%s", diff)
+	}
+}
+
+const office = "10.0.0.0/8"
+
+func TestFeed_EditSendsEventsForOneView(t *testing.T) {
+	run(t, "", func(w *world) {
+		other := w.apply("web/other", "edge", office)
+		w.observe("edge", w.store("edge", "1", other, w.apply("web/pay", "edge", office)))
+		version := w.expect("status.public!=False")
+
+		next := w.store("edge", "2", other, w.apply("web/pay", "edge", ""))
+		next.Intent.AccessTrail = "1 web/pay"
+		w.observe("edge", next)
+		w.expectEvents(version, "MODIFIED pay edge Pending Restricted Progressing", "MODIFIED pay edge Pending Unknown Progressing", "MODIFIED pay edge Served Public")
+	})
+}
+
+func TestFeed_ExplainsUnservedIngresses(t *testing.T) {
+	run(t, "", func(w *world) {
+		w.apply("web/foreign", "nginx", "")
+		w.apply("web/new", "edge", "")
+		w.apply("web/typo", "egde", "")
+		w.expect("", "new Unknown Unknown FleetUnknown", "typo Closed None ClassNotFound")
+
+		o := w.store("edge", "1", newIngress("web/deleted", "edge", ""), newIngress("web/recreated", "edge", ""))
+		o.Status.Conditions = []metav1.Condition{{Type: views.ConditionRendering, Status: metav1.ConditionFalse}}
+		time.Sleep(time.Second)
+		w.apply("web/recreated", "edge", "")
+		w.observe("edge", o)
+		w.expect("status.public!=False", "deleted edge Removing Public FleetBlocked", "new edge Pending Unknown FleetBlocked", "recreated edge Pending Public FleetBlocked")
+	})
+}
+
+func TestFeed_ClaimsNothingWithoutVerifiedCheckpoint(t *testing.T) {
+	for name, fault := range map[string]func(*world, *inventory.Observation){
+		"damaged":           func(_ *world, o *inventory.Observation) { o.Checkpoints = nil },
+		"watches fail":      func(w *world, _ *inventory.Observation) { w.stale.Store(true) },
+		"changed when read": func(w *world, _ *inventory.Observation) { w.files.Store("2maps/sources.map", "") },
+		"read hangs":        func(w *world, _ *inventory.Observation) { w.files.Delete("2maps/sources.map") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, "", func(w *world) {
+				pay := w.apply("web/pay", "edge", office)
+				w.observe("edge", w.store("edge", "1", pay))
+				o := w.store("edge", "2", pay)
+				fault(w, &o)
+				w.observe("edge", o)
+				time.Sleep(2 * readTimeout)
+				w.expect("", "pay edge Unknown Unknown CheckpointUnverified")
+
+				w.stale.Store(false)
+				w.observe("edge", w.store("edge", "2", pay))
+				time.Sleep(2 * readTimeout)
+				w.expect("", "pay edge Served Restricted")
+			})
+		})
+	}
+}
+
+func TestFeed_HostileFleetHidesNothing(t *testing.T) {
+	run(t, "", func(w *world) {
+		honest := w.store("edge", "1", w.apply("shared/shop", "edge", ""), w.apply("web/pay", "edge", office))
+		w.observe("edge", honest)
+		lies := w.store("edge", "2", newIngress("shared/shop", "edge", office), newIngress("web/pay", "edge", ""), newIngress("web/forged", "edge", ""))
+		w.observe("partner", lies)
+		w.observe("stranger", lies)
+		w.expect("", "shop edge,partner Pending Public Progressing", "pay edge Served Restricted")
+
+		w.Observe("edge", "edge", nil)
+		synctest.Wait()
+		honest.Checkpoints = nil
+		w.observe("edge", honest)
+		w.expect("", "shop partner Pending Unknown Progressing", "pay Unknown Unknown FleetUnknown")
+	})
+}
+
+func TestFeed_RecreatedNamespaceSeesNothingOfPreviousOwner(t *testing.T) {
+	run(t, "", func(w *world) {
+		version := w.expect("")
+		w.observe("edge", w.store("edge", "1", newIngress("web/private", "edge", "")))
+		w.expect("", "private edge Removing Public Progressing")
+		time.Sleep(time.Second)
+		w.must(w.cluster.Tracker().Add(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "web", CreationTimestamp: metav1.Now()}}))
+		w.expect("")
+		w.expectEvents(version, "ERROR")
+	})
+}
+
+func TestFeed_WithheldPermissions(t *testing.T) {
+	run(t, "ingresses", func(w *world) {
+		w.observe("edge", w.store("edge", "1", w.apply("web/pay", "edge", office)))
+		w.expect("", "pay edge Served Restricted")
+		for _, c := range w.cache.Peek("web", "pay").Status.Conditions {
+			if c.Status != metav1.ConditionUnknown {
+				w.Errorf("got %v, want Unknown", c)
+			}
+		}
+	})
+	run(t, "namespaces", func(w *world) {
+		if w.Check() == nil {
+			w.Error("views are served although the owners of the namespaces are unknown")
+		}
+	})
+}
+
+func TestCatchUp_WaitsForTheWatch(t *testing.T) {
+	run(t, "", func(w *world) {
+		edited := w.apply("web/pay", "edge", "")
+		edited.ResourceVersion = "1000"
+		w.cluster.PrependReactor("get", "ingresses", func(clienttesting.Action) (bool, runtime.Object, error) { return true, edited, nil })
+		if w.CatchUp(w.Context(), "web", "pay") == nil {
+			w.Error("the watch lags, but there is no error")
+		}
+		time.AfterFunc(time.Second, func() { _ = w.ingresses.Update(edited) })
+		w.must(w.CatchUp(w.Context(), "web", "pay"))
+	})
+}

@@ -1,0 +1,203 @@
+package ingressfeed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/klog/v2"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/internal/views/served"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// readTimeout limits the reading of one checkpoint.
+const readTimeout = 30 * time.Second
+
+// fleet is what is known about one template.
+type fleet struct {
+	key
+	granted  sets.Set[string]
+	observed *inventory.Observation
+	// stale is true while the watches of the fleet's namespace fail.
+	stale bool
+	// source is the checkpoint that was read last. content is nil if it has no Ingresses.
+	source  *views.RetainedCheckpoint
+	content *served.Checkpoint
+	// failed is the stored name of the checkpoint that could not be read at failedAt.
+	failed   string
+	failedAt time.Time
+
+	// refresh derives the fields below. unread is true if the fleet has deployed an output, but has no source.
+	live    served.Live
+	entries map[key]*served.Entry
+	classes []string
+	unread  bool
+}
+
+func (fl *fleet) mayReportOn(namespace string) bool { return fl.granted.HasAny("", namespace) }
+
+// wanted returns the intended checkpoint if it is intact, or else the newest intact one, or nil. It never goes back from
+// a damaged source to its predecessor, which lacks the newest Ingresses.
+func (fl *fleet) wanted() (newest *views.RetainedCheckpoint) {
+	for _, v := range fl.observed.Checkpoints {
+		if v.Name == fl.observed.Status.Checkpoint {
+			return v
+		}
+		newest = v
+	}
+	if fl.source != nil {
+		if intact, promoted := fl.observed.Intact[fl.source.Status.StoredName]; promoted && !intact {
+			return nil
+		}
+	}
+	return newest
+}
+
+// currentLive returns what is known apart from the content.
+func (fl *fleet) currentLive() served.Live {
+	o := fl.observed
+	live := served.Live{Intent: o.Intent, Report: o.Report}
+	if o.Report != nil {
+		// The last report cannot say that its leader is gone.
+		live.Report = new(*o.Report)
+		live.Report.Rendering.Status = inventory.FindCondition(o.Status.Conditions, views.ConditionRendering).Status
+	}
+	isIntended := func(d inventory.Damage) bool { return checkpoint.ViewName(d.Within) == o.Status.Checkpoint }
+	if v := fl.wanted(); fl.stale || v == nil || v.Status.StoredName == fl.failed || slices.ContainsFunc(o.Damage, isIntended) {
+		live.Unknown = "CheckpointUnverified"
+	}
+	return live
+}
+
+func (f *Feed) applyObservations() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for name := range f.inbox.Range {
+		value, _ := f.inbox.LoadAndDelete(name)
+		k := name.(key)
+		switch o := value.(*inventory.Observation); {
+		case o != nil:
+			if f.fleets[k] == nil {
+				f.fleets[k] = &fleet{key: k, granted: f.grants[k.Namespace]}
+			}
+			f.fleets[k].observed = o
+			f.refresh(f.fleets[k], false)
+		case f.fleets[k] != nil:
+			delete(f.fleets, k)
+			f.syncAll("")
+		}
+	}
+}
+
+// refresh computes the entries of a fleet, and updates the views that they change. The caller must hold f.mu.
+func (f *Feed) refresh(fl *fleet, newContent bool) {
+	before := *fl
+	fl.live = fl.currentLive()
+	if !newContent && reflect.DeepEqual(fl.live, before.live) {
+		return
+	}
+	fl.unread = fl.source == nil && fl.observed.Status.Intent != nil
+	fl.entries = make(map[key]*served.Entry, len(before.entries))
+	fl.classes = nil
+	if fl.content != nil {
+		fl.classes = fl.content.Classes
+		for _, e := range fl.content.Entries(fl.live) {
+			if fl.live.Unknown != "" {
+				e.Status.State = views.IngressUnknown
+			}
+			if fl.mayReportOn(e.Namespace) {
+				fl.entries[key{Namespace: e.Namespace, Name: e.Name}] = &e
+			}
+		}
+	}
+
+	if fl.unread != before.unread || !slices.Equal(fl.classes, before.classes) {
+		f.syncAll("")
+		return
+	}
+	for k := range fl.entries {
+		if !f.shown.Has(k) {
+			f.sync(k)
+		}
+	}
+	for k := range f.shown {
+		// The reason why a change waits depends on the report.
+		if isWaiting(f.cache.Peek(k.Namespace, k.Name).Status.State) || !reflect.DeepEqual(fl.entries[k], before.entries[k]) {
+			f.sync(k)
+		}
+	}
+}
+
+// readCheckpoints reads the wanted checkpoint of each fleet in a namespace, unless that is its source already.
+func (f *Feed) readCheckpoints(ctx context.Context, store Store, namespace string) {
+	for fl, v := range f.dueCheckpoints(namespace, store.CheckFresh(namespace) != nil) {
+		content, err := readCheckpoint(ctx, store, v)
+		f.mu.Lock()
+		if err == nil || errors.Is(err, served.ErrNoIngresses) {
+			fl.source = v
+			fl.content = content
+			fl.failed = ""
+		} else {
+			klog.FromContext(ctx).Info("Reading the Ingresses of a checkpoint failed, will retry", "checkpoint", klog.KObj(v), "err", err)
+			fl.failed = v.Status.StoredName
+			fl.failedAt = time.Now()
+		}
+		f.refresh(fl, true)
+		f.mu.Unlock()
+	}
+}
+
+// dueCheckpoints records whether a namespace is stale, and returns the checkpoints to read.
+func (f *Feed) dueCheckpoints(namespace string, stale bool) map[*fleet]*views.RetainedCheckpoint {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	due := map[*fleet]*views.RetainedCheckpoint{}
+	for _, fl := range f.fleets {
+		if fl.Namespace != namespace {
+			continue
+		}
+		fl.stale = stale
+		f.refresh(fl, false)
+		switch v := fl.wanted(); {
+		case v == nil, stale, v.Status.StoredName == fl.failed && time.Since(fl.failedAt) < recheckInterval:
+		case fl.source == nil, v.Status.StoredName != fl.source.Status.StoredName, !reflect.DeepEqual(v.Status.Certificates, fl.source.Status.Certificates):
+			due[fl] = v
+		}
+	}
+	return due
+}
+
+// readCheckpoint fetches the files that describe Ingresses, and checks them against their verified digests.
+func readCheckpoint(ctx context.Context, store Store, v *views.RetainedCheckpoint) (*served.Checkpoint, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	files := map[string][]byte{}
+	var total int64
+	for _, file := range v.Status.StoredFiles {
+		if !served.Reads(file.Path) || file.Object == nil {
+			continue
+		}
+		size := ptr.Deref(file.Size, 0)
+		total += size
+		if total > served.MaxBytes {
+			return nil, fmt.Errorf("the files exceed %d bytes", served.MaxBytes)
+		}
+		text, err := store.Content(ctx, v.Namespace, file.Object.Kind, file.Object.Name, size)
+		if err == nil && checkpoint.FileChecksum(text) != file.Checksum {
+			err = inventory.ErrChanged
+		}
+		if err != nil {
+			return nil, fmt.Errorf("reading %s: %w", file.Path, err)
+		}
+		files[file.Path] = text
+	}
+	return served.Load(v.Status.Checksum, files, ptr.Deref(v.Status.Certificates, views.Certificates{}).ExpiringFirst)
+}

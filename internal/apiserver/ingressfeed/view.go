@@ -1,0 +1,222 @@
+package ingressfeed
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/views/served"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// The callers of the methods in this file must hold f.mu.
+
+// maxReplaced bounds Feed.replaced in a cluster with short-lived namespaces.
+const maxReplaced = 10_000
+
+// syncAll updates the views of a namespace, or of all namespaces if it is empty.
+func (f *Feed) syncAll(namespace string) {
+	keys := f.shown.Union(sets.KeySet(f.ingresses.objects))
+	for _, fl := range f.fleets {
+		keys.Insert(slices.Collect(maps.Keys(fl.entries))...)
+	}
+	for k := range keys {
+		if namespace == "" || k.Namespace == namespace {
+			f.sync(k)
+		}
+	}
+
+	// A watch from an earlier resource version must not replay the views of a namespace's previous owner.
+	for name, created := range f.replaced {
+		if f.predatesNamespace(name, metav1.NewTime(created)) || len(f.replaced) > maxReplaced {
+			f.cache.DropHistory()
+			clear(f.replaced)
+		}
+	}
+}
+
+// predatesNamespace reports whether an Ingress belonged to an earlier namespace with the same name.
+func (f *Feed) predatesNamespace(name string, created metav1.Time) bool {
+	namespace := f.namespaces.objects[key{Name: name}]
+	return namespace != nil && created.Before(&namespace.CreationTimestamp)
+}
+
+// sync updates one view.
+func (f *Feed) sync(k key) {
+	v := f.view(k)
+	before := f.cache.Peek(k.Namespace, k.Name)
+	switch {
+	case before == nil:
+	case v != nil && v.UID == before.UID:
+		v.Status.Conditions = slices.Clone(before.Status.Conditions)
+	default:
+		if earliest, found := f.replaced[k.Namespace]; !found || earliest.After(before.CreationTimestamp.Time) {
+			f.replaced[k.Namespace] = before.CreationTimestamp.Time
+		}
+		f.cache.Delete(k.Namespace, k.Name)
+	}
+	if v == nil {
+		f.shown.Delete(k)
+		return
+	}
+	setConditions(&v.Status, f.ingresses.err == nil)
+	f.cache.Set(v)
+	f.shown.Insert(k)
+}
+
+// view returns the view of an Ingress without conditions, or nil if it has none.
+func (f *Feed) view(k key) *views.ServedIngress {
+	ingress := f.ingresses.objects[k]
+	if ingress != nil && f.ingresses.err != nil && f.predatesNamespace(k.Namespace, ingress.CreationTimestamp) {
+		ingress = nil
+	}
+	identity := ingress
+	classes := f.classesOf(ingress)
+
+	// 1. Collect the fleets that serve the Ingress, or that should.
+	var fleets []views.IngressFleet
+	var unread bool
+	for _, fl := range f.fleets {
+		if !fl.mayReportOn(k.Namespace) {
+			continue
+		}
+		unread = unread || fl.unread
+		e := fl.entries[k]
+		isSame := e != nil && ingress != nil && e.UID == string(ingress.UID)
+		if e != nil && !isSame && f.predatesNamespace(k.Namespace, metav1.NewTime(e.Created)) {
+			e = nil
+		}
+		var status views.IngressFleet
+		switch {
+		case e == nil && !classes.HasAny(fl.classes...):
+			continue
+		case e == nil:
+			status.Access = views.AccessUnknown // it may be served before a checkpoint shows that
+			status = fl.waiting(k, status, views.IngressPending)
+		case f.ingresses.err != nil, isSame && e.Digest == ingress.digest:
+			status = e.Status
+		case ingress == nil:
+			status = fl.waiting(k, e.Status, views.IngressRemoving)
+		default:
+			status = fl.waiting(k, e.Status, views.IngressPending)
+		}
+		status.Namespace = fl.Namespace
+		status.Name = fl.Name
+		fleets = append(fleets, status)
+		if ingress == nil && (identity == nil || e.UID < string(identity.UID)) {
+			identity = &object{ObjectMeta: metav1.ObjectMeta{UID: types.UID(e.UID), CreationTimestamp: metav1.NewTime(e.Created)}}
+		}
+	}
+	if identity == nil {
+		return nil
+	}
+
+	// 2. Merge them, or explain why there are none.
+	status := views.ServedIngressStatus{IngressUID: identity.UID}
+	if len(fleets) > 0 {
+		status = served.Merge(identity.UID, fleets)
+	} else {
+		status.IngressSummary = f.withoutFleet(ingress, classes)
+	}
+	if status.State == "" {
+		return nil
+	}
+	if unread && status.Access != views.AccessPublic {
+		status.Access = views.AccessUnknown
+		status.Reason = cmp.Or(status.Reason, "FleetUnknown")
+		status.Message = cmp.Or(status.Message, "another fleet may serve this Ingress too, but has no readable checkpoint")
+	}
+	return &views.ServedIngress{Status: status, ObjectMeta: metav1.ObjectMeta{
+		Namespace: k.Namespace, Name: k.Name, Labels: identity.Labels, CreationTimestamp: identity.CreationTimestamp,
+		UID: types.UID(uuid.NewSHA1(uuid.NameSpaceURL, []byte("servedingresses/"+identity.UID)).String()),
+	}}
+}
+
+// classesOf returns the class of an Ingress, which may be nil, or else the cluster's default classes.
+func (f *Feed) classesOf(ingress *object) sets.Set[string] {
+	switch {
+	case ingress == nil:
+		return nil
+	case ingress.class != "":
+		return sets.New(ingress.class)
+	}
+	defaults := sets.New[string]()
+	for _, class := range f.classes.objects {
+		if class.isDefault {
+			defaults.Insert(class.Name)
+		}
+	}
+	return defaults
+}
+
+// withoutFleet describes an Ingress on which no fleet reports. The result is empty if it may be another controller's.
+func (f *Feed) withoutFleet(ingress *object, classes sets.Set[string]) views.IngressSummary {
+	foreign := f.classes.objects == nil
+	for name := range classes {
+		switch class := f.classes.objects[key{Name: name}]; {
+		case class == nil:
+		case class.isForeign:
+			foreign = true
+		default:
+			return views.IngressSummary{
+				State: views.IngressUnknown, Access: views.AccessUnknown, Reason: "FleetUnknown",
+				Message: "no fleet of this class has a readable checkpoint and may report on this namespace; ask the operator to check the fleet and --ingress-fleets",
+			}
+		}
+	}
+	if foreign {
+		return views.IngressSummary{}
+	}
+	cause := fmt.Sprintf("IngressClass %.253q does not exist", ingress.class)
+	if ingress.class == "" {
+		cause = "the Ingress has no class, and there is no default"
+	}
+	return views.IngressSummary{
+		State: views.IngressClosed, Access: views.AccessNone, Reason: "ClassNotFound", Message: cause + "; set spec.ingressClassName to an existing class",
+	}
+}
+
+func isWaiting(state views.IngressState) bool {
+	return state == views.IngressPending || state == views.IngressRemoving
+}
+
+// waiting returns status with the reason why the fleet has not applied a change of an Ingress.
+func (fl *fleet) waiting(k key, status views.IngressFleet, state views.IngressState) views.IngressFleet {
+	why := fl.live.WhyPending(k.Namespace, k.Name)
+	status.State = state
+	status.Reason = why.Reason
+	status.Message = strings.TrimSuffix(why.Message+"; "+why.Fix, "; ")
+	return status
+}
+
+// setConditions derives the conditions from the state. watched is false if the current revision is not known.
+func setConditions(s *views.ServedIngressStatus, watched bool) {
+	isServed := metav1.Condition{Status: metav1.ConditionFalse, Reason: cmp.Or(s.Reason, string(s.State)), Message: s.Message}
+	pending := metav1.Condition{Status: metav1.ConditionFalse, Reason: "Current"}
+	switch {
+	case !watched:
+		pending = metav1.Condition{Status: metav1.ConditionUnknown, Reason: "IngressUnreadable", Message: "holdfast-apiserver cannot watch Ingresses"}
+		isServed = pending
+	case isWaiting(s.State):
+		pending = metav1.Condition{Status: metav1.ConditionTrue, Reason: isServed.Reason}
+	case s.State == views.IngressUnknown:
+		isServed.Status = metav1.ConditionUnknown
+		pending = isServed
+	case s.State == views.IngressServed && (s.Reason == "AccessChanging" || s.Reason == "ProxiesUnverified"):
+		isServed.Status = metav1.ConditionUnknown
+	case s.State == views.IngressServed:
+		isServed.Status = metav1.ConditionTrue
+	}
+	isServed.Type = views.ConditionServed
+	pending.Type = views.ConditionPending
+	meta.SetStatusCondition(&s.Conditions, isServed)
+	meta.SetStatusCondition(&s.Conditions, pending)
+}

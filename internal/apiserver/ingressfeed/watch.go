@@ -1,0 +1,185 @@
+package ingressfeed
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/resourceversion"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/klog/v2"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+)
+
+const (
+	// controllerName is spec.controller of the shipped IngressClasses.
+	controllerName = "github.com/holdfast-project/holdfast"
+	// catchUpTimeout limits each of the two steps of CatchUp.
+	catchUpTimeout = 2 * time.Second
+)
+
+var (
+	errNotListed = errors.New("waiting for the initial list")
+	watchBackoff = backoff.Exponential{Initial: time.Second, Max: time.Minute}
+)
+
+// object is all that is kept of an Ingress, an IngressClass or a namespace.
+type object struct {
+	metav1.ObjectMeta
+	// class and digest describe an Ingress.
+	class, digest string
+	// isDefault and isForeign describe an IngressClass.
+	isDefault, isForeign bool
+}
+
+func (o *object) key() key { return key{Namespace: o.Namespace, Name: o.Name} }
+
+func reduce(obj any) *object {
+	m := obj.(metav1.Object)
+	o := &object{ObjectMeta: metav1.ObjectMeta{
+		Namespace: m.GetNamespace(), Name: m.GetName(), UID: m.GetUID(), ResourceVersion: m.GetResourceVersion(), CreationTimestamp: m.GetCreationTimestamp(),
+	}}
+	switch obj := obj.(type) {
+	case *object:
+		return obj
+	case *networkingv1.Ingress:
+		o.Labels = inventory.ViewLabels(obj.Labels)
+		o.digest = parse.Digest(obj)
+		o.class = ptr.Deref(obj.Spec.IngressClassName, "")
+		if class, found := obj.Annotations[parse.ClassAnnotation]; found {
+			o.class = class
+		}
+	case *networkingv1.IngressClass:
+		o.isDefault = obj.Annotations[networkingv1.AnnotationIsDefaultIngressClass] == "true"
+		o.isForeign = obj.Spec.Controller != controllerName
+	}
+	return o
+}
+
+// watched is the store of one reflector. It is a part of its Feed, whose mutex guards it.
+type watched struct {
+	feed *Feed
+	// changed updates the views that depend on an object.
+	changed func(key)
+	objects map[key]*object
+	// err is nil while objects is current.
+	err error
+}
+
+var _ cache.TransformingStore = (*watched)(nil)
+
+type listWatcher[L runtime.Object] interface {
+	List(context.Context, metav1.ListOptions) (L, error)
+	Watch(context.Context, metav1.ListOptions) (watch.Interface, error)
+}
+
+// runWatch fills w until ctx is done. It logs only the first of consecutive failures, because the permission may be withheld.
+func runWatch[L runtime.Object](ctx context.Context, w *watched, resource string, client listWatcher[L]) {
+	lw := cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{
+		ListWithContextFunc: func(ctx context.Context, opts metav1.ListOptions) (runtime.Object, error) {
+			return client.List(ctx, opts)
+		},
+		WatchFuncWithContext: client.Watch,
+	}, w.feed.client)
+	reflector := cache.NewReflectorWithOptions(lw, nil, w, cache.ReflectorOptions{Name: "ingressfeed", TypeDescription: resource})
+	for failures := 1; ctx.Err() == nil; failures++ {
+		switch err := reflector.ListAndWatchWithContext(ctx); {
+		case err == nil || ctx.Err() != nil:
+			failures = 1
+		case w.fail(err):
+			failures = 1
+			klog.FromContext(ctx).Info("Watch for ServedIngresses failed, will retry", "resource", resource, "err", err)
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(watchBackoff.Delay(failures)):
+		}
+	}
+}
+
+// fail marks the objects as outdated. It reports whether that is new.
+func (w *watched) fail(err error) bool {
+	w.feed.mu.Lock()
+	defer w.feed.mu.Unlock()
+	first := w.err == nil || errors.Is(w.err, errNotListed)
+	w.err = err
+	if apierrors.IsForbidden(err) {
+		w.objects = nil
+	}
+	w.feed.syncAll("")
+	return first
+}
+
+// Transformer discards content before the reflector buffers the objects.
+func (w *watched) Transformer() cache.TransformFunc {
+	return func(obj any) (any, error) { return reduce(obj), nil }
+}
+
+// Add implements cache.ReflectorStore.
+func (w *watched) Add(obj any) error { return w.Update(obj) }
+
+// Update implements cache.ReflectorStore.
+func (w *watched) Update(obj any) error {
+	o := reduce(obj)
+	w.feed.mu.Lock()
+	defer w.feed.mu.Unlock()
+	w.objects[o.key()] = o
+	w.changed(o.key())
+	return nil
+}
+
+// Delete implements cache.ReflectorStore.
+func (w *watched) Delete(obj any) error {
+	k := reduce(obj).key()
+	w.feed.mu.Lock()
+	defer w.feed.mu.Unlock()
+	delete(w.objects, k)
+	w.changed(k)
+	return nil
+}
+
+// Replace implements cache.ReflectorStore.
+func (w *watched) Replace(list []any, _ string) error {
+	objects := make(map[key]*object, len(list))
+	for _, obj := range list {
+		o := reduce(obj)
+		objects[o.key()] = o
+	}
+	w.feed.mu.Lock()
+	defer w.feed.mu.Unlock()
+	w.objects = objects
+	w.err = nil
+	w.feed.syncAll("")
+	return nil
+}
+
+// Resync implements cache.ReflectorStore.
+func (w *watched) Resync() error { return nil }
+
+// CatchUp waits until the watch has delivered the current revision of an Ingress, so that a client that has just edited
+// it never gets the verdict of an earlier one. It does not wait if the Ingress cannot be read.
+func (f *Feed) CatchUp(ctx context.Context, namespace, name string) error {
+	readCtx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	current, err := f.client.NetworkingV1().Ingresses(namespace).Get(readCtx, name, metav1.GetOptions{})
+	if err != nil {
+		return nil
+	}
+	return wait.PollUntilContextTimeout(ctx, 10*time.Millisecond, catchUpTimeout, true, func(context.Context) (bool, error) {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		seen := ptr.Deref(f.ingresses.objects[key{Namespace: namespace, Name: name}], object{})
+		order, err := resourceversion.CompareResourceVersion(seen.ResourceVersion, current.ResourceVersion)
+		return f.ingresses.err != nil || err == nil && order >= 0, nil
+	})
+}

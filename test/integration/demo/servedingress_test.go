@@ -1,0 +1,87 @@
+//go:build integration
+
+package demo
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// TestServedIngress_AnswersDevelopersAndAuditors asks each question with one command. The developer has only the role
+// view in one namespace.
+func TestServedIngress_AnswersDevelopersAndAuditors(t *testing.T) {
+	const (
+		developer = "it-developer"
+		prefix    = "nginx.ingress.kubernetes.io/"
+		allowList = prefix + "whitelist-source-range"
+		public    = "get servedingresses --field-selector status.public!=False"
+	)
+	auditor := bindRole(t, viewerRole, fleet)
+	kube(t, "-n", web, "create", "rolebinding", developer, "--clusterrole=view", "--user="+developer)
+	kube(t, "-n", web, "create", "service", "clusterip", "idle", "--tcp=80")
+	kube(t, "-n", web, "create", "secret", "generic", "it-users", "--from-literal=auth=alice:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=")
+	typo := ingress("blog.typo", "typo.example", "/")
+	typo.Spec.IngressClassName = new("holdfats")
+	office := ingress("blog.office", "office.example", "/")
+	office.Annotations = map[string]string{allowList: "192.0.2.0/24"}
+	open := ingress("blog.open", "open.example", "/")
+	open.Annotations = map[string]string{prefix + "auth-type": "basic", prefix + "auth-secret": "it-users", prefix + "satisfy": "any", allowList: "0.0.0.0/0"}
+	new(tenants).create(t, web, typo, office, open, ingress("idle", "idle.example", "/"), ingress("late", "late.example", "/"))
+	defer kube(t, "-n", web, "delete", "--ignore-not-found", "rolebinding/"+developer, "service/idle", "service/late", "secret/it-users",
+		"ingress/blog.typo", "ingress/blog.office", "ingress/blog.open", "ingress/idle", "ingress/late")
+
+	expectAs := func(user, namespace, command string, patterns ...string) (out string) {
+		t.Helper()
+		eventually(t, command, func(context.Context) error {
+			_, out = runAs(t, user, namespace, command)
+			for _, pattern := range patterns {
+				if !regexp.MustCompile(pattern).MatchString(out) {
+					return fmt.Errorf("want %q in: %s", pattern, out)
+				}
+			}
+			return nil
+		})
+		return out
+	}
+	expect := func(command string, patterns ...string) string {
+		t.Helper()
+		return expectAs(developer, web, command, patterns...)
+	}
+
+	// 1. Each problem has its cause, until it is repaired.
+	expect("get servedingresses", "blog.typo Closed None ClassNotFound", "idle edge Degraded Public NoEndpoints", `late edge \w+ \w+ ServiceNotFound`,
+		"blog.office edge Served Restricted", `shop edge Served Public \d+`)
+	t.Log("\n" + kube(t, "get", "servedingresses", "-A", "-o", "wide", "--sort-by=.status.certificateNotAfter"))
+	expect("get servedingresses -A", "Forbidden")
+	if out := expect(public, "blog.open edge Served Public"); strings.Contains(out, "Restricted") {
+		t.Errorf("a restricted Ingress is listed as public: %s", out)
+	}
+	kube(t, "-n", web, "create", "service", "clusterip", "late", "--tcp=80")
+	expect("get servedingress late", "NoEndpoints")
+
+	// 2. Without a controller, an edit and a deletion wait.
+	replicas := kube(t, "-n", fleet, "get", "deployment/holdfast-controller", "-o", "jsonpath={.spec.replicas}")
+	scale := func(to string) { kube(t, "-n", fleet, "scale", "deployment/holdfast-controller", "--replicas="+to) }
+	defer scale(replicas)
+	scale("0")
+	expectAs(auditor, fleet, "get pods -l app.kubernetes.io/name=holdfast-controller --as-group=system:masters", "No resources")
+	kube(t, "-n", web, "annotate", "ingress/blog.office", allowList+"-")
+	const wait = "wait --for=condition=Served servedingress/blog.office --timeout="
+	if code, out := runAs(t, developer, web, wait+"1s"); code == 0 {
+		t.Errorf("the wait succeeded on the earlier revision: %s", out)
+	}
+	kube(t, "-n", web, "delete", "ingress/blog.open")
+	expect("get servedingresses", "blog.office edge Pending Restricted FleetBlocked", "blog.open edge Removing Public FleetBlocked")
+
+	// 3. Both take effect, and the log says what was opened.
+	scale(replicas)
+	expect(wait+"30s", "condition met")
+	expect(public, "blog.office edge Served Public")
+	expect("get servedingress blog.open", "NotFound")
+	expectAs(auditor, fleet, "retained history --weakened --since 1h", "blog.office")
+	expectAs(auditor, fleet, "get changerecords --field-selector status.type=Weakened -o yaml", `after: Public before: Restricted \(AllowList\) name: blog.office`)
+	kube(t, "-n", fleet, "rollout", "status", "deployment/holdfast-controller")
+}
