@@ -14,6 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/preview"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -61,7 +63,8 @@ func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
 						t.Errorf("the preview lacks %s", p)
 					}
 				}
-				rule := out.Served[slices.IndexFunc(out.Served, func(i *networkingv1.Ingress) bool { return i.Name == result.Name })].Spec.Rules[0]
+				source := out.Served[slices.IndexFunc(out.Served, func(i *networkingv1.Ingress) bool { return i.Name == result.Name })]
+				rule := source.Spec.Rules[0]
 				host := rule.Host
 				if host == "" {
 					host = "unknown.test"
@@ -69,6 +72,15 @@ func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
 				path, _, _ := strings.Cut(rule.HTTP.Paths[0].Path, "(")
 				backend, _ := proxy.get(t, "http://"+host+path)
 				reaches := strings.HasPrefix(backend, result.Namespace+"_"+result.Name+"_") && len(out.Plan.Backends[backend].Servers) > 0
+				if source.Annotations["nginx.ingress.kubernetes.io/canary"] != "" {
+					if reaches {
+						t.Errorf("the canary %s has no weight, but gets requests", result.Name)
+					}
+					reaches = slices.ContainsFunc(out.Plan.Maps[rows.SettingsMap].Entries, func(row plan.MapEntry) bool {
+						share, _ := rows.ReadShare(row.Key, row.Value)
+						return share.Ingress == result.Name
+					})
+				}
 				overlaps := slices.ContainsFunc(result.Findings, func(f preview.Finding) bool { return strings.Contains(f.Message, "only one of them") })
 				if reaches == (result.Verdict == preview.Refused) && (reaches || !overlaps) {
 					t.Errorf("%s%s is answered by %q, but the preview says %+v", host, path, backend, result)
