@@ -480,9 +480,8 @@ spec:
     redirects:
       template: |
         {{- $scheme := "req.fhdr(X-Forwarded-Proto),field(1,','),regsub('^(?!http(?!.)).*',https)" }}
-        http-request set-var(txn.redirect) {{ include "setting" "redirect" }} if {{ include "has" "redirect" }}
-        http-request set-var(txn.redirect) {{ include "pathSetting" "location" }} if {{ include "has" "location" }}
-        http-request set-var-fmt(txn.location) %[var(txn.redirect),field(2,|)] if { var(txn.redirect) -m found }
+        http-request set-var(txn.location) {{ include "setting" "redirect" }},set-var(txn.redirect),field(2,|) if {{ include "has" "redirect" }}
+        http-request set-var(txn.location) {{ include "pathSetting" "location" }},set-var(txn.redirect),field(2,|) if {{ include "has" "location" }}
         {{- range $at, $value := list $scheme "var(txn.host)" "req.fhdr(Host)" "pathq" "var(txn.path)" "query,regsub(.+,?)" "query" }}
         {{- $field := printf "var(txn.redirect),field(%d,|)" (add $at 3) }}
         http-request set-var-fmt(txn.location) "%[var(txn.location)]%[{{ $value }}]%[{{ $field }},regsub(^.,)]" if { {{ $field }} -m beg + }
