@@ -26,6 +26,7 @@ type corpusEntry struct {
 	Asks               []string          `json:"asks"`
 	Closed             bool              `json:"closed"`
 	Authenticated      bool              `json:"authenticated"`
+	Refuses            string            `json:"refuses"`
 	Hostless           bool              `json:"hostless"`
 	SharesHostWith     string            `json:"sharesHostWith"`
 	TLS                string            `json:"tls"`
@@ -162,7 +163,7 @@ func TestIngressLibrary_PublicIngressesKeepTheirProtection(t *testing.T) {
 	p, problems := startCorpus(t, entries)
 	for _, e := range entries {
 		t.Run(e.Name, func(t *testing.T) {
-			if !e.Closed && (e.asks("credentials") && !e.Authenticated || e.asks("rules")) {
+			if !e.Closed && (e.asks("credentials") && !e.Authenticated || e.asks("rules") && e.Refuses == "") {
 				t.Fatal("the Ingress library cannot provide this protection, so the entry must be closed")
 			}
 			if got := e.isExplained(problems); got != e.Closed {
@@ -176,7 +177,7 @@ func TestIngressLibrary_PublicIngressesKeepTheirProtection(t *testing.T) {
 						switch {
 						case scheme == "http" && e.asks("https") && got.status != http.StatusForbidden:
 							want = http.StatusPermanentRedirect
-						case e.Closed, e.asks("sources") && client == otherClient:
+						case e.Closed, path == e.Refuses, e.asks("sources") && client == otherClient:
 							want = http.StatusForbidden
 						case e.Authenticated:
 							want = http.StatusServiceUnavailable

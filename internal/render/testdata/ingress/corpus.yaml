@@ -10,6 +10,7 @@
 #
 # "closed" means that the Ingress gets 403 responses and an event. All others must work.
 # "authenticated" means that holdfast-auth decides. It does not run in this test, so requests get 503.
+# "refuses" is the one of the paths that a supported snippet denies.
 # "sharesHostWith" puts the Ingress in the namespace and on the host of another entry.
 # "tls" is the form of spec.tls: full, withoutSecret or withoutHosts. "paths" defaults to /.
 
@@ -93,7 +94,8 @@
     nginx.ingress.kubernetes.io/backend-protocol: HTTP
 - name: files
   asks: [rules, https, backendTLS]
-  closed: true
+  refuses: /private
+  paths: [/, /private]
   tls: full
   annotations:
     nginx.ingress.kubernetes.io/backend-protocol: HTTPS
