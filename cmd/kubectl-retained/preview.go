@@ -26,7 +26,7 @@ and the workload and the ConfigMap of ingress-nginx. Services and Secrets that
 are forbidden, or absent from the files, are listed and assumed to be valid.
 
 -o values prints a values file for the chart, with the settings of the ConfigMap
-and those that admit more Ingresses. It lists the keys that it cannot carry over.
+and those that admit more Ingresses. It lists the keys that it cannot convert.
 
 Exit codes:
   0  everything works

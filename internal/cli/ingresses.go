@@ -108,7 +108,7 @@ func MayExpireBy(v *views.ServedIngress, t time.Time) bool {
 		return true
 	}
 	return slices.ContainsFunc(v.Status.Fleets, func(f views.IngressFleet) bool {
-		return f.State == views.IngressUnknown || slices.ContainsFunc(f.Problems, func(p views.IngressProblem) bool { return p.Reason == served.ReasonCertificateUnread })
+		return f.State == views.IngressUnknown || slices.ContainsFunc(f.Problems, func(p views.IngressProblem) bool { return p.Reason == served.CertificateUnread.Reason })
 	})
 }
 

@@ -16,8 +16,10 @@ const (
 	tlsMapPath  = "maps/tls.map"
 )
 
-// ReasonCertificateUnread means that a certificate is served, but that its Secret could not be read.
-const ReasonCertificateUnread = "CertificateUnread"
+// CertificateUnread is the problem of an Ingress with a served certificate whose Secret could not be read.
+var CertificateUnread = views.IngressProblem{
+	Reason: "CertificateUnread", Message: "the expiry of a certificate is unknown, because the fleet's copy of its Secret was not read",
+}
 
 // unread stands for such a certificate.
 var unread = &views.IngressCertificate{}

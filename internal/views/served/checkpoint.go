@@ -162,7 +162,7 @@ func (l *loader) load(i *ingress.StoredIngress, paths []rows.Row) loadedEntry {
 		r := l.route(&e, row)
 		if r.Certificate == unread {
 			r.Certificate = nil
-			appendProblem(s, views.IngressProblem{Reason: ReasonCertificateUnread, Message: "the expiry of a certificate is unknown, because the fleet's copy of its Secret was not read"})
+			appendProblem(s, CertificateUnread)
 		}
 		routes = append(routes, r)
 		if r.Certificate != nil && (s.CertificateNotAfter == nil || r.Certificate.NotAfter.Before(s.CertificateNotAfter)) {

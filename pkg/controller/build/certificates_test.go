@@ -18,6 +18,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
@@ -72,8 +73,8 @@ func TestJudge_RejectedCertificateFailsOnlyIfItIsServed(t *testing.T) {
 	if got := build(library, Attempt{Objects: weak}); got.Failure != nil || !strings.Contains(fmt.Sprint(got.Output.Ingresses.Problems), "ee key too small") {
 		t.Errorf("new site with a weak key: %+v, want an output with a problem", got.Failure)
 	}
-	if got := build(library, Attempt{Objects: weak, Certificates: served}); got.Failure != nil || got.Output.ID != first.ID {
-		t.Errorf("renewal with a weak key: %+v, want the served output", got.Failure)
+	if got := build(library, Attempt{Objects: weak, Certificates: served}); got.Failure != nil || !plan.DifferOnlyInServers(got.Output.Prepared.Plan, first.Prepared.Plan) {
+		t.Errorf("renewal with a weak key: %+v, want the served output with other outcomes", got.Failure)
 	}
 	stricter := strings.Replace(library, "# Required by normalize-uri.", "ssl-security-level 3", 1)
 	if got := build(stricter, Attempt{Objects: strong, Certificates: served}); got.Failure == nil || got.Failure.Reason != ReasonCheckFailed {

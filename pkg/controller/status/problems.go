@@ -26,7 +26,7 @@ const (
 	// eventHostServed means that another namespace has released a host, so this Ingress now serves
 	// it. It ends a HostTaken problem.
 	eventHostServed = "HostServed"
-	// eventProblemResolved ends all other problems of an Ingress that have one reason. Their events stay for an hour.
+	// eventProblemResolved means that the Ingress no longer has a problem with the reason of an earlier warning.
 	eventProblemResolved = "ProblemResolved"
 )
 
