@@ -100,6 +100,7 @@ func claimWith(retained RetainedLease, election ElectionLease, t Term) (ClaimSte
 	intent.HMAC = last.HMAC // a claim never signs, so a forged intent stays invalid
 	intent.Canary = last.Canary
 	intent.RejectedCanaries = last.RejectedCanaries
+	intent.AccessTrail = last.AccessTrail
 	if stored.isFor(t.TemplateUID) {
 		intent.History = stored.Intent.History
 		intent.Weakenings = stored.Intent.Weakenings
