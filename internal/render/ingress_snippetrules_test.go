@@ -112,7 +112,8 @@ func TestIngressLibrary_RealServersRunSnippetsAlike(t *testing.T) {
 	for end := time.Now().Add(*realServersFor / 4); time.Now().Before(end) && counts["wrong"] < maxFindings; {
 		n := random.IntN(hosts)
 		source := pick("127.0.0.1", "127.0.0.2", "127.0.0.3")
-		path := pick("/", "/a", "/b", "/A", "/a/o", "/%61") + some(4, "/a", "/b", "/o", "/", "x", ".php", "/B", pick("/..", "/.", "/..;", "%2f", "/%2e%2e"), pick(";", ";x", "%0a", "%3b", "%20", "%2e")) + pick("", "?q=1")
+		path := pick("/", "/a", "/b", "/A", "/a/o", "/%61") + some(4, "/a", "/b", "/o", "/", "x", ".php", "/B", pick("/..", "/.", "/..;", "%2f", "/%2e%2e"), pick(";", ";x", "%0a", "%3b", "%20", "%2e"))
+		path += pick("", "", "", "", "", "/..;/..;/x", ";.php", ".php%0a") + pick("", "?q=1")
 		send := func(address string) (int, string) {
 			connection, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(source)}}).DialContext(t.Context(), "tcp", address)
 			if err != nil {
