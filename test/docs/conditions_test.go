@@ -25,6 +25,7 @@ type conditionPart struct {
 var conditionParts = []conditionPart{
 	{name: "template conditions", column: "Condition", constants: `^pkg/apis/haptic/.* Condition`},
 	{name: "checkpoint conditions", column: "Condition", constants: `^pkg/apis/retained/.*/retainedcheckpoint_types.go Condition`},
+	{name: "Ingress conditions", column: "Condition", constants: `^pkg/apis/retained/.*/servedingress_types.go Condition`},
 	{name: "intent conditions", column: "Condition", constants: `^pkg/apis/retained/.* Condition`},
 	{name: "Ingress events", column: "Reason", constants: `^internal/ingress/|^pkg/controller/status/problems.go`},
 	{name: "events", column: "Reason", constants: ` [eE]vent`},
