@@ -117,7 +117,7 @@ spec:
         {{ include "sourceLists" . }}
         {{ include "defaultSources" . }}
         {{ include "corsOrigin" . }}
-        http-request allow if { var(txn.denied) -m found } || { var(txn.ambiguous) -m found } || cors_allowed METH_OPTIONS
+        http-request allow if { var(txn.denied) -m found } || { var(txn.ambiguous) -m found } || cors_allowed METH_OPTIONS || !{ var(txn.flags) -m sub ,limits, ,auth, ,share, }
         {{ include "rateLimits" . }}
         http-request send-spoe-group auth auth if {{ include "has" "auth" }} { {{ include "setting" "auth" }},set-var(req.policy) -m found }
         {{ include "shares" . }}
