@@ -8,7 +8,7 @@ import (
 const (
 	// maxTrailBytes bounds an AccessTrail. It is enough for 300 outputs that change no access.
 	maxTrailBytes = 5 << 10
-	// maxNamespaceBytes bounds the names of one namespace in one step, so that a tenant's bulk edit displaces few steps.
+	// maxNamespaceBytes bounds the names of one namespace in the whole trail, so that a tenant displaces few steps.
 	maxNamespaceBytes = 150
 )
 
@@ -28,18 +28,43 @@ func (t AccessTrail) withOutput(o Output, previous string) AccessTrail {
 	}
 	var names []string
 	for namespace, ingresses := range o.AccessChanged {
-		own := namespace + "/" + strings.Join(ingresses, " "+namespace+"/")
-		if len(own) > maxNamespaceBytes {
-			own = namespace + "/"
+		for _, name := range ingresses {
+			names = append(names, " "+namespace+"/"+name)
 		}
-		names = append(names, " "+own)
 	}
 	slices.Sort(names)
-	text := string(t) + previous + strings.Join(names, "") + ";"
+	text := compactSteps(string(t)+previous+strings.Join(names, "")) + ";"
 	for len(text) > maxTrailBytes {
 		_, text, _ = strings.Cut(text, ";")
 	}
 	return AccessTrail(text)
+}
+
+// compactSteps keeps only the newest mention of each name, because a reader of one step also reads all later ones. The
+// names of a namespace beyond maxNamespaceBytes become one "NAMESPACE/".
+func compactSteps(text string) string {
+	steps := strings.Split(text, ";")
+	listed := map[string]bool{}
+	spent := map[string]int{}
+	for i, step := range slices.Backward(steps) {
+		checksum, names, _ := strings.Cut(step, " ")
+		kept := []string{checksum}
+		for name := range strings.FieldsSeq(names) {
+			namespace := name[:strings.IndexByte(name, '/')+1]
+			if listed[name] || listed[namespace] {
+				continue
+			}
+			spent[namespace] += len(name) + 1
+			if spent[namespace] > maxNamespaceBytes {
+				kept = slices.DeleteFunc(kept, func(other string) bool { return strings.HasPrefix(other, namespace) })
+				name = namespace
+			}
+			listed[name] = true
+			kept = append(kept, name)
+		}
+		steps[i] = strings.Join(kept, " ")
+	}
+	return strings.Join(steps, ";")
 }
 
 // AccessChangedSince returns the Ingresses whose access may differ between an output and the intended one, in the notation

@@ -167,14 +167,18 @@ func DecodeOutcomes(text string) (template StoredTemplate, all []StoredIngress, 
 	// maxObjects bounds the memory for paths and problems, whose encoding can be as short as "{}".
 	const maxObjects = 500_000
 	header, rest, _ := strings.Cut(text, "\n")
-	if strings.Count(rest, "\n") > maxStoredIngresses || strings.Count(text, ",") > maxObjects || json.Unmarshal([]byte(header), &template) != nil {
+	items := countSeparators(header)
+	if strings.Count(rest, "\n") > maxStoredIngresses || items > maxObjects || json.Unmarshal([]byte(header), &template) != nil {
 		return template, nil, errors.New("the outcomes are malformed or too large")
 	}
 	for line := range strings.Lines(rest) {
 		var i StoredIngress
 		fields := append(strings.SplitN(strings.TrimSuffix(line, "\n"), " ", 6), "{}")
-		if len(fields) < 6 || json.Unmarshal([]byte(fields[5]), &i) != nil {
-			return template, nil, fmt.Errorf("line %d of the outcomes is malformed", len(all)+2)
+		if len(fields) >= 6 {
+			items += countSeparators(fields[5])
+		}
+		if len(fields) < 6 || items > maxObjects || json.Unmarshal([]byte(fields[5]), &i) != nil {
+			return template, nil, fmt.Errorf("line %d of the outcomes is malformed or too large", len(all)+2)
 		}
 		created, _ := strconv.ParseUint(fields[4], 10, 36) // a malformed time precedes every namespace
 		i.Namespace = fields[0]
@@ -185,4 +189,20 @@ func DecodeOutcomes(text string) (template StoredTemplate, all []StoredIngress, 
 		all = append(all, i)
 	}
 	return template, all, nil
+}
+
+// countSeparators counts the commas of a JSON text. It skips strings, whose content tenants choose.
+func countSeparators(text string) (count int) {
+	quoted := false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case c == ',' && !quoted:
+			count++
+		}
+	}
+	return count
 }

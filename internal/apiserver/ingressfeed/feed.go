@@ -62,7 +62,7 @@ type Feed struct {
 	ingresses, classes, namespaces watched
 	// shown has the keys of the cache.
 	shown sets.Set[key]
-	// replaced has, by namespace, the earliest creation time of the earlier views that the cache's history may have.
+	// replaced has, by namespace, the creation time of the oldest deleted view that a watch could still replay.
 	replaced map[string]time.Time
 }
 

@@ -206,14 +206,15 @@ func TestFeed_ExplainsUnservedIngresses(t *testing.T) {
 		w.apply("web/foreign", "nginx", "")
 		w.apply("web/new", "edge", "")
 		w.apply("web/typo", "egde", "")
-		w.expect("", "new Unknown Unknown FleetUnknown", "typo Closed None ClassNotFound")
+		w.expect("", "new Unknown Unknown FleetUnknown", "typo Closed Unknown ClassNotFound")
 
 		o := w.store("edge", "1", newIngress("web/deleted", "edge", ""), newIngress("web/recreated", "edge", ""))
 		o.Status.Conditions = []metav1.Condition{{Type: views.ConditionRendering, Status: metav1.ConditionFalse}}
 		time.Sleep(time.Second)
 		w.apply("web/recreated", "edge", "")
 		w.observe("edge", o)
-		w.expect("status.public!=False", "deleted edge Removing Public FleetBlocked", "new edge Pending Unknown FleetBlocked", "recreated edge Pending Public FleetBlocked")
+		w.expect("status.public!=False", "deleted edge Removing Public FleetBlocked", "new edge Pending Unknown FleetBlocked", "recreated edge Pending Public FleetBlocked",
+			"typo Closed Unknown ClassNotFound")
 	})
 }
 
@@ -300,4 +301,50 @@ func TestCatchUp_WaitsForTheWatch(t *testing.T) {
 		time.AfterFunc(time.Second, func() { _ = w.ingresses.Update(edited) })
 		w.must(w.CatchUp(w.Context(), "web", "pay"))
 	})
+}
+
+func TestFeed_DoubtsWhatHappenedAfterTheLastReport(t *testing.T) {
+	const enforced, changing, unverified = "Restricted", "Unknown AccessChanging", "Unknown ProxiesUnverified"
+	reported := time.Unix(1000, 0)
+	before := reported.Add(-time.Second)
+	after := reported.Add(time.Second)
+	current := fleetstatus.Progress{State: fleetstatus.PodCurrent, Checksum: "closed"}
+	for name, tc := range map[string]struct {
+		// pod is from the report. It is Ready now.
+		pod              fleetstatus.Pod
+		restored, canary time.Time
+		want             string
+	}{
+		"nothing":                   {fleetstatus.Pod{Ready: true, Progress: current}, before, before, enforced},
+		"opened and restored":       {fleetstatus.Pod{Ready: true, Progress: current}, after, before, changing},
+		"canary rejected":           {fleetstatus.Pod{Ready: true, Progress: current}, before, after, changing},
+		"current pod became Ready":  {fleetstatus.Pod{Progress: fleetstatus.Progress{Checksum: "closed"}}, before, before, enforced},
+		"outdated pod became Ready": {fleetstatus.Pod{Progress: fleetstatus.Progress{Checksum: "open"}}, before, before, changing},
+		"unknown pod became Ready":  {fleetstatus.Pod{}, before, before, unverified},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, "", func(w *world) {
+				o := w.store("edge", "closed", w.apply("web/pay", "edge", office))
+				o.Intent.AccessTrail = "closed;open web/pay;"
+				o.Intent.History = fencing.History{{Checksum: "closed", First: tc.restored}, {Checksum: "open", First: before}}
+				o.Intent.Canary = &fencing.Canary{Reason: fencing.CanaryProbeFailed, Since: tc.canary}
+				o.Report.Pods = []fleetstatus.Pod{tc.pod}
+				o.ReportExpired = reported.Add(fleetstatus.MaxAge)
+				o.Status.Proxies = &views.Proxies{Pods: []views.Proxy{{Ready: true}}}
+				w.observe("edge", o)
+				w.expect("", "pay edge Served "+tc.want)
+			})
+		})
+	}
+}
+
+func TestSetConditions_WarningDoesNotHideLaggingProxies(t *testing.T) {
+	status := &views.ServedIngressStatus{
+		IngressSummary: views.IngressSummary{State: views.IngressServed, Reason: "CertificateUnread"},
+		Fleets:         []views.IngressFleet{{Problems: []views.IngressProblem{{Reason: "CertificateUnread"}, {Reason: "AccessChanging"}}}},
+	}
+	setConditions(status, true)
+	if got := status.Conditions[0]; got.Status != metav1.ConditionUnknown || got.Reason != "AccessChanging" {
+		t.Errorf("got %v, want Unknown because of AccessChanging", got)
+	}
 }

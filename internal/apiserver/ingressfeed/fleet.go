@@ -61,10 +61,10 @@ func (fl *fleet) wanted() (newest *views.RetainedCheckpoint) {
 	return newest
 }
 
-// currentLive returns what is known apart from the content.
+// currentLive returns the state of the fleet apart from its checkpoint's content.
 func (fl *fleet) currentLive() served.Live {
 	o := fl.observed
-	live := served.Live{Intent: o.Intent, Report: o.Report}
+	live := served.Live{Intent: o.Intent, Report: o.Report, ReportExpired: o.ReportExpired, Proxies: o.Status.Proxies}
 	if o.Report != nil {
 		// The last report cannot say that its leader is gone.
 		live.Report = new(*o.Report)

@@ -179,8 +179,9 @@ func (f *Feed) withoutFleet(ingress *object, classes sets.Set[string]) views.Ing
 	if ingress.class == "" {
 		cause = "the Ingress has no class, and there is no default"
 	}
+	// A controller needs no IngressClass to serve an Ingress, so its access is not None.
 	return views.IngressSummary{
-		State: views.IngressClosed, Access: views.AccessNone, Reason: "ClassNotFound", Message: cause + "; set spec.ingressClassName to an existing class",
+		State: views.IngressClosed, Access: views.AccessUnknown, Reason: "ClassNotFound", Message: cause + "; set spec.ingressClassName to an existing class",
 	}
 }
 
@@ -201,7 +202,7 @@ func (fl *fleet) waiting(k key, status views.IngressFleet, state views.IngressSt
 func setConditions(s *views.ServedIngressStatus, watched bool) {
 	isServed := metav1.Condition{Status: metav1.ConditionFalse, Reason: cmp.Or(s.Reason, string(s.State)), Message: s.Message}
 	pending := metav1.Condition{Status: metav1.ConditionFalse, Reason: "Current"}
-	switch {
+	switch lag := findLag(s.Fleets); {
 	case !watched:
 		pending = metav1.Condition{Status: metav1.ConditionUnknown, Reason: "IngressUnreadable", Message: "holdfast-apiserver cannot watch Ingresses"}
 		isServed = pending
@@ -210,8 +211,8 @@ func setConditions(s *views.ServedIngressStatus, watched bool) {
 	case s.State == views.IngressUnknown:
 		isServed.Status = metav1.ConditionUnknown
 		pending = isServed
-	case s.State == views.IngressServed && (s.Reason == "AccessChanging" || s.Reason == "ProxiesUnverified"):
-		isServed.Status = metav1.ConditionUnknown
+	case s.State == views.IngressServed && lag != nil:
+		isServed = metav1.Condition{Status: metav1.ConditionUnknown, Reason: lag.Reason, Message: lag.Message}
 	case s.State == views.IngressServed:
 		isServed.Status = metav1.ConditionTrue
 	}
@@ -219,4 +220,16 @@ func setConditions(s *views.ServedIngressStatus, watched bool) {
 	pending.Type = views.ConditionPending
 	meta.SetStatusCondition(&s.Conditions, isServed)
 	meta.SetStatusCondition(&s.Conditions, pending)
+}
+
+// findLag returns the first problem that says that a proxy may not enforce the served revision, or nil.
+func findLag(fleets []views.IngressFleet) *views.IngressProblem {
+	for _, f := range fleets {
+		for _, p := range f.Problems {
+			if p.Reason == "AccessChanging" || p.Reason == "ProxiesUnverified" {
+				return &p
+			}
+		}
+	}
+	return nil
 }

@@ -21,7 +21,7 @@ var CertificateUnread = views.IngressProblem{
 	Reason: "CertificateUnread", Message: "the expiry of a certificate is unknown, because the fleet's copy of its Secret was not read",
 }
 
-// unread stands for such a certificate.
+// unread is the placeholder for a certificate whose Secret could not be read.
 var unread = &views.IngressCertificate{}
 
 // certificateIndex has the certificate that expires first for each SNI filter, including the negative ones.

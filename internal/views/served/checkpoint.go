@@ -24,9 +24,10 @@ import (
 )
 
 const (
-	// MaxBytes and maxWords bound the input of Load. The size limit of a plan keeps a real fleet below both.
+	// MaxBytes and maxItems bound the input of Load. An item is a line, or a word of the crt-list.
+	// The size limit of a plan keeps a real fleet below both.
 	MaxBytes = 2 * api.MaxPlanBytes
-	maxWords = 1 << 20
+	maxItems = 1 << 20
 	// maxRoutes bounds the listed routes of an Ingress, and maxAllRoutes those of a fleet.
 	maxRoutes, maxAllRoutes = 50, 50_000
 	// maxDependencies bounds the Ingresses on which the access of one depends. With more, it depends on all.
@@ -71,18 +72,21 @@ func Reads(path string) bool {
 	return rows.IsLibraryMap(path) || path == plan.OutcomesPath || path == crtListPath || path == tlsMapPath
 }
 
-// Load evaluates the verified files of an output, by runtime path. They may be hostile. The result does not refer to them.
+// Load evaluates the verified files of an output, by runtime path. The files may be hostile. The result shares no memory with them.
 func Load(checksum string, files map[string][]byte, certificates []views.Certificate) (*Checkpoint, error) {
 	if files[plan.OutcomesPath] == nil {
 		return nil, ErrNoIngresses
 	}
 	maps := rows.Maps{}
-	var size, words int
+	var size, items int
 	for path, content := range files {
 		size += len(content)
-		words += bytes.Count(content, []byte("\n")) + bytes.Count(content, []byte(" ")) + bytes.Count(content, []byte("\t"))
-		if size > MaxBytes || words > maxWords {
-			return nil, fmt.Errorf("the files exceed %d bytes or %d words", MaxBytes, maxWords)
+		items += bytes.Count(content, []byte("\n"))
+		if path == crtListPath { // the other files are not split at every space, and have text from tenants
+			items += bytes.Count(content, []byte(" ")) + bytes.Count(content, []byte("\t"))
+		}
+		if size > MaxBytes || items > maxItems {
+			return nil, fmt.Errorf("the files exceed %d bytes or %d items", MaxBytes, maxItems)
 		}
 		if rows.IsLibraryMap(path) {
 			maps[path] = plan.Map{Path: path, Entries: plan.MapEntries(content)}

@@ -6,8 +6,10 @@ import (
 	"testing"
 	"unicode"
 
+	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/plan"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 func FuzzLoad(f *testing.F) {
@@ -36,6 +38,38 @@ func TestWhyPending_QuotesNoError(t *testing.T) {
 	for name, want := range map[string]string{"held": "ChangeHeld", "large": "CapacityExceeded", "web": "FleetBlocked"} {
 		if got := live.WhyPending("a", name); got.Reason != want || strings.Contains(got.Message, "secret") {
 			t.Errorf("%s: got %v, want %s", name, got, want)
+		}
+	}
+}
+
+func TestLoad_LimitsCountItemsButNotTheTextOfTenants(t *testing.T) {
+	const count = 1<<20 + 1
+	text := strings.Repeat(", ", count)
+	for name, tc := range map[string]struct {
+		unserved, settings string
+		ok                 bool
+	}{
+		"text in a path":    {`{"Value":"\"` + text + `"}`, "", true},
+		"text in a setting": {"", "id|header " + text, true},
+		"many paths":        {`{"Value":"\\"}` + strings.Repeat(",{}", count), "", false},
+		"many rows":         {"", strings.Repeat("a\n", count), false},
+	} {
+		files := map[string][]byte{plan.OutcomesPath: []byte("{}\n" + `a b u d 1 {"Unserved":[` + tc.unserved + "]}"), "maps/settings.map": []byte(tc.settings)}
+		if _, err := Load("sum", files, nil); (err == nil) != tc.ok {
+			t.Errorf("%s: got error %v, want success: %t", name, err, tc.ok)
+		}
+	}
+}
+
+func TestEntries_ReportsUnverifiedProtectionOfPublicIngress(t *testing.T) {
+	for _, route := range []views.IngressRoute{{Access: views.AccessRestricted}, {Access: views.AccessPublic, Protections: []string{"DenyList"}}} {
+		e := Entry{Namespace: "a", Name: "b"}
+		e.Status.Access = views.AccessPublic
+		e.Status.Routes = []views.IngressRoute{{Access: views.AccessPublic}, route}
+		c := Checkpoint{checksum: "1", entries: []loadedEntry{{Entry: e}}}
+		got := c.Entries(Live{Intent: fencing.Intent{Checksum: "2", AccessTrail: "1 a/b;"}, Report: &fleetstatus.Report{}})[0].Status
+		if got.Reason != accessChanging.Reason {
+			t.Errorf("with %v: got reason %q, want %s", route, got.Reason, accessChanging.Reason)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package served
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -14,11 +15,18 @@ import (
 
 const askOperator = "if this lasts, ask the fleet's operator to run kubectl retained status"
 
+// maxHistory bounds the history entries that are read, because anyone who may write the Lease can add some.
+const maxHistory = 64
+
 // Live is what is known about a fleet apart from its checkpoint.
 type Live struct {
 	Intent fencing.Intent
 	// Report is the last report, even if it has expired. It may be nil.
 	Report *fleetstatus.Report
+	// ReportExpired is when the report became too old. It is zero while the report is fresh.
+	ReportExpired time.Time
+	// Proxies has the pods as they are now. It may be nil.
+	Proxies *views.Proxies
 	// Unknown is a reason code if the caller cannot verify the checkpoint.
 	Unknown string
 }
@@ -50,10 +58,10 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 			withdrawProtections(s, views.AccessUnknown)
 			addProblem(s, views.IngressProblem{Reason: reason, Message: "access is unknown because " + cause, Fix: askOperator})
 		case len(changed) > 0 && (e.dependsOnAll || hasChanged(e.Namespace+"/"+e.Name) || slices.ContainsFunc(e.dependencies, hasChanged)):
-			withdrawProtections(s, views.AccessPublic)
-			if s.Access == views.AccessUnknown {
+			if s.Access != views.AccessPublic || s.OmittedRoutes > 0 || slices.ContainsFunc(s.Routes, isProtected) {
 				appendProblem(s, accessChanging)
 			}
+			withdrawProtections(s, views.AccessPublic)
 		}
 	}
 	return entries
@@ -61,7 +69,11 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 
 var accessChanging = views.IngressProblem{Reason: "AccessChanging", Message: "a change of access is not yet verified for all proxies", Fix: askOperator}
 
-// withdrawProtections makes every access other than kept unknown.
+func isProtected(r views.IngressRoute) bool {
+	return r.Access != views.AccessPublic || len(r.Protections) > 0
+}
+
+// withdrawProtections removes the listed protections, and sets each access to Unknown unless it equals kept.
 func withdrawProtections(s *views.IngressFleet, kept views.Access) {
 	if s.Access != kept {
 		s.Access = views.AccessUnknown
@@ -75,7 +87,8 @@ func withdrawProtections(s *views.IngressFleet, kept views.Access) {
 	}
 }
 
-// doubts returns the Ingresses whose access the checkpoint may not describe, or why that is so for all.
+// doubts returns the Ingresses whose access the checkpoint may not describe, in the notation of fencing.AccessTrail.
+// If the whole fleet is in doubt, it returns a reason code and a cause instead.
 func (c *Checkpoint) doubts(live *Live) (changed sets.Set[string], reason, cause string) {
 	names, known := live.Intent.AccessChangedSince(c.checksum)
 	switch canary := live.Intent.Canary; {
@@ -85,25 +98,56 @@ func (c *Checkpoint) doubts(live *Live) (changed sets.Set[string], reason, cause
 		return nil, "LibraryModified", "the fleet's rules differ from the Ingress library of its controller"
 	case !known:
 		return nil, accessChanging.Reason, "too much has changed since the fleet's last checkpoint"
-	case canary != nil && !canary.IsRejected():
-		return nil, accessChanging.Reason, "a proxy is testing another configuration"
+	case canary != nil && (!canary.IsRejected() || live.isUnreported(canary.Since)):
+		return nil, accessChanging.Reason, "a proxy may be testing another configuration"
 	case live.Report == nil:
 		return nil, "ProxiesUnverified", "no controller has reported on the proxies"
 	case slices.ContainsFunc(live.Report.Drift, func(d fleetstatus.Drift) bool { return d.Repaired.IsZero() }):
 		return nil, "ProxiesUnverified", "a proxy differs from its configuration"
 	}
 	changed = sets.New(names...)
-	for _, pod := range live.Report.Pods {
-		if !pod.Ready {
-			continue
-		}
-		names, known = live.Intent.AccessChangedSince(pod.Checksum)
-		if !known || pod.State != fleetstatus.PodCurrent {
+	for checksum := range live.runningOutputs() {
+		names, known = live.Intent.AccessChangedSince(checksum)
+		if !known {
 			return nil, "ProxiesUnverified", "a proxy may not run the intended configuration"
 		}
 		changed.Insert(names...)
 	}
 	return changed, "", ""
+}
+
+// runningOutputs returns the checksums of the outputs that Ready pods may run. "" stands for an unknown output.
+func (l Live) runningOutputs() sets.Set[string] {
+	outputs := sets.New[string]()
+	for _, pod := range l.Report.Pods {
+		switch {
+		case !pod.Ready && !l.isReady(pod.Name):
+		case pod.State != fleetstatus.PodCurrent && pod.State != "":
+			outputs.Insert("")
+		case pod.Ready || pod.Checksum != "" || !l.ReportExpired.IsZero(): // otherwise the leader is starting the pod
+			outputs.Insert(pod.Checksum)
+		}
+	}
+	// A pod may have stopped at any output since the report, even if the intent has returned to the reported one.
+	for _, e := range l.Intent.History[:min(len(l.Intent.History), maxHistory)] {
+		if e.Outcome == fencing.OutcomeRecovery {
+			continue
+		}
+		outputs.Insert(e.Checksum)
+		if !l.isUnreported(e.First) {
+			break
+		}
+	}
+	return outputs
+}
+
+func (l Live) isReady(pod string) bool {
+	return l.Proxies != nil && slices.ContainsFunc(l.Proxies.Pods, func(p views.Proxy) bool { return p.Name == pod && p.Ready })
+}
+
+// isUnreported reports whether the last report has expired, and was written before t.
+func (l Live) isUnreported(t time.Time) bool {
+	return !l.ReportExpired.IsZero() && t.Add(fleetstatus.MaxAge).After(l.ReportExpired)
 }
 
 // WhyPending says why the newest revision of an Ingress is not served. It quotes no error, because the template's may
