@@ -54,6 +54,11 @@ func (r *Route) Service() Object {
 	return r.Action.Backend.Service
 }
 
+// ServesChallenges reports whether the path is below urlpath.ACME, and is no expression.
+func (r *Route) ServesChallenges() bool {
+	return r.Path.Kind != Expression && urlpath.InACME(r.Path.Value)
+}
+
 // OwnLocation returns the target of a redirect that the other routes of the source may not share, or nil.
 func (r *Route) OwnLocation() *Location {
 	if r.Path.Kind == Expression || urlpath.InACME(r.Path.Value) {

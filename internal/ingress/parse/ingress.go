@@ -280,7 +280,7 @@ func (p *parser) claim(from model.Origin, host string, path model.Path) Claim {
 	c.Traffic.HTTPSOnly = (p.ssl.force || p.ssl.redirectTLSHosts && p.hasTLS(host)) && !urlpath.InACME(path.Value)
 	c.Traffic.AllowHTTP = p.ssl.allowHTTP && !c.Traffic.HTTPSOnly
 	p.rewrite.apply(&c)
-	if c.inACME() {
+	if c.ServesChallenges() {
 		p.redirects.target().apply(&c, "")
 	} else {
 		p.redirect().apply(&c, "")

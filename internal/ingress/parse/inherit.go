@@ -20,6 +20,8 @@ type Inheritance struct {
 	Limits *model.RateLimits
 	// Satisfy is the annotation of the Ingress in lower case.
 	Satisfy string
+	// Deviates is true if the Ingress overrides a protection, or how the protections combine.
+	Deviates bool
 }
 
 // ForOperator returns the inheritance of a route that has no annotations.
@@ -99,6 +101,9 @@ func (p *parser) inheritProtections(d *Defaults, own map[string]string) {
 
 	overridden := replaced & d.set &^ d.locked
 	in := Inheritance{Kinds: d.set &^ overridden, Overridden: overridden, Limits: d.limitsFor(own), Satisfy: strings.ToLower(own["satisfy"])}
+	defaultIsAny := d.Auth != nil && d.Auth.Policy.Any
+	recombines := in.Satisfy == "all" && defaultIsAny || in.Satisfy == "any" && !defaultIsAny && !d.Locks(BasicAuth|ExternalAuth)
+	in.Deviates = overridden != 0 || recombines && in.Kinds.Has(AllowList|BasicAuth|ExternalAuth)
 	// Other auth-tls annotations without a CA close the routes.
 	if in.Kinds.Has(ClientCertificates) && (p.out.Client == nil || replaced.Has(ClientCertificates)) {
 		p.out.Client = d.client

@@ -80,9 +80,10 @@ func hasGroup(text string) bool {
 	return model.GroupReference.MatchString(text) || bracedGroupReference.MatchString(text)
 }
 
-// parseRedirect parses the URL of a return, which drops the client's query unless it names it.
+// parseRedirect parses the URL of a return, which drops the client's query unless it names it. The result for a
+// valid URL always has a location.
 func parseRedirect(url string, code int) (t target, err error) {
-	if hasGroup(url) && absoluteLocationPattern.MatchString(url) {
+	if hasGroup(url) && targetOrigin.MatchString(url) {
 		url, keepsQuery := strings.CutSuffix(url, "$is_args$args")
 		if !keepsQuery {
 			url += "?"
@@ -112,11 +113,14 @@ func parseReplacement(value string, code int) (t target, err error) {
 		return t, withValue(value, fmt.Errorf("expected a path or a URL of up to %d bytes without escapes; use only $1 to $9 in the path, and only $scheme and $host before it", maxTargetBytes))
 	}
 	t, err = parseRedirect(origin, code)
+	if err != nil {
+		return target{}, err
+	}
 	if t.location != nil {
 		t.location.Rewritten = true
 	}
 	t.rewrite = &model.Rewrite{Path: parts[1], Query: parts[2], DropQuery: dropsQuery}
-	return t, err
+	return t, nil
 }
 
 func parseForwardedPrefix(s *rewrite, value string) error {

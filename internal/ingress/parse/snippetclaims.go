@@ -77,7 +77,7 @@ func (p *parser) addSnippets(rule *Rule) {
 	rules := p.snippets.location.ordered()
 	for at := range rule.Claims {
 		c := &rule.Claims[at]
-		if c.Err != nil || c.Action.AppRoot != nil || c.inACME() {
+		if c.Err != nil || c.Action.AppRoot != nil || c.ServesChallenges() {
 			continue
 		}
 		c.HasSnippets = len(rules) > 0
@@ -87,8 +87,6 @@ func (p *parser) addSnippets(rule *Rule) {
 		}
 	}
 }
-
-func (c *Claim) inACME() bool { return c.Path.Kind != model.Expression && urlpath.InACME(c.Path.Value) }
 
 // snippetClaim returns the claim for those requests of c that a rule matches.
 func (p *parser) snippetClaim(c Claim, rule snippetRule) Claim {

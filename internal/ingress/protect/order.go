@@ -170,7 +170,7 @@ func (p *protector) orderShared(all []contender) {
 		if c.protected {
 			protected[r.From.Namespace] = append(protected[r.From.Namespace], c)
 		}
-		if !isChallenge(r) && slices.ContainsFunc(protected[r.From.Namespace], func(other *contender) bool { return other.outranks(c) }) {
+		if !r.ServesChallenges() && slices.ContainsFunc(protected[r.From.Namespace], func(other *contender) bool { return other.outranks(c) }) {
 			closeRoute(r)
 			p.problems.Report(r.From, model.ReasonPathTaken,
 				"host %s, path %s: requests get 403, because a longer regular expression may protect them; start that expression with a more specific prefix", r.Host, model.Quote(c.prefix))

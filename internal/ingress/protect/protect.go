@@ -91,7 +91,7 @@ func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(
 func newProtector(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(model.Object) bool, problems model.Problems) *protector {
 	overriding := map[string]bool{}
 	for _, i := range ingresses {
-		if i.Served && i.Inherited.Overridden != 0 {
+		if i.Served && i.Inherited.Deviates {
 			overriding[i.Namespace] = true
 		}
 	}

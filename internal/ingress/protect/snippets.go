@@ -48,16 +48,12 @@ func (c closer) protectSnippets(rule parse.Rule, protected bool) {
 // closeIfUnlisted closes a route that lacks the source list of its host's server-snippet.
 func (p *protector) closeIfUnlisted(s *site, r *model.Route) {
 	source := s.hostSources[r.From.Namespace]
-	if source == nil || r.Rank < 0 || source.Object == r.From.Object || source.HostSources == p.ingresses[r.Rank].HostSources || r.IsClosed() || isChallenge(r) {
+	if source == nil || r.Rank < 0 || source.Object == r.From.Object || source.HostSources == p.ingresses[r.Rank].HostSources || r.IsClosed() || r.ServesChallenges() {
 		return
 	}
 	p.problems.Report(r.From, model.ReasonPathTaken,
 		"host %s: requests get 403, because the server-snippet of %s has allow or deny for the whole host; copy those directives to the server-snippet of this Ingress", s.Host, source.Object)
 	closeRoute(r)
-}
-
-func isChallenge(r *model.Route) bool {
-	return r.Path.Kind != model.Expression && urlpath.InACME(r.Path.Value)
 }
 
 // orderSnippets moves the routes of snippets among the ordered routes of a site: each directly before the route of
@@ -116,7 +112,7 @@ func (p *protector) orderSnippets(s *site) {
 		} else {
 			placeForHost(len(urlpath.Decode(strings.TrimSuffix(r.Path.Value, "/"))))
 		}
-		if !hostFits && !isChallenge(r) {
+		if !hostFits && !r.ServesChallenges() {
 			closeRoute(r)
 		}
 		for _, rule := range byPath[r.From] {

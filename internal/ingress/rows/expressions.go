@@ -81,6 +81,7 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 	if site.Shared {
 		add("", urlpath.QuoteLiteral(urlpath.ACME), keepRoute)
 	}
+	refuses := slices.ContainsFunc(routes, func(r *model.Route) bool { return r.Path.Snippet != nil && r.Path.Snippet.Refuses })
 	hasExpressions := map[string]bool{}
 	ignoresCase := map[string]bool{}
 	for _, r := range routes {
@@ -88,7 +89,7 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 			hasExpressions[r.From.Namespace] = true
 			ignoresCase[r.From.Namespace] = ignoresCase[r.From.Namespace] || r.Path.Snippet == nil
 		} else if urlpath.InACME(r.Path.Value) {
-			add("", ordinaryPattern(r.Path), keepRoute)
+			add("", challengePattern(r.Path, refuses), keepRoute)
 		}
 	}
 
@@ -113,6 +114,18 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 	}
 
 	add("", "", keepRoute)
+}
+
+// challengePattern returns the pattern for the requests that no expression may take from a path below urlpath.ACME.
+// If a snippet refuses paths of the site, those are only the challenges, and not /TOKEN/shell.php.
+func challengePattern(p model.Path, siteRefuses bool) string {
+	switch {
+	case !siteRefuses, p.Kind == model.Exact:
+		return ordinaryPattern(p)
+	case p.Value == urlpath.ACME+"/":
+		return urlpath.QuoteLiteral(p.Value) + `[\w-]+\z`
+	}
+	return ordinaryPattern(model.Path{Kind: model.Exact, Value: strings.TrimSuffix(p.Value, "/")})
 }
 
 // ExpressionOf returns the expression that matches the requests of a path.
