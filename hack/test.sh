@@ -6,7 +6,8 @@
 # The first targets run alone, in order, and a failure stops the run. Every other
 # argument is a lane of targets that run in order. Lanes run in parallel, because
 # cluster tests mostly wait. Set LANES=1 on a machine with little memory. A target's
-# output is written to _output/test and printed when the target ends.
+# output is written to _output/test and printed when the target ends. Variables follow
+# their target after commas, as in outages,QUICK=1.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -31,15 +32,16 @@ readonly first=$1
 shift
 rm -rf "$logs" && mkdir -p "$logs"
 
-record() { printf 'test: %-18s %5d s  %s\n' "$@" >>"$logs/results"; }
+record() { printf 'test: %-24s %5d s  %s\n' "$@" >>"$logs/results"; }
 trap finish EXIT
 trap 'exit 130' INT
 
 # run makes a target, without repeating the first targets that have already run.
 run() {
-	local target options=()
-	for target in $built; do options+=("--assume-old=$target"); done
-	"${MAKE:-make}" --no-print-directory "${options[@]}" "$1"
+	local target args
+	IFS=, read -ra args <<<"$1"
+	for target in $built; do args+=("--assume-old=$target"); done
+	"${MAKE:-make}" --no-print-directory "${args[@]}"
 }
 
 lane() {

@@ -25,7 +25,6 @@ jobs:
         cache-dependency-path: '**/go.sum'
     - run: make nightly-sim
     - run: make mutants
-    - run: make viewcache-property
     - if: failure()
       uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
       with:

@@ -31,8 +31,7 @@ jobs:
         go-version: 1.26.x
         cache-dependency-path: '**/go.sum'
     - run: make verify
-    - run: make lint lint-devcluster lint-workflows
-    - run: make cross-check
+    - run: make lint-all
 
   unit:
     runs-on: ubuntu-24.04
@@ -82,7 +81,7 @@ jobs:
       with:
         go-version: 1.26.x
         cache-dependency-path: '**/go.sum'
-    - run: make deps e2e-smoke K8S=1.30.13
+    - run: make deps e2e QUICK=1 K8S=1.30.13
     - if: failure()
       uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
       with:
