@@ -15,6 +15,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
@@ -297,7 +298,8 @@ func hashFile(root *os.Root, path string) (api.FileState, fs.FileMode, error) {
 	if !info.Mode().IsRegular() {
 		return api.FileState{}, 0, fmt.Errorf("%q is not a regular file", path)
 	}
-	file, err := root.Open(path)
+	// O_NONBLOCK does not affect a regular file, but saves the system calls with which package os would set and clear it.
+	file, err := root.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return api.FileState{}, 0, err
 	}

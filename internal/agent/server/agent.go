@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
@@ -74,6 +75,8 @@ type agent struct {
 	lastDrift       *api.Drift  // last modification by someone else; it outlasts the repair
 	driftAfterLoad  *driftError // drift found right after the current set was loaded
 	verifiedAt      time.Time   // end of the last verification of all files and the worker; zero if it was incomplete
+	// matchedCertificates has the results of the last drift check, by group of files.
+	matchedCertificates [fileGroups]sets.Set[certificateMatch]
 
 	incoming *filestore.Set              // the set of the apply in progress, or of one that will be retried for its endpoints
 	outputs  map[string]*streamed.Output // by the proof of the configuration

@@ -33,7 +33,7 @@ func (c *runtimeClient) compareCertificates(ctx context.Context) error {
 			return &driftError{violationCertificates, path + ": the worker does not show the certificate"}
 		}
 	}
-	return c.compareFingerprints(ctx, paths)
+	return c.compareFingerprints(ctx, paths, c.compareCertificate)
 }
 
 // listCertificates returns the paths of the worker's certificates that comparisons cover.
@@ -54,8 +54,8 @@ func (c *runtimeClient) listCertificates(ctx context.Context) ([]string, error) 
 	return paths, nil
 }
 
-// compareFingerprints compares loaded certificates with their files.
-func (c *runtimeClient) compareFingerprints(ctx context.Context, paths []string) error {
+// compareFingerprints compares loaded certificates with their files. compare is compareCertificate, or a cache of it.
+func (c *runtimeClient) compareFingerprints(ctx context.Context, paths []string, compare func(path, shown string) error) error {
 	for batch := range slices.Chunk(paths, certificatesPerQuery) {
 		response, err := c.queryWithRetry(ctx, "show ssl cert "+strings.Join(batch, ";"+c.prefix+"show ssl cert "))
 		if err != nil {
@@ -67,7 +67,7 @@ func (c *runtimeClient) compareFingerprints(ctx context.Context, paths []string)
 			descriptions[path] = shown
 		}
 		for _, path := range batch {
-			if c.compareCertificate(path, descriptions[path]) == nil {
+			if compare(path, descriptions[path]) == nil {
 				continue
 			}
 			// HAProxy prints names without escaping them, so one certificate can imitate the description of another.

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"slices"
 	"time"
@@ -36,6 +37,12 @@ type driftCheck struct {
 	// were listed when the committed set had the files in listedFor.
 	certificates, patterns sets.Set[string]
 	listedFor              map[string]api.File
+}
+
+// certificateMatch identifies the content of a certificate file, and a worker's description that agrees with it.
+type certificateMatch struct {
+	proof       string
+	description [sha256.Size]byte
 }
 
 type driftStep func(context.Context, *runtimeClient) error
@@ -147,7 +154,21 @@ func (d *driftCheck) verifyGroup(ctx context.Context, c *runtimeClient, group ui
 			patterns[file.Path] = true
 		}
 	}
-	if err := c.compareFingerprints(ctx, certificates); err != nil || len(patterns) == 0 {
+	// The files have just been hashed, so a description that matched one in the last check still does.
+	before := d.agent.matchedCertificates[group]
+	matched := make(sets.Set[certificateMatch], len(certificates))
+	d.agent.matchedCertificates[group] = matched
+	compare := func(path, shown string) error {
+		match := certificateMatch{proof: c.files[path].Proof, description: sha256.Sum256([]byte(shown))}
+		if !before.Has(match) {
+			if err := c.compareCertificate(path, shown); err != nil {
+				return err
+			}
+		}
+		matched.Insert(match)
+		return nil
+	}
+	if err := c.compareFingerprints(ctx, certificates, compare); err != nil || len(patterns) == 0 {
 		return err
 	}
 	c.changed = patterns

@@ -48,7 +48,10 @@ func TestDriftCheck_FindsEveryKindOfDrift(t *testing.T) {
 		{"map", violationMaps, func() { p.runCLI("set map m.map k w") }},
 		{"ACL", violationMaps, func() { p.runCLI("add acl a.acl /b") }},
 		{"server", violationServers, func() { p.runCLI("set server b/s state maint") }},
-		{"certificate", violationCertificates, func() { p.replaceCertificateByHand("ssl/h1.pem") }},
+		{"certificate", violationCertificates, func() {
+			p.checkDrift(func(int) {}) // an earlier match must not hide the change
+			p.replaceCertificateByHand("ssl/h1.pem")
+		}},
 		{"crt-list", violationCertificates, func() { p.runCLI("del ssl crt-list " + sniList + " ssl/h2.pem") }},
 		{"nothing", "", func() {}},
 	} {
