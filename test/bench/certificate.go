@@ -54,6 +54,16 @@ func (c *cluster) installServingCert(ctx context.Context) error {
 	return nil
 }
 
+// trustIssuer reads the CA of an installation whose serving certificate comes from holdfast-issuer.
+func (c *cluster) trustIssuer(ctx context.Context) error {
+	secret, err := c.core.CoreV1().Secrets(systemNamespace).Get(ctx, servingSecret, metav1.GetOptions{})
+	if err != nil {
+		return fmt.Errorf("reading the serving certificate: %w", err)
+	}
+	c.ca = secret.Data["ca.crt"]
+	return nil
+}
+
 // selfSigned returns a PEM certificate for the DNS name, and its key.
 func selfSigned(name string) (certificate, key []byte, err error) {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

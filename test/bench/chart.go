@@ -25,7 +25,7 @@ var chartSeries = []struct{ product, color string }{{holdfast, "#2f81f7"}, {trae
 // drawChart returns an SVG image with a pair of bars for each main quantity. Each pair has its own linear scale.
 func drawChart(c *comparison) ([]byte, error) {
 	quantities := []quantity{
-		endpointLatency, endpointLatencyDuringRenewal, hostLatency, renewalLatency, applicationLatency, churnCPU, idleCPU, peakMemory, etcdWrites,
+		endpointLatency, endpointLatencyDuringRenewal, hostLatency, renewalLatency, applicationLatency, churnCPU, idleCPU, peakMemory, proxyMemory, totalMemory,
 	}
 	var svg bytes.Buffer
 	text := func(x, y int, attributes, content string) {

@@ -16,30 +16,40 @@ type quantity struct {
 	// to the value of that product.
 	Bound *float64 `json:"bound,omitempty"`
 	Peer  string   `json:"peer,omitempty"`
+	// Origin explains a bound that comes from another run.
+	Origin string `json:"origin,omitempty"`
 }
 
 func atMost(title string, bound float64, peer string) quantity {
 	return quantity{Title: title, Bound: &bound, Peer: peer}
 }
 
-func changeCPUGrowth(baseline int) quantity {
-	return atMost(fmt.Sprintf("CPU per endpoint change, relative to %d applications", baseline), 3, "")
+// belowEarlier returns a quantity whose target is a share of the figure that was recorded for commit d3896e3c.
+func belowEarlier(title string, share, recorded float64) quantity {
+	q := atMost(title, share*recorded, "")
+	q.Origin = fmt.Sprintf(" (%s of %s, from another run)", formatRatio(share), formatFigure(recorded))
+	return q
 }
+
+// of returns the row for one part of Holdfast.
+func (q quantity) of(part string) quantity { return quantity{Title: q.Title + ": " + part} }
 
 var (
 	endpointLatency              = atMost("Endpoint change served, ms", 1.0/200, traefik)
 	endpointLatencyDuringRenewal = atMost("Endpoint change during a renewal, ms", 1.0/200, traefik)
-	hostLatency                  = atMost("New TLS host for a known backend, ms", 1.0/15, traefik)
+	hostLatency                  = atMost("New TLS host for a known backend, ms", 1.0/30, traefik)
 	hostReloads                  = atMost("Reloads for these new hosts", 0, "")
-	renewalLatency               = atMost("Certificate renewal, ms", 1.0/15, traefik)
-	applicationLatency           = atMost("New application, ms", 1.0/10, traefik)
-	idleCPU                      = quantity{Title: "CPU when idle, % of a core", Peer: traefik}
+	renewalLatency               = atMost("Certificate renewal, ms", 1.0/30, traefik)
+	applicationLatency           = atMost("New application, ms", 1.0/30, traefik)
+	idleCPU                      = belowEarlier("CPU when idle, % of a core", 1.0/3, 5.85)
+	isolatedCPU                  = belowEarlier("CPU per isolated change, ms", 1.0/10, 9000)
 	churnCPU                     = atMost("CPU under churn, % of a core", 1.0/20, traefik)
-	changeCPU                    = quantity{Title: "CPU per endpoint change, ms", Peer: traefik}
-	outputMegabytes              = quantity{Title: "Size of the output with its plan, MB"}
-	hashFloor                    = quantity{Title: "Floor for a change: one pass of SHA-256, ms"}
 	etcdWrites                   = atMost("etcd writes under churn, MB a minute", 3, "")
-	peakMemory                   = atMost("Peak memory of the controller, MiB", 1.3, traefik)
+	peakMemory                   = atMost("Peak memory of the controller, MiB", 0.8, traefik)
+	proxyMemory                  = quantity{Title: "Peak memory of the proxy pod, MiB", Peer: traefik}
+	totalMemory                  = quantity{Title: "Peak memory of all processes, MiB", Peer: traefik}
+	partMemory                   = quantity{Title: "Peak memory, MiB"}
+	idleMemory                   = quantity{Title: "Memory when idle, MiB", Peer: traefik}
 	requestCPU                   = atMost("CPU per request, µs", 1.5, minimalHAProxy)
 	loggedRequestCPU             = atMost("The same with an access log, µs", 1.5, minimalHAProxy)
 	crowdedRequestCPU            = atMost("The same without a log, beside 3,000 annotated routes, µs", 1.05, withoutAnnotated)
@@ -132,7 +142,7 @@ func (q quantity) target() string {
 	case q.Bound == nil:
 		return ""
 	case q.Peer == "":
-		return "≤ " + formatFigure(*q.Bound)
+		return "≤ " + formatFigure(*q.Bound) + q.Origin
 	default:
 		return fmt.Sprintf("≤ %s × %s", formatRatio(*q.Bound), q.Peer)
 	}

@@ -22,9 +22,9 @@ func TestComparison_PrintsMetMissedAndUnknownTargets(t *testing.T) {
 | 300 applications | Holdfast | Traefik | Ratio | Target | Met |
 |---|--:|--:|--:|---|---|
 | Endpoint change served, ms | 20.4 | 5000 | 1/245 | ≤ 1/200 × Traefik | yes |
-| Certificate renewal, ms | 500 | 2000 | 1/4 | ≤ 1/15 × Traefik | no |
+| Certificate renewal, ms | 500 | 2000 | 1/4 | ≤ 1/30 × Traefik | no |
 | Reloads for these new hosts | 0 | | | ≤ 0 | yes |
-| CPU when idle, % of a core | 0 | | | | |
+| CPU when idle, % of a core | 0 | | | ≤ 1.95 (1/3 of 5.85, from another run) | yes |
 | CPU under churn, % of a core | 5 | | | ≤ 1/20 × Traefik | unknown |
 `
 	if diff := cmp.Diff(want, got.String()); diff != "" {

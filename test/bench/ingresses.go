@@ -19,11 +19,9 @@ const ingressMemoryBound = 40
 // measureIngresses compares listing ServedIngresses with listing their Ingresses, and measures how much the API server
 // grows. That includes the larger checkpoints and change records.
 func measureIngresses(ctx context.Context, c *cluster, s settings, r *report) error {
-	secret, err := c.core.CoreV1().Secrets(systemNamespace).Get(ctx, servingSecret, metav1.GetOptions{})
-	if err != nil {
+	if err := c.trustIssuer(ctx); err != nil {
 		return err
 	}
-	c.ca = secret.Data["ca.crt"]
 	profiling := `[{"op": "add", "path": "/spec/template/spec/containers/0/args/-", "value": "--profiling"}]`
 	d, err := c.core.AppsV1().Deployments(systemNamespace).Patch(ctx, deployment, types.JSONPatchType, []byte(profiling), metav1.PatchOptions{})
 	if err != nil {

@@ -25,7 +25,7 @@ type settings struct {
 	// applications has the sizes of the peers benchmark, in ascending order.
 	applications         []int
 	baseline             int
-	changes              int
+	changes, routes      int
 	withTraefik          bool
 	window, idle         time.Duration
 	fleets               int
@@ -43,11 +43,12 @@ func main() {
 	flag.StringVar(&s.profiles, "profiles", "", "directory to write pprof profiles to")
 	flag.DurationVar(&s.soak, "soak", 10*time.Minute, "duration of the soak benchmark")
 	flag.DurationVar(&s.window, "window", time.Minute, "duration of each measurement of CPU usage and etcd writes under churn; the requests benchmark loads each proxy for a quarter of it")
-	flag.DurationVar(&s.idle, "idle", time.Minute, "duration of the measurement of idle CPU usage in the peers benchmark; use a multiple of driftPreventionInterval")
+	flag.DurationVar(&s.idle, "idle", time.Minute, "duration of the measurements of idling and of isolated changes in the peers benchmark; use a multiple of driftPreventionInterval")
 	s.applications = []int{3000}
 	flag.Func("applications", "comma-separated numbers of applications in the peers and ingresses benchmarks (default 3000)", sizesFlag(&s.applications, minApplications))
-	flag.IntVar(&s.baseline, "baseline", 300, "number of applications of a small fleet: each fleet of the scale benchmark, and the reference for the cost of a change in the peers benchmark (0 for none)")
-	flag.IntVar(&s.changes, "changes", 5, "number of changes of each kind whose median latency the peers benchmark reports")
+	flag.IntVar(&s.baseline, "baseline", 300, "number of applications of each fleet in the scale benchmark")
+	flag.IntVar(&s.routes, "routes", 3000, "number of routes that the peers benchmark adds one by one")
+	flag.IntVar(&s.changes, "changes", 3, "number of changes of each kind whose median latency the peers benchmark reports")
 	flag.BoolVar(&s.withTraefik, "traefik", true, "also measure Traefik in the peers benchmark")
 	flag.IntVar(&s.fleets, "fleets", 10, "number of fleets in the scale benchmark")
 	s.proxies = []int{1, 10, 50}
@@ -136,6 +137,11 @@ func run(ctx context.Context, s settings, r *report) error {
 	for _, name := range wanted {
 		if !slices.Contains(names(), name) {
 			return fmt.Errorf("unknown benchmark %q: must be one of %s", name, strings.Join(names(), ", "))
+		}
+	}
+	if s.profiles != "" {
+		if err := os.MkdirAll(s.profiles, 0o750); err != nil {
+			return err
 		}
 	}
 	var c *cluster

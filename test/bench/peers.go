@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 const (
-	// peerTimeout limits the wait for a product to start or to serve a change.
+	// peerTimeout limits the wait for a product to start or to settle.
 	peerTimeout = 3 * time.Minute
 	// churnInterval is the time between two endpoint changes under churn.
 	churnInterval = 500 * time.Millisecond
@@ -26,15 +27,15 @@ const (
 	quietSamples = 10
 	// publicationDelay lets Holdfast store a change or a new pod before steady costs are measured.
 	publicationDelay = 15 * time.Second
+	// changeTimeout limits the wait for a running product to serve a change.
+	changeTimeout = time.Minute
+	// traefikChurnDivisor shortens Traefik's churn. It is busy throughout, whereas Holdfast's cost depends on periodic work.
+	traefikChurnDivisor = 3
 )
 
 // measurePeers runs Holdfast and Traefik one after the other against the same
 // objects, so that they never compete for the CPU.
 func measurePeers(ctx context.Context, c *cluster, s settings, r *report) error {
-	sizes := s.applications
-	if s.baseline >= minApplications && s.baseline < sizes[0] {
-		sizes = slices.Concat([]int{s.baseline}, sizes)
-	}
 	backend, err := serveBackend("")
 	if err != nil {
 		return err
@@ -44,92 +45,111 @@ func measurePeers(ctx context.Context, c *cluster, s settings, r *report) error 
 	if err != nil {
 		return err
 	}
-	saved := peerResults{Conditions: fmt.Sprintf("%s. Latencies are medians of %d changes. Churn lasted %.0f s, and idling %.0f s.",
-		s.environment, s.changes, s.window.Seconds(), s.idle.Seconds())}
-	for _, size := range sizes {
+	saved := &peerResults{Conditions: fmt.Sprintf("%s. Latencies are medians of %d changes. Idling lasted %.0f s, and churn %.0f s (%.0f s for Traefik).",
+		s.environment, s.changes, s.idle.Seconds(), s.window.Seconds(), s.window.Seconds()/traefikChurnDivisor)}
+	products := []product{c.holdfast()}
+	if s.withTraefik {
+		products = append(products, newTraefik())
+	}
+	t := &trial{cluster: c, apps: apps, saved: saved}
+	for _, size := range s.applications {
 		if err := apps.grow(ctx, size-apps.next, true); err != nil {
 			return err
 		}
-		results := newComparison(size)
-		r.addComparison(results)
-		saved.Comparisons = append(saved.Comparisons, results)
-		churnOnly := !slices.Contains(s.applications, size)
-		products := []product{c.holdfast()}
-		if s.withTraefik && !churnOnly {
-			products = append(products, newTraefik())
-		}
+		t.results = newComparison(size)
+		r.addComparison(t.results)
+		saved.Comparisons = append(saved.Comparisons, t.results)
 		for _, p := range products {
 			logf("  %s with %d applications", p.name, size)
-			t := &trial{product: p, cluster: c, apps: apps, results: results, smallest: saved.Comparisons[0], churnOnly: churnOnly}
-			if err := errors.Join(t.run(ctx), saveResults(s.results, peersFile, saved)); err != nil {
-				return fmt.Errorf("%s with %d applications: %w", p.name, size, err)
-			}
+			t.product = p
+			t.note(t.run(ctx))
 		}
 	}
-	return nil
+	if s.routes > 0 {
+		t.product = c.holdfast()
+		t.note(t.measureRouteSeries(ctx))
+	}
+	return t.failures
 }
 
-// trial measures one product at one size.
+// trial measures one product at one size at a time.
 type trial struct {
 	product
 	cluster *cluster
 	apps    *applications
+	saved   *peerResults
+	// results is the part of saved for the current size.
 	results *comparison
-	// smallest has the results for the smallest size.
-	smallest  *comparison
-	churnOnly bool
-	// ip is the address of the product's proxy.
-	ip string
+	// address is the HTTPS address of the product's proxy.
+	address  string
+	failures error
 }
 
-// run starts the product, measures it and stops it. It also records the peak memory,
-// including that of the start.
-func (t *trial) run(ctx context.Context) (err error) {
-	sampling, stopSampling := context.WithCancel(ctx)
-	peak := make(chan float64)
-	go func() { peak <- peakResidentMiB(sampling, t.controller) }()
-	defer func() {
-		stopSampling()
-		t.record(peakMemory, <-peak)
-	}()
-	var stop func() error
-	t.ip, stop, err = t.start(ctx)
+// note reports a failed measurement. The others still run.
+func (t *trial) note(err error) {
 	if err != nil {
-		return err
+		logf("    FAILED: %v", err)
+		t.failures = errors.Join(t.failures, fmt.Errorf("%s with %d applications: %w", t.name, t.results.Size, err))
 	}
-	return errors.Join(t.measureChanges(ctx), stop())
 }
 
+// record saves a result at once, so that an interrupted run keeps it.
 func (t *trial) record(q quantity, value float64) {
 	logf("    %s: %s", q.Title, formatValue(value))
 	t.results.set(q, t.name, value)
+	t.note(saveResults(t.cluster.results, peersFile, t.saved))
 }
 
-// recordCPU records a percentage of one core, and how the processes share it.
-func (t *trial) recordCPU(q quantity, used cpuUsage) {
-	t.record(q, used.percent())
-	if t.name != holdfast {
-		return
+// recordParts records how Holdfast's processes share a quantity.
+func (t *trial) recordParts(q quantity, valueOf func(part string) float64) {
+	if t.name == holdfast {
+		for _, part := range parts {
+			t.record(q.of(part), valueOf(part))
+		}
 	}
-	for _, part := range []struct{ title, process string }{
-		{"controller", controllerProcess}, {"agent", agentProcess}, {"HAProxy", "haproxy"}, {"API server", serverProcess},
-	} {
-		t.record(quantity{Title: q.Title + ": " + part.title}, used.percentOf(part.process))
+}
+
+// run starts the product, measures it and stops it. The peak memory includes that of the start.
+func (t *trial) run(ctx context.Context) error {
+	sampling, stopSampling := context.WithCancel(ctx)
+	defer stopSampling()
+	peaks := make(chan memoryPeaks, 1)
+	sampled := t.product
+	go func() { peaks <- sampled.sampleMemory(sampling) }()
+	ip, stop, err := t.start(ctx)
+	if err != nil {
+		return err
 	}
+	t.address = net.JoinHostPort(ip, "8443")
+	err = t.measure(ctx)
+	stopSampling()
+	t.recordPeaks(<-peaks)
+	return errors.Join(err, stop())
+}
+
+func (t *trial) recordPeaks(peaks memoryPeaks) {
+	if t.name == traefik { // one process is both controller and proxy
+		peaks.byPart[partController] = peaks.total
+		peaks.proxyPod = peaks.total
+	}
+	t.record(peakMemory, peaks.byPart[partController])
+	t.record(proxyMemory, peaks.proxyPod)
+	t.record(totalMemory, peaks.total)
+	t.recordParts(partMemory, func(part string) float64 { return peaks.byPart[part] })
 }
 
 // cpuUsage is the CPU time that a product used during the elapsed time.
 type cpuUsage struct {
 	total, elapsed time.Duration
-	byProcess      map[string]time.Duration
+	byPart         map[string]time.Duration
 }
 
 // percent returns the usage as a percentage of one core.
 func (u cpuUsage) percent() float64 { return 100 * u.total.Seconds() / u.elapsed.Seconds() }
 
-// percentOf is like percent for the processes with one name.
-func (u cpuUsage) percentOf(name string) float64 {
-	return 100 * u.byProcess[name].Seconds() / u.elapsed.Seconds()
+// percentOf is like percent for one part of Holdfast.
+func (u cpuUsage) percentOf(part string) float64 {
+	return 100 * u.byPart[part].Seconds() / u.elapsed.Seconds()
 }
 
 // cpuDuring returns the CPU time that the product uses while work runs.
@@ -143,12 +163,10 @@ func (p product) cpuDuring(work func() error) (cpuUsage, error) {
 		return cpuUsage{}, err
 	}
 	after, err := findProcesses(p.processes...)
-	used := cpuUsage{total: after.cpu() - before.cpu(), elapsed: time.Since(began), byProcess: map[string]time.Duration{}}
-	for _, stat := range after {
-		used.byProcess[stat.Comm] += processes{stat}.cpu()
-	}
-	for _, stat := range before {
-		used.byProcess[stat.Comm] -= processes{stat}.cpu()
+	used := cpuUsage{total: after.cpu() - before.cpu(), elapsed: time.Since(began), byPart: map[string]time.Duration{}}
+	earlier := before.byPart()
+	for part, members := range after.byPart() {
+		used.byPart[part] = members.cpu() - earlier[part].cpu()
 	}
 	return used, err
 }
@@ -173,35 +191,108 @@ func (t *trial) settle(ctx context.Context) error {
 	}
 }
 
-// measureChanges measures the latency of each kind of change, and the cost of idling and of churn.
-func (t *trial) measureChanges(ctx context.Context) error {
-	if err := (expectation{application: t.apps.next - 1}).await(ctx, net.JoinHostPort(t.ip, "8443")); err != nil {
+// measure takes all measurements of a started product. Changes of the configuration come last, so that their
+// background work does not count as idling.
+func (t *trial) measure(ctx context.Context) error {
+	if err := (expectation{application: t.apps.next - 1}).await(ctx, t.address); err != nil {
 		return err
-	}
-	if !t.churnOnly && t.cluster.changes > 0 {
-		if err := t.measureLatencies(ctx); err != nil {
-			return err
-		}
 	}
 	if t.name == holdfast {
-		if _, err := t.cluster.awaitCheckpoint(ctx, firstFleet); err != nil {
-			return err
-		}
-		if err := t.cluster.awaitPublication(ctx); err != nil {
-			return err
-		}
+		_, err := t.cluster.awaitCheckpoint(ctx, firstFleet)
+		t.note(errors.Join(err, t.cluster.awaitPublication(ctx)))
 	}
+	t.note(t.measureLatency(ctx, endpointLatency, t.moveEndpoint))
+	t.note(t.measureChurn(ctx))
+	if t.cluster.idle > 0 {
+		idle, err := t.measureIdle(ctx)
+		if err == nil && t.name == holdfast {
+			err = t.measureIsolatedChanges(ctx, idle)
+		}
+		t.note(err)
+	}
+	t.note(t.measureLatency(ctx, hostLatency, t.addHost))
+	t.note(t.measureLatency(ctx, renewalLatency, t.renew))
+	t.note(t.measureLatency(ctx, applicationLatency, t.addApplication))
+	t.note(t.measureLatency(ctx, endpointLatencyDuringRenewal, t.moveEndpointDuringRenewal))
+	return nil
+}
+
+func (t *trial) measureIdle(ctx context.Context) (cpuUsage, error) {
 	if err := t.settle(ctx); err != nil {
+		return cpuUsage{}, err
+	}
+	defer t.profileServer(ctx, "idle")()
+	idle, err := t.cpuDuring(func() error { return wait(ctx, t.cluster.idle) })
+	if err != nil {
+		return idle, err
+	}
+	t.record(idleCPU, idle.percent())
+	t.recordParts(idleCPU, idle.percentOf)
+	found, err := findProcesses(t.processes...)
+	if err != nil {
+		return idle, err
+	}
+	t.record(idleMemory, found.residentMiB())
+	t.recordParts(idleMemory, func(part string) float64 { return found.byPart()[part].residentMiB() })
+	return idle, nil
+}
+
+// measureIsolatedChanges spreads three changes over a period as long as the idle one, and records the additional CPU
+// time. By default they are 20 seconds apart, so each has its own checkpoint and rehearsal.
+func (t *trial) measureIsolatedChanges(ctx context.Context, idle cpuUsage) error {
+	changes := []change{t.addHost, t.renew, t.addApplication}
+	defer t.profileServer(ctx, "changes")()
+	used, err := t.cpuDuring(func() error {
+		for _, apply := range changes {
+			next := time.Now().Add(t.cluster.idle / time.Duration(len(changes)))
+			want, err := apply(ctx)
+			if err != nil {
+				return err
+			}
+			// Check only at the end, because polling costs HAProxy's time.
+			if err := errors.Join(wait(ctx, time.Until(next)), t.await(ctx, want)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
 		return err
 	}
-	if !t.churnOnly && t.cluster.idle > 0 {
-		idle, err := t.cpuDuring(func() error { return wait(ctx, t.cluster.idle) })
-		if err != nil {
-			return err
-		}
-		t.recordCPU(idleCPU, idle)
+	perChange := func(percent float64) float64 {
+		return percent / 100 * float64(used.elapsed.Milliseconds()) / float64(len(changes))
 	}
-	return t.measureChurn(ctx)
+	t.record(isolatedCPU, perChange(used.percent()-idle.percent()))
+	t.recordParts(isolatedCPU, func(part string) float64 { return max(0, perChange(used.percentOf(part)-idle.percentOf(part))) })
+	return nil
+}
+
+// profileServer saves a CPU profile of the API server for one idle period, and then a heap profile, if -profiles is set.
+// The result waits for both. The other processes serve no profiles.
+func (t *trial) profileServer(ctx context.Context, name string) (await func()) {
+	c := t.cluster
+	var profiling errgroup.Group
+	if c.profiles != "" && t.name == holdfast {
+		profiling.Go(func() (err error) {
+			if err := c.trustIssuer(ctx); err != nil {
+				return err
+			}
+			c.server, err = c.findServer(ctx, "", firstFleet)
+			if err != nil {
+				return err
+			}
+			// The server ends every request after a minute.
+			seconds := min(c.idle.Seconds(), 55)
+			return errors.Join(c.profile(ctx, fmt.Sprintf("profile?seconds=%.0f", seconds), name+"-cpu"), c.profile(ctx, "heap", name+"-heap"))
+		})
+	}
+	return func() { t.note(profiling.Wait()) }
+}
+
+func (t *trial) await(ctx context.Context, want expectation) error {
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	return want.await(ctx, t.address)
 }
 
 // awaitPublication waits for publicationDelay, except in a trial run with a shorter window.
@@ -211,8 +302,15 @@ func (c *cluster) awaitPublication(ctx context.Context) error {
 
 // measureChurn measures the cost of endpoint changes.
 func (t *trial) measureChurn(ctx context.Context) error {
+	if err := t.settle(ctx); err != nil {
+		return err
+	}
+	window := t.cluster.window
+	if t.name == traefik {
+		window /= traefikChurnDivisor
+	}
 	var last expectation
-	cost, err := t.churn(ctx, t.cluster.window, func(i int) (err error) {
+	cost, err := t.churn(ctx, window, func(i int) (err error) {
 		last.application = churned(i)
 		last.endpoint, err = t.apps.moveEndpoint(ctx, last.application)
 		return err
@@ -221,87 +319,80 @@ func (t *trial) measureChurn(ctx context.Context) error {
 		return err
 	}
 	// A product that had stopped applying changes would get a misleadingly low cost.
-	if err := last.await(ctx, net.JoinHostPort(t.ip, "8443")); err != nil {
+	if err := t.await(ctx, last); err != nil {
 		return err
 	}
-	t.recordCPU(churnCPU, cost.cpuUsage)
+	t.record(churnCPU, cost.percent())
+	t.recordParts(churnCPU, cost.percentOf)
 	t.record(etcdWrites, cost.etcdMegabytes)
-	perChange := 1e3 * cost.total.Seconds() / float64(cost.steps)
-	t.record(changeCPU, perChange)
-	if t.name != holdfast {
-		return nil
-	}
-	if t.smallest != t.results {
-		t.record(changeCPUGrowth(t.smallest.Size), perChange/t.smallest.values(changeCPU)[holdfast])
-	}
-	size, err := t.cluster.outputSize(ctx)
-	if err != nil {
-		return err
-	}
-	t.record(outputMegabytes, float64(size)/1e6)
-	t.record(hashFloor, 1e3*hashDuration(size).Seconds())
 	return nil
 }
 
-// measureLatencies measures the time from the last write of a change until a request shows it.
-func (t *trial) measureLatencies(ctx context.Context) error {
-	// These can be any two applications that use TLS.
-	const changed, other = plainRoutes, plainRoutes + 1
-	moveEndpoint := func() (expectation, error) {
-		endpoint, err := t.apps.moveEndpoint(ctx, changed)
-		return expectation{application: changed, endpoint: endpoint}, err
+// change writes to the cluster, and returns the response that shows the effect.
+type change func(context.Context) (expectation, error)
+
+// These can be any two applications that use TLS.
+const changedApplication, otherApplication = plainRoutes, plainRoutes + 1
+
+func (t *trial) moveEndpoint(ctx context.Context) (expectation, error) {
+	endpoint, err := t.apps.moveEndpoint(ctx, changedApplication)
+	return expectation{application: changedApplication, endpoint: endpoint}, err
+}
+
+func (t *trial) moveEndpointDuringRenewal(ctx context.Context) (expectation, error) {
+	if _, err := t.apps.renew(ctx, otherApplication); err != nil {
+		return expectation{}, err
 	}
-	for _, kind := range []struct {
-		quantity quantity
-		change   func() (expectation, error)
-	}{
-		{endpointLatency, moveEndpoint},
-		{endpointLatencyDuringRenewal, func() (expectation, error) {
-			if _, err := t.apps.renew(ctx, other); err != nil {
-				return expectation{}, err
-			}
-			// Give the product time to start on the renewal.
-			if err := wait(ctx, 50*time.Millisecond); err != nil {
-				return expectation{}, err
-			}
-			return moveEndpoint()
-		}},
-		{hostLatency, func() (expectation, error) {
-			n := t.apps.reserve()
-			return expectation{application: n}, t.apps.createHost(ctx, n, changed, true)
-		}},
-		{renewalLatency, func() (expectation, error) {
-			roots, err := t.apps.renew(ctx, changed)
-			return expectation{application: changed, roots: roots}, err
-		}},
-		{applicationLatency, func() (expectation, error) {
-			err := t.apps.grow(ctx, 1, true)
-			return expectation{application: t.apps.next - 1}, err
-		}},
-	} {
-		var took []float64
-		workers := map[int]bool{}
-		for range t.cluster.changes {
-			if err := errors.Join(t.settle(ctx), t.noteWorker(workers)); err != nil {
-				return err
-			}
-			want, err := kind.change()
-			if err != nil {
-				return err
-			}
-			began := time.Now()
-			if err := want.await(ctx, net.JoinHostPort(t.ip, "8443")); err != nil {
-				return fmt.Errorf("%s: %w", kind.quantity.Title, err)
-			}
-			took = append(took, 1e3*time.Since(began).Seconds())
+	// Give the product time to start on the renewal.
+	if err := wait(ctx, 50*time.Millisecond); err != nil {
+		return expectation{}, err
+	}
+	return t.moveEndpoint(ctx)
+}
+
+func (t *trial) addHost(ctx context.Context) (expectation, error) {
+	n := t.apps.reserve()
+	return expectation{application: n}, t.apps.createHost(ctx, n, changedApplication, true)
+}
+
+func (t *trial) renew(ctx context.Context) (expectation, error) {
+	roots, err := t.apps.renew(ctx, changedApplication)
+	return expectation{application: changedApplication, roots: roots}, err
+}
+
+func (t *trial) addApplication(ctx context.Context) (expectation, error) {
+	err := t.apps.grow(ctx, 1, true)
+	return expectation{application: t.apps.next - 1}, err
+}
+
+// measureLatency measures the time from the last write of a change until a request shows it.
+func (t *trial) measureLatency(ctx context.Context, q quantity, apply change) error {
+	if t.cluster.changes == 0 {
+		return nil
+	}
+	var took []float64
+	workers := map[int]bool{}
+	for range t.cluster.changes {
+		if err := errors.Join(t.settle(ctx), t.noteWorker(workers)); err != nil {
+			return err
 		}
-		t.record(kind.quantity, median(took))
-		if kind.quantity == hostLatency && t.name == holdfast {
-			if err := errors.Join(t.settle(ctx), t.noteWorker(workers)); err != nil {
-				return err
-			}
-			t.record(hostReloads, float64(len(workers)-1))
+		want, err := apply(ctx)
+		if err != nil {
+			return err
 		}
+		began := time.Now()
+		if err := t.await(ctx, want); err != nil {
+			return fmt.Errorf("%s: %w", q.Title, err)
+		}
+		took = append(took, 1e3*time.Since(began).Seconds())
+	}
+	logf("    samples: %.1f", took)
+	t.record(q, median(took))
+	if q == hostLatency && t.name == holdfast {
+		if err := errors.Join(t.settle(ctx), t.noteWorker(workers)); err != nil {
+			return err
+		}
+		t.record(hostReloads, float64(len(workers)-1))
 	}
 	return nil
 }

@@ -23,11 +23,51 @@ const clockTick = 10 * time.Millisecond
 const (
 	controllerProcess = "holdfast-contro" // includes the recovery controller
 	serverProcess     = "holdfast-apiser"
-	agentProcess      = "holdfast-agent"
+)
+
+// The parts of Holdfast. A controller includes its runs of haproxy -c.
+const (
+	partController = "controller"
+	partRecovery   = "recovery controller"
+	partAgent      = "agent"
+	partHAProxy    = "HAProxy"
+	partAuth       = "authentication helper"
+	partServer     = "API server"
+	partIssuers    = "both issuers"
+)
+
+var (
+	parts      = []string{partController, partRecovery, partAgent, partHAProxy, partAuth, partServer, partIssuers}
+	partByName = map[string]string{
+		controllerProcess: partController, "holdfast-agent": partAgent, "haproxy": partHAProxy,
+		"holdfast-auth": partAuth, serverProcess: partServer, "holdfast-issuer": partIssuers,
+	}
 )
 
 // processes is a snapshot of processes in the cluster's PID namespace.
 type processes []procfs.ProcStat
+
+// byPart groups the processes by the part of Holdfast to which they belong.
+func (ps processes) byPart() map[string]processes {
+	grouped := map[string]processes{}
+	for _, p := range ps {
+		owner := p
+		if at := slices.IndexFunc(ps, func(o procfs.ProcStat) bool { return o.PID == p.PPID && o.Comm == controllerProcess }); at >= 0 {
+			owner = ps[at]
+		}
+		part := partByName[owner.Comm]
+		if part == partController && isRecoveryOnly(owner.PID) {
+			part = partRecovery
+		}
+		grouped[part] = append(grouped[part], p)
+	}
+	return grouped
+}
+
+func isRecoveryOnly(pid int) bool {
+	arguments, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // the process may have exited
+	return strings.Contains(string(arguments), "--recovery-only")
+}
 
 // findProcesses returns the processes whose name starts with one of the prefixes, and their
 // children.
@@ -60,7 +100,11 @@ func (ps processes) cpu() (total time.Duration) {
 // residentMiB returns the sum of the processes' resident memory.
 func (ps processes) residentMiB() (total float64) {
 	for _, p := range ps {
-		total += float64(p.ResidentMemory()) / (1 << 20)
+		// Until it executes its program, a controller's child reports the memory of its parent.
+		isParent := func(other procfs.ProcStat) bool { return other.PID == p.PPID }
+		if p.Comm != controllerProcess || !slices.ContainsFunc(ps, isParent) {
+			total += float64(p.ResidentMemory()) / (1 << 20)
+		}
 	}
 	return total
 }
@@ -79,14 +123,28 @@ func (ps processes) newestWorker() (pid int) {
 	return pid
 }
 
-// peakResidentMiB samples the memory of the named process and its children until ctx is done.
-func peakResidentMiB(ctx context.Context, name string) (peak float64) {
+// memoryPeaks has the highest samples of resident memory, in MiB.
+type memoryPeaks struct {
+	total, proxyPod float64
+	byPart          map[string]float64
+}
+
+// sampleMemory samples the memory of the product until ctx is done.
+func (p product) sampleMemory(ctx context.Context) memoryPeaks {
+	peaks := memoryPeaks{byPart: map[string]float64{}}
 	for wait(ctx, 200*time.Millisecond) == nil {
-		if found, err := findProcesses(name); err == nil {
-			peak = max(peak, found.residentMiB())
+		found, err := findProcesses(p.processes...)
+		if err != nil {
+			continue
+		}
+		grouped := found.byPart()
+		peaks.total = max(peaks.total, found.residentMiB())
+		peaks.proxyPod = max(peaks.proxyPod, slices.Concat(grouped[partAgent], grouped[partHAProxy], grouped[partAuth]).residentMiB())
+		for part, members := range grouped {
+			peaks.byPart[part] = max(peaks.byPart[part], members.residentMiB())
 		}
 	}
-	return peak
+	return peaks
 }
 
 // etcdBytesWritten returns the total size of the keys and values that were put into the

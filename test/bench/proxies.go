@@ -18,17 +18,15 @@ const (
 // product is an ingress controller or a proxy. It serves HTTP on port 8080 and HTTPS on port 8443.
 type product struct {
 	name string
-	// processes has the name prefixes of all processes whose CPU time counts.
+	// processes has the name prefixes of all processes whose CPU time and memory count.
 	processes []string
-	// controller is the name of the process whose memory counts, together with its children.
-	controller string
 	// start starts the product with one proxy, and returns the proxy's IP address. It need not serve
 	// yet. The caller must call stop unless start fails.
 	start func(ctx context.Context) (ip string, stop func() error, err error)
 }
 
 func (c *cluster) holdfast() product {
-	return product{name: holdfast, processes: []string{"holdfast-", "haproxy"}, controller: controllerProcess,
+	return product{name: holdfast, processes: []string{"holdfast-", "haproxy"},
 		start: func(ctx context.Context) (string, func() error, error) {
 			pods, err := c.scaleFleet(ctx, firstFleet, 1)
 			return pods.proxyIP(), func() error {
@@ -40,7 +38,7 @@ func (c *cluster) holdfast() product {
 
 // localProduct is a single process that listens on the loopback address.
 func localProduct(name, program string, args ...string) product {
-	return product{name: name, processes: []string{program}, controller: program,
+	return product{name: name, processes: []string{program},
 		start: func(ctx context.Context) (string, func() error, error) {
 			cmd := exec.CommandContext(ctx, program, args...)
 			cmd.Stdout = os.Stderr

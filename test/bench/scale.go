@@ -176,8 +176,8 @@ func (r *scaleRun) measure(ctx context.Context, title string, changing []*scaled
 	row := scaleRow{
 		Changes: title, Fleets: running, Proxies: len(first.proxies), Applications: len(r.all) * r.baseline,
 		ChangesPerSecond: float64(cost.steps*len(changing)) / cost.elapsed.Seconds(), Renders: renders - rendersBefore,
-		LeaderCPU: cost.percentOf(controllerProcess) / float64(running), LeaderMiB: controllers.residentMiB() / float64(running),
-		ServerCPU: cost.percentOf(serverProcess), ServerMiB: servers.residentMiB(), EtcdMegabytes: cost.etcdMegabytes,
+		LeaderCPU: (cost.percentOf(partController) + cost.percentOf(partRecovery)) / float64(running), LeaderMiB: controllers.residentMiB() / float64(running),
+		ServerCPU: cost.percentOf(partServer), ServerMiB: servers.residentMiB(), EtcdMegabytes: cost.etcdMegabytes,
 	}
 	for at, cell := range row.cells() {
 		logf("    %s: %s", scaleColumns[at], cell)

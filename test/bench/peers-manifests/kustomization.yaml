@@ -29,3 +29,6 @@ patches:
     - op: replace
       path: /spec/template/spec/containers/0/lifecycle/preStop/sleep/seconds
       value: 1
+- target: {kind: Deployment, name: holdfast-apiserver}
+  patch: |-
+    - {op: add, path: /spec/template/spec/containers/0/args/-, value: --profiling}
