@@ -19,17 +19,31 @@ func SummarizeCheckpoint(s *StoredCheckpoint) *CheckpointSummary {
 	return summary
 }
 
+// WithStatusOf returns SummarizeCheckpoint(s) without decoding anything. s must have the name and the spec of the
+// object that c summarizes.
+func (c *CheckpointSummary) WithStatusOf(s *StoredCheckpoint) *CheckpointSummary {
+	summary := *c
+	summary.readMetadata(s)
+	summary.Receipts = clonePodEntries(s.Receipts, summary.Checksum, summary.PlanID)
+	return &summary
+}
+
+// readMetadata copies the metadata and the references. Only VerifySummary checks them.
+func (c *CheckpointSummary) readMetadata(s *StoredCheckpoint) {
+	c.Meta = s.Meta.clone()
+	// These labels usually equal the owner's name and UID, which clone has just interned.
+	c.TemplateLabel = intern.String(s.TemplateLabel)
+	c.RetainedFor = intern.String(s.RetainedFor)
+	c.SetIDAnnotation = strings.Clone(s.SetIDAnnotation)
+	c.findings.object = objectName{KindCfg, c.Name}
+	c.References = s.References.clone(c.Namespace, c.SetIDAnnotation)
+}
+
 // readCheckpoint is like SummarizeCheckpoint but also returns the decoded data, which the caller
 // must not modify.
 func readCheckpoint(s *StoredCheckpoint, budget *Budget) (*CheckpointSummary, *payload) {
-	summary := &CheckpointSummary{
-		Meta: s.Meta.clone(),
-		// These labels usually equal the owner's name and UID, which clone has just interned.
-		TemplateLabel: intern.String(s.TemplateLabel), RetainedFor: intern.String(s.RetainedFor),
-		Path: intern.String(s.Path), Checksum: strings.Clone(s.Checksum), SetIDAnnotation: strings.Clone(s.SetIDAnnotation),
-	}
-	summary.findings.object = objectName{KindCfg, summary.Name}
-	summary.References = s.References.clone(summary.Namespace, summary.SetIDAnnotation)
+	summary := &CheckpointSummary{Path: intern.String(s.Path), Checksum: strings.Clone(s.Checksum)}
+	summary.readMetadata(s)
 	if summary.Path == "" {
 		summary.damaged(ReasonConfigurationPathMissing, "spec.path is empty")
 	}

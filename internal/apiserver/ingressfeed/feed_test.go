@@ -229,7 +229,7 @@ func TestFeed_ClaimsNothingWithoutVerifiedCheckpoint(t *testing.T) {
 			run(t, "", func(w *world) {
 				pay := w.apply("web/pay", "edge", office)
 				w.observe("edge", w.store("edge", "1", pay))
-				o := w.store("edge", "2", pay)
+				o := w.store("edge", "2", pay, newIngress("web/other", "edge", "203.0.113.77/32")) // only a changed map is read
 				fault(w, &o)
 				w.observe("edge", o)
 				time.Sleep(2 * readTimeout)
@@ -347,4 +347,17 @@ func TestSetConditions_WarningDoesNotHideLaggingProxies(t *testing.T) {
 	if got := status.Conditions[0]; got.Status != metav1.ConditionUnknown || got.Reason != "AccessChanging" {
 		t.Errorf("got %v, want Unknown because of AccessChanging", got)
 	}
+}
+
+func TestFeed_FetchesOnlyChangedFiles(t *testing.T) {
+	run(t, "", func(w *world) {
+		i := w.apply("shop/web", "edge", "")
+		w.observe("edge", w.store("edge", "first", i))
+		want := row(w.cache.Peek("shop", "web"))
+		second := w.store("edge", "second", i)
+		w.files.Clear()
+		w.observe("edge", second)
+		time.Sleep(readTimeout + time.Second)
+		w.expect("", want)
+	})
 }

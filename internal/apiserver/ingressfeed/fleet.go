@@ -31,6 +31,8 @@ type fleet struct {
 	// source is the checkpoint that was read last. content is nil if it has no Ingresses.
 	source  *views.RetainedCheckpoint
 	content *served.Checkpoint
+	// files has the maps of that checkpoint by checksum, at most served.MaxBytes. Only the namespace's reader uses them.
+	files map[string][]byte
 	// failed is the stored name of the checkpoint that could not be read at failedAt.
 	failed   string
 	failedAt time.Time
@@ -139,11 +141,12 @@ func (f *Feed) refresh(fl *fleet, newContent bool) {
 // readCheckpoints reads the wanted checkpoint of each fleet in a namespace, unless that is its source already.
 func (f *Feed) readCheckpoints(ctx context.Context, store Store, namespace string) {
 	for fl, v := range f.dueCheckpoints(namespace, store.CheckFresh(namespace) != nil) {
-		content, err := readCheckpoint(ctx, store, v)
+		content, files, err := readCheckpoint(ctx, store, v, fl.files)
 		f.mu.Lock()
 		if err == nil || errors.Is(err, served.ErrNoIngresses) {
 			fl.source = v
 			fl.content = content
+			fl.files = files
 			fl.failed = ""
 		} else {
 			klog.FromContext(ctx).Info("Reading the Ingresses of a checkpoint failed, will retry", "checkpoint", klog.KObj(v), "err", err)
@@ -175,11 +178,13 @@ func (f *Feed) dueCheckpoints(namespace string, stale bool) map[*fleet]*views.Re
 	return due
 }
 
-// readCheckpoint fetches the files that describe Ingresses, and checks them against their verified digests.
-func readCheckpoint(ctx context.Context, store Store, v *views.RetainedCheckpoint) (*served.Checkpoint, error) {
+// readCheckpoint fetches the files that describe Ingresses, and checks them against their verified digests. It
+// skips those that are known, and returns all of them by checksum.
+func readCheckpoint(ctx context.Context, store Store, v *views.RetainedCheckpoint, known map[string][]byte) (*served.Checkpoint, map[string][]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	files := map[string][]byte{}
+	byChecksum := map[string][]byte{}
 	var total int64
 	for _, file := range v.Status.StoredFiles {
 		if !served.Reads(file.Path) || file.Object == nil {
@@ -188,16 +193,22 @@ func readCheckpoint(ctx context.Context, store Store, v *views.RetainedCheckpoin
 		size := ptr.Deref(file.Size, 0)
 		total += size
 		if total > served.MaxBytes {
-			return nil, fmt.Errorf("the files exceed %d bytes", served.MaxBytes)
+			return nil, nil, fmt.Errorf("the files exceed %d bytes", served.MaxBytes)
 		}
-		text, err := store.Content(ctx, v.Namespace, file.Object.Kind, file.Object.Name, size)
-		if err == nil && checkpoint.FileChecksum(text) != file.Checksum {
-			err = inventory.ErrChanged
-		}
-		if err != nil {
-			return nil, fmt.Errorf("reading %s: %w", file.Path, err)
+		text, found := known[file.Checksum]
+		if !found {
+			var err error
+			text, err = store.Content(ctx, v.Namespace, file.Object.Kind, file.Object.Name, size)
+			if err == nil && checkpoint.FileChecksum(text) != file.Checksum {
+				err = inventory.ErrChanged
+			}
+			if err != nil {
+				return nil, nil, fmt.Errorf("reading %s: %w", file.Path, err)
+			}
 		}
 		files[file.Path] = text
+		byChecksum[file.Checksum] = text
 	}
-	return served.Load(v.Status.Checksum, files, ptr.Deref(v.Status.Certificates, views.Certificates{}).ExpiringFirst)
+	content, err := served.Load(v.Status.Checksum, files, ptr.Deref(v.Status.Certificates, views.Certificates{}).ExpiringFirst)
+	return content, byChecksum, err
 }

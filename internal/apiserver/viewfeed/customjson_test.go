@@ -18,6 +18,7 @@ import (
 	restfake "k8s.io/client-go/rest/fake"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned/scheme"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -119,7 +120,7 @@ func BenchmarkWatch(b *testing.B) {
 	b.Run("ingest", func(b *testing.B) {
 		for b.Loop() {
 			for _, event := range events {
-				if _, err := ingest(event.Object); err != nil {
+				if _, err := ingest(event.Object, inventory.Previous{}); err != nil {
 					b.Fatal(err)
 				}
 			}

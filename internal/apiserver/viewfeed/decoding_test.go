@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -30,7 +31,7 @@ func TestIngest_BoundsMemoryOfConcurrentDecoding(t *testing.T) {
 				_, err := ingest(&v1alpha1.HAProxyGeneralFile{
 					ObjectMeta: metav1.ObjectMeta{Namespace: "edge", Name: "a"},
 					Spec:       v1alpha1.HAProxyGeneralFileSpec{Path: "files/a", Content: text, Compressed: true},
-				})
+				}, inventory.Previous{})
 				if err != nil {
 					t.Error(err)
 				}

@@ -57,7 +57,7 @@ func BenchmarkLeaseEvent(b *testing.B) {
 	var observed *inventory.Observation
 	put := func(b *testing.B, objects ...object) {
 		for _, o := range objects {
-			read, err := ingest(o)
+			read, err := inventory.Read(o)
 			if err != nil {
 				b.Fatal(err)
 			}

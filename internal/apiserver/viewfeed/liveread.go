@@ -168,7 +168,7 @@ func (f *Feed) fetchObject(ctx context.Context, t task) (*inventory.Object, erro
 	if err != nil {
 		return nil, err
 	}
-	return ingest(obj)
+	return ingest(obj, inventory.Previous{})
 }
 
 // readChild fetches a file object that a checkpoint references but no stream has delivered.

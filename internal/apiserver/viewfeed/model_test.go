@@ -146,7 +146,7 @@ func (tr *clusterModel) put(e *entity, variant int) {
 	version := strconv.FormatInt(tr.version, 10)
 	at := time.Unix(1_770_000_000+tr.version, 0).UTC()
 	obj := withVersion(e.variants[variant], version, at)
-	fact, err := ingest(obj)
+	fact, err := inventory.Read(obj)
 	if err != nil {
 		panic(err)
 	}

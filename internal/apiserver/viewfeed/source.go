@@ -236,10 +236,14 @@ func (s *source) runReflector(ctx context.Context) (watched bool, err error) {
 
 // read is ingest for an object of the stream. Objects outside the served namespaces are not decoded.
 func (s *source) read(obj any) (*inventory.Object, error) {
-	if o, ok := obj.(metav1.Object); ok && !s.feed.serves(o.GetNamespace()) {
-		return &inventory.Object{Kind: s.Kind, Namespace: o.GetNamespace(), Name: o.GetName()}, nil
+	var previous inventory.Previous
+	if o, ok := obj.(metav1.Object); ok {
+		if !s.feed.serves(o.GetNamespace()) {
+			return &inventory.Object{Kind: s.Kind, Namespace: o.GetNamespace(), Name: o.GetName()}, nil
+		}
+		previous = s.feed.previous(s.Kind, o)
 	}
-	return ingest(obj)
+	return ingest(obj, previous)
 }
 
 // Transformer discards content before the reflector buffers the objects.
@@ -299,11 +303,11 @@ var decodeMu sync.Mutex
 
 // ingest reduces a stored object to its metadata and digests. An object that was already
 // transformed is returned unchanged.
-func ingest(obj any) (*inventory.Object, error) {
+func ingest(obj any, previous inventory.Previous) (*inventory.Object, error) {
 	if known, ok := obj.(*inventory.Object); ok {
 		return known, nil
 	}
 	decodeMu.Lock()
 	defer decodeMu.Unlock()
-	return inventory.Read(obj)
+	return previous.Read(obj)
 }

@@ -3,6 +3,7 @@ package viewfeed
 import (
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -38,6 +39,16 @@ func (f *Feed) inventoryFor(namespace string) *inventory.Namespace {
 		})
 	}
 	return f.inventories[namespace]
+}
+
+// previous returns what the stream last delivered under the name of o.
+func (f *Feed) previous(kind string, o metav1.Object) inventory.Previous {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if stored := f.inventories[o.GetNamespace()]; stored != nil {
+		return stored.Previous(kind, o.GetName())
+	}
+	return inventory.Previous{}
 }
 
 // put adds or updates one object.

@@ -254,7 +254,13 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 	}
 	in := intentInput{leadership: n.leadershipOf(name), Absence: n.absence(v1alpha1.KindCfg, checkpoint.OrdinaryName(name), nil), Now: n.now}
 	for each := range n.checkpointsByTemplate[name] {
-		if v := n.checkpoints[each].view; v != nil {
+		// Every event evaluates the intent, so leave out the many checkpoints that it cannot depend on.
+		v := n.checkpoints[each].view
+		if v == nil {
+			continue
+		}
+		in.Absence = checkpoint.Missing // checkpoints are readable
+		if v.Status.Position != views.PositionUnpromoted || v.Status.Checksum == in.Intent.Intent.Checksum {
 			in.Checkpoints = append(in.Checkpoints, v)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 // intentInput holds the data from which a DeploymentIntent is computed.
 type intentInput struct {
 	leadership
-	// Checkpoints are the views of the template's checkpoints. If there are none, Absence tells
+	// Checkpoints are the views of the template's promoted or intended checkpoints. If there are none, Absence tells
 	// whether they are missing or unavailable.
 	Checkpoints []*views.RetainedCheckpoint
 	Absence     checkpoint.Presence

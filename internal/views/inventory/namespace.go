@@ -152,6 +152,9 @@ func (n *Namespace) MarkAll() {
 
 // Put adds or updates an object.
 func (n *Namespace) Put(o *Object) {
+	if o.fact == n.Previous(o.Kind, o.Name).fact {
+		return
+	}
 	switch fact := o.fact.(type) {
 	case *Template:
 		n.templates[o.Name] = fact

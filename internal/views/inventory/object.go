@@ -105,6 +105,7 @@ func (o *Object) Expired() *Object {
 // storedCheckpoint holds the data extracted from a checkpoint HAProxyCfg.
 type storedCheckpoint struct {
 	*checkpoint.CheckpointSummary
+	spec   specDigest
 	labels map[string]string
 	// templateName and templateUID identify the template that the checkpoint claims to belong to.
 	templateName, templateUID string
@@ -141,12 +142,18 @@ type storedFile struct {
 // Read runs the checks that need only this object, and returns its metadata and digests. Templates
 // must be passed as *unstructured.Unstructured, because HAPTIC's templates may use different field
 // types than Holdfast's. Read returns an error for any type that is not in Resources.
-func Read(obj any) (*Object, error) {
+func Read(obj any) (*Object, error) { return Previous{}.Read(obj) }
+
+// Read is like the function Read, but decodes only what differs from the previous version of the object.
+func (p Previous) Read(obj any) (*Object, error) {
+	if o, ok := obj.(metav1.Object); ok && p.isCurrent(o) {
+		return &Object{Kind: p.kind, Namespace: o.GetNamespace(), Name: o.GetName(), fact: p.fact}, nil
+	}
 	switch o := obj.(type) {
 	case *unstructured.Unstructured:
 		return &Object{Kind: v1alpha1.KindTemplateConfig, Namespace: o.GetNamespace(), Name: o.GetName(), fact: readTemplate(o)}, nil
 	case *v1alpha1.HAProxyCfg:
-		return &Object{Kind: v1alpha1.KindCfg, Namespace: o.Namespace, Name: o.Name, fact: readCfg(o)}, nil
+		return &Object{Kind: v1alpha1.KindCfg, Namespace: o.Namespace, Name: o.Name, fact: p.readCfg(o)}, nil
 	case *coordinationv1.Lease:
 		lease := readLease(o)
 		read := &Object{Kind: KindLease, Namespace: o.Namespace, Name: o.Name, fact: lease}
@@ -231,19 +238,22 @@ func readTemplate(o *unstructured.Unstructured) *Template {
 	}
 }
 
-func readCfg(o *v1alpha1.HAProxyCfg) any {
+func (p Previous) readCfg(o *v1alpha1.HAProxyCfg) any {
+	spec := digestSpec(o)
 	if !convert.IsCheckpoint(o) {
 		pointers, pods := convert.PointersAndPods(o)
 		set := checkpoint.NewPublishedSet(convert.Checkpoint(o))
 		return &Output{
-			set: set, files: referencedFiles(set), content: readOrdinaryContent(o),
+			set: set, files: referencedFiles(set), content: p.ordinaryContent(o, spec),
+			uid: string(o.UID), resourceVersion: o.ResourceVersion, spec: spec,
 			Pointers: pointers, Pods: pods, Terminating: o.DeletionTimestamp != nil,
 			owner: convert.ControllerOwner(&o.ObjectMeta), writers: writersOf(&o.ObjectMeta),
 			setID: o.Annotations[v1alpha1.AnnotationAuxiliarySetID], written: convert.ModifiedAt(&o.ObjectMeta, false),
 		}
 	}
 	fact := &storedCheckpoint{
-		CheckpointSummary: checkpoint.SummarizeCheckpoint(convert.Checkpoint(o)),
+		CheckpointSummary: p.summarize(o, spec),
+		spec:              spec,
 		labels:            ViewLabels(o.Labels),
 		modified:          convert.ModifiedAt(&o.ObjectMeta, true),
 		writers:           writersOf(&o.ObjectMeta),
@@ -313,6 +323,9 @@ type Output struct {
 	set     *checkpoint.PublishedSet
 	files   sets.Set[File]
 	content ordinaryContent
+
+	uid, resourceVersion string
+	spec                 specDigest
 }
 
 // PointerTo returns the pointer to the named checkpoint. If several pointers have that name, it

@@ -1,0 +1,65 @@
+package inventory
+
+import (
+	"crypto/sha256"
+	"fmt"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// Previous is the last version of a HAProxyCfg or a file that was added with Put. The zero value means that there is
+// none. It may be used concurrently with its Namespace.
+type Previous struct {
+	kind, uid, resourceVersion string
+	fact                       any
+}
+
+// Previous returns the last version of an object.
+func (n *Namespace) Previous(kind, name string) Previous {
+	if f := n.files[File{kind, name}]; f.listed() {
+		return Previous{kind, f.child.UID, f.child.ResourceVersion, f.child}
+	}
+	if kind != v1alpha1.KindCfg {
+		return Previous{}
+	}
+	if r := n.checkpoints[name]; r != nil {
+		return Previous{kind, r.UID, r.ResourceVersion, r.storedCheckpoint}
+	}
+	if o := n.outputs[name]; o != nil {
+		return Previous{kind, o.uid, o.resourceVersion, o}
+	}
+	return Previous{}
+}
+
+func (p Previous) isCurrent(o metav1.Object) bool {
+	return p.resourceVersion != "" && p.resourceVersion == o.GetResourceVersion() && p.uid == string(o.GetUID())
+}
+
+// specDigest identifies the spec of a HAProxyCfg as it is stored, so that a write of the status decodes nothing.
+// The generation would not do, because a direct write to etcd can keep it.
+type specDigest [sha256.Size]byte
+
+func digestSpec(o *v1alpha1.HAProxyCfg) specDigest {
+	s := &o.Spec
+	hash := sha256.New()
+	fmt.Fprintf(hash, "%q %q %t %d %s%s", s.Path, s.Checksum, s.Compressed, len(s.Content), s.Content, s.RetainedPlan)
+	return specDigest(hash.Sum(nil))
+}
+
+func (p Previous) summarize(o *v1alpha1.HAProxyCfg, spec specDigest) *checkpoint.CheckpointSummary {
+	if before, ok := p.fact.(*storedCheckpoint); ok && before.spec == spec {
+		return before.WithStatusOf(convert.Checkpoint(o))
+	}
+	return checkpoint.SummarizeCheckpoint(convert.Checkpoint(o))
+}
+
+func (p Previous) ordinaryContent(o *v1alpha1.HAProxyCfg, spec specDigest) ordinaryContent {
+	if before, ok := p.fact.(*Output); ok && before.spec == spec {
+		return before.content
+	}
+	return readOrdinaryContent(o)
+}
