@@ -24,11 +24,17 @@ const (
 	maxLoggedResponses = 10
 )
 
+// createdRoute is the host of a route, and the time at which its write returned.
+type createdRoute struct {
+	host string
+	at   time.Time
+}
+
 // routeSeries follows routes from their creation. Each must respond with 404 until its first 200, and then only with 200.
 type routeSeries struct {
-	// serves reports whether the nth route responds with 200. Any response other than 200 and 404 is an error.
-	serves  func(n int) (bool, error)
-	created []time.Time
+	// serves reports whether a host responds with 200. Any response other than 200 and 404 is an error.
+	serves  func(host string) (bool, error)
+	created []createdRoute
 	// took has the milliseconds until the first 200, by route.
 	took  map[int]float64
 	wrong int
@@ -37,7 +43,7 @@ type routeSeries struct {
 // probe requests a route, and reports whether it has ever been served.
 func (s *routeSeries) probe(n int) bool {
 	_, before := s.took[n]
-	now, err := s.serves(n)
+	now, err := s.serves(s.created[n].host)
 	switch {
 	case err != nil || before && !now:
 		s.wrong++
@@ -45,14 +51,14 @@ func (s *routeSeries) probe(n int) bool {
 			logf("    wrong response for route %d: served before: %t, error: %v", n, before, err)
 		}
 	case now && !before:
-		s.took[n] = 1e3 * time.Since(s.created[n]).Seconds()
+		s.took[n] = 1e3 * time.Since(s.created[n].at).Seconds()
 	}
 	return before || now
 }
 
 // follow probes until count routes are served. To leave the CPU to the product, a round requests only the new routes,
 // the oldest ones that wait, and one at random. All are requested again at the end.
-func (s *routeSeries) follow(ctx context.Context, created <-chan time.Time, count int) error {
+func (s *routeSeries) follow(ctx context.Context, created <-chan createdRoute, count int) error {
 	for oldest := 0; oldest < count; {
 		if err := wait(ctx, probeInterval); err != nil {
 			return err
@@ -64,7 +70,7 @@ func (s *routeSeries) follow(ctx context.Context, created <-chan time.Time, coun
 		for oldest < len(s.created) && s.probe(oldest) {
 			oldest++
 		}
-		if oldest < len(s.created) && time.Since(s.created[oldest]) > changeTimeout {
+		if oldest < len(s.created) && time.Since(s.created[oldest].at) > changeTimeout {
 			return fmt.Errorf("route %d is not served after %s", oldest, changeTimeout)
 		}
 		if len(s.created) > 0 {
@@ -102,33 +108,35 @@ func (t *trial) measureRouteSeries(ctx context.Context) error {
 	}
 
 	// 2. Add and follow the routes.
-	series := &routeSeries{took: map[int]float64{}, serves: func(n int) (bool, error) {
+	series := &routeSeries{took: map[int]float64{}, serves: func(host string) (bool, error) {
 		ctx, cancel := context.WithTimeout(ctx, routeTimeout)
 		defer cancel()
-		return servesHost(ctx, &pods.proxies[0], applicationHost(apps.next+n), []int{http.StatusNotFound})
+		return servesHost(ctx, &pods.proxies[0], host, []int{http.StatusNotFound})
 	}}
-	created := make(chan time.Time, c.routes)
+	created := make(chan createdRoute, c.routes)
 	began := time.Now()
 	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(applicationWriters) // a slow write must not delay the next route
 	group.Go(func() error { return series.follow(running, created, c.routes) })
-	group.Go(func() error {
-		for n := range c.routes {
-			if err := wait(running, time.Until(began.Add(time.Duration(n)*routeInterval))); err != nil {
-				return err
-			}
-			if err := apps.createHost(running, apps.next+n, 0, false); err != nil {
-				return err
-			}
-			created <- time.Now()
+	for i := range c.routes {
+		if wait(running, time.Until(began.Add(time.Duration(i)*routeInterval))) != nil {
+			break // follow or a writer returns the cause
 		}
-		return nil
-	})
+		n := apps.reserve()
+		group.Go(func() error {
+			if err := apps.createHost(running, n, 0, false); err != nil {
+				return err
+			}
+			created <- createdRoute{applicationHost(n), time.Now()}
+			return nil
+		})
+	}
 	err = group.Wait()
 
 	// 3. Record the results, also those of an incomplete series.
 	title := fmt.Sprintf("%d routes, one by one: ", len(series.created))
 	if took := slices.Collect(maps.Values(series.took)); len(took) > 0 {
-		t.record(quantity{Title: title + "added per second"}, float64(len(series.created))/series.created[len(series.created)-1].Sub(began).Seconds())
+		t.record(quantity{Title: title + "added per second"}, float64(len(series.created))/series.created[len(series.created)-1].at.Sub(began).Seconds())
 		t.record(quantity{Title: title + "median until served, ms"}, median(took))
 		t.record(quantity{Title: title + "99th percentile, ms"}, percentile(took, 0.99))
 	}

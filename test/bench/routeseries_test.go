@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net/http"
 	"testing"
-	"time"
 )
 
 func TestRouteSeries_AcceptsOnly404AndThen200(t *testing.T) {
@@ -17,9 +16,9 @@ func TestRouteSeries_AcceptsOnly404AndThen200(t *testing.T) {
 		"lost again":     {[]int{404, 200, 404, 200}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := &routeSeries{created: make([]time.Time, 1), took: map[int]float64{}}
+			s := &routeSeries{created: make([]createdRoute, 1), took: map[int]float64{}}
 			for _, status := range tc.statuses {
-				s.serves = func(int) (bool, error) {
+				s.serves = func(string) (bool, error) {
 					if status == http.StatusServiceUnavailable {
 						return false, errors.New("unavailable")
 					}
