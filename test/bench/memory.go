@@ -99,6 +99,14 @@ func (c *cluster) settledUsage(ctx context.Context, name string) (usage, error) 
 	if err != nil {
 		return usage{}, err
 	}
+	// The server builds these documents when the aggregator first requests them. Otherwise only some samples would include them.
+	for _, path := range []string{"/openapi/v2", "/openapi/v3"} {
+		body, err := c.server.get(ctx, path)
+		if err != nil {
+			return usage{}, err
+		}
+		_ = body.Close()
+	}
 	// It takes two collections to empty a sync.Pool.
 	for range 2 {
 		if err := c.profile(ctx, "heap?gc=1", name); err != nil {
