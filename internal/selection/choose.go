@@ -20,6 +20,8 @@ type Snapshot struct {
 	// not exist. A missing key means that it was not read.
 	Checkpoints map[string]*v1alpha1.HAProxyCfg
 	Children    []*checkpoint.StoredChild
+	// Verify replaces Bundle.Verify for the intended checkpoint, unless it is nil. It must have the same results.
+	Verify func(checkpoint.Bundle) (checkpoint.Verdict, *checkpoint.Output)
 }
 
 // Choice is the checkpoint selected for recovery.
@@ -115,6 +117,9 @@ func verify(t checkpoint.Template, s Snapshot, pointer *checkpoint.Pointer, inte
 	bundle := checkpoint.Bundle{Template: t, Checkpoint: convert.Checkpoint(cfg), Children: s.Children, Pointer: pointer}
 	if !intended {
 		return bundle.VerifyOnly(), nil
+	}
+	if s.Verify != nil {
+		return s.Verify(bundle)
 	}
 	return bundle.Verify()
 }

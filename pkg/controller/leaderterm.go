@@ -66,11 +66,12 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 
 	observer := newObserver(t.reporter, t.fleetReporter)
 	settings := publish.SettingsFor(template)
-	t.publisher = publish.New(settings, publish.NewClients(c.haptic, c.kubernetes, template.Namespace), term, observer, c.publishMetrics)
+	clients := c.newPublishClients(template)
+	t.publisher = publish.New(settings, clients, term, observer, c.publishMetrics)
 	observer.publisher = t.publisher
 
 	t.store = store.New(c.kubernetes.CoreV1().Secrets(template.Namespace), template, term)
-	t.fleet, t.recovery = c.newFleet(template, term, observer, t.publisher.Promoted)
+	t.fleet, t.recovery = c.newFleet(template, term, observer, clients, t.publisher.Promoted)
 	t.fleetReporter.fleet = t.fleet
 	t.fleetReporter.recovery = t.recovery
 
@@ -85,8 +86,14 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 	return t
 }
 
+func (c *Controller) newPublishClients(template *v1alpha1.HAProxyTemplateConfig) publish.Clients {
+	clients := publish.NewClients(c.haptic, c.kubernetes, template.Namespace)
+	clients.Strict = func() bool { return cmp.Or(c.templates.current(), template).Spec.Recovery.Strict }
+	return clients
+}
+
 // newFleet returns the Fleet and the Recovery of a term. promoted may be nil if the term publishes no checkpoints.
-func (c *Controller) newFleet(template *v1alpha1.HAProxyTemplateConfig, term recovery.Term, sink recovery.Sink, promoted <-chan struct{}) (*fleet.Fleet, *recovery.Recovery) {
+func (c *Controller) newFleet(template *v1alpha1.HAProxyTemplateConfig, term recovery.Term, sink recovery.Sink, clients publish.Clients, promoted <-chan struct{}) (*fleet.Fleet, *recovery.Recovery) {
 	settings := publish.SettingsFor(template)
 	secrets := store.New(c.kubernetes.CoreV1().Secrets(template.Namespace), template, nil) // only writes need a term
 	dataplane := template.Spec.Dataplane
@@ -103,7 +110,7 @@ func (c *Controller) newFleet(template *v1alpha1.HAProxyTemplateConfig, term rec
 		Template: settings.Template, DriftInterval: driftInterval, PublishInterval: settings.Interval,
 		Term: term, Haptic: c.haptic, Core: c.kubernetes, Sink: sink, Pods: c.pods.Pods, Selector: c.pods.Selector,
 		Check: c.checker.Check, Promoted: promoted, Keys: secrets.ReadKeys,
-		Strict: func() bool { return cmp.Or(c.templates.current(), template).Spec.Recovery.Strict },
+		Cache: &clients, Strict: clients.Strict,
 	}, c.recoveryMetrics)
 }
 

@@ -31,7 +31,7 @@ type recoveryTerm struct {
 // Lead configures waiting pods from the checkpoint. It makes the same checks as a leader that cannot render.
 func (r *recoveryTerm) Lead(ctx context.Context, term *election.Term) {
 	defer r.end()
-	f, recoverer := r.controller.newFleet(r.template, term, r, nil)
+	f, recoverer := r.controller.newFleet(r.template, term, r, r.controller.newPublishClients(r.template), nil)
 	r.fleet.Store(f)
 	recoverer.SetRenderError(string(checkpoint.ReasonNoLeader), "no controller leads")
 	var background sync.WaitGroup

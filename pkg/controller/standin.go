@@ -150,7 +150,7 @@ func (s *standIn) waitingPods(ctx context.Context, before []string) []string {
 // rehearse runs dry runs of recovery until ctx ends. No other sender may be left, so a problem of this process's
 // sender counts as an obstacle.
 func (s *standIn) rehearse(ctx context.Context) {
-	_, r := s.controller.newFleet(s.template, s.intent, s, nil)
+	_, r := s.controller.newFleet(s.template, s.intent, s, s.controller.newPublishClients(s.template), nil)
 	checkSender := func() { r.SetEndpointsProblem(s.controller.sender.Problem()) }
 	checkSender()
 	s.workers.Go(func() { wait.Until(checkSender, recoveryPollInterval, ctx.Done()) })

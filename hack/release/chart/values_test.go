@@ -125,7 +125,7 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 			proxy + pod + "initContainers.0.args":                "[--dir=/var/lib/holdfast]",
 		}},
 		{"GOMEMLIMIT follows the limit", "controller: {resources: {limits: {memory: 1.5Gi}}}\napiserver: {resources: {limits: null}}", map[string]string{
-			controller + container + "env.2": "{name: GOMEMLIMIT, value: 768MiB}",
+			controller + container + "env.1": "{name: GOMEMLIMIT, value: 768MiB}",
 			apiserver + container + "env.0":  "{name: GOMEMLIMIT, value: 'off'}",
 		}},
 		{"extraEnv replaces a variable", "apiserver: {replicaCount: 1, extraEnv: [{name: GOMEMLIMIT, value: 1GiB}]}", map[string]string{

@@ -53,9 +53,6 @@ spec:
         env:
         - name: HOLDFAST_TEMPLATE
           value: edge
-        # With the default GOGC, garbage collection takes a quarter of the CPU time under churn.
-        - name: GOGC
-          value: "200"
         # GOMEMLIMIT is half of the memory limit, so change them together. It does not cover
         # haproxy -c and its files, which take about 150 MiB with 3,000 certificates.
         - name: GOMEMLIMIT

@@ -70,7 +70,7 @@ func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *e
 		if r.detectLostPromotion(want.Name) {
 			p.reportDamage(ctx, r)
 		}
-		r.files, err = p.listSharedFiles(ctx, e)
+		r.files, err = p.clients.listFiles(ctx, "")
 		if err != nil {
 			return false, err
 		}
@@ -204,25 +204,16 @@ func (p *Publisher) listCheckpoints(ctx context.Context) ([]*v1alpha1.HAProxyCfg
 	return checkpoints, nil
 }
 
-// listSharedFiles lists all files in the namespace, with the content that a checkpoint of e needs.
-func (p *Publisher) listSharedFiles(ctx context.Context, e *encodedOutput) ([]*storedObject, error) {
-	return p.listFiles(ctx, fileQuery{secrets: e.secretsByName((*encodedFile).sharedName), versions: &p.sharedSecrets})
-}
-
 // verify lists the files from the API server and checks the checkpoint as a reader would after its
 // promotion. It returns errNotVerified unless the checkpoint is complete, intact and acknowledged.
 func (p *Publisher) verify(ctx context.Context, r *checkpointPublication) (err error) {
-	r.files, err = p.listSharedFiles(ctx, r.encoded)
+	r.files, err = p.clients.listFiles(ctx, "")
 	if err != nil {
 		return err
 	}
-	var files []*checkpoint.StoredChild
-	for _, c := range r.files {
-		files = append(files, c.file)
-	}
 	cfg := r.checkpoint
 	pointer := checkpoint.Pointer{Name: cfg.Name, UID: string(cfg.UID), Checksum: cfg.Spec.Checksum}
-	verdict, output := checkpoint.Verify(p.settings.Template, convert.Checkpoint(cfg), files, &pointer)
+	verdict, output := p.clients.Verify(checkpoint.Bundle{Template: p.settings.Template, Checkpoint: convert.Checkpoint(cfg), Children: filesOf(r.files), Pointer: &pointer})
 	if verdict.State != checkpoint.Verified || !verdict.Acknowledged || output == nil {
 		r.recordVerifyFailure(&verdict)
 		return fmt.Errorf("%w: %s", errNotVerified, r.cause)

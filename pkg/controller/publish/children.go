@@ -2,7 +2,6 @@ package publish
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -20,43 +19,6 @@ import (
 // objectKey identifies an object in the template's namespace.
 type objectKey struct {
 	kind, name string
-}
-
-// fileQuery selects the file objects that a publication lists.
-type fileQuery struct {
-	// selector is a label selector. The files of the ordinary output have the same label in every
-	// release. Checkpoint files that HAPTIC 0.5 wrote have no label in common, so checkpoints use an
-	// empty selector, which lists every file in the namespace.
-	selector string
-	// secrets holds the files whose content the publication needs, by the name of their Secret.
-	// Other Secrets may be returned without their content.
-	secrets map[string]*encodedFile
-	// versions remembers which of these Secrets are verified.
-	versions *secretVersions
-}
-
-// listFiles lists file objects from the API server, with concurrent requests for the kinds.
-func (p *Publisher) listFiles(ctx context.Context, q fileQuery) ([]*storedObject, error) {
-	lists := make([][]*storedObject, len(p.clients.files))
-	var group errgroup.Group
-	for i, k := range p.clients.files {
-		group.Go(func() (err error) {
-			if k.name == v1alpha1.KindSecret {
-				// Every Secret that stores a file has the type label.
-				lists[i], err = q.versions.list(ctx, k, cmp.Or(q.selector, v1alpha1.LabelType), q.secrets)
-			} else {
-				lists[i], err = k.list(ctx, q.selector)
-			}
-			if err != nil {
-				return fmt.Errorf("list %s objects: %w", k.name, err)
-			}
-			return nil
-		})
-	}
-	if err := group.Wait(); err != nil {
-		return nil, err
-	}
-	return slices.Concat(lists...), nil
 }
 
 // childSet describes the file objects that one publication needs.
@@ -180,7 +142,14 @@ func (c *desiredObject) needsWrite() (write bool, err error) {
 	return !storesFile(current.file, c.file), nil
 }
 
-func hasLabels(current, want labels.Set) bool { return want.AsSelector().Matches(current) }
+func hasLabels(current, want labels.Set) bool {
+	for key, value := range want {
+		if found, ok := current[key]; !ok || found != value {
+			return false
+		}
+	}
+	return true
+}
 
 // storesFile reports whether the object holds exactly this file. It compares the decompressed
 // bytes, because compressors may encode the same content differently. This includes certificates,
@@ -194,6 +163,9 @@ func storesFile(stored *checkpoint.StoredChild, f *encodedFile) bool {
 	}
 	if !f.Family.IsSecret() && stored.Empty != (len(f.content) == 0) {
 		return false
+	}
+	if stored.Compressed == f.compressed && stored.Text == f.text {
+		return true
 	}
 	content, err := checkpoint.DecodeContent(stored.Text, stored.Compressed, nil)
 	return err == nil && bytes.Equal(content, f.content)

@@ -1,10 +1,14 @@
 package publish
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"unique"
 
+	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metadatascheme "k8s.io/apimachinery/pkg/apis/meta/internalversion/scheme"
@@ -23,8 +27,12 @@ import (
 )
 
 // Clients holds the API clients for the kinds that a Publisher writes, scoped to the template's
-// namespace.
+// namespace. Its copies share the Secrets that were read and the last verification.
 type Clients struct {
+	*verifier
+	// Strict reports whether every list must read the content of all Secrets. It is false by default.
+	Strict func() bool
+
 	outputs *kindClient
 	// files has one client per kind of file, in the order in which the kinds are listed and
 	// written.
@@ -36,12 +44,14 @@ func NewClients(haptic versioned.Interface, core kubernetes.Interface, namespace
 	client := haptic.HapticV1alpha1().RESTClient()
 	secrets := core.CoreV1().RESTClient()
 	return Clients{
-		outputs: &kindClient{v1alpha1.KindCfg, "haproxycfgs", namespace, client, &v1alpha1.HAProxyCfg{}, &v1alpha1.HAProxyCfgList{}},
+		verifier: &verifier{},
+		Strict:   func() bool { return false },
+		outputs:  &kindClient{v1alpha1.KindCfg, "haproxycfgs", namespace, client, &v1alpha1.HAProxyCfg{}, &v1alpha1.HAProxyCfgList{}, nil},
 		files: []*kindClient{
-			{v1alpha1.KindMapFile, "haproxymapfiles", namespace, client, &v1alpha1.HAProxyMapFile{}, &v1alpha1.HAProxyMapFileList{}},
-			{v1alpha1.KindGeneralFile, "haproxygeneralfiles", namespace, client, &v1alpha1.HAProxyGeneralFile{}, &v1alpha1.HAProxyGeneralFileList{}},
-			{v1alpha1.KindCRTListFile, "haproxycrtlistfiles", namespace, client, &v1alpha1.HAProxyCRTListFile{}, &v1alpha1.HAProxyCRTListFileList{}},
-			{v1alpha1.KindSecret, "secrets", namespace, secrets, &corev1.Secret{}, &corev1.SecretList{}},
+			{v1alpha1.KindMapFile, "haproxymapfiles", namespace, client, &v1alpha1.HAProxyMapFile{}, &v1alpha1.HAProxyMapFileList{}, nil},
+			{v1alpha1.KindGeneralFile, "haproxygeneralfiles", namespace, client, &v1alpha1.HAProxyGeneralFile{}, &v1alpha1.HAProxyGeneralFileList{}, nil},
+			{v1alpha1.KindCRTListFile, "haproxycrtlistfiles", namespace, client, &v1alpha1.HAProxyCRTListFile{}, &v1alpha1.HAProxyCRTListFileList{}, nil},
+			{v1alpha1.KindSecret, "secrets", namespace, secrets, &corev1.Secret{}, &corev1.SecretList{}, &secretCache{byName: map[string]*storedObject{}}},
 		},
 	}
 }
@@ -54,12 +64,53 @@ func (c *Clients) forKey(key objectKey) *kindClient {
 	return c.outputs
 }
 
+// listFiles lists file objects from the API server, with concurrent requests for the kinds. Checkpoint files that
+// HAPTIC 0.5 wrote have no label in common, so checkpoints use an empty selector, which lists every file in the namespace.
+func (c *Clients) listFiles(ctx context.Context, selector string) ([]*storedObject, error) {
+	lists := make([][]*storedObject, len(c.files))
+	var group errgroup.Group
+	for i, k := range c.files {
+		group.Go(func() (err error) {
+			if k.cache != nil {
+				// Every Secret that stores a file has the type label.
+				lists[i], err = k.cache.list(ctx, k, cmp.Or(selector, v1alpha1.LabelType), c.Strict())
+			} else {
+				lists[i], err = k.list(ctx, selector)
+			}
+			if err != nil {
+				return fmt.Errorf("list %s objects: %w", k.name, err)
+			}
+			return nil
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	return slices.Concat(lists...), nil
+}
+
+// ListChildren returns all files in the namespace as they are stored now. They must not be modified.
+func (c *Clients) ListChildren(ctx context.Context) ([]*checkpoint.StoredChild, error) {
+	found, err := c.listFiles(ctx, "")
+	return filesOf(found), err
+}
+
+func filesOf(objects []*storedObject) []*checkpoint.StoredChild {
+	files := make([]*checkpoint.StoredChild, len(objects))
+	for i, c := range objects {
+		files[i] = c.file
+	}
+	return files
+}
+
 // kindClient reads and writes the objects of one kind.
 type kindClient struct {
 	name, resource, namespace string
 	client                    rest.Interface
 	// emptyObject and emptyList are copied to decode responses.
 	emptyObject, emptyList runtime.Object
+	// cache is nil except for Secrets.
+	cache *secretCache
 }
 
 func (k *kindClient) do(ctx context.Context, request *rest.Request) rest.Result {
@@ -75,37 +126,54 @@ func (k *kindClient) doObject(ctx context.Context, request *rest.Request) (*stor
 	return k.wrap(object), nil
 }
 
+// pageSize limits the objects in one response, and with them the memory for decoding it.
+const pageSize = 500
+
 func (k *kindClient) list(ctx context.Context, selector string) (found []*storedObject, err error) {
-	list := k.emptyList.DeepCopyObject()
-	options := metav1.ListOptions{LabelSelector: selector}
-	if err := k.do(ctx, k.client.Get().VersionedParams(&options, scheme.ParameterCodec)).Into(list); err != nil {
-		return nil, err
+	options := metav1.ListOptions{LabelSelector: selector, Limit: pageSize}
+	for {
+		list := k.emptyList.DeepCopyObject()
+		if err := k.do(ctx, k.client.Get().VersionedParams(&options, scheme.ParameterCodec)).Into(list); err != nil {
+			return nil, err
+		}
+		err = meta.EachListItem(list, func(object runtime.Object) error {
+			found = append(found, k.wrap(object))
+			return nil
+		})
+		options.Continue = list.(metav1.ListInterface).GetContinue()
+		if err != nil || options.Continue == "" {
+			return found, err
+		}
 	}
-	err = meta.EachListItem(list, func(object runtime.Object) error {
-		found = append(found, k.wrap(object))
-		return nil
-	})
-	return found, err
 }
 
 // metadataMediaTypes asks the API server to return only the metadata of listed objects.
 const metadataMediaTypes = "application/vnd.kubernetes.protobuf;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1," +
 	"application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 
-// listMetadata is like list but returns only the metadata of the objects.
-func (k *kindClient) listMetadata(ctx context.Context, selector string) ([]metav1.PartialObjectMetadata, error) {
-	result := k.client.Get().Namespace(k.namespace).Resource(k.resource).SetHeader("Accept", metadataMediaTypes).
-		VersionedParams(&metav1.ListOptions{LabelSelector: selector}, scheme.ParameterCodec).Do(ctx)
-	if err := result.Error(); err != nil {
-		return nil, err
+// listMetadata calls visit with the metadata of each selected object.
+func (k *kindClient) listMetadata(ctx context.Context, selector string, visit func(*metav1.PartialObjectMetadata)) error {
+	options := metav1.ListOptions{LabelSelector: selector, Limit: pageSize}
+	for {
+		result := k.client.Get().Namespace(k.namespace).Resource(k.resource).SetHeader("Accept", metadataMediaTypes).
+			VersionedParams(&options, scheme.ParameterCodec).Do(ctx)
+		if err := result.Error(); err != nil {
+			return err
+		}
+		raw, _ := result.Raw() // It returns the error that was checked above.
+		var list metav1.PartialObjectMetadataList
+		if err := runtime.DecodeInto(metadatascheme.Codecs.UniversalDeserializer(), raw, &list); err != nil {
+			// Do not wrap err. If the server returned whole Secrets, the decoding error could quote their content.
+			return errors.New("the response is not a PartialObjectMetadataList")
+		}
+		for i := range list.Items {
+			visit(&list.Items[i])
+		}
+		if list.Continue == "" {
+			return nil
+		}
+		options.Continue = list.Continue
 	}
-	raw, _ := result.Raw() // It returns the error that was checked above.
-	var list metav1.PartialObjectMetadataList
-	if err := runtime.DecodeInto(metadatascheme.Codecs.UniversalDeserializer(), raw, &list); err != nil {
-		// Do not wrap err. If the server returned whole Secrets, the decoding error could quote their content.
-		return nil, errors.New("the response is not a PartialObjectMetadataList")
-	}
-	return list.Items, nil
 }
 
 func (k *kindClient) get(ctx context.Context, name string) (*storedObject, error) {
@@ -129,8 +197,11 @@ type storedObject struct {
 	file *checkpoint.StoredChild
 	// entries points to the object's status.deployedToPods. It is nil for a Secret.
 	entries *[]v1alpha1.PodDeploymentStatus
+	// text makes the Secrets of the ordinary output and of the checkpoints share one copy of file.Text.
+	text unique.Handle[string]
 }
 
+// wrap converts a response of the API server. It reduces a Secret to its metadata and its file, and caches it.
 func (k *kindClient) wrap(object runtime.Object) *storedObject {
 	c := &storedObject{Object: object.(metav1.Object), kind: k}
 	switch o := object.(type) {
@@ -147,6 +218,13 @@ func (k *kindClient) wrap(object runtime.Object) *storedObject {
 		c.entries = &o.Status.DeployedToPods
 	case *corev1.Secret:
 		c.file = convert.Secret(o)
+		c.text = unique.Make(c.file.Text)
+		c.file.Text = c.text.Value()
+		for i := range o.ManagedFields {
+			o.ManagedFields[i].FieldsV1 = nil // lastWriterSuffix needs only the manager and the time.
+		}
+		c.Object = new(o.ObjectMeta)
+		k.cache.add(c)
 	}
 	return c
 }

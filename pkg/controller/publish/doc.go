@@ -21,8 +21,8 @@
 // preconditions. An object that the API server rejects permanently is not sent again. CheckSize
 // detects oversized outputs before they become the intent.
 //
-// A publication does not read the content of Secrets again if their UIDs and resourceVersions are
-// unchanged. The periodic verification always reads it.
+// Outside strict mode, the content of a Secret is not read again while its UID and resourceVersion
+// are unchanged. An unchanged checkpoint is verified once. Rehearsals share both through Clients.
 //
 // # Receipts
 //

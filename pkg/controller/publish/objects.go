@@ -106,16 +106,11 @@ func buildSecret(f *encodedFile, meta metav1.ObjectMeta) *corev1.Secret {
 	meta.Annotations[v1alpha1.AnnotationAuxiliaryPath] = f.Path
 	meta.Annotations[v1alpha1.AnnotationChecksum] = f.IdentityChecksum(f.checksum)
 	meta.Annotations[v1alpha1.AnnotationCompressed] = strconv.FormatBool(f.compressed)
-	return &corev1.Secret{ObjectMeta: meta, Type: corev1.SecretTypeOpaque, Data: secretData(f, []byte(f.text))}
-}
-
-// secretData returns the data of the Secret that stores f, with the given form of its content.
-func secretData(f *encodedFile, content []byte) map[string][]byte {
-	data := map[string][]byte{secretRoles[f.Family].key: content, v1alpha1.SecretKeyPath: []byte(f.Path)}
+	data := map[string][]byte{secretRoles[f.Family].key: []byte(f.text), v1alpha1.SecretKeyPath: []byte(f.Path)}
 	if f.Family.IsSealed() {
 		data[v1alpha1.SecretKeyChecksum] = []byte(f.checksum)
 	}
-	return data
+	return &corev1.Secret{ObjectMeta: meta, Type: corev1.SecretTypeOpaque, Data: data}
 }
 
 // references returns the status references to the output's files. The name function returns the

@@ -63,6 +63,8 @@ func changedField(current, want *v1alpha1.HAProxyCfg) string {
 		return "spec.checksum"
 	case current.Spec.RetainedPlan != want.Spec.RetainedPlan:
 		return "spec.retainedPlan"
+	case current.Spec.Compressed == want.Spec.Compressed && current.Spec.Content == want.Spec.Content:
+		return ""
 	}
 	stored, err := checkpoint.DecodeContent(current.Spec.Content, current.Spec.Compressed, nil)
 	wanted, wantedErr := checkpoint.DecodeContent(want.Spec.Content, want.Spec.Compressed, nil)
@@ -99,13 +101,11 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 	if err != nil {
 		return false, err
 	}
-	query := fileQuery{selector: ordinaryLabels(want.Name).String(), versions: &p.ordinarySecrets}
 	before := map[objectKey]bool{}
 	if current != nil {
 		before = referencedObjects(current)
-		query.secrets = e.secretsByName(ordinaryNames(current))
 	}
-	found, err := p.listFiles(ctx, query)
+	found, err := p.clients.listFiles(ctx, ordinaryLabels(want.Name).String())
 	if err != nil {
 		return false, err
 	}

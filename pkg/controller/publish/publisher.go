@@ -72,9 +72,6 @@ type Publisher struct {
 	// encodings holds the encoding that the ordinary output and the checkpoint each used last, so
 	// that a periodic verification does not encode again.
 	encodings map[string]*encodedOutput
-	// ordinarySecrets and sharedSecrets hold the versions of the verified Secrets of the ordinary
-	// output and of the checkpoints.
-	ordinarySecrets, sharedSecrets secretVersions
 	// lastLeaseCheck is when the Leases were last checked before writing status.deployedToPods.
 	lastLeaseCheck time.Time
 	// gcPending is true if unreferenced objects may exist.
@@ -112,7 +109,6 @@ func New(settings Settings, clients Clients, fence Fence, sink Sink, metrics *Me
 		wake:     wakeup.New(), busy: semaphore.NewWeighted(1),
 		cancelPublication: func(error) {}, cancelEntryWrites: func() {},
 		entries: map[string]v1alpha1.PodDeploymentStatus{}, encodings: map[string]*encodedOutput{},
-		ordinarySecrets: secretVersions{maxAge: settings.refreshInterval()}, sharedSecrets: secretVersions{maxAge: verifyInterval},
 		statuses: &podStatusTracker{
 			budget: reservedPodEntryBytes, entries: map[string]v1alpha1.PodDeploymentStatus{}, dirty: map[string]bool{}, applied: map[appliedKey]appliedEntry{},
 		},

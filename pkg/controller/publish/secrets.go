@@ -2,97 +2,114 @@ package publish
 
 import (
 	"context"
-	"time"
+	"errors"
+	"maps"
+	"sync"
 
-	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/sets"
 )
 
-// secretVersions remembers which versions of Secrets were read and found to store their file. An
-// output can have thousands of Secrets, and most changes affect none of them.
+// maxSecretGets is the number of unknown Secrets up to which reading each is preferred to listing all with their content.
+const maxSecretGets = 32
+
+var errManyUnknown = errors.New("too many Secrets are unknown")
+
+// secretCache holds the last response of the API server for each Secret that stores a file. An output can have
+// thousands of them, and most changes affect none. An entry is used only after a list has confirmed its version.
 //
-// The name of a Secret contains the digest of its file, so it always stands for the same content.
-type secretVersions struct {
-	// maxAge is the interval of the periodic verification, which reads all content again.
-	maxAge time.Duration
-	readAt time.Time
-	// verified maps names to versions.
-	verified map[string]objectVersion
+// Custom resources are not cached, because a modified CRD can prune their fields without a new resourceVersion.
+type secretCache struct {
+	mu sync.Mutex
+	// byName holds objects that are shared and must not be modified.
+	byName map[string]*storedObject
 }
 
-// objectVersion identifies one state of an object. The resourceVersion alone does not, because it
-// can repeat after etcd was restored.
-type objectVersion struct {
-	uid             types.UID
-	resourceVersion string
+func (s *secretCache) add(secret *storedObject) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.byName[secret.GetName()] = secret
 }
 
-func versionOf(object metav1.Object) objectVersion {
-	return objectVersion{uid: object.GetUID(), resourceVersion: object.GetResourceVersion()}
+func (s *secretCache) isEmpty() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.byName) == 0
 }
 
-// list returns the selected Secrets. If all Secrets in needed still have their verified version, it
-// reads only metadata, and the other Secrets are returned without content.
-func (v *secretVersions) list(ctx context.Context, k *kindClient, selector string, needed map[string]*encodedFile) ([]*storedObject, error) {
-	now := time.Now()
-	if now.Sub(v.readAt) < v.maxAge && v.knowsAll(needed) {
-		items, err := k.listMetadata(ctx, selector)
-		if err != nil {
-			return nil, err
-		}
-		if found, unchanged := v.withContent(k, items, needed); unchanged {
-			return found, nil
-		}
+// get returns the listed version of a Secret, or nil. The resourceVersion alone does not identify it, because it can
+// repeat after etcd was restored.
+func (s *secretCache) get(listed metav1.Object) *storedObject {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	known := s.byName[listed.GetName()]
+	if known == nil || known.GetUID() != listed.GetUID() || known.GetResourceVersion() != listed.GetResourceVersion() {
+		return nil
 	}
-	found, err := k.list(ctx, selector)
+	return known
+}
+
+// prune forgets the Secrets that match the selector of a list but were not found.
+func (s *secretCache) prune(selector labels.Selector, found []*storedObject) {
+	names := make(sets.Set[string], len(found))
+	for _, secret := range found {
+		names.Insert(secret.GetName())
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.byName, func(name string, known *storedObject) bool {
+		return !names.Has(name) && selector.Matches(labels.Set(known.GetLabels()))
+	})
+}
+
+// list returns the selected Secrets. Unless readAll is set, it reads only the metadata of unchanged ones.
+func (s *secretCache) list(ctx context.Context, k *kindClient, selector string, readAll bool) (found []*storedObject, err error) {
+	parsed, err := labels.Parse(selector)
 	if err != nil {
 		return nil, err
 	}
-	v.readAt = now
-	v.verified = make(map[string]objectVersion, len(needed))
-	for _, c := range found {
-		if f := needed[c.GetName()]; f != nil && storesFile(c.file, f) {
-			v.verified[c.GetName()] = versionOf(c)
-		}
+	readAll = readAll || s.isEmpty()
+	if !readAll {
+		found, err = s.listByVersion(ctx, k, selector)
 	}
+	if readAll || errors.Is(err, errManyUnknown) {
+		found, err = k.list(ctx, selector)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.prune(parsed, found)
 	return found, nil
 }
 
-func (v *secretVersions) knowsAll(needed map[string]*encodedFile) bool {
-	for name := range needed {
-		if _, ok := v.verified[name]; !ok {
-			return false
+// listByVersion lists metadata, and then reads the Secrets whose version is unknown. It returns errManyUnknown if
+// there are more than maxSecretGets.
+func (s *secretCache) listByVersion(ctx context.Context, k *kindClient, selector string) (found []*storedObject, err error) {
+	var unknown []string
+	err = k.listMetadata(ctx, selector, func(listed *metav1.PartialObjectMetadata) {
+		if known := s.get(listed); known != nil {
+			found = append(found, known)
+		} else {
+			unknown = append(unknown, listed.Name)
 		}
+	})
+	if err != nil {
+		return nil, err
 	}
-	return true
-}
-
-// withContent turns listed metadata into Secrets, and gives each needed one the content of its
-// file. unchanged is false if a needed Secret does not have its verified version.
-func (v *secretVersions) withContent(k *kindClient, items []metav1.PartialObjectMetadata, needed map[string]*encodedFile) (found []*storedObject, unchanged bool) {
-	found = make([]*storedObject, len(items))
-	for i := range items {
-		secret := &corev1.Secret{ObjectMeta: items[i].ObjectMeta, Type: corev1.SecretTypeOpaque}
-		if f := needed[secret.Name]; f != nil {
-			if v.verified[secret.Name] != versionOf(secret) {
-				return nil, false
-			}
-			secret.Data = secretData(f, f.content)
+	if len(unknown) > maxSecretGets {
+		return nil, errManyUnknown
+	}
+	for _, name := range unknown {
+		secret, err := k.get(ctx, name)
+		if apierrors.IsNotFound(err) {
+			continue
 		}
-		found[i] = k.wrap(secret)
-		found[i].file.Compressed = false // The annotation describes the stored data, not f.content.
-	}
-	return found, true
-}
-
-// secretsByName returns the files that are stored in Secrets, by the name of their object.
-func (e *encodedOutput) secretsByName(name func(*encodedFile) string) map[string]*encodedFile {
-	secrets := map[string]*encodedFile{}
-	for i := range e.files {
-		if f := &e.files[i]; f.Family.IsSecret() {
-			secrets[name(f)] = f
+		if err != nil {
+			return nil, err
 		}
+		found = append(found, secret)
 	}
-	return secrets
+	return found, nil
 }

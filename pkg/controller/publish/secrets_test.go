@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/serializer/protobuf"
@@ -42,7 +44,7 @@ func startWithVerifiedSecrets(t *testing.T) *runningPublisher {
 	return r
 }
 
-func TestSecrets_OnlyPeriodicVerificationReadsUnchangedContent(t *testing.T) {
+func TestSecrets_OnlyStrictModeReadsUnchangedContent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := startWithVerifiedSecrets(t)
@@ -54,10 +56,91 @@ func TestSecrets_OnlyPeriodicVerificationReadsUnchangedContent(t *testing.T) {
 			t.Errorf("requests for a change of a map (-want +got):\n%s", diff)
 		}
 		time.Sleep(verifyInterval + time.Second)
-		if diff := cmp.Diff(map[string]int{"list": 2}, secretRequests(r.api)); diff != "" {
+		if diff := cmp.Diff(map[string]int{"list metadata": 2}, secretRequests(r.api)); diff != "" {
 			t.Errorf("requests for the periodic verification (-want +got):\n%s", diff)
 		}
 	})
+	for verb, strict := range map[string]bool{"list metadata": false, "list": true} {
+		api := newAPI(t)
+		p := newPublisher(api, &fakeFence{})
+		p.clients.Strict = func() bool { return strict }
+		must(t, p.checkpointNow(t, newOutput(t, "global\n", map[string]string{"ssl/a.pem": "a"})))
+		api.takeRequests()
+		must(t, p.checkpointNow(t, newOutput(t, "global\n", map[string]string{"ssl/a.pem": "a", "ssl/b.pem": "b"})))
+		if diff := cmp.Diff(map[string]int{verb: 2, "create": 1}, secretRequests(api)); diff != "" {
+			t.Errorf("requests for a new certificate (-want +got):\n%s", diff)
+		}
+	}
+}
+
+func TestListChildren_ReadsModifiedSecretsAndForgetsDeletedOnes(t *testing.T) {
+	t.Parallel()
+	api := newAPI(t)
+	p := newPublisher(api, &fakeFence{})
+	must(t, p.checkpointNow(t, outputWithManyFiles(t, "a", 0)))
+	for modified, want := range map[int]map[string]int{
+		0:                 {"list metadata": 1},
+		1:                 {"list metadata": 1, "get": 1},
+		maxSecretGets + 1: {"list metadata": 1, "list": 1},
+	} {
+		names := api.names(v1alpha1.KindSecret)
+		api.remove(objectKey{v1alpha1.KindSecret, names[modified]})
+		for _, name := range names[:modified] {
+			edit(api, objectKey{v1alpha1.KindSecret, name}, func(o *corev1.Secret) { o.Data[v1alpha1.SecretKeyCA] = make([]byte, modified) })
+		}
+		api.takeRequests()
+		got, err := p.clients.ListChildren(t.Context())
+		must(t, err)
+		if diff := cmp.Diff(want, secretRequests(api)); diff != "" {
+			t.Errorf("%d modified: requests (-want +got):\n%s", modified, diff)
+		}
+		byName := cmpopts.SortSlices(func(a, b *checkpoint.StoredChild) bool { return a.Name < b.Name })
+		if diff := cmp.Diff(api.children(), got, byName); diff != "" {
+			t.Errorf("%d modified: files (-stored +listed):\n%s", modified, diff)
+		}
+		if cached := len(p.clients.forKey(objectKey{kind: v1alpha1.KindSecret}).cache.byName); cached != len(names)-1 {
+			t.Errorf("%d Secrets are cached, want %d", cached, len(names)-1)
+		}
+	}
+}
+
+func TestVerifier_ReusesResultUntilReferencedContentChanges(t *testing.T) {
+	t.Parallel()
+	api := newAPI(t)
+	p := newPublisher(api, &fakeFence{})
+	must(t, p.checkpointNow(t, sampleOutput(t, "a")))
+	first := p.clients.output
+	must(t, p.outputNow(t, sampleOutput(t, "b")))
+	must(t, p.checkpointNow(t, sampleOutput(t, "a")))
+	if p.clients.output != first {
+		t.Error("an unchanged checkpoint was verified again")
+	}
+	// A modified CRD prunes a field without changing the resourceVersion.
+	pruned := p.clients.bundle
+	pruned.Checkpoint = new(*pruned.Checkpoint)
+	pruned.Checkpoint.RetainedPlan = ""
+	if verdict, _ := p.clients.Verify(pruned); verdict.State != checkpoint.Damaged {
+		t.Errorf("a pruned checkpoint is %s, want Damaged", verdict.State)
+	}
+}
+
+// The fake API server does not paginate.
+func TestList_ReadsAllPages(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		page := r.URL.Query().Get("continue")
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = fmt.Fprintf(w, `{"metadata":{"continue":%q},"items":[{"metadata":{"name":"s%s"}}]}`, map[string]string{"": "2"}[page], page)
+	}))
+	defer server.Close()
+	clients := newAPI(t).clients("controller")
+	k := clients.forKey(objectKey{kind: v1alpha1.KindSecret})
+	k.client = kubernetes.NewForConfigOrDie(&rest.Config{Host: server.URL}).CoreV1().RESTClient()
+	for _, readAll := range []bool{true, false} {
+		if found, err := k.cache.list(t.Context(), k, "", readAll); err != nil || len(found) != 2 {
+			t.Errorf("list(readAll=%t) = %d Secrets, %v, want 2", readAll, len(found), err)
+		}
+	}
 }
 
 func TestSecrets_PublicationRepairsSecretWithNewVersion(t *testing.T) {
@@ -94,23 +177,23 @@ func TestListMetadata_DecodesProtobuf(t *testing.T) {
 	defer server.Close()
 	core := kubernetes.NewForConfigOrDie(&rest.Config{Host: server.URL})
 	secrets := kindClient{resource: "secrets", namespace: namespace, client: core.CoreV1().RESTClient()}
-	got, err := secrets.listMetadata(t.Context(), v1alpha1.LabelType)
-	must(t, err)
+	var got []metav1.PartialObjectMetadata
+	must(t, secrets.listMetadata(t.Context(), v1alpha1.LabelType, func(m *metav1.PartialObjectMetadata) { got = append(got, *m) }))
 	if diff := cmp.Diff(want.Items, got); diff != "" {
 		t.Errorf("listMetadata() (-want +got):\n%s", diff)
 	}
 }
 
-func TestSecretVersions_RequireUIDAndResourceVersion(t *testing.T) {
+func TestSecretCache_RequiresUIDAndResourceVersion(t *testing.T) {
 	t.Parallel()
-	v := secretVersions{verified: map[string]objectVersion{"s": {uid: "u", resourceVersion: "1"}}}
-	for _, tc := range []struct {
-		listed objectVersion
-		want   bool
-	}{{objectVersion{"u", "1"}, true}, {objectVersion{"u", "2"}, false}, {objectVersion{"other", "1"}, false}} {
-		items := []metav1.PartialObjectMetadata{{ObjectMeta: metav1.ObjectMeta{Name: "s", UID: tc.listed.uid, ResourceVersion: tc.listed.resourceVersion}}}
-		if _, unchanged := v.withContent(&kindClient{}, items, map[string]*encodedFile{"s": {}}); unchanged != tc.want {
-			t.Errorf("%+v: unchanged = %t, want %t", tc.listed, unchanged, tc.want)
+	cache := secretCache{byName: map[string]*storedObject{"s": {Object: &metav1.ObjectMeta{UID: "u", ResourceVersion: "1"}}}}
+	for listed, want := range map[*metav1.ObjectMeta]bool{
+		{Name: "s", UID: "u", ResourceVersion: "1"}:     true,
+		{Name: "s", UID: "u", ResourceVersion: "2"}:     false,
+		{Name: "s", UID: "other", ResourceVersion: "1"}: false,
+	} {
+		if got := cache.get(listed) != nil; got != want {
+			t.Errorf("UID %s, resourceVersion %s: cached = %t, want %t", listed.UID, listed.ResourceVersion, got, want)
 		}
 	}
 }

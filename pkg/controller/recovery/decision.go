@@ -30,6 +30,8 @@ const (
 	// maxCheckpoints limits how many checkpoints are read in addition to those that match the
 	// intent. Holdfast keeps at most this many, but HAPTIC's pointer list is unbounded.
 	maxCheckpoints = checkpoint.MaxPointers
+	// secretsPerPage limits one response, and with it the memory for decoding it.
+	secretsPerPage = 500
 )
 
 // decision is a checkpoint that has passed every check that is possible before it is applied.
@@ -67,10 +69,16 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 
 	// 2. Read the checkpoint, and verify all of its content.
 	others := maxCheckpoints
+	var cache Cache
+	prepare := prepareCheckpoint
+	check := r.config.Check
 	if priority == haproxycheck.Rehearsal && !r.config.Strict() {
+		cache = r.config.Cache
+		prepare = r.rehearsed.prepare
+		check = r.checkAtBoundedRate
 		others = 0 // they cannot change the decision, and only a recovery reports their damage
 	}
-	snapshot, err := r.readSnapshot(ctx, intent, others)
+	snapshot, err := r.readSnapshot(ctx, intent, others, cache)
 	if err != nil {
 		return nil, readFailure(ctx, selection.Refusal{Reason: checkpoint.ReasonStoreUnreadable, Checksum: intent.Checksum,
 			Message: "cannot read the stored objects"}, err)
@@ -85,8 +93,7 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 		refusal.Unrestorable = true
 		return nil, refusal
 	}
-	// The template that produced the checkpoint is not known, so none of its text may be quoted.
-	target, err := fleet.Prepare(choice.Output, 0, nil, func(text string) string { return redact.ForOutput(choice.Output).Message(text) })
+	target, err := prepare(choice.Output)
 	if err != nil {
 		return nil, &selection.Refusal{Reason: checkpoint.ReasonCheckpointUnknown, Checksum: intent.Checksum,
 			Message: fmt.Sprintf("%s/%s: %v", v1alpha1.KindCfg, choice.Name, err), Remedy: selection.RemedyFixRendering}
@@ -101,11 +108,16 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 
 	// 4. Validate it with the current HAProxy binary. Acceptance by an earlier binary is not
 	//    sufficient.
-	version, refusal := r.checkWithHAProxy(ctx, choice, target, priority)
-	if refusal != nil {
+	verdict, err := check(ctx, choice.Output, priority)
+	if refusal := haproxyRefusal(choice, target, verdict, err); refusal != nil {
 		return nil, refusal
 	}
-	return &decision{Prepared: target, choice: choice, canary: canary, haproxyVersion: version}, nil
+	return &decision{Prepared: target, choice: choice, canary: canary, haproxyVersion: verdict.Version}, nil
+}
+
+func prepareCheckpoint(output *checkpoint.Output) (*fleet.Prepared, error) {
+	// The template that produced the checkpoint is not known, so none of its text may be quoted.
+	return fleet.Prepare(output, 0, nil, func(text string) string { return redact.ForOutput(output).Message(text) })
 }
 
 // confirmDecision checks that the fleet still agrees on the checkpoint and that the intent still
@@ -151,23 +163,21 @@ func readFailure(ctx context.Context, r selection.Refusal, err error) *selection
 	return &r
 }
 
-// checkWithHAProxy validates the checkpoint with the controller's HAProxy and returns the HAProxy
-// version.
-func (r *Recovery) checkWithHAProxy(ctx context.Context, choice *selection.Choice, target *fleet.Prepared, priority haproxycheck.Priority) (string, *selection.Refusal) {
-	verdict, err := r.config.Check(ctx, choice.Output, priority)
+// haproxyRefusal returns the refusal for the results of Config.Check, or nil if HAProxy accepted the checkpoint.
+func haproxyRefusal(choice *selection.Choice, target *fleet.Prepared, verdict haproxycheck.Verdict, err error) *selection.Refusal {
 	if err != nil {
 		verdict = haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "the check was canceled"}
 	}
 	object := v1alpha1.KindCfg + "/" + choice.Name
 	switch verdict.Outcome {
 	case haproxycheck.Valid:
-		return verdict.Version, nil
+		return nil
 	case haproxycheck.Refused:
-		return verdict.Version, &selection.Refusal{Reason: checkpoint.ReasonCheckFailed, Checksum: target.Checksum(),
+		return &selection.Refusal{Reason: checkpoint.ReasonCheckFailed, Checksum: target.Checksum(),
 			Message: fmt.Sprintf("%s: HAProxy %s rejected it: %s", object, verdict.Version, fleet.Truncate(redact.ForOutput(choice.Output).Message(verdict.Message), fleet.MaxVerdictBytes)),
 			Remedy:  "Fix rendering, or roll back to the HAProxy version that last ran this checkpoint"}
 	}
-	return verdict.Version, &selection.Refusal{Reason: checkpoint.ReasonCheckUnfinished, Checksum: target.Checksum(),
+	return &selection.Refusal{Reason: checkpoint.ReasonCheckUnfinished, Checksum: target.Checksum(),
 		Message: fmt.Sprintf("%s: the HAProxy check did not complete: %s", object, fleet.Truncate(verdict.Message, fleet.MaxVerdictBytes)),
 		Remedy:  "Check why HAProxy cannot run in the controller pod", Transient: err != nil}
 }
@@ -215,8 +225,8 @@ func (r *Recovery) observePods(ctx context.Context, maxAge time.Duration, earlie
 
 // readSnapshot reads the pointers, the checkpoints and files that they refer to, and then the
 // pointers again to detect concurrent changes. It reads the checkpoints that match the intent, and at most
-// the given number of others.
-func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, others int) (s selection.Snapshot, err error) {
+// the given number of others. cache may be nil.
+func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, others int, cache Cache) (s selection.Snapshot, err error) {
 	ordinary := checkpoint.OrdinaryName(r.config.Template.Name)
 	ctx, cancel := context.WithTimeout(ctx, 3*callTimeout)
 	defer cancel()
@@ -235,8 +245,13 @@ func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, othe
 			return s, err
 		}
 	}
-	if len(pointers) > 0 {
-		s.Children, err = r.listChildren(ctx)
+	listChildren := r.listChildren
+	if cache != nil {
+		listChildren = cache.ListChildren
+		s.Verify = cache.Verify
+	}
+	if len(s.Checkpoints) > 0 {
+		s.Children, err = listChildren(ctx)
 		if err != nil {
 			return s, err
 		}
@@ -262,7 +277,7 @@ func (r *Recovery) authenticCanary(ctx context.Context, intent fencing.Intent) *
 
 // LoadCheckpoint restores the output that an intent names from its checkpoint.
 func (r *Recovery) LoadCheckpoint(ctx context.Context, intent fencing.Intent) (*checkpoint.Output, error) {
-	snapshot, err := r.readSnapshot(ctx, intent, 0)
+	snapshot, err := r.readSnapshot(ctx, intent, 0, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -286,8 +301,7 @@ func (r *Recovery) getHAProxyCfg(ctx context.Context, name string) (*v1alpha1.HA
 	return cfg, nil
 }
 
-// listChildren returns all stored auxiliary files in the namespace, using one list request per
-// kind.
+// listChildren returns all stored auxiliary files in the namespace, using one list per kind.
 //
 // The custom resources are listed without a selector, because they only ever hold auxiliary files
 // and no label is common to all releases. Secrets are selected by their type label, which every
@@ -307,15 +321,22 @@ func (r *Recovery) listChildren(ctx context.Context) ([]*checkpoint.StoredChild,
 	if err != nil {
 		return nil, fmt.Errorf("listing %s: %w", v1alpha1.KindCRTListFile, err)
 	}
-	secrets, err := r.config.Core.CoreV1().Secrets(namespace).List(ctx, metav1.ListOptions{LabelSelector: v1alpha1.LabelType})
-	if err != nil {
-		return nil, fmt.Errorf("listing %s: %w", v1alpha1.KindSecret, err)
-	}
 	var children []*checkpoint.StoredChild
 	children = appendConverted(children, mapFiles.Items, convert.MapFile)
 	children = appendConverted(children, files.Items, convert.GeneralFile)
 	children = appendConverted(children, lists.Items, convert.CRTListFile)
-	return appendConverted(children, secrets.Items, convert.Secret), nil
+	options := metav1.ListOptions{LabelSelector: v1alpha1.LabelType, Limit: secretsPerPage}
+	for {
+		secrets, err := r.config.Core.CoreV1().Secrets(namespace).List(ctx, options)
+		if err != nil {
+			return nil, fmt.Errorf("listing %s: %w", v1alpha1.KindSecret, err)
+		}
+		children = appendConverted(children, secrets.Items, convert.Secret)
+		if secrets.Continue == "" {
+			return children, nil
+		}
+		options.Continue = secrets.Continue
+	}
 }
 
 func appendConverted[T any](children []*checkpoint.StoredChild, items []T, translate func(*T) *checkpoint.StoredChild) []*checkpoint.StoredChild {

@@ -65,6 +65,13 @@ type Sink interface {
 	OnRehearsal(result fencing.Rehearsal)
 }
 
+// Cache reads and verifies stored files without repeating that for unchanged ones. Its results are never stale.
+// It is implemented by publish.Clients.
+type Cache interface {
+	ListChildren(ctx context.Context) ([]*checkpoint.StoredChild, error)
+	Verify(checkpoint.Bundle) (checkpoint.Verdict, *checkpoint.Output)
+}
+
 // Config holds the settings, clients and callbacks of a Recovery.
 type Config struct {
 	Template checkpoint.Template
@@ -74,6 +81,8 @@ type Config struct {
 	PublishInterval time.Duration
 	Term            Term
 	Sink            Sink
+	// Cache is used only by rehearsals outside strict mode. It may be nil.
+	Cache Cache
 	// Haptic and Core must read directly from the API server, never from a cache.
 	Haptic versioned.Interface
 	Core   kubernetes.Interface
@@ -120,6 +129,8 @@ type Recovery struct {
 	// Only Rehearse accesses these. They are zero, or the times since which all rehearsals have been refused, and have
 	// seen a DaemonSet without a pod for one of its nodes.
 	refusedSince, podsMissingSince time.Time
+	// rehearsed is also accessed only by Rehearse.
+	rehearsed rehearsed
 }
 
 // New returns a Recovery that starts no pod until SetRenderError is called.

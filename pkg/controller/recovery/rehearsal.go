@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// minRehearsalInterval is the minimum time between two rehearsals, because each one reads all
+	// minRehearsalInterval is the minimum time between two rehearsals, because each one lists all
 	// stored objects. It is also the delay before a term's first rehearsal.
 	minRehearsalInterval = 5 * time.Second
 	// observeInterval is how often Observe discovers the pods.
@@ -29,7 +29,44 @@ const (
 	// checkpointGrace is the time that pods and the publisher may normally take from a deployment
 	// to its checkpoint, in addition to Config.PublishInterval.
 	checkpointGrace = 10 * time.Second
+	// checkDelayFactor times the duration of a rehearsal's HAProxy check is the delay before the next one, up to
+	// maxCheckDelay. Loading thousands of certificates takes seconds.
+	checkDelayFactor = 200
+	maxCheckDelay    = 15 * time.Minute
 )
+
+// rehearsed holds the results that a rehearsal passes to the next one.
+type rehearsed struct {
+	target *fleet.Prepared
+	// verdict is that of the last check that was not preempted.
+	verdict   haproxycheck.Verdict
+	nextCheck time.Time
+}
+
+func (s *rehearsed) prepare(output *checkpoint.Output) (_ *fleet.Prepared, err error) {
+	if s.target == nil || s.target.Output != output {
+		s.target, err = prepareCheckpoint(output)
+	}
+	return s.target, err
+}
+
+// checkAtBoundedRate is like Config.Check, but repeats a Valid verdict until the next check is due. It does so only
+// while this term renders and deploys, because the term has then validated the intended output with the same HAProxy.
+func (r *Recovery) checkAtBoundedRate(ctx context.Context, output *checkpoint.Output, priority haproxycheck.Priority) (haproxycheck.Verdict, error) {
+	last := &r.rehearsed
+	deployedAt, _ := r.fleet.LastDeployment()
+	deploys := !deployedAt.IsZero() && !r.blocked.Load()
+	began := time.Now()
+	if deploys && last.verdict.Outcome == haproxycheck.Valid && began.Before(last.nextCheck) {
+		return last.verdict, nil
+	}
+	verdict, err := r.config.Check(ctx, output, priority)
+	last.nextCheck = began.Add(min(checkDelayFactor*time.Since(began), maxCheckDelay))
+	if err == nil {
+		last.verdict = verdict
+	}
+	return verdict, err
+}
 
 // Rehearse runs dry runs of recovery until ctx is canceled at the end of the term. Each one
 // determines whether a replacement pod would start if rendering failed now. Call it in a separate

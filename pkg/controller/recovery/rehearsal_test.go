@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
@@ -171,6 +172,62 @@ func TestRehearsal_ReportsHAProxyVersionMismatch(t *testing.T) {
 			env.advanceTime(minRehearsalInterval)
 			env.wantRehearsals(t, "with one version", differs, "True Recoverable "+one.Checksum()+" []")
 		})
+	})
+}
+
+// failingCache fails every rehearsal that uses it.
+type failingCache struct{ Cache }
+
+func (failingCache) ListChildren(context.Context) ([]*checkpoint.StoredChild, error) {
+	return nil, errors.New("cache was used")
+}
+
+func TestSelectCheckpoint_RecoveryAndStrictModeUseNoCache(t *testing.T) {
+	env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+	r := newReadOnlyRecovery(env.store.haptic, env.store.core)
+	r.config.Term = env
+	r.config.Check = env.checkOutput
+	r.config.Cache = failingCache{}
+	for _, strict := range []bool{false, true} {
+		r.config.Strict = func() bool { return strict }
+		for _, priority := range []haproxycheck.Priority{haproxycheck.Recovery, haproxycheck.Rehearsal} {
+			_, err := r.selectCheckpoint(t.Context(), nil, priority)
+			if want := !strict && priority == haproxycheck.Rehearsal; (err != nil) != want {
+				t.Errorf("strict %t, priority %d: error %v, want the cache to be used: %t", strict, priority, err, want)
+			}
+		}
+	}
+}
+
+func TestRehearsal_BoundsRateOfHAProxyChecks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		running := newTestEnv(t).startFleet()
+		defer running.stop()
+		outcome := haproxycheck.Valid
+		r := &Recovery{fleet: running.Fleet}
+		r.config.Check = func(context.Context, *checkpoint.Output, haproxycheck.Priority) (haproxycheck.Verdict, error) {
+			time.Sleep(time.Second)
+			return haproxycheck.Verdict{Outcome: outcome}, nil
+		}
+		wantCheck := func(when string, want bool) {
+			t.Helper()
+			began := time.Now()
+			verdict, _ := r.checkAtBoundedRate(t.Context(), nil, haproxycheck.Rehearsal)
+			if got := time.Since(began) > 0; got != want || verdict.Outcome != outcome {
+				t.Errorf("%s: checked = %t with outcome %s, want %t with %s", when, got, verdict.Outcome, want, outcome)
+			}
+		}
+		wantCheck("at first", true)
+		wantCheck("before a deployment", true)
+		running.Deploy(prepared(t, fleettest.SiteOutput(t, "one"), 1))
+		wantCheck("after a deployment", false)
+		r.blocked.Store(true)
+		wantCheck("while blocked", true)
+		r.blocked.Store(false)
+		time.Sleep(checkDelayFactor * time.Second)
+		outcome = haproxycheck.Refused
+		wantCheck("after the delay", true)
+		wantCheck("after a refusal", true)
 	})
 }
 

@@ -129,7 +129,7 @@ func (s *Store) syncInputs(ctx context.Context) error {
 	var forbidden error
 	for _, p := range desired.all {
 		secret := s.listed[secretName(s.template, p.reference)]
-		if known.Has(p.reference) && (!verifies || secret != nil && isIntact(secret, p.reference)) {
+		if known.Has(p.reference) && (!verifies || secret != nil && s.verifyOnce(secret, p.reference)) {
 			continue
 		}
 		err := cmp.Or(forbidden, checkTerm())
@@ -164,12 +164,29 @@ func (s *Store) list(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("listing Secrets: %w", err)
 	}
+	intact := sets.New[string]()
+	for i := range list.Items {
+		now := &list.Items[i]
+		if was := s.listed[now.Name]; was != nil && s.intact.Has(now.Name) && was.UID == now.UID && was.ResourceVersion == now.ResourceVersion {
+			intact.Insert(now.Name)
+		}
+	}
+	s.intact = intact
 	clear(s.listed)
 	s.listedAt = time.Now()
 	for i := range list.Items {
 		s.listed[list.Items[i].Name] = &list.Items[i]
 	}
 	return nil
+}
+
+// verifyOnce reports whether a listed Secret is intact. It decodes an intact version only once.
+func (s *Store) verifyOnce(secret *corev1.Secret, reference string) bool {
+	if !s.intact.Has(secret.Name) && !isIntact(secret, reference) {
+		return false
+	}
+	s.intact.Insert(secret.Name)
+	return true
 }
 
 // write makes sure that a part's Secret exists and is intact, and that a delayed deletion cannot
@@ -179,6 +196,7 @@ func (s *Store) write(ctx context.Context, secret *corev1.Secret, p part) (err e
 		secret, err = s.createOrClaim(ctx, secret, p)
 		if err == nil {
 			s.listed[secret.Name] = secret
+			s.intact.Delete(secret.Name)
 		}
 		if !apierrors.IsAlreadyExists(err) && !apierrors.IsConflict(err) && !apierrors.IsNotFound(err) {
 			return err

@@ -51,6 +51,8 @@ type Store struct {
 	// listed are the template's Secrets by name, as of listedAt and this store's later writes. Only Run uses them.
 	listed   map[string]*corev1.Secret
 	listedAt time.Time
+	// intact has the names of the listed Secrets whose listed version has been verified. Only Run uses it.
+	intact sets.Set[string]
 
 	mu  sync.Mutex
 	key []byte

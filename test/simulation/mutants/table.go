@@ -31,6 +31,7 @@ const (
 	simulationPackage = "test/simulation"
 	streamsPackage    = "test/simulation/streams"
 	storePackage      = "pkg/controller/store"
+	publishPackage    = "pkg/controller/publish"
 	corePackage       = "pkg/controller/core"
 	controllerPackage = "pkg/controller"
 	fleetPackage      = "pkg/controller/fleet"
@@ -56,6 +57,8 @@ const (
 	promote       = "pkg/controller/publish/promote.go"
 	receipts      = "pkg/controller/publish/publisher.go"
 	retain        = "pkg/controller/publish/checkpoint.go"
+	secretCache   = "pkg/controller/publish/secrets.go"
+	verifier      = "pkg/controller/publish/verifier.go"
 	publishStep   = "pkg/controller/publish/step.go"
 	leaderTerm    = "pkg/controller/leaderterm.go"
 	recovery      = "pkg/controller/recovery.go"
@@ -162,6 +165,12 @@ var mutants = []mutant{
 		"	if !blocked || MUTANT {\n"}, {publishStep,
 		"	if blocked {\n		return errBlocked",
 		"	if blocked && !MUTANT {\n		return errBlocked"}}},
+	{"cache: modified Secret not read again", unit(publishPackage, "TestSecrets_PublicationRepairsSecretWithNewVersion"), []edit{{secretCache,
+		"known.GetResourceVersion() != listed.GetResourceVersion()",
+		"!MUTANT && known.GetResourceVersion() != listed.GetResourceVersion()"}}},
+	{"cache: verdict reused for modified files", unit(publishPackage, "TestDamage_IsRepairedAndReported"), []edit{{verifier,
+		"!reflect.DeepEqual(b, v.bundle)",
+		"!reflect.DeepEqual(b, v.bundle) && !(MUTANT && reflect.DeepEqual(b.Checkpoint, v.bundle.Checkpoint))"}}},
 	{"deletion without preconditions", fromSeed(2), []edit{{kinds,
 		"	return c.kind.do(ctx, c.kind.client.Delete()",
 		"	if MUTANT {\n		options.Preconditions = nil\n	}\n	return c.kind.do(ctx, c.kind.client.Delete()"}}},

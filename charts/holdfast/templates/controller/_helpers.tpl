@@ -7,7 +7,6 @@
 {{- end }}
 {{- $env := list
   (dict "name" "HOLDFAST_TEMPLATE" "value" "edge")
-  (dict "name" "GOGC" "value" "200")
   (dict "name" "GOMEMLIMIT" "value" (include "holdfast.goMemoryLimit" (dict "values" $v "perGiB" 512))) -}}
 {{ include "holdfast.deployment" (dict "root" .root "values" $v "name" .name "app" .name "namespace" .namespace "replicas" .replicas "strategy" $v.updateStrategy) }}
       serviceAccountName: {{ .name }}
