@@ -174,6 +174,8 @@ func New(ctx context.Context, options Options, registry *prometheus.Registry) (*
 	// Rely on API Priority and Fairness. A client-side rate limit would make an intent write wait
 	// behind the files of the last checkpoint.
 	config.QPS = -1
+	// Compressing large responses costs CPU time on both sides, and the controller runs in the cluster.
+	config.DisableCompression = true
 	agents, err := client.New(options.AgentCertDir)
 	if err != nil {
 		return nil, err

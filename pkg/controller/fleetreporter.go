@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/routing"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
@@ -41,6 +42,7 @@ type fleetReporter struct {
 	recovery        *recovery.Recovery
 	sender          endpointSender
 	endpoints       routing.Lookup
+	endpointChanges func() uint64
 	writer          status.ReportWriter
 	status          *status.TemplateWriter
 	changed         wakeup.Signal
@@ -51,12 +53,21 @@ type fleetReporter struct {
 	// podsDesired is the last result of Fleet.PodsDesired, from podsDesiredAt.
 	podsDesired   bool
 	podsDesiredAt time.Time
+	counted       routingCounts
 
 	mu    sync.Mutex
 	state loopState
 	// waitingSince is when the loop began to work on its oldest unfinished change, or zero if there is none.
 	waitingSince time.Time
 	rehearsal    *fencing.Rehearsal
+}
+
+// routingCounts is the result of loopState.routing, which looks up every backend, for one output and state of the endpoints.
+type routingCounts struct {
+	output          *build.Output
+	endpointChanges uint64
+	routing         *fleetstatus.Routing
+	emptyBackends   []string
 }
 
 func (r *fleetReporter) setState(state loopState) {
@@ -175,7 +186,12 @@ func (r *fleetReporter) compose() (fleetstatus.Report, loopState) {
 		TemplateUID: string(r.writer.Template.GetUID()), Holder: r.holder, Generation: state.generation, Drift: r.fleet.Drift(),
 		Rendering: state.rendering(waited), Source: state.source(), Held: state.held, Rehearsal: rehearsal,
 	}
-	report.Routing, report.EmptyBackends = state.routing(r.endpoints)
+	if changes := r.endpointChanges(); r.counted.output != state.deployed || r.counted.endpointChanges != changes {
+		r.counted = routingCounts{output: state.deployed, endpointChanges: changes}
+		r.counted.routing, r.counted.emptyBackends = state.routing(r.endpoints)
+	}
+	report.Routing = r.counted.routing
+	report.EmptyBackends = slices.Clone(r.counted.emptyBackends)
 	if report.Rendering.IsFalse() {
 		report.Waiting = state.Waiting
 	}

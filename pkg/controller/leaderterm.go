@@ -60,7 +60,7 @@ func newLeaderTerm(ctx context.Context, c *Controller, template *v1alpha1.HAProx
 	started := time.Now()
 	t.fleetReporter = &fleetReporter{
 		holder: c.identity, podName: c.options.Identity, pods: c.pods, sender: c.sender, status: t.reporter.status, changed: wakeup.New(),
-		endpoints: c.sender.Lookup, waitingSince: started, state: loopState{generation: cmp.Or(c.templates.current(), template).Generation},
+		endpoints: c.sender.Lookup, endpointChanges: c.sender.Changes, waitingSince: started, state: loopState{generation: cmp.Or(c.templates.current(), template).Generation},
 		writer: status.ReportWriter{Leases: c.kubernetes.CoordinationV1().Leases(template.Namespace), Template: template, CheckTerm: term.Check},
 	}
 

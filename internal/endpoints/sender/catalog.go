@@ -27,6 +27,8 @@ type catalog struct {
 	scopes   map[string]scope
 	watchers []*watcher
 	reserved atomic.Pointer[addresses.Reserved]
+	// changes counts the calls of notify.
+	changes atomic.Uint64
 
 	mu       sync.Mutex
 	sessions sets.Set[*session]
@@ -120,6 +122,7 @@ func (c *catalog) setReserved(after addresses.Reserved) {
 
 // notify tells all sessions that the given Services, or the state of a watcher, have changed.
 func (c *catalog) notify(services ...cache.ObjectName) {
+	c.changes.Add(1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for s := range c.sessions {

@@ -102,6 +102,9 @@ func (s *Sender) PodsChanged() { s.podsChanged.Raise() }
 // Lookup returns the current servers for a key, without the limit of its namespace.
 func (s *Sender) Lookup(key endpoints.Key) endpoints.Answer { return s.catalog.lookup(key) }
 
+// Changes returns a counter that increases after every change of what Lookup returns.
+func (s *Sender) Changes() uint64 { return s.catalog.changes.Load() }
+
 // Problem returns an error if the watches have failed in all of the sender's namespaces.
 func (s *Sender) Problem() error { return s.catalog.problem() }
 

@@ -79,7 +79,7 @@ func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *e
 		return true, err
 	}
 	// Read the checkpoint back, because the stored object may differ from the one that was sent.
-	r.checkpoint, err = p.getOutput(ctx, want.Name)
+	r.checkpoint, err = p.clients.GetOutput(ctx, want.Name)
 	if err != nil {
 		return true, err
 	}
@@ -94,7 +94,7 @@ func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *e
 }
 
 func (p *Publisher) readOrdinary(ctx context.Context) (*v1alpha1.HAProxyCfg, error) {
-	ordinary, err := p.getOutput(ctx, checkpoint.OrdinaryName(p.settings.Template.Name))
+	ordinary, err := p.clients.GetOutput(ctx, checkpoint.OrdinaryName(p.settings.Template.Name))
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func (p *Publisher) findCheckpoint(ctx context.Context, pointers []checkpoint.Po
 		if pointer.Checksum != want.Spec.Checksum || pointer.Name == want.Name {
 			continue
 		}
-		cfg, err := p.getOutput(ctx, pointer.Name)
+		cfg, err := p.clients.GetOutput(ctx, pointer.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -129,7 +129,7 @@ func (p *Publisher) findCheckpoint(ctx context.Context, pointers []checkpoint.Po
 			return cfg, nil
 		}
 	}
-	return p.getOutput(ctx, want.Name)
+	return p.clients.GetOutput(ctx, want.Name)
 }
 
 // storeCheckpoint writes the checkpoint and its files, then commits the references and the receipt

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metadatascheme "k8s.io/apimachinery/pkg/apis/meta/internalversion/scheme"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -18,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
+	"k8s.io/utils/lru"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned/scheme"
@@ -27,13 +29,15 @@ import (
 )
 
 // Clients holds the API clients for the kinds that a Publisher writes, scoped to the template's
-// namespace. Its copies share the Secrets that were read and the last verification.
+// namespace. Its copies share the objects that were read and the last verification.
 type Clients struct {
 	*verifier
 	// Strict reports whether every list must read the content of all Secrets. It is false by default.
 	Strict func() bool
 
 	outputs *kindClient
+	// decoded maps the bodies of recent responses to their HAProxyCfg.
+	decoded *lru.Cache
 	// files has one client per kind of file, in the order in which the kinds are listed and
 	// written.
 	files []*kindClient
@@ -45,6 +49,7 @@ func NewClients(haptic versioned.Interface, core kubernetes.Interface, namespace
 	secrets := core.CoreV1().RESTClient()
 	return Clients{
 		verifier: &verifier{},
+		decoded:  lru.New(2), // The ordinary output and the newest checkpoint.
 		Strict:   func() bool { return false },
 		outputs:  &kindClient{v1alpha1.KindCfg, "haproxycfgs", namespace, client, &v1alpha1.HAProxyCfg{}, &v1alpha1.HAProxyCfgList{}, nil},
 		files: []*kindClient{
@@ -62,6 +67,27 @@ func (c *Clients) forKey(key objectKey) *kindClient {
 		return c.files[i]
 	}
 	return c.outputs
+}
+
+// GetOutput reads a HAProxyCfg from the API server, and decodes it unless the response is the same as before. It
+// returns nil if the object does not exist.
+func (c *Clients) GetOutput(ctx context.Context, name string) (*v1alpha1.HAProxyCfg, error) {
+	result := c.outputs.do(ctx, c.outputs.client.Get().Name(name))
+	raw, err := result.Raw()
+	body := string(raw)
+	if known, ok := c.decoded.Get(body); ok && err == nil {
+		return known.(*v1alpha1.HAProxyCfg).DeepCopy(), nil
+	}
+	cfg := &v1alpha1.HAProxyCfg{}
+	err = result.Into(cfg)
+	if apierrors.IsNotFound(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read output %s: %w", name, err)
+	}
+	c.decoded.Add(body, cfg)
+	return cfg.DeepCopy(), nil
 }
 
 // listFiles lists file objects from the API server, with concurrent requests for the kinds. Checkpoint files that

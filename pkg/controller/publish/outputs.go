@@ -7,24 +7,10 @@ import (
 	"fmt"
 	"reflect"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
-
-// getOutput reads a HAProxyCfg from the API server. It returns nil if the object does not exist.
-func (p *Publisher) getOutput(ctx context.Context, name string) (*v1alpha1.HAProxyCfg, error) {
-	c, err := p.clients.outputs.get(ctx, name)
-	if apierrors.IsNotFound(err) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read output %s: %w", name, err)
-	}
-	return c.haproxyCfg(), nil
-}
 
 // checkUsable returns an error if cfg is being deleted or the template is not its controller.
 func (p *Publisher) checkUsable(cfg *v1alpha1.HAProxyCfg) error {
@@ -97,7 +83,7 @@ func (p *Publisher) updateStatus(ctx context.Context, current *v1alpha1.HAProxyC
 // Only then does it delete unreferenced files.
 func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (changed bool, err error) {
 	want := buildOrdinary(e, p.settings.Template)
-	current, err := p.getOutput(ctx, want.Name)
+	current, err := p.clients.GetOutput(ctx, want.Name)
 	if err != nil {
 		return false, err
 	}

@@ -139,7 +139,7 @@ func (p *Publisher) applyEntries(ctx context.Context, resync bool) error {
 func (p *Publisher) readEntryOutput(ctx context.Context) (*v1alpha1.HAProxyCfg, error) {
 	name := checkpoint.OrdinaryName(p.settings.Template.Name)
 	published := p.statuses.output
-	ordinary, err := p.getOutput(ctx, name)
+	ordinary, err := p.clients.GetOutput(ctx, name)
 	switch {
 	case err != nil && published.uid != "":
 		p.recordResult(ctx, whatStatus, false, err)

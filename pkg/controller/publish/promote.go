@@ -177,7 +177,7 @@ func (p *Publisher) templateCheckpoints(ctx context.Context, listed []*v1alpha1.
 		if known[pointer.Name] {
 			continue
 		}
-		cfg, err := p.getOutput(ctx, pointer.Name)
+		cfg, err := p.clients.GetOutput(ctx, pointer.Name)
 		if err != nil {
 			return nil, err
 		}

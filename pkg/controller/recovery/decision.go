@@ -230,7 +230,14 @@ func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, othe
 	ordinary := checkpoint.OrdinaryName(r.config.Template.Name)
 	ctx, cancel := context.WithTimeout(ctx, 3*callTimeout)
 	defer cancel()
-	s.Before, err = r.getHAProxyCfg(ctx, ordinary)
+	getOutput := r.getHAProxyCfg
+	listChildren := r.listChildren
+	if cache != nil {
+		getOutput = cache.GetOutput
+		listChildren = cache.ListChildren
+		s.Verify = cache.Verify
+	}
+	s.Before, err = getOutput(ctx, ordinary)
 	if err != nil || selection.ValidateOrdinaryOutput(r.config.Template, s.Before) != nil {
 		return s, err
 	}
@@ -240,15 +247,10 @@ func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, othe
 		if i >= others && pointer.Checksum != intent.Checksum {
 			continue
 		}
-		s.Checkpoints[pointer.Name], err = r.getHAProxyCfg(ctx, pointer.Name)
+		s.Checkpoints[pointer.Name], err = getOutput(ctx, pointer.Name)
 		if err != nil {
 			return s, err
 		}
-	}
-	listChildren := r.listChildren
-	if cache != nil {
-		listChildren = cache.ListChildren
-		s.Verify = cache.Verify
 	}
 	if len(s.Checkpoints) > 0 {
 		s.Children, err = listChildren(ctx)
@@ -256,7 +258,7 @@ func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, othe
 			return s, err
 		}
 	}
-	s.After, err = r.getHAProxyCfg(ctx, ordinary)
+	s.After, err = getOutput(ctx, ordinary)
 	return s, err
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/selection"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
@@ -65,9 +66,10 @@ type Sink interface {
 	OnRehearsal(result fencing.Rehearsal)
 }
 
-// Cache reads and verifies stored files without repeating that for unchanged ones. Its results are never stale.
+// Cache reads and verifies stored objects without repeating that for unchanged ones. Its results are never stale.
 // It is implemented by publish.Clients.
 type Cache interface {
+	GetOutput(ctx context.Context, name string) (*v1alpha1.HAProxyCfg, error)
 	ListChildren(ctx context.Context) ([]*checkpoint.StoredChild, error)
 	Verify(checkpoint.Bundle) (checkpoint.Verdict, *checkpoint.Output)
 }

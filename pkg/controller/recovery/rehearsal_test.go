@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
@@ -178,7 +179,7 @@ func TestRehearsal_ReportsHAProxyVersionMismatch(t *testing.T) {
 // failingCache fails every rehearsal that uses it.
 type failingCache struct{ Cache }
 
-func (failingCache) ListChildren(context.Context) ([]*checkpoint.StoredChild, error) {
+func (failingCache) GetOutput(context.Context, string) (*v1alpha1.HAProxyCfg, error) {
 	return nil, errors.New("cache was used")
 }
 
