@@ -42,6 +42,8 @@ type Publisher struct {
 
 	// lastEncoded caches the most recently encoded output.
 	lastEncoded atomic.Pointer[encodedOutput]
+	// encodeMu keeps CheckSize and a publication from both encoding a new output.
+	encodeMu sync.Mutex
 
 	mu sync.Mutex
 	// accepted is the newest accepted output in render order.

@@ -156,6 +156,8 @@ func (p *Publisher) syncOutput(ctx context.Context, accepted *acceptedOutput) er
 // encodeCached encodes an output and caches the result, so that CheckSize, the ordinary output and
 // the checkpoint share one encoding.
 func (p *Publisher) encodeCached(o *checkpoint.Output) (*encodedOutput, error) {
+	p.encodeMu.Lock()
+	defer p.encodeMu.Unlock()
 	last := p.lastEncoded.Load()
 	if last != nil && last.output == o {
 		return last, nil
