@@ -38,17 +38,16 @@ var backendKeywords = []string{
 	"server", "stick", "stick-table", "tcp-check", "tcp-request", "tcp-response", "timeout", "use-server",
 }
 
-// entryKey is a hash of everything that decides whether HAProxy accepts one crt-list line.
-type entryKey [sha256.Size]byte
+// entryKey identifies a line of a crt-list.
+type entryKey struct{ list, line string }
 
 // crtListEntry is one line of a crt-list.
 type crtListEntry struct {
-	line string
+	entryKey
 	// certificate is the path in the line. It is empty for a blank line or a comment.
 	certificate string
 	// caFile and crlFile are the paths in the line's options, if any.
 	caFile, crlFile string
-	key             entryKey
 }
 
 // crtLists holds the lines of an output's crt-lists.
@@ -58,11 +57,19 @@ type crtLists struct {
 	entries map[string][]crtListEntry
 	// listedOnly has the paths of the certificates that only crt-lists refer to.
 	listedOnly map[string]bool
+	byKey      map[entryKey]crtListEntry
+	files      map[string][]byte
+	// named has every word of the configuration that may be the base name of a file, or refer to a backend.
+	named map[string]bool
+	// settings is a hash of everything, apart from a line and its files, that decides whether HAProxy accepts the line.
+	settings [sha256.Size]byte
+	// rest is the output's plan without the crt-lists, and without the files that HAProxy loads only for their lines.
+	rest plan.Plan
 }
 
 // parseCRTLists returns the crt-lists of an output. ok is false if it has none, or if it is not
-// certain that their lines are independent of each other.
-func parseCRTLists(output *checkpoint.Output) (lists *crtLists, ok bool) {
+// certain that their lines are independent of each other. The lines in known are not parsed again.
+func parseCRTLists(output *checkpoint.Output, known map[entryKey]crtListEntry) (lists *crtLists, ok bool) {
 	// 1. Hash the part of the configuration that can affect certificates.
 	settings := sha256.New()
 	listPaths, named, ok := scanConfiguration(output.Configuration, settings)
@@ -79,7 +86,10 @@ func parseCRTLists(output *checkpoint.Output) (lists *crtLists, ok bool) {
 		}
 		files[a.RuntimePath] = a.Content
 	}
-	lists = &crtLists{output: output, entries: map[string][]crtListEntry{}, listedOnly: map[string]bool{}}
+	lists = &crtLists{
+		output: output, files: files, named: named, entries: map[string][]crtListEntry{},
+		listedOnly: make(map[string]bool, len(files)), byKey: make(map[entryKey]crtListEntry, len(known)),
+	}
 	lineFiles := map[string]bool{}
 	for list := range listPaths {
 		content, exists := files[list]
@@ -87,15 +97,16 @@ func parseCRTLists(output *checkpoint.Output) (lists *crtLists, ok bool) {
 			return nil, false
 		}
 		for line := range strings.Lines(string(content)) {
-			entry := crtListEntry{line: line}
-			if line != "\n" && line[0] != '#' {
-				found := plainEntry.FindStringSubmatch(line)
-				if found == nil || files[found[1]] == nil {
-					return nil, false
-				}
-				entry.certificate = found[1]
-				entry.caFile = found[2]
-				entry.crlFile = found[3]
+			key := entryKey{list, line}
+			entry, ok := known[key]
+			if !ok {
+				entry, ok = parseEntry(key)
+			}
+			if !ok || entry.certificate != "" && files[entry.certificate] == nil {
+				return nil, false
+			}
+			lists.byKey[key] = entry
+			if entry.certificate != "" {
 				lineFiles[entry.caFile] = true
 				lineFiles[entry.crlFile] = true
 				lists.listedOnly[entry.certificate] = !named[path.Base(entry.certificate)]
@@ -105,29 +116,39 @@ func parseCRTLists(output *checkpoint.Output) (lists *crtLists, ok bool) {
 	}
 
 	// 3. Treat every other file, except for maps, as a TLS setting. It may be a CA or a key.
+	separate := make(map[string]bool, len(files))
 	for _, a := range output.Artifacts {
-		affectsOnlyItsUsers := (lineFiles[a.RuntimePath] || a.Family == checkpoint.SecretFile && !a.ReloadOnChange) && !named[path.Base(a.RuntimePath)]
-		if a.Family != checkpoint.Map && a.RuntimePath != plan.OutcomesPath && !affectsOnlyItsUsers && !listPaths[a.RuntimePath] && !lists.listedOnly[a.RuntimePath] {
-			hashFields(settings, []byte(a.RuntimePath), a.Content)
+		file := a.RuntimePath
+		affectsOnlyItsUsers := (lineFiles[file] || a.Family == checkpoint.SecretFile && !a.ReloadOnChange) && !named[path.Base(file)]
+		separate[file] = affectsOnlyItsUsers || listPaths[file] || lists.listedOnly[file]
+		if a.Family != checkpoint.Map && file != plan.OutcomesPath && !separate[file] {
+			hashFields(settings, []byte(file), a.Content)
 		}
 	}
-
-	// 4. Compute the key of each line.
-	settingsDigest := settings.Sum(nil)
-	// Thousands of lines can share one large CA file.
-	digests := make(map[string][]byte, len(lineFiles))
-	for file := range lineFiles {
-		sum := sha256.Sum256(files[file])
-		digests[file] = sum[:]
-	}
-	for list, entries := range lists.entries {
-		for i, e := range entries {
-			h := sha256.New()
-			hashFields(h, settingsDigest, []byte(list), []byte(e.line), files[e.certificate], digests[e.caFile], digests[e.crlFile])
-			entries[i].key = entryKey(h.Sum(nil))
-		}
-	}
+	lists.settings = [sha256.Size]byte(settings.Sum(nil))
+	lists.rest = *output.Plan
+	lists.rest.Files = slices.DeleteFunc(slices.Clone(output.Plan.Files), func(f plan.File) bool { return separate[f.Path] })
 	return lists, true
+}
+
+// parseEntry fails unless the line is blank, a comment or a plainEntry.
+func parseEntry(key entryKey) (entry crtListEntry, ok bool) {
+	key.line = strings.Clone(key.line) // an entry outlives the text of its crt-list
+	found := plainEntry.FindStringSubmatch(key.line)
+	if found == nil {
+		return crtListEntry{entryKey: key}, key.line == "\n" || key.line[0] == '#'
+	}
+	return crtListEntry{entryKey: key, certificate: found[1], caFile: found[2], crlFile: found[3]}, true
+}
+
+// sharedWith returns a function that is true for those of l's lines that other has too, with the same files and settings.
+func (l *crtLists) sharedWith(other *crtLists) func(crtListEntry) bool {
+	// This takes constant time for the files that consecutive outputs share.
+	same := func(file string) bool { return bytes.Equal(l.files[file], other.files[file]) }
+	return func(e crtListEntry) bool {
+		_, found := other.byKey[e.entryKey]
+		return found && l.settings == other.settings && same(e.certificate) && same(e.caFile) && same(e.crlFile)
+	}
 }
 
 // scanConfiguration writes all lines to settings, except for the ordinary lines of backends. It
@@ -182,13 +203,13 @@ func endsFileName(r rune) bool { return strings.ContainsRune(`/@(),"'\ `, r) }
 // without returns a copy of the output that omits the accepted crt-list lines and the certificates that only those
 // lines use. skipped is the number of omitted lines. The first certificate of each crt-list is always kept, because it
 // is the default certificate. Line numbers do not change.
-func (l *crtLists) without(accepted func(entryKey) bool) (reduced *checkpoint.Output, skipped int) {
+func (l *crtLists) without(accepted func(crtListEntry) bool) (reduced *checkpoint.Output, skipped int) {
 	contents := map[string][]byte{}
 	needed := map[string]bool{}
 	for list, entries := range l.entries {
 		first := slices.IndexFunc(entries, func(e crtListEntry) bool { return e.certificate != "" })
 		for i, e := range entries {
-			if i > first && l.listedOnly[e.certificate] && accepted(e.key) {
+			if i > first && l.listedOnly[e.certificate] && accepted(e) {
 				e.line = "\n"
 				skipped++
 			} else {
@@ -207,4 +228,38 @@ func (l *crtLists) without(accepted func(entryKey) bool) (reduced *checkpoint.Ou
 		}
 	}
 	return reduced, skipped
+}
+
+// withoutRoutes returns a copy of a result of without that has empty maps, and lacks the ordinary backends that nothing
+// refers to. Neither can affect a certificate. Line numbers do not change. The plan's sections must cover the configuration.
+func (l *crtLists) withoutRoutes(reduced *checkpoint.Output) *checkpoint.Output {
+	out := &checkpoint.Output{Plan: reduced.Plan, Artifacts: slices.Clone(reduced.Artifacts)}
+	for i, a := range out.Artifacts {
+		if a.Family == checkpoint.Map || a.RuntimePath == plan.OutcomesPath {
+			out.Artifacts[i].Content = nil
+		}
+	}
+	rest := bytes.NewBuffer(reduced.Configuration)
+	followsBackend := false // the first backend stays, because it ends the preceding section
+	for _, section := range reduced.Plan.Sections {
+		text := rest.Next(int(section.Length))
+		ordinary := section.Kind == plan.SectionBackend && isOrdinaryBackend(text)
+		if ordinary && followsBackend && !l.named[section.Name] {
+			text = bytes.Repeat([]byte("\n"), bytes.Count(text, []byte("\n")))
+		}
+		followsBackend = ordinary
+		out.Configuration = append(out.Configuration, text...)
+	}
+	return out
+}
+
+// isOrdinaryBackend reports whether all settings of a backend start with one of backendKeywords.
+func isOrdinaryBackend(text []byte) bool {
+	for line := range strings.Lines(string(text)) {
+		word, _, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if word != "" && word != "#" && word != "backend" && !slices.Contains(backendKeywords, word) {
+			return false
+		}
+	}
+	return true
 }

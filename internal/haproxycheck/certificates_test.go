@@ -56,6 +56,13 @@ func (s site) bind(options string) site {
 
 func (s site) output() *checkpoint.Output {
 	o := output(s[plan.ConfigPath])
+	o.Plan = &plan.Plan{SchemaVersion: plan.SchemaVersion, Sections: []plan.Section{{Kind: plan.SectionCore}}}
+	for line := range strings.Lines(s[plan.ConfigPath]) {
+		if name, ok := strings.CutPrefix(line, "backend "); ok {
+			o.Plan.Sections = append(o.Plan.Sections, plan.Section{Kind: plan.SectionBackend, Name: strings.TrimSpace(name)})
+		}
+		o.Plan.Sections[len(o.Plan.Sections)-1].Length += int64(len(line))
+	}
 	for _, path := range slices.Sorted(maps.Keys(s)) {
 		a := file(path, s[path])
 		if strings.HasPrefix(path, "maps/") {
@@ -63,6 +70,7 @@ func (s site) output() *checkpoint.Output {
 		}
 		if path != plan.ConfigPath {
 			o.Artifacts = append(o.Artifacts, a)
+			o.Plan.Files = append(o.Plan.Files, plan.File{Path: path, Kind: a.Family.FileKind(), Digest: plan.Digest(a.Content)})
 		}
 	}
 	return o
@@ -125,17 +133,13 @@ func TestCRTLists_SkipOnlyLinesThatAChangeCannotAffect(t *testing.T) {
 			if tc.after == nil {
 				tc.after = tc.before
 			}
-			accepted := map[entryKey]bool{}
-			if lists, ok := parseCRTLists(tc.before.output()); ok {
-				for _, entries := range lists.entries {
-					for _, e := range entries {
-						accepted[e.key] = true
-					}
-				}
+			accepted, ok := parseCRTLists(tc.before.output(), nil)
+			if !ok {
+				accepted = &crtLists{}
 			}
 			checked := tc.after.output()
-			if lists, ok := parseCRTLists(checked); ok {
-				checked, _ = lists.without(func(key entryKey) bool { return accepted[key] })
+			if lists, ok := parseCRTLists(checked, accepted.byKey); ok {
+				checked, _ = lists.without(lists.sharedWith(accepted))
 			}
 			if tc.want == all {
 				if diff := cmp.Diff(tc.after.output().Artifacts, checked.Artifacts); diff != "" {
@@ -182,13 +186,21 @@ func TestCheck_SkippingCertificatesAgreesWithFullCheck(t *testing.T) {
 	level3 := newSite(good, good, good).global("ssl-security-level 3")
 	renewed := func(pair string) site { return base.with("ssl/c.pem", pair) }
 	listed := func(line string) site { return base.add(crtList, line) }
+	rule := func(line string) site { return base.replace(plan.ConfigPath, "backend b\n", "  "+line+"\nbackend b\n") }
+	textMap := rule("acl m path,map_str(maps/hosts.map) -m found")
+	parsedMap := rule("acl m path,map_reg(maps/hosts.map) -m found")
+	referring := rule("use_backend d if { path /d }")
+	referred := referring.add(plan.ConfigPath, "backend d\n")
+	lateLevel := newSite(good, good, good).add(plan.ConfigPath, "backend d\n'global'\n  ssl-security-level 3\n")
+	cipherLevel := newSite(good, good, good).global("ssl-default-bind-ciphers DEFAULT@SECLEVEL=3")
+	serverPair := base.add(plan.ConfigPath, "backend d\n  server s 127.0.0.1:2 ssl verify none crt ssl/c.pem\n")
 	withCA := base.bind("verify required ca-file files/ca.pem").with("files/ca.pem", issuer)
 
 	tests := []struct {
 		name string
 		// before defaults to base.
 		before, after site
-		// skips requires that the check leaves out a certificate.
+		// skips requires that the check leaves out a certificate and the routes.
 		skips bool
 	}{
 		{name: "renewal", after: renewed(pair(p256)), skips: true},
@@ -197,6 +209,13 @@ func TestCheck_SkippingCertificatesAgreesWithFullCheck(t *testing.T) {
 			after: listed("ssl/d.pem d.example\n").with("ssl/d.pem", good).add(plan.ConfigPath, "backend d\n  server s 127.0.0.1:2\n")},
 		{name: "new application with an invalid backend",
 			after: listed("ssl/d.pem d.example\n").with("ssl/d.pem", good).add(plan.ConfigPath, "backend d\n  timeout sever 1s\n")},
+		{name: "renewal with a row of a text map", before: textMap, after: textMap.with("ssl/c.pem", good).add("maps/hosts.map", "( b\n"), skips: true},
+		{name: "renewal with an invalid expression", before: parsedMap, after: parsedMap.with("ssl/c.pem", good).add("maps/hosts.map", "( b\n")},
+		{name: "renewal beside a named backend", before: referred, after: referred.with("ssl/c.pem", good), skips: true},
+		{name: "renewal without a named backend", before: referred, after: referring.with("ssl/c.pem", good)},
+		{name: "key below a level that follows a backend", before: lateLevel, after: lateLevel.with("ssl/c.pem", base["ssl/b.pem"])},
+		{name: "key below the level of the ciphers", before: cipherLevel, after: cipherLevel.with("ssl/c.pem", base["ssl/b.pem"])},
+		{name: "invalid certificate of a server", before: serverPair, after: serverPair.with("ssl/c.pem", leaf)},
 		{name: "1024-bit key", after: renewed(weak)},
 		{name: "P-224 key", after: renewed(pair(curveKey(t, elliptic.P224())))},
 		{name: "Ed25519 key", after: renewed(pair(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))))},
@@ -231,7 +250,7 @@ func TestCheck_SkippingCertificatesAgreesWithFullCheck(t *testing.T) {
 	checker := New(requires.HAProxy(t), "")
 	// check bypasses the queue and haproxy -v, which would double the time of the test.
 	check := func(t *testing.T, s site) (verdict Verdict, err error) {
-		if lists, ok := parseCRTLists(s.output()); ok {
+		if lists, ok := parseCRTLists(s.output(), nil); ok {
 			return checker.checkChangedCertificates(t.Context(), "", lists)
 		}
 		return checker.runCached(t.Context(), "", s.output())
@@ -253,8 +272,8 @@ func TestCheck_SkippingCertificatesAgreesWithFullCheck(t *testing.T) {
 			if err != nil || got.Outcome != want.Outcome || got.Message != want.Message || got.File != want.File || got.Line != want.Line {
 				t.Errorf("check = %+v, %v, want %+v", got, err, want)
 			}
-			if tc.skips && got.Skipped == 0 {
-				t.Errorf("check = %+v, want a skipped certificate", got)
+			if tc.skips && (got.Skipped == 0 || !got.SkippedRoutes) {
+				t.Errorf("check = %+v, want skipped certificates and routes", got)
 			}
 			if want.Outcome == Refused {
 				refused++

@@ -16,6 +16,7 @@ import (
 	"k8s.io/utils/lru"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
 // checkTimeout limits one check. Slow DNS resolution is the usual cause of a long check, and -dr
@@ -66,6 +67,8 @@ type Verdict struct {
 	// Skipped is the number of crt-list lines that HAProxy did not load, because it had accepted them
 	// with the same certificates and settings. Warnings about those lines are not repeated.
 	Skipped int
+	// SkippedRoutes is true if the backends and maps inherited the validation of an earlier output, with its warnings.
+	SkippedRoutes bool
 	// Rejected has the certificates, CAs and revocation lists of crt-lists that HAProxy rejects on their own with the
 	// output's settings. It maps the SHA-256 of a file to a reason that quotes no content, and may be incomplete. It is
 	// nil unless the check of a rendered output has failed at such a file.
@@ -86,19 +89,18 @@ type Checker struct {
 
 	// cache holds recent verdicts by fingerprint.
 	cache *lru.Cache
-	// accepted holds the crt-list lines of recent valid outputs, by acceptedEntry.
-	accepted *lru.Cache
+	// accepted holds the last valid output for each of the recent TLS settings, newest first. Only the running check uses it.
+	accepted []acceptedOutput
 }
 
-// acceptedEntry identifies a crt-list line that one HAProxy version has accepted.
-type acceptedEntry struct {
-	version string
-	key     entryKey
+// acceptedOutput is a rendered output with its Valid verdict.
+type acceptedOutput struct {
+	*crtLists
+	verdict Verdict
 }
 
-// maxAcceptedEntries limits Checker.accepted. It covers the largest output under a few different
-// TLS settings, which alternate during a canary. HAProxy loads an evicted line again.
-const maxAcceptedEntries = 16384
+// maxAcceptedOutputs limits Checker.accepted. Two sets of TLS settings alternate during a canary.
+const maxAcceptedOutputs = 2
 
 // maxCachedVerdicts limits the verdict cache. The cache serves outputs that are checked
 // repeatedly: during the search for an invalid input, and in rehearsals.
@@ -110,7 +112,7 @@ const maxCachedVerdicts = 64
 func New(binary, dir string) *Checker {
 	return &Checker{
 		binary: binary, dir: cmp.Or(dir, os.TempDir()), timeout: checkTimeout,
-		cache: lru.New(maxCachedVerdicts), accepted: lru.New(maxAcceptedEntries),
+		cache: lru.New(maxCachedVerdicts),
 	}
 }
 
@@ -135,7 +137,7 @@ func (c *Checker) Check(ctx context.Context, output *checkpoint.Output, priority
 		return Verdict{}, err
 	}
 	klog.FromContext(ctx).V(2).Info("Checked output", "plan", output.Plan.ID, "outcome", verdict.Outcome,
-		"cached", verdict.Cached, "skippedCertificates", verdict.Skipped, "took", time.Since(started), "haproxy", verdict.Version)
+		"cached", verdict.Cached, "skippedCertificates", verdict.Skipped, "skippedRoutes", verdict.SkippedRoutes, "took", time.Since(started), "haproxy", verdict.Version)
 	return verdict, nil
 }
 
@@ -147,23 +149,53 @@ func (c *Checker) check(ctx context.Context, output *checkpoint.Output, priority
 		return Verdict{}, err
 	}
 	if priority == NewOutput || priority == Isolation {
-		if lists, ok := parseCRTLists(output); ok {
+		var known map[entryKey]crtListEntry
+		if len(c.accepted) > 0 {
+			known = c.accepted[0].byKey
+		}
+		if lists, ok := parseCRTLists(output, known); ok {
 			return c.checkChangedCertificates(ctx, version, lists)
 		}
 	}
 	return c.runCached(ctx, version, output)
 }
 
-// checkChangedCertificates validates an output without the crt-list lines that HAProxy has accepted before. A Refused
+// checkChangedCertificates validates an output relative to the last valid one with the same TLS settings.
+func (c *Checker) checkChangedCertificates(ctx context.Context, version string, lists *crtLists) (Verdict, error) {
+	sameSettings := func(a acceptedOutput) bool { return a.verdict.Version == version && a.settings == lists.settings }
+	base := acceptedOutput{crtLists: &crtLists{output: &checkpoint.Output{}}}
+	// With AllowUnsafe, a certificate can depend on code and files that are not part of the output.
+	if at := slices.IndexFunc(c.accepted, sameSettings); at >= 0 && !c.AllowUnsafe {
+		base = c.accepted[at]
+	}
+	verdict, err := c.checkDifference(ctx, version, base, lists)
+	if err == nil && verdict.Outcome == Valid {
+		others := slices.DeleteFunc(c.accepted, sameSettings)
+		c.accepted = append([]acceptedOutput{{lists, verdict}}, others[:min(len(others), maxAcceptedOutputs-1)]...)
+	}
+	return verdict, err
+}
+
+// checkDifference validates an output without the parts that HAProxy has accepted in base. A Refused
 // verdict either has rejected files or comes from a check of the complete output, so that omitting a file never causes
 // an input to be rejected.
-func (c *Checker) checkChangedCertificates(ctx context.Context, version string, lists *crtLists) (Verdict, error) {
-	accepted := func(key entryKey) bool {
-		_, found := c.accepted.Get(acceptedEntry{version, key})
-		// With AllowUnsafe, a certificate can depend on code and files that are not part of the output.
-		return found && !c.AllowUnsafe
-	}
+func (c *Checker) checkDifference(ctx context.Context, version string, base acceptedOutput, lists *crtLists) (Verdict, error) {
+	accepted := lists.sharedWith(base.crtLists)
 	reduced, skipped := lists.without(accepted)
+
+	// 1. If only the new lines can be invalid, HAProxy needs no routes. A new warning may be caused by their absence.
+	if plan.InheritsValidation(&base.rest, base.output.Configuration, &lists.rest, lists.output.Configuration) {
+		verdict, err := c.runCached(ctx, version, lists.withoutRoutes(reduced))
+		isNew := func(warning string) bool { return !slices.Contains(base.verdict.Warnings, warning) }
+		if err != nil || verdict.Outcome == Valid && !slices.ContainsFunc(verdict.Warnings, isNew) {
+			verdict.Warnings = base.verdict.Warnings
+			verdict.Skipped = skipped
+			verdict.SkippedRoutes = true
+			return verdict, err
+		}
+	}
+
+	// 2. Otherwise it gets the whole configuration and all maps.
 	verdict, err := c.runCached(ctx, version, reduced)
 	verdict.Skipped = skipped
 	if err == nil && verdict.Outcome == Refused {
@@ -171,13 +203,6 @@ func (c *Checker) checkChangedCertificates(ctx context.Context, version string, 
 	}
 	if err == nil && verdict.Outcome == Refused && verdict.Rejected == nil && skipped > 0 {
 		verdict, err = c.runCached(ctx, version, lists.output)
-	}
-	if err == nil && verdict.Outcome == Valid {
-		for _, entries := range lists.entries {
-			for _, e := range entries {
-				c.accepted.Add(acceptedEntry{version, e.key}, nil)
-			}
-		}
 	}
 	return verdict, err
 }

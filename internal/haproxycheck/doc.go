@@ -4,7 +4,8 @@
 // It guarantees that:
 //
 //   - An output is valid only if HAProxy exits with code 0. It may run without the crt-list lines that
-//     it has accepted before with the same certificates and settings, except for a recovery or its rehearsal.
+//     it has accepted before with the same certificates and settings, and without the backends and maps that
+//     inherit their validation. A recovery and its rehearsal always check everything.
 //   - HAProxy sees the same relative file paths and environment variable names as in a proxy pod.
 //   - One check runs at a time, and the waiting check with the highest priority runs next.
 //   - An output cannot make HAProxy run code or open other files, unless Checker.AllowUnsafe is set.

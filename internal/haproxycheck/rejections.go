@@ -29,7 +29,7 @@ func (e crtListEntry) files() []string {
 
 // findRejected returns Verdict.Rejected for an output whose check has failed at failedFile. If a run of HAProxy does
 // not finish, it returns the results of the earlier runs.
-func (c *Checker) findRejected(ctx context.Context, lists *crtLists, failedFile string, accepted func(entryKey) bool) map[[sha256.Size]byte]string {
+func (c *Checker) findRejected(ctx context.Context, lists *crtLists, failedFile string, accepted func(crtListEntry) bool) map[[sha256.Size]byte]string {
 	reasons := map[string]string{} // by path
 	isRejected := func(e crtListEntry) bool {
 		return slices.ContainsFunc(e.files(), func(path string) bool { return reasons[path] != "" })
@@ -43,7 +43,7 @@ func (c *Checker) findRejected(ctx context.Context, lists *crtLists, failedFile 
 		if entries[failed].certificate == failedFile {
 			entries = entries[failed:]
 		}
-		pending := slices.DeleteFunc(slices.Clone(entries), func(e crtListEntry) bool { return e.certificate == "" || accepted(e.key) })
+		pending := slices.DeleteFunc(slices.Clone(entries), func(e crtListEntry) bool { return e.certificate == "" || accepted(e) })
 		for len(pending) > 0 {
 			tried := pending[:min(len(pending), maxSeparateLines)]
 			parser := &logParser{}
