@@ -4,8 +4,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-
-	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // DifferOnlyInServers reports whether two plans describe the same output, except for the names,
@@ -28,7 +26,7 @@ func DifferOnlyInServers(a, b *Plan) bool {
 			x.Path == ConfigPath && y.Path == ConfigPath && sectionsCoverConfig(a, x) && sectionsCoverConfig(b, y)
 	}
 	sameMap := func(x, y Map) bool {
-		return x.Path == y.Path && x.Ordered == y.Ordered && (sliceutil.Shared(x.Entries, y.Entries) || slices.Equal(x.Entries, y.Entries))
+		return x.Path == y.Path && x.Ordered == y.Ordered && slices.Equal(x.Entries, y.Entries)
 	}
 	return slices.EqualFunc(a.Sections, b.Sections, sameSection) && slices.EqualFunc(a.Files, b.Files, sameFile) &&
 		maps.Equal(a.Profiles, b.Profiles) && maps.EqualFunc(a.Maps, b.Maps, sameMap) && maps.EqualFunc(a.CRTLists, b.CRTLists, sameCRTList) &&

@@ -17,8 +17,6 @@ type Decoded struct {
 	UnknownField string
 
 	text []byte
-	// buf is reused for encoding backend records.
-	buf []byte
 	// records holds the raw JSON of each backend. It is filled on first use.
 	records map[string]json.RawMessage
 }
@@ -30,14 +28,6 @@ type Decoded struct {
 // The caller must not modify text while using the Decoded. The Plan itself shares no memory with
 // text.
 func Decode(text []byte) (*Decoded, error) {
-	if p := decodeCanonical(text); p != nil {
-		return &Decoded{Plan: p, ComputedID: p.ID, text: text}, nil
-	}
-	return decodeAnyLayout(text)
-}
-
-// decodeAnyLayout defines which input Decode accepts, and its errors.
-func decodeAnyLayout(text []byte) (*Decoded, error) {
 	p, unknown, err := ReadJSON[Plan](text)
 	if err != nil {
 		return nil, preferSchemaError(text, err)
@@ -81,13 +71,7 @@ func (d *Decoded) computeID() (err error) {
 // hashes the re-encoded record and, if the plan has unknown fields, also tries the stored text.
 func (d *Decoded) VerifyRecordDigest(key string) bool {
 	backend := d.Plan.Backends[key]
-	emptied := backend
-	emptied.RecordDigest = ""
-	emptied.TextDigest = ""
-	w := jsonWriter{json: d.buf[:0]}
-	w.backend(&emptied)
-	d.buf = w.json
-	if Digest(w.json[:len(w.json)-1]) == backend.RecordDigest {
+	if digest, err := backend.ComputeRecordDigest(); err == nil && digest == backend.RecordDigest {
 		return true
 	}
 	if d.UnknownField == "" {

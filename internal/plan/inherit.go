@@ -194,9 +194,6 @@ type changedBackends map[string]bool
 // web", "table web") or to one of its servers ("srv_is_up(web/a)"). If only the servers of a
 // backend changed, references to the backend itself are harmless.
 func (c changedBackends) referencedBy(l *layout) bool {
-	if !usesTrack(l.text) && !c.mayOccurIn(l.text) {
-		return false
-	}
 	if usesTrack(l.core) || c.foundIn(l.core) {
 		return true
 	}
@@ -218,19 +215,6 @@ func (c changedBackends) referencedBy(l *layout) bool {
 			if c.foundIn(line) {
 				return true
 			}
-		}
-	}
-	return false
-}
-
-// maxSearches is the number of names above which one pass of foundIn is faster than a search for each name.
-const maxSearches = 8
-
-// mayOccurIn is false only if foundIn is false for every part of text.
-func (c changedBackends) mayOccurIn(text []byte) bool {
-	for name, serversOnly := range c {
-		if !serversOnly || len(c) > maxSearches || bytes.Contains(text, []byte(name+"/")) {
-			return true
 		}
 	}
 	return false

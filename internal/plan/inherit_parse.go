@@ -10,8 +10,6 @@ import (
 
 // layout is a configuration split into its backends and the remaining text.
 type layout struct {
-	// text is the whole configuration.
-	text []byte
 	// core is all text outside of backends, without blank lines and comments.
 	core     []byte
 	backends map[string]backendSection
@@ -32,7 +30,7 @@ func newLayout(p *Plan, text []byte) (*layout, bool) {
 	if p == nil || p.SchemaVersion != SchemaVersion || bytes.IndexByte(text, 0) >= 0 {
 		return nil, false
 	}
-	l := &layout{text: text, backends: make(map[string]backendSection, len(p.Backends))}
+	l := &layout{backends: make(map[string]backendSection, len(p.Backends))}
 	for _, s := range p.Sections {
 		if s.Length < 0 || s.Length > int64(len(text)) {
 			return nil, false
