@@ -37,7 +37,7 @@ type Content struct {
 }
 
 // Each row of encoded content is a tag, three fields of the form LENGTH:BYTES, and a newline. Files
-// are not escaped, so that Compress sees their lines.
+// are not escaped.
 const (
 	tagHeader      = 'H'
 	tagFile        = 'F'

@@ -2,6 +2,7 @@ package changelog
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"testing"
@@ -69,6 +70,7 @@ func FuzzExtract(f *testing.F) {
 		}
 		// Use b as a group, and as the steps of a frame.
 		_, _ = Extract(b, 1)
-		_, _ = Extract(appendSized(group, Pack(b)), 2)
+		packed := Pack(b)
+		_, _ = Extract(append(binary.AppendUvarint(group, uint64(len(packed))), packed...), 2)
 	})
 }
