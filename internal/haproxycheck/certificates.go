@@ -28,7 +28,7 @@ var (
 		`(?: \[verify optional ca-file ([\w./-]+)(?: crl-file ([\w./-]+))?\])?(?: +!?(?:\*\.)?[\w.-]+)* *\n$`)
 	// couplingSetting matches the lines outside backends with which one certificate can depend on
 	// another or on a map, or with which HAProxy opens files that the configuration does not name.
-	couplingSetting = regexp.MustCompile(`^\S*ocsp|^(?:crt-store|(?:ca|crt|key)-base|issuers-chain-path)\b|^(?:bind|ssl-).*(?:maps/|ocsp|generate-certificates)`)
+	couplingSetting = regexp.MustCompile(`^(?:\S*ocsp|(?:crt-store|(?:ca|crt|key)-base|issuers-chain-path)\b|(?:bind|ssl-).*(?:maps/|ocsp|generate-certificates))`)
 )
 
 // backendKeywords start the lines of a backend that have no effect on the certificates of a bind line.
@@ -185,7 +185,7 @@ func scanConfiguration(configuration []byte, settings hash.Hash) (listPaths, nam
 				listPaths[words[i]] = true
 				continue
 			}
-			if path.Base(path.Clean(words[i])) == certificateDir && fileKeyword.MatchString(words[i-1]) {
+			if strings.Contains(words[i], certificateDir) && path.Base(path.Clean(words[i])) == certificateDir && fileKeyword.MatchString(words[i-1]) {
 				return nil, nil, false // HAProxy loads all files in the directory
 			}
 			for name := range strings.FieldsFuncSeq(words[i], endsFileName) {
@@ -250,6 +250,8 @@ func (l *crtLists) withoutRoutes(reduced *checkpoint.Output) *checkpoint.Output 
 		followsBackend = ordinary
 		out.Configuration = append(out.Configuration, text...)
 	}
+	// HAProxy would spend more than a third of the run on loading the system's CAs for its HTTP client.
+	out.Configuration = append(out.Configuration, "global\n    httpclient.ssl.verify none\n"...)
 	return out
 }
 

@@ -89,7 +89,11 @@ type Checker struct {
 
 	// cache holds recent verdicts by fingerprint.
 	cache *lru.Cache
-	// accepted holds the last valid output for each of the recent TLS settings, newest first. Only the running check uses it.
+
+	// Only the running check uses the remaining fields.
+	lastBinary  os.FileInfo
+	lastVersion string
+	// accepted holds the last valid output for each of the recent TLS settings, newest first.
 	accepted []acceptedOutput
 }
 

@@ -297,3 +297,18 @@ func TestSweep(t *testing.T) {
 	// longer.
 	await(t, "Sweep() to remove the abandoned directory", func() bool { checker.Sweep(t.Context()); return len(directories()) == 0 })
 }
+
+func TestVersion_FollowsReplacedBinary(t *testing.T) {
+	binary := filepath.Join(t.TempDir(), "haproxy")
+	checker := New(binary, "")
+	for _, want := range []string{"3.4.9", "3.4.10"} {
+		if err := os.WriteFile(binary, []byte("#!/bin/sh\necho HAProxy version "+want+"\n"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			if got, err := checker.version(t.Context()); got != want || err != nil {
+				t.Errorf("version() = %q, %v, want %q", got, err, want)
+			}
+		}
+	}
+}

@@ -23,9 +23,14 @@ import (
 // killed.
 const killDelay = 2 * time.Second
 
-// version runs haproxy -v. The result is not cached, because the binary can be replaced while the
+// version runs haproxy -v, unless the binary's file is the same as in the last call. It can be replaced while the
 // controller is running.
 func (c *Checker) version(ctx context.Context) (string, error) {
+	path, _ := exec.LookPath(c.binary) // running the binary reports these errors
+	file, _ := os.Stat(path)
+	if last := c.lastBinary; os.SameFile(file, last) && file.ModTime().Equal(last.ModTime()) && file.Size() == last.Size() {
+		return c.lastVersion, nil
+	}
 	parser := &logParser{}
 	if err := c.exec(ctx, parser, "/", "-v"); err != nil {
 		return "", fmt.Errorf("getting the HAProxy version: %w", err)
@@ -34,7 +39,9 @@ func (c *Checker) version(ctx context.Context) (string, error) {
 	if len(fields) < 3 || !strings.EqualFold(fields[0], "haproxy") {
 		return "", fmt.Errorf("%s -v did not print an HAProxy version", c.binary)
 	}
-	return fields[2], nil
+	c.lastBinary = file
+	c.lastVersion = fields[2]
+	return c.lastVersion, nil
 }
 
 // run writes the output to a temporary directory and runs HAProxy on it. Only the current user can

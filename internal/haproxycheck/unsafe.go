@@ -80,7 +80,7 @@ func findUnsafe(output *checkpoint.Output) (verdict Verdict, found bool) {
 
 // crtListProblem checks a line of a crt-list, which starts with the path of a certificate.
 func crtListProblem(line string) string {
-	if strings.HasPrefix(line, "#") {
+	if line == "\n" || strings.HasPrefix(line, "#") {
 		return ""
 	}
 	return plainLineProblem("crt " + strings.NewReplacer("[", " ", "]", " ").Replace(line))
@@ -144,7 +144,7 @@ func isOutside(file string) bool {
 // environment variables, and drops the comment. It omits empty words. ok is false if a word cannot
 // be predicted.
 func splitWords(line string) (words []string, ok bool) {
-	var word []byte
+	word := make([]byte, 0, 256)
 	var quote byte
 	endWord := func() {
 		if len(word) > 0 {
