@@ -38,7 +38,12 @@ func (k Key) Validate() error {
 }
 
 func isLabel(text string) bool {
-	return text != "" && len(text) <= maxLabelBytes && strings.Trim(text, "abcdefghijklmnopqrstuvwxyz0123456789-") == ""
+	for _, c := range []byte(text) {
+		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' {
+			return false
+		}
+	}
+	return text != "" && len(text) <= maxLabelBytes
 }
 
 // MarshalText implements encoding.TextMarshaler.

@@ -60,7 +60,7 @@ func HasReferences(config []byte) bool {
 
 // References returns the references of a configuration, by backend name. It fails if one is malformed or misplaced.
 func References(config []byte) (map[string]Reference, error) {
-	found := map[string]Reference{}
+	found := make(map[string]Reference, min(bytes.Count(config, []byte(Marker)), plan.MaxSections))
 	err := Scan(config, func(backend string, r Reference, _ int) { found[backend] = r })
 	return found, err
 }

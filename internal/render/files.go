@@ -15,14 +15,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
-// auxiliaryFiles are all files of an output except the configuration. Consecutive outputs share them
-// if none has changed, so they must not be modified.
+// auxiliaryFiles are all files of an output except the configuration.
 type auxiliaryFiles struct {
 	// declared has the contents of the template's own files and the outcomes, and certificates has those that the
 	// "certificate" function added. Both are keyed by path.
 	declared, certificates map[string][]byte
-	// secretFiles has the secret files of the "ingress" function.
-	secretFiles map[string][]byte
 	// bytes is the total size of the contents.
 	bytes int
 	// artifacts and records describe the files in canonical order.
@@ -31,8 +28,7 @@ type auxiliaryFiles struct {
 	maps      map[string]plan.Map
 }
 
-// renderAuxiliaryFiles renders and validates the declared files. It returns the files of the previous
-// output if they are equal, which is the case for an endpoint change.
+// renderAuxiliaryFiles renders and validates the declared files.
 func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFiles, error) {
 	last := r.lastFiles
 	declared := make(map[string][]byte, len(r.files))
@@ -63,10 +59,6 @@ func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFile
 	if files := 1 + len(declared) + len(r.addedCerts) + len(secretFiles); files > api.MaxFiles {
 		return nil, tooLarge("%d files exceed the limit of %d", files, api.MaxFiles)
 	}
-	if last.declared != nil && maps.EqualFunc(declared, last.declared, bytes.Equal) && maps.EqualFunc(r.addedCerts, last.certificates, bytes.Equal) &&
-		maps.EqualFunc(secretFiles, last.secretFiles, bytes.Equal) {
-		return last, nil
-	}
 	return r.describeFiles(declared, r.addedCerts, secretFiles), nil
 }
 
@@ -89,7 +81,7 @@ func (r *Renderer) describeFiles(declared, certificates, secretFiles map[string]
 	}
 	output.SortArtifacts()
 	files := &auxiliaryFiles{
-		declared: declared, certificates: certificates, secretFiles: secretFiles, artifacts: output.Artifacts,
+		declared: declared, certificates: certificates, artifacts: output.Artifacts,
 		records: make([]plan.File, 0, len(output.Artifacts)), maps: map[string]plan.Map{},
 	}
 	for _, a := range files.artifacts {

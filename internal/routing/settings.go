@@ -14,7 +14,7 @@ func reconfigured(before, after *Table) (routes []Route) {
 	ids := changedSettings(before, after)
 	for path, m := range after.maps {
 		was := before.maps[path]
-		if was == nil || len(m.backends) == 0 || len(ids) == 0 && sameEntries(was.entries, m.entries) {
+		if was == nil || len(m.backends) == 0 || len(ids) == 0 && slices.Equal(was.entries, m.entries) {
 			continue
 		}
 		earlier := valuesOf(was.entries)
@@ -47,7 +47,7 @@ func changedSettings(before, after *Table) sets.Set[string] {
 	for _, path := range []string{rows.SettingsMap, rows.SourcesMap} {
 		was := before.plan.Maps[path].Entries
 		is := after.plan.Maps[path].Entries
-		if sameEntries(was, is) {
+		if slices.Equal(was, is) {
 			continue
 		}
 		for entry := range sets.New(was...).SymmetricDifference(sets.New(is...)) {

@@ -11,7 +11,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/plan"
-	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // Route is a map row whose value is one of the plan's backends. Further fields may follow, each after a "|".
@@ -78,7 +77,7 @@ func New(p *plan.Plan, content func(path string) []byte, previous *Table) *Table
 	}
 	for path, m := range p.Maps {
 		routes := previous.maps[path]
-		if routes == nil || !sameBackends || !sameEntries(routes.entries, m.Entries) {
+		if routes == nil || !sameBackends || !slices.Equal(routes.entries, m.Entries) {
 			routes = t.newRouteMap(path, m.Entries)
 		}
 		t.maps[path] = routes
@@ -105,11 +104,6 @@ func Of(o *checkpoint.Output, previous *Table) *Table {
 		}
 		return files()[path]
 	}, previous)
-}
-
-// sameEntries takes constant time for the maps that consecutive renders share.
-func sameEntries(a, b []plan.MapEntry) bool {
-	return sliceutil.Shared(a, b) || slices.Equal(a, b)
 }
 
 func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {

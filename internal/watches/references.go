@@ -190,7 +190,7 @@ func (r *referenceWatch) reconcile(now time.Time) {
 
 // readSources returns the Ingresses whose references are followed, and the Secrets that other watches provide.
 func (r *referenceWatch) readSources() (served []*referrer, present sets.Set[cache.ObjectName]) {
-	present = sets.New[cache.ObjectName]()
+	present = make(sets.Set[cache.ObjectName], len(r.referrers))
 	referrers := make(map[*unstructured.Unstructured]*referrer, len(r.referrers))
 	var classes []*networkingv1.IngressClass
 	for _, o := range r.sources {
@@ -216,7 +216,9 @@ func (r *referenceWatch) readSources() (served []*referrer, present sets.Set[cac
 	namespaces, _ := r.parent.namespaces(true) // it fails only for cluster-scoped resources
 	for _, i := range referrers {
 		inScope := namespaces[0] == "" || slices.Contains(namespaces, i.header.Namespace)
-		if inScope && len(i.annotated)+len(i.tls) > 0 && parse.HasClass(i.header, r.classes, classes) {
+		isAbsent := func(name string) bool { return !present.Has(cache.NewObjectName(i.header.Namespace, name)) }
+		needsWatch := slices.ContainsFunc(i.annotated, isAbsent) || slices.ContainsFunc(i.tls, isAbsent)
+		if inScope && needsWatch && parse.HasClass(i.header, r.classes, classes) {
 			served = append(served, i)
 		}
 	}

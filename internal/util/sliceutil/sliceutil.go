@@ -1,11 +1,6 @@
 // Package sliceutil compares immutable slices that usually have most of their elements in common.
 package sliceutil
 
-// Shared reports in constant time whether a and b are the same memory, or both empty.
-func Shared[T any](a, b []T) bool {
-	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0])
-}
-
 // Diff returns the elements that only before has, and those that only after has. It ignores their order, but is
 // much faster if the slices have a common beginning and end. Repeated elements are counted.
 func Diff[T comparable](before, after []T) (removed, added []T) {

@@ -18,10 +18,3 @@ func TestDiff(t *testing.T) {
 		}
 	}
 }
-
-func TestShared(t *testing.T) {
-	a := []int{1, 2}
-	if !Shared(a, a) || !Shared(nil, a[:0]) || Shared(a, a[:1]) || Shared(a, []int{1, 2}) {
-		t.Error("Shared must be true only for the same memory and for empty slices")
-	}
-}

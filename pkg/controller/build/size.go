@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sync"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
@@ -41,7 +42,11 @@ func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Rend
 	if attempt.Intended != nil {
 		previous = attempt.Intended.Prepared
 	}
-	output := &Output{Table: routing.Of(rendered.Output, attempt.servedTable()), Ingresses: rendered.Report, Services: rendered.Services, Reserved: attempt.Reserved}
+	output := &Output{Ingresses: rendered.Report, Services: rendered.Services, Reserved: attempt.Reserved}
+	// The table takes about as long as hashing the output.
+	var table sync.WaitGroup
+	table.Go(func() { output.Table = routing.Of(rendered.Output, attempt.servedTable()) })
+	defer table.Wait()
 	output.Prepared, err = fleet.Prepare(rendered.Output, 0, previous, renderer.Redactor(rendered.Output))
 	if err == nil {
 		err = b.checkSize(rendered.Output)

@@ -71,11 +71,7 @@ type operations struct {
 
 func (o *Prepared) operationsFrom(from *plan.Plan, proof string) ([]plan.Operation, bool) {
 	found := o.operations.get(proof, func() operations {
-		// Search the configuration for crt-lists only if one may have changed.
-		var crtLists []string
-		if !slices.EqualFunc(from.Files, o.Plan.Files, func(a, b plan.File) bool { return a == b || b.Kind == plan.FileConfig }) {
-			crtLists = slices.Collect(maps.Keys(plan.FindCRTLists(o.Configuration)))
-		}
+		crtLists := slices.Collect(maps.Keys(plan.FindCRTLists(o.Configuration)))
 		list, complete := plan.DiffOperations(from, o.Plan, crtLists...)
 		return operations{list, complete}
 	})

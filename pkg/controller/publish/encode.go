@@ -12,7 +12,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/util/bytediff"
-	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // encodedOutput is an output in its stored form. It is computed once per output.
@@ -143,10 +142,7 @@ const (
 // estimateMaxSize returns an upper estimate of the size of o's largest object without compressing
 // o. It adds the possible growth from new files and lines to the measured size of e.
 func (e *encodedOutput) estimateMaxSize(o *checkpoint.Output) int {
-	size := e.largestObjectBytes + estimateGrowth(changedSections(e.output, o))
-	if sliceutil.Shared(e.output.Artifacts, o.Artifacts) {
-		return size
-	}
+	size := e.largestObjectBytes + estimateGrowth(e.output.Configuration, o.Configuration)
 	for i := range o.Artifacts {
 		a := &o.Artifacts[i]
 		var before []byte
@@ -166,25 +162,6 @@ func (e *encodedOutput) estimateMaxSize(o *checkpoint.Output) int {
 		}
 	}
 	return size
-}
-
-// changedSections returns the configurations of two outputs without the sections that are equal and at the same
-// position.
-func changedSections(a, b *checkpoint.Output) (changedA, changedB []byte) {
-	if b.Plan == nil || len(a.Plan.Sections) != len(b.Plan.Sections) {
-		return a.Configuration, b.Configuration
-	}
-	restA := bytes.NewBuffer(a.Configuration)
-	restB := bytes.NewBuffer(b.Configuration)
-	for i := range a.Plan.Sections {
-		textA := restA.Next(int(a.Plan.Sections[i].Length))
-		textB := restB.Next(int(b.Plan.Sections[i].Length))
-		if !bytes.Equal(textA, textB) {
-			changedA = append(changedA, textA...)
-			changedB = append(changedB, textB...)
-		}
-	}
-	return append(changedA, restA.Bytes()...), append(changedB, restB.Bytes()...)
 }
 
 // estimateGrowth returns an upper estimate of how much an object grows if its text changes. A line

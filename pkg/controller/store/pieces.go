@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"hash/crc32"
+	"maps"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -80,11 +81,12 @@ func (c *encoding) piecesOf(objects render.Snapshot, held []core.Held, previous 
 	for _, h := range held {
 		remaining[h.Key] = h
 	}
-	for resource, kind := range objects {
+	// In this order, the buckets need little sorting.
+	for _, resource := range slices.Sorted(maps.Keys(objects)) {
 		if resource == render.DocumentResource {
 			continue
 		}
-		for _, o := range kind.Objects {
+		for _, o := range objects[resource].Objects {
 			e := c.entryOf(revisionKey{resource, o}, previous)
 			if h, isHeld := remaining[e.key()]; isHeld {
 				delete(remaining, h.Key)
