@@ -230,8 +230,9 @@ func (l *crtLists) without(accepted func(crtListEntry) bool) (reduced *checkpoin
 	return reduced, skipped
 }
 
-// withoutRoutes returns a copy of a result of without that has empty maps, and lacks the ordinary backends that nothing
-// refers to. Neither can affect a certificate. Line numbers do not change. The plan's sections must cover the configuration.
+// withoutRoutes returns a copy of a result of without that has empty maps, and lacks the HTTP rules of profiles and
+// the ordinary backends that nothing refers to. None of them can affect a certificate. Line numbers do not change.
+// The plan's sections must cover the configuration.
 func (l *crtLists) withoutRoutes(reduced *checkpoint.Output) *checkpoint.Output {
 	out := &checkpoint.Output{Plan: reduced.Plan, Artifacts: slices.Clone(reduced.Artifacts)}
 	for i, a := range out.Artifacts {
@@ -244,11 +245,14 @@ func (l *crtLists) withoutRoutes(reduced *checkpoint.Output) *checkpoint.Output 
 	for _, section := range reduced.Plan.Sections {
 		text := rest.Next(int(section.Length))
 		ordinary := section.Kind == plan.SectionBackend && isOrdinaryBackend(text)
-		if ordinary && followsBackend && !l.named[section.Name] {
-			text = bytes.Repeat([]byte("\n"), bytes.Count(text, []byte("\n")))
-		}
+		omitted := ordinary && followsBackend && !l.named[section.Name]
 		followsBackend = ordinary
-		out.Configuration = append(out.Configuration, text...)
+		for line := range bytes.Lines(text) {
+			if omitted || section.Kind == plan.SectionProfile && bytes.HasPrefix(bytes.TrimSpace(line), []byte("http-")) {
+				line = []byte("\n")
+			}
+			out.Configuration = append(out.Configuration, line...)
+		}
 	}
 	// HAProxy would spend more than a third of the run on loading the system's CAs for its HTTP client.
 	out.Configuration = append(out.Configuration, "global\n    httpclient.ssl.verify none\n"...)

@@ -3,10 +3,10 @@ package store
 import (
 	"cmp"
 	"hash/crc32"
-	"maps"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
@@ -53,6 +53,8 @@ func (r *rawJSON) UnmarshalJSON(raw []byte) error {
 // piece is the encoded form of one bucket. It is immutable.
 type piece struct {
 	entries []*entry
+	// members holds the same pointers as entries.
+	members sets.Set[*entry]
 	part
 	// unstored are the inputs with a held change whose revision in use did not fit.
 	unstored []core.Key
@@ -81,12 +83,11 @@ func (c *encoding) piecesOf(objects render.Snapshot, held []core.Held, previous 
 	for _, h := range held {
 		remaining[h.Key] = h
 	}
-	// In this order, the buckets need little sorting.
-	for _, resource := range slices.Sorted(maps.Keys(objects)) {
+	for resource, kind := range objects {
 		if resource == render.DocumentResource {
 			continue
 		}
-		for _, o := range objects[resource].Objects {
+		for _, o := range kind.Objects {
 			e := c.entryOf(revisionKey{resource, o}, previous)
 			if h, isHeld := remaining[e.key()]; isHeld {
 				delete(remaining, h.Key)
@@ -128,11 +129,15 @@ func (c *encoding) entryOf(key revisionKey, previous *encoding) *entry {
 }
 
 func (c *encoding) pieceOf(entries []*entry, previous *encoding) *piece {
-	slices.SortFunc(entries, func(a, b *entry) int { return a.key().Compare(b.key()) })
 	known := slices.Concat(c.pieces, previous.pieces)
-	at := slices.IndexFunc(known, func(p *piece) bool {
-		return slices.EqualFunc(p.entries, entries, func(a, b *entry) bool { return a == b || *a == *b })
-	})
+	// Most buckets are unchanged, and need no sorting.
+	at := slices.IndexFunc(known, func(p *piece) bool { return len(p.entries) == len(entries) && p.members.HasAll(entries...) })
+	if at < 0 {
+		slices.SortFunc(entries, func(a, b *entry) int { return a.key().Compare(b.key()) })
+		at = slices.IndexFunc(known, func(p *piece) bool {
+			return slices.EqualFunc(p.entries, entries, func(a, b *entry) bool { return a == b || *a == *b })
+		})
+	}
 	var p *piece
 	if at >= 0 {
 		p = known[at]
@@ -145,7 +150,7 @@ func (c *encoding) pieceOf(entries []*entry, previous *encoding) *piece {
 
 // newPiece encodes a bucket. While that is too large, the namespace with the most content loses half of it.
 func newPiece(entries []*entry) *piece {
-	p := &piece{entries: entries}
+	p := &piece{entries: entries, members: sets.New(entries...)}
 	stored := make([]entry, len(entries))
 	for i, e := range entries {
 		stored[i] = *e
