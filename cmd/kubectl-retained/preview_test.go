@@ -129,6 +129,7 @@ func TestPreview_Verdicts(t *testing.T) {
 		{name: "canary without a main path", objects: plainIngress + sibling("/x", "canary: 'true'"), want: "1 a=works b=refused CanaryIgnored"},
 		{name: "cached authentication", objects: sibling("/", "auth-cache-key: $host"), want: "1 b=differs AnnotationNotApplied"},
 		{name: "error pages", objects: sibling("/", "custom-http-errors: '404'"), want: "1 b=differs AnnotationNotApplied"},
+		{name: "global error pages", objects: plainIngress + nginxConfigMap("custom-http-errors: '404'"), want: "1 a=differs GlobalSetting controller=GlobalSetting"},
 		{name: "standby", objects: sibling("/", "default-backend: sorry"), want: "0 b=works"},
 		{name: "same zone", objects: plainIngress + webService("ports: [{port: 80}], trafficDistribution: PreferSameZone"), want: "1 a=differs Topology"},
 		{name: "location", objects: plainIngress + sibling("/b", "server-snippet: 'location /hunter2 { deny all; }'"), want: "0 a=works b=works"},
@@ -219,7 +220,7 @@ func TestPreview_CarriesConfigMapOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
-	if got, _ := yaml.YAMLToJSON([]byte(out)); !slices.Equal(got, want) || !strings.Contains(out, "# Not carried over: worker-processes") {
+	if got, _ := yaml.YAMLToJSON([]byte(out)); !slices.Equal(got, want) || !strings.Contains(out, "mostly tuning: proxy-real-ip-cidr, worker-processes") {
 		t.Errorf("got:\n%s\nwant %s", out, want)
 	}
 	if got, _ := previewSummary(t, objects, "-f", "-"); !strings.HasPrefix(got, "1 a=differs GlobalProtection") {
@@ -229,6 +230,26 @@ func TestPreview_CarriesConfigMapOver(t *testing.T) {
 	write(t, values, out)
 	if got, report := previewSummary(t, objects, "-f", "-", "--values", values); got != "0 a=works" || fmt.Sprint(report.NotCarriedOver) != "[proxy-real-ip-cidr worker-processes]" {
 		t.Errorf("with the values: result = %q, not carried over: %q", got, report.NotCarriedOver)
+	}
+}
+
+func TestPreview_ValuesSayWhatTheyLack(t *testing.T) {
+	objects := plainIngress + webService("type: ExternalName, externalName: web.b.svc") + nginxConfigMap("block-user-agents: a, use-forwarded-headers: 'true', keep-alive: '1'")
+	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+	for _, want := range []string{"# PROTECTION LOST: block-user-agents", "# Differs: use-forwarded-headers; set trustedProxies", "allowedNetworks", "tuning: keep-alive\n"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the values lack %q:\n%s", want, out)
+		}
+	}
+}
+
+func TestPreview_ValuesTrustLoginOfAnotherNamespace(t *testing.T) {
+	objects := nginxIngress("a/a", "x.example/", "auth-url: 'https://$host/oauth2/auth'") + nginxIngress("sso/b", "x.example/oauth2")
+	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+	values := t.TempDir() + "/values.yaml"
+	write(t, values, out)
+	if got, _ := previewSummary(t, objects, "-f", "-", "--values", values); got != "0 a=works b=works" {
+		t.Errorf("result = %q with the values:\n%s", got, out)
 	}
 }
 

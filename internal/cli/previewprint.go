@@ -31,7 +31,7 @@ func PrintPreview(out io.Writer, r *preview.Report, format string) error {
 		printFindings(&text, "  ", r.Controller)
 	}
 	if len(r.NotCarriedOver) > 0 {
-		fmt.Fprintf(&text, "\nNo setting replaces these keys of the ConfigMap: %s\n", printable(strings.Join(r.NotCarriedOver, ", ")))
+		fmt.Fprintf(&text, "\nOther keys of the ConfigMap are not carried over. Most only tune nginx: %s\n", printable(strings.Join(r.NotCarriedOver, ", ")))
 	}
 	if len(r.NotChecked) > 0 {
 		text.WriteString("\nNot checked:\n")
@@ -58,8 +58,11 @@ func printValues(out io.Writer, r *preview.Report) error {
 		return fmt.Errorf("encoding the values: %w", err)
 	}
 	lines := []string{"# Review these values, because some extend what tenants may do. Then repeat the preview with --values."}
-	for _, key := range r.NotCarriedOver {
-		lines = append(lines, "# Not carried over: "+printable(key))
+	for _, omission := range r.Omissions {
+		lines = append(lines, "# "+printable(omission))
+	}
+	if len(r.NotCarriedOver) > 0 {
+		lines = append(lines, "# Not carried over, mostly tuning: "+printable(strings.Join(r.NotCarriedOver, ", ")))
 	}
 	for _, subject := range r.NotChecked {
 		lines = append(lines, "# Not checked: "+printable(subject))

@@ -43,8 +43,8 @@ func (r *Result) MissingEntries(namespace string) map[string][]string {
 		if a := i.Auth; a != nil {
 			addIf(a.Passwords.Name != "" && !options.MayUsePasswords(i.Namespace, a.Passwords), "sharedAuthSecrets", a.Passwords.Namespace+"/"+a.Passwords.Name)
 		}
-		if resolve.NeedsAuthURL(r.objects, i) {
-			addIf(true, "authURLs", i.Auth.URL.Entry())
+		for _, entry := range resolve.MissingAuthURLs(r.objects, i) {
+			addIf(true, "authURLs", entry)
 		}
 	}
 

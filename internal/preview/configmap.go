@@ -63,13 +63,15 @@ var globalSettings = []globalSetting{
 	{keys: "limit-req-status-code limit-conn-status-code", harmless: []string{"503"}, fix: "choose one rateLimitStatus"},
 	{keys: "disable-access-log", harmless: off},
 	{keys: "no-auth-locations no-tls-redirect-locations", harmless: []string{"/.well-known/acme-challenge"}, fix: "give these paths an Ingress of their own"},
-	{
-		keys: "use-gzip enable-brotli custom-http-errors limit-rate service-upstream use-geoip2 enable-opentelemetry main-snippet stream-snippet", harmless: off,
-		fix: "Holdfast has no such setting, so check whether the applications depend on it",
-	},
+	// These make an Ingress differ, as the annotations of the same names do.
+	{keys: "custom-http-errors limit-rate enable-opentelemetry proxy-redirect-from proxy-cookie-domain proxy-cookie-path", harmless: off, isOverridden: hasAnnotation, fix: noSuchSetting},
+	{keys: "use-gzip enable-brotli service-upstream use-geoip2 main-snippet stream-snippet", harmless: off, fix: noSuchSetting},
 }
 
-const sameAnnotation = "set the annotation of the same name on each Ingress that needs it"
+const (
+	sameAnnotation = "set the annotation of the same name on each Ingress that needs it"
+	noSuchSetting  = "Holdfast has no such setting, so check whether the applications depend on it"
+)
 
 func trustsProxies(o *parse.Options) bool {
 	networks, _ := o.TrustedProxies()
@@ -114,11 +116,24 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 				continue
 			}
 		} else {
-			p.report.NotCarriedOver = slices.Insert(p.report.NotCarriedOver, 0, key)
+			p.noteOmitted(key, &s)
 		}
 		if s.fix != "" && (s.isReplaced == nil || !s.isReplaced(&p.options)) {
 			p.reportSetting(c, key, &s)
 		}
+	}
+}
+
+// noteOmitted lists a key that was not translated, according to its consequence.
+func (p *preview) noteOmitted(key string, s *globalSetting) {
+	switch r := p.report; {
+	case s.isReplaced != nil && s.isReplaced(&p.options):
+	case s.protects:
+		r.Omissions = slices.Insert(r.Omissions, 0, fmt.Sprintf("PROTECTION LOST: %s; %s", key, s.fix))
+	case s.fix != "":
+		r.Omissions = append(r.Omissions, fmt.Sprintf("Differs: %s; %s", key, s.fix))
+	default:
+		r.NotCarriedOver = slices.Insert(r.NotCarriedOver, 0, key)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -51,6 +52,10 @@ func (p *preview) checkExternalNames() {
 		address, _ := netip.ParseAddr(name) // the zero address is not private
 		if len(p.options.ExternalNames.AllowedNetworks) == 0 && (address.IsPrivate() || privateName.MatchString(name)) {
 			result.add(Finding{Refused, findingExternalName, fmt.Sprintf("%s leads to a private address", d.Object), "add its network to externalNames.allowedNetworks"})
+			omission := fmt.Sprintf("Refused: %s leads to a private address; add its network to ingress.externalNames.allowedNetworks", d.Object)
+			if p.shows(d.Namespace) && !slices.Contains(p.report.Omissions, omission) {
+				p.report.Omissions = append(p.report.Omissions, omission)
+			}
 			continue
 		}
 		result.add(Finding{Works, findingExternalName, fmt.Sprintf("%s must resolve to an address that externalNames allows, which was not checked", d.Object), ""})

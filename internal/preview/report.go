@@ -32,9 +32,11 @@ type Report struct {
 	Incomplete bool `json:"incomplete"`
 	// SuggestedSettings has the entries with which more Ingresses work, in the form of extraContext.ingress.
 	SuggestedSettings map[string]any `json:"suggestedSettings"`
-	// NotCarriedOver has the keys of the ConfigMap that no setting replaces.
+	// NotCarriedOver has the keys of the ConfigMap that are neither translated nor assessed. Most only tune nginx.
 	NotCarriedOver []string `json:"notCarriedOver,omitempty"`
-	// Values is the extraContext with the other keys and SuggestedSettings. It quotes the ConfigMap, so it is printed only on request.
+	// Omissions says what Values lacks and the operator must resolve, with lost protections first. Findings report the same.
+	Omissions []string `json:"-"`
+	// Values is the extraContext with the translated keys and SuggestedSettings. It quotes the ConfigMap, so it is printed only on request.
 	Values map[string]any `json:"-"`
 	// Summary counts the Ingresses by verdict.
 	Summary map[Verdict]int `json:"summary"`

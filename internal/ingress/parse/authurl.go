@@ -144,3 +144,12 @@ func (u *AuthURL) Entry() string {
 	}
 	return u.Scheme + "://" + u.authority + path
 }
+
+// EntryFor is Entry for the same path on a Service.
+func (u *AuthURL) EntryFor(service model.Object, port int32, usesTLS bool) string {
+	direct := AuthURL{Scheme: "http", authority: fmt.Sprintf("%s.%s.svc:%d", service.Name, service.Namespace, port), Path: u.Path}
+	if usesTLS {
+		direct.Scheme = "https"
+	}
+	return direct.Entry()
+}

@@ -28,14 +28,43 @@ type targetFinder struct {
 	backends []*model.Backend
 }
 
-// NeedsAuthURL reports whether the operator would have to add the authentication URL of an Ingress to Options.AuthURLs.
-func NeedsAuthURL(in Input, i *admit.Ingress) bool {
-	if i.Auth == nil || i.Auth.URL == nil || i.Auth.URL.Host == "" {
-		return false
+// MissingAuthURLs returns the entries that the operator would have to add to Options.AuthURLs for an Ingress.
+func MissingAuthURLs(in Input, i *admit.Ingress) (entries []string) {
+	if i.Auth == nil || i.Auth.URL == nil {
+		return nil
 	}
 	r := &resolver{Input: in, problems: model.Problems{}, declared: map[string]map[string]*declaredPaths{}}
-	_, err := (&targetFinder{resolver: r, ingress: i, url: i.Auth.URL}).byName(i.Auth.URL)
-	return errors.Is(err, errAuthURLForbidden)
+	f := &targetFinder{resolver: r, ingress: i, url: i.Auth.URL}
+	if f.url.Host != "" {
+		if _, err := f.byName(f.url); errors.Is(err, errAuthURLForbidden) {
+			return []string{f.url.Entry()}
+		}
+		return nil
+	}
+	for _, rule := range i.Rules {
+		if _, err := f.byRoute(rule.Host); err != nil && !i.Auth.SetsHost {
+			entries = append(entries, f.entriesForRoute(rule.Host)...)
+		}
+	}
+	return entries
+}
+
+// entriesForRoute returns the entry with which trustedRoute would accept the oldest other namespace that routes the URL.
+func (f *targetFinder) entriesForRoute(host string) []string {
+	literal, _, _ := strings.Cut(f.url.Path, "$")
+	for _, other := range f.Ingresses {
+		if other.Namespace == f.ingress.Namespace || !other.Names(host) {
+			continue
+		}
+		to, isRoot := cmp.Or(f.declaredPathsOf(other.Namespace)[host], &declaredPaths{}).match(literal)
+		if isRoot || to.Claim == nil || to.closed || to.Indirect || !to.ValidNames || f.Services.Get(to.Target()) == nil {
+			continue
+		}
+		if port := findPort(f.Services.Get(to.Target()), to.To.Port); port != nil {
+			return []string{f.url.EntryFor(to.Target(), port.Port, to.Traffic.Protocol == "HTTPS")}
+		}
+	}
+	return nil
 }
 
 // targets returns the value of policy.External.Targets.
