@@ -32,3 +32,27 @@ func TestDefaults_SatisfyOpensNoDetour(t *testing.T) {
 		p.expect(authCase{name: path, source: "127.0.0.2", path: path, send: []string{"Verdict: 401"}, status: status})
 	}
 }
+
+func TestIngressLibrary_SnippetsApplyBelowTheACMEDirectory(t *testing.T) {
+	const acme = "/.well-known/acme-challenge/"
+	var s regexSite
+	s.add("shop/a a"+acme, inLocation(`location ~ \.php$ { return 410; }`))
+	s.add("shop/b b"+acme+"t", inLocation("return 410;"))
+	s.add("shop/c c"+acme+"t", inLocation("return 301 /n;"))
+	s.add("shop/d d"+acme, inLocation("rewrite ^ /n redirect;"))
+	s.add("shop/e e/", inServer("deny 127.0.0.1;"))
+	s.add("shop/e2 e" + acme + "t")
+	s.add("shop/e3 e" + acme)
+	s.add("shop/f f/", inServer(`location ~ (^|/)\.git { return 410; }`))
+	s.add("shop/f2 f" + acme + ".git")
+	s.add("shop/g g"+acme+"(.*)", useRegex, "force-ssl-redirect: 'true'")
+	s.expect(t, map[string]string{
+		"a" + acme + "t": "a " + acme + "t", "a" + acme + "x.php": "410",
+		"b" + acme + "t": "b " + acme + "t", "b" + acme + "t/x": "403",
+		"c" + acme + "t": "c " + acme + "t", "c" + acme + "t/x": "403",
+		"d" + acme + "t": "d " + acme + "t", "d" + acme + "t/x": "302 http://d/n",
+		"e" + acme + "t": "e2 " + acme + "t", "e" + acme + "t/x": "403", "e" + acme + "x.php": "403",
+		"f/a.git": "f /a.git", "f/.git/x": "410", "f" + acme + ".git": "410",
+		"g" + acme + "a/b": "308 https://g" + acme + "a/b",
+	})
+}

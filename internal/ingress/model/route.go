@@ -19,7 +19,7 @@ type Route struct {
 	Access  Access  `json:",omitzero"`
 	Traffic Traffic `json:",omitzero"`
 	Action  Action
-	// HasSnippets is true if routes of a snippet take some of the requests.
+	// HasSnippets is true if routes of a snippet take some of the requests, or would if the path were no ACME challenge.
 	HasSnippets bool `json:"-"`
 	// Rank is the position of From among all sources, oldest first. Sequence orders the routes of one source.
 	Rank, Sequence int `json:"-"`
@@ -57,6 +57,18 @@ func (r *Route) Service() Object {
 // ServesChallenges reports whether the path is below urlpath.ACME, and is no expression.
 func (r *Route) ServesChallenges() bool {
 	return r.Path.Kind != Expression && urlpath.InACME(r.Path.Value)
+}
+
+// Challenge returns the path of the one ACME challenge that the path names, or "". A prefix matches longer paths too.
+func (p Path) Challenge() string {
+	path := p.Value
+	if p.Kind == Segments {
+		path = strings.TrimSuffix(path, "/")
+	}
+	if p.Kind == Expression || !urlpath.IsChallenge(path) {
+		return ""
+	}
+	return path
 }
 
 // OwnLocation returns the target of a redirect that the other routes of the source may not share, or nil.

@@ -56,7 +56,7 @@ func newCanary(source *networkingv1.Ingress) *Ingress {
 	bare := *source
 	bare.Annotations = nil
 	bare.Spec.TLS = nil
-	i := NewIngress(&bare, &Options{})
+	i := newIngress(&bare, &Options{})
 	i.Canary = true
 	var err error
 	i.Split, err = parseSplit(func(name string) string { return strings.TrimSpace(source.Annotations[ingressNginx+name]) })

@@ -2,7 +2,6 @@ package parse
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -78,10 +77,8 @@ func (u SecretUse) Size(bytes int) Size {
 	return size
 }
 
-var challengePath = regexp.MustCompile(`^` + regexp.QuoteMeta(urlpath.ACME) + `/[A-Za-z0-9_-]{1,128}$`)
-
 // IsChallenge reports whether the claim answers one ACME HTTP-01 challenge.
-func (c *Claim) IsChallenge() bool { return challengePath.MatchString(c.Path.Declared) }
+func (c *Claim) IsChallenge() bool { return urlpath.IsChallenge(c.Path.Declared) }
 
 func costOf(i *Ingress, d *Defaults) Cost {
 	cost := Cost{Secrets: secretUses(i)}
@@ -248,6 +245,9 @@ func (m *meter) addClaim(c *Claim, protected bool) {
 	rows := 2
 	if c.Loose || c.Path.Widening != model.WidenNever {
 		rows++
+	}
+	if c.Path.Kind == model.Segments && c.Path.Challenge() != "" {
+		rows += 2 // an exact route, if the prefix is closed
 	}
 	if e := c.Path.Expression; e != nil {
 		pattern = e.Pattern

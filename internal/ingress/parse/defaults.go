@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
 // Defaults apply to all Ingresses of a fleet. See docs/tasks/defaults.md.
@@ -202,7 +203,7 @@ func (d *Defaults) ExemptionOf(r *model.Route) model.Exemption {
 	if r.Path.Kind == model.Exact {
 		path += "/"
 	}
-	if isLiteral && challengePath.MatchString(strings.TrimSuffix(path, "/")) {
+	if isLiteral && urlpath.IsChallenge(strings.TrimSuffix(path, "/")) {
 		return model.ExemptChallenge
 	}
 	for _, entry := range d.ExemptPaths {

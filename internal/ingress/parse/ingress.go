@@ -160,9 +160,46 @@ type parser struct {
 	expressions int
 }
 
-// NewIngress parses one revision.
-func NewIngress(source *networkingv1.Ingress, options *Options) *Ingress {
-	if isCanary, _ := strconv.ParseBool(strings.TrimSpace(source.Annotations[ingressNginx+"canary"])); isCanary {
+// NewIngress parses one revision. If the parser panics, the result is closed, so that other Ingresses are still rendered.
+func NewIngress(source *networkingv1.Ingress, options *Options) (i *Ingress) {
+	defer func() {
+		if recover() != nil { // the value could quote an annotation
+			i = newUnparsable(source)
+		}
+	}()
+	return newIngress(source, options)
+}
+
+// newUnparsable closes all that the paths could mean, without parsing an annotation or an expression.
+func newUnparsable(source *networkingv1.Ingress) *Ingress {
+	bare := *source
+	bare.Annotations = nil
+	if isCanary(source) {
+		bare.Spec.TLS = nil
+	}
+	i := newIngress(&bare, &Options{})
+	i.Canary = isCanary(source)
+	i.Closed = !i.Canary // a canary without a Split gets no requests
+	for key := range source.Annotations {
+		// An expression can protect the paths of the namespace's other Ingresses too.
+		reachesOthers := appliesToHost(key) || key == ingressNginx+"use-regex" || key == ingressNginx+"rewrite-target"
+		i.ClosesHosts = i.ClosesHosts || i.Closed && reachesOthers
+	}
+	i.Problems = append(i.Problems, model.NewProblem(i.At(AnnotationsField), model.ReasonAnnotationInvalid,
+		"no request reaches this Ingress because of an internal error in the parser; undo its last edit, and report the manifest as a bug"))
+	i.Cost = costOf(i, &Defaults{})
+	i.Source = source
+	i.Digest = Digest(source)
+	return i
+}
+
+func isCanary(source *networkingv1.Ingress) bool {
+	is, _ := strconv.ParseBool(strings.TrimSpace(source.Annotations[ingressNginx+"canary"]))
+	return is
+}
+
+func newIngress(source *networkingv1.Ingress, options *Options) *Ingress {
+	if isCanary(source) {
 		return newCanary(source)
 	}
 	i := &Ingress{Source: source, Digest: Digest(source)}
@@ -277,10 +314,10 @@ func (p *parser) claim(from model.Origin, host string, path model.Path) Claim {
 
 	c.Traffic.Affinity = p.affinity.cookieFor(path.Value)
 	// A host needs plain HTTP for ACME challenges to obtain its first certificate.
-	c.Traffic.HTTPSOnly = (p.ssl.force || p.ssl.redirectTLSHosts && p.hasTLS(host)) && !urlpath.InACME(path.Value)
+	c.Traffic.HTTPSOnly = (p.ssl.force || p.ssl.redirectTLSHosts && p.hasTLS(host)) && !c.ServesChallenges()
 	c.Traffic.AllowHTTP = p.ssl.allowHTTP && !c.Traffic.HTTPSOnly
 	p.rewrite.apply(&c)
-	if c.ServesChallenges() {
+	if path.Challenge() != "" {
 		p.redirects.target().apply(&c, "")
 	} else {
 		p.redirect().apply(&c, "")

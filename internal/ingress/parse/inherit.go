@@ -10,6 +10,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
 // Inheritance says how the fleet's default protections apply to an Ingress. Package resolve adds them to each of its routes.
@@ -155,7 +156,7 @@ func hasOnlyChallenges(i *networkingv1.Ingress) bool {
 		}
 	}
 	return i.Spec.DefaultBackend == nil && !slices.ContainsFunc(i.Spec.Rules, func(r networkingv1.IngressRule) bool {
-		return slices.ContainsFunc(pathsOf(&r), func(p networkingv1.HTTPIngressPath) bool { return !challengePath.MatchString(p.Path) })
+		return slices.ContainsFunc(pathsOf(&r), func(p networkingv1.HTTPIngressPath) bool { return !urlpath.IsChallenge(p.Path) })
 	})
 }
 

@@ -77,7 +77,11 @@ func (p *parser) addSnippets(rule *Rule) {
 	rules := p.snippets.location.ordered()
 	for at := range rule.Claims {
 		c := &rule.Claims[at]
-		if c.Err != nil || c.Action.AppRoot != nil || c.ServesChallenges() {
+		if c.Err != nil || c.Action.AppRoot != nil {
+			continue
+		}
+		if c.Path.Challenge() != "" {
+			c.HasSnippets = len(rules) > 0 || p.snippets.redirect().location != nil
 			continue
 		}
 		c.HasSnippets = len(rules) > 0

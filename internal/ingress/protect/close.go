@@ -215,7 +215,7 @@ func (p *protector) closeIfShadowed(s *site, r *model.Route) {
 		length = max(1, len(r.Path.Declared))
 	}
 
-	if r.IsClosed() || urlpath.InACME(path) {
+	if r.IsClosed() || r.Path.Kind != model.Expression && urlpath.InACME(path) {
 		return
 	}
 	if start, ok := s.overflow[r.From.Namespace]; ok && (r.Traffic.Rewrite != nil || r.HasSnippets || overlap(start, strings.TrimSuffix(r.Path.Start(), "/"))) {

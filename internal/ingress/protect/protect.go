@@ -2,7 +2,7 @@
 // rewrite, or a revision that is not served.
 //
 // It only restricts. It adds closed routes, closes or guards existing ones, and orders the routes of each site. It
-// never invents an open route, and never changes where one leads.
+// never opens a path, and never changes where a route leads.
 package protect
 
 import (
@@ -75,6 +75,7 @@ func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(
 	p.protectShares()
 	for _, each := range hosts.Sites() {
 		s := cmp.Or(p.sites[each], &site{Site: each})
+		p.confineChallenges(s)
 		for _, r := range s.Routes {
 			p.closeIfShadowed(s, r)
 			p.closeIfUnlisted(s, r)

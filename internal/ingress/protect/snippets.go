@@ -45,12 +45,40 @@ func (c closer) protectSnippets(rule parse.Rule, protected bool) {
 	}
 }
 
+// confineChallenges leaves only the ACME challenge itself to the routes that skip a snippet for its sake.
+func (p *protector) confineChallenges(s *site) {
+	for _, r := range s.Routes {
+		if r.Path.Challenge() != "" && (r.HasSnippets || p.isUnlisted(s, r)) {
+			s.Routes = append(s.Routes, p.closeExceptChallenge(s, r)...)
+		}
+	}
+}
+
+// closeExceptChallenge closes a route. For a prefix that names a challenge, it returns an exact route to add to the site.
+func (p *protector) closeExceptChallenge(s *site, r *model.Route) []*model.Route {
+	exact := *r
+	exact.Path = model.Path{Kind: model.Exact, Value: r.Path.Challenge(), Declared: r.Path.Declared}
+	if exact.Key() == r.Key() {
+		return nil
+	}
+	closeRoute(r)
+	if exact.Path.Value == "" || exact.IsClosed() || p.siteFor(s.Host).byKey[exact.Key()] != nil {
+		return nil
+	}
+	return []*model.Route{&exact}
+}
+
+func (p *protector) isUnlisted(s *site, r *model.Route) bool {
+	source := s.hostSources[r.From.Namespace]
+	return source != nil && r.Rank >= 0 && source.Object != r.From.Object && source.HostSources != p.ingresses[r.Rank].HostSources
+}
+
 // closeIfUnlisted closes a route that lacks the source list of its host's server-snippet.
 func (p *protector) closeIfUnlisted(s *site, r *model.Route) {
-	source := s.hostSources[r.From.Namespace]
-	if source == nil || r.Rank < 0 || source.Object == r.From.Object || source.HostSources == p.ingresses[r.Rank].HostSources || r.IsClosed() || r.ServesChallenges() {
+	if !p.isUnlisted(s, r) || r.IsClosed() || r.Path.Challenge() != "" {
 		return
 	}
+	source := s.hostSources[r.From.Namespace]
 	p.problems.Report(r.From, model.ReasonPathTaken,
 		"host %s: requests get 403, because the server-snippet of %s has allow or deny for the whole host; copy those directives to the server-snippet of this Ingress", s.Host, source.Object)
 	closeRoute(r)
@@ -112,8 +140,8 @@ func (p *protector) orderSnippets(s *site) {
 		} else {
 			placeForHost(len(urlpath.Decode(strings.TrimSuffix(r.Path.Value, "/"))))
 		}
-		if !hostFits && !r.ServesChallenges() {
-			closeRoute(r)
+		if !hostFits {
+			ordered = append(ordered, p.closeExceptChallenge(s, r)...)
 		}
 		for _, rule := range byPath[r.From] {
 			if r.IsClosed() {

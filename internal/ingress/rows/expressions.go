@@ -81,15 +81,15 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 	if site.Shared {
 		add("", urlpath.QuoteLiteral(urlpath.ACME), keepRoute)
 	}
-	refuses := slices.ContainsFunc(routes, func(r *model.Route) bool { return r.Path.Snippet != nil && r.Path.Snippet.Refuses })
+	hasSnippets := slices.ContainsFunc(routes, func(r *model.Route) bool { return r.Path.Snippet != nil })
 	hasExpressions := map[string]bool{}
 	ignoresCase := map[string]bool{}
 	for _, r := range routes {
 		if r.Path.Kind == model.Expression {
 			hasExpressions[r.From.Namespace] = true
 			ignoresCase[r.From.Namespace] = ignoresCase[r.From.Namespace] || r.Path.Snippet == nil
-		} else if urlpath.InACME(r.Path.Value) {
-			add("", challengePattern(r.Path, refuses), keepRoute)
+		} else if pattern := challengePattern(r.Path, hasSnippets); pattern != "" {
+			add("", pattern, keepRoute)
 		}
 	}
 
@@ -116,16 +116,20 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 	add("", "", keepRoute)
 }
 
-// challengePattern returns the pattern for the requests that no expression may take from a path below urlpath.ACME.
-// If a snippet refuses paths of the site, those are only the challenges, and not /TOKEN/shell.php.
-func challengePattern(p model.Path, siteRefuses bool) string {
+// challengePattern returns the pattern for the requests that no expression may take from a path below urlpath.ACME, or "".
+// If the site has routes of snippets, those are only the challenges, and not /TOKEN/shell.php.
+func challengePattern(p model.Path, hasSnippets bool) string {
 	switch {
-	case !siteRefuses, p.Kind == model.Exact:
+	case !urlpath.InACME(p.Value):
+		return ""
+	case !hasSnippets:
 		return ordinaryPattern(p)
-	case p.Value == urlpath.ACME+"/":
+	case p.Kind != model.Exact && p.Value == urlpath.ACME+"/":
 		return urlpath.QuoteLiteral(p.Value) + `[\w-]+\z`
+	case p.Challenge() == "":
+		return ""
 	}
-	return ordinaryPattern(model.Path{Kind: model.Exact, Value: strings.TrimSuffix(p.Value, "/")})
+	return ordinaryPattern(model.Path{Kind: model.Exact, Value: p.Challenge()})
 }
 
 // ExpressionOf returns the expression that matches the requests of a path.

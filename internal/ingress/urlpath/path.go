@@ -13,6 +13,11 @@ import (
 // ACME is the directory of HTTP-01 challenges. Whoever controls it can obtain a public certificate for the host.
 const ACME = "/.well-known/acme-challenge"
 
+var challenge = regexp.MustCompile(`^` + regexp.QuoteMeta(ACME) + `/[A-Za-z0-9_-]{1,128}$`)
+
+// IsChallenge reports whether a path is that of one challenge.
+func IsChallenge(path string) bool { return InACME(path) && challenge.MatchString(path) }
+
 // InACME reports whether a path is below ACME.
 func InACME(path string) bool { return strings.HasPrefix(path, ACME+"/") }
 

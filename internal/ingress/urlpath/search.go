@@ -10,6 +10,7 @@ import (
 // pattern starts with (?i) or (?-i), which no other pattern contains.
 func ParseSearch(source string, ignoreCase bool) (*Expression, error) {
 	source, hasFlag := strings.CutPrefix(source, "(?i)")
+	source = segmentStart.ReplaceAllString(source, "${1}/${2}")
 	if strings.HasSuffix(source, "(.*)$") {
 		source = strings.TrimSuffix(source, "$") // it has no effect, except on the estimate of the steps
 	}
@@ -31,6 +32,8 @@ func ParseSearch(source string, ignoreCase bool) (*Expression, error) {
 var (
 	captureStart  = regexp.MustCompile(`\(\??`)
 	needsNoSearch = regexp.MustCompile(`^\^|^(\.\*|\(\.\*\))[^|]*$`)
+	// segmentStart matches (^|/) before a required character. A path starts with a slash, so the ^ never applies.
+	segmentStart = regexp.MustCompile(`^(\((?:\?:)?)(?:\^\|/|/\|\^)(\)(?:\\\.|\w)(?:[^?*{]|$))`)
 )
 
 // Within returns the expression for the paths that outer matches too. It has only the groups of e.
