@@ -13,9 +13,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/ingress/admit"
+	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
@@ -63,6 +67,7 @@ type application struct {
 	namespace, name, secret, portName string
 	hosts, paths, services            []string
 	annotations                       map[string]string
+	uid                               types.UID
 }
 
 func (f *filler) add(a application) {
@@ -72,6 +77,7 @@ func (f *filler) add(a application) {
 		o.SetKind(kind)
 		o.SetNamespace(a.namespace)
 		o.SetName(name)
+		o.SetUID(a.uid)
 		f.attempt.Objects[resource] = render.Kind{Objects: append(f.attempt.Objects[resource].Objects, o)}
 		f.attempt.Changes = append(f.attempt.Changes, render.Change{Key: render.KeyOf(resource, o), New: o})
 		return o
@@ -245,6 +251,39 @@ func FuzzCapacity(f *testing.F) {
 			t.Errorf("the plan has %d bytes and %d files, but the count is %+v", len(o.PlanJSON), len(o.Plan.Files), counted.Size)
 		}
 	})
+}
+
+// The outcomes have no charge of their own. They are largest if all Ingresses lose their paths to an older one.
+func TestCapacity_WorstOutcomesFit(t *testing.T) {
+	for name, shape := range map[string]struct{ hostLabels, paths, pathBytes int }{"many Ingresses": {0, 1, 1}, "long paths": {0, 10, 300}, "long host": {4, 50, 2}} {
+		t.Run(name, func(t *testing.T) {
+			random := rand.NewChaCha8([32]byte{})
+			noise := func(size int) []byte {
+				out := make([]byte, size)
+				_, _ = random.Read(out) // it never fails
+				return out
+			}
+			output, usage := newFiller(t, publish.MaxCheckpointBytes).fill(func(n int) application {
+				a := application{namespace: fmt.Sprint("n", n/10), name: fmt.Sprint(n % 10), uid: types.UID(fmt.Sprintf("%x", noise(18))), services: []string{fmt.Sprint("s", n%10)}}
+				a.hosts = []string{strings.Repeat(strings.Repeat("h", 60)+".", shape.hostLabels) + "h"}
+				for range shape.paths {
+					a.paths = append(a.paths, "/"+base64.RawURLEncoding.EncodeToString(noise(shape.pathBytes)))
+				}
+				return a
+			})
+			var text []byte
+			for _, file := range output.Prepared.Output.Artifacts {
+				if file.RuntimePath == plan.OutcomesPath {
+					text = file.Content
+				}
+			}
+			_, all, err := ingress.DecodeOutcomes(string(text))
+			t.Logf("%d Ingresses have %d bytes of outcomes: %+v", len(all), len(text), usage)
+			if err != nil || len(text) > api.MaxPlanBytes || usage.Measured > output.Ingresses.Usage.Share(publish.MaxCheckpointBytes) {
+				t.Errorf("the outcomes exceed the count, or cannot be read: %v", err)
+			}
+		})
+	}
 }
 
 func TestRender_OnlyANewLeaderTakesAnIngressAsServed(t *testing.T) {
