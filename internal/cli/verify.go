@@ -210,7 +210,7 @@ func (r *Report) verifyNamespace(namespace string) error {
 	for _, template := range objectsOf[*unstructured.Unstructured](r.input, namespace) {
 		r.Intents = append(r.Intents, intents[template.GetName()])
 		if o := inv.Observe(intents[template.GetName()]); o != nil {
-			r.live[intents[template.GetName()]] = served.Live{Intent: o.Intent, Report: o.Report, ReportExpired: o.ReportExpired, Proxies: o.Status.Proxies}
+			r.live[intents[template.GetName()]] = served.Live{Intent: o.Intent, Report: o.Report, Proxies: o.Status.Proxies}
 		}
 	}
 	return nil

@@ -101,6 +101,7 @@ func claimWith(retained RetainedLease, election ElectionLease, t Term) (ClaimSte
 	intent.Canary = last.Canary
 	intent.RejectedCanaries = last.RejectedCanaries
 	intent.AccessTrail = last.AccessTrail
+	intent.CanaryEnded = last.CanaryEnded
 	if stored.isFor(t.TemplateUID) {
 		intent.History = stored.Intent.History
 		intent.Weakenings = stored.Intent.Weakenings

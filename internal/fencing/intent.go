@@ -45,6 +45,8 @@ type Intent struct {
 	Recorded Position `json:"recorded,omitzero"`
 	// Canary is the running or rejected canary of the newest template revision, or nil.
 	Canary *Canary `json:"canary,omitempty"`
+	// CanaryEnded is when a canary was last rejected, replaced or removed. Its pod may run the tested output for longer.
+	CanaryEnded time.Time `json:"canaryEnded,omitzero"`
 	// RejectedCanaries lists the last MaxRejectedCanaries rejections, newest first. It includes a
 	// rejected Canary, and is kept after the template has changed.
 	RejectedCanaries []Canary `json:"rejectedCanaries,omitempty"`

@@ -60,8 +60,41 @@ type Pod struct {
 	DependsOnNode bool   `json:"dependsOnNode,omitempty"`
 	// AuthRestarted is when the container authContainer last ended. A report omits it after restartMemory.
 	AuthRestarted time.Time `json:"authRestarted,omitzero"`
+	// Behind is the time of the oldest deployment or canary after which the pod has not confirmed its output, or zero.
+	Behind time.Time `json:"behind,omitzero"`
 
 	Progress
+}
+
+// Evidence limits what some pods may run: one of Checksums, or any output that was intended or tested at or after Since.
+type Evidence struct {
+	Since time.Time `json:"since"`
+	// Checksums has at most MaxListed entries. "" stands for any output.
+	Checksums []string `json:"checksums,omitempty"`
+}
+
+// With returns evidence that also covers a pod. It does not modify e.
+func (e Evidence) With(p *Pod) Evidence {
+	checksum := p.Checksum
+	switch {
+	case p.Terminating:
+		return e
+	case p.State != PodCurrent && p.State != "", len(e.Checksums) >= MaxListed-1:
+		checksum = ""
+	case checksum == "" && !p.Ready && !p.Created.IsZero():
+		return e.from(p.Created) // no leader sends an output that has been replaced
+	}
+	if !slices.Contains(e.Checksums, checksum) {
+		e.Checksums = append(slices.Clip(e.Checksums), checksum)
+	}
+	return e.from(p.Behind)
+}
+
+func (e Evidence) from(t time.Time) Evidence {
+	if !t.IsZero() && t.Before(e.Since) {
+		e.Since = t
+	}
+	return e
 }
 
 // Progress is what a controller knows about the output and the endpoints of a pod.

@@ -53,6 +53,8 @@ type Report struct {
 	OmittedPods int   `json:"omittedPods,omitempty"`
 	ReadyPods   int   `json:"readyPods"`
 	TotalPods   int   `json:"totalPods"`
+	// Evidence covers the omitted pods, and those that are created later. Its time is no later than the reading of Pods.
+	Evidence Evidence `json:"evidence,omitzero"`
 	// UnlabeledPods means that some pods lack ProxyLabel, so the API server does not see the whole fleet.
 	UnlabeledPods bool `json:"unlabeledPods,omitempty"`
 
@@ -210,6 +212,12 @@ func (r *Report) verdicts() []*Verdict { return []*Verdict{&r.Rendering, &r.Serv
 
 // bound cuts the lists and texts to their limits. It does not modify the elements of the original lists.
 func (r *Report) bound() {
+	if len(r.Evidence.Checksums) > MaxListed {
+		r.Evidence.Checksums = []string{""}
+	}
+	for i := MaxListed; i < len(r.Pods); i++ {
+		r.Evidence = r.Evidence.With(&r.Pods[i])
+	}
 	r.OmittedPods += max(0, len(r.Pods)-MaxListed)
 	r.Pods = slices.Clone(r.Pods[:min(len(r.Pods), MaxListed)])
 	r.OmittedHeld += max(0, len(r.Held)-MaxListed)

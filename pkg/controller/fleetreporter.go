@@ -196,6 +196,7 @@ func (r *fleetReporter) compose() (fleetstatus.Report, loopState) {
 		report.Waiting = state.Waiting
 	}
 
+	report.Evidence.Since = time.Now().UTC()
 	progress := r.fleet.Progress(state.recorded)
 	loaded := uint64(math.MaxUint64)
 	var pods []fleetstatus.Pod
@@ -220,6 +221,7 @@ func (r *fleetReporter) compose() (fleetstatus.Report, loopState) {
 			pod.Checksum = progress[pod.UID].Checksum
 			pod.Error = progress[pod.UID].Error
 		}
+		pod.Behind = progress[pod.UID].Behind.UTC()
 		reportEndpoints(&report, &pod, progress[pod.UID].NamesServices, r.sender)
 		if pod.StartError == "" && recovery.IsStuckInPending(selected) {
 			pod.StartError = recovery.MessageStuckInPending

@@ -110,6 +110,28 @@ func TestCanary_RejectsHarmfulTemplate(t *testing.T) {
 	}
 }
 
+func TestCanary_ReportShowsWhetherPodHasReturned(t *testing.T) {
+	runCanaryScenario(t, func(t *testing.T, s *scenario) {
+		s.startSites()
+		s.pod.setDelay(3 * time.Second)
+		s.setConfig(harmfulConfig)
+		pass(2 * time.Second)
+		if pod := s.report().Pods[0]; pod.Behind.IsZero() {
+			t.Errorf("during the canary, the pod is %+v, want it to be behind", pod)
+		}
+		pass(time.Minute)
+		ended := s.intent().CanaryEnded
+		report := s.report()
+		if got := report.Evidence.With(&report.Pods[0]).Since; ended.IsZero() || !got.After(ended) {
+			t.Errorf("the evidence is from %s, want it to follow the canary's end at %s", got, ended)
+		}
+		s.restart()
+		if got := s.intent().CanaryEnded; !got.Equal(ended) {
+			t.Errorf("in the next term, the canary ended at %s, want %s", got, ended)
+		}
+	})
+}
+
 func TestCanary_OneWriteAcceptsRevision(t *testing.T) {
 	runCanaryScenario(t, func(t *testing.T, s *scenario) {
 		other := s.addPod()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -69,6 +70,8 @@ func run(t *testing.T, forbidden string, test func(w *world)) {
 		w := &world{T: t, cluster: fake.NewSimpleClientset(
 			&networkingv1.IngressClass{ObjectMeta: metav1.ObjectMeta{Name: "edge"}, Spec: networkingv1.IngressClassSpec{Controller: controllerName}},
 			&networkingv1.IngressClass{ObjectMeta: metav1.ObjectMeta{Name: "nginx"}},
+			&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "web"}},
+			&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "shared"}},
 		)}
 		w.cluster.PrependReactor("list", forbidden, func(a clienttesting.Action) (bool, runtime.Object, error) {
 			return true, nil, apierrors.NewForbidden(a.GetResource().GroupResource(), "", errors.New("withheld"))
@@ -265,10 +268,30 @@ func TestFeed_RecreatedNamespaceSeesNothingOfPreviousOwner(t *testing.T) {
 	run(t, "", func(w *world) {
 		version := w.expect("")
 		w.observe("edge", w.store("edge", "1", newIngress("web/private", "edge", "")))
-		w.expect("", "private edge Removing Public Progressing")
+		const private = "private edge Removing Public Progressing"
+		w.expect("metadata.namespace=web", private)
+		w.must(w.cluster.CoreV1().Namespaces().Delete(w.Context(), "web", metav1.DeleteOptions{}))
+		w.expect("metadata.namespace=web") // the next owner may be faster than the watch
 		time.Sleep(time.Second)
 		w.must(w.cluster.Tracker().Add(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "web", CreationTimestamp: metav1.Now()}}))
-		w.expect("")
+		w.expect("metadata.namespace=web")
+		w.expectEvents(version, "ERROR")
+
+		next := w.apply("web/private", "edge", office)
+		w.expect("metadata.namespace=web", "private edge Pending Unknown Progressing")
+		w.expect("metadata.namespace=web.deleted,status.public!=False", private)
+		w.observe("edge", w.store("edge", "2", next))
+		w.expect("", "private edge Served Restricted")
+	})
+}
+
+func TestFeed_LateDeletionIsNotReplayedToNextOwner(t *testing.T) {
+	run(t, "", func(w *world) {
+		version := w.expect("")
+		w.observe("edge", w.store("edge", "1", w.apply("web/private", "edge", "")))
+		time.Sleep(time.Second)
+		w.must(w.namespaces.Update(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "web", CreationTimestamp: metav1.Now()}}))
+		w.must(w.cluster.NetworkingV1().Ingresses("web").Delete(w.Context(), "private", metav1.DeleteOptions{}))
 		w.expectEvents(version, "ERROR")
 	})
 }
@@ -307,6 +330,7 @@ func TestFeed_DoubtsWhatHappenedAfterTheLastReport(t *testing.T) {
 	const enforced, changing, unverified = "Restricted", "Unknown AccessChanging", "Unknown ProxiesUnverified"
 	reported := time.Unix(1000, 0)
 	before := reported.Add(-time.Second)
+	earlier := reported.Add(-time.Minute)
 	after := reported.Add(time.Second)
 	current := fleetstatus.Progress{State: fleetstatus.PodCurrent, Checksum: "closed"}
 	for name, tc := range map[string]struct {
@@ -315,27 +339,45 @@ func TestFeed_DoubtsWhatHappenedAfterTheLastReport(t *testing.T) {
 		restored, canary time.Time
 		want             string
 	}{
-		"nothing":                   {fleetstatus.Pod{Ready: true, Progress: current}, before, before, enforced},
-		"opened and restored":       {fleetstatus.Pod{Ready: true, Progress: current}, after, before, changing},
-		"canary rejected":           {fleetstatus.Pod{Ready: true, Progress: current}, before, after, changing},
-		"current pod became Ready":  {fleetstatus.Pod{Progress: fleetstatus.Progress{Checksum: "closed"}}, before, before, enforced},
-		"outdated pod became Ready": {fleetstatus.Pod{Progress: fleetstatus.Progress{Checksum: "open"}}, before, before, changing},
-		"unknown pod became Ready":  {fleetstatus.Pod{}, before, before, unverified},
+		"nothing":                    {fleetstatus.Pod{Ready: true, Progress: current}, before, before, enforced},
+		"opened and restored":        {fleetstatus.Pod{Ready: true, Progress: current}, after, before, changing},
+		"canary ended":               {fleetstatus.Pod{Ready: true, Progress: current}, before, after, changing},
+		"current pod became Ready":   {fleetstatus.Pod{Progress: fleetstatus.Progress{Checksum: "closed"}}, before, before, enforced},
+		"outdated pod became Ready":  {fleetstatus.Pod{Progress: fleetstatus.Progress{Checksum: "open"}}, before, before, changing},
+		"unknown pod became Ready":   {fleetstatus.Pod{}, before, before, unverified},
+		"new pod became Ready":       {fleetstatus.Pod{Created: reported}, before, before, enforced},
+		"old pod became Ready":       {fleetstatus.Pod{Created: earlier}, before, earlier, changing},
+		"restoration unconfirmed":    {fleetstatus.Pod{Ready: true, Behind: earlier, Progress: current}, before, earlier, changing},
+		"canary's reset unconfirmed": {fleetstatus.Pod{Ready: true, Behind: before, Progress: current}, earlier, reported, changing},
 	} {
-		t.Run(name, func(t *testing.T) {
-			run(t, "", func(w *world) {
-				o := w.store("edge", "closed", w.apply("web/pay", "edge", office))
-				o.Intent.AccessTrail = "closed;open web/pay;"
-				o.Intent.History = fencing.History{{Checksum: "closed", First: tc.restored}, {Checksum: "open", First: before}}
-				o.Intent.Canary = &fencing.Canary{Reason: fencing.CanaryProbeFailed, Since: tc.canary}
-				o.Report.Pods = []fleetstatus.Pod{tc.pod}
-				o.ReportExpired = reported.Add(fleetstatus.MaxAge)
-				o.Status.Proxies = &views.Proxies{Pods: []views.Proxy{{Ready: true}}}
-				w.observe("edge", o)
-				w.expect("", "pay edge Served "+tc.want)
+		for _, others := range []int{0, fleetstatus.MaxListed} {
+			t.Run(fmt.Sprint(name, " after ", others, " pods"), func(t *testing.T) {
+				run(t, "", func(w *world) {
+					o := w.store("edge", "closed", w.apply("web/pay", "edge", office))
+					o.Intent.AccessTrail = "closed;open web/pay;"
+					o.Intent.History = fencing.History{{Checksum: "closed", First: tc.restored}, {Checksum: "open"}}
+					o.Intent.CanaryEnded = tc.canary
+					o.Report.Pods = append(slices.Repeat([]fleetstatus.Pod{{Ready: true, Progress: current}}, others), tc.pod)
+					o.Report.Evidence.Since = reported
+					o.Report.Succeed(nil, reported)
+					o.Status.Proxies = &views.Proxies{Pods: []views.Proxy{{Ready: true}}}
+					w.observe("edge", o)
+					w.expect("", "pay edge Served "+tc.want)
+				})
 			})
-		})
+		}
 	}
+}
+
+func TestFeed_BurstOfEditsAffectsOnlyChangedIngresses(t *testing.T) {
+	run(t, "", func(w *world) {
+		o := w.store("edge", "last", w.apply("web/other", "edge", office), w.apply("web/pay", "edge", office))
+		o.Intent.AccessTrail = "first web/other;closed;open web/pay;closed;"
+		o.Intent.History = fencing.History{{Checksum: "last", First: time.Now()}}
+		o.Report.Evidence = fleetstatus.Evidence{Since: time.Now(), Checksums: []string{"closed"}}
+		w.observe("edge", o)
+		w.expect("", "other edge Served Restricted", "pay edge Served Unknown AccessChanging")
+	})
 }
 
 func TestSetConditions_WarningDoesNotHideLaggingProxies(t *testing.T) {

@@ -66,7 +66,7 @@ func (fl *fleet) wanted() (newest *views.RetainedCheckpoint) {
 // currentLive returns the state of the fleet apart from its checkpoint's content.
 func (fl *fleet) currentLive() served.Live {
 	o := fl.observed
-	live := served.Live{Intent: o.Intent, Report: o.Report, ReportExpired: o.ReportExpired, Proxies: o.Status.Proxies}
+	live := served.Live{Intent: o.Intent, Report: o.Report, Proxies: o.Status.Proxies}
 	if o.Report != nil {
 		// The last report cannot say that its leader is gone.
 		live.Report = new(*o.Report)

@@ -22,6 +22,10 @@ import (
 // maxReplaced bounds Feed.replaced in a cluster with short-lived namespaces.
 const maxReplaced = 10_000
 
+// deletedSuffix follows the namespace in the views of a deleted namespace. No namespace can have such a name, so only
+// readers of all namespaces see them.
+const deletedSuffix = ".deleted"
+
 // syncAll updates the views of a namespace, or of all namespaces if it is empty.
 func (f *Feed) syncAll(namespace string) {
 	keys := f.shown.Union(sets.KeySet(f.ingresses.objects))
@@ -49,8 +53,20 @@ func (f *Feed) predatesNamespace(name string, created metav1.Time) bool {
 	return namespace != nil && created.Before(&namespace.CreationTimestamp)
 }
 
-// sync updates one view.
+// outlivesNamespace reports whether the namespace of an entry has been deleted, even if its name is in use again.
+func (f *Feed) outlivesNamespace(e *served.Entry) bool {
+	isMissing := f.namespaces.err == nil && f.namespaces.objects[key{Name: e.Namespace}] == nil
+	return isMissing || f.predatesNamespace(e.Namespace, metav1.NewTime(e.Created))
+}
+
+// sync updates the views of one name, for the namespace's current and previous owners.
 func (f *Feed) sync(k key) {
+	k.Namespace = strings.TrimSuffix(k.Namespace, deletedSuffix)
+	f.syncView(key{Namespace: k.Namespace + deletedSuffix, Name: k.Name})
+	f.syncView(k)
+}
+
+func (f *Feed) syncView(k key) {
 	v := f.view(k)
 	before := f.cache.Peek(k.Namespace, k.Name)
 	switch {
@@ -62,6 +78,9 @@ func (f *Feed) sync(k key) {
 			f.replaced[k.Namespace] = before.CreationTimestamp.Time
 		}
 		f.cache.Delete(k.Namespace, k.Name)
+		if f.predatesNamespace(k.Namespace, before.CreationTimestamp) { // the watch of Ingresses was behind that of namespaces
+			f.cache.DropHistory()
+		}
 	}
 	if v == nil {
 		f.shown.Delete(k)
@@ -73,9 +92,15 @@ func (f *Feed) sync(k key) {
 }
 
 // view returns the view of an Ingress without conditions, or nil if it has none.
-func (f *Feed) view(k key) *views.ServedIngress {
+func (f *Feed) view(shown key) *views.ServedIngress {
+	namespace, ofDeleted := strings.CutSuffix(shown.Namespace, deletedSuffix)
+	k := key{Namespace: namespace, Name: shown.Name}
 	ingress := f.ingresses.objects[k]
 	if ingress != nil && f.ingresses.err != nil && f.predatesNamespace(k.Namespace, ingress.CreationTimestamp) {
+		ingress = nil
+	}
+	current := ingress
+	if ofDeleted {
 		ingress = nil
 	}
 	identity := ingress
@@ -90,8 +115,8 @@ func (f *Feed) view(k key) *views.ServedIngress {
 		}
 		unread = unread || fl.unread
 		e := fl.entries[k]
-		isSame := e != nil && ingress != nil && e.UID == string(ingress.UID)
-		if e != nil && !isSame && f.predatesNamespace(k.Namespace, metav1.NewTime(e.Created)) {
+		isSame := e != nil && current != nil && e.UID == string(current.UID)
+		if e != nil && ofDeleted != (!isSame && f.outlivesNamespace(e)) {
 			e = nil
 		}
 		var status views.IngressFleet
@@ -101,7 +126,7 @@ func (f *Feed) view(k key) *views.ServedIngress {
 		case e == nil:
 			status.Access = views.AccessUnknown // it may be served before a checkpoint shows that
 			status = fl.waiting(k, status, views.IngressPending)
-		case f.ingresses.err != nil, isSame && e.Digest == ingress.digest:
+		case f.ingresses.err != nil && !ofDeleted, isSame && e.Digest == ingress.digest:
 			status = e.Status
 		case ingress == nil:
 			status = fl.waiting(k, e.Status, views.IngressRemoving)
@@ -135,7 +160,7 @@ func (f *Feed) view(k key) *views.ServedIngress {
 		status.Message = cmp.Or(status.Message, "another fleet may serve this Ingress too, but has no readable checkpoint")
 	}
 	return &views.ServedIngress{Status: status, ObjectMeta: metav1.ObjectMeta{
-		Namespace: k.Namespace, Name: k.Name, Labels: identity.Labels, CreationTimestamp: identity.CreationTimestamp,
+		Namespace: shown.Namespace, Name: k.Name, Labels: identity.Labels, CreationTimestamp: identity.CreationTimestamp,
 		UID: types.UID(uuid.NewSHA1(uuid.NameSpaceURL, []byte("servedingresses/"+identity.UID)).String()),
 	}}
 }

@@ -68,6 +68,29 @@ func TestCompare_BoundsTheWorkOfEachNamespace(t *testing.T) {
 	}
 }
 
+func TestJudge_ExpressionHasAccessOfRoutesBeforeIt(t *testing.T) {
+	for _, tc := range []struct {
+		public, closed string
+		want           Level
+	}{
+		{"/a/[a-z]+", "/a/[bc]", Public},
+		{"/a.*", "/a/b", Public},
+		{"/admin.*", "/(admin)", Public},
+		{"/b/[a-z]+", "/a/[bc]", None},
+		{"/a/health", "/a/(.*)", None},
+	} {
+		maps := restrictedSites(1, 0)
+		const host = `(?s)^app0\.example\|`
+		maps["maps/regex-0.map"] = plan.Map{Entries: []plan.MapEntry{
+			{Key: host + tc.public, Value: "app|web|public"}, {Key: host + tc.closed, Value: rows.ClosedBackend + "|web|closed"},
+		}}
+		row := rows.Row{Key: model.Key{Host: "app0.example", Kind: model.Expression, Value: tc.closed}, Route: rows.ClosedBackend + "|web|closed"}
+		if got, _ := New(maps).Judge("web", row); got.Level != tc.want {
+			t.Errorf("%s after %s: got %s, want %s", tc.closed, tc.public, got, tc.want)
+		}
+	}
+}
+
 func BenchmarkCompare_OneOf3000(b *testing.B) {
 	before := restrictedSites(3000, -1)
 	after := restrictedSites(3000, 1500)

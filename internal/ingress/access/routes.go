@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
 // budget has the steps that were spent on each namespace.
@@ -46,7 +48,7 @@ func (t *Table) Rows(yield func(rows.Row) bool) {
 }
 
 // Judge returns the access of a namespace's path, and the routes that decide it. row.Route is empty for a path that has no
-// row. Longer paths of other routes do not count. It returns nil once the namespace has caused too much work.
+// row. Longer paths of other routes do not count for a literal path. It returns nil once the namespace has caused too much work.
 func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []*Access) {
 	// Each prefix of the path is hashed.
 	t.budget.spend(namespace, min(maxSteps+1, len(row.Value)*len(row.Value)>>12))
@@ -61,7 +63,7 @@ func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []
 	}
 	switch {
 	case row.Route != "" && row.Kind == model.Expression:
-		routes = append(routes, t.beforeSnippet(s, row.Value)...)
+		routes = append(routes, t.beforeExpression(s, row.Value)...)
 	case row.Route != "" && len(s.Scan) == 0 && row.Kind != model.Fallback:
 	case row.Kind == model.Exact:
 		routes = append(routes, t.candidates(s, row.Value)...)
@@ -110,21 +112,39 @@ func (c *comparison) noteChanged(namespace, ingress string) {
 	}
 }
 
-// beforeSnippet returns the routes that can take the path of a snippet's directive away from it.
-func (t *Table) beforeSnippet(s *rows.Site, pattern string) []candidate {
-	at := slices.IndexFunc(s.Scan, func(r rows.ScanRow) bool { return r.IsSnippet() && rows.ReadKey(r.Key) == pattern })
+// beforeExpression returns the routes that can take requests away from an expression or from a snippet's directive.
+func (t *Table) beforeExpression(s *rows.Site, pattern string) (found []candidate) {
+	at := slices.IndexFunc(s.Scan, func(r rows.ScanRow) bool { return rows.ReadKey(r.Key) == pattern })
 	if at < 0 {
 		return nil
 	}
 	own := &s.Scan[at]
-	for _, path := range []string{cmp.Or(own.Start, "/") + "\x00", own.Start} {
-		if possible, _ := own.Match(path); possible {
-			found := t.candidates(s, path)
-			if end := slices.IndexFunc(found, func(c candidate) bool { return c.key == own.Key }); end >= 0 {
-				return found[:end]
-			}
-			return found
+	start := cmp.Or(own.LongestStart(), "/")
+	// An expression that is only a literal path is judged like one. Any other may match nothing but longer paths.
+	starts := []string{start}
+	_, isLiteral := own.Match(start + "\x00")
+	for i := 0; i < at && !isLiteral; i++ {
+		if other := s.Scan[i].LongestStart(); len(other) >= len(start) && strings.EqualFold(other[:len(start)], start) {
+			starts = append(starts, other, start+other[len(start):]) // either expression may ignore case
 		}
 	}
-	return nil
+	slices.Sort(starts)
+	limit := t.checks.Steps + maxSteps
+	for _, start := range slices.Compact(starts) {
+		for _, path := range []string{start + "\x00", start} {
+			if possible, _ := own.Match(path); !possible || t.checks.Steps > limit { // Judge discards the result after maxSteps
+				continue
+			}
+			t.checks.Steps += at
+			routes := t.candidates(s, urlpath.Escape(strings.ReplaceAll(path, "%", "%25")))
+			if end := slices.IndexFunc(routes, func(c candidate) bool { return c.key == own.Key }); end >= 0 {
+				routes = routes[:end]
+			}
+			found = append(found, routes...)
+			if isLiteral {
+				return found
+			}
+		}
+	}
+	return found
 }

@@ -103,6 +103,17 @@ func (r *ScanRow) Match(path string) (possible, certain bool) {
 	return possible, certain
 }
 
+// LongestStart returns the longest text that is known to begin every decoded path that matches, apart from its case.
+func (r *ScanRow) LongestStart() string {
+	start := r.Start
+	for _, outer := range r.outer {
+		if len(outer.Start) > len(start) {
+			start = outer.Start
+		}
+	}
+	return start
+}
+
 func (r *ScanRow) matchOwn(path string) (possible, certain bool) {
 	start := path[:min(len(path), len(r.Start))]
 	if start != r.Start && !(r.ignoresCase && strings.EqualFold(start, r.Start)) {

@@ -23,8 +23,6 @@ type Observation struct {
 	Intent fencing.Intent
 	// Report is the leader's last report, even if it has expired. It may be nil.
 	Report *fleetstatus.Report
-	// ReportExpired is when the report became too old. It is zero while the report is fresh.
-	ReportExpired time.Time
 	// Created is when the template was created.
 	Created time.Time
 	// Changes holds the history entries that have a Change, oldest first. Their outcomes include what the pods report.
@@ -81,7 +79,6 @@ func (n *Namespace) Observe(v *views.DeploymentIntent) *Observation {
 	intent := fencing.Effective(leases.Election, leases.Retained, t.UID).Intent
 	o.Intent = intent
 	o.Report = leases.Report
-	o.ReportExpired = leases.ReportExpired
 	o.Weakenings = intent.Weakenings[max(0, len(intent.Weakenings)-fencing.MaxWeakenings):]
 	history := intent.History
 	for _, e := range slices.Backward(history[:min(len(history), maxObservedEntries)]) {

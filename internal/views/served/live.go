@@ -15,16 +15,15 @@ import (
 
 const askOperator = "if this lasts, ask the fleet's operator to run kubectl retained status"
 
-// maxHistory bounds the history entries that are read, because anyone who may write the Lease can add some.
-const maxHistory = 64
+// maxHistory and maxOutputs bound the history entries and the outputs that are read, because anyone who may write the
+// Lease can add some.
+const maxHistory, maxOutputs = 64, 512
 
 // Live is what is known about a fleet apart from its checkpoint.
 type Live struct {
 	Intent fencing.Intent
 	// Report is the last report, even if it has expired. It may be nil.
 	Report *fleetstatus.Report
-	// ReportExpired is when the report became too old. It is zero while the report is fresh.
-	ReportExpired time.Time
 	// Proxies has the pods as they are now. It may be nil.
 	Proxies *views.Proxies
 	// Unknown is a reason code if the caller cannot verify the checkpoint.
@@ -91,6 +90,7 @@ func withdrawProtections(s *views.IngressFleet, kept views.Access) {
 // If the whole fleet is in doubt, it returns a reason code and a cause instead.
 func (c *Checkpoint) doubts(live *Live) (changed sets.Set[string], reason, cause string) {
 	names, known := live.Intent.AccessChangedSince(c.checksum)
+	evidence := live.evidence()
 	switch canary := live.Intent.Canary; {
 	case live.Unknown != "":
 		return nil, live.Unknown, "the fleet's checkpoint is not verified"
@@ -98,7 +98,7 @@ func (c *Checkpoint) doubts(live *Live) (changed sets.Set[string], reason, cause
 		return nil, "LibraryModified", "the fleet's rules differ from the Ingress library of its controller"
 	case !known:
 		return nil, accessChanging.Reason, "too much has changed since the fleet's last checkpoint"
-	case canary != nil && (!canary.IsRejected() || live.isUnreported(canary.Since)):
+	case canary != nil && !canary.IsRejected(), isUnreported(evidence, live.Intent.CanaryEnded):
 		return nil, accessChanging.Reason, "a proxy may be testing another configuration"
 	case live.Report == nil:
 		return nil, "ProxiesUnverified", "no controller has reported on the proxies"
@@ -106,7 +106,7 @@ func (c *Checkpoint) doubts(live *Live) (changed sets.Set[string], reason, cause
 		return nil, "ProxiesUnverified", "a proxy differs from its configuration"
 	}
 	changed = sets.New(names...)
-	for checksum := range live.runningOutputs() {
+	for checksum := range live.runningOutputs(evidence) {
 		names, known = live.Intent.AccessChangedSince(checksum)
 		if !known {
 			return nil, "ProxiesUnverified", "a proxy may not run the intended configuration"
@@ -116,38 +116,69 @@ func (c *Checkpoint) doubts(live *Live) (changed sets.Set[string], reason, cause
 	return changed, "", ""
 }
 
-// runningOutputs returns the checksums of the outputs that Ready pods may run. "" stands for an unknown output.
-func (l Live) runningOutputs() sets.Set[string] {
-	outputs := sets.New[string]()
+// evidence returns what the last report says about the pods that may be Ready now.
+func (l Live) evidence() fleetstatus.Evidence {
+	if l.Report == nil {
+		return fleetstatus.Evidence{}
+	}
+	evidence := l.Report.Evidence
 	for _, pod := range l.Report.Pods {
-		switch {
-		case !pod.Ready && !l.isReady(pod.Name):
-		case pod.State != fleetstatus.PodCurrent && pod.State != "":
-			outputs.Insert("")
-		case pod.Ready || pod.Checksum != "" || !l.ReportExpired.IsZero(): // otherwise the leader is starting the pod
-			outputs.Insert(pod.Checksum)
+		if pod.Ready || l.mayBeReady(pod.Name) {
+			evidence = evidence.With(&pod)
 		}
 	}
-	// A pod may have stopped at any output since the report, even if the intent has returned to the reported one.
+	return evidence
+}
+
+func (l Live) mayBeReady(pod string) bool {
+	if l.Proxies == nil {
+		return true
+	}
+	if at := slices.IndexFunc(l.Proxies.Pods, func(p views.Proxy) bool { return p.Name == pod }); at >= 0 {
+		return l.Proxies.Pods[at].Ready
+	}
+	return l.Proxies.Omitted > 0
+}
+
+// runningOutputs returns the checksums of the outputs that Ready pods may run. "" stands for an unknown output.
+func (l Live) runningOutputs(evidence fleetstatus.Evidence) sets.Set[string] {
+	outputs := sets.New(evidence.Checksums...)
+	// A pod may have stopped at any output since the evidence, even if the intent has returned to the reported one.
+	truncated := false
 	for _, e := range l.Intent.History[:min(len(l.Intent.History), maxHistory)] {
 		if e.Outcome == fencing.OutcomeRecovery {
 			continue
 		}
 		outputs.Insert(e.Checksum)
-		if !l.isUnreported(e.First) {
-			break
+		if !isUnreported(evidence, e.First.Add(time.Second)) { // the history rounds times down
+			return outputs
 		}
+		truncated = e.Change == nil || e.Change.Number > 1
+	}
+	if !truncated {
+		return outputs
+	}
+
+	// A burst of edits has displaced the history. The trail is longer but has no times, so it counts from the first mention
+	// of a reported output. That says nothing about a pod without one.
+	reached := false
+	for step := range strings.SplitSeq(string(l.Intent.AccessTrail), ";") {
+		checksum, _, _ := strings.Cut(step, " ")
+		reached = reached || slices.Contains(evidence.Checksums, checksum)
+		if reached && checksum != "" && len(outputs) < maxOutputs {
+			outputs.Insert(checksum)
+		}
+	}
+	isUnknown := func(p fleetstatus.Pod) bool { return p.Checksum == "" && !p.Terminating && l.mayBeReady(p.Name) }
+	if !reached || len(outputs) >= maxOutputs || slices.ContainsFunc(l.Report.Pods, isUnknown) {
+		outputs.Insert("")
 	}
 	return outputs
 }
 
-func (l Live) isReady(pod string) bool {
-	return l.Proxies != nil && slices.ContainsFunc(l.Proxies.Pods, func(p views.Proxy) bool { return p.Name == pod && p.Ready })
-}
-
-// isUnreported reports whether the last report has expired, and was written before t.
-func (l Live) isUnreported(t time.Time) bool {
-	return !l.ReportExpired.IsZero() && t.Add(fleetstatus.MaxAge).After(l.ReportExpired)
+// isUnreported reports whether t is later than the evidence. A backup without a report has no time, and is taken as it is.
+func isUnreported(evidence fleetstatus.Evidence, t time.Time) bool {
+	return !evidence.Since.IsZero() && t.After(evidence.Since)
 }
 
 // WhyPending says why the newest revision of an Ingress is not served. It quotes no error, because the template's may

@@ -164,12 +164,16 @@ func (t *Term) trackWriteResult(err error) {
 	t.writeUnconfirmed = err != nil && !apierrors.IsConflict(err)
 }
 
-// amendSigned is like amend, for a change that uses t.signer.
+// amendSigned is like amend, for a change that uses t.signer. It also dates the end of a canary.
 func (t *Term) amendSigned(ctx context.Context, change func(*fencing.Intent)) error {
 	return t.amend(ctx, func(i *fencing.Intent) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
+		before := i.Canary
 		change(i)
+		if before != nil && !before.IsRejected() && !before.Equal(i.Canary) {
+			i.CanaryEnded = time.Now().UTC()
+		}
 	})
 }
 

@@ -234,6 +234,7 @@ func (f *Fleet) takeCanary(m *member) *canaryRun {
 	m.output = nil
 	m.confirmed = false
 	m.scheduled = false
+	m.progress.testedAt = cmp.Or(m.progress.testedAt, time.Now())
 	return run
 }
 

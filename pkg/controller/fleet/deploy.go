@@ -335,6 +335,9 @@ func (f *Fleet) recordResult(m *member, report Report, result applyResult, err e
 	m.output = report.Output
 	m.confirmed = err == nil && !result.isScheduled()
 	m.scheduled = err == nil && result.isScheduled()
+	if m.confirmed {
+		m.progress.testedAt = time.Time{}
+	}
 	report.Entry = result.entry
 	report.Receipt = m.confirmed
 	report.Scheduled = m.scheduled

@@ -21,6 +21,8 @@ type progress struct {
 	unmet []unmetDeployment
 	// running is the last output that the pod was seen to load in this term.
 	running checkpoint.OutputID
+	// testedAt is when the pod began a canary. It is zero once the pod has been seen to run another output.
+	testedAt time.Time
 	// excusedAt is when the pod's last canary ended. The pod is not overdue for the time before.
 	excusedAt time.Time
 	lastError string
@@ -53,6 +55,14 @@ func (p *progress) meet(o *Prepared) {
 	p.unmet = slices.DeleteFunc(p.unmet, func(d unmetDeployment) bool { return d.sequence <= o.Sequence })
 }
 
+// behind returns the value of fleetstatus.Pod.Behind.
+func (p *progress) behind() time.Time {
+	if len(p.unmet) > 0 && (p.testedAt.IsZero() || p.unmet[0].at.Before(p.testedAt)) {
+		return p.unmet[0].at
+	}
+	return p.testedAt
+}
+
 // PodProgress is what the term knows about the output of one pod.
 type PodProgress struct {
 	fleetstatus.Progress
@@ -60,6 +70,8 @@ type PodProgress struct {
 	Loaded uint64
 	// NamesServices means that the pod depends on endpoint streams.
 	NamesServices bool
+	// Behind is the value of fleetstatus.Pod.Behind.
+	Behind time.Time
 }
 
 // Progress returns the progress of each discovered pod, by UID. Until the term has deployed, the pods are compared
@@ -78,7 +90,7 @@ func (f *Fleet) Progress(inherited checkpoint.OutputID) map[string]PodProgress {
 		default:
 			p.State = f.stateOf(m)
 		}
-		all[uid] = PodProgress{Progress: p, Loaded: m.result.Loaded, NamesServices: m.progress.namesServices}
+		all[uid] = PodProgress{Progress: p, Loaded: m.result.Loaded, NamesServices: m.progress.namesServices, Behind: m.progress.behind()}
 	}
 	return all
 }
@@ -151,6 +163,9 @@ func (f *Fleet) noteObserved(uid string, state *api.State) {
 	m.progress.observedPlan = ""
 	if state == nil {
 		return
+	}
+	if f.deployed == nil && f.canary == nil { // observedPlan now decides the pod's state
+		m.progress.testedAt = time.Time{}
 	}
 	f.noteDrift(m, state)
 	f.noteOldWorkers(m, state)
