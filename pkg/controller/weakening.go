@@ -2,6 +2,7 @@ package controller
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/ingress/access"
@@ -20,7 +21,7 @@ func (last lastRecorded) accessTo(next rows.Maps, removed []access.Removed) acce
 
 // describeWeakenings returns one entry for each namespace, and one for the defaults. changes are the inputs that changed with the output.
 func describeWeakenings(d access.Difference, changes []render.Change) (entries []fencing.Weakening) {
-	for _, w := range d.Weakened {
+	for _, w := range attributeEdits(d.Weakened, changes) {
 		namespace := fleet.Truncate(w.Subject().Namespace, maxChangeNameBytes)
 		if len(entries) == 0 || entries[len(entries)-1].Namespace != namespace {
 			entries = append(entries, fencing.Weakening{Namespace: namespace})
@@ -48,6 +49,26 @@ func describeWeakenings(d access.Difference, changes []render.Change) (entries [
 		entries = append(entries, fencing.Weakening{})
 	}
 	return entries
+}
+
+// attributeEdits names an Ingress that was edited together with the defaults. Its rows do not show which of the two
+// removed a refusal or a default protection, so its edit could otherwise hide in the entry for the defaults.
+func attributeEdits(all []access.Weakening, changes []render.Change) []access.Weakening {
+	if !slices.ContainsFunc(all, func(w access.Weakening) bool { return w.ByDefaults }) {
+		return all
+	}
+	edited := map[[2]string]bool{}
+	for _, c := range changes {
+		if c.New != nil && c.New.GetKind() == "Ingress" && !isRoutineChange(c) {
+			edited[[2]string{c.Key.Namespace, c.Key.Name}] = true
+		}
+	}
+	all = slices.Clone(all)
+	for at, w := range all {
+		all[at].ByDefaults = w.ByDefaults && !edited[[2]string{w.Before.Namespace, w.Before.Ingress}]
+	}
+	slices.SortStableFunc(all, func(a, b access.Weakening) int { return strings.Compare(a.Subject().Namespace, b.Subject().Namespace) })
+	return all
 }
 
 // authorOf returns a field manager only if exactly one of the Ingresses before and after has changed.

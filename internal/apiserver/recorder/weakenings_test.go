@@ -40,6 +40,15 @@ func TestWeakened_IsRecordedOnceInItsOwnChain(t *testing.T) {
 	})
 }
 
+func TestWeakened_DefaultsGetOneRecord(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.weaken("*", 0)
+		w.want("Weakened *")
+		w.after(weakenedInterval)
+		w.want()
+	})
+}
+
 func TestWeakened_NoisyTenantDisplacesOnlyItself(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.weaken("shop", 0)
