@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/changelog"
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/history"
 )
 
 const timeHelp = `A time is written as 2026-03-01T12:00:00Z, as a duration before now such as 90m,
@@ -63,7 +64,7 @@ func (r *revisionOptions) addFlags(cmd *cobra.Command) {
 }
 
 // read returns the revision for each time or record name, and names its record on standard error.
-func (r *revisionOptions) read(ctx context.Context, o *options, refs ...string) ([]*cli.Revision, error) {
+func (r *revisionOptions) read(ctx context.Context, o *options, refs ...string) ([]*history.Revision, error) {
 	now := time.Now()
 	logs, err := o.readLogs(ctx, r.template)
 	if err != nil {
@@ -82,9 +83,9 @@ func (r *revisionOptions) read(ctx context.Context, o *options, refs ...string) 
 			return nil, fmt.Errorf("the change log of %s failed verification; run history --verify for details", log)
 		}
 	}
-	var revisions []*cli.Revision
+	var revisions []*history.Revision
 	for _, ref := range refs {
-		revision, err := log.Revision(ctx, ref, now)
+		revision, err := history.ReadRevision(ctx, log, ref, now)
 		if err != nil {
 			return nil, err
 		}

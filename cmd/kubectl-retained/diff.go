@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 )
 
@@ -98,12 +99,12 @@ func newDiffCommand(o *options) *cobra.Command {
 
 func readDiff(ctx context.Context, o *options, log revisionOptions, fromRef, toRef string) (string, error) {
 	switch {
-	case cli.IsRevision(fromRef) || cli.IsRevision(toRef):
+	case history.IsRevision(fromRef) || history.IsRevision(toRef):
 		revisions, err := log.read(ctx, o, fromRef, toRef)
 		if err != nil {
 			return "", err
 		}
-		return cli.DiffRevisions(revisions[0], revisions[1]), nil
+		return history.DiffRevisions(revisions[0], revisions[1]), nil
 	case log != revisionOptions{}:
 		return "", errNeedsMoment
 	}

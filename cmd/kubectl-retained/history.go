@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/changelog"
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/history"
 )
 
 const historyHelp = `Show the change log of each fleet, newest first: deployments and their causes,
@@ -101,7 +102,7 @@ func (h *historyOptions) runPrint(ctx context.Context, template string) error {
 		return fmt.Errorf("template %q has no change records", template)
 	}
 	var text strings.Builder
-	if err := cli.PrintHistory(ctx, &text, logs, cli.HistoryOptions{Since: since, Until: until, Patch: h.patch, Weakened: h.weakened, Format: h.output}); err != nil {
+	if err := history.Print(ctx, &text, logs, history.Options{Since: since, Until: until, Patch: h.patch, Weakened: h.weakened, Format: h.output}); err != nil {
 		return err
 	}
 	_, err = io.WriteString(h.Out, h.color.formatDiff(text.String(), h.Out))
@@ -112,7 +113,7 @@ func optionalTime(text string) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
-	return cli.ParseTime(text, time.Now())
+	return history.ParseTime(text, time.Now())
 }
 
 func (h *historyOptions) runVerify(ctx context.Context, template string) (err error) {
@@ -136,7 +137,7 @@ func (h *historyOptions) runVerify(ctx context.Context, template string) (err er
 	if err != nil {
 		return err
 	}
-	result, err := cli.VerifyLogs(h.Out, logs, keys, last)
+	result, err := history.VerifyLogs(h.Out, logs, keys, last)
 	*h.exitCode = int(result)
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/previewio"
 	"github.com/holdfast-project/holdfast/internal/preview"
 )
 
@@ -59,7 +60,7 @@ func newPreviewCommand(o *options) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				request.Settings, err = cli.PreviewSettings(content)
+				request.Settings, err = previewio.ParseSettings(content)
 				if err != nil {
 					return fmt.Errorf("reading %s: %w", valuesFile, err)
 				}
@@ -82,7 +83,7 @@ func newPreviewCommand(o *options) *cobra.Command {
 			case report.Incomplete:
 				*o.exitCode = 2
 			}
-			return cli.PrintPreview(o.Out, report, o.output)
+			return previewio.Print(o.Out, report, o.output)
 		},
 	}
 	o.addFlags(cmd, "Check", "table", "json", "values")
@@ -96,7 +97,7 @@ func newPreviewCommand(o *options) *cobra.Command {
 
 func (o *options) previewInput(ctx context.Context, request *preview.Request) (*preview.Input, error) {
 	if o.fromFiles() {
-		return (&cli.Files{Paths: o.files, Stdin: o.In, Namespace: *o.config.Namespace}).PreviewInput()
+		return previewio.ReadFiles(&cli.Files{Paths: o.files, Stdin: o.In, Namespace: *o.config.Namespace})
 	}
 	cluster, err := o.cluster()
 	if err != nil {
@@ -104,5 +105,5 @@ func (o *options) previewInput(ctx context.Context, request *preview.Request) (*
 	}
 	ctx, stop := signalContext(ctx)
 	defer stop()
-	return cluster.PreviewInput(ctx, request)
+	return previewio.ReadCluster(ctx, cluster, request)
 }

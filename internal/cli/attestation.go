@@ -16,6 +16,8 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/changelog"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -40,7 +42,7 @@ func (x *Export) AddLog(logs []*Log) (err error) {
 	if err != nil {
 		return err
 	}
-	x.contents[exportLog], err = marshalPrintable(recordList(log.Records), "")
+	x.contents[exportLog], err = display.MarshalPrintable(RecordList(log.Records), "")
 	return err
 }
 
@@ -81,13 +83,13 @@ func (x *Export) Attest(ctx context.Context, c *Cluster) error {
 func openAttestation(raw []byte, keys changelog.Keys) (*changelog.Attestation, []byte, error) {
 	var envelope views.Envelope
 	if err := json.Unmarshal(raw, &envelope); err != nil {
-		return nil, nil, fmt.Errorf("decoding the attestation: %w", decodeError(err))
+		return nil, nil, fmt.Errorf("decoding the attestation: %w", rawinput.DecodeError(err))
 	}
 	a, err := keys.OpenAttestation(envelope)
 	if err != nil {
 		return nil, nil, fmt.Errorf("verifying the attestation: %w", err)
 	}
-	canonical, err := marshalPrintable(envelope, "  ")
+	canonical, err := display.MarshalPrintable(envelope, "  ")
 	return a, canonical, err
 }
 
@@ -116,9 +118,9 @@ func (c *Checkpoint) matches(a *changelog.Attestation) error {
 			found[f.Path] = attested[f.Path] // the plan identifies the file
 		}
 	}
-	for _, name := range keysOf(attested, found) {
+	for _, name := range KeysOf(attested, found) {
 		if attested[name] != found[name] {
-			return fmt.Errorf("file %s differs from the attestation", quoted(name))
+			return fmt.Errorf("file %s differs from the attestation", display.Quoted(name))
 		}
 	}
 	return nil
@@ -142,23 +144,23 @@ func (f *Files) VerifyExport(keys changelog.Keys) (*Report, error) {
 		return nil, errors.New("--key requires exactly one export, given with -f")
 	}
 	in := newInput(false)
-	t, err := openTree(f.Paths[0], f.Stdin, &in.budget)
+	t, err := rawinput.OpenTree(f.Paths[0], f.Stdin, &in.budget)
 	if err != nil {
 		return nil, err
 	}
 	report, err := in.verifyAttested(t, keys)
-	if errors.Is(err, errTooLarge) {
+	if errors.Is(err, rawinput.ErrTooLarge) {
 		return nil, err
 	}
 	if err != nil {
 		report = &Report{input: in}
-		report.addNotice("", checkpoint.Damaged, checkpoint.ReasonExportAltered, "%s", printable(err.Error()))
+		report.addNotice("", checkpoint.Damaged, checkpoint.ReasonExportAltered, "%s", display.Printable(err.Error()))
 	}
 	return report, nil
 }
 
-func (in *Input) verifyAttested(t *fileTree, keys changelog.Keys) (*Report, error) {
-	a, err := t.authenticate(keys)
+func (in *Input) verifyAttested(t *rawinput.Tree, keys changelog.Keys) (*Report, error) {
+	a, err := authenticate(t, keys)
 	if err != nil {
 		return nil, err
 	}
@@ -173,7 +175,7 @@ func (in *Input) verifyAttested(t *fileTree, keys changelog.Keys) (*Report, erro
 		return nil, errors.New("an export must have one manifest and one checkpoint")
 	}
 	if observed := in.exports[0].observedAt; a.Time.Sub(observed).Abs() > maxAttestationDelay {
-		return nil, fmt.Errorf("the export is dated %s, but was attested at %s", formatTime(observed), formatTime(a.Time))
+		return nil, fmt.Errorf("the export is dated %s, but was attested at %s", display.FormatTime(observed), display.FormatTime(a.Time))
 	}
 	c := &r.Checkpoints[0]
 	if err := c.matches(a); err != nil {
@@ -185,24 +187,24 @@ func (in *Input) verifyAttested(t *fileTree, keys changelog.Keys) (*Report, erro
 		severity = checkpoint.Note
 		c.Verdict.Findings = slices.DeleteFunc(c.Verdict.Findings, func(f checkpoint.Finding) bool { return f.State == checkpoint.Unknown })
 	}
-	r.addNotice("", severity, reasonAttested, "the export is unchanged since %s, when the API server's verdict was %s", formatTime(a.Time), printable(a.Reason))
+	r.addNotice("", severity, reasonAttested, "the export is unchanged since %s, when the API server's verdict was %s", display.FormatTime(a.Time), display.Printable(a.Reason))
 	for _, l := range in.Logs("") {
 		for _, p := range changelog.Verify(keys, l.Records, nil).Problems {
-			r.addNotice("", checkpoint.Damaged, checkpoint.Reason(p.Reason), "change log: %s", printable(p.String()))
+			r.addNotice("", checkpoint.Damaged, checkpoint.Reason(p.Reason), "change log: %s", display.Printable(p.String()))
 		}
 	}
 	return r, nil
 }
 
 // authenticate returns the attestation in a tree, if it covers exactly the tree's other files.
-func (t *fileTree) authenticate(keys changelog.Keys) (*changelog.Attestation, error) {
-	names := t.names()
+func authenticate(t *rawinput.Tree, keys changelog.Keys) (*changelog.Attestation, error) {
+	names := t.Names()
 	i := slices.IndexFunc(names, func(name string) bool { return path.Base(name) == exportAttestation })
 	if i < 0 {
 		return nil, errors.New("the export has no " + exportAttestation)
 	}
 	directory := path.Dir(names[i])
-	raw, err := t.read(names[i])
+	raw, err := t.Read(names[i])
 	if err != nil {
 		return nil, err
 	}
@@ -210,7 +212,7 @@ func (t *fileTree) authenticate(keys changelog.Keys) (*changelog.Attestation, er
 	if err != nil {
 		return nil, err
 	}
-	sums, err := t.read(path.Join(directory, exportSums))
+	sums, err := t.Read(path.Join(directory, exportSums))
 	if err != nil {
 		return nil, err
 	}
@@ -223,7 +225,7 @@ func (t *fileTree) authenticate(keys changelog.Keys) (*changelog.Attestation, er
 		if signed[path.Join(directory, name)] {
 			return nil, fmt.Errorf("%s is listed twice", name)
 		}
-		content, err := t.read(path.Join(directory, name))
+		content, err := t.Read(path.Join(directory, name))
 		if err != nil {
 			return nil, err
 		}
@@ -237,8 +239,8 @@ func (t *fileTree) authenticate(keys changelog.Keys) (*changelog.Attestation, er
 			return nil, fmt.Errorf("%s was added", name)
 		}
 	}
-	if t.skipped != "" {
-		return nil, fmt.Errorf("%s was added", t.skipped)
+	if t.Skipped != "" {
+		return nil, fmt.Errorf("%s was added", t.Skipped)
 	}
 	return a, nil
 }

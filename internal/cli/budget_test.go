@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 )
 
 // archiveOf returns a compressed archive with count members, whose names end with suffix.
@@ -33,25 +35,25 @@ func TestInputBudget_IsSharedByNestedArchives(t *testing.T) {
 	const secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: n, namespace: edge}\n"
 	tests := []struct {
 		name, suffix, content string
-		limit                 func(*inputBudget)
+		limit                 func(*rawinput.Budget)
 	}{
-		{"objects", ".yaml", secret, func(b *inputBudget) { b.objects.limit = 5 }},
-		{"object bytes", ".yaml", secret, func(b *inputBudget) { b.objectBytes.limit = 500 }},
-		{"contents", ".json", "{}" + strings.Repeat(" ", 5000), func(b *inputBudget) { b.archiveBytes.limit = 20_000 }},
-		{"names", strings.Repeat("a", 4000) + ".json", "{}", func(b *inputBudget) { b.archiveBytes.limit = 20_000 }},
-		{"unpacked bytes", ".json", "{}" + strings.Repeat(" ", 50_000), func(b *inputBudget) { b.unpackedBytes.limit = 300_000 }},
-		{"archives", ".json", "{}", func(b *inputBudget) { b.containers.limit = 5 }},
-		{"documents", ".yaml", strings.Repeat("a: [\n---\n", 20), func(b *inputBudget) { b.entries.limit = 100 }},
-		{"JSON values", ".json", strings.Repeat("{}", 20), func(b *inputBudget) { b.entries.limit = 100 }},
-		{"YAML nodes", ".yaml", strings.Repeat("- a\n", 20), func(b *inputBudget) { b.yamlIndicators.limit = 100 }},
+		{"objects", ".yaml", secret, func(b *rawinput.Budget) { b.Objects.Limit = 5 }},
+		{"object bytes", ".yaml", secret, func(b *rawinput.Budget) { b.ObjectBytes.Limit = 500 }},
+		{"contents", ".json", "{}" + strings.Repeat(" ", 5000), func(b *rawinput.Budget) { b.ArchiveBytes.Limit = 20_000 }},
+		{"names", strings.Repeat("a", 4000) + ".json", "{}", func(b *rawinput.Budget) { b.ArchiveBytes.Limit = 20_000 }},
+		{"unpacked bytes", ".json", "{}" + strings.Repeat(" ", 50_000), func(b *rawinput.Budget) { b.UnpackedBytes.Limit = 300_000 }},
+		{"archives", ".json", "{}", func(b *rawinput.Budget) { b.Containers.Limit = 5 }},
+		{"documents", ".yaml", strings.Repeat("a: [\n---\n", 20), func(b *rawinput.Budget) { b.Entries.Limit = 100 }},
+		{"JSON values", ".json", strings.Repeat("{}", 20), func(b *rawinput.Budget) { b.Entries.Limit = 100 }},
+		{"YAML nodes", ".yaml", strings.Repeat("- a\n", 20), func(b *rawinput.Budget) { b.YAMLIndicators.Limit = 100 }},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			inner := archiveOf(t, 1, tc.suffix, []byte(tc.content))
-			for count, want := range map[int]error{1: nil, 10: errTooLarge} {
+			for count, want := range map[int]error{1: nil, 10: rawinput.ErrTooLarge} {
 				in := newInput(false)
 				tc.limit(&in.budget)
-				tree, err := openTree(standardInput, bytes.NewReader(archiveOf(t, count, ".tgz", inner)), &in.budget)
+				tree, err := rawinput.OpenTree(rawinput.StandardInput, bytes.NewReader(archiveOf(t, count, ".tgz", inner)), &in.budget)
 				if err == nil {
 					err = in.readTree(tree)
 				}
@@ -65,19 +67,19 @@ func TestInputBudget_IsSharedByNestedArchives(t *testing.T) {
 
 func TestFiles_RejectsSmallHostileArchives(t *testing.T) {
 	fanOut := archiveOf(t, 1, ".json", []byte("{}"))
-	for range maxArchives {
+	for range rawinput.MaxArchives {
 		fanOut = archiveOf(t, 50, ".tgz", fanOut)
 	}
 	for name, raw := range map[string][]byte{"fan-out": fanOut, "long name": archiveOf(t, 1, strings.Repeat("a", 1_000_000), nil)} {
-		_, err := (&Files{Paths: []string{standardInput}, Stdin: bytes.NewReader(raw)}).Read()
-		if !errors.Is(err, errTooLarge) || len(err.Error()) > 200 {
+		_, err := (&Files{Paths: []string{rawinput.StandardInput}, Stdin: bytes.NewReader(raw)}).Read()
+		if !errors.Is(err, rawinput.ErrTooLarge) || len(err.Error()) > 200 {
 			t.Errorf("%s: error %.300v, want a short size limit error", name, err)
 		}
 	}
 }
 
 func TestYAMLToJSON_LimitsOneDocument(t *testing.T) {
-	if _, err := yamlToJSON(bytes.Repeat([]byte("- a\n"), maxYAMLIndicators/2+1), new(newInputBudget())); !errors.Is(err, errTooLarge) {
+	if _, err := rawinput.YAMLToJSON(bytes.Repeat([]byte("- a\n"), rawinput.MaxYAMLIndicators/2+1), new(rawinput.NewBudget())); !errors.Is(err, rawinput.ErrTooLarge) {
 		t.Errorf("yamlToJSON() error = %v, want a size limit error", err)
 	}
 }

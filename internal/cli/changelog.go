@@ -16,6 +16,8 @@ import (
 	kjson "sigs.k8s.io/json"
 
 	"github.com/holdfast-project/holdfast/internal/changelog"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -25,8 +27,8 @@ const (
 	recordPageSize = 2000
 )
 
-// errNoContent means that a record never had content, or that it is no longer available.
-var errNoContent = errors.New("has no content")
+// ErrNoContent means that a record never had content, or that it is no longer available.
+var ErrNoContent = errors.New("has no content")
 
 // Log is the change log of one fleet. Its records are not authenticated until it is verified.
 type Log struct {
@@ -37,7 +39,9 @@ type Log struct {
 	source *Cluster
 }
 
-func (l *Log) String() string { return printable(l.Namespace) + "/" + printable(l.Template) }
+func (l *Log) String() string {
+	return display.Printable(l.Namespace) + "/" + display.Printable(l.Template)
+}
 
 // Logs returns the log of the named template, or of all templates if the name is empty.
 func (c *Cluster) Logs(ctx context.Context, template string) ([]*Log, error) {
@@ -62,13 +66,13 @@ func (c *Cluster) records(ctx context.Context, template string) ([]*views.Change
 
 // readRecord adds a ChangeRecord from a file to the input.
 func (in *Input) readRecord(raw json.RawMessage, where string) error {
-	if err := in.budget.consume(len(raw)); err != nil {
+	if err := in.budget.Consume(len(raw)); err != nil {
 		return err
 	}
 	record := &views.ChangeRecord{}
 	repeated, err := kjson.UnmarshalStrict(raw, record, kjson.DisallowDuplicateFields)
 	if err := errors.Join(append(repeated, err)...); err != nil {
-		return fmt.Errorf("%s: decoding %s: %w", where, recordKind, decodeError(err))
+		return fmt.Errorf("%s: decoding %s: %w", where, recordKind, rawinput.DecodeError(err))
 	}
 	if in.namespace == "" || record.Namespace == in.namespace {
 		in.records = append(in.records, record)
@@ -83,7 +87,7 @@ func (in *Input) addStoredRecords(records []*views.ChangeRecord) error {
 		if in.namespace != "" && r.Namespace != in.namespace {
 			continue
 		}
-		if err := in.budget.consume(emptyRecordBytes + len(r.Status.Envelope.Payload)); err != nil {
+		if err := in.budget.Consume(emptyRecordBytes + len(r.Status.Envelope.Payload)); err != nil {
 			return err
 		}
 		in.records = append(in.records, r)
@@ -106,7 +110,7 @@ func logsOf(records []*views.ChangeRecord, template string, source *Cluster) []*
 	}
 	for _, l := range logs {
 		slices.SortFunc(l.Records, func(a, b *views.ChangeRecord) int {
-			return cmp.Or(a.Status.Time.Compare(b.Status.Time.Time), compareLinks(a, b))
+			return cmp.Or(a.Status.Time.Compare(b.Status.Time.Time), CompareLinks(a, b))
 		})
 		l.Records = slices.CompactFunc(l.Records, func(a, b *views.ChangeRecord) bool {
 			return a.Name == b.Name && reflect.DeepEqual(a.Status, b.Status)
@@ -117,7 +121,8 @@ func logsOf(records []*views.ChangeRecord, template string, source *Cluster) []*
 	})
 }
 
-func compareLinks(a, b *views.ChangeRecord) int {
+// CompareLinks orders records by their position in the log.
+func CompareLinks(a, b *views.ChangeRecord) int {
 	return cmp.Or(cmp.Compare(a.Status.Link.Chain, b.Status.Link.Chain), cmp.Compare(a.Status.Link.Sequence, b.Status.Link.Sequence))
 }
 
@@ -132,10 +137,10 @@ func OnlyLog(logs []*Log) (*Log, error) {
 	return nil, fmt.Errorf("found the change logs %v: select one namespace and template", logs)
 }
 
-// content fetches the content of a record, and checks it against the record's digest.
-func (l *Log) content(ctx context.Context, r *views.ChangeRecord) (*changelog.Content, error) {
+// Content fetches the content of a record, and checks it against the record's digest.
+func (l *Log) Content(ctx context.Context, r *views.ChangeRecord) (*changelog.Content, error) {
 	missing := func(why string) error {
-		return fmt.Errorf("record %s %w: %s", printable(r.Name), errNoContent, printable(why))
+		return fmt.Errorf("record %s %w: %s", display.Printable(r.Name), ErrNoContent, display.Printable(why))
 	}
 	if r.Status.Content == nil {
 		return nil, missing(cmp.Or(r.Status.NoContent, "its type is "+string(r.Status.Type)))
@@ -152,7 +157,7 @@ func (l *Log) content(ctx context.Context, r *views.ChangeRecord) (*changelog.Co
 	}
 	content, err := changelog.DecodeContent(raw, r.Status.Content.Digest)
 	if err != nil {
-		return nil, fmt.Errorf("verifying the content of record %s: %w", printable(r.Name), err)
+		return nil, fmt.Errorf("verifying the content of record %s: %w", display.Printable(r.Name), err)
 	}
 	return content, nil
 }
@@ -168,8 +173,8 @@ func (c *Cluster) PublicKeys(ctx context.Context) (keys changelog.Keys, err erro
 	return changelog.ParseKeys(raw)
 }
 
-// recordList returns records in a form that Files can read.
-func recordList(records []*views.ChangeRecord) *views.ChangeRecordList {
+// RecordList returns records in a form that Files can read.
+func RecordList(records []*views.ChangeRecord) *views.ChangeRecordList {
 	list := &views.ChangeRecordList{Items: []views.ChangeRecord{}}
 	list.SetGroupVersionKind(views.SchemeGroupVersion.WithKind(recordKind + "List"))
 	for _, r := range records {

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -37,7 +38,7 @@ var (
 // It returns an error if the cluster cannot be queried.
 func (c *Cluster) Check(ctx context.Context) (problems []string, err error) {
 	add := func(what, why, fix string) {
-		problems = append(problems, fmt.Sprintf("not %s: %s; fix: %s", what, printable(why), fix))
+		problems = append(problems, fmt.Sprintf("not %s: %s; fix: %s", what, display.Printable(why), fix))
 	}
 
 	// Every authenticated user can read the discovery endpoints.

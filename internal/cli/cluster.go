@@ -18,6 +18,7 @@ import (
 	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
 
+	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -171,9 +172,20 @@ func (c *Cluster) readAll(ctx context.Context, in *Input, resource *inventory.Re
 	return err
 }
 
+// GetRaw returns one object as JSON.
+func (c *Cluster) GetRaw(ctx context.Context, version schema.GroupVersion, namespace, resource, name string) ([]byte, error) {
+	return bodyOf(c.request(version, namespace, resource).Name(name).Do(ctx))
+}
+
+// ListRaw returns the objects of a namespace as JSON. An empty namespace means all namespaces.
+func (c *Cluster) ListRaw(ctx context.Context, version schema.GroupVersion, namespace, resource string) ([]json.RawMessage, error) {
+	scope := &Cluster{client: c.client, namespace: namespace}
+	return scope.list(ctx, version, resource, metav1.ListOptions{Limit: pageSize})
+}
+
 // list returns all items of a resource, following pagination.
 func (c *Cluster) list(ctx context.Context, version schema.GroupVersion, resource string, options metav1.ListOptions) (items []json.RawMessage, err error) {
-	for budget := newInputBudget(); ; {
+	for budget := rawinput.NewBudget(); ; {
 		raw, err := c.listPage(ctx, version, resource, &options)
 		if apierrors.IsResourceExpired(err) && options.Continue != "" {
 			// The continue token expired. Start over without pagination.
@@ -183,7 +195,7 @@ func (c *Cluster) list(ctx context.Context, version schema.GroupVersion, resourc
 			continue
 		}
 		if err == nil {
-			err = budget.consume(len(raw))
+			err = budget.Consume(len(raw))
 		}
 		if err != nil {
 			return nil, err
@@ -193,7 +205,7 @@ func (c *Cluster) list(ctx context.Context, version schema.GroupVersion, resourc
 			Items    []json.RawMessage `json:"items"`
 		}
 		if err := json.Unmarshal(raw, &page); err != nil {
-			return nil, fmt.Errorf("decoding the list of %s: %w", resource, decodeError(err))
+			return nil, fmt.Errorf("decoding the list of %s: %w", resource, rawinput.DecodeError(err))
 		}
 		items = append(items, page.Items...)
 		options.Continue = page.Metadata.Continue

@@ -16,32 +16,30 @@ import (
 	kjson "sigs.k8s.io/json"
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/logstore"
+	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// maxLists limits the nesting depth of Lists.
-const maxLists = 4
-
 // readObjects reads a stream of YAML or JSON documents. source names the stream in errors.
 func (in *Input) readObjects(stream io.Reader, source string) error {
-	return eachDocument(stream, func(number int, document []byte) error {
+	return rawinput.EachDocument(stream, func(number int, document []byte) error {
 		where := source
 		if number > 1 {
 			where = fmt.Sprintf("%s, document %d", source, number)
 		}
-		if err := in.budget.entries.charge(1); err != nil {
+		if err := in.budget.Entries.Charge(1); err != nil {
 			return err
 		}
-		raw, err := toJSON(document, &in.budget)
+		raw, err := rawinput.ToJSON(document, &in.budget)
 		if err != nil {
 			err = fmt.Errorf("%s %w", where, err)
 		} else {
 			err = in.readJSON(raw, where)
 		}
-		if err != nil && in.lenient && !errors.Is(err, errTooLarge) && isUnrelated(document) {
+		if err != nil && in.lenient && !errors.Is(err, rawinput.ErrTooLarge) && rawinput.IsUnrelated(document) {
 			in.Ignored++ // for example a Helm template, a CI pipeline, or another application's encrypted Secret
 			return nil
 		}
@@ -59,7 +57,7 @@ func (in *Input) readJSON(raw []byte, where string) error {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("%s is not valid JSON: %w", where, decodeError(err))
+			return fmt.Errorf("%s is not valid JSON: %w", where, rawinput.DecodeError(err))
 		}
 		if err := in.readValue(value, metav1.TypeMeta{}, where, 0); err != nil {
 			return err
@@ -70,7 +68,7 @@ func (in *Input) readJSON(raw []byte, where string) error {
 // readValue reads an object or a List. implied is the type of items in a typed List, which can
 // omit apiVersion and kind.
 func (in *Input) readValue(raw json.RawMessage, implied metav1.TypeMeta, where string, depth int) error {
-	if err := in.budget.entries.charge(1); err != nil {
+	if err := in.budget.Entries.Charge(1); err != nil {
 		return err
 	}
 	var head struct {
@@ -89,7 +87,7 @@ func (in *Input) readValue(raw json.RawMessage, implied metav1.TypeMeta, where s
 		in.Ignored++
 		return nil
 	case err != nil:
-		return fmt.Errorf("%s contains a value that is not an object: %w", where, decodeError(err))
+		return fmt.Errorf("%s contains a value that is not an object: %w", where, rawinput.DecodeError(err))
 	case untyped:
 		return fmt.Errorf("%s contains an object without apiVersion or kind", where)
 	}
@@ -101,8 +99,8 @@ func (in *Input) readValue(raw json.RawMessage, implied metav1.TypeMeta, where s
 	if err := errors.Join(repeated...); err != nil && strings.Contains(err.Error(), `"items"`) {
 		return fmt.Errorf("%s: a List has two items fields; separate concatenated Lists with ---", where)
 	}
-	if depth >= maxLists {
-		return fmt.Errorf("%s: Lists are nested more than %d deep", where, maxLists)
+	if depth >= rawinput.MaxLists {
+		return fmt.Errorf("%s: Lists are nested more than %d deep", where, rawinput.MaxLists)
 	}
 	if head.Metadata.Continue != "" {
 		in.partialKinds[kind] = true
@@ -136,7 +134,7 @@ func (in *Input) readObject(raw json.RawMessage, kind metav1.TypeMeta, where str
 		}
 		return nil
 	}
-	if err := in.budget.consume(len(raw) + len(where)); err != nil {
+	if err := in.budget.Consume(len(raw) + len(where)); err != nil {
 		return err
 	}
 	return in.decode(raw, known, where)
@@ -171,7 +169,7 @@ func (in *Input) decode(raw json.RawMessage, known *inventory.Resource, where st
 		into = &template.Object
 	}
 	repeated, err := kjson.UnmarshalStrict(raw, into, kjson.DisallowDuplicateFields)
-	if secret, ok := object.(*corev1.Secret); ok && errors.As(err, new(base64.CorruptInputError)) && !isUnrelated(raw) {
+	if secret, ok := object.(*corev1.Secret); ok && errors.As(err, new(base64.CorruptInputError)) && !rawinput.IsUnrelated(raw) {
 		// The API server only stores valid base64, so the data was encrypted or redacted later.
 		// Keep the metadata.
 		var rest struct {
@@ -182,7 +180,7 @@ func (in *Input) decode(raw json.RawMessage, known *inventory.Resource, where st
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%s: decoding %s: %w", where, kind, decodeError(err))
+		return fmt.Errorf("%s: decoding %s: %w", where, kind, rawinput.DecodeError(err))
 	}
 	if len(repeated) > 0 {
 		return fmt.Errorf("%s: %s has duplicate fields: %w", where, kind, errors.Join(repeated...))
@@ -218,29 +216,4 @@ func isSafeName(name string) bool {
 	const longest = 253
 	isUnsafe := func(c rune) bool { return c <= ' ' || c > '~' || c == '/' }
 	return name != "" && len(name) <= longest && !strings.ContainsFunc(name, isUnsafe)
-}
-
-// decodeError describes a JSON decoding error without quoting the input, which may be secret.
-func decodeError(err error) error {
-	var wrongType *json.UnmarshalTypeError
-	var syntax *json.SyntaxError
-	var encoding base64.CorruptInputError
-	switch {
-	case errors.As(err, &wrongType):
-		is, _, _ := strings.Cut(wrongType.Value, " ")
-		if wrongType.Field == "" {
-			return fmt.Errorf("found a JSON %s", is)
-		}
-		if wrongType.Field == "metadata.annotations" && (is == "bool" || is == "number") {
-			return fmt.Errorf("an annotation is a %s, and must be a quoted string", is)
-		}
-		return fmt.Errorf("field %s has unexpected type %s", wrongType.Field, is)
-	case errors.As(err, &syntax):
-		return fmt.Errorf("syntax error at byte %d", syntax.Offset)
-	case errors.As(err, &encoding):
-		return errors.New("a field is not valid base64")
-	case errors.Is(err, io.ErrUnexpectedEOF):
-		return errors.New("unexpected end of input")
-	}
-	return errors.New("a field has an invalid value")
 }

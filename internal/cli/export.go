@@ -13,6 +13,8 @@ import (
 	kjson "sigs.k8s.io/json"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/selection"
@@ -107,7 +109,7 @@ func NewExport(report *Report, settings ExportSettings) (*Export, error) {
 		return nil, err
 	}
 	x.addFiles()
-	x.contents[exportManifest], err = marshalPrintable(x.Manifest, "  ")
+	x.contents[exportManifest], err = display.MarshalPrintable(x.Manifest, "  ")
 	return x, err
 }
 
@@ -201,7 +203,7 @@ func (x *Export) addFile(f verifiedFile, budget *checkpoint.Budget) {
 	to := exportPath(f.path)
 	if to == "" {
 		// Continue with the export. The stored objects are still useful without this file.
-		x.leaveOut(quoted(f.path), "its path was rejected because it is not a clean path inside the export directory")
+		x.leaveOut(display.Quoted(f.path), "its path was rejected because it is not a clean path inside the export directory")
 		if x.state != checkpoint.Damaged {
 			x.state = checkpoint.Unknown
 		}
@@ -210,11 +212,11 @@ func (x *Export) addFile(f verifiedFile, budget *checkpoint.Budget) {
 	raw, err := checkpoint.DecodeContent(f.text, f.compressed, budget)
 	switch {
 	case err != nil:
-		x.leaveOut(quoted(f.path), "its content cannot be decoded")
+		x.leaveOut(display.Quoted(f.path), "its content cannot be decoded")
 	case x.contents[to] != nil:
-		x.leaveOut(quoted(f.path), "another file has the same path")
+		x.leaveOut(display.Quoted(f.path), "another file has the same path")
 	case checkpoint.FileChecksum(raw) != f.checksum:
-		x.leaveOut(quoted(f.path), "its content does not match checksum %s", f.checksum)
+		x.leaveOut(display.Quoted(f.path), "its content does not match checksum %s", f.checksum)
 	default:
 		x.contents[to] = raw
 		if f.path == x.checkpoint.Verdict.ConfigurationPath && endpoints.HasReferences(raw) {
@@ -257,7 +259,7 @@ func (x *Export) addObjects() error {
 		}
 		value := map[string]any{}
 		if err := kjson.UnmarshalCaseSensitivePreserveInts(obj.raw, &value); err != nil {
-			return fmt.Errorf("%s: %w", id, decodeError(err))
+			return fmt.Errorf("%s: %w", id, rawinput.DecodeError(err))
 		}
 		if err := x.redact(id, value); err != nil {
 			return err
@@ -266,7 +268,7 @@ func (x *Export) addObjects() error {
 	}
 	x.leaveOut("other checkpoints of the template", "an export contains only one checkpoint")
 	var err error
-	x.contents[exportObjects], err = marshalPrintable(map[string]any{"apiVersion": "v1", "kind": "List", "items": items}, "  ")
+	x.contents[exportObjects], err = display.MarshalPrintable(map[string]any{"apiVersion": "v1", "kind": "List", "items": items}, "  ")
 	return err
 }
 

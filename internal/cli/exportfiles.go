@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -147,12 +149,12 @@ func (x *Export) PrintSummary(out, errOut io.Writer, to string) error {
 	var left strings.Builder
 	short := x.report.terminalText()
 	for _, l := range x.Manifest.LeftOut {
-		wrap(&left, "left out", short(l.What+": "+l.Why))
+		display.Wrap(&left, "left out", short(l.What+": "+l.Why))
 	}
 	if _, err := io.WriteString(errOut, left.String()); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "exported %s to %s: %d files, %s\n", printable(displayName(x.checkpoint.View)), printable(to), len(x.contents), x.state)
+	_, err := fmt.Fprintf(out, "exported %s to %s: %d files, %s\n", display.Printable(displayName(x.checkpoint.View)), display.Printable(to), len(x.contents), x.state)
 	return err
 }
 
@@ -167,36 +169,36 @@ type exportedFiles struct {
 }
 
 // readExport reads the export in the given directory of a file tree.
-func (in *Input) readExport(t *fileTree, directory string) error {
+func (in *Input) readExport(t *rawinput.Tree, directory string) error {
 	// Reading an export scans all file names of the tree, so charge the budget for each of them.
-	if err := errors.Join(in.budget.containers.charge(1), in.budget.entries.charge(int64(len(t.files)))); err != nil {
+	if err := errors.Join(in.budget.Containers.Charge(1), in.budget.Entries.Charge(int64(len(t.Files)))); err != nil {
 		return err
 	}
-	raw, err := t.read(path.Join(directory, exportManifest))
+	raw, err := t.Read(path.Join(directory, exportManifest))
 	if err != nil {
 		return err
 	}
 	var manifest ExportManifest
 	if err := json.Unmarshal(raw, &manifest); err != nil {
-		return fmt.Errorf("%s: decoding %s: %w", t.name, path.Join(directory, exportManifest), decodeError(err))
+		return fmt.Errorf("%s: decoding %s: %w", t.Name, path.Join(directory, exportManifest), rawinput.DecodeError(err))
 	}
 	if manifest.Format != ExportFormat {
-		return fmt.Errorf("%s: %s has unsupported format %s, expected %s", t.name, exportManifest, quoted(manifest.Format), ExportFormat)
+		return fmt.Errorf("%s: %s has unsupported format %s, expected %s", t.Name, exportManifest, display.Quoted(manifest.Format), ExportFormat)
 	}
 	e := &exportedFiles{objectKey{v1alpha1.KindCfg, manifest.Namespace, manifest.Checkpoint}, manifest.Secrets, map[string]string{}, manifest.ObservedAt}
-	for name := range t.files {
+	for name := range t.Files {
 		within, inside := strings.CutPrefix(name, directory+"/")
 		if !inside && directory != "." || !strings.HasPrefix(within, exportDirectory+"/") { // not an extracted file of this export
 			continue
 		}
-		raw, err := t.read(name)
+		raw, err := t.Read(name)
 		if err != nil {
 			return err
 		}
 		e.checksums[within] = checkpoint.FileChecksum(raw)
 	}
 	in.exports = append(in.exports, e)
-	if log := path.Join(directory, exportLog); t.files[log] != nil {
+	if log := path.Join(directory, exportLog); t.Files[log] != nil {
 		if err := in.readFrom(t, log); err != nil {
 			return err
 		}
@@ -228,7 +230,7 @@ func (r *Report) checkExportedFiles() {
 			}
 		}
 		delete(expected, "") // files with unsafe paths were not extracted
-		for _, name := range keysOf(expected, e.checksums) {
+		for _, name := range KeysOf(expected, e.checksums) {
 			problem := ""
 			switch found, want := e.checksums[name], expected[name]; {
 			case found == want:
@@ -240,7 +242,7 @@ func (r *Report) checkExportedFiles() {
 			default:
 				problem = "expected checksum " + want + ", found " + found
 			}
-			r.addNotice(e.key.namespace, checkpoint.Damaged, checkpoint.ReasonExportAltered, "export of %s: %s: %s", e.key.name, printable(name), problem)
+			r.addNotice(e.key.namespace, checkpoint.Damaged, checkpoint.ReasonExportAltered, "export of %s: %s: %s", e.key.name, display.Printable(name), problem)
 		}
 	}
 }

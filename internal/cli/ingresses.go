@@ -16,6 +16,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/internal/views/served"
@@ -29,7 +30,7 @@ func (c *Cluster) Ingresses(ctx context.Context) (*Report, error) {
 	report := c.reportFromViews(nil, nil)
 	report.ingresses = found
 	if coverage := c.coverage.Load(); coverage != nil && strings.HasPrefix(*coverage, omittedWarning) {
-		report.ingressesError = errors.New(printable(*coverage))
+		report.ingressesError = errors.New(display.Printable(*coverage))
 	}
 	return c.fallBackToStored(ctx, report, err)
 }
@@ -47,7 +48,7 @@ func (r *Report) Ingresses() (all []*views.ServedIngress, omitted error) {
 	for _, intent := range r.Intents {
 		entries, err := r.entriesOf(intent)
 		if err != nil && !errors.Is(err, served.ErrNoIngresses) {
-			omitted = errors.Join(omitted, fmt.Errorf("fleet %s/%s: %w", printable(intent.Namespace), printable(intent.Name), err))
+			omitted = errors.Join(omitted, fmt.Errorf("fleet %s/%s: %w", display.Printable(intent.Namespace), display.Printable(intent.Name), err))
 		}
 		for _, e := range entries {
 			e.Status.Namespace = intent.Namespace
@@ -72,7 +73,7 @@ func (r *Report) entriesOf(intent *views.DeploymentIntent) ([]served.Entry, erro
 	}
 	v := all[max(0, slices.IndexFunc(all, func(v *views.RetainedCheckpoint) bool { return v.Name == intent.Status.Checkpoint }))]
 	c := r.checkpoint(objectKey{checkpoint.KindCfg, v.Namespace, v.Status.StoredName})
-	unverified := fmt.Errorf("checkpoint %.8s is not verified; run the verify command for details", printable(v.Status.Checksum))
+	unverified := fmt.Errorf("checkpoint %.8s is not verified; run the verify command for details", display.Printable(v.Status.Checksum))
 	if c.Verdict.State == checkpoint.Damaged || c.Verdict.PlanID == "" {
 		return nil, unverified
 	}

@@ -19,6 +19,7 @@ import (
 	kjson "sigs.k8s.io/json"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -27,7 +28,7 @@ import (
 
 // Input holds all objects that were read from files or from a cluster.
 type Input struct {
-	budget inputBudget
+	budget rawinput.Budget
 	// namespace, if set, is the default for objects that have none. Objects in other namespaces
 	// are dropped.
 	namespace string
@@ -74,7 +75,7 @@ type inputObject struct {
 
 func newInput(live bool) *Input {
 	return &Input{
-		budget: newInputBudget(), live: live, objects: map[objectKey]*inputObject{}, forbiddenKinds: map[string]bool{}, forbiddenObjects: map[objectKey]bool{},
+		budget: rawinput.NewBudget(), live: live, objects: map[objectKey]*inputObject{}, forbiddenKinds: map[string]bool{}, forbiddenObjects: map[objectKey]bool{},
 		unsupportedKinds: map[string]int{}, partialKinds: map[string]bool{}, replacedFiles: map[objectKey]bool{},
 	}
 }

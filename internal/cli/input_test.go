@@ -13,9 +13,11 @@ import (
 	"testing"
 	"unicode/utf16"
 
-	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // Every encoding of the same objects must pass verification.
@@ -85,7 +87,7 @@ func TestFiles_ReadsDirectoriesRecursively(t *testing.T) {
 	e := newFixture(t)
 	dir := t.TempDir()
 	for i, o := range e.stored() {
-		name := filepath.Join(dir, o.GetObjectKind().GroupVersionKind().Kind, fmt.Sprint(i)+extensions[i%len(extensions)])
+		name := filepath.Join(dir, o.GetObjectKind().GroupVersionKind().Kind, fmt.Sprint(i)+rawinput.Extensions[i%len(rawinput.Extensions)])
 		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -414,7 +416,7 @@ func TestYAMLToJSON_KeepsAmbiguousScalarsAsStrings(t *testing.T) {
 		{"~", "null"},
 	}
 	for _, tc := range tests {
-		got, err := yamlToJSON([]byte("a: "+tc.yaml), new(newInputBudget()))
+		got, err := rawinput.YAMLToJSON([]byte("a: "+tc.yaml), new(rawinput.NewBudget()))
 		if err != nil {
 			t.Errorf("%s: %v", tc.yaml, err)
 			continue
@@ -428,10 +430,10 @@ func TestYAMLToJSON_KeepsAmbiguousScalarsAsStrings(t *testing.T) {
 // A crafted archive can contain itself.
 func TestFiles_LimitsArchiveNesting(t *testing.T) {
 	raw := newFixture(t).yaml(t)
-	const deepest = maxArchives + 1 // the outermost archive has depth 0
+	const deepest = rawinput.MaxArchives + 1 // the outermost archive has depth 0
 	for depth := range deepest + 2 {
 		in, err := (&Files{Paths: []string{"-"}, Stdin: bytes.NewReader(raw)}).Read()
-		if depth <= deepest && (err != nil || len(in.objects) == 0) || depth > deepest && !errors.Is(err, errTooLarge) {
+		if depth <= deepest && (err != nil || len(in.objects) == 0) || depth > deepest && !errors.Is(err, rawinput.ErrTooLarge) {
 			t.Errorf("in %d archives: %v", depth, err)
 		}
 		var archive bytes.Buffer

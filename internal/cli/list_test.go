@@ -103,7 +103,7 @@ func (s *viewServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if strings.HasSuffix(r.URL.Path, "/changerecords") {
-		s.write(w, http.StatusOK, recordList(nil))
+		s.write(w, http.StatusOK, RecordList(nil))
 		return
 	}
 	if strings.HasSuffix(r.URL.Path, "/deploymentintents") {

@@ -17,6 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -146,9 +147,6 @@ func (in *Input) pageCheckpoint(v *views.RetainedCheckpoint, older []*views.Reta
 	return shown
 }
 
-// longDigest matches a file digest, including one that is part of an object name.
-var longDigest = regexp.MustCompile(`"?([a-z0-9-]+:)?([0-9a-fA-F]{8})[0-9a-fA-F]{24,}"?`)
-
 // comparison matches the two values of a finding about a mismatch.
 var comparison = regexp.MustCompile(`expected ("[^"]*")(?: from the annotation)?, found ("[^"]*")`)
 
@@ -170,7 +168,7 @@ func (r *Report) shorten(digest string, ambiguous func(string) string) func(stri
 		}
 	}
 	replacer := strings.NewReplacer(names...)
-	short := func(text string) string { return longDigest.ReplaceAllString(replacer.Replace(text), digest) }
+	short := func(text string) string { return display.LongDigest.ReplaceAllString(replacer.Replace(text), digest) }
 	return func(text string) string {
 		var out strings.Builder
 		for _, match := range comparison.FindAllStringSubmatch(text, -1) {
@@ -188,7 +186,7 @@ func (r *Report) shorten(digest string, ambiguous func(string) string) func(stri
 // are cut to eight digits.
 func (r *Report) terminalText() func(string) string {
 	shorten := r.shorten("$2…", func(whole string) string { return whole })
-	return func(text string) string { return printable(shorten(text)) }
+	return func(text string) string { return display.Printable(shorten(text)) }
 }
 
 // timelineEntry is one row of the report's timeline.
@@ -247,7 +245,7 @@ func (in *Input) timeline(intent *views.DeploymentIntent, records []*views.Chang
 		if s.Content != nil {
 			known[s.Content.Checksum] = true
 		}
-		add(s.Time.Time, needsAttention(s), string(s.Type), "%s", strings.Join(append([]string{s.Summary}, detailsOf(s)...), "; "))
+		add(s.Time.Time, needsAttention(s), string(s.Type), "%s", strings.Join(append([]string{s.Summary}, RecordDetails(s)...), "; "))
 	}
 	for _, v := range checkpoints {
 		if !known[v.Status.Checksum] {

@@ -2,11 +2,9 @@ package cli
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -17,6 +15,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/registry/retainedcheckpoint/columns"
 )
@@ -50,7 +49,7 @@ func (p *Printer) Print(report *Report) error {
 func (p *Printer) printObjects(list *corev1.List) error {
 	switch p.Format {
 	case "json":
-		return printJSON(p.Out, list)
+		return display.PrintJSON(p.Out, list)
 	case "name":
 		for _, item := range list.Items {
 			if err := (&printers.NamePrinter{}).PrintObj(item.Object, p.Out); err != nil {
@@ -59,7 +58,7 @@ func (p *Printer) printObjects(list *corev1.List) error {
 		}
 		return nil
 	}
-	raw, err := marshalPrintable(list, "")
+	raw, err := display.MarshalPrintable(list, "")
 	if err != nil {
 		return err
 	}
@@ -102,65 +101,12 @@ func listOf(report *Report) *corev1.List {
 	return list
 }
 
-// marshalPrintable encodes a value as indented JSON that is safe to print.
-func marshalPrintable(value any, indent string) ([]byte, error) {
-	raw, err := json.MarshalIndent(value, "", indent)
-	if err != nil {
-		return nil, fmt.Errorf("encoding a %T: %w", value, err)
-	}
-	return append(escapeControls(raw), '\n'), nil
-}
-
-// printJSON prints a value as JSON with the same indentation as kubectl.
-func printJSON(out io.Writer, value any) error {
-	raw, err := marshalPrintable(value, "    ")
-	if err != nil {
-		return err
-	}
-	_, err = out.Write(raw)
-	return err
-}
-
-// escapeControls escapes the control characters that JSON allows unescaped. They come from
-// untrusted input, are invalid in YAML, and are interpreted by terminals.
-func escapeControls(raw []byte) []byte {
-	var out bytes.Buffer
-	for _, r := range string(raw) {
-		if r >= 0x7f && r < 0xa0 || r == 0xfeff || r == 0xfffe || r == 0xffff {
-			fmt.Fprintf(&out, "\\u%04x", r)
-			continue
-		}
-		out.WriteRune(r)
-	}
-	return out.Bytes()
-}
-
-// quoted truncates and quotes a value from the input for use in a message.
-func quoted(text string) string {
-	const longest = 256
-	return strconv.Quote(text[:min(len(text), longest)])
-}
-
-// printable replaces line breaks and terminal control characters with "?". It returns "-" for an
-// empty string.
-func printable(cell string) string {
-	if cell == "" {
-		return "-"
-	}
-	return strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0 || r == 0x2028 || r == 0x2029 {
-			return '?'
-		}
-		return r
-	}, cell)
-}
-
 // printVerdicts prints each checkpoint with its findings, followed by the notices.
 func printVerdicts(out io.Writer, report *Report) error {
 	var text strings.Builder
 	short := report.terminalText()
 	add := func(f *checkpoint.Finding, where string) {
-		wrap(&text, strings.ToLower(string(f.State)), short(string(f.Reason)+": "+where+f.Message))
+		display.Wrap(&text, strings.ToLower(string(f.State)), short(string(f.Reason)+": "+where+f.Message))
 	}
 	for i := range report.Checkpoints {
 		c := &report.Checkpoints[i]
@@ -174,10 +120,10 @@ func printVerdicts(out io.Writer, report *Report) error {
 		if !c.Verdict.Acknowledged {
 			acknowledged = "NOT ACKNOWLEDGED by any pod"
 		}
-		fmt.Fprintf(&text, "%s/%s %s    %s: %s, %s\n", printable(v.Namespace), printable(v.Status.Template.Name),
-			printable(fmt.Sprintf("%.8s", v.Status.Checksum)), position, c.Verdict.State, acknowledged)
+		fmt.Fprintf(&text, "%s/%s %s    %s: %s, %s\n", display.Printable(v.Namespace), display.Printable(v.Status.Template.Name),
+			display.Printable(fmt.Sprintf("%.8s", v.Status.Checksum)), position, c.Verdict.State, acknowledged)
 		if promoted.Status == metav1.ConditionUnknown {
-			wrap(&text, "unknown", short(promoted.Reason+": "+promoted.Message))
+			display.Wrap(&text, "unknown", short(promoted.Reason+": "+promoted.Message))
 		}
 		for k := range c.Verdict.Findings {
 			add(&c.Verdict.Findings[k], "")
@@ -229,7 +175,7 @@ func (p *Printer) printTable(table *metav1.Table, withNamespace bool) error {
 func printableCells(cells []any) []any {
 	for i, cell := range cells {
 		if cell != "" {
-			cells[i] = printable(fmt.Sprint(cell))
+			cells[i] = display.Printable(fmt.Sprint(cell))
 		}
 	}
 	return cells

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -38,7 +39,7 @@ func (c *Cluster) findReplacedFiles(ctx context.Context, in *Input) error {
 			return fmt.Errorf("reading %s %s: %w", resource.Resource, cfg.Name, err)
 		default:
 			if err := json.Unmarshal(raw, &current); err != nil {
-				return fmt.Errorf("decoding %s %s: %w", resource.Resource, cfg.Name, decodeError(err))
+				return fmt.Errorf("decoding %s %s: %w", resource.Resource, cfg.Name, rawinput.DecodeError(err))
 			}
 		}
 		referenced := referencesOf(&current)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -209,7 +208,7 @@ func Diff(from, to *Restored) string {
 	var out, patch strings.Builder
 	if from.Output.Plan != nil && to.Output.Plan != nil {
 		routes := func(p *plan.Plan) []routing.Route { return routing.Diff(nil, routing.New(p, nil, nil)).Routes.Added }
-		diffRoutes(&out, routes(from.Output.Plan), routes(to.Output.Plan))
+		DiffRoutes(&out, routes(from.Output.Plan), routes(to.Output.Plan))
 	}
 	text := func(path string, was, is []byte) {
 		patch.WriteString(udiff.Unified(from.checksum+":"+path, to.checksum+":"+path, string(was), string(is)))
@@ -217,7 +216,7 @@ func Diff(from, to *Restored) string {
 	text(from.Output.ConfigurationPath, from.Output.Configuration, to.Output.Configuration)
 	before := artifactsOf(from)
 	after := artifactsOf(to)
-	for _, path := range keysOf(before, after) {
+	for _, path := range KeysOf(before, after) {
 		was, existed := before[path]
 		is, exists := after[path]
 		switch {
@@ -242,14 +241,6 @@ func artifactsOf(r *Restored) map[string]checkpoint.Artifact {
 	return found
 }
 
-// keysOf returns the sorted union of the keys of two maps.
-func keysOf[V any](a, b map[string]V) []string {
-	all := map[string]V{}
-	maps.Copy(all, a)
-	maps.Copy(all, b)
-	return slices.Sorted(maps.Keys(all))
-}
-
 // change describes a backend, profile or file that differs between two outputs.
 type change struct{ Part, How string }
 
@@ -259,7 +250,7 @@ func changes(from, to *plan.Plan) []change {
 	was := partsOf(from)
 	is := partsOf(to)
 	var found []change
-	for _, part := range keysOf(was, is) {
+	for _, part := range KeysOf(was, is) {
 		before, existed := was[part]
 		after, exists := is[part]
 		switch {

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -85,7 +86,7 @@ func (s *screen) suggest(commands ...command) {
 		}
 		s.commands = append(s.commands, c)
 		if s.report.permitted[c.needs] {
-			s.add(commandLabel, "%s", c.line)
+			s.add(display.CommandLabel, "%s", c.line)
 		} else {
 			s.add("ask", "An administrator can %s.", c.purpose)
 		}

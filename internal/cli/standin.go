@@ -7,6 +7,7 @@ import (
 	"k8s.io/client-go/util/cert"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
 )
 
 // SubstituteCertificates replaces the certificates and CA bundles that the user has no permission
@@ -29,7 +30,7 @@ func (r *Restored) SubstituteCertificates() (int, error) {
 				a.Content = []byte{} // HAProxy does not read the file
 			}
 			if a.Content == nil {
-				return 0, fmt.Errorf("checkpoint %s needs the secret file %s, and you have no permission to read Secrets", r.DisplayName, printable(a.Path))
+				return 0, fmt.Errorf("checkpoint %s needs the secret file %s, and you have no permission to read Secrets", r.DisplayName, display.Printable(a.Path))
 			}
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
@@ -144,7 +145,7 @@ func checkScreen(t *testing.T, status *Status, want Health, texts []string) {
 			t.Errorf("a command has no namespace: %s", line)
 		case !isCommand && strings.Contains(line, "kubectl"):
 			t.Errorf("a command is part of a wrapped text: %s", line)
-		case !isCommand && len([]rune(line)) > screenWidth+1:
+		case !isCommand && len([]rune(line)) > display.ScreenWidth+1:
 			t.Errorf("a line is too long: %s", line)
 		}
 	}

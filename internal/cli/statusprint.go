@@ -6,46 +6,44 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
 )
 
 // ScreenFormats are the output formats of a status or history.
 var ScreenFormats = []string{"table", "json"}
 
-// screenWidth is the column at which text is wrapped.
-const screenWidth = 80
-
-// The columns at which the text after a label starts. The status has longer labels than other screens.
-const defaultIndent, statusIndent = 13, 15
+// statusIndent leaves room for the labels of the status, which are longer than those of other screens.
+const statusIndent = 15
 
 // Print prints the status in one of ScreenFormats.
 func (s *Status) Print(out io.Writer, format string) error {
 	if format == "json" {
-		return printJSON(out, s)
+		return display.PrintJSON(out, s)
 	}
 	var text strings.Builder
 	if len(s.Intents) == 0 {
 		text.WriteString(s.report.noTemplateText() + "\n")
 		if len(s.report.otherTemplates) > 0 {
-			wrapAt(&text, statusIndent, "there is", printable(strings.Join(s.report.otherTemplates, ", ")))
+			display.WrapAt(&text, statusIndent, "there is", display.Printable(strings.Join(s.report.otherTemplates, ", ")))
 		}
 	}
 	short := s.report.terminalText()
 	for _, intent := range s.Intents {
-		fmt.Fprintf(&text, "%s/%s\n", printable(intent.Namespace), printable(intent.Name))
+		fmt.Fprintf(&text, "%s/%s\n", display.Printable(intent.Namespace), display.Printable(intent.Name))
 		shown := s.report.screenOf(intent)
 		for _, v := range shown.Verdicts {
-			wrapAt(&text, statusIndent, v.Type, printable(v.Status+v.Detail))
+			display.WrapAt(&text, statusIndent, v.Type, display.Printable(v.Status+v.Detail))
 		}
 		for _, r := range shown.Rows {
-			if r.Label != commandLabel {
+			if r.Label != display.CommandLabel {
 				r.Text = abbreviate(short(r.Text))
 			}
-			wrapAt(&text, statusIndent, r.Label, r.Text)
+			display.WrapAt(&text, statusIndent, r.Label, r.Text)
 		}
 	}
 	for _, n := range s.report.Notices {
 		if n.Reason != checkpoint.ReasonNothingFound { // already covered by the message above
-			wrapAt(&text, statusIndent, strings.ToLower(string(n.State)), short(string(n.Reason)+": "+n.Message))
+			display.WrapAt(&text, statusIndent, strings.ToLower(string(n.State)), short(string(n.Reason)+": "+n.Message))
 		}
 	}
 	_, err := io.WriteString(out, text.String())
@@ -65,9 +63,6 @@ func (r *Report) noTemplateText() string {
 
 // screenTime is the layout of timestamps. The time must be in UTC.
 const screenTime = "2006-01-02 15:04Z"
-
-// commandLabel marks a row that holds a command. It is not wrapped, so that it can be pasted.
-const commandLabel = "run"
 
 const (
 	// maxMessageRunes limits a row to about six lines, and
@@ -99,26 +94,4 @@ func abbreviate(message string) string {
 func podOf(holder string) string {
 	name, _, _ := strings.Cut(holder, "_")
 	return name
-}
-
-// wrap writes a label followed by text that is wrapped at screenWidth. Long words are not split,
-// so that they can be copied.
-func wrap(out *strings.Builder, label, text string) { wrapAt(out, defaultIndent, label, text) }
-
-// wrapAt is like wrap, but starts the text in the given column.
-func wrapAt(out *strings.Builder, indent int, label, text string) {
-	fmt.Fprintf(out, "  %-*s", indent-2, label)
-	column := indent
-	for i, word := range strings.Fields(text) {
-		if i > 0 && label != commandLabel && column+1+len(word) > screenWidth {
-			out.WriteString("\n" + strings.Repeat(" ", indent))
-			column = indent
-		} else if i > 0 {
-			out.WriteByte(' ')
-			column++
-		}
-		out.WriteString(word)
-		column += len(word)
-	}
-	out.WriteByte('\n')
 }

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/convert"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/internal/views/served"
@@ -256,7 +257,7 @@ func (r *Report) checkUnsupportedKinds() {
 		if _, name, _ := strings.Cut(kind, " "); resourceOf(name) != nil {
 			state = checkpoint.Unknown
 		}
-		r.addNotice("", state, checkpoint.ReasonUnsupportedKind, "skipped %d objects of unsupported kind %s", r.input.unsupportedKinds[kind], quoted(kind))
+		r.addNotice("", state, checkpoint.ReasonUnsupportedKind, "skipped %d objects of unsupported kind %s", r.input.unsupportedKinds[kind], display.Quoted(kind))
 	}
 }
 
@@ -281,16 +282,16 @@ func (r *Report) checkPointers(cfg *v1alpha1.HAProxyCfg, absence inventory.Absen
 		case r.input.checkpointIn(cfg.Namespace, p.Name) != nil:
 		case r.input.onlyFromExports(cfg.Namespace):
 			r.addNotice(cfg.Namespace, checkpoint.Note, checkpoint.ReasonNotGiven,
-				"%s: status.retainedConfigs: checkpoint %s is not in the export, which contains only one checkpoint", object, quoted(p.Name))
+				"%s: status.retainedConfigs: checkpoint %s is not in the export, which contains only one checkpoint", object, display.Quoted(p.Name))
 		case !others && !r.input.live:
 			r.addNotice(cfg.Namespace, checkpoint.Unknown, checkpoint.ReasonNotGiven,
-				"%s: status.retainedConfigs: checkpoint %s is not in the input, which contains no checkpoints", object, quoted(p.Name))
+				"%s: status.retainedConfigs: checkpoint %s is not in the input, which contains no checkpoints", object, display.Quoted(p.Name))
 		case !r.input.live && presence != checkpoint.Missing:
 			reason, message := presence.Reason()
-			r.addNotice(cfg.Namespace, checkpoint.Unknown, reason, "%s: status.retainedConfigs: checkpoint %s: %s", object, quoted(p.Name), message)
+			r.addNotice(cfg.Namespace, checkpoint.Unknown, reason, "%s: status.retainedConfigs: checkpoint %s: %s", object, display.Quoted(p.Name), message)
 		default:
 			r.addNotice(cfg.Namespace, checkpoint.Damaged, checkpoint.ReasonCheckpointMissing,
-				"%s: status.retainedConfigs: expected checkpoint %s, found none", object, quoted(p.Name))
+				"%s: status.retainedConfigs: expected checkpoint %s, found none", object, display.Quoted(p.Name))
 		}
 	}
 }

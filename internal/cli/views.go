@@ -15,6 +15,8 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -128,7 +130,7 @@ func (c *Cluster) readViews(ctx context.Context) (*Report, error) {
 		if strings.HasPrefix(*coverage, omittedWarning) {
 			state = checkpoint.Unknown // a fleet that should be visible is not
 		}
-		report.addNotice("", state, reasonNotServed, "%s", printable(*coverage))
+		report.addNotice("", state, reasonNotServed, "%s", display.Printable(*coverage))
 	}
 	return report, nil
 }
@@ -187,7 +189,7 @@ func selectViews[T any](ctx context.Context, c *Cluster, resource string, option
 	found := make([]*T, len(items))
 	for i, item := range items {
 		if err := json.Unmarshal(item, &found[i]); err != nil {
-			return nil, fmt.Errorf("decoding the list of %s: %w", resource, decodeError(err))
+			return nil, fmt.Errorf("decoding the list of %s: %w", resource, rawinput.DecodeError(err))
 		}
 	}
 	return found, nil

@@ -1,4 +1,4 @@
-package cli
+package previewio
 
 import (
 	"fmt"
@@ -7,23 +7,24 @@ import (
 
 	"sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/preview"
 )
 
-// PrintPreview prints a preview as text, unless format is "json" or "values".
-func PrintPreview(out io.Writer, r *preview.Report, format string) error {
+// Print prints a preview as text, unless format is "json" or "values".
+func Print(out io.Writer, r *preview.Report, format string) error {
 	if format == "json" {
-		return printJSON(out, r)
+		return display.PrintJSON(out, r)
 	}
 	if format == "values" {
 		return printValues(out, r)
 	}
 	var text strings.Builder
 	for _, i := range r.Ingresses {
-		fmt.Fprintf(&text, "%-8s %s\n", i.Verdict, printable(i.Namespace+"/"+i.Name))
+		fmt.Fprintf(&text, "%-8s %s\n", i.Verdict, display.Printable(i.Namespace+"/"+i.Name))
 		printFindings(&text, "         ", i.Findings)
 		if len(i.Assumed) > 0 {
-			fmt.Fprintf(&text, "         not checked: %s\n", printable(strings.Join(i.Assumed, ", ")))
+			fmt.Fprintf(&text, "         not checked: %s\n", display.Printable(strings.Join(i.Assumed, ", ")))
 		}
 	}
 	if len(r.Controller) > 0 {
@@ -31,13 +32,13 @@ func PrintPreview(out io.Writer, r *preview.Report, format string) error {
 		printFindings(&text, "  ", r.Controller)
 	}
 	if len(r.NotCarriedOver) > 0 {
-		fmt.Fprintf(&text, "\nOther keys of the ConfigMap are not carried over. Most only tune nginx: %s\n", printable(strings.Join(r.NotCarriedOver, ", ")))
+		fmt.Fprintf(&text, "\nOther keys of the ConfigMap are not carried over. Most only tune nginx: %s\n", display.Printable(strings.Join(r.NotCarriedOver, ", ")))
 	}
 	if len(r.NotChecked) > 0 {
 		text.WriteString("\nNot checked:\n")
 	}
 	for _, subject := range r.NotChecked {
-		fmt.Fprintf(&text, "  - %s\n", printable(subject))
+		fmt.Fprintf(&text, "  - %s\n", display.Printable(subject))
 	}
 	if len(r.SuggestedSettings) > 0 {
 		values, err := yaml.Marshal(map[string]any{"ingress": map[string]any{"extraContext": map[string]any{"ingress": r.SuggestedSettings}}})
@@ -47,7 +48,7 @@ func PrintPreview(out io.Writer, r *preview.Report, format string) error {
 		fmt.Fprintf(&text, "\nThese chart values would admit more. Most extend what tenants may do, so review them before you add them to --values:\n\n%s", values)
 	}
 	fmt.Fprintf(&text, "\nIngresses of class %s: %d (works: %d, differs: %d, refused: %d)\n",
-		printable(r.Class), len(r.Ingresses), r.Summary[preview.Works], r.Summary[preview.Differs], r.Summary[preview.Refused])
+		display.Printable(r.Class), len(r.Ingresses), r.Summary[preview.Works], r.Summary[preview.Differs], r.Summary[preview.Refused])
 	_, err := io.WriteString(out, text.String())
 	return err
 }
@@ -59,13 +60,13 @@ func printValues(out io.Writer, r *preview.Report) error {
 	}
 	lines := []string{"# Review these values, because some extend what tenants may do. Then repeat the preview with --values."}
 	for _, omission := range r.Omissions {
-		lines = append(lines, "# "+printable(omission))
+		lines = append(lines, "# "+display.Printable(omission))
 	}
 	if len(r.NotCarriedOver) > 0 {
-		lines = append(lines, "# Not carried over, mostly tuning: "+printable(strings.Join(r.NotCarriedOver, ", ")))
+		lines = append(lines, "# Not carried over, mostly tuning: "+display.Printable(strings.Join(r.NotCarriedOver, ", ")))
 	}
 	for _, subject := range r.NotChecked {
-		lines = append(lines, "# Not checked: "+printable(subject))
+		lines = append(lines, "# Not checked: "+display.Printable(subject))
 	}
 	_, err = fmt.Fprintf(out, "%s\n%s", strings.Join(lines, "\n"), values)
 	return err
@@ -77,9 +78,9 @@ func printFindings(text *strings.Builder, indent string, findings []preview.Find
 		if f.Verdict == preview.Works {
 			label = "note"
 		}
-		fmt.Fprintf(text, "%s%s: %s\n", indent, label, printable(f.Message))
+		fmt.Fprintf(text, "%s%s: %s\n", indent, label, display.Printable(f.Message))
 		if f.Fix != "" {
-			fmt.Fprintf(text, "%s  fix: %s\n", indent, printable(f.Fix))
+			fmt.Fprintf(text, "%s  fix: %s\n", indent, display.Printable(f.Fix))
 		}
 	}
 }

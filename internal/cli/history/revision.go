@@ -1,4 +1,4 @@
-package cli
+package history
 
 import (
 	"cmp"
@@ -12,8 +12,9 @@ import (
 	"github.com/aymanbagabas/go-udiff"
 
 	"github.com/holdfast-project/holdfast/internal/changelog"
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/plan"
-	"github.com/holdfast-project/holdfast/internal/routing"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -43,8 +44,6 @@ func ParseTime(text string, now time.Time) (time.Time, error) {
 	return at, nil
 }
 
-func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
-
 // isAfter reports whether a record is newer than t. A time without a fraction includes that whole
 // second, so the time that is printed for a record selects it.
 func isAfter(r *views.ChangeRecord, t time.Time) bool {
@@ -62,18 +61,18 @@ func IsRevision(ref string) bool {
 	return err == nil || recordName.MatchString(ref)
 }
 
-// Revision returns the output of the named record, or the output that was intended at a time. If
+// ReadRevision returns the output of the named record, or the output that was intended at a time. If
 // that record has no content, it returns an error and never the content of an older record.
-func (l *Log) Revision(ctx context.Context, ref string, now time.Time) (*Revision, error) {
-	revision, err := l.find(ref, now)
+func ReadRevision(ctx context.Context, l *cli.Log, ref string, now time.Time) (*Revision, error) {
+	revision, err := findRevision(l, ref, now)
 	if err != nil {
 		return nil, err
 	}
-	revision.content, err = l.content(ctx, revision.Record)
+	revision.content, err = l.Content(ctx, revision.Record)
 	return revision, err
 }
 
-func (l *Log) find(ref string, now time.Time) (*Revision, error) {
+func findRevision(l *cli.Log, ref string, now time.Time) (*Revision, error) {
 	if recordName.MatchString(ref) {
 		i := slices.IndexFunc(l.Records, func(r *views.ChangeRecord) bool { return r.Name == ref })
 		if i < 0 {
@@ -85,7 +84,7 @@ func (l *Log) find(ref string, now time.Time) (*Revision, error) {
 	if err != nil {
 		return nil, err
 	}
-	current, next, err := l.deploymentsAround(at)
+	current, next, err := deploymentsAround(l, at)
 	if err != nil {
 		return nil, err
 	}
@@ -98,25 +97,25 @@ func (l *Log) find(ref string, now time.Time) (*Revision, error) {
 		found.Record = next // the content arrived late
 		if outcome := current.Status.Outcome; outcome == views.OutcomePending || outcome == views.OutcomeRefused {
 			found.Warnings = append(found.Warnings, fmt.Sprintf("this output was %s, and the log does not show that a proxy ran it before %s",
-				outcome, formatTime(next.Status.Time.Time)))
+				outcome, display.FormatTime(next.Status.Time.Time)))
 		}
 	case next.Status.Reported != nil && at.Sub(next.Status.Reported.Time.Time) > time.Second:
 		reported := next.Status.Reported.Time.Time
-		text := fmt.Sprintf("the controller reports that the next change, %s, had already happened at %s", printable(next.Name), formatTime(reported))
-		if l.isInGap(at) {
-			return nil, fmt.Errorf("the change log of %s has a gap at %s, and %s; select a record by its name", l, formatTime(at), text)
+		text := fmt.Sprintf("the controller reports that the next change, %s, had already happened at %s", display.Printable(next.Name), display.FormatTime(reported))
+		if isInGap(l, at) {
+			return nil, fmt.Errorf("the change log of %s has a gap at %s, and %s; select a record by its name", l, display.FormatTime(at), text)
 		}
 		found.Warnings = append(found.Warnings, text)
 	}
 	for _, r := range l.Records {
 		if gap := r.Status.Gap; gap != nil && r.Status.Link.Chain != views.ChainAccess && !gap.From.After(at) && !isAfter(current, gap.To.Time) {
-			found.Warnings = append(found.Warnings, "changes may be missing "+describeGap(gap))
+			found.Warnings = append(found.Warnings, "changes may be missing "+cli.DescribeGap(gap))
 		}
 	}
 	return found, nil
 }
 
-func (l *Log) isInGap(at time.Time) bool {
+func isInGap(l *cli.Log, at time.Time) bool {
 	return slices.ContainsFunc(l.Records, func(r *views.ChangeRecord) bool {
 		gap := r.Status.Gap
 		return gap != nil && r.Status.Link.Chain != views.ChainAccess && !gap.From.After(at) && !at.After(gap.To.Time)
@@ -130,9 +129,9 @@ func isRollback(r *views.ChangeRecord) bool {
 
 // deploymentsAround returns the last Deployed record up to a time, and the next one if there is
 // one. It returns an error if a record between them is missing or has failed verification.
-func (l *Log) deploymentsAround(at time.Time) (current, next *views.ChangeRecord, err error) {
+func deploymentsAround(l *cli.Log, at time.Time) (current, next *views.ChangeRecord, err error) {
 	chain := slices.DeleteFunc(slices.Clone(l.Records), func(r *views.ChangeRecord) bool { return r.Status.Link.Chain != views.ChainDeployments })
-	slices.SortFunc(chain, compareLinks)
+	slices.SortFunc(chain, cli.CompareLinks)
 	broken := false
 	for i, r := range chain {
 		broken = broken || isRollback(r) || r.Status.Type == views.ChangeUnverified || i > 0 && r.Status.Link.Sequence != chain[i-1].Status.Link.Sequence+1
@@ -148,24 +147,24 @@ func (l *Log) deploymentsAround(at time.Time) (current, next *views.ChangeRecord
 	}
 	switch {
 	case broken:
-		return nil, nil, fmt.Errorf("the change log of %s is damaged around %s; run history --verify for details", l, formatTime(at))
+		return nil, nil, fmt.Errorf("the change log of %s is damaged around %s; run history --verify for details", l, display.FormatTime(at))
 	case current == nil && len(chain) > 0 && chain[len(chain)-1].Status.Link.Pruned > 0:
-		return nil, nil, fmt.Errorf("the deployments of %s before %s were pruned from the change log", l, formatTime(cmp.Or(next, chain[0]).Status.Time.Time))
+		return nil, nil, fmt.Errorf("the deployments of %s before %s were pruned from the change log", l, display.FormatTime(cmp.Or(next, chain[0]).Status.Time.Time))
 	case current == nil:
-		return nil, nil, fmt.Errorf("the change log of %s has no deployment at or before %s", l, formatTime(at))
+		return nil, nil, fmt.Errorf("the change log of %s has no deployment at or before %s", l, display.FormatTime(at))
 	}
 	return current, next, nil
 }
 
 func (r *Revision) String() string {
-	return printable(fmt.Sprintf("record %s, checkpoint %.8s", r.Record.Name, r.content.Checksum))
+	return display.Printable(fmt.Sprintf("record %s, checkpoint %.8s", r.Record.Name, r.content.Checksum))
 }
 
 // File returns the file at path, or the configuration if path is empty.
 func (r *Revision) File(path string) ([]byte, error) {
 	text, found := r.content.Files[cmp.Or(path, plan.ConfigPath)]
 	if !found {
-		return nil, fmt.Errorf("record %s has no file %s; certificates, keys and CA bundles are never recorded", printable(r.Record.Name), path)
+		return nil, fmt.Errorf("record %s has no file %s; certificates, keys and CA bundles are never recorded", display.Printable(r.Record.Name), path)
 	}
 	return text, nil
 }
@@ -176,31 +175,11 @@ func DiffRevisions(from, to *Revision) string {
 	was := from.content
 	is := to.content
 	var out strings.Builder
-	diffRoutes(&out, was.Routes, is.Routes)
-	diffValues(&out, "certificate for %s: %.16s -> %.16s\n", was.Certificates, is.Certificates)
-	diffValues(&out, "file %s: version %.8s -> %.8s\n", was.Versions, is.Versions)
-	for _, path := range keysOf(was.Files, is.Files) {
+	cli.DiffRoutes(&out, was.Routes, is.Routes)
+	cli.DiffValues(&out, "certificate for %s: %.16s -> %.16s\n", was.Certificates, is.Certificates)
+	cli.DiffValues(&out, "file %s: version %.8s -> %.8s\n", was.Versions, is.Versions)
+	for _, path := range cli.KeysOf(was.Files, is.Files) {
 		out.WriteString(udiff.Unified(fmt.Sprintf("%.8s:%s", was.Checksum, path), fmt.Sprintf("%.8s:%s", is.Checksum, path), string(was.Files[path]), string(is.Files[path])))
 	}
 	return out.String()
-}
-
-func diffRoutes(out *strings.Builder, from, to []routing.Route) {
-	backends := func(routes []routing.Route) map[string]string {
-		found := make(map[string]string, len(routes))
-		for _, r := range routes {
-			found[r.Key+" in "+r.Map] = r.Backend
-		}
-		return found
-	}
-	diffValues(out, "route %s: %s -> %s\n", backends(from), backends(to))
-}
-
-// diffValues formats the key and both values of each entry that differs.
-func diffValues(out *strings.Builder, format string, from, to map[string]string) {
-	for _, key := range keysOf(from, to) {
-		if from[key] != to[key] {
-			fmt.Fprintf(out, format, printable(key), printable(cmp.Or(from[key], "(none)")), printable(cmp.Or(to[key], "(none)")))
-		}
-	}
 }

@@ -1,8 +1,10 @@
-package cli
+package rawinput
 
 import (
 	"bufio"
 	"bytes"
+	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -19,15 +21,15 @@ import (
 // but a single List may hold the whole input.
 const maxDocument = 512 << 20
 
-var errDocumentTooLarge = fmt.Errorf("%w: a document exceeds %d bytes", errTooLarge, maxDocument)
+var errDocumentTooLarge = fmt.Errorf("%w: a document exceeds %d bytes", ErrTooLarge, maxDocument)
 
-// eachDocument splits a stream at YAML document markers and calls handle for each non-blank
+// EachDocument splits a stream at YAML document markers and calls handle for each non-blank
 // document. This is safe for JSON, where no line can start with a marker. The document bytes are
 // only valid until handle returns.
 //
 // Unrelated Secrets are dropped from YAML Lists before parsing. A namespace can hold hundreds of
 // megabytes of them, and parsing YAML needs many times the input size in memory.
-func eachDocument(r io.Reader, handle func(number int, document []byte) error) error {
+func EachDocument(r io.Reader, handle func(number int, document []byte) error) error {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, maxDocument)
 	var document []byte
@@ -42,7 +44,7 @@ func eachDocument(r io.Reader, handle func(number int, document []byte) error) e
 	finish := func() error {
 		endItem()
 		defer func() { document = document[:0] }()
-		if isBlank(document) {
+		if IsBlank(document) {
 			return nil
 		}
 		number++
@@ -78,10 +80,10 @@ func eachDocument(r io.Reader, handle func(number int, document []byte) error) e
 // isUnrelatedSecret reports whether a YAML List item is a Secret with no label, annotation or name
 // that suggests it stores a checkpoint file.
 func isUnrelatedSecret(item []byte) bool {
-	return bytes.Contains(item, []byte("\n  kind: Secret\n")) && isUnrelated(item)
+	return bytes.Contains(item, []byte("\n  kind: Secret\n")) && IsUnrelated(item)
 }
 
-func isUnrelated(text []byte) bool {
+func IsUnrelated(text []byte) bool {
 	return !bytes.Contains(text, []byte(v1alpha1.GroupName)) && !bytes.Contains(text, []byte("-content-"))
 }
 
@@ -96,8 +98,8 @@ func cutDocumentMarker(line []byte) (rest []byte, found bool) {
 	return nil, false
 }
 
-// isBlank reports whether a document contains only comments, directives and white space.
-func isBlank(document []byte) bool {
+// IsBlank reports whether a document contains only comments, directives and white space.
+func IsBlank(document []byte) bool {
 	for line := range bytes.Lines(document) {
 		line = bytes.TrimSpace(line)
 		if len(line) > 0 && line[0] != '#' && line[0] != '%' {
@@ -107,9 +109,9 @@ func isBlank(document []byte) bool {
 	return true
 }
 
-// toJSON converts a YAML or JSON document to JSON. Its errors read as the rest of a sentence that
+// ToJSON converts a YAML or JSON document to JSON. Its errors read as the rest of a sentence that
 // starts with the name of the source.
-func toJSON(document []byte, budget *inputBudget) ([]byte, error) {
+func ToJSON(document []byte, budget *Budget) ([]byte, error) {
 	if bytes.HasPrefix(document, []byte("\xff\xfe")) || bytes.HasPrefix(document, []byte("\xfe\xff")) {
 		// PowerShell's output redirection writes UTF-16.
 		return nil, errors.New("is encoded as UTF-16; only UTF-8 is supported")
@@ -118,28 +120,28 @@ func toJSON(document []byte, budget *inputBudget) ([]byte, error) {
 	if trimmed := bytes.TrimLeft(document, " \t\r\n"); len(trimmed) > 0 && trimmed[0] == '{' {
 		return document, nil
 	}
-	return yamlToJSON(document, budget)
+	return YAMLToJSON(document, budget)
 }
 
 const (
-	// maxNesting limits the nesting depth of YAML values. Stored objects have fewer than ten
+	// MaxNesting limits the nesting depth of YAML values. Stored objects have fewer than ten
 	// levels.
-	maxNesting = 100
-	// maxYAMLIndicators limits the number of characters in a YAML document that can start a node.
+	MaxNesting = 100
+	// MaxYAMLIndicators limits the number of characters in a YAML document that can start a node.
 	// Each node costs a few hundred bytes of memory, however short it is.
-	maxYAMLIndicators = 8 << 20
+	MaxYAMLIndicators = 8 << 20
 )
 
-// yamlToJSON converts one YAML document to JSON. It rejects aliases: tools that write Kubernetes
+// YAMLToJSON converts one YAML document to JSON. It rejects aliases: tools that write Kubernetes
 // objects do not use them, and a few bytes of aliases can expand to exhaust memory.
-func yamlToJSON(document []byte, budget *inputBudget) ([]byte, error) {
-	if err := chargeYAMLIndicators(document, budget); err != nil {
+func YAMLToJSON(document []byte, budget *Budget) ([]byte, error) {
+	if err := ChargeYAMLIndicators(document, budget); err != nil {
 		return nil, err
 	}
 	decoder := yaml.NewDecoder(bytes.NewReader(document))
 	var root yaml.Node
 	if err := decoder.Decode(&root); err != nil {
-		return nil, yamlError(err)
+		return nil, YAMLError(err)
 	}
 	if err := decoder.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
 		return nil, errors.New("has unexpected content after the end of the YAML document")
@@ -150,29 +152,29 @@ func yamlToJSON(document []byte, budget *inputBudget) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// chargeYAMLIndicators rejects a document whose nodes would take too much memory or time.
-func chargeYAMLIndicators(document []byte, budget *inputBudget) error {
+// ChargeYAMLIndicators rejects a document whose nodes would take too much memory or time.
+func ChargeYAMLIndicators(document []byte, budget *Budget) error {
 	marks := 0
 	for _, mark := range "\n,[{:-" {
 		marks += bytes.Count(document, []byte(string(mark)))
 	}
-	if marks > maxYAMLIndicators {
-		return fmt.Errorf("%w: a YAML document has more than %d lines and separators; use JSON instead", errTooLarge, maxYAMLIndicators)
+	if marks > MaxYAMLIndicators {
+		return fmt.Errorf("%w: a YAML document has more than %d lines and separators; use JSON instead", ErrTooLarge, MaxYAMLIndicators)
 	}
-	return budget.yamlIndicators.charge(int64(marks))
+	return budget.YAMLIndicators.Charge(int64(marks))
 }
 
-// yamlError strips quoted text from a parser error, because that text comes from the input and may
+// YAMLError strips quoted text from a parser error, because that text comes from the input and may
 // be secret.
-func yamlError(err error) error {
+func YAMLError(err error) error {
 	message, _, _ := strings.Cut(err.Error(), "'")
 	message, _, _ = strings.Cut(message, "`")
 	return fmt.Errorf("is not valid YAML: %s", strings.TrimSpace(message))
 }
 
 func writeNode(out *jsontext.Encoder, n *yaml.Node, depth int) error {
-	if depth > maxNesting {
-		return fmt.Errorf("line %d: values are nested more than %d deep", n.Line, maxNesting)
+	if depth > MaxNesting {
+		return fmt.Errorf("line %d: values are nested more than %d deep", n.Line, MaxNesting)
 	}
 	start := jsontext.BeginArray
 	end := jsontext.EndArray
@@ -226,4 +228,32 @@ func scalarToken(n *yaml.Node) jsontext.Token {
 		return jsontext.Int(number)
 	}
 	return jsontext.String(n.Value)
+}
+
+// MaxLists limits the nesting depth of Lists.
+const MaxLists = 4
+
+// DecodeError describes a JSON decoding error without quoting the input, which may be secret.
+func DecodeError(err error) error {
+	var wrongType *json.UnmarshalTypeError
+	var syntax *json.SyntaxError
+	var encoding base64.CorruptInputError
+	switch {
+	case errors.As(err, &wrongType):
+		is, _, _ := strings.Cut(wrongType.Value, " ")
+		if wrongType.Field == "" {
+			return fmt.Errorf("found a JSON %s", is)
+		}
+		if wrongType.Field == "metadata.annotations" && (is == "bool" || is == "number") {
+			return fmt.Errorf("an annotation is a %s, and must be a quoted string", is)
+		}
+		return fmt.Errorf("field %s has unexpected type %s", wrongType.Field, is)
+	case errors.As(err, &syntax):
+		return fmt.Errorf("syntax error at byte %d", syntax.Offset)
+	case errors.As(err, &encoding):
+		return errors.New("a field is not valid base64")
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return errors.New("unexpected end of input")
+	}
+	return errors.New("a field has an invalid value")
 }

@@ -1,4 +1,5 @@
-package cli
+// Package previewio reads the input of the preview command from a cluster or from manifests, and prints its report.
+package previewio
 
 import (
 	"context"
@@ -14,20 +15,22 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/preview"
 )
 
-// PreviewInput reads the objects that a preview needs. Only the permission to list Ingresses is required. It reads
+// ReadCluster reads the objects that a preview needs. Only the permission to list Ingresses is required. It reads
 // all namespaces if it may, because they compete for hosts.
-func (c *Cluster) PreviewInput(ctx context.Context, request *preview.Request) (*preview.Input, error) {
+func ReadCluster(ctx context.Context, c *cli.Cluster, request *preview.Request) (*preview.Input, error) {
 	options, err := request.Options()
 	if err != nil {
 		return nil, err
 	}
 	in := &preview.Input{}
-	everywhere := &Cluster{client: c.client}
+	const everywhere = metav1.NamespaceAll
 	optional := func(err error, subject string) error {
 		if apierrors.IsForbidden(err) {
 			in.Unread = append(in.Unread, subject+", because reading them is forbidden")
@@ -38,26 +41,26 @@ func (c *Cluster) PreviewInput(ctx context.Context, request *preview.Request) (*
 
 	// 1. List the Ingresses, their Services and the workloads among which ingress-nginx is.
 	scope := everywhere
-	err = listInto(ctx, scope, networkingv1.SchemeGroupVersion, "ingresses", &in.Ingresses)
+	err = listInto(ctx, c, scope, networkingv1.SchemeGroupVersion, "ingresses", &in.Ingresses)
 	if apierrors.IsForbidden(err) && request.Namespace != "" {
-		scope = &Cluster{client: c.client, namespace: request.Namespace}
+		scope = request.Namespace
 		err = errors.Join(optional(err, "the Ingresses of other namespaces, which may own the same hosts"),
-			listInto(ctx, scope, networkingv1.SchemeGroupVersion, "ingresses", &in.Ingresses))
+			listInto(ctx, c, scope, networkingv1.SchemeGroupVersion, "ingresses", &in.Ingresses))
 	}
 	if err != nil {
 		return nil, err
 	}
-	servicesErr := listInto(ctx, scope, corev1.SchemeGroupVersion, "services", &in.Services)
+	servicesErr := listInto(ctx, c, scope, corev1.SchemeGroupVersion, "services", &in.Services)
 	err = errors.Join(
 		optional(servicesErr, "Services"),
-		optional(listInto(ctx, everywhere, networkingv1.SchemeGroupVersion, "ingressclasses", &in.Classes), "IngressClasses"),
-		optional(listInto(ctx, everywhere, appsv1.SchemeGroupVersion, "deployments", &in.Workloads), "Deployments"),
-		optional(listInto(ctx, everywhere, appsv1.SchemeGroupVersion, "daemonsets", &in.Workloads), "DaemonSets"))
+		optional(listInto(ctx, c, everywhere, networkingv1.SchemeGroupVersion, "ingressclasses", &in.Classes), "IngressClasses"),
+		optional(listInto(ctx, c, everywhere, appsv1.SchemeGroupVersion, "deployments", &in.Workloads), "Deployments"),
+		optional(listInto(ctx, c, everywhere, appsv1.SchemeGroupVersion, "daemonsets", &in.Workloads), "DaemonSets"))
 
 	// 2. Read the ConfigMap of ingress-nginx.
 	configMaps := in.ConfigMapNames(request)
 	if len(configMaps) == 0 {
-		err = errors.Join(err, optional(listInto(ctx, everywhere, corev1.SchemeGroupVersion, "configmaps", &in.ConfigMaps), "ConfigMaps"))
+		err = errors.Join(err, optional(listInto(ctx, c, everywhere, corev1.SchemeGroupVersion, "configmaps", &in.ConfigMaps), "ConfigMaps"))
 	}
 	for _, name := range configMaps {
 		err = errors.Join(err, optional(getInto(ctx, c, "configmaps", name, &in.ConfigMaps), "the ConfigMaps of namespace "+name.Namespace))
@@ -91,13 +94,13 @@ func (c *Cluster) PreviewInput(ctx context.Context, request *preview.Request) (*
 		if o.Kind == "Secret" {
 			return !tried.Has(o)
 		}
-		return servicesErr != nil || scope.namespace != "" && o.Namespace != scope.namespace
+		return servicesErr != nil || scope != "" && o.Namespace != scope
 	}
 	return in, nil
 }
 
-func listInto[T any](ctx context.Context, c *Cluster, version schema.GroupVersion, resource string, into *[]*T) error {
-	items, err := c.list(ctx, version, resource, metav1.ListOptions{Limit: pageSize})
+func listInto[T any](ctx context.Context, c *cli.Cluster, namespace string, version schema.GroupVersion, resource string, into *[]*T) error {
+	items, err := c.ListRaw(ctx, version, namespace, resource)
 	for i := 0; err == nil && i < len(items); i++ {
 		err = decodeInto(items[i], into)
 	}
@@ -108,8 +111,8 @@ func listInto[T any](ctx context.Context, c *Cluster, version schema.GroupVersio
 }
 
 // getInto appends an object of the core API group, if it exists.
-func getInto[T any](ctx context.Context, c *Cluster, resource string, name model.Object, into *[]*T) error {
-	raw, err := bodyOf(c.request(corev1.SchemeGroupVersion, name.Namespace, resource).Name(name.Name).Do(ctx))
+func getInto[T any](ctx context.Context, c *cli.Cluster, resource string, name model.Object, into *[]*T) error {
+	raw, err := c.GetRaw(ctx, corev1.SchemeGroupVersion, name.Namespace, resource, name.Name)
 	if err == nil {
 		err = decodeInto(raw, into)
 	}
@@ -122,7 +125,7 @@ func getInto[T any](ctx context.Context, c *Cluster, resource string, name model
 func decodeInto[T any](raw []byte, into *[]*T) error {
 	object := new(T)
 	if err := json.Unmarshal(raw, object); err != nil {
-		return decodeError(err)
+		return rawinput.DecodeError(err)
 	}
 	*into = append(*into, object)
 	return nil

@@ -1,4 +1,4 @@
-package cli
+package previewio
 
 import (
 	"bufio"
@@ -20,6 +20,9 @@ import (
 	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
 	sigsyaml "sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/preview"
 )
@@ -29,26 +32,26 @@ import (
 type manifestReader struct {
 	in        preview.Input
 	namespace string
-	budget    inputBudget
+	budget    rawinput.Budget
 	seen      map[model.Object][]byte
 }
 
-// PreviewInput reads the objects that a preview needs. Documents that it must skip are listed in Input.Unread.
-func (f *Files) PreviewInput() (*preview.Input, error) {
-	r := &manifestReader{namespace: cmp.Or(f.Namespace, metav1.NamespaceDefault), budget: newInputBudget(), seen: map[model.Object][]byte{}}
+// ReadFiles reads the objects that a preview needs. Documents that it must skip are listed in Input.Unread.
+func ReadFiles(f *cli.Files) (*preview.Input, error) {
+	r := &manifestReader{namespace: cmp.Or(f.Namespace, metav1.NamespaceDefault), budget: rawinput.NewBudget(), seen: map[model.Object][]byte{}}
 	r.in.IsUnknown = func(model.Object) bool { return true }
 	for _, name := range f.Paths {
-		tree, err := openTree(name, f.Stdin, &r.budget)
+		tree, err := rawinput.OpenTree(name, f.Stdin, &r.budget)
 		if err != nil {
 			return nil, err
 		}
-		for _, file := range tree.names() {
-			if !tree.single && !hasExtension(file, extensions) {
+		for _, file := range tree.Names() {
+			if !tree.Single && !rawinput.HasExtension(file, rawinput.Extensions) {
 				continue
 			}
-			content, err := tree.read(file)
+			content, err := tree.Read(file)
 			if err == nil {
-				err = r.readFile(content, path.Join(tree.name, file), tree.single)
+				err = r.readFile(content, path.Join(tree.Name, file), tree.Single)
 			}
 			if err != nil {
 				return nil, err
@@ -68,16 +71,16 @@ func (r *manifestReader) readFile(content []byte, source string, isNamed bool) e
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
-		where := fmt.Sprintf("%s, document %d", printable(source), number)
+		where := fmt.Sprintf("%s, document %d", display.Printable(source), number)
 		if err != nil {
 			document = content
 			err = errors.New("has text after a document separator")
-		} else if !isBlank(document) {
+		} else if !rawinput.IsBlank(document) {
 			err = r.readDocument(document, where)
 		}
 		switch {
 		case err == nil:
-		case isNamed || errors.Is(err, errTooLarge):
+		case isNamed || errors.Is(err, rawinput.ErrTooLarge):
 			return fmt.Errorf("%s %w", where, err)
 		case mentionsPreviewedKind.Match(document):
 			r.in.Unread = append(r.in.Unread, fmt.Sprintf("%s, which %v", where, err))
@@ -94,8 +97,8 @@ func (r *manifestReader) readDocument(document []byte, where string) error {
 }
 
 // decodeManifest decodes a sequence of JSON objects, or one YAML document.
-func decodeManifest(document []byte, budget *inputBudget) (values []map[string]any, err error) {
-	if err := chargeYAMLIndicators(document, budget); err != nil {
+func decodeManifest(document []byte, budget *rawinput.Budget) (values []map[string]any, err error) {
+	if err := rawinput.ChargeYAMLIndicators(document, budget); err != nil {
 		return nil, err
 	}
 	for decoder := json.NewDecoder(bytes.NewReader(document)); err == nil; {
@@ -108,15 +111,15 @@ func decodeManifest(document []byte, budget *inputBudget) (values []map[string]a
 		return values, nil
 	}
 	if len(values) > 0 {
-		return nil, fmt.Errorf("is not valid JSON: %w", decodeError(err))
+		return nil, fmt.Errorf("is not valid JSON: %w", rawinput.DecodeError(err))
 	}
 	var root yaml.Node
 	if err := yaml.Unmarshal(document, &root); err != nil {
-		return nil, yamlError(err)
+		return nil, rawinput.YAMLError(err)
 	}
 	// Aliases may multiply the size of a document only by a small factor.
 	const maxExpansion = 8
-	if err := chargeExpanded(&root, &allowance{limit: maxExpansion*int64(len(document)) + 1<<16, unit: "bytes after expanding YAML aliases"}, 0); err != nil {
+	if err := chargeExpanded(&root, &rawinput.Allowance{Limit: maxExpansion*int64(len(document)) + 1<<16, Unit: "bytes after expanding YAML aliases"}, 0); err != nil {
 		return nil, err
 	}
 	var value map[string]any
@@ -126,14 +129,14 @@ func decodeManifest(document []byte, budget *inputBudget) (values []map[string]a
 	return []map[string]any{value}, nil
 }
 
-func chargeExpanded(n *yaml.Node, size *allowance, depth int) error {
-	if depth > maxNesting {
-		return fmt.Errorf("has values that are nested more than %d deep", maxNesting)
+func chargeExpanded(n *yaml.Node, size *rawinput.Allowance, depth int) error {
+	if depth > rawinput.MaxNesting {
+		return fmt.Errorf("has values that are nested more than %d deep", rawinput.MaxNesting)
 	}
 	if n.Alias != nil {
 		return chargeExpanded(n.Alias, size, depth+1)
 	}
-	err := size.charge(int64(1 + len(n.Value)))
+	err := size.Charge(int64(1 + len(n.Value)))
 	for i := 0; err == nil && i < len(n.Content); i++ {
 		err = chargeExpanded(n.Content[i], size, depth+1)
 	}
@@ -142,7 +145,7 @@ func chargeExpanded(n *yaml.Node, size *allowance, depth int) error {
 
 // readValue reads an object or a List. implied is the type of the items of a typed List.
 func (r *manifestReader) readValue(value map[string]any, implied metav1.TypeMeta, where string, depth int) error {
-	if err := r.budget.entries.charge(1); err != nil {
+	if err := r.budget.Entries.Charge(1); err != nil {
 		return err
 	}
 	o := &unstructured.Unstructured{Object: value}
@@ -151,8 +154,8 @@ func (r *manifestReader) readValue(value map[string]any, implied metav1.TypeMeta
 	if !isList {
 		return r.readObject(o, version, kind, where)
 	}
-	if depth >= maxLists {
-		return fmt.Errorf("has Lists that are nested more than %d deep", maxLists)
+	if depth >= rawinput.MaxLists {
+		return fmt.Errorf("has Lists that are nested more than %d deep", rawinput.MaxLists)
 	}
 	items, _ := value["items"].([]any)
 	for _, item := range items {
@@ -168,7 +171,7 @@ func (r *manifestReader) readObject(o *unstructured.Unstructured, version, kind,
 	o.SetNamespace(cmp.Or(o.GetNamespace(), r.namespace))
 	id := model.Object{Kind: kind, Namespace: o.GetNamespace(), Name: o.GetName()}
 	skip := func(why string) error {
-		r.in.Unread = append(r.in.Unread, fmt.Sprintf("%s in %s, because %s", printable(id.String()), where, why))
+		r.in.Unread = append(r.in.Unread, fmt.Sprintf("%s in %s, because %s", display.Printable(id.String()), where, why))
 		return nil
 	}
 	decode := r.decoderFor(version + " " + kind)
@@ -179,7 +182,7 @@ func (r *manifestReader) readObject(o *unstructured.Unstructured, version, kind,
 		return nil
 	}
 	raw, err := json.Marshal(o.Object)
-	if err := errors.Join(err, r.budget.consume(len(raw))); err != nil {
+	if err := errors.Join(err, r.budget.Consume(len(raw))); err != nil {
 		return err
 	}
 	if first, seen := r.seen[id]; seen && version != "apps/v1" {
@@ -230,8 +233,8 @@ func (r *manifestReader) decodeSecret(raw []byte) error {
 	return nil
 }
 
-// PreviewSettings returns the extraContext from the values of the Helm chart, or from an HAProxyTemplateConfig.
-func PreviewSettings(content []byte) (map[string]any, error) {
+// ParseSettings returns the extraContext from the values of the Helm chart, or from an HAProxyTemplateConfig.
+func ParseSettings(content []byte) (map[string]any, error) {
 	var file struct {
 		Ingress struct{ ExtraContext map[string]any }
 		Proxy   struct{ ProxyProtocol *bool }

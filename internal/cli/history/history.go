@@ -1,0 +1,191 @@
+// Package history prints and verifies change logs, and reads and compares the past outputs in them.
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/changelog"
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const (
+	noRecordsText = "No change records were found.\n"
+	// detailsIndent is the column in which the details of a record start.
+	detailsIndent = 24
+)
+
+// Options selects what Print shows.
+type Options struct {
+	// Since and Until are inclusive. The zero value means no limit.
+	Since, Until time.Time
+	// Patch adds a diff to each record that has content.
+	Patch bool
+	// Weakened selects the access chain, and all gaps.
+	Weakened bool
+	// Format is one of cli.ScreenFormats.
+	Format string
+}
+
+// includes reports whether a record concerns the selected period. A gap is recorded after its end,
+// and the time of an unverified record is unknown.
+func (o *Options) includes(r *views.ChangeRecord) bool {
+	if o.Weakened && r.Status.Link.Chain != views.ChainAccess && r.Status.Type != views.ChangeGap {
+		return false
+	}
+	begun := o.Until.IsZero() || !isAfter(r, o.Until) || r.Status.Gap != nil && !r.Status.Gap.From.After(o.Until)
+	begun = begun || cli.IsLate(&r.Status) && !r.Status.Reported.Time.After(o.Until)
+	return begun && !r.Status.Time.Time.Before(o.Since) || r.Status.Type == views.ChangeUnverified
+}
+
+// Print prints the records of each log, newest first.
+func Print(ctx context.Context, out io.Writer, logs []*cli.Log, o Options) error {
+	var text strings.Builder
+	var selected []*views.ChangeRecord
+	for _, l := range logs {
+		fmt.Fprintf(&text, "%s\n  %-20s  %-8s  %-8s  %s\n", l, "TIME", "TYPE", "OUTPUT", "SUMMARY")
+		patches := patchReader{log: l}
+		for i, r := range slices.Backward(l.Records) {
+			if !o.includes(r) {
+				continue
+			}
+			selected = append(selected, r)
+			printRecord(&text, &r.Status)
+			if !o.Patch || r.Status.Content == nil {
+				continue
+			}
+			patch, err := patches.read(ctx, i)
+			if errors.Is(err, cli.ErrNoContent) {
+				display.WrapAt(&text, detailsIndent, "", "no diff: "+err.Error())
+			} else if err != nil {
+				return err
+			}
+			text.WriteString(patch)
+		}
+	}
+	if o.Format == "json" {
+		return display.PrintJSON(out, cli.RecordList(selected))
+	}
+	if len(selected) == 0 {
+		text.Reset()
+		text.WriteString(noRecordsText)
+	}
+	_, err := io.WriteString(out, text.String())
+	return err
+}
+
+func printRecord(text *strings.Builder, s *views.ChangeRecordStatus) {
+	fmt.Fprintf(text, "  %-20s  %-8s  %-8.8s  %s\n", display.FormatTime(s.Time.Time), display.Printable(string(s.Type)), display.Printable(s.Checksum), display.Printable(s.Summary))
+	for _, line := range cli.RecordDetails(s) {
+		display.WrapAt(text, detailsIndent, "", display.Printable(display.LongDigest.ReplaceAllString(line, "$2…")))
+	}
+}
+
+// patchReader compares records with their predecessors. If it is called from newest to oldest, it
+// fetches each content once.
+type patchReader struct {
+	log  *cli.Log
+	last *Revision
+}
+
+// read returns the diff between record i and the last record before it that has content.
+func (p *patchReader) read(ctx context.Context, i int) (string, error) {
+	to, err := p.load(ctx, p.log.Records[i])
+	if err != nil {
+		return "", err
+	}
+	note := ""
+	for _, r := range slices.Backward(p.log.Records[:i]) {
+		if r.Status.NoContent != "" {
+			note = "This diff includes the earlier changes that have no content.\n"
+		}
+		if r.Status.Content == nil {
+			continue
+		}
+		from, err := p.load(ctx, r)
+		if err != nil {
+			return "", err
+		}
+		return note + DiffRevisions(from, to) + "\n", nil
+	}
+	return "", nil
+}
+
+func (p *patchReader) load(ctx context.Context, r *views.ChangeRecord) (*Revision, error) {
+	if p.last == nil || p.last.Record != r {
+		content, err := p.log.Content(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		p.last = &Revision{Record: r, content: content}
+	}
+	return p.last, nil
+}
+
+// VerifyLogs checks the signatures and links of the logs, and prints their heads or problems. last
+// is the head of an earlier verification, or nil. It can be used with only one log.
+func VerifyLogs(out io.Writer, logs []*cli.Log, keys changelog.Keys, last changelog.Head) (cli.Result, error) {
+	if len(logs) > 1 && last != nil {
+		_, err := cli.OnlyLog(logs)
+		return cli.ResultUnknown, err
+	}
+	var text strings.Builder
+	result := cli.ResultVerified
+	switch {
+	case len(logs) == 0 && last != nil:
+		result = cli.ResultDamaged
+		text.WriteString("The change log is empty, but it had records at the last audit.\n")
+	case len(logs) == 0:
+		result = cli.ResultUnknown
+		text.WriteString(noRecordsText)
+	}
+	for _, l := range logs {
+		if r := verifyLog(l, &text, keys, last); r != cli.ResultVerified {
+			result = r
+		}
+	}
+	_, err := io.WriteString(out, text.String())
+	return result, err
+}
+
+func verifyLog(l *cli.Log, text *strings.Builder, keys changelog.Keys, last changelog.Head) cli.Result {
+	checked := changelog.Verify(keys, l.Records, last)
+	fmt.Fprintln(text, l)
+	for _, p := range checked.Problems {
+		display.Wrap(text, "damaged", display.Printable(p.String()))
+	}
+	if len(checked.Problems) > 0 {
+		return cli.ResultDamaged
+	}
+	display.Wrap(text, "verified", fmt.Sprintf("%d records from %s to %s", len(l.Records),
+		display.FormatTime(l.Records[0].Status.Time.Time), display.FormatTime(l.Records[len(l.Records)-1].Status.Time.Time)))
+	for _, r := range checked.Records {
+		if r.Status.Gap != nil {
+			display.Wrap(text, "gap", display.Printable(cli.DescribeGap(r.Status.Gap)+": "+r.Status.Reason))
+		}
+		if r.Status.Type == views.ChangePruned && r.Status.Reason != "" {
+			display.Wrap(text, "pruned", display.Printable(display.FormatTime(r.Status.Time.Time)+": "+r.Status.Reason+": "+r.Status.Summary))
+		}
+	}
+	result := cli.ResultVerified
+	for _, message := range checked.Unchecked {
+		display.Wrap(text, "unknown", display.Printable(message))
+		result = cli.ResultUnknown
+	}
+	// The head is still printed, so that the next audit can begin after the loss.
+	for _, r := range checked.Records {
+		if link := r.Status.Link; isRollback(r) && link.Sequence > last[link.Chain].Sequence {
+			display.Wrap(text, "damaged", display.Printable(fmt.Sprintf("records were removed from the %s chain before %s", link.Chain, display.FormatTime(r.Status.Time.Time))))
+			result = cli.ResultDamaged
+		}
+	}
+	display.Wrap(text, "head", checked.Head.String())
+	return result
+}

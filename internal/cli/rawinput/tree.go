@@ -1,0 +1,267 @@
+// Package rawinput reads untrusted files, archives and YAML or JSON documents within a budget.
+package rawinput
+
+import (
+	"archive/tar"
+	"bufio"
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+const (
+	// maxDirectories limits the nesting depth of directories.
+	maxDirectories = 32
+	// MaxArchives limits the nesting depth of archives. A crafted archive can contain itself.
+	MaxArchives = 4
+	// maxNameBytes limits the name of an archive member. It is PATH_MAX on Linux.
+	maxNameBytes = 4096
+)
+
+// Tree gives uniform access to the files of a directory, the files of an archive, or a single
+// file.
+type Tree struct {
+	Name string
+	// Single is true if the tree is one file, which is read regardless of its extension.
+	Single bool
+	// Skipped names the last entry that is not in files, apart from directories and macOS metadata.
+	Skipped string
+	// Depth is the number of archives that enclose this tree.
+	Depth  int
+	budget *Budget
+	Files  map[string]func() (io.ReadCloser, error)
+}
+
+// OpenTree returns the file tree for a path. The path can be a pipe.
+func OpenTree(name string, stdin io.Reader, budget *Budget) (*Tree, error) {
+	if name == StandardInput {
+		return OpenStream("standard input", io.NopCloser(stdin), budget)
+	}
+	info, err := os.Stat(name)
+	if err != nil {
+		return nil, err
+	}
+	if info.IsDir() {
+		t := &Tree{Name: name, budget: budget, Files: map[string]func() (io.ReadCloser, error){}}
+		return t, t.addDirectory(name, "", map[string]bool{})
+	}
+	file, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	return OpenStream(name, file, budget)
+}
+
+// OpenStream returns the file tree for a stream that holds a tar archive or a single file. A
+// Single file can be opened only once. An archive is loaded into memory, because tar
+// does not support random access.
+func OpenStream(name string, file io.ReadCloser, budget *Budget) (*Tree, error) {
+	content, err := decompress(name, file, budget)
+	if err != nil {
+		return nil, err
+	}
+	t := &Tree{Name: name, budget: budget, Files: map[string]func() (io.ReadCloser, error){}}
+	// The magic string of a tar header is at offset 257.
+	const markAt, mark = 257, "ustar"
+	if start, _ := content.Peek(markAt + len(mark)); bytes.HasSuffix(start, []byte(mark)) && len(start) == markAt+len(mark) {
+		return t, errors.Join(t.addArchive(content), file.Close())
+	}
+	t.Single = true
+	t.Files["."] = func() (io.ReadCloser, error) { return content, nil }
+	return t, nil
+}
+
+// addDirectory adds the files in a directory recursively. It follows symlinks and visits each
+// directory once.
+func (t *Tree) addDirectory(top, prefix string, seen map[string]bool) error {
+	// WalkDir does not follow a root that is a symlink.
+	top, err := filepath.EvalSymlinks(top)
+	if err != nil {
+		return err
+	}
+	return filepath.WalkDir(top, func(name string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		relative, err := filepath.Rel(top, name)
+		if err != nil {
+			return err
+		}
+		below := path.Join(prefix, filepath.ToSlash(relative))
+		if strings.Count(below, "/") >= maxDirectories {
+			return fmt.Errorf("%w: directories are nested more than %d deep: %s", ErrTooLarge, maxDirectories, name)
+		}
+		// Follow symlinks, because a mounted ConfigMap consists of them. Skip special files such
+		// as pipes, which could block.
+		info, err := os.Stat(name)
+		switch {
+		case err != nil && !HasExtension(name, Extensions) && !HasExtension(name, Archives):
+			t.Skipped = below
+		case err != nil:
+			return err
+		case isMacOSMetadata(name):
+		case info.Mode().IsRegular():
+			t.Files[below] = func() (io.ReadCloser, error) {
+				file, err := os.Open(name)
+				if err != nil {
+					return nil, err
+				}
+				return decompress(name, file, t.budget)
+			}
+		case !info.IsDir():
+			t.Skipped = below
+		case entry.Type()&fs.ModeSymlink != 0:
+			return t.addDirectory(name, below, seen)
+		case seen[name]:
+			t.Skipped = below
+			return fs.SkipDir
+		default:
+			seen[name] = true
+		}
+		return nil
+	})
+}
+
+func (t *Tree) addArchive(content io.Reader) error {
+	err := t.budget.Containers.Charge(1)
+	for archive := tar.NewReader(content); err == nil; {
+		var header *tar.Header
+		if header, err = archive.Next(); errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err == nil {
+			err = t.addMember(header, archive)
+		}
+	}
+	return fmt.Errorf("reading archive %s: %w", t.Name, err)
+}
+
+// addMember loads one member of an archive. It charges the declared size before it reads, because a
+// sparse member is larger than its bytes in the archive.
+func (t *Tree) addMember(header *tar.Header, content io.Reader) error {
+	if err := t.budget.Entries.Charge(1); err != nil {
+		return err
+	}
+	if len(header.Name) > maxNameBytes {
+		return fmt.Errorf("%w: a file name exceeds %d bytes", ErrTooLarge, maxNameBytes)
+	}
+	if header.Typeflag == tar.TypeDir || isMacOSMetadata(header.Name) {
+		return nil
+	}
+	if header.Typeflag != tar.TypeReg {
+		t.Skipped = header.Name
+		return nil
+	}
+	if err := cmp.Or(t.budget.ArchiveBytes.Charge(header.Size), t.budget.UnpackedBytes.Charge(header.Size)); err != nil {
+		return err
+	}
+	raw := make([]byte, header.Size)
+	if _, err := io.ReadFull(content, raw); err != nil {
+		return fmt.Errorf("%s: %w", header.Name, err)
+	}
+	if HasExtension(header.Name, Extensions) && bytes.Contains(raw, []byte(`"kind":"Secret"`)) && IsUnrelated(raw) {
+		// Skip unrelated Secrets: a Velero backup has two copies of each Helm release.
+		t.budget.ArchiveBytes.used -= header.Size
+		t.Skipped = header.Name
+		return nil
+	}
+	// The name can be a slice of a much larger PAX header.
+	name := strings.Clone(path.Clean(header.Name))
+	t.Files[name] = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(raw)), nil }
+	return t.budget.ArchiveBytes.Charge(int64(len(name)))
+}
+
+// decompressedFile reads the decompressed content of a file and closes the underlying file.
+type decompressedFile struct {
+	*bufio.Reader
+	io.Closer
+}
+
+// namedReader adds the file name to read errors.
+type namedReader struct {
+	io.Reader
+	name string
+}
+
+func (n namedReader) Read(p []byte) (int, error) {
+	count, err := n.Reader.Read(p)
+	if err != nil && err != io.EOF {
+		err = fmt.Errorf("reading %s: %w", n.name, err)
+	}
+	return count, err
+}
+
+// unsupportedFormats maps unsupported compression formats to their magic bytes.
+var unsupportedFormats = map[string]string{"zip": "PK\x03\x04", "zstd": "\x28\xb5\x2f\xfd", "xz": "\xfd7zXZ", "bzip2": "BZh"}
+
+// decompress returns a reader for the content of a file that may be gzip-compressed. It closes the
+// file on error.
+func decompress(name string, file io.ReadCloser, budget *Budget) (*decompressedFile, error) {
+	content := bufio.NewReader(namedReader{file, name})
+	start, _ := content.Peek(6)
+	for format, magic := range unsupportedFormats {
+		if bytes.HasPrefix(start, []byte(magic)) {
+			return nil, errors.Join(fmt.Errorf("%s is compressed with %s, but only gzip is supported: decompress it first", name, format), file.Close())
+		}
+	}
+	if !bytes.HasPrefix(start, []byte("\x1f\x8b")) {
+		return &decompressedFile{content, file}, nil
+	}
+	gz, err := gzip.NewReader(content)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("decompressing %s: %w", name, err), file.Close())
+	}
+	return &decompressedFile{bufio.NewReader(namedReader{chargedReader{gz, &budget.UnpackedBytes}, name}), file}, nil
+}
+
+func (t *Tree) Names() []string { return slices.Sorted(maps.Keys(t.Files)) }
+
+func (t *Tree) Open(name string) (io.ReadCloser, error) {
+	if open := t.Files[name]; open != nil {
+		return open()
+	}
+	return nil, fmt.Errorf("%s: %w", path.Join(t.Name, name), fs.ErrNotExist)
+}
+
+// Read returns the content of a file, which must not exceed maxDocument bytes.
+func (t *Tree) Read(name string) ([]byte, error) {
+	content, err := t.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	raw, err := io.ReadAll(io.LimitReader(content, maxDocument+1))
+	if len(raw) > maxDocument {
+		err = fmt.Errorf("%w: %s exceeds %d bytes", ErrTooLarge, name, maxDocument)
+	}
+	return raw, errors.Join(err, content.Close())
+}
+
+// StandardInput is the path that selects standard input.
+const StandardInput = "-"
+
+// HasExtension reports whether a file name has one of the extensions, optionally followed by .gz.
+func HasExtension(file string, suffixes []string) bool {
+	return slices.Contains(suffixes, path.Ext(strings.TrimSuffix(strings.ToLower(file), ".gz")))
+}
+
+// isMacOSMetadata reports whether a file is metadata that macOS adds to directories and archives.
+// For example, ._edge.yaml is not YAML.
+func isMacOSMetadata(file string) bool {
+	return strings.HasPrefix(path.Base(file), "._") || path.Base(file) == ".DS_Store"
+}
+
+// The extensions of the files that are read from a directory or an archive.
+var (
+	Extensions = []string{".yaml", ".yml", ".json"}
+	Archives   = []string{".tar", ".tgz"}
+)
