@@ -36,19 +36,13 @@ upstream=(k8s.io/apimachinery/pkg/{apis/meta/v1,runtime,version})
 	--output-model-name-file zz_generated.model_name.go \
 	--report-filename hack/api-violations.txt \
 	"${upstream[@]/#/--readonly-pkg=}" \
-	"$stored" "$views" "${upstream[@]}"
+	"$views" "${upstream[@]}"
 
-echo "generate: clientset, listers, informers"
-rm -rf generated/clientset generated/listers generated/informers
+echo "generate: clientset"
+rm -rf generated/clientset
 "$tools/client-gen" --go-header-file "$header" --clientset-name versioned \
 	--input-base "" --input "$stored" --input "$views" \
 	--output-dir generated/clientset --output-pkg "$module/generated/clientset"
-"$tools/lister-gen" --go-header-file "$header" \
-	--output-dir generated/listers --output-pkg "$module/generated/listers" "$stored" "$views"
-"$tools/informer-gen" --go-header-file "$header" \
-	--versioned-clientset-package "$module/generated/clientset/versioned" \
-	--listers-package "$module/generated/listers" \
-	--output-dir generated/informers --output-pkg "$module/generated/informers" "$stored" "$views"
 gofmt -l -w generated >/dev/null
 
 echo "generate: reference pages"

@@ -8,8 +8,7 @@
 package openapi
 
 import (
-	v1alpha1 "github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	retainedv1alpha1 "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	v1alpha1 "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	runtime "k8s.io/apimachinery/pkg/runtime"
 	version "k8s.io/apimachinery/pkg/version"
@@ -19,2050 +18,109 @@ import (
 
 func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenAPIDefinition {
 	return map[string]common.OpenAPIDefinition{
-		v1alpha1.AuxiliaryFileReferences{}.OpenAPIModelName():                 schema_pkg_apis_haptic_v1alpha1_AuxiliaryFileReferences(ref),
-		v1alpha1.AuxiliaryFileStatus{}.OpenAPIModelName():                     schema_pkg_apis_haptic_v1alpha1_AuxiliaryFileStatus(ref),
-		v1alpha1.ConfigPublishingSettings{}.OpenAPIModelName():                schema_pkg_apis_haptic_v1alpha1_ConfigPublishingSettings(ref),
-		v1alpha1.ControllerSettings{}.OpenAPIModelName():                      schema_pkg_apis_haptic_v1alpha1_ControllerSettings(ref),
-		v1alpha1.DataplaneSettings{}.OpenAPIModelName():                       schema_pkg_apis_haptic_v1alpha1_DataplaneSettings(ref),
-		v1alpha1.FileReference{}.OpenAPIModelName():                           schema_pkg_apis_haptic_v1alpha1_FileReference(ref),
-		v1alpha1.HAProxyCRTListFile{}.OpenAPIModelName():                      schema_pkg_apis_haptic_v1alpha1_HAProxyCRTListFile(ref),
-		v1alpha1.HAProxyCRTListFileList{}.OpenAPIModelName():                  schema_pkg_apis_haptic_v1alpha1_HAProxyCRTListFileList(ref),
-		v1alpha1.HAProxyCRTListFileSpec{}.OpenAPIModelName():                  schema_pkg_apis_haptic_v1alpha1_HAProxyCRTListFileSpec(ref),
-		v1alpha1.HAProxyCfg{}.OpenAPIModelName():                              schema_pkg_apis_haptic_v1alpha1_HAProxyCfg(ref),
-		v1alpha1.HAProxyCfgList{}.OpenAPIModelName():                          schema_pkg_apis_haptic_v1alpha1_HAProxyCfgList(ref),
-		v1alpha1.HAProxyCfgSpec{}.OpenAPIModelName():                          schema_pkg_apis_haptic_v1alpha1_HAProxyCfgSpec(ref),
-		v1alpha1.HAProxyCfgStatus{}.OpenAPIModelName():                        schema_pkg_apis_haptic_v1alpha1_HAProxyCfgStatus(ref),
-		v1alpha1.HAProxyGeneralFile{}.OpenAPIModelName():                      schema_pkg_apis_haptic_v1alpha1_HAProxyGeneralFile(ref),
-		v1alpha1.HAProxyGeneralFileList{}.OpenAPIModelName():                  schema_pkg_apis_haptic_v1alpha1_HAProxyGeneralFileList(ref),
-		v1alpha1.HAProxyGeneralFileSpec{}.OpenAPIModelName():                  schema_pkg_apis_haptic_v1alpha1_HAProxyGeneralFileSpec(ref),
-		v1alpha1.HAProxyMapFile{}.OpenAPIModelName():                          schema_pkg_apis_haptic_v1alpha1_HAProxyMapFile(ref),
-		v1alpha1.HAProxyMapFileList{}.OpenAPIModelName():                      schema_pkg_apis_haptic_v1alpha1_HAProxyMapFileList(ref),
-		v1alpha1.HAProxyMapFileSpec{}.OpenAPIModelName():                      schema_pkg_apis_haptic_v1alpha1_HAProxyMapFileSpec(ref),
-		v1alpha1.HAProxyTemplateConfig{}.OpenAPIModelName():                   schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfig(ref),
-		v1alpha1.HAProxyTemplateConfigList{}.OpenAPIModelName():               schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigList(ref),
-		v1alpha1.HAProxyTemplateConfigSpec{}.OpenAPIModelName():               schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigSpec(ref),
-		v1alpha1.HAProxyTemplateConfigStatus{}.OpenAPIModelName():             schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigStatus(ref),
-		v1alpha1.HTTPResource{}.OpenAPIModelName():                            schema_pkg_apis_haptic_v1alpha1_HTTPResource(ref),
-		v1alpha1.LeaderElectionSettings{}.OpenAPIModelName():                  schema_pkg_apis_haptic_v1alpha1_LeaderElectionSettings(ref),
-		v1alpha1.PodDeploymentStatus{}.OpenAPIModelName():                     schema_pkg_apis_haptic_v1alpha1_PodDeploymentStatus(ref),
-		v1alpha1.PodSelector{}.OpenAPIModelName():                             schema_pkg_apis_haptic_v1alpha1_PodSelector(ref),
-		v1alpha1.RecoverySettings{}.OpenAPIModelName():                        schema_pkg_apis_haptic_v1alpha1_RecoverySettings(ref),
-		v1alpha1.RetainedConfigReference{}.OpenAPIModelName():                 schema_pkg_apis_haptic_v1alpha1_RetainedConfigReference(ref),
-		v1alpha1.Rollout{}.OpenAPIModelName():                                 schema_pkg_apis_haptic_v1alpha1_Rollout(ref),
-		v1alpha1.RolloutProbe{}.OpenAPIModelName():                            schema_pkg_apis_haptic_v1alpha1_RolloutProbe(ref),
-		v1alpha1.Template{}.OpenAPIModelName():                                schema_pkg_apis_haptic_v1alpha1_Template(ref),
-		v1alpha1.TemplatingSettings{}.OpenAPIModelName():                      schema_pkg_apis_haptic_v1alpha1_TemplatingSettings(ref),
-		v1alpha1.WatchedResource{}.OpenAPIModelName():                         schema_pkg_apis_haptic_v1alpha1_WatchedResource(ref),
-		retainedv1alpha1.ActiveRecovery{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_ActiveRecovery(ref),
-		retainedv1alpha1.ArtifactStatus{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_ArtifactStatus(ref),
-		retainedv1alpha1.Canary{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Canary(ref),
-		retainedv1alpha1.Certificate{}.OpenAPIModelName():                     schema_pkg_apis_retained_v1alpha1_Certificate(ref),
-		retainedv1alpha1.Certificates{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_Certificates(ref),
-		retainedv1alpha1.ChainLink{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_ChainLink(ref),
-		retainedv1alpha1.Change{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Change(ref),
-		retainedv1alpha1.ChangeCounts{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_ChangeCounts(ref),
-		retainedv1alpha1.ChangeRecord{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_ChangeRecord(ref),
-		retainedv1alpha1.ChangeRecordList{}.OpenAPIModelName():                schema_pkg_apis_retained_v1alpha1_ChangeRecordList(ref),
-		retainedv1alpha1.ChangeRecordStatus{}.OpenAPIModelName():              schema_pkg_apis_retained_v1alpha1_ChangeRecordStatus(ref),
-		retainedv1alpha1.ChangedCondition{}.OpenAPIModelName():                schema_pkg_apis_retained_v1alpha1_ChangedCondition(ref),
-		retainedv1alpha1.ChangedObject{}.OpenAPIModelName():                   schema_pkg_apis_retained_v1alpha1_ChangedObject(ref),
-		retainedv1alpha1.ConfigurationSummary{}.OpenAPIModelName():            schema_pkg_apis_retained_v1alpha1_ConfigurationSummary(ref),
-		retainedv1alpha1.DeploymentIntent{}.OpenAPIModelName():                schema_pkg_apis_retained_v1alpha1_DeploymentIntent(ref),
-		retainedv1alpha1.DeploymentIntentList{}.OpenAPIModelName():            schema_pkg_apis_retained_v1alpha1_DeploymentIntentList(ref),
-		retainedv1alpha1.DeploymentIntentStatus{}.OpenAPIModelName():          schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref),
-		retainedv1alpha1.Envelope{}.OpenAPIModelName():                        schema_pkg_apis_retained_v1alpha1_Envelope(ref),
-		retainedv1alpha1.HeldChange{}.OpenAPIModelName():                      schema_pkg_apis_retained_v1alpha1_HeldChange(ref),
-		retainedv1alpha1.IngressCertificate{}.OpenAPIModelName():              schema_pkg_apis_retained_v1alpha1_IngressCertificate(ref),
-		retainedv1alpha1.IngressFleet{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressFleet(ref),
-		retainedv1alpha1.IngressProblem{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_IngressProblem(ref),
-		retainedv1alpha1.IngressRoute{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressRoute(ref),
-		retainedv1alpha1.IngressShare{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressShare(ref),
-		retainedv1alpha1.IngressSummary{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_IngressSummary(ref),
-		retainedv1alpha1.Intent{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Intent(ref),
-		retainedv1alpha1.LeaseReference{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_LeaseReference(ref),
-		retainedv1alpha1.ObjectReference{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_ObjectReference(ref),
-		retainedv1alpha1.Period{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Period(ref),
-		retainedv1alpha1.PodReport{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_PodReport(ref),
-		retainedv1alpha1.Proxies{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Proxies(ref),
-		retainedv1alpha1.Proxy{}.OpenAPIModelName():                           schema_pkg_apis_retained_v1alpha1_Proxy(ref),
-		retainedv1alpha1.PublishedSet{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_PublishedSet(ref),
-		retainedv1alpha1.Receipt{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Receipt(ref),
-		retainedv1alpha1.RecordedContent{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_RecordedContent(ref),
-		retainedv1alpha1.ReportedChange{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_ReportedChange(ref),
-		retainedv1alpha1.RetainedCheckpoint{}.OpenAPIModelName():              schema_pkg_apis_retained_v1alpha1_RetainedCheckpoint(ref),
-		retainedv1alpha1.RetainedCheckpointConfigOptions{}.OpenAPIModelName(): schema_pkg_apis_retained_v1alpha1_RetainedCheckpointConfigOptions(ref),
-		retainedv1alpha1.RetainedCheckpointList{}.OpenAPIModelName():          schema_pkg_apis_retained_v1alpha1_RetainedCheckpointList(ref),
-		retainedv1alpha1.RetainedCheckpointStatus{}.OpenAPIModelName():        schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref),
-		retainedv1alpha1.Routing{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Routing(ref),
-		retainedv1alpha1.RoutingDiff{}.OpenAPIModelName():                     schema_pkg_apis_retained_v1alpha1_RoutingDiff(ref),
-		retainedv1alpha1.ServedIngress{}.OpenAPIModelName():                   schema_pkg_apis_retained_v1alpha1_ServedIngress(ref),
-		retainedv1alpha1.ServedIngressList{}.OpenAPIModelName():               schema_pkg_apis_retained_v1alpha1_ServedIngressList(ref),
-		retainedv1alpha1.ServedIngressStatus{}.OpenAPIModelName():             schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref),
-		retainedv1alpha1.Signature{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_Signature(ref),
-		retainedv1alpha1.TemplateReference{}.OpenAPIModelName():               schema_pkg_apis_retained_v1alpha1_TemplateReference(ref),
-		retainedv1alpha1.Warning{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Warning(ref),
-		retainedv1alpha1.WeakenedIngress{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_WeakenedIngress(ref),
-		v1.APIGroup{}.OpenAPIModelName():                                      schema_pkg_apis_meta_v1_APIGroup(ref),
-		v1.APIGroupList{}.OpenAPIModelName():                                  schema_pkg_apis_meta_v1_APIGroupList(ref),
-		v1.APIResource{}.OpenAPIModelName():                                   schema_pkg_apis_meta_v1_APIResource(ref),
-		v1.APIResourceList{}.OpenAPIModelName():                               schema_pkg_apis_meta_v1_APIResourceList(ref),
-		v1.APIVersions{}.OpenAPIModelName():                                   schema_pkg_apis_meta_v1_APIVersions(ref),
-		v1.ApplyOptions{}.OpenAPIModelName():                                  schema_pkg_apis_meta_v1_ApplyOptions(ref),
-		v1.Condition{}.OpenAPIModelName():                                     schema_pkg_apis_meta_v1_Condition(ref),
-		v1.CreateOptions{}.OpenAPIModelName():                                 schema_pkg_apis_meta_v1_CreateOptions(ref),
-		v1.DeleteOptions{}.OpenAPIModelName():                                 schema_pkg_apis_meta_v1_DeleteOptions(ref),
-		v1.Duration{}.OpenAPIModelName():                                      schema_pkg_apis_meta_v1_Duration(ref),
-		v1.FieldSelectorRequirement{}.OpenAPIModelName():                      schema_pkg_apis_meta_v1_FieldSelectorRequirement(ref),
-		v1.FieldsV1{}.OpenAPIModelName():                                      schema_pkg_apis_meta_v1_FieldsV1(ref),
-		v1.GetOptions{}.OpenAPIModelName():                                    schema_pkg_apis_meta_v1_GetOptions(ref),
-		v1.GroupKind{}.OpenAPIModelName():                                     schema_pkg_apis_meta_v1_GroupKind(ref),
-		v1.GroupResource{}.OpenAPIModelName():                                 schema_pkg_apis_meta_v1_GroupResource(ref),
-		v1.GroupVersion{}.OpenAPIModelName():                                  schema_pkg_apis_meta_v1_GroupVersion(ref),
-		v1.GroupVersionForDiscovery{}.OpenAPIModelName():                      schema_pkg_apis_meta_v1_GroupVersionForDiscovery(ref),
-		v1.GroupVersionKind{}.OpenAPIModelName():                              schema_pkg_apis_meta_v1_GroupVersionKind(ref),
-		v1.GroupVersionResource{}.OpenAPIModelName():                          schema_pkg_apis_meta_v1_GroupVersionResource(ref),
-		v1.InternalEvent{}.OpenAPIModelName():                                 schema_pkg_apis_meta_v1_InternalEvent(ref),
-		v1.LabelSelector{}.OpenAPIModelName():                                 schema_pkg_apis_meta_v1_LabelSelector(ref),
-		v1.LabelSelectorRequirement{}.OpenAPIModelName():                      schema_pkg_apis_meta_v1_LabelSelectorRequirement(ref),
-		v1.List{}.OpenAPIModelName():                                          schema_pkg_apis_meta_v1_List(ref),
-		v1.ListMeta{}.OpenAPIModelName():                                      schema_pkg_apis_meta_v1_ListMeta(ref),
-		v1.ListOptions{}.OpenAPIModelName():                                   schema_pkg_apis_meta_v1_ListOptions(ref),
-		v1.ManagedFieldsEntry{}.OpenAPIModelName():                            schema_pkg_apis_meta_v1_ManagedFieldsEntry(ref),
-		v1.MicroTime{}.OpenAPIModelName():                                     schema_pkg_apis_meta_v1_MicroTime(ref),
-		v1.ObjectMeta{}.OpenAPIModelName():                                    schema_pkg_apis_meta_v1_ObjectMeta(ref),
-		v1.OwnerReference{}.OpenAPIModelName():                                schema_pkg_apis_meta_v1_OwnerReference(ref),
-		v1.PartialObjectMetadata{}.OpenAPIModelName():                         schema_pkg_apis_meta_v1_PartialObjectMetadata(ref),
-		v1.PartialObjectMetadataList{}.OpenAPIModelName():                     schema_pkg_apis_meta_v1_PartialObjectMetadataList(ref),
-		v1.Patch{}.OpenAPIModelName():                                         schema_pkg_apis_meta_v1_Patch(ref),
-		v1.PatchOptions{}.OpenAPIModelName():                                  schema_pkg_apis_meta_v1_PatchOptions(ref),
-		v1.Preconditions{}.OpenAPIModelName():                                 schema_pkg_apis_meta_v1_Preconditions(ref),
-		v1.RootPaths{}.OpenAPIModelName():                                     schema_pkg_apis_meta_v1_RootPaths(ref),
-		v1.ServerAddressByClientCIDR{}.OpenAPIModelName():                     schema_pkg_apis_meta_v1_ServerAddressByClientCIDR(ref),
-		v1.ShardInfo{}.OpenAPIModelName():                                     schema_pkg_apis_meta_v1_ShardInfo(ref),
-		v1.Status{}.OpenAPIModelName():                                        schema_pkg_apis_meta_v1_Status(ref),
-		v1.StatusCause{}.OpenAPIModelName():                                   schema_pkg_apis_meta_v1_StatusCause(ref),
-		v1.StatusDetails{}.OpenAPIModelName():                                 schema_pkg_apis_meta_v1_StatusDetails(ref),
-		v1.Table{}.OpenAPIModelName():                                         schema_pkg_apis_meta_v1_Table(ref),
-		v1.TableColumnDefinition{}.OpenAPIModelName():                         schema_pkg_apis_meta_v1_TableColumnDefinition(ref),
-		v1.TableOptions{}.OpenAPIModelName():                                  schema_pkg_apis_meta_v1_TableOptions(ref),
-		v1.TableRow{}.OpenAPIModelName():                                      schema_pkg_apis_meta_v1_TableRow(ref),
-		v1.TableRowCondition{}.OpenAPIModelName():                             schema_pkg_apis_meta_v1_TableRowCondition(ref),
-		v1.Time{}.OpenAPIModelName():                                          schema_pkg_apis_meta_v1_Time(ref),
-		v1.Timestamp{}.OpenAPIModelName():                                     schema_pkg_apis_meta_v1_Timestamp(ref),
-		v1.TypeMeta{}.OpenAPIModelName():                                      schema_pkg_apis_meta_v1_TypeMeta(ref),
-		v1.UpdateOptions{}.OpenAPIModelName():                                 schema_pkg_apis_meta_v1_UpdateOptions(ref),
-		v1.WatchEvent{}.OpenAPIModelName():                                    schema_pkg_apis_meta_v1_WatchEvent(ref),
-		runtime.RawExtension{}.OpenAPIModelName():                             schema_k8sio_apimachinery_pkg_runtime_RawExtension(ref),
-		runtime.TypeMeta{}.OpenAPIModelName():                                 schema_k8sio_apimachinery_pkg_runtime_TypeMeta(ref),
-		runtime.Unknown{}.OpenAPIModelName():                                  schema_k8sio_apimachinery_pkg_runtime_Unknown(ref),
-		version.Info{}.OpenAPIModelName():                                     schema_k8sio_apimachinery_pkg_version_Info(ref),
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_AuxiliaryFileReferences(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "AuxiliaryFileReferences references the committed set of auxiliary files of an HAProxyCfg. Each list is in publication order.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"setID": {
-						SchemaProps: spec.SchemaProps{
-							Description: "setID identifies this set of files. It equals the HAProxyCfg's haproxy-haptic.org/auxiliary-set-id annotation.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"mapFiles": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "mapFiles references HAProxyMapFile objects.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.FileReference{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-					"sslCertificates": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "sslCertificates references Secrets that each hold a certificate and its private key.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.FileReference{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-					"sslCaFiles": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "sslCaFiles references Secrets that each hold a CA bundle.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.FileReference{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-					"generalFiles": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "generalFiles references HAProxyGeneralFile objects.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.FileReference{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-					"crtListFiles": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "crtListFiles references HAProxyCRTListFile objects.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.FileReference{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-					"secretFiles": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "secretFiles references Secrets that each hold a file whose content is stored only in that Secret.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.FileReference{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-				},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.FileReference{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_AuxiliaryFileStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "AuxiliaryFileStatus is the observed state of a map, general or crt-list file.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"deployedToPods": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-map-keys": []interface{}{
-									"podName",
-								},
-								"x-kubernetes-list-type": "map",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "deployedToPods has one entry for each pod that has the file.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.PodDeploymentStatus{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-					"observedGeneration": {
-						SchemaProps: spec.SchemaProps{
-							Description: "observedGeneration is the metadata.generation that the controller last processed.",
-							Type:        []string{"integer"},
-							Format:      "int64",
-						},
-					},
-					"conditions": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-map-keys": []interface{}{
-									"type",
-								},
-								"x-kubernetes-list-type": "map",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "conditions are the latest observations of the object's state.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1.Condition{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-				},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.PodDeploymentStatus{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_ConfigPublishingSettings(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "ConfigPublishingSettings configures how outputs are stored in the cluster.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"compressionThreshold": {
-						SchemaProps: spec.SchemaProps{
-							Description: "compressionThreshold is the size in bytes above which content is stored compressed. 0 disables compression. Defaults to 4096 (4 KiB).",
-							Type:        []string{"integer"},
-							Format:      "int64",
-						},
-					},
-				},
-			},
-		},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_ControllerSettings(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "ControllerSettings configures the controller.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"leaderElection": {
-						SchemaProps: spec.SchemaProps{
-							Description: "leaderElection configures leader election among the controller replicas.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.LeaderElectionSettings{}.OpenAPIModelName()),
-						},
-					},
-					"configPublishing": {
-						SchemaProps: spec.SchemaProps{
-							Description: "configPublishing configures how outputs are stored in the cluster.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.ConfigPublishingSettings{}.OpenAPIModelName()),
-						},
-					},
-				},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.ConfigPublishingSettings{}.OpenAPIModelName(), v1alpha1.LeaderElectionSettings{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_DataplaneSettings(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "DataplaneSettings configures how outputs are deployed to the HAProxy pods.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"minDeploymentInterval": {
-						SchemaProps: spec.SchemaProps{
-							Description: "minDeploymentInterval is the minimum time between two HAProxy reloads of a pod. Changes that need no reload are not delayed. Defaults to 2s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
-						},
-					},
-					"driftPreventionInterval": {
-						SchemaProps: spec.SchemaProps{
-							Description: "driftPreventionInterval is how often the controller verifies that each pod still runs the desired configuration. Defaults to 60s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
-						},
-					},
-					"deploymentTimeout": {
-						SchemaProps: spec.SchemaProps{
-							Description: "deploymentTimeout is the time limit for one deployment to one pod. Defaults to 30s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
-						},
-					},
-					"configPublishInterval": {
-						SchemaProps: spec.SchemaProps{
-							Description: "configPublishInterval is the minimum time between two writes of the output to its HAProxyCfg. Defaults to 10s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
-						},
-					},
-				},
-			},
-		},
-		Dependencies: []string{
-			v1.Duration{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_FileReference(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "FileReference references the object that stores an auxiliary file.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"kind": {
-						SchemaProps: spec.SchemaProps{
-							Description: "kind is the kind of the object.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"name": {
-						SchemaProps: spec.SchemaProps{
-							Description: "name is the name of the object.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"namespace": {
-						SchemaProps: spec.SchemaProps{
-							Description: "namespace is the namespace of the object. It must equal that of the HAProxyCfg.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-				},
-				Required: []string{"kind", "name"},
-			},
-		},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_HAProxyCRTListFile(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyCRTListFile stores a rendered HAProxy crt-list file. It is written by the controller.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"kind": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"apiVersion": {
-						SchemaProps: spec.SchemaProps{
-							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"metadata": {
-						SchemaProps: spec.SchemaProps{
-							Default: map[string]interface{}{},
-							Ref:     ref(v1.ObjectMeta{}.OpenAPIModelName()),
-						},
-					},
-					"spec": {
-						SchemaProps: spec.SchemaProps{
-							Description: "spec holds the path and content of the crt-list.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.HAProxyCRTListFileSpec{}.OpenAPIModelName()),
-						},
-					},
-					"status": {
-						SchemaProps: spec.SchemaProps{
-							Description: "status lists the pods that have the file.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.AuxiliaryFileStatus{}.OpenAPIModelName()),
-						},
-					},
-				},
-				Required: []string{"spec"},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.AuxiliaryFileStatus{}.OpenAPIModelName(), v1alpha1.HAProxyCRTListFileSpec{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_HAProxyCRTListFileList(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyCRTListFileList is a list of HAProxyCRTListFile objects.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"kind": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"apiVersion": {
-						SchemaProps: spec.SchemaProps{
-							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"metadata": {
-						SchemaProps: spec.SchemaProps{
-							Default: map[string]interface{}{},
-							Ref:     ref(v1.ListMeta{}.OpenAPIModelName()),
-						},
-					},
-					"items": {
-						SchemaProps: spec.SchemaProps{
-							Type: []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.HAProxyCRTListFile{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-				},
-				Required: []string{"items"},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.HAProxyCRTListFile{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_HAProxyCRTListFileSpec(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyCRTListFileSpec holds the path and content of a crt-list.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"listName": {
-						SchemaProps: spec.SchemaProps{
-							Description: "listName is the base name of path.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"path": {
-						SchemaProps: spec.SchemaProps{
-							Description: "path is the path of the file, as the rendered configuration references it.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"entries": {
-						SchemaProps: spec.SchemaProps{
-							Description: "entries is the content of the file. If compressed is true, it is zstd-compressed and base64-encoded.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"empty": {
-						SchemaProps: spec.SchemaProps{
-							Description: "empty is true if the file has zero bytes. In that case entries is omitted.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
-					"checksum": {
-						SchemaProps: spec.SchemaProps{
-							Description: "checksum is the SHA-256 of the uncompressed content, as \"sha256:\" followed by 64 hex digits.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"compressed": {
-						SchemaProps: spec.SchemaProps{
-							Description: "compressed is true if entries is zstd-compressed and base64-encoded.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
-				},
-				Required: []string{"listName", "path", "checksum"},
-			},
-		},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_HAProxyCfg(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyCfg stores a rendered HAProxy configuration. It is written by the controller and has one of three roles: the current output of a template, a render that HAProxy rejected, or a checkpoint. A checkpoint is an output that a pod acknowledged and from which new pods can be started. It has spec.retainedPlan and the label haproxy-haptic.org/retained-for.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"kind": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"apiVersion": {
-						SchemaProps: spec.SchemaProps{
-							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"metadata": {
-						SchemaProps: spec.SchemaProps{
-							Default: map[string]interface{}{},
-							Ref:     ref(v1.ObjectMeta{}.OpenAPIModelName()),
-						},
-					},
-					"spec": {
-						SchemaProps: spec.SchemaProps{
-							Description: "spec holds the path and content of the configuration file.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.HAProxyCfgSpec{}.OpenAPIModelName()),
-						},
-					},
-					"status": {
-						SchemaProps: spec.SchemaProps{
-							Description: "status references the auxiliary files and lists the pods that run the configuration. On a template's current output, it also references the checkpoints.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.HAProxyCfgStatus{}.OpenAPIModelName()),
-						},
-					},
-				},
-				Required: []string{"spec"},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.HAProxyCfgSpec{}.OpenAPIModelName(), v1alpha1.HAProxyCfgStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_HAProxyCfgList(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyCfgList is a list of HAProxyCfg objects.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"kind": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"apiVersion": {
-						SchemaProps: spec.SchemaProps{
-							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"metadata": {
-						SchemaProps: spec.SchemaProps{
-							Default: map[string]interface{}{},
-							Ref:     ref(v1.ListMeta{}.OpenAPIModelName()),
-						},
-					},
-					"items": {
-						SchemaProps: spec.SchemaProps{
-							Type: []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.HAProxyCfg{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-				},
-				Required: []string{"items"},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.HAProxyCfg{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_HAProxyCfgSpec(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyCfgSpec holds a rendered configuration file.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"path": {
-						SchemaProps: spec.SchemaProps{
-							Description: "path is the path of the configuration file.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"content": {
-						SchemaProps: spec.SchemaProps{
-							Description: "content is the text of the configuration. If compressed is true, it is zstd-compressed and base64-encoded.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"checksum": {
-						SchemaProps: spec.SchemaProps{
-							Description: "checksum is the content checksum, which covers the configuration and its auxiliary files. It has 16 lower-case hex digits.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"compressed": {
-						SchemaProps: spec.SchemaProps{
-							Description: "compressed is true if content is zstd-compressed and base64-encoded.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
-					"retainedPlan": {
-						SchemaProps: spec.SchemaProps{
-							Description: "retainedPlan is the encoded plan of the configuration, with the descriptors of its auxiliary files. It is set only on checkpoints.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-				},
-				Required: []string{"path", "content", "checksum"},
-			},
-		},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_HAProxyCfgStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyCfgStatus is the observed state of an HAProxyCfg.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"retainedConfigs": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "retainedConfigs references the committed checkpoints, newest first. It is used only on a template's current output.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.RetainedConfigReference{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-					"deployedToPods": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-map-keys": []interface{}{
-									"podName",
-								},
-								"x-kubernetes-list-type": "map",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "deployedToPods has one entry for each pod that runs the configuration. A checkpoint has exactly one entry: the receipt of the pod that acknowledged it.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.PodDeploymentStatus{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-					"auxiliaryFiles": {
-						SchemaProps: spec.SchemaProps{
-							Description: "auxiliaryFiles references the objects that store the configuration's auxiliary files.",
-							Ref:         ref(v1alpha1.AuxiliaryFileReferences{}.OpenAPIModelName()),
-						},
-					},
-					"validationError": {
-						SchemaProps: spec.SchemaProps{
-							Description: "validationError is HAProxy's error message. It is set only on rejected renders.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"observedGeneration": {
-						SchemaProps: spec.SchemaProps{
-							Description: "observedGeneration is the metadata.generation that the controller last processed.",
-							Type:        []string{"integer"},
-							Format:      "int64",
-						},
-					},
-					"conditions": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-map-keys": []interface{}{
-									"type",
-								},
-								"x-kubernetes-list-type": "map",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "conditions are the latest observations of the object's state.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1.Condition{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-				},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.AuxiliaryFileReferences{}.OpenAPIModelName(), v1alpha1.PodDeploymentStatus{}.OpenAPIModelName(), v1alpha1.RetainedConfigReference{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_HAProxyGeneralFile(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyGeneralFile stores a rendered auxiliary file that is not a map, crt-list or certificate, such as an error page. It is written by the controller.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"kind": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"apiVersion": {
-						SchemaProps: spec.SchemaProps{
-							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"metadata": {
-						SchemaProps: spec.SchemaProps{
-							Default: map[string]interface{}{},
-							Ref:     ref(v1.ObjectMeta{}.OpenAPIModelName()),
-						},
-					},
-					"spec": {
-						SchemaProps: spec.SchemaProps{
-							Description: "spec holds the path and content of the file.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.HAProxyGeneralFileSpec{}.OpenAPIModelName()),
-						},
-					},
-					"status": {
-						SchemaProps: spec.SchemaProps{
-							Description: "status lists the pods that have the file.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.AuxiliaryFileStatus{}.OpenAPIModelName()),
-						},
-					},
-				},
-				Required: []string{"spec"},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.AuxiliaryFileStatus{}.OpenAPIModelName(), v1alpha1.HAProxyGeneralFileSpec{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_HAProxyGeneralFileList(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyGeneralFileList is a list of HAProxyGeneralFile objects.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"kind": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"apiVersion": {
-						SchemaProps: spec.SchemaProps{
-							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"metadata": {
-						SchemaProps: spec.SchemaProps{
-							Default: map[string]interface{}{},
-							Ref:     ref(v1.ListMeta{}.OpenAPIModelName()),
-						},
-					},
-					"items": {
-						SchemaProps: spec.SchemaProps{
-							Type: []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.HAProxyGeneralFile{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-				},
-				Required: []string{"items"},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.HAProxyGeneralFile{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_HAProxyGeneralFileSpec(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyGeneralFileSpec holds the path and content of a general file.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"fileName": {
-						SchemaProps: spec.SchemaProps{
-							Description: "fileName is the logical name of the file. It identifies the file in the content checksum of the HAProxyCfg.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"path": {
-						SchemaProps: spec.SchemaProps{
-							Description: "path is the full path of the file. The name of this object is derived from it.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"content": {
-						SchemaProps: spec.SchemaProps{
-							Description: "content is the content of the file. If compressed is true, it is zstd-compressed and base64-encoded.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"empty": {
-						SchemaProps: spec.SchemaProps{
-							Description: "empty is true if the file has zero bytes. In that case content is omitted.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
-					"checksum": {
-						SchemaProps: spec.SchemaProps{
-							Description: "checksum is the SHA-256 of the uncompressed content, as \"sha256:\" followed by 64 hex digits.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"compressed": {
-						SchemaProps: spec.SchemaProps{
-							Description: "compressed is true if content is zstd-compressed and base64-encoded.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
-					"caFile": {
-						SchemaProps: spec.SchemaProps{
-							Description: "caFile is true if the file is a CA bundle.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
-				},
-				Required: []string{"fileName", "path", "checksum"},
-			},
-		},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_HAProxyMapFile(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyMapFile stores a rendered HAProxy map file. It is written by the controller.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"kind": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"apiVersion": {
-						SchemaProps: spec.SchemaProps{
-							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"metadata": {
-						SchemaProps: spec.SchemaProps{
-							Default: map[string]interface{}{},
-							Ref:     ref(v1.ObjectMeta{}.OpenAPIModelName()),
-						},
-					},
-					"spec": {
-						SchemaProps: spec.SchemaProps{
-							Description: "spec holds the path and content of the map file.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.HAProxyMapFileSpec{}.OpenAPIModelName()),
-						},
-					},
-					"status": {
-						SchemaProps: spec.SchemaProps{
-							Description: "status lists the pods that have the file.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.AuxiliaryFileStatus{}.OpenAPIModelName()),
-						},
-					},
-				},
-				Required: []string{"spec"},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.AuxiliaryFileStatus{}.OpenAPIModelName(), v1alpha1.HAProxyMapFileSpec{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_HAProxyMapFileList(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyMapFileList is a list of HAProxyMapFile objects.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"kind": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"apiVersion": {
-						SchemaProps: spec.SchemaProps{
-							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"metadata": {
-						SchemaProps: spec.SchemaProps{
-							Default: map[string]interface{}{},
-							Ref:     ref(v1.ListMeta{}.OpenAPIModelName()),
-						},
-					},
-					"items": {
-						SchemaProps: spec.SchemaProps{
-							Type: []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.HAProxyMapFile{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-				},
-				Required: []string{"items"},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.HAProxyMapFile{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_HAProxyMapFileSpec(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyMapFileSpec holds the path and content of a map file.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"mapName": {
-						SchemaProps: spec.SchemaProps{
-							Description: "mapName is the base name of path.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"path": {
-						SchemaProps: spec.SchemaProps{
-							Description: "path is the path of the file, as the rendered configuration references it.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"entries": {
-						SchemaProps: spec.SchemaProps{
-							Description: "entries is the content of the file. If compressed is true, it is zstd-compressed and base64-encoded.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"empty": {
-						SchemaProps: spec.SchemaProps{
-							Description: "empty is true if the file has zero bytes. In that case entries is omitted.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
-					"checksum": {
-						SchemaProps: spec.SchemaProps{
-							Description: "checksum is the SHA-256 of the uncompressed content, as \"sha256:\" followed by 64 hex digits.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"compressed": {
-						SchemaProps: spec.SchemaProps{
-							Description: "compressed is true if entries is zstd-compressed and base64-encoded.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
-				},
-				Required: []string{"mapName", "path", "checksum"},
-			},
-		},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfig(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyTemplateConfig defines which resources to watch, how to render an HAProxy configuration from them, and which pods to deploy it to. Stored outputs and checkpoints are trusted only if they belong to this object's UID.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"kind": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"apiVersion": {
-						SchemaProps: spec.SchemaProps{
-							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"metadata": {
-						SchemaProps: spec.SchemaProps{
-							Default: map[string]interface{}{},
-							Ref:     ref(v1.ObjectMeta{}.OpenAPIModelName()),
-						},
-					},
-					"spec": {
-						SchemaProps: spec.SchemaProps{
-							Description: "spec defines the templates, their inputs and the target pods.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.HAProxyTemplateConfigSpec{}.OpenAPIModelName()),
-						},
-					},
-					"status": {
-						SchemaProps: spec.SchemaProps{
-							Description: "status says whether the fleet runs the template.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.HAProxyTemplateConfigStatus{}.OpenAPIModelName()),
-						},
-					},
-				},
-				Required: []string{"spec"},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.HAProxyTemplateConfigSpec{}.OpenAPIModelName(), v1alpha1.HAProxyTemplateConfigStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigList(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyTemplateConfigList is a list of HAProxyTemplateConfig objects.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"kind": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"apiVersion": {
-						SchemaProps: spec.SchemaProps{
-							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"metadata": {
-						SchemaProps: spec.SchemaProps{
-							Default: map[string]interface{}{},
-							Ref:     ref(v1.ListMeta{}.OpenAPIModelName()),
-						},
-					},
-					"items": {
-						SchemaProps: spec.SchemaProps{
-							Type: []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.HAProxyTemplateConfig{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-				},
-				Required: []string{"items"},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.HAProxyTemplateConfig{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigSpec(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyTemplateConfigSpec defines the templates, their inputs and the target pods.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"podSelector": {
-						SchemaProps: spec.SchemaProps{
-							Description: "podSelector selects the HAProxy pods that receive the configuration. They must be in the same namespace as this object.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.PodSelector{}.OpenAPIModelName()),
-						},
-					},
-					"watchedResources": {
-						SchemaProps: spec.SchemaProps{
-							Description: "watchedResources are the Kubernetes resources that templates can read, keyed by the name that templates use for them.",
-							Type:        []string{"object"},
-							AdditionalProperties: &spec.SchemaOrBool{
-								Allows: true,
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.WatchedResource{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-					"httpResources": {
-						SchemaProps: spec.SchemaProps{
-							Description: "httpResources are documents that the controller fetches over HTTP, keyed by the name that templates use for them.",
-							Type:        []string{"object"},
-							AdditionalProperties: &spec.SchemaOrBool{
-								Allows: true,
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.HTTPResource{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-					"templateSnippets": {
-						SchemaProps: spec.SchemaProps{
-							Description: "templateSnippets are reusable templates that other templates can include by name.",
-							Type:        []string{"object"},
-							AdditionalProperties: &spec.SchemaOrBool{
-								Allows: true,
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.Template{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-					"maps": {
-						SchemaProps: spec.SchemaProps{
-							Description: "maps are the templates of HAProxy map files, keyed by file name.",
-							Type:        []string{"object"},
-							AdditionalProperties: &spec.SchemaOrBool{
-								Allows: true,
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.Template{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-					"files": {
-						SchemaProps: spec.SchemaProps{
-							Description: "files are the templates of general files such as error pages, keyed by file name.",
-							Type:        []string{"object"},
-							AdditionalProperties: &spec.SchemaOrBool{
-								Allows: true,
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.Template{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-					"sslCertificates": {
-						SchemaProps: spec.SchemaProps{
-							Description: "sslCertificates are the templates of PEM files that contain a certificate and its private key, keyed by file name.",
-							Type:        []string{"object"},
-							AdditionalProperties: &spec.SchemaOrBool{
-								Allows: true,
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.Template{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-					"haproxyConfig": {
-						SchemaProps: spec.SchemaProps{
-							Description: "haproxyConfig is the template of the main HAProxy configuration file.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.Template{}.OpenAPIModelName()),
-						},
-					},
-					"templatingSettings": {
-						SchemaProps: spec.SchemaProps{
-							Description: "templatingSettings provides additional values to the templates.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.TemplatingSettings{}.OpenAPIModelName()),
-						},
-					},
-					"controller": {
-						SchemaProps: spec.SchemaProps{
-							Description: "controller configures leader election and how outputs are stored.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.ControllerSettings{}.OpenAPIModelName()),
-						},
-					},
-					"dataplane": {
-						SchemaProps: spec.SchemaProps{
-							Description: "dataplane configures how outputs are deployed to the HAProxy pods.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.DataplaneSettings{}.OpenAPIModelName()),
-						},
-					},
-					"recovery": {
-						SchemaProps: spec.SchemaProps{
-							Description: "recovery configures what the controller does when the newest inputs are invalid.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.RecoverySettings{}.OpenAPIModelName()),
-						},
-					},
-					"rollout": {
-						SchemaProps: spec.SchemaProps{
-							Description: "rollout configures how a change to this template is tested on one pod, the canary, before the other pods receive it.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.Rollout{}.OpenAPIModelName()),
-						},
-					},
-				},
-				Required: []string{"podSelector", "haproxyConfig"},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.ControllerSettings{}.OpenAPIModelName(), v1alpha1.DataplaneSettings{}.OpenAPIModelName(), v1alpha1.HTTPResource{}.OpenAPIModelName(), v1alpha1.PodSelector{}.OpenAPIModelName(), v1alpha1.RecoverySettings{}.OpenAPIModelName(), v1alpha1.Rollout{}.OpenAPIModelName(), v1alpha1.Template{}.OpenAPIModelName(), v1alpha1.TemplatingSettings{}.OpenAPIModelName(), v1alpha1.WatchedResource{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_HAProxyTemplateConfigStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HAProxyTemplateConfigStatus reports the result of the last render.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"observedGeneration": {
-						SchemaProps: spec.SchemaProps{
-							Description: "observedGeneration is the metadata.generation that the Ready condition is about. It is -1 until a controller has seen the template, so that tools such as Helm and Flux wait for that.",
-							Type:        []string{"integer"},
-							Format:      "int64",
-						},
-					},
-					"override": {
-						SchemaProps: spec.SchemaProps{
-							Description: "override is set while the gate or the canary refuses a change that an operator may force. To force it, set the annotation haproxy-haptic.org/override to this value. The Validated condition says what would be lost.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"conditions": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-map-keys": []interface{}{
-									"type",
-								},
-								"x-kubernetes-list-type": "map",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "conditions are the latest observations of the template's state. Ready, Reconciling and Stalled summarize the others, and follow the conventions of kstatus.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1.Condition{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-				},
-			},
-		},
-		Dependencies: []string{
-			v1.Condition{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_HTTPResource(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "HTTPResource is a document that the controller fetches periodically. New content takes effect once an output rendered from it has passed HAProxy's configuration check. Until then, and while the document cannot be fetched, the last accepted content stays in use.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"url": {
-						SchemaProps: spec.SchemaProps{
-							Description: "url is the http or https URL of the document. Its query is never shown in logs, events or conditions.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"interval": {
-						SchemaProps: spec.SchemaProps{
-							Description: "interval is the time between fetches. It must be at least 1s. Defaults to 60s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
-						},
-					},
-					"critical": {
-						SchemaProps: spec.SchemaProps{
-							Description: "critical makes rendering fail until the document has been fetched once. If false, the document is treated as empty until then.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
-					"retain": {
-						SchemaProps: spec.SchemaProps{
-							Description: "retain stores the last accepted content in a Secret, so that a new leader can render while the URL is unreachable. Set it to false if outdated content is worse than no new configuration. Defaults to true.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
-					"timeout": {
-						SchemaProps: spec.SchemaProps{
-							Description: "timeout is the time limit for one fetch, including redirects. It must be at most 1m. Defaults to 5s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
-						},
-					},
-					"maxBytes": {
-						SchemaProps: spec.SchemaProps{
-							Description: "maxBytes is the maximum size of the document. A larger response is rejected. Defaults to 1048576 (1 MiB).",
-							Type:        []string{"integer"},
-							Format:      "int64",
-						},
-					},
-					"minBytes": {
-						SchemaProps: spec.SchemaProps{
-							Description: "minBytes is the minimum size of the document. A smaller response is rejected.",
-							Type:        []string{"integer"},
-							Format:      "int64",
-						},
-					},
-					"allowEmpty": {
-						SchemaProps: spec.SchemaProps{
-							Description: "allowEmpty accepts a response that is empty or contains only whitespace. By default such a response is rejected.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
-					"maxLossPercent": {
-						SchemaProps: spec.SchemaProps{
-							Description: "maxLossPercent rejects a response that is more than this percentage smaller than the last accepted content. If unset, the document may shrink by any amount.",
-							Type:        []string{"integer"},
-							Format:      "int32",
-						},
-					},
-					"acceptAfter": {
-						SchemaProps: spec.SchemaProps{
-							Description: "acceptAfter is how long a response that violates maxLossPercent must stay unchanged, ignoring comment lines, before it is accepted anyway. Defaults to 1h.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
-						},
-					},
-					"allowRedirectsTo": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "set",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "allowRedirectsTo lists the hosts, other than the host of url, to which the server may redirect. Redirects to loopback and link-local addresses are never followed.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Type:   []string{"string"},
-										Format: "",
-									},
-								},
-							},
-						},
-					},
-				},
-				Required: []string{"url"},
-			},
-		},
-		Dependencies: []string{
-			v1.Duration{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_LeaderElectionSettings(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "LeaderElectionSettings configures leader election.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"enabled": {
-						SchemaProps: spec.SchemaProps{
-							Description: "enabled turns leader election on. Set it to false only if a single controller replica runs.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
-					"leaseName": {
-						SchemaProps: spec.SchemaProps{
-							Description: "leaseName is the name of the leader-election Lease. Defaults to the name of the HAProxyTemplateConfig with the suffix \"-leader\".",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"leaseDuration": {
-						SchemaProps: spec.SchemaProps{
-							Description: "leaseDuration is how long other replicas wait after the last renewal before they take over the Lease. Defaults to 15s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
-						},
-					},
-					"renewDeadline": {
-						SchemaProps: spec.SchemaProps{
-							Description: "renewDeadline is how long the leader keeps trying to renew the Lease before it stops leading. Defaults to 10s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
-						},
-					},
-					"retryPeriod": {
-						SchemaProps: spec.SchemaProps{
-							Description: "retryPeriod is the time between attempts to acquire or renew the Lease. Defaults to 2s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
-						},
-					},
-				},
-			},
-		},
-		Dependencies: []string{
-			v1.Duration{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_PodDeploymentStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "PodDeploymentStatus describes the deployment of a configuration or file to one pod. On a checkpoint it is the receipt (ADR-0033): a historical record, which does not imply that the pod still exists or still runs the configuration.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"podName": {
-						SchemaProps: spec.SchemaProps{
-							Description: "podName is the name of the pod. It is the key of the list.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"podUID": {
-						SchemaProps: spec.SchemaProps{
-							Description: "podUID is the UID of the pod. It distinguishes pods that had the same name.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"podRuntimeID": {
-						SchemaProps: spec.SchemaProps{
-							Description: "podRuntimeID identifies one run of the proxy container. It changes when the container restarts.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"checksum": {
-						SchemaProps: spec.SchemaProps{
-							Description: "checksum is the spec.checksum of the configuration or file that was sent to the pod.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"appliedPlanID": {
-						SchemaProps: spec.SchemaProps{
-							Description: "appliedPlanID is the ID of the last plan that the pod accepted.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"runningPlanID": {
-						SchemaProps: spec.SchemaProps{
-							Description: "runningPlanID is the ID of the plan that the HAProxy worker loaded when it started.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"workerOpsPlanID": {
-						SchemaProps: spec.SchemaProps{
-							Description: "workerOpsPlanID is the ID of the plan that the HAProxy worker reached through runtime API operations.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"mode": {
-						SchemaProps: spec.SchemaProps{
-							Description: "mode is how the pod applied the configuration.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"reasons": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "reasons explains why that mode was chosen.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Type:   []string{"string"},
-										Format: "",
-									},
-								},
-							},
-						},
-					},
-					"lastError": {
-						SchemaProps: spec.SchemaProps{
-							Description: "lastError is the error message of the last failed deployment.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"consecutiveErrors": {
-						SchemaProps: spec.SchemaProps{
-							Description: "consecutiveErrors is the number of failed deployments since the last successful one.",
-							Type:        []string{"integer"},
-							Format:      "int32",
-						},
-					},
-				},
-				Required: []string{"podName"},
-			},
-		},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_PodSelector(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "PodSelector selects pods by their labels.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"matchLabels": {
-						SchemaProps: spec.SchemaProps{
-							Description: "matchLabels are the labels that a pod must have to be selected. All of them must match.",
-							Type:        []string{"object"},
-							AdditionalProperties: &spec.SchemaOrBool{
-								Allows: true,
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Type:   []string{"string"},
-										Format: "",
-									},
-								},
-							},
-						},
-					},
-				},
-				Required: []string{"matchLabels"},
-			},
-		},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_RecoverySettings(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "RecoverySettings configures what the controller does when the newest inputs are invalid.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"strict": {
-						SchemaProps: spec.SchemaProps{
-							Description: "strict disables the use of an earlier template and of stored HTTP content. While the newest inputs cannot be rendered, the proxies then receive no changes, not even endpoint changes, and new proxies start from the checkpoint. Invalid objects are held in both modes. Defaults to false.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
-				},
-			},
-		},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_RetainedConfigReference(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "RetainedConfigReference references a checkpoint.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"name": {
-						SchemaProps: spec.SchemaProps{
-							Description: "name is the name of the checkpoint's HAProxyCfg.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"uid": {
-						SchemaProps: spec.SchemaProps{
-							Description: "uid is the UID of the checkpoint's HAProxyCfg.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"checksum": {
-						SchemaProps: spec.SchemaProps{
-							Description: "checksum is the expected spec.checksum of the checkpoint.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-				},
-				Required: []string{"name", "uid", "checksum"},
-			},
-		},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_Rollout(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "Rollout configures how a template change is tested on the canary pod.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"probes": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-map-keys": []interface{}{
-									"name",
-								},
-								"x-kubernetes-list-type": "map",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "probes are requests that the canary pod sends to itself just before and just after it loads the output of a changed template. If a probe passes before and fails afterwards, the pod restores its previous configuration and the change is rejected. A probe that already failed before the change is ignored.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.RolloutProbe{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-					"maxRemovedPercent": {
-						SchemaProps: spec.SchemaProps{
-							Description: "maxRemovedPercent is how far a changed template may lower the number of routes, of backends with servers, or of TLS names, compared with the proven template for the same objects. A template that removes more is refused. One removal is always allowed, unless it is the last. Only counts are compared, so renaming backends or map keys removes nothing. The default is 30. The limit does not apply in strict mode.",
-							Type:        []string{"integer"},
-							Format:      "int32",
-						},
-					},
-				},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.RolloutProbe{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_RolloutProbe(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "RolloutProbe is a request to a port of the canary pod. It cannot be sent to any other address.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"name": {
-						SchemaProps: spec.SchemaProps{
-							Description: "name identifies the probe in conditions, events and logs. It must be a DNS label.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"protocol": {
-						SchemaProps: spec.SchemaProps{
-							Description: "protocol is the kind of request. A TCP probe passes if the port accepts a connection. HTTP and HTTPS probes send a GET request and check the status code. They do not follow redirects, and HTTPS probes do not verify the certificate.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"port": {
-						SchemaProps: spec.SchemaProps{
-							Description: "port is the port on which HAProxy listens in the pod, not the port of a Service.",
-							Default:     0,
-							Type:        []string{"integer"},
-							Format:      "int32",
-						},
-					},
-					"host": {
-						SchemaProps: spec.SchemaProps{
-							Description: "host is sent as the Host header and as the TLS server name (SNI). It must be a lower-case DNS name without a port, and it is never resolved. By default, the Host header is the pod's address and no server name is sent.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"path": {
-						SchemaProps: spec.SchemaProps{
-							Description: "path is the URL-encoded path of the request, optionally followed by a query. It must start with a slash. Defaults to \"/\".",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"expectedStatus": {
-						SchemaProps: spec.SchemaProps{
-							Description: "expectedStatus is the status code that the response must have. By default, any code from 200 to 399 passes.",
-							Type:        []string{"integer"},
-							Format:      "int32",
-						},
-					},
-				},
-				Required: []string{"name", "protocol", "port"},
-			},
-		},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_Template(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "Template holds a Go template.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"template": {
-						SchemaProps: spec.SchemaProps{
-							Description: "template is the template text, in Go text/template syntax.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-				},
-				Required: []string{"template"},
-			},
-		},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_TemplatingSettings(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "TemplatingSettings provides additional values to the templates.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"extraContext": {
-						SchemaProps: spec.SchemaProps{
-							Description: "extraContext is an arbitrary object whose fields become top-level template values. For example, a field maxConnections is available as .maxConnections. The name \"template\" is reserved.",
-							Ref:         ref(runtime.RawExtension{}.OpenAPIModelName()),
-						},
-					},
-				},
-			},
-		},
-		Dependencies: []string{
-			runtime.RawExtension{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_haptic_v1alpha1_WatchedResource(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "WatchedResource selects Kubernetes objects that templates can read. The controller needs RBAC permission to list and watch them.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"apiVersion": {
-						SchemaProps: spec.SchemaProps{
-							Description: "apiVersion is the API group and version of the resource, such as networking.k8s.io/v1.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"resources": {
-						SchemaProps: spec.SchemaProps{
-							Description: "resources is the plural resource name, such as ingresses.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"namespaces": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "namespaces are the namespaces to watch. Defaults to the namespace of the HAProxyTemplateConfig. Use [\"*\"] to watch all namespaces.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Type:   []string{"string"},
-										Format: "",
-									},
-								},
-							},
-						},
-					},
-					"labelSelector": {
-						SchemaProps: spec.SchemaProps{
-							Description: "labelSelector restricts the watch to objects with matching labels, such as expose=yes.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"fieldSelector": {
-						SchemaProps: spec.SchemaProps{
-							Description: "fieldSelector restricts the watch to objects with matching fields, such as type=kubernetes.io/tls. The resource must support the fields.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"indexBy": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "indexBy is a list of JSONPath expressions. The lookup template function finds objects by the values of these expressions, in this order.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Type:   []string{"string"},
-										Format: "",
-									},
-								},
-							},
-						},
-					},
-				},
-				Required: []string{"apiVersion", "resources"},
-			},
-		},
+		v1alpha1.ActiveRecovery{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_ActiveRecovery(ref),
+		v1alpha1.ArtifactStatus{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_ArtifactStatus(ref),
+		v1alpha1.Canary{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Canary(ref),
+		v1alpha1.Certificate{}.OpenAPIModelName():                     schema_pkg_apis_retained_v1alpha1_Certificate(ref),
+		v1alpha1.Certificates{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_Certificates(ref),
+		v1alpha1.ChainLink{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_ChainLink(ref),
+		v1alpha1.Change{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Change(ref),
+		v1alpha1.ChangeCounts{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_ChangeCounts(ref),
+		v1alpha1.ChangeRecord{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_ChangeRecord(ref),
+		v1alpha1.ChangeRecordList{}.OpenAPIModelName():                schema_pkg_apis_retained_v1alpha1_ChangeRecordList(ref),
+		v1alpha1.ChangeRecordStatus{}.OpenAPIModelName():              schema_pkg_apis_retained_v1alpha1_ChangeRecordStatus(ref),
+		v1alpha1.ChangedCondition{}.OpenAPIModelName():                schema_pkg_apis_retained_v1alpha1_ChangedCondition(ref),
+		v1alpha1.ChangedObject{}.OpenAPIModelName():                   schema_pkg_apis_retained_v1alpha1_ChangedObject(ref),
+		v1alpha1.ConfigurationSummary{}.OpenAPIModelName():            schema_pkg_apis_retained_v1alpha1_ConfigurationSummary(ref),
+		v1alpha1.DeploymentIntent{}.OpenAPIModelName():                schema_pkg_apis_retained_v1alpha1_DeploymentIntent(ref),
+		v1alpha1.DeploymentIntentList{}.OpenAPIModelName():            schema_pkg_apis_retained_v1alpha1_DeploymentIntentList(ref),
+		v1alpha1.DeploymentIntentStatus{}.OpenAPIModelName():          schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref),
+		v1alpha1.Envelope{}.OpenAPIModelName():                        schema_pkg_apis_retained_v1alpha1_Envelope(ref),
+		v1alpha1.HeldChange{}.OpenAPIModelName():                      schema_pkg_apis_retained_v1alpha1_HeldChange(ref),
+		v1alpha1.IngressCertificate{}.OpenAPIModelName():              schema_pkg_apis_retained_v1alpha1_IngressCertificate(ref),
+		v1alpha1.IngressFleet{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressFleet(ref),
+		v1alpha1.IngressProblem{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_IngressProblem(ref),
+		v1alpha1.IngressRoute{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressRoute(ref),
+		v1alpha1.IngressShare{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressShare(ref),
+		v1alpha1.IngressSummary{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_IngressSummary(ref),
+		v1alpha1.Intent{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Intent(ref),
+		v1alpha1.LeaseReference{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_LeaseReference(ref),
+		v1alpha1.ObjectReference{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_ObjectReference(ref),
+		v1alpha1.Period{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Period(ref),
+		v1alpha1.PodReport{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_PodReport(ref),
+		v1alpha1.Proxies{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Proxies(ref),
+		v1alpha1.Proxy{}.OpenAPIModelName():                           schema_pkg_apis_retained_v1alpha1_Proxy(ref),
+		v1alpha1.PublishedSet{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_PublishedSet(ref),
+		v1alpha1.Receipt{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Receipt(ref),
+		v1alpha1.RecordedContent{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_RecordedContent(ref),
+		v1alpha1.ReportedChange{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_ReportedChange(ref),
+		v1alpha1.RetainedCheckpoint{}.OpenAPIModelName():              schema_pkg_apis_retained_v1alpha1_RetainedCheckpoint(ref),
+		v1alpha1.RetainedCheckpointConfigOptions{}.OpenAPIModelName(): schema_pkg_apis_retained_v1alpha1_RetainedCheckpointConfigOptions(ref),
+		v1alpha1.RetainedCheckpointList{}.OpenAPIModelName():          schema_pkg_apis_retained_v1alpha1_RetainedCheckpointList(ref),
+		v1alpha1.RetainedCheckpointStatus{}.OpenAPIModelName():        schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref),
+		v1alpha1.Routing{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Routing(ref),
+		v1alpha1.RoutingDiff{}.OpenAPIModelName():                     schema_pkg_apis_retained_v1alpha1_RoutingDiff(ref),
+		v1alpha1.ServedIngress{}.OpenAPIModelName():                   schema_pkg_apis_retained_v1alpha1_ServedIngress(ref),
+		v1alpha1.ServedIngressList{}.OpenAPIModelName():               schema_pkg_apis_retained_v1alpha1_ServedIngressList(ref),
+		v1alpha1.ServedIngressStatus{}.OpenAPIModelName():             schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref),
+		v1alpha1.Signature{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_Signature(ref),
+		v1alpha1.TemplateReference{}.OpenAPIModelName():               schema_pkg_apis_retained_v1alpha1_TemplateReference(ref),
+		v1alpha1.Warning{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Warning(ref),
+		v1alpha1.WeakenedIngress{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_WeakenedIngress(ref),
+		v1.APIGroup{}.OpenAPIModelName():                              schema_pkg_apis_meta_v1_APIGroup(ref),
+		v1.APIGroupList{}.OpenAPIModelName():                          schema_pkg_apis_meta_v1_APIGroupList(ref),
+		v1.APIResource{}.OpenAPIModelName():                           schema_pkg_apis_meta_v1_APIResource(ref),
+		v1.APIResourceList{}.OpenAPIModelName():                       schema_pkg_apis_meta_v1_APIResourceList(ref),
+		v1.APIVersions{}.OpenAPIModelName():                           schema_pkg_apis_meta_v1_APIVersions(ref),
+		v1.ApplyOptions{}.OpenAPIModelName():                          schema_pkg_apis_meta_v1_ApplyOptions(ref),
+		v1.Condition{}.OpenAPIModelName():                             schema_pkg_apis_meta_v1_Condition(ref),
+		v1.CreateOptions{}.OpenAPIModelName():                         schema_pkg_apis_meta_v1_CreateOptions(ref),
+		v1.DeleteOptions{}.OpenAPIModelName():                         schema_pkg_apis_meta_v1_DeleteOptions(ref),
+		v1.Duration{}.OpenAPIModelName():                              schema_pkg_apis_meta_v1_Duration(ref),
+		v1.FieldSelectorRequirement{}.OpenAPIModelName():              schema_pkg_apis_meta_v1_FieldSelectorRequirement(ref),
+		v1.FieldsV1{}.OpenAPIModelName():                              schema_pkg_apis_meta_v1_FieldsV1(ref),
+		v1.GetOptions{}.OpenAPIModelName():                            schema_pkg_apis_meta_v1_GetOptions(ref),
+		v1.GroupKind{}.OpenAPIModelName():                             schema_pkg_apis_meta_v1_GroupKind(ref),
+		v1.GroupResource{}.OpenAPIModelName():                         schema_pkg_apis_meta_v1_GroupResource(ref),
+		v1.GroupVersion{}.OpenAPIModelName():                          schema_pkg_apis_meta_v1_GroupVersion(ref),
+		v1.GroupVersionForDiscovery{}.OpenAPIModelName():              schema_pkg_apis_meta_v1_GroupVersionForDiscovery(ref),
+		v1.GroupVersionKind{}.OpenAPIModelName():                      schema_pkg_apis_meta_v1_GroupVersionKind(ref),
+		v1.GroupVersionResource{}.OpenAPIModelName():                  schema_pkg_apis_meta_v1_GroupVersionResource(ref),
+		v1.InternalEvent{}.OpenAPIModelName():                         schema_pkg_apis_meta_v1_InternalEvent(ref),
+		v1.LabelSelector{}.OpenAPIModelName():                         schema_pkg_apis_meta_v1_LabelSelector(ref),
+		v1.LabelSelectorRequirement{}.OpenAPIModelName():              schema_pkg_apis_meta_v1_LabelSelectorRequirement(ref),
+		v1.List{}.OpenAPIModelName():                                  schema_pkg_apis_meta_v1_List(ref),
+		v1.ListMeta{}.OpenAPIModelName():                              schema_pkg_apis_meta_v1_ListMeta(ref),
+		v1.ListOptions{}.OpenAPIModelName():                           schema_pkg_apis_meta_v1_ListOptions(ref),
+		v1.ManagedFieldsEntry{}.OpenAPIModelName():                    schema_pkg_apis_meta_v1_ManagedFieldsEntry(ref),
+		v1.MicroTime{}.OpenAPIModelName():                             schema_pkg_apis_meta_v1_MicroTime(ref),
+		v1.ObjectMeta{}.OpenAPIModelName():                            schema_pkg_apis_meta_v1_ObjectMeta(ref),
+		v1.OwnerReference{}.OpenAPIModelName():                        schema_pkg_apis_meta_v1_OwnerReference(ref),
+		v1.PartialObjectMetadata{}.OpenAPIModelName():                 schema_pkg_apis_meta_v1_PartialObjectMetadata(ref),
+		v1.PartialObjectMetadataList{}.OpenAPIModelName():             schema_pkg_apis_meta_v1_PartialObjectMetadataList(ref),
+		v1.Patch{}.OpenAPIModelName():                                 schema_pkg_apis_meta_v1_Patch(ref),
+		v1.PatchOptions{}.OpenAPIModelName():                          schema_pkg_apis_meta_v1_PatchOptions(ref),
+		v1.Preconditions{}.OpenAPIModelName():                         schema_pkg_apis_meta_v1_Preconditions(ref),
+		v1.RootPaths{}.OpenAPIModelName():                             schema_pkg_apis_meta_v1_RootPaths(ref),
+		v1.ServerAddressByClientCIDR{}.OpenAPIModelName():             schema_pkg_apis_meta_v1_ServerAddressByClientCIDR(ref),
+		v1.ShardInfo{}.OpenAPIModelName():                             schema_pkg_apis_meta_v1_ShardInfo(ref),
+		v1.Status{}.OpenAPIModelName():                                schema_pkg_apis_meta_v1_Status(ref),
+		v1.StatusCause{}.OpenAPIModelName():                           schema_pkg_apis_meta_v1_StatusCause(ref),
+		v1.StatusDetails{}.OpenAPIModelName():                         schema_pkg_apis_meta_v1_StatusDetails(ref),
+		v1.Table{}.OpenAPIModelName():                                 schema_pkg_apis_meta_v1_Table(ref),
+		v1.TableColumnDefinition{}.OpenAPIModelName():                 schema_pkg_apis_meta_v1_TableColumnDefinition(ref),
+		v1.TableOptions{}.OpenAPIModelName():                          schema_pkg_apis_meta_v1_TableOptions(ref),
+		v1.TableRow{}.OpenAPIModelName():                              schema_pkg_apis_meta_v1_TableRow(ref),
+		v1.TableRowCondition{}.OpenAPIModelName():                     schema_pkg_apis_meta_v1_TableRowCondition(ref),
+		v1.Time{}.OpenAPIModelName():                                  schema_pkg_apis_meta_v1_Time(ref),
+		v1.Timestamp{}.OpenAPIModelName():                             schema_pkg_apis_meta_v1_Timestamp(ref),
+		v1.TypeMeta{}.OpenAPIModelName():                              schema_pkg_apis_meta_v1_TypeMeta(ref),
+		v1.UpdateOptions{}.OpenAPIModelName():                         schema_pkg_apis_meta_v1_UpdateOptions(ref),
+		v1.WatchEvent{}.OpenAPIModelName():                            schema_pkg_apis_meta_v1_WatchEvent(ref),
+		runtime.RawExtension{}.OpenAPIModelName():                     schema_k8sio_apimachinery_pkg_runtime_RawExtension(ref),
+		runtime.TypeMeta{}.OpenAPIModelName():                         schema_k8sio_apimachinery_pkg_runtime_TypeMeta(ref),
+		runtime.Unknown{}.OpenAPIModelName():                          schema_k8sio_apimachinery_pkg_runtime_Unknown(ref),
+		version.Info{}.OpenAPIModelName():                             schema_k8sio_apimachinery_pkg_version_Info(ref),
 	}
 }
 
@@ -2144,7 +202,7 @@ func schema_pkg_apis_retained_v1alpha1_ArtifactStatus(ref common.ReferenceCallba
 					"object": {
 						SchemaProps: spec.SchemaProps{
 							Description: "object is the Kubernetes object that stores the file.",
-							Ref:         ref(retainedv1alpha1.ObjectReference{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.ObjectReference{}.OpenAPIModelName()),
 						},
 					},
 					"shared": {
@@ -2181,7 +239,7 @@ func schema_pkg_apis_retained_v1alpha1_ArtifactStatus(ref common.ReferenceCallba
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ObjectReference{}.OpenAPIModelName()},
+			v1alpha1.ObjectReference{}.OpenAPIModelName()},
 	}
 }
 
@@ -2343,7 +401,7 @@ func schema_pkg_apis_retained_v1alpha1_Certificates(ref common.ReferenceCallback
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.Certificate{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.Certificate{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -2368,7 +426,7 @@ func schema_pkg_apis_retained_v1alpha1_Certificates(ref common.ReferenceCallback
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.Certificate{}.OpenAPIModelName()},
+			v1alpha1.Certificate{}.OpenAPIModelName()},
 	}
 }
 
@@ -2471,7 +529,7 @@ func schema_pkg_apis_retained_v1alpha1_Change(ref common.ReferenceCallback) comm
 						SchemaProps: spec.SchemaProps{
 							Description: "template identifies the fleet. The UID is empty in records about the log itself.",
 							Default:     map[string]interface{}{},
-							Ref:         ref(retainedv1alpha1.TemplateReference{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.TemplateReference{}.OpenAPIModelName()),
 						},
 					},
 					"summary": {
@@ -2513,13 +571,13 @@ func schema_pkg_apis_retained_v1alpha1_Change(ref common.ReferenceCallback) comm
 					"diff": {
 						SchemaProps: spec.SchemaProps{
 							Description: "diff compares the record's content with the previous content.",
-							Ref:         ref(retainedv1alpha1.RoutingDiff{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.RoutingDiff{}.OpenAPIModelName()),
 						},
 					},
 					"content": {
 						SchemaProps: spec.SchemaProps{
 							Description: "content identifies the recorded files. They may have been pruned or purged since.",
-							Ref:         ref(retainedv1alpha1.RecordedContent{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.RecordedContent{}.OpenAPIModelName()),
 						},
 					},
 					"noContent": {
@@ -2532,25 +590,25 @@ func schema_pkg_apis_retained_v1alpha1_Change(ref common.ReferenceCallback) comm
 					"object": {
 						SchemaProps: spec.SchemaProps{
 							Description: "object is the stored object or pod that was tampered with or repaired.",
-							Ref:         ref(retainedv1alpha1.ChangedObject{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.ChangedObject{}.OpenAPIModelName()),
 						},
 					},
 					"condition": {
 						SchemaProps: spec.SchemaProps{
 							Description: "condition is the subject of a Health record.",
-							Ref:         ref(retainedv1alpha1.ChangedCondition{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.ChangedCondition{}.OpenAPIModelName()),
 						},
 					},
 					"gap": {
 						SchemaProps: spec.SchemaProps{
 							Description: "gap is the period of a Gap record.",
-							Ref:         ref(retainedv1alpha1.Period{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.Period{}.OpenAPIModelName()),
 						},
 					},
 					"reported": {
 						SchemaProps: spec.SchemaProps{
 							Description: "reported is what the fleet's controller stated. The recorder cannot verify it.",
-							Ref:         ref(retainedv1alpha1.ReportedChange{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.ReportedChange{}.OpenAPIModelName()),
 						},
 					},
 				},
@@ -2558,7 +616,7 @@ func schema_pkg_apis_retained_v1alpha1_Change(ref common.ReferenceCallback) comm
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ChangedCondition{}.OpenAPIModelName(), retainedv1alpha1.ChangedObject{}.OpenAPIModelName(), retainedv1alpha1.Period{}.OpenAPIModelName(), retainedv1alpha1.RecordedContent{}.OpenAPIModelName(), retainedv1alpha1.ReportedChange{}.OpenAPIModelName(), retainedv1alpha1.RoutingDiff{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), v1.MicroTime{}.OpenAPIModelName()},
+			v1alpha1.ChangedCondition{}.OpenAPIModelName(), v1alpha1.ChangedObject{}.OpenAPIModelName(), v1alpha1.Period{}.OpenAPIModelName(), v1alpha1.RecordedContent{}.OpenAPIModelName(), v1alpha1.ReportedChange{}.OpenAPIModelName(), v1alpha1.RoutingDiff{}.OpenAPIModelName(), v1alpha1.TemplateReference{}.OpenAPIModelName(), v1.MicroTime{}.OpenAPIModelName()},
 	}
 }
 
@@ -2628,14 +686,14 @@ func schema_pkg_apis_retained_v1alpha1_ChangeRecord(ref common.ReferenceCallback
 						SchemaProps: spec.SchemaProps{
 							Description: "status is read from the change log.",
 							Default:     map[string]interface{}{},
-							Ref:         ref(retainedv1alpha1.ChangeRecordStatus{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.ChangeRecordStatus{}.OpenAPIModelName()),
 						},
 					},
 				},
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ChangeRecordStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+			v1alpha1.ChangeRecordStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
 	}
 }
 
@@ -2674,7 +732,7 @@ func schema_pkg_apis_retained_v1alpha1_ChangeRecordList(ref common.ReferenceCall
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.ChangeRecord{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.ChangeRecord{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -2685,7 +743,7 @@ func schema_pkg_apis_retained_v1alpha1_ChangeRecordList(ref common.ReferenceCall
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ChangeRecord{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
+			v1alpha1.ChangeRecord{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
 	}
 }
 
@@ -2714,7 +772,7 @@ func schema_pkg_apis_retained_v1alpha1_ChangeRecordStatus(ref common.ReferenceCa
 						SchemaProps: spec.SchemaProps{
 							Description: "template identifies the fleet. The UID is empty in records about the log itself.",
 							Default:     map[string]interface{}{},
-							Ref:         ref(retainedv1alpha1.TemplateReference{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.TemplateReference{}.OpenAPIModelName()),
 						},
 					},
 					"summary": {
@@ -2756,13 +814,13 @@ func schema_pkg_apis_retained_v1alpha1_ChangeRecordStatus(ref common.ReferenceCa
 					"diff": {
 						SchemaProps: spec.SchemaProps{
 							Description: "diff compares the record's content with the previous content.",
-							Ref:         ref(retainedv1alpha1.RoutingDiff{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.RoutingDiff{}.OpenAPIModelName()),
 						},
 					},
 					"content": {
 						SchemaProps: spec.SchemaProps{
 							Description: "content identifies the recorded files. They may have been pruned or purged since.",
-							Ref:         ref(retainedv1alpha1.RecordedContent{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.RecordedContent{}.OpenAPIModelName()),
 						},
 					},
 					"noContent": {
@@ -2775,39 +833,39 @@ func schema_pkg_apis_retained_v1alpha1_ChangeRecordStatus(ref common.ReferenceCa
 					"object": {
 						SchemaProps: spec.SchemaProps{
 							Description: "object is the stored object or pod that was tampered with or repaired.",
-							Ref:         ref(retainedv1alpha1.ChangedObject{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.ChangedObject{}.OpenAPIModelName()),
 						},
 					},
 					"condition": {
 						SchemaProps: spec.SchemaProps{
 							Description: "condition is the subject of a Health record.",
-							Ref:         ref(retainedv1alpha1.ChangedCondition{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.ChangedCondition{}.OpenAPIModelName()),
 						},
 					},
 					"gap": {
 						SchemaProps: spec.SchemaProps{
 							Description: "gap is the period of a Gap record.",
-							Ref:         ref(retainedv1alpha1.Period{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.Period{}.OpenAPIModelName()),
 						},
 					},
 					"reported": {
 						SchemaProps: spec.SchemaProps{
 							Description: "reported is what the fleet's controller stated. The recorder cannot verify it.",
-							Ref:         ref(retainedv1alpha1.ReportedChange{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.ReportedChange{}.OpenAPIModelName()),
 						},
 					},
 					"link": {
 						SchemaProps: spec.SchemaProps{
 							Description: "link is the record's place in the log.",
 							Default:     map[string]interface{}{},
-							Ref:         ref(retainedv1alpha1.ChainLink{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.ChainLink{}.OpenAPIModelName()),
 						},
 					},
 					"envelope": {
 						SchemaProps: spec.SchemaProps{
 							Description: "envelope is the signed record. Its payload is this status without envelope and problem.",
 							Default:     map[string]interface{}{},
-							Ref:         ref(retainedv1alpha1.Envelope{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.Envelope{}.OpenAPIModelName()),
 						},
 					},
 					"problem": {
@@ -2822,7 +880,7 @@ func schema_pkg_apis_retained_v1alpha1_ChangeRecordStatus(ref common.ReferenceCa
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ChainLink{}.OpenAPIModelName(), retainedv1alpha1.ChangedCondition{}.OpenAPIModelName(), retainedv1alpha1.ChangedObject{}.OpenAPIModelName(), retainedv1alpha1.Envelope{}.OpenAPIModelName(), retainedv1alpha1.Period{}.OpenAPIModelName(), retainedv1alpha1.RecordedContent{}.OpenAPIModelName(), retainedv1alpha1.ReportedChange{}.OpenAPIModelName(), retainedv1alpha1.RoutingDiff{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), v1.MicroTime{}.OpenAPIModelName()},
+			v1alpha1.ChainLink{}.OpenAPIModelName(), v1alpha1.ChangedCondition{}.OpenAPIModelName(), v1alpha1.ChangedObject{}.OpenAPIModelName(), v1alpha1.Envelope{}.OpenAPIModelName(), v1alpha1.Period{}.OpenAPIModelName(), v1alpha1.RecordedContent{}.OpenAPIModelName(), v1alpha1.ReportedChange{}.OpenAPIModelName(), v1alpha1.RoutingDiff{}.OpenAPIModelName(), v1alpha1.TemplateReference{}.OpenAPIModelName(), v1.MicroTime{}.OpenAPIModelName()},
 	}
 }
 
@@ -2991,14 +1049,14 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntent(ref common.ReferenceCall
 						SchemaProps: spec.SchemaProps{
 							Description: "status is computed from the template, its Leases, its proxy pods and its checkpoints.",
 							Default:     map[string]interface{}{},
-							Ref:         ref(retainedv1alpha1.DeploymentIntentStatus{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.DeploymentIntentStatus{}.OpenAPIModelName()),
 						},
 					},
 				},
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.DeploymentIntentStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+			v1alpha1.DeploymentIntentStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
 	}
 }
 
@@ -3037,7 +1095,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentList(ref common.Reference
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.DeploymentIntent{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.DeploymentIntent{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -3048,7 +1106,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentList(ref common.Reference
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.DeploymentIntent{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
+			v1alpha1.DeploymentIntent{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
 	}
 }
 
@@ -3099,13 +1157,13 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 					"proxies": {
 						SchemaProps: spec.SchemaProps{
 							Description: "proxies describes the proxy pods. It is absent if they are not known.",
-							Ref:         ref(retainedv1alpha1.Proxies{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.Proxies{}.OpenAPIModelName()),
 						},
 					},
 					"routing": {
 						SchemaProps: spec.SchemaProps{
 							Description: "routing counts the routes and backends of the intended output. It can be 15 seconds old. It is absent if no leader has reported it, as with HAPTIC.",
-							Ref:         ref(retainedv1alpha1.Routing{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.Routing{}.OpenAPIModelName()),
 						},
 					},
 					"held": {
@@ -3120,7 +1178,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.HeldChange{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.HeldChange{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -3171,7 +1229,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.Warning{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.Warning{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -3195,19 +1253,19 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 						SchemaProps: spec.SchemaProps{
 							Description: "template is the HAProxyTemplateConfig the intent belongs to.",
 							Default:     map[string]interface{}{},
-							Ref:         ref(retainedv1alpha1.TemplateReference{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.TemplateReference{}.OpenAPIModelName()),
 						},
 					},
 					"intent": {
 						SchemaProps: spec.SchemaProps{
 							Description: "intent is the output that the fleet should run. It is absent if nothing has been deployed yet or the intent record cannot be read.",
-							Ref:         ref(retainedv1alpha1.Intent{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.Intent{}.OpenAPIModelName()),
 						},
 					},
 					"source": {
 						SchemaProps: spec.SchemaProps{
 							Description: "source is the Lease from which the intent was read.",
-							Ref:         ref(retainedv1alpha1.LeaseReference{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.LeaseReference{}.OpenAPIModelName()),
 						},
 					},
 					"checkpoint": {
@@ -3220,19 +1278,19 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 					"certificates": {
 						SchemaProps: spec.SchemaProps{
 							Description: "certificates describes the certificates of the checkpoint that matches the intent. While there is none, it describes those of the newest promoted checkpoint. It is absent without either.",
-							Ref:         ref(retainedv1alpha1.Certificates{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.Certificates{}.OpenAPIModelName()),
 						},
 					},
 					"active": {
 						SchemaProps: spec.SchemaProps{
 							Description: "active describes the recovery in progress. It is absent if there is none, or if the controller does not record recoveries.",
-							Ref:         ref(retainedv1alpha1.ActiveRecovery{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.ActiveRecovery{}.OpenAPIModelName()),
 						},
 					},
 					"canary": {
 						SchemaProps: spec.SchemaProps{
 							Description: "canary is the running or rejected canary of the newest template revision. Its output is not the intent.",
-							Ref:         ref(retainedv1alpha1.Canary{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.Canary{}.OpenAPIModelName()),
 						},
 					},
 					"rejectedCanaries": {
@@ -3247,7 +1305,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.Canary{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.Canary{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -3256,7 +1314,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 					"published": {
 						SchemaProps: spec.SchemaProps{
 							Description: "published is the last complete set of files of the template's ordinary HAProxyCfg, the one that is not a checkpoint. While the Published condition is not True, it describes an earlier state. It is absent if the server has not seen a complete set since it started.",
-							Ref:         ref(retainedv1alpha1.PublishedSet{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.PublishedSet{}.OpenAPIModelName()),
 						},
 					},
 					"ignoredPods": {
@@ -3304,7 +1362,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ActiveRecovery{}.OpenAPIModelName(), retainedv1alpha1.Canary{}.OpenAPIModelName(), retainedv1alpha1.Certificates{}.OpenAPIModelName(), retainedv1alpha1.HeldChange{}.OpenAPIModelName(), retainedv1alpha1.Intent{}.OpenAPIModelName(), retainedv1alpha1.LeaseReference{}.OpenAPIModelName(), retainedv1alpha1.Proxies{}.OpenAPIModelName(), retainedv1alpha1.PublishedSet{}.OpenAPIModelName(), retainedv1alpha1.Routing{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), retainedv1alpha1.Warning{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			v1alpha1.ActiveRecovery{}.OpenAPIModelName(), v1alpha1.Canary{}.OpenAPIModelName(), v1alpha1.Certificates{}.OpenAPIModelName(), v1alpha1.HeldChange{}.OpenAPIModelName(), v1alpha1.Intent{}.OpenAPIModelName(), v1alpha1.LeaseReference{}.OpenAPIModelName(), v1alpha1.Proxies{}.OpenAPIModelName(), v1alpha1.PublishedSet{}.OpenAPIModelName(), v1alpha1.Routing{}.OpenAPIModelName(), v1alpha1.TemplateReference{}.OpenAPIModelName(), v1alpha1.Warning{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
 	}
 }
 
@@ -3342,7 +1400,7 @@ func schema_pkg_apis_retained_v1alpha1_Envelope(ref common.ReferenceCallback) co
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.Signature{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.Signature{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -3353,7 +1411,7 @@ func schema_pkg_apis_retained_v1alpha1_Envelope(ref common.ReferenceCallback) co
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.Signature{}.OpenAPIModelName()},
+			v1alpha1.Signature{}.OpenAPIModelName()},
 	}
 }
 
@@ -3510,7 +1568,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressFleet(ref common.ReferenceCallback
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.IngressRoute{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.IngressRoute{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -3535,7 +1593,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressFleet(ref common.ReferenceCallback
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.IngressProblem{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.IngressProblem{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -3553,7 +1611,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressFleet(ref common.ReferenceCallback
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.IngressProblem{}.OpenAPIModelName(), retainedv1alpha1.IngressRoute{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.IngressProblem{}.OpenAPIModelName(), v1alpha1.IngressRoute{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -3674,7 +1732,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressRoute(ref common.ReferenceCallback
 					"certificate": {
 						SchemaProps: spec.SchemaProps{
 							Description: "certificate is the host's certificate.",
-							Ref:         ref(retainedv1alpha1.IngressCertificate{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.IngressCertificate{}.OpenAPIModelName()),
 						},
 					},
 					"exempt": {
@@ -3696,7 +1754,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressRoute(ref common.ReferenceCallback
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.IngressShare{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.IngressShare{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -3707,7 +1765,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressRoute(ref common.ReferenceCallback
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.IngressCertificate{}.OpenAPIModelName(), retainedv1alpha1.IngressShare{}.OpenAPIModelName()},
+			v1alpha1.IngressCertificate{}.OpenAPIModelName(), v1alpha1.IngressShare{}.OpenAPIModelName()},
 	}
 }
 
@@ -4019,7 +2077,7 @@ func schema_pkg_apis_retained_v1alpha1_Proxies(ref common.ReferenceCallback) com
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.Proxy{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.Proxy{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -4037,7 +2095,7 @@ func schema_pkg_apis_retained_v1alpha1_Proxies(ref common.ReferenceCallback) com
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.Proxy{}.OpenAPIModelName()},
+			v1alpha1.Proxy{}.OpenAPIModelName()},
 	}
 }
 
@@ -4280,7 +2338,7 @@ func schema_pkg_apis_retained_v1alpha1_ReportedChange(ref common.ReferenceCallba
 					"diff": {
 						SchemaProps: spec.SchemaProps{
 							Description: "diff compares the output with the previous one.",
-							Ref:         ref(retainedv1alpha1.RoutingDiff{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.RoutingDiff{}.OpenAPIModelName()),
 						},
 					},
 					"causes": {
@@ -4295,7 +2353,7 @@ func schema_pkg_apis_retained_v1alpha1_ReportedChange(ref common.ReferenceCallba
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.ChangedObject{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.ChangedObject{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -4334,7 +2392,7 @@ func schema_pkg_apis_retained_v1alpha1_ReportedChange(ref common.ReferenceCallba
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.WeakenedIngress{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.WeakenedIngress{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -4345,7 +2403,7 @@ func schema_pkg_apis_retained_v1alpha1_ReportedChange(ref common.ReferenceCallba
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ChangedObject{}.OpenAPIModelName(), retainedv1alpha1.RoutingDiff{}.OpenAPIModelName(), retainedv1alpha1.WeakenedIngress{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.ChangedObject{}.OpenAPIModelName(), v1alpha1.RoutingDiff{}.OpenAPIModelName(), v1alpha1.WeakenedIngress{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -4381,14 +2439,14 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpoint(ref common.ReferenceCa
 						SchemaProps: spec.SchemaProps{
 							Description: "status is computed from the stored objects.",
 							Default:     map[string]interface{}{},
-							Ref:         ref(retainedv1alpha1.RetainedCheckpointStatus{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.RetainedCheckpointStatus{}.OpenAPIModelName()),
 						},
 					},
 				},
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.RetainedCheckpointStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+			v1alpha1.RetainedCheckpointStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
 	}
 }
 
@@ -4461,7 +2519,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointList(ref common.Referen
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.RetainedCheckpoint{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.RetainedCheckpoint{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -4472,7 +2530,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointList(ref common.Referen
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.RetainedCheckpoint{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
+			v1alpha1.RetainedCheckpoint{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
 	}
 }
 
@@ -4511,7 +2569,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 						SchemaProps: spec.SchemaProps{
 							Description: "template is the HAProxyTemplateConfig the checkpoint belongs to.",
 							Default:     map[string]interface{}{},
-							Ref:         ref(retainedv1alpha1.TemplateReference{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.TemplateReference{}.OpenAPIModelName()),
 						},
 					},
 					"checksum": {
@@ -4574,13 +2632,13 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 					"configuration": {
 						SchemaProps: spec.SchemaProps{
 							Description: "configuration describes the main configuration file.",
-							Ref:         ref(retainedv1alpha1.ConfigurationSummary{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.ConfigurationSummary{}.OpenAPIModelName()),
 						},
 					},
 					"certificates": {
 						SchemaProps: spec.SchemaProps{
 							Description: "certificates counts the certificates and lists those that expire first. It is absent if the stored plan cannot be read.",
-							Ref:         ref(retainedv1alpha1.Certificates{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.Certificates{}.OpenAPIModelName()),
 						},
 					},
 					"storedFiles": {
@@ -4595,7 +2653,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.ArtifactStatus{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.ArtifactStatus{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -4604,7 +2662,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 					"receipt": {
 						SchemaProps: spec.SchemaProps{
 							Description: "receipt is the stored proof that a pod's HAProxy worker ran the output. The pod may no longer exist.",
-							Ref:         ref(retainedv1alpha1.Receipt{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.Receipt{}.OpenAPIModelName()),
 						},
 					},
 					"pods": {
@@ -4619,7 +2677,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.PodReport{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.PodReport{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -4651,7 +2709,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ArtifactStatus{}.OpenAPIModelName(), retainedv1alpha1.Certificates{}.OpenAPIModelName(), retainedv1alpha1.ConfigurationSummary{}.OpenAPIModelName(), retainedv1alpha1.PodReport{}.OpenAPIModelName(), retainedv1alpha1.Receipt{}.OpenAPIModelName(), retainedv1alpha1.TemplateReference{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			v1alpha1.ArtifactStatus{}.OpenAPIModelName(), v1alpha1.Certificates{}.OpenAPIModelName(), v1alpha1.ConfigurationSummary{}.OpenAPIModelName(), v1alpha1.PodReport{}.OpenAPIModelName(), v1alpha1.Receipt{}.OpenAPIModelName(), v1alpha1.TemplateReference{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
 	}
 }
 
@@ -4704,21 +2762,21 @@ func schema_pkg_apis_retained_v1alpha1_RoutingDiff(ref common.ReferenceCallback)
 						SchemaProps: spec.SchemaProps{
 							Description: "routes counts the routes. A changed route leads to another backend.",
 							Default:     map[string]interface{}{},
-							Ref:         ref(retainedv1alpha1.ChangeCounts{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.ChangeCounts{}.OpenAPIModelName()),
 						},
 					},
 					"backends": {
 						SchemaProps: spec.SchemaProps{
 							Description: "backends counts the backends.",
 							Default:     map[string]interface{}{},
-							Ref:         ref(retainedv1alpha1.ChangeCounts{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.ChangeCounts{}.OpenAPIModelName()),
 						},
 					},
 					"tlsNames": {
 						SchemaProps: spec.SchemaProps{
 							Description: "tlsNames counts the TLS names. A changed name has another certificate.",
 							Default:     map[string]interface{}{},
-							Ref:         ref(retainedv1alpha1.ChangeCounts{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.ChangeCounts{}.OpenAPIModelName()),
 						},
 					},
 					"backendNames": {
@@ -4763,7 +2821,7 @@ func schema_pkg_apis_retained_v1alpha1_RoutingDiff(ref common.ReferenceCallback)
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ChangeCounts{}.OpenAPIModelName()},
+			v1alpha1.ChangeCounts{}.OpenAPIModelName()},
 	}
 }
 
@@ -4799,14 +2857,14 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngress(ref common.ReferenceCallbac
 						SchemaProps: spec.SchemaProps{
 							Description: "status is computed by the server.",
 							Default:     map[string]interface{}{},
-							Ref:         ref(retainedv1alpha1.ServedIngressStatus{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.ServedIngressStatus{}.OpenAPIModelName()),
 						},
 					},
 				},
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ServedIngressStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+			v1alpha1.ServedIngressStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
 	}
 }
 
@@ -4845,7 +2903,7 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngressList(ref common.ReferenceCal
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.ServedIngress{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.ServedIngress{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -4856,7 +2914,7 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngressList(ref common.ReferenceCal
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.ServedIngress{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
+			v1alpha1.ServedIngress{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
 	}
 }
 
@@ -4922,7 +2980,7 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref common.ReferenceC
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(retainedv1alpha1.IngressFleet{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.IngressFleet{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -4954,7 +3012,7 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref common.ReferenceC
 			},
 		},
 		Dependencies: []string{
-			retainedv1alpha1.IngressFleet{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.IngressFleet{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 

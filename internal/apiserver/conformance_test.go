@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -14,7 +15,7 @@ import (
 	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/tools/cache"
 
-	"github.com/holdfast-project/holdfast/generated/informers/externalversions"
+	"github.com/holdfast-project/holdfast/internal/util/typedinformer"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -181,20 +182,19 @@ func TestInformer_SurvivesServerRestart(t *testing.T) {
 	s := startServer(t, "127.0.0.1:0")
 	s.views.Checkpoints.Set(newCheckpoint("a", metav1.ConditionTrue))
 	s.views.Checkpoints.Set(newCheckpoint("gone", metav1.ConditionTrue))
-	factory := externalversions.NewSharedInformerFactory(s.client, 0)
-	informer := factory.Retained().V1alpha1().RetainedCheckpoints()
-	shared := informer.Informer()
+	informer := typedinformer.New(s.client.RetainedV1alpha1().RetainedCheckpoints(metav1.NamespaceAll), &views.RetainedCheckpoint{}, "")
 	ctx, cancel := context.WithCancel(context.Background())
-	factory.StartWithContext(ctx)
-	defer factory.Shutdown()
+	var informing sync.WaitGroup
+	informing.Go(func() { informer.RunWithContext(ctx) })
+	defer informing.Wait()
 	defer cancel()
-	if !cache.WaitForCacheSync(ctx.Done(), shared.HasSynced) {
+	if !cache.WaitForCacheSync(ctx.Done(), informer.HasSynced) {
 		t.Fatal("the informer never synced")
 	}
 	holds := func(want map[string]metav1.ConditionStatus) func() bool {
 		return func() bool {
 			got := map[string]metav1.ConditionStatus{}
-			for _, obj := range shared.GetStore().List() {
+			for _, obj := range informer.GetStore().List() {
 				v := obj.(*views.RetainedCheckpoint)
 				got[v.Name] = v.Status.Conditions[0].Status
 			}

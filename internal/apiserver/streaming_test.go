@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"sync"
 	"testing"
 	"time"
 
@@ -13,7 +14,8 @@ import (
 	restclient "k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
 
-	"github.com/holdfast-project/holdfast/generated/informers/externalversions"
+	"github.com/holdfast-project/holdfast/internal/util/typedinformer"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // hangTimeout ends a test that would otherwise wait forever. It is not a limit on latency.
@@ -172,10 +174,10 @@ func TestInformer_SyncsWithAnyNumberOfObjects(t *testing.T) {
 			s.views.Checkpoints.Set(newCheckpoint(fmt.Sprintf("c%03d", i), metav1.ConditionTrue))
 		}
 		for _, namespace := range []string{"", "edge"} {
-			factory := externalversions.NewSharedInformerFactoryWithOptions(s.client, 0, externalversions.WithNamespace(namespace))
-			informer := factory.Retained().V1alpha1().RetainedCheckpoints().Informer()
+			informer := typedinformer.New(s.client.RetainedV1alpha1().RetainedCheckpoints(namespace), &views.RetainedCheckpoint{}, "")
 			ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
-			factory.StartWithContext(ctx)
+			var informing sync.WaitGroup
+			informing.Go(func() { informer.RunWithContext(ctx) })
 			if !cache.WaitForCacheSync(ctx.Done(), informer.HasSynced) {
 				t.Errorf("with %d objects, in namespace %q, the informer never synced", count, namespace)
 			}
@@ -183,7 +185,7 @@ func TestInformer_SyncsWithAnyNumberOfObjects(t *testing.T) {
 				t.Errorf("the informer holds %d objects, want %d", got, count)
 			}
 			cancel()
-			factory.Shutdown()
+			informing.Wait()
 		}
 	}
 }

@@ -30,7 +30,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	hapticv1alpha1 "github.com/holdfast-project/holdfast/generated/clientset/versioned/typed/haptic/v1alpha1"
-	templateinformers "github.com/holdfast-project/holdfast/generated/informers/externalversions/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
@@ -41,8 +40,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
 	"github.com/holdfast-project/holdfast/internal/util/kubeconfig"
 	"github.com/holdfast-project/holdfast/internal/util/probes"
+	"github.com/holdfast-project/holdfast/internal/util/typedinformer"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/internal/watches"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
@@ -58,7 +59,7 @@ type Options struct {
 	AgentPort     int
 	AgentCertDir  string
 	HAProxy       string
-	GateDir       string
+	CheckDir      string
 	HealthAddress string
 	AllowUnsafe   bool
 	// EndpointNamespaces is empty for all namespaces.
@@ -77,7 +78,7 @@ func (o *Options) AddFlags(flags *pflag.FlagSet, env func(string) string) {
 	flags.IntVar(&o.AgentPort, "agent-port", 9444, "port that the agents listen on")
 	flags.StringVar(&o.AgentCertDir, "agent-cert-dir", "/etc/holdfast/tls", "directory with the controller's tls.crt, tls.key and ca.crt; changes are reloaded")
 	flags.StringVar(&o.HAProxy, "haproxy", "haproxy", "HAProxy binary that validates outputs; use the version that the proxies run")
-	flags.StringVar(&o.GateDir, "gate-dir", "", "directory for the temporary files of haproxy -c, which include private keys; defaults to the system's temporary directory")
+	flags.StringVar(&o.CheckDir, "check-dir", "", "directory for the temporary files of haproxy -c, which include private keys; defaults to the system's temporary directory")
 	flags.BoolVar(&o.AllowUnsafe, haproxycheck.AllowUnsafeFlag, false, "allow lua-load and paths outside the output; anyone who can edit the template can then run code in the controller and read its credentials")
 	flags.BoolVar(&o.RecoveryOnly, "recovery-only", false, "run as the recovery controller: send endpoints, and start new pods from the checkpoint while no controller leads, but never render")
 	flags.StringVar(&o.HealthAddress, "health-address", net.JoinHostPort(env("POD_IP"), "8081"), "listen address for /healthz, /readyz, /livez and /metrics (the host defaults to $POD_IP)")
@@ -181,7 +182,7 @@ func New(ctx context.Context, options Options, registry *prometheus.Registry) (*
 		return nil, err
 	}
 	agents.RegisterMetrics(registry)
-	checks := haproxycheck.New(options.HAProxy, options.GateDir)
+	checks := haproxycheck.New(options.HAProxy, options.CheckDir)
 	checks.AllowUnsafe = options.AllowUnsafe
 	checks.Sweep(ctx)
 	return Assemble(options, Parts{Config: config, Agents: agents, Checker: checks}, registry)
@@ -295,8 +296,7 @@ func (c *Controller) startWatches(ctx, processCtx context.Context, background *s
 	}
 	c.registry.MustRegister(c.inputs.watches)
 	only := fields.OneTermEqualSelector("metadata.name", c.options.Template).String()
-	template := templateinformers.NewFilteredHAProxyTemplateConfigInformer(c.haptic, c.options.Namespace, 0, cache.Indexers{},
-		func(o *metav1.ListOptions) { o.FieldSelector = only })
+	template := typedinformer.New(c.haptic.HapticV1alpha1().HAProxyTemplateConfigs(c.options.Namespace), &v1alpha1.HAProxyTemplateConfig{}, only)
 	if _, err := template.AddEventHandler(c.templateHandler(processCtx)); err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -13,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
 
-	"github.com/holdfast-project/holdfast/generated/informers/externalversions"
+	"github.com/holdfast-project/holdfast/internal/util/typedinformer"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
@@ -47,10 +48,10 @@ func measureSoak(ctx context.Context, c *cluster, s settings, r *report) error {
 	if err != nil {
 		return err
 	}
-	factory := externalversions.NewSharedInformerFactoryWithOptions(c.stored, 0, externalversions.WithNamespace(largeNamespace))
-	informer := factory.Retained().V1alpha1().RetainedCheckpoints().Informer()
-	factory.StartWithContext(ctx)
-	defer factory.Shutdown()
+	informer := typedinformer.New(c.stored.RetainedV1alpha1().RetainedCheckpoints(largeNamespace), &views.RetainedCheckpoint{}, "")
+	var informing sync.WaitGroup
+	informing.Go(func() { informer.RunWithContext(ctx) })
+	defer informing.Wait()
 	defer cancel()
 	if !cache.WaitForCacheSync(ctx.Done(), informer.HasSynced) {
 		return errors.New("the informer never synced")

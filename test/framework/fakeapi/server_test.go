@@ -3,6 +3,7 @@ package fakeapi
 import (
 	"context"
 	"errors"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,7 +21,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
-	"github.com/holdfast-project/holdfast/generated/informers/externalversions"
+	"github.com/holdfast-project/holdfast/internal/util/typedinformer"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -64,12 +65,11 @@ func TestInformer_SeesChangesWithoutLeakingGoroutines(t *testing.T) {
 		if _, err := outputs.Create(t.Context(), output("a"), metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		factory := externalversions.NewSharedInformerFactory(haptic, 0)
 		var seen []string
 		note := func(what string) func(any) {
 			return func(o any) { seen = append(seen, what+" "+o.(*v1alpha1.HAProxyCfg).Name) }
 		}
-		informer := factory.Haptic().V1alpha1().HAProxyCfgs().Informer()
+		informer := typedinformer.New(haptic.HapticV1alpha1().HAProxyCfgs(metav1.NamespaceAll), &v1alpha1.HAProxyCfg{}, "")
 		_, err := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
 			AddFunc: note("add"), DeleteFunc: note("delete"),
 			UpdateFunc: func(_, o any) { note("update")(o) },
@@ -78,8 +78,9 @@ func TestInformer_SeesChangesWithoutLeakingGoroutines(t *testing.T) {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		factory.StartWithContext(ctx)
-		factory.WaitForCacheSyncWithContext(ctx)
+		var informing sync.WaitGroup
+		informing.Go(func() { informer.RunWithContext(ctx) })
+		cache.WaitForCacheSync(ctx.Done(), informer.HasSynced)
 		made, err := outputs.Create(ctx, output("b"), metav1.CreateOptions{})
 		if err != nil {
 			t.Fatal(err)
@@ -95,7 +96,7 @@ func TestInformer_SeesChangesWithoutLeakingGoroutines(t *testing.T) {
 		}
 		synctest.Wait()
 		cancel()
-		factory.Shutdown()
+		informing.Wait()
 		if diff := cmp.Diff([]string{"add a", "add b", "update b", "delete b"}, seen); diff != "" {
 			t.Errorf("events (-want +got):\n%s", diff)
 		}

@@ -5,6 +5,7 @@ package aggregation
 import (
 	"context"
 	"errors"
+	"sync"
 	"testing"
 	"time"
 
@@ -13,8 +14,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
-	"github.com/holdfast-project/holdfast/generated/informers/externalversions"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/util/typedinformer"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
@@ -30,18 +31,22 @@ const resyncLimit = 30 * time.Second
 func TestInformer_CatchesUpAfterServerKill(t *testing.T) {
 	s := serve(t, "")
 	name, file := storeCheckpoint(t, "killed")
-	factory := externalversions.NewSharedInformerFactoryWithOptions(versioned.NewForConfigOrDie(owncluster.Config(t)), 0, externalversions.WithNamespace(edge))
-	lister := factory.Retained().V1alpha1().RetainedCheckpoints().Lister()
+	informer := typedinformer.New(versioned.NewForConfigOrDie(owncluster.Config(t)).RetainedV1alpha1().RetainedCheckpoints(edge), &views.RetainedCheckpoint{}, "")
 	ctx, cancel := context.WithCancel(t.Context())
-	factory.StartWithContext(ctx)
-	defer factory.Shutdown()
+	var informing sync.WaitGroup
+	informing.Go(func() { informer.RunWithContext(ctx) })
+	defer informing.Wait()
 	defer cancel()
-	if !cache.WaitForCacheSync(ctx.Done(), factory.Retained().V1alpha1().RetainedCheckpoints().Informer().HasSynced) {
+	if !cache.WaitForCacheSync(ctx.Done(), informer.HasSynced) {
 		t.Fatal("the informer never synced")
 	}
 	hasVerified := func(verified metav1.ConditionStatus) func(context.Context) error {
 		return func(context.Context) error {
-			v, err := lister.RetainedCheckpoints(edge).Get(checkpoint.ViewName(name))
+			stored, exists, err := informer.GetStore().GetByKey(edge + "/" + checkpoint.ViewName(name))
+			if !exists {
+				return errors.New("the informer does not have the checkpoint")
+			}
+			v := stored.(*views.RetainedCheckpoint)
 			if err == nil && !meta.IsStatusConditionPresentAndEqual(v.Status.Conditions, views.ConditionVerified, verified) {
 				err = errors.New("the Verified condition has a different status")
 			}

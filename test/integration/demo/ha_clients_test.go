@@ -19,7 +19,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
-	"github.com/holdfast-project/holdfast/generated/informers/externalversions"
+	"github.com/holdfast-project/holdfast/internal/util/typedinformer"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -118,11 +118,11 @@ func startInformer(t *testing.T) informerCache {
 	t.Helper()
 	config := realConfig(t)
 	client := versioned.NewForConfigOrDie(config)
-	factory := externalversions.NewSharedInformerFactoryWithOptions(client, 0, externalversions.WithNamespace(fleet))
-	informer := factory.Retained().V1alpha1().RetainedCheckpoints().Informer()
+	informer := typedinformer.New(client.RetainedV1alpha1().RetainedCheckpoints(fleet), &views.RetainedCheckpoint{}, "")
 	ctx, cancel := context.WithCancel(t.Context())
-	factory.Start(ctx.Done())
-	t.Cleanup(func() { cancel(); factory.Shutdown() })
+	var informing sync.WaitGroup
+	informing.Go(func() { informer.RunWithContext(ctx) })
+	t.Cleanup(func() { cancel(); informing.Wait() })
 	eventually(t, "the informer has synced", func(context.Context) error {
 		if !informer.HasSynced() {
 			return fmt.Errorf("not synced yet")

@@ -249,7 +249,7 @@ func (s *supervisor) start() error {
 	}
 	c.cmd = exec.Command(owncluster.Binary("holdfast-controller"),
 		"--kubeconfig="+kubeconfig, "--namespace="+leaderKillName, "--template="+leaderKillName, "--identity="+c.name,
-		"--agent-cert-dir="+filepath.Join(s.dir, "controller"), "--haproxy="+owncluster.Binary("haproxy"), "--gate-dir="+s.dir, "--health-address=127.0.0.1:0")
+		"--agent-cert-dir="+filepath.Join(s.dir, "controller"), "--haproxy="+owncluster.Binary("haproxy"), "--check-dir="+s.dir, "--health-address=127.0.0.1:0")
 	c.cmd.Stdout = s.log
 	c.cmd.Stderr = s.log
 	if err := c.cmd.Start(); err != nil {
