@@ -336,7 +336,7 @@ CONCURRENT := ./pkg/controller/... ./internal/agent/client ./internal/agent/mtls
 test-race: haproxy # Run the unit tests of concurrent packages with the race detector.
 	$(GO) test $(GOTESTFLAGS) -run '^TestSimulation_' ./internal/apiserver/viewfeed -viewfeed.seeds 1000
 	CGO_ENABLED=1 $(GO) test -p $(JOBS) -race -cpu 1 $(GOTESTFLAGS) $(CONCURRENT)
-	CGO_ENABLED=1 $(GO) test -race $(GOTESTFLAGS) ./internal/agent/server ./internal/agent/haproxy
+	CGO_ENABLED=1 $(GO) test -race $(GOTESTFLAGS) ./internal/agent/server ./internal/agent/runtimeapi ./internal/agent/haproxy
 
 .PHONY: test-browser
 test-browser: haproxy # Open WebSockets from headless Chromium, which is installed if it is missing.

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/endpointfiles"
 	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/agent/runtimeapi"
 	"github.com/holdfast-project/holdfast/internal/agent/streamed"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
@@ -45,7 +46,7 @@ type agent struct {
 	endpoints *streamed.Updater
 	// probeTimeout limits one attempt of a canary's probe. The canary's other timeouts are derived from it.
 	probeTimeout time.Duration
-	// maxDraining and routingWait are the constants of the same names, except in tests.
+	// maxDraining and DefaultRoutingWait are the constants of the same names, except in tests.
 	maxDraining int
 	routingWait time.Duration
 
@@ -69,12 +70,12 @@ type agent struct {
 	lastStoppedPID  int64          // the last old worker whose sessions were closed
 	lastStoppedAt   time.Time
 	lastEviction    *api.Eviction
-	lastSweep       time.Time   // start of the last sweepDraining
-	masterFlags     []string    // the master's command-line options; nil if unknown
-	drift           *driftError // result of the last comparison with the worker
-	lastDrift       *api.Drift  // last modification by someone else; it outlasts the repair
-	driftAfterLoad  *driftError // drift found right after the current set was loaded
-	verifiedAt      time.Time   // end of the last verification of all files and the worker; zero if it was incomplete
+	lastSweep       time.Time              // start of the last sweepDraining
+	masterFlags     []string               // the master's command-line options; nil if unknown
+	drift           *runtimeapi.DriftError // result of the last comparison with the worker
+	lastDrift       *api.Drift             // last modification by someone else; it outlasts the repair
+	driftAfterLoad  *runtimeapi.DriftError // drift found right after the current set was loaded
+	verifiedAt      time.Time              // end of the last verification of all files and the worker; zero if it was incomplete
 	// matchedCertificates has the results of the last drift check, by group of files.
 	matchedCertificates [fileGroups]sets.Set[certificateMatch]
 
@@ -91,7 +92,7 @@ func newAgent(config Config, l filestore.Layout, d *filestore.Disk) *agent {
 	a := &agent{
 		config: config, layout: l, disk: d, slots: filestore.NewSlotPool(d, l),
 		haproxy: &haproxy.Client{MasterSocket: l.MasterSocket(), WorkerSocket: l.WorkerSocket(), ReloadTimeout: haproxy.ReloadTimeout},
-		metrics: newMetrics(config.Registry), probeTimeout: probeTimeout, maxDraining: maxDraining, routingWait: routingWait,
+		metrics: newMetrics(config.Registry), probeTimeout: probeTimeout, maxDraining: maxDraining, routingWait: runtimeapi.DefaultRoutingWait,
 		lock: semaphore.NewWeighted(1), wake: wakeup.New(),
 		outputs: map[string]*streamed.Output{}, filled: map[string]filledConfig{},
 	}
@@ -273,7 +274,7 @@ func (a *agent) verifyFiles(ctx context.Context) error {
 	if a.filesErr == nil || before != nil {
 		return nil
 	}
-	a.noteDrift(&driftError{violationFiles, "the files on disk do not match their digests"})
+	a.noteDrift(&runtimeapi.DriftError{violationFiles, "the files on disk do not match their digests"})
 	a.slots.Distrust()
 	a.metrics.violations.WithLabelValues(violationFiles).Inc()
 	klog.FromContext(ctx).Error(a.filesErr, "Files on disk do not match the committed file set", "set", a.journal.Current)

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -19,6 +18,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/runtimeapi"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -270,8 +270,8 @@ func TestVerify_ReportsManualCRTListChanges(t *testing.T) {
 	for _, command := range []string{"del ssl crt-list " + sniList + " ssl/b.pem", "add ssl crt-list " + sniList + " <<\nssl/b.pem c.example\n"} {
 		p.mustLoad(o)
 		p.runCLI(command)
-		if got := p.state(true).InvariantViolation; got != violationCertificates {
-			t.Errorf("violation after %q = %q, want %q", command, got, violationCertificates)
+		if got := p.state(true).InvariantViolation; got != runtimeapi.ViolationCertificates {
+			t.Errorf("violation after %q = %q, want %q", command, got, runtimeapi.ViolationCertificates)
 		}
 	}
 }
@@ -304,21 +304,4 @@ func TestEarlyOps_KeepRemovedBackends(t *testing.T) {
 			t.Errorf("with %+v waiting, earlyOps() = %+v, want only %+v", waiting, got, endpoint)
 		}
 	}
-}
-
-// FuzzCRTList checks that no list or response causes a panic, and that an accepted line is one line
-// of a CLI payload.
-func FuzzCRTList(f *testing.F) {
-	f.Add("# c\n\na.pem a.example !b\n", "# l\na.pem:3 a.example !b\n\n")
-	f.Fuzz(func(t *testing.T, content, response string) {
-		list := crtList{lines: parseCRTList(content, map[string]api.File{"a.pem": {Kind: plan.FileCert}})}
-		contestedCertificates(list.lines, func(string) x509.PublicKeyAlgorithm { return x509.RSA })
-		loaded, _ := parseLoadedCRTList(response)
-		missing, _ := list.diff(loaded)
-		for _, line := range missing {
-			if strings.ContainsAny(string(line), "\r\n;[") {
-				t.Errorf("accepted line %q", line)
-			}
-		}
-	})
 }

@@ -3,27 +3,14 @@ package server
 import (
 	"context"
 	"maps"
-	"slices"
-	"strings"
 	"time"
 
-	"k8s.io/klog/v2"
-
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/agent/runtimeapi"
 )
 
-const (
-	// maxDraining limits the removed servers that a worker keeps for their open requests.
-	maxDraining = 2000
-	// deleteBudget is the time that an update spends on deletions, each of which briefly stops all of
-	// HAProxy's threads. It leaves the remaining ones to sweeps, unless maxDeferred objects already wait.
-	deleteBudget = 20 * time.Millisecond
-	maxDeferred  = 20000
-	// sweepBudget is the time after which a sweep starts no further deletion, because applies wait for it.
-	sweepBudget = 100 * time.Millisecond
-	// maxSweepDelay is the longest time between attempts to delete one object. The delay grows with its age.
-	maxSweepDelay = time.Minute
-)
+// maxDraining limits the removed servers that a worker keeps for their open requests.
+const maxDraining = 2000
 
 // drainingSet holds the servers and backends that were removed from the output, but that a worker
 // cannot delete until their requests end. They get no new requests. The journal stores the set, so
@@ -31,22 +18,12 @@ const (
 type drainingSet struct {
 	Worker haproxy.WorkerID `json:"worker"`
 	// Objects is keyed by "backend/server" or "backend".
-	Objects map[string]drainingObject `json:"objects"`
-}
-
-type drainingObject struct {
-	Since time.Time `json:"since"`
-	// Settings is the result of backendConfig.settings for a backend. It must match for a reuse.
-	Settings string `json:"settings,omitempty"`
-
-	nextAttempt time.Time
-	// busy is true if an attempt to delete the object has found it in use.
-	busy bool
+	Objects map[string]runtimeapi.DrainingObject `json:"objects"`
 }
 
 // drainingObjects returns a copy of the current worker's draining objects.
-func (a *agent) drainingObjects() map[string]drainingObject {
-	objects := map[string]drainingObject{}
+func (a *agent) drainingObjects() map[string]runtimeapi.DrainingObject {
+	objects := map[string]runtimeapi.DrainingObject{}
 	if a.journal.Draining.Worker == a.observed.WorkerID() {
 		maps.Copy(objects, a.journal.Draining.Objects)
 	}
@@ -54,7 +31,7 @@ func (a *agent) drainingObjects() map[string]drainingObject {
 }
 
 // recordDraining stores the current worker's draining objects with the next write of the journal.
-func (a *agent) recordDraining(objects map[string]drainingObject) {
+func (a *agent) recordDraining(objects map[string]runtimeapi.DrainingObject) {
 	a.journal.Draining = drainingSet{}
 	if len(objects) > 0 {
 		a.journal.Draining = drainingSet{Worker: a.observed.WorkerID(), Objects: objects}
@@ -73,128 +50,9 @@ func (a *agent) sweepDraining(ctx context.Context) {
 		return
 	}
 	a.lastSweep = began
-	c := &runtimeClient{cli: &a.haproxy.CLI, socket: a.haproxy.WorkerSocket, draining: a.drainingObjects()}
-	defer a.recordDraining(c.draining)
-	excess := excessDraining(c.draining, a.maxDraining)
-	for i, name := range slices.Concat(excess, dueDraining(c.draining, began)) {
-		object, exists := c.draining[name]
-		if !exists || time.Since(began) > sweepBudget {
-			continue
-		}
-		object.nextAttempt = began.Add(min(began.Sub(object.Since)/4, maxSweepDelay))
-		object.busy = true // unless tryDelete removes it
-		c.draining[name] = object
-		deleted, err := c.tryDelete(ctx, name)
-		if err == nil && !deleted && i < len(excess) {
-			a.metrics.drainingClosed.Inc()
-			klog.FromContext(ctx).Info("Closing the connections of a removed server because too many are draining", "server", name, "limit", a.maxDraining)
-			err = c.exec(ctx, "shutdown sessions server "+name)
-		}
-		if err != nil {
-			klog.FromContext(ctx).Error(err, "Failed to delete a removed server or backend, will retry", "name", name)
-		}
-		a.dirty = a.dirty || deleted
+	objects := a.drainingObjects()
+	if runtimeapi.Sweep(ctx, &a.haproxy.CLI, a.haproxy.WorkerSocket, objects, a.maxDraining, a.metrics.drainingClosed.Inc) {
+		a.dirty = true
 	}
-}
-
-// dueDraining returns the objects whose next attempt is due, starting with the most overdue.
-func dueDraining(objects map[string]drainingObject, now time.Time) []string {
-	names := slices.Sorted(maps.Keys(objects))
-	slices.Reverse(names) // Servers now precede their backend.
-	slices.SortStableFunc(names, func(a, b string) int { return objects[a].nextAttempt.Compare(objects[b].nextAttempt) })
-	return slices.DeleteFunc(names, func(name string) bool { return objects[name].nextAttempt.After(now) })
-}
-
-// excessDraining returns the busy servers to close so that no more than limit remain. Each is the oldest
-// server of the owner that then has the most. Backends do not count, because they follow their servers.
-func excessDraining(objects map[string]drainingObject, limit int) []string {
-	servers := slices.DeleteFunc(slices.Sorted(maps.Keys(objects)), func(name string) bool { return !objects[name].busy || !strings.Contains(name, "/") })
-	if len(servers) <= limit {
-		return nil
-	}
-	slices.SortStableFunc(servers, func(a, b string) int { return objects[b].Since.Compare(objects[a].Since) })
-	counts := map[string]int{}
-	rank := map[string]int{} // 1 for an owner's newest server
-	for _, name := range servers {
-		counts[ownerOf(name)]++
-		rank[name] = counts[ownerOf(name)]
-	}
-	slices.SortStableFunc(servers, func(a, b string) int { return rank[a] - rank[b] })
-	return servers[limit:]
-}
-
-// ownerOf returns the first part of the name of a backend or a "backend/server". In the Ingress
-// library, that is the namespace.
-func ownerOf(name string) string {
-	if end := strings.IndexAny(name, "_/"); end >= 0 {
-		return name[:end]
-	}
-	return name
-}
-
-// tryDelete deletes a server that is in maintenance or a backend that is unpublished. It returns
-// false if the object is still in use.
-func (c *runtimeClient) tryDelete(ctx context.Context, name string) (bool, error) {
-	command := "del backend "
-	success := "Backend deleted."
-	if strings.Contains(name, "/") {
-		command = "del server "
-		success = "Server deleted."
-	}
-	response, err := c.query(ctx, command+name)
-	if err != nil {
-		return false, err
-	}
-	// Messages of earlier commands can precede the result.
-	response = strings.TrimSpace(response)
-	result := response[strings.LastIndexByte(response, '\n')+1:]
-	switch {
-	case result == success, strings.HasPrefix(result, "No such "):
-		delete(c.draining, name)
-		return true, nil
-	case strings.Contains(result, " still has "), strings.HasPrefix(result, "Only a backend without server"):
-		return false, nil
-	}
-	return false, errRejectedByWorker
-}
-
-// removeServer stops new requests to a server, and deletes it now or after its last request.
-func (c *runtimeClient) removeServer(ctx context.Context, server string) error {
-	if err := c.setState(ctx, server, true); err != nil {
-		return err
-	}
-	c.draining[server] = drainingObject{Since: time.Now()}
-	_, err := c.deleteWithinBudget(ctx, server)
-	return err
-}
-
-// removeBackend stops new requests to a backend, and deletes it now or after its last request.
-func (c *runtimeClient) removeBackend(ctx context.Context, backend string) error {
-	if err := c.exec(ctx, "unpublish backend "+backend, "Backend unpublished."); err != nil {
-		return err
-	}
-	deleted, err := c.deleteWithinBudget(ctx, backend)
-	if err == nil && !deleted {
-		c.draining[backend] = drainingObject{Since: time.Now(), Settings: c.committedServers().settings(backend)}
-	}
-	return err
-}
-
-// deleteWithinBudget is tryDelete until the update has used up deleteBudget.
-func (c *runtimeClient) deleteWithinBudget(ctx context.Context, name string) (bool, error) {
-	if c.timeDeleting > deleteBudget && len(c.draining) < maxDeferred {
-		return false, nil
-	}
-	began := time.Now()
-	deleted, err := c.tryDelete(ctx, name)
-	c.timeDeleting += time.Since(began)
-	return deleted, err
-}
-
-// reclaim ends the draining of a server or backend whose name has returned, and reports whether it
-// was draining. The worker may lack it all the same, if an agent crashed right after deleting it.
-func (c *runtimeClient) reclaim(name string) bool {
-	_, draining := c.draining[name]
-	delete(c.draining, name)
-	return draining
+	a.recordDraining(objects)
 }

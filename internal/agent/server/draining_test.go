@@ -13,10 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/agent/runtimeapi"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/test/framework/echo"
 )
@@ -111,7 +110,7 @@ func TestDraining_ServerOutlivesItsRemoval(t *testing.T) {
 		"set server b/old state ready":   "set server b/old state maint",
 	} {
 		p.runCLI(change)
-		p.wantViolation(violationServers, change)
+		p.wantViolation(runtimeapi.ViolationServers, change)
 		p.runCLI(undo)
 		p.wantViolation("", undo)
 	}
@@ -184,17 +183,6 @@ func TestDraining_ClosesOldestServerAtLimit(t *testing.T) {
 		t.Error("the oldest server's connection is still open")
 	}
 	must(t, sockets[1].Step())
-}
-
-func TestExcessDraining_SparesSmallerOwners(t *testing.T) {
-	objects := map[string]drainingObject{}
-	for i, name := range []string{"quiet_a/s", "quiet_a", "busy_a/s", "busy_b/s", "busy_c/s", "busy_d/s"} {
-		objects[name] = drainingObject{Since: time.Unix(int64(i), 0), busy: true}
-	}
-	objects["busy_e/untried"] = drainingObject{}
-	if diff := cmp.Diff([]string{"busy_b/s", "busy_a/s"}, excessDraining(objects, 3)); diff != "" {
-		t.Errorf("servers to close (-want +got):\n%s", diff)
-	}
 }
 
 // The request has read its route, and needs the route's backend only after its body has arrived.

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/agent/runtimeapi"
 )
 
 // fileGroups is the number of steps among which a drift check divides the files. A file's group depends only on its
@@ -45,7 +46,7 @@ type certificateMatch struct {
 	description [sha256.Size]byte
 }
 
-type driftStep func(context.Context, *runtimeClient) error
+type driftStep func(context.Context, *runtimeapi.Client) error
 
 // run returns the pod's verified state. If a step fails, agent.verifiedState decides whether that is drift.
 func (d *driftCheck) run(ctx context.Context) (*snapshot, error) {
@@ -74,17 +75,17 @@ func (d *driftCheck) run(ctx context.Context) (*snapshot, error) {
 func (d *driftCheck) steps() []driftStep {
 	a := d.agent
 	steps := []driftStep{
-		func(context.Context, *runtimeClient) error {
+		func(context.Context, *runtimeapi.Client) error {
 			return errors.Join(a.checkCurrentLink(), filestore.VerifySetLayout(a.layout, a.current), a.verifyFilled(a.current))
 		},
 		d.listLoadedFiles,
-		func(ctx context.Context, c *runtimeClient) error {
-			return errors.Join(c.compareServers(ctx), a.auditEndpoints(ctx))
+		func(ctx context.Context, c *runtimeapi.Client) error {
+			return errors.Join(c.CompareServers(ctx), a.auditEndpoints(ctx))
 		},
-		func(ctx context.Context, c *runtimeClient) error { return c.compareCRTLists(ctx) },
+		func(ctx context.Context, c *runtimeapi.Client) error { return c.CompareCRTLists(ctx) },
 	}
 	for group := range uint64(fileGroups) {
-		steps = append(steps, func(ctx context.Context, c *runtimeClient) error { return d.verifyGroup(ctx, c, group) })
+		steps = append(steps, func(ctx context.Context, c *runtimeapi.Client) error { return d.verifyGroup(ctx, c, group) })
 	}
 	return steps
 }
@@ -103,39 +104,32 @@ func (d *driftCheck) runStep(ctx context.Context, step driftStep) error {
 	if err != nil {
 		return err
 	}
-	defer c.close()
+	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, haproxy.CommandTimeout)
 	defer cancel()
 	return step(ctx, c)
 }
 
-func (d *driftCheck) listLoadedFiles(ctx context.Context, c *runtimeClient) error {
-	paths, err := c.listCertificates(ctx)
+func (d *driftCheck) listLoadedFiles(ctx context.Context, c *runtimeapi.Client) error {
+	paths, err := c.ListCertificates(ctx)
 	if err != nil {
 		return err
 	}
-	d.listedFor = c.files
+	d.listedFor = c.Files
 	d.certificates = sets.New(paths...)
-	d.patterns = nil
-	for _, command := range []string{"show map", "show acl"} {
-		response, err := c.queryWithRetry(ctx, command)
-		if err != nil {
-			return err
-		}
-		d.patterns = d.patterns.Union(sets.KeySet(patternFiles(response)))
-	}
-	return nil
+	d.patterns, err = c.ListPatternFiles(ctx)
+	return err
 }
 
 // verifyGroup hashes one group of files and compares the worker with them.
-func (d *driftCheck) verifyGroup(ctx context.Context, c *runtimeClient, group uint64) error {
+func (d *driftCheck) verifyGroup(ctx context.Context, c *runtimeapi.Client, group uint64) error {
 	var files []api.File
 	for _, file := range d.agent.current.Files {
 		if xxhash.Sum64String(file.Path)%fileGroups == group {
 			files = append(files, file)
 		}
 	}
-	if err := filestore.VerifyContent(c.root, files); err != nil {
+	if err := filestore.VerifyContent(c.Root, files); err != nil {
 		return err
 	}
 	isNew := func(file api.File) bool { return d.listedFor[file.Path].Path == "" }
@@ -159,20 +153,20 @@ func (d *driftCheck) verifyGroup(ctx context.Context, c *runtimeClient, group ui
 	matched := make(sets.Set[certificateMatch], len(certificates))
 	d.agent.matchedCertificates[group] = matched
 	compare := func(path, shown string) error {
-		match := certificateMatch{proof: c.files[path].Proof, description: sha256.Sum256([]byte(shown))}
+		match := certificateMatch{proof: c.Files[path].Proof, description: sha256.Sum256([]byte(shown))}
 		if !before.Has(match) {
-			if err := c.compareCertificate(path, shown); err != nil {
+			if err := c.CompareCertificate(path, shown); err != nil {
 				return err
 			}
 		}
 		matched.Insert(match)
 		return nil
 	}
-	if err := c.compareFingerprints(ctx, certificates, compare); err != nil || len(patterns) == 0 {
+	if err := c.CompareFingerprints(ctx, certificates, compare); err != nil || len(patterns) == 0 {
 		return err
 	}
-	c.changed = patterns
-	return errors.Join(c.comparePatterns(ctx, "map"), c.comparePatterns(ctx, "acl"))
+	c.Changed = patterns
+	return errors.Join(c.ComparePatterns(ctx, "map"), c.ComparePatterns(ctx, "acl"))
 }
 
 // spreadOver returns a pause that spreads the steps of a drift check evenly, starting now. It stops waiting when

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/agent/runtimeapi"
 )
 
 // checkDrift runs a drift check that calls between after each step, with the number of steps so far.
@@ -45,14 +46,14 @@ func TestDriftCheck_FindsEveryKindOfDrift(t *testing.T) {
 		{"modified file", violationFiles, func() { writeFile(t, file("notes.txt"), "b") }},
 		{"deleted file", violationFiles, func() { must(t, os.Remove(file("notes.txt"))) }},
 		{"added file", violationFiles, func() { writeFile(t, file("ssl/other.pem"), "") }},
-		{"map", violationMaps, func() { p.runCLI("set map m.map k w") }},
-		{"ACL", violationMaps, func() { p.runCLI("add acl a.acl /b") }},
-		{"server", violationServers, func() { p.runCLI("set server b/s state maint") }},
-		{"certificate", violationCertificates, func() {
+		{"map", runtimeapi.ViolationMaps, func() { p.runCLI("set map m.map k w") }},
+		{"ACL", runtimeapi.ViolationMaps, func() { p.runCLI("add acl a.acl /b") }},
+		{"server", runtimeapi.ViolationServers, func() { p.runCLI("set server b/s state maint") }},
+		{"certificate", runtimeapi.ViolationCertificates, func() {
 			p.checkDrift(func(int) {}) // an earlier match must not hide the change
 			p.replaceCertificateByHand("ssl/h1.pem")
 		}},
-		{"crt-list", violationCertificates, func() { p.runCLI("del ssl crt-list " + sniList + " ssl/h2.pem") }},
+		{"crt-list", runtimeapi.ViolationCertificates, func() { p.runCLI("del ssl crt-list " + sniList + " ssl/h2.pem") }},
 		{"nothing", "", func() {}},
 	} {
 		p.mustLoad(o)
@@ -100,7 +101,7 @@ func TestDriftCheck_LetsAppliesPass(t *testing.T) {
 			p.replaceCertificateByHand("ssl/new.pem")
 		}
 	})
-	if state.InvariantViolation != violationCertificates {
+	if state.InvariantViolation != runtimeapi.ViolationCertificates {
 		t.Errorf("violation = %q for a certificate that was added and modified during the check", state.InvariantViolation)
 	}
 }
@@ -124,7 +125,7 @@ func TestDriftCheck_ReliesOnlyOnRecentVerification(t *testing.T) {
 	p.runCLI("set map m.map k w")
 	check("after a recent check", "")
 	p.locked(expire)
-	check("after an old check", violationMaps)
+	check("after an old check", runtimeapi.ViolationMaps)
 	p.runCLI("set map m.map k v")
 	check("after a check that found drift", "")
 }

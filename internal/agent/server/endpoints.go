@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/agent/runtimeapi"
 	"github.com/holdfast-project/holdfast/internal/agent/streamed"
 )
 
@@ -155,8 +156,8 @@ func (a *agent) auditEndpoints(ctx context.Context) error {
 	}
 	detail, err := a.endpoints.Audit(ctx, a.observed.WorkerID(), actual)
 	if detail != "" {
-		a.noteDrift(&driftError{violationServers, detail})
-		a.metrics.violations.WithLabelValues(violationServers).Inc()
+		a.noteDrift(&runtimeapi.DriftError{runtimeapi.ViolationServers, detail})
+		a.metrics.violations.WithLabelValues(runtimeapi.ViolationServers).Inc()
 		klog.FromContext(ctx).Info("Corrected servers that someone else had changed", "detail", detail)
 	}
 	return err

@@ -15,8 +15,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/agent/runtimeapi"
 	"github.com/holdfast-project/holdfast/internal/plan"
-	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
 
 // inPlaceTimeout limits the runtime operations of one apply and the comparison that follows them.
@@ -26,10 +26,6 @@ const (
 	timeoutPerOperation = 10 * time.Millisecond
 	maxInPlaceTimeout   = 25 * time.Second
 )
-
-// addressSettleTimeout is how long a worker may keep reporting a server's previous address after a
-// change.
-const addressSettleTimeout = time.Second
 
 // canUpdateInPlace reports whether the worker is known to run the plan that the operations start from.
 // The caller has already checked that the committed plan is the one the sender
@@ -77,15 +73,15 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 	if err != nil {
 		return nil, err
 	}
-	defer worker.close()
-	worker.changed = a.changedPaths(&up.manifest)
-	worker.changedBackends = a.changedBackends(worker, up.manifest.Ops)
+	defer worker.Close()
+	worker.Changed = a.changedPaths(&up.manifest)
+	worker.ChangedBackends = a.changedBackends(worker, up.manifest.Ops)
 	opsCtx, cancel := context.WithTimeout(ctx, min(inPlaceTimeout+time.Duration(len(up.manifest.Ops))*timeoutPerOperation, maxInPlaceTimeout))
 	defer cancel()
 	var updateErr error
 	act.ops, updateErr = a.runOps(opsCtx, worker, staged, up.manifest.Ops)
 	act.ops = act.ops[max(0, len(act.ops)-api.MaxOpResults):]
-	a.recordDraining(worker.draining)
+	a.recordDraining(worker.Draining)
 	var saving errgroup.Group
 	saving.Go(func() error {
 		if err := up.staging.Sync(staged); err != nil {
@@ -94,14 +90,14 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 		return a.prepareSwitch(ctx, act, true)
 	})
 	if updateErr == nil {
-		updateErr = worker.verifyUpdate(opsCtx)
+		updateErr = worker.VerifyUpdate(opsCtx)
 	}
 	if err := saving.Wait(); err != nil {
 		a.journal.RollbackWorker = &haproxy.WorkerID{}
 		a.dirty = true
 		return nil, err
 	}
-	if drift, ok := errors.AsType[*driftError](updateErr); ok && drift.invariant == violationMaps {
+	if drift, ok := errors.AsType[*runtimeapi.DriftError](updateErr); ok && drift.Invariant == runtimeapi.ViolationMaps {
 		a.noteDrift(drift) // all operations succeeded, so another row differs
 	}
 	if updateErr != nil {
@@ -136,27 +132,6 @@ func (a *agent) verifySameWorker(ctx context.Context, worker *filestore.UpdatedW
 		err = fmt.Errorf("current worker %d is not the worker that was updated", seen.Info.PID)
 	}
 	return err
-}
-
-// verifyUpdate compares the updated worker with the set. HAProxy may apply an address change
-// shortly after acknowledging it, so server differences are retried for up to addressSettleTimeout
-// after such a change.
-func (c *runtimeClient) verifyUpdate(ctx context.Context) error {
-	var deadline time.Time
-	if c.addressChanged {
-		deadline = time.Now().Add(addressSettleTimeout)
-	}
-	retry := backoff.Exponential{Initial: haproxy.PollStart, Max: addressSettleTimeout}
-	for failures := 1; ; failures++ {
-		err := c.compare(ctx, false)
-		var drift *driftError
-		if !errors.As(err, &drift) || drift.invariant != violationServers || time.Now().After(deadline) {
-			return err
-		}
-		if err := backoff.Sleep(ctx, retry.Delay(failures)); err != nil {
-			return err
-		}
-	}
 }
 
 // isFileOnlyChange reports whether the output differs from the committed set only in files that
@@ -205,16 +180,16 @@ func (a *agent) changedPaths(m *api.Manifest) map[string]bool {
 	return changed
 }
 
-// changedBackends returns the backends to compare with the worker after the operations: those whose
+// ChangedBackends returns the backends to compare with the worker after the operations: those whose
 // text differs from the committed set's, and those that an operation names. It returns nil, which
 // stands for all backends, if a configuration cannot be read.
-func (a *agent) changedBackends(staged *runtimeClient, ops []plan.Operation) sets.Set[string] {
+func (a *agent) changedBackends(staged *runtimeapi.Client, ops []plan.Operation) sets.Set[string] {
 	committed, committedErr := a.committedConfig()
-	config, err := staged.config()
+	config, err := staged.Config()
 	if err != nil || committedErr != nil {
 		return nil
 	}
-	changed := differingBackends(committed, config)
+	changed := runtimeapi.DifferingBackends(committed, config)
 	for _, op := range ops {
 		if op.Backend != "" {
 			changed.Insert(op.Backend)
@@ -256,4 +231,11 @@ func (a *agent) commitWithoutReload(ctx context.Context, act *activation, outcom
 	a.metrics.applies.WithLabelValues(string(outcome)).Inc()
 	a.finishApply(ctx, result)
 	return result
+}
+
+func (a *agent) newRuntimeClient(s *filestore.Set, socket, prefix string) (*runtimeapi.Client, error) {
+	return runtimeapi.New(runtimeapi.Options{
+		CLI: &a.haproxy.CLI, Socket: socket, Prefix: prefix, Layout: a.layout, Set: s, Output: a.outputOf(s),
+		CommittedConfig: a.committedConfig, Draining: a.drainingObjects(), RoutingWait: a.routingWait,
+	})
 }

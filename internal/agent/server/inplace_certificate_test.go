@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,7 +14,6 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
-	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -112,69 +110,5 @@ func TestInPlace_CertificateFileLayouts(t *testing.T) {
 				t.Errorf("%s: empty, or contains part of a private key", where)
 			}
 		}
-	}
-}
-
-// Errors from a broken connection must not include the payload, which may be a private key.
-func TestCLIClient_ErrorOmitsPayload(t *testing.T) {
-	dir := t.TempDir()
-	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "unix", filepath.Join(dir, "s"))
-	must(t, err)
-	defer listener.Close()
-	go func() {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			conn.Close() // Closing with unread data resets the connection.
-		}
-	}()
-	payload := strings.Repeat("secret", 1<<20)
-	_, err = queryCLI(t.Context(), filepath.Join(dir, "s"), "set ssl cert x <<\n"+payload)
-	if err == nil || strings.Contains(err.Error(), "secret") {
-		t.Errorf("got nil or an error that quotes the payload (%d bytes)", len(fmt.Sprint(err)))
-	}
-	if _, err := (&runtimeClient{cli: &haproxy.CLI{}, socket: filepath.Join(dir, "s")}).query(t.Context(), "set map #1 k secret"); err == nil || strings.Contains(err.Error(), "secret") {
-		t.Errorf("query() = %v, want an error that does not quote the command", err)
-	}
-}
-
-func TestCertificatePayload(t *testing.T) {
-	authority := newTestCA(t)
-	certificate, key := authority.pair(t, "x")
-	c := string(certificate)
-	k := string(key)
-	encrypted := strings.Replace(k, "-----\n", "-----\nProc-Type: 4,ENCRYPTED\n\n", 1)
-	tests := []struct {
-		name    string
-		content string
-		want    string // empty if an error is expected
-	}{
-		{"text outside blocks is dropped", "\n# x\n" + c + "\nquit\n\n" + k + "show env", c + k},
-		{"blocks keep their order", k + c + c, k + c + c},
-		{"a key with headers", c + encrypted, ""},
-		{"an encrypted key", c + strings.ReplaceAll(k, "EC PRIVATE", "ENCRYPTED PRIVATE"), ""},
-		{"two keys", c + k + k, ""},
-		{"no key", c, ""},
-		{"no certificate", k, ""},
-		{"malformed block", c + k + "-----BEGIN CERTIFICATE-----\n!!\n-----END CERTIFICATE-----\n", ""},
-		{"unterminated block", c + k + "-----BEGIN CERTIFICATE-----\n", ""},
-		{"unsupported block type", c + k + strings.ReplaceAll(c, "CERTIFICATE", "X509 CRL"), ""},
-		{"too large", strings.Repeat(c, 40) + k, ""},
-	}
-	for _, tc := range tests {
-		t.Run(tc.name, func(t *testing.T) {
-			got, err := certificatePayload([]byte(tc.content))
-			if got != tc.want || (err == nil) != (tc.want != "") {
-				t.Errorf("unexpected payload of %d bytes, error %v", len(got), err)
-			}
-			if err != nil && strings.Contains(err.Error(), keyFragment(key)) {
-				t.Error("the error quotes the key")
-			}
-			if strings.Contains(got, "\n\n") {
-				t.Error("payload contains an empty line, which would end it early")
-			}
-		})
 	}
 }

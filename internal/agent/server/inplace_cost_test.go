@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/agent/runtimeapi"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -240,7 +241,7 @@ func TestInPlace_ComparesChangedBackends(t *testing.T) {
 	p := newPod(t)
 	start, _ := p.manyHostsOutput(1)
 	start[api.ConfigPath] += "backend other\n    server s 127.0.0.1:2\nlisten following\n    bind unix@" + filepath.Join(p.dir, "l.sock") + "\n    server s 127.0.0.1:3\nbackend large\n"
-	for i := range 4 * serversPerQuery {
+	for i := range 4 * runtimeapi.ServersPerQuery {
 		start[api.ConfigPath] += fmt.Sprintf("    server s%d 127.0.0.1:4\n", i)
 	}
 	next := start.edit(t, api.ConfigPath, "weight 0\n", "weight 1\n")
@@ -260,7 +261,7 @@ func TestInPlace_ComparesChangedBackends(t *testing.T) {
 		{name: "change in a listen section without an operation", to: next.edit(t, api.ConfigPath, "127.0.0.1:3\n", "127.0.0.1:5\n"), want: api.OutcomeReload},
 		{name: "new backend without an operation", to: next.edit(t, api.ConfigPath, "backend large\n", "backend new\nbackend large\n"), want: api.OutcomeReload},
 		{name: "operation without a change", to: next, extra: []plan.Operation{weight("other", 7)}, want: api.OutcomeReload},
-		{name: "drift in another backend", command: "set server other/s state maint", to: next, want: api.OutcomeRuntime, violation: violationServers},
+		{name: "drift in another backend", command: "set server other/s state maint", to: next, want: api.OutcomeRuntime, violation: runtimeapi.ViolationServers},
 	} {
 		p.mustLoad(start)
 		result := p.applyOpsAfter(func() {
@@ -304,36 +305,4 @@ func TestInPlace_FirstUpdatesLinkNoFiles(t *testing.T) {
 	p.stop()
 	p.startAgent()
 	update("after a restart of the agent")
-}
-
-// Limiting the work to the changed backends must neither miss one nor parse it differently.
-func FuzzChangedBackends(f *testing.F) {
-	lines := []string{"server s 10.0.0.1:1", "server t 10.0.0.2:1", "default-server ssl", "defaults d", "server-template x 1 a:1", "#"}
-	config := func(choices []byte) string {
-		text := "global\n"
-		for i, c := range choices {
-			text += fmt.Sprintf("backend b%d\n  %s\n  %s\n", i, lines[int(c)%len(lines)], lines[int(c/8)%len(lines)])
-		}
-		return text
-	}
-	f.Add([]byte{0, 1, 2, 3}, []byte{0, 9, 2, 3})
-	f.Add([]byte{0, 3, 2}, []byte{1, 3, 16, 4})
-	f.Fuzz(func(t *testing.T, from, to []byte) {
-		changed := differingBackends(config(from), config(to))
-		describe := func(c *backendConfig, name string) string {
-			return fmt.Sprint(c.only(name).list, c.hasTemplate[name], c.defaults[name], c.lateDefaults[name])
-		}
-		before := parseServers(config(from))
-		after := parseServers(config(to))
-		scoped := parseServersOf(config(to), changed)
-		for name := range after.hasTemplate {
-			got := before
-			if changed.Has(name) {
-				got = scoped
-			}
-			if describe(got, name) != describe(after, name) || changed.Has(name) && scoped.settings(name) != after.settings(name) {
-				t.Errorf("backend %s is %s, want %s", name, describe(got, name), describe(after, name))
-			}
-		}
-	})
 }

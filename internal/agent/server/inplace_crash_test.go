@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/agent/runtimeapi"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
@@ -195,7 +196,7 @@ func TestInPlace_FallbackRespectsReloadInterval(t *testing.T) {
 	if result.Mode != api.OutcomeScheduled || len(result.OpResults) != 2 || result.ReloadPendingAt == nil {
 		t.Fatalf("apply outcome %s: %+v", result.Mode, result)
 	}
-	if state := p.state(true); state.InvariantViolation != violationMaps {
+	if state := p.state(true); state.InvariantViolation != runtimeapi.ViolationMaps {
 		t.Errorf("state before the scheduled reload: %+v", state)
 	}
 	p.rescheduleAndWait(0)

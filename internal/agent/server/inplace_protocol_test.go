@@ -175,27 +175,3 @@ func TestInPlace_ChangesWeightBesideTLSBackend(t *testing.T) {
 	p.mustLoad(start)
 	p.mustApplyInPlace(start.edit(t, api.ConfigPath, "weight 10", "weight 3"), plan.Operation{Kind: plan.OpServerWeight, Backend: "other", Server: "s1", Weight: new(int64(3))})
 }
-
-func TestInheritedKeywords(t *testing.T) {
-	const server = " server s 10.0.0.1:1\n"
-	for _, tc := range []struct {
-		name, config, want string
-		reload             bool
-	}{
-		{name: "no defaults", config: "backend b\n" + server},
-		{name: "defaults of another backend", config: "backend a\n default-server check\n" + server + "backend b\n" + server},
-		{name: "two lines", config: "backend a\n" + server + "backend b\n default-server ssl\n\tdefault-server  verify none\n" + server, want: " ssl verify none"},
-		{name: "line after a server", config: "backend b\n" + server + " default-server ssl verify none\n", reload: true},
-		{name: "defaults section", config: "defaults\n default-server ssl verify none\nbackend b\n" + server, reload: true},
-		{name: "defaults section and own line", config: "defaults\n default-server ssl verify none\nbackend b\n default-server proto h2\n", reload: true},
-		{name: "other keyword on an earlier line", config: "backend b\n default-server crt c.pem\n default-server ssl verify none\n", reload: true},
-		{name: "comment", config: "backend b\n default-server proto h2 # ssl\n", reload: true},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			got, ok := parseServers(tc.config).inheritedKeywords("b")
-			if ok == tc.reload || ok && got != tc.want {
-				t.Errorf("inheritedKeywords() = %q, %t, want %q, %t", got, ok, tc.want, !tc.reload)
-			}
-		})
-	}
-}

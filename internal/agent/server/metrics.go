@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/holdfast-project/holdfast/internal/agent/runtimeapi"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 )
 
@@ -68,7 +69,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	}
 	// Export these series as zero from the start. Otherwise increase() would miss their first
 	// event.
-	for _, name := range []string{violationForeignWorker, violationFiles, violationMaps, violationCertificates, violationServers} {
+	for _, name := range []string{violationForeignWorker, violationFiles, runtimeapi.ViolationMaps, runtimeapi.ViolationCertificates, runtimeapi.ViolationServers} {
 		m.violations.WithLabelValues(name)
 	}
 	return m

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/agent/runtimeapi"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
 
@@ -81,7 +82,7 @@ func leastNeededWorker(old []haproxy.OldWorker, sessions map[int64][]haproxy.Ses
 	totals := map[string]int64{}
 	for _, list := range sessions {
 		for _, s := range list {
-			totals[ownerOf(s.Backend)]++
+			totals[runtimeapi.OwnerOf(s.Backend)]++
 		}
 	}
 	weight := func(worker haproxy.OldWorker) (sum int64) {
@@ -90,7 +91,7 @@ func leastNeededWorker(old []haproxy.OldWorker, sessions map[int64][]haproxy.Ses
 			return math.MaxInt64
 		}
 		for _, s := range list {
-			sum += ownerWeight / totals[ownerOf(s.Backend)]
+			sum += ownerWeight / totals[runtimeapi.OwnerOf(s.Backend)]
 		}
 		return sum
 	}

@@ -119,11 +119,11 @@ func (a *agent) applyOpsEarly(ctx context.Context, staged *filestore.Set, ops []
 		logger.Error(err, "Failed to open the scheduled file set", "plan", staged.PlanID)
 		return
 	}
-	defer c.close()
-	defer a.recordDraining(c.draining)
+	defer c.Close()
+	defer a.recordDraining(c.Draining)
 	a.opsAppliedEarly = true
 	for _, op := range ops {
-		if err := c.runOp(ctx, op); err != nil {
+		if err := c.RunOp(ctx, op); err != nil {
 			logger.V(2).Info("Runtime operation failed; the scheduled reload will apply the change", "operation", op.Kind, "reason", err)
 		}
 	}

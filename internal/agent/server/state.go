@@ -30,8 +30,8 @@ func (a *agent) publishState() {
 		Plans: a.plans(), AppliedToken: j.token(), EpochFloor: j.Fence.LeaderEpoch,
 		LastApply: j.LastApply, LastDrift: a.lastDrift, LastEviction: a.lastEviction, InvariantViolation: a.violation(),
 	}}
-	if a.drift != nil && next.state.InvariantViolation == a.drift.invariant {
-		next.state.ViolationDetail = a.drift.detail
+	if a.drift != nil && next.state.InvariantViolation == a.drift.Invariant {
+		next.state.ViolationDetail = a.drift.Detail
 	}
 	// Report the files even for a disowned pod, so that the client can skip sending them. This is
 	// safe because such a pod needs a reload, before which every file is hashed.
@@ -94,7 +94,7 @@ func (a *agent) violation() string {
 	case a.workerStatus() == api.WorkerForeign:
 		return violationForeignWorker
 	case a.drift != nil && a.workerStatus() == api.WorkerOwned:
-		return a.drift.invariant
+		return a.drift.Invariant
 	}
 	return ""
 }

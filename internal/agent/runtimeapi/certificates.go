@@ -1,4 +1,4 @@
-package server
+package runtimeapi
 
 import (
 	"context"
@@ -13,39 +13,39 @@ import (
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
-// certificatesPerQuery is the number of certificates queried in one CLI line. That many 255-byte
+// CertificatesPerQuery is the number of certificates queried in one CLI line. That many 255-byte
 // paths fit within the line limit.
-const certificatesPerQuery = 40
+const CertificatesPerQuery = 40
 
 // compareCertificates compares the fingerprint of each certificate that the worker loaded from the
 // set. HAProxy does not show private keys, but it rejects a key that does not match its
 // certificate. After an update, each changed certificate must also be loaded and in use.
-func (c *runtimeClient) compareCertificates(ctx context.Context) error {
+func (c *Client) compareCertificates(ctx context.Context) error {
 	if !c.comparesKind(plan.FileCert) {
 		return nil
 	}
-	paths, err := c.listCertificates(ctx)
+	paths, err := c.ListCertificates(ctx)
 	if err != nil {
 		return err
 	}
-	for path := range c.changed {
-		if c.files[path].Kind == plan.FileCert && !slices.Contains(paths, path) {
-			return &driftError{violationCertificates, path + ": the worker does not show the certificate"}
+	for path := range c.Changed {
+		if c.Files[path].Kind == plan.FileCert && !slices.Contains(paths, path) {
+			return &DriftError{ViolationCertificates, path + ": the worker does not show the certificate"}
 		}
 	}
-	return c.compareFingerprints(ctx, paths, c.compareCertificate)
+	return c.CompareFingerprints(ctx, paths, c.CompareCertificate)
 }
 
-// listCertificates returns the paths of the worker's certificates that comparisons cover.
-func (c *runtimeClient) listCertificates(ctx context.Context) ([]string, error) {
+// ListCertificates returns the paths of the worker's certificates that comparisons cover.
+func (c *Client) ListCertificates(ctx context.Context) ([]string, error) {
 	response, err := c.queryWithRetry(ctx, "show ssl cert")
 	if err != nil {
 		return nil, err
 	}
 	var paths []string
 	for path := range strings.SplitSeq(response, "\n") {
-		if open, ok := strings.CutPrefix(path, "*"); ok && c.files[open].Path != "" {
-			return nil, &driftError{violationCertificates, open + ": a transaction is open"}
+		if open, ok := strings.CutPrefix(path, "*"); ok && c.Files[open].Path != "" {
+			return nil, &DriftError{ViolationCertificates, open + ": a transaction is open"}
 		}
 		if c.compares(path) && !strings.ContainsAny(path, " ;<\"'") {
 			paths = append(paths, path)
@@ -54,9 +54,9 @@ func (c *runtimeClient) listCertificates(ctx context.Context) ([]string, error) 
 	return paths, nil
 }
 
-// compareFingerprints compares loaded certificates with their files. compare is compareCertificate, or a cache of it.
-func (c *runtimeClient) compareFingerprints(ctx context.Context, paths []string, compare func(path, shown string) error) error {
-	for batch := range slices.Chunk(paths, certificatesPerQuery) {
+// CompareFingerprints compares loaded certificates with their files. compare is CompareCertificate, or a cache of it.
+func (c *Client) CompareFingerprints(ctx context.Context, paths []string, compare func(path, shown string) error) error {
+	for batch := range slices.Chunk(paths, CertificatesPerQuery) {
 		response, err := c.queryWithRetry(ctx, "show ssl cert "+strings.Join(batch, ";"+c.prefix+"show ssl cert "))
 		if err != nil {
 			return err
@@ -75,7 +75,7 @@ func (c *runtimeClient) compareFingerprints(ctx context.Context, paths []string,
 			if err != nil {
 				return err
 			}
-			if err := c.compareCertificate(path, shown); err != nil {
+			if err := c.CompareCertificate(path, shown); err != nil {
 				return err
 			}
 		}
@@ -83,20 +83,20 @@ func (c *runtimeClient) compareFingerprints(ctx context.Context, paths []string,
 	return nil
 }
 
-// compareCertificate compares a file with the worker's description of it.
-func (c *runtimeClient) compareCertificate(path, shown string) error {
-	content, err := c.root.ReadFile(path)
+// CompareCertificate compares a file with the worker's description of it.
+func (c *Client) CompareCertificate(path, shown string) error {
+	content, err := c.Root.ReadFile(path)
 	switch {
 	case err != nil:
 		return err
 	case !strings.Contains(shown, "\nStatus: "):
 		return opError("worker did not describe a certificate")
 	case !describesCertificate(shown, content):
-		return &driftError{violationCertificates, path + ": the worker has a different certificate"}
+		return &DriftError{ViolationCertificates, path + ": the worker has a different certificate"}
 	// A worker can lose track of the listeners that use a certificate. An update then
 	// succeeds, but clients never see the new certificate.
-	case c.changed != nil && !strings.Contains(shown, "\nStatus: Used\n"):
-		return &driftError{violationCertificates, path + ": the worker does not use the certificate"}
+	case c.Changed != nil && !strings.Contains(shown, "\nStatus: Used\n"):
+		return &DriftError{ViolationCertificates, path + ": the worker does not use the certificate"}
 	}
 	return nil
 }
@@ -144,7 +144,7 @@ func isPlainPath(path string) bool {
 }
 
 // replaceCertificate replaces a certificate that the worker has loaded.
-func (c *runtimeClient) replaceCertificate(ctx context.Context, file string) error {
+func (c *Client) replaceCertificate(ctx context.Context, file string) error {
 	loaded, err := c.checkCertificate(ctx, file)
 	if err != nil {
 		return err
@@ -165,7 +165,7 @@ func (c *runtimeClient) replaceCertificate(ctx context.Context, file string) err
 }
 
 // addCertificate loads a new certificate. No client sees it until a crt-list refers to it.
-func (c *runtimeClient) addCertificate(ctx context.Context, file string) error {
+func (c *Client) addCertificate(ctx context.Context, file string) error {
 	if _, err := c.checkCertificate(ctx, file); err != nil {
 		return err
 	}
@@ -176,7 +176,7 @@ func (c *runtimeClient) addCertificate(ctx context.Context, file string) error {
 		return err
 	}
 	for name := range strings.SplitSeq(response, "\n") {
-		if _, isFile := c.files[name]; name != "" && !isFile {
+		if _, isFile := c.Files[name]; name != "" && !isFile {
 			return opError("worker may load certificates from a directory")
 		}
 	}
@@ -187,7 +187,7 @@ func (c *runtimeClient) addCertificate(ctx context.Context, file string) error {
 }
 
 // deleteCertificate unloads a certificate. HAProxy refuses if a listener or server still uses it.
-func (c *runtimeClient) deleteCertificate(ctx context.Context, file string) error {
+func (c *Client) deleteCertificate(ctx context.Context, file string) error {
 	loaded, err := c.checkCertificate(ctx, file)
 	if err != nil {
 		return err
@@ -200,13 +200,13 @@ func (c *runtimeClient) deleteCertificate(ctx context.Context, file string) erro
 
 // checkCertificate verifies that a certificate consists of this file alone, and that no transaction
 // was open when the update began. It returns the names of the certificates that the worker had then.
-func (c *runtimeClient) checkCertificate(ctx context.Context, file string) ([]string, error) {
+func (c *Client) checkCertificate(ctx context.Context, file string) ([]string, error) {
 	if !isPlainPath(file) {
 		return nil, opError("certificate path is not a valid CLI argument")
 	}
 	// HAProxy also loads keys, OCSP responses and issuers from files named <certificate>.<suffix>.
 	companion := file + "."
-	for other := range c.files {
+	for other := range c.Files {
 		if strings.HasPrefix(other, companion) && !strings.HasSuffix(other, ".pem") {
 			return nil, opError("certificate may depend on another file")
 		}
@@ -226,8 +226,8 @@ func (c *runtimeClient) checkCertificate(ctx context.Context, file string) ([]st
 
 // storeCertificate sends a certificate's file in one HAProxy transaction, which it always either
 // commits or aborts.
-func (c *runtimeClient) storeCertificate(ctx context.Context, file string) error {
-	content, err := c.root.ReadFile(file)
+func (c *Client) storeCertificate(ctx context.Context, file string) error {
+	content, err := c.Root.ReadFile(file)
 	if err != nil {
 		return err
 	}
@@ -246,7 +246,7 @@ func (c *runtimeClient) storeCertificate(ctx context.Context, file string) error
 
 // commitCertificate uploads a certificate, verifies that the worker parsed the expected one, and
 // commits it. compareCertificates verifies the result once all operations have run.
-func (c *runtimeClient) commitCertificate(ctx context.Context, file, payload string) error {
+func (c *Client) commitCertificate(ctx context.Context, file, payload string) error {
 	if err := c.exec(ctx, "set ssl cert "+file+" <<\n"+payload, "Transaction created for certificate"); err != nil {
 		return err
 	}

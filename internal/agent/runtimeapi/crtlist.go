@@ -1,4 +1,4 @@
-package server
+package runtimeapi
 
 import (
 	"context"
@@ -109,8 +109,8 @@ func contestedCertificates(lines []crtListLine, keyType func(path string) x509.P
 }
 
 // keyType returns the key type of the first certificate in a file of the set.
-func (c *runtimeClient) keyType(path string) x509.PublicKeyAlgorithm {
-	content, _ := c.root.ReadFile(path) // An unreadable file has an unknown type.
+func (c *Client) keyType(path string) x509.PublicKeyAlgorithm {
+	content, _ := c.Root.ReadFile(path) // An unreadable file has an unknown type.
 	if leaf, err := x509.ParseCertificate(firstCertificate(content)); err == nil {
 		return leaf.PublicKeyAlgorithm
 	}
@@ -129,21 +129,21 @@ const errContestedFilter = opError("several certificates have the same SNI filte
 
 // readCRTLists returns, by path, the crt-lists of the set that both plan.FindCRTLists and
 // parseCRTList accept.
-func (c *runtimeClient) readCRTLists() (map[string]crtList, error) {
-	config, err := c.config()
+func (c *Client) readCRTLists() (map[string]crtList, error) {
+	config, err := c.Config()
 	if err != nil {
 		return nil, err
 	}
 	lists := map[string]crtList{}
 	for path, use := range plan.FindCRTLists([]byte(config)) {
-		if file, ok := c.files[path]; !ok || file.Size > maxCRTListBytes || !isPlainPath(path) {
+		if file, ok := c.Files[path]; !ok || file.Size > maxCRTListBytes || !isPlainPath(path) {
 			continue
 		}
-		content, err := c.root.ReadFile(path)
+		content, err := c.Root.ReadFile(path)
 		if err != nil {
 			return nil, err
 		}
-		if lines := parseCRTList(string(content), c.files); lines != nil {
+		if lines := parseCRTList(string(content), c.Files); lines != nil {
 			lists[path] = crtList{use, lines, contestedCertificates(lines, c.keyType)}
 		}
 	}
@@ -199,7 +199,7 @@ func (l crtList) diff(loaded []loadedLine) (missing []crtListLine, surplus []str
 // updateCRTList makes the worker's crt-list equal to its file, apart from the order of the lines. HAProxy can only
 // append lines, so the update fails if the order matters. Lines are added before others are deleted, so that a host
 // that moves to another line always has a certificate.
-func (c *runtimeClient) updateCRTList(ctx context.Context, path string) error {
+func (c *Client) updateCRTList(ctx context.Context, path string) error {
 	lists, err := c.crtLists()
 	if err != nil {
 		return err
@@ -236,8 +236,8 @@ func (c *runtimeClient) updateCRTList(ctx context.Context, path string) error {
 	return nil
 }
 
-// compareCRTLists compares the lines of the worker's crt-lists with their files, in any order.
-func (c *runtimeClient) compareCRTLists(ctx context.Context) error {
+// CompareCRTLists compares the lines of the worker's crt-lists with their files, in any order.
+func (c *Client) CompareCRTLists(ctx context.Context) error {
 	if !c.comparesKind(plan.FileGeneral) && !c.comparesKind(plan.FileCRTList) {
 		return nil
 	}
@@ -253,7 +253,7 @@ func (c *runtimeClient) compareCRTLists(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if !strings.HasPrefix(response, "# ") && c.changed == nil {
+		if !strings.HasPrefix(response, "# ") && c.Changed == nil {
 			continue // The worker has not loaded the list, for example because of a conditional block.
 		}
 		loaded, ok := parseLoadedCRTList(response)
@@ -261,7 +261,7 @@ func (c *runtimeClient) compareCRTLists(ctx context.Context) error {
 			return opError("worker did not list the crt-list completely")
 		}
 		if missing, surplus := lists[path].diff(loaded); len(missing)+len(surplus) > 0 {
-			return &driftError{violationCertificates, path + ": the worker has different lines"}
+			return &DriftError{ViolationCertificates, path + ": the worker has different lines"}
 		}
 	}
 	return nil

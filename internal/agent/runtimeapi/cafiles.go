@@ -1,4 +1,4 @@
-package server
+package runtimeapi
 
 import (
 	"context"
@@ -18,11 +18,11 @@ func caStore(file string) (store, blockType string) {
 }
 
 // addCAFile loads a new CA file or revocation list. No handshake uses it until a crt-list refers to it.
-func (c *runtimeClient) addCAFile(ctx context.Context, file string) error {
+func (c *Client) addCAFile(ctx context.Context, file string) error {
 	if !isPlainPath(file) {
 		return opError("CA path is not a valid CLI argument")
 	}
-	content, err := c.root.ReadFile(file)
+	content, err := c.Root.ReadFile(file)
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (c *runtimeClient) addCAFile(ctx context.Context, file string) error {
 }
 
 // deleteCAFile unloads a CA file or revocation list. HAProxy refuses if it is in use.
-func (c *runtimeClient) deleteCAFile(ctx context.Context, file string) error {
+func (c *Client) deleteCAFile(ctx context.Context, file string) error {
 	if !isPlainPath(file) {
 		return opError("CA path is not a valid CLI argument")
 	}

@@ -1,4 +1,6 @@
-package server
+// Package runtimeapi updates a running HAProxy worker to a file set, and compares the worker's maps, certificates and
+// servers with that set. Package server decides when to do either.
+package runtimeapi
 
 import (
 	"cmp"
@@ -30,31 +32,31 @@ var retryBackoff = backoff.Exponential{Initial: haproxy.PollStart, Max: haproxy.
 const (
 	// lookupWait applies between two route maps, which a request reads in quick succession.
 	lookupWait = 20 * time.Millisecond
-	// routingWait applies before settings and backends are removed. A request may still need them
+	// DefaultRoutingWait applies before settings and backends are removed. A request may still need them
 	// after it has waited for authentication.
-	routingWait = 500 * time.Millisecond
+	DefaultRoutingWait = 500 * time.Millisecond
 )
 
-// runtimeClient uses HAProxy's runtime API to compare a worker with a file set and to update the
+// Client uses HAProxy's runtime API to compare a worker with a file set and to update the
 // worker to that set.
-type runtimeClient struct {
+type Client struct {
 	// crtLists caches the result of readCRTLists.
 	crtLists func() (map[string]crtList, error)
 	// loadedCerts caches the names of the certificates that the worker had before the update.
 	loadedCerts []string
-	// changed limits comparisons to these paths. If it is nil, all files are compared.
-	changed map[string]bool
-	// changedBackends limits parsing and comparisons to these backends. If it is nil, all servers are compared.
+	// Changed limits comparisons to these paths. If it is nil, all files are compared.
+	Changed map[string]bool
+	// ChangedBackends limits parsing and comparisons to these backends. If it is nil, all servers are compared.
 	// It must be set before the first operation.
-	changedBackends sets.Set[string]
+	ChangedBackends sets.Set[string]
 	// servers caches the parsed configuration. It returns nil if the servers cannot be determined.
 	servers func() *backendConfig
 	// output tells the streamed servers, which are not compared with the configuration, from the others.
 	output *streamed.Output
 	// committedServers is like servers, for the set that an update starts from.
 	committedServers func() *backendConfig
-	// draining starts as a copy of the agent's draining objects. Operations update it.
-	draining     map[string]drainingObject
+	// Draining starts as a copy of the agent's draining objects. Operations update it.
+	Draining     map[string]DrainingObject
 	timeDeleting time.Duration
 	routingWait  time.Duration
 	// addressChanged is true after an operation has set the address of an existing server.
@@ -63,42 +65,62 @@ type runtimeClient struct {
 	cli    *haproxy.CLI
 	socket string
 	prefix string   // "@!PID " when socket is the master's
-	root   *os.Root // the set's files
-	files  map[string]api.File
-	config func() (string, error)
+	Root   *os.Root // the set's files
+	Files  map[string]api.File
+	Config func() (string, error)
 	mapIDs map[string]string // cached map IDs by path
 }
 
-func (a *agent) newRuntimeClient(s *filestore.Set, socket, prefix string) (*runtimeClient, error) {
-	root, err := os.OpenRoot(filepath.Join(a.layout.Set(s.ID), filestore.FilesDir))
+// Options names the worker and the file set of a Client.
+type Options struct {
+	CLI    *haproxy.CLI
+	Socket string
+	// Prefix is "@!PID " if Socket is the master's.
+	Prefix string
+	Layout filestore.Layout
+	Set    *filestore.Set
+	// Output tells which servers of Set are streamed.
+	Output *streamed.Output
+	// CommittedConfig reads the configuration that an update starts from.
+	CommittedConfig func() (string, error)
+	// Draining is modified by the client's operations.
+	Draining map[string]DrainingObject
+	// RoutingWait is normally DefaultRoutingWait.
+	RoutingWait time.Duration
+}
+
+// New returns a client for one update or comparison. The caller must close it.
+func New(o Options) (*Client, error) {
+	root, err := os.OpenRoot(filepath.Join(o.Layout.Set(o.Set.ID), filestore.FilesDir))
 	if err != nil {
 		return nil, err
 	}
 	config := sync.OnceValues(func() (string, error) {
-		content, err := root.ReadFile(filepath.Base(a.layout.Config(s.ID)))
+		content, err := root.ReadFile(filepath.Base(o.Layout.Config(o.Set.ID)))
 		return string(content), err
 	})
-	c := &runtimeClient{cli: &a.haproxy.CLI, socket: socket, prefix: prefix, root: root, files: s.Index, config: config}
+	c := &Client{
+		cli: o.CLI, socket: o.Socket, prefix: o.Prefix, Root: root, Files: o.Set.Index, Config: config,
+		output: o.Output, routingWait: o.RoutingWait, Draining: o.Draining,
+	}
 	c.servers = c.parseServersOnce(config)
-	c.committedServers = c.parseServersOnce(a.committedConfig)
-	c.output = a.outputOf(s)
-	c.routingWait = a.routingWait
-	c.draining = a.drainingObjects()
+	c.committedServers = c.parseServersOnce(o.CommittedConfig)
 	c.crtLists = sync.OnceValues(c.readCRTLists)
 	return c, nil
 }
 
-func (c *runtimeClient) parseServersOnce(read func() (string, error)) func() *backendConfig {
+func (c *Client) parseServersOnce(read func() (string, error)) func() *backendConfig {
 	return sync.OnceValue(func() *backendConfig {
 		text, err := read()
 		if err != nil {
 			return nil
 		}
-		return parseServersOf(text, c.changedBackends)
+		return parseServersOf(text, c.ChangedBackends)
 	})
 }
 
-func (c *runtimeClient) close() { _ = c.root.Close() } // The root is only read from.
+// Close releases the directory of the set.
+func (c *Client) Close() { _ = c.Root.Close() } // The root is only read from.
 
 // opError explains why a runtime operation failed. It never quotes a command or a response,
 // because either may be confidential.
@@ -112,8 +134,8 @@ const (
 	errCommandTooLarge  = opError("command exceeds HAProxy's size limit")
 )
 
-// run executes operations in order and stops at the first failure.
-func (c *runtimeClient) run(ctx context.Context, ops []plan.Operation) ([]api.OpResult, error) {
+// Run executes operations in order and stops at the first failure.
+func (c *Client) Run(ctx context.Context, ops []plan.Operation) ([]api.OpResult, error) {
 	var results []api.OpResult
 	rerouted := false // requests may be in progress that read a route map before its last change
 	for len(results) < len(ops) {
@@ -140,11 +162,11 @@ func (c *runtimeClient) run(ctx context.Context, ops []plan.Operation) ([]api.Op
 }
 
 // runNext executes the first operation, or the batch that starts with it, and returns the number of operations.
-func (c *runtimeClient) runNext(ctx context.Context, ops []plan.Operation) (int, error) {
+func (c *Client) runNext(ctx context.Context, ops []plan.Operation) (int, error) {
 	batch := c.serverBatch(ops)
 	switch {
 	case batch == nil:
-		return 1, c.runOp(ctx, ops[0])
+		return 1, c.RunOp(ctx, ops[0])
 	case batch[0].Kind == plan.OpServerAdd:
 		return len(batch), c.addServers(ctx, batch)
 	}
@@ -152,11 +174,12 @@ func (c *runtimeClient) runNext(ctx context.Context, ops []plan.Operation) (int,
 }
 
 // canVerify reports whether the servers of a backend can be compared with the configuration.
-func (c *runtimeClient) canVerify(backend string) bool {
+func (c *Client) canVerify(backend string) bool {
 	return c.servers() != nil && !c.servers().conditional.Has(backend)
 }
 
-func (c *runtimeClient) runOp(ctx context.Context, op plan.Operation) error {
+// RunOp executes one operation.
+func (c *Client) RunOp(ctx context.Context, op plan.Operation) error {
 	server := op.Backend + "/" + op.Server
 	if op.Backend != "" && !c.canVerify(op.Backend) {
 		return opError("configuration is unreadable or has conditional servers, so they cannot be verified")
@@ -207,7 +230,7 @@ const maxLockedResponseBytes = 256
 
 // queryWithRetry sends a command, and retries until ctx ends while HAProxy's certificate store is
 // locked.
-func (c *runtimeClient) queryWithRetry(ctx context.Context, command string) (string, error) {
+func (c *Client) queryWithRetry(ctx context.Context, command string) (string, error) {
 	for failures := 1; ; failures++ {
 		response, err := c.cli.Query(ctx, c.socket, c.prefix+command)
 		if err != nil || len(response) > maxLockedResponseBytes || !strings.Contains(response, lockedResponse) {
@@ -221,7 +244,7 @@ func (c *runtimeClient) queryWithRetry(ctx context.Context, command string) (str
 
 // query sends a command that belongs to a runtime operation. It hides the underlying error, which
 // would quote the command.
-func (c *runtimeClient) query(ctx context.Context, command string) (string, error) {
+func (c *Client) query(ctx context.Context, command string) (string, error) {
 	line, payload, _ := strings.Cut(command, "\n")
 	if len(line) > api.MaxLineBytes || len(payload) > api.MaxLineBytes {
 		return "", errCommandTooLarge
@@ -237,7 +260,7 @@ func (c *runtimeClient) query(ctx context.Context, command string) (string, erro
 
 // exec sends a command and checks that a line of the response starts with one of successPrefixes.
 // Server state messages may precede that line. Without prefixes, the response must be empty.
-func (c *runtimeClient) exec(ctx context.Context, exec string, successPrefixes ...string) error {
+func (c *Client) exec(ctx context.Context, exec string, successPrefixes ...string) error {
 	response, err := c.query(ctx, exec)
 	if err != nil {
 		return err
@@ -249,7 +272,7 @@ func (c *runtimeClient) exec(ctx context.Context, exec string, successPrefixes .
 	return nil
 }
 
-func (c *runtimeClient) setState(ctx context.Context, server string, disabled bool) error {
+func (c *Client) setState(ctx context.Context, server string, disabled bool) error {
 	state := "ready"
 	if disabled {
 		state = "maint"
@@ -259,7 +282,7 @@ func (c *runtimeClient) setState(ctx context.Context, server string, disabled bo
 
 // addServer adds a server with its backend's default-server keywords and, unless it is disabled,
 // takes it out of its initial maintenance state.
-func (c *runtimeClient) addServer(ctx context.Context, server string, op plan.Operation) error {
+func (c *Client) addServer(ctx context.Context, server string, op plan.Operation) error {
 	keywords, ok := c.servers().inheritedKeywords(op.Backend)
 	if !ok {
 		return errDefaultServer
@@ -284,11 +307,11 @@ func (c *runtimeClient) addServer(ctx context.Context, server string, op plan.Op
 }
 
 // reuseServer gives a draining server the address, weight and state with which it would be added.
-func (c *runtimeClient) reuseServer(ctx context.Context, op plan.Operation) error {
+func (c *Client) reuseServer(ctx context.Context, op plan.Operation) error {
 	op.Weight = cmp.Or(op.Weight, new(int64(1))) // HAProxy's default weight
 	for _, kind := range []plan.OperationKind{plan.OpServerAddress, plan.OpServerWeight, plan.OpServerState} {
 		op.Kind = kind
-		if err := c.runOp(ctx, op); err != nil {
+		if err := c.RunOp(ctx, op); err != nil {
 			return err
 		}
 	}
@@ -296,9 +319,9 @@ func (c *runtimeClient) reuseServer(ctx context.Context, op plan.Operation) erro
 }
 
 // addBackend creates and publishes a backend, or publishes a draining one again.
-func (c *runtimeClient) addBackend(ctx context.Context, op plan.Operation) error {
+func (c *Client) addBackend(ctx context.Context, op plan.Operation) error {
 	publish := func() error { return c.exec(ctx, "publish backend "+op.Backend, "Backend published.") }
-	sameSettings := c.draining[op.Backend].Settings == c.servers().settings(op.Backend)
+	sameSettings := c.Draining[op.Backend].Settings == c.servers().settings(op.Backend)
 	if c.reclaim(op.Backend) && sameSettings && publish() == nil {
 		return nil
 	}
@@ -325,7 +348,7 @@ func checkLoadedOnce(loaded []string, file string) error {
 
 // awaitRouting waits until the requests that are being routed now have a server or have ended. It
 // gives up after limit or an error, because a stuck request must not block an update.
-func (c *runtimeClient) awaitRouting(ctx context.Context, limit time.Duration) {
+func (c *Client) awaitRouting(ctx context.Context, limit time.Duration) {
 	deadline := time.Now().Add(limit)
 	var waiting sets.Set[string]
 	for attempt := 1; ; attempt++ {

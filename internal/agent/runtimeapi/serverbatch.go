@@ -1,13 +1,16 @@
-package server
+package runtimeapi
 
 import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/agent/streamed"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -19,7 +22,7 @@ const minServerBatch = 4
 
 // serverBatch returns the leading operations that add, or that remove, ordinary servers of one backend. It returns nil
 // if the first operation must run alone.
-func (c *runtimeClient) serverBatch(ops []plan.Operation) []plan.Operation {
+func (c *Client) serverBatch(ops []plan.Operation) []plan.Operation {
 	first := ops[0]
 	if first.Kind != plan.OpServerAdd && first.Kind != plan.OpServerDelete || !c.canVerify(first.Backend) {
 		return nil
@@ -38,7 +41,7 @@ func (c *runtimeClient) serverBatch(ops []plan.Operation) []plan.Operation {
 }
 
 // addServers is addServer for a result of serverBatch. The comparison after the update verifies addresses and states.
-func (c *runtimeClient) addServers(ctx context.Context, ops []plan.Operation) error {
+func (c *Client) addServers(ctx context.Context, ops []plan.Operation) error {
 	keywords, ok := c.servers().inheritedKeywords(ops[0].Backend)
 	if !ok {
 		return errDefaultServer
@@ -67,7 +70,7 @@ func (c *runtimeClient) addServers(ctx context.Context, ops []plan.Operation) er
 }
 
 // removeServers is removeServer for a result of serverBatch.
-func (c *runtimeClient) removeServers(ctx context.Context, ops []plan.Operation) error {
+func (c *Client) removeServers(ctx context.Context, ops []plan.Operation) error {
 	var states []string
 	for _, op := range ops {
 		states = append(states, "set server "+op.Backend+"/"+op.Server+" state maint")
@@ -77,7 +80,7 @@ func (c *runtimeClient) removeServers(ctx context.Context, ops []plan.Operation)
 	}
 	for _, op := range ops {
 		server := op.Backend + "/" + op.Server
-		c.draining[server] = drainingObject{Since: time.Now()}
+		c.Draining[server] = DrainingObject{Since: time.Now()}
 		if _, err := c.deleteWithinBudget(ctx, server); err != nil {
 			return err
 		}
@@ -86,7 +89,7 @@ func (c *runtimeClient) removeServers(ctx context.Context, ops []plan.Operation)
 }
 
 // execAll sends commands whose responses must be empty.
-func (c *runtimeClient) execAll(ctx context.Context, commands []string) error {
+func (c *Client) execAll(ctx context.Context, commands []string) error {
 	response, err := c.queryAll(ctx, commands)
 	if err == nil && strings.TrimSpace(response) != "" {
 		return errRejectedByWorker
@@ -95,7 +98,7 @@ func (c *runtimeClient) execAll(ctx context.Context, commands []string) error {
 }
 
 // queryAll sends commands to the worker's own socket in as few lines as possible, and returns all responses.
-func (c *runtimeClient) queryAll(ctx context.Context, commands []string) (string, error) {
+func (c *Client) queryAll(ctx context.Context, commands []string) (string, error) {
 	var responses strings.Builder
 	for len(commands) > 0 {
 		count := 1
@@ -112,4 +115,31 @@ func (c *runtimeClient) queryAll(ctx context.Context, commands []string) (string
 		commands = commands[count:]
 	}
 	return responses.String(), nil
+}
+
+// TakeOverServers lets ops reuse the streamed servers of the backends, and adds the removal of those that ops do not list.
+func (c *Client) TakeOverServers(ctx context.Context, backends []string, ops []plan.Operation) ([]plan.Operation, error) {
+	listed := map[serverKey]bool{}
+	for _, op := range ops {
+		listed[serverKey{op.Backend, op.Server}] = op.Kind == plan.OpServerAdd
+	}
+	var removals []plan.Operation
+	for _, backend := range backends {
+		actual, err := haproxy.ListServers(ctx, c.socket, backend)
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range actual[backend] {
+			if listed[serverKey{backend, s.Name}] {
+				c.Draining[backend+"/"+s.Name] = DrainingObject{Since: time.Now()} // addServer reclaims it.
+			} else if streamed.IsServerName(s.Name) {
+				removals = append(removals, plan.Operation{Kind: plan.OpServerDelete, Backend: backend, Server: s.Name})
+			}
+		}
+	}
+	at := slices.IndexFunc(ops, func(op plan.Operation) bool { return op.Kind == plan.OpBackendDelete })
+	if at < 0 {
+		at = len(ops)
+	}
+	return slices.Insert(ops, at, removals...), nil
 }

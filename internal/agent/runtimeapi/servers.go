@@ -1,4 +1,4 @@
-package server
+package runtimeapi
 
 import (
 	"bytes"
@@ -50,7 +50,7 @@ type backendConfig struct {
 	// profiles has the name of the defaults section of each backend.
 	profiles map[string]string
 	// draining has the removed servers that the worker may still have.
-	draining map[string]drainingObject
+	draining map[string]DrainingObject
 	// output identifies the streamed servers.
 	output *streamed.Output
 	// index is built on the first lookup that misses the expected position.
@@ -73,9 +73,9 @@ func (b *backendConfig) only(backend string) *backendConfig {
 	return &part
 }
 
-// differingBackends returns the backends of a configuration whose text an earlier configuration does
+// DifferingBackends returns the backends of a configuration whose text an earlier configuration does
 // not have. The result is never nil, and may also include the "listen" sections that follow them.
-func differingBackends(earlier, config string) sets.Set[string] {
+func DifferingBackends(earlier, config string) sets.Set[string] {
 	const header = "\nbackend "
 	// Skip the backends before the first difference and after the last one.
 	start := max(0, strings.LastIndex(config[:bytediff.CommonPrefix(earlier, config)], header))
@@ -340,7 +340,7 @@ func checkServers(response io.Reader, want *backendConfig) error {
 		// not be reported as missing servers.
 		return io.ErrUnexpectedEOF
 	case table.columns == nil && want.requested != "":
-		return &driftError{violationServers, fmt.Sprintf("backend %s is missing from the worker", want.requested)}
+		return &DriftError{ViolationServers, fmt.Sprintf("backend %s is missing from the worker", want.requested)}
 	case table.columns == nil:
 		return nil // The response has no table.
 	}
@@ -348,7 +348,7 @@ func checkServers(response io.Reader, want *backendConfig) error {
 		// HAProxy shows names with quotes, escapes or variables differently from the
 		// configuration.
 		if !seen[i] && !strings.ContainsAny(server.backend, `"'\$`) {
-			return &driftError{violationServers, fmt.Sprintf("server %s/%s is missing from the worker", server.backend, server.server)}
+			return &DriftError{ViolationServers, fmt.Sprintf("server %s/%s is missing from the worker", server.backend, server.server)}
 		}
 	}
 	return nil
@@ -371,16 +371,16 @@ func (t *serverTable) compareRow(want *backendConfig, seen []bool) error {
 		return nil // auditEndpoints compares it.
 	case want.isDraining(backend, name):
 		if admin, _ := strconv.Atoi(string(t.value("srv_admin_state"))); admin&haproxy.ForcedMaintenance == 0 {
-			return &driftError{violationServers, fmt.Sprintf("server %s/%s: was removed, but is not in maintenance", backend, name)}
+			return &DriftError{ViolationServers, fmt.Sprintf("server %s/%s: was removed, but is not in maintenance", backend, name)}
 		}
 		return nil
 	case !declared:
 		return nil // An internal backend, or one from a section that parseServers skips.
 	case !open:
-		return &driftError{violationServers, fmt.Sprintf("server %s/%s: is not in the configuration", backend, name)}
+		return &DriftError{ViolationServers, fmt.Sprintf("server %s/%s: is not in the configuration", backend, name)}
 	}
 	if err := t.compareServer(server); err != nil {
-		return &driftError{violationServers, fmt.Sprintf("server %s/%s: %v", backend, name, err)}
+		return &DriftError{ViolationServers, fmt.Sprintf("server %s/%s: %v", backend, name, err)}
 	}
 	return nil
 }

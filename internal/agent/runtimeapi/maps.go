@@ -1,4 +1,4 @@
-package server
+package runtimeapi
 
 import (
 	"bufio"
@@ -91,20 +91,20 @@ func compareRows(file, worker io.Reader) error {
 		case !moreInFile && !moreInWorker:
 			return nil
 		case moreInFile != moreInWorker:
-			return &driftError{violationMaps, fmt.Sprintf("row %d exists in only one of the file and the worker", number)}
+			return &DriftError{ViolationMaps, fmt.Sprintf("row %d exists in only one of the file and the worker", number)}
 		case !got.equal(want):
-			return &driftError{violationMaps, fmt.Sprintf("row %d differs", number)}
+			return &DriftError{ViolationMaps, fmt.Sprintf("row %d differs", number)}
 		}
 	}
 }
 
-// driftError means that the worker's state was read successfully and does not match its files.
-type driftError struct {
-	invariant string
-	detail    string
+// DriftError means that the worker's state was read successfully and does not match its files.
+type DriftError struct {
+	Invariant string
+	Detail    string
 }
 
-func (e *driftError) Error() string { return e.detail }
+func (e *DriftError) Error() string { return e.Detail }
 
 type rowReader struct {
 	scanner *bufio.Scanner
@@ -132,7 +132,7 @@ func (r *rowReader) next() (mapRow, bool, error) {
 
 // mapID returns the CLI reference ("#ID") of a map. IDs are used because a path may contain
 // characters that are special to the CLI.
-func (c *runtimeClient) mapID(ctx context.Context, file string) (string, error) {
+func (c *Client) mapID(ctx context.Context, file string) (string, error) {
 	if c.mapIDs == nil {
 		response, err := c.query(ctx, "show map")
 		if err != nil {
@@ -148,19 +148,19 @@ func (c *runtimeClient) mapID(ctx context.Context, file string) (string, error) 
 
 // isUnusedMap reports whether the worker has not loaded a map, and the configuration does not
 // mention it. A template may always print a map that only some of its settings use.
-func (c *runtimeClient) isUnusedMap(file string) bool {
+func (c *Client) isUnusedMap(file string) bool {
 	name := path.Base(file)
 	for loaded := range c.mapIDs {
 		if path.Base(loaded) == name {
 			return false
 		}
 	}
-	config, err := c.config()
+	config, err := c.Config()
 	return err == nil && c.mapIDs != nil && !strings.Contains(config, name)
 }
 
 // updateMap runs a map operation. Each takes effect atomically.
-func (c *runtimeClient) updateMap(ctx context.Context, op plan.Operation) error {
+func (c *Client) updateMap(ctx context.Context, op plan.Operation) error {
 	id, err := c.mapID(ctx, op.Path)
 	if err != nil {
 		if c.isUnusedMap(op.Path) {
@@ -170,7 +170,7 @@ func (c *runtimeClient) updateMap(ctx context.Context, op plan.Operation) error 
 	}
 	switch op.Kind {
 	case plan.OpMapReplace, plan.OpMapMerge:
-		content, err := c.root.ReadFile(op.Path)
+		content, err := c.Root.ReadFile(op.Path)
 		if err == nil && op.Kind == plan.OpMapMerge {
 			content, err = c.mergeRows(ctx, id, content)
 		}
@@ -195,7 +195,7 @@ var cliSpecialChars = regexp.MustCompile(`[^0-9A-Za-z_.:/\x{80}-\x{10FFFF}-]`)
 
 // mergeRows returns the content of a map file together with the worker's rows whose keys it lacks.
 // Such a row stays before the row that followed it, because the first match wins in some maps.
-func (c *runtimeClient) mergeRows(ctx context.Context, id string, content []byte) ([]byte, error) {
+func (c *Client) mergeRows(ctx context.Context, id string, content []byte) ([]byte, error) {
 	var rows []mapRow
 	preceding := map[string][]byte{} // the worker's rows to print before each key of the file
 	for line := range bytes.SplitSeq(content, []byte("\n")) {
@@ -236,7 +236,7 @@ func (c *runtimeClient) mergeRows(ctx context.Context, id string, content []byte
 }
 
 // replaceMap fills a new version of a map and commits it atomically.
-func (c *runtimeClient) replaceMap(ctx context.Context, id string, content []byte) error {
+func (c *Client) replaceMap(ctx context.Context, id string, content []byte) error {
 	response, err := c.query(ctx, "prepare map "+id)
 	if err != nil {
 		return err
@@ -255,7 +255,7 @@ func (c *runtimeClient) replaceMap(ctx context.Context, id string, content []byt
 }
 
 // fillMap adds the rows of a file, in batches of up to api.MaxLineBytes.
-func (c *runtimeClient) fillMap(ctx context.Context, content []byte, command string) error {
+func (c *Client) fillMap(ctx context.Context, content []byte, command string) error {
 	rows := rowReader{scanner: newLineScanner(bytes.NewReader(content)), parse: parseFileRow}
 	var payload strings.Builder
 	flush := func() error {
