@@ -70,9 +70,9 @@ type HistoryEntry struct {
 }
 
 // row returns the fields in their stored order. Entries are stored as JSON arrays without field
-// names to save space. Two positions held counts in earlier releases.
+// names to save space.
 func (e *HistoryEntry) row() []any {
-	return []any{&e.PlanID, &e.Checksum, &e.First, &e.Last, &e.Epoch, new(int), new(int), &e.Outcome, &e.Cause, &e.Change}
+	return []any{&e.PlanID, &e.Checksum, &e.First, &e.Last, &e.Epoch, &e.Outcome, &e.Cause, &e.Change}
 }
 
 // MarshalJSON implements json.Marshaler.

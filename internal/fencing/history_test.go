@@ -119,7 +119,7 @@ func TestHistory_KeepsEndedRecovery(t *testing.T) {
 }
 
 func TestParseIntent_IgnoresMalformedHistory(t *testing.T) {
-	valid := `["p1","s1","2026-05-04T12:01:00Z","2026-05-04T12:01:00Z",7,3,2,0,"",{"number":1,"checksum":"s1"}]`
+	valid := `["p1","s1","2026-05-04T12:01:00Z","2026-05-04T12:01:00Z",7,0,"",{"number":1,"checksum":"s1"}]`
 	tests := []struct {
 		name, stored string
 		want         History
@@ -127,7 +127,7 @@ func TestParseIntent_IgnoresMalformedHistory(t *testing.T) {
 		{"valid", `[` + valid + `]`, History{entry(1)}},
 		{"absent", `null`, nil},
 		{"extra fields from a later release", `[` + strings.Replace(valid, "]", `,{"more":1}]`, 1) + `]`, History{entry(1)}},
-		{"earlier release", `[` + valid[:strings.Index(valid, `,""`)] + `]]`, History{entry(1, func(e *HistoryEntry) { e.Change = nil })}},
+		{"no cause or change", `[` + valid[:strings.Index(valid, `,""`)] + `]]`, History{entry(1, func(e *HistoryEntry) { e.Change = nil })}},
 		{"history is not an array", `{"a":1}`, nil},
 		{"entry is not an array", `[` + valid + `,"x"]`, nil},
 		{"invalid time", `[` + strings.Replace(valid, "05-04", "15-04", 1) + `]`, nil},

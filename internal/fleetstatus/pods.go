@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 // The API server watches only the pods that have this label. Holdfast's and HAPTIC's charts both set it.
@@ -132,7 +133,7 @@ func PodOf(pod *corev1.Pod) (_ Pod, ok bool) {
 	if !p.Ready && p.StartError == "" {
 		p.StartError, p.DependsOnNode = containerError(pod)
 	}
-	p.StartError = truncate(p.StartError, maxDetailBytes)
+	p.StartError = textutil.Truncate(p.StartError, maxDetailBytes)
 	return p, pod.Status.Phase != corev1.PodSucceeded && pod.Status.Phase != corev1.PodFailed
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 const (
@@ -225,18 +226,18 @@ func (r *Report) bound() {
 	r.OmittedWaiting += max(0, len(r.Waiting)-MaxListed)
 	r.Waiting = slices.Clone(r.Waiting[:min(len(r.Waiting), MaxListed)])
 	for i, name := range r.Waiting {
-		r.Waiting[i] = truncate(name, maxDetailBytes)
+		r.Waiting[i] = textutil.Truncate(name, maxDetailBytes)
 	}
 	r.EmptyBackends = firstBackends(r.EmptyBackends)
 	r.UnknownNamespaces = firstNamespaces(r.UnknownNamespaces)
 	r.LimitedNamespaces = firstNamespaces(r.LimitedNamespaces)
 	for _, v := range r.verdicts() {
-		v.Message = truncate(v.Message, maxMessageBytes)
+		v.Message = textutil.Truncate(v.Message, maxMessageBytes)
 	}
 	for i := range r.Pods {
 		p := &r.Pods[i]
 		for _, text := range []*string{&p.Name, &p.Checksum, &p.StartError, &p.Error} {
-			*text = truncate(*text, maxDetailBytes)
+			*text = textutil.Truncate(*text, maxDetailBytes)
 		}
 	}
 	r.Drift = slices.Clone(r.Drift[max(0, len(r.Drift)-MaxListed):])
@@ -244,16 +245,16 @@ func (r *Report) bound() {
 	for i := range r.Drift {
 		d := &r.Drift[i]
 		for _, text := range []*string{&d.Pod, &d.PodUID, &d.Reason, &d.Detail} {
-			*text = truncate(*text, maxDetailBytes)
+			*text = textutil.Truncate(*text, maxDetailBytes)
 		}
 	}
 	if r.Rehearsal != nil {
 		r.Rehearsal = new(*r.Rehearsal)
-		r.Rehearsal.Message = truncate(r.Rehearsal.Message, 2*maxMessageBytes)
+		r.Rehearsal.Message = textutil.Truncate(r.Rehearsal.Message, 2*maxMessageBytes)
 		r.Rehearsal.Ignored = r.Rehearsal.Ignored[:min(len(r.Rehearsal.Ignored), MaxListed)]
 	}
 	for i := range r.Held {
-		r.Held[i].Input = truncate(r.Held[i].Input, maxDetailBytes)
+		r.Held[i].Input = textutil.Truncate(r.Held[i].Input, maxDetailBytes)
 	}
 }
 
@@ -305,11 +306,3 @@ func RehearsalVerdict(r *fencing.Rehearsal) Verdict {
 
 // isEncodable reports whether RFC 3339 can express the time in UTC.
 func isEncodable(t time.Time) bool { return t.UTC().Year() >= 1 && t.UTC().Year() <= 9999 }
-
-// truncate shortens text to at most limit bytes of valid UTF-8.
-func truncate(text string, limit int) string {
-	if len(text) <= limit {
-		return text
-	}
-	return strings.ToValidUTF8(text[:limit-len("…")], "") + "…"
-}

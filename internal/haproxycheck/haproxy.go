@@ -137,7 +137,7 @@ func (c *Checker) exec(ctx context.Context, parser *logParser, workDir string, a
 const (
 	// directoryPrefix must stay the same across versions, so that Sweep finds the directories that
 	// an earlier version left behind.
-	directoryPrefix = "holdfast-gate-"
+	directoryPrefix = "holdfast-check-"
 	// lockGrace is how long a new directory may remain unlocked before Sweep considers it
 	// abandoned.
 	lockGrace = time.Second

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/redact"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 const (
@@ -109,7 +110,7 @@ func (p *logParser) flushMessage() {
 			p.everyAlert = append(p.everyAlert, p.message)
 		}
 	case p.severity == "WARNING":
-		p.warnings.add(truncate(p.message, maxWarningBytes), maxWarnings)
+		p.warnings.add(textutil.Truncate(p.message, maxWarningBytes), maxWarnings)
 	}
 	p.severity = ""
 	p.message = ""
@@ -127,14 +128,7 @@ func (p *logParser) errorMessage() string {
 	if len(lines) == 0 {
 		lines = p.other.all()
 	}
-	return truncate(strings.Join(lines, "; "), maxMessageBytes)
-}
-
-func truncate(text string, limit int) string {
-	if len(text) <= limit {
-		return text
-	}
-	return strings.ToValidUTF8(text[:limit], "") + " …"
+	return textutil.Truncate(strings.Join(lines, "; "), maxMessageBytes)
 }
 
 // fileReference matches the ways in which alerts refer to files: "at line 2 of file 'maps/a.map'",

@@ -60,7 +60,7 @@ func TestLogParser_JoinsWritesAndTruncatesLongLines(t *testing.T) {
 		}
 	}
 	parser.finish()
-	if got := parser.errorMessage(); !strings.HasPrefix(got, "parsing [haproxy.cfg:3] : 'é") || !strings.HasSuffix(got, "é …") || len(got) > maxMessageBytes+len(" …") {
+	if got := parser.errorMessage(); !strings.HasPrefix(got, "parsing [haproxy.cfg:3] : 'é") || !strings.HasSuffix(got, "é…") || len(got) > maxMessageBytes {
 		t.Errorf("errorMessage() = %q (%d bytes), want a truncated message without the directory", got, len(got))
 	}
 	if diff := cmp.Diff([]string{"same"}, parser.warnings.all()); diff != "" {

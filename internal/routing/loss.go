@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 const (
@@ -167,7 +167,7 @@ func (l Loss) String() string {
 func listNames(noun string, names []string) (parts []string) {
 	for _, name := range names[:min(len(names), maxListed)] {
 		name = strings.ToValidUTF8(name[:min(len(name), maxNameLength)], "?")
-		parts = append(parts, noun+" "+strings.Map(printable, name))
+		parts = append(parts, noun+" "+textutil.Printable(name))
 	}
 	if more := len(names) - maxListed; more > 0 {
 		parts = append(parts, count(more, "more "+noun))
@@ -180,13 +180,6 @@ func count(n int, noun string) string {
 		return "1 " + noun
 	}
 	return fmt.Sprintf("%d %ss", n, noun)
-}
-
-func printable(r rune) rune {
-	if unicode.IsPrint(r) {
-		return r
-	}
-	return '?'
 }
 
 // Digest returns the SHA-256 digest of the whole loss, in hex.

@@ -37,8 +37,6 @@ type routeMap struct {
 	entries []plan.MapEntry
 	// backends maps the key of each route to its backend.
 	backends map[string]string
-	// keys returns the keys of all rows, including those that are not routes.
-	keys func() sets.Set[string]
 }
 
 var emptyTable = &Table{plan: &plan.Plan{}, tls: &tlsTable{}}
@@ -114,13 +112,6 @@ func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {
 			m.backends[rows.ReadKey(entry.Key)] = backend
 		}
 	}
-	m.keys = sync.OnceValue(func() sets.Set[string] {
-		keys := make(sets.Set[string], len(entries))
-		for _, entry := range entries {
-			keys.Insert(entry.Key)
-		}
-		return keys
-	})
 	return m
 }
 
@@ -195,9 +186,3 @@ func (t *Table) Routes(key string, accept func(backend string) bool) bool {
 
 // PlanID returns the ID of the plan that the table describes, or "" for the empty table.
 func (t *Table) PlanID() string { return t.orEmpty().plan.ID }
-
-// HasRow reports whether the map at path has a row with the key, whether or not it is a route.
-func (t *Table) HasRow(path, key string) bool {
-	m := t.orEmpty().maps[path]
-	return m != nil && m.keys().Has(key)
-}

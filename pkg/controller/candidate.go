@@ -11,6 +11,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -120,7 +121,7 @@ func (cand *candidate) reportStartFailure(cause error) {
 	text := ""
 	if cause != nil {
 		text = "No term can begin: " + cause.Error()
-		condition = newCondition(condition.Type, false, reasonTermRefused, fleet.Truncate(text, maxMessageBytes))
+		condition = newCondition(condition.Type, false, reasonTermRefused, textutil.Truncate(text, maxMessageBytes))
 		condition.ObservedGeneration = cand.template.Generation
 	}
 	cand.controller.health.set(componentElection, text)

@@ -15,11 +15,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/internal/watches"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
-	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
 // maxChangeNameBytes bounds each name in a fencing.Change. A custom template can choose longer backend names.
@@ -205,7 +205,7 @@ func countChanges[T any](c routing.Changes[T]) fencing.ChangeCounts {
 // firstNames returns as many distinct names as a fencing.Change can list.
 func firstNames(all []string) (names []string) {
 	for _, name := range all {
-		name = fleet.Truncate(name, maxChangeNameBytes)
+		name = textutil.Truncate(name, maxChangeNameBytes)
 		if len(names) < fencing.MaxChangeNames && !slices.Contains(names, name) {
 			names = append(names, name)
 		}

@@ -15,9 +15,9 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
-	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
 const (
@@ -118,7 +118,7 @@ func (m *conflictMonitor) report(ctx context.Context, conflict *RefusalError) {
 	if conflict != nil {
 		message := "HAPTIC was installed after Holdfast: " + conflict.Found + ". Holdfast keeps managing this fleet, but refuses to start for a new one. " +
 			"Remove HAPTIC and apply Holdfast's CRDs again (docs/troubleshooting/controllers.md)."
-		condition = newCondition(condition.Type, false, reasonHAPTICInstalled, fleet.Truncate(message, maxMessageBytes))
+		condition = newCondition(condition.Type, false, reasonHAPTICInstalled, textutil.Truncate(message, maxMessageBytes))
 	}
 	m.reporter.status.Set(condition)
 	if conflict != nil && condition.Message != m.reported {

@@ -22,6 +22,7 @@ import (
 	"k8s.io/utils/lru"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned/scheme"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -90,7 +91,7 @@ func (w *eventWriter) Event(object runtime.Object, kind, reason, message string)
 	e := &waitingEvent{key: limiterKey{about.UID, reason}, Event: &corev1.Event{
 		// A fixed name makes a retry after a lost response idempotent.
 		ObjectMeta:     metav1.ObjectMeta{Name: util.GenerateEventName(about.Name, rand.Int64()), Namespace: about.Namespace},
-		InvolvedObject: *about, Type: kind, Reason: reason, Message: fleet.Truncate(message, fleet.MaxNoteBytes),
+		InvolvedObject: *about, Type: kind, Reason: reason, Message: textutil.Truncate(message, fleet.MaxNoteBytes),
 		FirstTimestamp: now, LastTimestamp: now, Count: 1,
 		Source: corev1.EventSource{Component: eventSource}, ReportingController: eventSource,
 	}}

@@ -21,10 +21,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
-	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 )
 
@@ -233,12 +233,12 @@ func (r *reporter) validatedCondition(ctx context.Context, s loopState, failure 
 		if r.isNew(v1alpha1.ConditionValidated, message) {
 			r.event(corev1.EventTypeNormal, reasonAccepted, message)
 		}
-		return newCondition(v1alpha1.ConditionValidated, true, reasonAccepted, fleet.Truncate(message, maxMessageBytes))
+		return newCondition(v1alpha1.ConditionValidated, true, reasonAccepted, textutil.Truncate(message, maxMessageBytes))
 	}
 
-	message := fleet.Truncate(failure.Message, maxMessageBytes)
+	message := textutil.Truncate(failure.Message, maxMessageBytes)
 	if blocked := s.Blocked; blocked != nil && s.TemplateHeld {
-		message += ". The proven template also fails: " + fleet.Truncate(blocked.Message, maxMessageBytes)
+		message += ". The proven template also fails: " + textutil.Truncate(blocked.Message, maxMessageBytes)
 	}
 	if override := s.override(); override != "" {
 		advice := ". Fix the input, or accept this loss: "
@@ -273,7 +273,7 @@ func (r *reporter) documentsCondition(s loopState) metav1.Condition {
 	}
 	switch {
 	case text != "":
-		return newCondition(conditionType, false, reasonNotCurrent, fleet.Truncate(text, maxMessageBytes))
+		return newCondition(conditionType, false, reasonNotCurrent, textutil.Truncate(text, maxMessageBytes))
 	case len(s.template.Spec.HTTPResources) == 0:
 		return metav1.Condition{Type: conditionType}
 	}
@@ -329,14 +329,14 @@ func (r *reporter) heldCondition(entries []core.Held) metav1.Condition {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
 	first := entries[0]
-	message := fmt.Sprintf("Held: %s. %s: %s", strings.Join(names, "; "), first.Key, fleet.Truncate(cmp.Or(first.Message, first.Reason), maxMessageBytes))
+	message := fmt.Sprintf("Held: %s. %s: %s", strings.Join(names, "; "), first.Key, textutil.Truncate(cmp.Or(first.Message, first.Reason), maxMessageBytes))
 	return newCondition(v1alpha1.ConditionInputsAccepted, false, reasonHeld, message)
 }
 
 // storeCondition describes the Secrets that hold the proven inputs.
 func (r *reporter) storeCondition(s loopState) metav1.Condition {
 	const conditionType = v1alpha1.ConditionInputsStored
-	text := fleet.Truncate(strings.Join(s.storeProblems, "; "), maxMessageBytes)
+	text := textutil.Truncate(strings.Join(s.storeProblems, "; "), maxMessageBytes)
 	switch {
 	case s.Output == nil && text == "":
 		return metav1.Condition{Type: conditionType}
@@ -408,7 +408,7 @@ func (r *reporter) reportRetention(problem string) {
 	if problem != "" {
 		eventType = corev1.EventTypeWarning
 		reason = reasonNotRetained
-		message = fleet.Truncate(problem, maxMessageBytes)
+		message = textutil.Truncate(problem, maxMessageBytes)
 	}
 	if message == r.retention {
 		return

@@ -7,10 +7,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
-	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
 // loopState is what the loop last said about its work. All verdicts, conditions, events and metrics are derived from it.
@@ -39,14 +39,14 @@ func (s *loopState) rendering(waited time.Duration) fleetstatus.Verdict {
 	late := waited > fleetstatus.Deadline
 	switch failure := cmp.Or(s.Blocked, s.Degraded); {
 	case failure != nil:
-		return fleetstatus.False(checkpoint.Reason(failure.Reason), "%s", fleet.Truncate(failure.Message, maxMessageBytes))
+		return fleetstatus.False(checkpoint.Reason(failure.Reason), "%s", textutil.Truncate(failure.Message, maxMessageBytes))
 	case late && s.recordError != "":
-		return fleetstatus.False(checkpoint.ReasonIntentNotRecorded, "%s", fleet.Truncate(s.recordError, maxMessageBytes))
+		return fleetstatus.False(checkpoint.ReasonIntentNotRecorded, "%s", textutil.Truncate(s.recordError, maxMessageBytes))
 	case s.watchError != "":
-		return fleetstatus.False(checkpoint.ReasonWatchesFailing, "%s", fleet.Truncate(s.watchError, maxMessageBytes))
+		return fleetstatus.False(checkpoint.ReasonWatchesFailing, "%s", textutil.Truncate(s.watchError, maxMessageBytes))
 	case late && s.Searching != nil:
 		return fleetstatus.False(checkpoint.ReasonChangeWaiting, "changes wait while the leader searches for the cause of this error: %s",
-			fleet.Truncate(s.Searching.Message, maxMessageBytes))
+			textutil.Truncate(s.Searching.Message, maxMessageBytes))
 	case late:
 		return fleetstatus.False(checkpoint.ReasonChangeWaiting, "a change has waited for more than %s", fleetstatus.Deadline)
 	case s.deployed == nil:
@@ -68,9 +68,9 @@ func (s *loopState) templateFailure() *build.Failure {
 func (s *loopState) inUse(loaded uint64) fleetstatus.Verdict {
 	switch failure := s.templateFailure(); {
 	case failure.Outcome() == build.Invalid:
-		return fleetstatus.False(checkpoint.Reason(failure.Reason), "%s", fleet.Truncate(failure.Message, maxMessageBytes))
+		return fleetstatus.False(checkpoint.Reason(failure.Reason), "%s", textutil.Truncate(failure.Message, maxMessageBytes))
 	case failure.Outcome() == build.Undecided:
-		return fleetstatus.Unknown(checkpoint.Reason(failure.Reason), "%s", fleet.Truncate(failure.Message, maxMessageBytes))
+		return fleetstatus.Unknown(checkpoint.Reason(failure.Reason), "%s", textutil.Truncate(failure.Message, maxMessageBytes))
 	case s.CanaryPhase == core.CanaryWaiting:
 		return fleetstatus.Unknown(checkpoint.ReasonProgressing, "generation %d is valid, and waits for a proxy pod on which its canary can run", s.generation)
 	case s.CanaryPhase == core.CanaryRunning:

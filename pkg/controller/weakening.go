@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/access"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 // accessTo compares the access of the last output with that of the next one.
@@ -22,7 +22,7 @@ func (last lastRecorded) accessTo(next rows.Maps, removed []access.Removed) acce
 // describeWeakenings returns one entry for each namespace, and one for the defaults. changes are the inputs that changed with the output.
 func describeWeakenings(d access.Difference, changes []render.Change) (entries []fencing.Weakening) {
 	for _, w := range attributeEdits(d.Weakened, changes) {
-		namespace := fleet.Truncate(w.Subject().Namespace, maxChangeNameBytes)
+		namespace := textutil.Truncate(w.Subject().Namespace, maxChangeNameBytes)
 		if len(entries) == 0 || entries[len(entries)-1].Namespace != namespace {
 			entries = append(entries, fencing.Weakening{Namespace: namespace})
 		}
@@ -31,7 +31,7 @@ func describeWeakenings(d access.Difference, changes []render.Change) (entries [
 			continue
 		}
 		next := fencing.WeakenedIngress{
-			Name: fleet.Truncate(w.Subject().Name, maxChangeNameBytes), Before: w.Before.String(), After: w.After.String(), Reason: w.Reason,
+			Name: textutil.Truncate(w.Subject().Name, maxChangeNameBytes), Before: w.Before.String(), After: w.After.String(), Reason: w.Reason,
 			FieldManager: authorOf(w, changes),
 		}
 		switch {
@@ -43,7 +43,7 @@ func describeWeakenings(d access.Difference, changes []render.Change) (entries [
 		}
 	}
 	for _, namespace := range d.Skipped {
-		entries = append(entries, fencing.Weakening{Namespace: fleet.Truncate(namespace, maxChangeNameBytes)})
+		entries = append(entries, fencing.Weakening{Namespace: textutil.Truncate(namespace, maxChangeNameBytes)})
 	}
 	if d.Incomplete {
 		entries = append(entries, fencing.Weakening{})

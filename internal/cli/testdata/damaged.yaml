@@ -413,7 +413,7 @@ items:
   kind: Lease
   metadata:
     annotations:
-      haproxy-haptic.org/deployment-intent: '{"uid":"10000000-0000-4000-8000-000000000001","epoch":3,"claim":"CLAIM","planID":"afba957f66e2ea50","checksum":"2df82c0a376ab751","holder":"controller-1","history":[["afba957f66e2ea50","2df82c0a376ab751","2026-03-01T12:00:00Z","2026-03-01T12:00:00Z",3,0,0,0,""],["8daac3eff07b5ea0","376833cb73ce947c","2026-03-01T11:00:00Z","2026-03-01T11:59:00Z",2,0,0,0,""],["dab11d4e1e25f968","818464325855b5b6","2026-02-28T11:00:00Z","2026-02-28T12:00:00Z",2,0,0,2,""]]}'
+      haproxy-haptic.org/deployment-intent: '{"uid":"10000000-0000-4000-8000-000000000001","epoch":3,"claim":"CLAIM","planID":"afba957f66e2ea50","checksum":"2df82c0a376ab751","holder":"controller-1","history":[["afba957f66e2ea50","2df82c0a376ab751","2026-03-01T12:00:00Z","2026-03-01T12:00:00Z",3,0,""],["8daac3eff07b5ea0","376833cb73ce947c","2026-03-01T11:00:00Z","2026-03-01T11:59:00Z",2,0,""],["dab11d4e1e25f968","818464325855b5b6","2026-02-28T11:00:00Z","2026-02-28T12:00:00Z",2,2,""]]}'
     creationTimestamp: "2026-03-01T12:00:00Z"
     name: web-retained-state
     namespace: edge

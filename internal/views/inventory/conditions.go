@@ -2,7 +2,6 @@ package inventory
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -12,6 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/intern"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 // The limits that Kubernetes sets on the message and the reason of a condition.
@@ -54,16 +54,9 @@ func newCondition(conditionType string, v fleetstatus.Verdict) metav1.Condition 
 		Status: v.Status,
 		Reason: string(v.Reason),
 		// Thousands of views have the same message, so store it once.
-		Message:            intern.String(truncateMessage(v.Message)),
+		Message:            intern.String(textutil.Truncate(v.Message, maxMessageBytes)),
 		LastTransitionTime: transitionTime(v.Since),
 	}
-}
-
-func truncateMessage(message string) string {
-	if len(message) > maxMessageBytes {
-		return strings.ToValidUTF8(message[:maxMessageBytes-3], "") + "..."
-	}
-	return message
 }
 
 func transitionTime(t time.Time) metav1.Time { return metav1.NewTime(t.UTC().Truncate(time.Second)) }

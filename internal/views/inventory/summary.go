@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -77,7 +78,7 @@ var warningConditions = []string{
 func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings []views.Warning) {
 	add := func(reason checkpoint.Reason, message string) {
 		if !slices.ContainsFunc(status.Conditions, func(c metav1.Condition) bool { return message != "" && strings.Contains(c.Message, message) }) {
-			warnings = append(warnings, views.Warning{Reason: sanitizeName(string(reason), maxReasonBytes), Message: truncateMessage(message)})
+			warnings = append(warnings, views.Warning{Reason: sanitizeName(string(reason), maxReasonBytes), Message: textutil.Truncate(message, maxMessageBytes)})
 		}
 	}
 	if r := status.Routing; r != nil && r.BackendsWithoutEndpoints > r.Backends/2 {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"time"
 
 	"k8s.io/utils/ptr"
@@ -12,6 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 // maxErrorBytes limits a pod's last error message, because the messages of all pods are stored in
@@ -148,16 +148,6 @@ func (o *Prepared) podEntry(pod Pod, plans api.Plans, haproxy api.HAProxy, mode 
 	return entry
 }
 
-// Truncate shortens text to at most limit bytes, including a trailing ellipsis. limit must be at
-// least 3. The result is always valid UTF-8, as the Kubernetes API requires.
-func Truncate(text string, limit int) string {
-	text = strings.ToValidUTF8(text, "?")
-	if len(text) <= limit {
-		return text
-	}
-	return strings.ToValidUTF8(text[:limit-len("…")], "") + "…"
-}
-
 // DescribeError formats err without details that change between attempts, such as the local port
 // of a connection.
 func DescribeError(err error) string {
@@ -182,7 +172,7 @@ func DescribeError(err error) string {
 }
 
 // TruncateDetail limits text from another program to 200 bytes, for use in a message.
-func TruncateDetail(text string) string { return Truncate(text, 200) }
+func TruncateDetail(text string) string { return textutil.Truncate(text, 200) }
 
 const (
 	// MaxNoteBytes is the Kubernetes API limit for the note of an event.

@@ -11,14 +11,15 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 // canaryStateTimeout limits a state request before a canary. It is short, because another pod can
 // be tried.
 const canaryStateTimeout = 3 * time.Second
 
-// ErrNoCanaryPod means that no pod can test an output now. The caller should try again later.
-var ErrNoCanaryPod = errors.New("no proxy pod is available for a canary")
+// errNoCanaryPod means that no pod can test an output now. The caller should try again later.
+var errNoCanaryPod = errors.New("no proxy pod is available for a canary")
 
 // Canary is the trial of an output on one pod.
 type Canary struct {
@@ -44,7 +45,7 @@ type canaryRun struct {
 
 // ChooseCanaryPod returns the pod for the next canary. It prefers pods that are Ready, run the deployed
 // output, and have had no inconclusive canary, in that order. Among those it takes the newest, which
-// has the newest image during an upgrade. The error is ErrNoCanaryPod.
+// has the newest image during an upgrade. After an error, try again later.
 //
 // If the term has deployed an output, only pods that have responded to it qualify. A bootstrap pod,
 // or the canary pod of an earlier term, therefore runs that output before it is probed.
@@ -58,7 +59,7 @@ func (f *Fleet) ChooseCanaryPod(ctx context.Context) (Pod, error) {
 			return pod, nil
 		}
 	}
-	return Pod{}, ErrNoCanaryPod
+	return Pod{}, errNoCanaryPod
 }
 
 // ServesNothing reports whether it is certain that no Ready pod has a configuration of this template. A canary then has
@@ -154,7 +155,7 @@ func (f *Fleet) StartCanary(c Canary) {
 	f.canary = &canaryRun{Canary: c, afterReceipt: f.receiptReported}
 	m := f.members[c.Pod.UID]
 	if m == nil || f.draining {
-		f.finishCanary(f.canary, notStarted(ErrNoCanaryPod))
+		f.finishCanary(f.canary, notStarted(errNoCanaryPod))
 		return
 	}
 	m.pendingCanary = f.canary
@@ -348,13 +349,13 @@ func (o *Prepared) canaryResult(pod Pod, response *api.Result) fencing.CanaryRes
 		}
 		return fencing.CanaryResult{Outcome: fencing.CanaryPassed}
 	}
-	result.Detail = Truncate(o.redact(err.Error()), maxErrorBytes)
+	result.Detail = textutil.Truncate(o.redact(err.Error()), maxErrorBytes)
 	if detail := response.Error; detail != nil && detail.Stage == api.StageProbe {
 		// The message is built from the probe and a status code, so it quotes no output.
 		result.Outcome = fencing.CanaryRejected
 		result.Reason = fencing.CanaryProbeFailed
 		result.Probe = TruncateDetail(response.FailedProbe)
-		result.Detail = Truncate(detail.Message, maxErrorBytes)
+		result.Detail = textutil.Truncate(detail.Message, maxErrorBytes)
 	} else if detail != nil && detail.Stage == api.StageReload || errors.Is(err, errInvariantViolated) {
 		result.Outcome = fencing.CanaryRejected
 		result.Reason = fencing.CanaryLoadFailed

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 const (
@@ -365,7 +366,7 @@ func (f *Fleet) recordResult(m *member, report Report, result applyResult, err e
 		} else if report.Rejected {
 			report.Entry.Mode = string(api.OutcomeRejected)
 		}
-		report.Entry.LastError = Truncate(report.Output.redactError(err, err.Error()), maxErrorBytes)
+		report.Entry.LastError = textutil.Truncate(report.Output.redactError(err, err.Error()), maxErrorBytes)
 		if m.responded && len(m.progress.unmet) == 0 {
 			m.progress.expect(report.Output) // the pod has lost the output that it had loaded
 		}

@@ -8,12 +8,12 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	corelisters "k8s.io/client-go/listers/core/v1"
 
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -143,7 +143,7 @@ func statusOf(pod *corev1.Pod) (s PodStatus) {
 	containers := pod.Status.ContainerStatuses
 	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, containers) {
 		if s.MissingImage == "" && c.State.Waiting != nil && slices.Contains(imageErrors, c.State.Waiting.Reason) {
-			s.MissingImage = TruncateDetail(strings.Map(printable, c.Image))
+			s.MissingImage = TruncateDetail(textutil.Printable(c.Image))
 		}
 	}
 	// If no container has the usual name, any of them could be HAProxy.
@@ -175,11 +175,4 @@ func TrimPod(object any) (any, error) {
 		pod.ManagedFields = nil
 	}
 	return object, nil
-}
-
-func printable(r rune) rune {
-	if unicode.IsPrint(r) {
-		return r
-	}
-	return '?'
 }

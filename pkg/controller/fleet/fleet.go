@@ -346,7 +346,7 @@ func (f *Fleet) SyncMembers(ctx context.Context) (excluded []string) {
 			// The pod is gone, so cancel any request that is waiting for it.
 			m.cancel()
 			if m.pendingCanary != nil {
-				f.finishCanary(m.pendingCanary, notStarted(ErrNoCanaryPod))
+				f.finishCanary(m.pendingCanary, notStarted(errNoCanaryPod))
 			}
 			delete(f.members, uid)
 			changed = true

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 const (
@@ -230,7 +231,7 @@ func (f *Fleet) handleStartResult(ctx context.Context, s Start, err error) *sele
 // rejectionRefusal returns the refusal for a pod whose HAProxy rejected the checkpoint.
 func (o *Prepared) rejectionRefusal(pod Pod, rejected *rejectedError) *selection.Refusal {
 	r := pod.NewRefusal(checkpoint.ReasonPodRejected, "Check the HAProxy log in the pod. The pod stays NotReady and is retried after a minute, or when it restarts",
-		"HAProxy rejected the checkpoint: %s", Truncate(o.redact(selection.SummarizeAlerts(rejected.detail.Message)), MaxVerdictBytes))
+		"HAProxy rejected the checkpoint: %s", textutil.Truncate(o.redact(selection.SummarizeAlerts(rejected.detail.Message)), MaxVerdictBytes))
 	r.Checksum = o.Checksum()
 	r.Pods = []string{pod.Name}
 	return r

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 // PodResult summarizes what one pod did with the outputs of the term. The numbers are sequences of
@@ -64,7 +65,7 @@ func (f *Fleet) noteResult(m *member, o *Prepared, err error) {
 	} else if isRejection && rejected.detail.Stage == api.StageReload {
 		m.result.Rejected = o.Sequence
 		m.result.Version = m.version
-		m.result.Message = Truncate(o.redact(rejected.detail.Message), maxErrorBytes)
+		m.result.Message = textutil.Truncate(o.redact(rejected.detail.Message), maxErrorBytes)
 	}
 	if m.result != before {
 		f.ResultsChanged.Raise()

@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/redact"
 	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
@@ -174,11 +175,11 @@ func haproxyRefusal(choice *selection.Choice, target *fleet.Prepared, verdict ha
 		return nil
 	case haproxycheck.Refused:
 		return &selection.Refusal{Reason: checkpoint.ReasonCheckFailed, Checksum: target.Checksum(),
-			Message: fmt.Sprintf("%s: HAProxy %s rejected it: %s", object, verdict.Version, fleet.Truncate(redact.ForOutput(choice.Output).Message(verdict.Message), fleet.MaxVerdictBytes)),
+			Message: fmt.Sprintf("%s: HAProxy %s rejected it: %s", object, verdict.Version, textutil.Truncate(redact.ForOutput(choice.Output).Message(verdict.Message), fleet.MaxVerdictBytes)),
 			Remedy:  "Fix rendering, or roll back to the HAProxy version that last ran this checkpoint"}
 	}
 	return &selection.Refusal{Reason: checkpoint.ReasonCheckUnfinished, Checksum: target.Checksum(),
-		Message: fmt.Sprintf("%s: the HAProxy check did not complete: %s", object, fleet.Truncate(verdict.Message, fleet.MaxVerdictBytes)),
+		Message: fmt.Sprintf("%s: the HAProxy check did not complete: %s", object, textutil.Truncate(verdict.Message, fleet.MaxVerdictBytes)),
 		Remedy:  "Check why HAProxy cannot run in the controller pod", Transient: err != nil}
 }
 

@@ -19,6 +19,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
@@ -108,7 +109,7 @@ func replicaFailure(set *appsv1.ReplicaSet) *selection.Refusal {
 	for _, c := range set.Status.Conditions {
 		if c.Type == appsv1.ReplicaSetReplicaFailure && c.Status == corev1.ConditionTrue {
 			return &selection.Refusal{Reason: checkpoint.ReasonReplicaFailure,
-				Message: fmt.Sprintf("ReplicaSet/%s cannot create pods: %s", set.Name, fleet.Truncate(c.Message, fleet.MaxVerdictBytes)),
+				Message: fmt.Sprintf("ReplicaSet/%s cannot create pods: %s", set.Name, textutil.Truncate(c.Message, fleet.MaxVerdictBytes)),
 				Remedy:  "Fix the cause, which is usually a ResourceQuota or an admission policy"}
 		}
 	}
@@ -177,7 +178,7 @@ func (r *Recovery) checkPendingPods(ctx context.Context) (*selection.Refusal, er
 			}
 		}
 		return &selection.Refusal{Reason: checkpoint.ReasonReplicaFailure, Pods: []string{pod.Name},
-			Message: fmt.Sprintf("pod %s is stuck in Pending: %s", pod.Name, fleet.Truncate(reason, fleet.MaxVerdictBytes)),
+			Message: fmt.Sprintf("pod %s is stuck in Pending: %s", pod.Name, textutil.Truncate(reason, fleet.MaxVerdictBytes)),
 			Remedy:  "Check its events: kubectl describe pod -n " + pod.Namespace + " " + pod.Name}, nil
 	}
 	if len(counted) > 0 {

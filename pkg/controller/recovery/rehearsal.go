@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
@@ -131,7 +132,7 @@ func (r *Recovery) rehearseOnce(ctx context.Context) time.Duration {
 		result.Reason = string(refusal.Reason)
 		result.Pods = refusal.Pods
 		result.Checksum = refusal.Checksum
-		result.Message = fleet.Truncate(refusal.Text()+formatOtherRefusals(refusal), fleet.MaxNoteBytes)
+		result.Message = textutil.Truncate(refusal.Text()+formatOtherRefusals(refusal), fleet.MaxNoteBytes)
 		switch refusal.Reason {
 		case checkpoint.ReasonIntentUnreadable, checkpoint.ReasonStoreUnreadable, checkpoint.ReasonCheckUnfinished:
 			result.Answer = fencing.RehearsalUnknown
@@ -290,5 +291,5 @@ func (r *Recovery) checkSenders(o *fleet.Prepared) *selection.Refusal {
 		return nil
 	}
 	return &selection.Refusal{Reason: checkpoint.ReasonEndpointsUnavailable, Checksum: o.Checksum(), Remedy: fleet.RemedyEndpoints,
-		Message: "the output names Services, but no sender can read their endpoints: " + fleet.Truncate(r.endpointsProblem.Error(), fleet.MaxVerdictBytes)}
+		Message: "the output names Services, but no sender can read their endpoints: " + textutil.Truncate(r.endpointsProblem.Error(), fleet.MaxVerdictBytes)}
 }

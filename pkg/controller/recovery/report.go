@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
@@ -47,7 +48,7 @@ func (r *Recovery) reportRecoveryActive(ctx context.Context, c checkpointInUse, 
 	if r.active == nil || r.active.Checksum != checksum {
 		r.activeDirty = true
 		r.active = &fencing.ActiveRecovery{
-			Checksum: checksum, Since: time.Now().UTC().Truncate(time.Second), Cause: fleet.Truncate(renderErr.reason+": "+renderErr.message, maxCauseBytes),
+			Checksum: checksum, Since: time.Now().UTC().Truncate(time.Second), Cause: textutil.Truncate(renderErr.reason+": "+renderErr.message, maxCauseBytes),
 		}
 	}
 	// Include the ignored pods in the deduplication key, so that a newly ignored pod causes a new event. Leave out
@@ -146,19 +147,19 @@ const (
 // then produce a distinct event.
 func activeNote(c checkpointInUse, renderErr renderError, excluded []string) string {
 	text := fmt.Sprintf("Checkpoint %s is used to start new pods because rendering failed: %s: %s",
-		c.checksum, renderErr.reason, fleet.Truncate(renderErr.message, fleet.MaxNoteBytes/2))
+		c.checksum, renderErr.reason, textutil.Truncate(renderErr.message, fleet.MaxNoteBytes/2))
 	if len(c.damaged) > 0 {
 		text += ". Damaged checkpoints that are not needed now: " + strings.Join(c.damaged, ", ")
 	}
-	return fleet.Truncate(text+formatExcluded(excluded), fleet.MaxNoteBytes)
+	return textutil.Truncate(text+formatExcluded(excluded), fleet.MaxNoteBytes)
 }
 
 // unavailableNote returns the note for a RetainedConfigUnavailable event. The checksum and reason
 // come first, because long notes are truncated.
 func unavailableNote(refusal *selection.Refusal, renderErr renderError, excluded []string) string {
 	text := fmt.Sprintf("Checkpoint %s: %s%s. Render error: %s: %s",
-		cmp.Or(refusal.Checksum, "none"), refusal.Error(), fleet.Truncate(formatExcluded(excluded), maxExcludedBytes), renderErr.reason, fleet.Truncate(renderErr.message, maxCauseBytes))
-	return fleet.Truncate(text+formatOtherRefusals(refusal), fleet.MaxNoteBytes)
+		cmp.Or(refusal.Checksum, "none"), refusal.Error(), textutil.Truncate(formatExcluded(excluded), maxExcludedBytes), renderErr.reason, textutil.Truncate(renderErr.message, maxCauseBytes))
+	return textutil.Truncate(text+formatOtherRefusals(refusal), fleet.MaxNoteBytes)
 }
 
 func formatOtherRefusals(refusal *selection.Refusal) string {

@@ -5,8 +5,6 @@
 // HAPTIC's objects remain readable. The CRDs preserve unknown fields, and these types ignore them.
 //
 // +k8s:deepcopy-gen=package
-// +k8s:openapi-gen=true
-// +k8s:openapi-model-package=org.haproxy-haptic.v1alpha1
 // +groupName=haproxy-haptic.org
 // +groupGoName=Haptic
 package v1alpha1
