@@ -13,7 +13,6 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/routing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -106,12 +105,6 @@ func TestIngressLibrary_NamesKeepServedCertificates(t *testing.T) {
 			}
 			snapshot := readObjects(t, []byte(twoHostsYAML(secret)), template)
 			r := mustCompile(t, template)
-			// keptOutput identifies the output that follows o if the Secret becomes unusable.
-			keptOutput := func(o *Output) checkpoint.OutputID {
-				unusable := maps.Clone(snapshot)
-				unusable["certificates"] = malformed
-				return mustRender(t, r, unusable, Options{Certificates: o.ServedCertificates}).ID()
-			}
 			out := &Output{}
 			for i, step := range tc.steps {
 				snapshot["certificates"] = step
@@ -123,7 +116,7 @@ func TestIngressLibrary_NamesKeepServedCertificates(t *testing.T) {
 					"the previous checkpoint": {Certificates: CertificatesOf(before.Output)},
 				} {
 					again := mustRender(t, mustCompile(t, template), snapshot, options)
-					if again.ID() != out.ID() || keptOutput(again) != keptOutput(out) || !maps.Equal(again.KeptCertificates, out.KeptCertificates) {
+					if again.ID() != out.ID() || !again.ServedCertificates.Equal(out.ServedCertificates) || !maps.Equal(again.KeptCertificates, out.KeptCertificates) {
 						t.Errorf("step %d: a new leader renders another output with %s", i, name)
 					}
 				}

@@ -2,7 +2,9 @@ package certificates
 
 import (
 	"bytes"
+	"maps"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 
@@ -70,9 +72,27 @@ func Of(o *checkpoint.Output) Served {
 // fileSuffix distinguishes the files of a Secret while several of its certificates are served.
 func fileSuffix(content []byte) string { return "_" + model.Digest(string(content)) + ".pem" }
 
+// Equal reports whether both values have the same certificates for the same names.
+func (s Served) Equal(other Served) bool {
+	a := s.orEmpty()
+	b := other.orEmpty()
+	return a.fallback.equal(b.fallback) && maps.EqualFunc(a.byHost, b.byHost, sameFiles)
+}
+
+func sameFiles(a, b []*certificateFile) bool {
+	return len(a) == len(b) && !slices.ContainsFunc(a, func(f *certificateFile) bool { return !slices.ContainsFunc(b, f.equal) })
+}
+
 func (s Served) orEmpty() servedCertificates {
 	if s.servedCertificates == nil {
 		return servedCertificates{}
 	}
 	return *s.servedCertificates
+}
+
+func (f *certificateFile) equal(other *certificateFile) bool {
+	if f == nil || other == nil || f.pair() == nil || other.pair() == nil {
+		return f == other
+	}
+	return f.isDefault == other.isDefault && f.suffixed() == other.suffixed() && bytes.Equal(f.pair().PEM, other.pair().PEM)
 }
