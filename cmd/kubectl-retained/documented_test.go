@@ -54,6 +54,7 @@ func TestDocumentedCommands_Run(t *testing.T) {
 		t.Run(where, func(t *testing.T) {
 			t.Chdir(t.TempDir())
 			writeExampleFiles(t, healthy)
+			write(t, "nginx.yaml", "{apiVersion: v1, kind: ConfigMap, metadata: {name: ingress-nginx-controller}}")
 			write(t, "holdfast.pub", read(t, log.keyFile))
 			log.save("records")
 			for _, command := range pluginCommands(text) {
