@@ -55,6 +55,10 @@ func TestDocumentedCommands_Run(t *testing.T) {
 			t.Chdir(t.TempDir())
 			writeExampleFiles(t, healthy)
 			write(t, "nginx.yaml", "{apiVersion: v1, kind: ConfigMap, metadata: {name: ingress-nginx-controller}}")
+			if err := os.Mkdir("ingresses", 0o755); err != nil {
+				t.Fatal(err)
+			}
+			write(t, "ingresses/shop.yaml", plainIngress)
 			write(t, "holdfast.pub", read(t, log.keyFile))
 			log.save("records")
 			for _, command := range pluginCommands(text) {
