@@ -15,7 +15,7 @@ import (
 
 // inTutorial reports whether the command belongs to a tutorial that uses the demo's applications.
 func inTutorial(c docs.Command) bool {
-	return c.Document == "getting-started.md" || c.Document == "tls.md" && c.Heading == "Serve an Ingress over HTTPS"
+	return c.Document == "getting-started.md" || c.Heading == "Check your Ingress" || c.Document == "tls.md" && c.Heading == "Serve an Ingress over HTTPS"
 }
 
 // TestTutorials_DocumentedCommandsWork follows the tutorials in the running demo. It repeats a
