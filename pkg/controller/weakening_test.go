@@ -37,8 +37,8 @@ func TestIntent_ListsWeakenings(t *testing.T) {
 		pass(time.Minute)
 		s.restart()
 
-		if names, known := s.intent().AccessChangedSince(first); !known || fmt.Sprint(names) != "[shop/admin shop/admin]" {
-			t.Errorf("changed access = %q (known: %t), want shop/admin twice", names, known)
+		if names, known := s.intent().AccessChangedSince(first); !known || fmt.Sprint(names) != "[shop/admin]" {
+			t.Errorf("changed access = %q (known: %t), want shop/admin", names, known)
 		}
 		var got [][]fencing.WeakenedIngress
 		for _, w := range s.intent().Weakenings {
