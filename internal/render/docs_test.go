@@ -13,6 +13,7 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -116,6 +117,7 @@ func (e *docExample) check(t *testing.T) {
 			for _, a := range out.Artifacts {
 				got["text "+a.RuntimePath] = string(a.Content)
 			}
+			delete(got, "text "+plan.OutcomesPath) // no template prints it
 		}
 	}
 	if err != nil {
