@@ -274,7 +274,7 @@ func (a *agent) verifyFiles(ctx context.Context) error {
 	if a.filesErr == nil || before != nil {
 		return nil
 	}
-	a.noteDrift(&runtimeapi.DriftError{violationFiles, "the files on disk do not match their digests"})
+	a.noteDrift(&runtimeapi.DriftError{Invariant: violationFiles, Detail: "the files on disk do not match their digests"})
 	a.slots.Distrust()
 	a.metrics.violations.WithLabelValues(violationFiles).Inc()
 	klog.FromContext(ctx).Error(a.filesErr, "Files on disk do not match the committed file set", "set", a.journal.Current)

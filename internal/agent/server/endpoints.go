@@ -156,7 +156,7 @@ func (a *agent) auditEndpoints(ctx context.Context) error {
 	}
 	detail, err := a.endpoints.Audit(ctx, a.observed.WorkerID(), actual)
 	if detail != "" {
-		a.noteDrift(&runtimeapi.DriftError{runtimeapi.ViolationServers, detail})
+		a.noteDrift(&runtimeapi.DriftError{Invariant: runtimeapi.ViolationServers, Detail: detail})
 		a.metrics.violations.WithLabelValues(runtimeapi.ViolationServers).Inc()
 		klog.FromContext(ctx).Info("Corrected servers that someone else had changed", "detail", detail)
 	}

@@ -14,7 +14,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/ingress/access"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
@@ -25,8 +24,8 @@ import (
 
 const (
 	// MaxBytes and maxItems bound the input of Load. An item is a line, or a word of the crt-list.
-	// The size limit of a plan keeps a real fleet below both.
-	MaxBytes = 2 * api.MaxPlanBytes
+	// The size limit of a plan, 8 MiB, keeps a real fleet below both.
+	MaxBytes = 16 << 20
 	maxItems = 1 << 20
 	// maxRoutes bounds the listed routes of an Ingress, and maxAllRoutes those of a fleet.
 	maxRoutes, maxAllRoutes = 50, 50_000
