@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the missing Debian packages that the demo and the tests need. With the argument "demo"
 # it installs only what the demo needs. "browser" adds Chromium, and "path-readings" adds Tomcat, Node and nginx.
-# All other tools are built from Go modules.
+# "neighbors" adds Pebble and Prometheus. All other tools are built from Go modules.
 set -euo pipefail
 
 readonly only=${1:-}
@@ -10,6 +10,7 @@ readonly only=${1:-}
 needed=(curl:curl git:git gcc:gcc make:make openssl:openssl patchelf:patchelf)
 [[ $only == demo ]] || needed+=(shellcheck:shellcheck jq:jq)
 [[ $only != browser ]] || needed+=(chromium:chromium)
+[[ $only != neighbors ]] || needed+=(pebble:pebble)
 missing=()
 if [[ $only == path-readings ]]; then
 	needed+=(javac:default-jdk-headless node:nodejs nginx:nginx-light)
@@ -44,6 +45,7 @@ extract() {
 extract_test_tools() {
 	[[ $only != demo ]] || return 0
 	extract promtool prometheus
+	[[ $only != neighbors ]] || extract prometheus prometheus
 	extract docker-registry docker-registry
 }
 

@@ -1,0 +1,11 @@
+apiVersion: cert-manager.io/v1
+kind: Issuer
+metadata: {name: pebble, namespace: web}
+spec:
+  acme:
+    server: https://127.0.0.1:14000/dir
+    skipTLSVerify: true
+    privateKeySecretRef: {name: pebble-account}
+    solvers:
+    - http01:
+        ingress: {ingressClassName: holdfast}
