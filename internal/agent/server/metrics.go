@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/runtimeapi"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 )
@@ -71,6 +72,9 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	// event.
 	for _, name := range []string{violationForeignWorker, violationFiles, runtimeapi.ViolationMaps, runtimeapi.ViolationCertificates, runtimeapi.ViolationServers} {
 		m.violations.WithLabelValues(name)
+	}
+	for _, stage := range []string{api.StageReload, api.StageUnresolved} {
+		m.rejections.WithLabelValues(stage)
 	}
 	return m
 }
