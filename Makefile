@@ -118,7 +118,7 @@ test: ## Run the unit tests, the simulation and the most important integration t
 .PHONY: test-all
 test-all: ## Also run the slower integration tests, the race detector and a part of e2e.
 	@MAKE='$(MAKE)' hack/test.sh \
-		'deps build test-unit helm definitions etcd-tools lint-all acceptance,QUICK=1 outages e2e,QUICK=1' \
+		'deps build test-unit helm definitions etcd-tools lint-all acceptance,QUICK=1 outages test-neighbors e2e,QUICK=1' \
 		'test-integration test-install' 'conformance test-release test-cluster test-browser' 'test-race tenants sim'
 
 # These processes are short-lived, so trade memory for speed. Pods do not inherit the setting.
@@ -342,6 +342,13 @@ test-race: haproxy # Run the unit tests of concurrent packages with the race det
 test-browser: haproxy # Open WebSockets from headless Chromium, which is installed if it is missing.
 	@hack/install-deps.sh browser
 	HOLDFAST_TEST_CHROMIUM=chromium $(GO) test -count=1 $(GOTESTFLAGS) -run Chromium ./internal/render
+
+.PHONY: test-neighbors
+test-neighbors: build helm definitions # Test the chart beside cert-manager, Pebble and Prometheus. [RUN=regexp]
+	@hack/install-deps.sh neighbors
+	$(GO) -C hack/certmanager build -p $(JOBS) -ldflags='-s -w' -o $(BIN)/certmanager .
+	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -run '^TestNeighbors$$/($(RUN))' ./test/integration/neighbors \
+		-cert-manager-source "$$($(GO) -C hack/certmanager list -m -f '{{.Dir}}' github.com/cert-manager/cert-manager)"
 
 .PHONY: test-cluster
 test-cluster: build # Test the development cluster itself.

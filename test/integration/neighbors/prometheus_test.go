@@ -61,6 +61,9 @@ func (c cluster) testPrometheus(t *testing.T) {
 	}
 	outage("TypoAndFailingApplication", func(t *testing.T) {
 		patchTemplate(t, typo, noTypo)
+		// A missing Secret appears on the dashboard, but causes no alert.
+		kube(t, "-n", web, "create", "ingress", "no-secret", "--class=holdfast", "--rule=no-secret.example/*=shop:http,tls=missing")
+		t.Cleanup(func() { kube(t, "-n", web, "delete", "ingress", "no-secret") })
 		scale(t, web, "blog", 0)
 		owncluster.Eventually(t, "the blog fails", *waitLimit, func(ctx context.Context) error {
 			return client.expect(ctx, "blog.example", http.StatusServiceUnavailable)
@@ -76,7 +79,7 @@ func (c cluster) testPrometheus(t *testing.T) {
 	outage("NoControllers", func(t *testing.T) {
 		scale(t, edge, "holdfast-recovery", 0)
 		scale(t, edge, "holdfast-controller", 0)
-	}, "HAProxyControllerGone", "HAProxyNotRendering", "HAProxyServingStaleEndpoints")
+	}, "HAProxyControllerGone", "HAProxyNotRendering", "HAProxyRetainedConfigurationUnusable", "HAProxyServingStaleEndpoints", "HAProxyVerdictUnknown")
 
 	t.Run("Dashboard", func(t *testing.T) {
 		dashboard := kube(t, "-n", system, "get", "configmap", "holdfast-dashboard", "-o", `jsonpath={.data.holdfast\.json}`)
@@ -90,6 +93,10 @@ func (c cluster) testPrometheus(t *testing.T) {
 			must(t, json.Unmarshal([]byte(match[1]), &expression))
 			if strings.Contains(expression, "container_memory_working_set_bytes") {
 				continue // the development cluster has no kubelet metrics
+			}
+			if strings.Contains(expression, "holdfast_recovery_refusals_total") {
+				// No recovery is refused in these outages, so the query only has to be valid.
+				expression += " or vector(0)"
 			}
 			if err := checkHasData(t.Context(), expression, began); err != nil {
 				t.Error(err)
