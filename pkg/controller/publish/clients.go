@@ -79,7 +79,7 @@ func (c *Clients) GetOutput(ctx context.Context, name string) (*v1alpha1.HAProxy
 		return known.(*v1alpha1.HAProxyCfg).DeepCopy(), nil
 	}
 	cfg := &v1alpha1.HAProxyCfg{}
-	err = result.Into(cfg)
+	err = c.outputs.decode(result, cfg)
 	if apierrors.IsNotFound(err) {
 		return nil, nil
 	}
@@ -146,7 +146,7 @@ func (k *kindClient) do(ctx context.Context, request *rest.Request) rest.Result 
 // doObject sends a request and decodes the object in the response.
 func (k *kindClient) doObject(ctx context.Context, request *rest.Request) (*storedObject, error) {
 	object := k.emptyObject.DeepCopyObject()
-	if err := k.do(ctx, request).Into(object); err != nil {
+	if err := k.decode(k.do(ctx, request), object); err != nil {
 		return nil, err
 	}
 	return k.wrap(object), nil
@@ -159,7 +159,7 @@ func (k *kindClient) list(ctx context.Context, selector string) (found []*stored
 	options := metav1.ListOptions{LabelSelector: selector, Limit: pageSize}
 	for {
 		list := k.emptyList.DeepCopyObject()
-		if err := k.do(ctx, k.client.Get().VersionedParams(&options, scheme.ParameterCodec)).Into(list); err != nil {
+		if err := k.decode(k.do(ctx, k.client.Get().VersionedParams(&options, scheme.ParameterCodec)), list); err != nil {
 			return nil, err
 		}
 		err = meta.EachListItem(list, func(object runtime.Object) error {
@@ -177,7 +177,7 @@ func (k *kindClient) list(ctx context.Context, selector string) (found []*stored
 const metadataMediaTypes = "application/vnd.kubernetes.protobuf;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1," +
 	"application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 
-// listMetadata calls visit with the metadata of each selected object.
+// listMetadata calls visit with at least the name, UID and resourceVersion of each selected object.
 func (k *kindClient) listMetadata(ctx context.Context, selector string, visit func(*metav1.PartialObjectMetadata)) error {
 	options := metav1.ListOptions{LabelSelector: selector, Limit: pageSize}
 	for {
@@ -187,9 +187,9 @@ func (k *kindClient) listMetadata(ctx context.Context, selector string, visit fu
 			return err
 		}
 		raw, _ := result.Raw() // It returns the error that was checked above.
-		var list metav1.PartialObjectMetadataList
-		if err := runtime.DecodeInto(metadatascheme.Codecs.UniversalDeserializer(), raw, &list); err != nil {
-			// Do not wrap err. If the server returned whole Secrets, the decoding error could quote their content.
+		list, ok := decodeVersions(raw)
+		if !ok && runtime.DecodeInto(metadatascheme.Codecs.UniversalDeserializer(), raw, &list) != nil {
+			// Omit the cause. If the server returned whole Secrets, the decoding error could quote their content.
 			return errors.New("the response is not a PartialObjectMetadataList")
 		}
 		for i := range list.Items {

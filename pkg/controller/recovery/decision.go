@@ -71,7 +71,7 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 	// 2. Read the checkpoint, and verify all of its content.
 	others := maxCheckpoints
 	var cache Cache
-	prepare := prepareCheckpoint
+	prepare := new(rehearsed).prepare // reuses nothing
 	check := r.config.Check
 	if priority == haproxycheck.Rehearsal && !r.config.Strict() {
 		cache = r.config.Cache
@@ -116,9 +116,10 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 	return &decision{Prepared: target, choice: choice, canary: canary, haproxyVersion: verdict.Version}, nil
 }
 
-func prepareCheckpoint(output *checkpoint.Output) (*fleet.Prepared, error) {
+// prepareCheckpoint reuses the digests of the files that have the same bytes in before, which may be nil.
+func prepareCheckpoint(output *checkpoint.Output, before *fleet.Prepared) (*fleet.Prepared, error) {
 	// The template that produced the checkpoint is not known, so none of its text may be quoted.
-	return fleet.Prepare(output, 0, nil, func(text string) string { return redact.ForOutput(output).Message(text) })
+	return fleet.Prepare(output, 0, before, func(text string) string { return redact.ForOutput(output).Message(text) })
 }
 
 // confirmDecision checks that the fleet still agrees on the checkpoint and that the intent still

@@ -46,7 +46,7 @@ type rehearsed struct {
 
 func (s *rehearsed) prepare(output *checkpoint.Output) (_ *fleet.Prepared, err error) {
 	if s.target == nil || s.target.Output != output {
-		s.target, err = prepareCheckpoint(output)
+		s.target, err = prepareCheckpoint(output, s.target)
 	}
 	return s.target, err
 }
