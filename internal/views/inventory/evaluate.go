@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
@@ -97,9 +96,14 @@ func (n *Namespace) evaluate(r *checkpointEntry) *Evaluation {
 		keepTransitionTimes(result.View.Status.Conditions, r.view.Status.Conditions, n.now)
 	}
 	reuseUnchanged(result.View, r.view)
-	v.storedFiles = result.View.Status.StoredFiles // keep only the copy that the views share
+	// Keep only the copies that the views share.
+	v.storedFiles = result.View.Status.StoredFiles
+	v.certificates = result.View.Status.Certificates
 	return result
 }
+
+// maxKeptUnpromoted bounds the verifications of unpromoted checkpoints that are kept for one template.
+const maxKeptUnpromoted = 8
 
 // verification is the result of checking a checkpoint against its files, its template and the
 // pointer to it. It does not depend on the Leases.
@@ -118,7 +122,7 @@ type verification struct {
 //
 // Every report writes a Lease, and a checkpoint can have thousands of files. A complete
 // verification is therefore kept until one of its inputs changes. To bound the memory, this applies
-// only to promoted checkpoints.
+// to unpromoted checkpoints only while the template has few checkpoints.
 func (n *Namespace) verify(r *checkpointEntry, template checkpoint.Template, pointer *checkpoint.Pointer, result *Evaluation) *verification {
 	v := &verification{template: template, modified: r.modified}
 	pendingEvidence := "" // the evidence digest, if its content checksum is not yet known
@@ -156,6 +160,8 @@ func (n *Namespace) verify(r *checkpointEntry, template checkpoint.Template, poi
 	case pointer != nil:
 		r.verification = v
 		v.pointer = new(*pointer)
+	case len(n.checkpointsByTemplate[r.templateName]) <= maxKeptUnpromoted:
+		r.verification = v
 	}
 	result.PendingChecksum = r.pendingChecksum
 	return v
@@ -195,23 +201,6 @@ func (n *Namespace) loadInput(r *checkpointEntry, t checkpoint.Template, acquire
 		in.pointers = append(in.pointers, missing)
 	}
 	return in
-}
-
-// reuseUnchanged replaces unchanged parts of v with those of the previous view, so that the watch
-// history does not hold duplicate copies.
-func reuseUnchanged(v, before *views.RetainedCheckpoint) {
-	if before != nil {
-		reuseIfEqual(&v.Status.Configuration, before.Status.Configuration)
-		reuseIfEqual(&v.Status.Certificates, before.Status.Certificates)
-		reuseIfEqual(&v.Status.StoredFiles, before.Status.StoredFiles)
-		reuseIfEqual(&v.Status.Conditions, before.Status.Conditions)
-	}
-}
-
-func reuseIfEqual[T any](current *T, before T) {
-	if equality.Semantic.DeepEqual(before, *current) {
-		*current = before
-	}
 }
 
 // outputOf returns the ordinary (non-checkpoint) HAProxyCfg of a template. An object that has the

@@ -1,0 +1,53 @@
+package inventory
+
+import (
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/utils/ptr"
+
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// reuseUnchanged replaces unchanged parts of v with those of the previous view, so that the watch
+// history does not hold duplicate copies. There can be thousands of files and certificates, so it
+// compares them without reflection.
+func reuseUnchanged(v, before *views.RetainedCheckpoint) {
+	if before == nil {
+		return
+	}
+	if ptr.Equal(v.Status.Configuration, before.Status.Configuration) {
+		v.Status.Configuration = before.Status.Configuration
+	}
+	if equalCertificates(v.Status.Certificates, before.Status.Certificates) {
+		v.Status.Certificates = before.Status.Certificates
+	}
+	if slices.EqualFunc(v.Status.StoredFiles, before.Status.StoredFiles, equalArtifact) {
+		v.Status.StoredFiles = before.Status.StoredFiles
+	}
+	if equality.Semantic.DeepEqual(v.Status.Conditions, before.Status.Conditions) {
+		v.Status.Conditions = before.Status.Conditions
+	}
+}
+
+func equalArtifact(a, b views.ArtifactStatus) bool {
+	if !ptr.Equal(a.Size, b.Size) || !ptr.Equal(a.Object, b.Object) {
+		return false
+	}
+	a.Size = b.Size
+	a.Object = b.Object
+	return a == b
+}
+
+func equalCertificates(a, b *views.Certificates) bool {
+	if a == b || a == nil || b == nil {
+		return a == b
+	}
+	return a.Count == b.Count && a.Omitted == b.Omitted && a.Unreadable == b.Unreadable &&
+		slices.EqualFunc(a.ExpiringFirst, b.ExpiringFirst, equalCertificate)
+}
+
+func equalCertificate(a, b views.Certificate) bool {
+	return a.Path == b.Path && a.Fingerprint == b.Fingerprint && a.NotAfter.Equal(&b.NotAfter) &&
+		a.OmittedNames == b.OmittedNames && slices.Equal(a.Names, b.Names)
+}
