@@ -79,6 +79,23 @@ func (fl *fleet) currentLive() served.Live {
 	return live
 }
 
+// computeEntries replaces entries and classes.
+func (fl *fleet) computeEntries() {
+	fl.entries = make(map[key]*served.Entry, len(fl.entries))
+	fl.classes = nil
+	if fl.content != nil {
+		fl.classes = fl.content.Classes
+		for _, e := range fl.content.Entries(fl.live) {
+			if fl.live.Unknown != "" {
+				e.Status.State = views.IngressUnknown
+			}
+			if fl.mayReportOn(e.Namespace) {
+				fl.entries[key{Namespace: e.Namespace, Name: e.Name}] = &e
+			}
+		}
+	}
+}
+
 func (f *Feed) applyObservations() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -107,18 +124,8 @@ func (f *Feed) refresh(fl *fleet, newContent bool) {
 		return
 	}
 	fl.unread = fl.source == nil && fl.observed.Status.Intent != nil
-	fl.entries = make(map[key]*served.Entry, len(before.entries))
-	fl.classes = nil
-	if fl.content != nil {
-		fl.classes = fl.content.Classes
-		for _, e := range fl.content.Entries(fl.live) {
-			if fl.live.Unknown != "" {
-				e.Status.State = views.IngressUnknown
-			}
-			if fl.mayReportOn(e.Namespace) {
-				fl.entries[key{Namespace: e.Namespace, Name: e.Name}] = &e
-			}
-		}
+	if newContent || fl.content != nil && !fl.content.SameEntries(fl.live, before.live) {
+		fl.computeEntries()
 	}
 
 	if fl.unread != before.unread || !slices.Equal(fl.classes, before.classes) {

@@ -35,10 +35,7 @@ type Live struct {
 func (c *Checkpoint) Entries(live Live) []Entry {
 	changed, reason, cause := c.doubts(&live)
 	hasChanged := func(name string) bool { return changed.Has(name) || changed.Has(name[:strings.IndexByte(name, '/')+1]) }
-	empty := sets.New[string]()
-	if live.Report != nil {
-		empty.Insert(live.Report.EmptyBackends...)
-	}
+	empty := live.emptyBackends()
 
 	entries := make([]Entry, len(c.entries))
 	for i := range c.entries {
@@ -64,6 +61,20 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 		}
 	}
 	return entries
+}
+
+// SameEntries reports whether Entries is certain to return the same result for a and b. It computes no entry.
+func (c *Checkpoint) SameEntries(a, b Live) bool {
+	changedA, reasonA, causeA := c.doubts(&a)
+	changedB, reasonB, causeB := c.doubts(&b)
+	return reasonA == reasonB && causeA == causeB && changedA.Equal(changedB) && a.emptyBackends().Equal(b.emptyBackends())
+}
+
+func (l Live) emptyBackends() sets.Set[string] {
+	if l.Report == nil {
+		return nil
+	}
+	return sets.New(l.Report.EmptyBackends...)
 }
 
 var accessChanging = views.IngressProblem{Reason: "AccessChanging", Message: "a change of access is not yet verified for all proxies", Fix: askOperator}
