@@ -162,6 +162,8 @@ func (o *Options) clientConfig() (*restclient.Config, error) {
 	}
 	config.QPS = clientQPS
 	config.Burst = clientBurst
+	// Compressing large responses costs CPU time on both sides, and this server runs in the cluster.
+	config.DisableCompression = true
 	config.UserAgent = "holdfast-apiserver"
 	return config, nil
 }
