@@ -125,8 +125,9 @@ type reporter struct {
 	lastEvent  map[string]string
 	notified   map[core.Key]string
 	lastOutput *build.Output
-	// limited are the last reported problems about omitted endpoints.
-	limited []model.Problem
+	// limited are the last reported problems about omitted endpoints, which were counted at limitedAt.
+	limited   []model.Problem
+	limitedAt time.Time
 	// usageOutput is the output whose usage was reported at usageAt.
 	usageOutput *build.Output
 	usageAt     time.Time
@@ -196,9 +197,16 @@ func (r *reporter) report(ctx context.Context, s loopState) {
 	r.status.Set(conditions...)
 }
 
+// minRecountInterval keeps the many steps of one change from each resolving the endpoints of all Services.
+const minRecountInterval = 10 * time.Second
+
 // reportIngresses reports the problems of an output and of its current endpoints, if they have changed. Streamed
-// endpoints do not wake the loop, so their problems can take resyncInterval to appear.
+// endpoints do not wake the loop, so their problems can take about resyncInterval to appear.
 func (r *reporter) reportIngresses(output *build.Output) {
+	if output == r.lastOutput && time.Since(r.limitedAt) < minRecountInterval {
+		return
+	}
+	r.limitedAt = time.Now()
 	omitted, limited := output.Services.Omitted(r.endpoints)
 	r.metrics.OmittedEndpoints.Set(float64(omitted))
 	if output == r.lastOutput && slices.Equal(limited, r.limited) {

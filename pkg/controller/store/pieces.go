@@ -14,8 +14,12 @@ import (
 )
 
 const (
-	// buckets is the number of pieces among which namespaces are divided. It bounds the Secrets and the index.
+	// buckets is the number of groups among which namespaces are divided. With shards, it bounds the Secrets and the index.
 	buckets = 32
+	// A bucket with more than maxBucketEntries is divided by name into shards pieces, so that a change in a large
+	// namespace does not rewrite all of its objects.
+	maxBucketEntries = 1024
+	shards           = 16
 	// maxPieceBytes bounds the compressed size of a piece, and maxPieceJSONBytes the work to compress it.
 	maxPieceBytes     = 512 << 10
 	maxPieceJSONBytes = 16 << 20
@@ -50,7 +54,7 @@ func (r *rawJSON) UnmarshalJSON(raw []byte) error {
 	return nil
 }
 
-// piece is the encoded form of one bucket. It is immutable.
+// piece is the encoded form of one bucket, or of one of its shards. It is immutable.
 type piece struct {
 	entries []*entry
 	// members holds the same pointers as entries.
@@ -102,12 +106,27 @@ func (c *encoding) piecesOf(objects render.Snapshot, held []core.Held, previous 
 	for key, h := range remaining {
 		add(withHold(entry{Resource: key.Resource, Namespace: key.Namespace, Name: key.Name}, h))
 	}
-	for _, entries := range byBucket {
-		if len(entries) > 0 {
-			pieces = append(pieces, c.pieceOf(entries, previous))
+	for _, bucket := range byBucket {
+		for _, entries := range shard(bucket) {
+			if len(entries) > 0 {
+				pieces = append(pieces, c.pieceOf(entries, previous))
+			}
 		}
 	}
 	return pieces
+}
+
+// shard returns the entries of each piece of a bucket. Objects with the same name share a piece.
+func shard(bucket []*entry) [][]*entry {
+	if len(bucket) <= maxBucketEntries {
+		return [][]*entry{bucket}
+	}
+	byShard := make([][]*entry, shards)
+	for _, e := range bucket {
+		at := crc32.ChecksumIEEE([]byte(e.Name)) % shards
+		byShard[at] = append(byShard[at], e)
+	}
+	return byShard
 }
 
 func withHold(e entry, h core.Held) *entry {

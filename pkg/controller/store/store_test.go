@@ -253,3 +253,21 @@ func TestStore_GetsTheKeySoonAfterBriefOutage(t *testing.T) {
 		}
 	})
 }
+
+func TestEncodeParts_ChangeInLargeNamespaceRewritesASmallPart(t *testing.T) {
+	var objects []*core.Object
+	for i := range 2 * maxBucketEntries {
+		objects = append(objects, object("Ingress", "web", fmt.Sprint("app", i), "1"))
+	}
+	before := encodeParts(withObjects(objects[1:]...), nil)
+	var all, rewritten int
+	for _, p := range encodeParts(withObjects(objects...), before).pieces {
+		all += len(p.entries)
+		if !slices.Contains(before.pieces, p) {
+			rewritten += len(p.entries)
+		}
+	}
+	if all != len(objects) || rewritten > all/10 {
+		t.Errorf("rewrote %d of %d entries, want at most a tenth of %d", rewritten, all, len(objects))
+	}
+}
