@@ -177,7 +177,7 @@ func (k *kindClient) list(ctx context.Context, selector string) (found []*stored
 const metadataMediaTypes = "application/vnd.kubernetes.protobuf;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1," +
 	"application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 
-// listMetadata calls visit with at least the name, UID and resourceVersion of each selected object.
+// listMetadata calls visit with the metadata of each selected object.
 func (k *kindClient) listMetadata(ctx context.Context, selector string, visit func(*metav1.PartialObjectMetadata)) error {
 	options := metav1.ListOptions{LabelSelector: selector, Limit: pageSize}
 	for {
@@ -187,8 +187,8 @@ func (k *kindClient) listMetadata(ctx context.Context, selector string, visit fu
 			return err
 		}
 		raw, _ := result.Raw() // It returns the error that was checked above.
-		list, ok := decodeVersions(raw)
-		if !ok && runtime.DecodeInto(metadatascheme.Codecs.UniversalDeserializer(), raw, &list) != nil {
+		var list metav1.PartialObjectMetadataList
+		if runtime.DecodeInto(metadatascheme.Codecs.UniversalDeserializer(), raw, &list) != nil {
 			// Omit the cause. If the server returned whole Secrets, the decoding error could quote their content.
 			return errors.New("the response is not a PartialObjectMetadataList")
 		}

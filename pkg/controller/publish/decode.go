@@ -1,17 +1,13 @@
 package publish
 
 import (
-	"bytes"
 	"reflect"
 	"strings"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
-	"google.golang.org/protobuf/encoding/protowire"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -45,50 +41,4 @@ func (k *kindClient) decodeKnown(raw []byte, into runtime.Object) bool {
 	}
 	into.GetObjectKind().SetGroupVersionKind(schema.GroupVersionKind{})
 	return true
-}
-
-// Protobuf field numbers of runtime.Unknown, PartialObjectMetadataList, its items, and ObjectMeta.
-const (
-	fieldTypeMeta, fieldRaw                   = 1, 2
-	fieldMetadata, fieldItems                 = 1, 2
-	fieldName, fieldUID, fieldResourceVersion = 1, 5, 6
-)
-
-// decodeVersions decodes a PartialObjectMetadataList in protobuf, but only the name, UID and resourceVersion of its
-// items. ok is false for any other input.
-func decodeVersions(raw []byte) (list metav1.PartialObjectMetadataList, ok bool) {
-	envelope, ok := bytes.CutPrefix(raw, []byte("k8s\x00"))
-	each := func(message []byte, wanted protowire.Number, visit func([]byte)) {
-		for ok && len(message) > 0 {
-			number, wireType, size := protowire.ConsumeField(message)
-			if size < 0 {
-				ok = false
-				return
-			}
-			if number == wanted && wireType == protowire.BytesType {
-				_, _, tagSize := protowire.ConsumeTag(message)
-				value, _ := protowire.ConsumeBytes(message[tagSize:])
-				visit(value)
-			}
-			message = message[size:]
-		}
-	}
-	field := func(message []byte, wanted protowire.Number) (last []byte) {
-		each(message, wanted, func(value []byte) { last = value })
-		return last
-	}
-	var kind runtime.TypeMeta
-	body := field(envelope, fieldRaw)
-	if kind.Unmarshal(field(envelope, fieldTypeMeta)) != nil || kind.Kind != "PartialObjectMetadataList" ||
-		list.ListMeta.Unmarshal(field(body, fieldMetadata)) != nil {
-		return list, false
-	}
-	list.Items = make([]metav1.PartialObjectMetadata, 0, pageSize)
-	each(body, fieldItems, func(item []byte) {
-		meta := field(item, fieldMetadata)
-		list.Items = append(list.Items, metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{
-			Name: string(field(meta, fieldName)), UID: types.UID(field(meta, fieldUID)), ResourceVersion: string(field(meta, fieldResourceVersion)),
-		}})
-	})
-	return list, ok
 }

@@ -5,9 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/serializer/protobuf"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned/scheme"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -30,26 +28,6 @@ func TestDecodeKnown(t *testing.T) {
 		must(t, runtime.DecodeInto(runtime.WithoutVersionDecoder{Decoder: scheme.Codecs.UniversalDeserializer()}, []byte(raw), want))
 		if !k.decodeKnown([]byte(raw), got) || !reflect.DeepEqual(got, want) {
 			t.Errorf("decodeKnown() = %+v, want %+v", got, want)
-		}
-	}
-}
-
-func TestDecodeVersions(t *testing.T) {
-	want := metav1.PartialObjectMetadataList{ListMeta: metav1.ListMeta{Continue: "next"}, Items: []metav1.PartialObjectMetadata{
-		{ObjectMeta: metav1.ObjectMeta{Name: "a", UID: "u", ResourceVersion: "1"}},
-		{ObjectMeta: metav1.ObjectMeta{Name: "b", UID: "v", ResourceVersion: "2"}},
-	}}
-	sent := want.DeepCopy()
-	sent.Items[0].Labels = map[string]string{"c": "d"}
-	for kind, wantOK := range map[string]bool{"PartialObjectMetadataList": true, "SecretList": false} {
-		sent.Kind = kind
-		raw, err := runtime.Encode(protobuf.NewSerializer(nil, nil), sent)
-		must(t, err)
-		if got, ok := decodeVersions(raw); ok != wantOK || ok && !reflect.DeepEqual(got, want) {
-			t.Errorf("decodeVersions(%s) = %+v, %t, want %+v, %t", kind, got, ok, want, wantOK)
-		}
-		if _, ok := decodeVersions(raw[:len(raw)-10]); ok {
-			t.Errorf("decodeVersions() accepted a truncated %s", kind)
 		}
 	}
 }
