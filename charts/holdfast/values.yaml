@@ -376,7 +376,7 @@ apiserver:
     pullPolicy: ""
   # Resource requests and limits. `GOMEMLIMIT` follows the memory limit.
   resources:
-    requests: {cpu: 50m, memory: 64Mi}
+    requests: {cpu: 50m, memory: 128Mi}
     limits: {memory: 512Mi}
   # The container's security context.
   containerSecurityContext:

@@ -97,7 +97,7 @@ spec:
         resources:
           requests:
             cpu: 50m
-            memory: 64Mi
+            memory: 128Mi
           limits:
             memory: 512Mi
         securityContext:
