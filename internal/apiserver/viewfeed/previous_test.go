@@ -24,6 +24,22 @@ func TestFeed_RelistSkipsUnchangedObjects(t *testing.T) {
 	})
 }
 
+func TestFeed_RelistFindsFieldsThatTheCRDPrunes(t *testing.T) {
+	withFeed(t, nil, func(p *pipeline) {
+		key := keyOf(p.fixture.checkpoint)
+		p.cluster.mu.Lock()
+		pruned := p.cluster.objects[v1alpha1.KindCfg][key].(*v1alpha1.HAProxyCfg).DeepCopy()
+		pruned.Spec.RetainedPlan = ""
+		p.cluster.objects[v1alpha1.KindCfg][key] = pruned // the resourceVersion stays the same
+		p.cluster.mu.Unlock()
+		p.cluster.breakWatches()
+		p.advance(time.Minute)
+		if got := inventory.StateOf(p.checkpoint()); got != checkpoint.Damaged {
+			p.Errorf("state = %s, want Damaged", got)
+		}
+	})
+}
+
 func TestFeed_DecodesCheckpointOnlyIfItsSpecChanged(t *testing.T) {
 	type cfg = v1alpha1.HAProxyCfg
 	for name, change := range map[string]func(*cfg){

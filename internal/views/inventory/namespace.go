@@ -152,7 +152,7 @@ func (n *Namespace) MarkAll() {
 
 // Put adds or updates an object.
 func (n *Namespace) Put(o *Object) {
-	if o.fact == n.Previous(o.Kind, o.Name).fact {
+	if reflect.DeepEqual(o.fact, n.Previous(o.Kind, o.Name).fact) {
 		return
 	}
 	switch fact := o.fact.(type) {

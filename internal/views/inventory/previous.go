@@ -35,8 +35,10 @@ func (n *Namespace) Previous(kind, name string) Previous {
 	return Previous{}
 }
 
+// isCurrent reports whether o is certain to be unchanged. A custom resource never is, because a modified CRD can prune
+// its fields without a new resourceVersion.
 func (p Previous) isCurrent(o metav1.Object) bool {
-	return p.resourceVersion != "" && p.resourceVersion == o.GetResourceVersion() && p.uid == string(o.GetUID())
+	return p.kind == v1alpha1.KindSecret && p.resourceVersion != "" && p.resourceVersion == o.GetResourceVersion() && p.uid == string(o.GetUID())
 }
 
 // specDigest identifies the spec of a HAProxyCfg as it is stored, so that a write of the status decodes nothing.
