@@ -62,8 +62,8 @@ func (r *Recovery) checkAtBoundedRate(ctx context.Context, output *checkpoint.Ou
 		return last.verdict, nil
 	}
 	verdict, err := r.config.Check(ctx, output, priority)
-	last.nextCheck = began.Add(min(checkDelayFactor*time.Since(began), maxCheckDelay))
 	if err == nil {
+		last.nextCheck = began.Add(min(checkDelayFactor*time.Since(began), maxCheckDelay))
 		last.verdict = verdict
 	}
 	return verdict, err

@@ -205,10 +205,11 @@ func TestRehearsal_BoundsRateOfHAProxyChecks(t *testing.T) {
 		running := newTestEnv(t).startFleet()
 		defer running.stop()
 		outcome := haproxycheck.Valid
+		var preempted error
 		r := &Recovery{fleet: running.Fleet}
 		r.config.Check = func(context.Context, *checkpoint.Output, haproxycheck.Priority) (haproxycheck.Verdict, error) {
 			time.Sleep(time.Second)
-			return haproxycheck.Verdict{Outcome: outcome}, nil
+			return haproxycheck.Verdict{Outcome: outcome}, preempted
 		}
 		wantCheck := func(when string, want bool) {
 			t.Helper()
@@ -226,8 +227,11 @@ func TestRehearsal_BoundsRateOfHAProxyChecks(t *testing.T) {
 		wantCheck("while blocked", true)
 		r.blocked.Store(false)
 		time.Sleep(checkDelayFactor * time.Second)
-		outcome = haproxycheck.Refused
+		preempted = context.Canceled
 		wantCheck("after the delay", true)
+		preempted = nil
+		outcome = haproxycheck.Refused
+		wantCheck("after a preempted check", true)
 		wantCheck("after a refusal", true)
 	})
 }
