@@ -122,9 +122,14 @@ func shard(bucket []*entry) [][]*entry {
 		return [][]*entry{bucket}
 	}
 	byShard := make([][]*entry, shards)
+	size := 0
 	for _, e := range bucket {
 		at := crc32.ChecksumIEEE([]byte(e.Name)) % shards
 		byShard[at] = append(byShard[at], e)
+		size += len(e.Object)
+	}
+	if size > maxPieceJSONBytes {
+		return [][]*entry{bucket} // shards must not multiply this limit
 	}
 	return byShard
 }
