@@ -5,12 +5,14 @@ package demo
 import (
 	"context"
 	"fmt"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/holdfast-project/holdfast/test/docs"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // testedElsewhere reports whether another test runs the command.
@@ -123,7 +125,7 @@ func exampleReplacer(t *testing.T) *strings.Replacer {
 	stored := mustNewest(t)
 	return strings.NewReplacer(
 		"4e61de13", stored.Status.Checksum, "c37ac098", stored.Status.Checksum, "maps/hosts.map", artifactOf(t, stored, "Map").Path,
-		"-n haptic", "-n "+fleet, "--context production", "")
+		"-n haptic", "-n "+fleet, "--context production", "", "/usr/sbin/haproxy", os.Getenv(owncluster.BinVariable)+"/haproxy")
 }
 
 // installedObjects lists the objects of the full overlay that exist in the cluster.
