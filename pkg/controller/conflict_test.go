@@ -63,7 +63,7 @@ func TestConflict_LaterHAPTICIsReportedAndFleetRecovers(t *testing.T) {
 
 				foreignCRDs.Store(false)
 				in.must(pods.Delete(t.Context(), pod.Name, metav1.DeleteOptions{GracePeriodSeconds: new(int64)}))
-				pass(conflictInterval)
+				pass(conflictInterval + 10*time.Millisecond) // the next check, and the delay of its status write
 				expectCondition("after HAPTIC was removed", false)
 			})
 		})
