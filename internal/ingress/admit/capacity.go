@@ -38,7 +38,8 @@ type Usage struct {
 // Share returns how full the fleet is by its nearest limit, where 1 is full. storedLimit is in bytes. The result
 // includes the template, and a reserve for the hosts and closed paths of pending revisions.
 func (u *Usage) Share(storedLimit int) float64 {
-	const templateBytes, pendingFraction = 32 << 10, 20
+	// The library alone takes 31 KiB, and can compress less well beside routes.
+	const templateBytes, pendingFraction = 40 << 10, 20
 	return shareOf(u.Plus(1, parse.Size{StoredBytes: templateBytes + storedLimit/pendingFraction, PlanBytes: 512 << 10, Files: 64}), storedLimit)
 }
 

@@ -10,6 +10,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/cryptotest"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -97,7 +99,12 @@ func (f *filler) add(a application) {
 		put("services", "v1", "Service", name, fields{"spec": fields{"ports": []any{fields{"name": a.portName, "port": int64(80)}}}})
 	}
 	if a.secret != "" {
-		certificate, key := f.authority.Issue("site", func(c *x509.Certificate) { c.DNSNames = a.hosts })
+		certificate, key := f.authority.Issue("site", func(c *x509.Certificate) {
+			c.DNSNames = a.hosts
+			c.SerialNumber.SetInt64(1)
+			c.NotBefore = time.Unix(0, 0)
+			c.NotAfter = c.NotBefore.AddDate(200, 0, 0)
+		})
 		encode := base64.StdEncoding.EncodeToString
 		put("certificates", "v1", "Secret", a.secret, fields{"data": fields{
 			"tls.crt": encode(certificate), "tls.key": encode(key), "ca.crt": encode(f.authority.PEM), "auth": encode([]byte("ann:$apr1$abcdefgh$h9FWgUz3n9YxylKLlR5SQ/")),
@@ -226,6 +233,8 @@ func FuzzCapacity(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, seed uint64) {
+		// The digests of certificates change how well a checkpoint compresses, so the seed must decide them too.
+		cryptotest.SetGlobalRandom(t, seed)
 		limit := 128 << 10
 		if *fullFleet {
 			limit = publish.MaxCheckpointBytes
