@@ -40,7 +40,7 @@ const recordsPath = "/apis/" + views.GroupName + "/v1alpha1/namespaces/" + fleet
 
 // usesChangeLog reports whether a command is one that TestChangeLog_AnswersAnAuditor runs.
 func usesChangeLog(c docs.Command) bool {
-	return c.Document == "audit-a-fleet.md" && !slices.Contains([]string{"Is the fleet recoverable?", "If not, why?", "Who read the configuration?"}, c.Heading)
+	return c.Document == "audit-a-fleet.md" && !slices.Contains([]string{"Is the fleet recoverable?", "Who read the configuration?"}, c.Heading)
 }
 
 // TestChangeLog_AnswersAnAuditor changes and attacks a fleet whose endpoints keep changing. It then
