@@ -45,10 +45,7 @@ func TestFullOverlay_RefusesHAPTICCRDs(t *testing.T) {
 		// List each kind before deleting its CRD. kube-apiserver initializes a custom resource's
 		// storage on the first request, and the CRD deletion can get stuck if its own request is
 		// the first.
-		eventually(t, "every kind can be listed", func(ctx context.Context) error {
-			_, err := tryKube(ctx, "get", "-A", strings.Join(append(sharedCRDs, "haproxytemplatelibraries.haproxy-haptic.org"), ","))
-			return err
-		})
+		awaitCRDs(t, "crd")
 		kube(t, "delete", "--timeout=60s", "-f", hapticCRDs)
 		kube(t, "apply", "--server-side", "--field-manager=holdfast", "-k", overlay)
 		awaitCRDs(t, "crd")

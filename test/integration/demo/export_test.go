@@ -108,10 +108,6 @@ func decodeViews(list string) (map[string]any, error) {
 	return found, nil
 }
 
-func TestExport_OfflineVerdictsMatchAPI(t *testing.T) {
-	exportMatchingAPI(t)
-}
-
 func TestExport_ReportsTamperedFile(t *testing.T) {
 	file := exportMatchingAPI(t)
 	found := mustNewest(t)

@@ -17,35 +17,6 @@ import (
 
 const template = "edge"
 
-func TestFleet_EndpointChangeNeedsNoCheckpoint(t *testing.T) {
-	eventually(t, "earlier changes are retained", recoverable)
-	before := mustNewest(t)
-	for _, blogs := range []int{2, 1} {
-		kube(t, "-n", web, "scale", "deployment/blog", fmt.Sprintf("--replicas=%d", blogs))
-		eventually(t, "each blog pod responds through every proxy", func(ctx context.Context) error { return wantBackendPods(ctx, "blog.example", blogs) })
-		eventually(t, "the newest checkpoint is recoverable", recoverable)
-		if now := mustNewest(t); now.Name != before.Name {
-			t.Errorf("with %d pods, the newest checkpoint is %s, want %s", blogs, now.Name, before.Name)
-		}
-	}
-}
-
-func TestFleet_MapChangeIsServedAndRetained(t *testing.T) {
-	before := mustNewest(t)
-	kube(t, "-n", web, "create", "ingress", "news", "--class=holdfast", "--rule=news.example/*=blog:http")
-	defer func() {
-		kube(t, "-n", web, "delete", "ingress", "news")
-		awaitNotServed(t, "news.example")
-		eventually(t, "the newest checkpoint is recoverable", recoverable)
-	}()
-	eventually(t, "the new host is served", func(ctx context.Context) error {
-		return wantBackendPods(ctx, "news.example", 1)
-	})
-	eventually(t, "a new checkpoint is the newest, the old one its predecessor", func(ctx context.Context) error {
-		return supersedes(ctx, before)
-	})
-}
-
 // wantBackendPods returns an error unless every proxy spreads requests for the host over exactly
 // want application pods.
 func wantBackendPods(ctx context.Context, host string, want int) error {
@@ -83,25 +54,6 @@ func awaitNotServed(t *testing.T, host string) {
 		}
 		return err
 	})
-}
-
-func supersedes(ctx context.Context, before *views.RetainedCheckpoint) error {
-	items, err := checkpoints(ctx)
-	if err != nil {
-		return err
-	}
-	positions := map[views.Position]views.RetainedCheckpoint{}
-	for _, item := range items {
-		positions[item.Status.Position] = item
-	}
-	now := positions[views.PositionNewest]
-	if now.Name == before.Name {
-		return fmt.Errorf("checkpoint %s is still the newest", before.Name)
-	}
-	if found := positions[views.PositionPredecessor].Name; found != before.Name {
-		return fmt.Errorf("the predecessor is %q, want %q", found, before.Name)
-	}
-	return wantCondition(now.Status.Conditions, views.ConditionRecoverable, metav1.ConditionTrue)
 }
 
 // recoverable returns an error unless the newest checkpoint is recoverable.

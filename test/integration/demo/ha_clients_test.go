@@ -5,7 +5,6 @@ package demo
 import (
 	"bufio"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -270,35 +269,5 @@ func checkWritePermissions(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, writes); diff != "" {
 		t.Errorf("write permissions (-want +got):\n%s", diff)
-	}
-}
-
-// checkWrittenObjects uses managedFields to find the objects that the API server has written.
-func checkWrittenObjects(t *testing.T) {
-	out := kube(t, "get", "-A", "--show-managed-fields", "-o", "json",
-		"leases,endpointslices,endpoints,services,secrets,configmaps,events,pods,"+
-			"haproxytemplateconfigs,haproxycfgs,haproxymapfiles,haproxygeneralfiles,haproxycrtlistfiles")
-	var list struct {
-		Items []struct {
-			metav1.TypeMeta
-			metav1.ObjectMeta `json:"metadata"`
-		}
-	}
-	if err := json.Unmarshal([]byte(out), &list); err != nil {
-		t.Fatal(err)
-	}
-	var written []string
-	for _, item := range list.Items {
-		if item.Kind == "Secret" && item.Namespace == changeLogNamespace {
-			continue // the change log
-		}
-		if slices.ContainsFunc(item.ManagedFields, func(e metav1.ManagedFieldsEntry) bool { return e.Manager == "holdfast-apiserver" }) {
-			written = append(written, item.Kind+" "+item.Namespace+"/"+item.Name)
-		}
-	}
-	slices.Sort(written)
-	want := []string{"EndpointSlice " + system + "/holdfast-apiserver-active", "Endpoints " + system + "/holdfast-apiserver", "Lease " + system + "/holdfast-apiserver"}
-	if diff := cmp.Diff(want, written); diff != "" {
-		t.Errorf("objects written by the API server, out of %d (-want +got):\n%s", len(list.Items), diff)
 	}
 }

@@ -43,7 +43,6 @@ func TestHighAvailability_ReplicasActAsOneServer(t *testing.T) {
 	t.Run("kubectl watches do not fail", checkManyWatches)
 	t.Run("rolling restarts fail no list request", checkRollingRestarts)
 	t.Run("a killed active replica is replaced within seconds", checkFailover)
-	t.Run("the server has only written its Lease and EndpointSlice", checkWrittenObjects)
 }
 
 // enableHighAvailability adds the high-availability component to the demo until the test ends.

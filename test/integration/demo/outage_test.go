@@ -65,7 +65,8 @@ var outageOutput = []string{
 	`done; the demo is healthy again`,
 }
 
-func TestOutageDemo_RecoversAndRestoresFleet(t *testing.T) {
+// checkOutageDemo runs the script of make demo-outage, which must leave the fleet as it found it.
+func checkOutageDemo(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), outageLimit)
 	defer cancel()
 	began := time.Now()

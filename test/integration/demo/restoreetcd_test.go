@@ -33,7 +33,7 @@ func TestRestore_EtcdSnapshot(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) { checkEtcdRestore(t, tc.command, tc.restarted) })
 	}
-	t.Run("a new pod starts from the restored checkpoint", TestOutageDemo_RecoversAndRestoresFleet)
+	t.Run("the outage demo starts a new pod from the restored checkpoint", checkOutageDemo)
 }
 
 // routesAfterSnapshot are the Ingresses that the test creates after taking the snapshot.

@@ -284,24 +284,6 @@ func TestPlugin_UnservedNamespaceIsUnknown(t *testing.T) {
 	}
 }
 
-// See kubernetes-retired/service-catalog#711.
-func TestPlugin_AuditorSeesRepairedTampering(t *testing.T) {
-	auditor := bindRole(t, auditorRole, fleet)
-	file := artifactOf(t, mustNewest(t), "Map")
-	kube(t, "-n", fleet, "patch", "hpmap", file.Object.Name, "--field-manager=it-intruder", "--type=merge", "-p", `{"spec":{"entries":"tampered 1"}}`)
-	eventually(t, "the report shows the repair", func(context.Context) error {
-		_, events := runAs(t, auditor, fleet, "get events --field-selector reason=CheckpointRepaired")
-		if !strings.Contains(events, "it-intruder") {
-			return fmt.Errorf("no event reports the repair: %s", events)
-		}
-		_, page := runAs(t, auditor, fleet, "retained report -o OUT")
-		if !strings.Contains(page, "CheckpointRepaired") || !strings.Contains(page, "it-intruder") || !strings.Contains(page, `Recoverable: <span class="state True">`) {
-			return errors.New("the report does not show the repair and a recoverable fleet")
-		}
-		return nil
-	})
-}
-
 func TestRBAC_StatusIsTheSameForEveryRoleAndBackup(t *testing.T) {
 	backup := filepath.Join(t.TempDir(), "backup.yaml")
 	readers := map[string]string{

@@ -30,6 +30,7 @@ type fault struct {
 }
 
 var (
+	// HAProxy would read the rest of longRow as a route for another tenant's host (haproxy/haproxy#1530).
 	longRow = fault{
 		description: "a map line longer than HAProxy's buffer", wantEvent: "bytes, the limit is 8192",
 		objects: func(name string) []any {

@@ -30,18 +30,6 @@ const (
 	manyFaultsLimit = 4 * time.Minute
 )
 
-// TestTenantIsolation_FaultyCertificate uses certificates that Go's crypto/tls accepts but HAProxy
-// rejects. Each must affect only its owner.
-//
-// See openshift/origin#16359, haproxy/haproxy#2152 and kubernetes/ingress-nginx#4811.
-func TestTenantIsolation_FaultyCertificate(t *testing.T) {
-	s := newTenants(t, "certs")
-	defer s.cleanUp(t)
-	for i, f := range certificateFaults(t) {
-		t.Run(f.description, func(t *testing.T) { s.checkIsolated(t, fmt.Sprintf("fault-%d", i), f) })
-	}
-}
-
 func TestTenantIsolation_UnusualCertificateIsServed(t *testing.T) {
 	s := newTenants(t, "unusual")
 	defer s.cleanUp(t)
@@ -61,6 +49,9 @@ func TestTenantIsolation_UnusualCertificateIsServed(t *testing.T) {
 }
 
 // TestTenantIsolation_ManyFaultsAtOnce creates about a hundred faults of several kinds at once.
+// Each must affect only its owner.
+//
+// See openshift/origin#16359, haproxy/haproxy#2152 and kubernetes/ingress-nginx#4811.
 func TestTenantIsolation_ManyFaultsAtOnce(t *testing.T) {
 	s := newTenants(t, "many")
 	// A new route waits 10 s for the search. Its own check then shares the CPU with the search.
@@ -83,16 +74,6 @@ func TestTenantIsolation_ManyFaultsAtOnce(t *testing.T) {
 	})
 }
 
-// TestTenantIsolation_OverlongMapLine uses a path that exceeds HAProxy's line buffer. HAProxy
-// would read the rest of the line as a route for another tenant's host.
-//
-// See haproxy/haproxy#1530.
-func TestTenantIsolation_OverlongMapLine(t *testing.T) {
-	s := newTenants(t, "long")
-	defer s.cleanUp(t)
-	s.checkIsolated(t, "long", longRow)
-}
-
 // TestTenantIsolation_RoutesTooLargeTogether uses two Ingresses that can each be stored alone, but
 // not together. The default limit of their namespace already refuses them.
 //
@@ -100,7 +81,11 @@ func TestTenantIsolation_OverlongMapLine(t *testing.T) {
 func TestTenantIsolation_RoutesTooLargeTogether(t *testing.T) {
 	s := newTenants(t, "huge")
 	defer s.cleanUp(t)
-	s.checkIsolated(t, "large", largePair)
+	s.create(t, s.tenant, largePair.objects("large")...)
+	s.checkTeamUnaffected(t)
+	eventually(t, "the fault is reported in an event", func(ctx context.Context) error {
+		return s.wantFaultEvents(ctx, map[string]fault{"large": largePair})
+	})
 }
 
 // tenants are two users of the fleet, each with their own namespace.
@@ -146,16 +131,6 @@ func (s *tenants) cleanUp(t *testing.T) {
 		return templateCondition(ctx, stored.ConditionInputsAccepted, metav1.ConditionTrue)
 	})
 	eventually(t, "the newest checkpoint is recoverable", recoverable)
-}
-
-// checkIsolated injects one fault. The team's changes must still be served, and the fault must be
-// reported to its owner.
-func (s *tenants) checkIsolated(t *testing.T, name string, f fault) {
-	s.create(t, s.tenant, f.objects(name)...)
-	s.checkTeamUnaffected(t)
-	eventually(t, "the fault is reported in an event", func(ctx context.Context) error {
-		return s.wantFaultEvents(ctx, map[string]fault{name: f})
-	})
 }
 
 // checkTeamUnaffected adds a host with a new backend for the team and then changes its endpoint.

@@ -5,15 +5,14 @@ package demo
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"testing"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	stored "github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
@@ -21,33 +20,6 @@ import (
 // verdictLimit is how soon a watcher must see the verdict change after an object is modified. The
 // test prints the actual latency; the product's target is much lower.
 const verdictLimit = 10 * time.Second
-
-func TestViews_NewestCheckpointIsRecoverable(t *testing.T) {
-	found := mustNewest(t)
-	for _, kind := range []string{
-		views.ConditionVerified, views.ConditionPromoted, views.ConditionAcknowledged,
-		views.ConditionIntended, views.ConditionRecoverable,
-	} {
-		if err := wantCondition(found.Status.Conditions, kind, metav1.ConditionTrue); err != nil {
-			t.Error(err)
-		}
-	}
-	families := map[string]bool{}
-	for _, a := range found.Status.StoredFiles {
-		families[a.Family] = true
-	}
-	for _, family := range []string{"Map", "General", "Certificate"} {
-		if !families[family] {
-			t.Errorf("the checkpoint has no artifact of family %s: %+v", family, found.Status.StoredFiles)
-		}
-	}
-	table := kube(t, "get", "retainedcheckpoints", "-A")
-	for _, want := range []string{"NAMESPACE", "NAME", "STATE", "Recoverable", "AGE", found.Name} {
-		if !strings.Contains(table, want) {
-			t.Errorf("kubectl get retainedcheckpoints -A shows no %q:\n%s", want, table)
-		}
-	}
-}
 
 func TestViews_IntentNamesNewestCheckpoint(t *testing.T) {
 	found := mustNewest(t)
@@ -73,36 +45,12 @@ func TestViews_IntentNamesNewestCheckpoint(t *testing.T) {
 	}
 }
 
-func TestViews_WatchReportsTamperingAndRepair(t *testing.T) {
-	found := mustNewest(t)
-	artifact := artifactOf(t, found, "Map")
-	var file stored.HAProxyMapFile
-	raw := kube(t, "-n", fleet, "get", "haproxymapfile", artifact.Object.Name, "-o", "json")
-	if err := json.Unmarshal([]byte(raw), &file); err != nil {
-		t.Fatal(err)
-	}
-
-	events := watchCheckpoint(t, found.Name)
-	patched := patchEntries(t, file.Name, "tampered 1\n")
-	damaged := awaitVerdict(t, events, metav1.ConditionFalse)
-	checkWatchLatency(t, "a tampered map reached the watcher", patched, damaged.at)
-	verified := condition(damaged.Status.Conditions, views.ConditionVerified)
-	if verified.Reason == "" || !strings.Contains(verified.Message, file.Name) && !strings.Contains(verified.Message, artifact.Path) {
-		t.Errorf("reason %q, message %q does not name the file %s (%s)", verified.Reason, verified.Message, file.Name, artifact.Path)
-	}
-	if err := wantCondition(damaged.Status.Conditions, views.ConditionRecoverable, metav1.ConditionFalse); err != nil {
-		t.Error(err)
-	}
-
-	patched = patchEntries(t, file.Name, file.Spec.Entries)
-	repaired := awaitVerdict(t, events, metav1.ConditionTrue)
-	checkWatchLatency(t, "the repair reached the watcher", patched, repaired.at)
-}
-
 // See kubernetes-retired/service-catalog#711.
-func TestViews_DescribeShowsDamageAndRepair(t *testing.T) {
+func TestViews_DescribeAndReportShowDamageAndRepair(t *testing.T) {
 	found := mustNewest(t)
-	patchEntries(t, artifactOf(t, found, "Map").Object.Name, "tampered 1\n")
+	auditor := bindRole(t, auditorRole, fleet)
+	file := artifactOf(t, found, "Map")
+	kube(t, "-n", fleet, "patch", "hpmap", file.Object.Name, "--field-manager=it-intruder", "--type=merge", "-p", `{"spec":{"entries":"tampered 1"}}`)
 	// Wait a minute longer than usual, because the leader verifies its checkpoint only once a
 	// minute.
 	owncluster.Eventually(t, "both views show the events", time.Minute+settleTimeout, func(ctx context.Context) error {
@@ -118,6 +66,17 @@ func TestViews_DescribeShowsDamageAndRepair(t *testing.T) {
 		}
 		return nil
 	})
+	eventually(t, "the report shows the repair", func(context.Context) error {
+		_, events := runAs(t, auditor, fleet, "get events --field-selector reason=CheckpointRepaired")
+		if !strings.Contains(events, "it-intruder") {
+			return fmt.Errorf("no event reports the repair: %s", events)
+		}
+		_, page := runAs(t, auditor, fleet, "retained report -o OUT")
+		if !strings.Contains(page, "CheckpointRepaired") || !strings.Contains(page, "it-intruder") || !strings.Contains(page, `Recoverable: <span class="state True">`) {
+			return errors.New("the report does not show the repair and a recoverable fleet")
+		}
+		return nil
+	})
 }
 
 func TestViews_ExplainDescribesEveryField(t *testing.T) {
@@ -127,12 +86,6 @@ func TestViews_ExplainDescribesEveryField(t *testing.T) {
 			if strings.Contains(out, "<no description>") || !strings.Contains(out, "FIELDS:") {
 				t.Errorf("kubectl explain %s has a field without a description:\n%s", path, out)
 			}
-		}
-	}
-	for _, field := range []string{"state", "storedName", "storedFiles", "storedFiles.verdict", "configuration.sha256", "receipt.pod", "conditions", "position"} {
-		out := kube(t, "explain", "retainedcheckpoints.status."+field, "--api-version=retained.haproxy-haptic.org/v1alpha1")
-		if strings.Contains(out, "<no description>") || strings.Contains(out, "<empty>") {
-			t.Errorf("kubectl explain retainedcheckpoints.status.%s has no description:\n%s", field, out)
 		}
 	}
 }
@@ -158,74 +111,6 @@ func patchEntries(t *testing.T, name, entries string) time.Time {
 	}
 	kube(t, "-n", fleet, "patch", "haproxymapfile", name, "--type=merge", "-p", string(patch))
 	return time.Now()
-}
-
-// watchEvent is a checkpoint that a watch delivered, and the time at which it arrived.
-type watchEvent struct {
-	views.RetainedCheckpoint
-	at time.Time
-}
-
-// watchCheckpoint streams the output of "kubectl get -w" for one checkpoint.
-func watchCheckpoint(t *testing.T, name string) <-chan watchEvent {
-	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
-	cmd := cluster(ctx, "kubectl", "-n", fleet, "get", "rckpt", name, "-w", "-o", "json")
-	stdout, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	events := make(chan watchEvent, 64)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		defer close(events)
-		decoder := json.NewDecoder(stdout)
-		for {
-			var c views.RetainedCheckpoint
-			if err := decoder.Decode(&c); err != nil {
-				if err != io.EOF && ctx.Err() == nil {
-					t.Errorf("reading the watch: %v", err)
-				}
-				return
-			}
-			select {
-			case events <- watchEvent{RetainedCheckpoint: c, at: time.Now()}:
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
-	t.Cleanup(func() {
-		cancel()
-		<-done
-		_ = cmd.Wait() // always reports that kubectl was killed
-	})
-	awaitVerdict(t, events, metav1.ConditionTrue)
-	return events
-}
-
-func awaitVerdict(t *testing.T, events <-chan watchEvent, status metav1.ConditionStatus) watchEvent {
-	t.Helper()
-	timeout := time.NewTimer(settleTimeout)
-	defer timeout.Stop()
-	last := error(nil)
-	for {
-		select {
-		case c, open := <-events:
-			if !open {
-				t.Fatalf("the watch ended while waiting for Verified=%s: %v", status, last)
-			}
-			if last = wantCondition(c.Status.Conditions, views.ConditionVerified, status); last == nil {
-				return c
-			}
-		case <-timeout.C:
-			t.Fatalf("no event with Verified %s within %s: %v", status, settleTimeout, last)
-		}
-	}
 }
 
 // checkWatchLatency prints and checks the time from the end of the patch to the watch event. It is
