@@ -128,7 +128,7 @@ verify helm test-unit test-race test-chart test-release test-integration test-in
 .PHONY: nightly
 nightly: ## Run the tests that make test-all omits, which takes hours. [FROM=built-checkout]
 	@LANES=1 MAKE='$(MAKE)' hack/test.sh 'deps build helm definitions' \
-		'acceptance,ROUTES=500 acceptance,STRICT=1 recovery-churn healthy-churn soak,SOAK=20s,CHECKPOINTS=20 nightly-sim mutants fuzz path-readings nightly-agent test-plugin test-signing nightly-measure bench$(if $(FROM), test-upgrade)'
+		'acceptance acceptance,STRICT=1 recovery-churn healthy-churn soak,SOAK=20s,CHECKPOINTS=20 nightly-sim mutants fuzz path-readings nightly-agent test-plugin test-signing nightly-measure bench$(if $(FROM), test-upgrade)'
 
 .PHONY: ci
 ci: # What .ci/run runs: the static checks, then the stages of "make test".
@@ -148,7 +148,7 @@ outages: $(if $(CONTEXT),,build $(if $(QUICK),,etcd-tools)) ## Cause outages und
 acceptance: build ## Run the acceptance tests of ADR-0033. [COUNT=n] [STRICT=1]
 	@echo "test: acceptance with the real manifests, controllers, agents and HAProxy"
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -vet=off -ldflags=-w -timeout $$(( $(COUNT) * 50 ))m -v -count=$(COUNT) ./test/integration/acceptance \
-		$(if $(QUICK),-run,-run '$(RUN)' -skip) '^TestAllAcceptanceParallel$$' $(if $(filter 1,$(STRICT)),-strict) $(if $(ROUTES),-routes $(ROUTES))
+		$(if $(QUICK),-run,-run '$(RUN)' -skip) '^TestAllAcceptanceParallel$$' $(if $(filter 1,$(STRICT)),-strict)
 
 API_TESTS := ./test/integration/conformance ./test/integration/aggregation
 

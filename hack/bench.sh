@@ -2,8 +2,7 @@
 # Runs the benchmarks in a temporary development cluster, which is always deleted afterwards.
 #
 #	hack/bench.sh -only lists,memory   # arguments go to test/bench
-#	hack/bench.sh demo                 # measures how quickly the demo serves new routes
-#	hack/bench.sh demo -only ingresses # measures the views of 3,000 Ingresses
+#	hack/bench.sh demo                 # measures the views of 3,000 Ingresses
 #	hack/bench.sh peers -window 30s    # compares Holdfast with Traefik
 #	hack/bench.sh scale -fleets 3      # measures many proxies and many fleets
 set -euo pipefail
@@ -66,7 +65,7 @@ say "building the benchmarks"
 CGO_ENABLED=0 go build -ldflags=-w -o "$work/bench" ./test/bench
 say "starting a cluster"
 if [[ ${1:-} == demo ]]; then
-	set -- -only routes,apps "${@:2}"
+	set -- -only ingresses "${@:2}"
 	quietly hack/demo.sh up
 elif [[ ${1:-} == peers || ${1:-} == scale ]]; then
 	# Report the version that the pods use.

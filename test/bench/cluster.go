@@ -23,7 +23,6 @@ const (
 	largeNamespace  = "bench-large"
 	smallNamespace  = "bench-small"
 	fleetNamespace  = "bench-fleet"
-	termNamespace   = "bench-term"
 )
 
 // cluster holds the clients and state of the benchmark cluster.

@@ -36,7 +36,7 @@ type settings struct {
 
 func main() {
 	var s settings
-	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except routes, apps, ingresses, requests, peers, scale and docs)")
+	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except ingresses, requests, peers, scale and docs)")
 	flag.IntVar(&s.checkpoints, "checkpoints", 1000, "number of checkpoints to store")
 	flag.IntVar(&s.certificates, "certificates", 3000, "number of certificates of the fleet in the restart benchmark")
 	flag.IntVar(&s.rounds, "rounds", 200, "number of rounds in the tamper benchmark")
@@ -101,17 +101,12 @@ type benchmark struct {
 func benchmarks() []benchmark {
 	return []benchmark{
 		{name: "verification", measure: measureVerification, local: true},
-		{name: "deploy", measure: measureDeploy, local: true},
 		{name: "memory", measure: measureMemory},
 		{name: "lists", measure: measureLists},
 		{name: "restart", measure: measureRestart},
 		{name: "tamper", measure: measureTamper},
 		{name: "watchers", measure: measureWatchers},
 		{name: "soak", measure: measureSoak},
-		{name: "intent", measure: measureIntent},
-		{name: "publication", measure: measurePublication},
-		{name: "routes", measure: measureRoutes, demo: true},
-		{name: "apps", measure: measureApps, demo: true},
 		{name: "ingresses", measure: measureIngresses, demo: true},
 		{name: "requests", measure: measureRequestCost, local: true, demo: true},
 		{name: "peers", measure: measurePeers, demo: true},

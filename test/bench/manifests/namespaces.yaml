@@ -16,12 +16,6 @@ kind: Namespace
 metadata:
   name: bench-small
 ---
-# Holds the Leases and objects of the intent and publication benchmarks.
-apiVersion: v1
-kind: Namespace
-metadata:
-  name: bench-term
----
 # Holds one checkpoint with many certificates.
 apiVersion: v1
 kind: Namespace

@@ -38,13 +38,6 @@ func (tt *timingTable) add(test, what string, took time.Duration) {
 	tt.took[key] = append(tt.took[key], took)
 }
 
-func (tt *timingTable) median(test, what string) time.Duration {
-	tt.mu.Lock()
-	defer tt.mu.Unlock()
-	took := slices.Sorted(slices.Values(tt.took[timingKey{test, what}]))
-	return took[len(took)/2]
-}
-
 func (tt *timingTable) print(out io.Writer) {
 	tt.mu.Lock()
 	defer tt.mu.Unlock()
