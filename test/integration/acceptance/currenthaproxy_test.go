@@ -3,22 +3,19 @@
 package acceptance
 
 import (
-	"context"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/convert"
-	"github.com/holdfast-project/holdfast/internal/fencing"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+	"github.com/holdfast-project/holdfast/test/framework/publishtest"
 )
 
 // TestRetainedConfigurationChecksCurrentHAProxy simulates an HAProxy upgrade that restarts all
@@ -81,36 +78,8 @@ func (s *scenario) retain(output *checkpoint.Output) {
 		s.t.Fatal(err)
 	}
 
-	publisher := publish.New(publish.SettingsFor(s.template), publish.NewClients(s.haptic, s.core, s.namespace),
-		uncontestedTerm{intent}, uncontestedTerm{intent}, publish.NewMetrics(prometheus.NewRegistry()))
-	ctx, stop := context.WithCancel(s.t.Context())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		publisher.Run(ctx)
-	}()
-	defer func() {
-		stop()
-		<-done
-	}()
-	publisher.EnqueueOutput(output, output.ID(), 1)
-	publisher.EnqueueReceipt(output, output.ID(), 1, checkpoint.PodEntry{
-		PodName: "gone", PodUID: "gone", PodRuntimeID: "1-1", Mode: "reload",
-		Checksum: output.Checksum(), AppliedPlanID: output.Plan.ID, RunningPlanID: output.Plan.ID,
-	})
-	if err := publisher.Flush(ctx); err != nil {
-		s.t.Fatal(err)
-	}
+	publishtest.Store(s.t, publish.SettingsFor(s.template), publish.NewClients(s.haptic, s.core, s.namespace), intent, output)
 	if _, err := s.intendedCheckpoint(s.t.Context()); err != nil {
 		s.t.Fatal(err)
 	}
 }
-
-// uncontestedTerm is a fake term that never loses leadership.
-type uncontestedTerm struct{ intent fencing.Intent }
-
-func (uncontestedTerm) Check(context.Context) error                       { return nil }
-func (q uncontestedTerm) Intent(context.Context) (fencing.Intent, error)  { return q.intent, nil }
-func (uncontestedTerm) OnCheckpointDamaged(*v1alpha1.HAProxyCfg, string)  {}
-func (uncontestedTerm) OnCheckpointRepaired(*v1alpha1.HAProxyCfg, string) {}
-func (uncontestedTerm) OnCheckpointResult(error)                          {}

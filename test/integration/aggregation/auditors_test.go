@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/prometheus/client_golang/prometheus"
 	coordinationv1 "k8s.io/api/coordination/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/clientcmd"
@@ -33,6 +32,7 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
+	"github.com/holdfast-project/holdfast/test/framework/publishtest"
 )
 
 const certificate = "ssl/site.pem"
@@ -168,15 +168,6 @@ func runPlugin(t *testing.T, kubeconfig string, args ...string) (printed string,
 	return out.String(), cmd.ProcessState.ExitCode()
 }
 
-// uncontestedTerm is a fake term that never loses leadership.
-type uncontestedTerm struct{ intent fencing.Intent }
-
-func (uncontestedTerm) Check(context.Context) error                       { return nil }
-func (t uncontestedTerm) Intent(context.Context) (fencing.Intent, error)  { return t.intent, nil }
-func (uncontestedTerm) OnCheckpointDamaged(*v1alpha1.HAProxyCfg, string)  {}
-func (uncontestedTerm) OnCheckpointRepaired(*v1alpha1.HAProxyCfg, string) {}
-func (uncontestedTerm) OnCheckpointResult(error)                          {}
-
 // retain records an output with a map and a certificate as the intent, and stores its checkpoint
 // with the real publisher.
 func retain(t *testing.T) *checkpoint.Output {
@@ -219,23 +210,7 @@ func retain(t *testing.T) *checkpoint.Output {
 	config := owncluster.Config(t)
 	clients := publish.NewClients(versioned.NewForConfigOrDie(config), core(t), edge)
 	settings := publish.SettingsFor(&v1alpha1.HAProxyTemplateConfig{ObjectMeta: metav1.ObjectMeta{Name: template, Namespace: edge, UID: templateUID(t, edge)}})
-	publisher := publish.New(settings, clients, uncontestedTerm{intent}, uncontestedTerm{}, publish.NewMetrics(prometheus.NewRegistry()))
-	ctx, stop := context.WithCancel(t.Context())
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		publisher.Run(ctx)
-	}()
-	publisher.EnqueueOutput(o, o.ID(), 1)
-	publisher.EnqueueReceipt(o, o.ID(), 1, checkpoint.PodEntry{
-		PodName: "proxy-1", PodUID: "p1", PodRuntimeID: "r1", Checksum: o.Checksum(), AppliedPlanID: id, RunningPlanID: id, Mode: v1alpha1.ModeReload,
-	})
-	err = publisher.Flush(t.Context())
-	stop()
-	<-ended
-	if err != nil {
-		t.Fatal(err)
-	}
+	publishtest.Store(t, settings, clients, intent, o)
 	return o
 }
 

@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/prometheus/client_golang/prometheus"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
@@ -23,6 +22,7 @@ import (
 	stored "github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+	"github.com/holdfast-project/holdfast/test/framework/publishtest"
 )
 
 const (
@@ -38,10 +38,11 @@ const (
 func TestRoundTrip_EveryFileFamilyVerifies(t *testing.T) {
 	template, clients := createTemplate(t)
 	o := outputWithEveryFamily(t)
-	publishOutput(t, publish.Settings{
+	intent := fencing.Intent{UID: string(template.UID), Epoch: 1, PlanID: o.Plan.ID, Checksum: o.Checksum()}
+	publishtest.Store(t, publish.Settings{
 		Template:             checkpoint.Template{Namespace: fleet, Name: roundTrip, UID: string(template.UID)},
 		CompressionThreshold: compressionThreshold,
-	}, clients, o)
+	}, clients, intent, o)
 
 	var found *views.RetainedCheckpoint
 	eventually(t, "the API shows the checkpoint, promoted, acknowledged and verified", func(ctx context.Context) error {
@@ -123,33 +124,6 @@ func deleteTemplate(t *testing.T) {
 			return
 		}
 	}
-}
-
-// uncontestedTerm is a fake term that never loses leadership.
-type uncontestedTerm struct{ intent fencing.Intent }
-
-func (uncontestedTerm) Check(context.Context) error                      { return nil }
-func (a uncontestedTerm) Intent(context.Context) (fencing.Intent, error) { return a.intent, nil }
-func (uncontestedTerm) OnCheckpointDamaged(*stored.HAProxyCfg, string)   {}
-func (uncontestedTerm) OnCheckpointRepaired(*stored.HAProxyCfg, string)  {}
-func (uncontestedTerm) OnCheckpointResult(error)                         {}
-
-// publishOutput runs a publisher for the output until the test ends.
-func publishOutput(t *testing.T, settings publish.Settings, clients publish.Clients, o *checkpoint.Output) {
-	t.Helper()
-	term := uncontestedTerm{fencing.Intent{
-		UID: settings.Template.UID, Epoch: 1, PlanID: o.Plan.ID, Checksum: o.Checksum(),
-	}}
-	p := publish.New(settings, clients, term, term, publish.NewMetrics(prometheus.NewRegistry()))
-	ctx, stop := context.WithCancel(t.Context())
-	done := make(chan struct{})
-	go func() { defer close(done); p.Run(ctx) }()
-	t.Cleanup(func() { stop(); <-done })
-	p.EnqueueOutput(o, o.ID(), 1)
-	p.EnqueueReceipt(o, o.ID(), 1, checkpoint.PodEntry{
-		PodName: "roundtrip-0", PodUID: "0f0e6c52-1111-4222-8333-444455556666", PodRuntimeID: "run-1", Checksum: o.Checksum(),
-		AppliedPlanID: o.Plan.ID, RunningPlanID: o.Plan.ID, Mode: stored.ModeReload,
-	})
 }
 
 // outputWithEveryFamily returns an output with a file of each family, including uncompressed,
