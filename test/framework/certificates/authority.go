@@ -19,6 +19,9 @@ import (
 // clockSkew is how far NotBefore is set in the past, to tolerate a verifier whose clock is behind.
 const clockSkew = time.Hour
 
+// AuthorityLifetime exceeds the timeout of make e2e, whose scenarios share one CA.
+const AuthorityLifetime = 24 * time.Hour
+
 // Authority is a CA for one test. Its methods fail the test on error.
 type Authority struct {
 	// PEM is the PEM-encoded CA certificate.
@@ -28,7 +31,7 @@ type Authority struct {
 	certificate *x509.Certificate
 }
 
-// NewAuthority creates a self-signed CA with the given common name. It is valid for one hour.
+// NewAuthority creates a self-signed CA with the given common name. It is valid for AuthorityLifetime.
 func NewAuthority(t testing.TB, name string) *Authority {
 	t.Helper()
 	a := &Authority{t: t, key: newKey(t)}
@@ -47,6 +50,7 @@ func (a *Authority) Renew() *Authority {
 func (a *Authority) certify(name string) {
 	a.t.Helper()
 	a.certificate = newTemplate(name)
+	a.certificate.NotAfter = time.Now().Add(AuthorityLifetime)
 	a.certificate.IsCA = true
 	a.certificate.BasicConstraintsValid = true
 	a.certificate.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
