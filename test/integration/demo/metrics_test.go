@@ -106,6 +106,8 @@ func (m *podMonitor) scrape(t *testing.T) map[string]string {
 	if err := json.Unmarshal([]byte(kube(t, "get", "pods", where, "-l", metav1.FormatLabelSelector(&m.Spec.Selector), "-o", "json")), &pods); err != nil {
 		t.Fatal(err)
 	}
+	// An earlier test may have replaced pods.
+	pods.Items = slices.DeleteFunc(pods.Items, func(pod corev1.Pod) bool { return pod.DeletionTimestamp != nil })
 	results := map[string]string{}
 	for _, endpoint := range m.Spec.Endpoints {
 		for _, pod := range pods.Items {
