@@ -187,3 +187,14 @@ func sumMetric(metrics, name string) (sum float64, err error) {
 	}
 	return sum, nil
 }
+
+func wait(ctx context.Context, delay time.Duration) error {
+	timer := time.NewTimer(delay)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
