@@ -71,11 +71,14 @@ func (c cluster) testPrometheus(t *testing.T) {
 		client.keepExpecting(t, "blog.example", http.StatusServiceUnavailable)
 	}, "HAProxyIngressFailing", "HAProxyTemplateHeld")
 	outage("NothingRenders", func(t *testing.T) {
-		scale(t, web, "blocklist", 0)
-		await(t, edge, "condition=HTTPResourcesCurrent=False", template)
-		kube(t, "-n", edge, "delete", "pods", "-l", "app.kubernetes.io/name=holdfast-controller")
+		blockRendering(t)
 		scale(t, edge, "proxy", 3)
 	}, "HAProxyNotRendering", "HAProxyRetainedConfigurationActive")
+	outage("RecoveryRefused", func(t *testing.T) {
+		blockRendering(t)
+		kube(t, "-n", edge, "delete", "haproxycfgs", "--all")
+		scale(t, edge, "proxy", 3)
+	}, "HAProxyNotRendering", "HAProxyRecoveryNotReady", "HAProxyRetainedConfigurationUnusable")
 	outage("NoControllers", func(t *testing.T) {
 		scale(t, edge, "holdfast-recovery", 0)
 		scale(t, edge, "holdfast-controller", 0)
@@ -92,17 +95,21 @@ func (c cluster) testPrometheus(t *testing.T) {
 			var expression string
 			must(t, json.Unmarshal([]byte(match[1]), &expression))
 			if strings.Contains(expression, "container_memory_working_set_bytes") {
-				continue // the development cluster has no kubelet metrics
-			}
-			if strings.Contains(expression, "holdfast_recovery_refusals_total") {
-				// No recovery is refused in these outages, so the query only has to be valid.
-				expression += " or vector(0)"
+				continue // it needs a kubelet, so "make e2e" checks it
 			}
 			if err := checkHasData(t.Context(), expression, began); err != nil {
 				t.Error(err)
 			}
 		}
 	})
+}
+
+// blockRendering restarts the controllers while an HTTP resource is unavailable, until the test ends.
+func blockRendering(t *testing.T) {
+	t.Helper()
+	scale(t, web, "blocklist", 0)
+	await(t, edge, "condition=HTTPResourcesCurrent=False", template)
+	kube(t, "-n", edge, "delete", "pods", "-l", "app.kubernetes.io/name=holdfast-controller")
 }
 
 // scale scales a Deployment until the test ends.

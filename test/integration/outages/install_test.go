@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -151,6 +152,17 @@ func installation(s *scenario) (repair func()) {
 				if value < 0 {
 					return fmt.Errorf("%s of %s is %v", name, proxy.Name, value)
 				}
+			}
+			return err
+		})
+	})
+
+	memory := regexp.MustCompile(`container_memory_working_set_bytes\{container="haproxy",.*namespace="` + fleetNamespace + `"`)
+	s.await("the kubelets report the memory that the dashboard shows", func(ctx context.Context) error {
+		return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
+			metrics, err := s.core.RESTClient().Get().AbsPath("/api/v1/nodes", proxy.Spec.NodeName, "proxy/metrics/cadvisor").DoRaw(ctx)
+			if err == nil && !memory.Match(metrics) {
+				return fmt.Errorf("node %s has no series that matches %s", proxy.Spec.NodeName, memory)
 			}
 			return err
 		})
