@@ -30,6 +30,7 @@ linters:
           - "**/internal/auth/policy/*.go"
           - "**/internal/endpoints/*.go"
           - "**/internal/endpoints/addresses/*.go"
+          - "**/internal/haproxyline/*.go"
           - "**/internal/redact/*.go"
           - "**/internal/selection/*.go"
           - "**/internal/views/inventory/*.go"

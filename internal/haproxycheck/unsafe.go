@@ -5,10 +5,10 @@ import (
 	"path"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/haproxyline"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -140,68 +140,22 @@ func isOutside(file string) bool {
 	return strings.HasPrefix(file, "/") && !strings.HasPrefix(file+"/", systemCAs+"/")
 }
 
-// splitWords splits a line into words as HAProxy does: it resolves quotation marks, escapes and
-// environment variables, and drops the comment. It omits empty words. ok is false if a word cannot
-// be predicted.
+// splitWords returns the words that "haproxy -c" would read from a line. ok is false if a word cannot be predicted.
 func splitWords(line string) (words []string, ok bool) {
-	word := make([]byte, 0, 256)
-	var quote byte
-	endWord := func() {
-		if len(word) > 0 {
-			words = append(words, string(word))
-			word = word[:0]
+	ok = !strings.Contains(line, "\x00")
+	haproxyline.Scan(line, func(text string) (string, int) {
+		value, length := expand(text)
+		if length == 0 {
+			ok = false
+			return "", len(text)
 		}
-	}
-	for i := 0; i < len(line); i++ {
-		switch c := line[i]; {
-		case c == quote && c != 0:
-			quote = 0
-		case quote == '\'':
-			word = append(word, c)
-		case c == '\\':
-			value, length := unescape(line[i:], quote == '"')
-			word = append(word, value)
-			i = i + length - 1
-		case quote == '"' && c == '$':
-			value, length := expand(line[i:])
-			if length == 0 {
-				return nil, false
-			}
-			word = append(word, value...)
-			i = i + length - 1
-		case quote != 0:
-			word = append(word, c)
-		case c == '"' || c == '\'':
-			quote = c
-		case c == '#':
-			i = len(line)
-		case c == ' ' || c >= '\t' && c <= '\r':
-			endWord()
-		default:
-			word = append(word, c)
-		}
-	}
-	endWord()
-	// HAProxy would see only the part of a word before a NUL byte. Patterns may contain one.
-	for i := range words {
-		words[i], _, _ = strings.Cut(words[i], "\x00")
-	}
-	return words, !strings.Contains(line, "\x00")
-}
-
-// unescape returns the value and the length of the escape sequence at the start of text.
-func unescape(text string, inDoubleQuotes bool) (value byte, length int) {
-	if len(text) >= 4 && text[1] == 'x' {
-		if code, err := strconv.ParseUint(text[2:4], 16, 8); err == nil {
-			return byte(code), 4
-		}
-	}
-	if len(text) >= 2 && (text[1] != '$' || inDoubleQuotes) {
-		if at := strings.IndexByte(` #\'"$rnt`, text[1]); at >= 0 {
-			return " #\\'\"$\r\n\t"[at], 2
-		}
-	}
-	return '\\', 1
+		return value, length
+	}, func(word string) {
+		// HAProxy would see only the part of a word before a NUL byte. Patterns may contain one.
+		word, _, _ = strings.Cut(word, "\x00")
+		words = append(words, word)
+	})
+	return words, ok
 }
 
 // expand returns the value and the length of the variable at the start of text. The length is 0 if

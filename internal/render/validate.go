@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/haproxyline"
 )
 
 // AllowedEnvVars are the environment variables that a configuration may read. The manifests set
@@ -79,7 +80,11 @@ func (r *Renderer) validateDirective(directive, line string) *Error {
 	if !strings.ContainsAny(line, "/$(") {
 		return nil // fast path: the line has no path and no environment variable
 	}
-	code, names := scanLine(line)
+	var names []string
+	code := haproxyline.Scan(line, func(text string) (string, int) {
+		names = append(names, envVarName.FindString(strings.TrimPrefix(text[1:], "{")))
+		return "", 1
+	}, nil)
 	if strings.Contains(code, "env(") || strings.Contains(code, "defined(") { // much faster than the expression
 		for _, found := range envFunctionCall.FindAllStringSubmatch(code, -1) {
 			names = append(names, found[1])
@@ -113,30 +118,6 @@ func (r *Renderer) isManaged(path string) bool {
 		}
 	}
 	return false
-}
-
-// scanLine strips the comment from a line and returns the environment variables that the line
-// references. HAProxy expands variables only inside double quotes.
-func scanLine(line string) (code string, names []string) {
-	inDoubleQuotes := false
-	inSingleQuotes := false
-	for i := 0; i < len(line); i++ {
-		switch c := line[i]; {
-		case inSingleQuotes:
-			inSingleQuotes = c != '\''
-		case c == '\\':
-			i++
-		case c == '"':
-			inDoubleQuotes = !inDoubleQuotes
-		case inDoubleQuotes && c == '$':
-			names = append(names, envVarName.FindString(strings.TrimPrefix(line[i+1:], "{")))
-		case c == '\'' && !inDoubleQuotes:
-			inSingleQuotes = true
-		case c == '#' && !inDoubleQuotes:
-			return line[:i], names
-		}
-	}
-	return line, names
 }
 
 // maxLineBytes is the longest line that HAProxy reads as one entry of a map or list file. It
