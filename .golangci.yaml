@@ -99,6 +99,15 @@ linters:
           - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: views are computed from stored objects only}
           - {pkg: github.com/holdfast-project/holdfast/internal/watches, desc: views are computed from stored objects only}
           - {pkg: github.com/holdfast-project/holdfast/internal/issuer, desc: views are computed from stored objects only}
+        # The code that the plugin's commands share imports none of them.
+        cli-shared:
+          list-mode: lax
+          files: ["**/internal/cli/*.go", "**/internal/cli/display/*.go", "**/internal/cli/rawinput/*.go", "!$test"]
+          allow:
+          - github.com/holdfast-project/holdfast/internal/cli/display
+          - github.com/holdfast-project/holdfast/internal/cli/rawinput
+          deny:
+          - {pkg: github.com/holdfast-project/holdfast/internal/cli, desc: move the code to the command's package}
         # The containers of a proxy pod have no access to the Kubernetes API.
         agent:
           list-mode: lax

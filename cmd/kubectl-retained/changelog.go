@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-project/holdfast/internal/changelog"
-	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 )
 
@@ -17,7 +16,7 @@ const timeHelp = `A time is written as 2026-03-01T12:00:00Z, as a duration befor
 or as now.`
 
 // readLogs returns the change log of a template, or of all templates if the name is empty.
-func (o *options) readLogs(ctx context.Context, template string) ([]*cli.Log, error) {
+func (o *options) readLogs(ctx context.Context, template string) ([]*history.Log, error) {
 	if err := o.validate(ctx); err != nil {
 		return nil, err
 	}
@@ -26,13 +25,13 @@ func (o *options) readLogs(ctx context.Context, template string) ([]*cli.Log, er
 		if err != nil {
 			return nil, err
 		}
-		return input.Logs(template), nil
+		return history.LogsIn(input, template), nil
 	}
 	cluster, err := o.cluster()
 	if err != nil {
 		return nil, err
 	}
-	return cluster.Logs(ctx, template)
+	return history.ReadLogs(ctx, cluster, template)
 }
 
 // readKeys returns the public keys in a file, or those of the cluster if the name is empty.
@@ -70,7 +69,7 @@ func (r *revisionOptions) read(ctx context.Context, o *options, refs ...string) 
 	if err != nil {
 		return nil, err
 	}
-	log, err := cli.OnlyLog(logs)
+	log, err := history.OnlyLog(logs)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/holdfast-project/holdfast/internal/cli/check"
 	"github.com/holdfast-project/holdfast/internal/util/logflags"
 )
 
@@ -46,7 +47,7 @@ func newCheckCommand(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return o.runChecks(ctx, cluster.Check, timeout)
+			return o.runChecks(ctx, func(ctx context.Context) ([]string, error) { return check.Run(ctx, cluster) }, timeout)
 		},
 	}
 	flags := cmd.Flags()
@@ -58,13 +59,13 @@ func newCheckCommand(o *options) *cobra.Command {
 	return cmd
 }
 
-// runChecks repeats check until it finds no problem or the timeout expires, and prints each new
+// runChecks repeats attempt until it finds no problem or the timeout expires, and prints each new
 // result. An error is retried too, and is returned only if the last attempt fails with it.
-func (o *options) runChecks(ctx context.Context, check func(context.Context) ([]string, error), timeout time.Duration) error {
+func (o *options) runChecks(ctx context.Context, attempt func(context.Context) ([]string, error), timeout time.Duration) error {
 	waitCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for printed := ""; ; {
-		problems, checkErr := check(ctx)
+		problems, checkErr := attempt(ctx)
 		out := o.Out
 		text := "the aggregated API is installed, reachable, permitted and current"
 		*o.exitCode = min(len(problems), 1)
@@ -82,7 +83,8 @@ func (o *options) runChecks(ctx context.Context, check func(context.Context) ([]
 				return err
 			}
 		}
-		if printed = text; checkErr == nil && len(problems) == 0 || !waitForNextPoll(waitCtx) {
+		printed = text
+		if checkErr == nil && len(problems) == 0 || !waitForNextPoll(waitCtx) {
 			return checkErr
 		}
 	}

@@ -63,7 +63,7 @@ func TestColorFlag_RejectsInvalidValue(t *testing.T) {
 	for _, command := range []string{"status", "history", "diff a b"} {
 		streams, _, _, errOut := genericiooptions.NewTestIOStreams()
 		code := run(t.Context(), strings.Fields("kubectl-retained "+command+" -f - --color=yes"), streams)
-		if code != exitError || !strings.Contains(errOut.String(), "--color=yes is invalid") {
+		if code != exitError || !strings.Contains(errOut.String(), "--color=yes is invalid: must be one of auto, always, never") {
 			t.Errorf("%s: exit code %d, %s", command, code, errOut)
 		}
 	}

@@ -8,7 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/content"
+	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 )
@@ -112,15 +113,15 @@ func readDiff(ctx context.Context, o *options, log revisionOptions, fromRef, toR
 	if err != nil {
 		return "", err
 	}
-	from, err := report.Restore(ctx, fromRef)
+	from, err := content.Restore(ctx, report, fromRef)
 	if err != nil {
 		return "", err
 	}
-	to, err := report.Restore(ctx, toRef)
+	to, err := content.Restore(ctx, report, toRef)
 	if err != nil {
 		return "", err
 	}
-	return cli.Diff(from, to), nil
+	return diff.Checkpoints(from, to), nil
 }
 
 func newConfigCommand(o *options) *cobra.Command {
@@ -170,5 +171,5 @@ func readConfig(ctx context.Context, o *options, log revisionOptions, args []str
 	if err != nil {
 		return nil, err
 	}
-	return report.FileContent(ctx, args[0], path)
+	return content.File(ctx, report, args[0], path)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/content"
 	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/selection"
 )
@@ -73,7 +74,7 @@ func newDrillCommand(o *options) *cobra.Command {
 				}
 			}
 			for _, ref := range args {
-				restored, err := report.Restore(ctx, ref)
+				restored, err := content.Restore(ctx, report, ref)
 				if err != nil {
 					return err
 				}

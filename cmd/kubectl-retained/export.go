@@ -10,6 +10,8 @@ import (
 	"k8s.io/component-base/version"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/export"
+	"github.com/holdfast-project/holdfast/internal/cli/history"
 )
 
 const exportHelp = `Export a checkpoint to a directory, or to an archive if the name ends in .tar.
@@ -43,7 +45,7 @@ const exportExamples = `  # Create an archive without private keys, for example 
   %[1]s verify -f checkpoint --key holdfast.pub`
 
 func newExportCommand(o *options) *cobra.Command {
-	settings := cli.ExportSettings{Version: "kubectl-retained " + version.Get().GitVersion}
+	settings := export.Settings{Version: "kubectl-retained " + version.Get().GitVersion}
 	var to string
 	var withLog bool
 	cmd := &cobra.Command{
@@ -67,20 +69,20 @@ func newExportCommand(o *options) *cobra.Command {
 			defer stop()
 			settings.Checkpoint = args[0]
 			settings.Now = time.Now()
-			export, err := cli.NewExport(report, settings)
+			x, err := export.New(report, settings)
 			if err != nil {
 				return err
 			}
 			if !o.fromFiles() {
-				if err := attest(ctx, o, export, withLog); err != nil {
+				if err := attest(ctx, o, x, withLog); err != nil {
 					return err
 				}
 			}
-			if err := export.Write(ctx, to); err != nil {
+			if err := x.Write(ctx, to); err != nil {
 				return err
 			}
-			*o.exitCode = int(export.Result())
-			return export.PrintSummary(o.Out, o.ErrOut, to)
+			*o.exitCode = int(x.Result())
+			return x.PrintSummary(o.Out, o.ErrOut, to)
 		},
 	}
 	flags := cmd.Flags()
@@ -94,21 +96,21 @@ func newExportCommand(o *options) *cobra.Command {
 
 // attest adds the change log, if requested, and the attestation to an export. A missing attestation
 // is only a warning, because an export must be possible while the aggregated API is down.
-func attest(ctx context.Context, o *options, export *cli.Export, withLog bool) error {
+func attest(ctx context.Context, o *options, x *export.Export, withLog bool) error {
 	cluster, err := o.cluster()
 	if err != nil {
 		return err
 	}
 	if withLog {
-		logs, err := cluster.Logs(ctx, "")
+		logs, err := history.ReadLogs(ctx, cluster, "")
 		if err != nil {
 			return err
 		}
-		if err := export.AddLog(logs); err != nil {
+		if err := x.AddLog(logs); err != nil {
 			return err
 		}
 	}
-	if err := export.Attest(ctx, cluster); err != nil {
+	if err := x.Attest(ctx, cluster); err != nil {
 		fmt.Fprintf(o.ErrOut, "Warning: the export has no attestation, so verify --key will reject it: %v\n", err)
 	}
 	return nil

@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-project/holdfast/internal/changelog"
-	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 )
 
@@ -75,7 +74,7 @@ func newHistoryCommand(o *options) *cobra.Command {
 	flags.StringVar(&h.key, "key", "", "File with the public key for --verify. The default is the key that the cluster serves.")
 	flags.StringVar(&h.head, "head", "", "Head that an earlier --verify printed. The log must still contain it.")
 	o.color.addFlag(cmd)
-	o.addFlags(cmd, "Show", cli.ScreenFormats...)
+	o.addFlags(cmd, "Show", "table", "json")
 	for _, name := range []string{"patch", "weakened", "since", "until", "output"} {
 		cmd.MarkFlagsMutuallyExclusive("verify", name)
 	}

@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/ingresses"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -43,13 +45,12 @@ func newIngressesCommand(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			all, omitted := report.Ingresses()
+			all, omitted := ingresses.Of(report)
 			now := time.Now()
 			if cmd.Flag("expires-within").Changed {
-				all = slices.DeleteFunc(all, func(v *views.ServedIngress) bool { return !cli.MayExpireBy(v, now.Add(within)) })
+				all = slices.DeleteFunc(all, func(v *views.ServedIngress) bool { return !ingresses.MayExpireBy(v, now.Add(within)) })
 			}
-			printer := cli.Printer{Out: o.Out, ErrOut: o.ErrOut, Format: o.output}
-			err = printer.PrintIngresses(all, now)
+			err = ingresses.Print(o.Out, all, o.output, now)
 			if err == nil && omitted != nil {
 				*o.exitCode = int(cli.ResultUnknown)
 				_, err = fmt.Fprintf(o.ErrOut, "Warning: the list is incomplete: %v\n", omitted)
@@ -58,6 +59,6 @@ func newIngressesCommand(o *options) *cobra.Command {
 		},
 	}
 	cmd.Flags().DurationVar(&within, "expires-within", 0, "List only Ingresses with a certificate that expires within this time, or whose expiry is unknown.")
-	o.addFlags(cmd, "List", cli.ListFormats...)
+	o.addFlags(cmd, "List", display.TableFormats...)
 	return cmd
 }

@@ -10,34 +10,10 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/registry"
-	"github.com/holdfast-project/holdfast/pkg/registry/retainedcheckpoint"
 )
-
-// The list command has the same columns as the aggregated API.
-func TestList_MatchesAPIColumns(t *testing.T) {
-	table, err := retainedcheckpoint.NewStorage(nil, registry.Coverage{}).ConvertToTable(t.Context(), &views.RetainedCheckpointList{}, &metav1.TableOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for format, widest := range map[string]int32{"table": 0, "wide": 1} {
-		want := []string{"NAMESPACE"}
-		for _, column := range table.ColumnDefinitions {
-			if column.Priority <= widest {
-				want = append(want, strings.Fields(strings.ToUpper(column.Name))...)
-			}
-		}
-		code, out, errOut := runPlugin(t, "", "kubectl-retained", "list", "-f", testdataDir+"healthy.yaml", "-o", format)
-		header, _, _ := strings.Cut(out, "\n")
-		if diff := cmp.Diff(want, strings.Fields(header)); diff != "" || code != 0 {
-			t.Errorf("%s: exit code %d (-api +list):\n%s%s", format, code, diff, errOut)
-		}
-	}
-}
 
 // The fallback gives the same verdicts, but needs more permissions and causes more load, so the
 // user is told.
@@ -81,7 +57,6 @@ func TestExportCommand(t *testing.T) {
 		{"no destination", []string{"export", newest, "-f", healthy}, exitError, "-o is required"},
 		{"no such directory", []string{"export", newest, "-f", healthy, "-o", filepath.Join(dir, "none/x")}, exitError, "no such file"},
 		{"no such checkpoint", []string{"export", "none", "-f", healthy, "-o", filepath.Join(dir, "y")}, exitError, "none matches"},
-		{"invalid color mode", []string{"diff", newest, newest, "-f", healthy, "--color=red"}, exitError, "must be one of auto, always, never"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -103,7 +78,7 @@ func TestHelp_HasExamplesAndExitCodes(t *testing.T) {
 	var names []string
 	for _, cmd := range newCommand("kubectl retained", genericiooptions.NewTestIOStreamsDiscard(), &code).Commands() {
 		names = append(names, cmd.Name())
-		if !strings.Contains(cmd.Example, "kubectl retained "+cmd.Name()) || len(cmd.Long) < 100 || !strings.Contains(cmd.Long, "\n  3  ") && cmd.Name() != "config" {
+		if !strings.Contains(cmd.Example, "kubectl retained "+cmd.Name()) || len(cmd.Long) < 100 || !strings.Contains(cmd.Long, "\n  3  ") {
 			t.Errorf("%s has help without examples or exit codes", cmd.Name())
 		}
 		_, help, _ := runPlugin(t, "", "kubectl-retained", cmd.Name(), "--help")

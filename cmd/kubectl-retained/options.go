@@ -105,7 +105,7 @@ func (o *options) validate(ctx context.Context) error {
 // fromFiles reports whether the input comes from files instead of a cluster.
 func (o *options) fromFiles() bool { return len(o.files) > 0 }
 
-// clusterQuery is a method of cli.Cluster that builds the report for a command.
+// clusterQuery builds the report for a command from a cluster.
 type clusterQuery func(*cli.Cluster, context.Context) (*cli.Report, error)
 
 // read builds a report from the files given with -f, or otherwise by running query against the

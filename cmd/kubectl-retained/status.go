@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/status"
 )
 
 const statusHelp = `Print the DeploymentIntent of each template: whether the fleet is Ready,
@@ -43,7 +44,7 @@ const statusExamples = `  # Show the templates in one namespace
     %[1]s status -f -`
 
 // statusExitCodes maps the overall result to an exit code. Keep it in sync with statusHelp.
-var statusExitCodes = map[cli.Health]int{cli.Healthy: 0, cli.Unhealthy: 1, cli.HealthUnknown: 2}
+var statusExitCodes = map[status.Health]int{status.Healthy: 0, status.Unhealthy: 1, status.HealthUnknown: 2}
 
 // statusHighlighter colors the keywords on the status screen.
 var statusHighlighter = func() *strings.Replacer {
@@ -89,7 +90,7 @@ func newStatusCommand(o *options) *cobra.Command {
 				return errors.New("--watch cannot be used with -f")
 			}
 			for {
-				found, err := readStatus(ctx, o, (*cli.Cluster).Status)
+				found, err := readStatus(ctx, o, status.Read)
 				if watch && ctx.Err() != nil {
 					return nil
 				}
@@ -116,16 +117,23 @@ func newStatusCommand(o *options) *cobra.Command {
 	}
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "Refresh every two seconds until interrupted.")
 	o.color.addFlag(cmd)
-	o.addFlags(cmd, "Show", cli.ScreenFormats...)
+	o.addFlags(cmd, "Show", "table", "json")
 	return cmd
 }
 
-func readStatus(ctx context.Context, o *options, query clusterQuery) (*cli.Status, error) {
-	report, err := o.readViews(ctx, query)
-	if err != nil {
-		return nil, err
+// readStatus returns the status of the files given with -f, or otherwise the result of query.
+func readStatus(ctx context.Context, o *options, query func(context.Context, *cli.Cluster) (*status.Status, error)) (found *status.Status, err error) {
+	report, err := o.readViews(ctx, func(c *cli.Cluster, ctx context.Context) (*cli.Report, error) {
+		found, err = query(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		return found.Report, nil
+	})
+	if err == nil && o.fromFiles() {
+		found = status.New(report)
 	}
-	return cli.NewStatus(report), nil
+	return found, err
 }
 
 const reportHelp = `Generate an HTML report, for example to share after an incident. It contains the
@@ -160,7 +168,7 @@ func newReportCommand(o *options) *cobra.Command {
 			if to == "" {
 				return errors.New("-o is required: specify a file, or - for standard output")
 			}
-			found, err := readStatus(cmd.Context(), o, (*cli.Cluster).StatusWithDetails)
+			found, err := readStatus(cmd.Context(), o, status.ReadWithDetails)
 			if err != nil {
 				return err
 			}

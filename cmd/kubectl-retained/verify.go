@@ -6,6 +6,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/export"
+	"github.com/holdfast-project/holdfast/internal/cli/list"
+	"github.com/holdfast-project/holdfast/internal/cli/verify"
 )
 
 const verifyHelp = `Verify the name, checksums, plan, files, owners and receipt of every checkpoint.
@@ -55,12 +59,11 @@ func newVerifyCommand(o *options) *cobra.Command {
 				return err
 			}
 			*o.exitCode = int(report.Result())
-			printer := cli.Printer{Out: o.Out, ErrOut: o.ErrOut, Format: o.output}
-			return printer.Print(report)
+			return verify.Print(o.Out, o.ErrOut, report, o.output)
 		},
 	}
 	cmd.Flags().StringVar(&key, "key", "", "Verify an export's attestation with the public key in this file.")
-	o.addFlags(cmd, "Verify", cli.Formats...)
+	o.addFlags(cmd, "Verify", verify.Formats...)
 	return cmd
 }
 
@@ -72,8 +75,7 @@ func readVerified(ctx context.Context, o *options, key string) (*cli.Report, err
 	if err != nil {
 		return nil, err
 	}
-	files := cli.Files{Paths: o.files, Stdin: o.In}
-	return files.VerifyExport(keys)
+	return export.VerifyAttested(&cli.Files{Paths: o.files, Stdin: o.In}, keys)
 }
 
 const listHelp = `List checkpoints and their verification results.
@@ -109,10 +111,9 @@ func newListCommand(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			printer := cli.Printer{Out: o.Out, ErrOut: o.ErrOut, Format: o.output}
-			return printer.PrintList(report, o.allNamespaces || o.fromFiles())
+			return list.Print(o.Out, o.ErrOut, report, o.output, o.allNamespaces || o.fromFiles())
 		},
 	}
-	o.addFlags(cmd, "List", cli.ListFormats...)
+	o.addFlags(cmd, "List", display.TableFormats...)
 	return cmd
 }

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"archive/tar"
@@ -6,28 +6,53 @@ import (
 	"compress/gzip"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
+	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
+
+func tarOf(t *testing.T, files map[string][]byte) []byte {
+	t.Helper()
+	var out bytes.Buffer
+	w := tar.NewWriter(&out)
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		err := w.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: name, Size: int64(len(files[name])), Mode: 0o600})
+		if _, writeErr := w.Write(files[name]); err != nil || writeErr != nil {
+			t.Fatal(err, writeErr)
+		}
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return out.Bytes()
+}
+
+func gzipOf(t *testing.T, raw []byte) []byte {
+	t.Helper()
+	var out bytes.Buffer
+	w := gzip.NewWriter(&out)
+	_, err := w.Write(raw)
+	if err := errors.Join(err, w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return out.Bytes()
+}
 
 // archiveOf returns a compressed archive with count members, whose names end with suffix.
 func archiveOf(t *testing.T, count int, suffix string, content []byte) []byte {
 	t.Helper()
-	var out bytes.Buffer
-	packed := gzip.NewWriter(&out)
-	w := tar.NewWriter(packed)
+	files := map[string][]byte{}
 	for i := range count {
-		err := w.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: fmt.Sprint(i, suffix), Size: int64(len(content)), Mode: 0o600})
-		if _, writeErr := w.Write(content); err != nil || writeErr != nil {
-			t.Fatal(err, writeErr)
-		}
+		files[fmt.Sprint(i, suffix)] = content
 	}
-	if err := errors.Join(w.Close(), packed.Close()); err != nil {
-		t.Fatal(err)
-	}
-	return out.Bytes()
+	return gzipOf(t, tarOf(t, files))
 }
 
 // Each inner archive stays within the limit. Only their sum exceeds it.
@@ -51,11 +76,11 @@ func TestInputBudget_IsSharedByNestedArchives(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			inner := archiveOf(t, 1, tc.suffix, []byte(tc.content))
 			for count, want := range map[int]error{1: nil, 10: rawinput.ErrTooLarge} {
-				in := newInput(false)
-				tc.limit(&in.budget)
-				tree, err := rawinput.OpenTree(rawinput.StandardInput, bytes.NewReader(archiveOf(t, count, ".tgz", inner)), &in.budget)
+				in := cli.NewInput(false)
+				tc.limit(&in.Budget)
+				tree, err := rawinput.OpenTree(rawinput.StandardInput, bytes.NewReader(archiveOf(t, count, ".tgz", inner)), &in.Budget)
 				if err == nil {
-					err = in.readTree(tree)
+					err = in.ReadTree(tree)
 				}
 				if !errors.Is(err, want) {
 					t.Errorf("%d inner archives: error %v, want %v", count, err, want)
@@ -71,7 +96,7 @@ func TestFiles_RejectsSmallHostileArchives(t *testing.T) {
 		fanOut = archiveOf(t, 50, ".tgz", fanOut)
 	}
 	for name, raw := range map[string][]byte{"fan-out": fanOut, "long name": archiveOf(t, 1, strings.Repeat("a", 1_000_000), nil)} {
-		_, err := (&Files{Paths: []string{rawinput.StandardInput}, Stdin: bytes.NewReader(raw)}).Read()
+		_, err := (&cli.Files{Paths: []string{rawinput.StandardInput}, Stdin: bytes.NewReader(raw)}).Read()
 		if !errors.Is(err, rawinput.ErrTooLarge) || len(err.Error()) > 200 {
 			t.Errorf("%s: error %.300v, want a short size limit error", name, err)
 		}
@@ -80,6 +105,23 @@ func TestFiles_RejectsSmallHostileArchives(t *testing.T) {
 
 func TestYAMLToJSON_LimitsOneDocument(t *testing.T) {
 	if _, err := rawinput.YAMLToJSON(bytes.Repeat([]byte("- a\n"), rawinput.MaxYAMLIndicators/2+1), new(rawinput.NewBudget())); !errors.Is(err, rawinput.ErrTooLarge) {
-		t.Errorf("yamlToJSON() error = %v, want a size limit error", err)
+		t.Errorf("YAMLToJSON() error = %v, want a size limit error", err)
+	}
+}
+
+// A crafted archive can contain itself.
+func TestFiles_LimitsArchiveNesting(t *testing.T) {
+	raw := clitest.New(t).YAML(t)
+	const deepest = rawinput.MaxArchives + 1 // the outermost archive has depth 0
+	for depth := range deepest + 2 {
+		in, err := clitest.Stdin(raw).Read()
+		if depth <= deepest && (err != nil || len(cli.ObjectsOf[metav1.Object](in, "")) == 0) || depth > deepest && !errors.Is(err, rawinput.ErrTooLarge) {
+			t.Errorf("in %d archives: %v", depth, err)
+		}
+		name := "edge.tar"
+		if depth == 0 {
+			name = "edge.yaml"
+		}
+		raw = tarOf(t, map[string][]byte{name: raw})
 	}
 }

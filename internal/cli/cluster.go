@@ -28,12 +28,14 @@ import (
 const (
 	// pageSize limits one list response to about 150 MiB, at 1.5 MiB per object.
 	pageSize = 100
+	// recordPageSize is larger, because change records are small and numerous.
+	recordPageSize = 2000
 	// Client-side rate limit. It is generous because each referenced file may need its own GET.
 	clientQPS, clientBurst = 50, 100
 )
 
-// resourceOf returns the resource for a kind, or nil if this package does not read the kind.
-func resourceOf(kind string) *inventory.Resource {
+// ResourceOf returns the resource for a kind, or nil if this package does not read the kind.
+func ResourceOf(kind string) *inventory.Resource {
 	i := slices.IndexFunc(inventory.Resources, func(r inventory.Resource) bool { return r.Kind == kind })
 	if i < 0 {
 		return nil
@@ -45,10 +47,10 @@ func resourceOf(kind string) *inventory.Resource {
 type Cluster struct {
 	// NamespaceFromKubeconfig is true if the user passed neither -n nor -A. It only affects hints.
 	NamespaceFromKubeconfig bool
+	// Namespace is empty for all namespaces.
+	Namespace string
 
 	client rest.Interface
-	// namespace is empty for all namespaces.
-	namespace string
 	// now is the API server's time at its most recent response. Lease expiry is evaluated against
 	// it, because the local clock may be skewed.
 	now atomic.Pointer[time.Time]
@@ -82,7 +84,7 @@ func NewCluster(config *rest.Config, namespace string) (*Cluster, error) {
 	config.NegotiatedSerializer = scheme.Codecs.WithoutConversion()
 	config.QPS = clientQPS
 	config.Burst = clientBurst
-	c := &Cluster{namespace: namespace}
+	c := &Cluster{Namespace: namespace}
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return dateRecorder{c, next} })
 	client, err := rest.UnversionedRESTClientFor(config)
 	if err != nil {
@@ -119,16 +121,16 @@ func (c *Cluster) verifyWithRetry(ctx context.Context, acceptable func(*Report) 
 	return report, nil
 }
 
-// templatesInAllNamespaces describes the templates of all namespaces, as a hint for a user who
+// TemplatesInAllNamespaces describes the templates of all namespaces, as a hint for a user who
 // chose the wrong one. It returns nil if they cannot be listed.
-func (c *Cluster) templatesInAllNamespaces(ctx context.Context) []string {
+func (c *Cluster) TemplatesInAllNamespaces(ctx context.Context) []string {
 	everywhere := &Cluster{client: c.client}
-	in := newInput(true)
-	if err := everywhere.readAll(ctx, in, resourceOf(v1alpha1.KindTemplateConfig)); err != nil {
+	in := NewInput(true)
+	if err := everywhere.readAll(ctx, in, ResourceOf(v1alpha1.KindTemplateConfig)); err != nil {
 		return nil // the hint is optional
 	}
 	var found []string
-	for _, t := range objectsOf[*unstructured.Unstructured](in, "") {
+	for _, t := range ObjectsOf[*unstructured.Unstructured](in, "") {
 		found = append(found, fmt.Sprintf("%s/%s (-n %s)", t.GetNamespace(), t.GetName(), t.GetNamespace()))
 	}
 	return found
@@ -136,7 +138,7 @@ func (c *Cluster) templatesInAllNamespaces(ctx context.Context) []string {
 
 // read lists the stored objects, the proxy pods and the Events of templates.
 func (c *Cluster) read(ctx context.Context) (*Input, error) {
-	in := newInput(true)
+	in := NewInput(true)
 	for i := range inventory.Resources {
 		resource := &inventory.Resources[i]
 		err := c.readAll(ctx, in, resource)
@@ -162,7 +164,7 @@ func (c *Cluster) read(ctx context.Context) (*Input, error) {
 
 // readAll adds all objects of one resource to the input.
 func (c *Cluster) readAll(ctx context.Context, in *Input, resource *inventory.Resource) error {
-	options := resource.AddSelectors(c.namespace, metav1.ListOptions{Limit: pageSize})
+	options := resource.AddSelectors(c.Namespace, metav1.ListOptions{Limit: pageSize})
 	items, err := c.list(ctx, resource.GroupVersion(), resource.Resource, options)
 	for _, item := range items {
 		if err == nil {
@@ -174,12 +176,12 @@ func (c *Cluster) readAll(ctx context.Context, in *Input, resource *inventory.Re
 
 // GetRaw returns one object as JSON.
 func (c *Cluster) GetRaw(ctx context.Context, version schema.GroupVersion, namespace, resource, name string) ([]byte, error) {
-	return bodyOf(c.request(version, namespace, resource).Name(name).Do(ctx))
+	return BodyOf(c.request(version, namespace, resource).Name(name).Do(ctx))
 }
 
 // ListRaw returns the objects of a namespace as JSON. An empty namespace means all namespaces.
 func (c *Cluster) ListRaw(ctx context.Context, version schema.GroupVersion, namespace, resource string) ([]json.RawMessage, error) {
-	scope := &Cluster{client: c.client, namespace: namespace}
+	scope := &Cluster{client: c.client, Namespace: namespace}
 	return scope.list(ctx, version, resource, metav1.ListOptions{Limit: pageSize})
 }
 
@@ -218,22 +220,22 @@ func (c *Cluster) list(ctx context.Context, version schema.GroupVersion, resourc
 // listPage returns one page of a list. It returns ErrNotServed if the aggregated API warns that it
 // does not serve the namespace, because the empty list then says nothing about what is stored.
 func (c *Cluster) listPage(ctx context.Context, version schema.GroupVersion, resource string, options *metav1.ListOptions) ([]byte, error) {
-	request := c.request(version, c.namespace, resource).SpecificallyVersionedParams(options, scheme.ParameterCodec, corev1.SchemeGroupVersion)
+	request := c.request(version, c.Namespace, resource).SpecificallyVersionedParams(options, scheme.ParameterCodec, corev1.SchemeGroupVersion)
 	if version == views.SchemeGroupVersion {
-		request.MaxRetries(aggregatedRetries)
+		request.MaxRetries(AggregatedRetries)
 	}
 	result := request.Do(ctx)
 	for _, warning := range result.Warnings() {
 		switch {
 		case strings.Contains(warning.Text, notServedWarning):
-			return nil, fmt.Errorf("%w %s", ErrNotServed, c.namespace)
+			return nil, fmt.Errorf("%w %s", ErrNotServed, c.Namespace)
 		case strings.HasPrefix(warning.Text, coverageWarning), strings.HasPrefix(warning.Text, omittedWarning):
 			c.coverage.Store(&warning.Text)
 		case strings.HasPrefix(warning.Text, verifyingWarning):
 			c.verifying.Store(true)
 		}
 	}
-	return bodyOf(result)
+	return BodyOf(result)
 }
 
 // readReferenced fetches referenced files that the lists did not return. This covers Secrets that
@@ -243,13 +245,13 @@ func (c *Cluster) listPage(ctx context.Context, version schema.GroupVersion, res
 // Their names contain a hash, so roles do not grant them one by one, and a request for each would
 // fill the audit log with denied reads of Secrets.
 func (c *Cluster) readReferenced(ctx context.Context, in *Input) error {
-	denied := map[objectKey]bool{}
-	for _, cfg := range objectsOf[*v1alpha1.HAProxyCfg](in, "") {
+	denied := map[ObjectKey]bool{}
+	for _, cfg := range ObjectsOf[*v1alpha1.HAProxyCfg](in, "") {
 		if !convert.IsCheckpoint(cfg) {
 			continue
 		}
-		for _, id := range referencesOf(cfg) {
-			scope := objectKey{kind: id.kind, namespace: id.namespace}
+		for _, id := range ReferencesOf(cfg) {
+			scope := ObjectKey{Kind: id.Kind, Namespace: id.Namespace}
 			if denied[scope] && in.objects[id] == nil {
 				in.forbiddenObjects[id] = true
 			}
@@ -262,12 +264,12 @@ func (c *Cluster) readReferenced(ctx context.Context, in *Input) error {
 	return nil
 }
 
-func (c *Cluster) readFile(ctx context.Context, in *Input, id objectKey) error {
-	resource := resourceOf(id.kind)
-	if resource == nil || !resource.StoresFiles() || in.objects[id] != nil || in.forbiddenObjects[id] || !isSafeName(id.name) {
+func (c *Cluster) readFile(ctx context.Context, in *Input, id ObjectKey) error {
+	resource := ResourceOf(id.Kind)
+	if resource == nil || !resource.StoresFiles() || in.objects[id] != nil || in.forbiddenObjects[id] || !isSafeName(id.Name) {
 		return nil // an invalid reference is reported later, by verification
 	}
-	raw, err := bodyOf(c.request(resource.GroupVersion(), id.namespace, resource.Resource).Name(id.name).Do(ctx))
+	raw, err := c.GetRaw(ctx, resource.GroupVersion(), id.Namespace, resource.Resource, id.Name)
 	switch {
 	case apierrors.IsNotFound(err):
 		return nil
@@ -275,7 +277,7 @@ func (c *Cluster) readFile(ctx context.Context, in *Input, id objectKey) error {
 		in.forbiddenObjects[id] = true
 		return nil
 	case err != nil:
-		return fmt.Errorf("reading %s %s: %w", resource.Resource, id.name, err)
+		return fmt.Errorf("reading %s %s: %w", resource.Resource, id.Name, err)
 	}
 	return in.readJSON(raw, "the cluster")
 }
@@ -289,11 +291,44 @@ func (c *Cluster) request(version schema.GroupVersion, namespace, resource strin
 	return c.client.Get().AbsPath(prefix).NamespaceIfScoped(namespace, namespace != "").Resource(resource)
 }
 
-// bodyOf returns the body of a successful response.
-func bodyOf(result rest.Result) ([]byte, error) {
+// BodyOf returns the body of a successful response.
+func BodyOf(result rest.Result) ([]byte, error) {
 	// Check Error first: unlike Raw, it includes the server's status message.
 	if err := result.Error(); err != nil {
 		return nil, err
 	}
 	return result.Raw()
+}
+
+// findReplacedFiles records the files that a publication deleted after the ordinary outputs were
+// listed, so that they are not reported as missing. It reads an ordinary output again only if one
+// of its files is absent.
+func (c *Cluster) findReplacedFiles(ctx context.Context, in *Input) error {
+	for _, cfg := range ObjectsOf[*v1alpha1.HAProxyCfg](in, "") {
+		if convert.IsCheckpoint(cfg) {
+			continue
+		}
+		absent := slices.DeleteFunc(ReferencesOf(cfg), func(id ObjectKey) bool { return in.objects[id] != nil || in.forbiddenKinds[id.Kind] })
+		if len(absent) == 0 {
+			continue
+		}
+		resource := ResourceOf(v1alpha1.KindCfg)
+		raw, err := c.GetRaw(ctx, resource.GroupVersion(), cfg.Namespace, resource.Resource, cfg.Name)
+		var current v1alpha1.HAProxyCfg
+		switch {
+		case apierrors.IsNotFound(err), apierrors.IsForbidden(err):
+			// The current references are unknown, so treat all absent files as replaced.
+		case err != nil:
+			return fmt.Errorf("reading %s %s: %w", resource.Resource, cfg.Name, err)
+		default:
+			if err := json.Unmarshal(raw, &current); err != nil {
+				return fmt.Errorf("decoding %s %s: %w", resource.Resource, cfg.Name, rawinput.DecodeError(err))
+			}
+		}
+		referenced := ReferencesOf(&current)
+		for _, id := range absent {
+			in.replacedFiles[id] = !slices.Contains(referenced, id)
+		}
+	}
+	return nil
 }

@@ -30,10 +30,10 @@ func (in *Input) readObjects(stream io.Reader, source string) error {
 		if number > 1 {
 			where = fmt.Sprintf("%s, document %d", source, number)
 		}
-		if err := in.budget.Entries.Charge(1); err != nil {
+		if err := in.Budget.Entries.Charge(1); err != nil {
 			return err
 		}
-		raw, err := rawinput.ToJSON(document, &in.budget)
+		raw, err := rawinput.ToJSON(document, &in.Budget)
 		if err != nil {
 			err = fmt.Errorf("%s %w", where, err)
 		} else {
@@ -68,7 +68,7 @@ func (in *Input) readJSON(raw []byte, where string) error {
 // readValue reads an object or a List. implied is the type of items in a typed List, which can
 // omit apiVersion and kind.
 func (in *Input) readValue(raw json.RawMessage, implied metav1.TypeMeta, where string, depth int) error {
-	if err := in.budget.Entries.Charge(1); err != nil {
+	if err := in.Budget.Entries.Charge(1); err != nil {
 		return err
 	}
 	var head struct {
@@ -126,7 +126,7 @@ func (in *Input) readObject(raw json.RawMessage, kind metav1.TypeMeta, where str
 	if gv == views.SchemeGroupVersion && kind.Kind == recordKind {
 		return in.readRecord(raw, where)
 	}
-	known := resourceOf(kind.Kind)
+	known := ResourceOf(kind.Kind)
 	if known == nil || known.GroupVersion() != gv || isUnrelatedPodOrEvent(kind.Kind, raw) {
 		in.Ignored++
 		if gv.Group == v1alpha1.GroupName {
@@ -134,7 +134,7 @@ func (in *Input) readObject(raw json.RawMessage, kind metav1.TypeMeta, where str
 		}
 		return nil
 	}
-	if err := in.budget.Consume(len(raw) + len(where)); err != nil {
+	if err := in.Budget.Consume(len(raw) + len(where)); err != nil {
 		return err
 	}
 	return in.decode(raw, known, where)
@@ -193,15 +193,15 @@ func (in *Input) decode(raw json.RawMessage, known *inventory.Resource, where st
 	if object.GetNamespace() == "" {
 		object.SetNamespace(in.namespace)
 	}
-	id := objectKey{kind, object.GetNamespace(), object.GetName()}
+	id := ObjectKey{kind, object.GetNamespace(), object.GetName()}
 	switch {
-	case !isSafeName(id.name):
+	case !isSafeName(id.Name):
 		return fmt.Errorf("%s: %s has a missing or invalid metadata.name", where, kind)
-	case id.namespace == "":
+	case id.Namespace == "":
 		return fmt.Errorf("%s: %s has no namespace; specify one with -n", where, id)
-	case !isSafeName(id.namespace):
+	case !isSafeName(id.Namespace):
 		return fmt.Errorf("%s: %s has an invalid metadata.namespace", where, id)
-	case in.namespace != "" && id.namespace != in.namespace:
+	case in.namespace != "" && id.Namespace != in.namespace:
 		return nil
 	case object.GetUID() == "" && known.GroupVersion() == v1alpha1.SchemeGroupVersion:
 		in.withoutUID++
@@ -216,4 +216,37 @@ func isSafeName(name string) bool {
 	const longest = 253
 	isUnsafe := func(c rune) bool { return c <= ' ' || c > '~' || c == '/' }
 	return name != "" && len(name) <= longest && !strings.ContainsFunc(name, isUnsafe)
+}
+
+const recordKind = "ChangeRecord"
+
+// readRecord adds a ChangeRecord from a file to the input.
+func (in *Input) readRecord(raw json.RawMessage, where string) error {
+	if err := in.Budget.Consume(len(raw)); err != nil {
+		return err
+	}
+	record := &views.ChangeRecord{}
+	repeated, err := kjson.UnmarshalStrict(raw, record, kjson.DisallowDuplicateFields)
+	if err := errors.Join(append(repeated, err)...); err != nil {
+		return fmt.Errorf("%s: decoding %s: %w", where, recordKind, rawinput.DecodeError(err))
+	}
+	if in.namespace == "" || record.Namespace == in.namespace {
+		in.Records = append(in.Records, record)
+	}
+	return nil
+}
+
+// addStoredRecords adds the records from one of the log's Secrets to the input.
+func (in *Input) addStoredRecords(records []*views.ChangeRecord) error {
+	const emptyRecordBytes = 1 << 10
+	for _, r := range records {
+		if in.namespace != "" && r.Namespace != in.namespace {
+			continue
+		}
+		if err := in.Budget.Consume(emptyRecordBytes + len(r.Status.Envelope.Payload)); err != nil {
+			return err
+		}
+		in.Records = append(in.Records, r)
+	}
+	return nil
 }

@@ -1,11 +1,10 @@
-// Package cli implements the kubectl-retained plugin. It verifies checkpoints without the
-// aggregated API server, either in a live cluster or in files written by kubectl or a backup tool.
+// Package cli reads the input of the kubectl-retained plugin into a Report: from the aggregated API, or by verifying
+// the stored objects of a cluster, a backup or an export. The packages below it implement the commands.
 //
 // Guarantees:
 //   - Views and verdicts match those of the aggregated API for the same objects, because both use
 //     internal/views/inventory.
-//   - Reports never contain file content. Only Report.FileContent, Diff and exports return
-//     content, and only an export with Secrets contains keys.
+//   - Views, verdicts and notices never contain file content. Only an export with Secrets contains keys.
 //   - Input size is limited, and malformed input never causes a panic.
 //   - Incomplete input (a partial backup, stripped UIDs, missing RBAC permissions) is reported as
 //     Unknown, never as damage.

@@ -25,15 +25,15 @@ type Files struct {
 // Read reads and decodes all paths. It returns an error if the input is malformed or exceeds a
 // size limit.
 func (f *Files) Read() (*Input, error) {
-	in := newInput(false)
+	in := NewInput(false)
 	in.namespace = f.Namespace
 	for i, path := range f.Paths {
 		if path == rawinput.StandardInput && slices.Contains(f.Paths[:i], rawinput.StandardInput) {
 			return nil, errors.New("standard input can be read only once")
 		}
-		t, err := rawinput.OpenTree(path, f.Stdin, &in.budget)
+		t, err := rawinput.OpenTree(path, f.Stdin, &in.Budget)
 		if err == nil {
-			err = in.readTree(t)
+			err = in.ReadTree(t)
 		}
 		if err != nil {
 			return nil, err
@@ -42,12 +42,12 @@ func (f *Files) Read() (*Input, error) {
 	return in, nil
 }
 
-// readTree reads the objects in a file tree. The extracted files of an export are checksummed, not
+// ReadTree reads the objects in a file tree. The extracted files of an export are checksummed, not
 // parsed.
-func (in *Input) readTree(t *rawinput.Tree) error {
+func (in *Input) ReadTree(t *rawinput.Tree) error {
 	var exports []string
 	for _, file := range t.Names() {
-		if path.Base(file) == exportManifest {
+		if path.Base(file) == ExportManifestFile {
 			exports = append(exports, path.Dir(file))
 			if err := in.readExport(t, path.Dir(file)); err != nil {
 				return err
@@ -82,7 +82,7 @@ func (in *Input) readFrom(t *rawinput.Tree, file string) error {
 	}
 	source := path.Join(t.Name, file)
 	if rawinput.HasExtension(file, rawinput.Archives) {
-		nested, err := rawinput.OpenStream(source, content, &in.budget)
+		nested, err := rawinput.OpenStream(source, content, &in.Budget)
 		if err != nil {
 			return err
 		}
@@ -90,7 +90,7 @@ func (in *Input) readFrom(t *rawinput.Tree, file string) error {
 		if nested.Depth > rawinput.MaxArchives {
 			return fmt.Errorf("%w: archives are nested more than %d deep: %s", rawinput.ErrTooLarge, rawinput.MaxArchives, source)
 		}
-		return in.readTree(nested)
+		return in.ReadTree(nested)
 	}
 	// Skip unrelated files, such as the indexes that backup tools store next to the objects.
 	in.lenient = true

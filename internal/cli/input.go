@@ -28,25 +28,25 @@ import (
 
 // Input holds all objects that were read from files or from a cluster.
 type Input struct {
-	budget rawinput.Budget
+	Budget rawinput.Budget
 	// namespace, if set, is the default for objects that have none. Objects in other namespaces
 	// are dropped.
 	namespace string
 	// lenient skips documents that are not Kubernetes objects instead of failing.
 	lenient bool
-	// live is true if the input comes from a cluster. A missing object then does not exist,
+	// Live is true if the input comes from a cluster. A missing object then does not exist,
 	// whereas files may just omit it.
-	live bool
+	Live    bool
+	objects map[ObjectKey]*inputObject
 	// sorted caches the sorted keys of objects. Keys are never removed, so the cache is valid
 	// while the lengths match.
-	objects map[objectKey]*inputObject
-	sorted  []objectKey
+	sorted []ObjectKey
 	// forbiddenKinds are the kinds that the user has no permission to list. forbiddenObjects are
 	// the objects that the user has no permission to get.
 	forbiddenKinds   map[string]bool
-	forbiddenObjects map[objectKey]bool
+	forbiddenObjects map[ObjectKey]bool
 	// replacedFiles are files of an ordinary output that was replaced while the cluster was read.
-	replacedFiles map[objectKey]bool
+	replacedFiles map[ObjectKey]bool
 	// Ignored counts the objects that are irrelevant to verification. unsupportedKinds counts
 	// those in the HAPTIC API group, by apiVersion and kind.
 	Ignored          int
@@ -56,15 +56,16 @@ type Input struct {
 	// withoutUID counts the objects in the HAPTIC API group that were skipped because they have no
 	// UID.
 	withoutUID int
-	exports    []*exportedFiles
-	records    []*views.ChangeRecord
-	// now is the API server's time. It is zero for files. See timeOf.
+	Exports    []*exportedFiles
+	Records    []*views.ChangeRecord
+	// now is the API server's time. It is zero for files. See TimeOf.
 	now time.Time
 }
 
-type objectKey struct{ kind, namespace, name string }
+// ObjectKey identifies an object in an Input.
+type ObjectKey struct{ Kind, Namespace, Name string }
 
-func (id objectKey) String() string { return id.kind + "/" + id.name }
+func (id ObjectKey) String() string { return id.Kind + "/" + id.Name }
 
 // inputObject is a decoded object with its raw JSON and the source that it was read from.
 type inputObject struct {
@@ -73,34 +74,35 @@ type inputObject struct {
 	source string
 }
 
-func newInput(live bool) *Input {
+// NewInput returns an empty input. See Input.Live for the argument.
+func NewInput(live bool) *Input {
 	return &Input{
-		budget: rawinput.NewBudget(), live: live, objects: map[objectKey]*inputObject{}, forbiddenKinds: map[string]bool{}, forbiddenObjects: map[objectKey]bool{},
-		unsupportedKinds: map[string]int{}, partialKinds: map[string]bool{}, replacedFiles: map[objectKey]bool{},
+		Budget: rawinput.NewBudget(), Live: live, objects: map[ObjectKey]*inputObject{}, forbiddenKinds: map[string]bool{}, forbiddenObjects: map[ObjectKey]bool{},
+		unsupportedKinds: map[string]int{}, partialKinds: map[string]bool{}, replacedFiles: map[ObjectKey]bool{},
 	}
 }
 
 // add adds an object to the input. If the object is already present, the higher resourceVersion
 // wins. Copies of the same version are merged. It returns an error if the copies conflict and
 // cannot be ordered.
-func (in *Input) add(id objectKey, g *inputObject) error {
+func (in *Input) add(id ObjectKey, entry *inputObject) error {
 	before := in.objects[id]
-	if before == nil || reflect.DeepEqual(before.object, g.object) {
-		in.objects[id] = g
+	if before == nil || reflect.DeepEqual(before.object, entry.object) {
+		in.objects[id] = entry
 		return nil
 	}
-	order, err := resourceversion.CompareResourceVersion(before.object.GetResourceVersion(), g.object.GetResourceVersion())
-	if err == nil && order == 0 && before.object.GetUID() == g.object.GetUID() {
-		if whole := mergeCopies(before.raw, g.raw); whole != nil {
+	order, err := resourceversion.CompareResourceVersion(before.object.GetResourceVersion(), entry.object.GetResourceVersion())
+	if err == nil && order == 0 && before.object.GetUID() == entry.object.GetUID() {
+		if whole := mergeCopies(before.raw, entry.raw); whole != nil {
 			delete(in.objects, id)
-			return in.decode(whole, resourceOf(id.kind), g.source)
+			return in.decode(whole, ResourceOf(id.Kind), entry.source)
 		}
 	}
 	if err != nil || order == 0 {
-		return fmt.Errorf("%s in namespace %s appears twice with different content: in %s and in %s", id, id.namespace, before.source, g.source)
+		return fmt.Errorf("%s in namespace %s appears twice with different content: in %s and in %s", id, id.Namespace, before.source, entry.source)
 	}
 	if order < 0 {
-		in.objects[id] = g
+		in.objects[id] = entry
 	}
 	return nil
 }
@@ -141,26 +143,26 @@ func mergeValues(a, b any) (all any, ok bool) {
 }
 
 // sortedKeys returns the keys of all objects, sorted by namespace, kind and name.
-func (in *Input) sortedKeys() []objectKey {
+func (in *Input) sortedKeys() []ObjectKey {
 	if len(in.sorted) != len(in.objects) {
-		in.sorted = slices.SortedFunc(maps.Keys(in.objects), func(a, b objectKey) int {
-			return cmp.Or(cmp.Compare(a.namespace, b.namespace), cmp.Compare(a.kind, b.kind), cmp.Compare(a.name, b.name))
+		in.sorted = slices.SortedFunc(maps.Keys(in.objects), func(a, b ObjectKey) int {
+			return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
 		})
 	}
 	return in.sorted
 }
 
 // keysIn returns the keys of the objects in one namespace, sorted by kind and name.
-func (in *Input) keysIn(namespace string) []objectKey {
+func (in *Input) keysIn(namespace string) []ObjectKey {
 	all := in.sortedKeys()
-	start := sort.Search(len(all), func(i int) bool { return all[i].namespace >= namespace })
-	end := sort.Search(len(all), func(i int) bool { return all[i].namespace > namespace })
+	start := sort.Search(len(all), func(i int) bool { return all[i].Namespace >= namespace })
+	end := sort.Search(len(all), func(i int) bool { return all[i].Namespace > namespace })
 	return all[start:end]
 }
 
-// objectsOf returns the objects of type T in a namespace, sorted by name. An empty namespace means
+// ObjectsOf returns the objects of type T in a namespace, sorted by name. An empty namespace means
 // all namespaces.
-func objectsOf[T metav1.Object](in *Input, namespace string) []T {
+func ObjectsOf[T metav1.Object](in *Input, namespace string) []T {
 	ids := in.sortedKeys()
 	if namespace != "" {
 		ids = in.keysIn(namespace)
@@ -203,11 +205,11 @@ func isRedacted(data map[string][]byte) bool {
 // absence returns a function that classifies an object missing from the input: it does not exist,
 // it is forbidden, or the input does not include it.
 func (in *Input) absence(namespace string) inventory.AbsenceFunc {
-	if in.live {
+	if in.Live {
 		return func(kind, name string, referencedBy *checkpoint.Meta) checkpoint.Presence {
-			switch id := (objectKey{kind, namespace, name}); {
+			switch id := (ObjectKey{kind, namespace, name}); {
 			// The files of checkpoints were fetched individually if they could not be listed.
-			case in.forbiddenKinds[kind] && (referencedBy == nil || !resourceOf(kind).StoresFiles()), in.forbiddenObjects[id]:
+			case in.forbiddenKinds[kind] && (referencedBy == nil || !ResourceOf(kind).StoresFiles()), in.forbiddenObjects[id]:
 				return checkpoint.Forbidden
 			case in.replacedFiles[id] && referencedBy == nil:
 				return checkpoint.Pending
@@ -217,7 +219,7 @@ func (in *Input) absence(namespace string) inventory.AbsenceFunc {
 	}
 	hasKind := map[string]bool{}
 	for _, id := range in.keysIn(namespace) {
-		hasKind[id.kind] = hasKind[id.kind] || !isStripped(in.objects[id].object)
+		hasKind[id.Kind] = hasKind[id.Kind] || !isStripped(in.objects[id].object)
 	}
 	for kind := range in.partialKinds {
 		hasKind[kind] = false
@@ -230,7 +232,7 @@ func (in *Input) absence(namespace string) inventory.AbsenceFunc {
 		switch {
 		case hasKind[kind] && (kind == inventory.KindPod || kind == inventory.KindEvent):
 			return checkpoint.Missing
-		case !hasKind[kind], in.objects[objectKey{kind, namespace, name}] != nil, kind != inventory.KindLease && referencedBy == nil:
+		case !hasKind[kind], in.objects[ObjectKey{kind, namespace, name}] != nil, kind != inventory.KindLease && referencedBy == nil:
 			return checkpoint.NotInInput
 		case kind == inventory.KindLease:
 			return checkpoint.Missing
@@ -243,16 +245,16 @@ func (in *Input) absence(namespace string) inventory.AbsenceFunc {
 // that its objects are from different points in time. In a consistent snapshot, the ordinary
 // output references exactly the files that it owns.
 func (in *Input) isInconsistentSnapshot(namespace string, hasKind map[string]bool) bool {
-	for _, cfg := range objectsOf[*v1alpha1.HAProxyCfg](in, namespace) {
-		referenced := referencesOf(cfg)
+	for _, cfg := range ObjectsOf[*v1alpha1.HAProxyCfg](in, namespace) {
+		referenced := ReferencesOf(cfg)
 		if !convert.IsCheckpoint(cfg) && in.isOutdated(cfg) {
 			return true
 		}
 		if convert.IsCheckpoint(cfg) || referenced == nil {
 			continue
 		}
-		isMissing := func(id objectKey) bool { return hasKind[id.kind] && in.objects[id] == nil }
-		isUnreferenced := func(id objectKey) bool {
+		isMissing := func(id ObjectKey) bool { return hasKind[id.Kind] && in.objects[id] == nil }
+		isUnreferenced := func(id ObjectKey) bool {
 			owner := metav1.GetControllerOf(in.objects[id].object)
 			return owner != nil && owner.UID == cfg.UID && !slices.Contains(referenced, id)
 		}
@@ -268,54 +270,68 @@ func (in *Input) isInconsistentSnapshot(namespace string, hasKind map[string]boo
 // detects a change to the configuration alone, which leaves the file references intact.
 func (in *Input) isOutdated(cfg *v1alpha1.HAProxyCfg) bool {
 	template, _ := convert.TemplateOf(cfg)
-	g := in.objects[objectKey{inventory.KindLease, cfg.Namespace, checkpoint.RetainedStateLeaseName(template)}]
-	if g == nil || cfg.Name != checkpoint.OrdinaryName(template) {
+	entry := in.objects[ObjectKey{inventory.KindLease, cfg.Namespace, checkpoint.RetainedStateLeaseName(template)}]
+	if entry == nil || cfg.Name != checkpoint.OrdinaryName(template) {
 		return false
 	}
-	intent := convert.RetainedLease(g.object.(*coordinationv1.Lease)).Intent.Intent
+	intent := convert.RetainedLease(entry.object.(*coordinationv1.Lease)).Intent.Intent
 	return intent.HasPlan() && intent.Checksum != cfg.Spec.Checksum
 }
 
-// referencesOf returns the keys of the objects that store an output's files, or nil if its status
+// ReferencesOf returns the keys of the objects that store an output's files, or nil if its status
 // has no references.
-func referencesOf(cfg *v1alpha1.HAProxyCfg) []objectKey {
+func ReferencesOf(cfg *v1alpha1.HAProxyCfg) []ObjectKey {
 	references := convert.Checkpoint(cfg).References
 	if references == nil {
 		return nil
 	}
-	found := make([]objectKey, len(references.Lists))
+	found := make([]ObjectKey, len(references.Lists))
 	for i, ref := range references.Lists {
-		found[i] = objectKey{ref.Kind, cfg.Namespace, ref.Name}
+		found[i] = ObjectKey{ref.Kind, cfg.Namespace, ref.Name}
 	}
 	return found
 }
 
-// checkpointIn returns the named checkpoint, or nil if it is not in the input.
-func (in *Input) checkpointIn(namespace, name string) *v1alpha1.HAProxyCfg {
-	if g := in.objects[objectKey{v1alpha1.KindCfg, namespace, name}]; g != nil && convert.IsCheckpoint(g.object.(*v1alpha1.HAProxyCfg)) {
-		return g.object.(*v1alpha1.HAProxyCfg)
+// CheckpointIn returns the named checkpoint, or nil if it is not in the input.
+func (in *Input) CheckpointIn(namespace, name string) *v1alpha1.HAProxyCfg {
+	if entry := in.objects[ObjectKey{v1alpha1.KindCfg, namespace, name}]; entry != nil && convert.IsCheckpoint(entry.object.(*v1alpha1.HAProxyCfg)) {
+		return entry.object.(*v1alpha1.HAProxyCfg)
 	}
 	return nil
 }
 
-// templateIn returns the named template, or nil if it is not in the input.
-func (in *Input) templateIn(namespace, name string) *unstructured.Unstructured {
-	if g := in.objects[objectKey{v1alpha1.KindTemplateConfig, namespace, name}]; g != nil {
-		return g.object.(*unstructured.Unstructured)
+// TemplateIn returns the named template, or nil if it is not in the input.
+func (in *Input) TemplateIn(namespace, name string) *unstructured.Unstructured {
+	if entry := in.objects[ObjectKey{v1alpha1.KindTemplateConfig, namespace, name}]; entry != nil {
+		return entry.object.(*unstructured.Unstructured)
 	}
 	return nil
 }
 
-// timeOf returns the time as of which a namespace is judged. For files, that is the newest timestamp in
+// Raw returns the JSON of an object, or nil if it is not in the input.
+func (in *Input) Raw(id ObjectKey) json.RawMessage {
+	if entry := in.objects[id]; entry != nil {
+		return entry.raw
+	}
+	return nil
+}
+
+// ReadFile decodes the file that an object stores. The object must be in the input.
+func (in *Input) ReadFile(id ObjectKey, budget *checkpoint.Budget) ([]byte, error) {
+	_, stored := inventory.Child(in.objects[id].object)
+	return checkpoint.DecodeContent(stored.Text, stored.Compressed, budget)
+}
+
+// TimeOf returns the time as of which a namespace is judged. For files, that is the newest timestamp in
 // that namespace, because a backup tool can take minutes to get from one namespace to the next.
-func (in *Input) timeOf(namespace string) time.Time {
-	if in.live || !in.now.IsZero() {
+func (in *Input) TimeOf(namespace string) time.Time {
+	if in.Live {
 		return in.now
 	}
 	times := []time.Time{{}}
-	for _, x := range in.exports {
-		if x.key.namespace == namespace {
-			times = append(times, x.observedAt)
+	for _, x := range in.Exports {
+		if x.key.Namespace == namespace {
+			times = append(times, x.ObservedAt)
 		}
 	}
 	for _, id := range in.keysIn(namespace) {

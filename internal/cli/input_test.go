@@ -1,9 +1,8 @@
-package cli
+package cli_test
 
 import (
-	"archive/tar"
 	"bytes"
-	"compress/gzip"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,17 +12,21 @@ import (
 	"testing"
 	"unicode/utf16"
 
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
+	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
 
 // Every encoding of the same objects must pass verification.
 func TestFiles_ReadsAllEncodings(t *testing.T) {
-	e := newFixture(t)
-	objects := e.stored()
+	e := clitest.New(t)
+	objects := e.Stored()
 	each := func(write func(o runtime.Object) []byte, before string) []byte {
 		var all bytes.Buffer
 		for _, o := range objects {
@@ -32,34 +35,30 @@ func TestFiles_ReadsAllEncodings(t *testing.T) {
 		}
 		return all.Bytes()
 	}
-	asYAML := func(o runtime.Object) []byte { return marshalYAML(t, o) }
-	asJSON := func(o runtime.Object) []byte { return marshalJSON(t, o) }
+	asYAML := func(o runtime.Object) []byte { return clitest.MarshalYAML(t, o) }
+	asJSON := func(o runtime.Object) []byte { return clitest.MarshalJSON(t, o) }
 	list := map[string]any{"kind": "List", "apiVersion": "v1", "items": objects}
 	tests := []struct {
 		name  string
 		input []byte
 	}{
-		{name: "a List in YAML", input: e.yaml(t)},
-		{name: "a List in JSON", input: marshalJSON(t, list)},
+		{name: "a List in YAML", input: e.YAML(t)},
+		{name: "a List in JSON", input: clitest.MarshalJSON(t, list)},
 		{name: "typed Lists in YAML whose items have no type", input: typedLists(t, objects)},
-		{name: "a List of Lists", input: marshalJSON(t, map[string]any{"kind": "List", "apiVersion": "v1", "items": []any{list}})},
+		{name: "a List of Lists", input: clitest.MarshalJSON(t, map[string]any{"kind": "List", "apiVersion": "v1", "items": []any{list}})},
 		{name: "many YAML documents", input: each(asYAML, "---\n")},
 		{name: "many YAML documents with comments and directives", input: each(asYAML, "...\n# a comment\n%YAML 1.2\n--- # another\n")},
 		{name: "many YAML documents with carriage returns", input: bytes.ReplaceAll(each(asYAML, "---\n"), []byte("\n"), []byte("\r\n"))},
 		{name: "many JSON documents", input: each(asJSON, "\n")},
 		{name: "JSON and YAML documents separated by markers", input: append(each(asJSON, "\n---\n"), each(asYAML, "\n---\n")...)},
 		{name: "every object twice", input: append(each(asYAML, "---\n"), each(asYAML, "---\n")...)},
-		{name: "a byte order mark before JSON", input: append([]byte("\xef\xbb\xbf"), marshalJSON(t, list)...)},
-		{name: "a byte order mark before YAML", input: append([]byte("\xef\xbb\xbf"), e.yaml(t)...)},
-		{name: "YAML in flow style", input: append([]byte("# flow\n"), marshalJSON(t, list)...)},
+		{name: "a byte order mark before JSON", input: append([]byte("\xef\xbb\xbf"), clitest.MarshalJSON(t, list)...)},
+		{name: "a byte order mark before YAML", input: append([]byte("\xef\xbb\xbf"), e.YAML(t)...)},
+		{name: "YAML in flow style", input: append([]byte("# flow\n"), clitest.MarshalJSON(t, list)...)},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			report := mustVerify(t, tc.input)
-			if len(report.Checkpoints) != 2 || len(report.Intents) != 1 || report.Result() != ResultVerified {
-				t.Errorf("%d checkpoints, %d intents, result %d, findings %v",
-					len(report.Checkpoints), len(report.Intents), report.Result(), findingsOf(report))
-			}
+			clitest.WantHealthy(t, clitest.VerifyBytes(t, tc.input))
 		})
 	}
 }
@@ -69,7 +68,7 @@ func typedLists(t *testing.T, objects []runtime.Object) []byte {
 	t.Helper()
 	lists := map[string][]any{}
 	for _, o := range objects {
-		item := decoded(t, marshalJSON(t, o)).(map[string]any)
+		item := clitest.Untyped(t, o).(map[string]any)
 		kind := fmt.Sprintf("apiVersion: %s\nkind: %sList\n", item["apiVersion"], item["kind"])
 		delete(item, "apiVersion")
 		delete(item, "kind")
@@ -78,80 +77,48 @@ func typedLists(t *testing.T, objects []runtime.Object) []byte {
 	var all bytes.Buffer
 	for kind, items := range lists {
 		all.WriteString("---\n" + kind)
-		all.Write(marshalYAML(t, map[string]any{"items": items}))
+		all.Write(clitest.MarshalYAML(t, map[string]any{"items": items}))
 	}
 	return all.Bytes()
 }
 
 func TestFiles_ReadsDirectoriesRecursively(t *testing.T) {
-	e := newFixture(t)
-	dir := t.TempDir()
-	for i, o := range e.stored() {
-		name := filepath.Join(dir, o.GetObjectKind().GroupVersionKind().Kind, fmt.Sprint(i)+rawinput.Extensions[i%len(rawinput.Extensions)])
-		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		raw := marshalYAML(t, o)
+	e := clitest.New(t)
+	files := map[string][]byte{"README.md": []byte("not: [an object")}
+	for i, o := range e.Stored() {
+		name := filepath.Join(o.GetObjectKind().GroupVersionKind().Kind, fmt.Sprint(i)+rawinput.Extensions[i%len(rawinput.Extensions)])
+		files[name] = clitest.MarshalYAML(t, o)
 		if filepath.Ext(name) == ".json" {
-			raw = marshalJSON(t, o)
-		}
-		if err := os.WriteFile(name, raw, 0o600); err != nil {
-			t.Fatal(err)
+			files[name] = clitest.MarshalJSON(t, o)
 		}
 	}
-	if err := os.WriteFile(filepath.Join(dir, "README.md"), []byte("not: [an object"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	link := filepath.Join(t.TempDir(), "link")
-	if err := os.Symlink(dir, link); err != nil {
-		t.Fatal(err)
-	}
-	for _, path := range []string{dir, link} {
-		inv, err := (&Files{Paths: []string{path}}).Read()
-		if err != nil {
-			t.Fatal(err)
-		}
-		report, err := Verify(inv)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if len(report.Checkpoints) != 2 || report.Result() != ResultVerified {
-			t.Errorf("%s: %d checkpoints, result %d", path, len(report.Checkpoints), report.Result())
-		}
-	}
+	clitest.WantHealthy(t, clitest.VerifyPath(t, tempDirWith(t, files)))
 }
 
 func TestFiles_Namespace(t *testing.T) {
-	e := newFixture(t)
-	for _, o := range e.stored() {
+	e := clitest.New(t)
+	for _, o := range e.Stored() {
 		o.(metav1.Object).SetNamespace("")
 	}
-	input := e.yaml(t)
+	input := e.YAML(t)
 	tests := []struct {
 		name, namespace string
 		input           []byte
 		checkpoints     int
 	}{
-		{name: "objects without a namespace default to the selected one", namespace: namespace, input: input, checkpoints: 2},
-		{name: "objects in other namespaces are dropped", namespace: "other", input: newFixture(t).yaml(t), checkpoints: 0},
-		{name: "objects in the selected namespace are read", namespace: namespace, input: newFixture(t).yaml(t), checkpoints: 2},
+		{name: "objects without a namespace default to the selected one", namespace: clitest.Namespace, input: input, checkpoints: 2},
+		{name: "objects in other namespaces are dropped", namespace: "other", input: clitest.New(t).YAML(t), checkpoints: 0},
+		{name: "objects in the selected namespace are read", namespace: clitest.Namespace, input: clitest.New(t).YAML(t), checkpoints: 2},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			inv, err := (&Files{Paths: []string{"-"}, Stdin: bytes.NewReader(tc.input), Namespace: tc.namespace}).Read()
-			if err != nil {
-				t.Fatal(err)
-			}
-			report, err := Verify(inv)
-			if err != nil {
-				t.Fatal(err)
-			}
+			report := clitest.VerifyFiles(t, &cli.Files{Paths: []string{"-"}, Stdin: bytes.NewReader(tc.input), Namespace: tc.namespace})
 			if got := len(report.Checkpoints); got != tc.checkpoints {
 				t.Errorf("%d checkpoints, want %d", got, tc.checkpoints)
 			}
 		})
 	}
-	if _, err := verifyBytes(input); err == nil || !strings.Contains(err.Error(), "has no namespace") {
+	if _, err := clitest.Stdin(input).Read(); err == nil || !strings.Contains(err.Error(), "has no namespace") {
 		t.Errorf("without any namespace: error %v", err)
 	}
 }
@@ -193,7 +160,7 @@ func TestFiles_RejectsMalformedInput(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			_, err := verifyBytes([]byte(tc.input))
+			_, err := clitest.Stdin([]byte(tc.input)).Read()
 			if err == nil || !strings.Contains(err.Error(), tc.want) {
 				t.Fatalf("error %v, want one with %q", err, tc.want)
 			}
@@ -205,94 +172,47 @@ func TestFiles_RejectsMalformedInput(t *testing.T) {
 }
 
 func TestFiles_NewerResourceVersionWins(t *testing.T) {
-	for version, wantConflict := range map[string]bool{"7": true, "8": false} {
-		e := newFixture(t)
-		healthy := e.yaml(t)
-		e.maps[0].Spec.Entries = "changed"
-		if !wantConflict {
-			e.maps[0].ResourceVersion = "6"
-		}
-		dir := t.TempDir()
-		for name, raw := range map[string][]byte{"a.yaml": healthy, "b.yaml": e.yaml(t)} {
-			if err := os.WriteFile(filepath.Join(dir, name), raw, 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}
-		in, err := (&Files{Paths: []string{dir}}).Read()
-		if wantConflict {
-			if err == nil || !strings.Contains(err.Error(), "a.yaml and in "+filepath.Join(dir, "b.yaml")) {
-				t.Errorf("error %v, want both files named", err)
-			}
-			continue
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		if report, err := Verify(in); err != nil || report.Result() != ResultVerified {
-			t.Errorf("version %s: %v, %v", version, findingsOf(report), err)
-		}
+	e := clitest.New(t)
+	healthy := e.YAML(t)
+	e.Maps[0].Spec.Entries = "changed"
+	dir := tempDirWith(t, map[string][]byte{"a.yaml": healthy, "b.yaml": e.YAML(t)})
+	if _, err := (&cli.Files{Paths: []string{dir}}).Read(); err == nil || !strings.Contains(err.Error(), "a.yaml and in "+filepath.Join(dir, "b.yaml")) {
+		t.Errorf("with equal versions: error %v, want both files named", err)
 	}
+	e.Maps[0].ResourceVersion = "6"
+	clitest.WantHealthy(t, clitest.VerifyPath(t, tempDirWith(t, map[string][]byte{"a.yaml": healthy, "b.yaml": e.YAML(t)})))
 }
 
 // Backups can be compressed or archived. Velero's layout contains every object twice.
 func TestFiles_ReadsCompressedAndVeleroBackups(t *testing.T) {
-	e := newFixture(t)
-	packed := func(raw []byte) []byte {
-		var out bytes.Buffer
-		w := gzip.NewWriter(&out)
-		_, err := w.Write(raw)
-		if err := errors.Join(err, w.Close()); err != nil {
-			t.Fatal(err)
-		}
-		return out.Bytes()
-	}
-	var archive bytes.Buffer
-	w := tar.NewWriter(&archive)
-	add := func(name string, raw []byte) {
-		err := w.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: name, Size: int64(len(raw)), Mode: 0o600})
-		if _, writeErr := w.Write(raw); err != nil || writeErr != nil {
-			t.Fatal(err, writeErr)
-		}
-	}
-	add("metadata/version", []byte("1.1.0"))
-	for _, o := range e.stored() {
+	e := clitest.New(t)
+	files := map[string][]byte{"metadata/version": []byte("1.1.0")}
+	for _, o := range e.Stored() {
 		kind := o.GetObjectKind().GroupVersionKind()
 		name := o.(metav1.Object).GetName()
 		resource := strings.ToLower(kind.Kind) + "s." + kind.Group
-		add("resources/"+resource+"/namespaces/edge/"+name+".json", marshalJSON(t, o))
-		add("resources/"+resource+"/"+kind.Version+"-preferredversion/namespaces/edge/"+name+".json", marshalJSON(t, o))
+		files["resources/"+resource+"/namespaces/edge/"+name+".json"] = clitest.MarshalJSON(t, o)
+		files["resources/"+resource+"/"+kind.Version+"-preferredversion/namespaces/edge/"+name+".json"] = clitest.MarshalJSON(t, o)
 	}
-	if err := w.Close(); err != nil {
-		t.Fatal(err)
-	}
-	checkVerifies := func(t *testing.T, files *Files) {
-		t.Helper()
-		in, err := files.Read()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if report, err := Verify(in); err != nil || len(report.Checkpoints) != 2 || report.Result() != ResultVerified {
-			t.Errorf("%d checkpoints, result %d: %v, %v", len(report.Checkpoints), report.Result(), findingsOf(report), err)
-		}
-	}
+	archive := tarOf(t, files)
 	for name, raw := range map[string][]byte{
-		"edge.yaml.gz": packed(e.yaml(t)), "backup.tar": archive.Bytes(), "backup.tar.gz": packed(archive.Bytes()),
+		"edge.yaml.gz": gzipOf(t, e.YAML(t)), "backup.tar": archive, "backup.tar.gz": gzipOf(t, archive),
 	} {
 		t.Run(name, func(t *testing.T) {
 			top := t.TempDir()
 			path := filepath.Join(top, "nightly", name)
 			err := errors.Join(os.Mkdir(filepath.Dir(path), 0o700), os.WriteFile(path, raw, 0o600),
 				// Unrelated files: Velero's indexes, and symlinks that users create.
-				os.WriteFile(filepath.Join(top, "nightly", "nightly-resource-list.json.gz"), packed([]byte(`{"v1/Pod":["edge/web"]}`)), 0o600),
-				os.WriteFile(filepath.Join(top, "nightly", "nightly-podvolumebackups.json.gz"), packed([]byte(`[]`)), 0o600),
+				os.WriteFile(filepath.Join(top, "nightly", "nightly-resource-list.json.gz"), gzipOf(t, []byte(`{"v1/Pod":["edge/web"]}`)), 0o600),
+				os.WriteFile(filepath.Join(top, "nightly", "nightly-podvolumebackups.json.gz"), gzipOf(t, []byte(`[]`)), 0o600),
 				os.Symlink("nightly", filepath.Join(top, "latest")), os.Symlink("..", filepath.Join(top, "nightly", "up")), os.Symlink("gone", filepath.Join(top, "README")))
 			if err != nil {
 				t.Fatal(err)
 			}
-			checkVerifies(t, &Files{Paths: []string{path}})
-			checkVerifies(t, &Files{Paths: []string{top}})
-			checkVerifies(t, &Files{Paths: []string{filepath.Join(top, "latest")}})
-			checkVerifies(t, &Files{Paths: []string{"-"}, Stdin: bytes.NewReader(raw)})
+			clitest.WantHealthy(t, clitest.VerifyPath(t, path))
+			clitest.WantHealthy(t, clitest.VerifyPath(t, top))
+			clitest.WantHealthy(t, clitest.VerifyPath(t, filepath.Join(top, "latest")))
+			clitest.WantHealthy(t, clitest.VerifyBytes(t, raw))
 		})
 	}
 	t.Run("pipe from process substitution", func(t *testing.T) {
@@ -303,10 +223,10 @@ func TestFiles_ReadsCompressedAndVeleroBackups(t *testing.T) {
 		defer r.Close()
 		written := make(chan error, 1)
 		go func() {
-			_, err := w.Write(e.yaml(t))
+			_, err := w.Write(e.YAML(t))
 			written <- errors.Join(err, w.Close())
 		}()
-		checkVerifies(t, &Files{Paths: []string{fmt.Sprintf("/dev/fd/%d", r.Fd())}})
+		clitest.WantHealthy(t, clitest.VerifyPath(t, fmt.Sprintf("/dev/fd/%d", r.Fd())))
 		if err := <-written; err != nil {
 			t.Error(err)
 		}
@@ -316,20 +236,15 @@ func TestFiles_ReadsCompressedAndVeleroBackups(t *testing.T) {
 // The Helm release Secrets in a namespace can exceed the input size limit.
 func TestFiles_UnrelatedSecretsDoNotCountTowardLimits(t *testing.T) {
 	item := "- apiVersion: v1\n  data:\n    release: " + strings.Repeat("SDRzSUFBQUFB", 50_000) + "\n  kind: Secret\n  metadata:\n    name: sh.helm.release.v1.web.v%d\n    namespace: edge\n  type: helm.sh/release.v1\n"
-	whole := string(newFixture(t).yaml(t))
+	whole := string(clitest.New(t).YAML(t))
 	start := strings.Index(whole, "items:\n") + len("items:\n")
 	readers := []io.Reader{strings.NewReader(whole[:start])}
 	const releases = 1000 // 600 kB each
 	for i := range releases {
 		readers = append(readers, strings.NewReader(fmt.Sprintf(item, i)))
 	}
-	in, err := (&Files{Paths: []string{"-"}, Stdin: io.MultiReader(append(readers, strings.NewReader(whole[start:]))...)}).Read()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if report, err := Verify(in); err != nil || report.Result() != ResultVerified {
-		t.Errorf("%v, %v", findingsOf(report), err)
-	}
+	readers = append(readers, strings.NewReader(whole[start:]))
+	clitest.WantHealthy(t, clitest.VerifyFiles(t, &cli.Files{Paths: []string{"-"}, Stdin: io.MultiReader(readers...)}))
 }
 
 // A backup tool reads one kind after another, and the output can change in between. The result is
@@ -337,35 +252,35 @@ func TestFiles_UnrelatedSecretsDoNotCountTowardLimits(t *testing.T) {
 func TestVerify_InconsistentSnapshotIsUnknown(t *testing.T) {
 	tests := []struct {
 		name string
-		edit func(e *fixture, file *v1alpha1.HAProxyMapFile)
-		want Result
+		edit func(e *clitest.Fixture, file *v1alpha1.HAProxyMapFile)
+		want cli.Result
 	}{
-		{"a checkpoint file is missing from a consistent snapshot", func(*fixture, *v1alpha1.HAProxyMapFile) {}, ResultDamaged},
-		{"a file of the ordinary output is missing too", func(e *fixture, _ *v1alpha1.HAProxyMapFile) {
-			e.ordinary.Status.AuxiliaryFiles = &v1alpha1.AuxiliaryFileReferences{MapFiles: []v1alpha1.FileReference{{Kind: v1alpha1.KindMapFile, Name: "of-the-output", Namespace: namespace}}}
-		}, ResultUnknown},
-		{"the intent names a later output with the same files", func(e *fixture, _ *v1alpha1.HAProxyMapFile) {
-			text := e.retained.Annotations[v1alpha1.AnnotationDeploymentIntent]
-			e.retained.Annotations[v1alpha1.AnnotationDeploymentIntent] = strings.Replace(text, e.newest.Spec.Checksum, "0123456789abcdef", 1)
-		}, ResultUnknown},
-		{"the output owns a file that it does not reference yet", func(e *fixture, file *v1alpha1.HAProxyMapFile) {
-			e.ordinary.Status.AuxiliaryFiles = &v1alpha1.AuxiliaryFileReferences{}
+		{"a checkpoint file is missing from a consistent snapshot", func(*clitest.Fixture, *v1alpha1.HAProxyMapFile) {}, cli.ResultDamaged},
+		{"a file of the ordinary output is missing too", func(e *clitest.Fixture, _ *v1alpha1.HAProxyMapFile) {
+			e.Ordinary.Status.AuxiliaryFiles = &v1alpha1.AuxiliaryFileReferences{MapFiles: []v1alpha1.FileReference{{Kind: v1alpha1.KindMapFile, Name: "of-the-output", Namespace: clitest.Namespace}}}
+		}, cli.ResultUnknown},
+		{"the intent names a later output with the same files", func(e *clitest.Fixture, _ *v1alpha1.HAProxyMapFile) {
+			text := e.Retained.Annotations[v1alpha1.AnnotationDeploymentIntent]
+			e.Retained.Annotations[v1alpha1.AnnotationDeploymentIntent] = strings.Replace(text, e.Newest.Spec.Checksum, "0123456789abcdef", 1)
+		}, cli.ResultUnknown},
+		{"the output owns a file that it does not reference yet", func(e *clitest.Fixture, file *v1alpha1.HAProxyMapFile) {
+			e.Ordinary.Status.AuxiliaryFiles = &v1alpha1.AuxiliaryFileReferences{}
 			owned := file.DeepCopy()
 			controller := true
 			owned.Name = "of-the-output"
 			owned.UID = "of-the-output"
-			owned.OwnerReferences = []metav1.OwnerReference{{APIVersion: v1alpha1.SchemeGroupVersion.String(), Kind: v1alpha1.KindCfg, Name: e.ordinary.Name, UID: e.ordinary.UID, Controller: &controller}}
-			e.maps = append(e.maps, owned)
-		}, ResultUnknown},
+			owned.OwnerReferences = []metav1.OwnerReference{{APIVersion: v1alpha1.SchemeGroupVersion.String(), Kind: v1alpha1.KindCfg, Name: e.Ordinary.Name, UID: e.Ordinary.UID, Controller: &controller}}
+			e.Maps = append(e.Maps, owned)
+		}, cli.ResultUnknown},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			e := newFixture(t)
-			missing := e.maps[0]
-			e.maps = e.maps[1:]
+			e := clitest.New(t)
+			missing := e.Maps[0]
+			e.Maps = e.Maps[1:]
 			tc.edit(e, missing)
-			if report := mustVerify(t, e.yaml(t)); report.Result() != tc.want {
-				t.Errorf("result %d, want %d: %v", report.Result(), tc.want, findingsOf(report))
+			if report := e.Report(t); report.Result() != tc.want {
+				t.Errorf("result %d, want %d: %v", report.Result(), tc.want, clitest.Findings(report))
 			}
 		})
 	}
@@ -389,7 +304,7 @@ func TestFiles_RejectsInvalidPaths(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			_, err := (&Files{Paths: tc.paths, Stdin: strings.NewReader("")}).Read()
+			_, err := (&cli.Files{Paths: tc.paths, Stdin: strings.NewReader("")}).Read()
 			if err == nil || !strings.Contains(err.Error(), tc.want) {
 				t.Errorf("error %v, want one with %q", err, tc.want)
 			}
@@ -427,26 +342,111 @@ func TestYAMLToJSON_KeepsAmbiguousScalarsAsStrings(t *testing.T) {
 	}
 }
 
-// A crafted archive can contain itself.
-func TestFiles_LimitsArchiveNesting(t *testing.T) {
-	raw := newFixture(t).yaml(t)
-	const deepest = rawinput.MaxArchives + 1 // the outermost archive has depth 0
-	for depth := range deepest + 2 {
-		in, err := (&Files{Paths: []string{"-"}, Stdin: bytes.NewReader(raw)}).Read()
-		if depth <= deepest && (err != nil || len(in.objects) == 0) || depth > deepest && !errors.Is(err, rawinput.ErrTooLarge) {
-			t.Errorf("in %d archives: %v", depth, err)
-		}
-		var archive bytes.Buffer
-		w := tar.NewWriter(&archive)
-		name := "edge.tar"
-		if depth == 0 {
-			name = "edge.yaml"
-		}
-		err = w.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: name, Size: int64(len(raw)), Mode: 0o600})
-		_, writeErr := w.Write(raw)
-		if err := errors.Join(err, writeErr, w.Close()); err != nil {
+// tempDirWith creates a temporary directory that contains the given files.
+func tempDirWith(t *testing.T, files map[string][]byte) string {
+	t.Helper()
+	dir := t.TempDir()
+	for name, raw := range files {
+		path := filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, raw, 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		raw = archive.Bytes()
+	}
+	return dir
+}
+
+// Each case is a backup of the same healthy installation.
+func TestFiles_ToleratesUnrelatedFilesAndDuplicates(t *testing.T) {
+	e := clitest.New(t)
+	e.Retained.ResourceVersion = "7"
+	healthy := e.YAML(t)
+	metadata := append([]byte("\x00\x05\x16\x07\x00\x02\x00\x00Mac OS X        "), make([]byte, 130)...)
+	mac := tarOf(t, map[string][]byte{"edge/._edge.yaml": metadata, "edge/edge.yaml": healthy})
+	for _, o := range e.Stored() {
+		o.(metav1.Object).SetManagedFields([]metav1.ManagedFieldsEntry{{Manager: "haptic", Operation: "Update"}})
+	}
+	managed := e.YAML(t)
+	for name, directory := range map[string]string{
+		"archive created on macOS":                tempDirWith(t, map[string][]byte{"edge.tar": mac}),
+		"directory with macOS metadata files":     tempDirWith(t, map[string][]byte{"edge.yaml": healthy, "._edge.yaml": metadata}),
+		"copies with and without managedFields":   tempDirWith(t, map[string][]byte{"a.yaml": healthy, "b.yaml": managed}),
+		"unrelated CI pipeline with YAML anchors": tempDirWith(t, map[string][]byte{"edge.yaml": healthy, ".gitlab-ci.yml": []byte("a: &b {c: d}\ne: *b\n")}),
+		"unrelated Helm template":                 tempDirWith(t, map[string][]byte{"edge.yaml": healthy, "templates/web.yaml": []byte("{{- if .Values.web }}\nkind: Pod\n{{- end }}\n")}),
+		"unrelated encrypted Secret":              tempDirWith(t, map[string][]byte{"edge.yaml": healthy, "db.yaml": []byte("apiVersion: v1\nkind: Secret\nmetadata: {name: db, namespace: edge}\ndata: {password: 'ENC[AES256_GCM,data:x]'}\n")}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			clitest.WantHealthy(t, clitest.VerifyPath(t, directory))
+		})
+	}
+}
+
+// Tools such as must-gather, jq and SOPS replace the values of Secrets.
+func TestVerify_RedactedSecretsAreUnknown(t *testing.T) {
+	for name, value := range map[string]any{
+		"SOPS": "ENC[AES256_GCM,data:abc,type:str]", "placeholder": "REDACTED", "placeholder in angle brackets": "<redacted>", "empty": "", "null": nil, "must-gather": "MTcwNCBieXRlcyBsb25n",
+	} {
+		items := clitest.Untyped(t, clitest.New(t).Stored()).([]any)
+		for _, item := range items {
+			if object := item.(map[string]any); object["kind"] == "Secret" {
+				data := object["data"].(map[string]any)
+				for key := range data {
+					data[key] = value
+				}
+			}
+		}
+		if report := clitest.VerifyBytes(t, clitest.MarshalJSON(t, map[string]any{"apiVersion": "v1", "kind": "List", "items": items})); report.Result() != cli.ResultUnknown {
+			t.Errorf("%s: result %d: %v", name, report.Result(), clitest.Findings(report))
+		}
+	}
+}
+
+// A backup that was read object by object, or that has only one page of a list, is Unknown rather
+// than Damaged. See velero-io/velero#5458.
+func TestVerify_PartialBackupIsUnknown(t *testing.T) {
+	e := clitest.New(t)
+	e.Ordinary.Status.RetainedConfigs[1].Name = clitest.TemplateName + "-haproxycfg-retained-" + strings.Repeat("a", 64)
+	e.Ordinary.Status.AuxiliaryFiles = &v1alpha1.AuxiliaryFileReferences{MapFiles: []v1alpha1.FileReference{{Kind: v1alpha1.KindMapFile, Name: "of-the-output", Namespace: clitest.Namespace}}}
+	if report := e.Report(t); report.Result() != cli.ResultUnknown {
+		t.Errorf("objects read one by one: result %d: %v", report.Result(), clitest.Findings(report))
+	}
+
+	e = clitest.New(t)
+	page, err := json.Marshal(map[string]any{"apiVersion": "haproxy-haptic.org/v1alpha1", "kind": "HAProxyMapFileList", "metadata": map[string]any{"continue": "x"}, "items": e.Maps[:1]})
+	if err != nil {
+		t.Fatal(err)
+	}
+	e.Maps = nil
+	if report := clitest.VerifyPath(t, tempDirWith(t, map[string][]byte{"a.yaml": e.YAML(t), "b.json": page})); report.Result() != cli.ResultUnknown {
+		t.Errorf("single page of a list: result %d: %v", report.Result(), clitest.Findings(report))
+	}
+}
+
+func TestFiles_RejectsUnsupportedCompression(t *testing.T) {
+	file := filepath.Join(tempDirWith(t, map[string][]byte{"edge.zip": []byte("PK\x03\x04 and more")}), "edge.zip")
+	if _, err := (&cli.Files{Paths: []string{file}}).Read(); err == nil || !strings.Contains(err.Error(), "compressed with zip, but only gzip is supported") {
+		t.Errorf("Read() error = %v, want an unsupported compression error", err)
+	}
+}
+
+func TestInput_CountsIgnoredObjects(t *testing.T) {
+	e := clitest.New(t)
+	e.Others = append(e.Others, &corev1.Service{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Service"}})
+	if got, want := e.Report(t).Input.Ignored, 2; got != want {
+		t.Errorf("Ignored = %d, want %d", got, want)
+	}
+}
+
+func TestTerminalText_KeepsDifferentValuesApart(t *testing.T) {
+	report := clitest.New(t).Report(t)
+	stored := report.Checkpoints[0].View.Status
+	copied := report.Checkpoints[0].View.DeepCopy()
+	copied.Status.StoredName = "copy"
+	report.Checkpoints = append(report.Checkpoints, cli.Checkpoint{View: copied})
+	digest := "sha256:" + strings.Repeat("a", 63)
+	for expected, found := range map[string]string{stored.StoredName: "copy", digest + "1": digest + "2"} {
+		finding := fmt.Sprintf(": expected %q, found %q", expected, found)
+		if diff := cmp.Diff(stored.Checksum[:8]+finding, report.TerminalText()(stored.StoredName+finding)); diff != "" {
+			t.Errorf("text (-want +got):\n%s", diff)
+		}
 	}
 }

@@ -20,128 +20,12 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// Report holds verification results, sorted by namespace and name. It also gives access to the
-// content of the checkpoints.
-type Report struct {
-	Checkpoints []Checkpoint
-	Intents     []*views.DeploymentIntent
-	Notices     []Notice
-	// APIError is set if the aggregated API was queried, and was unavailable or does not serve the
-	// namespace (ErrNotServed).
-	APIError error
-	// input holds the verified objects. If the report was built from views, viewSource is set and
-	// file content is fetched from the aggregated API.
-	input      *Input
-	viewSource *Cluster
-	// otherTemplates lists the templates in other namespaces if the selected one has none.
-	otherTemplates []string
-	// templatesUnknown is true if templates may exist that the report does not include.
-	templatesUnknown bool
-	// permitted says which of the commands that the status suggests the user may run. It is nil for files.
-	permitted map[permission]bool
-	// ingresses and ingressesError are from the aggregated API. Without it, live has the Leases of each of Intents.
-	ingresses      []*views.ServedIngress
-	ingressesError error
-	live           map[*views.DeploymentIntent]served.Live
-}
-
-// Checkpoint is the verification result for one stored checkpoint.
-type Checkpoint struct {
-	View *views.RetainedCheckpoint
-	// Verdict and Terminating (the checkpoint is being deleted) are only set if the stored objects
-	// were read.
-	Verdict     checkpoint.Verdict
-	Terminating bool
-}
-
-// Notice is a finding about the input as a whole rather than one checkpoint.
-type Notice struct {
-	Namespace string
-	checkpoint.Finding
-}
-
-// Result summarizes a report. Its values are used as exit codes of the plugin.
-type Result int
-
-const (
-	// ResultVerified means that every promoted checkpoint is verified and acknowledged.
-	ResultVerified Result = iota
-	// ResultDamaged means that a stored object is corrupt or missing.
-	ResultDamaged
-	// ResultUnknown means that no damage was found, but verification was incomplete.
-	ResultUnknown
-)
-
-// Result returns the overall result. Damage counts for every checkpoint. Incomplete verification
-// counts only for promoted checkpoints, because the others may still be in the process of being
-// published.
-func (r *Report) Result() Result {
-	found := map[Result]bool{}
-	for i := range r.Checkpoints {
-		found[r.Checkpoints[i].result()] = true
-	}
-	for i := range r.Notices {
-		found[resultOf(r.Notices[i].State)] = true
-	}
-	switch {
-	case found[ResultDamaged]:
-		return ResultDamaged
-	case found[ResultUnknown]:
-		return ResultUnknown
-	}
-	return ResultVerified
-}
-
-func resultOf(state checkpoint.State) Result {
-	switch state {
-	case checkpoint.Damaged:
-		return ResultDamaged
-	case checkpoint.Unknown:
-		return ResultUnknown
-	}
-	return ResultVerified
-}
-
-func (c *Checkpoint) result() Result {
-	promoted := conditionOf(c.View, views.ConditionPromoted).Status
-	switch {
-	case c.Verdict.State == checkpoint.Damaged && promoted == metav1.ConditionFalse && c.Terminating:
-		return ResultVerified // it is being garbage collected
-	case c.Verdict.State == checkpoint.Damaged:
-		return ResultDamaged
-	case promoted == metav1.ConditionFalse:
-		return ResultVerified
-	case promoted == metav1.ConditionUnknown, c.Verdict.State == checkpoint.Unknown:
-		return ResultUnknown
-	case !c.Verdict.Acknowledged:
-		return ResultDamaged // the receipt is written before the pointer, so it must have been lost
-	}
-	return ResultVerified
-}
-
-// checkpoint returns the checkpoint that is stored under the given key, or nil.
-func (r *Report) checkpoint(id objectKey) *Checkpoint {
-	i := slices.IndexFunc(r.Checkpoints, func(c Checkpoint) bool {
-		return c.View.Namespace == id.namespace && c.View.Status.StoredName == id.name
-	})
-	if i < 0 {
-		return nil
-	}
-	return &r.Checkpoints[i]
-}
-
-func (r *Report) addNotice(namespace string, state checkpoint.State, reason checkpoint.Reason, format string, args ...any) {
-	r.Notices = append(r.Notices, Notice{namespace, checkpoint.Finding{
-		State: state, Reason: reason, Message: fmt.Sprintf(format, args...),
-	}})
-}
-
 // Verify verifies all objects in the input, using the same logic as the aggregated API server.
 func Verify(in *Input) (*Report, error) {
-	r := &Report{input: in, live: map[*views.DeploymentIntent]served.Live{}}
+	r := &Report{Input: in, Leases: map[*views.DeploymentIntent]served.Live{}}
 	var namespaces []string
 	for _, id := range in.sortedKeys() {
-		namespaces = append(namespaces, id.namespace)
+		namespaces = append(namespaces, id.Namespace)
 	}
 	for _, namespace := range slices.Compact(namespaces) {
 		if err := r.verifyNamespace(namespace); err != nil {
@@ -153,31 +37,31 @@ func Verify(in *Input) (*Report, error) {
 	r.checkUnsupportedKinds()
 	r.checkExportedFiles()
 	if in.withoutUID > 0 {
-		r.addNotice("", checkpoint.Unknown, checkpoint.ReasonNotGiven, "%d objects were not verified because they have no metadata.uid, which is typical of manifests and sanitized backups", in.withoutUID)
+		r.AddNotice("", checkpoint.Unknown, checkpoint.ReasonNotGiven, "%d objects were not verified because they have no metadata.uid, which is typical of manifests and sanitized backups", in.withoutUID)
 	}
-	if len(objectsOf[*v1alpha1.HAProxyCfg](in, "")) == 0 && (len(r.Intents) == 0 || !in.live) && r.Result() == ResultVerified {
-		r.addNotice("", checkpoint.Unknown, checkpoint.ReasonNothingFound, "no HAProxyCfg was found, so nothing was verified")
+	if len(ObjectsOf[*v1alpha1.HAProxyCfg](in, "")) == 0 && (len(r.Intents) == 0 || !in.Live) && r.Result() == ResultVerified {
+		r.AddNotice("", checkpoint.Unknown, checkpoint.ReasonNothingFound, "no HAProxyCfg was found, so nothing was verified")
 	}
 	return r, nil
 }
 
 func (r *Report) verifyNamespace(namespace string) error {
-	inv := inventory.New(namespace, r.input.absence(namespace))
-	now := r.input.timeOf(namespace)
+	inv := inventory.New(namespace, r.Input.absence(namespace))
+	now := r.Input.TimeOf(namespace)
 	inv.SetTime(now)
-	for _, id := range r.input.keysIn(namespace) {
-		if g := r.input.objects[id]; r.input.live || !isStripped(g.object) {
-			object, err := inventory.Read(g.object)
+	for _, id := range r.Input.keysIn(namespace) {
+		if entry := r.Input.objects[id]; r.Input.Live || !isStripped(entry.object) {
+			object, err := inventory.Read(entry.object)
 			if err != nil {
 				return err
 			}
-			if lease, ok := g.object.(*coordinationv1.Lease); ok && !object.Renewed.IsZero() {
+			if lease, ok := entry.object.(*coordinationv1.Lease); ok && !object.Renewed.IsZero() {
 				object.Renewed = convert.RenewedAt(lease)
 			}
 			if !now.IsZero() && !object.Renewed.IsZero() && now.Sub(object.Renewed) > object.Duration {
 				object = object.Expired()
 			}
-			if cfg, ok := g.object.(*v1alpha1.HAProxyCfg); ok && cfg.Spec.Content == "" && len(r.input.exports) > 0 {
+			if cfg, ok := entry.object.(*v1alpha1.HAProxyCfg); ok && cfg.Spec.Content == "" && len(r.Input.Exports) > 0 {
 				object.OmitContent()
 			}
 			inv.Put(object)
@@ -185,9 +69,9 @@ func (r *Report) verifyNamespace(namespace string) error {
 	}
 	checkpoints := map[string]*inventory.Evaluation{}
 	intents := map[string]*views.DeploymentIntent{}
-	setCheckpoint := func(j *inventory.Evaluation) *views.RetainedCheckpoint {
-		checkpoints[j.Name] = j
-		return j.View
+	setCheckpoint := func(e *inventory.Evaluation) *views.RetainedCheckpoint {
+		checkpoints[e.Name] = e
+		return e.View
 	}
 	setIntent := func(template string, view *views.DeploymentIntent) { intents[template] = view }
 	inv.Update(setCheckpoint, setIntent)
@@ -195,7 +79,10 @@ func (r *Report) verifyNamespace(namespace string) error {
 		if result.PendingChecksum == nil {
 			continue
 		}
-		checksum, err := r.input.contentChecksum(namespace, result.PendingChecksum)
+		budget := checkpoint.NewBudget()
+		checksum, err := result.PendingChecksum.Compute(func(file inventory.File) ([]byte, error) {
+			return r.Input.ReadFile(ObjectKey{file.Kind, namespace, file.Name}, budget)
+		})
 		if err != nil {
 			return fmt.Errorf("checkpoint %s/%s: %w", namespace, name, err)
 		}
@@ -206,12 +93,12 @@ func (r *Report) verifyNamespace(namespace string) error {
 		return cmp.Or(cmp.Compare(a.View.Name, b.View.Name), cmp.Compare(a.Name, b.Name))
 	}
 	for _, result := range slices.SortedFunc(maps.Values(checkpoints), byViewName) {
-		r.Checkpoints = append(r.Checkpoints, Checkpoint{result.View, result.Verdict, r.input.checkpointIn(namespace, result.Name).DeletionTimestamp != nil})
+		r.Checkpoints = append(r.Checkpoints, Checkpoint{result.View, result.Verdict, r.Input.CheckpointIn(namespace, result.Name).DeletionTimestamp != nil})
 	}
-	for _, template := range objectsOf[*unstructured.Unstructured](r.input, namespace) {
+	for _, template := range ObjectsOf[*unstructured.Unstructured](r.Input, namespace) {
 		r.Intents = append(r.Intents, intents[template.GetName()])
 		if o := inv.Observe(intents[template.GetName()]); o != nil {
-			r.live[intents[template.GetName()]] = served.Live{Intent: o.Intent, Report: o.Report, Proxies: o.Status.Proxies}
+			r.Leases[intents[template.GetName()]] = served.Live{Intent: o.Intent, Report: o.Report, Proxies: o.Status.Proxies}
 		}
 	}
 	return nil
@@ -220,44 +107,35 @@ func (r *Report) verifyNamespace(namespace string) error {
 // checkMissingObjects adds notices for the owners and pointer targets that are missing from a
 // namespace.
 func (r *Report) checkMissingObjects(namespace string) {
-	absence := r.input.absence(namespace)
+	absence := r.Input.absence(namespace)
 	templates := map[string]bool{}
-	outputs := objectsOf[*v1alpha1.HAProxyCfg](r.input, namespace)
-	if !r.input.live && len(outputs) == 0 && slices.ContainsFunc(r.input.keysIn(namespace), func(id objectKey) bool { return resourceOf(id.kind).StoresFiles() }) {
-		r.addNotice(namespace, checkpoint.Unknown, checkpoint.ReasonNotGiven, "the input contains stored files but no HAProxyCfg that references them")
+	outputs := ObjectsOf[*v1alpha1.HAProxyCfg](r.Input, namespace)
+	if !r.Input.Live && len(outputs) == 0 && slices.ContainsFunc(r.Input.keysIn(namespace), func(id ObjectKey) bool { return ResourceOf(id.Kind).StoresFiles() }) {
+		r.AddNotice(namespace, checkpoint.Unknown, checkpoint.ReasonNotGiven, "the input contains stored files but no HAProxyCfg that references them")
 	}
 	for _, cfg := range outputs {
 		r.checkPointers(cfg, absence)
-		if name, _ := convert.TemplateOf(cfg); convert.IsCheckpoint(cfg) && r.input.templateIn(namespace, name) == nil {
+		if name, _ := convert.TemplateOf(cfg); convert.IsCheckpoint(cfg) && r.Input.TemplateIn(namespace, name) == nil {
 			templates[name] = true
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(templates)) {
 		if presence := absence(v1alpha1.KindTemplateConfig, name, nil); presence != checkpoint.Missing {
 			reason, message := presence.Reason()
-			r.addNotice(namespace, checkpoint.Unknown, reason, "%s/%s: %s; its checkpoints are verified against the template UID recorded in them", v1alpha1.KindTemplateConfig, name, message)
+			r.AddNotice(namespace, checkpoint.Unknown, reason, "%s/%s: %s; its checkpoints are verified against the template UID recorded in them", v1alpha1.KindTemplateConfig, name, message)
 		}
 	}
-}
-
-// contentChecksum computes the content checksum that is needed to complete a checkpoint's verdict.
-func (in *Input) contentChecksum(namespace string, request *inventory.ChecksumRequest) (string, error) {
-	budget := checkpoint.NewBudget()
-	return request.Compute(func(file inventory.File) ([]byte, error) {
-		_, stored := inventory.Child(in.objects[objectKey{file.Kind, namespace, file.Name}].object)
-		return checkpoint.DecodeContent(stored.Text, stored.Compressed, budget)
-	})
 }
 
 // checkUnsupportedKinds adds notices for skipped objects in the HAPTIC API group. A known kind in
 // an unknown version makes the result Unknown, because it may hold checkpoint data.
 func (r *Report) checkUnsupportedKinds() {
-	for _, kind := range slices.Sorted(maps.Keys(r.input.unsupportedKinds)) {
+	for _, kind := range slices.Sorted(maps.Keys(r.Input.unsupportedKinds)) {
 		state := checkpoint.Note
-		if _, name, _ := strings.Cut(kind, " "); resourceOf(name) != nil {
+		if _, name, _ := strings.Cut(kind, " "); ResourceOf(name) != nil {
 			state = checkpoint.Unknown
 		}
-		r.addNotice("", state, checkpoint.ReasonUnsupportedKind, "skipped %d objects of unsupported kind %s", r.input.unsupportedKinds[kind], display.Quoted(kind))
+		r.AddNotice("", state, checkpoint.ReasonUnsupportedKind, "skipped %d objects of unsupported kind %s", r.Input.unsupportedKinds[kind], display.Quoted(kind))
 	}
 }
 
@@ -269,29 +147,40 @@ func (r *Report) checkPointers(cfg *v1alpha1.HAProxyCfg, absence inventory.Absen
 		return
 	}
 	object := v1alpha1.KindCfg + "/" + cfg.Name
-	for _, t := range objectsOf[*unstructured.Unstructured](r.input, cfg.Namespace) {
+	for _, t := range ObjectsOf[*unstructured.Unstructured](r.Input, cfg.Namespace) {
 		root := checkpoint.Template{Namespace: cfg.Namespace, Name: t.GetName(), UID: string(t.GetUID())}
 		if problem := root.OwnerProblem(convert.ControllerOwner(&cfg.ObjectMeta), cfg.Namespace); problem != "" && cfg.Name == checkpoint.OrdinaryName(root.Name) {
-			r.addNotice(cfg.Namespace, checkpoint.Damaged, checkpoint.ReasonOwnerMismatch, "%s: %s", object, problem)
+			r.AddNotice(cfg.Namespace, checkpoint.Damaged, checkpoint.ReasonOwnerMismatch, "%s: %s", object, problem)
 		}
 	}
-	others := slices.ContainsFunc(objectsOf[*v1alpha1.HAProxyCfg](r.input, cfg.Namespace), convert.IsCheckpoint)
+	others := slices.ContainsFunc(ObjectsOf[*v1alpha1.HAProxyCfg](r.Input, cfg.Namespace), convert.IsCheckpoint)
 	for _, p := range pointers {
 		presence := absence(v1alpha1.KindCfg, p.Name, &checkpoint.Meta{})
 		switch {
-		case r.input.checkpointIn(cfg.Namespace, p.Name) != nil:
-		case r.input.onlyFromExports(cfg.Namespace):
-			r.addNotice(cfg.Namespace, checkpoint.Note, checkpoint.ReasonNotGiven,
+		case r.Input.CheckpointIn(cfg.Namespace, p.Name) != nil:
+		case r.Input.onlyFromExports(cfg.Namespace):
+			r.AddNotice(cfg.Namespace, checkpoint.Note, checkpoint.ReasonNotGiven,
 				"%s: status.retainedConfigs: checkpoint %s is not in the export, which contains only one checkpoint", object, display.Quoted(p.Name))
-		case !others && !r.input.live:
-			r.addNotice(cfg.Namespace, checkpoint.Unknown, checkpoint.ReasonNotGiven,
+		case !others && !r.Input.Live:
+			r.AddNotice(cfg.Namespace, checkpoint.Unknown, checkpoint.ReasonNotGiven,
 				"%s: status.retainedConfigs: checkpoint %s is not in the input, which contains no checkpoints", object, display.Quoted(p.Name))
-		case !r.input.live && presence != checkpoint.Missing:
+		case !r.Input.Live && presence != checkpoint.Missing:
 			reason, message := presence.Reason()
-			r.addNotice(cfg.Namespace, checkpoint.Unknown, reason, "%s: status.retainedConfigs: checkpoint %s: %s", object, display.Quoted(p.Name), message)
+			r.AddNotice(cfg.Namespace, checkpoint.Unknown, reason, "%s: status.retainedConfigs: checkpoint %s: %s", object, display.Quoted(p.Name), message)
 		default:
-			r.addNotice(cfg.Namespace, checkpoint.Damaged, checkpoint.ReasonCheckpointMissing,
+			r.AddNotice(cfg.Namespace, checkpoint.Damaged, checkpoint.ReasonCheckpointMissing,
 				"%s: status.retainedConfigs: expected checkpoint %s, found none", object, display.Quoted(p.Name))
+		}
+	}
+}
+
+// notePublished adds a note for each ordinary (non-checkpoint) HAProxyCfg whose set of files is
+// invalid. Recovery does not use those files, so the note does not affect the result.
+func (r *Report) notePublished() {
+	for _, intent := range r.Intents {
+		if c := inventory.FindCondition(intent.Status.Conditions, views.ConditionPublished); c.Status == metav1.ConditionFalse {
+			r.AddNotice(intent.Namespace, checkpoint.Note, checkpoint.Reason(c.Reason),
+				"the ordinary output of template %s is damaged, which does not affect recovery: %s", intent.Name, c.Message)
 		}
 	}
 }

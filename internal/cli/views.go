@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,24 +13,27 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/client-go/rest"
 
+	"github.com/holdfast-project/holdfast/internal/changelog"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 const (
-	// aggregatedTimeout limits the wait for the aggregated API. After it, the plugin falls back to
+	// AggregatedTimeout limits the wait for the aggregated API. After it, the plugin falls back to
 	// the stored objects.
-	aggregatedTimeout = 10 * time.Second
-	// probeTimeout limits the wait when the response is only used for a diagnostic message.
-	probeTimeout = 3 * time.Second
-	// aggregatedRetries limits the retries after a response with Retry-After. With client-go's ten
+	AggregatedTimeout = 10 * time.Second
+	// ProbeTimeout limits the wait when the response is only used for a diagnostic message.
+	ProbeTimeout = 3 * time.Second
+	// AggregatedRetries limits the retries after a response with Retry-After. With client-go's ten
 	// retries, the timeouts would expire first and hide the server's explanation.
-	aggregatedRetries = 1
+	AggregatedRetries = 1
 )
 
 // Parts of the aggregated API's Warning headers. Warnings have no machine-readable code.
@@ -43,35 +47,49 @@ const (
 // ErrNotServed means that the aggregated API works, but does not serve the selected namespace.
 var ErrNotServed = errors.New("the aggregated API does not serve namespace")
 
-// errNoResponse means that a request timed out.
-var errNoResponse = errors.New("no response")
+// ErrVerifying means that the aggregated API works, but has not finished its initial verification.
+var ErrVerifying = errors.New("the API server has just started, and some verdicts are still unknown")
+
+// ErrNoResponse means that a request timed out.
+var ErrNoResponse = errors.New("no response")
 
 // Resources of the aggregated API.
 const (
-	checkpointViews = "retainedcheckpoints"
-	intentViews     = "deploymentintents"
-	ingressViews    = "servedingresses"
-	recordViews     = "changerecords"
+	CheckpointViews = "retainedcheckpoints"
+	IntentViews     = "deploymentintents"
+	IngressViews    = "servedingresses"
+	RecordViews     = "changerecords"
 )
 
 // List returns a report with the checkpoints. It prefers the aggregated API, which requires no
 // permission to read the stored objects, and falls back to Verify if that API is unavailable.
 func (c *Cluster) List(ctx context.Context) (*Report, error) {
-	checkpoints, err := listViews[views.RetainedCheckpoint](ctx, c, checkpointViews)
+	checkpoints, err := listViews[views.RetainedCheckpoint](ctx, c, CheckpointViews)
 	return c.fallBackToStored(ctx, c.reportFromViews(checkpoints, nil), err)
 }
 
 // Intents returns a report with the intents. It has the same fallback as List.
 func (c *Cluster) Intents(ctx context.Context) (*Report, error) {
-	intents, err := listViews[views.DeploymentIntent](ctx, c, intentViews)
+	intents, err := listViews[views.DeploymentIntent](ctx, c, IntentViews)
 	return c.fallBackToStored(ctx, c.reportFromViews(nil, intents), err)
+}
+
+// Ingresses returns a report with only the ServedIngresses of the aggregated API. It has the same fallback as List.
+func (c *Cluster) Ingresses(ctx context.Context) (*Report, error) {
+	found, err := listViews[views.ServedIngress](ctx, c, IngressViews)
+	report := c.reportFromViews(nil, nil)
+	report.Ingresses = found
+	if coverage := c.coverage.Load(); coverage != nil && strings.HasPrefix(*coverage, omittedWarning) {
+		report.IngressesError = errors.New(display.Printable(*coverage))
+	}
+	return c.fallBackToStored(ctx, report, err)
 }
 
 // fallBackToStored returns the result of an aggregated API request. If that API is not installed
 // or is unavailable, or does not serve the namespace, it verifies the stored objects instead and
 // sets Report.APIError.
 func (c *Cluster) fallBackToStored(ctx context.Context, served *Report, apiErr error) (*Report, error) {
-	if apiErr == nil || ctx.Err() != nil || !isUnavailable(apiErr) {
+	if apiErr == nil || ctx.Err() != nil || !IsUnavailable(apiErr) {
 		return served, apiErr
 	}
 	report, err := c.Verify(ctx)
@@ -100,7 +118,8 @@ func (c *Cluster) Contents(ctx context.Context) (*Report, error) {
 	if err != nil && !apierrors.IsForbidden(err) {
 		return nil, err
 	}
-	if err == nil && !slices.ContainsFunc(stored.input.unreadable(storedOmissions), func(resource string) bool { return resource != "secrets" }) {
+	isLacking := func(o omission) bool { return o.kind != v1alpha1.KindSecret && stored.Input.isUnreadable(o.kind) }
+	if err == nil && !slices.ContainsFunc(storedOmissions, isLacking) {
 		return stored, nil
 	}
 	served, apiErr := c.readViews(ctx)
@@ -113,55 +132,110 @@ func (c *Cluster) Contents(ctx context.Context) (*Report, error) {
 	return nil, bothFailed(apiErr, err)
 }
 
+// Fleets returns a report with the intents and the checkpoints. It has the views of the aggregated API, so the verdicts
+// do not depend on the user's role. If that API cannot be used, it computes the views from the stored objects and sets
+// Report.APIError. It reads them a second time if the result is not acceptable.
+func (c *Cluster) Fleets(ctx context.Context, acceptable func(*Report) bool) (*Report, error) {
+	report, apiErr := c.readViews(ctx)
+	// If the API is not installed, no role grants access to it, and most users get Forbidden.
+	if apiErr == nil || ctx.Err() != nil || !IsUnavailable(apiErr) && !apierrors.IsForbidden(apiErr) {
+		return report, apiErr
+	}
+	report, err := c.verifyWithRetry(ctx, acceptable)
+	switch {
+	case err == nil:
+		report.APIError = apiErr
+		report.noteUnreadable(statusOmissions)
+		return report, nil
+	case apierrors.IsForbidden(err) && errors.Is(apiErr, ErrNotServed):
+		report = &Report{Input: NewInput(true), TemplatesUnknown: true}
+		report.AddNotice("", checkpoint.Unknown, ReasonNotServed, "%v; fix: %s", bothFailed(apiErr, err), c.NamespaceFix(ServeNamespaceFix))
+		return report, nil
+	case apierrors.IsForbidden(err) && apierrors.IsForbidden(apiErr):
+		return nil, fmt.Errorf("%w; fix: %s", apiErr, c.NamespaceFix("ask an administrator to bind that role"))
+	}
+	return nil, bothFailed(apiErr, err)
+}
+
+// AddDetails adds the change log, the Ingresses, the Events and the plans to a report from the aggregated API, if the
+// user has permission. They do not affect the verdicts.
+func (c *Cluster) AddDetails(ctx context.Context, report *Report) (err error) {
+	for _, kind := range []string{v1alpha1.KindCfg, inventory.KindEvent} {
+		err := c.readAll(ctx, report.Input, ResourceOf(kind))
+		if err != nil && !apierrors.IsForbidden(err) && !apierrors.IsNotFound(err) {
+			return fmt.Errorf("listing %s: %w", ResourceOf(kind).Resource, err)
+		}
+		report.Input.forbiddenKinds[kind] = apierrors.IsForbidden(err)
+	}
+	report.Ingresses, report.IngressesError = listViews[views.ServedIngress](ctx, &Cluster{client: c.client}, IngressViews) // in all namespaces
+	report.Input.Records, err = c.Records(ctx, "")
+	if err != nil {
+		report.AddNotice("", checkpoint.Note, checkpoint.ReasonNotGiven, "the change log is not shown: %v", err)
+	}
+	report.noteUnreadable(statusOmissions)
+	return nil
+}
+
 // readViews returns a report with the checkpoints and intents of the aggregated API.
 func (c *Cluster) readViews(ctx context.Context) (*Report, error) {
-	checkpoints, err := listViews[views.RetainedCheckpoint](ctx, c, checkpointViews)
+	checkpoints, err := listViews[views.RetainedCheckpoint](ctx, c, CheckpointViews)
 	if err != nil {
 		return nil, err
 	}
-	intents, err := listViews[views.DeploymentIntent](ctx, c, intentViews)
+	intents, err := listViews[views.DeploymentIntent](ctx, c, IntentViews)
 	if err != nil {
 		return nil, err
 	}
 	report := c.reportFromViews(checkpoints, intents)
 	if coverage := c.coverage.Load(); coverage != nil {
-		report.templatesUnknown = true
+		report.TemplatesUnknown = true
 		state := checkpoint.Note
 		if strings.HasPrefix(*coverage, omittedWarning) {
 			state = checkpoint.Unknown // a fleet that should be visible is not
 		}
-		report.addNotice("", state, reasonNotServed, "%s", display.Printable(*coverage))
+		report.AddNotice("", state, ReasonNotServed, "%s", display.Printable(*coverage))
 	}
 	return report, nil
 }
 
-// ProbeAggregatedAPI returns an error if the aggregated API is installed but unavailable, and
-// ErrNotServed if it does not serve the namespace. A Forbidden response counts as available.
+// DiscoverAggregatedAPI requests the discovery document of the aggregated API, which every authenticated user can read.
+func (c *Cluster) DiscoverAggregatedAPI(ctx context.Context) error {
+	return withTimeout(ctx, AggregatedTimeout, func(ctx context.Context) error {
+		return c.client.Get().AbsPath("/apis/" + views.SchemeGroupVersion.String()).MaxRetries(AggregatedRetries).Do(ctx).Error()
+	})
+}
+
+// ProbeAggregatedAPI returns ErrNotServed, ErrVerifying, or the error of an aggregated API that is installed but
+// unavailable. A Forbidden response counts as available.
 func (c *Cluster) ProbeAggregatedAPI(ctx context.Context) error {
-	err := withTimeout(ctx, probeTimeout, func(ctx context.Context) error {
-		_, err := c.listPage(ctx, views.SchemeGroupVersion, checkpointViews, &metav1.ListOptions{Limit: 1})
+	c.verifying.Store(false)
+	err := withTimeout(ctx, ProbeTimeout, func(ctx context.Context) error {
+		_, err := c.listPage(ctx, views.SchemeGroupVersion, CheckpointViews, &metav1.ListOptions{Limit: 1})
 		return err
 	})
-	if err != nil && isUnavailable(err) && !apierrors.IsNotFound(err) {
+	if err != nil && IsUnavailable(err) && !apierrors.IsNotFound(err) {
 		return err
+	}
+	if c.verifying.Load() {
+		return ErrVerifying
 	}
 	return nil
 }
 
-// withTimeout calls send with a timeout. It returns errNoResponse if the timeout expires.
+// withTimeout calls send with a timeout. It returns ErrNoResponse if the timeout expires.
 func withTimeout(ctx context.Context, timeout time.Duration, send func(context.Context) error) error {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := send(limited)
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		return fmt.Errorf("%w within %s", errNoResponse, timeout)
+		return fmt.Errorf("%w within %s", ErrNoResponse, timeout)
 	}
 	return err
 }
 
-// isUnavailable reports whether err means that the API is missing, is down or does not serve the
+// IsUnavailable reports whether err means that the API is missing, is down or does not serve the
 // namespace, as opposed to rejecting the request.
-func isUnavailable(err error) bool {
+func IsUnavailable(err error) bool {
 	var status apierrors.APIStatus
 	if !errors.As(err, &status) {
 		return true // no response at all, or ErrNotServed
@@ -176,11 +250,11 @@ func listViews[T any](ctx context.Context, c *Cluster, resource string) ([]*T, e
 
 func selectViews[T any](ctx context.Context, c *Cluster, resource string, options metav1.ListOptions) ([]*T, error) {
 	var items []json.RawMessage
-	err := withTimeout(ctx, aggregatedTimeout, func(ctx context.Context) (err error) {
+	err := withTimeout(ctx, AggregatedTimeout, func(ctx context.Context) (err error) {
 		items, err = c.list(ctx, views.SchemeGroupVersion, resource, options)
 		return err
 	})
-	if apierrors.IsForbidden(err) && resource != ingressViews {
+	if apierrors.IsForbidden(err) && resource != IngressViews {
 		return nil, fmt.Errorf("listing %s (requires the retained-viewer role): %w", resource, err)
 	}
 	if err != nil {
@@ -197,9 +271,9 @@ func selectViews[T any](ctx context.Context, c *Cluster, resource string, option
 
 // reportFromViews builds a report from views. File content is fetched on demand.
 func (c *Cluster) reportFromViews(checkpoints []*views.RetainedCheckpoint, intents []*views.DeploymentIntent) *Report {
-	report := &Report{Intents: intents, input: newInput(true), viewSource: c}
+	report := &Report{Intents: intents, Input: NewInput(true), ViewSource: c}
 	if now := c.now.Load(); now != nil {
-		report.input.now = *now
+		report.Input.now = *now
 	}
 	for _, v := range checkpoints {
 		report.Checkpoints = append(report.Checkpoints, Checkpoint{View: v})
@@ -207,61 +281,31 @@ func (c *Cluster) reportFromViews(checkpoints []*views.RetainedCheckpoint, inten
 	return report
 }
 
-// fetchFile fetches a checkpoint's file from the config subresource of the aggregated API.
-func (c *Cluster) fetchFile(ctx context.Context, v *views.RetainedCheckpoint, path string) ([]byte, error) {
-	for _, a := range v.Status.StoredFiles {
-		if a.Path == path && !checkpoint.IsContentViewable(a.Family) {
-			return nil, sensitiveFileError(path, displayName(v), a.Family)
-		}
-	}
-	request := c.subresource(v.Namespace, checkpointViews, v.Name, "config")
-	if path != "" && (v.Status.Configuration == nil || path != v.Status.Configuration.Path) {
-		request = request.Param("path", path)
-	}
-	text, err := bodyOf(request.Do(ctx))
-	return text, withContentAdvice(err, v.Namespace)
-}
-
-// subresource builds a GET request for a subresource of a view.
-func (c *Cluster) subresource(namespace, resource, name, subresource string) *rest.Request {
+// Subresource builds a GET request for a subresource of a view.
+func (c *Cluster) Subresource(namespace, resource, name, subresource string) *rest.Request {
 	return c.request(views.SchemeGroupVersion, namespace, resource).Name(name).SubResource(subresource).SetHeader("Accept", "*/*")
 }
 
-// withContentAdvice names the missing role if a request for content was denied.
-func withContentAdvice(err error, namespace string) error {
-	if !apierrors.IsForbidden(err) {
-		return err
+// Records returns the change records of the named template, or of all templates if the name is empty.
+func (c *Cluster) Records(ctx context.Context, template string) ([]*views.ChangeRecord, error) {
+	options := metav1.ListOptions{Limit: recordPageSize}
+	if template != "" {
+		options.FieldSelector = fields.OneTermEqualSelector(views.FieldTemplateName, template).String()
 	}
-	return fmt.Errorf("%w\nReading content requires the retained-config-reader role. An administrator can grant it with:\n"+
-		"  kubectl create rolebinding retained-config-reader -n %s --clusterrole=retained-config-reader --user=NAME", err, namespace)
+	records, err := selectViews[views.ChangeRecord](ctx, c, RecordViews, options)
+	// The log of another namespace has valid signatures too.
+	return slices.DeleteFunc(records, func(r *views.ChangeRecord) bool {
+		return r == nil || c.Namespace != "" && r.Namespace != c.Namespace
+	}), err
 }
 
-// output fetches a checkpoint's content from the aggregated API. Certificates and CA bundles are
-// not served, so they get a placeholder that is only useful for comparison.
-func (c *Cluster) output(ctx context.Context, v *views.RetainedCheckpoint) (*checkpoint.Output, error) {
-	text, err := c.fetchFile(ctx, v, "")
+// PublicKeys returns the keys with which the API server signs, and has signed, records and
+// attestations. All fleets of an installation share them.
+func (c *Cluster) PublicKeys(ctx context.Context) (keys changelog.Keys, err error) {
+	// The namespace is only used for authorization, and the name is ignored.
+	raw, err := BodyOf(c.Subresource(cmp.Or(c.Namespace, metav1.NamespaceDefault), IntentViews, "any", "publickey").Do(ctx))
 	if err != nil {
-		return nil, err
+		return keys, fmt.Errorf("reading the public key: %w", err)
 	}
-	output := &checkpoint.Output{Configuration: text}
-	if v.Status.Configuration != nil {
-		output.ConfigurationPath = v.Status.Configuration.Path
-	}
-	for _, a := range v.Status.StoredFiles {
-		artifact := checkpoint.Artifact{Descriptor: checkpoint.Descriptor{Family: checkpoint.ParseFamily(a.Family), Name: a.Name, Path: a.Path}}
-		if checkpoint.IsContentViewable(a.Family) {
-			artifact.Content, err = c.fetchFile(ctx, v, a.Path)
-		} else if a.Object != nil {
-			artifact.Content = []byte(a.Object.Name) // the object name changes whenever the content does
-		}
-		if err != nil {
-			return nil, err
-		}
-		output.Artifacts = append(output.Artifacts, artifact)
-	}
-	return output, nil
-}
-
-func conditionOf(v *views.RetainedCheckpoint, conditionType string) metav1.Condition {
-	return inventory.FindCondition(v.Status.Conditions, conditionType)
+	return changelog.ParseKeys(raw)
 }

@@ -1,7 +1,6 @@
 package display
 
 import (
-	_ "embed"
 	"fmt"
 	"regexp"
 	"strings"
@@ -21,7 +20,7 @@ const defaultIndent = 13
 // so that they can be copied.
 func Wrap(out *strings.Builder, label, text string) { WrapAt(out, defaultIndent, label, text) }
 
-// WrapAt is like wrap, but starts the text in the given column.
+// WrapAt is like Wrap, but starts the text in the given column.
 func WrapAt(out *strings.Builder, indent int, label, text string) {
 	fmt.Fprintf(out, "  %-*s", indent-2, label)
 	column := indent

@@ -30,7 +30,7 @@ type Options struct {
 	Patch bool
 	// Weakened selects the access chain, and all gaps.
 	Weakened bool
-	// Format is one of cli.ScreenFormats.
+	// Format is "table" or "json".
 	Format string
 }
 
@@ -41,12 +41,12 @@ func (o *Options) includes(r *views.ChangeRecord) bool {
 		return false
 	}
 	begun := o.Until.IsZero() || !isAfter(r, o.Until) || r.Status.Gap != nil && !r.Status.Gap.From.After(o.Until)
-	begun = begun || cli.IsLate(&r.Status) && !r.Status.Reported.Time.After(o.Until)
+	begun = begun || isLate(&r.Status) && !r.Status.Reported.Time.After(o.Until)
 	return begun && !r.Status.Time.Time.Before(o.Since) || r.Status.Type == views.ChangeUnverified
 }
 
 // Print prints the records of each log, newest first.
-func Print(ctx context.Context, out io.Writer, logs []*cli.Log, o Options) error {
+func Print(ctx context.Context, out io.Writer, logs []*Log, o Options) error {
 	var text strings.Builder
 	var selected []*views.ChangeRecord
 	for _, l := range logs {
@@ -62,7 +62,7 @@ func Print(ctx context.Context, out io.Writer, logs []*cli.Log, o Options) error
 				continue
 			}
 			patch, err := patches.read(ctx, i)
-			if errors.Is(err, cli.ErrNoContent) {
+			if errors.Is(err, errNoContent) {
 				display.WrapAt(&text, detailsIndent, "", "no diff: "+err.Error())
 			} else if err != nil {
 				return err
@@ -71,7 +71,7 @@ func Print(ctx context.Context, out io.Writer, logs []*cli.Log, o Options) error
 		}
 	}
 	if o.Format == "json" {
-		return display.PrintJSON(out, cli.RecordList(selected))
+		return display.PrintJSON(out, RecordList(selected))
 	}
 	if len(selected) == 0 {
 		text.Reset()
@@ -83,7 +83,7 @@ func Print(ctx context.Context, out io.Writer, logs []*cli.Log, o Options) error
 
 func printRecord(text *strings.Builder, s *views.ChangeRecordStatus) {
 	fmt.Fprintf(text, "  %-20s  %-8s  %-8.8s  %s\n", display.FormatTime(s.Time.Time), display.Printable(string(s.Type)), display.Printable(s.Checksum), display.Printable(s.Summary))
-	for _, line := range cli.RecordDetails(s) {
+	for _, line := range RecordDetails(s) {
 		display.WrapAt(text, detailsIndent, "", display.Printable(display.LongDigest.ReplaceAllString(line, "$2…")))
 	}
 }
@@ -91,7 +91,7 @@ func printRecord(text *strings.Builder, s *views.ChangeRecordStatus) {
 // patchReader compares records with their predecessors. If it is called from newest to oldest, it
 // fetches each content once.
 type patchReader struct {
-	log  *cli.Log
+	log  *Log
 	last *Revision
 }
 
@@ -131,9 +131,9 @@ func (p *patchReader) load(ctx context.Context, r *views.ChangeRecord) (*Revisio
 
 // VerifyLogs checks the signatures and links of the logs, and prints their heads or problems. last
 // is the head of an earlier verification, or nil. It can be used with only one log.
-func VerifyLogs(out io.Writer, logs []*cli.Log, keys changelog.Keys, last changelog.Head) (cli.Result, error) {
+func VerifyLogs(out io.Writer, logs []*Log, keys changelog.Keys, last changelog.Head) (cli.Result, error) {
 	if len(logs) > 1 && last != nil {
-		_, err := cli.OnlyLog(logs)
+		_, err := OnlyLog(logs)
 		return cli.ResultUnknown, err
 	}
 	var text strings.Builder
@@ -155,7 +155,7 @@ func VerifyLogs(out io.Writer, logs []*cli.Log, keys changelog.Keys, last change
 	return result, err
 }
 
-func verifyLog(l *cli.Log, text *strings.Builder, keys changelog.Keys, last changelog.Head) cli.Result {
+func verifyLog(l *Log, text *strings.Builder, keys changelog.Keys, last changelog.Head) cli.Result {
 	checked := changelog.Verify(keys, l.Records, last)
 	fmt.Fprintln(text, l)
 	for _, p := range checked.Problems {
@@ -168,7 +168,7 @@ func verifyLog(l *cli.Log, text *strings.Builder, keys changelog.Keys, last chan
 		display.FormatTime(l.Records[0].Status.Time.Time), display.FormatTime(l.Records[len(l.Records)-1].Status.Time.Time)))
 	for _, r := range checked.Records {
 		if r.Status.Gap != nil {
-			display.Wrap(text, "gap", display.Printable(cli.DescribeGap(r.Status.Gap)+": "+r.Status.Reason))
+			display.Wrap(text, "gap", display.Printable(describeGap(r.Status.Gap)+": "+r.Status.Reason))
 		}
 		if r.Status.Type == views.ChangePruned && r.Status.Reason != "" {
 			display.Wrap(text, "pruned", display.Printable(display.FormatTime(r.Status.Time.Time)+": "+r.Status.Reason+": "+r.Status.Summary))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/changelog"
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -63,7 +64,7 @@ func IsRevision(ref string) bool {
 
 // ReadRevision returns the output of the named record, or the output that was intended at a time. If
 // that record has no content, it returns an error and never the content of an older record.
-func ReadRevision(ctx context.Context, l *cli.Log, ref string, now time.Time) (*Revision, error) {
+func ReadRevision(ctx context.Context, l *Log, ref string, now time.Time) (*Revision, error) {
 	revision, err := findRevision(l, ref, now)
 	if err != nil {
 		return nil, err
@@ -72,7 +73,7 @@ func ReadRevision(ctx context.Context, l *cli.Log, ref string, now time.Time) (*
 	return revision, err
 }
 
-func findRevision(l *cli.Log, ref string, now time.Time) (*Revision, error) {
+func findRevision(l *Log, ref string, now time.Time) (*Revision, error) {
 	if recordName.MatchString(ref) {
 		i := slices.IndexFunc(l.Records, func(r *views.ChangeRecord) bool { return r.Name == ref })
 		if i < 0 {
@@ -109,13 +110,13 @@ func findRevision(l *cli.Log, ref string, now time.Time) (*Revision, error) {
 	}
 	for _, r := range l.Records {
 		if gap := r.Status.Gap; gap != nil && r.Status.Link.Chain != views.ChainAccess && !gap.From.After(at) && !isAfter(current, gap.To.Time) {
-			found.Warnings = append(found.Warnings, "changes may be missing "+cli.DescribeGap(gap))
+			found.Warnings = append(found.Warnings, "changes may be missing "+describeGap(gap))
 		}
 	}
 	return found, nil
 }
 
-func isInGap(l *cli.Log, at time.Time) bool {
+func isInGap(l *Log, at time.Time) bool {
 	return slices.ContainsFunc(l.Records, func(r *views.ChangeRecord) bool {
 		gap := r.Status.Gap
 		return gap != nil && r.Status.Link.Chain != views.ChainAccess && !gap.From.After(at) && !at.After(gap.To.Time)
@@ -129,9 +130,9 @@ func isRollback(r *views.ChangeRecord) bool {
 
 // deploymentsAround returns the last Deployed record up to a time, and the next one if there is
 // one. It returns an error if a record between them is missing or has failed verification.
-func deploymentsAround(l *cli.Log, at time.Time) (current, next *views.ChangeRecord, err error) {
+func deploymentsAround(l *Log, at time.Time) (current, next *views.ChangeRecord, err error) {
 	chain := slices.DeleteFunc(slices.Clone(l.Records), func(r *views.ChangeRecord) bool { return r.Status.Link.Chain != views.ChainDeployments })
-	slices.SortFunc(chain, cli.CompareLinks)
+	slices.SortFunc(chain, compareLinks)
 	broken := false
 	for i, r := range chain {
 		broken = broken || isRollback(r) || r.Status.Type == views.ChangeUnverified || i > 0 && r.Status.Link.Sequence != chain[i-1].Status.Link.Sequence+1
@@ -175,9 +176,9 @@ func DiffRevisions(from, to *Revision) string {
 	was := from.content
 	is := to.content
 	var out strings.Builder
-	cli.DiffRoutes(&out, was.Routes, is.Routes)
-	cli.DiffValues(&out, "certificate for %s: %.16s -> %.16s\n", was.Certificates, is.Certificates)
-	cli.DiffValues(&out, "file %s: version %.8s -> %.8s\n", was.Versions, is.Versions)
+	diff.Routes(&out, was.Routes, is.Routes)
+	diff.Values(&out, "certificate for %s: %.16s -> %.16s\n", was.Certificates, is.Certificates)
+	diff.Values(&out, "file %s: version %.8s -> %.8s\n", was.Versions, is.Versions)
 	for _, path := range cli.KeysOf(was.Files, is.Files) {
 		out.WriteString(udiff.Unified(fmt.Sprintf("%.8s:%s", was.Checksum, path), fmt.Sprintf("%.8s:%s", is.Checksum, path), string(was.Files[path]), string(is.Files[path])))
 	}

@@ -39,7 +39,7 @@ func ReadCluster(ctx context.Context, c *cli.Cluster, request *preview.Request) 
 		return err
 	}
 
-	// 1. List the Ingresses, their Services and the workloads among which ingress-nginx is.
+	// 1. List the Ingresses, their Services and the workloads that may run ingress-nginx.
 	scope := everywhere
 	err = listInto(ctx, c, scope, networkingv1.SchemeGroupVersion, "ingresses", &in.Ingresses)
 	if apierrors.IsForbidden(err) && request.Namespace != "" {
@@ -76,8 +76,8 @@ func ReadCluster(ctx context.Context, c *cli.Cluster, request *preview.Request) 
 	tried := sets.New[model.Object]()
 	denied := sets.New[string]()
 	for _, d := range ingress.Dependencies(in.Select(request), &options) {
-		isOthers := request.Namespace != "" && d.Ingress.Name != "" && d.Ingress.Namespace != request.Namespace
-		if d.Kind != "Secret" || isOthers || tried.Has(d.Object) || denied.Has(d.Namespace) {
+		isHidden := request.Namespace != "" && d.Ingress.Name != "" && d.Ingress.Namespace != request.Namespace
+		if d.Kind != "Secret" || isHidden || tried.Has(d.Object) || denied.Has(d.Namespace) {
 			continue
 		}
 		err := getInto(ctx, c, "secrets", d.Object, &in.Secrets)

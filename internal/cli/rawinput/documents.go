@@ -83,6 +83,7 @@ func isUnrelatedSecret(item []byte) bool {
 	return bytes.Contains(item, []byte("\n  kind: Secret\n")) && IsUnrelated(item)
 }
 
+// IsUnrelated reports whether a text has neither the HAPTIC API group nor the name of a stored file.
 func IsUnrelated(text []byte) bool {
 	return !bytes.Contains(text, []byte(v1alpha1.GroupName)) && !bytes.Contains(text, []byte("-content-"))
 }

@@ -34,7 +34,7 @@ type Tree struct {
 	Name string
 	// Single is true if the tree is one file, which is read regardless of its extension.
 	Single bool
-	// Skipped names the last entry that is not in files, apart from directories and macOS metadata.
+	// Skipped names the last entry that is not in Files, apart from directories and macOS metadata.
 	Skipped string
 	// Depth is the number of archives that enclose this tree.
 	Depth  int
@@ -63,7 +63,7 @@ func OpenTree(name string, stdin io.Reader, budget *Budget) (*Tree, error) {
 }
 
 // OpenStream returns the file tree for a stream that holds a tar archive or a single file. A
-// Single file can be opened only once. An archive is loaded into memory, because tar
+// single file can be opened only once. An archive is loaded into memory, because tar
 // does not support random access.
 func OpenStream(name string, file io.ReadCloser, budget *Budget) (*Tree, error) {
 	content, err := decompress(name, file, budget)

@@ -1,0 +1,109 @@
+// Package check finds out why the aggregated API cannot be used, for the check command.
+package check
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// apiServiceName is the name of the APIService that registers the aggregated API.
+const apiServiceName = "v1alpha1." + views.GroupName
+
+var (
+	describeAPIServer = cli.Command{
+		Line:    "kubectl -n holdfast-system describe pods",
+		Purpose: "check the pods in namespace holdfast-system",
+		Needs:   cli.Permission{Verb: "list", Resource: "pods", Namespace: "holdfast-system"},
+	}
+	apiServerLogs = cli.Command{
+		Line:    "kubectl -n holdfast-system logs deployment/holdfast-apiserver",
+		Purpose: "read the logs of holdfast-apiserver",
+		Needs:   cli.Permission{Verb: "get", Resource: "pods", Subresource: "log", Namespace: "holdfast-system"},
+	}
+)
+
+// Run verifies that the aggregated API is installed, reachable, permitted for this user and up
+// to date, and that it serves the namespace. It returns one line for each problem, with a suggested
+// fix. It requires no RBAC permissions, but gives more detail to users who can read the APIService.
+// It returns an error if the cluster cannot be queried.
+func Run(ctx context.Context, c *cli.Cluster) (problems []string, err error) {
+	add := func(what, why, fix string) {
+		problems = append(problems, fmt.Sprintf("not %s: %s; fix: %s", what, display.Printable(why), fix))
+	}
+
+	err = c.DiscoverAggregatedAPI(ctx)
+	var apiStatus apierrors.APIStatus
+	if err != nil && !errors.As(err, &apiStatus) && !errors.Is(err, cli.ErrNoResponse) {
+		return nil, fmt.Errorf("querying discovery for the aggregated API: %w", err)
+	}
+	reachable := err == nil || !cli.IsUnavailable(err)
+	switch {
+	case apierrors.IsNotFound(err):
+		add("installed", "APIService "+apiServiceName+" does not exist; it is created once the API server is ready",
+			"install Holdfast; if it is installed, "+advise(ctx, c, describeAPIServer))
+	case !reachable:
+		add("reachable", unavailableReason(ctx, c, err), advise(ctx, c, describeAPIServer))
+	}
+
+	permitted, err := c.IsPermitted(ctx, cli.Permission{Verb: "list", Group: views.GroupName, Resource: cli.CheckpointViews, Namespace: c.Namespace})
+	if err != nil {
+		return nil, err
+	}
+	if !permitted {
+		where := "all namespaces"
+		binding := "clusterrolebinding retained-viewer"
+		if c.Namespace != "" {
+			where = "namespace " + c.Namespace
+			binding = "rolebinding retained-viewer -n " + c.Namespace
+		}
+		add("permitted", "you cannot list "+cli.CheckpointViews+" in "+where,
+			c.NamespaceFix("ask an administrator to run kubectl create "+binding+" --clusterrole=retained-viewer --user=NAME"))
+	}
+	if reachable && permitted {
+		switch err := c.ProbeAggregatedAPI(ctx); {
+		case errors.Is(err, cli.ErrNotServed):
+			add("served", err.Error(), c.NamespaceFix(cli.ServeNamespaceFix))
+		case errors.Is(err, cli.ErrVerifying):
+			add("current", err.Error(), "wait, for example with --wait")
+		case err != nil:
+			add("current", err.Error(), advise(ctx, c, apiServerLogs))
+		}
+	}
+	return problems, nil
+}
+
+// unavailableReason explains why the aggregator cannot reach the API server. It uses the
+// APIService's Available condition if the user can read it, and requestErr otherwise.
+func unavailableReason(ctx context.Context, c *cli.Cluster, requestErr error) string {
+	ctx, cancel := context.WithTimeout(ctx, cli.ProbeTimeout)
+	defer cancel()
+	var service unstructured.Unstructured
+	raw, err := c.GetRaw(ctx, schema.GroupVersion{Group: "apiregistration.k8s.io", Version: "v1"}, "", "apiservices", apiServiceName)
+	if err == nil && json.Unmarshal(raw, &service.Object) == nil {
+		if available := meta.FindStatusCondition(inventory.StoredConditions(&service), "Available"); available != nil && available.Status != metav1.ConditionTrue {
+			return available.Reason + ": " + available.Message
+		}
+	}
+	return requestErr.Error()
+}
+
+// advise returns the command if the user may run it, and otherwise what to ask an administrator for.
+func advise(ctx context.Context, c *cli.Cluster, suggested cli.Command) string {
+	if permitted, _ := c.IsPermitted(ctx, suggested.Needs); permitted {
+		return "run " + suggested.Line
+	}
+	return "ask an administrator to " + suggested.Purpose
+}

@@ -1,0 +1,216 @@
+// Package content reads the files of verified checkpoints, for the config, diff and drill commands.
+package content
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/util/cert"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/convert"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// Restored is the content of a verified checkpoint.
+type Restored struct {
+	// DisplayName is the template's namespace and name, followed by the short checksum.
+	DisplayName string
+	Output      *checkpoint.Output
+	// unread holds the paths of the files in Secrets that the user has no permission to read. In
+	// Output, their content is a placeholder that is only useful for comparison.
+	unread []string
+	// ShortChecksum is the first eight digits of the checkpoint's checksum.
+	ShortChecksum string
+}
+
+// Restore returns the content of the checkpoint with the given name or checksum prefix. It returns
+// an error for a damaged checkpoint, whose content differs from what was published.
+func Restore(ctx context.Context, r *cli.Report, ref string) (*Restored, error) {
+	c, err := r.Find(ref)
+	if err != nil {
+		return nil, err
+	}
+	restored := &Restored{DisplayName: cli.DisplayName(c.View), ShortChecksum: fmt.Sprintf("%.8s", c.View.Status.Checksum)}
+	switch {
+	case r.ViewSource != nil:
+		restored.Output, err = fetchOutput(ctx, r.ViewSource, c.View)
+	case lacksOnlySecrets(c.View):
+		restored.Output, restored.unread, err = outputWithoutSecrets(r.Input, c)
+	default:
+		restored.Output, err = storedOutput(r.Input, c.View)
+	}
+	return restored, err
+}
+
+// storedOutput verifies a checkpoint and assembles its content from the stored objects.
+func storedOutput(in *cli.Input, v *views.RetainedCheckpoint) (*checkpoint.Output, error) {
+	cfg := in.CheckpointIn(v.Namespace, v.Status.StoredName)
+	name, uid := convert.TemplateOf(cfg)
+	bundle := checkpoint.Bundle{
+		Template:   checkpoint.Template{Namespace: cfg.Namespace, Name: name, UID: uid},
+		Checkpoint: convert.Checkpoint(cfg),
+	}
+	for _, object := range cli.ObjectsOf[metav1.Object](in, cfg.Namespace) {
+		if _, stored := inventory.Child(object); stored != nil {
+			bundle.Children = append(bundle.Children, stored)
+		}
+	}
+	verdict, output := bundle.Verify()
+	if output == nil {
+		return nil, fmt.Errorf("checkpoint %s cannot be restored: %s; run the verify command for details", cli.DisplayName(v), verdict.Reason)
+	}
+	return output, nil
+}
+
+// lacksOnlySecrets reports whether a checkpoint has no damage, and the only files that were not
+// verified are in Secrets that could not be read for lack of permission.
+func lacksOnlySecrets(v *views.RetainedCheckpoint) bool {
+	return inventory.StateOf(v) == checkpoint.Unknown && v.Status.Configuration != nil &&
+		cli.ConditionOf(v, views.ConditionVerified).Reason == string(checkpoint.ReasonNotPermitted) &&
+		!slices.ContainsFunc(v.Status.StoredFiles, func(a views.ArtifactStatus) bool {
+			return a.Verdict != string(checkpoint.Verified) && !checkpoint.ParseFamily(a.Family).IsSecret()
+		})
+}
+
+// outputWithoutSecrets assembles the content of a checkpoint for which lacksOnlySecrets is true.
+// It also returns the paths of the files that got a placeholder.
+func outputWithoutSecrets(in *cli.Input, c *cli.Checkpoint) (output *checkpoint.Output, unread []string, err error) {
+	cfg := in.CheckpointIn(c.View.Namespace, c.View.Status.StoredName)
+	budget := checkpoint.NewBudget()
+	output = &checkpoint.Output{ConfigurationPath: c.Verdict.ConfigurationPath}
+	output.Configuration, err = checkpoint.DecodeContent(cfg.Spec.Content, cfg.Spec.Compressed, budget)
+	if err != nil {
+		return nil, nil, fmt.Errorf("decoding the configuration of checkpoint %s: %w", cli.DisplayName(c.View), err)
+	}
+	output.Plan, err = checkpoint.DecodePlan(cfg.Spec.RetainedPlan)
+	if err != nil {
+		return nil, nil, fmt.Errorf("decoding the plan of checkpoint %s: %w", cli.DisplayName(c.View), err)
+	}
+	for _, a := range c.Verdict.Artifacts {
+		content := []byte(a.Object) // the object name changes whenever the content does
+		if a.State != checkpoint.Verified {
+			unread = append(unread, a.Path)
+		} else {
+			content, err = in.ReadFile(cli.ObjectKey{Kind: a.Kind, Namespace: cfg.Namespace, Name: a.Object}, budget)
+			if err != nil {
+				return nil, nil, fmt.Errorf("decoding file %s of checkpoint %s: %w", a.Path, cli.DisplayName(c.View), err)
+			}
+		}
+		output.Artifacts = append(output.Artifacts, checkpoint.Artifact{Descriptor: a.Descriptor, Content: content})
+	}
+	return output, unread, nil
+}
+
+// File returns the file at path in a checkpoint, or its configuration if path is empty. It
+// returns an error for certificates and CA bundles.
+func File(ctx context.Context, r *cli.Report, ref, path string) ([]byte, error) {
+	if r.ViewSource != nil {
+		c, err := r.Find(ref)
+		if err != nil {
+			return nil, err
+		}
+		return fetchFile(ctx, r.ViewSource, c.View, path)
+	}
+	restored, err := Restore(ctx, r, ref)
+	if err != nil {
+		return nil, err
+	}
+	if path == "" || path == restored.Output.ConfigurationPath {
+		return restored.Output.Configuration, nil
+	}
+	for i := range restored.Output.Artifacts {
+		switch a := &restored.Output.Artifacts[i]; {
+		case a.Path != path && a.RuntimePath != path:
+		case IsSensitive(a):
+			return nil, sensitiveFileError(path, restored.DisplayName, a.Family.String())
+		default:
+			return a.Content, nil
+		}
+	}
+	return nil, fmt.Errorf("checkpoint %s has no file %s", restored.DisplayName, path)
+}
+
+// sensitiveFileError rejects a request for a certificate or CA bundle. No RBAC role grants access
+// to them.
+func sensitiveFileError(path, checkpointName, family string) error {
+	return fmt.Errorf("file %s of checkpoint %s is of family %s: certificates, keys and CA bundles are never served", path, checkpointName, family)
+}
+
+// IsSensitive reports whether the content of a file must never be printed.
+func IsSensitive(a *checkpoint.Artifact) bool {
+	return !checkpoint.IsContentViewable(a.Family.String())
+}
+
+// fetchFile fetches a checkpoint's file from the config subresource of the aggregated API.
+func fetchFile(ctx context.Context, c *cli.Cluster, v *views.RetainedCheckpoint, path string) ([]byte, error) {
+	for _, a := range v.Status.StoredFiles {
+		if a.Path == path && !checkpoint.IsContentViewable(a.Family) {
+			return nil, sensitiveFileError(path, cli.DisplayName(v), a.Family)
+		}
+	}
+	request := c.Subresource(v.Namespace, cli.CheckpointViews, v.Name, "config")
+	if path != "" && (v.Status.Configuration == nil || path != v.Status.Configuration.Path) {
+		request = request.Param("path", path)
+	}
+	text, err := cli.BodyOf(request.Do(ctx))
+	return text, cli.WithContentAdvice(err, v.Namespace)
+}
+
+// fetchOutput fetches a checkpoint's content from the aggregated API. Certificates and CA bundles are
+// not served, so they get a placeholder that is only useful for comparison.
+func fetchOutput(ctx context.Context, c *cli.Cluster, v *views.RetainedCheckpoint) (*checkpoint.Output, error) {
+	text, err := fetchFile(ctx, c, v, "")
+	if err != nil {
+		return nil, err
+	}
+	output := &checkpoint.Output{Configuration: text}
+	if v.Status.Configuration != nil {
+		output.ConfigurationPath = v.Status.Configuration.Path
+	}
+	for _, a := range v.Status.StoredFiles {
+		artifact := checkpoint.Artifact{Descriptor: checkpoint.Descriptor{Family: checkpoint.ParseFamily(a.Family), Name: a.Name, Path: a.Path}}
+		if checkpoint.IsContentViewable(a.Family) {
+			artifact.Content, err = fetchFile(ctx, c, v, a.Path)
+		} else if a.Object != nil {
+			artifact.Content = []byte(a.Object.Name) // the object name changes whenever the content does
+		}
+		if err != nil {
+			return nil, err
+		}
+		output.Artifacts = append(output.Artifacts, artifact)
+	}
+	return output, nil
+}
+
+// SubstituteCertificates replaces the certificates and CA bundles that the user has no permission
+// to read with a new self-signed certificate, so that HAProxy can validate everything else. It
+// returns the number of replaced files. It returns an error if a secret file of another family is
+// unreadable, because its format is unknown.
+func (r *Restored) SubstituteCertificates() (int, error) {
+	if len(r.unread) == 0 {
+		return 0, nil
+	}
+	chain, key, err := cert.GenerateSelfSignedCertKey("stand-in.invalid", nil, nil)
+	if err != nil {
+		return 0, fmt.Errorf("generating a stand-in certificate: %w", err)
+	}
+	standIns := map[checkpoint.Family][]byte{checkpoint.Certificate: slices.Concat(chain, key), checkpoint.CA: chain}
+	for i := range r.Output.Artifacts {
+		if a := &r.Output.Artifacts[i]; slices.Contains(r.unread, a.Path) {
+			a.Content = standIns[a.Family]
+			if a.Family == checkpoint.SecretFile && !a.ReloadOnChange {
+				a.Content = []byte{} // HAProxy does not read the file
+			}
+			if a.Content == nil {
+				return 0, fmt.Errorf("checkpoint %s needs the secret file %s, and you have no permission to read Secrets", r.DisplayName, display.Printable(a.Path))
+			}
+		}
+	}
+	return len(r.unread), nil
+}

@@ -1,0 +1,248 @@
+package export
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/changelog"
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/history"
+	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const (
+	// exportSums lists the digests of an export's files in the format of sha256sum.
+	// exportAttestation signs the digest of that list.
+	exportSums, exportAttestation = "SHA256SUMS", "attestation.json"
+	// maxAttestationDelay limits the time between reading the objects and attesting them. It
+	// includes the clock skew between kube-apiserver and the aggregated API server.
+	maxAttestationDelay = 5 * time.Minute
+
+	// reasonAttested means that the export is unchanged since the API server attested it.
+	reasonAttested checkpoint.Reason = "Attested"
+)
+
+// AddLog adds the records of the checkpoint's fleet to the export, without their content.
+func (x *Export) AddLog(logs []*history.Log) (err error) {
+	v := x.checkpoint.View
+	log, err := history.OnlyLog(slices.DeleteFunc(slices.Clone(logs), func(l *history.Log) bool {
+		return l.Namespace != v.Namespace || l.Template != v.Status.Template.Name
+	}))
+	if err != nil {
+		return err
+	}
+	x.contents[cli.ExportLogFile], err = display.MarshalPrintable(history.RecordList(log.Records), "")
+	return err
+}
+
+// Attest asks the API server to sign its verdict on the checkpoint together with the digest of the
+// export. Nothing may be added afterwards. After an error, the export is unchanged.
+func (x *Export) Attest(ctx context.Context, c *cli.Cluster) error {
+	ctx, cancel := context.WithTimeout(ctx, cli.AggregatedTimeout)
+	defer cancel()
+	var sums []byte
+	for _, name := range slices.Sorted(maps.Keys(x.contents)) {
+		sums = fmt.Appendf(sums, "%s  %s\n", changelog.Digest(x.contents[name]), name)
+	}
+	v := x.checkpoint.View
+	raw, err := cli.BodyOf(c.Subresource(v.Namespace, cli.CheckpointViews, v.Name, "attestation").Param("subject", changelog.Digest(sums)).MaxRetries(cli.AggregatedRetries).Do(ctx))
+	if err != nil {
+		return err
+	}
+	keys, err := c.PublicKeys(ctx)
+	if err != nil {
+		return err
+	}
+	a, canonical, err := openAttestation(raw, keys)
+	if err != nil {
+		return err
+	}
+	if err := compareAttested(x.checkpoint, a); err != nil {
+		return err
+	}
+	x.contents[exportSums] = sums
+	x.contents[exportAttestation] = canonical
+	if x.state == x.checkpoint.Verdict.State { // otherwise a file could not be exported
+		x.state = attestedState(x.checkpoint, a)
+	}
+	return nil
+}
+
+// openAttestation verifies an envelope. It also returns the encoding that an export stores.
+func openAttestation(raw []byte, keys changelog.Keys) (*changelog.Attestation, []byte, error) {
+	var envelope views.Envelope
+	if err := json.Unmarshal(raw, &envelope); err != nil {
+		return nil, nil, fmt.Errorf("decoding the attestation: %w", rawinput.DecodeError(err))
+	}
+	a, err := keys.OpenAttestation(envelope)
+	if err != nil {
+		return nil, nil, fmt.Errorf("verifying the attestation: %w", err)
+	}
+	canonical, err := display.MarshalPrintable(envelope, "  ")
+	return a, canonical, err
+}
+
+// compareAttested returns an error unless the API server saw the same checkpoint. It signs any digest of an
+// export, so this check is what stops the author of an export from modifying it beforehand.
+func compareAttested(c *cli.Checkpoint, a *changelog.Attestation) error {
+	v := c.View
+	if a.Namespace != v.Namespace || a.StoredName != v.Status.StoredName || a.UID != v.UID || !a.Created.Equal(v.CreationTimestamp.Time) ||
+		a.Checksum != v.Status.Checksum || a.PlanID != v.Status.PlanID {
+		return errors.New("the identity or creation time of the checkpoint differs from the attestation")
+	}
+	if a.Verified != metav1.ConditionTrue {
+		return nil // the attestation vouches for no file
+	}
+	attested := map[string]string{}
+	for _, f := range a.Files {
+		attested[f.Path] = f.Digest
+	}
+	found := map[string]string{}
+	if config := v.Status.Configuration; config != nil {
+		found[config.Path] = config.SHA256
+	}
+	for _, f := range c.Verdict.Artifacts {
+		found[f.Path] = f.Checksum
+		if !checkpoint.IsContentViewable(f.Family.String()) && (f.Checksum == "" || attested[f.Path] == "") {
+			found[f.Path] = attested[f.Path] // the plan identifies the file
+		}
+	}
+	for _, name := range cli.KeysOf(attested, found) {
+		if attested[name] != found[name] {
+			return fmt.Errorf("file %s differs from the attestation", display.Quoted(name))
+		}
+	}
+	return nil
+}
+
+// attestedState combines the local verdict with that of a matching attestation.
+func attestedState(c *cli.Checkpoint, a *changelog.Attestation) checkpoint.State {
+	switch {
+	case c.Verdict.State == checkpoint.Damaged, a.Verified == metav1.ConditionFalse:
+		return checkpoint.Damaged
+	case a.Verified == metav1.ConditionTrue:
+		return checkpoint.Verified
+	}
+	return checkpoint.Unknown
+}
+
+// VerifyAttested verifies one export against its attestation. The API server's verdict stands in for
+// the secret files that the export omits. Any modification is reported as damage.
+func VerifyAttested(f *cli.Files, keys changelog.Keys) (*cli.Report, error) {
+	if len(f.Paths) != 1 {
+		return nil, errors.New("--key requires exactly one export, given with -f")
+	}
+	in := cli.NewInput(false)
+	t, err := rawinput.OpenTree(f.Paths[0], f.Stdin, &in.Budget)
+	if err != nil {
+		return nil, err
+	}
+	report, err := verifyTree(in, t, keys)
+	if errors.Is(err, rawinput.ErrTooLarge) {
+		return nil, err
+	}
+	if err != nil {
+		report = &cli.Report{Input: in}
+		report.AddNotice("", checkpoint.Damaged, checkpoint.ReasonExportAltered, "%s", display.Printable(err.Error()))
+	}
+	return report, nil
+}
+
+func verifyTree(in *cli.Input, t *rawinput.Tree, keys changelog.Keys) (*cli.Report, error) {
+	a, err := authenticate(t, keys)
+	if err != nil {
+		return nil, err
+	}
+	if err := in.ReadTree(t); err != nil {
+		return nil, err
+	}
+	r, err := cli.Verify(in)
+	if err != nil {
+		return nil, err
+	}
+	if len(in.Exports) != 1 || len(r.Checkpoints) != 1 {
+		return nil, errors.New("an export must have one manifest and one checkpoint")
+	}
+	if observed := in.Exports[0].ObservedAt; a.Time.Sub(observed).Abs() > maxAttestationDelay {
+		return nil, fmt.Errorf("the export is dated %s, but was attested at %s", display.FormatTime(observed), display.FormatTime(a.Time))
+	}
+	c := &r.Checkpoints[0]
+	if err := compareAttested(c, a); err != nil {
+		return nil, err
+	}
+	c.Verdict.State = attestedState(c, a)
+	severity := c.Verdict.State
+	if c.Verdict.State == checkpoint.Verified {
+		severity = checkpoint.Note
+		c.Verdict.Findings = slices.DeleteFunc(c.Verdict.Findings, func(f checkpoint.Finding) bool { return f.State == checkpoint.Unknown })
+	}
+	r.AddNotice("", severity, reasonAttested, "the export is unchanged since %s, when the API server's verdict was %s", display.FormatTime(a.Time), display.Printable(a.Reason))
+	for _, l := range history.LogsIn(in, "") {
+		for _, p := range changelog.Verify(keys, l.Records, nil).Problems {
+			r.AddNotice("", checkpoint.Damaged, checkpoint.Reason(p.Reason), "change log: %s", display.Printable(p.String()))
+		}
+	}
+	return r, nil
+}
+
+// authenticate returns the attestation in a tree, if it covers exactly the tree's other files.
+func authenticate(t *rawinput.Tree, keys changelog.Keys) (*changelog.Attestation, error) {
+	names := t.Names()
+	i := slices.IndexFunc(names, func(name string) bool { return path.Base(name) == exportAttestation })
+	if i < 0 {
+		return nil, errors.New("the export has no " + exportAttestation)
+	}
+	directory := path.Dir(names[i])
+	raw, err := t.Read(names[i])
+	if err != nil {
+		return nil, err
+	}
+	a, canonical, err := openAttestation(raw, keys)
+	if err != nil {
+		return nil, err
+	}
+	sums, err := t.Read(path.Join(directory, exportSums))
+	if err != nil {
+		return nil, err
+	}
+	if changelog.Digest(sums) != a.Subject || !bytes.Equal(raw, canonical) {
+		return nil, fmt.Errorf("%s or %s was modified", exportSums, exportAttestation)
+	}
+	signed := map[string]bool{names[i]: true, path.Join(directory, exportSums): true}
+	for line := range strings.Lines(string(sums)) {
+		digest, name, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "  ")
+		if signed[path.Join(directory, name)] {
+			return nil, fmt.Errorf("%s is listed twice", name)
+		}
+		content, err := t.Read(path.Join(directory, name))
+		if err != nil {
+			return nil, err
+		}
+		if changelog.Digest(content) != digest {
+			return nil, fmt.Errorf("%s was modified", name)
+		}
+		signed[path.Join(directory, name)] = true
+	}
+	for _, name := range names {
+		if !signed[name] {
+			return nil, fmt.Errorf("%s was added", name)
+		}
+	}
+	if t.Skipped != "" {
+		return nil, fmt.Errorf("%s was added", t.Skipped)
+	}
+	return a, nil
+}

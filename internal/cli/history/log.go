@@ -1,0 +1,120 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holdfast-project/holdfast/internal/changelog"
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// errNoContent means that a record never had content, or that it is no longer available.
+var errNoContent = errors.New("has no content")
+
+// Log is the change log of one fleet. Its records are not authenticated until it is verified.
+type Log struct {
+	changelog.Fleet
+	// Records are sorted from oldest to newest.
+	Records []*views.ChangeRecord
+	// source serves the content of the records. It is nil for files.
+	source *cli.Cluster
+}
+
+func (l *Log) String() string {
+	return display.Printable(l.Namespace) + "/" + display.Printable(l.Template)
+}
+
+// ReadLogs returns the log of the named template, or of all templates if the name is empty.
+func ReadLogs(ctx context.Context, c *cli.Cluster, template string) ([]*Log, error) {
+	records, err := c.Records(ctx, template)
+	return logsOf(records, template, c), err
+}
+
+// LogsIn is like ReadLogs, for the records in an input.
+func LogsIn(in *cli.Input, template string) []*Log { return logsOf(in.Records, template, nil) }
+
+// logsOf groups records by fleet. It drops identical copies, because saved logs overlap.
+func logsOf(records []*views.ChangeRecord, template string, source *cli.Cluster) []*Log {
+	logs := map[changelog.Fleet]*Log{}
+	for _, r := range records {
+		fleet := changelog.FleetOf(r)
+		if template != "" && fleet.Template != template {
+			continue
+		}
+		if logs[fleet] == nil {
+			logs[fleet] = &Log{Fleet: fleet, source: source}
+		}
+		logs[fleet].Records = append(logs[fleet].Records, r)
+	}
+	for _, l := range logs {
+		slices.SortFunc(l.Records, func(a, b *views.ChangeRecord) int {
+			return cmp.Or(a.Status.Time.Compare(b.Status.Time.Time), compareLinks(a, b))
+		})
+		l.Records = slices.CompactFunc(l.Records, func(a, b *views.ChangeRecord) bool {
+			return a.Name == b.Name && reflect.DeepEqual(a.Status, b.Status)
+		})
+	}
+	return slices.SortedFunc(maps.Values(logs), func(a, b *Log) int {
+		return cmp.Or(cmp.Compare(a.String(), b.String()), cmp.Compare(a.NamespaceUID, b.NamespaceUID))
+	})
+}
+
+// compareLinks orders records by their position in the log.
+func compareLinks(a, b *views.ChangeRecord) int {
+	return cmp.Or(cmp.Compare(a.Status.Link.Chain, b.Status.Link.Chain), cmp.Compare(a.Status.Link.Sequence, b.Status.Link.Sequence))
+}
+
+// OnlyLog returns the log if there is exactly one.
+func OnlyLog(logs []*Log) (*Log, error) {
+	switch len(logs) {
+	case 0:
+		return nil, errors.New("no change records were found")
+	case 1:
+		return logs[0], nil
+	}
+	return nil, fmt.Errorf("found the change logs %v: select one namespace and template", logs)
+}
+
+// Content fetches the content of a record, and checks it against the record's digest.
+func (l *Log) Content(ctx context.Context, r *views.ChangeRecord) (*changelog.Content, error) {
+	missing := func(why string) error {
+		return fmt.Errorf("record %s %w: %s", display.Printable(r.Name), errNoContent, display.Printable(why))
+	}
+	if r.Status.Content == nil {
+		return nil, missing(cmp.Or(r.Status.NoContent, "its type is "+string(r.Status.Type)))
+	}
+	if l.source == nil {
+		return nil, missing("content can only be read from the cluster")
+	}
+	raw, err := cli.BodyOf(l.source.Subresource(l.Namespace, cli.RecordViews, r.Name, "content").Do(ctx))
+	switch {
+	case apierrors.IsNotFound(err), apierrors.IsGone(err):
+		return nil, missing(err.Error())
+	case err != nil:
+		return nil, cli.WithContentAdvice(err, l.Namespace)
+	}
+	content, err := changelog.DecodeContent(raw, r.Status.Content.Digest)
+	if err != nil {
+		return nil, fmt.Errorf("verifying the content of record %s: %w", display.Printable(r.Name), err)
+	}
+	return content, nil
+}
+
+// RecordList returns records in a form that cli.Files can read.
+func RecordList(records []*views.ChangeRecord) *views.ChangeRecordList {
+	list := &views.ChangeRecordList{Items: []views.ChangeRecord{}}
+	list.SetGroupVersionKind(views.SchemeGroupVersion.WithKind("ChangeRecordList"))
+	for _, r := range records {
+		list.Items = append(list.Items, *r)
+	}
+	return list
+}

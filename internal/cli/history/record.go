@@ -1,0 +1,93 @@
+package history
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const (
+	unknownAuthor = "author unknown"
+	// reportingDelay is how long a report normally takes at most. Its time has only whole seconds.
+	reportingDelay = 3 * time.Second
+)
+
+// isLate reports whether the controller dates a change well before the API server saw it.
+func isLate(s *views.ChangeRecordStatus) bool {
+	return s.Reported != nil && s.Time.Sub(s.Reported.Time.Time) > reportingDelay
+}
+
+// RecordDetails returns what a record states beyond its summary.
+func RecordDetails(s *views.ChangeRecordStatus) []string {
+	var lines []string
+	add := func(label, text string) {
+		if text != "" {
+			lines = append(lines, label+text)
+		}
+	}
+	if r := s.Reported; r != nil {
+		if isLate(s) {
+			add("reported time: ", display.FormatTime(r.Time.Time))
+		}
+		if s.Gap != nil {
+			add("namespace: ", r.Namespace)
+		}
+		for _, w := range r.Weakened {
+			add("", fmt.Sprintf("Ingress %s/%s (%s): %s", r.Namespace, w.Name, cmp.Or(w.FieldManager, unknownAuthor), w.Reason))
+			add("", w.Before+" -> "+w.After)
+		}
+		for _, cause := range r.Causes {
+			cause.FieldManager = cmp.Or(cause.FieldManager, unknownAuthor)
+			add("cause: ", describeObject(&cause))
+		}
+		if r.OmittedCauses > 0 {
+			add("cause: ", fmt.Sprintf("%d more objects", r.OmittedCauses))
+		}
+		if r.Incomplete && s.Type == views.ChangeWeakened {
+			add("", "further Ingresses are not listed")
+		} else if r.Incomplete {
+			add("", "the controller may not know all causes")
+		}
+		if r.Diff != nil {
+			add("backends: ", strings.Join(r.Diff.BackendNames, ", "))
+			add("certificates: ", strings.Join(r.Diff.Certificates, ", "))
+		}
+	}
+	if s.Object != nil {
+		add("object: ", describeObject(s.Object))
+	}
+	if s.Gap != nil {
+		add("", describeGap(s.Gap))
+	}
+	if s.Outcome != views.OutcomeRetained {
+		add("outcome: ", string(s.Outcome))
+	}
+	add("no content: ", s.NoContent)
+	add("", s.Message)
+	add("", s.Problem)
+	return lines
+}
+
+func describeObject(o *views.ChangedObject) string {
+	text := o.Kind + " " + path.Join(o.Namespace, o.Name)
+	switch {
+	case o.Deleted:
+		return text + " was removed"
+	case o.FieldManager != "":
+		return text + " (" + o.FieldManager + ")"
+	}
+	return text
+}
+
+// describeGap says when a gap began and ended.
+func describeGap(gap *views.Period) string {
+	if gap.From.IsZero() {
+		return "before " + display.FormatTime(gap.To.Time)
+	}
+	return "from " + display.FormatTime(gap.From.Time) + " to " + display.FormatTime(gap.To.Time)
+}

@@ -1,0 +1,115 @@
+// Package ingresses computes and prints ServedIngresses, for the ingresses command.
+package ingresses
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/views/served"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/registry/servedingress/columns"
+)
+
+// Of returns the ServedIngresses of a report, sorted by namespace and name. Unless the report is from the aggregated API, they
+// are computed from one checkpoint of each fleet, and are never Pending. The error names the fleets that the result omits.
+func Of(r *cli.Report) (all []*views.ServedIngress, omitted error) {
+	if r.ViewSource != nil {
+		return r.Ingresses, r.IngressesError
+	}
+	if len(r.Intents) == 0 {
+		return nil, errors.New("the input has no HAProxyTemplateConfig")
+	}
+	byName := map[string]*views.ServedIngress{}
+	for _, intent := range r.Intents {
+		entries, err := entriesOf(r, intent)
+		if err != nil && !errors.Is(err, served.ErrNoIngresses) {
+			omitted = errors.Join(omitted, fmt.Errorf("fleet %s/%s: %w", display.Printable(intent.Namespace), display.Printable(intent.Name), err))
+		}
+		for _, e := range entries {
+			e.Status.Namespace = intent.Namespace
+			e.Status.Name = intent.Name
+			key := e.Namespace + " " + e.Name
+			v := cmp.Or(byName[key], &views.ServedIngress{ObjectMeta: metav1.ObjectMeta{Namespace: e.Namespace, Name: e.Name}})
+			v.Status = served.Merge(types.UID(e.UID), append(v.Status.Fleets, e.Status))
+			byName[key] = v
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(byName)) {
+		all = append(all, byName[key])
+	}
+	return all, omitted
+}
+
+// entriesOf evaluates the intended checkpoint, or else the newest one. Missing Leases are assumed to agree with it.
+func entriesOf(r *cli.Report, intent *views.DeploymentIntent) ([]served.Entry, error) {
+	all := r.CheckpointsOf(intent)
+	if len(all) == 0 {
+		return nil, errors.New("there is no checkpoint")
+	}
+	v := all[max(0, slices.IndexFunc(all, func(v *views.RetainedCheckpoint) bool { return v.Name == intent.Status.Checkpoint }))]
+	c := r.StoredAs(cli.ObjectKey{Kind: checkpoint.KindCfg, Namespace: v.Namespace, Name: v.Status.StoredName})
+	unverified := fmt.Errorf("checkpoint %.8s is not verified; run the verify command for details", display.Printable(v.Status.Checksum))
+	if c.Verdict.State == checkpoint.Damaged || c.Verdict.PlanID == "" {
+		return nil, unverified
+	}
+	files := map[string][]byte{}
+	budget := checkpoint.NewBudget()
+	for _, a := range c.Verdict.Artifacts {
+		if !served.Reads(a.RuntimePath) {
+			continue
+		}
+		if a.State != checkpoint.Verified {
+			return nil, unverified
+		}
+		content, err := r.Input.ReadFile(cli.ObjectKey{Kind: a.Kind, Namespace: v.Namespace, Name: a.Object}, budget)
+		if err != nil {
+			return nil, err
+		}
+		files[a.RuntimePath] = content
+	}
+	loaded, err := served.Load(v.Status.Checksum, files, ptr.Deref(v.Status.Certificates, views.Certificates{}).ExpiringFirst)
+	if err != nil {
+		return nil, err
+	}
+	live := r.Leases[intent]
+	live.Intent.Checksum = cmp.Or(live.Intent.Checksum, v.Status.Checksum)
+	live.Report = cmp.Or(live.Report, &fleetstatus.Report{})
+	return loaded.Entries(live), nil
+}
+
+// MayExpireBy reports whether an Ingress has a certificate that expires by a time, or whose expiry is unknown.
+func MayExpireBy(v *views.ServedIngress, t time.Time) bool {
+	if expiry := v.Status.CertificateNotAfter; expiry != nil && !expiry.After(t) {
+		return true
+	}
+	return slices.ContainsFunc(v.Status.Fleets, func(f views.IngressFleet) bool {
+		return f.State == views.IngressUnknown || slices.ContainsFunc(f.Problems, func(p views.IngressProblem) bool { return p.Reason == served.CertificateUnread.Reason })
+	})
+}
+
+// Print prints ServedIngresses in one of display.TableFormats.
+func Print(out io.Writer, all []*views.ServedIngress, format string, now time.Time) error {
+	if len(all) == 0 && display.IsTable(format) {
+		_, err := fmt.Fprintln(out, "No Ingresses found.")
+		return err
+	}
+	table := &metav1.Table{ColumnDefinitions: slices.Clone(columns.Definitions)}
+	for _, v := range all {
+		table.Rows = append(table.Rows, metav1.TableRow{Object: runtime.RawExtension{Object: v}, Cells: columns.Cells(v, now)})
+	}
+	return display.PrintTable(out, table, format, true)
+}

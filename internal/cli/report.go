@@ -1,0 +1,271 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/internal/views/served"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// Report holds verification results, sorted by namespace and name.
+type Report struct {
+	Checkpoints []Checkpoint
+	Intents     []*views.DeploymentIntent
+	Notices     []Notice
+	// APIError is set if the aggregated API was queried, and was unavailable or does not serve the
+	// namespace (ErrNotServed).
+	APIError error
+	// Input holds the verified objects. If the report was built from views, ViewSource is set and
+	// file content is fetched from the aggregated API.
+	Input      *Input
+	ViewSource *Cluster
+	// TemplatesUnknown is true if templates may exist that the report does not include.
+	TemplatesUnknown bool
+	// Ingresses and IngressesError are from the aggregated API. Without it, Leases has what the Leases say about each intent.
+	Ingresses      []*views.ServedIngress
+	IngressesError error
+	Leases         map[*views.DeploymentIntent]served.Live
+}
+
+// Checkpoint is the verification result for one stored checkpoint.
+type Checkpoint struct {
+	View *views.RetainedCheckpoint
+	// Verdict and Terminating (the checkpoint is being deleted) are only set if the stored objects
+	// were read.
+	Verdict     checkpoint.Verdict
+	Terminating bool
+}
+
+// Notice is a finding about the input as a whole rather than one checkpoint.
+type Notice struct {
+	Namespace string
+	checkpoint.Finding
+}
+
+// Text returns the reason, the namespace and the message.
+func (n *Notice) Text() string {
+	if n.Namespace == "" {
+		return fmt.Sprintf("%s: %s", n.Reason, n.Message)
+	}
+	return fmt.Sprintf("%s: namespace %s: %s", n.Reason, n.Namespace, n.Message)
+}
+
+// Result summarizes a report. Its values are used as exit codes of the plugin.
+type Result int
+
+const (
+	// ResultVerified means that every promoted checkpoint is verified and acknowledged.
+	ResultVerified Result = iota
+	// ResultDamaged means that a stored object is corrupt or missing.
+	ResultDamaged
+	// ResultUnknown means that no damage was found, but verification was incomplete.
+	ResultUnknown
+)
+
+// Result returns the overall result. Damage counts for every checkpoint. Incomplete verification
+// counts only for promoted checkpoints, because the others may still be in the process of being
+// published.
+func (r *Report) Result() Result {
+	found := map[Result]bool{}
+	for i := range r.Checkpoints {
+		found[r.Checkpoints[i].result()] = true
+	}
+	for i := range r.Notices {
+		found[ResultOf(r.Notices[i].State)] = true
+	}
+	switch {
+	case found[ResultDamaged]:
+		return ResultDamaged
+	case found[ResultUnknown]:
+		return ResultUnknown
+	}
+	return ResultVerified
+}
+
+// ResultOf returns the result that a state causes.
+func ResultOf(state checkpoint.State) Result {
+	switch state {
+	case checkpoint.Damaged:
+		return ResultDamaged
+	case checkpoint.Unknown:
+		return ResultUnknown
+	}
+	return ResultVerified
+}
+
+func (c *Checkpoint) result() Result {
+	promoted := ConditionOf(c.View, views.ConditionPromoted).Status
+	switch {
+	case c.Verdict.State == checkpoint.Damaged && promoted == metav1.ConditionFalse && c.Terminating:
+		return ResultVerified // it is being garbage collected
+	case c.Verdict.State == checkpoint.Damaged:
+		return ResultDamaged
+	case promoted == metav1.ConditionFalse:
+		return ResultVerified
+	case promoted == metav1.ConditionUnknown, c.Verdict.State == checkpoint.Unknown:
+		return ResultUnknown
+	case !c.Verdict.Acknowledged:
+		return ResultDamaged // the receipt is written before the pointer, so it must have been lost
+	}
+	return ResultVerified
+}
+
+// ConditionOf returns a condition of a checkpoint.
+func ConditionOf(v *views.RetainedCheckpoint, conditionType string) metav1.Condition {
+	return inventory.FindCondition(v.Status.Conditions, conditionType)
+}
+
+// DisplayName identifies a checkpoint in messages, for example "edge/web 2df82c0a".
+func DisplayName(v *views.RetainedCheckpoint) string {
+	return fmt.Sprintf("%s/%s %.8s", v.Namespace, v.Status.Template.Name, v.Status.Checksum)
+}
+
+// StoredAs returns the checkpoint that is stored under the given key, or nil.
+func (r *Report) StoredAs(id ObjectKey) *Checkpoint {
+	i := slices.IndexFunc(r.Checkpoints, func(c Checkpoint) bool {
+		return c.View.Namespace == id.Namespace && c.View.Status.StoredName == id.Name
+	})
+	if i < 0 {
+		return nil
+	}
+	return &r.Checkpoints[i]
+}
+
+// ErrNoUniqueCheckpoint is returned when no checkpoint, or more than one, matches a request.
+var ErrNoUniqueCheckpoint = errors.New("cannot select a checkpoint")
+
+// Find returns the only checkpoint that matches ref, which is the name of a view, a stored name, or
+// a checksum prefix. Names may be preceded by "namespace/". The three are tried in that order,
+// because the author of a forged object can choose its stored name and checksum.
+func (r *Report) Find(ref string) (*Checkpoint, error) {
+	isName := func(namespace, name string) bool { return ref == name || ref == namespace+"/"+name }
+	var found *Checkpoint
+	var names []string
+	for _, matches := range []func(v *views.RetainedCheckpoint) bool{
+		func(v *views.RetainedCheckpoint) bool { return isName(v.Namespace, v.Name) },
+		func(v *views.RetainedCheckpoint) bool { return isName(v.Namespace, v.Status.StoredName) },
+		func(v *views.RetainedCheckpoint) bool { return ref != "" && strings.HasPrefix(v.Status.Checksum, ref) },
+	} {
+		for i := range r.Checkpoints {
+			if v := r.Checkpoints[i].View; matches(v) {
+				found = &r.Checkpoints[i]
+				names = append(names, v.Namespace+"/"+v.Name)
+			}
+		}
+		if found != nil {
+			break
+		}
+	}
+	switch len(names) {
+	case 0:
+		return nil, fmt.Errorf("%w: none matches name or checksum %q", ErrNoUniqueCheckpoint, ref)
+	case 1:
+		return found, nil
+	}
+	return nil, fmt.Errorf("%w: %q is ambiguous and matches %s", ErrNoUniqueCheckpoint, ref, strings.Join(names, ", "))
+}
+
+// IntendedCheckpoints returns the namespace/name of the checkpoint that each intent refers to. It
+// returns ErrNoUniqueCheckpoint if there are none.
+func (r *Report) IntendedCheckpoints() ([]string, error) {
+	var names []string
+	for _, intent := range r.Intents {
+		if intent.Status.Checkpoint != "" {
+			names = append(names, intent.Namespace+"/"+intent.Status.Checkpoint)
+		}
+	}
+	if len(names) == 0 {
+		return nil, fmt.Errorf("%w: no intent refers to a stored checkpoint", ErrNoUniqueCheckpoint)
+	}
+	return names, nil
+}
+
+// positions lists the checkpoint positions from newest to oldest, with unpromoted checkpoints
+// last.
+var positions = []views.Position{views.PositionNewest, views.PositionPredecessor, views.PositionRetained, views.PositionUnpromoted}
+
+// CheckpointsOf returns the checkpoints of the intent's template, newest first.
+func (r *Report) CheckpointsOf(intent *views.DeploymentIntent) []*views.RetainedCheckpoint {
+	var found []*views.RetainedCheckpoint
+	for _, c := range r.Checkpoints {
+		if c.View.Namespace == intent.Namespace && c.View.Status.Template.Name == intent.Name {
+			found = append(found, c.View)
+		}
+	}
+	slices.SortStableFunc(found, func(a, b *views.RetainedCheckpoint) int {
+		return cmp.Or(cmp.Compare(slices.Index(positions, a.Status.Position), slices.Index(positions, b.Status.Position)),
+			b.CreationTimestamp.Compare(a.CreationTimestamp.Time))
+	})
+	return found
+}
+
+// AddNotice adds a notice. The namespace is empty if it concerns the whole input.
+func (r *Report) AddNotice(namespace string, state checkpoint.State, reason checkpoint.Reason, format string, args ...any) {
+	r.Notices = append(r.Notices, Notice{namespace, checkpoint.Finding{
+		State: state, Reason: reason, Message: fmt.Sprintf(format, args...),
+	}})
+}
+
+// PrintNotices prints one line for each notice.
+func (r *Report) PrintNotices(out io.Writer) error {
+	for _, n := range r.Notices {
+		if _, err := fmt.Fprintf(out, "%s: %s\n", n.State, n.Text()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// comparison matches the two values of a finding about a mismatch.
+var comparison = regexp.MustCompile(`expected ("[^"]*")(?: from the annotation)?, found ("[^"]*")`)
+
+// Shorten returns a function that abbreviates a message. It replaces checkpoint names with the
+// first eight digits of their checksum, file object names with their path, and digests with the
+// given regexp replacement. If that would make the two values of a comparison look equal, the
+// comparison is passed to ambiguous instead.
+func (r *Report) Shorten(digest string, ambiguous func(string) string) func(string) string {
+	var names []string
+	for i := range r.Checkpoints {
+		v := r.Checkpoints[i].View
+		checksum := fmt.Sprintf("%.8s", v.Status.Checksum)
+		names = append(names, v1alpha1.KindCfg+"/"+v.Status.StoredName, "checkpoint "+checksum, v.Status.StoredName, checksum, v.Name, checksum, cmp.Or(v.Status.Checksum, v.Name), checksum)
+		for _, file := range v.Status.StoredFiles {
+			if file.Object != nil {
+				object := file.Object.Kind + "/" + file.Object.Name
+				names = append(names, "file "+file.Path+": "+object, file.Path, object, file.Path)
+			}
+		}
+	}
+	replacer := strings.NewReplacer(names...)
+	short := func(text string) string { return display.LongDigest.ReplaceAllString(replacer.Replace(text), digest) }
+	return func(text string) string {
+		var out strings.Builder
+		for _, match := range comparison.FindAllStringSubmatch(text, -1) {
+			if short(match[1]) == short(match[2]) {
+				before, after, _ := strings.Cut(text, match[0])
+				out.WriteString(short(before) + ambiguous(match[0]))
+				text = after
+			}
+		}
+		return out.String() + short(text)
+	}
+}
+
+// TerminalText returns a function that abbreviates and sanitizes a message for a terminal. Digests
+// are cut to eight digits.
+func (r *Report) TerminalText() func(string) string {
+	shorten := r.Shorten("$2…", func(whole string) string { return whole })
+	return func(text string) string { return display.Printable(shorten(text)) }
+}

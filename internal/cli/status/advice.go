@@ -1,0 +1,135 @@
+package status
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const remedyFull = "Delete unused routes, set namespaceLimits, or add a second fleet."
+
+// remedies holds the advice for the reasons of conditions and warnings that checkpoint.Remedy does not cover.
+var remedies = map[checkpoint.Reason]string{
+	checkpoint.ReasonTermRefused:       "Fix the Lease, the RBAC permission or the webhook named above.",
+	checkpoint.ReasonIntentNotRecorded: "Find out what rejects updates of the Lease: an admission policy, RBAC, or a full etcd.",
+	checkpoint.ReasonWatchesFailing:    "Grant the controller the RBAC verbs list and watch, or install the CRD.",
+	checkpoint.ReasonAuthRestarted:     "Read the events of the pod, and run kubectl logs --previous -c auth for it.",
+	checkpoint.ReasonMostBackendsEmpty: "Check that the pods of the applications are Ready.",
+
+	checkpoint.ReasonEndpointsStale:       "Pause rollouts of the applications. Check that a controller can read Services and EndpointSlices, and read the agents' logs.",
+	checkpoint.ReasonEndpointsUnverified:  "Check the network between the leader and these pods.",
+	checkpoint.ReasonNamespacesUnreadable: "Check the controllers' --endpoint-namespaces, and their permission to list and watch Services and EndpointSlices.",
+	checkpoint.ReasonNamespacesLimited:    "Raise namespaceLimits, or reduce the replicas in these namespaces.",
+
+	"TemplateInvalid":   "Fix the template.",
+	"RenderFailed":      "Fix the template.",
+	"InputUnavailable":  "Restore the input. If it is a forbidden watched resource, grant the controller the RBAC verbs list and watch on it.",
+	"TooLarge":          "Reduce the size of the output, or split the template.",
+	"CapacityExceeded":  "Delete the new Ingresses that do not fit, or raise namespaceLimits.",
+	"CheckFailed":       "Fix the reported line, or roll back to the HAProxy version that accepted it.",
+	"CheckUnfinished":   "Find out why the controller cannot validate the change.",
+	"WouldRemoveRoutes": "Fix the named object or the template.",
+	"CanaryFailed":      "Fix the template or its probes.",
+	"LoadFailed":        "Fix the cause that the pod reports.",
+
+	// Reasons of warnings.
+	"HAPTICInstalled":     "Remove HAPTIC and apply Holdfast's CRDs again.",
+	"CheckpointNotStored": "Fix the cause. Then restart the leader, or wait 10 minutes for it to retry.",
+	"InputsNotStored":     "Fix the cause. Until then, a new leader may be unable to keep the proven revision of a held change.",
+	"NotCurrent":          "Make the URLs reachable again. Until then, a restarted controller may be unable to render.",
+	"AboveHighWaterMark":  remedyFull,
+
+	// HAPTIC's reasons.
+	checkpoint.ReasonConfigInvalid:           "Fix the template. Until then, a controller that restarts may be unable to load it.",
+	checkpoint.ReasonLoadGateFailed:          "Fix the template. Until then, do not restart a running controller.",
+	checkpoint.ReasonHAProxyValidationFailed: "Fix the cause that status.validationErrors of the template names.",
+}
+
+var (
+	// quotedCommand matches a command at the end of a clause in a controller's message.
+	quotedCommand = regexp.MustCompile(`(?:\. For details, run)?: kubectl (?:` +
+		`(delete|describe) (pod|daemonset) -n [a-z0-9-]+ ([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)( --force --grace-period=0)?|` +
+		`-n \S+ annotate --overwrite haproxytemplateconfig \S+ \S+=[0-9a-f,-]+)`)
+	// shellSafe matches a command without shell syntax. Names that come from a file or a Lease can contain some.
+	shellSafe = regexp.MustCompile(`^[\w ./=,-]+$`)
+	// safeArgument matches a value that kubectl takes as one argument, and not as a flag.
+	safeArgument = regexp.MustCompile(`^[a-z0-9][a-z0-9.,-]*$`)
+)
+
+// withoutCommands removes the commands from a controller's message, which was written for any reader.
+func withoutCommands(message string) string { return quotedCommand.ReplaceAllString(message, "") }
+
+// podCommandsIn returns the commands about pods that a controller's message suggests.
+func podCommandsIn(namespace, message string) []cli.Command {
+	var found []cli.Command
+	for _, match := range quotedCommand.FindAllStringSubmatch(message, maxListedNames) {
+		switch kind, name := match[2], match[3]; match[1] {
+		case "describe":
+			found = append(found, describeCommand(namespace, kind, name))
+		case "delete":
+			found = append(found, cli.Command{
+				Line:    fmt.Sprintf("kubectl delete pod -n %s %s%s", namespace, name, match[4]),
+				Purpose: "delete pod " + name,
+				Needs:   cli.Permission{Verb: "delete", Resource: "pods", Namespace: namespace, Name: name},
+			})
+		}
+	}
+	return found
+}
+
+func describeCommand(namespace, kind, name string) cli.Command {
+	group := map[string]string{"daemonset": "apps"}[kind]
+	return cli.Command{
+		Line:    fmt.Sprintf("kubectl describe %s -n %s %s", kind, namespace, name),
+		Purpose: fmt.Sprintf("describe %s %s", kind, name),
+		Needs:   cli.Permission{Verb: "get", Group: group, Resource: kind + "s", Namespace: namespace, Name: name},
+	}
+}
+
+func logsCommand(namespace, pod string) cli.Command {
+	return cli.Command{
+		Line:    fmt.Sprintf("kubectl logs -n %s %s --all-containers --tail=20", namespace, pod),
+		Purpose: "read the logs of pod " + pod,
+		Needs:   cli.Permission{Verb: "get", Resource: "pods", Subresource: "log", Namespace: namespace, Name: pod},
+	}
+}
+
+func overrideCommand(intent *views.DeploymentIntent) cli.Command {
+	return cli.Command{
+		Line:    v1alpha1.OverrideCommand(intent, intent.Status.Override),
+		Purpose: "set the template's override annotation to " + intent.Status.Override,
+		Needs:   cli.Permission{Verb: "patch", Group: v1alpha1.GroupName, Resource: "haproxytemplateconfigs", Namespace: intent.Namespace, Name: intent.Name},
+	}
+}
+
+// heldEventsCommand covers all namespaces, because the objects are in those of their owners.
+var heldEventsCommand = cli.Command{
+	Line:    "kubectl get events -A --field-selector reason=ChangeHeld",
+	Purpose: "list the ChangeHeld events, which give the causes",
+	Needs:   cli.Permission{Verb: "list", Resource: "events"},
+}
+
+// isSafe reports whether the command can be pasted into a shell.
+func isSafe(c cli.Command) bool {
+	return shellSafe.MatchString(c.Line) && (c.Needs.Name == "" || safeArgument.MatchString(c.Needs.Name))
+}
+
+// reviewAdvice records which of the suggested commands the user may run. A review that fails counts as
+// a denial, because the status is useful without commands.
+func (s *Status) reviewAdvice(ctx context.Context, c *cli.Cluster) {
+	ctx, cancel := context.WithTimeout(ctx, cli.ProbeTimeout)
+	defer cancel()
+	s.permitted = map[cli.Permission]bool{}
+	for _, intent := range s.Intents {
+		for _, suggested := range newScreen(s, intent).commands {
+			if _, reviewed := s.permitted[suggested.Needs]; !reviewed {
+				s.permitted[suggested.Needs], _ = c.IsPermitted(ctx, suggested.Needs)
+			}
+		}
+	}
+}

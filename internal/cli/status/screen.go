@@ -1,0 +1,339 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
+
+	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// row is one labeled line of the status screen.
+type row struct{ Label, Text string }
+
+// verdictRow shows one condition. Status is Pending instead of False while a checkpoint is being written.
+type verdictRow struct{ Type, Status, Detail string }
+
+// screen presents one DeploymentIntent, for a terminal or the HTML report.
+type screen struct {
+	Verdicts []verdictRow
+	// Rows has the problems first, and then the facts.
+	Rows []row
+
+	permitted map[cli.Permission]bool
+	intent    *views.DeploymentIntent
+	// checkpoint matches the intent. It may be nil.
+	checkpoint *views.RetainedCheckpoint
+	// now is the time that the view describes. It is zero if that is unknown.
+	now time.Time
+	// messages and commands hold what has been added, so that nothing is repeated.
+	messages []string
+	commands []cli.Command
+}
+
+var shownConditions = []string{views.ConditionReady, views.ConditionRendering, views.ConditionServing, views.ConditionRecoverable}
+
+func newScreen(status *Status, intent *views.DeploymentIntent) *screen {
+	r := status.Report
+	s := &screen{permitted: status.permitted, intent: intent, now: r.Input.TimeOf(intent.Namespace)}
+	for _, c := range r.CheckpointsOf(intent) {
+		if c.Name == intent.Status.Checkpoint {
+			s.checkpoint = c
+		}
+	}
+	for _, conditionType := range shownConditions {
+		s.addCondition(intentCondition(intent, conditionType))
+	}
+	s.addCanary()
+	for _, w := range intent.Status.Warnings {
+		s.addProblem("warning", w.Reason, w.Message)
+	}
+	s.addHeld()
+	s.addWaiting()
+	s.addRehearsal()
+	s.addFacts()
+	s.addCertificates()
+	s.addProxies()
+	if intent.Status.Controller == views.ControllerHAPTIC {
+		s.add("note", "Pods and HAProxy were not asked. HAPTIC can still refuse a recovery. It reports that, and render failures, only in events, which expire.")
+	}
+	if !r.Input.Live && !s.now.IsZero() {
+		s.add("as of", "%s, the newest timestamp in the input", s.now.UTC().Format(screenTime))
+	}
+	return s
+}
+
+// add adds a row, unless the screen already has it.
+func (s *screen) add(label, format string, args ...any) {
+	if r := (row{label, fmt.Sprintf(format, args...)}); !slices.Contains(s.Rows, r) {
+		s.Rows = append(s.Rows, r)
+	}
+}
+
+// suggest adds commands. It only describes those that the user is not known to have permission for.
+func (s *screen) suggest(commands ...cli.Command) {
+	for _, c := range commands {
+		if !isSafe(c) {
+			continue
+		}
+		s.commands = append(s.commands, c)
+		if s.permitted[c.Needs] {
+			s.add(display.CommandLabel, "%s", c.Line)
+		} else {
+			s.add("ask", "An administrator can %s.", c.Purpose)
+		}
+	}
+}
+
+// lasting returns a suffix such as " for 2m", or "" if a time is unknown.
+func (s *screen) lasting(start metav1.Time) string {
+	if s.now.IsZero() || start.IsZero() {
+		return ""
+	}
+	return " for " + duration.HumanDuration(max(0, s.now.Sub(start.Time)))
+}
+
+func (s *screen) addCondition(c metav1.Condition) {
+	verdict := verdictRow{Type: c.Type, Status: string(c.Status)}
+	switch {
+	case c.Status == metav1.ConditionTrue:
+	case isNotReported(c):
+		verdict.Detail = " (" + c.Reason + ")"
+	case isPending(s.intent, c):
+		verdict.Status = string(views.IntentPending)
+		verdict.Detail = " (the newest checkpoint is being written)"
+	default:
+		verdict.Detail = s.lasting(c.LastTransitionTime) + " (" + c.Reason + ")"
+		s.addProblem("why", c.Reason, c.Message)
+		if c.Type == views.ConditionRecoverable { // the other messages can quote a tenant's input
+			s.suggest(podCommandsIn(s.intent.Namespace, c.Message)...)
+		}
+	}
+	s.Verdicts = append(s.Verdicts, verdict)
+}
+
+// addProblem adds a message with its remedy, unless an earlier message contains it.
+func (s *screen) addProblem(label, reason, message string) {
+	if s.hasShown(message) {
+		return
+	}
+	s.messages = append(s.messages, message)
+	s.add(label, "%s: %s", reason, strings.TrimPrefix(withoutCommands(message), reason+": "))
+	cause := checkpoint.Reason(reason)
+	if cause == checkpoint.ReasonNotVerified && s.checkpoint != nil {
+		cause = checkpoint.Reason(cli.ConditionOf(s.checkpoint, views.ConditionVerified).Reason)
+	}
+	if remedy := cmp.Or(remedies[cause], checkpoint.Remedy(cause)); remedy != "" {
+		s.add("do", "%s", remedy)
+	}
+}
+
+func (s *screen) hasShown(message string) bool {
+	return slices.ContainsFunc(s.messages, func(shown string) bool { return quotes(shown, message) })
+}
+
+// quotes reports whether message contains another, non-empty message.
+func quotes(message, other string) bool { return other != "" && strings.Contains(message, other) }
+
+// addCanary adds the canary of the newest template, and the override of a refusal by the canary or the gate.
+func (s *screen) addCanary() {
+	status := &s.intent.Status
+	// A rejected canary stays on record until the next one starts, even if the template has changed.
+	if c := status.Canary; c != nil && c.Generation == s.intent.Generation && !s.hasShown(c.Message) {
+		s.add("canary", "%s: %s", c.State, c.Message)
+	}
+	if safeArgument.MatchString(status.Override) {
+		s.add("override", "The refused change can be forced onto all proxies, at the risk of an outage.")
+		s.suggest(overrideCommand(s.intent))
+	}
+}
+
+func (s *screen) addHeld() {
+	held := s.intent.Status.Held
+	listed := held[:min(len(held), maxListedNames)]
+	for _, h := range listed {
+		effect := "it is omitted"
+		if h.EarlierRevision {
+			effect = "an earlier revision is used"
+		}
+		s.add("held", "%s%s (%s); %s", h.Input, s.lasting(h.Since), h.Reason, effect)
+	}
+	if more := len(held) - len(listed) + int(s.intent.Status.OmittedHeld); more > 0 {
+		s.add("held", "%d more", more)
+	}
+	if slices.ContainsFunc(held, func(h views.HeldChange) bool { return h.Input != "template" }) {
+		s.suggest(heldEventsCommand)
+	}
+}
+
+func (s *screen) addWaiting() {
+	waiting := s.intent.Status.Waiting
+	listed := waiting[:min(len(waiting), maxListedNames)]
+	for _, name := range listed {
+		s.add("waiting", "%s has not taken effect", name)
+	}
+	if more := len(waiting) - len(listed) + int(s.intent.Status.OmittedWaiting); more > 0 {
+		s.add("waiting", "%d more", more)
+	}
+}
+
+// addRehearsal adds the limitations of a recovery that would succeed.
+func (s *screen) addRehearsal() {
+	rehearsed := intentCondition(s.intent, views.ConditionRehearsed)
+	if recoverable := intentCondition(s.intent, views.ConditionRecoverable); recoverable.Status == metav1.ConditionTrue {
+		for _, message := range []string{recoverable.Message, rehearsed.Message} {
+			if _, caveats, found := strings.Cut(message, inventory.CaveatSeparator); found {
+				s.add("recovery", "possible, but %s", withoutCommands(caveats))
+				s.suggest(podCommandsIn(s.intent.Namespace, caveats)...)
+			}
+		}
+	}
+	if rehearsed.Reason == string(checkpoint.ReasonHAProxyDiffers) {
+		versions, _, _ := strings.Cut(rehearsed.Message, inventory.CaveatSeparator)
+		s.add("haproxy", "%s", versions)
+	}
+	if ignored := s.intent.Status.IgnoredPods; len(ignored) > 0 {
+		s.add("ignored", "%s", listNames(ignored, len(ignored)))
+	}
+}
+
+var sourceTexts = map[fleetstatus.Source]string{
+	fleetstatus.SourceFreshRender:  "a fresh render",
+	fleetstatus.SourceProvenInputs: "the proven inputs",
+	fleetstatus.SourceLastOutput:   "the leader's last output",
+	fleetstatus.SourceCheckpoint:   "the checkpoint",
+}
+
+func (s *screen) addFacts() {
+	status := &s.intent.Status
+	if status.StartFrom != "" {
+		s.add("new pods", "start from %s", cmp.Or(sourceTexts[fleetstatus.Source(status.StartFrom)], status.StartFrom))
+	}
+	if status.Leader != "" {
+		s.add("leader", "%s", podOf(status.Leader))
+	}
+	if c := s.checkpoint; c != nil {
+		verified := ""
+		if cli.ConditionOf(c, views.ConditionVerified).Status == metav1.ConditionTrue {
+			verified = ", fully verified"
+		}
+		s.add("retained", "checkpoint %.8s from %s%s", c.Status.Checksum, c.CreationTimestamp.UTC().Format(screenTime), verified)
+	}
+	if r := status.Routing; r != nil {
+		s.add("routing", "routes: %d, backends: %d, without endpoints: %d", r.Routes, r.Backends, r.BackendsWithoutEndpoints)
+	}
+}
+
+func (s *screen) addCertificates() {
+	certificates := s.intent.Status.Certificates
+	if certificates == nil || certificates.Count == 0 {
+		return
+	}
+	text := fmt.Sprintf("certificates: %d", certificates.Count)
+	if certificates.Unreadable > 0 {
+		text += fmt.Sprintf(", unreadable: %d", certificates.Unreadable)
+	}
+	if len(certificates.ExpiringFirst) > 0 {
+		first := certificates.ExpiringFirst[0]
+		name := first.Path
+		if len(first.Names) > 0 {
+			name = first.Names[0]
+		}
+		text += fmt.Sprintf(", first expiry: %s (%s)", first.NotAfter.UTC().Format(screenTime), name)
+	}
+	s.add("tls", "%s", text)
+}
+
+func (s *screen) addProxies() {
+	proxies := s.intent.Status.Proxies
+	if proxies == nil {
+		return
+	}
+	var notReady []string
+	recovered := 0
+	for _, p := range proxies.Pods {
+		if p.Ready && p.Recovered {
+			recovered++
+		}
+		if !p.Ready && !p.Terminating {
+			notReady = append(notReady, p.Name)
+		}
+	}
+	text := fmt.Sprintf("%d of %d ready", proxies.Ready, proxies.Total)
+	if recovered > 0 && proxies.Omitted > 0 {
+		text += fmt.Sprintf(", at least %d of them started from the checkpoint", recovered)
+	} else if recovered > 0 {
+		text += fmt.Sprintf(", %d of them started from the checkpoint", recovered)
+	}
+	if len(notReady) > 0 {
+		text += "; not ready: " + listNames(notReady, int(proxies.Total-proxies.Ready))
+	}
+	s.add("proxies", "%s", text)
+
+	for _, p := range firstWithEachError(proxies.Pods, func(p views.Proxy) string { return p.StartError }) {
+		s.add("stuck", "%s: %s", p.Name, p.StartError)
+		s.suggest(describeCommand(s.intent.Namespace, "pod", p.Name))
+	}
+	for _, p := range firstWithEachError(proxies.Pods, func(p views.Proxy) string { return p.ApplyError }) {
+		s.add("failing", "%s: %s", p.Name, p.ApplyError)
+		s.suggest(logsCommand(s.intent.Namespace, p.Name))
+	}
+}
+
+// firstWithEachError returns up to maxListedNames pods that have different errors.
+func firstWithEachError(pods []views.Proxy, errorOf func(views.Proxy) string) []views.Proxy {
+	var found []views.Proxy
+	seen := map[string]bool{"": true}
+	for _, p := range pods {
+		if !seen[errorOf(p)] && !p.Terminating && len(found) < maxListedNames {
+			seen[errorOf(p)] = true
+			found = append(found, p)
+		}
+	}
+	return found
+}
+
+// screenTime is the layout of timestamps. The time must be in UTC.
+const screenTime = "2006-01-02 15:04Z"
+
+const (
+	// maxMessageRunes limits a row to about six lines, and
+	// maxListedNames the names in a list, so that the status fits on one screen.
+	maxMessageRunes = 360
+	maxListedNames  = 3
+)
+
+// listNames joins the first maxListedNames names, and says how many of the total are left.
+func listNames(names []string, total int) string {
+	listed := names[:min(len(names), maxListedNames)]
+	if more := total - len(listed); more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(listed, ", "), more)
+	}
+	return strings.Join(listed, ", ")
+}
+
+// abbreviate cuts a message to maxMessageRunes. It removes the middle, because errors tend to end with
+// their cause or with a suggestion.
+func abbreviate(message string) string {
+	const half = maxMessageRunes / 2
+	if runes := []rune(message); len(runes) > maxMessageRunes {
+		return string(runes[:half]) + " … " + string(runes[len(runes)-half:])
+	}
+	return message
+}
+
+// podOf returns the pod name from a Lease holder identity, which has the form POD_RANDOM.
+func podOf(holder string) string {
+	name, _, _ := strings.Cut(holder, "_")
+	return name
+}
