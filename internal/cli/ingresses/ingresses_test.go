@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/ingresses"
 	"github.com/holdfast-project/holdfast/internal/cli/status"
 	"github.com/holdfast-project/holdfast/internal/plan"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
 
@@ -36,7 +37,7 @@ func TestIngresses_FromFiles(t *testing.T) {
 		}
 		var table, page strings.Builder
 		err = ingresses.Print(&table, all, "table", clitest.Created.Time)
-		if got := strings.Join(strings.Fields(table.String()), " "); err != nil || !strings.HasSuffix(got, "shop admin edge/web Served Restricted CertificateUnread") {
+		if got := strings.Join(strings.Fields(table.String()), " "); err != nil || !strings.HasSuffix(got, "shop admin shop.example edge/web Served Restricted CertificateUnread") {
 			t.Errorf("%s: got the table %q and %v", name, got, err)
 		}
 		if err := status.New(report).WriteHTML(&page, clitest.Created.Time); err != nil || !strings.Contains(page.String(), "shop/admin</th><td>Served</td><td>Restricted") {
@@ -46,5 +47,21 @@ func TestIngresses_FromFiles(t *testing.T) {
 	e.Newest.Spec.Content += "#"
 	if all, err := ingresses.Of(e.Report(t)); err == nil || len(all) > 0 {
 		t.Errorf("got %v from a damaged checkpoint, want an error", all)
+	}
+}
+
+func TestPrint_AbbreviatesHosts(t *testing.T) {
+	for want, fleet := range map[string]views.IngressFleet{
+		" *,a ":       {Routes: []views.IngressRoute{{Host: "a"}, {Host: "a"}, {}}},
+		" a,b,c,... ": {Routes: []views.IngressRoute{{Host: "d"}, {Host: "c"}, {Host: "b"}, {Host: "a"}}},
+		" a,... ":     {Routes: []views.IngressRoute{{Host: "a"}}, OmittedRoutes: 1},
+	} {
+		v := &views.ServedIngress{}
+		v.Status.Fleets = []views.IngressFleet{fleet}
+		var table strings.Builder
+		if err := ingresses.Print(&table, []*views.ServedIngress{v}, "table", clitest.Created.Time); err != nil {
+			t.Fatal(err)
+		}
+		clitest.WantText(t, table.String(), want)
 	}
 }
