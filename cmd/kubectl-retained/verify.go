@@ -22,7 +22,7 @@ no cluster. It never modifies anything.
 
 With --key, the command checks one export against its attestation, which also
 covers the certificates that the export omits. An export that was modified or
-has no attestation counts as damaged.
+has no attestation counts as damaged. The whole export is checked, even with -n.
 
 Exit codes:
   0  every promoted checkpoint is verified and acknowledged

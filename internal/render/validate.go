@@ -83,6 +83,9 @@ func (r *Renderer) validateDirective(directive, line string) *Error {
 	var names []string
 	code := haproxyline.Scan(line, func(text string) (string, int) {
 		names = append(names, envVarName.FindString(strings.TrimPrefix(text[1:], "{")))
+		if end := strings.IndexByte(text, '}'); strings.HasPrefix(text, "${") && end > 0 {
+			return "", end + 1 // a quotation mark in the default value does not end the string
+		}
 		return "", 1
 	}, nil)
 	if strings.Contains(code, "env(") || strings.Contains(code, "defined(") { // much faster than the expression
