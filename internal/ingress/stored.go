@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -128,7 +127,8 @@ func (r *Result) storedProblems() map[model.Object]*StoredIngress {
 		switch total := spent[p.Namespace] + len(p.Field) + len(p.Message) + len(p.Fix); {
 		case len(d.Problems) < MaxStoredProblems && total <= maxProblemBytes/len(spent):
 			spent[p.Namespace] = total
-			d.Problems = append(d.Problems, StoredProblem{string(p.Reason), p.Field, withoutOthers(p.Message, p.Namespace), withoutOthers(p.Fix, p.Namespace)})
+			p = p.ForTenant()
+			d.Problems = append(d.Problems, StoredProblem{string(p.Reason), p.Field, p.Message, p.Fix})
 		case len(d.Problems) == 0:
 			d.Problems = []StoredProblem{{Reason: string(p.Reason)}}
 		default:
@@ -136,30 +136,6 @@ func (r *Result) storedProblems() map[model.Object]*StoredIngress {
 		}
 	}
 	return details
-}
-
-// mention matches the ways in which a message names a namespace, its object, or its host below a wildcard.
-var mention = regexp.MustCompile(`(?:Ingress|Service|Secret) ([a-z0-9-]+)/[a-z0-9.-]+|(requests for \S+, which belongs )?\b(to|for|only|in|of) namespace ([a-z0-9-]+)`)
-
-// withoutOthers removes the names of other tenants from a message.
-func withoutOthers(text, namespace string) string {
-	// The expression is slow, and most messages name only the Ingress's own objects.
-	isOwn := func(kind string) bool { return strings.Count(text, kind) == strings.Count(text, kind+namespace+"/") }
-	if !strings.Contains(text, "namespace ") && isOwn("Ingress ") && isOwn("Service ") && isOwn("Secret ") {
-		return text
-	}
-	return mention.ReplaceAllStringFunc(text, func(match string) string {
-		switch found := mention.FindStringSubmatch(match); {
-		case found[1]+found[4] == namespace:
-			return match
-		case found[1] != "":
-			return "another namespace's " + strings.Fields(match)[0]
-		case found[2] != "":
-			return "requests for a host of another namespace"
-		default:
-			return found[3] + " another namespace"
-		}
-	})
 }
 
 // DecodeOutcomes reads a result of EncodeOutcomes. The result shares memory with text, and its strings are not validated.

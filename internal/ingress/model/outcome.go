@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -96,6 +97,38 @@ func (p Problem) Text() string {
 }
 
 func (p Problem) String() string { return p.Object.String() + ": " + p.advice() }
+
+// ForTenant returns the problem without names from other namespaces. Events and views must use it, because tenants can
+// read them.
+func (p Problem) ForTenant() Problem {
+	p.Message = withoutOthers(p.Message, p.Namespace)
+	p.Fix = withoutOthers(p.Fix, p.Namespace)
+	return p
+}
+
+// mention matches the ways in which a message names a namespace, its object, or its host below a wildcard.
+var mention = regexp.MustCompile(`(?:Ingress|Service|Secret) ([a-z0-9-]+)/[a-z0-9.-]+|(requests for \S+, which belongs )?\b(to|for|only|in|of) namespace ([a-z0-9-]+)`)
+
+// withoutOthers removes the names of other tenants from a message.
+func withoutOthers(text, namespace string) string {
+	// The expression is slow, and most messages name only the Ingress's own objects.
+	isOwn := func(kind string) bool { return strings.Count(text, kind) == strings.Count(text, kind+namespace+"/") }
+	if !strings.Contains(text, "namespace ") && isOwn("Ingress ") && isOwn("Service ") && isOwn("Secret ") {
+		return text
+	}
+	return mention.ReplaceAllStringFunc(text, func(match string) string {
+		switch found := mention.FindStringSubmatch(match); {
+		case found[1]+found[4] == namespace:
+			return match
+		case found[1] != "":
+			return "another namespace's " + strings.Fields(match)[0]
+		case found[2] != "":
+			return "requests for a host of another namespace"
+		default:
+			return found[3] + " another namespace"
+		}
+	})
+}
 
 // MaxProblems bounds the causes of one object that have the same reason. Each becomes an event.
 const MaxProblems = 16

@@ -172,6 +172,17 @@ func TestIngressWriter_EmitsOneEventPerProblem(t *testing.T) {
 	})
 }
 
+func TestIngressWriter_EventsNameNoOtherTenant(t *testing.T) {
+	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
+		s.writer.Report(ingress.Report{Served: []*networkingv1.Ingress{served("shop", "u", "1", "")}, Problems: []model.Problem{
+			problem("shop", model.ReasonHostTaken, "host *.example does not get the requests for a.example, which belongs to namespace a"),
+			problem("shop", model.ReasonHostTaken, "host *.example does not get the requests for b.example, which belongs to namespace b"),
+		}})
+		time.Sleep(time.Minute)
+		s.expect(t, "two hosts below a wildcard", "u HostTaken: host *.example does not get the requests for a host of another namespace")
+	})
+}
+
 // The owner gets an event, because the Ingress suddenly starts to receive traffic.
 func TestIngressWriter_ReportsAcquiredHost(t *testing.T) {
 	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {

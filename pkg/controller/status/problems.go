@@ -70,7 +70,7 @@ func (o *problemReporter) update(r ingress.Report) {
 		key := problemKey{o.template.UID, p}
 		state := &problemState{object: o.template, since: time.Now()}
 		if i := served[p.Object]; i != nil {
-			key.uid = i.UID
+			key = problemKey{i.UID, p.ForTenant()}
 			state.object = i
 		}
 		if known := o.problems[key]; known != nil {

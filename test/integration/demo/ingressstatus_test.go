@@ -40,7 +40,7 @@ func TestIngressStatus_OwnerSeesAddressAndProblems(t *testing.T) {
 	want := map[string]string{
 		"absent":     "ServiceNotFound Service owner/absent does not exist",
 		"app.secret": "SecretNotFound Secret owner/absent of type kubernetes.io/tls does not exist",
-		"app.path":   "HostTaken host shop.example belongs to namespace web, so this Ingress is ignored for that host",
+		"app.path":   "HostTaken host shop.example belongs to another namespace, so this Ingress is ignored for that host",
 		"app.port":   "ServiceNotFound Service owner/app has no TCP port 81; its TCP ports are [80]",
 	}
 	eventually(t, "each Ingress shows its address and its problem", func(ctx context.Context) error {
