@@ -74,7 +74,7 @@ func TestIngressLibrary_EditsOfSettingsAreChangedRoutes(t *testing.T) {
 		after := render(tc.key + ": " + tc.to)
 		table := routing.Of(after.Output, nil)
 		changes := routing.Diff(routing.Of(before.Output, nil), table).Routes
-		if len(changes.Changed) != 1 || len(changes.Added)+len(changes.Removed) != 0 || table.Counts().Routes != len(routing.Of(before.Output, nil).Keys()) {
+		if len(changes.Changed) != 1 || len(changes.Added)+len(changes.Removed) != 0 || table.Counts().Routes != routing.Of(before.Output, nil).Counts().Routes {
 			t.Errorf("%s: changes = %+v, want one changed route", tc.key, changes)
 		}
 		if plan.InheritsValidation(before.Plan, before.Configuration, after.Plan, after.Configuration) == tc.checked {

@@ -195,16 +195,3 @@ func TestIngressLibrary_StringPrefixesOpenNoProtectedPath(t *testing.T) {
 		"above/publish": "above /publish", "above/pub/admin": "403", "external/hook": "hook /hook", "external/hooks": "404",
 	})
 }
-
-func TestIngressLibrary_EarlierLibraryGetsNoStringPrefixes(t *testing.T) {
-	app := startApp(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") })
-	out := renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) {
-		prefixes := template.Spec.Maps["prefix.map"]
-		prefixes.Template = "{{ (ingress).Map `prefix` }}\n"
-		template.Spec.Maps["prefix.map"] = prefixes
-	}, app+strings.ReplaceAll(annotatedYAML("/app"), "pathType: Prefix", "pathType: ImplementationSpecific"))
-	p := startProxy(t, out.Output, strings.ReplaceAll(string(out.Configuration), ",ltrim(=) unless", " unless"))
-	if got, _ := p.get(t, "http://shop.example/apple"); got != "ok" {
-		t.Errorf("/apple is answered with %q, want the route for /", got)
-	}
-}

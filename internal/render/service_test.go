@@ -53,15 +53,6 @@ func TestService_ErrorsNameTheFix(t *testing.T) {
 	}
 }
 
-func TestService_LibraryBackendsHaveNoServers(t *testing.T) {
-	template := loadStreamedLibrary(t)
-	template.Spec.HAProxyConfig.Template += "{{ range (ingress).Backends }}{{ .Servers }}{{ end }}"
-	_, err := renderOnce(t, template, ingressSnapshot(t, template))
-	if want := "pass .Reference as the key service"; !strings.Contains(fmt.Sprint(err), want) {
-		t.Errorf("Render() error = %v, want %q", err, want)
-	}
-}
-
 // A Service that appears may have annotations that close its routes, so its endpoints must not arrive first.
 func TestService_MissingServiceIsNotStreamed(t *testing.T) {
 	template := loadStreamedLibrary(t)

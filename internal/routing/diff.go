@@ -8,8 +8,6 @@ import (
 // Changes lists what differs in one part of two tables. The lists are sorted.
 type Changes[T any] struct{ Added, Removed, Changed []T }
 
-func (c Changes[T]) isEmpty() bool { return len(c.Added)+len(c.Removed)+len(c.Changed) == 0 }
-
 func (c Changes[T]) sort(compare func(a, b T) int) {
 	slices.SortFunc(c.Added, compare)
 	slices.SortFunc(c.Removed, compare)
@@ -24,11 +22,6 @@ type Difference struct {
 	Backends Changes[string]
 	// TLSNames are changed if their certificate's fingerprint differs.
 	TLSNames Changes[string]
-}
-
-// IsEmpty reports whether no difference is known.
-func (d Difference) IsEmpty() bool {
-	return d.Routes.isEmpty() && d.Backends.isEmpty() && d.TLSNames.isEmpty()
 }
 
 // Diff compares two tables. A TLS name counts as added or removed only if all TLS names of the

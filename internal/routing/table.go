@@ -163,26 +163,5 @@ func (t *Table) Ingresses() sets.Set[model.Object] {
 	return all
 }
 
-// Keys returns the keys of all routes. Each call computes a new set.
-func (t *Table) Keys() sets.Set[string] {
-	keys := make(sets.Set[string], t.Counts().Routes)
-	for _, m := range t.orEmpty().maps {
-		for key := range m.backends {
-			keys.Insert(key)
-		}
-	}
-	return keys
-}
-
-// Routes reports whether any map routes key to a backend that accept returns true for.
-func (t *Table) Routes(key string, accept func(backend string) bool) bool {
-	for _, m := range t.orEmpty().maps {
-		if backend, ok := m.backends[key]; ok && accept(backend) {
-			return true
-		}
-	}
-	return false
-}
-
 // PlanID returns the ID of the plan that the table describes, or "" for the empty table.
 func (t *Table) PlanID() string { return t.orEmpty().plan.ID }

@@ -67,19 +67,16 @@ func tlsNames(t *Table) string {
 	return strings.Join(slices.Sorted(maps.Keys(maps.Collect(t.TLSNames()))), " ")
 }
 
-func TestTable_CountsKeysAndAddresses(t *testing.T) {
+func TestTable_Counts(t *testing.T) {
 	table := site{rows: "a/ a\nb/ b\ntoken alice\na/ b", backends: map[string]int{"a": 2, "b": 0, "c": 1}}.table()
 	if diff := cmp.Diff(Counts{Routes: 2, Backends: 3, BackendsWithServers: 2}, table.Counts()); diff != "" {
 		t.Errorf("Counts() (-want +got):\n%s", diff)
-	}
-	if !table.Keys().Equal(sets.New("a/", "b/")) {
-		t.Errorf("Keys() = %v", table.Keys())
 	}
 	if got := table.backendOf("m", "a/"); got != "a" {
 		t.Errorf("a repeated key leads to %s, want the backend of its first row", got)
 	}
 	var none *Table
-	if none.Counts() != (Counts{}) || len(none.Keys()) > 0 || !Diff(none, none).IsEmpty() {
+	if none.Counts() != (Counts{}) || !cmp.Equal(Difference{}, Diff(none, none)) {
 		t.Error("a nil table is not empty")
 	}
 }
@@ -133,7 +130,7 @@ func TestDiff_IgnoresUnknownTLSNames(t *testing.T) {
 	s.files["ssl/2"] = issue(t, "b")
 	partial := New(s.plan(), nil, known)
 	for _, other := range []*Table{unknown, partial} {
-		if !Diff(known, other).IsEmpty() || !Diff(other, known).IsEmpty() {
+		if !cmp.Equal(Difference{}, Diff(known, other)) || !cmp.Equal(Difference{}, Diff(other, known)) {
 			t.Errorf("Diff() = %+v and %+v, want nothing", Diff(known, other), Diff(other, known))
 		}
 	}
@@ -251,7 +248,7 @@ func FuzzNew_IncrementalEqualsFresh(f *testing.F) {
 			}
 			next := New(s.plan(), s.content, previous)
 			fresh := s.table()
-			if d := Diff(fresh, next); !d.IsEmpty() || next.Counts() != fresh.Counts() {
+			if d := Diff(fresh, next); !cmp.Equal(Difference{}, d) || next.Counts() != fresh.Counts() {
 				t.Fatalf("the incremental table differs: %+v, counts %+v, want %+v", d, next.Counts(), fresh.Counts())
 			}
 			if diff := cmp.Diff(Diff(previousFresh, fresh), Diff(previous, next)); diff != "" {

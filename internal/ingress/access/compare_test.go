@@ -25,8 +25,8 @@ func restrictedSites(count, open int, proxies ...netip.Prefix) rows.Maps {
 	}
 	tables := rows.Write(f)
 	maps := rows.Maps{}
-	for _, name := range []string{"hosts", "exact", "prefix", "settings", "sources"} {
-		m := plan.Map{Path: "maps/" + name + ".map"}
+	for _, name := range []string{"hosts", "exact", "string-prefix", "settings", "sources"} {
+		m := plan.Map{Path: "maps/" + strings.TrimPrefix(name, "string-") + ".map"}
 		text, _ := tables.Map(name)
 		for line := range strings.Lines(text) {
 			key, value, _ := strings.Cut(strings.TrimSpace(line), " ")

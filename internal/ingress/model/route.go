@@ -2,7 +2,6 @@ package model
 
 import (
 	"cmp"
-	"errors"
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
@@ -209,11 +208,6 @@ type Backend struct {
 	Reference Reference
 	// ServerOptions are the HAProxy keywords that select the protocol for all servers.
 	ServerOptions []string
-}
-
-// Servers always fails. It tells the author of a template that reads .Servers what to use instead.
-func (Backend) Servers() (any, error) {
-	return nil, errors.New("backends from the ingress function list no servers; pass .Reference as the key service of the backend function")
 }
 
 // Reference says where a backend's servers come from. The zero value stands for no servers.

@@ -89,9 +89,6 @@ type ScanRow struct {
 	outer []ScanRow
 }
 
-// IsSnippet reports whether the row stands for a directive of a snippet.
-func (r *ScanRow) IsSnippet() bool { return len(r.outer) > 0 }
-
 // Match reports whether the row may match a decoded path, and whether that is certain. It evaluates only literal paths.
 func (r *ScanRow) Match(path string) (possible, certain bool) {
 	possible, certain = r.matchOwn(path)

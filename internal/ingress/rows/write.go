@@ -39,7 +39,7 @@ type Path struct {
 // String returns a row that has only the backend.
 func (p Path) String() string { return p.Match + " " + p.Backend }
 
-var mapName = regexp.MustCompile(`^(hosts|exact|prefix|string-prefix|settings|sources|subjects|regex-[0-7])$`)
+var mapName = regexp.MustCompile(`^(hosts|exact|string-prefix|settings|sources|subjects|regex-[0-7])$`)
 
 // Map returns the content of a map file.
 func (t *Tables) Map(name string) (string, error) {
@@ -72,7 +72,7 @@ func Write(f *model.Fleet) Tables {
 	w.Hosts = slices.Grow(w.Hosts, len(f.Sites))
 	w.Prefixes = slices.Grow(w.Prefixes, len(routes))
 	w.maps = map[string][]plan.MapEntry{}
-	for _, name := range []string{"hosts", "prefix", "string-prefix"} {
+	for _, name := range []string{"hosts", "string-prefix"} {
 		w.maps[name] = make([]plan.MapEntry, 0, max(len(routes), len(f.Sites)))
 	}
 	w.addNetworks(networkList{value: "proxy", networks: f.TrustedProxies})
@@ -181,8 +181,6 @@ func (w *writer) addRoute(r *model.Route) {
 		w.add("exact", key, value)
 	default:
 		w.Prefixes = append(w.Prefixes, Path{key, BackendOf(r), r.From.Object})
-		// There are two maps, because a template that prints "prefix" may not understand copiedRoute.
-		w.add("prefix", key, value)
 		w.add("string-prefix", key, value)
 		if r.Path.Widened {
 			w.add("string-prefix", strings.TrimSuffix(key, "/"), copiedRoute+value)
