@@ -31,9 +31,9 @@ func (r *Result) MissingEntries(namespace string) map[string][]string {
 			isRefused := c.Host != "" && !r.objects.Hosts.MayUse(i.Namespace, c.Host)
 			addIf(isRefused && c.Host == model.AnyHost, "hostlessNamespaces", i.Namespace)
 			addIf(isRefused && c.Host != model.AnyHost, "sharedHosts", c.Host)
-			addIf(c.Traffic.ClusterIP && !options.AllowsServiceUpstream(i.Namespace), "serviceUpstreamNamespaces", i.Namespace)
+			addIf(c.Traffic.ClusterIP && !options.ServiceUpstreamNamespaces.Has(i.Namespace), "serviceUpstreamNamespaces", i.Namespace)
 			if s := r.objects.Services.Get(c.Target()); s != nil {
-				addIf(s.Spec.Type == corev1.ServiceTypeExternalName && !options.ExternalNames.Allows(i.Namespace), "externalNames.namespaces", i.Namespace)
+				addIf(s.Spec.Type == corev1.ServiceTypeExternalName && !options.ExternalNames.Namespaces.Has(i.Namespace), "externalNames.namespaces", i.Namespace)
 			}
 		}
 
@@ -103,7 +103,7 @@ func Dependencies(ingresses []*networkingv1.Ingress, options *parse.Options) []D
 
 		if a := i.Auth; a != nil && a.URL != nil {
 			if service, ok := a.URL.Service(i.Namespace, options); ok {
-				out = append(out, Dependency{Ingress: i.Object, Object: service, Port: networkingv1.ServiceBackendPort{Number: int32(a.URL.Port)}})
+				out = append(out, Dependency{Ingress: i.Object, Object: service, Port: a.URL.Backend(service).Port})
 			}
 		}
 

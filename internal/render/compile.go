@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
+	ingressparse "github.com/holdfast-project/holdfast/internal/ingress/parse"
 	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -71,9 +72,9 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.ingress.Options, err = ingressOptions(r.values)
+	r.ingress.Options, err = ingressparse.OptionsFrom(r.values)
 	if err != nil {
-		return nil, err
+		return nil, templateInvalid("", "templatingSettings.extraContext.ingress: %w", err)
 	}
 	r.stored.Classes = r.ingress.Options.Classes()
 	r.stored.Modified, r.stored.Extended = library.Compare(spec)

@@ -114,7 +114,7 @@ func templateError(reason Reason, name string, err error) *Error {
 // error inside an included snippet points to the snippet.
 func execError(name string, objects []ObjectRef, err error) error {
 	reason := ReasonRenderFailed
-	if inner := (*Error)(nil); errors.As(err, &inner) {
+	if inner, ok := errors.AsType[*Error](err); ok {
 		if inner.Line > 0 {
 			return inner
 		}

@@ -27,17 +27,6 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// ingressValue is the key in extraContext that holds the options of the "ingress" function.
-const ingressValue = "ingress"
-
-func ingressOptions(context map[string]any) (parse.Options, error) {
-	options, err := parse.OptionsFrom(context)
-	if err != nil {
-		return options, templateInvalid("", "templatingSettings.extraContext.%s: %w", ingressValue, err)
-	}
-	return options, nil
-}
-
 // ingresses implements the "ingress" template function. The result is computed once per render and
 // shared by all files.
 func (r *renderState) ingresses() (*ingress.Result, error) {
@@ -316,7 +305,7 @@ func isKeyPair(text string) bool {
 // IngressOptions returns a template's settings for Ingresses, as far as they are valid. Compile reports the errors.
 func IngressOptions(spec *v1alpha1.HAProxyTemplateConfigSpec) parse.Options {
 	values, _ := topLevelValues(&v1alpha1.HAProxyTemplateConfig{Spec: *spec})
-	options, _ := ingressOptions(values)
+	options, _ := parse.OptionsFrom(values)
 	return options
 }
 

@@ -49,7 +49,7 @@ func (r *Renderer) Render(ctx context.Context, snapshot Snapshot, options Option
 		return output, nil
 	}
 	clean := Error{Reason: ReasonRenderFailed, Err: err}
-	if e := (*Error)(nil); errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		clean = *e
 	}
 	filter := r.errorFilter(snapshot)

@@ -84,7 +84,7 @@ func backendAt(output *checkpoint.Output, line int) string {
 			return section.Name
 		}
 		rest = rest[section.Length:]
-		line = line - lines
+		line -= lines
 	}
 	return ""
 }

@@ -15,6 +15,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -344,6 +345,5 @@ func parseLeaf(path string, content []byte) leaf {
 }
 
 func (l leaf) covers(name string) bool {
-	_, domain, hasDomain := strings.Cut(name, ".")
-	return l.names.Has(name) || hasDomain && l.names.Has("*."+domain)
+	return l.names.HasAny(name, model.WildcardOf(name))
 }

@@ -141,7 +141,7 @@ func (h *Hosts) OwnerOf(host string) string {
 	if site := h.sites[host]; site != nil {
 		return site.Owner
 	}
-	if i := h.oldest[host]; i != nil && len(h.options.HostOwners) == 0 {
+	if i := h.oldest[host]; i != nil && len(h.options.HostOwners) == 0 { // fast path
 		return i.Namespace
 	}
 	wildcard := model.WildcardOf(host)
@@ -157,7 +157,7 @@ func (h *Hosts) OwnerOf(host string) string {
 // MayUse reports whether a namespace may have paths on a host.
 func (h *Hosts) MayUse(namespace, host string) bool {
 	if host == model.AnyHost {
-		return h.options.AllowsHostless(namespace)
+		return h.options.HostlessNamespaces.Has(namespace)
 	}
 	return h.OwnerOf(host) == namespace || h.options.IsShared(host)
 }

@@ -194,7 +194,7 @@ func (d *chooser) ownedNames(entry parse.TLSEntry) (out []parse.TLSName) {
 	namespace := entry.From.Namespace
 	for _, name := range entry.Names {
 		switch owner := d.Hosts.OwnerOf(name.Host); {
-		case owner == namespace, owner == "" && d.Options.AllowsHostless(namespace):
+		case owner == namespace, owner == "" && d.Options.HostlessNamespaces.Has(namespace):
 			out = append(out, name)
 		case owner == "" && !strings.HasPrefix(name.Host, "*."):
 			d.report(name.From, model.ReasonHostMissing, "%s.hosts: host %s appears in no rule, so no certificate is served for it", entry.From.Field, name.Host)

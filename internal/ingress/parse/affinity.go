@@ -12,10 +12,8 @@ import (
 
 // affinity holds the attributes of the affinity cookie.
 type affinity struct {
-	enabled                      bool
-	name, path, domain, sameSite string
-	maxAgeSeconds                uint64
-	secure                       bool
+	enabled bool
+	model.Affinity
 }
 
 var affinityAnnotations = []annotation[affinity]{
@@ -50,8 +48,8 @@ var affinityAnnotations = []annotation[affinity]{
 }
 
 func parseCookieDomain(s *affinity, value string) (err error) {
-	s.domain, err = canonicalHost(strings.TrimPrefix(value, "."))
-	if err != nil || strings.HasPrefix(s.domain, "*") {
+	s.Domain, err = canonicalHost(strings.TrimPrefix(value, "."))
+	if err != nil || strings.HasPrefix(s.Domain, "*") {
 		return withValue(value, errors.New("expected a DNS name"))
 	}
 	return nil
@@ -72,7 +70,7 @@ func parseCookieName(s *affinity, value string) error {
 	if !cookieNamePattern.MatchString(value) {
 		return withValue(value, errors.New("expected 1 to 64 characters from A-Z a-z 0-9 _ . -"))
 	}
-	s.name = value
+	s.Name = value
 	return nil
 }
 
@@ -80,14 +78,14 @@ func parseCookiePath(s *affinity, value string) error {
 	if !cookiePathPattern.MatchString(value) {
 		return withValue(value, errors.New("expected a slash and up to 255 characters from A-Z a-z 0-9 / _ . ~ -"))
 	}
-	s.path = value
+	s.Path = value
 	return nil
 }
 
 // parseCookieMaxAge parses session-cookie-expires and session-cookie-max-age. If both are set, session-cookie-max-age
 // wins, because annotations are parsed in sorted order.
 func parseCookieMaxAge(s *affinity, value string) (err error) {
-	s.maxAgeSeconds, err = strconv.ParseUint(value, 10, 32)
+	s.MaxAgeSeconds, err = strconv.ParseUint(value, 10, 32)
 	if err != nil {
 		return withValue(value, errors.New("expected a number of seconds"))
 	}
@@ -95,12 +93,12 @@ func parseCookieMaxAge(s *affinity, value string) (err error) {
 }
 
 func parseCookieSecure(s *affinity, value string) (err error) {
-	s.secure, err = parseBool(value)
+	s.Secure, err = parseBool(value)
 	return err
 }
 
 func parseCookieSameSite(s *affinity, value string) (err error) {
-	s.sameSite, err = parseChoice(value, "Strict", "Lax", "None")
+	s.SameSite, err = parseChoice(value, "Strict", "Lax", "None")
 	return err
 }
 
@@ -109,11 +107,13 @@ func (s *affinity) cookieFor(path string) *model.Affinity {
 	if !s.enabled {
 		return nil
 	}
-	path = cmp.Or(s.path, strings.TrimSuffix(path, "/"))
+	path = cmp.Or(s.Path, strings.TrimSuffix(path, "/"))
 	if !cookiePathPattern.MatchString(path) {
 		path = "/"
 	}
-	return &model.Affinity{
-		Name: cmp.Or(s.name, "INGRESSCOOKIE"), Path: path, Domain: s.domain, SameSite: s.sameSite, MaxAgeSeconds: s.maxAgeSeconds, Secure: s.secure || s.sameSite == "None",
-	}
+	cookie := s.Affinity
+	cookie.Name = cmp.Or(s.Name, "INGRESSCOOKIE")
+	cookie.Path = path
+	cookie.Secure = s.Secure || s.SameSite == "None"
+	return &cookie
 }

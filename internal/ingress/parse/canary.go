@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 
 	networkingv1 "k8s.io/api/networking/v1"
 
@@ -102,11 +101,8 @@ func parseSplit(value func(name string) string) (*model.Split, error) {
 
 // headerPattern is subjectPattern for the value of a header. It returns "" for an unsupported expression.
 func headerPattern(value string) string {
-	if len(value) > maxSubjectPatternBytes || strings.ContainsFunc(value, func(r rune) bool { return r > unicode.MaxASCII }) {
-		return ""
-	}
-	parsed, err := syntax.Parse(value, syntax.Perl&^syntax.UnicodeGroups)
-	if err != nil {
+	parsed := parseASCIIPattern(value)
+	if parsed == nil {
 		return ""
 	}
 	// The expression is searched for, so .* at either end only adds work.
@@ -115,11 +111,8 @@ func headerPattern(value string) string {
 			parsed.Sub[at] = &syntax.Regexp{Op: syntax.OpEmptyMatch}
 		}
 	}
-	pattern, choices := printSubject(parsed)
-	if choices > maxSubjectChoices || len(pattern) > 4*maxSubjectPatternBytes {
-		return ""
-	}
-	return ".*?" + pattern
+	pattern, _ := searchPattern(parsed) // empty on error
+	return pattern
 }
 
 // Overridden lists the annotations of a canary that ask for something else than those of its main Ingress. It

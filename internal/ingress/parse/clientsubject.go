@@ -26,14 +26,24 @@ func subjectPattern(value string) (string, error) {
 	if n := len(value); n > 1 && value[0] == value[n-1] && strings.Contains(`"'`, value[:1]) {
 		value = value[1 : n-1]
 	}
-	errInvalid := fmt.Errorf("expected an ASCII regular expression of up to %d bytes that contains CN=", maxSubjectPatternBytes)
-	if len(value) > maxSubjectPatternBytes || !strings.Contains(value, "CN=") || strings.ContainsFunc(value, func(r rune) bool { return r > unicode.MaxASCII }) {
-		return "", errInvalid
+	parsed := parseASCIIPattern(value)
+	if parsed == nil || !strings.Contains(value, "CN=") {
+		return "", fmt.Errorf("expected an ASCII regular expression of up to %d bytes that contains CN=", maxSubjectPatternBytes)
 	}
-	parsed, err := syntax.Parse(value, syntax.Perl&^syntax.UnicodeGroups)
-	if err != nil {
-		return "", errInvalid
+	return searchPattern(parsed)
+}
+
+// parseASCIIPattern returns nil if an expression is invalid, too long or not ASCII.
+func parseASCIIPattern(value string) *syntax.Regexp {
+	if len(value) > maxSubjectPatternBytes || strings.ContainsFunc(value, func(r rune) bool { return r > unicode.MaxASCII }) {
+		return nil
 	}
+	parsed, _ := syntax.Parse(value, syntax.Perl&^syntax.UnicodeGroups) // nil on error
+	return parsed
+}
+
+// searchPattern returns a PCRE expression that finds parsed anywhere in a text.
+func searchPattern(parsed *syntax.Regexp) (string, error) {
 	pattern, choices := printSubject(parsed)
 	if choices > maxSubjectChoices || len(pattern) > 4*maxSubjectPatternBytes {
 		return "", errors.New("the expression is too costly; use alternatives, and repeat at most one character or class")

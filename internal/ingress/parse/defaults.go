@@ -150,7 +150,7 @@ func (d *Defaults) parseAnnotations() error {
 	d.Auth = p.Auth
 	d.client = p.Client
 	d.Parsed.Revision = model.Digest(fmt.Sprintf("%q %q %q", all, d.Locked, d.ExemptPaths))
-	d.Parsed.AllowHTTP = a.ssl.allowHTTP
+	d.Parsed.AllowHTTP = a.redirects.allowHTTP
 	d.Parsed.Route = model.Route{Access: model.Access{Sources: &a.sources, Limits: &a.limits}, Traffic: a.traffic}
 	return nil
 }

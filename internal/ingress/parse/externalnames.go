@@ -12,7 +12,7 @@ import (
 // ExternalNames are the operator's settings for Services of type ExternalName.
 type ExternalNames struct {
 	// Namespaces may route to such Services. "*" stands for all namespaces.
-	Namespaces []string `json:"namespaces"`
+	Namespaces Namespaces `json:"namespaces"`
 	// AllowedNetworks are the only networks that they may reach. The default is all public addresses.
 	AllowedNetworks []string `json:"allowedNetworks"`
 	// DeniedNetworks take precedence over AllowedNetworks.
@@ -59,11 +59,6 @@ func (e *ExternalNames) complete() error {
 		e.networks = &ExternalNetworks{Allowed: allowed, Denied: append(denied, addresses.MetadataNetworks...)}
 	}
 	return nil
-}
-
-// Allows reports whether Namespaces covers a namespace.
-func (e *ExternalNames) Allows(namespace string) bool {
-	return slices.Contains(e.Namespaces, namespace) || slices.Contains(e.Namespaces, "*")
 }
 
 // Networks returns nil unless some namespace may use such Services.

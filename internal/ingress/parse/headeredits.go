@@ -41,10 +41,10 @@ var snippetVariables = map[string]string{
 	"scheme": "scheme", "pass_access_scheme": "scheme", "request_method": "method", "http_origin": "origin",
 }
 
-var snippetVariable = regexp.MustCompile(`\$(\{\w+\}|\w*)`)
+var nginxVariable = regexp.MustCompile(`\$(\{\w+\}|\w*)`)
 
 func expandStatic(value string, static map[string]string) string {
-	return snippetVariable.ReplaceAllStringFunc(value, func(variable string) string {
+	return nginxVariable.ReplaceAllStringFunc(value, func(variable string) string {
 		if text, ok := static[strings.Trim(variable, "${}")]; ok {
 			return text
 		}
@@ -100,7 +100,7 @@ func (l headerList) names() (out []string) {
 func (l headerList) expand(static map[string]string) (out []model.Header) {
 	for _, h := range l {
 		value := expandStatic(h.value, static)
-		if variable := snippetVariables[strings.Trim(value, "${}")]; variable != "" && snippetVariable.FindString(value) == value {
+		if variable := snippetVariables[strings.Trim(value, "${}")]; variable != "" && nginxVariable.FindString(value) == value {
 			out = append(out, model.Header{Name: h.name, Variable: variable})
 		} else if value != "" {
 			out = append(out, model.Header{Name: h.name, Value: value})

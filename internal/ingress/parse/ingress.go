@@ -209,7 +209,7 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Ingress {
 	i.Closed = p.closes()
 	i.ClosesHosts = p.invalidForHost || slices.ContainsFunc(p.unsupported, appliesToHost)
 	i.Standby = p.standby
-	i.RedirectsWWW = p.www.enabled
+	i.RedirectsWWW = p.redirects.www
 	i.Problems = p.problems(i.At(AnnotationsField), i.Object)
 
 	if options.TLSForUnlistedHosts && len(source.Spec.TLS) > 0 {
@@ -247,7 +247,7 @@ func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
 		rule.Claims = append(rule.Claims, p.listedPath(from.At(fmt.Sprintf("%s.http.paths[%d]", from.Field, at)), rule.Host, &path))
 	}
 
-	if p.appRoot.location != nil {
+	if p.redirects.appRoot != nil {
 		rule.Claims = append(rule.Claims, p.claim(from.At(AnnotationsField), rule.Host, model.Path{Kind: model.Exact, Value: "/", Declared: "/"}))
 	}
 
@@ -255,7 +255,7 @@ func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
 		rule.Claims = append(rule.Claims, p.fallback(rule.Host))
 	} else if given.HTTP == nil && p.redirect().location != nil {
 		rule.Claims = append(rule.Claims, p.claim(from, rule.Host, model.Path{Kind: model.Fallback, Value: "/"}))
-	} else if given.HTTP == nil && p.appRoot.location == nil && len(p.snippets.server.ordered()) == 0 {
+	} else if given.HTTP == nil && p.redirects.appRoot == nil && len(p.snippets.server.ordered()) == 0 {
 		rule.Claims = append(rule.Claims, Claim{Route: model.Route{From: from, Host: rule.Host}, Err: errors.New("the rule has no paths and the Ingress has no defaultBackend")})
 	}
 
@@ -314,8 +314,8 @@ func (p *parser) claim(from model.Origin, host string, path model.Path) Claim {
 
 	c.Traffic.Affinity = p.affinity.cookieFor(path.Value)
 	// A host needs plain HTTP for ACME challenges to obtain its first certificate.
-	c.Traffic.HTTPSOnly = (p.ssl.force || p.ssl.redirectTLSHosts && p.hasTLS(host)) && !c.ServesChallenges()
-	c.Traffic.AllowHTTP = p.ssl.allowHTTP && !c.Traffic.HTTPSOnly
+	c.Traffic.HTTPSOnly = (p.redirects.forceHTTPS || p.redirects.redirectTLSHosts && p.hasTLS(host)) && !c.ServesChallenges()
+	c.Traffic.AllowHTTP = p.redirects.allowHTTP && !c.Traffic.HTTPSOnly
 	p.rewrite.apply(&c)
 	if path.Challenge() != "" {
 		p.redirects.target().apply(&c, "")
@@ -323,7 +323,7 @@ func (p *parser) claim(from model.Origin, host string, path model.Path) Claim {
 		p.redirect().apply(&c, "")
 	}
 	if path.Kind == model.Exact && path.Value == "/" {
-		c.Action.AppRoot = p.appRoot.location
+		c.Action.AppRoot = p.redirects.appRoot
 	}
 	return c
 }

@@ -30,7 +30,7 @@ type Options struct {
 	SharedHosts []string `json:"sharedHosts"`
 	// HostlessNamespaces may have rules without a host. Such rules serve all hosts that have no
 	// owner. "*" stands for all namespaces.
-	HostlessNamespaces []string `json:"hostlessNamespaces"`
+	HostlessNamespaces Namespaces `json:"hostlessNamespaces"`
 	// ExternalNames allows Services of type ExternalName.
 	ExternalNames ExternalNames `json:"externalNames"`
 	// DefaultBackend serves requests for hosts that have no owner.
@@ -48,12 +48,12 @@ type Options struct {
 	// SharedAuthSecrets are the Secrets, as "namespace/name", that Ingresses of all namespaces may name in auth-secret.
 	SharedAuthSecrets []string `json:"sharedAuthSecrets"`
 	// ServiceUpstreamNamespaces may send requests to the cluster IPs of their Services. "*" stands for all namespaces.
-	ServiceUpstreamNamespaces []string `json:"serviceUpstreamNamespaces"`
+	ServiceUpstreamNamespaces Namespaces `json:"serviceUpstreamNamespaces"`
 	// TLSForUnlistedHosts applies spec.tls to all hosts of an Ingress, as ingress-nginx does.
 	TLSForUnlistedHosts bool `json:"tlsForUnlistedHosts"`
 	// LargeCertificateNamespaces may use certificates and revocation lists that are too large to be
 	// loaded without a reload. "*" stands for all namespaces.
-	LargeCertificateNamespaces []string `json:"largeCertificateNamespaces"`
+	LargeCertificateNamespaces Namespaces `json:"largeCertificateNamespaces"`
 	// PublishService is the Service through which clients reach the proxies. Its addresses are
 	// written to the status of all served Ingresses.
 	PublishService model.Object `json:"publishService"`
@@ -81,6 +81,14 @@ type Options struct {
 // for source lists. An invalid entry closes the routes that have a source list.
 func (o *Options) SetTrustedProxies(entries []string) {
 	o.trustedProxies, o.trustedProxiesErr = parseNetworks(entries)
+}
+
+// Namespaces lists the namespaces that have a permission.
+type Namespaces []string
+
+// Has reports whether the list has the namespace or "*".
+func (n Namespaces) Has(namespace string) bool {
+	return slices.Contains(n, namespace) || slices.Contains(n, "*")
 }
 
 // ServicePort names a port of a Service, by its number or its name.
@@ -163,16 +171,6 @@ func (o *Options) LimitsOf(namespace string) Limits {
 // IsShared reports whether every namespace may add paths to a canonical host.
 func (o *Options) IsShared(host string) bool {
 	return len(o.SharedHosts) > 0 && (slices.Contains(o.SharedHosts, host) || slices.Contains(o.SharedHosts, model.WildcardOf(host)))
-}
-
-// AllowsHostless reports whether HostlessNamespaces covers a namespace.
-func (o *Options) AllowsHostless(namespace string) bool {
-	return slices.Contains(o.HostlessNamespaces, namespace) || slices.Contains(o.HostlessNamespaces, "*")
-}
-
-// AllowsServiceUpstream reports whether ServiceUpstreamNamespaces covers a namespace.
-func (o *Options) AllowsServiceUpstream(namespace string) bool {
-	return slices.Contains(o.ServiceUpstreamNamespaces, namespace) || slices.Contains(o.ServiceUpstreamNamespaces, "*")
 }
 
 // MayUsePasswords reports whether the Secret is in the namespace, or is shared for this purpose.

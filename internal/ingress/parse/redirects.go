@@ -25,6 +25,10 @@ var (
 type redirects struct {
 	permanent, temporal         target
 	permanentCode, temporalCode int
+	appRoot                     *model.Location
+	// redirectTLSHosts and allowHTTP are the two values of ssl-redirect.
+	redirectTLSHosts, allowHTTP bool
+	forceHTTPS, www             bool
 }
 
 var redirectsAnnotations = []annotation[redirects]{
@@ -56,6 +60,27 @@ var redirectsAnnotations = []annotation[redirects]{
 		keys: keys(ingressNginx, "temporal-redirect-code"), description: "301, 302, 303 or 307. Any other number means 302.",
 		parse: func(s *redirects, value string) (err error) {
 			s.temporalCode, err = parseRedirectCode(value, 301, 302, 303, 307)
+			return err
+		},
+	},
+	{
+		keys: keys(ingressNginx, "app-root"), parse: parseAppRoot,
+		description: "Redirects `/` to this path with 302, on each host of the Ingress. It counts as the exact path `/`, so an older Ingress with that exact path wins.",
+	},
+	{
+		keys: keys(ingressNginx, "ssl-redirect"), parse: parseSSLRedirect,
+		description: "`true` redirects HTTP to HTTPS for the hosts in `spec.tls`, even if the fleet's default is `false`. `false` serves the paths of this Ingress over HTTP too.",
+	},
+	{
+		keys: keys(ingressNginx, "force-ssl-redirect"), parse: parseForceRedirect,
+		description: "`true` redirects even without `spec.tls`. If a load balancer terminates TLS, it must be in `trustedProxies` and set `X-Forwarded-Proto`, or the redirect loops.",
+	},
+	{
+		keys: keys(ingressNginx, "from-to-www-redirect"),
+		description: "`true` redirects `www.HOST` to each host with 308, or the name without `www.` if the host has it. The other name gets the host's certificate if that covers it. " +
+			"There is no redirect if any Ingress has a rule for that name, or if it belongs to another namespace through a wildcard or `hostOwners`.",
+		parse: func(s *redirects, value string) (err error) {
+			s.www, err = parseBool(value)
 			return err
 		},
 	},
@@ -122,60 +147,24 @@ func (s *redirects) target() target {
 	return cmp.Or(s.temporal, s.permanent)
 }
 
-type appRoot struct{ location *model.Location }
-
-var appRootAnnotations = []annotation[appRoot]{{
-	keys: keys(ingressNginx, "app-root"), parse: parseAppRoot,
-	description: "Redirects `/` to this path with 302, on each host of the Ingress. It counts as the exact path `/`, so an older Ingress with that exact path wins.",
-}}
-
-func parseAppRoot(s *appRoot, value string) (err error) {
+func parseAppRoot(s *redirects, value string) (err error) {
 	if value == "" || value == "/" {
 		return nil // a redirect would loop
 	}
-	s.location, err = parseLocation("$scheme://${http_host}" + value)
+	s.appRoot, err = parseLocation("$scheme://${http_host}" + value)
 	if err != nil || !strings.HasPrefix(value, "/") {
 		return withValue(value, errors.New("expected a path such as /app"))
 	}
 	return nil
 }
 
-type sslRedirect struct {
-	// redirectTLSHosts and allowHTTP are the two values of ssl-redirect.
-	redirectTLSHosts, allowHTTP bool
-	force                       bool
-}
-
-var sslRedirectAnnotations = []annotation[sslRedirect]{
-	{
-		keys: keys(ingressNginx, "ssl-redirect"), parse: parseSSLRedirect,
-		description: "`true` redirects HTTP to HTTPS for the hosts in `spec.tls`, even if the fleet's default is `false`. `false` serves the paths of this Ingress over HTTP too.",
-	},
-	{
-		keys: keys(ingressNginx, "force-ssl-redirect"), parse: parseForceRedirect,
-		description: "`true` redirects even without `spec.tls`. If a load balancer terminates TLS, it must be in `trustedProxies` and set `X-Forwarded-Proto`, or the redirect loops.",
-	},
-}
-
-func parseSSLRedirect(s *sslRedirect, value string) (err error) {
+func parseSSLRedirect(s *redirects, value string) (err error) {
 	s.redirectTLSHosts, err = parseBool(value)
 	s.allowHTTP = !s.redirectTLSHosts
 	return err
 }
 
-func parseForceRedirect(s *sslRedirect, value string) (err error) {
-	s.force, err = parseBool(value)
+func parseForceRedirect(s *redirects, value string) (err error) {
+	s.forceHTTPS, err = parseBool(value)
 	return err
 }
-
-type wwwRedirect struct{ enabled bool }
-
-var wwwRedirectAnnotations = []annotation[wwwRedirect]{{
-	keys: keys(ingressNginx, "from-to-www-redirect"),
-	description: "`true` redirects `www.HOST` to each host with 308, or the name without `www.` if the host has it. The other name gets the host's certificate if that covers it. " +
-		"There is no redirect if any Ingress has a rule for that name, or if it belongs to another namespace through a wildcard or `hostOwners`.",
-	parse: func(s *wwwRedirect, value string) (err error) {
-		s.enabled, err = parseBool(value)
-		return err
-	},
-}}

@@ -23,15 +23,12 @@ type settings struct {
 	// traffic is copied to every route. The fields below it need further steps: see annotations.complete and parser.claim.
 	traffic   model.Traffic
 	affinity  affinity
-	appRoot   appRoot
 	bodySize  bodySize
 	cors      cors
 	redirects redirects
 	rewrite   rewrite
 	snippets  snippets
-	ssl       sslRedirect
 	standby   string
-	www       wwwRedirect
 }
 
 var implementedAnnotations = slices.Concat(
@@ -46,9 +43,6 @@ var implementedAnnotations = slices.Concat(
 	into(rewriteAnnotations, func(s *settings) *rewrite { return &s.rewrite }),
 	into(snippetsAnnotations, func(s *settings) *snippets { return &s.snippets }),
 	into(redirectsAnnotations, func(s *settings) *redirects { return &s.redirects }),
-	into(appRootAnnotations, func(s *settings) *appRoot { return &s.appRoot }),
-	into(sslRedirectAnnotations, func(s *settings) *sslRedirect { return &s.ssl }),
-	into(wwwRedirectAnnotations, func(s *settings) *wwwRedirect { return &s.www }),
 	into(shareAnnotations, func(s *settings) *string { return &s.standby }),
 )
 

@@ -1,7 +1,6 @@
 package parse
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -49,7 +48,7 @@ func parseNetworks(entries []string) ([]netip.Prefix, error) {
 }
 
 func sortNetworks(out []netip.Prefix) []netip.Prefix {
-	slices.SortFunc(out, func(a, b netip.Prefix) int { return cmp.Or(a.Addr().Compare(b.Addr()), a.Bits()-b.Bits()) })
+	slices.SortFunc(out, netip.Prefix.Compare)
 	return slices.Compact(out)
 }
 

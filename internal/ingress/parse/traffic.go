@@ -65,8 +65,6 @@ var hashedParts = map[string][]string{
 	"remote_addr": {"client"}, "binary_remote_addr": {"client"}, "http_x_forwarded_for": {"client"}, "proxy_protocol_addr": {"client"},
 }
 
-var hashVariable = regexp.MustCompile(`\$(?:\{(\w+)\}|(\w*))`)
-
 // parseUpstreamHash drops the order of variables and the text between them, which do not affect whether two keys are equal.
 func parseUpstreamHash(h *model.Traffic, value string) error {
 	if len(value) > maxHashValueBytes {
@@ -76,8 +74,8 @@ func parseUpstreamHash(h *model.Traffic, value string) error {
 		return nil
 	}
 	h.HashBy = map[string]string{}
-	for _, found := range hashVariable.FindAllStringSubmatch(value, -1) {
-		variable := strings.ToLower(found[1] + found[2])
+	for _, found := range nginxVariable.FindAllString(value, -1) {
+		variable := strings.ToLower(strings.Trim(found, "${}"))
 		if parts, known := hashedParts[variable]; known {
 			for _, part := range parts {
 				h.HashBy[part] = ""
@@ -89,7 +87,7 @@ func parseUpstreamHash(h *model.Traffic, value string) error {
 			name = strings.ReplaceAll(name, "_", "-")
 		}
 		if !slices.Contains([]string{"http", "cookie", "arg"}, part) || name == "" || h.HashBy[part] != "" && h.HashBy[part] != name {
-			return withValue(found[0], errors.New("expected $request_uri, $uri, $args, $host, $remote_addr, and at most one each of $http_NAME, $cookie_NAME and $arg_NAME"))
+			return withValue(found, errors.New("expected $request_uri, $uri, $args, $host, $remote_addr, and at most one each of $http_NAME, $cookie_NAME and $arg_NAME"))
 		}
 		h.HashBy[part] = name
 	}

@@ -51,12 +51,11 @@ func MissingAuthURLs(in Input, i *admit.Ingress) (entries []string) {
 
 // entriesForRoute returns the entry with which trustedRoute would accept the oldest other namespace that routes the URL.
 func (f *targetFinder) entriesForRoute(host string) []string {
-	literal, _, _ := strings.Cut(f.url.Path, "$")
 	for _, other := range f.Ingresses {
 		if other.Namespace == f.ingress.Namespace || !other.Names(host) {
 			continue
 		}
-		to, isRoot := cmp.Or(f.declaredPathsOf(other.Namespace)[host], &declaredPaths{}).match(literal)
+		to, isRoot := cmp.Or(f.declaredPathsOf(other.Namespace)[host], &declaredPaths{}).match(f.url)
 		if isRoot || to.Claim == nil || to.closed || to.Indirect || !to.ValidNames || f.Services.Get(to.Target()) == nil {
 			continue
 		}
@@ -137,14 +136,13 @@ func (f *targetFinder) trustedRoute(host string) *parse.AuthURL {
 	if f.ingress.Auth.SetsHost || f.url.Port != 80 && f.url.Port != 443 && f.url.Host != "" {
 		return nil
 	}
-	literal, _, _ := strings.Cut(f.url.Path, "$")
 	for _, u := range f.Options.TrustedForms(f.url) {
 		name, _ := u.Service("", f.Options)
 		service := f.Services.Get(name)
 		if service == nil || !f.Hosts.MayUse(name.Namespace, host) {
 			continue
 		}
-		to, isRoot := cmp.Or(f.declaredPathsOf(name.Namespace)[host], &declaredPaths{}).match(literal)
+		to, isRoot := cmp.Or(f.declaredPathsOf(name.Namespace)[host], &declaredPaths{}).match(f.url)
 		if isRoot || !to.served || to.closed || to.Indirect || to.Action.Location != nil || to.Target() != name {
 			continue
 		}
@@ -185,8 +183,7 @@ func (f *targetFinder) byService(from model.Origin, to *networkingv1.IngressServ
 func (f *targetFinder) byRoute(host string) (policy.Target, error) {
 	i := f.ingress
 	paths := cmp.Or(f.declaredPathsOf(i.Namespace)[host], &declaredPaths{})
-	literal, _, _ := strings.Cut(f.url.Path, "$")
-	to, isRoot := paths.match(literal)
+	to, isRoot := paths.match(f.url)
 	if to.Claim == nil || isRoot {
 		if u := f.trustedRoute(host); u != nil {
 			return f.byName(u)
@@ -231,7 +228,8 @@ type declaredPath struct {
 
 // match returns the path that a request would be routed by, and whether that is the prefix "/". It returns no
 // path if a string prefix may take the request, because that depends on routes that are not known yet.
-func (p declaredPaths) match(path string) (found declaredPath, isRoot bool) {
+func (p declaredPaths) match(u *parse.AuthURL) (found declaredPath, isRoot bool) {
+	path, _, _ := strings.Cut(u.Path, "$")
 	if found, ok := p.literal[model.Key{Kind: model.Exact, Value: path}]; ok {
 		return found, false
 	}

@@ -183,7 +183,7 @@ func protocolOf(port *corev1.ServicePort) string {
 func (r *resolver) mayUseClusterIP(subject model.Origin, service *corev1.Service) bool {
 	const effect = "annotation service-upstream has no effect, so requests go to the pods; "
 	switch {
-	case !r.Options.AllowsServiceUpstream(service.Namespace):
+	case !r.Options.ServiceUpstreamNamespaces.Has(service.Namespace):
 		r.problems.Report(subject, model.ReasonAnnotationNotApplied, effect+"ask the operator to add this namespace to serviceUpstreamNamespaces")
 	case !addresses.ClusterIP(service).IsValid():
 		r.problems.Report(subject, model.ReasonAnnotationNotApplied, effect+"give Service %s a cluster IP and a selector", service.Name)
@@ -201,7 +201,7 @@ func externalServer(port *corev1.ServicePort) plan.Server {
 
 // externalPort validates an ExternalName Service, and returns its port.
 func (r *resolver) externalPort(service *corev1.Service, want networkingv1.ServiceBackendPort) (*corev1.ServicePort, error) {
-	if !r.Options.ExternalNames.Allows(service.Namespace) {
+	if !r.Options.ExternalNames.Namespaces.Has(service.Namespace) {
 		return nil, errors.New("is of type ExternalName; ask the operator to add this namespace to ingress.externalNames.namespaces")
 	}
 	name := strings.TrimSuffix(service.Spec.ExternalName, ".")

@@ -159,6 +159,6 @@ func (x *Index) exceedsPEMLimit(secret model.Object, file []byte) bool {
 		return false
 	}
 	o := x.options
-	isOperators := secret == o.DefaultCertificate || slices.Contains(o.SharedClientCAs, secret.Namespace+"/"+secret.Name)
-	return !isOperators && !slices.Contains(o.LargeCertificateNamespaces, secret.Namespace) && !slices.Contains(o.LargeCertificateNamespaces, "*")
+	namedByOperator := secret == o.DefaultCertificate || slices.Contains(o.SharedClientCAs, secret.Namespace+"/"+secret.Name)
+	return !namedByOperator && !o.LargeCertificateNamespaces.Has(secret.Namespace)
 }
