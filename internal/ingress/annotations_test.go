@@ -86,6 +86,25 @@ func TestDecide_ClassifiesAnnotations(t *testing.T) {
 		{ingress: "proxy-read-timeout=-1", want: invalid},
 		{ingress: "affinity=cookie & session-cookie-name=a\n  server x 10.0.0.1", want: invalid},
 		{ingress: "affinity=cookie & session-cookie-path=/${POD_IP}", want: invalid},
+		{ingress: `rewrite-target=/\0`, want: invalid},
+		{ingress: "rewrite-target=/a\nb c", want: invalid},
+		{ingress: "rewrite-target=/$request_uri", want: invalid},
+		{ingress: "rewrite-target=/a|b", want: invalid},
+		{ingress: "rewrite-target=https://$1.example/", want: invalid},
+		{ingress: "x-forwarded-prefix=/a\r\nX: y", want: invalid},
+		{ingress: "upstream-vhost=a b", want: invalid},
+		{ingress: "upstream-vhost=$cookie_x", want: invalid},
+		{ingress: "use-regex=maybe", want: invalid},
+
+		{ingress: "enable-cors=yes", want: differs},
+		{ingress: "cors-allow-origin=https://a.example/", want: differs},
+		{ingress: "cors-allow-origin=" + strings.Repeat("null,", 200+1), want: differs},
+		{ingress: "cors-allow-headers=" + strings.Repeat("a", 1500+1), want: differs},
+		{ingress: "cors-allow-credentials=no", want: differs},
+		{ingress: "cors-max-age=1h", want: differs},
+		{ingress: "proxy-body-size=1Gi", want: differs},
+		{ingress: "proxy-body-size=-1", want: differs},
+		{ingress: "proxy-body-size=99999999999g", want: differs},
 	}
 	for _, tc := range tests {
 		t.Run(fmt.Sprintf("%.80s", tc.ingress+tc.service), func(t *testing.T) {
@@ -266,19 +285,6 @@ func TestDecide_ClosesProtectedExpressionsBeyondTheLimit(t *testing.T) {
 	}
 }
 
-func TestDecide_RejectsUnsafeRewrites(t *testing.T) {
-	for _, annotation := range []string{
-		`rewrite-target=/\0`, "rewrite-target=/a\nb c", "rewrite-target=/$request_uri", "rewrite-target=/a|b", "rewrite-target=https://$1.example/",
-		"x-forwarded-prefix=/a\r\nX: y", "upstream-vhost=a b", "upstream-vhost=$cookie_x", "use-regex=maybe",
-	} {
-		in := inputOf(t, "1 a/a x.example/")
-		in.Ingresses[0].Annotations = annotationsOf(annotation)
-		if got := summary(decide(t, in, parse.Options{})); got != "x.example/ closed_route; AnnotationInvalid a/a" {
-			t.Errorf("%q: result = %s, want a closed route", annotation, got)
-		}
-	}
-}
-
 func TestSnippets_AnythingElseClosesRoute(t *testing.T) {
 	for _, snippet := range []string{
 		"deny hunter2;", "return 200 hunter2;", "return 301;", "return 301 '';", "rewrite ^/a /b;", "rewrite ^/a /b last;", "rewrite ^/a b redirect;", "rewrite a)(b /b break;",
@@ -305,20 +311,6 @@ func TestSnippets_OtherServerSnippetsCloseHost(t *testing.T) {
 		in.Ingresses[1].Annotations = annotationsOf("server-snippet=" + snippet)
 		if diff := cmp.Diff(want, closedRoutes(decide(t, in, parse.Options{}))); diff != "" {
 			t.Errorf("%s: closed routes (-want +got):\n%s", snippet, diff)
-		}
-	}
-}
-
-func TestDecide_ReportsSkippedCORSAndBodySizeValues(t *testing.T) {
-	for _, annotation := range []string{
-		"enable-cors=yes", "cors-allow-origin=https://a.example/", "cors-allow-origin=" + strings.Repeat("null,", 200+1),
-		"cors-allow-headers=" + strings.Repeat("a", 1500+1), "cors-allow-credentials=no", "cors-max-age=1h",
-		"proxy-body-size=1Gi", "proxy-body-size=-1", "proxy-body-size=99999999999g",
-	} {
-		in := inputOf(t, "1 a/a x.example/")
-		in.Ingresses[0].Annotations = annotationsOf(annotation)
-		if diff := cmp.Diff("x.example/ a_web_80; AnnotationNotApplied a/a", summary(decide(t, in, parse.Options{}))); diff != "" {
-			t.Errorf("%.50s (-want +got):\n%s", annotation, diff)
 		}
 	}
 }

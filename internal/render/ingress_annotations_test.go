@@ -152,7 +152,7 @@ func TestIngressLibrary_SourceListsBehindTrustedProxies(t *testing.T) {
 	}
 }
 
-// A template is not upgraded with the controller, and its author may not know about annotations.
+// The author of a custom template may not know about annotations.
 func TestIngress_TemplateWithoutAnnotationRulesFailsClosed(t *testing.T) {
 	objects := startApp(t, respondOK) + strings.Replace(annotatedYAML("/closed", "denylist-source-range: x"), "name: web", "name: other", 1)
 	const fromParts = "{{ range (ingress).Backends }}\n{{ backend (dict \"name\" .Name \"service\" .Reference) }}\n{{ end }}"
@@ -270,12 +270,13 @@ func TestIngressLibrary_AffinityCookieIsSecureOverTLS(t *testing.T) {
 
 func TestIngressLibrary_CookieAffinitySurvivesEndpointChanges(t *testing.T) {
 	port, endpoints := startReplicas(t, 3)
-	sticky := annotatedYAML("/cart", "affinity: cookie", "session-cookie-name: route", "session-cookie-max-age: '60'", "session-cookie-expires: '5'", "session-cookie-samesite: none")
+	sticky := annotatedYAML("/cart", "affinity: cookie", "session-cookie-name: route", "session-cookie-max-age: '60'", "session-cookie-expires: '5'", "session-cookie-samesite: none",
+		"session-cookie-domain: .Shop.example")
 	before := servingYAML(port, strings.Join(endpoints[1:], ",")) + sticky
 	after := servingYAML(port, strings.Join(endpoints, ",")) + sticky
 	first := getFrom(t, "127.0.0.1", serveOnTCP(t, before, unchanged), "/cart")
 	cookie, err := http.ParseSetCookie(first.header.Get("Set-Cookie"))
-	if err != nil || cookie.Name != "route" || cookie.Path != "/cart" || cookie.MaxAge != 60 || !cookie.Secure || !cookie.HttpOnly {
+	if err != nil || cookie.Name != "route" || cookie.Path != "/cart" || cookie.MaxAge != 60 || !cookie.Secure || !cookie.HttpOnly || cookie.Domain != "shop.example" {
 		t.Fatalf("cookie = %v, %v", cookie, err)
 	}
 	address := serveOnTCP(t, after, unchanged)
@@ -308,12 +309,5 @@ func TestIngressLibrary_TerminatingNamespaceReleasesHost(t *testing.T) {
 		"---\n{apiVersion: v1, kind: Namespace, metadata: {name: old, deletionTimestamp: '2026-02-01T00:00:00Z'}, status: {phase: Terminating}}\n").Output)
 	if got, _ := p.get(t, "http://x.example/"); got != "new_web_80" {
 		t.Errorf("the host is routed to %s, want new_web_80", got)
-	}
-}
-
-func TestIngressLibrary_AffinityCookieHasDomain(t *testing.T) {
-	address := serveOnTCP(t, startApp(t, respondOK)+annotatedYAML("/app", "affinity: cookie", "session-cookie-domain: .Shop.example"), unchanged)
-	if got := getFrom(t, "127.0.0.1", address, "/app").header.Get("Set-Cookie"); !strings.HasSuffix(got, "; HttpOnly; Domain=shop.example") {
-		t.Errorf("Set-Cookie = %q, want the domain shop.example", got)
 	}
 }

@@ -61,6 +61,7 @@ func TestDefaults_Protections(t *testing.T) {
 		{"/free/snippet", []string{"configuration-snippet: 'rewrite ^ /plain break;'"}, "403 401 200", "403 401 200"},
 		{"/canary", []string{unprotected}, "403 401 200", "403 401 200"},
 		{"/standby", []string{unprotected}, "403 401 200", "403 401 200"},
+		{"/wider-standby", []string{"allowlist-source-range: 0.0.0.0/0"}, "401 401 200", "403 401 200"},
 		{"/free", []string{unprotected}, "200 200 200", "200 200 200"},
 		{"/freer", []string{unprotected}, "403 401 200", "403 401 200"},
 		{"/free/own", []string{fromOffice}, "403 200 200", "403 200 200"},
@@ -73,7 +74,7 @@ func TestDefaults_Protections(t *testing.T) {
 		switch tc.path {
 		case "/canary":
 			ingress += canaryOf(ingress, "canary-weight: '100'", optOut, "allowlist-source-range: 0.0.0.0/0")
-		case "/standby":
+		case "/standby", "/wider-standby":
 			ingress = withShare(ingress, 2)
 		}
 		objects += ingress

@@ -72,6 +72,7 @@ func TestIngressLibrary_LimitsExecutionsOfUnansweredRequest(t *testing.T) {
 	}
 }
 
+// Regression test for openshift/origin #4437.
 func TestIngressLibrary_SkipsManyDeadEndpoints(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(respondOK))
 	defer server.Close()

@@ -208,15 +208,3 @@ func TestView_ShowsShares(t *testing.T) {
 		}
 	}
 }
-
-func TestIngressLibrary_SharesKeepLockedDefaults(t *testing.T) {
-	const open = "allowlist-source-range: 0.0.0.0/0"
-	objects := versionYAML(t, "web") + versionYAML(t, "next") + annotatedYAML("/a", unprotected) +
-		canaryOf(annotatedYAML("/a", unprotected), "canary-weight: '100'", open) + withShare(annotatedYAML("/b", open), 2)
-	address := serveOnTCP(t, objects, withDefaults(t, "annotations: {"+fromOffice+"}, locked: [allowlist-source-range]"))
-	for _, path := range []string{"/a", "/b"} {
-		if status, body := getFrom(t, "127.0.0.1", address, path).status, getFrom(t, "127.0.0.2", address, path).body; status != http.StatusForbidden || body != "next "+path {
-			t.Errorf("%s: others get %d and the office %q, want 403 and the Service next", path, status, body)
-		}
-	}
-}

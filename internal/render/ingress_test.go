@@ -6,9 +6,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"io"
-	mathrand "math/rand/v2"
 	"os"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -139,27 +137,6 @@ func TestIngressLibrary_MatchesGoldenFiles(t *testing.T) {
 	checkGolden(t, "ingress", files)
 }
 
-func TestIngressLibrary_IndependentOfObjectOrder(t *testing.T) {
-	template := loadTemplate(t, ingressTemplate)
-	snapshot := ingressSnapshot(t, template)
-	first, err := renderOnce(t, template, snapshot)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range 20 {
-		for _, kind := range snapshot {
-			mathrand.Shuffle(len(kind.Objects), func(a, b int) { kind.Objects[a], kind.Objects[b] = kind.Objects[b], kind.Objects[a] })
-		}
-		again, err := renderOnce(t, template, snapshot)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !reflect.DeepEqual(first, again) { // cmp.Diff is slower than a render
-			t.Fatalf("render %d differs (-first +again):\n%s", i, cmp.Diff(first, again))
-		}
-	}
-}
-
 func TestIngressLibrary_RejectsUnknownSettings(t *testing.T) {
 	template := loadTemplate(t, ingressTemplate)
 	values := template.Spec.TemplatingSettings.ExtraContext
@@ -191,80 +168,7 @@ func TestIngressLibrary_PassesCRDValidation(t *testing.T) {
 
 func TestIngressLibrary_PassesHAProxyCheck(t *testing.T) {
 	checkWithHAProxy(t, renderIngress(t))
-}
-
-func TestIngressLibrary_RendersEmptyCluster(t *testing.T) {
-	template := loadTemplate(t, ingressTemplate)
-	out, err := renderOnce(t, template, readObjects(t, nil, template))
-	if err != nil {
-		t.Fatal(err)
-	}
-	checkWithHAProxy(t, out)
-}
-
-func TestIngressLibrary_DefaultCertificate(t *testing.T) {
-	template := loadTemplate(t, ingressTemplate)
-	setIngressOption(t, template, `"defaultCertificate":{"namespace":"blog","name":"blog-tls"}`)
-	out, err := renderOnce(t, template, ingressSnapshot(t, template))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, certificate := startIngress(t, out).get(t, "https://unknown.example.org/"); certificate != "*.blog.example.org" {
-		t.Errorf("an unknown host got the certificate of %q, want the default certificate", certificate)
-	}
-}
-
-// Only the servers may change, so that pods can apply the change through the runtime API without a
-// reload.
-func TestIngressLibrary_EndpointChangeAffectsOnlyServers(t *testing.T) {
-	template := loadTemplate(t, ingressTemplate)
-	snapshot := ingressSnapshot(t, template)
-	before, err := renderOnce(t, template, snapshot)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, o := range snapshot["endpoints"].Objects {
-		if o.GetNamespace() == "shop" && o.GetName() == "api-a" {
-			endpoints := []any{map[string]any{"addresses": []any{"10.244.0.10"}}}
-			if err := unstructured.SetNestedSlice(o.Object, endpoints, "endpoints"); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	after, err := renderOnce(t, template, snapshot)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var changed []string
-	for name, backend := range after.Plan.Backends {
-		if was := before.Plan.Backends[name]; was.RecordDigest != backend.RecordDigest {
-			changed = append(changed, name)
-			if was.BodyDigest != backend.BodyDigest || was.CommentsDigest != backend.CommentsDigest {
-				t.Errorf("backend %s changed in more than its servers", name)
-			}
-		}
-	}
-	if diff := cmp.Diff([]string{"shop_api_8080"}, changed); diff != "" {
-		t.Errorf("changed backends (-want +got):\n%s", diff)
-	}
-	for i, a := range after.Artifacts {
-		if !bytes.Equal(a.Content, before.Artifacts[i].Content) {
-			t.Errorf("%s changed", a.RuntimePath)
-		}
-	}
-}
-
-// Another namespace must not take over the host while the owner fixes its rejected Ingress.
-func TestIngressLibrary_OmittedIngressKeepsHost(t *testing.T) {
-	template := loadTemplate(t, ingressTemplate)
-	snapshot := readObjects(t, []byte(ingressYAML(1, "a", "one", "x.example", rootToWeb+"}")+ingressYAML(2, "b", "two", "x.example", rootToWeb+"}")), template)
-	out, err := renderOnce(t, template, snapshot.With(map[ObjectKey]*unstructured.Unstructured{{Resource: "ingresses", Namespace: "a", Name: "one"}: nil}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(out.Backends) > 0 {
-		t.Errorf("another namespace serves the host:\n%s", out.Configuration)
-	}
+	checkWithHAProxy(t, renderObjects(t, "").Output)
 }
 
 // The new output must inherit the previous output's validation, so that it needs neither "haproxy

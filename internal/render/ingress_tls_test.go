@@ -1,11 +1,9 @@
 package render
 
 import (
-	"bufio"
 	"crypto/tls"
 	"fmt"
 	"io"
-	"net/http"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -47,22 +45,11 @@ func (p ingressProxy) send(t *testing.T, host, line string) string {
 	t.Helper()
 	connection := dial(t, p.web)
 	defer func() { _ = connection.Close() }()
-	if _, err := fmt.Fprintf(connection, "%s HTTP/1.1\r\nHost: %s\r\n\r\n", line, host); err != nil {
-		t.Fatal(err)
-	}
-	response, err := http.ReadResponse(bufio.NewReader(connection), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = response.Body.Close() }()
-	if strings.HasPrefix(response.Header.Get("Location"), "https://"+host+"/") {
+	response := exchange(t, connection, line+" HTTP/1.1", "Host: "+host)
+	if strings.HasPrefix(response.header.Get("Location"), "https://"+host+"/") {
 		return "redirect"
 	}
-	body, err := io.ReadAll(response.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(body)
+	return response.body
 }
 
 // Regression test for kubernetes/ingress-nginx #2204.

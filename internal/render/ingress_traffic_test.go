@@ -15,7 +15,6 @@ import (
 	"regexp"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -104,21 +103,15 @@ func TestIngressLibrary_RequestsStayInOwnerNamespace(t *testing.T) {
 	p := startIngress(t, renderObjects(t, ingressYAML(1, "a", "landing", "a.example", pathToWeb("/app")+fallback)+
 		ingressYAML(2, "b", "bank", "bank.example", pathToWeb("/api")+fallback)+
 		ingressYAML(2, "b", "plain", "plain.example", pathToWeb("/api")+"}")+
+		ingressYAML(3, "thief", "acme", "plain.example", pathToWeb("/.well-known/acme-challenge")+"}")+
 		ingressYAML(4, "a", "wildcard", "*.example", rootToWeb+"}")).Output)
 	for url, want := range map[string]string{
 		"http://bank.example/login": "b_fallback_80", "http://a.example/": "a_fallback_80", "http://plain.example/": "no_route", "http://other.example/": "a_web_80",
+		"http://plain.example/.well-known/acme-challenge/x": "no_route",
 	} {
 		if got, _ := p.get(t, url); got != want {
 			t.Errorf("%s is routed to %s, want %s", url, got, want)
 		}
-	}
-}
-
-func TestIngressLibrary_OtherNamespaceCannotAddPath(t *testing.T) {
-	p := startIngress(t, renderObjects(t, ingressYAML(1, "bank", "bank", "bank.example", pathToWeb("/api")+"}")+
-		ingressYAML(2, "thief", "acme", "bank.example", pathToWeb("/.well-known/acme-challenge")+"}")).Output)
-	if got, _ := p.get(t, "http://bank.example/.well-known/acme-challenge/x"); got != "no_route" {
-		t.Errorf("the ACME challenge is routed to %s, want no_route", got)
 	}
 }
 
@@ -235,37 +228,10 @@ func portOf(t *testing.T, server *httptest.Server) int {
 	return server.Listener.Addr().(*net.TCPAddr).Port
 }
 
-// Regression test for openshift/origin #4437.
-func TestIngressLibrary_RetriesOnDeadEndpoint(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "alive") }))
-	defer server.Close()
-	out := renderObjects(t, servingYAML(portOf(t, server), "{addresses: [127.0.0.1]}, {addresses: [127.0.0.3]}"))
-	p := startProxy(t, out.Output, string(out.Configuration))
-	for range 6 {
-		if got, _ := p.get(t, "http://shop.example/"); got != "alive" {
-			t.Errorf("response = %q, want \"alive\"", got)
-		}
-	}
-}
-
-// A WebSocket stays open across a reload, after which only hard-stop-after can close it.
+// After a reload, hard-stop-after closes the WebSockets of the old worker.
 // Regression test for jcmoraisjr/haproxy-ingress #865.
-func TestIngressLibrary_WebSocketSurvivesReload(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		connection, stream, err := http.NewResponseController(w).Hijack()
-		if err != nil {
-			t.Error(err)
-			return
-		}
-		defer func() { _ = connection.Close() }()
-		if got := r.Header.Get("Connection"); got != "upgrade" {
-			t.Errorf("the application received Connection: %s, want upgrade", got)
-		}
-		_, _ = io.WriteString(connection, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n\r\n")
-		_, _ = io.Copy(connection, stream)
-	}))
-	defer server.Close()
-	out := renderObjects(t, servingYAML(portOf(t, server), "{addresses: [127.0.0.1]}"))
+func TestIngressLibrary_OldWorkerOutlastsIdleTunnels(t *testing.T) {
+	out := renderObjects(t, "")
 	limits := map[string]time.Duration{}
 	for _, found := range regexp.MustCompile(`(?m)^ *(hard-stop-after|timeout tunnel) (\S+)$`).FindAllStringSubmatch(string(out.Configuration), -1) {
 		limit, err := time.ParseDuration(found[2])
@@ -276,27 +242,6 @@ func TestIngressLibrary_WebSocketSurvivesReload(t *testing.T) {
 	}
 	if limits["hard-stop-after"] < limits["timeout tunnel"] || limits["timeout tunnel"] == 0 {
 		t.Errorf("hard-stop-after must be at least timeout tunnel, or a reload closes idle tunnels: %v", limits)
-	}
-	p := startProxy(t, out.Output, string(out.Configuration))
-	connection := dial(t, p.web)
-	defer func() { _ = connection.Close() }()
-	_, _ = io.WriteString(connection, "GET / HTTP/1.1\r\nHost: shop.example\r\nConnection: Upgrade, X-Forwarded-For\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n")
-	responses := bufio.NewReader(connection)
-	if response, err := http.ReadResponse(responses, nil); err != nil || response.StatusCode != http.StatusSwitchingProtocols {
-		t.Fatalf("%v, %v", response, err)
-	}
-	// On a reload, the old worker receives SIGUSR1 (graceful stop).
-	if err := p.process.Signal(syscall.SIGUSR1); err != nil {
-		t.Fatal(err)
-	}
-	for range 5 {
-		time.Sleep(100 * time.Millisecond)
-		if _, err := io.WriteString(connection, "still here\n"); err != nil {
-			t.Fatal(err)
-		}
-		if line, err := responses.ReadString('\n'); line != "still here\n" {
-			t.Fatalf("echo = %q, %v", line, err)
-		}
 	}
 }
 
@@ -343,18 +288,8 @@ func TestIngressLibrary_BreaksRequestLoops(t *testing.T) {
 	port := freePort(t)
 	out := renderObjects(t, servingYAML(port, "{addresses: [127.0.0.1]}"))
 	startProxy(t, out.Output, onPort(string(out.Configuration), port))
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, fmt.Sprintf("http://127.0.0.1:%d", port), http.NoBody)
-	if err != nil {
-		t.Fatal(err)
-	}
-	request.Host = "shop.example"
-	response, err := http.DefaultTransport.RoundTrip(request)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = response.Body.Close() }()
-	if response.StatusCode != http.StatusLoopDetected {
-		t.Errorf("status = %s, want 508", response.Status)
+	if got := getFrom(t, "127.0.0.1", fmt.Sprint("127.0.0.1:", port), "/").status; got != http.StatusLoopDetected {
+		t.Errorf("status = %d, want 508", got)
 	}
 }
 

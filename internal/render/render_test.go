@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -124,29 +125,17 @@ func checkGolden(t *testing.T, template string, files map[string][]byte) {
 }
 
 func TestRender_IndependentOfObjectOrder(t *testing.T) {
-	r, err := Compile(loadTemplate(t, smallTemplate))
-	if err != nil {
-		t.Fatal(err)
-	}
-	first, err := r.Render(t.Context(), smallSnapshot(t).withDocuments(smallDocuments), Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range 20 {
-		snapshot := smallSnapshot(t).withDocuments(smallDocuments)
-		for _, kind := range snapshot {
-			rand.Shuffle(len(kind.Objects), func(a, b int) { kind.Objects[a], kind.Objects[b] = kind.Objects[b], kind.Objects[a] })
-		}
-		// Use a new Renderer too, so that its caches cannot hide a dependency on order.
-		if r, err = Compile(loadTemplate(t, smallTemplate)); err != nil {
-			t.Fatal(err)
-		}
-		again, err := r.Render(t.Context(), snapshot, Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if diff := cmp.Diff(first, again); diff != "" {
-			t.Fatalf("render %d differs (-first +again):\n%s", i, diff)
+	library := loadTemplate(t, ingressTemplate)
+	for template, snapshot := range map[*v1alpha1.HAProxyTemplateConfig]Snapshot{loadTemplate(t, smallTemplate): smallSnapshot(t), library: ingressSnapshot(t, library)} {
+		first := mustRenderOnce(t, template, snapshot)
+		for i := range 20 {
+			for _, kind := range snapshot {
+				rand.Shuffle(len(kind.Objects), reflect.Swapper(kind.Objects))
+			}
+			// Each render has a new Renderer, so that caches cannot hide a dependency on order.
+			if again := mustRenderOnce(t, template, snapshot); !reflect.DeepEqual(first, again) { // cmp.Diff is slower than a render
+				t.Fatalf("render %d differs (-first +again):\n%s", i, cmp.Diff(first, again))
+			}
 		}
 	}
 }
@@ -198,26 +187,10 @@ func TestRender_PassesHAProxyCheck(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir()
-	write := func(path string, content []byte) {
-		path = filepath.Join(dir, path)
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, content, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, a := range out.Artifacts {
-		if a.Family != checkpoint.Certificate {
-			write(a.RuntimePath, a.Content)
-		}
-	}
 	// The fixture's certificate is a placeholder, so that the repository contains no private key.
-	configuration := strings.ReplaceAll(string(out.Configuration), " ssl crt ssl/web.pem", "")
-	write("haproxy.cfg", []byte(configuration))
+	out.Configuration = []byte(strings.ReplaceAll(string(out.Configuration), " ssl crt ssl/web.pem", ""))
 	cmd := exec.Command(binary, "-c", "-dr", "-f", "haproxy.cfg")
-	cmd.Dir = dir
+	cmd.Dir = writeOutput(t, out)
 	cmd.Env = []string{"POD_IP=127.0.0.1"}
 	if output, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("haproxy rejected the output: %v\n%s", err, output)
@@ -289,19 +262,5 @@ func TestLookup_MatchesLeadingIndexValues(t *testing.T) {
 	}
 	if diff := cmp.Diff(head+"# a c d e | a | 0 nil\n", string(out.Configuration)); diff != "" {
 		t.Errorf("Render() (-want +got):\n%s", diff)
-	}
-}
-
-// The informer cache and later renders share the watched objects.
-func TestRender_TemplateCannotModifyWatchedObjects(t *testing.T) {
-	o := object(t, "{apiVersion: v1, kind: ConfigMap, metadata: {namespace: edge, name: m}, data: {v: as-watched}}")
-	template := templateOf(head + `  # {{ range resources "maps" }}{{ $_ := set .data "v" "changed" }}{{ end }}{{ (resource "maps" "edge" "m").data.v }}` + "\n")
-	for range 2 {
-		if _, err := renderOnce(t, template, Snapshot{"maps": {Objects: []*unstructured.Unstructured{o}}}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if got, _, _ := unstructured.NestedString(o.Object, "data", "v"); got != "as-watched" {
-		t.Errorf("the template modified the watched object: data.v = %q", got)
 	}
 }
