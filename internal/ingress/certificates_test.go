@@ -203,7 +203,7 @@ func TestNormalizePEM(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			if diff := cmp.Diff(tc.want, secrets.NormalizePEM(tc.text)); diff != "" {
-				t.Errorf("EncodeBlocks() (-want +got):\n%s", diff)
+				t.Errorf("NormalizePEM() (-want +got):\n%s", diff)
 			}
 		})
 	}

@@ -2,7 +2,6 @@ package render
 
 import (
 	"encoding/json"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -18,10 +17,7 @@ import (
 func demoTemplate(t *testing.T) *v1alpha1.HAProxyTemplateConfig {
 	t.Helper()
 	read := func(path string) []byte {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := readFile(t, path)
 		raw, err := yaml.YAMLToJSONStrict(text)
 		if err != nil {
 			t.Fatal(err)
@@ -45,10 +41,7 @@ const demoManifests = "../../manifests/overlays/demo"
 // cluster would have for them.
 func TestDemo_PassesHAProxyCheck(t *testing.T) {
 	template := demoTemplate(t)
-	text, err := os.ReadFile(filepath.Join(demoManifests, "web/ingresses.yaml"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := readFile(t, filepath.Join(demoManifests, "web/ingresses.yaml"))
 	snapshot := readObjects(t, text, template)
 	for _, ingress := range snapshot["ingresses"].Objects {
 		ingress.SetNamespace("web") // as the demo's kustomization does
@@ -62,10 +55,7 @@ func TestDemo_PassesHAProxyCheck(t *testing.T) {
 	kind := snapshot["certificates"]
 	kind.Objects = append(kind.Objects, tlsSecret("web", "web-tls", certificate, key))
 	snapshot["certificates"] = kind
-	out, err := renderOnce(t, template, snapshot)
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := mustRenderOnce(t, template, snapshot)
 	for _, want := range []string{
 		"\n    http-request deny if { src,map_ip(maps/denied.map) -m found }\n", "\n    bind \"${POD_IP}:8080\" v6only\n",
 		"# holdfast:service web/shop:", "# holdfast:service web/blog:",

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -32,10 +31,7 @@ var fence = regexp.MustCompile("(?ms)^```([^\n]*)\n(.*?)^```$")
 
 func docBlocks(t *testing.T) (out []docBlock) {
 	t.Helper()
-	raw, err := os.ReadFile(templatingDoc)
-	if err != nil {
-		t.Fatal(err)
-	}
+	raw := readFile(t, templatingDoc)
 	for _, at := range fence.FindAllSubmatchIndex(raw, -1) {
 		out = append(out, docBlock{
 			kind: string(raw[at[2]:at[3]]), text: string(raw[at[4]:at[5]]), line: 1 + strings.Count(string(raw[:at[0]]), "\n"),
@@ -143,10 +139,7 @@ func TestDocs_ExamplesRenderAsDocumented(t *testing.T) {
 }
 
 func TestDocs_ListEveryTemplateFunction(t *testing.T) {
-	raw, err := os.ReadFile(templatingDoc)
-	if err != nil {
-		t.Fatal(err)
-	}
+	raw := readFile(t, templatingDoc)
 	fixed := staticFunctions()
 	for name := range (&renderState{}).functions() {
 		if fixed[name] == nil && !strings.HasPrefix(name, "holdfast") && !regexp.MustCompile("`"+name+"[` ]").Match(raw) {

@@ -30,10 +30,7 @@ func loadStreamedLibrary(t *testing.T) *v1alpha1.HAProxyTemplateConfig {
 
 func readTemplate(t *testing.T, path string) *v1alpha1.HAProxyTemplateConfig {
 	t.Helper()
-	raw, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	raw := readFile(t, path)
 	out := &v1alpha1.HAProxyTemplateConfig{}
 	if err := yaml.UnmarshalStrict(raw, out); err != nil {
 		t.Fatal(err)
@@ -95,4 +92,13 @@ func smallSnapshot(t *testing.T) Snapshot {
 			"{apiVersion: v1, kind: Secret, type: kubernetes.io/tls, metadata: {name: web-tls, namespace: web}, data: {tls.crt: Y2VydGlmaWNhdGUgYnl0ZXMK, tls.key: dGhlIHByaXZhdGUga2V5IGJ5dGVzCg==}}",
 		)},
 	}
+}
+
+func readFile(t *testing.T, path string) []byte {
+	t.Helper()
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return content
 }

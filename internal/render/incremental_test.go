@@ -40,10 +40,7 @@ func withEdit(s Snapshot, resource string, at int, edit func(*unstructured.Unstr
 func expectFreshOutput(t *testing.T, used *Renderer, unused Renderer, s Snapshot) {
 	t.Helper()
 	describe := func(r *Renderer) []any {
-		o, err := r.Render(t.Context(), s, Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		o := mustRender(t, r, s, Options{})
 		encoded, err := o.Plan.Marshal()
 		return []any{string(o.Configuration), string(o.PlanJSON), string(encoded), err, o.Checksum(), o.Backends, o.Descriptors(), o.Problems}
 	}
@@ -63,10 +60,7 @@ func FuzzRender_IncrementalEqualsFresh(f *testing.F) {
 	f.Fuzz(func(t *testing.T, changes []byte) {
 		template := loadTemplate(t, ingressTemplate)
 		initial := ingressSnapshot(t, template)
-		used, err := Compile(template)
-		if err != nil {
-			t.Fatal(err)
-		}
+		used := mustCompile(t, template)
 		unused := *used // copying is faster than compiling again
 		s := initial
 		omitted := map[ObjectKey]*unstructured.Unstructured{}

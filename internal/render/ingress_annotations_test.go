@@ -60,10 +60,7 @@ type reply struct {
 // getFrom requests a path of shop.example, exactly as given, from a source address.
 func getFrom(t *testing.T, source, address, path string, headers ...string) reply {
 	t.Helper()
-	connection, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(source)}}).DialContext(t.Context(), "tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	connection := dialTCP(t, source, address)
 	defer func() { _ = connection.Close() }()
 	return exchange(t, connection, append([]string{"GET " + path + " HTTP/1.1", "Host: shop.example"}, headers...)...)
 }

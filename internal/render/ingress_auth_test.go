@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,7 +22,6 @@ import (
 	authserver "github.com/holdfast-project/holdfast/internal/auth/server"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/agenttest"
-	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
 // These are hashes of the password "secret".
@@ -46,7 +44,7 @@ type authPod struct {
 func startAuthPod(t *testing.T) *authPod {
 	t.Helper()
 	p := &authPod{t: t, edit: unchanged}
-	p.Agent = agenttest.Start(t, agenttest.Options{PodName: "edge-0", PodUID: "uid", TemplateUID: "template", CA: agenttest.NewCA(t), HAProxy: requires.HAProxy(t)})
+	p.Agent = startAgent(t)
 	p.port = freePort(t)
 	p.startAuth()
 	return p
@@ -70,11 +68,7 @@ func (p *authPod) startAuth() {
 func (p *authPod) render(objects string, secrets ...*unstructured.Unstructured) *Output {
 	return renderEdited(p.t, func(template *v1alpha1.HAProxyTemplateConfig) {
 		p.edit(template)
-		replaceSetting(`["0.0.0.0","::"]`, `["127.0.0.1"]`)(template)
-		replaceSetting(`"httpPort":8080`, fmt.Sprint(`"httpPort":`, p.port))(template)
-		text := strings.NewReplacer("/var/lib/holdfast/run", p.RunDir(), "/var/lib/holdfast-auth", p.RunDir()).Replace(template.Spec.HAProxyConfig.Template)
-		text = regexp.MustCompile(`"{{ . }}:(840\d)" v6only`).ReplaceAllString(text, "unix@"+p.RunDir()+"/$1")
-		template.Spec.HAProxyConfig.Template = strings.Replace(text, "global\n", fmt.Sprintf("global\n    httpclient.ssl.verify none\n    node n%d\n", p.generation), 1)
+		runLocally(template, p.RunDir(), p.port, p.generation, "/var/lib/holdfast-auth", p.RunDir())
 	}, objects, secrets...)
 }
 
@@ -83,11 +77,7 @@ func (p *authPod) deploy(objects string, secrets ...*unstructured.Unstructured) 
 }
 
 func (p *authPod) connect(source string) net.Conn {
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(source)}}
-	connection, err := dialer.DialContext(p.t.Context(), "tcp", fmt.Sprint("127.0.0.1:", p.port))
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	connection := dialTCP(p.t, source, fmt.Sprint("127.0.0.1:", p.port))
 	p.t.Cleanup(func() { connection.Close() })
 	return connection
 }

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"maps"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -39,7 +38,7 @@ func startTLSPod(t *testing.T) *tlsPod {
 	t.Helper()
 	certificate, key := keyPair(t, "fallback")
 	return &tlsPod{
-		Agent: agenttest.Start(t, agenttest.Options{PodName: "edge-0", PodUID: "uid", TemplateUID: "template", CA: agenttest.NewCA(t), HAProxy: requires.HAProxy(t)}),
+		Agent: startAgent(t),
 		t:     t, httpPort: freePort(t), httpsPort: freePort(t),
 		secrets: map[string]*unstructured.Unstructured{"fallback": tlsSecret("edge", "holdfast-fallback-certificate", certificate, key)},
 	}
@@ -51,14 +50,8 @@ func (p *tlsPod) deploy(objects string) (reloaded bool) {
 	template := p.template()
 	snapshot := readObjects(p.t, []byte(objects), template)
 	snapshot["certificates"] = Kind{Objects: slices.Collect(maps.Values(p.secrets))}
-	r, err := Compile(template)
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	out, err := r.Render(p.t.Context(), snapshot, p.served)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	r := mustCompile(p.t, template)
+	out := mustRender(p.t, r, snapshot, p.served)
 	p.served.Certificates = CertificatesOf(out.Output)
 	if !p.served.Certificates.Equal(out.ServedCertificates) {
 		p.t.Error("the certificates of the output differ from those of its report")
@@ -74,12 +67,8 @@ func (p *tlsPod) deploy(objects string) (reloaded bool) {
 func (p *tlsPod) template() *v1alpha1.HAProxyTemplateConfig {
 	template := loadTemplate(p.t, ingressTemplate)
 	setIngressOption(p.t, template, `"sharedClientCAs":["pki/shared"]`)
-	replaceSetting(`["0.0.0.0","::"]`, `["127.0.0.1"]`)(template)
-	replaceSetting(`"httpPort":8080`, fmt.Sprint(`"httpPort":`, p.httpPort))(template)
 	replaceSetting(`"httpsPort":8443`, fmt.Sprint(`"httpsPort":`, p.httpsPort))(template)
-	text := strings.ReplaceAll(template.Spec.HAProxyConfig.Template, "/var/lib/holdfast/run", p.RunDir())
-	text = regexp.MustCompile(`"{{ . }}:(840\d)" v6only`).ReplaceAllString(text, "unix@"+p.RunDir()+"/$1")
-	template.Spec.HAProxyConfig.Template = strings.Replace(text, "global\n", fmt.Sprintf("global\n    httpclient.ssl.verify none\n    node n%d\n", p.generation), 1)
+	runLocally(template, p.RunDir(), p.httpPort, p.generation)
 	return template
 }
 

@@ -309,10 +309,7 @@ func TestIngressLibrary_ClientCAChangesEndEarlierAccess(t *testing.T) {
 	update(protected, root.PEM, nil)
 	alice := p.visitor(pair)
 	alice.expect("before the reload", site, aliceAdmitted)
-	signal, err := new(net.Dialer).DialContext(t.Context(), "tcp", fmt.Sprint("127.0.0.1:", p.httpPort))
-	if err != nil {
-		t.Fatal(err)
-	}
+	signal := dialTCP(t, "", fmt.Sprint("127.0.0.1:", p.httpPort))
 	defer signal.Close()
 	exchange(t, signal, "GET / HTTP/1.1", "Host: shop.example")
 	p.generation++

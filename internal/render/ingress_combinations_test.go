@@ -2,7 +2,6 @@ package render
 
 import (
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -25,10 +24,7 @@ func withPath(path, ingress string) string {
 // Many applications respond to every method with 200, after which HAProxy would pass on all bytes unchecked.
 func TestIngressLibrary_ConnectOpensNoTunnel(t *testing.T) {
 	address := serveOnTCP(t, startApp(t, respondOK)+annotatedYAML("/admin", onlyOthers), unchanged)
-	socket, err := new(net.Dialer).DialContext(t.Context(), "tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	socket := dialTCP(t, "", address)
 	defer socket.Close()
 	connection, err := new(http2.Transport).NewClientConn(socket) //nolint:staticcheck // the test needs HTTP/2 on its own socket
 	if err != nil {

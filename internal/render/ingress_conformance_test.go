@@ -51,12 +51,7 @@ func TestIngressLibrary_DefaultBackendOfAnyNamespaceGetsAllRequests(t *testing.T
 	if got := getFrom(t, "127.0.0.1", serveOnTCP(t, objects, unchanged), "/"); got.status != http.StatusNotFound || got.header.Get("Server") == "" {
 		t.Errorf("without hostlessNamespaces: response = %v, want 404 with a Server header", got)
 	}
-	template := loadTemplate(t, ingressTemplate)
-	allowHostless(template)
-	out, err := renderOnce(t, template, readObjects(t, []byte(objects), template))
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := renderEdited(t, allowHostless, objects).Output
 	connection := dial(t, startProxy(t, out, string(out.Configuration)).web)
 	defer func() { _ = connection.Close() }()
 	for line, server := range map[string]string{"GET /": "holdfast", "POST /a/b": "holdfast", "PUT /a": "holdfast", "PATCH /a": "holdfast", "DELETE /own": "app"} {

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -119,14 +118,8 @@ func startCorpus(t *testing.T, entries []corpusEntry) (ingressProxy, []model.Pro
 	}
 	snapshot := readObjects(t, []byte(objects), template)
 	snapshot["certificates"] = secrets
-	r, err := Compile(template)
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := r.Render(t.Context(), snapshot, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := mustCompile(t, template)
+	out := mustRender(t, r, snapshot, Options{})
 	configuration := regexp.MustCompile(`:(8080|8443)" v6only`).ReplaceAllString(string(out.Configuration), "$0 accept-proxy")
 	return startProxy(t, out.Output, configuration), out.Problems
 }
@@ -152,10 +145,7 @@ func (p ingressProxy) getAs(t *testing.T, client, scheme, host, path string) rep
 // No Ingress may be less protected than its author asked. Each one either works, or responds with
 // 403 and tells its owner why.
 func TestIngressLibrary_PublicIngressesKeepTheirProtection(t *testing.T) {
-	text, err := os.ReadFile("testdata/ingress/corpus.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := readFile(t, "testdata/ingress/corpus.yaml")
 	var entries []corpusEntry
 	if err := yaml.UnmarshalStrict(text, &entries); err != nil {
 		t.Fatal(err)

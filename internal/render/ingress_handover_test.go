@@ -42,10 +42,7 @@ func TestIngressLibrary_IdleConnectionsOfOldWorkerUseCurrentConfiguration(t *tes
 			}
 			old, web, secure := start("old", "enable-cors: 'true'")
 			connect := func(address string) net.Conn {
-				connection, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}).DialContext(t.Context(), "tcp", address)
-				if err != nil {
-					t.Fatal(err)
-				}
+				connection := dialTCP(t, "127.0.0.2", address)
 				t.Cleanup(func() { _ = connection.Close() })
 				if address == secure {
 					connection = tls.Client(connection, &tls.Config{ServerName: "shop.example", InsecureSkipVerify: true})

@@ -15,7 +15,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/routing"
-	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 )
 
@@ -34,24 +33,6 @@ func withUID(o *unstructured.Unstructured, uid types.UID) *unstructured.Unstruct
 	o = o.DeepCopy()
 	o.SetUID(uid)
 	return o
-}
-
-func mustCompile(t *testing.T, template *v1alpha1.HAProxyTemplateConfig) *Renderer {
-	t.Helper()
-	r, err := Compile(template)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return r
-}
-
-func mustRender(t *testing.T, r *Renderer, snapshot Snapshot, options Options) *Output {
-	t.Helper()
-	out, err := r.Render(t.Context(), snapshot, options)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out
 }
 
 // twoHostsYAML returns Ingresses for a.example and b.example that reference a Secret.

@@ -44,10 +44,7 @@ func unixListeners(t *testing.T, pid int) (addresses []string) {
 		target, _ := os.Readlink(descriptor) // a connection may have closed
 		open = append(open, target)
 	}
-	table, err := os.ReadFile("/proc/net/unix")
-	if err != nil {
-		t.Fatal(err)
-	}
+	table := readFile(t, "/proc/net/unix")
 	const listening = "00010000"
 	for line := range strings.Lines(string(table)) {
 		if f := strings.Fields(line); len(f) > 7 && f[3] == listening && slices.Contains(open, "socket:["+f[6]+"]") {

@@ -1,7 +1,6 @@
 package render
 
 import (
-	"net"
 	"net/http"
 	"net/url"
 	"path"
@@ -74,11 +73,8 @@ func spellings(plain string) (out []string) {
 
 func TestIngressLibrary_NoReadingOfAPathBypassesProtection(t *testing.T) {
 	const allowList = "allowlist-source-range: 192.0.2.0/24"
-	withPath := func(ingress, from, to string) string {
-		return strings.Replace(ingress, "path: "+from+",", "path: "+to+",", 1)
-	}
-	objects := startApp(t, respondOK) + annotatedYAML("/admin", allowList) + withPath(annotatedYAML("/closed", "auth-type: basic"), "/closed", "/api/closed") +
-		withPath(annotatedYAML("/exception", "proxy-read-timeout: '30'"), "/exception", "/admin/public")
+	objects := startApp(t, respondOK) + annotatedYAML("/admin", allowList) + withPath("/api/closed", annotatedYAML("/closed", "auth-type: basic")) +
+		withPath("/admin/public", annotatedYAML("/exception", "proxy-read-timeout: '30'"))
 	address := serveOnTCP(t, objects, unchanged)
 	isProtected := func(p string) bool {
 		return isBelow(p, "/api/closed") || isBelow(p, "/admin") && !isBelow(p, "/admin/public")
@@ -101,10 +97,7 @@ func TestIngressLibrary_NoReadingOfAPathBypassesProtection(t *testing.T) {
 	}
 
 	// A URL parser ends the host at a backslash, so it reads this target as /admin/.
-	connection, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	connection := dialTCP(t, "", address)
 	defer func() { _ = connection.Close() }()
 	if got := exchange(t, connection, `GET http://shop.example:1\admin/ HTTP/1.1`, `Host: shop.example:1\admin`).status; got != http.StatusBadRequest {
 		t.Errorf("a backslash in the host: status = %d, want 400", got)

@@ -93,10 +93,7 @@ type rawRequest struct {
 // send returns the status and body of the response. The status is 0 if HAProxy ends the request without a response.
 func (r rawRequest) send(t *testing.T, address string) (status int, body string) {
 	t.Helper()
-	connection, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	connection := dialTCP(t, "", address)
 	defer connection.Close()
 	_ = connection.(*net.TCPConn).SetLinger(0) // otherwise a long run uses up the local ports
 	if r.http2 {

@@ -50,11 +50,26 @@ func withAnnotations(objects string, annotations ...string) string {
 	return strings.Replace(objects, "metadata: {", "metadata: {annotations: {"+entries+"}, ", 1)
 }
 
+func startAgent(t *testing.T) *agenttest.Agent {
+	t.Helper()
+	return agenttest.Start(t, agenttest.Options{PodName: "edge-0", PodUID: "uid", TemplateUID: "template", CA: agenttest.NewCA(t), HAProxy: requires.HAProxy(t)})
+}
+
+// runLocally moves the library's listeners to a loopback port and to sockets in runDir. A new generation forces a
+// reload. edits are pairs of old and new text.
+func runLocally(template *v1alpha1.HAProxyTemplateConfig, runDir string, httpPort, generation int, edits ...string) {
+	replaceSetting(`["0.0.0.0","::"]`, `["127.0.0.1"]`)(template)
+	replaceSetting(`"httpPort":8080`, fmt.Sprint(`"httpPort":`, httpPort))(template)
+	text := strings.NewReplacer(slices.Concat(edits, []string{"/var/lib/holdfast/run", runDir})...).Replace(template.Spec.HAProxyConfig.Template)
+	text = regexp.MustCompile(`"{{ . }}:(840\d)" v6only`).ReplaceAllString(text, "unix@"+runDir+"/$1")
+	template.Spec.HAProxyConfig.Template = strings.Replace(text, "global\n", fmt.Sprintf("global\n    httpclient.ssl.verify none\n    node n%d\n", generation), 1)
+}
+
 func startProtocolPod(t *testing.T, edits ...string) *protocolPod {
 	t.Helper()
 	certificate, key := keyPair(t, "*.example")
 	p := &protocolPod{t: t, edits: edits, certificate: tlsSecret("edge", "tls", certificate, key)}
-	p.Agent = agenttest.Start(t, agenttest.Options{PodName: "edge-0", PodUID: "uid", TemplateUID: "template", CA: agenttest.NewCA(t), HAProxy: requires.HAProxy(t)})
+	p.Agent = startAgent(t)
 	p.startApps("first")
 	p.httpPort = freePort(t)
 	p.httpsPort = freePort(t)
@@ -77,12 +92,8 @@ func (p *protocolPod) startApps(name string) {
 func (p *protocolPod) deploy() (reloaded bool) {
 	return p.Deploy(renderEdited(p.t, func(template *v1alpha1.HAProxyTemplateConfig) {
 		setIngressOption(p.t, template, `"defaultCertificate":{"namespace":"edge","name":"tls"}`+p.options)
-		replaceSetting(`["0.0.0.0","::"]`, `["127.0.0.1"]`)(template)
-		replaceSetting(`"httpPort":8080`, fmt.Sprint(`"httpPort":`, p.httpPort))(template)
 		replaceSetting(`"httpsPort":8443`, fmt.Sprint(`"httpsPort":`, p.httpsPort))(template)
-		text := strings.NewReplacer(slices.Concat(p.edits, []string{"/var/lib/holdfast/run", p.RunDir()})...).Replace(template.Spec.HAProxyConfig.Template)
-		text = regexp.MustCompile(`"{{ . }}:(840\d)" v6only`).ReplaceAllString(text, "unix@"+p.RunDir()+"/$1")
-		template.Spec.HAProxyConfig.Template = strings.Replace(text, "global\n", fmt.Sprintf("global\n    httpclient.ssl.verify none\n    node reload-%d\n", p.reloads), 1)
+		runLocally(template, p.RunDir(), p.httpPort, p.reloads, p.edits...)
 	}, p.objects, p.certificate).Output)
 }
 

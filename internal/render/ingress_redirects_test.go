@@ -2,7 +2,6 @@ package render
 
 import (
 	"fmt"
-	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -77,10 +76,7 @@ func TestIngressLibrary_AppRootPrecedesOtherPaths(t *testing.T) {
 	if text := fmt.Sprint(out.Problems); strings.Contains(text, "shop/") {
 		t.Errorf("problems = %s, want none about the Ingresses", text)
 	}
-	connection, err := new(net.Dialer).DialContext(t.Context(), "tcp", startOnTCP(t, out.Output, string(out.Configuration), "127.0.0.1"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	connection := dialTCP(t, "", startOnTCP(t, out.Output, string(out.Configuration), "127.0.0.1"))
 	defer func() { _ = connection.Close() }()
 	for name := range paths {
 		if got, want := statusAndLocation(exchange(t, connection, "GET / HTTP/1.1", "Host: "+name)), "302 http://"+name+"/app"; got != want {

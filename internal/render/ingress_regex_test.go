@@ -3,7 +3,6 @@ package render
 import (
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -39,10 +38,7 @@ func (s *regexSite) expect(t *testing.T, want map[string]string) {
 	})
 	for target, want := range want {
 		host, path, _ := strings.Cut(target, "/")
-		connection, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", address)
-		if err != nil {
-			t.Fatal(err)
-		}
+		connection := dialTCP(t, "", address)
 		r := exchange(t, connection, "GET /"+path+" HTTP/1.1", "Host: "+host)
 		_ = connection.Close()
 		if r.status != http.StatusOK {

@@ -99,6 +99,20 @@ func dial(t *testing.T, socket string) net.Conn {
 	return connection
 }
 
+// dialTCP connects from a source address, or from any if source is empty.
+func dialTCP(t *testing.T, source, address string) net.Conn {
+	t.Helper()
+	var dialer net.Dialer
+	if source != "" {
+		dialer.LocalAddr = &net.TCPAddr{IP: net.ParseIP(source)}
+	}
+	connection, err := dialer.DialContext(t.Context(), "tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return connection
+}
+
 // get requests a URL and returns the response body, or the Location of a redirect. For HTTPS it
 // also returns the common name of the server certificate.
 func (p ingressProxy) get(t *testing.T, url string) (result, certificate string) {
@@ -139,10 +153,7 @@ func (p ingressProxy) get(t *testing.T, url string) (result, certificate string)
 func TestIngressLibrary_Routing(t *testing.T) {
 	template := loadTemplate(t, ingressTemplate)
 	setIngressOption(t, template, `"hostlessNamespaces":["blog"]`)
-	out, err := renderOnce(t, template, ingressSnapshot(t, template))
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := mustRenderOnce(t, template, ingressSnapshot(t, template))
 	p := startIngress(t, out)
 	tests := []struct{ name, url, want, certificate string }{
 		{"root path", "https://shop.example.org/", "shop_shop_http", "shop.example.org"},

@@ -115,10 +115,7 @@ func TestIngressLibrary_RealServersRunSnippetsAlike(t *testing.T) {
 		path := pick("/", "/a", "/b", "/A", "/a/o", "/%61") + some(4, "/a", "/b", "/o", "/", "x", ".php", "/B", pick("/..", "/.", "/..;", "%2f", "/%2e%2e"), pick(";", ";x", "%0a", "%3b", "%20", "%2e"))
 		path += pick("", "", "", "", "", "/..;/..;/x", ";.php", ".php%0a") + pick("", "?q=1")
 		send := func(address string) (int, string) {
-			connection, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(source)}}).DialContext(t.Context(), "tcp", address)
-			if err != nil {
-				t.Fatal(err)
-			}
+			connection := dialTCP(t, source, address)
 			defer func() { _ = connection.Close() }()
 			_ = connection.(*net.TCPConn).SetLinger(0) // frees the port at once
 			r := exchange(t, connection, "GET "+path+" HTTP/1.1", fmt.Sprint("Host: h", n))

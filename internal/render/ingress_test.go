@@ -6,7 +6,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -96,10 +95,7 @@ func tlsSecret(namespace, name string, certificate, key []byte) *unstructured.Un
 // broken-tls, the key does not match the certificate.
 func ingressSnapshot(t *testing.T, template *v1alpha1.HAProxyTemplateConfig) Snapshot {
 	t.Helper()
-	text, err := os.ReadFile("testdata/ingress/objects.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := readFile(t, "testdata/ingress/objects.yaml")
 	snapshot := readObjects(t, text, template)
 	shopCert, shopKey := keyPair(t, "shop.example.org")
 	blogCert, blogKey := keyPair(t, "*.blog.example.org")
@@ -113,11 +109,7 @@ func ingressSnapshot(t *testing.T, template *v1alpha1.HAProxyTemplateConfig) Sna
 func renderIngress(t *testing.T) *checkpoint.Output {
 	t.Helper()
 	template := loadStreamedLibrary(t)
-	out, err := renderOnce(t, template, ingressSnapshot(t, template))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out
+	return mustRenderOnce(t, template, ingressSnapshot(t, template))
 }
 
 func TestIngressLibrary_MatchesGoldenFiles(t *testing.T) {
@@ -184,18 +176,12 @@ func TestIngressLibrary_RouteToExistingBackendInheritsValidation(t *testing.T) {
 
 // A renewal changes nothing except for the content of one certificate.
 func TestRender_ReplacesRenewedCertificate(t *testing.T) {
-	renderer, err := Compile(templateOf(head+`# {{ http "comment" }} {{ certificate "a.pem" (http "pem") }}`+"\n", mapFile("a.map", "k v"),
+	renderer := mustCompile(t, templateOf(head+`# {{ http "comment" }} {{ certificate "a.pem" (http "pem") }}`+"\n", mapFile("a.map", "k v"),
 		func(s *v1alpha1.HAProxyTemplateConfigSpec) {
 			s.HTTPResources = map[string]v1alpha1.HTTPResource{"comment": {}, "pem": {}}
 		}))
-	if err != nil {
-		t.Fatal(err)
-	}
 	artifacts := func(comment string, pem []byte) []checkpoint.Artifact {
-		output, err := renderer.Render(t.Context(), Snapshot{}.withDocuments(map[string]string{"comment": comment, "pem": string(pem)}), Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		output := mustRender(t, renderer, Snapshot{}.withDocuments(map[string]string{"comment": comment, "pem": string(pem)}), Options{})
 		return output.Artifacts
 	}
 	pem := slices.Concat(keyPair(t, "a.example"))

@@ -27,10 +27,7 @@ func startWithOmitted(t *testing.T, option, objects string, secrets ...*unstruct
 			}
 		}
 	}
-	out, err := renderOnce(t, template, snapshot.With(omitted))
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := mustRenderOnce(t, template, snapshot.With(omitted))
 	return startIngress(t, out)
 }
 

@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -49,15 +48,8 @@ func renderEdited(t *testing.T, edit func(*v1alpha1.HAProxyTemplateConfig), obje
 	kind := snapshot["certificates"]
 	kind.Objects = append(kind.Objects, secrets...)
 	snapshot["certificates"] = kind
-	r, err := Compile(template)
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := r.Render(t.Context(), snapshot, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out
+	r := mustCompile(t, template)
+	return mustRender(t, r, snapshot, Options{})
 }
 
 // ingressYAML returns an Ingress with one host, created on the given day of January 2026. spec
@@ -174,10 +166,7 @@ func TestIngressLibrary_EndpointChangesNeedNoReloadWithAnyProtocol(t *testing.T)
 // endpoints, and two spellings of one IPv6 address. See kubernetes/ingress-nginx #984,
 // haproxytech/kubernetes-ingress #737 and kubernetes/kubernetes #101935.
 func TestIngressLibrary_EndpointEdgeCases(t *testing.T) {
-	objects, err := os.ReadFile("testdata/ingress/endpoints.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
+	objects := readFile(t, "testdata/ingress/endpoints.yaml")
 	out := renderObjects(t, string(objects))
 	checkWithHAProxy(t, out.Output)
 	got := map[string]string{}
@@ -400,10 +389,7 @@ func TestIngressLibrary_ReservesConnectionsForProbes(t *testing.T) {
 func TestIngressLibrary_ExportsDashboardMetrics(t *testing.T) {
 	p := startIngress(t, renderObjects(t, "").Output)
 	got, _ := ingressProxy{web: filepath.Join(filepath.Dir(p.web), "8405.sock")}.get(t, "http://pod/metrics?scope=frontend&scope=backend")
-	dashboard, err := os.ReadFile("../../manifests/components/monitoring/dashboard.json")
-	if err != nil {
-		t.Fatal(err)
-	}
+	dashboard := readFile(t, "../../manifests/components/monitoring/dashboard.json")
 	names := regexp.MustCompile(`\bhaproxy_[a-z_]+`).FindAllString(string(dashboard), -1)
 	if len(names) == 0 {
 		t.Error("the dashboard queries no haproxy_ metrics")

@@ -21,14 +21,8 @@ func TestRedactor_KeepsOnlyTemplateTextInHAProxyErrors(t *testing.T) {
 		"bind " + part:                                         "[haproxy.cfg:7]",
 		"errorfile 503 /" + part:                               "only with --allow-unsafe-directives",
 	} {
-		r, err := Compile(templateOf(start+line+"\n", withHTTPResource("d")))
-		if err != nil {
-			t.Fatal(err)
-		}
-		output, err := r.Render(t.Context(), Snapshot{}.withDocuments(map[string]string{"d": "alice:Hunter2_pass"}), Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		r := mustCompile(t, templateOf(start+line+"\n", withHTTPResource("d")))
+		output := mustRender(t, r, Snapshot{}.withDocuments(map[string]string{"d": "alice:Hunter2_pass"}), Options{})
 		verdict, err := haproxycheck.New(requires.HAProxy(t), "").Check(t.Context(), output.Output, haproxycheck.NewOutput)
 		got := r.Redactor(output.Output)(verdict.Message)
 		t.Log(got)

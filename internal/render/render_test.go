@@ -89,11 +89,35 @@ func renderOnce(t *testing.T, template *v1alpha1.HAProxyTemplateConfig, snapshot
 	return out.Output, nil
 }
 
-func TestRender_MatchesGoldenFiles(t *testing.T) {
-	out, err := renderOnce(t, loadTemplate(t, smallTemplate), smallSnapshot(t))
+func mustCompile(t *testing.T, template *v1alpha1.HAProxyTemplateConfig) *Renderer {
+	t.Helper()
+	r, err := Compile(template)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return r
+}
+
+func mustRender(t *testing.T, r *Renderer, snapshot Snapshot, options Options) *Output {
+	t.Helper()
+	out, err := r.Render(t.Context(), snapshot, options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+func mustRenderOnce(t *testing.T, template *v1alpha1.HAProxyTemplateConfig, snapshot Snapshot) *checkpoint.Output {
+	t.Helper()
+	out, err := renderOnce(t, template, snapshot)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+func TestRender_MatchesGoldenFiles(t *testing.T) {
+	out := mustRenderOnce(t, loadTemplate(t, smallTemplate), smallSnapshot(t))
 	files := map[string][]byte{"haproxy.cfg": out.Configuration}
 	for _, a := range out.Artifacts {
 		files[a.RuntimePath] = a.Content
@@ -114,10 +138,7 @@ func checkGolden(t *testing.T, template string, files map[string][]byte) {
 				t.Fatal(err)
 			}
 		}
-		want, err := os.ReadFile(golden)
-		if err != nil {
-			t.Fatal(err)
-		}
+		want := readFile(t, golden)
 		if diff := cmp.Diff(string(want), string(content)); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
@@ -143,10 +164,7 @@ func TestRender_IndependentOfObjectOrder(t *testing.T) {
 // The test repeats the verification that a checkpoint reader performs, without using the code
 // under test.
 func TestRender_SectionsCoverConfiguration(t *testing.T) {
-	out, err := renderOnce(t, loadTemplate(t, smallTemplate), smallSnapshot(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := mustRenderOnce(t, loadTemplate(t, smallTemplate), smallSnapshot(t))
 	rest := out.Configuration
 	backends := 0
 	for i, section := range out.Plan.Sections {
@@ -183,10 +201,7 @@ func TestRender_SectionsCoverConfiguration(t *testing.T) {
 
 func TestRender_PassesHAProxyCheck(t *testing.T) {
 	binary := requires.HAProxy(t)
-	out, err := renderOnce(t, loadTemplate(t, smallTemplate), smallSnapshot(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := mustRenderOnce(t, loadTemplate(t, smallTemplate), smallSnapshot(t))
 	// The fixture's certificate is a placeholder, so that the repository contains no private key.
 	out.Configuration = []byte(strings.ReplaceAll(string(out.Configuration), " ssl crt ssl/web.pem", ""))
 	cmd := exec.Command(binary, "-c", "-dr", "-f", "haproxy.cfg")
@@ -198,10 +213,7 @@ func TestRender_PassesHAProxyCheck(t *testing.T) {
 }
 
 func TestRender_StopsWhenContextIsCanceled(t *testing.T) {
-	r, err := Compile(templateOf(head + "{{ range until 1000000 }}{{ end }}"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := mustCompile(t, templateOf(head+"{{ range until 1000000 }}{{ end }}"))
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := r.Render(ctx, nil, Options{}); err == nil {
@@ -211,15 +223,9 @@ func TestRender_StopsWhenContextIsCanceled(t *testing.T) {
 
 func TestRender_TemplateCannotAffectNextRender(t *testing.T) {
 	objects := []*unstructured.Unstructured{object(t, "{apiVersion: v1, kind: ConfigMap, metadata: {name: a, namespace: n}, data: {k: v}}")}
-	r, err := Compile(templateOf(head+"{{ range resources \"c\" }}{{ $_ := set .data \"k\" (printf \"%sx\" .data.k) }}# {{ .data.k }}\n{{ end }}{{ $_ := set . \"n\" (add1 .n) }}# {{ .n }}\n", extraContext(`{"n":1}`)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := mustCompile(t, templateOf(head+"{{ range resources \"c\" }}{{ $_ := set .data \"k\" (printf \"%sx\" .data.k) }}# {{ .data.k }}\n{{ end }}{{ $_ := set . \"n\" (add1 .n) }}# {{ .n }}\n", extraContext(`{"n":1}`)))
 	for range 2 {
-		out, err := r.Render(t.Context(), Snapshot{"c": {Objects: objects}}, Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		out := mustRender(t, r, Snapshot{"c": {Objects: objects}}, Options{})
 		if diff := cmp.Diff(head+"# vx\n# 2\n", string(out.Configuration)); diff != "" {
 			t.Fatalf("Render() (-want +got):\n%s", diff)
 		}
@@ -231,10 +237,7 @@ func TestShared_ComputedOnceAndCopied(t *testing.T) {
 		snippet("v", `{{ $_ := set . "n" (add1 .n) }}{{ dict "a" (printf "made %d" .n) | toJson }}`),
 		mapFile("m.map", `{{ (shared "v").a }} {{ .n }}`), extraContext(`{"n":1}`))
 	for range 2 {
-		out, err := renderOnce(t, template, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		out := mustRenderOnce(t, template, nil)
 		got := []string{string(out.Configuration), string(out.Artifacts[0].Content)}
 		if diff := cmp.Diff([]string{head + "# changed made 2\n", "made 2 1"}, got); diff != "" {
 			t.Errorf("Render() (-want +got):\n%s", diff)
@@ -250,16 +253,10 @@ func TestLookup_MatchesLeadingIndexValues(t *testing.T) {
 		Objects: []*unstructured.Unstructured{slice("c", "web", "west"), slice("a", "web", "east, west, east"), slice("b", "api", "east"),
 			slice("d", "web", ""), slice("e", "web", "")},
 	}}
-	r, err := Compile(templateOf(head+`# {{ range lookup "slices" "web" }}{{ .metadata.name }} {{ end }}`+
+	r := mustCompile(t, templateOf(head+`# {{ range lookup "slices" "web" }}{{ .metadata.name }} {{ end }}`+
 		`| {{ range lookup "slices" "web" "east" }}{{ .metadata.name }} {{ end }}`+
 		`| {{ len (lookup "slices" "none") }} {{ with resource "slices" "n" "zz" }}found{{ else }}nil{{ end }}`+"\n", indexed("slices", "metadata.labels.svc", "{.zones[*]}")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := r.Render(t.Context(), snapshot, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := mustRender(t, r, snapshot, Options{})
 	if diff := cmp.Diff(head+"# a c d e | a | 0 nil\n", string(out.Configuration)); diff != "" {
 		t.Errorf("Render() (-want +got):\n%s", diff)
 	}

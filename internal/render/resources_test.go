@@ -12,10 +12,7 @@ func TestOmitted_ListsSortedIdentitiesOnly(t *testing.T) {
 		Objects: []*unstructured.Unstructured{tlsSecret("a", "served", nil, nil)},
 		Held:    []*unstructured.Unstructured{tlsSecret("b", "one", nil, []byte("key")), tlsSecret("a", "two", nil, []byte("key"))},
 	}}
-	out, err := renderOnce(t, templateOf(docHead+`# {{ omitted "secrets" | toJson }}`+"\n"), snapshot)
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := mustRenderOnce(t, templateOf(docHead+`# {{ omitted "secrets" | toJson }}`+"\n"), snapshot)
 	const want = docHead + `# [{"kind":"Secret","name":"two","namespace":"a"},{"kind":"Secret","name":"one","namespace":"b"}]` + "\n"
 	if got := string(out.Configuration); got != want {
 		t.Errorf("configuration = %q, want %q", got, want)

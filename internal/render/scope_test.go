@@ -26,15 +26,9 @@ func TestChangeFilter_PostponesOnlyUnservedObjects(t *testing.T) {
 	}
 	template := loadStreamedLibrary(t)
 	setIngressOption(t, template, `"defaultCertificate": {"namespace": "tls", "name": "default"}, "authURLs": ["http://login.sso.svc/"], "sharedClientCAs": ["pki/ca"]`)
-	library, err := Compile(template)
-	if err != nil {
-		t.Fatal(err)
-	}
+	library := mustCompile(t, template)
 	template.Spec.HAProxyConfig.Template += `{{ if true }}{{ range resources "services" }}{{ end }}{{ end }}`
-	custom, err := Compile(template)
-	if err != nil {
-		t.Fatal(err)
-	}
+	custom := mustCompile(t, template)
 	base := with(Snapshot{"Service": {}, "Secret": {}, "EndpointSlice": {}, "IngressClass": {}},
 		ingress("shop", "holdfast", `nginx.ingress.kubernetes.io/auth-url: "http://login.sso.svc/check"`), ingress("other", "other", ""))
 	accepted := []*unstructured.Unstructured{ingress("held", "holdfast", "")}

@@ -53,11 +53,8 @@ func TestSnapshotDiff_ListsChanges(t *testing.T) {
 
 // All cases share one Renderer, to check that its caches do not mix up revisions.
 func TestSnapshotWith_RendersAndIndexesOverrides(t *testing.T) {
-	r, err := Compile(templateOf(head+`# {{ range resources "c" }}{{ .metadata.name }}{{ end }} `+
+	r := mustCompile(t, templateOf(head+`# {{ range resources "c" }}{{ .metadata.name }}{{ end }} `+
 		`{{ range lookup "c" "v1" }}{{ .metadata.name }}{{ end }} {{ range lookup "c" "v2" }}{{ .metadata.name }}{{ end }}`+"\n", indexed("c", "metadata.labels.v")))
-	if err != nil {
-		t.Fatal(err)
-	}
 	newest := configMaps(revision(t, "a", "1", "2"), revision(t, "b", "2", "1"))
 	a := ObjectKey{"c", "ns", "a"}
 	b := ObjectKey{"c", "ns", "b"}
@@ -75,10 +72,7 @@ func TestSnapshotWith_RendersAndIndexesOverrides(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			out, err := r.Render(t.Context(), newest.With(tc.revisions), Options{})
-			if err != nil {
-				t.Fatal(err)
-			}
+			out := mustRender(t, r, newest.With(tc.revisions), Options{})
 			got := strings.TrimSuffix(strings.TrimPrefix(string(out.Configuration), head+"# "), "\n")
 			if diff := cmp.Diff(tc.want, got); diff != "" {
 				t.Errorf("rendered (-want +got):\n%s", diff)

@@ -45,7 +45,7 @@ func TestSuspects_TracesCertificateToSecret(t *testing.T) {
 	snapshot := Snapshot{"secrets": {Objects: []*unstructured.Unstructured{
 		tlsSecret("a", "good", certificate, key), tlsSecret("b", "cut", append(cut, '\n'), otherKey),
 	}}}
-	r, err := Compile(templateOf(head + `defaults
+	r := mustCompile(t, templateOf(head+`defaults
   mode http
   timeout client 1s
   timeout server 1s
@@ -54,13 +54,7 @@ func TestSuspects_TracesCertificateToSecret(t *testing.T) {
 frontend f
   bind 127.0.0.1:1 ssl crt ssl/
 `))
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := r.Render(t.Context(), snapshot, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := mustRender(t, r, snapshot, Options{})
 	wantSuspects(t, r, snapshot, out.Output, "ssl/cut.pem", 0, ObjectRef{Kind: "Secret", Namespace: "b", Name: "cut"})
 }
 
@@ -87,15 +81,9 @@ func TestSuspects_TracesLineToDocument(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			withHTTPResource("blocklist")(&tc.template.Spec)
-			r, err := Compile(tc.template)
-			if err != nil {
-				t.Fatal(err)
-			}
+			r := mustCompile(t, tc.template)
 			snapshot := Snapshot{}.withDocuments(map[string]string{"blocklist": tc.document, "other": "198.51.100.7\n"})
-			out, err := r.Render(t.Context(), snapshot, Options{})
-			if err != nil {
-				t.Fatal(err)
-			}
+			out := mustRender(t, r, snapshot, Options{})
 			wantSuspects(t, r, snapshot, out.Output, tc.file, tc.line, ObjectRef{Kind: KindDocument, Name: "blocklist"})
 		})
 	}
@@ -105,14 +93,8 @@ func TestSuspects_TracesLineToDocument(t *testing.T) {
 func TestSuspects_TracesIngressLibraryOutput(t *testing.T) {
 	template := loadTemplate(t, ingressTemplate)
 	snapshot := ingressSnapshot(t, template)
-	r, err := Compile(template)
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := r.Render(t.Context(), snapshot, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := mustCompile(t, template)
+	out := mustRender(t, r, snapshot, Options{})
 	server := 1 + strings.Count(strings.Split(string(out.Configuration), "server srv-10-244-0-9-8081")[0], "\n")
 	tests := []struct {
 		name, file string
@@ -134,12 +116,9 @@ func TestSuspects_TracesIngressLibraryOutput(t *testing.T) {
 }
 
 func TestRender_MissingObjectBlamesNoBystander(t *testing.T) {
-	r, err := Compile(templateOf(head + `{{ range resources "secrets" }}{{ $_ := required "no settings" (resource "secrets" .metadata.namespace "settings") }}{{ end }}`))
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := mustCompile(t, templateOf(head+`{{ range resources "secrets" }}{{ $_ := required "no settings" (resource "secrets" .metadata.namespace "settings") }}{{ end }}`))
 	certificate, key := keyPair(t, "a.example.org")
-	_, err = r.Render(t.Context(), Snapshot{"secrets": {Objects: []*unstructured.Unstructured{
+	_, err := r.Render(t.Context(), Snapshot{"secrets": {Objects: []*unstructured.Unstructured{
 		tlsSecret("a", "settings", certificate, key), tlsSecret("b", "site", certificate, key),
 	}}}, Options{})
 	if want := "no settings (see Secret b/site)"; err == nil || !strings.HasSuffix(err.Error(), want) {

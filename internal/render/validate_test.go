@@ -102,10 +102,7 @@ func TestRender_OverlongFileNameNamesObject(t *testing.T) {
 }
 
 func TestAddresses_ParsesBlocklists(t *testing.T) {
-	r, err := Compile(templateOf(head+"{{ range addresses \"blocklist\" }}# {{ . }}\n{{ end }}", withHTTPResource("blocklist")))
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := mustCompile(t, templateOf(head+"{{ range addresses \"blocklist\" }}# {{ . }}\n{{ end }}", withHTTPResource("blocklist")))
 	tests := []struct{ name, text, want, err string }{
 		{"comments, blank lines and CRLF", "#\n# ipv4 hash:net\n#\n\n192.0.2.0/24 ; SBL1\r\n2001:db8::1\n", "# 192.0.2.0/24\n# 2001:db8::1\n", ""},
 		{"byte order mark", "\ufeff192.0.2.1\r\n", "# 192.0.2.1\n", ""},
@@ -141,11 +138,8 @@ func TestAddresses_ParsesBlocklists(t *testing.T) {
 }
 
 func TestRender_RedactsDocumentsInErrors(t *testing.T) {
-	r, err := Compile(templateOf(head+`{{ fail (printf "cannot use %s" (http "d")) }}`, withHTTPResource("d")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = r.Render(t.Context(), Snapshot{}.withDocuments(map[string]string{"d": "AccessKeyId: ASIA5EXAMPLE"}), Options{})
+	r := mustCompile(t, templateOf(head+`{{ fail (printf "cannot use %s" (http "d")) }}`, withHTTPResource("d")))
+	_, err := r.Render(t.Context(), Snapshot{}.withDocuments(map[string]string{"d": "AccessKeyId: ASIA5EXAMPLE"}), Options{})
 	want := `haproxyConfig: line 3: at <fail (printf "cannot use %s" (http "d"))>: error calling fail: cannot use [redacted]: [redacted] (see httpResource d)`
 	if diff := cmp.Diff(want, fmt.Sprint(err)); diff != "" {
 		t.Errorf("Render() error (-want +got):\n%s", diff)
