@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 )
 
-// Changes says how the Objects of an Input differ from the base, which keeps its place.
+// Changes says how the Objects of an Input differ from the base. Objects of the base are never refused.
 type Changes struct {
 	// Changed names the Ingresses and Secrets that were created or edited. Before has their revisions in the base.
 	Changed sets.Set[model.Object]
@@ -67,9 +67,9 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 		record(model.Origin{Object: s.Object}, ledger.AdmitSecret(s.Object, s.Bytes, roomFor(s.Object)))
 	}
 
-	// Edits that shrink make room for the others, and new challenges need the hosts of the others.
+	// Edits that shrink go first, because they free capacity. Challenges go last, because their hosts must be known.
 	const shrinking, served, other, challenge = 0, 1, 2, 3
-	turn := func(i *parse.Ingress) int {
+	priority := func(i *parse.Ingress) int {
 		switch earlier := before[i.Object]; {
 		case earlier != nil && i.Cost.Routes < earlier.Cost.Routes:
 			return shrinking
@@ -82,9 +82,9 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 		return other
 	}
 
-	slices.SortFunc(changed, func(a, b *parse.Ingress) int { return cmp.Or(turn(a)-turn(b), parse.ByAge(a.Source, b.Source)) })
+	slices.SortFunc(changed, func(a, b *parse.Ingress) int { return cmp.Or(priority(a)-priority(b), parse.ByAge(a.Source, b.Source)) })
 	for _, i := range changed {
-		if turn(i) == served {
+		if priority(i) == served {
 			record(i.Origin, ledger.AdmitServed(i, roomFor(i.Object)))
 		} else {
 			record(i.Origin, ledger.AdmitIngress(before[i.Object], i, roomFor(i.Object)))
@@ -92,7 +92,7 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	}
 
 	if len(refused) > 0 {
-		// No decision follows that would drop these revisions.
+		// Decide normally prunes this cache, but it does not run after a refusal.
 		for _, i := range changed {
 			delete(d.parsed, i.Source)
 		}

@@ -38,7 +38,7 @@ type Objects struct {
 type Input struct {
 	// Objects are rendered.
 	Objects
-	// Waiting and Held are the newest revisions that are not, whether or not Objects has an earlier one. Both reserve
+	// Waiting and Held are the newest revisions that are not rendered. Objects may have earlier revisions of them. Both reserve
 	// hosts and close their unserved protected paths. Only a held edit closes the served revision.
 	Waiting, Held Objects
 	// Served are the certificates that hosts keep if the content of their Secret is unusable.
@@ -54,7 +54,7 @@ type Input struct {
 type Decider struct {
 	// Options must have been passed through Complete and must not change afterwards.
 	Options parse.Options
-	// parsed has the revisions that were used since the start of the last decision. decisions counts those starts.
+	// parsed caches the revisions that have been used since Decide last started. decisions counts the calls of Decide.
 	parsed    map[*networkingv1.Ingress]*revision
 	decisions int
 }

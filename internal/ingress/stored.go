@@ -17,8 +17,9 @@ import (
 const (
 	// MaxStoredProblems bounds the problems of one Ingress.
 	MaxStoredProblems = 10
-	// maxProblemBytes is divided among the namespaces with problems. Beyond its share, a namespace's Ingresses keep one reason
-	// each. The rest of an Ingress's line is smaller than its parse.Cost, so the file fits whenever the checkpoint does.
+	// maxProblemBytes is divided among the namespaces with problems. Once a namespace has used its part, each of its Ingresses
+	// stores only one reason. The rest of a line is smaller than the Ingress's parse.Cost, so the file fits whenever the
+	// checkpoint does.
 	maxProblemBytes = 384 << 10
 	// maxStoredIngresses exceeds the capacity of a fleet.
 	maxStoredIngresses = 20_000
@@ -36,7 +37,7 @@ type StoredIngress struct {
 	// Digest is the parse.Digest of the served revision. It is empty if the Ingress only closes paths.
 	Namespace, Name, UID, Digest string    `json:"-"`
 	Created                      time.Time `json:"-"`
-	// Differs means that something does not work as declared, and Closed that no path does.
+	// Differs means that a field does not work as declared. Closed means that no path reaches its Service.
 	Differs, Closed bool `json:",omitempty"`
 	// Unserved are the declared paths that have no row of this Ingress. An expression is reduced to its literal start.
 	Unserved []model.Key `json:",omitempty"`

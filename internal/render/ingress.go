@@ -43,8 +43,7 @@ func (r *Renderer) hasRouteSettings() bool {
 	return declared
 }
 
-// validateRouteSettings rejects a template that would serve a route without the rules for its annotations. That can
-// happen because a template is not upgraded with the controller.
+// validateRouteSettings rejects a custom template that would serve a route without the rules for its annotations.
 func (r *renderState) validateRouteSettings() error {
 	if r.routes == nil {
 		return nil

@@ -42,8 +42,8 @@ func placeholderName(line []byte) string {
 	return string(name)
 }
 
-// backend implements the "backend" template function. It takes a dict, an model.Backend or a
-// slice of model.Backend, and returns one placeholder per backend.
+// backend implements the "backend" template function. It takes a dict, a model.Backend or a slice of them, and returns one
+// placeholder per backend.
 func (r *renderState) backend(data any) (string, error) {
 	switch d := data.(type) {
 	case []model.Backend:

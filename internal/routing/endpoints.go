@@ -13,7 +13,7 @@ import (
 // Lookup returns the current endpoints of a Service port.
 type Lookup func(endpoints.Key) endpoints.Answer
 
-// unidentified stands for the Service port of a backend that may name one. A plan has only the digest of a reference.
+// unidentified marks a backend whose Service port is unknown, because a plan has only a digest of the reference.
 var unidentified endpoints.Key
 
 // servicesOf returns the Service ports by backend name. If config is nil, they are taken from the equal backends of other.

@@ -76,8 +76,8 @@ func closedBackends(before, after *Table, changed []Route) sets.Set[string] {
 	return closed
 }
 
-// MergedBackends returns how many backends after saves by combining those that had a server in common, and by
-// returning the requests of shares to their routes.
+// MergedBackends counts the backends that disappear without a loss: those that merge with a backend that has one of their
+// servers, and those of ended canaries and standbys.
 func MergedBackends(before, after *Table) int {
 	before = before.orEmpty()
 	after = after.orEmpty()

@@ -46,10 +46,10 @@ type Access struct {
 	revision string
 	// listed is the number of networks in the source lists.
 	listed int
-	// admitted pass the source lists. exempt are those of them that need neither a password nor the server's consent.
+	// admitted are the clients that pass the source lists. exempt are the admitted clients that need no authentication.
 	admitted, exempt clients
 	proxies          networks
-	// methods identifies the password file and the authentication server. If either is set, one of two suffices.
+	// methods has a digest for each authentication method. If either is true, a request must pass only one method.
 	methods []string
 	either  bool
 	// clientMode is an index of clientModes.
@@ -57,7 +57,7 @@ type Access struct {
 	clientCA, clientSubject string
 }
 
-// String returns a text such as "Authenticated (AllowList, BasicAuth)". It has no settings.
+// String returns a text such as "Authenticated (AllowList, BasicAuth)". It contains no annotation values.
 func (a *Access) String() string {
 	if len(a.Kinds) == 0 {
 		return a.Level.String()

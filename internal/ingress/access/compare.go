@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// maxSteps bounds the work for the hosts of one namespace, which is not linear. A step handles one route or network.
-	// maxAllSteps is the work for all namespaces after which that bound shrinks.
+	// maxSteps bounds the work for the hosts of one namespace, which grows faster than their size. A step handles one route or
+	// network. Once all namespaces together have used maxAllSteps, budget.remaining lowers the bound.
 	maxSteps, maxAllSteps = 1_000_000, 5_000_000
 	// maxRemoved bounds Difference.Removed for each namespace, and maxAllRemoved in total. The oldest paths are forgotten.
 	maxRemoved, maxAllRemoved = 300, 3000
 )
 
-// Weakening says that a request which one route refused may be admitted by the route that takes it now.
+// Weakening is a change that may admit a request that used to be refused.
 type Weakening struct {
 	Before, After *Access
 	Reason        string
@@ -46,11 +46,11 @@ type Removed struct {
 type Difference struct {
 	// Weakened is sorted by the namespace of Subject, and then has the most open results first.
 	Weakened []Weakening
-	// Removed is for the next comparison, so that deleting and recreating an Ingress hides nothing.
+	// Removed must be passed to the next comparison, which then detects an Ingress that is recreated with less protection.
 	Removed []Removed
-	// Changed has the sorted Ingresses of each namespace whose access may differ in either direction. It is nil if any may.
+	// Changed lists, by namespace, the Ingresses whose access may be weaker or stronger. Nil stands for all Ingresses.
 	Changed map[string][]string
-	// Skipped are the namespaces that had too much to compare.
+	// Skipped are the namespaces whose comparison exceeded maxSteps.
 	Skipped []string
 	// Incomplete means that nothing was compared, although one of the outputs is from the Ingress library.
 	Incomplete bool
@@ -65,8 +65,9 @@ type comparison struct {
 	budget budget
 }
 
-// Compare returns what after weakens. A route for requests that had none weakens nothing, unless they are in removed.
-// Only the hosts whose rows differ are evaluated. Two expressions are assumed to overlap if their literal starts do.
+// Compare finds the routes whose access is weaker in after than in before. A route for a path that had none counts only if
+// that path is in removed. Only the hosts whose rows differ are evaluated. Two expressions are assumed to overlap if their
+// literal prefixes do.
 func Compare(before, after rows.Maps, removed []Removed) Difference {
 	if !after.AreOfLibrary() {
 		return Difference{Removed: removed, Incomplete: before.AreOfLibrary()}
@@ -98,7 +99,7 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 			c.compareRoutes(r.host, r.path, r.access, is.Access)
 		}
 	}
-	// The reverse comparison finds what has become stronger, which a pod that lags does not enforce yet.
+	// The reverse comparison finds the added protections, which a lagging pod does not enforce yet.
 	reverse := comparison{before: c.after, after: c.before, compared: map[[2]*Access]bool{}}
 	c.Changed = map[string][]string{}
 	c.noteCanaries(before.Shares(), after.Shares())
@@ -114,7 +115,7 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 		c.noteChanged(w.Before.Namespace, w.Before.Ingress)
 	}
 
-	c.Removed = newest(c.Removed)
+	c.Removed = limitRemoved(c.Removed)
 	slices.SortStableFunc(c.Weakened, func(a, b Weakening) int {
 		return cmp.Or(cmp.Compare(a.Subject().Namespace, b.Subject().Namespace), cmp.Compare(a.After.Level, b.After.Level))
 	})
@@ -173,7 +174,7 @@ func (c *comparison) compareHost(host string) bool {
 	}
 
 	for _, start := range paths {
-		// No route continues with NUL, so the last path stands for all that have no longer start.
+		// No route contains NUL, so the third path stands for all paths below start that have no route of their own.
 		for _, path := range []string{cmp.Or(strings.TrimSuffix(start, "/"), "/"), start, start + "\x00"} {
 			c.steps += scanned
 			c.comparePath(host, path, c.before.candidates(before, path), c.after.candidates(after, path))
@@ -185,7 +186,8 @@ func (c *comparison) compareHost(host string) bool {
 	return len(paths) > 0
 }
 
-// comparePath compares the pairs of routes that one request can take. It cannot match an expression in only one output.
+// comparePath compares each pair of routes that one request can take before and after. An expression that is in both outputs
+// matches the request in both or in neither.
 func (c *comparison) comparePath(host, path string, before, after []candidate) {
 	unmatched := map[string]bool{}
 	for _, was := range before {
@@ -235,8 +237,8 @@ func startsOf(sites ...*rows.Site) []string {
 	return slices.Compact(paths)
 }
 
-// withOtherCases adds the spellings of each path that an expression matches, but that belong to a shorter ordinary path.
-// It returns nil if there are too many.
+// withOtherCases adds variants of the paths in another letter case. An expression still matches such a variant, whereas
+// ordinary routing sends it to a shorter path. It returns nil if there are too many variants.
 func withOtherCases(paths []string) []string {
 	all := slices.Clone(paths)
 	for _, path := range paths {
@@ -260,7 +262,7 @@ func swapCase(r rune) rune {
 	return unicode.ToUpper(r)
 }
 
-func newest(all []Removed) (kept []Removed) {
+func limitRemoved(all []Removed) (kept []Removed) {
 	counts := map[string]int{}
 	for _, r := range slices.Backward(all) {
 		counts[r.access.Namespace]++

@@ -14,7 +14,7 @@ var everyone = networks{"4:", "6:"}
 // publicShare is the part of an address family above which a set counts as public. All global IPv6 addresses are in 2000::/3.
 const publicShare = 1.0 / 16
 
-// plus and intersection return an operand if they can, so that routes share the fleet's long lists.
+// plus returns the union. Like intersection, it avoids a copy where it can, so that routes share the fleet's long lists.
 func (n networks) plus(other networks) networks {
 	if len(other) == 0 {
 		return n

@@ -47,8 +47,9 @@ func (t *Table) Rows(yield func(rows.Row) bool) {
 	}
 }
 
-// Judge returns the access of a namespace's path, and the routes that decide it. row.Route is empty for a path that has no
-// row. Longer paths of other routes do not count for a literal path. It returns nil once the namespace has caused too much work.
+// Judge returns the most open access of a declared path, and the routes that can take its requests. row.Route is empty if
+// the path is not served. For a literal path, routes with longer paths are ignored. It returns nil if the namespace has used
+// up its budget.
 func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []*Access) {
 	// Each prefix of the path is hashed.
 	t.budget.spend(namespace, min(maxSteps+1, len(row.Value)*len(row.Value)>>12))
@@ -80,8 +81,8 @@ func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []
 	return mostOpen(routes), deciding
 }
 
-// noteRows adds the Ingresses that have a row in only one output, or whose row has other protections, to Changed. It adds
-// all Ingresses of the host if all is set.
+// noteRows adds an Ingress to Changed if one of its rows was added, was removed or has other protections. If all is true, it
+// adds every Ingress of the host.
 func (c *comparison) noteRows(host string, all bool) {
 	type judged struct {
 		model.Key
@@ -120,7 +121,8 @@ func (t *Table) beforeExpression(s *rows.Site, pattern string) (found []candidat
 	}
 	own := &s.Scan[at]
 	start := cmp.Or(own.LongestStart(), "/")
-	// An expression that is only a literal path is judged like one. Any other may match nothing but longer paths.
+	// An expression that is only a literal path is treated as one. Other expressions may match only longer paths, so the longer
+	// prefixes of the preceding rows are tried too.
 	starts := []string{start}
 	_, isLiteral := own.Match(start + "\x00")
 	for i := 0; i < at && !isLiteral; i++ {

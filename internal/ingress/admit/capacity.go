@@ -15,7 +15,8 @@ import (
 // DefaultStoredBytes is the size limit of a checkpoint, for callers that cannot ask package publish.
 const DefaultStoredBytes = 1_286_480
 
-// Each kind of change may fill the fleet to its own mark, so that none takes the room of the next.
+// A mark is the fraction of the fleet's capacity up to which a kind of change is admitted. More urgent kinds have higher
+// marks, so that new routes cannot block edits, and edits cannot block certificate renewals.
 const (
 	// routeMark is for new routes, and editMark for edits that add none. Both are lower by largeMargin for a
 	// namespace that has more than largeShare of the fleet.
@@ -23,13 +24,13 @@ const (
 	editMark    = 0.97
 	largeMargin = 0.015
 	largeShare  = 0.05
-	// challengeMark is for ACME challenges. The first one of each namespace may use all the rest.
+	// challengeMark is for ACME challenges. The first challenge of each namespace may fill the fleet completely.
 	challengeMark = 0.985
 	// maxChallenges is how many challenges a namespace may have beyond its limit and its mark.
 	maxChallenges = 16
 )
 
-// Usage is what the Ingresses of a fleet are charged for.
+// Usage is the capacity that the Ingresses of a fleet use, in total and by namespace.
 type Usage struct {
 	parse.Size
 	Namespaces map[string]parse.Size
@@ -74,8 +75,8 @@ type fileUse struct {
 	parse.SecretUse
 }
 
-// NewLedger counts the Ingresses that keep their place, whatever the limits are. It takes over secretBytes, which has the
-// size of the data of each Secret. It may omit those below parse.FileBytes.
+// NewLedger counts the Ingresses of the base, even if they exceed a limit. secretBytes has the data size of each Secret, and
+// may omit Secrets below parse.FileBytes. The Ledger keeps and modifies that map.
 func NewLedger(base []*parse.Ingress, secretBytes map[model.Object]int) *Ledger {
 	l := &Ledger{
 		Usage: Usage{Namespaces: map[string]parse.Size{}}, secretBytes: secretBytes,
@@ -139,7 +140,7 @@ func (l *Ledger) resize(secret model.Object, bytes int) {
 	}
 }
 
-// Room has the limits for one change. Routes is that of its namespace, and zero means none.
+// Room has the limits for one change. Routes is the limit of the namespace, or zero if it has no limit.
 type Room struct{ Routes, StoredBytes int }
 
 // AdmitSecret counts a new size of a Secret, or explains to its owner why there is no room.
@@ -186,8 +187,8 @@ func (l *Ledger) AdmitIngress(before, after *parse.Ingress, room Room) (err erro
 	return err
 }
 
-// AdmitServed is AdmitIngress for an Ingress whose served revision is unknown. It keeps its place under a lowered limit,
-// unless it exceeds that limit alone.
+// AdmitServed admits an Ingress that the fleet already serves in an unknown revision. The namespace may exceed its limit,
+// which may have been lowered, but the Ingress alone may not.
 func (l *Ledger) AdmitServed(i *parse.Ingress, room Room) error {
 	l.replace(nil, i)
 	err := l.checkMark(i.Object, "served routes", 1, room)
@@ -200,8 +201,8 @@ func (l *Ledger) AdmitServed(i *parse.Ingress, room Room) error {
 	return err
 }
 
-// isRenewal reports whether the namespace has few challenges, and names their hosts apart from them. A certificate
-// can have names without a rule.
+// isRenewal reports whether the challenges of an Ingress are for hosts that its namespace already uses, in another path or
+// in spec.tls. It returns false if the namespace has more than maxChallenges.
 func (l *Ledger) isRenewal(i *parse.Ingress) bool {
 	if l.challenges[i.Namespace] > maxChallenges {
 		return false

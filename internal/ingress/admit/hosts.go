@@ -13,14 +13,14 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
-// Hosts knows the owners of hosts. A host belongs to the namespace of the oldest Ingress that has a rule for it, or to
-// the owner of its wildcard if there is none. Options.HostOwners overrides both.
+// Hosts records the owner of each host: the namespace of the oldest Ingress that has a rule for it. A host without a rule
+// belongs to the owner of its wildcard. Options.HostOwners overrides both.
 type Hosts struct {
 	options *parse.Options
 	oldest  map[string]*Ingress
 	sites   map[string]*model.Site
 	ordered []*model.Site
-	// below has the sites that match each wildcard: the pinned ones, and then the oldest first.
+	// below lists the sites that match each wildcard. Those in Options.HostOwners come first, and the rest oldest first.
 	below map[string][]string
 	// owned divides the entries of below by owner. OwnedBelow fills it on demand.
 	owned map[string]map[string][]string

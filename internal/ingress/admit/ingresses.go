@@ -21,7 +21,7 @@ type Ingress struct {
 	// Held is true if it failed, and false if it only waits for its turn.
 	Pending *parse.Ingress
 	Held    bool
-	// Withdrawn closes the served revision, because a held edit takes something away from it.
+	// Withdrawn closes the served revision, because a held edit removes a path, changes a protection or leaves the fleet.
 	Withdrawn bool
 	// Rank is the index among all Ingresses, oldest first.
 	Rank int
@@ -32,8 +32,8 @@ type Ingress struct {
 	Aliases map[string]string
 }
 
-// Revisions returns the rendered Ingresses and the others for which inFleet is true, oldest first. It leaves out
-// canaries, which would otherwise take over a site as soon as they are the older Ingress.
+// Revisions pairs each rendered Ingress with its waiting or held revision, and adds the pending Ingresses for which inFleet
+// is true. The result is sorted oldest first. It omits canaries, because an older canary would take over its site.
 func Revisions(rendered, waiting, held []*parse.Ingress, inFleet func(*networkingv1.Ingress) bool, problems model.Problems) []*Ingress {
 	all := make([]*Ingress, 0, len(rendered))
 	pending := slices.Concat(held, waiting)

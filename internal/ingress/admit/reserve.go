@@ -8,8 +8,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 )
 
-// These limits bound the hosts that only pending revisions name. Those may have been refused for their size, and must
-// not fill the fleet. A host beyond the limits on bytes keeps its owner, but is routed as if no Ingress named it.
+// These limits bound the hosts that appear only in pending revisions. Such a revision may have been refused for its size, so
+// it must not fill the fleet. A host beyond the byte limits keeps its owner, but is routed as if no Ingress named it.
 const (
 	maxPendingRules              = 1000
 	maxPendingHostBytes          = 16 << 10
@@ -57,7 +57,8 @@ func reserveHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {
 	return reserved
 }
 
-// pendingHosts returns the unserved hosts that go first, and the others.
+// pendingHosts returns the unserved hosts in two groups. The first has the protected hosts whose requests would fall through
+// to a wildcard or a hostless rule of their namespace.
 func pendingHosts(ingresses []*Ingress, served sets.Set[model.NamespaceHost]) [2][]model.NamespaceHost {
 	var first, others []model.NamespaceHost
 	for _, i := range ingresses {

@@ -17,7 +17,8 @@ const (
 	minExpressionSteps = 2000
 )
 
-// PlaceRoutes adds the first of the routes with each key to its site. A route without an action takes no path.
+// PlaceRoutes adds the routes to their sites. If several have the same key, the first wins. Routes without an action are
+// skipped.
 func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 	placed := make(map[model.Key]*model.Route, len(routes))
 	steps := map[model.NamespaceHost]int{}

@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 )
 
-// Input is what the choice depends on.
+// Input holds the arguments of Choose.
 type Input struct {
 	Ingresses []*admit.Ingress
 	Hosts     *admit.Hosts
@@ -29,7 +29,8 @@ type Input struct {
 	Now       time.Time
 }
 
-// Listener is what a TLS listener needs. Templates read the fields, so their names are part of the API.
+// Listener holds the certificates and hosts of a TLS listener. Templates read the fields, so their names are part of the
+// API.
 type Listener struct {
 	// Certificates are sorted by file, but the default certificate is first.
 	Certificates []Certificate
@@ -41,7 +42,7 @@ type Listener struct {
 	Secure []string
 }
 
-// Result is the choice. Package ingress describes the further fields in its Report.
+// Result is the result of Choose. ingress.Report documents the fields after Listener.
 type Result struct {
 	Listener
 	ServedCertificates      Served
@@ -189,7 +190,7 @@ func (d *chooser) fillGaps() {
 	}
 }
 
-// ownedNames returns the names of an entry and the hosts below its wildcards, as far as its namespace owns them.
+// ownedNames returns the names of an entry, and the hosts below its wildcards, that belong to the entry's namespace.
 func (d *chooser) ownedNames(entry parse.TLSEntry) (out []parse.TLSName) {
 	namespace := entry.From.Namespace
 	for _, name := range entry.Names {

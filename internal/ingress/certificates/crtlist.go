@@ -59,10 +59,9 @@ func (c *Certificate) addFilter(words string) {
 	c.Filters[last] += " " + words
 }
 
-// sniFilter returns host, followed by a negative filter for each matching host that must not get the certificate.
-// HAProxy applies negative filters only within one line, so hosts are left out beyond maxFilterBytes, first those of the
-// namespace that has the most.
-// Dropping the line instead would let any tenant take a wildcard's certificate away.
+// sniFilter returns host, followed by a negative filter for each matching host that must not get the certificate. HAProxy
+// applies negative filters only within one line, so filters beyond maxFilterBytes are omitted, starting with the namespace
+// that has the most. Dropping the line instead would let any tenant take a wildcard's certificate away.
 func (d *chooser) sniFilter(host string, c candidate, chosen map[string][]candidate) string {
 	if len(d.Hosts.Below(host)) == 0 {
 		return host
@@ -128,7 +127,7 @@ func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback can
 		// Without a filter, HAProxy would serve the default certificate for every name that the certificate contains.
 		add(fallback, "", defaultFilter)
 	}
-	// These include the keys of chosen, and are usually sorted already.
+	// Secure and ClientCAs together cover all keys of chosen. Secure is sorted, which makes the sort below cheap.
 	hosts := slices.Clone(d.result.Secure)
 	for host := range d.ClientCAs {
 		if !d.secure.Has(host) {

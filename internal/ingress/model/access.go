@@ -14,7 +14,8 @@ type Access struct {
 	Limits         *RateLimits     `json:",omitempty"`
 	Guard          *Guard          `json:",omitempty"`
 	Defaults       AppliedDefaults `json:",omitzero"`
-	// Revision changes with the source's protections. They then get new rows, so that a request never meets a mixture.
+	// Revision is a digest of the Ingress's protections. It is part of the keys of their rows, so that a request never sees a
+	// mixture of old and new rows.
 	Revision string `json:"-"`
 }
 
@@ -26,7 +27,7 @@ type Sources struct {
 // AllNetworks covers every client.
 var AllNetworks = []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0")}
 
-// Authentication is what holdfast-auth checks.
+// Authentication holds the checks that holdfast-auth runs for a route.
 type Authentication struct {
 	Policy policy.Policy
 	// AlwaysSetCookie passes the authentication server's cookies on with error responses too.

@@ -4,7 +4,7 @@ package model
 type Defaults struct {
 	// Revision changes with the default annotations, their locks and their exemptions. It is empty if there are none.
 	Revision string
-	// Route has their values, whose rows all routes share.
+	// Route holds the values of the default annotations. All routes share its rows.
 	Route Route
 	// AllowHTTP turns off the redirect to HTTPS for the hosts that ask for TLS.
 	AllowHTTP                       bool

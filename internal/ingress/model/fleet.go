@@ -52,9 +52,9 @@ func (s *Site) HasExpressions() bool {
 // TLS names the Secrets whose certificates a site presents. There may be none.
 type TLS struct{ Secrets []Object }
 
-// ProtectedTarget is a prefix of the paths that a Service receives through a protected route of Ingress. No other
-// Ingress may rewrite a request to it: /public/(.*) with the target /$1 must not serve a protected /admin. A request
-// passes if the fixed part of the rewrite is as long, because its author then named that path.
+// ProtectedTarget is a path prefix of a Service that Ingress protects. No other Ingress may rewrite a request to it:
+// /public/(.*) with the target /$1 must not serve a protected /admin. A rewrite whose fixed part covers the whole prefix is
+// allowed, because its author chose that path deliberately.
 type ProtectedTarget struct {
 	Service, Ingress Object
 	Prefix           string

@@ -60,7 +60,7 @@ func Digest(lines ...string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// shortenedPrefixBytes is how much of a long name shorten keeps.
+// shortenedPrefixBytes is how much of a long name Shorten keeps.
 const shortenedPrefixBytes = 60
 
 // Shorten limits a name to 100 bytes, so that it is a valid HAProxy and file name and stays

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// State says what became of something that an object declares.
+// State says whether a declared path, TLS name or other field is served.
 type State uint8
 
 const (
@@ -71,7 +71,7 @@ func NewProblem(from Origin, reason Reason, format string, args ...any) Problem 
 	return p
 }
 
-// AsDifference returns the problem as one that leaves all routes working.
+// AsDifference returns a copy with the effect Differs, for a problem that closes no route.
 func (p Problem) AsDifference() Problem {
 	p.Effect = Differs
 	return p
@@ -130,7 +130,7 @@ func withoutOthers(text, namespace string) string {
 	})
 }
 
-// MaxProblems bounds the causes of one object that have the same reason. Each becomes an event.
+// MaxProblems bounds the distinct messages for each object and reason. Each becomes an event.
 const MaxProblems = 16
 
 // Problems collects the problems that the stages find, by object.
@@ -148,8 +148,8 @@ func (all Problems) Report(from Origin, reason Reason, format string, args ...an
 	all.Add(NewProblem(from, reason, format, args...))
 }
 
-// Add adds problems up to MaxProblems. That limit does not apply to a contested host, because the end of such a
-// problem is reported as the gain of the host.
+// Add adds problems up to MaxProblems. Problems with a contested host are always added, because dropping one would cause a
+// false HostServed event.
 func (all Problems) Add(problems ...Problem) {
 	for _, p := range problems {
 		if all[p.Object] == nil {
@@ -170,7 +170,7 @@ func (all Problems) Add(problems ...Problem) {
 	}
 }
 
-// Take moves the problems of a field into an outcome, whose state is at best the given one.
+// Take moves the problems of a field into an outcome. Its state is the worst of state and the problems' effects.
 func (all Problems) Take(from Origin, state State) Outcome {
 	out := Outcome{From: from, State: state}
 	if own := all[from.Object]; own != nil {

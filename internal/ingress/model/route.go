@@ -18,9 +18,9 @@ type Route struct {
 	Access  Access  `json:",omitzero"`
 	Traffic Traffic `json:",omitzero"`
 	Action  Action
-	// HasSnippets is true if routes of a snippet take some of the requests, or would if the path were no ACME challenge.
+	// HasSnippets is true if a snippet's directives apply to the path. It is also set for an ACME challenge, which skips them.
 	HasSnippets bool `json:"-"`
-	// Rank is the position of From among all sources, oldest first. Sequence orders the routes of one source.
+	// Rank is the position of the route's Ingress among all Ingresses, oldest first. Sequence orders the routes of one Ingress.
 	Rank, Sequence int `json:"-"`
 }
 
@@ -53,12 +53,13 @@ func (r *Route) Service() Object {
 	return r.Action.Backend.Service
 }
 
-// ServesChallenges reports whether the path is below urlpath.ACME, and is no expression.
+// ServesChallenges reports whether the path is literal and below urlpath.ACME.
 func (r *Route) ServesChallenges() bool {
 	return r.Path.Kind != Expression && urlpath.InACME(r.Path.Value)
 }
 
-// Challenge returns the path of the one ACME challenge that the path names, or "". A prefix matches longer paths too.
+// Challenge returns the request path of the ACME challenge that p names, or "". If p is a prefix, it also matches other
+// paths.
 func (p Path) Challenge() string {
 	path := p.Value
 	if p.Kind == Segments {
@@ -70,7 +71,7 @@ func (p Path) Challenge() string {
 	return path
 }
 
-// OwnLocation returns the target of a redirect that the other routes of the source may not share, or nil.
+// OwnLocation returns the route's redirect if that can differ between the routes of one Ingress, and otherwise nil.
 func (r *Route) OwnLocation() *Location {
 	if r.Path.Kind == Expression || urlpath.InACME(r.Path.Value) {
 		return r.Action.Location
@@ -102,21 +103,26 @@ type Path struct {
 	// Widening says when Segments such as /app/ are meant to match /apple too. Widened is true if they do.
 	Widening Widening `json:"-"`
 	Widened  bool     `json:",omitempty"`
-	// Respelling marks another spelling of a protected path. Expressions match decoded paths, so it does not compete
-	// with them. Shadow marks a closed path that competes only with them.
-	Respelling, Shadow bool `json:",omitempty"`
+	// Respelling marks another encoding of a protected path. It has no row among the expressions, which match decoded paths.
+	Respelling bool `json:",omitempty"`
+	// Shadow marks a closed path that has a row only among the expressions.
+	Shadow bool `json:",omitempty"`
 	// Snippet is set for an expression that stands for a directive. It does not change how the site's paths are matched.
 	Snippet *Snippet `json:",omitempty"`
 }
 
 // Snippet describes a location, a return or a rewrite.
 type Snippet struct {
-	// Declared has the arguments that select the requests.
+	// Declared is the directive's pattern as its author wrote it, such as "= /health" for a location or "^/old" for a rewrite.
+	// It is empty for a return outside a location.
 	Declared string `json:",omitempty"`
-	// WholeHost is false if the route takes requests only from the path with the same origin. Refuses is true if it is
-	// meant to be closed, and Literal if its author wrote no regular expression.
-	WholeHost, Refuses, Literal bool `json:",omitempty"`
-	// PrefixBytes is the length of a location that is a prefix, or else 0.
+	// WholeHost is true for a server-snippet. Other directives take requests only from the route with the same origin.
+	WholeHost bool `json:",omitempty"`
+	// Refuses is true if the directive responds with an error status.
+	Refuses bool `json:",omitempty"`
+	// Literal is true for a location without a regular expression.
+	Literal bool `json:",omitempty"`
+	// PrefixBytes is the length of the path of a prefix location. It is 0 for all other directives.
 	PrefixBytes int `json:",omitempty"`
 }
 
@@ -128,7 +134,7 @@ func Prefix(value string) Path {
 	return Path{Kind: StringPrefix, Value: value}
 }
 
-// Start returns the decoded, lower-case text that starts every match, if a slash is appended to the match.
+// Start returns a decoded, lower-case prefix of all matching paths. Append a slash to a path before comparing it.
 func (p Path) Start() string {
 	switch p.Kind {
 	case Expression:

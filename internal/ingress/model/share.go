@@ -26,6 +26,6 @@ type Split struct {
 	Header, Cookie string `json:",omitempty"`
 	// HeaderValue, or else the PCRE expression HeaderPattern, replaces those values for Header. Both can be credentials.
 	HeaderValue, HeaderPattern string `json:"-"`
-	// Sticky keeps the clients whose affinity cookie came from the canary.
+	// Sticky sends a client to the canary if its affinity cookie came from there.
 	Sticky bool `json:",omitempty"`
 }

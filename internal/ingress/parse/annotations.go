@@ -21,14 +21,14 @@ type annotations struct {
 	settings
 	// ignored has the keys that are safe to ignore, and undefined those that ingress-nginx ignores too.
 	ignored, undefined []string
-	// noticeable and waived have the other keys without which the routes are served.
+	// noticeable and waived have the keys that are ignored with a warning.
 	noticeable, waived []string
 	unsupported        []string
-	// overruled has, unsorted, the names that a default of the fleet takes precedence over.
+	// overruled has the annotations that a default of the fleet replaces. It is not sorted.
 	overruled []string
 	// invalid has an error for each implemented annotation with an invalid value.
 	invalid []error
-	// invalidForHost is true if other controllers apply one of these to the whole host.
+	// invalidForHost is true if other controllers apply one of the invalid annotations to the whole host.
 	invalidForHost bool
 	// accessDigest covers the annotations that can deny requests. It is empty if there are none.
 	accessDigest string
@@ -100,7 +100,7 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 		add(model.ReasonAnnotationNotApplied, "the fleet's defaults apply instead of these annotations: %s; remove them", formatKeys(slices.Sorted(slices.Values(a.overruled))))
 	}
 	if a.snippets.server.hasIdleAllow || a.snippets.location.hasIdleAllow {
-		add(model.ReasonAnnotationNotApplied, "all clients get 403 in a snippet's location with allow or deny, where nginx sends 404 to those that it admits; give that path an Ingress with a source list")
+		add(model.ReasonAnnotationNotApplied, "a snippet's location with allow or deny responds with 403 to all clients, whereas nginx sends 404 to the allowed ones; give that path an Ingress with a source list")
 	}
 	if len(a.waived) > 0 {
 		add(model.ReasonAnnotationNotApplied, "requests are served without the waived annotations of %s: %s; remove them if the application does not need them", source, formatKeys(a.waived))

@@ -22,7 +22,7 @@ const (
 
 var canaryKeys = keys(ingressNginx, "canary "+splitOptions)
 
-// shareAnnotations store only the name of the standby. newCanary reads the others, which mean nothing on other Ingresses.
+// shareAnnotations store only the value of default-backend. newCanary reads the canary annotations itself.
 var shareAnnotations = []annotation[string]{
 	{
 		keys: keys(ingressNginx, "canary"), description: "`true` makes the Ingress [a canary](#canary-ingresses).",
@@ -115,8 +115,7 @@ func headerPattern(value string) string {
 	return pattern
 }
 
-// Overridden lists the annotations of a canary that ask for something else than those of its main Ingress. It
-// returns "" if there are none.
+// Overridden lists the annotations of a canary whose values differ from those of its main Ingress, or returns "".
 func (i *Ingress) Overridden(main *Ingress) string {
 	own := i.Source.Annotations
 	return formatKeys(slices.DeleteFunc(slices.Sorted(maps.Keys(own)), func(key string) bool {
@@ -124,8 +123,8 @@ func (i *Ingress) Overridden(main *Ingress) string {
 	}))
 }
 
-// addShares counts what a canary or a standby adds to routes. A canary cannot know the routes that the snippets of its
-// main Ingress add, so those are always charged for one.
+// addShares counts the rows for a canary or a standby. A canary's cost cannot depend on the snippets of its main Ingress, so
+// every route from a snippet is charged as if it had a canary.
 func (m *meter) addShares(i *Ingress, rules []Rule) {
 	// Each row of a route gains two IDs, which can be those of another Ingress. A share's row has a digest as its key.
 	const routeRows, idBytes, storedBytes, splitBytes, longestCanaryBytes = 5, 64, 60, 120, 512

@@ -24,7 +24,7 @@ type Cost struct {
 	Lasting    Size
 }
 
-// Size is an amount of each thing that limits a fleet.
+// Size is an amount of capacity, in each of the units that limit a fleet.
 type Size struct {
 	// Routes is the unit of Limits.Routes. It usually equals the number of paths.
 	Routes int
@@ -67,7 +67,7 @@ var (
 	copySize = Size{StoredBytes: 600, PlanBytes: 400, Files: 1}
 )
 
-// Size returns the size of the file if the Secret has so many bytes of data.
+// Size returns the size of the file for a Secret with the given amount of data.
 func (u SecretUse) Size(bytes int) Size {
 	// A checkpoint lists the names of its files without compression.
 	size := fileSize.Plus(1, Size{Routes: bytes / FileBytes, Files: bytes / FileBytes, StoredBytes: 3*len(u.Namespace) + 5*len(u.Name)})

@@ -86,7 +86,7 @@ func kindOf(name string) Kinds {
 }
 
 var (
-	// trafficDefault leaves out the annotations that make or choose routes.
+	// trafficDefault matches the traffic annotations that can have a default. Those that create or select routes cannot.
 	trafficDefault = regexp.MustCompile(`^((proxy|cors|session-cookie|upstream)-.*|enable-cors|affinity|backend-protocol|service-upstream|x-forwarded-prefix|(force-)?ssl-redirect)$`)
 	exemptPath     = regexp.MustCompile(`^[a-z0-9*.-]*/([\w~.-]+/?)*$`)
 )

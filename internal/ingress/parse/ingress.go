@@ -20,11 +20,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
-// Ingress is what one revision asks for. It depends on no other object, and is never modified.
+// Ingress is one parsed revision of an Ingress. It depends on no other object, and is never modified.
 type Ingress struct {
 	model.Origin
 	Source *networkingv1.Ingress
-	// Digest is the result of the function Digest.
+	// Digest identifies the revision.
 	Digest string
 	Rules  []Rule
 	TLS    []TLSEntry
@@ -47,7 +47,7 @@ type Ingress struct {
 	Cost         Cost
 }
 
-// Protections deny some requests to all paths of an Ingress. Each is nil unless it does.
+// Protections are the access rules of an Ingress. A field is set only if it can deny a request.
 type Protections struct {
 	Sources *model.Sources
 	Limits  *model.RateLimits
@@ -65,7 +65,7 @@ type Rule struct {
 	Claims []Claim
 	// Snippets has the claims for the directives of snippets, in order.
 	Snippets []Claim
-	// Implicit marks the rule for all hosts that stands in if an Ingress has none.
+	// Implicit marks the hostless rule that is added to an Ingress without rules.
 	Implicit bool
 }
 
@@ -76,19 +76,19 @@ type Claim struct {
 	To *networkingv1.IngressServiceBackend
 	// ValidNames is the result of HasValidNames for To.
 	ValidNames bool
-	// Err says why the claim cannot be served. Its path is then a prefix of everything that it could mean.
+	// Err says why the claim cannot be served. Path is then a prefix of all paths that the author could have meant.
 	Err error
-	// Literal is the path if it is not read as an expression. It has no kind if that is impossible.
+	// Literal is the path when read literally instead of as an expression. Its Kind is empty if that reading is invalid.
 	Literal model.Path
 	// Listed is true for an element of http.paths.
 	Listed bool
 	// Loose is true if other controllers match a path such as /admin against /admin.php too.
 	Loose bool
-	// Targets is set for an expression. One of these results of urlpath.CleanPrefix starts every path that the Service receives.
+	// Targets is set for an expression. Every path that the Service receives starts with one of them. See urlpath.CleanPrefix.
 	Targets []string
 	// Indirect is true if the Ingress is meant to redirect, rewrite or authenticate requests, even if that is waived.
 	Indirect bool
-	// outerBytes bounds the pattern of the path from which the claim of a snippet takes requests.
+	// outerBytes is set for a snippet's directive. It bounds the length of the pattern of the enclosing path.
 	outerBytes int
 }
 
@@ -170,7 +170,7 @@ func NewIngress(source *networkingv1.Ingress, options *Options) (i *Ingress) {
 	return newIngress(source, options)
 }
 
-// newUnparsable closes all that the paths could mean, without parsing an annotation or an expression.
+// newUnparsable returns a closed Ingress with the paths of source. It parses no annotation and no expression.
 func newUnparsable(source *networkingv1.Ingress) *Ingress {
 	bare := *source
 	bare.Annotations = nil

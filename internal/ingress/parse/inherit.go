@@ -15,7 +15,7 @@ import (
 
 // Inheritance says how the fleet's default protections apply to an Ingress. Package resolve adds them to each of its routes.
 type Inheritance struct {
-	// Kinds apply, and Overridden do not.
+	// Kinds are the default protections that apply. Overridden are the ones that the Ingress replaces or turns off.
 	Kinds, Overridden Kinds
 	// Limits combines the default with the annotations. It is nil if nothing is limited.
 	Limits *model.RateLimits
@@ -25,7 +25,7 @@ type Inheritance struct {
 	Deviates bool
 }
 
-// ForOperator returns the inheritance of a route that has no annotations.
+// ForOperator returns the inheritance of a route without annotations, such as the operator's default backend.
 func (d *Defaults) ForOperator() Inheritance {
 	return Inheritance{Kinds: d.set, Limits: d.limitsFor(nil)}
 }

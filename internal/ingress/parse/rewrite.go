@@ -15,7 +15,7 @@ import (
 // rewrite holds the annotations that change how paths are matched and passed on.
 type rewrite struct {
 	useRegex bool
-	// target is the value of rewrite-target, and to its meaning.
+	// target is the value of rewrite-target, and to is its parsed form.
 	target          string
 	to              target
 	forwardedPrefix string
@@ -178,7 +178,7 @@ func (t target) apply(c *Claim, forwardedPrefix string) {
 	c.Traffic.Rewrite.FixedBytes = len(urlpath.CommonPrefix(c.Targets))
 }
 
-// withoutGroups returns the redirect for a path that is no expression. Its groups are empty.
+// withoutGroups returns the redirect for a literal path, for which $1 to $9 are empty.
 func (t target) withoutGroups() *model.Location {
 	l := &model.Location{Code: t.location.Code, Start: t.location.Start, Parts: slices.Clone(t.location.Parts)}
 	end := &l.Start

@@ -38,7 +38,7 @@ type block struct {
 	rules, locations []snippetRule
 	// returned is the first return, after which nginx runs no further return or rewrite.
 	returned *snippetRule
-	// hasIdleAllow is true if a location admits some clients, although it has nothing to serve them.
+	// hasIdleAllow is true if a location admits some clients, although it forwards no request.
 	hasIdleAllow bool
 }
 
@@ -228,14 +228,14 @@ func (l *accessList) addAccess(allows bool, clients string) error {
 	case allows:
 		l.allow = append(l.allow, networks[0])
 	case len(within(l.allow, networks)) > 0:
-		return errors.New("covers an earlier allow; deny all, or only the other parts of the network")
+		return errors.New("includes a network that an earlier directive allows; use deny all, or deny only the rest of the network")
 	default:
 		l.deny = append(l.deny, networks[0])
 	}
 	return nil
 }
 
-// narrow leaves only the clients that the list admits too.
+// narrow restricts s to the clients that the list admits.
 func (l *accessList) narrow(s *model.Sources) {
 	s.Deny = slices.Concat(s.Deny, l.deny)
 	if l.deniesRest {

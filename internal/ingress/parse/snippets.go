@@ -72,7 +72,7 @@ func (e *headerEdits) addDirective(name string, args []string, inServer bool) er
 	return errors.New("is not supported")
 }
 
-// defaultRequestHeaders has, in lower case, the values with which snippets ask for what the Ingress library does anyway.
+// defaultRequestHeaders has, in lower case, the proxy_set_header values that only repeat the Ingress library's behavior.
 var defaultRequestHeaders = map[string][]string{
 	"host":              {"$host", "$http_host", "$best_http_host"},
 	"connection":        {"upgrade", "$connection_upgrade", "keep-alive", ""},

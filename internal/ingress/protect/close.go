@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// maxShadows bounds the shadows of served revisions that are tested against a route. The last one covers the whole
-	// host. maxPendingBytes bounds the others.
+	// maxShadows bounds the shadows of a namespace's served revisions on one site. At the limit, one shadow covers the whole
+	// host. maxPendingBytes bounds the shadows of pending revisions.
 	maxShadows = 64
 	// maxTargetBytes bounds the key of a row. A shorter prefix only denies more.
 	maxTargetBytes = 64
@@ -142,7 +142,7 @@ func (c closer) closePath(s *site, from model.Origin, path model.Path) bool {
 		return false
 	}
 	if c.isTrial {
-		// Where namespaces meet, none can count on a row for which another may get no room.
+		// On a shared site, each namespace must pay for the row, because the others may have no room for it.
 		if !c.isPending || !s.Shared && s.Host != model.AnyHost {
 			s.byKey[closed.Key()] = closed
 		}
@@ -159,8 +159,8 @@ func (c closer) closePath(s *site, from model.Origin, path model.Path) bool {
 	return true
 }
 
-// overflow protects a path without a new row: the namespace's routes that could get its requests, or that rewrite
-// requests, will be closed.
+// overflow records a protected path for whose row there is no room. closeIfShadowed then closes the namespace's routes that
+// could get its requests, and those that rewrite requests.
 func (c closer) overflow(s *site, path model.Path) {
 	if !c.isPending {
 		return // the host belongs to another namespace
@@ -203,7 +203,8 @@ func (c closer) addShadow(s *site, prefix string, length int) {
 	}
 }
 
-// closeIfShadowed leaves ACME challenges open, so that certificates are renewed.
+// closeIfShadowed closes a route that a shadow or an overflow covers. ACME challenges stay open, so that certificates are
+// renewed.
 func (p *protector) closeIfShadowed(s *site, r *model.Route) {
 	path := r.Path.Value
 	length := len(strings.TrimSuffix(path, "/"))
@@ -219,8 +220,8 @@ func (p *protector) closeIfShadowed(s *site, r *model.Route) {
 		return
 	}
 	if start, ok := s.overflow[r.From.Namespace]; ok && (r.Traffic.Rewrite != nil || r.HasSnippets || overlap(start, strings.TrimSuffix(r.Path.Start(), "/"))) {
-		p.problems.Report(r.From, model.ReasonAccessRuleRejected, "host %s: requests get 403, because the Ingresses of this namespace that are not served "+
-			"have too many protected paths to close each one; correct or delete those Ingresses", s.Host)
+		p.problems.Report(r.From, model.ReasonAccessRuleRejected, "host %s: requests get 403, because the held or waiting Ingresses of this namespace "+
+			"have too many protected paths to close them individually; correct or delete those Ingresses", s.Host)
 		closeRoute(r)
 		return
 	}

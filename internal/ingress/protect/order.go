@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
-// contender is a route of a site with expressions, where the first match wins.
+// contender is a route with its sort keys, on a site with expressions. There, the first matching route wins.
 type contender struct {
 	route      *model.Route
 	expression *urlpath.Expression

@@ -32,7 +32,7 @@ type protector struct {
 	sequence int
 }
 
-// site is a site with what is protected on it.
+// site adds the protected paths to a model.Site.
 type site struct {
 	*model.Site
 	byKey map[model.Key]*model.Route
@@ -52,7 +52,7 @@ type site struct {
 	overflow map[string]string
 	// hostSources has, by namespace, the oldest revision with a source list for the whole host.
 	hostSources map[string]*parse.Ingress
-	// pending has the refusals for the whole host of revisions that are not served.
+	// pending has the closed routes from the server-snippets of unserved revisions.
 	pending []*model.Route
 }
 
@@ -78,7 +78,7 @@ func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(
 		p.confineChallenges(s)
 		for _, r := range s.Routes {
 			p.closeIfShadowed(s, r)
-			p.closeIfUnlisted(s, r)
+			p.closeIfLacksHostSources(s, r)
 			p.guard(s, r)
 		}
 
@@ -136,7 +136,8 @@ func (p *protector) siteFor(host string) *site {
 	return p.sites[found]
 }
 
-// protects counts a default protection only if another route of the namespace may lack it.
+// protects reports whether a revision needs guards. A default protection counts only if another route of the namespace may
+// lack it.
 func (p *protector) protects(i *parse.Ingress) bool {
 	return i.Protects() || i.Inherited.Kinds != 0 && p.overriding[i.Namespace]
 }

@@ -6,10 +6,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 )
 
-// protectShares handles the Services that are protected behind one Service's routes, and that a route of another
-// Service reaches too, because one of the two has a share. Guards are keyed by a route's own Service, and would miss that.
+// protectShares guards or removes the canaries and standbys that lead around a protection. Guards are keyed by a route's
+// main Service, so they would miss a protected Service that is also reached through a share.
 func (p *protector) protectShares() {
-	// behind has, for each Service, up to two own Services of the protected routes that lead to it.
+	// behind maps each Service to the main Services of the protected routes that lead to it. Two are enough to find one that
+	// differs from any given Service.
 	behind := map[model.Object][]model.Object{}
 	add := func(service, own model.Object) {
 		if len(behind[service]) < 2 && !slices.Contains(behind[service], own) {
@@ -46,8 +47,8 @@ func (p *protector) protectShares() {
 	}
 }
 
-// opensDetour reports whether a guard is not enough for the share of a route, because the protected targets and
-// patterns of a site do not cover it. crosses is true if its Service is protected behind another one.
+// opensDetour reports whether a share must be removed, because a rewrite or an expression could bypass a guard. crosses is
+// true if a protected route with another main Service also leads to the share's Service.
 func (p *protector) opensDetour(each *model.Site, r *model.Route, service model.Object, crosses bool) bool {
 	s := p.sites[each]
 	if s == nil || len(s.rewritten)+len(s.patterns) == 0 {

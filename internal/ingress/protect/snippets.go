@@ -15,7 +15,8 @@ import (
 // counts as at least minSnippetSteps, which bounds their number.
 const maxSnippetSteps, minSnippetSteps = 1_000_000, 2000
 
-// protectSnippets notes what the snippets of a revision protect beyond its own routes.
+// protectSnippets records the source lists, rewrite targets and refusals of snippets that affect other Ingresses of the
+// host.
 func (c closer) protectSnippets(rule parse.Rule, protected bool) {
 	if len(rule.Snippets) == 0 && c.revision.HostSources == "" {
 		return
@@ -45,10 +46,10 @@ func (c closer) protectSnippets(rule parse.Rule, protected bool) {
 	}
 }
 
-// confineChallenges leaves only the ACME challenge itself to the routes that skip a snippet for its sake.
+// confineChallenges narrows the ACME routes that skip a snippet to the exact path of their challenge.
 func (p *protector) confineChallenges(s *site) {
 	for _, r := range s.Routes {
-		if r.Path.Challenge() != "" && (r.HasSnippets || p.isUnlisted(s, r)) {
+		if r.Path.Challenge() != "" && (r.HasSnippets || p.lacksHostSources(s, r)) {
 			s.Routes = append(s.Routes, p.closeExceptChallenge(s, r)...)
 		}
 	}
@@ -68,14 +69,14 @@ func (p *protector) closeExceptChallenge(s *site, r *model.Route) []*model.Route
 	return []*model.Route{&exact}
 }
 
-func (p *protector) isUnlisted(s *site, r *model.Route) bool {
+func (p *protector) lacksHostSources(s *site, r *model.Route) bool {
 	source := s.hostSources[r.From.Namespace]
 	return source != nil && r.Rank >= 0 && source.Object != r.From.Object && source.HostSources != p.ingresses[r.Rank].HostSources
 }
 
-// closeIfUnlisted closes a route that lacks the source list of its host's server-snippet.
-func (p *protector) closeIfUnlisted(s *site, r *model.Route) {
-	if !p.isUnlisted(s, r) || r.IsClosed() || r.Path.Challenge() != "" {
+// closeIfLacksHostSources closes a route that lacks the source list of its host's server-snippet.
+func (p *protector) closeIfLacksHostSources(s *site, r *model.Route) {
+	if !p.lacksHostSources(s, r) || r.IsClosed() || r.Path.Challenge() != "" {
 		return
 	}
 	source := s.hostSources[r.From.Namespace]

@@ -49,7 +49,8 @@ func MissingAuthURLs(in Input, i *admit.Ingress) (entries []string) {
 	return entries
 }
 
-// entriesForRoute returns the entry with which trustedRoute would accept the oldest other namespace that routes the URL.
+// entriesForRoute finds the oldest Ingress of another namespace that routes the URL, and returns the entry of
+// Options.AuthURLs that would allow its Service.
 func (f *targetFinder) entriesForRoute(host string) []string {
 	for _, other := range f.Ingresses {
 		if other.Namespace == f.ingress.Namespace || !other.Names(host) {
@@ -130,8 +131,8 @@ func (f *targetFinder) byName(u *parse.AuthURL) (policy.Target, error) {
 	return policy.Target{}, errAuthURLForbidden
 }
 
-// trustedRoute returns the URL with the name of a Service in Options.AuthURLs, if the namespace of that Service routes
-// the URL to it on a host. The routes of all other namespaces are irrelevant, so they cannot capture the requests.
+// trustedRoute looks for a Service in Options.AuthURLs whose own namespace routes the URL's path to it on host. It returns
+// the URL for that Service, or nil. It ignores the routes of other namespaces, so that they cannot capture the requests.
 func (f *targetFinder) trustedRoute(host string) *parse.AuthURL {
 	if f.ingress.Auth.SetsHost || f.url.Port != 80 && f.url.Port != 443 && f.url.Host != "" {
 		return nil
@@ -190,7 +191,7 @@ func (f *targetFinder) byRoute(host string) (policy.Target, error) {
 		}
 	}
 	switch {
-	// Only on a host of its own is the prefix "/" certain to be the authentication server.
+	// The prefix "/" is certain to lead to the authentication server only if that server has the host to itself.
 	case to.Claim == nil, isRoot && (paths.hasPatterns || i.Names(host) || f.Options.IsShared(host) || f.Hosts.OwnerOf(host) != i.Namespace):
 		return policy.Target{}, errors.New("no Ingress of this namespace has a literal path for it; add an Ingress for a path such as /oauth2, name the Service or, " +
 			"if another namespace routes that path, ask the operator to add http://SERVICE.NAMESPACE.svc:PORT/PATH to the template's ingress.authURLs")

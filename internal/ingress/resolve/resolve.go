@@ -26,7 +26,7 @@ const (
 	maxNamespaceNetworks = 50000
 )
 
-// Input is what claims can refer to.
+// Input holds the admitted Ingresses and the objects that they can refer to.
 type Input struct {
 	Ingresses []*admit.Ingress
 	Hosts     *admit.Hosts
@@ -35,7 +35,7 @@ type Input struct {
 	Options   *parse.Options
 }
 
-// Result has the routes, oldest first, and what they need. Routes can still compete for a path.
+// Result has the routes, oldest first, with their backends and files. Several routes can still have the same path.
 type Result struct {
 	Routes         []*model.Route
 	AuthBackends   []*model.Backend

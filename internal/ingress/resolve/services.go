@@ -58,7 +58,7 @@ func (x *Services) Get(name model.Object) *corev1.Service { return x.rendered[na
 // Protects reports whether the annotations of any revision, even a waiting one, close the routes to a Service.
 func (x *Services) Protects(name model.Object) bool { return x.closing[name] }
 
-// setAction completes the action of a route. It sets no kind for a reference that can never be valid.
+// setAction completes the action of a route. Action.Kind stays empty if the backend is not a valid reference to a Service.
 func (r *resolver) setAction(route *model.Route, to *networkingv1.IngressServiceBackend, validNames bool) {
 	route.Traffic.Host = r.hostHeader(route, to)
 	switch {

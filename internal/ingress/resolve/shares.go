@@ -19,7 +19,7 @@ type CanaryPath struct {
 	Main []*model.Route
 }
 
-// pathName is equal for the paths of a canary and of its main Ingress, however their annotations make them match.
+// pathName identifies a path as it was declared. It pairs a canary with its main Ingress even if only one has use-regex.
 type pathName struct {
 	namespace, host, path string
 	exact, listed         bool

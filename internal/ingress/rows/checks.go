@@ -10,7 +10,7 @@ import (
 
 // Checks are the access checks that the Ingress library runs for a route.
 type Checks struct {
-	// Closed means that the route refuses everyone, which includes that a setting is missing.
+	// Closed means that the route refuses all requests. That is also the case if one of its settings is missing.
 	Closed bool
 	// Allow and Deny are networks such as "4:00001010": the address family and the leading bits. Allow applies only if
 	// HasAllow is set. Proxies are the networks that may name the client.
@@ -18,7 +18,7 @@ type Checks struct {
 	HasAllow             bool
 	// DefaultAllow and DefaultDeny add the lists of CheckReader.Defaults to all other checks.
 	DefaultAllow, DefaultDeny bool
-	// Policy is nil without authentication. If Policy.Any is set, Allow exempts from it instead of refusing others.
+	// Policy is nil without authentication. If Policy.Any is set, clients in Allow skip authentication, and others may log in.
 	Policy *policy.Policy
 	// ClientMode is empty unless client certificates are checked. See model.ClientPolicy.
 	ClientMode, ClientCA, ClientSubject string

@@ -40,8 +40,9 @@ func (w *writer) addDefaults(d *model.Defaults) {
 	w.addSettings(&w.defaults)
 }
 
-// share replaces each setting and allow list that equals the default with the flag _NAME_.
-func (s *settings) share(defaults *settings) {
+// useDefaultRows drops each setting and allow list that equals the default. It adds the flag _NAME_ instead, which makes the
+// rules read the default's rows.
+func (s *settings) useDefaultRows(defaults *settings) {
 	if !defaults.isDefault || s.route == nil {
 		return
 	}

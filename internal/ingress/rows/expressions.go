@@ -53,7 +53,7 @@ func (w *writer) addExpressions(sites []*model.Site) {
 		}
 	}
 
-	// The rows of a site end its scan. Smaller sites come first, so that they do not pay for larger ones.
+	// The scan for a request stops at the last row of its site. Smaller sites come first, so that larger ones do not slow them.
 	bySize := func(a, b *model.Site) int {
 		return cmp.Or(len(scanned[a])-len(scanned[b]), cmp.Compare(a.Host, b.Host))
 	}
@@ -145,7 +145,7 @@ func ExpressionOf(p model.Path) *urlpath.Expression {
 	return &urlpath.Expression{Pattern: ordinaryPattern(p), Prefix: p.Start()}
 }
 
-// ordinaryPattern returns the pattern for an ordinary path. No expression is printed like it.
+// ordinaryPattern returns the pattern for a literal path. It never equals the pattern of a declared expression.
 func ordinaryPattern(p model.Path) string {
 	path := urlpath.Decode(p.Value)
 	switch {

@@ -68,7 +68,7 @@ func Validate(r *model.Route) error {
 	return nil
 }
 
-// sourceID survives edits, so a route's row and its settings can be updated one after the other.
+// sourceID returns the ID of an Ingress. It survives edits, so a route's row and its settings can be updated separately.
 func sourceID(o model.Object) string {
 	switch {
 	case o.Kind == "Service":

@@ -49,7 +49,7 @@ func (w *writer) addPatterns(shares []model.Share) {
 	}
 }
 
-// Share is a canary or a standby. Of the IDs, it has only the PathID of its route.
+// Share is a canary or a standby. Its PathID is that of its route, and its ID is empty.
 type Share struct {
 	Route
 	// Weight and Total are decimal numbers. All four fields are empty for a standby.

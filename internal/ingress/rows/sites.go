@@ -246,7 +246,7 @@ func ChangedHosts(before, after Maps) map[string]bool {
 	return hosts
 }
 
-// changedRows returns the rows of both versions of a map, except for a sequence that they have in common.
+// changedRows returns the rows that were added, removed or moved. After a large insertion, it also returns unchanged rows.
 func changedRows(before, after Maps, file string) (changed []plan.MapEntry) {
 	// lookahead is the largest insertion after which the comparison finds the common rows again.
 	const lookahead = 64

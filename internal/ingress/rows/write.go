@@ -167,7 +167,7 @@ func (w *writer) addRoute(r *model.Route) {
 	if r.Action.Backend != nil {
 		s = settingsOf(r)
 	}
-	s.share(&w.defaults)
+	s.useDefaultRows(&w.defaults)
 	w.addSettings(&s)
 
 	w.addPatterns(r.Action.Shares)

@@ -25,7 +25,7 @@ const (
 	lookaheadName = "negative_lookahead"
 )
 
-// pathLimits are the possible values of expression.MaxPathBytes.
+// pathLimits are the possible values of Expression.MaxPathBytes.
 var pathLimits = []int{4096, 1024, 256}
 
 // Expression is a path that is a regular expression. It matches the start of a decoded path.
@@ -34,7 +34,7 @@ type Expression struct {
 	Pattern string
 	// Prefix starts every path that matches, if a slash is appended to the path. It is in lower case.
 	Prefix string
-	// Starts has texts of which one starts every match.
+	// Starts are prefixes. Every match begins with one of them.
 	Starts   []string
 	captures []*syntax.Regexp
 	// Steps bounds the work for a path of up to MaxPathBytes. If that is 0, the work does not depend on the path.
@@ -235,11 +235,11 @@ func QuoteLiteral(text string) string {
 	return out.String()
 }
 
-// MaxStarts bounds the result of startsOf.
-const MaxStarts = 16
+// maxStarts bounds the result of startsOf.
+const maxStarts = 16
 
-// startsOf returns texts of which one starts every match, and whether they are whole matches. The end of the path
-// counts as a slash.
+// startsOf returns prefixes such that every match begins with one of them. complete is true if they are whole matches. The
+// end of the path counts as a slash.
 func startsOf(re *syntax.Regexp) (starts []string, complete bool) {
 	switch re.Op {
 	case syntax.OpEmptyMatch, syntax.OpBeginText, syntax.OpWordBoundary:
@@ -262,7 +262,7 @@ func startsOf(re *syntax.Regexp) (starts []string, complete bool) {
 			starts = append(starts, more...)
 			complete = complete && whole
 		}
-		if len(starts) > MaxStarts {
+		if len(starts) > maxStarts {
 			return []string{CommonPrefix(starts)}, false
 		}
 		return starts, complete
@@ -275,7 +275,7 @@ func startsOfSequence(parts []*syntax.Regexp) (starts []string, complete bool) {
 	starts = []string{""}
 	for _, part := range parts {
 		next, whole := startsOf(part)
-		if len(starts)*len(next) > MaxStarts {
+		if len(starts)*len(next) > maxStarts {
 			return starts, false
 		}
 		var longer []string
@@ -292,7 +292,7 @@ func startsOfSequence(parts []*syntax.Regexp) (starts []string, complete bool) {
 	return starts, true
 }
 
-// CommonPrefix needs at least one text.
+// CommonPrefix returns the longest common prefix of texts, which must not be empty.
 func CommonPrefix(texts []string) string {
 	prefix := texts[0]
 	for _, other := range texts[1:] {
@@ -310,7 +310,7 @@ func CleanPrefix(prefix string) string {
 	return repeatedSlashes.ReplaceAllString("/"+Lower(prefix), "/")
 }
 
-// Lower ignores other letters, as HAProxy does.
+// Lower converts only ASCII letters to lower case, as HAProxy does.
 func Lower(text string) string {
 	out := []byte(text)
 	for i, c := range out {
@@ -324,7 +324,7 @@ func Lower(text string) string {
 // Groups returns the number of groups that a rewrite can refer to.
 func (e *Expression) Groups() int { return len(e.captures) }
 
-// GroupStarts returns texts of which one starts every match of a group. The first group is 0.
+// GroupStarts is like Starts, but for one group. The first group is 0.
 func (e *Expression) GroupStarts(group int) []string {
 	starts, _ := startsOf(e.captures[group])
 	return starts
