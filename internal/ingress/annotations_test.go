@@ -324,6 +324,15 @@ func settingFor(t *testing.T, name, key, value string) string {
 	return setting
 }
 
+func TestDecide_SendTimeoutLiftsNoLockedReadTimeout(t *testing.T) {
+	in := inputOf(t, "1 a/a x.example/")
+	in.Ingresses[0].Annotations = annotationsOf("proxy-send-timeout=3600")
+	r := decide(t, in, *decode[parse.Options](t, "defaults: {annotations: {proxy-read-timeout: '30'}, locked: [proxy-read-timeout]}"))
+	if settings, _ := r.Map("settings"); strings.Contains(settings, "a/a|timeout") || !strings.Contains(fmt.Sprint(r.Problems), "proxy-send-timeout") {
+		t.Errorf("settings = %q with problems %v, want only the default timeout and a warning", settings, r.Problems)
+	}
+}
+
 func TestParseLocation_SplitsAtVariables(t *testing.T) {
 	// An empty result stands for an error.
 	for value, want := range map[string]string{

@@ -66,6 +66,11 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Option
 
 	p.annotations = parseAnnotations(merged.Annotations, source)
 	p.overruled = overruled
+	// HAProxy has one timeout for both directions, so a longer send timeout would lift a locked read timeout.
+	if t := &d.Parsed.Route.Traffic; slices.Contains(d.Locked, "proxy-read-timeout") && p.traffic.SendTimeout > max(t.ReadTimeout, t.SendTimeout) {
+		p.traffic.SendTimeout = t.SendTimeout
+		p.overruled = append(p.overruled, "proxy-send-timeout")
+	}
 	p.completeSnippets(options)
 	p.complete(&merged)
 	if d.set.Has(ExternalAuth) && p.auth.external.url == nil {
