@@ -21,21 +21,21 @@ const ReasonCanaryFailed = "CanaryFailed"
 const maxUndecidedCanaries = 3
 
 // runOnPod starts the trial of a candidate, or merges it if it needs none.
-func (m *Machine) runOnPod(f *flight) {
-	testsTemplate := f.hasTemplate() && m.in.Policy.runsCanary() && f.output.ID.PlanID != m.base.PlanID
+func (m *Machine) runOnPod(ev *evaluation) {
+	testsTemplate := ev.hasTemplate() && m.in.Policy.runsCanary() && ev.output.ID.PlanID != m.base.PlanID
 	switch {
-	case !testsTemplate && !f.onPod:
-		m.merge(f)
+	case !testsTemplate && !ev.onPod:
+		m.merge(ev)
 		return
 	case m.record == recordWhenIdle:
 		m.startRecord() // the pod returns to the intended output afterwards, so that must be recorded
 		return
 	case m.record == recordFailed:
-		m.postpone(f, "cannot test the changes on a proxy pod: the intent cannot be recorded")
+		m.postpone(ev, "cannot test the changes on a proxy pod: the intent cannot be recorded")
 		return
 	}
 
-	record := fencing.Canary{Template: f.attempt.Template, Generation: m.in.Policy.Generation, Since: m.now.UTC().Truncate(time.Second)}
+	record := fencing.Canary{Template: ev.attempt.Template, Generation: m.in.Policy.Generation, Since: m.now.UTC().Truncate(time.Second)}
 	switch last := m.canaryOf(record.Template); {
 	case !testsTemplate:
 		record.Search = true
@@ -48,50 +48,50 @@ func (m *Machine) runOnPod(f *flight) {
 	}
 	// A template that pods have not rejected needs no trial if it is the only way to give them a configuration.
 	optional := m.intended() == nil && !slices.Contains(m.Templates(), record.Template)
-	f.pending = true
+	ev.pending = true
 	m.sequence += 2 // the second number is for returning the pod to the intended output
-	m.await(StartTrial{Job: f.job, Canary: record, Output: f.output, Sequence: m.sequence - 1, Optional: optional})
+	m.await(StartTrial{Job: ev.job, Canary: record, Output: ev.output, Sequence: m.sequence - 1, Optional: optional})
 }
 
 func (m *Machine) onTrialStarted(e TrialStarted) {
 	m.canary = cmp.Or(e.Canary, m.canary)
-	switch f := m.flight; {
-	case !f.is(e.Job):
+	switch ev := m.evaluation; {
+	case !ev.is(e.Job):
 		m.record = recordNow // releases the pod
 	case e.Err != nil:
-		m.postpone(f, "cannot test the changes on a proxy pod: "+e.Err.Error())
+		m.postpone(ev, "cannot test the changes on a proxy pod: "+e.Err.Error())
 	case e.Canary == nil:
-		m.merge(f)
+		m.merge(ev)
 	}
 }
 
 func (m *Machine) onTrialEnded(result fencing.CanaryResult) {
-	f := m.flight
-	if !f.isOnPod() {
+	ev := m.evaluation
+	if !ev.isOnPod() {
 		return
 	}
 	m.record = recordNow
 	noResult := "no result from pod " + m.canary.PodName + ": " + result.Detail
 	switch {
 	case result.Outcome == fencing.CanaryPassed:
-		m.merge(f)
+		m.merge(ev)
 	case result.Outcome == fencing.CanaryNotStarted, result.PodDeleted:
-		m.postpone(f, noResult)
-	case result.Reason == fencing.CanaryLoadFailed && sameHAProxy(result.Version, f.output):
-		m.fail(f, loadFailure(m.canary.PodName, result.Detail))
+		m.postpone(ev, noResult)
+	case result.Reason == fencing.CanaryLoadFailed && sameHAProxy(result.Version, ev.output):
+		m.fail(ev, loadFailure(m.canary.PodName, result.Detail))
 	case result.Reason == fencing.CanaryLoadFailed, m.canary.Search:
-		m.postpone(f, noResult)
+		m.postpone(ev, noResult)
 	case result.Outcome == fencing.CanaryUndecided:
 		m.canary = new(*m.canary)
 		m.canary.Attempts++
 		if m.canary.Attempts < maxUndecidedCanaries {
-			m.postpone(f, noResult)
+			m.postpone(ev, noResult)
 			return
 		}
 		result.Reason = fencing.CanaryNoResult
 		fallthrough
 	default:
-		m.endFlight()
+		m.endEvaluation()
 		m.rejectCanary(result)
 	}
 }
@@ -132,7 +132,7 @@ func (m *Machine) canaryFailure() *build.Failure {
 
 // settleCanary drops a record that is no longer needed, so that one write both accepts a revision and ends its canary.
 func (m *Machine) settleCanary() {
-	if m.flight.isOnPod() || m.intended() == nil {
+	if m.evaluation.isOnPod() || m.intended() == nil {
 		return // the pod may still run the trial
 	}
 	m.canary = m.canaryOf(m.in.Newest.Template)

@@ -20,72 +20,72 @@ type refusal struct {
 
 // limitsRemovals reports whether the candidate comes from a new template or release, which may remove only a share
 // of what is served.
-func (m *Machine) limitsRemovals(f *flight) bool {
-	return m.in.Policy.limitsRemovals() && (f.hasTemplate() || m.otherRelease)
+func (m *Machine) limitsRemovals(ev *evaluation) bool {
+	return m.in.Policy.limitsRemovals() && (ev.hasTemplate() || m.otherRelease)
 }
 
 // runGate asks for the tables to compare, unless only valid edits and deletions can have removed something.
-func (m *Machine) runGate(f *flight) {
+func (m *Machine) runGate(ev *evaluation) {
 	omitted := map[Key]*Object{}
-	for _, key := range f.gatedKeys() {
+	for _, key := range ev.gatedKeys() {
 		omitted[key] = nil
 	}
 	served := m.currentlyServed()
 	switch {
-	case len(omitted) == 0 && !m.limitsRemovals(f):
-		f.moveTo(stepPod)
+	case len(omitted) == 0 && !m.limitsRemovals(ev):
+		ev.moveTo(stepPod)
 	case served == nil:
 		m.await(ReadServed{Canary: m.canary})
 	default:
-		compare := Compare{Job: f.job, Served: served.Table, Candidate: f.output.Table}
+		compare := Compare{Job: ev.job, Served: served.Table, Candidate: ev.output.Table}
 		if len(omitted) > 0 && m.intended() != nil {
 			// What the base keeps without these objects is lost for another reason. Without a base, every loss counts.
 			compare.Reference = new(m.attempt(m.base.Template, m.base.Objects.With(omitted)))
 		}
-		f.pending = true
+		ev.pending = true
 		m.await(compare)
 	}
 }
 
 func (m *Machine) onCompared(tables Compared) {
-	f := m.flight
-	if !f.is(tables.Job) {
+	ev := m.evaluation
+	if !ev.is(tables.Job) {
 		return
 	}
 	policy := m.in.Policy
-	refusals := m.refuseOmissions(f, tables)
+	refusals := m.refuseOmissions(ev, tables)
 	// A refusal of omissions names every loss, unless it is about a new template.
-	if m.limitsRemovals(f) && (len(refusals) == 0 || m.changesKnownTemplate(f)) {
-		refusals = append(refusals, refuseRemovals(tables, f.output.Ingresses.NamesWithoutCertificate, policy.MaxRemovedPercent)...)
+	if m.limitsRemovals(ev) && (len(refusals) == 0 || m.changesKnownTemplate(ev)) {
+		refusals = append(refusals, refuseRemovals(tables, ev.output.Ingresses.NamesWithoutCertificate, policy.MaxRemovedPercent)...)
 	}
 	for _, r := range refusals {
 		id := policy.refusalID(m.base.Override, r.subject)
 		if !policy.overrides(id) {
-			m.fail(f, &build.Failure{Reason: ReasonWouldRemoveRoutes, Message: r.message, Override: policy.overrideFor(id)})
+			m.fail(ev, &build.Failure{Reason: ReasonWouldRemoveRoutes, Message: r.message, Override: policy.overrideFor(id)})
 			return
 		}
-		f.overridden = true
+		ev.overridden = true
 	}
-	f.moveTo(stepPod)
+	ev.moveTo(stepPod)
 }
 
 // refuseOmissions applies the rule that an object that is left out may remove nothing that is served.
-func (m *Machine) refuseOmissions(f *flight, tables Compared) []refusal {
-	keys := f.gatedKeys()
+func (m *Machine) refuseOmissions(ev *evaluation, tables Compared) []refusal {
+	keys := ev.gatedKeys()
 	switch {
 	case len(keys) == 0:
 		return nil
-	case m.changesKnownTemplate(f) && m.base.Objects != nil:
+	case m.changesKnownTemplate(ev) && m.base.Objects != nil:
 		return []refusal{refuseForTemplate(keys)}
 	}
-	loss := routing.Lost(tables.Served, tables.Candidate).Without(routing.Loss{TLSNames: f.output.Ingresses.NamesWithoutCertificate})
+	loss := routing.Lost(tables.Served, tables.Candidate).Without(routing.Loss{TLSNames: ev.output.Ingresses.NamesWithoutCertificate})
 	if tables.Reference != nil {
 		loss = loss.Without(loss.KeptBy(tables.Reference))
 	}
 	if loss.IsEmpty() {
 		return nil
 	}
-	message := fmt.Sprintf("leaving out the invalid objects would remove %s; %s is invalid: %s", loss, keys[0], f.omitted[keys[0]].failure.Message)
+	message := fmt.Sprintf("leaving out the invalid objects would remove %s; %s is invalid: %s", loss, keys[0], ev.omitted[keys[0]].failure.Message)
 	return []refusal{{loss.Digest(), message}}
 }
 
@@ -136,13 +136,13 @@ func refuseForTemplate(keys []Key) refusal {
 
 // offerOverride adds the override to the error of a new template that names objects. The search for all such objects
 // starts only once the operator uses it, because that can take long.
-func (m *Machine) offerOverride(f *flight, failure *build.Failure) *build.Failure {
+func (m *Machine) offerOverride(ev *evaluation, failure *build.Failure) *build.Failure {
 	policy := m.in.Policy
-	if !m.changesKnownTemplate(f) || policy.namesRefusal() {
+	if !m.changesKnownTemplate(ev) || policy.namesRefusal() {
 		return failure
 	}
 	offer := *failure
-	if named := f.named(failure); len(named) > 0 {
+	if named := ev.named(failure); len(named) > 0 {
 		r := refuseForTemplate(named)
 		offer.Message += "; with the override, " + r.message
 		offer.Override = policy.overrideFor(policy.refusalID(m.base.Override, r.subject))

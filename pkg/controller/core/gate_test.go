@@ -67,15 +67,15 @@ func TestGate_LimitsRemovalsOfNewRelease(t *testing.T) {
 }
 
 // The gate would allow leaving out a protected Ingress, because that only closes its routes.
-func TestRescue_OutdatedTemplateLeavesNothingOut(t *testing.T) {
+func TestFallback_OutdatedTemplateLeavesNothingOut(t *testing.T) {
 	h := newHarness(t, "a/route:x")
 	h.settle()
 	for reason, want := range map[render.Reason]bool{render.ReasonTemplateOutdated: false, render.ReasonRenderFailed: true} {
 		m := h.machine
-		m.start(batch{kind: rescue})
-		m.render(m.flight)
+		m.start(batch{kind: fallback})
+		m.render(m.evaluation)
 		failure := &build.Failure{Reason: string(reason), Suspects: []Key{{Resource: "Ingress", Namespace: "a", Name: "route"}}}
-		if got := m.omit(m.flight, failure); got != want {
+		if got := m.omit(m.evaluation, failure); got != want {
 			t.Errorf("%s: omit() = %t, want %t", reason, got, want)
 		}
 	}

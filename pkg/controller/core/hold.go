@@ -17,8 +17,8 @@ var (
 	timeoutBackoff = backoff.Exponential{Initial: 30 * time.Second, Max: 5 * time.Minute}
 )
 
-// reportDoubtAfter is how long a pod's rejection may lack a verdict before it is reported.
-const reportDoubtAfter = 30 * time.Second
+// reportRejectionAfter is how long a pod's rejection may stay pending before it is reported.
+const reportRejectionAfter = 30 * time.Second
 
 // never is the time of something that is not scheduled.
 var never = time.Unix(1<<40, 0)
@@ -96,8 +96,8 @@ func (h *hold) dueAt() time.Time {
 	return h.at.Add(pace.Delay(h.failures))
 }
 
-// rescueAt returns the time at which a blocked leader tries again.
-func (h *hold) rescueAt() time.Time {
+// retryBlockedAt returns the time at which a blocked leader tries again.
+func (h *hold) retryBlockedAt() time.Time {
 	switch {
 	case h == nil:
 		return never
@@ -107,10 +107,10 @@ func (h *hold) rescueAt() time.Time {
 	return h.at.Add(mediumBackoff.Delay(h.failures))
 }
 
-// reportAt returns the time at which Machine.doubt is reported.
+// reportAt returns the time at which Machine.pendingRejection is reported.
 func (h *hold) reportAt() time.Time {
 	if h == nil {
 		return never
 	}
-	return h.at.Add(reportDoubtAfter)
+	return h.at.Add(reportRejectionAfter)
 }

@@ -72,18 +72,20 @@ type Machine struct {
 	queue []batch
 	// mainTurns counts the main batches for which the queue has waited.
 	mainTurns int
-	// flight is the batch that is being tried, or nil. checked is the last output that passed `haproxy -c`.
-	flight  *flight
-	checked *build.Output
+	// evaluation is nil unless a batch is being tried. checked is the last output that passed `haproxy -c`.
+	evaluation *evaluation
+	checked    *build.Output
 
-	// rescues are the attempts that are left before the leader is blocked. cause is the failure that has led to them.
-	rescues []batch
-	cause   *build.Failure
-	blocked *hold
+	// fallbacks are the attempts that are left before the leader is blocked. cause is the failure that has led to them.
+	fallbacks []batch
+	cause     *build.Failure
+	blocked   *hold
 
-	// rejected is true from a rejection by pods until the next merge. doubt is a rejection that is no verdict yet.
+	// rejected is true after pods have rejected an output. Every batch then goes to one pod first, until one passes there.
 	rejected bool
-	doubt    *hold
+	// pendingRejection is a pod's rejection that does not count yet, because other pods have not answered or because that
+	// pod runs another branch of HAProxy.
+	pendingRejection *hold
 	// canary is stored in the intent. canaryDetail is the message of its rejection, which is not.
 	canary       *fencing.Canary
 	canaryDetail string
@@ -162,16 +164,16 @@ func (m *Machine) advance() {
 			m.startRecord()
 			return
 		}
-		if m.flight == nil {
+		if m.evaluation == nil {
 			m.startNextBatch()
 		}
-		if m.flight == nil || m.flight.pending {
+		if m.evaluation == nil || m.evaluation.pending {
 			if m.record == recordWhenIdle {
 				m.startRecord()
 			}
 			return
 		}
-		m.runStep(m.flight)
+		m.runStep(m.evaluation)
 	}
 }
 
@@ -204,15 +206,15 @@ func (m *Machine) onObserved(in Observed) {
 		m.template.wakeIfCheap()
 		m.blocked.wake()
 	}
-	if m.flight != nil {
-		m.flight.overtaken = true
+	if m.evaluation != nil {
+		m.evaluation.inputsChanged = true
 	}
 	m.syncChanges()
 }
 
 // onNewGeneration forgets all work and verdicts that depend on the previous template or policy.
 func (m *Machine) onNewGeneration() {
-	m.abandonFlight()
+	m.abandonEvaluation()
 	m.queue = slices.DeleteFunc(m.queue, batch.hasTemplate)
 	m.mainTurns = 0
 	m.template = nil
@@ -255,14 +257,14 @@ func (m *Machine) currentlyServed() *build.Served {
 
 func (m *Machine) onServedRead(e ServedRead) {
 	if e.Err != nil {
-		if m.flight != nil {
-			m.postpone(m.flight, "cannot tell which routes are being served: "+e.Err.Error())
+		if m.evaluation != nil {
+			m.postpone(m.evaluation, "cannot tell which routes are being served: "+e.Err.Error())
 		}
 		return
 	}
 	m.served = &e.Served
 	if m.base.Template == "" && e.Served.Table == nil {
-		m.abandonFlight()
+		m.abandonEvaluation()
 		m.installing = true
 		m.blocked = nil
 		m.base = &version{Inputs: Inputs{Template: m.in.Newest.Template, Objects: render.Snapshot{}}}
@@ -290,7 +292,7 @@ func (m *Machine) startRecord() {
 	if m.proven.PlanID != m.base.PlanID && m.proven.Objects != nil {
 		stored.Proven = new(m.proven.Inputs)
 	}
-	m.await(Record{Output: m.intended(), Sequence: m.base.sequence, Stored: stored, HoldsPod: m.flight.isOnPod()})
+	m.await(Record{Output: m.intended(), Sequence: m.base.sequence, Stored: stored, HoldsPod: m.evaluation.isOnPod()})
 }
 
 func (m *Machine) onRecorded(err error) {
@@ -305,7 +307,7 @@ func (m *Machine) onRecorded(err error) {
 // NextWake returns the next time at which the machine needs an Observed event even if no input changes. ok is
 // false if there is none.
 func (m *Machine) NextWake() (next time.Time, ok bool) {
-	times := []time.Time{m.template.dueAt(), m.blocked.rescueAt(), m.doubt.reportAt(), m.renderAgainAt()}
+	times := []time.Time{m.template.dueAt(), m.blocked.retryBlockedAt(), m.pendingRejection.reportAt(), m.renderAgainAt()}
 	for _, c := range m.changes {
 		times = append(times, c.hold.dueAt())
 	}

@@ -611,7 +611,7 @@ func TestMachine_RetryIsNotAWaitingChange(t *testing.T) {
 	h.wait(time.Minute)
 	h.set("b/route:hangs")
 	h.wait(10 * time.Second)
-	if h.machine.flight == nil || !h.machine.WaitingSince().IsZero() {
+	if h.machine.evaluation == nil || !h.machine.WaitingSince().IsZero() {
 		t.Errorf("a change waits since %s, want only a running retry", h.machine.WaitingSince())
 	}
 	h.set("a/route:2")

@@ -60,7 +60,7 @@ func (m *Machine) onPodsReported(pods []fleet.PodResult) {
 		}
 		m.proven = m.unproven[0]
 		m.unproven = slices.Delete(m.unproven, 0, 1)
-		m.doubt = nil
+		m.pendingRejection = nil
 		m.record = max(m.record, recordWhenIdle)
 	}
 	if len(m.unproven) == 0 || m.intended() == nil {
@@ -81,7 +81,7 @@ func (m *Machine) onPodsReported(pods []fleet.PodResult) {
 			return
 		}
 		failure.Undecided = true
-		m.doubt = cmp.Or(m.doubt, &hold{failure: failure, at: m.now})
+		m.pendingRejection = cmp.Or(m.pendingRejection, &hold{failure: failure, at: m.now})
 	}
 }
 
@@ -103,14 +103,14 @@ func (m *Machine) returnToProven(failure *build.Failure) {
 	}
 	m.resetBase(m.proven)
 	m.rejected = true
-	m.doubt = nil
+	m.pendingRejection = nil
 	m.cause = failure
 	m.mainTurns = 1 // the rejected batch goes first, because it may replace a deleted object
 }
 
 // resetBase replaces the base by another version, and forgets what was concluded from the old one.
 func (m *Machine) resetBase(v *version) {
-	m.abandonFlight()
+	m.abandonEvaluation()
 	m.queue = slices.DeleteFunc(m.queue, batch.hasTemplate)
 	if v.Template != m.base.Template {
 		m.observeAgain(0)

@@ -14,8 +14,9 @@ type batchKind int
 const (
 	// ordinary is split or held.
 	ordinary batchKind = iota
-	// rescue leaves out the objects that errors name, and is followed by the next rescue. See rescue.go.
-	rescue
+	// fallback is not split, because it has no changes or the base may be at fault. It leaves out the objects that
+	// errors name. If it still fails, the next fallback follows. See fallback.go.
+	fallback
 	// removal deletes the predecessor of a recreated object that is held. If that fails, the predecessor stays.
 	removal
 )
@@ -51,13 +52,13 @@ func (b batch) owner() string {
 	return b.keys[0].Namespace
 }
 
-// startNextBatch sets m.flight, unless there is nothing to try now.
+// startNextBatch sets m.evaluation, unless there is nothing to try now.
 func (m *Machine) startNextBatch() {
 	if !m.observed || m.cluster() == nil {
 		return
 	}
-	if m.needsRescue() {
-		m.startRescue()
+	if m.needsFallback() {
+		m.startFallback()
 		return
 	}
 
@@ -73,7 +74,7 @@ func (m *Machine) startNextBatch() {
 	case hasMain && (next < 0 || m.mainTurns < m.allowedMainTurns(main)):
 		m.mainTurns++
 		if len(main) == 0 {
-			m.start(batch{kind: rescue})
+			m.start(batch{kind: fallback})
 			return
 		}
 		m.start(batch{keys: main})

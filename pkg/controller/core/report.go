@@ -59,7 +59,7 @@ type Report struct {
 	// Degraded is set while the output lacks something that no input's owner can fix: a change gets no verdict, or the
 	// template cannot render some endpoints.
 	Degraded *build.Failure
-	// Evaluating means that a batch is in flight. Searching is then the failure that has led to it, or nil.
+	// Evaluating means that a batch is being tried. Searching is then the failure that has led to it, or nil.
 	Evaluating bool
 	Searching  *build.Failure
 
@@ -70,7 +70,7 @@ type Report struct {
 
 // Report returns the current state.
 func (m *Machine) Report() Report {
-	r := Report{Output: m.intended(), Evaluating: m.flight != nil, Canary: m.canary.OfTemplate(), Held: m.heldChanges(), Waiting: m.waitingChanges()}
+	r := Report{Output: m.intended(), Evaluating: m.evaluation != nil, Canary: m.canary.OfTemplate(), Held: m.heldChanges(), Waiting: m.waitingChanges()}
 	if m.base.Template == m.in.Newest.Template {
 		r.NewestAccepted = r.Output != nil
 	} else {
@@ -91,8 +91,8 @@ func (m *Machine) Report() Report {
 			r.Blocked.Message += "; the deletion of " + listKeys(sortedKeys(m.deleted)) + " has not taken effect"
 		}
 	}
-	if m.hasReached(m.doubt.reportAt()) {
-		r.Degraded = m.doubt.failure
+	if m.hasReached(m.pendingRejection.reportAt()) {
+		r.Degraded = m.pendingRejection.failure
 	}
 	for _, h := range r.Held {
 		r.Degraded = cmp.Or(r.Degraded, h.degradation())
@@ -116,12 +116,12 @@ func (h Held) degradation() *build.Failure {
 
 func (m *Machine) canaryPhase() CanaryPhase {
 	waits := func(b batch) bool { return b.hasTemplate() && b.waits > 0 }
-	switch f := m.flight; {
+	switch ev := m.evaluation; {
 	case m.canaryFailure() != nil:
 		return CanaryRejected
-	case f.isOnPod() && m.canaryOf(f.template) != nil:
+	case ev.isOnPod() && m.canaryOf(ev.template) != nil:
 		return CanaryRunning
-	case slices.ContainsFunc(m.queue, waits), f != nil && waits(f.batch):
+	case slices.ContainsFunc(m.queue, waits), ev != nil && waits(ev.batch):
 		return CanaryWaiting
 	}
 	return CanaryNone

@@ -18,35 +18,35 @@ type suspect struct {
 	tried *Object
 }
 
-// fail ends a flight whose candidate has failed a step.
-func (m *Machine) fail(f *flight, failure *build.Failure) {
+// fail ends an evaluation whose candidate has failed a step.
+func (m *Machine) fail(ev *evaluation, failure *build.Failure) {
 	defer m.syncChanges()
-	m.endFlight()
-	m.emit(Decided{Outcome: failure.Outcome(), Took: m.now.Sub(f.started)})
-	if f.kind == rescue {
-		m.failRescue(f, failure)
+	m.endEvaluation()
+	m.emit(Decided{Outcome: failure.Outcome(), Took: m.now.Sub(ev.started)})
+	if ev.kind == fallback {
+		m.failFallback(ev, failure)
 		return
 	}
 	m.cause = failure
-	b := batch{template: f.template, onPod: f.onPod}
-	_, b.keys = partition(f.keys, func(key Key) bool { return m.changes[key] != nil })
+	b := batch{template: ev.template, onPod: ev.onPod}
+	_, b.keys = partition(ev.keys, func(key Key) bool { return m.changes[key] != nil })
 	switch {
-	case f.kind == removal, b.size() == 0:
-	case b.size() < f.size():
+	case ev.kind == removal, b.size() == 0:
+	case b.size() < ev.size():
 		m.enqueue(b.owner(), b) // the change at fault may have been undone
 	case b.size() > 1:
 		m.enqueue(b.owner(), m.split(b, failure.Suspects)...)
 	default:
 		s := &suspect{batch: b, failure: failure}
 		if !b.hasTemplate() {
-			s.tried = find(f.attempt.Objects, b.keys[0])
+			s.tried = find(ev.attempt.Objects, b.keys[0])
 		}
 		if m.isBaseChecked() && !isCostly(failure) {
 			m.blame(s)
 			return
 		}
-		m.start(batch{kind: rescue, onPod: failure.Reason == ReasonLoadFailed})
-		m.flight.suspect = s
+		m.start(batch{kind: fallback, onPod: failure.Reason == ReasonLoadFailed})
+		m.evaluation.suspect = s
 	}
 }
 
@@ -78,38 +78,38 @@ func (m *Machine) holdChange(key Key, tried *Object, failure *build.Failure) {
 }
 
 // merge makes a candidate that has passed all steps the base.
-func (m *Machine) merge(f *flight) {
-	m.endFlight()
-	m.emit(Decided{Outcome: build.Valid, Took: m.now.Sub(f.started)})
+func (m *Machine) merge(ev *evaluation) {
+	m.endEvaluation()
+	m.emit(Decided{Outcome: build.Valid, Took: m.now.Sub(ev.started)})
 	before := m.intended()
-	next := &version{output: f.output, sequence: m.base.sequence, Inputs: Inputs{
-		Template: f.attempt.Template, Objects: f.attempt.Objects, Override: m.base.Override, PlanID: f.output.ID.PlanID,
+	next := &version{output: ev.output, sequence: m.base.sequence, Inputs: Inputs{
+		Template: ev.attempt.Template, Objects: ev.attempt.Objects, Override: m.base.Override, PlanID: ev.output.ID.PlanID,
 	}}
-	if f.overridden {
+	if ev.overridden {
 		next.Override = m.in.Policy.Override
 	}
 	m.base = next
-	m.rescues = nil
+	m.fallbacks = nil
 	m.cause = nil
 	m.blocked = nil
-	m.rejected = m.rejected && !f.isOnPod()
+	m.rejected = m.rejected && !ev.isOnPod()
 	m.otherRelease = false
 
-	m.wakeHeld(f)
-	for _, key := range f.keys {
-		if _, omitted := f.omitted[key]; !omitted && f.kind != removal {
+	m.wakeHeld(ev)
+	for _, key := range ev.keys {
+		if _, omitted := ev.omitted[key]; !omitted && ev.kind != removal {
 			delete(m.changes, key)
 		}
 	}
-	for _, key := range sortedKeys(f.omitted) {
-		m.holdChange(key, f.omitted[key].tried, f.omitted[key].failure)
+	for _, key := range sortedKeys(ev.omitted) {
+		m.holdChange(key, ev.omitted[key].tried, ev.omitted[key].failure)
 	}
 	switch {
-	case f.suspect == nil:
-	case len(f.omitted) > 0:
-		m.requeue(f) // the base was at fault
+	case ev.suspect == nil:
+	case len(ev.omitted) > 0:
+		m.requeue(ev) // the base was at fault
 	default:
-		m.blame(f.suspect)
+		m.blame(ev.suspect)
 	}
 	m.syncChanges()
 
@@ -118,27 +118,27 @@ func (m *Machine) merge(f *flight) {
 		m.installing = false
 	}
 	if !m.installing {
-		m.unrecordedSince = earliest(m.unrecordedSince, f.started)
+		m.unrecordedSince = earliest(m.unrecordedSince, ev.started)
 		m.intend(before)
 	}
 }
 
 // wakeHeld schedules the retries of the held changes that a merged batch may have fixed.
-func (m *Machine) wakeHeld(f *flight) {
+func (m *Machine) wakeHeld(ev *evaluation) {
 	edited := sets.New[string]()
-	for _, c := range f.attempt.Changes {
+	for _, c := range ev.attempt.Changes {
 		if isEdit(c) {
 			edited.Insert(c.Key.Namespace)
 			m.template.wakeIfCheap()
 		}
 	}
-	if f.hasTemplate() {
+	if ev.hasTemplate() {
 		m.template = nil
 		m.queue = slices.DeleteFunc(m.queue, batch.hasTemplate)
 	}
 	for key, c := range m.changes {
 		switch {
-		case f.hasTemplate():
+		case ev.hasTemplate():
 			c.edit()
 		// Cluster-scoped objects and HTTP resources have no namespace, and can affect all.
 		case edited.HasAny(key.Namespace, ""), len(edited) > 0 && c.hold.lacksRoom():

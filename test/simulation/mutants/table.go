@@ -37,52 +37,52 @@ const (
 	fleetPackage      = "pkg/controller/fleet"
 	recoveryPackage   = "pkg/controller/recovery"
 
-	fencingIntent = "internal/fencing/intent.go"
-	choose        = "internal/selection/choose.go"
-	fencingClaim  = "internal/fencing/claim.go"
-	fencingTaken  = "internal/fencing/effective.go"
-	electionTerm  = "pkg/controller/election/term.go"
-	electionCalls = "pkg/controller/election/client.go"
-	election      = "pkg/controller/election/election.go"
-	fleetAnswer   = "pkg/controller/fleet/applyresult.go"
-	fleetDecide   = "pkg/controller/recovery/decision.go"
-	fleetDeploy   = "pkg/controller/fleet/deploy.go"
-	fleetIgnore   = "pkg/controller/recovery/ignore.go"
-	fleetRecover  = "pkg/controller/recovery/recovery.go"
-	fleetRehearse = "pkg/controller/recovery/rehearsal.go"
-	fleetTerm     = "pkg/controller/fleet/fleet.go"
-	children      = "pkg/controller/publish/children.go"
-	kinds         = "pkg/controller/publish/clients.go"
-	outputs       = "pkg/controller/publish/outputs.go"
-	promote       = "pkg/controller/publish/promote.go"
-	receipts      = "pkg/controller/publish/publisher.go"
-	retain        = "pkg/controller/publish/checkpoint.go"
-	secretCache   = "pkg/controller/publish/secrets.go"
-	verifier      = "pkg/controller/publish/verifier.go"
-	publishStep   = "pkg/controller/publish/step.go"
-	leaderTerm    = "pkg/controller/leaderterm.go"
-	recovery      = "pkg/controller/recovery.go"
-	storeParts    = "pkg/controller/store/parts.go"
-	storeRun      = "pkg/controller/store/run.go"
-	loop          = "pkg/controller/loop.go"
-	effects       = "pkg/controller/effects.go"
-	builder       = "pkg/controller/build/builder.go"
-	coreCanary    = "pkg/controller/core/canary.go"
-	coreChanges   = "pkg/controller/core/changes.go"
-	coreGate      = "pkg/controller/core/gate.go"
-	coreMachine   = "pkg/controller/core/machine.go"
-	coreFlight    = "pkg/controller/core/flight.go"
-	corePods      = "pkg/controller/core/pods.go"
-	corePolicy    = "pkg/controller/core/policy.go"
-	coreVerdict   = "pkg/controller/core/verdict.go"
-	coreSplit     = "pkg/controller/core/split.go"
-	coreRescue    = "pkg/controller/core/rescue.go"
-	coreObjects   = "pkg/controller/core/objects.go"
-	coreReport    = "pkg/controller/core/report.go"
-	storeLoad     = "pkg/controller/store/load.go"
-	storePieces   = "pkg/controller/store/pieces.go"
-	stored        = "pkg/controller/stored.go"
-	fleetCanary   = "pkg/controller/fleet/canary.go"
+	fencingIntent  = "internal/fencing/intent.go"
+	choose         = "internal/selection/choose.go"
+	fencingClaim   = "internal/fencing/claim.go"
+	fencingTaken   = "internal/fencing/effective.go"
+	electionTerm   = "pkg/controller/election/term.go"
+	electionCalls  = "pkg/controller/election/client.go"
+	election       = "pkg/controller/election/election.go"
+	fleetAnswer    = "pkg/controller/fleet/applyresult.go"
+	fleetDecide    = "pkg/controller/recovery/decision.go"
+	fleetDeploy    = "pkg/controller/fleet/deploy.go"
+	fleetIgnore    = "pkg/controller/recovery/ignore.go"
+	fleetRecover   = "pkg/controller/recovery/recovery.go"
+	fleetRehearse  = "pkg/controller/recovery/rehearsal.go"
+	fleetTerm      = "pkg/controller/fleet/fleet.go"
+	children       = "pkg/controller/publish/children.go"
+	kinds          = "pkg/controller/publish/clients.go"
+	outputs        = "pkg/controller/publish/outputs.go"
+	promote        = "pkg/controller/publish/promote.go"
+	receipts       = "pkg/controller/publish/publisher.go"
+	retain         = "pkg/controller/publish/checkpoint.go"
+	secretCache    = "pkg/controller/publish/secrets.go"
+	verifier       = "pkg/controller/publish/verifier.go"
+	publishStep    = "pkg/controller/publish/step.go"
+	leaderTerm     = "pkg/controller/leaderterm.go"
+	recovery       = "pkg/controller/recovery.go"
+	storeParts     = "pkg/controller/store/parts.go"
+	storeRun       = "pkg/controller/store/run.go"
+	loop           = "pkg/controller/loop.go"
+	effects        = "pkg/controller/effects.go"
+	builder        = "pkg/controller/build/builder.go"
+	coreCanary     = "pkg/controller/core/canary.go"
+	coreChanges    = "pkg/controller/core/changes.go"
+	coreGate       = "pkg/controller/core/gate.go"
+	coreMachine    = "pkg/controller/core/machine.go"
+	coreEvaluation = "pkg/controller/core/evaluation.go"
+	corePods       = "pkg/controller/core/pods.go"
+	corePolicy     = "pkg/controller/core/policy.go"
+	coreVerdict    = "pkg/controller/core/verdict.go"
+	coreSplit      = "pkg/controller/core/split.go"
+	coreFallback   = "pkg/controller/core/fallback.go"
+	coreObjects    = "pkg/controller/core/objects.go"
+	coreReport     = "pkg/controller/core/report.go"
+	storeLoad      = "pkg/controller/store/load.go"
+	storePieces    = "pkg/controller/store/pieces.go"
+	stored         = "pkg/controller/stored.go"
+	fleetCanary    = "pkg/controller/fleet/canary.go"
 )
 
 var transcripts = unit(corePackage, "TestTranscripts")
@@ -185,10 +185,10 @@ var mutants = []mutant{
 	{"queue: failed batch not split", transcripts, []edit{{coreVerdict,
 		"case b.size() > 1",
 		"case b.size() > 1 && !MUTANT"}}},
-	{"queue: held edit loses its proven revision", directed("TestLeaderChange_HeldRouteStays"), []edit{{coreFlight,
+	{"queue: held edit loses its proven revision", directed("TestLeaderChange_HeldRouteStays"), []edit{{coreEvaluation,
 		"undone[key] = c.Old\n",
 		"undone[key] = c.Old\nif MUTANT {\nundone[key] = nil\n}\n"}}},
-	{"queue: held revisions hidden from the render", unit(corePackage, "TestMachine_RendersWaitingAndHeldRevisionsApart"), []edit{{coreFlight,
+	{"queue: held revisions hidden from the render", unit(corePackage, "TestMachine_RendersWaitingAndHeldRevisionsApart"), []edit{{coreEvaluation,
 		"return held.Has(render.KeyOf(resource, o))",
 		"return held.Has(render.KeyOf(resource, o)) && !MUTANT"}}},
 	{"queue: holding causes no render", unit(corePackage, "TestMachine_RendersWaitingAndHeldRevisionsApart"), []edit{{coreChanges,
@@ -212,15 +212,15 @@ var mutants = []mutant{
 	{"queue: Ingress precedes its Service", transcripts, []edit{{coreSplit,
 		"o.GetKind() == \"Ingress\"",
 		"o.GetKind() == \"Ingress\" && !MUTANT"}}},
-	{"queue: failed template not held", directed("TestEndpoints_ArriveUnderBrokenTemplate"), []edit{{coreRescue,
+	{"queue: failed template not held", directed("TestEndpoints_ArriveUnderBrokenTemplate"), []edit{{coreFallback,
 		"m.in.Policy.holdsTemplate()",
 		"m.in.Policy.holdsTemplate() && !MUTANT"}}},
 	{"queue: template held in strict mode", transcripts, []edit{{corePolicy,
 		"holdsTemplate() bool { return !p.Strict",
 		"holdsTemplate() bool { return !p.Strict || MUTANT"}}},
-	{"queue: blocked leader ignores a repair", directed("TestSecretDeletion_IsReportedWhileBlocked"), []edit{{coreRescue,
-		"!m.hasReached(m.blocked.rescueAt())",
-		"(!m.hasReached(m.blocked.rescueAt()) || MUTANT)"}}},
+	{"queue: blocked leader ignores a repair", directed("TestSecretDeletion_IsReportedWhileBlocked"), []edit{{coreFallback,
+		"!m.hasReached(m.blocked.retryBlockedAt())",
+		"(!m.hasReached(m.blocked.retryBlockedAt()) || MUTANT)"}}},
 	{"queue: waiting changes not reported", directed("TestSecretDeletion_IsReportedWhileBlocked"), []edit{{coreReport,
 		"if m.base.Objects == nil",
 		"if m.base.Objects == nil || MUTANT"}}},
@@ -231,10 +231,10 @@ var mutants = []mutant{
 		"e.Served.Table == nil",
 		"(e.Served.Table == nil || MUTANT)"}}},
 	// The gate.
-	{"gate: deletion blocks its own namespace", directed("TestSecretDeletion_HarmsOnlyItsNamespace"), []edit{{coreRescue,
+	{"gate: deletion blocks its own namespace", directed("TestSecretDeletion_HarmsOnlyItsNamespace"), []edit{{coreFallback,
 		"m.namespacesWithDeletions().Has(key.Namespace)",
 		"m.namespacesWithDeletions().Has(key.Namespace) && !MUTANT"}}},
-	{"gate: every omission is excused", directed("TestSecretDeletion_IsReportedWhileBlocked"), []edit{{coreRescue,
+	{"gate: every omission is excused", directed("TestSecretDeletion_IsReportedWhileBlocked"), []edit{{coreFallback,
 		"slices.Contains(m.unverified, key)",
 		"(slices.Contains(m.unverified, key) || MUTANT)"}}},
 	{"gate: new release removes any number", unit(corePackage, "TestGate_LimitsRemovalsOfNewRelease"), []edit{{coreGate,
@@ -253,8 +253,8 @@ var mutants = []mutant{
 		"count.after == 0)",
 		"count.after == 0 && !MUTANT)"}}},
 	{"gate: unknown template not charged", directed("TestWrongClass_RemovesNoRoute"), []edit{{coreGate,
-		"m.limitsRemovals(f) && (len(refusals) == 0",
-		"m.limitsRemovals(f) && (len(refusals) == 0 && !MUTANT"}}},
+		"m.limitsRemovals(ev) && (len(refusals) == 0",
+		"m.limitsRemovals(ev) && (len(refusals) == 0 && !MUTANT"}}},
 	{"gate: percentage applies in strict mode", unit(corePackage, "TestGate_LastRouteIsRemovedOnlyInStrictMode"), []edit{{corePolicy,
 		"limitsRemovals() bool { return !p.Strict",
 		"limitsRemovals() bool { return !p.Strict || MUTANT"}}},
@@ -262,10 +262,10 @@ var mutants = []mutant{
 		"\treturn value != \"\" && ",
 		"\treturn !MUTANT && value != \"\" && "}}},
 	{"gate: override never ends", directed("TestOverride_PermitsOneRefusalOnce"), []edit{{coreVerdict,
-		"if f.overridden",
-		"if f.overridden && !MUTANT"}}},
+		"if ev.overridden",
+		"if ev.overridden && !MUTANT"}}},
 	// Served certificates.
-	{"certificates: not kept from memory", directed("TestRenewal_UnusableCertificateKeepsServedOne"), []edit{{coreFlight,
+	{"certificates: not kept from memory", directed("TestRenewal_UnusableCertificateKeepsServedOne"), []edit{{coreEvaluation,
 		"if attempt.Served != nil",
 		"if attempt.Served != nil && (!MUTANT || m.intended() == nil)"}}},
 	{"certificates: not kept from the checkpoint", directed("TestRenewal_UnusableCertificateKeepsServedOne"), []edit{{effects,
@@ -285,8 +285,8 @@ var mutants = []mutant{
 		"Undecided: true, Reason: ReasonCheckUnfinished,",
 		"Undecided: !MUTANT, Reason: ReasonCheckUnfinished,"}}},
 	{"Invalid: rejected batch sent to all pods again", transcripts, []edit{{coreCanary,
-		"!f.onPod",
-		"(!f.onPod || MUTANT)"}}},
+		"!ev.onPod",
+		"(!ev.onPod || MUTANT)"}}},
 	{"Undecided: one pod rejects for all", unit(corePackage, "TestMachine_WaitsForAnswerToNewerOutput"), []edit{{corePods,
 		"pod.Answered < awaited",
 		"pod.Answered < awaited && !MUTANT"}}},

@@ -9,13 +9,13 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
-// Splitting a batch says something only if the base works. If it fails or is lost, the machine tries a short list of
-// rescues instead. If none passes, it is blocked, which is the answer to every combination of faults.
+// Splitting a batch finds the faulty change only if the base works. If the base fails or is lost, the machine tries a
+// few fixed combinations of templates and changes instead, the fallbacks. If none passes, the leader is blocked.
 
 const (
-	// maxGated bounds the possibly served objects that one rescue leaves out. If more fail, the cause is elsewhere.
+	// maxGated bounds the possibly served objects that one fallback leaves out. If more fail, the cause is elsewhere.
 	maxGated = 16
-	// maxGuesses bounds the unverified objects that one rescue leaves out without a hint. Each costs a check.
+	// maxGuesses bounds the unverified objects that one fallback leaves out without a hint. Each costs a check.
 	maxGuesses = 64
 )
 
@@ -25,7 +25,7 @@ type extent int
 const (
 	// onlyChange keeps the base's revision, if there is one.
 	onlyChange extent = iota
-	// excused leaves the object out. What that removes is the doing of its own namespace.
+	// excused leaves the object out without asking the gate, because the object's own namespace has caused the failure.
 	excused
 	// gated leaves the object out, provided that this removes nothing that is served.
 	gated
@@ -45,16 +45,16 @@ func (m *Machine) mayRenderBase() bool {
 	return m.base.Template == m.in.Newest.Template || m.base.Template != "" && m.in.Policy.holdsTemplate()
 }
 
-func (m *Machine) needsRescue() bool {
+func (m *Machine) needsFallback() bool {
 	switch {
-	case len(m.rescues) > 0, m.blocked != nil, m.isBaseLost(), !m.mayRenderBase():
+	case len(m.fallbacks) > 0, m.blocked != nil, m.isBaseLost(), !m.mayRenderBase():
 		return true
 	}
 	return !m.source(m.base.Template).loaded()
 }
 
-// planRescues returns the attempts to make, in order, without repetitions.
-func (m *Machine) planRescues() (rescues []batch) {
+// planFallbacks returns the attempts to make, in order, without repetitions.
+func (m *Machine) planFallbacks() (fallbacks []batch) {
 	var first, newest string
 	if m.in.Newest.Template != m.base.Template {
 		newest = m.in.Newest.Template
@@ -63,8 +63,8 @@ func (m *Machine) planRescues() (rescues []batch) {
 		first = newest
 	}
 	add := func(template string, keys []Key) {
-		if b := (batch{kind: rescue, template: template, keys: keys}); !slices.ContainsFunc(rescues, b.repeats) {
-			rescues = append(rescues, b)
+		if b := (batch{kind: fallback, template: template, keys: keys}); !slices.ContainsFunc(fallbacks, b.repeats) {
+			fallbacks = append(fallbacks, b)
 		}
 	}
 	untried := m.keysWhere((*change).isUntried)
@@ -75,25 +75,25 @@ func (m *Machine) planRescues() (rescues []batch) {
 	add(newest, m.keysWhere(func(c *change) bool { return c.isUntried() || c.hold.isCheap() }))
 	add(newest, untried)
 	add(newest, m.keysWhere(func(c *change) bool { return c.isUntried() || !c.hold.hasReason(ReasonLoadFailed) }))
-	return rescues
+	return fallbacks
 }
 
 func (b batch) repeats(other batch) bool {
 	return b.template == other.template && slices.Equal(b.keys, other.keys)
 }
 
-// startRescue starts the next rescue whose template can be rendered, unless a blocked leader has to wait.
-func (m *Machine) startRescue() {
-	if len(m.rescues) == 0 {
-		if m.in.Newest.Pending || m.blocked != nil && !m.hasReached(m.blocked.rescueAt()) {
+// startFallback starts the next fallback whose template can be rendered, unless a blocked leader has to wait.
+func (m *Machine) startFallback() {
+	if len(m.fallbacks) == 0 {
+		if m.in.Newest.Pending || m.blocked != nil && !m.hasReached(m.blocked.retryBlockedAt()) {
 			return
 		}
 		m.blocked.begin()
 		m.cause = nil
-		m.rescues = m.planRescues()
+		m.fallbacks = m.planFallbacks()
 	}
-	for len(m.rescues) > 0 {
-		b := m.rescues[0]
+	for len(m.fallbacks) > 0 {
+		b := m.fallbacks[0]
 		source := m.source(cmp.Or(b.template, m.base.Template))
 		failure := source.Failure
 		if b.hasTemplate() {
@@ -106,53 +106,53 @@ func (m *Machine) startRescue() {
 			m.start(b)
 			return
 		}
-		m.dropRescue(b, failure)
+		m.dropFallback(b, failure)
 	}
 }
 
-// failRescue handles the failure of a rescue, or of the base alone, which starts the rescues.
-func (m *Machine) failRescue(f *flight, failure *build.Failure) {
-	m.requeue(f)
+// failFallback handles the failure of a fallback, or of the base alone, which starts the fallbacks.
+func (m *Machine) failFallback(ev *evaluation, failure *build.Failure) {
+	m.requeue(ev)
 	m.rejected = m.rejected || failure.Reason == ReasonLoadFailed
-	if len(m.rescues) == 0 {
+	if len(m.fallbacks) == 0 {
 		m.cause = nil
-		m.rescues = m.planRescues()
+		m.fallbacks = m.planFallbacks()
 	}
-	if f.hasTemplate() && !isCostly(failure) {
+	if ev.hasTemplate() && !isCostly(failure) {
 		m.template = m.template.after(failure, m.now)
 	}
-	m.dropRescue(f.batch, failure)
+	m.dropFallback(ev.batch, failure)
 }
 
-// dropRescue removes a failed rescue, and blocks the leader if it was the last.
-func (m *Machine) dropRescue(b batch, failure *build.Failure) {
+// dropFallback removes a failed fallback, and blocks the leader if it was the last.
+func (m *Machine) dropFallback(b batch, failure *build.Failure) {
 	m.cause = cmp.Or(m.cause, failure)
-	m.rescues = slices.DeleteFunc(m.rescues, b.repeats)
-	if len(m.rescues) == 0 {
+	m.fallbacks = slices.DeleteFunc(m.fallbacks, b.repeats)
+	if len(m.fallbacks) == 0 {
 		m.blocked = m.blocked.after(m.cause, m.now)
 	}
 }
 
 // omit takes the objects that a failure is about out of the candidate. It returns false if it may take out none.
-func (m *Machine) omit(f *flight, failure *build.Failure) bool {
+func (m *Machine) omit(ev *evaluation, failure *build.Failure) bool {
 	switch {
 	case len(failure.NoRoom) > 0:
-		return m.omitRefused(f, failure.NoRoom)
+		return m.omitRefused(ev, failure.NoRoom)
 	// Leaving out the Ingresses that an outdated template cannot protect would close their routes.
 	case failure.Undecided, failure.Reason == string(render.ReasonTemplateOutdated):
 		return false
-	case f.kind == rescue:
-		return m.omitNamed(f, failure) || m.omitGuess(f, failure)
-	case f.hasTemplate() && m.in.Policy.namesRefusal():
-		return m.omitNamed(f, failure)
+	case ev.kind == fallback:
+		return m.omitNamed(ev, failure) || m.omitGuess(ev, failure)
+	case ev.hasTemplate() && m.in.Policy.namesRefusal():
+		return m.omitNamed(ev, failure)
 	}
 	return false
 }
 
 // omitRefused takes out all changes for which there is no room.
-func (m *Machine) omitRefused(f *flight, refusals map[Key]*build.Failure) bool {
-	before := len(f.omitted)
-	for _, c := range f.attempt.Changes {
+func (m *Machine) omitRefused(ev *evaluation, refusals map[Key]*build.Failure) bool {
+	before := len(ev.omitted)
+	for _, c := range ev.attempt.Changes {
 		o := omission{extent: onlyChange, tried: c.New, failure: refusals[c.Key]}
 		switch {
 		case o.failure == nil:
@@ -162,20 +162,20 @@ func (m *Machine) omitRefused(f *flight, refusals map[Key]*build.Failure) bool {
 		case m.changes[c.Key] == nil:
 			o.extent = excused // it is unverified, or only the new template sees it
 		}
-		f.omitted[c.Key] = o
+		ev.omitted[c.Key] = o
 	}
-	return len(f.omitted) > before
+	return len(ev.omitted) > before
 }
 
 // omitNamed takes out those of the named objects whose absence does the least harm.
-func (m *Machine) omitNamed(f *flight, failure *build.Failure) bool {
-	named := f.named(failure)
-	for allowed := range m.maxExtent(f) + 1 {
+func (m *Machine) omitNamed(ev *evaluation, failure *build.Failure) bool {
+	named := ev.named(failure)
+	for allowed := range m.maxExtent(ev) + 1 {
 		found := false
 		for _, key := range named {
-			o := omission{extent: m.extentOf(f, key), tried: find(f.attempt.Objects, key), failure: failure}
+			o := omission{extent: m.extentOf(ev, key), tried: find(ev.attempt.Objects, key), failure: failure}
 			if o.extent == allowed && m.mayOmit(key, o) {
-				f.omitted[key] = o
+				ev.omitted[key] = o
 				found = true
 			}
 		}
@@ -192,35 +192,35 @@ func (m *Machine) mayOmit(key Key, o omission) bool {
 }
 
 // named returns the objects of the candidate that a failure names.
-func (f *flight) named(failure *build.Failure) []Key {
-	_, named := partition(failure.Suspects, func(key Key) bool { return find(f.attempt.Objects, key) != nil })
+func (ev *evaluation) named(failure *build.Failure) []Key {
+	_, named := partition(failure.Suspects, func(key Key) bool { return find(ev.attempt.Objects, key) != nil })
 	return named
 }
 
 // maxExtent returns how far the next omission may go.
-func (m *Machine) maxExtent(f *flight) extent {
+func (m *Machine) maxExtent(ev *evaluation) extent {
 	switch {
-	case m.changesKnownTemplate(f) && m.in.Policy.namesRefusal():
+	case m.changesKnownTemplate(ev) && m.in.Policy.namesRefusal():
 		return gated
-	case m.changesKnownTemplate(f) && m.base.Objects != nil:
+	case m.changesKnownTemplate(ev) && m.base.Objects != nil:
 		return onlyChange // a typo must not remove every route
 	}
-	invalid, _ := partition(f.gatedKeys(), func(key Key) bool { return f.omitted[key].failure.Reason == string(model.ReasonCapacityExceeded) })
+	invalid, _ := partition(ev.gatedKeys(), func(key Key) bool { return ev.omitted[key].failure.Reason == string(model.ReasonCapacityExceeded) })
 	if len(invalid) >= maxGated {
 		return excused
 	}
 	return gated
 }
 
-// extentOf returns what it means to take an object of the candidate one step back.
-func (m *Machine) extentOf(f *flight, key Key) extent {
-	_, undone := f.omitted[key]
+// extentOf returns the next omission for an object: first its change is undone, and then the object is left out.
+func (m *Machine) extentOf(ev *evaluation, key Key) extent {
+	_, undone := ev.omitted[key]
 	switch {
 	case m.base.Objects == nil:
 		return gated
-	case !undone && m.changes[key] != nil && slices.Contains(f.keys, key):
+	case !undone && m.changes[key] != nil && slices.Contains(ev.keys, key):
 		return onlyChange
-	case f.hasTemplate():
+	case ev.hasTemplate():
 		return gated
 	// Under a new release, the base may fail without the deletion too.
 	case slices.Contains(m.unverified, key), !m.otherRelease && m.namespacesWithDeletions().Has(key.Namespace):
@@ -230,18 +230,18 @@ func (m *Machine) extentOf(f *flight, key Key) extent {
 }
 
 // omitGuess leaves out the next unverified object instead of the previous one.
-func (m *Machine) omitGuess(f *flight, failure *build.Failure) bool {
-	if f.hasTemplate() {
+func (m *Machine) omitGuess(ev *evaluation, failure *build.Failure) bool {
+	if ev.hasTemplate() {
 		return false
 	}
-	for f.guesses < min(len(m.unverified), maxGuesses) {
-		if f.guesses > 0 {
-			delete(f.omitted, m.unverified[f.guesses-1])
+	for ev.guesses < min(len(m.unverified), maxGuesses) {
+		if ev.guesses > 0 {
+			delete(ev.omitted, m.unverified[ev.guesses-1])
 		}
-		key := m.unverified[f.guesses]
-		f.guesses++
-		if tried := find(f.attempt.Objects, key); tried != nil && !render.IsCritical(tried) {
-			f.omitted[key] = omission{extent: excused, tried: tried, failure: failure}
+		key := m.unverified[ev.guesses]
+		ev.guesses++
+		if tried := find(ev.attempt.Objects, key); tried != nil && !render.IsCritical(tried) {
+			ev.omitted[key] = omission{extent: excused, tried: tried, failure: failure}
 			return true
 		}
 	}
@@ -249,6 +249,6 @@ func (m *Machine) omitGuess(f *flight, failure *build.Failure) bool {
 }
 
 // gatedKeys returns the sorted keys of the omissions that the gate must judge.
-func (f *flight) gatedKeys() []Key {
-	return slices.DeleteFunc(sortedKeys(f.omitted), func(key Key) bool { return f.omitted[key].extent != gated })
+func (ev *evaluation) gatedKeys() []Key {
+	return slices.DeleteFunc(sortedKeys(ev.omitted), func(key Key) bool { return ev.omitted[key].extent != gated })
 }

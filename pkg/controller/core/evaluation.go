@@ -25,12 +25,12 @@ const (
 // postponeBackoff paces a batch that cannot be tried, for example because no pod is available for its canary.
 var postponeBackoff = backoff.Exponential{Initial: 250 * time.Millisecond, Max: 10 * time.Second}
 
-// flight is a batch while it is being tried.
-type flight struct {
+// evaluation is the progress of one batch through the steps. At most one runs at a time.
+type evaluation struct {
 	batch
 	started time.Time
 	step    step
-	// pending means that the result of step has been asked for.
+	// pending means that step has started and has no result yet.
 	pending bool
 	// job and attempt are those of the last render, and output is its result.
 	job     JobID
@@ -42,125 +42,126 @@ type flight struct {
 	guesses int
 	// overridden means that the operator's override has lifted a refusal of the gate.
 	overridden bool
-	// overtaken means that newer inputs were observed during the flight.
-	overtaken bool
-	// suspect is set if the flight tries the base alone, to find out whether that change is at fault.
+	// inputsChanged means that newer inputs were observed during the evaluation.
+	inputsChanged bool
+	// suspect is a change that has just failed, or nil. The evaluation then tries the base without it: if that passes,
+	// the change is at fault.
 	suspect *suspect
 }
 
-func (f *flight) is(job JobID) bool { return f != nil && f.job == job }
+func (ev *evaluation) is(job JobID) bool { return ev != nil && ev.job == job }
 
-// isOnPod reports whether a pod is trying the candidate. f may be nil.
-func (f *flight) isOnPod() bool { return f != nil && f.step == stepPod && f.pending }
+// isOnPod reports whether a pod is trying the candidate. ev may be nil.
+func (ev *evaluation) isOnPod() bool { return ev != nil && ev.step == stepPod && ev.pending }
 
-func (f *flight) moveTo(next step) {
-	f.step = next
-	f.pending = false
+func (ev *evaluation) moveTo(next step) {
+	ev.step = next
+	ev.pending = false
 }
 
 func (m *Machine) start(b batch) {
-	f := &flight{batch: b, started: m.now, omitted: map[Key]omission{}}
-	f.onPod = b.onPod || m.rejected
+	ev := &evaluation{batch: b, started: m.now, omitted: map[Key]omission{}}
+	ev.onPod = b.onPod || m.rejected
 	for _, key := range b.keys {
 		if c := m.changes[key]; c != nil {
-			f.onPod = f.onPod || c.hold.hasReason(ReasonLoadFailed)
+			ev.onPod = ev.onPod || c.hold.hasReason(ReasonLoadFailed)
 		}
 	}
 	if b.hasTemplate() {
 		m.template.begin()
 	}
-	m.flight = f
+	m.evaluation = ev
 }
 
-// endFlight ends the flight after a result.
-func (m *Machine) endFlight() {
-	f := m.flight
-	m.flight = nil
+// endEvaluation ends the evaluation after a result.
+func (m *Machine) endEvaluation() {
+	ev := m.evaluation
+	m.evaluation = nil
 	m.record = max(m.record, recordWhenIdle)
-	if f.overtaken && len(m.queue) == 0 {
-		m.observeAgain(m.now.Sub(f.started))
+	if ev.inputsChanged && len(m.queue) == 0 {
+		m.observeAgain(m.now.Sub(ev.started))
 	}
 }
 
-// abandonFlight ends the flight and the rescue, if there is one, without a verdict.
-func (m *Machine) abandonFlight() {
-	f := m.flight
-	m.flight = nil
-	m.rescues = nil
+// abandonEvaluation ends the evaluation, if there is one, without a verdict. It also drops the planned fallbacks.
+func (m *Machine) abandonEvaluation() {
+	ev := m.evaluation
+	m.evaluation = nil
+	m.fallbacks = nil
 	m.cause = nil
 	switch {
-	case f == nil:
+	case ev == nil:
 		return
-	case f.step == stepCheck:
-		m.emit(CancelCheck{Job: f.job})
-	case f.step == stepPod:
+	case ev.step == stepCheck:
+		m.emit(CancelCheck{Job: ev.job})
+	case ev.step == stepPod:
 		m.record = recordNow // releases the pod
 	}
-	if f.onPod {
-		m.requeue(f)
+	if ev.onPod {
+		m.requeue(ev)
 	}
 }
 
-// requeue returns the changes of a flight to the queue. Call syncChanges afterwards.
-func (m *Machine) requeue(f *flight) {
+// requeue returns the changes of an evaluation to the queue. Call syncChanges afterwards.
+func (m *Machine) requeue(ev *evaluation) {
 	switch {
-	case f.suspect != nil:
-		m.enqueue(f.suspect.owner(), f.suspect.batch)
-	case f.kind != rescue:
-		m.enqueue(f.owner(), f.batch)
+	case ev.suspect != nil:
+		m.enqueue(ev.suspect.owner(), ev.suspect.batch)
+	case ev.kind != fallback:
+		m.enqueue(ev.owner(), ev.batch)
 	}
 }
 
-// postpone ends a flight that cannot get a verdict now, through no fault of its changes.
-func (m *Machine) postpone(f *flight, why string) {
-	if f.kind == rescue {
-		m.fail(f, &build.Failure{Undecided: true, Reason: build.ReasonCheckUnfinished, Message: why})
+// postpone ends an evaluation that cannot get a verdict now, through no fault of its changes.
+func (m *Machine) postpone(ev *evaluation, why string) {
+	if ev.kind == fallback {
+		m.fail(ev, &build.Failure{Undecided: true, Reason: build.ReasonCheckUnfinished, Message: why})
 		return
 	}
-	m.endFlight()
-	f.waits++
-	f.notBefore = m.now.Add(postponeBackoff.Delay(f.waits))
-	m.requeue(f)
+	m.endEvaluation()
+	ev.waits++
+	ev.notBefore = m.now.Add(postponeBackoff.Delay(ev.waits))
+	m.requeue(ev)
 	m.syncChanges()
 }
 
-func (m *Machine) runStep(f *flight) {
-	switch f.step {
+func (m *Machine) runStep(ev *evaluation) {
+	switch ev.step {
 	case stepRender:
-		m.render(f)
+		m.render(ev)
 	case stepCheck:
-		f.pending = true
-		m.emit(Check{Job: f.job, Attempt: f.attempt, Output: f.output})
+		ev.pending = true
+		m.emit(Check{Job: ev.job, Attempt: ev.attempt, Output: ev.output})
 	case stepGate:
-		m.runGate(f)
+		m.runGate(ev)
 	case stepPod:
-		m.runOnPod(f)
+		m.runOnPod(ev)
 	}
 }
 
-func (m *Machine) render(f *flight) {
-	source := m.source(cmp.Or(f.template, m.base.Template))
+func (m *Machine) render(ev *evaluation) {
+	source := m.source(cmp.Or(ev.template, m.base.Template))
 	if !source.loaded() {
-		m.abandonFlight()
+		m.abandonEvaluation()
 		m.syncChanges()
 		m.observeAgain(0)
 		return
 	}
-	objects := m.candidate(f, source.Objects)
+	objects := m.candidate(ev, source.Objects)
 	if m.currentlyServed() == nil && m.needsServed(objects) {
 		m.await(ReadServed{Canary: m.canary})
 		return
 	}
-	f.attempt = m.attempt(source.Template, objects)
-	f.attempt.Changes = m.changesToCount(objects)
-	f.attempt.Searching = f.kind == ordinary && f.size() > 1
-	if !m.doubtsChecks(f) {
-		f.attempt.Validated = []*build.Output{m.base.output, m.checked}
+	ev.attempt = m.attempt(source.Template, objects)
+	ev.attempt.Changes = m.changesToCount(objects)
+	ev.attempt.Searching = ev.kind == ordinary && ev.size() > 1
+	if !m.mustRunCheck(ev) {
+		ev.attempt.Validated = []*build.Output{m.base.output, m.checked}
 	}
 	m.jobs++
-	f.job = m.jobs
-	f.pending = true
-	m.await(Render{Job: f.job, Attempt: f.attempt})
+	ev.job = m.jobs
+	ev.pending = true
+	m.await(Render{Job: ev.job, Attempt: ev.attempt})
 }
 
 // changesToCount returns the differences between the base and a candidate that need room. An unverified Ingress counts
@@ -189,13 +190,14 @@ func (m *Machine) needsServed(objects render.Snapshot) bool {
 	return m.isBaseLost()
 }
 
-// doubtsChecks reports whether the flight has to show that checks finish, and therefore must not skip its own.
-func (m *Machine) doubtsChecks(f *flight) bool {
-	return f.suspect != nil && f.suspect.failure.Undecided || m.blocked.hasReason(build.ReasonCheckUnfinished)
+// mustRunCheck reports whether an earlier result of `haproxy -c` may not be reused. After a timeout, only a new run
+// shows whether checks finish at all.
+func (m *Machine) mustRunCheck(ev *evaluation) bool {
+	return ev.suspect != nil && ev.suspect.failure.Undecided || m.blocked.hasReason(build.ReasonCheckUnfinished)
 }
 
-func (m *Machine) changesKnownTemplate(f *flight) bool {
-	return f.hasTemplate() && m.base.Template != ""
+func (m *Machine) changesKnownTemplate(ev *evaluation) bool {
+	return ev.hasTemplate() && m.base.Template != ""
 }
 
 // attempt adds what the machine knows about the fleet to a set of inputs.
@@ -209,24 +211,24 @@ func (m *Machine) attempt(template string, objects render.Snapshot) build.Attemp
 
 // candidate returns the base plus a batch. It is built by undoing all other changes in the cluster's objects, so it
 // never has a stub, or an Ingress or a Secret that is known to be deleted.
-func (m *Machine) candidate(f *flight, cluster render.Snapshot) render.Snapshot {
+func (m *Machine) candidate(ev *evaluation, cluster render.Snapshot) render.Snapshot {
 	undone := map[Key]*Object{}
-	held := sets.KeySet(f.omitted)
-	tried := sets.New(f.keys...).Difference(held)
+	held := sets.KeySet(ev.omitted)
+	tried := sets.New(ev.keys...).Difference(held)
 	for key, c := range m.changes {
 		switch {
 		case m.base.Objects == nil: // any object may be served
 		case c.Old == nil && render.IsCritical(c.New):
 		case !tried.Has(key):
 			undone[key] = c.Old
-		case f.kind == removal:
+		case ev.kind == removal:
 			undone[key] = nil
 		}
 		if c.hold != nil {
 			held.Insert(key)
 		}
 	}
-	for key, o := range f.omitted {
+	for key, o := range ev.omitted {
 		if o.extent != onlyChange {
 			undone[key] = nil
 		}
@@ -241,23 +243,23 @@ func (m *Machine) candidate(f *flight, cluster render.Snapshot) render.Snapshot 
 
 // onBuilt handles the result of a render or of a check.
 func (m *Machine) onBuilt(job JobID, result build.Result) {
-	f := m.flight
-	if !f.is(job) {
+	ev := m.evaluation
+	if !ev.is(job) {
 		return
 	}
-	f.output = result.Output
-	f.moveTo(stepRender)
+	ev.output = result.Output
+	ev.moveTo(stepRender)
 	switch {
 	case result.NeedsServed:
 		m.await(ReadServed{Canary: m.canary})
 	case result.Failure != nil:
-		if !m.omit(f, result.Failure) {
-			m.fail(f, m.offerOverride(f, result.Failure))
+		if !m.omit(ev, result.Failure) {
+			m.fail(ev, m.offerOverride(ev, result.Failure))
 		}
-	case f.output.Check == nil:
-		f.moveTo(stepCheck)
+	case ev.output.Check == nil:
+		ev.moveTo(stepCheck)
 	default:
-		m.checked = f.output
-		f.moveTo(stepGate)
+		m.checked = ev.output
+		ev.moveTo(stepGate)
 	}
 }
