@@ -20,6 +20,7 @@ import (
 	"syscall"
 
 	"github.com/holdfast-project/holdfast/internal/redact"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -230,9 +231,6 @@ var (
 	quoted = regexp.MustCompile(`"(?:[^"\\]|\\.)*"?|\w+://\S+`)
 	// malformed matches the net/http errors that quote the response of a non-HTTP server.
 	malformed = regexp.MustCompile(`(?s)(malformed (?:HTTP|MIME)[^":]*[^":\s]).*`)
-	// localAddress matches the client side of a connection. Its port differs for every attempt,
-	// which would make each failure look like a new one.
-	localAddress = regexp.MustCompile(`\b(tcp[46]?|udp[46]?) \S+->`)
 )
 
 // scrub makes a request error safe to show. It removes the URL that net/http wraps around the
@@ -248,11 +246,8 @@ func scrub(err error) error {
 	if _, ok := errors.AsType[redirectError](err); !ok {
 		text = quoted.ReplaceAllString(text, redact.Placeholder)
 	}
-	text = localAddress.ReplaceAllString(text, "$1 ")
-	if len(text) > maxCauseBytes {
-		text = strings.ToValidUTF8(text[:maxCauseBytes], "") + " …"
-	}
-	return errors.New(text)
+	text = textutil.WithoutLocalAddress(text)
+	return errors.New(textutil.Truncate(text, maxCauseBytes))
 }
 
 // maxCauseBytes limits the length of an error message, parts of which can come from the server.

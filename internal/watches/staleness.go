@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 // staleAfter is how long list and watch requests must fail before a resource is reported as stale,
@@ -66,10 +67,6 @@ func (w *watch) recordResult(namespace string, err error) {
 	}
 }
 
-// localAddress matches the client side of a connection in an error message. Its port differs for
-// every attempt, which would make each failure look like a new one.
-var localAddress = regexp.MustCompile(`\b(tcp[46]?|udp[46]?) \S+->`)
-
 // stableError strips the request URL and the local address from an error, because they differ
 // between attempts.
 func stableError(err error) error {
@@ -79,7 +76,7 @@ func stableError(err error) error {
 	}
 	var request *url.Error
 	if errors.As(err, &request) {
-		return errors.New(localAddress.ReplaceAllString(request.Err.Error(), "$1 "))
+		return errors.New(textutil.WithoutLocalAddress(request.Err.Error()))
 	}
 	return err
 }

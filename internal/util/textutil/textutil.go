@@ -2,6 +2,7 @@
 package textutil
 
 import (
+	"regexp"
 	"strings"
 	"unicode"
 )
@@ -25,3 +26,9 @@ func Printable(text string) string {
 		return '?'
 	}, text)
 }
+
+var localAddress = regexp.MustCompile(`\b(tcp[46]?|udp[46]?) \S+->`)
+
+// WithoutLocalAddress removes the client side of a connection from an error message. Its port differs for every
+// attempt, which would make each failure look like a new one.
+func WithoutLocalAddress(text string) string { return localAddress.ReplaceAllString(text, "$1 ") }

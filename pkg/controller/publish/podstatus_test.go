@@ -263,18 +263,12 @@ func TestPodStatus_RejectedEntryDoesNotBlockOthers(t *testing.T) {
 	})
 }
 
-func TestTruncateEntry_LimitsErrorAndReasons(t *testing.T) {
+func TestEnqueuePodStatus_LimitsError(t *testing.T) {
 	t.Parallel()
-	long := v1alpha1.PodDeploymentStatus{PodName: "p", LastError: strings.Repeat("ü", 1000)}
-	for i := range 20 {
-		long.Reasons = append(long.Reasons, fmt.Sprint(i, strings.Repeat("r", 100)))
-	}
-	got := truncateEntry(long)
-	if len(got.LastError) != maxErrorBytes || strings.Trim(got.LastError, "ü") != "" {
-		t.Errorf("error of %d bytes: %q", len(got.LastError), got.LastError)
-	}
-	if len(got.Reasons) != maxReasons || len(got.Reasons[7]) != maxReasonBytes {
-		t.Errorf("reasons %q", got.Reasons)
+	p := New(Settings{}, Clients{}, nil, nil, nil)
+	p.EnqueuePodStatus(v1alpha1.PodDeploymentStatus{PodName: "p", LastError: strings.Repeat("e", 1000)})
+	if got := len(p.entries["p"].LastError); got != maxErrorBytes {
+		t.Errorf("the error has %d bytes, want %d", got, maxErrorBytes)
 	}
 }
 

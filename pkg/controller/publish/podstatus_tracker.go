@@ -85,11 +85,10 @@ func (s *podStatusTracker) unreadFiles(kind *kindClient) (files []*storedObject)
 // means that the fleet is not known yet.
 func (s *podStatusTracker) update(entries map[string]v1alpha1.PodDeploymentStatus, pods map[string]string) {
 	for pod, entry := range entries {
-		// Ignore a no-op deployment that changes only the mode and the reasons.
+		// Ignore a no-op deployment that changes only the mode.
 		was := s.entries[pod]
 		same := entry
 		same.Mode = was.Mode
-		same.Reasons = was.Reasons
 		if entry.Mode == v1alpha1.ModeNoop && reflect.DeepEqual(was, same) {
 			continue
 		}
@@ -202,30 +201,10 @@ const (
 	// maxErrorBytes limits the error in an entry. HAProxy's messages can be long, and one object
 	// stores the errors of all pods.
 	maxErrorBytes = 256
-	// maxReasons and maxReasonBytes limit the reasons in an entry. maxReasons matches the CRD
-	// schema.
-	maxReasons     = 8
-	maxReasonBytes = 64
 	// managedFieldBytes is the fixed size of a managedFields entry, excluding the names of the
 	// manager, the pod and the fields. It was measured and rounded up.
 	managedFieldBytes = 260
 )
-
-// truncateEntry truncates the entry's error and reasons to their limits.
-func truncateEntry(entry v1alpha1.PodDeploymentStatus) v1alpha1.PodDeploymentStatus {
-	entry.LastError = truncate(entry.LastError, maxErrorBytes)
-	var reasons []string
-	for _, reason := range entry.Reasons[:min(len(entry.Reasons), maxReasons)] {
-		reasons = append(reasons, truncate(reason, maxReasonBytes))
-	}
-	entry.Reasons = reasons
-	return entry
-}
-
-// truncate shortens text to at most limit bytes without splitting a character.
-func truncate(text string, limit int) string {
-	return strings.ToValidUTF8(text[:min(len(text), limit)], "")
-}
 
 // entryBytes returns the stored size of an entry including its managed fields, which repeat each
 // field name.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -166,9 +167,10 @@ func (p *Publisher) Outcomes() map[string]fencing.DeploymentOutcome {
 }
 
 // EnqueuePodStatus queues a pod's entry for status.deployedToPods. The entry may describe a failed
-// deployment. Long errors and reasons are truncated.
+// deployment. A long error is truncated.
 func (p *Publisher) EnqueuePodStatus(entry v1alpha1.PodDeploymentStatus) {
-	p.updateAndWake(func() { p.entries[entry.PodName] = truncateEntry(entry) })
+	entry.LastError = textutil.Truncate(entry.LastError, maxErrorBytes)
+	p.updateAndWake(func() { p.entries[entry.PodName] = entry })
 }
 
 // SetPods sets the complete fleet, as a map from pod name to UID. The entries of all other pods
