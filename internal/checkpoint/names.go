@@ -157,9 +157,9 @@ const contentInfix = "-content-"
 
 // ContentSuffix returns the part of a child's name that binds it to its content. It is a digest of
 // the kind, the full path, the file checksum or prefixed seal, and the CA flag.
-func ContentSuffix(kind, path, IdentityChecksum string, ca bool) string {
+func ContentSuffix(kind, path, identityChecksum string, ca bool) string {
 	nul := []byte{0}
-	return contentInfix + hexDigest([]byte(kind), nul, []byte(path), nul, []byte(IdentityChecksum), nul, []byte(strconv.FormatBool(ca)))
+	return contentInfix + hexDigest([]byte(kind), nul, []byte(path), nul, []byte(identityChecksum), nul, []byte(strconv.FormatBool(ca)))
 }
 
 // ContentSuffix returns the content suffix for the artifact with the given file checksum.

@@ -69,7 +69,7 @@ func (v *verifier) matchChildren() (matched []int, taken []bool) {
 	descriptors := v.Checkpoint.Descriptors
 	matched = slices.Repeat([]int{-1}, len(descriptors))
 	taken = make([]bool, len(v.rows))
-	for _, group := range []func(Family) Family{func(summary Family) Family { return summary }, Family.ReferenceList} {
+	for _, group := range []func(Family) Family{func(f Family) Family { return f }, Family.ReferenceList} {
 		byPath := make(map[artifactKey]int, len(v.rows))
 		for i, row := range slices.Backward(v.rows) {
 			if row.child != nil && !taken[i] {

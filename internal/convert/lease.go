@@ -2,7 +2,6 @@ package convert
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"strconv"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	coordinationv1 "k8s.io/api/coordination/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
@@ -152,9 +152,6 @@ func WithoutHolder(lease *coordinationv1.Lease) *coordinationv1.Lease {
 
 func withAnnotations(lease *coordinationv1.Lease, added map[string]string) *coordinationv1.Lease {
 	changed := lease.DeepCopy()
-	if changed.Annotations == nil {
-		changed.Annotations = map[string]string{}
-	}
-	maps.Copy(changed.Annotations, added)
+	changed.Annotations = labels.Merge(changed.Annotations, added)
 	return changed
 }

@@ -10,7 +10,7 @@
 // than maxLossPercent is rejected. Messages never include a URL's user information or query, or a
 // document's content.
 //
-// Limitations: content is not persisted, so a new process starts with an empty cache. Request
-// bodies, client certificates and custom headers are not supported. Server certificates are
-// verified against the system CAs.
+// A new process starts with an empty cache, which Sources.Restore fills from the previous leader's
+// stored inputs. Request bodies, client certificates and custom headers are not supported. Server
+// certificates are verified against the system CAs.
 package httpsource

@@ -50,7 +50,7 @@ type fleetReporter struct {
 	// Only run uses the following fields. rejectedSince is when it first saw rejectedGeneration rejected outside a rollout.
 	rejectedGeneration int64
 	rejectedSince      time.Time
-	// podsDesired is the last result of Fleet.PodsDesired, from podsDesiredAt.
+	// podsDesired is the last result of Recovery.PodsDesired, from podsDesiredAt.
 	podsDesired   bool
 	podsDesiredAt time.Time
 	counted       routingCounts

@@ -1,6 +1,7 @@
 package build
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -121,11 +122,7 @@ func (a Attempt) servedTable() *routing.Table {
 // IsEndpointChange reports whether a change affects an object that lists the endpoints of a Service.
 // Such objects change constantly, and are inputs only for templates that list servers, or in strict mode.
 func IsEndpointChange(c render.Change) bool {
-	object := c.New
-	if object == nil {
-		object = c.Old
-	}
-	kind := object.GetKind()
+	kind := cmp.Or(c.New, c.Old).GetKind()
 	return kind == "EndpointSlice" || kind == "Endpoints"
 }
 

@@ -239,7 +239,7 @@ func (f *Fleet) Deploy(o *Prepared) {
 }
 
 // Withdraw stops applying the deployed output, and ends any canary. Call it when the output is about to be rolled
-// back: a pod that loaded it in the meantime would lose routes and endpoints again. Deploy must precede the next canary.
+// back: a pod that loaded it in the meantime would lose routes again. Deploy must precede the next canary.
 func (f *Fleet) Withdraw() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -7,11 +7,8 @@ import "sync"
 type perBase[T any] struct{ values sync.Map }
 
 // get returns the value for the plan with the given proof. It does not retain compute, which would keep
-// every earlier output in memory. A nil receiver caches nothing.
+// every earlier output in memory.
 func (p *perBase[T]) get(proof string, compute func() T) T {
-	if p == nil {
-		return compute()
-	}
 	value, _ := p.values.LoadOrStore(proof, sync.OnceValue(compute))
 	return value.(func() T)()
 }

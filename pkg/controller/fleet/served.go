@@ -97,19 +97,14 @@ func (f *Fleet) newestPlan(ctx context.Context, pods []*podReading) *plan.Plan {
 		return cmp.Or(cmp.Compare(y.LeaderEpoch, x.LeaderEpoch), cmp.Compare(y.RenderSeq, x.RenderSeq))
 	})
 	for _, r := range pods {
-		p, err := f.appliedPlan(ctx, r)
+		if cached := f.cachedPlan(r.state.AppliedPlanProof); cached != nil {
+			return cached
+		}
+		p, err := f.fetchPlan(ctx, r.target, r.state)
 		if err == nil {
 			return p
 		}
 		r.err = err
 	}
 	return nil
-}
-
-// appliedPlan returns the plan that a pod has applied. r.state must not be nil.
-func (f *Fleet) appliedPlan(ctx context.Context, r *podReading) (*plan.Plan, error) {
-	if cached := f.cachedPlan(r.state.AppliedPlanProof); cached != nil {
-		return cached, nil
-	}
-	return f.fetchPlan(ctx, r.target, r.state)
 }

@@ -143,12 +143,7 @@ func (c *desiredObject) needsWrite() (write bool, err error) {
 }
 
 func hasLabels(current, want labels.Set) bool {
-	for key, value := range want {
-		if found, ok := current[key]; !ok || found != value {
-			return false
-		}
-	}
-	return true
+	return labels.ValidatedSetSelector(want).Matches(current)
 }
 
 // storesFile reports whether the object holds exactly this file. It compares the decompressed

@@ -20,7 +20,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
-// runRehearsing runs a test during a term in which Fleet.Rehearse is running.
+// runRehearsing runs a test during a term in which Recovery.Rehearse is running.
 func (e *testEnv) runRehearsing(t *testing.T, test func(running *runningFleet)) {
 	t.Helper()
 	e.promoted = make(chan struct{}, 1)
