@@ -2,7 +2,6 @@ package controller
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -60,18 +59,6 @@ func (s *churnScenario) churn(count int) {
 		s.setEndpoint(s.address())
 		pass(2 * time.Second)
 	}
-}
-
-// crash ends the leader without letting it store anything else.
-func (s *churnScenario) crash() {
-	name := s.leader.name
-	s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
-		if c.Client == name {
-			return errors.New("the process is dead")
-		}
-		return nil
-	}})
-	s.leader.end()
 }
 
 // recoverPod starts a controller that cannot render, and returns a new pod.
@@ -150,12 +137,7 @@ func TestRecovery_NeedsNoKey(t *testing.T) {
 	runChurnScenario(t, false, func(t *testing.T, s *churnScenario) {
 		s.churn(3)
 		s.leader.end() // the drain stores the checkpoint
-		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
-			if c.Name == store.KeySecretName {
-				return errors.New("unavailable")
-			}
-			return nil
-		}})
+		s.failRequests(errors.New("unavailable"), func(c fakeapi.Call) bool { return c.Name == store.KeySecretName })
 		s.expectRecovered(s.recoverPod())
 	})
 }
@@ -165,7 +147,7 @@ func TestRecovery_ListedServersNeedCheckpoint(t *testing.T) {
 	for _, strict := range []bool{true, false} {
 		runChurnScenario(t, strict, func(t *testing.T, s *churnScenario) {
 			s.churn(3)
-			s.crash()
+			s.crashLeader()
 			if status := s.verify().Intents[0].Status; !meta.IsStatusConditionFalse(status.Conditions, views.ConditionRecoverable) {
 				t.Errorf("the view's state is %s, want Recoverable to be False", status.State)
 			}

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -119,12 +118,7 @@ func TestReport_IsNeitherServingNorRecoverableWithoutSender(t *testing.T) {
 		}
 		s.restart()
 		s.restart(func() {
-			s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
-				if c.Resource == "endpointslices" {
-					return errors.New("unavailable")
-				}
-				return nil
-			}})
+			s.failRequests(errors.New("unavailable"), func(c fakeapi.Call) bool { return c.Resource == "endpointslices" })
 		})
 		added := s.addProxy()
 		pass(time.Minute)

@@ -173,6 +173,16 @@ func (in *installation) set(spec v1alpha1.HAProxyTemplateConfigSpec) {
 	}))
 }
 
+// failRequests answers the matching requests with err. It replaces the API server's other hooks.
+func (in *installation) failRequests(err error, matches func(fakeapi.Call) bool) {
+	in.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
+		if matches(c) {
+			return err
+		}
+		return nil
+	}})
+}
+
 // addPod adds a proxy pod that runs the bootstrap configuration.
 func (in *installation) addPod() *proxyPod {
 	in.t.Helper()

@@ -199,12 +199,7 @@ func TestReconciler_RetriesFailedIntentWrite(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.setSite("a/site", "one")
 		s.restart()
-		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
-			if isIntentWrite(c) {
-				return errors.New("timeout")
-			}
-			return nil
-		}})
+		s.failRequests(errors.New("timeout"), isIntentWrite)
 		s.setSite("a/site", "two")
 		pass(5 * time.Second)
 		s.expectHistory("one")

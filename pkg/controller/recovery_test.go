@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -55,18 +54,6 @@ func recoveryOnly(o *Options) { o.RecoveryOnly = true }
 
 func (s *recoveryScenario) stopLeader() { s.leader.end() }
 
-// killLeader ends the leader without letting it store anything else or release the Lease.
-func (s *recoveryScenario) killLeader() {
-	name := s.leader.name
-	s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
-		if c.Client == name {
-			return errors.New("the process is dead")
-		}
-		return nil
-	}})
-	s.leader.end()
-}
-
 func (s *recoveryScenario) holder() string {
 	return ptr.Deref(s.lease(tplName+"-leader").Spec.HolderIdentity, "")
 }
@@ -92,7 +79,7 @@ func (s *recoveryScenario) expectRehearsal(want checkpoint.Reason) {
 func TestRecoveryController_StartsPodsWhileNoControllerLeads(t *testing.T) {
 	for name, endLeader := range map[string]func(*recoveryScenario){
 		"scaled to zero": (*recoveryScenario).stopLeader,
-		"crashed":        (*recoveryScenario).killLeader,
+		"crashed":        (*recoveryScenario).crashLeader,
 	} {
 		t.Run(name, func(t *testing.T) {
 			runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
@@ -241,7 +228,7 @@ func TestRecoveryController_RefusesOlderCheckpoint(t *testing.T) {
 		s.pod.setDelay(time.Hour) // no receipt, so no checkpoint
 		s.setSite("a/a", "two")
 		pass(5 * time.Second)
-		s.killLeader()
+		s.crashLeader()
 		pod := s.addPod()
 		pass(2 * time.Minute)
 		if len(pod.loaded()) > 0 {
@@ -309,12 +296,7 @@ func TestRecoveryController_ReportsThatItCannotReadEndpoints(t *testing.T) {
 		pass(time.Minute)
 		s.recovery.end()
 		s.stopLeader()
-		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
-			if c.Resource == "endpointslices" {
-				return errors.New("unavailable")
-			}
-			return nil
-		}})
+		s.failRequests(errors.New("unavailable"), func(c fakeapi.Call) bool { return c.Resource == "endpointslices" })
 		s.start(recoveryName, recoveryOnly)
 		pass(time.Minute)
 		s.expectRehearsal(checkpoint.ReasonEndpointsUnavailable)

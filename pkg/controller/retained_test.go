@@ -42,7 +42,7 @@ func TestRetained_EndpointChangeWhileBlockedLeavesIntentRecoverable(t *testing.T
 					t.Errorf("the newest checkpoint is %s, want the intent's, %s", newest, intent)
 				}
 				s.expectCondition(v1alpha1.ConditionRetained, "True")
-				s.crash()
+				s.crashLeader()
 				if loaded := s.recoverPod().loaded(); len(loaded) != 1 || loaded[0] != "recovered "+s.intent().PlanID {
 					t.Errorf("the new pod loaded %q, want the intended plan from its checkpoint", loaded)
 				}
@@ -75,7 +75,7 @@ func TestRetained_BlockedLeaderCorrectsConditionOfPredecessor(t *testing.T) {
 		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
 			runChurnScenario(t, strict, func(_ *testing.T, s *churnScenario) {
 				s.deployWithoutCheckpoint()
-				s.crash()
+				s.crashLeader()
 				s.expectCondition(v1alpha1.ConditionRetained, "True")
 				s.recoverPod()
 				s.expectCondition(v1alpha1.ConditionRetained, "False "+reasonNotRetained, string(checkpoint.ReasonIntentOutranCheckpoint))

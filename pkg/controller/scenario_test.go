@@ -123,6 +123,13 @@ func (s *scenario) restart(between ...func()) {
 	pass(30 * time.Second)
 }
 
+// crashLeader ends the leader without letting it store anything else or release the Lease.
+func (s *scenario) crashLeader() {
+	name := s.leader.name
+	s.failRequests(errors.New("the process is dead"), func(c fakeapi.Call) bool { return c.Client == name })
+	s.leader.end()
+}
+
 // setSite creates or updates the ConfigMap "namespace/name".
 func (s *scenario) setSite(key, value string) {
 	s.put("ConfigMap", key, map[string]any{"data": map[string]any{"v": value}})

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"testing"
@@ -120,12 +119,7 @@ func TestSender_NeedsNoTemplate(t *testing.T) {
 		label := fmt.Appendf(nil, `{"metadata":{"labels":{%q:%q}}}`, fleetstatus.ProxyLabel, fleetstatus.ProxyLabelValue)
 		_, err := s.core.CoreV1().Pods(namespace).Patch(t.Context(), "p1", types.MergePatchType, label, metav1.PatchOptions{})
 		s.must(err)
-		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
-			if c.Group == v1alpha1.SchemeGroupVersion.Group {
-				return apierrors.NewServiceUnavailable("the CRDs are not served")
-			}
-			return nil
-		}})
+		s.failRequests(apierrors.NewServiceUnavailable("the CRDs are not served"), func(c fakeapi.Call) bool { return c.Group == v1alpha1.SchemeGroupVersion.Group })
 		s.start("successor")
 		s.setShopEndpoint("10.0.0.2")
 		pass(2 * time.Second)

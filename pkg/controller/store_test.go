@@ -237,7 +237,7 @@ func TestSigningKey_ReplacementWhileBlockedKeepsFleetRecoverable(t *testing.T) {
 	for name, replace := range map[string]func(*scenario){"rotated": (*scenario).rotateKey, "deleted": (*scenario).deleteKey} {
 		t.Run(name, func(t *testing.T) {
 			runChurnScenario(t, false, func(t *testing.T, s *churnScenario) {
-				s.crash()
+				s.crashLeader()
 				s.expectRecovered(s.recoverPod())
 				old := s.signingKey()
 				replace(s.scenario)
@@ -261,12 +261,7 @@ func TestSigningKey_RotationSurvivesLeaderChangeAtEveryStep(t *testing.T) {
 				s.breakTemplate()
 				old := s.signingKey()
 				leader := s.leader.name
-				s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
-					if c.Client == leader && isLost(c) {
-						return context.DeadlineExceeded
-					}
-					return nil
-				}})
+				s.failRequests(context.DeadlineExceeded, func(c fakeapi.Call) bool { return c.Client == leader && isLost(c) })
 				s.rotateKey()
 				pass(time.Minute)
 				if !bytes.Equal(old, s.keySecret().Data["previous.key"]) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -22,7 +21,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
-	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
 // This file has the fixture of the tests that judge the controller only by what the pods serve and
@@ -185,18 +183,6 @@ func (s *tenants) newAddress(site string) string {
 func (s *tenants) setAddresses(site string, addresses ...string) {
 	s.putYAML("EndpointSlice", site+"/web", `{metadata: {labels: {kubernetes.io/service-name: web}}, addressType: IPv4,
 		ports: [{name: http, port: 8080}], endpoints: [{addresses: [`+strings.Join(addresses, "]}, {addresses: [")+`]}]}`)
-}
-
-// crashLeader ends the leader without letting it store anything else.
-func (s *tenants) crashLeader() {
-	name := s.leader.name
-	s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
-		if c.Client == name {
-			return errors.New("the process is dead")
-		}
-		return nil
-	}})
-	s.leader.end()
 }
 
 func (s *tenants) deleteTemplate() {

@@ -99,9 +99,7 @@ func TestApply_RetriesRejectionAtNextDriftCheck(t *testing.T) {
 			t.Errorf("%d applies before the drift check, want 1", applies)
 		}
 		a := f.agent("a")
-		a.Lock()
-		a.Rejects = nil // the port is free again
-		a.Unlock()
+		a.With(func() { a.Rejects = nil }) // the port is free again
 		advanceTime(DefaultDriftInterval)
 		if diff := cmp.Diff("reload receipt", f.entries()["a"]); diff != "" {
 			t.Errorf("report after HAProxy accepts the output (-want +got):\n%s", diff)
@@ -116,9 +114,7 @@ func TestApply_FailureKeepsLastSuccessfulEntry(t *testing.T) {
 		d.Deploy(first)
 		synctest.Wait()
 		a := f.agent("a")
-		a.Lock()
-		a.Down = errors.New("connection refused")
-		a.Unlock()
+		a.With(func() { a.Down = errors.New("connection refused") })
 		d.Deploy(rendered(t, 2, "two"))
 		synctest.Wait()
 		report := f.lastReport()
@@ -202,9 +198,7 @@ func TestEpoch_ExcessiveFloorDoesNotHideValidFloor(t *testing.T) {
 			t.Errorf("pod b is at token %+v, want epoch 21", got)
 		}
 		b := f.agent("b")
-		b.Lock()
-		b.Fence = api.Token{LeaderEpoch: 30}
-		b.Unlock()
+		b.With(func() { b.Fence = api.Token{LeaderEpoch: 30} })
 		d.Deploy(rendered(t, 2, "two"))
 		advanceTime(5 * initialRetryDelay)
 		if diff := cmp.Diff([]uint64{20, 30}, f.reclaims); diff != "" {

@@ -91,9 +91,7 @@ func TestDeploy_RepairsDrift(t *testing.T) {
 				d.Deploy(rendered(t, 1, "one"))
 				synctest.Wait()
 				a := f.agent("a")
-				a.Lock()
-				tc.drift(a.State)
-				a.Unlock()
+				a.With(func() { tc.drift(a.State) })
 				advanceTime(DefaultDriftInterval + time.Second)
 				if applies := a.applyCount(); applies != 2 {
 					t.Errorf("%d applies, want a second one", applies)
@@ -115,9 +113,7 @@ func TestDeploy_SyncsNewAndRestartedPods(t *testing.T) {
 			t.Errorf("after a new pod (-want +got):\n%s", diff)
 		}
 		a := f.agent("a")
-		a.Lock()
-		a.State.WorkerStatus = api.WorkerForeign // the container came back with something else
-		a.Unlock()
+		a.With(func() { a.State.WorkerStatus = api.WorkerForeign }) // the container came back with something else
 		f.mu.Lock()
 		a.pod.Incarnation = "haproxy/1"
 		f.mu.Unlock()
@@ -156,9 +152,7 @@ func TestEpoch_AnnouncedToNewPodsWithoutOutput(t *testing.T) {
 		b.Down = errors.New("connection refused")
 		d.Wake()
 		synctest.Wait()
-		b.Lock()
-		b.Down = nil
-		b.Unlock()
+		b.With(func() { b.Down = nil })
 		advanceTime(5 * time.Second)
 		if diff := cmp.Diff([]uint64{7}, b.Announced); diff != "" {
 			t.Errorf("announcements (-want +got):\n%s", diff)

@@ -142,9 +142,7 @@ func TestInPlaceOps_FetchPlanOfEarlierTermFromPod(t *testing.T) {
 		}
 	})
 	f.epoch = 9
-	a.Lock()
-	a.State.AppliedPlan = []byte("another blob")
-	a.Unlock()
+	a.With(func() { a.State.AppliedPlan = []byte("another blob") })
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(outputWithMap(t, 1, "one", "a d\n"))
 		synctest.Wait()

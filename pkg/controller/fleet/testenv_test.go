@@ -34,14 +34,12 @@ type testEnv struct {
 	// withoutSender makes all agents postpone their applies.
 	withoutSender atomic.Bool
 
-	epoch      uint64
-	fenced     bool
-	reclaimErr error
-	reclaims   []uint64
+	epoch    uint64
+	fenced   bool
+	reclaims []uint64
 
-	reports  []Report
-	podLists [][]Pod
-	events   []string
+	reports []Report
+	events  []string
 	// order logs announcements and applies.
 	order []string
 }
@@ -145,9 +143,6 @@ func (e *testEnv) Intent(context.Context) (fencing.Intent, error) {
 func (e *testEnv) Reclaim(_ context.Context, floor uint64) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.reclaimErr != nil {
-		return e.reclaimErr
-	}
 	if floor > e.epoch+fencing.MaxEpochRaise {
 		return fencing.ErrEpochJump
 	}
@@ -169,7 +164,7 @@ func (e *testEnv) Claim() string { return ownClaim }
 
 func (e *testEnv) OnReport(report Report) { e.with(func() { e.reports = append(e.reports, report) }) }
 
-func (e *testEnv) OnPodsChanged(pods []Pod) { e.with(func() { e.podLists = append(e.podLists, pods) }) }
+func (e *testEnv) OnPodsChanged([]Pod) {}
 
 func (e *testEnv) Event(reason, note string) {
 	e.with(func() { e.events = append(e.events, reason+": "+note) })

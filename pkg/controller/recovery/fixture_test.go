@@ -13,7 +13,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/selection"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -143,29 +142,6 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	os.Exit(m.Run())
-}
-
-// rendered returns a prepared output whose configuration is text.
-func rendered(t *testing.T, sequence uint64, text string) *fleet.Prepared {
-	t.Helper()
-	mapContent := []byte("a b\n")
-	output := &checkpoint.Output{
-		ConfigurationPath: "haproxy.cfg", Configuration: []byte(text),
-		Artifacts: []checkpoint.Artifact{{
-			Descriptor: checkpoint.Descriptor{Family: checkpoint.Map, Name: "maps/a.map", Path: "maps/a.map", RuntimePath: "maps/a.map"},
-			Content:    mapContent,
-		}},
-		Plan: &plan.Plan{SchemaVersion: plan.SchemaVersion, Files: []plan.File{
-			{Path: "haproxy.cfg", Kind: plan.FileConfig, Digest: plan.DigestString(text), Size: int64(len(text))},
-			{Path: "maps/a.map", Kind: plan.FileMap, Digest: plan.Digest(mapContent), Size: int64(len(mapContent))},
-		}},
-	}
-	id, err := output.Plan.ComputeID()
-	if err != nil {
-		t.Fatal(err)
-	}
-	output.Plan.ID = id
-	return prepared(t, output, sequence)
 }
 
 func prepared(t testing.TB, output *checkpoint.Output, sequence uint64) *fleet.Prepared {

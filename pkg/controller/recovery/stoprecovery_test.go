@@ -121,7 +121,7 @@ func TestRecovery_StaysActiveUntilNewOutputConverges(t *testing.T) {
 				t.Errorf("gauge %v, active recovery %v after StopRecovery, want both to remain set", running.gauge(), env.intent.Active)
 			}
 			env.with(func() { env.activateErr = errors.New("etcd is down") })
-			running.Deploy(rendered(t, 1, "a render"))
+			running.Deploy(prepared(t, fleettest.SiteOutput(t, "two"), 1))
 			env.advanceTime(time.Second)
 			if running.gauge() != 0 || env.intent.Active == nil {
 				t.Errorf("gauge %v, active recovery %v after convergence, want 0 and still set because the write fails", running.gauge(), env.intent.Active)

@@ -50,7 +50,6 @@ type testEnv struct {
 	activateErr error
 	rehearsals  []fencing.Rehearsal
 	promoted    chan struct{}
-	reclaimErr  error
 	reclaims    []uint64
 	// decided is true after HAProxy accepted a checkpoint for recovery, which makes the next read
 	// of the intent the final confirmation. beforeConfirm runs before that read.
@@ -66,10 +65,9 @@ type testEnv struct {
 	// duringCheck runs during each HAProxy check.
 	duringCheck func()
 
-	reports  []fleet.Report
-	podLists [][]fleet.Pod
-	events   []string
-	health   string
+	reports []fleet.Report
+	events  []string
+	health  string
 	// order logs announcements, intent confirmations and applies.
 	order []string
 }
@@ -195,9 +193,6 @@ func (e *testEnv) OnRehearsal(result fencing.Rehearsal) {
 func (e *testEnv) Reclaim(_ context.Context, floor uint64) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.reclaimErr != nil {
-		return e.reclaimErr
-	}
 	if floor > e.epoch+fencing.MaxEpochRaise {
 		return fencing.ErrEpochJump
 	}
@@ -236,9 +231,7 @@ func (e *testEnv) OnReport(report fleet.Report) {
 	e.with(func() { e.reports = append(e.reports, report) })
 }
 
-func (e *testEnv) OnPodsChanged(pods []fleet.Pod) {
-	e.with(func() { e.podLists = append(e.podLists, pods) })
-}
+func (e *testEnv) OnPodsChanged([]fleet.Pod) {}
 
 func (e *testEnv) Event(reason, note string) {
 	e.with(func() { e.events = append(e.events, reason+": "+note) })
