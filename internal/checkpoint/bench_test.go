@@ -2,7 +2,6 @@ package checkpoint
 
 import (
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"runtime"
@@ -176,42 +175,11 @@ func BenchmarkPayload(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	b.Run("decodePayload", func(b *testing.B) {
-		b.SetBytes(int64(len(p.inner.Plan)))
-		b.ReportAllocs()
-		for b.Loop() {
-			if _, err := decodePayload(payload); err != nil {
-				b.Fatal(err)
-			}
+	b.SetBytes(int64(len(p.inner.Plan)))
+	b.ReportAllocs()
+	for b.Loop() {
+		if _, err := decodePayload(payload); err != nil {
+			b.Fatal(err)
 		}
-	})
-	// Baseline: plain encoding/json, without checking the plan ID.
-	b.Run("encoding/json", func(b *testing.B) {
-		b.SetBytes(int64(len(p.inner.Plan)))
-		b.ReportAllocs()
-		for b.Loop() {
-			if err := decodeWithEncodingJSON(payload); err != nil {
-				b.Fatal(err)
-			}
-		}
-	})
-}
-
-func decodeWithEncodingJSON(payload string) error {
-	var outer outerPayload
-	var inner struct {
-		Plan     plan.Plan
-		Backends map[string]BackendText
 	}
-	raw, err := unpack(payload, MaxValueBytes)
-	if err != nil {
-		return err
-	}
-	if err := json.Unmarshal(raw, &outer); err != nil {
-		return err
-	}
-	if raw, err = unpack(outer.Plan, MaxValueBytes); err != nil {
-		return err
-	}
-	return json.Unmarshal(raw, &inner)
 }

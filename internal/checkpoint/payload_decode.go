@@ -1,7 +1,6 @@
 package checkpoint
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
@@ -44,7 +43,7 @@ func decodePayload(retainedPlan string) (*payload, error) {
 	if err != nil {
 		return p, fmt.Errorf("outer layer: %w", err)
 	}
-	if raw, err = unpack(p.outer.Plan, MaxTotalBytes-int64(len(raw))); err == nil && !p.readInnerFast(raw) {
+	if raw, err = unpack(p.outer.Plan, MaxTotalBytes-int64(len(raw))); err == nil {
 		err = p.readInner(raw)
 	}
 	if err != nil {
@@ -95,34 +94,6 @@ func (p *payload) readOuter(raw []byte) error {
 	return nil
 }
 
-// maxFastPathBytes is the largest inner layer for which the fast path is tried. If the fast path
-// fails, the layer is decoded twice. That memory is not worth spending on a plan that is larger
-// than an agent accepts.
-const maxFastPathBytes = 8 << 20
-
-// readInnerFast decodes an inner layer with the exact layout that all known releases write,
-// {"plan":...,"backends":...}, and reports whether it succeeded. It splits the text at the last
-// "backends" key instead of scanning the plan for its end. If both parts are valid JSON, the split
-// was correct. All other input is left to readInner.
-func (p *payload) readInnerFast(raw []byte) bool {
-	const between = `,"backends":`
-	rest, begins := bytes.CutPrefix(raw, []byte(`{"plan":`))
-	rest, ends := bytes.CutSuffix(rest, []byte(`}`))
-	at := bytes.LastIndex(rest, []byte("}"+between)) + 1
-	if !begins || !ends || at == 0 || rest[0] != '{' || len(raw) > maxFastPathBytes {
-		return false
-	}
-	if _, err := plan.CheckSize(raw); err != nil { // the limits apply to the whole layer
-		return false
-	}
-	backends, unknown, err := plan.ReadJSON[map[string]BackendText](rest[at+len(between):])
-	if err != nil || unknown != "" {
-		return false
-	}
-	p.inner = innerPayload{Plan: rest[:at], Backends: *backends}
-	return p.readPlan() == nil
-}
-
 func (p *payload) readInner(raw []byte) error {
 	inner, unknown, err := plan.ReadJSON[innerPayload](raw)
 	if err != nil {
@@ -130,10 +101,6 @@ func (p *payload) readInner(raw []byte) error {
 	}
 	p.noteUnknown("", unknown)
 	p.inner = *inner
-	return p.readPlan()
-}
-
-func (p *payload) readPlan() error {
 	if len(p.inner.Plan) == 0 || string(p.inner.Plan) == "null" {
 		return errNoPlan
 	}
