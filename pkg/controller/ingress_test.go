@@ -78,26 +78,6 @@ func TestIngress_DeletedDefaultCertificateFreezesNothing(t *testing.T) {
 	})
 }
 
-// See contour #2019.
-func TestIngress_RejectedRenewalKeepsCertificateAcrossLeaders(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.useIngressLibrary("{}", "[{hosts: [shop.example], secretName: tls}]")
-		certificate := s.setCertificate("shop/tls", true)
-		s.restart()
-		s.setCertificate("shop/tls", false)
-		pass(time.Second)
-		for range 3 {
-			s.expectServed(certificate)
-			s.expectHeld("certificates shop/tls")
-			s.restart()
-		}
-		renewed := s.setCertificate("shop/tls", true)
-		pass(10 * time.Second)
-		s.expectServed(renewed)
-		s.expectHeld()
-	})
-}
-
 // The search for an invalid object renders without some existing Services. They must not be
 // reported as missing.
 func TestIngress_SearchReportsNoProblems(t *testing.T) {

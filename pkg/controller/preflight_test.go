@@ -113,18 +113,6 @@ func (in *installation) leading(name string) bool {
 	return err == nil && lease.Spec.HolderIdentity != nil && strings.HasPrefix(*lease.Spec.HolderIdentity, name+"_")
 }
 
-func TestPreflight_RefusesHAPTICCRDs(t *testing.T) {
-	install(t, func(t *testing.T, in *installation) {
-		in.editOpenAPI = asHAPTIC
-		in.addPod()
-		in.set(version(1))
-		found := in.refusal(in.start("c1")).Found
-		if !strings.Contains(found, "haproxytemplateconfigs.haproxy-haptic.org (root, spec, status)") {
-			t.Errorf("found %q", found)
-		}
-	})
-}
-
 func TestPreflight_RefusesNamespaceWithHAPTICController(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
 		_, err := in.core.CoreV1().Pods(namespace).Create(t.Context(), &corev1.Pod{
@@ -249,7 +237,10 @@ func TestPreflight_WaitsForOpenAPISchema(t *testing.T) {
 			}
 			asHAPTIC(document)
 		}
+		in.addPod()
 		in.set(version(1))
-		_ = in.refusal(in.start("c1"))
+		if found := in.refusal(in.start("c1")).Found; !strings.Contains(found, "haproxytemplateconfigs.haproxy-haptic.org (root, spec, status)") {
+			t.Errorf("found %q", found)
+		}
 	})
 }

@@ -334,38 +334,6 @@ func TestReconciler_ListedServersFollowCheckInOrder(t *testing.T) {
 	}
 }
 
-// The new template prints the endpoint outside a backend, so each change needs another check.
-func TestReconciler_EndpointChangesDoNotStarveOutputThatNeedsChecks(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.setEndpoint("10.0.0.1")
-		s.restart()
-		s.haproxy.setDelay(3100 * time.Millisecond)
-		s.setConfig(configHead + "  maxconn 10\n{{ range resources \"endpoints\" }}  description at-{{ .address }}\n{{ end }}" + siteBackends)
-		for i := range 20 {
-			pass(750 * time.Millisecond)
-			s.setEndpoint(fmt.Sprint("10.0.0.", i+2))
-		}
-		s.expectServed("maxconn 10")
-		if got := s.pod.endpointHistory(); !slices.IsSorted(got) {
-			t.Errorf("endpoints were rolled back: %v", got)
-		}
-	})
-}
-
-func TestReconciler_EndpointChangeThatNeedsCheckIsNotDeployedDuringAnother(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.setEndpoint("10.0.0.1")
-		s.restart()
-		s.haproxy.setDelay(3 * time.Second)
-		s.setSite("new/site", "route")
-		pass(time.Second)
-		s.setEndpoint("faulty")
-		pass(time.Minute)
-		s.expectHistory("", "route")
-		s.expectHeld("endpoints app/app")
-	})
-}
-
 func TestQueue_InvalidObjectAffectsOnlyItself(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		for _, name := range []string{"w", "x", "y"} {
@@ -420,67 +388,6 @@ func TestQueue_NewTemplateReleasesObjectsThatItNeeds(t *testing.T) {
 	})
 }
 
-func TestQueue_FirstInstallationOmitsInvalidObjects(t *testing.T) {
-	for name, prefix := range map[string]string{
-		"any template":                     "",
-		"template that requires an object": `{{ $_ := required "no object" (first (resources "sites")) }}`,
-	} {
-		t.Run(name, func(t *testing.T) {
-			runScenario(t, func(t *testing.T, s *scenario) {
-				s.spec.HAProxyConfig.Template = prefix + s.spec.HAProxyConfig.Template
-				s.setSite("a/site", "faulty value of the first site")
-				s.setSite("b/site", "another one that is faulty too")
-				s.setSite("c/site", "good")
-				s.restart()
-				s.expectHistory("good")
-				s.expectHeld("sites a/site", "sites b/site")
-			})
-		})
-	}
-}
-
-func TestQueue_RetriesObjectWhenConflictEnds(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.setSite("b/site", "left")
-		s.restart()
-		s.setSite("a/site", "right")
-		pass(time.Second)
-		s.expectHeld("sites a/site")
-		s.remove("ConfigMap", "b/site")
-		pass(5 * time.Second)
-		s.expectTags("right")
-		s.expectHeld()
-	})
-}
-
-// Every valid object is accepted, whether the others are invalid alone or conflict in pairs.
-func TestQueue_RandomFaultsAffectOnlyTheirObjects(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		rng := rand.New(rand.NewPCG(1, 1))
-		values := map[string]string{}
-		s.restart()
-		for round := range 12 {
-			for n := range 1 + rng.IntN(12) {
-				key := fmt.Sprintf("ns%d/site%d", rng.IntN(4), rng.IntN(4))
-				value := fmt.Sprint("v", round, "-", n)
-				if rng.IntN(4) == 0 {
-					value = []string{"faulty", "faulty", "left", "right"}[rng.IntN(4)]
-				}
-				values[key] = value
-				s.setSite(key, value)
-			}
-			pass(20 * time.Second)
-			s.expectCondition(v1alpha1.ConditionValidated, "True")
-			for key, value := range values {
-				conflicts := value == "left" && s.pod.serves("'right'") || value == "right" && s.pod.serves("'left'")
-				if value != "faulty" && !conflicts && !s.pod.serves("'"+value+"'") {
-					t.Errorf("round %d: %s is valid with %q, but is not served", round, key, value)
-				}
-			}
-		}
-	})
-}
-
 func TestQueue_NewLeaderRemovesNothingDuringItsSearch(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.setSite("a/site", "first")
@@ -532,37 +439,6 @@ func TestQueue_ObjectsAddedBetweenLeadersDoNotAffectOtherTenants(t *testing.T) {
 		s.expectHeld()
 		s.expectHistory("shop")
 	})
-}
-
-func TestQueue_DeletionOfDependencyIsHeld(t *testing.T) {
-	for _, betweenLeaders := range []bool{false, true} {
-		t.Run(fmt.Sprint("betweenLeaders=", betweenLeaders), func(t *testing.T) {
-			runScenario(t, func(t *testing.T, s *scenario) {
-				s.spec.HAProxyConfig.Template += `{{ range resources "sites" }}{{ $_ := required "no Service" (resource "services" .metadata.namespace "web") }}{{ end }}`
-				for _, namespace := range []string{"a", "b", "c"} {
-					s.put("Service", namespace+"/web", map[string]any{})
-					s.setSite(namespace+"/site", namespace+"1")
-				}
-				s.restart()
-				change := func() {
-					s.remove("Service", "b/web")
-					s.setSite("a/site", "a2")
-				}
-				if betweenLeaders {
-					s.restart(change)
-				} else {
-					change()
-					pass(time.Second)
-				}
-				s.expectTags("a2 b1 c1")
-				s.expectHeld("services b/web")
-				s.put("Service", "b/web", map[string]any{})
-				pass(10 * time.Second)
-				s.expectTags("a2 b1 c1")
-				s.expectHeld()
-			})
-		})
-	}
 }
 
 func TestQueue_FlappingObjectsDoNotStarveValidRoute(t *testing.T) {

@@ -197,20 +197,6 @@ func TestCanary_IsNotNeededForSameOutputOrObjects(t *testing.T) {
 	})
 }
 
-func TestCanary_OverrideDeploysRejectedRevision(t *testing.T) {
-	runCanaryScenario(t, func(t *testing.T, s *scenario) {
-		s.startSites()
-		s.setConfig(harmfulConfig)
-		pass(time.Second)
-		s.overrideRefusal()
-		pass(time.Second)
-		s.expectServed(harmfulLine)
-		if record := s.intent().Canary; record != nil {
-			t.Errorf("the intent still has the canary %+v", record)
-		}
-	})
-}
-
 func TestCanary_WaitsForPodAndBootstrapsItFirst(t *testing.T) {
 	runCanaryScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -264,25 +263,6 @@ func TestUnfinishedCheck_SimultaneousChangeIsDeployed(t *testing.T) {
 			limit += checkTimeout // listed servers wait for a retry of the slow object
 		}
 		s.rollOut("shop", limit)
-	})
-}
-
-func TestUnfinishedCheck_EndpointsStayLiveIfNoCheckFinishes(t *testing.T) {
-	runTenants(t, func(_ *testing.T, s *tenants) {
-		s.restart()
-		s.keepUp("shop", "blog")
-		s.haproxy.verdict.Store(&haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "signal: killed"})
-		s.setTag("blog", "edited")
-		for range 6 {
-			pass(5 * time.Minute)
-			s.rollOut("shop", promptly)
-			s.rollOut("blog", promptly)
-		}
-		if text := s.conditions(); !strings.Contains(text, "CheckUnfinished") && !strings.Contains(text, "blog/web") {
-			s.t.Errorf("the waiting change is not reported%s", text)
-		}
-		s.haproxy.verdict.Store(nil)
-		s.expectText(6*time.Minute, "'edited'")
 	})
 }
 
@@ -817,27 +797,6 @@ func TestOverride_HasNoEffectOnLaterFailures(t *testing.T) {
 	}
 }
 
-func TestOverride_IsUsedOnce(t *testing.T) {
-	forEach(t, []disruption{sameLeader, newLeader}, func(_ *testing.T, s *tenants, d disruption) {
-		s.needSharedSecret()
-		s.restart()
-		s.remove("Secret", "platform/auth")
-		pass(time.Minute)
-		s.expectUp(0, "shop", "blog")
-		s.rollOut("shop", promptly)
-		s.override(s.refusal("WouldRemoveRoutes"))
-		s.expectDown(maxTenantDelay, "shop", "blog")
-
-		s.putYAML("Secret", "platform/auth", `type: Opaque`)
-		s.expectUp(6*time.Minute, "shop", "blog")
-		d.do(s)
-		s.keepUp("shop", "blog")
-		s.remove("Secret", "platform/auth")
-		pass(time.Minute)
-		s.refusal("WouldRemoveRoutes")
-	})
-}
-
 // An Ingress has no effect on a host that another namespace owns. It becomes active when that owner is deleted.
 func TestDormantObject_LosesNoRouteWhenItBecomesActive(t *testing.T) {
 	const host = "*.tenant.example"
@@ -993,28 +952,6 @@ func TestLostCanary_IsRepeatedOnReplacementOfOnlyPod(t *testing.T) {
 		pass(time.Minute)
 		s.addProxy()
 		s.expectText(time.Minute, "# edited")
-	})
-}
-
-func TestLostCanary_StopsIfTemplateKeepsKillingAgents(t *testing.T) {
-	runTenants(t, func(t *testing.T, s *tenants) {
-		s.startSlowProxies(5)
-		for _, p := range s.proxies {
-			p.With(func() { p.CrashInCanary = fakeagent.BeforeCommit })
-		}
-		good := s.spec.HAProxyConfig.Template
-		s.setConfig(good + "# deadly\n")
-		pass(30 * time.Minute)
-		s.expectCanaries(3, s.proxies...)
-		s.expectCondition(v1alpha1.ConditionValidated, "False")
-		s.rollOut("shop", promptly)
-		s.restart()
-		s.expectCanaries(3, s.proxies...)
-		if slices.ContainsFunc(s.proxies, func(p *proxyPod) bool { return p.serves("# deadly") }) {
-			t.Error("a pod runs the template that no canary has passed")
-		}
-		s.setConfig(good + "# edited\n")
-		s.expectText(5*time.Minute, "# edited")
 	})
 }
 

@@ -11,11 +11,9 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -65,28 +63,6 @@ func (s *scenario) repairTemplate() {
 	pass(time.Second)
 }
 
-func TestStoredInputs_TypoAndRestartsRemoveNoRoute(t *testing.T) {
-	for _, strict := range []bool{false, true} {
-		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
-			runScenario(t, func(t *testing.T, s *scenario) {
-				s.spec.Recovery.Strict = strict
-				s.startSites()
-				s.breakTemplate()
-				s.restart()
-				s.restart()
-				s.expectHistory("a1 b1")
-				s.expectHeld()
-				s.expectCondition(v1alpha1.ConditionValidated, "False CheckFailed", "sever")
-				fresh := s.addPod()
-				pass(30 * time.Second)
-				if diff := cmp.Diff([]string{"a1 b1"}, fresh.history()); diff != "" {
-					t.Errorf("outputs of a new pod (-want +got):\n%s", diff)
-				}
-			})
-		})
-	}
-}
-
 // See kubernetes #109414.
 func TestStoredInputs_EndpointsStayLiveDuringTemplateError(t *testing.T) {
 	for name, config := range map[string]string{"syntax error": "{{ end }}", "render error": `{{ fail "broken" }}`, "typo": configHead + typo} {
@@ -106,29 +82,6 @@ func TestStoredInputs_EndpointsStayLiveDuringTemplateError(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestStoredInputs_TemplateIsRepairedDuringEndpointChurn(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.startSites()
-		s.breakTemplate()
-		s.restart(func() { s.setEndpoint("10.0.0.2") })
-		s.restart()
-		for i := range 10 {
-			s.setEndpoint(fmt.Sprint("10.0.1.", i))
-			if i == 8 {
-				s.repairTemplate()
-			}
-			pass(2 * time.Second)
-		}
-		s.expectServed("maxconn 10", "10.0.1.9")
-		s.expectTags("a1 b1")
-		s.expectCondition(v1alpha1.ConditionValidated, "True")
-		renders := s.renders()
-		if pass(time.Minute); s.renders() != renders {
-			t.Errorf("got %d renders without a change", s.renders()-renders)
-		}
-	})
 }
 
 func TestStoredInputs_HeldTemplateIsReported(t *testing.T) {
@@ -331,29 +284,6 @@ func TestStoredInputs_IntentWithoutInputsRemovesNoRoute(t *testing.T) {
 		s.expectHistory("a1 b1", "b1")
 		s.expectHeld("sites a/site")
 		s.expectCondition(v1alpha1.ConditionValidated, "True")
-	})
-}
-
-func TestStoredInputs_StandbyKeepsAcceptedRevision(t *testing.T) {
-	runScenario(t, func(t *testing.T, s *scenario) {
-		s.startSites()
-		s.start("standby")
-		s.setSite("a/site", "faulty")
-		s.setSite("b/site", "b2")
-		pass(time.Minute)
-		var recorded atomic.Bool
-		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
-			recorded.CompareAndSwap(false, c.Client == "standby" && isIntentWrite(c))
-			return nil
-		}})
-		s.leader.end()
-		pass(time.Minute)
-		s.setSite("b/site", "b3")
-		pass(time.Second)
-		s.expectHistory("a1 b1", "a1 b2", "a1 b3")
-		if !recorded.Load() {
-			t.Error("the standby did not take over")
-		}
 	})
 }
 

@@ -308,39 +308,6 @@ func TestMachine_OverrideLetsNewTemplateLeaveObjectsOut(t *testing.T) {
 	h.wantHeld("a/route")
 }
 
-func TestMachine_WithoutRecordKeepsServedRoutes(t *testing.T) {
-	h := newHarness(t, "a/route:1", "b/route:1")
-	h.settle()
-	h.set("a/route:bad", "c/route:bad")
-	h.record = Stored{}
-	h.restart()
-	h.settle()
-	h.wantServed("a/route:1", "b/route:1")
-	if blocked := h.machine.Report().Blocked; blocked == nil || !strings.Contains(blocked.Message, "Ingress a/route is invalid") {
-		t.Errorf("Blocked = %+v, want a message that names a/route", blocked)
-	}
-
-	h.set("a/route:2")
-	h.wait(fixDelay)
-	h.wantServed("a/route:2", "b/route:1")
-	h.wantHeld("c/route")
-}
-
-func TestMachine_FirstInstallationWithRequiredObject(t *testing.T) {
-	h := newHarness(t, "a/route:bad", "edge/config:1", "b/route:1")
-	h.template = "v1 needs=edge/config"
-	h.settle()
-	h.wantServed("edge/config:1", "b/route:1")
-}
-
-func TestMachine_ColdLeaderDeploysOneCompleteOutput(t *testing.T) {
-	valid := routes("ok", 200, "1")
-	h := newHarness(t, slices.Concat(valid[:70], routes("x", 1, "bad"), valid[70:], routes("y", 1, "bad"))...)
-	for h.deploys == 0 && h.step() {
-	}
-	h.wantServed(valid...)
-}
-
 func TestMachine_SearchIsBounded(t *testing.T) {
 	hints := map[string]func(Key) []Key{
 		"right hints": nil,

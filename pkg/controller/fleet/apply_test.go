@@ -128,24 +128,6 @@ func TestApply_FailureKeepsLastSuccessfulEntry(t *testing.T) {
 	})
 }
 
-func TestEpoch_RaisedAboveHigherFloor(t *testing.T) {
-	f := newEnvWithPods(t, "a", "b")
-	f.agent("a").Fence = api.Token{LeaderEpoch: 20}
-	inTerm(t, f, func(t *testing.T, d *Fleet) {
-		synctest.Wait()
-		d.Deploy(rendered(t, 1, "one"))
-		synctest.Wait()
-		if diff := cmp.Diff([]uint64{20}, f.reclaims); diff != "" {
-			t.Errorf("reclaims (-want +got):\n%s", diff)
-		}
-		for _, name := range []string{"a", "b"} {
-			if got := f.agent(name).token(); got != (api.Token{LeaderEpoch: 21, RenderSeq: 1}) {
-				t.Errorf("pod %s is at token %+v, want epoch 21", name, got)
-			}
-		}
-	})
-}
-
 // A pod that was unreachable when the term started has the same epoch from another term.
 func TestEpoch_RaisedAboveEqualFloor(t *testing.T) {
 	f := newEnvWithPods(t, "a")

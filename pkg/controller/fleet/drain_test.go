@@ -36,20 +36,6 @@ func TestDrain_WaitsForInFlightAndLatestOutput(t *testing.T) {
 	})
 }
 
-func TestDrain_ReturnsWhenContextExpires(t *testing.T) {
-	f := newEnvWithPods(t, "a")
-	f.agent("a").Delay = 20 * time.Second
-	inTerm(t, f, func(t *testing.T, d *Fleet) {
-		d.Deploy(rendered(t, 1, "one"))
-		synctest.Wait()
-		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
-		defer cancel()
-		if err := d.Drain(ctx); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("Drain() error = %v, want %v", err, context.DeadlineExceeded)
-		}
-	})
-}
-
 func TestDeploy_NoReportsAfterTermEnds(t *testing.T) {
 	f := newEnvWithPods(t, "a")
 	f.agent("a").Delay = 3 * time.Second

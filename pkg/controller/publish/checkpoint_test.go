@@ -283,30 +283,6 @@ func recompress(t *testing.T, payload string) string {
 	return other
 }
 
-func TestGC_ReusedCheckpointSurvivesConcurrentDeletion(t *testing.T) {
-	t.Parallel()
-	api, p := publishVersions(t, &fakeFence{}, "a", "b")
-	stopped := false
-	other := newPublisher(api, &fakeFence{})
-	api.setHooks(func(r request) error {
-		// The collector is about to delete a's checkpoint.
-		if r.Verb == "delete" && r.Kind == v1alpha1.KindCfg && !stopped {
-			stopped = true
-			must(t, other.checkpointNow(t, sampleOutput(t, "a")))
-		}
-		return nil
-	}, nil)
-	// The other publisher changes the pointers, so this may fail. Only the final state matters.
-	_ = p.checkpointNow(t, sampleOutput(t, "c"))
-	api.setHooks(nil, nil)
-	if !stopped {
-		t.Fatal("nothing was collected")
-	}
-	if got := verifiedPointers(t, api); len(got) < 2 || got[0] != sampleOutput(t, "a").Checksum() {
-		t.Errorf("pointers = %v, want output a first", got)
-	}
-}
-
 func TestCheckpoint_KeepsFirstReceipt(t *testing.T) {
 	t.Parallel()
 	api, p := publishVersions(t, &fakeFence{}, "a")

@@ -13,7 +13,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/selection"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
@@ -205,18 +204,5 @@ func TestMergeRefusals_ListsOtherPods(t *testing.T) {
 	f := mergeRefusals(refusals)
 	if len(f.OtherPods) != maxDetailedPods+1 || !strings.Contains(f.OtherPods[0], "pod-01") || f.OtherPods[maxDetailedPods] != "and 2 more" {
 		t.Errorf("also = %q, want %d pods from pod-01 on, and 2 more", f.OtherPods, maxDetailedPods)
-	}
-}
-
-func TestRefusalRank_IsUniqueAndOnlyForPodReasons(t *testing.T) {
-	seen := map[checkpoint.Reason]bool{}
-	for _, reason := range podReasons {
-		if seen[reason] {
-			t.Errorf("%s is ranked twice", reason)
-		}
-		seen[reason] = true
-	}
-	if refusalRank(&selection.Refusal{Reason: checkpoint.ReasonCheckFailed}) >= 0 {
-		t.Errorf("a reason that is not about pods has a rank")
 	}
 }

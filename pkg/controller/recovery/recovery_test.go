@@ -299,20 +299,6 @@ func TestRecovery_ResumesInNextTerm(t *testing.T) {
 	}
 }
 
-func TestRecovery_StartsPodsIfLeaseWriteFails(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
-		env.activateErr = errors.New("quota")
-		fresh := env.add("new", fleettest.BootstrapState())
-		env.runBlocked(t, func(running *runningFleet) {
-			env.advanceTime(time.Second)
-			if fresh.Applies != 1 || running.gauge() != 1 {
-				t.Errorf("%d applies, gauge %v, want 1 and 1", fresh.Applies, running.gauge())
-			}
-		})
-	})
-}
-
 // The write must be retried even after every pod has started and no further start would trigger
 // it.
 func TestRecovery_RetriesFailedLeaseWrite(t *testing.T) {
@@ -321,7 +307,11 @@ func TestRecovery_RetriesFailedLeaseWrite(t *testing.T) {
 		env := newTestEnv(t, publish(t, one))
 		a := env.add("a", fleettest.BootstrapState())
 		env.activateErr = errors.New("the API server is unreachable")
-		env.runBlocked(t, func(*runningFleet) {
+		env.runBlocked(t, func(running *runningFleet) {
+			env.advanceTime(time.Second)
+			if a.Applies != 1 || running.gauge() != 1 {
+				t.Errorf("%d applies, gauge %v, want 1 and 1", a.Applies, running.gauge())
+			}
 			env.advanceTime(time.Minute)
 			if a.Applies != 1 || len(env.activations) != 0 {
 				t.Fatalf("%d applies and %d writes of the active recovery, want 1 and 0", a.Applies, len(env.activations))

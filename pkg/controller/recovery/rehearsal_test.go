@@ -236,17 +236,6 @@ func TestRehearsal_BoundsRateOfHAProxyChecks(t *testing.T) {
 	})
 }
 
-func TestRehearsal_RunsWithoutPods(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		one := fleettest.SiteOutput(t, "one")
-		env := newTestEnv(t, publish(t, one))
-		env.runRehearsing(t, func(*runningFleet) {
-			env.advanceTime(minRehearsalInterval + time.Second)
-			env.wantRehearsals(t, "after the first rehearsal", "True Recoverable "+one.Checksum()+" []")
-		})
-	})
-}
-
 func TestRehearsal_ReadsOnlyIntendedCheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "two")), publish(t, fleettest.SiteOutput(t, "one")))

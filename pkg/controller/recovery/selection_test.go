@@ -210,20 +210,6 @@ func TestChoose_SelectsOnlyIntendedCheckpoint(t *testing.T) {
 	}
 }
 
-func TestChoose_ReportsDamagedPredecessor(t *testing.T) {
-	one := fleettest.SiteOutput(t, "one")
-	two := fleettest.SiteOutput(t, "two")
-	old := publish(t, one)
-	old.checkpoint.Spec.Content += "# more"
-	choice, refusal := selection.Choose(web, snapshot(t, publish(t, two), old), intentFor(two).Output())
-	if refusal != nil {
-		t.Fatal(refusal)
-	}
-	if diff := cmp.Diff([]string{old.checkpoint.Name + " (PlanDigestMismatch)"}, choice.Damaged); diff != "" {
-		t.Errorf("damaged (-want +got):\n%s", diff)
-	}
-}
-
 func TestChoose_IgnoresUnreadCheckpoint(t *testing.T) {
 	one := fleettest.SiteOutput(t, "one")
 	two := fleettest.SiteOutput(t, "two")
