@@ -221,7 +221,7 @@ func TestScrub_RemovesLocalAddressAndTruncates(t *testing.T) {
 		t.Errorf("scrub() (-want +got):\n%s", diff)
 	}
 	long := scrub(errors.New(strings.Repeat("ä", 1000)))
-	if got := len(long.Error()); got > maxCauseBytes+len(" …") {
+	if got := len(long.Error()); got > maxCauseBytes {
 		t.Errorf("scrub() keeps %d bytes", got)
 	}
 }

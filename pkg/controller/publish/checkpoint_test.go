@@ -49,11 +49,7 @@ func TestCheckpoint_IdenticalReceiptWritesNothing(t *testing.T) {
 	t.Parallel()
 	api, p := publishVersions(t, &fakeFence{}, "a", "b")
 	must(t, p.checkpointNow(t, sampleOutput(t, "b")))
-	for _, r := range api.takeRequests() {
-		if r.writes() {
-			t.Errorf("unexpected write: %+v", r)
-		}
-	}
+	wantNoWrites(t, api)
 }
 
 // For every n, the nth write of publishing b either fails or succeeds with a lost response. The

@@ -271,3 +271,13 @@ func randomText(size int) string {
 	}
 	return string(b)
 }
+
+// wantNoWrites checks the requests since the last call of takeRequests.
+func wantNoWrites(t *testing.T, api *testServer) {
+	t.Helper()
+	for _, r := range api.takeRequests() {
+		if r.writes() {
+			t.Errorf("unexpected write: %+v", r)
+		}
+	}
+}

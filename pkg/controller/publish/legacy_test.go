@@ -90,11 +90,7 @@ func TestLegacyCheckpoint_IsReusedUnchanged(t *testing.T) {
 	name := createLegacyCheckpoint(t, api, sampleOutput(t, "z"))
 	api.takeRequests()
 	must(t, p.checkpointNow(t, sampleOutput(t, "z")))
-	for _, r := range api.takeRequests() {
-		if r.writes() {
-			t.Errorf("unexpected write: %+v", r)
-		}
-	}
+	wantNoWrites(t, api)
 	if got := checkpointKey(t, api, 0).name; got != name {
 		t.Errorf("the pointer names %s, want %s", got, name)
 	}

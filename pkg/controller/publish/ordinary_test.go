@@ -122,11 +122,7 @@ func TestOrdinary_DoesNotModifyForeignObject(t *testing.T) {
 	if err := p.outputNow(t, sampleOutput(t, "b")); !errors.Is(err, errForeignOwner) {
 		t.Errorf("publication over a foreign output = %v, want errForeign", err)
 	}
-	for _, r := range api.takeRequests() {
-		if r.writes() {
-			t.Errorf("unexpected write: %+v", r)
-		}
-	}
+	wantNoWrites(t, api)
 }
 
 func TestOrdinary_AcceptsOwnerWithOtherAPIVersion(t *testing.T) {

@@ -286,11 +286,7 @@ func TestPodStatus_NotAppliedWhenFenced(t *testing.T) {
 		r.EnqueuePodStatus(statusFor(sampleOutput(t, "a"), "pod-1"))
 		time.Sleep(time.Hour)
 		synctest.Wait()
-		for _, q := range r.api.takeRequests() {
-			if q.writes() {
-				t.Errorf("unexpected write: %+v", q)
-			}
-		}
+		wantNoWrites(t, r.api)
 	})
 }
 

@@ -135,11 +135,7 @@ func TestBlock_PreventsPublication(t *testing.T) {
 		r.deploy(sampleOutput(t, "a"), 1)
 		time.Sleep(time.Hour)
 		synctest.Wait()
-		for _, q := range r.api.takeRequests() {
-			if q.writes() {
-				t.Errorf("unexpected write: %+v", q)
-			}
-		}
+		wantNoWrites(t, r.api)
 		if err := r.Flush(t.Context()); !errors.Is(err, errBlocked) {
 			t.Errorf("Flush() = %v, want errBlocked", err)
 		}
@@ -252,11 +248,7 @@ func TestDrainPublishesNothingAfterAnotherReplicaTookTheLease(t *testing.T) {
 		if err := r.Flush(t.Context()); !errors.Is(err, fencing.ErrFenced) {
 			t.Errorf("Flush() = %v, want ErrFenced", err)
 		}
-		for _, q := range api.takeRequests() {
-			if q.writes() {
-				t.Errorf("unexpected write: %+v", q)
-			}
-		}
+		wantNoWrites(t, api)
 		wantPointers(t, api, "a")
 	})
 }
@@ -326,11 +318,7 @@ func TestPublisher_WritesWhileIdleOnlyToRepair(t *testing.T) {
 		api.takeRequests()
 		time.Sleep(time.Hour)
 		synctest.Wait()
-		for _, q := range api.takeRequests() {
-			if q.writes() {
-				t.Errorf("unexpected write: %+v", q)
-			}
-		}
+		wantNoWrites(t, api)
 		api.remove(sharedMap(t, api))
 		api.remove(ordinaryKey)
 		time.Sleep(3 * time.Minute)
