@@ -1551,7 +1551,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressFleet(ref common.ReferenceCallback
 					},
 					"snippets": {
 						SchemaProps: spec.SchemaProps{
-							Description: "snippets is true if the template adds its own HAProxy rules. They are trusted not to change access.",
+							Description: "snippets is true if the operator has added HAProxy rules to the fleet's template, in spec.templateSnippets. They are trusted not to change access. This field says nothing about the snippet annotations of the Ingress.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -1727,6 +1727,13 @@ func schema_pkg_apis_retained_v1alpha1_IngressRoute(ref common.ReferenceCallback
 									},
 								},
 							},
+						},
+					},
+					"accessNote": {
+						SchemaProps: spec.SchemaProps{
+							Description: "accessNote is set if the annotation \"satisfy: any\" lets clients on the allow list skip authentication.",
+							Type:        []string{"string"},
+							Format:      "",
 						},
 					},
 					"certificate": {

@@ -84,6 +84,20 @@ func TestView_DescribesIngresses(t *testing.T) {
 	}
 }
 
+func TestView_ExplainsSatisfyAny(t *testing.T) {
+	for annotations, want := range map[string]bool{
+		byLogin + ";satisfy: any;" + fromOffice: true,
+		byLogin + ";satisfy: any":               false,
+		byLogin + ";" + fromOffice:              false,
+		"satisfy: any;" + fromOffice:            false,
+	} {
+		out := renderObjects(t, servingYAML(80, "")+loginYAML("shop", 80)+accessYAML("a", "a.example", "/", annotations))
+		if r := loadView(t, out).Entries(liveAfter(out, out))[0].Status.Routes[0]; (r.AccessNote != "") != want {
+			t.Errorf("%s: got %+v, want a note: %t", annotations, r, want)
+		}
+	}
+}
+
 func TestView_UnknownAccess(t *testing.T) {
 	other := servingYAML(80, "") + accessYAML("b", "b.example", "/", fromOffice)
 	objects := other + accessYAML("a", "a.example", "/", fromOffice)

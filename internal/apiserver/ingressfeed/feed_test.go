@@ -221,6 +221,34 @@ func TestFeed_ExplainsUnservedIngresses(t *testing.T) {
 	})
 }
 
+func TestFeed_BlockedFleetSaysWhetherEarlierRevisionIsServed(t *testing.T) {
+	for name, tc := range map[string]struct {
+		ingress, intended string
+		stale, want       bool
+	}{
+		"edited":                {ingress: "pay", intended: "1", want: true},
+		"new":                   {ingress: "new", intended: "1"},
+		"intent is ahead":       {ingress: "pay", intended: "2"},
+		"checkpoint unverified": {ingress: "pay", intended: "1", stale: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, "", func(w *world) {
+				o := w.store("edge", "1", w.apply("web/pay", "edge", office))
+				o.Status.Conditions = []metav1.Condition{{Type: views.ConditionRendering, Status: metav1.ConditionFalse}}
+				o.Intent.Checksum = tc.intended
+				w.observe("edge", o)
+				w.stale.Store(tc.stale)
+				time.Sleep(2 * recheckInterval)
+				w.apply("web/"+tc.ingress, "edge", "")
+				s := w.cache.Peek("web", tc.ingress).Status
+				if s.Reason != "FleetBlocked" || strings.Contains(s.Message, "still serves the earlier revision") != tc.want {
+					w.Errorf("got %s: %s; want the earlier revision mentioned: %t", s.Reason, s.Message, tc.want)
+				}
+			})
+		})
+	}
+}
+
 func TestFeed_ClaimsNothingWithoutVerifiedCheckpoint(t *testing.T) {
 	for name, fault := range map[string]func(*world, *inventory.Observation){
 		"damaged":           func(_ *world, o *inventory.Observation) { o.Checkpoints = nil },

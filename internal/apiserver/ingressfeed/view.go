@@ -125,13 +125,13 @@ func (f *Feed) view(shown key) *views.ServedIngress {
 			continue
 		case e == nil:
 			status.Access = views.AccessUnknown // it may be served before a checkpoint shows that
-			status = fl.waiting(k, status, views.IngressPending)
+			status = fl.markWaiting(k, status, views.IngressPending)
 		case f.ingresses.err != nil && !ofDeleted, isSame && e.Digest == ingress.digest:
 			status = e.Status
 		case ingress == nil:
-			status = fl.waiting(k, e.Status, views.IngressRemoving)
+			status = fl.markWaiting(k, e.Status, views.IngressRemoving)
 		default:
-			status = fl.waiting(k, e.Status, views.IngressPending)
+			status = fl.markWaiting(k, e.Status, views.IngressPending)
 		}
 		status.Namespace = fl.Namespace
 		status.Name = fl.Name
@@ -214,12 +214,18 @@ func isWaiting(state views.IngressState) bool {
 	return state == views.IngressPending || state == views.IngressRemoving
 }
 
-// waiting returns status with the reason why the fleet has not applied a change of an Ingress.
-func (fl *fleet) waiting(k key, status views.IngressFleet, state views.IngressState) views.IngressFleet {
+// markWaiting returns the status of the checkpoint's revision with a new state, and with the reason why the fleet has not
+// applied the edit or the deletion.
+func (fl *fleet) markWaiting(k key, status views.IngressFleet, state views.IngressState) views.IngressFleet {
 	why := fl.live.WhyPending(k.Namespace, k.Name)
+	wasServed := status.State == views.IngressServed || status.State == views.IngressDegraded
+	// If the intent is ahead of the checkpoint, the proxies may have the change already.
+	if why.Reason == served.FleetBlocked && wasServed && fl.source.Status.Checksum == fl.live.Intent.Checksum {
+		why.Message += ", and still serves the earlier revision of this Ingress"
+	}
 	status.State = state
 	status.Reason = why.Reason
-	status.Message = strings.TrimSuffix(why.Message+"; "+why.Fix, "; ")
+	status.Message = why.Message + "; " + why.Fix
 	return status
 }
 

@@ -41,6 +41,8 @@ type Access struct {
 	Level              Level
 	// Kinds lists the protections that have an effect.
 	Kinds []string
+	// AllowListSkipsAuth is true if some clients need neither the route's password nor its authentication server.
+	AllowListSkipsAuth bool
 
 	// revision identifies the protections that the Ingress declares.
 	revision string
@@ -94,6 +96,7 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 
 	p := cmp.Or(c.Policy, &policy.Policy{})
 	a.methods = methodsOf(p, host)
+	a.AllowListSkipsAuth = len(a.methods) > 0 && !a.exempt.isEmpty()
 	a.either = p.Any && len(a.methods) > 1
 	a.proxies = union(c.Proxies)
 	a.clientMode = slices.Index(clientModes, c.ClientMode)

@@ -226,6 +226,9 @@ func (l *loader) route(e *loadedEntry, row rows.Row) views.IngressRoute {
 	if open != nil {
 		r.Access = views.Access(open.Level.String())
 		r.Protections = open.Kinds
+		if open.AllowListSkipsAuth && open.Namespace == e.Namespace {
+			r.AccessNote = "clients on the allow list skip basic and external authentication, because satisfy is any"
+		}
 	}
 	for _, a := range deciding {
 		switch name := a.Namespace + "/" + a.Ingress; {

@@ -13,6 +13,9 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// FleetBlocked is the reason of a change that waits because the fleet deploys no changes at all.
+const FleetBlocked = "FleetBlocked"
+
 const askOperator = "if this lasts, ask the fleet's operator to run kubectl retained status"
 
 // maxHistory and maxOutputs bound the history entries and the outputs that are read, because anyone who may write the
@@ -91,6 +94,7 @@ func withdrawProtections(s *views.IngressFleet, kept views.Access) {
 	s.Routes = slices.Clone(s.Routes)
 	for i := range s.Routes {
 		s.Routes[i].Protections = nil
+		s.Routes[i].AccessNote = ""
 		if s.Routes[i].Access != kept {
 			s.Routes[i].Access = views.AccessUnknown
 		}
@@ -206,7 +210,7 @@ func (l Live) WhyPending(namespace, name string) views.IngressProblem {
 		case at >= 0:
 			return views.IngressProblem{Reason: "ChangeHeld", Message: "this revision is held with the reason " + l.Report.Held[at].Reason, Fix: "see the ChangeHeld event of the Ingress"}
 		case l.Report.Rendering.IsFalse():
-			return views.IngressProblem{Reason: "FleetBlocked", Message: "the fleet does not deploy changes", Fix: askOperator}
+			return views.IngressProblem{Reason: FleetBlocked, Message: "the fleet does not deploy changes", Fix: askOperator}
 		}
 	}
 	return views.IngressProblem{Reason: "Progressing", Message: "no verified checkpoint has this change yet", Fix: "if this lasts, see the events of the Ingress"}

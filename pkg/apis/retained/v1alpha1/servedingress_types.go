@@ -107,7 +107,8 @@ type IngressFleet struct {
 	// name is the name of the fleet's template.
 	Name           string `json:"name"`
 	IngressSummary `json:",inline"`
-	// snippets is true if the template adds its own HAProxy rules. They are trusted not to change access.
+	// snippets is true if the operator has added HAProxy rules to the fleet's template, in spec.templateSnippets. They
+	// are trusted not to change access. This field says nothing about the snippet annotations of the Ingress.
 	// +optional
 	Snippets bool `json:"snippets,omitempty"`
 	// routes lists the hosts and paths of the served revision.
@@ -148,6 +149,9 @@ type IngressRoute struct {
 	// +optional
 	// +listType=atomic
 	Protections []string `json:"protections,omitempty"`
+	// accessNote is set if the annotation "satisfy: any" lets clients on the allow list skip authentication.
+	// +optional
+	AccessNote string `json:"accessNote,omitempty"`
 	// certificate is the host's certificate.
 	// +optional
 	Certificate *IngressCertificate `json:"certificate,omitempty"`

@@ -3,14 +3,19 @@
 package columns
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
+
+// maxHosts keeps a row readable.
+const maxHosts = 3
 
 // Definitions are the table columns of ServedIngresses.
 var Definitions = []metav1.TableColumnDefinition{
@@ -20,6 +25,7 @@ var Definitions = []metav1.TableColumnDefinition{
 	{Name: "Access", Type: "string", Description: "Access of the most open path: Public, Unknown, Restricted, Authenticated or None."},
 	{Name: "Certificate", Type: "string", Description: "Time until the first certificate expires."},
 	{Name: "Reason", Type: "string", Description: "Reason of the worst problem."},
+	{Name: "Hosts", Type: "string", Priority: 1, Description: "First hosts of the listed routes. * stands for all hosts."},
 	{Name: "Message", Type: "string", Priority: 1, Description: "Explanation of the reason."},
 }
 
@@ -38,5 +44,22 @@ func Cells(v *views.ServedIngress, now time.Time) []any {
 	default:
 		certificate = "Expired"
 	}
-	return []any{v.Name, strings.Join(fleets, ","), string(s.State), string(s.Access), certificate, s.Reason, s.Message}
+	return []any{v.Name, strings.Join(fleets, ","), string(s.State), string(s.Access), certificate, s.Reason, formatHosts(s.Fleets), s.Message}
+}
+
+// formatHosts returns the first hosts in alphabetical order, followed by "..." if there may be more.
+func formatHosts(fleets []views.IngressFleet) string {
+	hosts := sets.New[string]()
+	incomplete := false
+	for _, f := range fleets {
+		incomplete = incomplete || f.OmittedRoutes > 0
+		for _, r := range f.Routes {
+			hosts.Insert(cmp.Or(r.Host, "*"))
+		}
+	}
+	listed := sets.List(hosts)[:min(len(hosts), maxHosts)]
+	if incomplete || len(hosts) > maxHosts {
+		listed = append(listed, "...")
+	}
+	return strings.Join(listed, ",")
 }

@@ -1,0 +1,26 @@
+package columns
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+func TestCells_NamesHosts(t *testing.T) {
+	type routes = []views.IngressRoute
+	column := slices.IndexFunc(Definitions, func(d metav1.TableColumnDefinition) bool { return d.Name == "Hosts" })
+	for want, fleets := range map[string][]views.IngressFleet{
+		"":          nil,
+		"*,a,b":     {{Routes: routes{{Host: "b"}, {Host: "a"}}}, {Routes: routes{{Host: "a"}, {}}}},
+		"a,b,c,...": {{Routes: routes{{Host: "d"}, {Host: "c"}, {Host: "b"}, {Host: "a"}}}},
+		"a,...":     {{Routes: routes{{Host: "a"}}, OmittedRoutes: 1}},
+	} {
+		if got := Cells(&views.ServedIngress{Status: views.ServedIngressStatus{Fleets: fleets}}, time.Time{})[column]; got != want {
+			t.Errorf("hosts = %q, want %q", got, want)
+		}
+	}
+}
