@@ -16,9 +16,6 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// ErrUnknownKey means that an envelope names a key that the verifier was not given.
-var ErrUnknownKey = errors.New("signed with an unknown key")
-
 // Digest returns the SHA-256 digest of data in hex.
 func Digest(data []byte) string {
 	sum := sha256.Sum256(data)
@@ -84,7 +81,7 @@ func (k Keys) verify(e views.Envelope, payloadType string) error {
 	}
 	i := slices.Index(k.IDs(), e.Signatures[0].Keyid)
 	if i < 0 {
-		return fmt.Errorf("%w %.16q", ErrUnknownKey, e.Signatures[0].Keyid)
+		return fmt.Errorf("signed with an unknown key %.16q", e.Signatures[0].Keyid)
 	}
 	if !ed25519.Verify(k[i], dsse.PAE(e.PayloadType, e.Payload), e.Signatures[0].Sig) {
 		return errors.New("the signature does not match the payload")
@@ -109,12 +106,6 @@ func ParseSigner(text []byte) (*Signer, error) {
 		}
 	}
 	return nil, errors.New("not an Ed25519 private key in PEM format")
-}
-
-// PrivatePEM returns the encoding that ParseSigner reads.
-func (s *Signer) PrivatePEM() []byte {
-	der, _ := x509.MarshalPKCS8PrivateKey(s.key) // fails only for other key types
-	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})
 }
 
 // Keys returns the signer's public key.

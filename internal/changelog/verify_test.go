@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto"
 	"crypto/ed25519"
+	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"errors"
 	"slices"
 	"strings"
@@ -177,7 +179,7 @@ func FuzzOpen(f *testing.F) {
 
 func FuzzParseKeysAndHead(f *testing.F) {
 	f.Add(newKey.Keys().With(oldKey.Keys()).PEM())
-	f.Add(oldKey.PrivatePEM())
+	f.Add(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(oldKey.key))}))
 	f.Add([]byte("events:1:" + Digest(nil)))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		_, _ = ParseSigner(text)

@@ -115,10 +115,7 @@ func (r *Replica) HandOver(ctx context.Context) {
 	case <-limited.Done():
 		return
 	}
-	r.mu.Lock()
-	currentRole := r.role
-	r.mu.Unlock()
-	if currentRole == roleStandby {
+	if r.currentRole() == roleStandby {
 		return
 	}
 	if err := r.lock.release(limited); err != nil {

@@ -136,20 +136,19 @@ func (r *Replica) Run(ctx context.Context) {
 // CheckReady is the readiness check of the replica's pod. A standby is ready only once it has all
 // verdicts, so a rolling update keeps the old replicas until then.
 func (r *Replica) CheckReady() error {
-	r.mu.Lock()
-	standby := r.role == roleStandby
-	r.mu.Unlock()
-	if standby {
+	if r.currentRole() == roleStandby {
 		return r.Verified()
 	}
 	return nil
 }
 
 // IsActive reports whether the replica believes that it holds the Lease.
-func (r *Replica) IsActive() bool {
+func (r *Replica) IsActive() bool { return r.currentRole() == roleLeader }
+
+func (r *Replica) currentRole() role {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.role == roleLeader
+	return r.role
 }
 
 // campaign waits until the replica is ready and then runs the election in a loop.
@@ -174,7 +173,7 @@ func (r *Replica) startLeading(versions *viewcache.Versions) {
 	}
 	r.active.Set(1)
 	r.takeovers.Inc()
-	r.triggerSync()
+	r.wake.Raise()
 }
 
 func (r *Replica) stopLeading(ctx context.Context) {
@@ -189,7 +188,7 @@ func (r *Replica) stopLeading(ctx context.Context) {
 	r.replacedAt = time.Time{}
 	r.active.Set(0)
 	klog.FromContext(ctx).Info("Stopped being the active replica")
-	r.triggerSync()
+	r.wake.Raise()
 }
 
 // becomeStandby records that the EndpointSlice points elsewhere. Once that has been the case for
@@ -210,8 +209,4 @@ func (r *Replica) becomeStandby() (retired bool) {
 	r.versions = viewcache.NewStandbyVersions()
 	r.Views.Restart(r.versions)
 	return true
-}
-
-func (r *Replica) triggerSync() {
-	r.wake.Raise()
 }

@@ -100,9 +100,8 @@ func runWatch[L runtime.Object](ctx context.Context, w *watched, resource string
 			failures = 1
 			klog.FromContext(ctx).Info("Watch for ServedIngresses failed, will retry", "resource", resource, "err", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(watchBackoff.Delay(failures)):
+		if backoff.Sleep(ctx, watchBackoff.Delay(failures)) != nil {
+			return
 		}
 	}
 }

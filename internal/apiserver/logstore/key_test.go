@@ -1,6 +1,9 @@
 package logstore
 
 import (
+	"crypto/ed25519"
+	"crypto/x509"
+	"encoding/pem"
 	"os"
 	"path/filepath"
 	"testing"
@@ -88,8 +91,11 @@ func TestKey_File(t *testing.T) {
 	if r.Sync(t.Context()) == nil {
 		t.Error("a missing file was accepted")
 	}
-	mounted := changelog.NewSigner([32]byte{1})
-	c.check(os.WriteFile(r.opts.KeyFile, mounted.PrivatePEM(), 0o600))
+	seed := [32]byte{1}
+	mounted := changelog.NewSigner(seed)
+	der, err := x509.MarshalPKCS8PrivateKey(ed25519.NewKeyFromSeed(seed[:]))
+	c.check(err)
+	c.check(os.WriteFile(r.opts.KeyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600))
 	r.add("b")
 	if indexOf(r.Signer().Keys(), mounted) != 0 {
 		t.Error("the file's key does not sign")

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/changelog"
 	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -66,12 +66,7 @@ const maxTextBytes = 512
 
 // clean bounds text that somebody else has chosen, and makes it safe to print in a terminal.
 func clean(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return '?'
-	}, strings.ToValidUTF8(text[:min(len(text), maxTextBytes)], ""))
+	return textutil.Printable(strings.ToValidUTF8(text[:min(len(text), maxTextBytes)], ""))
 }
 
 // reportedTime replaces a time that clients could not decode.

@@ -2,10 +2,13 @@ package viewfeed
 
 import (
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -13,6 +16,9 @@ var (
 	conditionDesc = prometheus.NewDesc(prometheus.BuildFQName("holdfast", "apiserver", "intent_condition"),
 		"Conditions of DeploymentIntents. The series with the current status and reason has the value 1.",
 		[]string{"template_namespace", "template", "condition", "status", "reason"}, nil)
+	recoverableDesc = prometheus.NewDesc(prometheus.BuildFQName("holdfast", "apiserver", "intent_recoverable_seconds_total"),
+		"Total seconds for which the Recoverable condition of a DeploymentIntent has had each status.",
+		[]string{"template_namespace", "template", "status"}, nil)
 	proxiesDesc = prometheus.NewDesc(prometheus.BuildFQName("holdfast", "apiserver", "proxies"),
 		"Number of proxy pods by state (ready or not_ready), without terminating pods. Absent if the pods are not known.",
 		[]string{"template_namespace", "template", "state"}, nil)
@@ -31,21 +37,59 @@ func fleetDesc(name, help string) *prometheus.Desc {
 // fleetCollector exports the status of each DeploymentIntent. A scrape sees whole statuses, so an update cannot make a
 // series disappear for a moment and reset a pending alert.
 type fleetCollector struct {
-	// statuses maps a types.NamespacedName to a *views.DeploymentIntentStatus, which is never modified.
-	statuses sync.Map
+	mu     sync.Mutex
+	fleets map[types.NamespacedName]*fleetSeries
+}
+
+// fleetSeries holds the data for the series of one template.
+type fleetSeries struct {
+	status *views.DeploymentIntentStatus
+	// recoverable has the time that the Recoverable condition has spent in each status, up to countedUntil. A gauge would
+	// miss most of the windows between a deployment and its checkpoint, because they are shorter than a scrape interval.
+	recoverable  map[metav1.ConditionStatus]time.Duration
+	countedUntil time.Time
+}
+
+// countUntil adds the time since the last call to the current status.
+func (s *fleetSeries) countUntil(now time.Time) {
+	s.recoverable[inventory.FindCondition(s.status.Conditions, views.ConditionRecoverable).Status] += now.Sub(s.countedUntil)
+	s.countedUntil = now
+}
+
+// set replaces the series of one template, or removes them if v is nil.
+func (c *fleetCollector) set(namespace, template string, v *views.DeploymentIntent) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	name := types.NamespacedName{Namespace: namespace, Name: template}
+	switch series := c.fleets[name]; {
+	case v == nil:
+		delete(c.fleets, name)
+	case series == nil:
+		c.fleets[name] = &fleetSeries{status: &v.Status, recoverable: map[metav1.ConditionStatus]time.Duration{}, countedUntil: time.Now()}
+	default:
+		series.countUntil(time.Now())
+		series.status = &v.Status
+	}
 }
 
 // Describe implements prometheus.Collector.
 func (*fleetCollector) Describe(to chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{conditionDesc, proxiesDesc, routesDesc, backendsDesc, emptyBackendsDesc, heldDesc, recoveringDesc, expirationDesc} {
+	for _, desc := range []*prometheus.Desc{conditionDesc, recoverableDesc, proxiesDesc, routesDesc, backendsDesc, emptyBackendsDesc, heldDesc, recoveringDesc, expirationDesc} {
 		to <- desc
 	}
 }
 
 // Collect implements prometheus.Collector.
 func (c *fleetCollector) Collect(to chan<- prometheus.Metric) {
-	for name, status := range c.statuses.Range {
-		collectFleet(to, name.(types.NamespacedName), status.(*views.DeploymentIntentStatus))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for name, series := range c.fleets {
+		collectFleet(to, name, series.status)
+		series.countUntil(time.Now())
+		// Export all three statuses, so that a ratio exists even if one never occurs.
+		for _, status := range []metav1.ConditionStatus{metav1.ConditionTrue, metav1.ConditionFalse, metav1.ConditionUnknown} {
+			to <- prometheus.MustNewConstMetric(recoverableDesc, prometheus.CounterValue, series.recoverable[status].Seconds(), name.Namespace, name.Name, string(status))
+		}
 	}
 }
 

@@ -256,9 +256,9 @@ func (f *Feed) checkLeaseExpiry(ctx context.Context, t task) error {
 	if err != nil {
 		return err
 	}
-	f.mu.Lock()
-	last.expired = last.at.Equal(current.Renewed)
-	f.mu.Unlock()
-	f.put(current)
+	f.withInventory(t.namespace, func(stored *inventory.Namespace) {
+		last.expired = last.at.Equal(current.Renewed)
+		stored.Put(f.trackRenewal(current))
+	})
 	return nil
 }

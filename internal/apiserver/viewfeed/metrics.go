@@ -4,9 +4,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"k8s.io/apimachinery/pkg/types"
-
-	"github.com/holdfast-project/holdfast/internal/views/inventory"
-	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // Metrics holds the Prometheus metrics of a Feed. Create one per process.
@@ -28,8 +25,7 @@ type Metrics struct {
 	// SlowWatchers counts watches that were closed because their clients did not read.
 	SlowWatchers prometheus.Counter
 
-	recoverable *recoverableTime
-	fleets      *fleetCollector
+	fleets *fleetCollector
 }
 
 // NewMetrics creates the metrics and registers them with reg.
@@ -42,13 +38,11 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		return prometheus.CounterOpts{Namespace: namespace, Subsystem: subsystem, Name: name, Help: help}
 	}
 	auto := promauto.With(reg)
-	recoverable := newRecoverableTime()
-	fleets := &fleetCollector{}
+	fleets := &fleetCollector{fleets: map[types.NamespacedName]*fleetSeries{}}
 	if reg != nil {
-		reg.MustRegister(recoverable, fleets)
+		reg.MustRegister(fleets)
 	}
 	return &Metrics{
-		recoverable:         recoverable,
 		fleets:              fleets,
 		Checkpoints:         auto.NewGaugeVec(gauge("checkpoints", "Number of stored checkpoints by verification state: Verified, Damaged or Unknown."), []string{"state"}),
 		Evaluations:         auto.NewCounter(counter("judgements_total", "Number of checkpoint evaluations, including those that did not change a view.")),
@@ -59,16 +53,4 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		InitialVerification: auto.NewGauge(gauge("initial_verification_duration_seconds", "Time from the start of the watches to the end of the initial verification of all checkpoints. 0 until then.")),
 		SlowWatchers:        auto.NewCounter(counter("slow_watchers_total", "Number of watches closed because the client stopped reading.")),
 	}
-}
-
-// setIntent replaces the series of one template, or removes them if v is nil.
-func (m *Metrics) setIntent(namespace, template string, v *views.DeploymentIntent) {
-	name := types.NamespacedName{Namespace: namespace, Name: template}
-	if v == nil {
-		m.recoverable.set(name, "")
-		m.fleets.statuses.Delete(name)
-		return
-	}
-	m.recoverable.set(name, inventory.FindCondition(v.Status.Conditions, views.ConditionRecoverable).Status)
-	m.fleets.statuses.Store(name, &v.Status)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -92,7 +93,7 @@ func (f *Feed) syncSources(namespace string) {
 
 // addSource creates a source, and starts it if the feed is running.
 func (f *Feed) addSource(resource inventory.Resource, namespace string) {
-	src := &source{Resource: resource, required: isRequired(resource.Kind), namespace: namespace, feed: f, wakeup: make(chan struct{}, 1)}
+	src := &source{Resource: resource, required: isRequired(resource.Kind), namespace: namespace, feed: f, wakeup: wakeup.New()}
 	if f.started && f.checkSources(namespace) == nil {
 		src.syncDeadline = time.Now().Add(maxStreamLag)
 	}
@@ -153,10 +154,7 @@ func (f *Feed) stateOf(kind, namespace string) streamState {
 func (f *Feed) retryForbidden(namespace string) {
 	for _, src := range f.sourcesOf(namespace) {
 		if src.state == stateForbidden {
-			select {
-			case src.wakeup <- struct{}{}:
-			default:
-			}
+			src.wakeup.Raise()
 		}
 	}
 }

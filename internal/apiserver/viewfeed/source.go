@@ -15,6 +15,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/internal/util/watcherrors"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 )
@@ -62,7 +63,7 @@ type source struct {
 	namespace string
 	feed      *Feed
 	// wakeup ends the delay before the next attempt.
-	wakeup chan struct{}
+	wakeup wakeup.Signal
 
 	// The fields below are guarded by feed.mu.
 	state streamState
@@ -169,7 +170,7 @@ func (s *source) absentBackoff() backoff.Exponential {
 func (s *source) wait(ctx context.Context, delay time.Duration) (woken bool) {
 	elapsed := time.After(delay)
 	wakeable := time.After(minWakeupDelay)
-	var wakeup <-chan struct{}
+	var signal wakeup.Signal
 	for {
 		select {
 		case <-ctx.Done():
@@ -177,8 +178,8 @@ func (s *source) wait(ctx context.Context, delay time.Duration) (woken bool) {
 		case <-elapsed:
 			return false
 		case <-wakeable:
-			wakeup = s.wakeup
-		case <-wakeup:
+			signal = s.wakeup
+		case <-signal:
 			return true
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
 
 const (
@@ -22,10 +24,8 @@ var initialSync task
 // runStartupTimers advances the startup when each of its time limits has passed.
 func (f *Feed) runStartupTimers(ctx context.Context) {
 	for _, limit := range []time.Duration{maxStartupWait, maxVerificationWait} {
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, limit-time.Since(f.created)) != nil {
 			return
-		case <-time.After(limit - time.Since(f.created)):
 		}
 		f.mu.Lock()
 		f.advanceStartup()

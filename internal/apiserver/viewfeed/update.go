@@ -51,11 +51,6 @@ func (f *Feed) previous(kind string, o metav1.Object) inventory.Previous {
 	return inventory.Previous{}
 }
 
-// put adds or updates one object.
-func (f *Feed) put(o *inventory.Object) {
-	f.withInventory(o.Namespace, func(stored *inventory.Namespace) { stored.Put(f.trackRenewal(o)) })
-}
-
 // applyEvent is withInventory for a watch event, which may also change the sources that the
 // namespace needs.
 func (f *Feed) applyEvent(src *source, namespace string, do func(stored *inventory.Namespace)) {
@@ -206,7 +201,7 @@ func (f *Feed) setCheckpoint(namespace string, result *inventory.Evaluation) *vi
 func (f *Feed) setIntent(namespace, template string, v *views.DeploymentIntent) {
 	f.trackAwaitedFile(namespace, template)
 	f.trackDeadline(namespace, template)
-	f.config.Metrics.setIntent(namespace, template, v)
+	f.config.Metrics.fleets.set(namespace, template, v)
 	if f.config.Observe != nil {
 		f.config.Observe(namespace, template, f.inventories[namespace].Observe(v))
 	}

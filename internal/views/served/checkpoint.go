@@ -242,6 +242,20 @@ func (l *loader) route(e *loadedEntry, row rows.Row) views.IngressRoute {
 	return r
 }
 
+func describeShare(s rows.Share) views.IngressShare {
+	requests := "all while the route's Service has no endpoints"
+	if s.IsCanary() {
+		requests = s.Weight + " of " + s.Total
+	}
+	if s.Cookie != "" {
+		requests = "cookie " + s.Cookie + ", " + requests
+	}
+	if s.Header != "" {
+		requests = "header " + s.Header + ", " + requests
+	}
+	return views.IngressShare{Ingress: clean(s.Ingress, maxNameBytes), Service: clean(s.ServicePort(), maxNameBytes), Requests: clean(requests, maxNameBytes)}
+}
+
 // addProblem puts a problem first. It does not modify the previous list.
 func addProblem(s *views.IngressFleet, p views.IngressProblem) {
 	s.Problems = append([]views.IngressProblem{p}, s.Problems...)

@@ -19,7 +19,7 @@ func TestMetrics_CountRecoverableTimeBetweenScrapes(t *testing.T) {
 		registry := prometheus.NewRegistry()
 		m := NewMetrics(registry)
 		stay := func(status metav1.ConditionStatus, d time.Duration) {
-			m.setIntent("edge", "web", &views.DeploymentIntent{Status: views.DeploymentIntentStatus{Conditions: []metav1.Condition{{Type: views.ConditionRecoverable, Status: status}}}})
+			m.fleets.set("edge", "web", &views.DeploymentIntent{Status: views.DeploymentIntentStatus{Conditions: []metav1.Condition{{Type: views.ConditionRecoverable, Status: status}}}})
 			time.Sleep(d)
 		}
 		stay(metav1.ConditionTrue, 10*time.Second)
@@ -35,8 +35,8 @@ func TestMetrics_CountRecoverableTimeBetweenScrapes(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		m.setIntent("edge", "web", nil)
-		if left := testutil.CollectAndCount(m.recoverable); left != 0 {
+		m.fleets.set("edge", "web", nil)
+		if left := testutil.CollectAndCount(m.fleets); left != 0 {
 			t.Errorf("%d series remain after the template was deleted", left)
 		}
 	})
