@@ -10,6 +10,6 @@
 // verdict yet are then shown as Unknown with the reason Verifying. A standby replica is not ready
 // before it has all verdicts.
 //
-// The server has no storage. It writes only the Lease and the EndpointSlice that select the active
-// replica; see package active.
+// Views are computed in memory. The server writes only the objects that select the active replica
+// (see package active) and the change log (see package recorder).
 package apiserver

@@ -1,4 +1,4 @@
-// Package ingressfeed keeps the ServedIngress views up to date. It joins what each permitted fleet serves (fleet.go) with
+// Package ingressfeed keeps the ServedIngress views up to date. It joins the checkpoint of each permitted fleet (fleet.go) with
 // the Ingresses, IngressClasses and namespaces of the cluster (watch.go) into one view for each Ingress (view.go).
 package ingressfeed
 
@@ -26,7 +26,7 @@ const recheckInterval = 5 * time.Second
 
 type key = types.NamespacedName
 
-// Grants maps the namespace of a fleet to the namespaces on which it may report. The empty name stands for all.
+// Grants maps the namespace of a fleet to the namespaces on which it may report. An empty name in the set means all namespaces.
 type Grants map[string]sets.Set[string]
 
 // ParseGrants parses entries of the form FLEET_NAMESPACE or FLEET_NAMESPACE=NAMESPACE.
@@ -59,22 +59,23 @@ type Feed struct {
 
 	mu                             sync.Mutex
 	fleets                         map[key]*fleet
-	ingresses, classes, namespaces watched
-	// shown has the keys of the cache.
-	shown sets.Set[key]
-	// replaced has, by namespace, the creation time of the oldest deleted view that a watch could still replay.
-	replaced map[string]time.Time
+	ingresses, classes, namespaces watchStore
+	// viewKeys has the key of every view in the cache.
+	viewKeys sets.Set[key]
+	// oldestDeleted maps a namespace to the earliest creation time among its deleted views. If the namespace is newer than
+	// that, the cache's history has views of a previous owner, and must be dropped.
+	oldestDeleted map[string]time.Time
 }
 
 // New returns a Feed. Call Run to start it.
 func New(client kubernetes.Interface, grants Grants, cache *viewcache.Cache[views.ServedIngress, *views.ServedIngress]) *Feed {
 	f := &Feed{
 		client: client, grants: grants, cache: cache, wakeup: wakeup.New(),
-		fleets: map[key]*fleet{}, shown: sets.Set[key]{}, replaced: map[string]time.Time{},
+		fleets: map[key]*fleet{}, viewKeys: sets.Set[key]{}, oldestDeleted: map[string]time.Time{},
 	}
-	f.ingresses = watched{feed: f, err: errNotListed, changed: f.sync}
-	f.classes = watched{feed: f, err: errNotListed, changed: func(key) { f.syncAll("") }}
-	f.namespaces = watched{feed: f, err: errNotListed, changed: func(k key) { f.syncAll(k.Name) }}
+	f.ingresses = watchStore{feed: f, err: errNotListed, changed: f.sync}
+	f.classes = watchStore{feed: f, err: errNotListed, changed: func(key) { f.syncAll("") }}
+	f.namespaces = watchStore{feed: f, err: errNotListed, changed: func(k key) { f.syncAll(k.Name) }}
 	return f
 }
 
@@ -94,7 +95,8 @@ func (f *Feed) Run(ctx context.Context, store Store) {
 	running.Go(func() { runWatch(ctx, &f.classes, "ingressclasses", f.client.NetworkingV1().IngressClasses()) })
 	running.Go(func() { runWatch(ctx, &f.namespaces, "namespaces", f.client.CoreV1().Namespaces()) })
 
-	// Each namespace has its own reader, so a slow fleet delays neither another one nor the effect of an intent.
+	// Each fleet namespace reads its checkpoints in its own goroutine. A slow read then delays neither other namespaces nor
+	// the observations, which withdraw outdated claims about access.
 	var readers []wakeup.Signal
 	for namespace := range f.grants {
 		signal := wakeup.New()
@@ -135,7 +137,8 @@ func (f *Feed) Check() error {
 	return nil
 }
 
-// Unread returns the namespaces of the fleets whose Ingresses may have no view.
+// Unread returns the namespaces of the fleets that have deployed an output, but of which no checkpoint has been read.
+// The views of their Ingresses may be missing.
 func (f *Feed) Unread() (namespaces []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

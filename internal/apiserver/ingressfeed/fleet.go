@@ -21,23 +21,25 @@ import (
 // readTimeout limits the reading of one checkpoint.
 const readTimeout = 30 * time.Second
 
-// fleet is what is known about one template.
+// fleet holds the state of one template. Feed.mu guards it.
 type fleet struct {
 	key
+	// granted is the fleet's entry in Grants.
 	granted  sets.Set[string]
 	observed *inventory.Observation
 	// stale is true while the watches of the fleet's namespace fail.
 	stale bool
-	// source is the checkpoint that was read last. content is nil if it has no Ingresses.
-	source  *views.RetainedCheckpoint
+	// loaded is the last checkpoint that was read successfully. content is nil if its template does not serve Ingresses.
+	loaded  *views.RetainedCheckpoint
 	content *served.Checkpoint
-	// files has the maps of that checkpoint by checksum, at most served.MaxBytes. Only the namespace's reader uses them.
+	// files has the maps of that checkpoint by checksum, at most served.MaxBytes. Only
+	// readCheckpoints writes the field, so it may read it without the lock.
 	files map[string][]byte
 	// failed is the stored name of the checkpoint that could not be read at failedAt.
 	failed   string
 	failedAt time.Time
 
-	// refresh derives the fields below. unread is true if the fleet has deployed an output, but has no source.
+	// refresh derives the fields below. unread is true if the fleet has deployed an output, but loaded is nil.
 	live    served.Live
 	entries map[key]*served.Entry
 	classes []string
@@ -46,17 +48,17 @@ type fleet struct {
 
 func (fl *fleet) mayReportOn(namespace string) bool { return fl.granted.HasAny("", namespace) }
 
-// wanted returns the intended checkpoint if it is intact, or else the newest intact one, or nil. It never goes back from
-// a damaged source to its predecessor, which lacks the newest Ingresses.
-func (fl *fleet) wanted() (newest *views.RetainedCheckpoint) {
+// checkpointToLoad returns the intended checkpoint if it is intact, or else the newest intact one, or nil. If the loaded
+// checkpoint has become damaged, there is no such fallback, because an older checkpoint would lack the newest Ingresses.
+func (fl *fleet) checkpointToLoad() (newest *views.RetainedCheckpoint) {
 	for _, v := range fl.observed.Checkpoints {
 		if v.Name == fl.observed.Status.Checkpoint {
 			return v
 		}
 		newest = v
 	}
-	if fl.source != nil {
-		if intact, promoted := fl.observed.Intact[fl.source.Status.StoredName]; promoted && !intact {
+	if fl.loaded != nil {
+		if intact, promoted := fl.observed.Intact[fl.loaded.Status.StoredName]; promoted && !intact {
 			return nil
 		}
 	}
@@ -68,13 +70,13 @@ func (fl *fleet) currentLive() served.Live {
 	o := fl.observed
 	live := served.Live{Intent: o.Intent, Report: o.Report, Proxies: o.Status.Proxies}
 	if o.Report != nil {
-		// The last report cannot say that its leader is gone.
+		// Prefer the DeploymentIntent's condition, which also turns False when the leader is gone.
 		live.Report = new(*o.Report)
 		live.Report.Rendering.Status = inventory.FindCondition(o.Status.Conditions, views.ConditionRendering).Status
 	}
 	isIntended := func(d inventory.Damage) bool { return checkpoint.ViewName(d.Within) == o.Status.Checkpoint }
-	if v := fl.wanted(); fl.stale || v == nil || v.Status.StoredName == fl.failed || slices.ContainsFunc(o.Damage, isIntended) {
-		live.Unknown = "CheckpointUnverified"
+	if v := fl.checkpointToLoad(); fl.stale || v == nil || v.Status.StoredName == fl.failed || slices.ContainsFunc(o.Damage, isIntended) {
+		live.UnverifiedReason = "CheckpointUnverified"
 	}
 	return live
 }
@@ -86,7 +88,7 @@ func (fl *fleet) computeEntries() {
 	if fl.content != nil {
 		fl.classes = fl.content.Classes
 		for _, e := range fl.content.Entries(fl.live) {
-			if fl.live.Unknown != "" {
+			if fl.live.UnverifiedReason != "" {
 				e.Status.State = views.IngressUnknown
 			}
 			if fl.mayReportOn(e.Namespace) {
@@ -96,6 +98,7 @@ func (fl *fleet) computeEntries() {
 	}
 }
 
+// applyObservations empties the inbox and updates the views.
 func (f *Feed) applyObservations() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -123,7 +126,7 @@ func (f *Feed) refresh(fl *fleet, newContent bool) {
 	if !newContent && reflect.DeepEqual(fl.live, before.live) {
 		return
 	}
-	fl.unread = fl.source == nil && fl.observed.Status.Intent != nil
+	fl.unread = fl.loaded == nil && fl.observed.Status.Intent != nil
 	if newContent || fl.content != nil && !fl.content.SameEntries(fl.live, before.live) {
 		fl.computeEntries()
 	}
@@ -133,11 +136,11 @@ func (f *Feed) refresh(fl *fleet, newContent bool) {
 		return
 	}
 	for k := range fl.entries {
-		if !f.shown.Has(k) {
+		if !f.viewKeys.Has(k) {
 			f.sync(k)
 		}
 	}
-	for k := range f.shown {
+	for k := range f.viewKeys {
 		// The reason why a change waits depends on the report.
 		if isWaiting(f.cache.Peek(k.Namespace, k.Name).Status.State) || !reflect.DeepEqual(fl.entries[k], before.entries[k]) {
 			f.sync(k)
@@ -145,13 +148,13 @@ func (f *Feed) refresh(fl *fleet, newContent bool) {
 	}
 }
 
-// readCheckpoints reads the wanted checkpoint of each fleet in a namespace, unless that is its source already.
+// readCheckpoints loads the new checkpoints of the fleets in a namespace. It does not hold f.mu during requests.
 func (f *Feed) readCheckpoints(ctx context.Context, store Store, namespace string) {
 	for fl, v := range f.dueCheckpoints(namespace, store.CheckFresh(namespace) != nil) {
 		content, files, err := readCheckpoint(ctx, store, v, fl.files)
 		f.mu.Lock()
 		if err == nil || errors.Is(err, served.ErrNoIngresses) {
-			fl.source = v
+			fl.loaded = v
 			fl.content = content
 			fl.files = files
 			fl.failed = ""
@@ -176,17 +179,17 @@ func (f *Feed) dueCheckpoints(namespace string, stale bool) map[*fleet]*views.Re
 		}
 		fl.stale = stale
 		f.refresh(fl, false)
-		switch v := fl.wanted(); {
+		switch v := fl.checkpointToLoad(); {
 		case v == nil, stale, v.Status.StoredName == fl.failed && time.Since(fl.failedAt) < recheckInterval:
-		case fl.source == nil, v.Status.StoredName != fl.source.Status.StoredName, !reflect.DeepEqual(v.Status.Certificates, fl.source.Status.Certificates):
+		case fl.loaded == nil, v.Status.StoredName != fl.loaded.Status.StoredName, !reflect.DeepEqual(v.Status.Certificates, fl.loaded.Status.Certificates):
 			due[fl] = v
 		}
 	}
 	return due
 }
 
-// readCheckpoint fetches the files that describe Ingresses, and checks them against their verified digests. It
-// skips those that are known, and returns all of them by checksum.
+// readCheckpoint fetches the files that describe Ingresses, and checks them against their verified digests. known
+// has the files of the previous call by checksum, which are not fetched again. The returned map is for the next call.
 func readCheckpoint(ctx context.Context, store Store, v *views.RetainedCheckpoint, known map[string][]byte) (*served.Checkpoint, map[string][]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()

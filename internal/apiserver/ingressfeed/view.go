@@ -19,8 +19,8 @@ import (
 
 // The callers of the methods in this file must hold f.mu.
 
-// maxReplaced bounds Feed.replaced in a cluster with short-lived namespaces.
-const maxReplaced = 10_000
+// maxTrackedNamespaces bounds Feed.oldestDeleted in a cluster with short-lived namespaces.
+const maxTrackedNamespaces = 10_000
 
 // deletedSuffix follows the namespace in the views of a deleted namespace. No namespace can have such a name, so only
 // readers of all namespaces see them.
@@ -28,7 +28,7 @@ const deletedSuffix = ".deleted"
 
 // syncAll updates the views of a namespace, or of all namespaces if it is empty.
 func (f *Feed) syncAll(namespace string) {
-	keys := f.shown.Union(sets.KeySet(f.ingresses.objects))
+	keys := f.viewKeys.Union(sets.KeySet(f.ingresses.objects))
 	for _, fl := range f.fleets {
 		keys.Insert(slices.Collect(maps.Keys(fl.entries))...)
 	}
@@ -39,10 +39,10 @@ func (f *Feed) syncAll(namespace string) {
 	}
 
 	// A watch from an earlier resource version must not replay the views of a namespace's previous owner.
-	for name, created := range f.replaced {
-		if f.predatesNamespace(name, metav1.NewTime(created)) || len(f.replaced) > maxReplaced {
+	for name, created := range f.oldestDeleted {
+		if f.predatesNamespace(name, metav1.NewTime(created)) || len(f.oldestDeleted) > maxTrackedNamespaces {
 			f.cache.DropHistory()
-			clear(f.replaced)
+			clear(f.oldestDeleted)
 		}
 	}
 }
@@ -66,6 +66,7 @@ func (f *Feed) sync(k key) {
 	f.syncView(k)
 }
 
+// syncView creates, updates or deletes one view. A view whose UID changes is deleted first.
 func (f *Feed) syncView(k key) {
 	v := f.view(k)
 	before := f.cache.Peek(k.Namespace, k.Name)
@@ -74,8 +75,8 @@ func (f *Feed) syncView(k key) {
 	case v != nil && v.UID == before.UID:
 		v.Status.Conditions = slices.Clone(before.Status.Conditions)
 	default:
-		if earliest, found := f.replaced[k.Namespace]; !found || earliest.After(before.CreationTimestamp.Time) {
-			f.replaced[k.Namespace] = before.CreationTimestamp.Time
+		if earliest, found := f.oldestDeleted[k.Namespace]; !found || earliest.After(before.CreationTimestamp.Time) {
+			f.oldestDeleted[k.Namespace] = before.CreationTimestamp.Time
 		}
 		f.cache.Delete(k.Namespace, k.Name)
 		if f.predatesNamespace(k.Namespace, before.CreationTimestamp) { // the watch of Ingresses was behind that of namespaces
@@ -83,26 +84,27 @@ func (f *Feed) syncView(k key) {
 		}
 	}
 	if v == nil {
-		f.shown.Delete(k)
+		f.viewKeys.Delete(k)
 		return
 	}
 	setConditions(&v.Status, f.ingresses.err == nil)
 	f.cache.Set(v)
-	f.shown.Insert(k)
+	f.viewKeys.Insert(k)
 }
 
 // view returns the view of an Ingress without conditions, or nil if it has none.
-func (f *Feed) view(shown key) *views.ServedIngress {
-	namespace, ofDeleted := strings.CutSuffix(shown.Namespace, deletedSuffix)
-	k := key{Namespace: namespace, Name: shown.Name}
-	ingress := f.ingresses.objects[k]
-	if ingress != nil && f.ingresses.err != nil && f.predatesNamespace(k.Namespace, ingress.CreationTimestamp) {
-		ingress = nil
+func (f *Feed) view(viewKey key) *views.ServedIngress {
+	namespace, forDeletedNamespace := strings.CutSuffix(viewKey.Namespace, deletedSuffix)
+	k := key{Namespace: namespace, Name: viewKey.Name}
+	current := f.ingresses.objects[k]
+	if current != nil && f.ingresses.err != nil && f.predatesNamespace(k.Namespace, current.CreationTimestamp) {
+		current = nil // the failing watch has missed its deletion
 	}
-	current := ingress
-	if ofDeleted {
-		ingress = nil
+	ingress := current
+	if forDeletedNamespace {
+		ingress = nil // an existing Ingress belongs to the namespace's current owner
 	}
+	// identity provides the view's metadata. Without an Ingress, it comes from the entry with the lowest UID.
 	identity := ingress
 	classes := f.classesOf(ingress)
 
@@ -115,9 +117,10 @@ func (f *Feed) view(shown key) *views.ServedIngress {
 		}
 		unread = unread || fl.unread
 		e := fl.entries[k]
-		isSame := e != nil && current != nil && e.UID == string(current.UID)
-		if e != nil && ofDeleted != (!isSame && f.outlivesNamespace(e)) {
-			e = nil
+		sameUID := e != nil && current != nil && e.UID == string(current.UID)
+		isOrphan := e != nil && !sameUID && f.outlivesNamespace(e)
+		if isOrphan != forDeletedNamespace {
+			e = nil // the entry belongs to the other view of this name
 		}
 		var status views.IngressFleet
 		switch {
@@ -126,7 +129,7 @@ func (f *Feed) view(shown key) *views.ServedIngress {
 		case e == nil:
 			status.Access = views.AccessUnknown // it may be served before a checkpoint shows that
 			status = fl.markWaiting(k, status, views.IngressPending)
-		case f.ingresses.err != nil && !ofDeleted, isSame && e.Digest == ingress.digest:
+		case f.ingresses.err != nil && !forDeletedNamespace, sameUID && e.Digest == ingress.digest:
 			status = e.Status
 		case ingress == nil:
 			status = fl.markWaiting(k, e.Status, views.IngressRemoving)
@@ -149,7 +152,7 @@ func (f *Feed) view(shown key) *views.ServedIngress {
 	if len(fleets) > 0 {
 		status = served.Merge(identity.UID, fleets)
 	} else {
-		status.IngressSummary = f.withoutFleet(ingress, classes)
+		status.IngressSummary = f.explainMissingFleet(ingress, classes)
 	}
 	if status.State == "" {
 		return nil
@@ -160,12 +163,12 @@ func (f *Feed) view(shown key) *views.ServedIngress {
 		status.Message = cmp.Or(status.Message, "another fleet may serve this Ingress too, but has no readable checkpoint")
 	}
 	return &views.ServedIngress{Status: status, ObjectMeta: metav1.ObjectMeta{
-		Namespace: shown.Namespace, Name: k.Name, Labels: identity.Labels, CreationTimestamp: identity.CreationTimestamp,
+		Namespace: viewKey.Namespace, Name: k.Name, Labels: identity.Labels, CreationTimestamp: identity.CreationTimestamp,
 		UID: types.UID(uuid.NewSHA1(uuid.NameSpaceURL, []byte("servedingresses/"+identity.UID)).String()),
 	}}
 }
 
-// classesOf returns the class of an Ingress, which may be nil, or else the cluster's default classes.
+// classesOf returns the class of an Ingress, or the cluster's default classes if it names none. ingress may be nil.
 func (f *Feed) classesOf(ingress *object) sets.Set[string] {
 	switch {
 	case ingress == nil:
@@ -182,8 +185,9 @@ func (f *Feed) classesOf(ingress *object) sets.Set[string] {
 	return defaults
 }
 
-// withoutFleet describes an Ingress on which no fleet reports. The result is empty if it may be another controller's.
-func (f *Feed) withoutFleet(ingress *object, classes sets.Set[string]) views.IngressSummary {
+// explainMissingFleet describes an Ingress on which no fleet reports. The result is empty if the Ingress may
+// belong to another controller.
+func (f *Feed) explainMissingFleet(ingress *object, classes sets.Set[string]) views.IngressSummary {
 	foreign := f.classes.objects == nil
 	for name := range classes {
 		switch class := f.classes.objects[key{Name: name}]; {
@@ -220,7 +224,7 @@ func (fl *fleet) markWaiting(k key, status views.IngressFleet, state views.Ingre
 	why := fl.live.WhyPending(k.Namespace, k.Name)
 	wasServed := status.State == views.IngressServed || status.State == views.IngressDegraded
 	// If the intent is ahead of the checkpoint, the proxies may have the change already.
-	if why.Reason == served.FleetBlocked && wasServed && fl.source.Status.Checksum == fl.live.Intent.Checksum {
+	if why.Reason == served.FleetBlocked && wasServed && fl.loaded.Status.Checksum == fl.live.Intent.Checksum {
 		why.Message += ", and still serves the earlier revision of this Ingress"
 	}
 	status.State = state
@@ -229,11 +233,11 @@ func (fl *fleet) markWaiting(k key, status views.IngressFleet, state views.Ingre
 	return status
 }
 
-// setConditions derives the conditions from the state. watched is false if the current revision is not known.
+// setConditions derives the conditions from the state. watched is false while Ingresses cannot be watched.
 func setConditions(s *views.ServedIngressStatus, watched bool) {
 	isServed := metav1.Condition{Status: metav1.ConditionFalse, Reason: cmp.Or(s.Reason, string(s.State)), Message: s.Message}
 	pending := metav1.Condition{Status: metav1.ConditionFalse, Reason: "Current"}
-	switch lag := findLag(s.Fleets); {
+	switch lag := findProxyLag(s.Fleets); {
 	case !watched:
 		pending = metav1.Condition{Status: metav1.ConditionUnknown, Reason: "IngressUnreadable", Message: "holdfast-apiserver cannot watch Ingresses"}
 		isServed = pending
@@ -253,8 +257,8 @@ func setConditions(s *views.ServedIngressStatus, watched bool) {
 	meta.SetStatusCondition(&s.Conditions, pending)
 }
 
-// findLag returns the first problem that says that a proxy may not enforce the served revision, or nil.
-func findLag(fleets []views.IngressFleet) *views.IngressProblem {
+// findProxyLag returns the first problem that says that a proxy may not enforce the served revision, or nil.
+func findProxyLag(fleets []views.IngressFleet) *views.IngressProblem {
 	for _, f := range fleets {
 		for _, p := range f.Problems {
 			if p.Reason == "AccessChanging" || p.Reason == "ProxiesUnverified" {

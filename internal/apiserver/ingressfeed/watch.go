@@ -33,17 +33,18 @@ var (
 	watchBackoff = backoff.Exponential{Initial: time.Second, Max: time.Minute}
 )
 
-// object is all that is kept of an Ingress, an IngressClass or a namespace.
+// object holds the fields of an Ingress, an IngressClass or a namespace that the views need.
 type object struct {
 	metav1.ObjectMeta
 	// class and digest describe an Ingress.
 	class, digest string
-	// isDefault and isForeign describe an IngressClass.
+	// isDefault and isForeign describe an IngressClass. A foreign class belongs to another controller.
 	isDefault, isForeign bool
 }
 
 func (o *object) key() key { return key{Namespace: o.Namespace, Name: o.Name} }
 
+// reduce converts a watched object. It returns an *object unchanged.
 func reduce(obj any) *object {
 	m := obj.(metav1.Object)
 	o := &object{ObjectMeta: metav1.ObjectMeta{
@@ -66,8 +67,8 @@ func reduce(obj any) *object {
 	return o
 }
 
-// watched is the store of one reflector. It is a part of its Feed, whose mutex guards it.
-type watched struct {
+// watchStore is the store of one reflector. Feed.mu guards it.
+type watchStore struct {
 	feed *Feed
 	// changed updates the views that depend on an object.
 	changed func(key)
@@ -76,7 +77,7 @@ type watched struct {
 	err error
 }
 
-var _ cache.TransformingStore = (*watched)(nil)
+var _ cache.TransformingStore = (*watchStore)(nil)
 
 type listWatcher[L runtime.Object] interface {
 	List(context.Context, metav1.ListOptions) (L, error)
@@ -84,7 +85,7 @@ type listWatcher[L runtime.Object] interface {
 }
 
 // runWatch fills w until ctx is done. It logs only the first of consecutive failures, because the permission may be withheld.
-func runWatch[L runtime.Object](ctx context.Context, w *watched, resource string, client listWatcher[L]) {
+func runWatch[L runtime.Object](ctx context.Context, w *watchStore, resource string, client listWatcher[L]) {
 	lw := cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, opts metav1.ListOptions) (runtime.Object, error) {
 			return client.List(ctx, opts)
@@ -106,8 +107,8 @@ func runWatch[L runtime.Object](ctx context.Context, w *watched, resource string
 	}
 }
 
-// fail marks the objects as outdated. It reports whether that is new.
-func (w *watched) fail(err error) bool {
+// fail marks the objects as outdated. It returns true for the first of consecutive failures.
+func (w *watchStore) fail(err error) bool {
 	w.feed.mu.Lock()
 	defer w.feed.mu.Unlock()
 	first := w.err == nil || errors.Is(w.err, errNotListed)
@@ -120,15 +121,15 @@ func (w *watched) fail(err error) bool {
 }
 
 // Transformer discards content before the reflector buffers the objects.
-func (w *watched) Transformer() cache.TransformFunc {
+func (w *watchStore) Transformer() cache.TransformFunc {
 	return func(obj any) (any, error) { return reduce(obj), nil }
 }
 
 // Add implements cache.ReflectorStore.
-func (w *watched) Add(obj any) error { return w.Update(obj) }
+func (w *watchStore) Add(obj any) error { return w.Update(obj) }
 
 // Update implements cache.ReflectorStore.
-func (w *watched) Update(obj any) error {
+func (w *watchStore) Update(obj any) error {
 	o := reduce(obj)
 	w.feed.mu.Lock()
 	defer w.feed.mu.Unlock()
@@ -138,7 +139,7 @@ func (w *watched) Update(obj any) error {
 }
 
 // Delete implements cache.ReflectorStore.
-func (w *watched) Delete(obj any) error {
+func (w *watchStore) Delete(obj any) error {
 	k := reduce(obj).key()
 	w.feed.mu.Lock()
 	defer w.feed.mu.Unlock()
@@ -148,7 +149,7 @@ func (w *watched) Delete(obj any) error {
 }
 
 // Replace implements cache.ReflectorStore.
-func (w *watched) Replace(list []any, _ string) error {
+func (w *watchStore) Replace(list []any, _ string) error {
 	objects := make(map[key]*object, len(list))
 	for _, obj := range list {
 		o := reduce(obj)
@@ -163,7 +164,7 @@ func (w *watched) Replace(list []any, _ string) error {
 }
 
 // Resync implements cache.ReflectorStore.
-func (w *watched) Resync() error { return nil }
+func (w *watchStore) Resync() error { return nil }
 
 // CatchUp waits until the watch has delivered the current revision of an Ingress, so that a client that has just edited
 // it never gets the verdict of an earlier one. It does not wait if the Ingress cannot be read.

@@ -33,7 +33,7 @@ type Store struct {
 	writing sync.Mutex
 	// groups holds the group to which each fleet's next content is added.
 	groups map[changelog.Fleet]*group
-	// overtaken holds the fleets whose logs changed since the caller was last told to look.
+	// overtaken holds the fleets whose logs another writer has changed. Their next Append returns ErrConflict.
 	overtaken sets.Set[changelog.Fleet]
 	// unconfirmed holds the records of each chain's last failed write, which may have been applied.
 	unconfirmed map[chainID][]*views.ChangeRecord

@@ -3,6 +3,6 @@
 // The feed passes every evaluation of a fleet to Recorder.Observe, which only queues it. Damage that is repaired a
 // moment later is therefore recorded, and a log that cannot be written never delays a view.
 //
-// Three pure types decide what to record: deployments, integrity and health. They store nothing, and resume from the
-// fleet's records. A fleetLog runs them, reads content, appends the records and accounts for gaps.
+// The pure types deployments, weakenings, integrity and health decide what to record. They store nothing, and resume
+// from the fleet's records. A fleetLog runs them, reads content, appends the records and accounts for gaps.
 package recorder

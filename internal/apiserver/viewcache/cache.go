@@ -169,8 +169,8 @@ func (c *Cache[V, P]) omissionsChanged(selected selection, version uint64) bool 
 	return selected.namespace == "" && version < c.omittedSince
 }
 
-// DropHistory discards the history and keeps the views. Call it after the initial sync to free
-// memory: no client can hold a resource version from before that point.
+// DropHistory discards the history and keeps the views. Watches can then no longer replay earlier
+// changes, and get 410 Expired instead.
 func (c *Cache[V, P]) DropHistory() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

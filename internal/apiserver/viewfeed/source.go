@@ -310,5 +310,5 @@ func ingest(obj any, previous inventory.Previous) (*inventory.Object, error) {
 	}
 	decodeMu.Lock()
 	defer decodeMu.Unlock()
-	return previous.Read(obj)
+	return inventory.ReadUpdate(obj, previous)
 }

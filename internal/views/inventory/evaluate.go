@@ -80,7 +80,7 @@ func (n *Namespace) evaluate(r *checkpointEntry) *Evaluation {
 		in.TemplateAbsence = n.absence(v1alpha1.KindTemplateConfig, r.templateName, nil)
 	}
 	in.Output, in.OutputAbsence = n.outputOf(template)
-	pointer := in.Output.PointerTo(r.Name, r.UID, r.Checksum)
+	pointer := in.Output.pointerTo(r.Name, r.UID, r.Checksum)
 	v := r.verification
 	if v == nil || v.template != template || !ptr.Equal(v.pointer, pointer) {
 		v = n.verify(r, template, pointer, result)

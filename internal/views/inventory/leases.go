@@ -51,9 +51,9 @@ type Leases struct {
 	Recovery *fencing.Rehearsal
 }
 
-// ElectionNames returns the possible names of the template's leader-election Lease. If the
+// electionNames returns the possible names of the template's leader-election Lease. If the
 // template does not specify a name, these are the defaults of Holdfast and HAPTIC, in that order.
-func (t *Template) ElectionNames() []string {
+func (t *Template) electionNames() []string {
 	if t.ElectionName != "" {
 		return []string{t.ElectionName}
 	}
@@ -75,7 +75,7 @@ func leasesOf(t *Template, stored map[string]*Lease) Leases {
 	if r := stored[checkpoint.RecoveryLeaseName(t.Name)]; r != nil && r.Report != nil && r.Report.TemplateUID == t.UID && r.Expired.IsZero() {
 		leases.Recovery = r.Report.Rehearsal
 	}
-	candidates := t.ElectionNames()
+	candidates := t.electionNames()
 	leases.ElectionName = candidates[0]
 	if t.Standalone {
 		return leases
@@ -98,7 +98,7 @@ func LeaseNames(template *unstructured.Unstructured) []string {
 }
 
 func (t *Template) leaseNames() []string {
-	return append(t.ElectionNames(), checkpoint.RetainedStateLeaseName(t.Name), checkpoint.ReportLeaseName(t.Name), checkpoint.RecoveryLeaseName(t.Name))
+	return append(t.electionNames(), checkpoint.RetainedStateLeaseName(t.Name), checkpoint.ReportLeaseName(t.Name), checkpoint.RecoveryLeaseName(t.Name))
 }
 
 // leadership holds a template, its Leases, its effective intent and its pods. Both kinds of view depend on

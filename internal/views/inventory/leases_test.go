@@ -73,16 +73,16 @@ func TestReadLease_Times(t *testing.T) {
 
 func TestPointerTo(t *testing.T) {
 	o := &Output{Pointers: []checkpoint.Pointer{{Name: "a"}, {Name: "b", UID: "2"}, {Name: "b", UID: "3", Checksum: "c"}}}
-	if got := o.PointerTo("b", "3", "c"); got == nil || got.UID != "3" {
-		t.Errorf("PointerTo(b) = %+v, want the exact match", got)
+	if got := o.pointerTo("b", "3", "c"); got == nil || got.UID != "3" {
+		t.Errorf("pointerTo(b) = %+v, want the exact match", got)
 	}
-	if got := o.PointerTo("b", "4", "c"); got == nil || got.UID != "2" {
-		t.Errorf("PointerTo(b) = %+v, want the first pointer with that name", got)
+	if got := o.pointerTo("b", "4", "c"); got == nil || got.UID != "2" {
+		t.Errorf("pointerTo(b) = %+v, want the first pointer with that name", got)
 	}
-	if got := o.PointerTo("c", "", ""); got != nil {
-		t.Errorf("PointerTo(c): %+v, want none", got)
+	if got := o.pointerTo("c", "", ""); got != nil {
+		t.Errorf("pointerTo(c): %+v, want none", got)
 	}
-	if got := (*Output)(nil).PointerTo("a", "", ""); got != nil {
-		t.Errorf("PointerTo without an output: %+v, want none", got)
+	if got := (*Output)(nil).pointerTo("a", "", ""); got != nil {
+		t.Errorf("pointerTo without an output: %+v, want none", got)
 	}
 }

@@ -105,7 +105,7 @@ func (o *Object) Expired() *Object {
 // storedCheckpoint holds the data extracted from a checkpoint HAProxyCfg.
 type storedCheckpoint struct {
 	*checkpoint.CheckpointSummary
-	spec   specDigest
+	spec   specHash
 	labels map[string]string
 	// templateName and templateUID identify the template that the checkpoint claims to belong to.
 	templateName, templateUID string
@@ -142,18 +142,19 @@ type storedFile struct {
 // Read runs the checks that need only this object, and returns its metadata and digests. Templates
 // must be passed as *unstructured.Unstructured, because HAPTIC's templates may use different field
 // types than Holdfast's. Read returns an error for any type that is not in Resources.
-func Read(obj any) (*Object, error) { return Previous{}.Read(obj) }
+func Read(obj any) (*Object, error) { return ReadUpdate(obj, Previous{}) }
 
-// Read is like the function Read, but decodes only what differs from the previous version of the object.
-func (p Previous) Read(obj any) (*Object, error) {
-	if o, ok := obj.(metav1.Object); ok && p.isCurrent(o) {
-		return &Object{Kind: p.kind, Namespace: o.GetNamespace(), Name: o.GetName(), fact: p.fact}, nil
+// ReadUpdate returns the same result as Read, but saves work by using the previous version of the object. It does not
+// decode a Secret with the same resourceVersion again, or a HAProxyCfg with the same spec.
+func ReadUpdate(obj any, previous Previous) (*Object, error) {
+	if o, ok := obj.(metav1.Object); ok && previous.isUnchanged(o) {
+		return &Object{Kind: previous.kind, Namespace: o.GetNamespace(), Name: o.GetName(), fact: previous.fact}, nil
 	}
 	switch o := obj.(type) {
 	case *unstructured.Unstructured:
 		return &Object{Kind: v1alpha1.KindTemplateConfig, Namespace: o.GetNamespace(), Name: o.GetName(), fact: readTemplate(o)}, nil
 	case *v1alpha1.HAProxyCfg:
-		return &Object{Kind: v1alpha1.KindCfg, Namespace: o.Namespace, Name: o.Name, fact: p.readCfg(o)}, nil
+		return &Object{Kind: v1alpha1.KindCfg, Namespace: o.Namespace, Name: o.Name, fact: readCfg(o, previous)}, nil
 	case *coordinationv1.Lease:
 		lease := readLease(o)
 		read := &Object{Kind: KindLease, Namespace: o.Namespace, Name: o.Name, fact: lease}
@@ -238,13 +239,14 @@ func readTemplate(o *unstructured.Unstructured) *Template {
 	}
 }
 
-func (p Previous) readCfg(o *v1alpha1.HAProxyCfg) any {
-	spec := digestSpec(o)
+// readCfg returns a *storedCheckpoint, or an *Output for the ordinary HAProxyCfg.
+func readCfg(o *v1alpha1.HAProxyCfg, previous Previous) any {
+	spec := hashSpec(o)
 	if !convert.IsCheckpoint(o) {
 		pointers, pods := convert.PointersAndPods(o)
 		set := checkpoint.NewPublishedSet(convert.Checkpoint(o))
 		return &Output{
-			set: set, files: referencedFiles(set), content: p.ordinaryContent(o, spec),
+			set: set, files: referencedFiles(set), content: previous.reuseOrReadContent(o, spec),
 			uid: string(o.UID), resourceVersion: o.ResourceVersion, spec: spec,
 			Pointers: pointers, Pods: pods, Terminating: o.DeletionTimestamp != nil,
 			owner: convert.ControllerOwner(&o.ObjectMeta), writers: writersOf(&o.ObjectMeta),
@@ -252,7 +254,7 @@ func (p Previous) readCfg(o *v1alpha1.HAProxyCfg) any {
 		}
 	}
 	fact := &storedCheckpoint{
-		CheckpointSummary: p.summarize(o, spec),
+		CheckpointSummary: previous.reuseOrSummarize(o, spec),
 		spec:              spec,
 		labels:            ViewLabels(o.Labels),
 		modified:          convert.ModifiedAt(&o.ObjectMeta, true),
@@ -325,13 +327,13 @@ type Output struct {
 	content ordinaryContent
 
 	uid, resourceVersion string
-	spec                 specDigest
+	spec                 specHash
 }
 
-// PointerTo returns the pointer to the named checkpoint. If several pointers have that name, it
+// pointerTo returns the pointer to the named checkpoint. If several pointers have that name, it
 // prefers the one whose UID and checksum match, as recovery does. It returns nil if there is no
 // such pointer or o is nil.
-func (o *Output) PointerTo(name, uid, checksum string) *checkpoint.Pointer {
+func (o *Output) pointerTo(name, uid, checksum string) *checkpoint.Pointer {
 	if o == nil {
 		return nil
 	}

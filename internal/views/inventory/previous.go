@@ -35,31 +35,31 @@ func (n *Namespace) Previous(kind, name string) Previous {
 	return Previous{}
 }
 
-// isCurrent reports whether o is certain to be unchanged. A custom resource never is, because a modified CRD can prune
+// isUnchanged reports whether o is certain to be unchanged. A custom resource never is, because a modified CRD can prune
 // its fields without a new resourceVersion.
-func (p Previous) isCurrent(o metav1.Object) bool {
+func (p Previous) isUnchanged(o metav1.Object) bool {
 	return p.kind == v1alpha1.KindSecret && p.resourceVersion != "" && p.resourceVersion == o.GetResourceVersion() && p.uid == string(o.GetUID())
 }
 
-// specDigest identifies the spec of a HAProxyCfg as it is stored, so that a write of the status decodes nothing.
-// The generation would not do, because a direct write to etcd can keep it.
-type specDigest [sha256.Size]byte
+// specHash is a hash of the spec of a HAProxyCfg, before decompression. If an update has the same hash, the spec need not
+// be decoded again. metadata.generation cannot show that, because a direct write to etcd can change the spec without it.
+type specHash [sha256.Size]byte
 
-func digestSpec(o *v1alpha1.HAProxyCfg) specDigest {
+func hashSpec(o *v1alpha1.HAProxyCfg) specHash {
 	s := &o.Spec
 	hash := sha256.New()
 	fmt.Fprintf(hash, "%q %q %t %d %s%s", s.Path, s.Checksum, s.Compressed, len(s.Content), s.Content, s.RetainedPlan)
-	return specDigest(hash.Sum(nil))
+	return specHash(hash.Sum(nil))
 }
 
-func (p Previous) summarize(o *v1alpha1.HAProxyCfg, spec specDigest) *checkpoint.CheckpointSummary {
+func (p Previous) reuseOrSummarize(o *v1alpha1.HAProxyCfg, spec specHash) *checkpoint.CheckpointSummary {
 	if before, ok := p.fact.(*storedCheckpoint); ok && before.spec == spec {
 		return before.WithStatusOf(convert.Checkpoint(o))
 	}
 	return checkpoint.SummarizeCheckpoint(convert.Checkpoint(o))
 }
 
-func (p Previous) ordinaryContent(o *v1alpha1.HAProxyCfg, spec specDigest) ordinaryContent {
+func (p Previous) reuseOrReadContent(o *v1alpha1.HAProxyCfg, spec specHash) ordinaryContent {
 	if before, ok := p.fact.(*Output); ok && before.spec == spec {
 		return before.content
 	}

@@ -21,8 +21,8 @@ var CertificateUnread = views.IngressProblem{
 	Reason: "CertificateUnread", Message: "the expiry of a certificate is unknown, because the fleet's copy of its Secret was not read",
 }
 
-// unread is the placeholder for a certificate whose Secret could not be read.
-var unread = &views.IngressCertificate{}
+// unreadCertificate is the placeholder for a certificate whose Secret could not be read.
+var unreadCertificate = &views.IngressCertificate{}
 
 // certificateIndex has the certificate that expires first for each SNI filter, including the negative ones.
 type certificateIndex map[string]*views.IngressCertificate
@@ -35,7 +35,7 @@ func newCertificateIndex(files map[string][]byte, all []views.Certificate) certi
 	index := certificateIndex{}
 	var fallback *views.IngressCertificate
 	for _, line := range routing.ParseCRTList(string(files[crtListPath])) {
-		c := cmp.Or(byPath[line.Cert], unread)
+		c := cmp.Or(byPath[line.Cert], unreadCertificate)
 		if strings.HasPrefix(line.Cert, "ssl/_default") {
 			fallback = cmp.Or(fallback, c)
 		}
@@ -46,14 +46,15 @@ func newCertificateIndex(files map[string][]byte, all []views.Certificate) certi
 		}
 	}
 	for row := range plan.MapLines(string(files[tlsMapPath])) {
-		if index.of(row.Key) == nil {
+		if index.lookup(row.Key) == nil {
 			index[row.Key] = fallback
 		}
 	}
 	return index
 }
 
-func (x certificateIndex) of(host string) *views.IngressCertificate {
+// lookup returns the certificate of a host, or nil. A wildcard applies unless the filter "!HOST" excludes the host.
+func (x certificateIndex) lookup(host string) *views.IngressCertificate {
 	if c, listed := x[host]; listed || x["!"+host] != nil {
 		return c
 	}

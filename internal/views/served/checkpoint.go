@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode"
 
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
 
@@ -29,7 +30,7 @@ const (
 	maxItems = 1 << 20
 	// maxRoutes bounds the listed routes of an Ingress, and maxAllRoutes those of a fleet.
 	maxRoutes, maxAllRoutes = 50, 50_000
-	// maxDependencies bounds the Ingresses on which the access of one depends. With more, it depends on all.
+	// maxDependencies bounds loadedEntry.dependencies. An entry with more dependencies gets dependsOnAll.
 	maxDependencies = 16
 	maxClasses      = 64
 	// maxTextBytes bounds a message or a path, and maxNameBytes any other string.
@@ -41,13 +42,15 @@ var ErrNoIngresses = errors.New("the output does not describe Ingresses")
 
 // Entry is what one fleet serves for one Ingress. Its slices are shared, and must not be modified.
 type Entry struct {
+	Namespace, Name, UID string
 	// Digest is the parse.Digest of the served revision, or empty if none is served.
-	Namespace, Name, UID, Digest string
-	Created                      time.Time
-	// Status lacks the name of the fleet.
+	Digest  string
+	Created time.Time
+	// Status is complete except for the fleet's namespace and name, which the caller sets.
 	Status views.IngressFleet
 }
 
+// loadedEntry is an Entry as the checkpoint alone describes it, with the data that Entries needs to adjust it.
 type loadedEntry struct {
 	Entry
 	// dependencies are the other Ingresses that can take requests for the paths. If dependsOnAll is set, any can.
@@ -56,14 +59,16 @@ type loadedEntry struct {
 	forwards     []forward
 }
 
+// forward names a HAProxy backend of an Ingress, and its Service and port.
 type forward struct{ backend, service string }
 
 // Checkpoint has the Ingresses of one output. It is immutable.
 type Checkpoint struct {
-	Classes  []string
-	checksum string
-	modified bool
-	entries  []loadedEntry
+	// Classes lists the IngressClasses that the template serves.
+	Classes         []string
+	checksum        string
+	libraryModified bool
+	entries         []loadedEntry
 }
 
 // Reads reports whether Load needs the file with a runtime path.
@@ -96,20 +101,20 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 		return nil, err
 	}
 
-	l := loader{table: access.New(maps), certificates: newCertificateIndex(files, certificates), shares: maps.Shares(), room: maxAllRoutes}
-	paths := map[[2]string][]rows.Row{}
+	l := loader{table: access.New(maps), certificates: newCertificateIndex(files, certificates), shares: maps.Shares(), routesLeft: maxAllRoutes}
+	paths := map[types.NamespacedName][]rows.Row{}
 	for row := range l.table.Rows {
 		route := rows.ReadRoute(row.Route)
-		name := [2]string{route.Namespace, route.Ingress}
+		name := types.NamespacedName{Namespace: route.Namespace, Name: route.Ingress}
 		paths[name] = append(paths[name], row)
 		for _, share := range l.shares[route.PathID] {
 			if share.IsCanary() {
-				name[1] = share.Ingress
+				name.Name = share.Ingress
 				paths[name] = append(paths[name], row)
 			}
 		}
 	}
-	c := &Checkpoint{checksum: checksum, modified: template.Modified || !maps.AreOfLibrary(), entries: make([]loadedEntry, 0, len(stored))}
+	c := &Checkpoint{checksum: checksum, libraryModified: template.Modified || !maps.AreOfLibrary(), entries: make([]loadedEntry, 0, len(stored))}
 	for _, class := range template.Classes[:min(len(template.Classes), maxClasses)] {
 		c.Classes = append(c.Classes, clean(class, maxNameBytes))
 	}
@@ -119,7 +124,7 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 	slices.SortStableFunc(stored, byName)
 	for _, i := range slices.CompactFunc(stored, func(a, b ingress.StoredIngress) bool { return byName(a, b) == 0 }) {
 		if len(validation.IsDNS1123Label(i.Namespace))+len(validation.IsDNS1123Subdomain(i.Name)) == 0 {
-			e := l.load(&i, paths[[2]string{i.Namespace, i.Name}])
+			e := l.loadEntry(&i, paths[types.NamespacedName{Namespace: i.Namespace, Name: i.Name}])
 			e.Status.Snippets = template.Extended
 			c.entries = append(c.entries, e)
 		}
@@ -127,15 +132,16 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 	return c, nil
 }
 
+// loader holds the indexes that Load builds once for all Ingresses.
 type loader struct {
 	table        *access.Table
 	certificates certificateIndex
 	shares       map[string][]rows.Share
-	// room is what remains of maxAllRoutes.
-	room int
+	// routesLeft counts down from maxAllRoutes.
+	routesLeft int
 }
 
-func (l *loader) load(i *ingress.StoredIngress, paths []rows.Row) loadedEntry {
+func (l *loader) loadEntry(i *ingress.StoredIngress, paths []rows.Row) loadedEntry {
 	e := loadedEntry{Entry: Entry{
 		Namespace: strings.Clone(i.Namespace), Name: strings.Clone(i.Name), UID: clean(i.UID, maxNameBytes), Digest: clean(i.Digest, maxNameBytes), Created: i.Created,
 	}}
@@ -150,7 +156,7 @@ func (l *loader) load(i *ingress.StoredIngress, paths []rows.Row) loadedEntry {
 	}
 	s.OmittedProblems = max(0, i.Omitted)
 	for _, p := range slices.Backward(i.Problems[:min(len(i.Problems), ingress.MaxStoredProblems)]) {
-		addProblem(s, views.IngressProblem{
+		prependProblem(s, views.IngressProblem{
 			Reason: cleanReason(p.Reason), Field: clean(p.Field, maxNameBytes), Fix: clean(p.Fix, maxTextBytes),
 			Message: cmp.Or(clean(p.Message, maxTextBytes), "this namespace has too many problems to describe; see the events of the Ingress"),
 		})
@@ -162,8 +168,8 @@ func (l *loader) load(i *ingress.StoredIngress, paths []rows.Row) loadedEntry {
 	var routes []views.IngressRoute
 	backends := sets.New[string]()
 	for _, row := range paths {
-		r := l.route(&e, row)
-		if r.Certificate == unread {
+		r := l.describeRoute(&e, row)
+		if r.Certificate == unreadCertificate {
 			r.Certificate = nil
 			appendProblem(s, CertificateUnread)
 		}
@@ -184,11 +190,11 @@ func (l *loader) load(i *ingress.StoredIngress, paths []rows.Row) loadedEntry {
 		s.Access = routes[0].Access
 	}
 	if s.Access == views.AccessUnknown {
-		addProblem(s, views.IngressProblem{Reason: "AccessNotComputed", Message: "the routes of this namespace take too long to evaluate", Fix: "use fewer regular expressions"})
+		prependProblem(s, views.IngressProblem{Reason: "AccessNotComputed", Message: "the routes of this namespace take too long to evaluate", Fix: "use fewer regular expressions"})
 	}
-	s.Routes = slices.Clone(routes[:min(len(routes), maxRoutes, l.room)])
+	s.Routes = slices.Clone(routes[:min(len(routes), maxRoutes, l.routesLeft)])
 	s.OmittedRoutes = int32(len(routes) - len(s.Routes))
-	l.room -= len(s.Routes)
+	l.routesLeft -= len(s.Routes)
 	return e
 }
 
@@ -197,8 +203,8 @@ var pathTypes = map[model.PathKind]string{
 	model.Exact: "Exact", model.Segments: "Prefix", model.StringPrefix: "StringPrefix", model.Expression: "RegularExpression", model.Fallback: "DefaultBackend",
 }
 
-// route describes one path, and adds the Ingresses that decide its access to e.
-func (l *loader) route(e *loadedEntry, row rows.Row) views.IngressRoute {
+// describeRoute describes one path, and adds the Ingresses that decide its access to e.
+func (l *loader) describeRoute(e *loadedEntry, row rows.Row) views.IngressRoute {
 	r := views.IngressRoute{Path: clean(row.Value, maxTextBytes), PathType: pathTypes[row.Kind], Access: views.AccessUnknown}
 	if row.Host != model.AnyHost {
 		r.Host = clean(row.Host, maxNameBytes)
@@ -219,7 +225,7 @@ func (l *loader) route(e *loadedEntry, row rows.Row) views.IngressRoute {
 	}
 	if row.Route != "" {
 		r.Exempt = rows.ReadRoute(row.Route).IsExempt()
-		r.Certificate = l.certificates.of(row.Host)
+		r.Certificate = l.certificates.lookup(row.Host)
 	}
 
 	open, deciding := l.table.Judge(e.Namespace, row)
@@ -256,8 +262,8 @@ func describeShare(s rows.Share) views.IngressShare {
 	return views.IngressShare{Ingress: clean(s.Ingress, maxNameBytes), Service: clean(s.ServicePort(), maxNameBytes), Requests: clean(requests, maxNameBytes)}
 }
 
-// addProblem puts a problem first. It does not modify the previous list.
-func addProblem(s *views.IngressFleet, p views.IngressProblem) {
+// prependProblem puts a problem first. It does not modify the previous list.
+func prependProblem(s *views.IngressFleet, p views.IngressProblem) {
 	s.Problems = append([]views.IngressProblem{p}, s.Problems...)
 	s.Reason = p.Reason
 	s.Message = p.Message

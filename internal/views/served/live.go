@@ -22,21 +22,22 @@ const askOperator = "if this lasts, ask the fleet's operator to run kubectl reta
 // Lease can add some.
 const maxHistory, maxOutputs = 64, 512
 
-// Live is what is known about a fleet apart from its checkpoint.
+// Live is the current state of a fleet, which may have changed since its checkpoint was stored.
 type Live struct {
 	Intent fencing.Intent
 	// Report is the last report, even if it has expired. It may be nil.
 	Report *fleetstatus.Report
 	// Proxies has the pods as they are now. It may be nil.
 	Proxies *views.Proxies
-	// Unknown is a reason code if the caller cannot verify the checkpoint.
-	Unknown string
+	// UnverifiedReason is a reason code if the caller cannot verify the checkpoint, and otherwise empty.
+	UnverifiedReason string
 }
 
 // Entries returns the Ingresses, sorted by namespace and name. They claim only the protections that the checkpoint, the
 // intended output and the outputs of the pods have in common.
 func (c *Checkpoint) Entries(live Live) []Entry {
-	changed, reason, cause := c.doubts(&live)
+	changed, reason, cause := c.unverifiedAccess(&live)
+	// changed has names of the form "NAMESPACE/NAME", and "NAMESPACE/" for a whole namespace.
 	hasChanged := func(name string) bool { return changed.Has(name) || changed.Has(name[:strings.IndexByte(name, '/')+1]) }
 	empty := live.emptyBackends()
 
@@ -47,7 +48,7 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 		s := &entries[i].Status
 		if at := slices.IndexFunc(e.forwards, func(f forward) bool { return empty.Has(f.backend) }); at >= 0 && s.State != views.IngressClosed && s.Reason != string(model.ReasonServiceNotFound) {
 			s.State = views.IngressDegraded
-			addProblem(s, views.IngressProblem{
+			prependProblem(s, views.IngressProblem{
 				Reason: "NoEndpoints", Message: "Service " + e.forwards[at].service + " has no ready endpoints, so requests get 503 unless a canary or default-backend takes them",
 				Fix: "check the Service's selector and the readiness of its pods",
 			})
@@ -55,7 +56,7 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 		switch {
 		case reason != "":
 			withdrawProtections(s, views.AccessUnknown)
-			addProblem(s, views.IngressProblem{Reason: reason, Message: "access is unknown because " + cause, Fix: askOperator})
+			prependProblem(s, views.IngressProblem{Reason: reason, Message: "access is unknown because " + cause, Fix: askOperator})
 		case len(changed) > 0 && (e.dependsOnAll || hasChanged(e.Namespace+"/"+e.Name) || slices.ContainsFunc(e.dependencies, hasChanged)):
 			if s.Access != views.AccessPublic || s.OmittedRoutes > 0 || slices.ContainsFunc(s.Routes, isProtected) {
 				appendProblem(s, accessChanging)
@@ -68,8 +69,8 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 
 // SameEntries reports whether Entries is certain to return the same result for a and b. It computes no entry.
 func (c *Checkpoint) SameEntries(a, b Live) bool {
-	changedA, reasonA, causeA := c.doubts(&a)
-	changedB, reasonB, causeB := c.doubts(&b)
+	changedA, reasonA, causeA := c.unverifiedAccess(&a)
+	changedB, reasonB, causeB := c.unverifiedAccess(&b)
 	return reasonA == reasonB && causeA == causeB && changedA.Equal(changedB) && a.emptyBackends().Equal(b.emptyBackends())
 }
 
@@ -101,19 +102,19 @@ func withdrawProtections(s *views.IngressFleet, kept views.Access) {
 	}
 }
 
-// doubts returns the Ingresses whose access the checkpoint may not describe, in the notation of fencing.AccessTrail.
-// If the whole fleet is in doubt, it returns a reason code and a cause instead.
-func (c *Checkpoint) doubts(live *Live) (changed sets.Set[string], reason, cause string) {
+// unverifiedAccess returns the Ingresses whose access the checkpoint may not describe, in the notation of fencing.AccessTrail.
+// If that applies to all Ingresses, it returns a reason code and a cause instead.
+func (c *Checkpoint) unverifiedAccess(live *Live) (changed sets.Set[string], reason, cause string) {
 	names, known := live.Intent.AccessChangedSince(c.checksum)
 	evidence := live.evidence()
 	switch canary := live.Intent.Canary; {
-	case live.Unknown != "":
-		return nil, live.Unknown, "the fleet's checkpoint is not verified"
-	case c.modified:
+	case live.UnverifiedReason != "":
+		return nil, live.UnverifiedReason, "the fleet's checkpoint is not verified"
+	case c.libraryModified:
 		return nil, "LibraryModified", "the fleet's rules differ from the Ingress library of its controller"
 	case !known:
 		return nil, accessChanging.Reason, "too much has changed since the fleet's last checkpoint"
-	case canary != nil && !canary.IsRejected(), isUnreported(evidence, live.Intent.CanaryEnded):
+	case canary != nil && !canary.IsRejected(), isAfterEvidence(evidence, live.Intent.CanaryEnded):
 		return nil, accessChanging.Reason, "a proxy may be testing another configuration"
 	case live.Report == nil:
 		return nil, "ProxiesUnverified", "no controller has reported on the proxies"
@@ -165,7 +166,7 @@ func (l Live) runningOutputs(evidence fleetstatus.Evidence) sets.Set[string] {
 			continue
 		}
 		outputs.Insert(e.Checksum)
-		if !isUnreported(evidence, e.First.Add(time.Second)) { // the history rounds times down
+		if !isAfterEvidence(evidence, e.First.Add(time.Second)) { // the history rounds times down
 			return outputs
 		}
 		truncated = e.Change == nil || e.Change.Number > 1
@@ -174,8 +175,8 @@ func (l Live) runningOutputs(evidence fleetstatus.Evidence) sets.Set[string] {
 		return outputs
 	}
 
-	// A burst of edits has displaced the history. The trail is longer but has no times, so it counts from the first mention
-	// of a reported output. That says nothing about a pod without one.
+	// The history no longer reaches back to the evidence. The access trail is longer but has no times, so add all of its
+	// outputs from the first one that a pod has reported. A pod that has reported no output may run an even older one.
 	reached := false
 	for step := range strings.SplitSeq(string(l.Intent.AccessTrail), ";") {
 		checksum, _, _ := strings.Cut(step, " ")
@@ -191,12 +192,13 @@ func (l Live) runningOutputs(evidence fleetstatus.Evidence) sets.Set[string] {
 	return outputs
 }
 
-// isUnreported reports whether t is later than the evidence. A backup without a report has no time, and is taken as it is.
-func isUnreported(evidence fleetstatus.Evidence, t time.Time) bool {
+// isAfterEvidence reports whether t is later than the evidence. It returns false if the evidence has no time, as in a
+// backup without a report.
+func isAfterEvidence(evidence fleetstatus.Evidence, t time.Time) bool {
 	return !evidence.Since.IsZero() && t.After(evidence.Since)
 }
 
-// WhyPending says why the newest revision of an Ingress is not served. It quotes no error, because the template's may
+// WhyPending says why the newest revision of an Ingress is not served. It quotes no error, because a rendering error may
 // name other tenants.
 func (l Live) WhyPending(namespace, name string) views.IngressProblem {
 	if l.Report != nil {
