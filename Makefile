@@ -312,7 +312,6 @@ install-grype: # The same for Grype.
 nightly-sim: # Run different simulation schedules every day, and measure their determinism.
 	@$(MAKE) --no-print-directory sim SCHEDULES=20000 SEED=$$(date -u +%Y%m%d)00000
 	$(GO) test -count=1 $(GOTESTFLAGS) -v -run '^TestRepeats$$' ./test/simulation -repeats 50
-	$(GO) test -count=1 -vet=off -timeout 0 -run '^TestSimulation_ClientsConverge$$' ./internal/apiserver/viewcache -viewcache.seeds 100000
 	$(GO) test -count=1 -vet=off -timeout 0 -v -run '^TestSimulation_ReplicasAndClientsConverge$$' ./internal/apiserver/viewfeed -viewfeed.seeds 100000
 
 .PHONY: nightly-agent

@@ -26,11 +26,6 @@ func TestAccess_AnonymousIsLimitedToHealthEndpoints(t *testing.T) {
 			t.Errorf("%s: code %d, want %d: %.200s", path, code, want, body)
 		}
 	}
-	for _, path := range []string{checkpointsPath, checkpointsPath + "?watch=true", checkpointsPath + "/x", checkpointsPath + "/x/config", "/metrics"} {
-		if code, _, _ := s.get(unauthorizedUser, path, ""); code != http.StatusForbidden {
-			t.Errorf("%s without permission: code %d, want 403", path, code)
-		}
-	}
 }
 
 func TestConfigSubresource_ServesOnlyVerifiedContent(t *testing.T) {

@@ -24,8 +24,7 @@ const (
 // The library writes each item separately, and each write costs an HTTP/2 frame and a context
 // switch in this server, the aggregator and the client. It also compresses with compress/gzip,
 // which is slower than the implementation used here. The aggregator always requests gzip, so every
-// list pays for that. With both replaced, BenchmarkList measures about 44 ms instead of 80 ms of
-// CPU time for 1,000 checkpoints.
+// list pays for that. Replacing both nearly halves the CPU time of a list of 1,000 checkpoints.
 func withBufferedLists(next http.Handler) http.Handler {
 	compressed, err := gzhttp.NewWrapper(gzhttp.MinSize(minCompressedBytes), gzhttp.CompressionLevel(gzip.BestSpeed), gzhttp.EnableZstd(false))
 	if err != nil {

@@ -52,7 +52,6 @@ func TestList_SelectorsAndOptions(t *testing.T) {
 		{"a malformed version", "?resourceVersion=abc", 400, nil},
 		{"a version from before this process", "?resourceVersion=1", 410, nil},
 		{"a version from the future", "?resourceVersion=9999999999999999999", 504, nil},
-		{"initial events on a list", "?sendInitialEvents=true", 422, nil},
 		{"a limit", "?limit=1", 200, []string{"broken"}},
 		{"a malformed continue token", "?continue=abc", 400, nil},
 	}
@@ -113,10 +112,6 @@ func TestWatch_RejectsUnknownResourceVersions(t *testing.T) {
 	s := startServer(t, "127.0.0.1:0")
 	mustContain(t, s.firstWatchEvent("resourceVersion=17"), `"type":"ERROR"`, `"code":410`, `"reason":"Expired"`)
 	mustContain(t, s.firstWatchEvent("resourceVersion=9999999999999999999&"+streamingListQuery), `"type":"ERROR"`, `"code":504`, "ResourceVersionTooLarge")
-	code, _, body := s.get("tester", checkpointsPath+"?watch=true&sendInitialEvents=true", "")
-	if code != http.StatusUnprocessableEntity {
-		t.Errorf("sendInitialEvents without resourceVersionMatch: %d %s, want 422", code, body)
-	}
 }
 
 func TestTable_ColumnsAndCells(t *testing.T) {

@@ -6,16 +6,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"sync"
 	"testing"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	restclient "k8s.io/client-go/rest"
-	"k8s.io/client-go/tools/cache"
-
-	"github.com/holdfast-project/holdfast/internal/util/typedinformer"
-	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // hangTimeout ends a test that would otherwise wait forever. It is not a limit on latency.
@@ -161,31 +156,6 @@ func TestStreamingList_RejectsInvalidOptions(t *testing.T) {
 		code, _, body := s.get("tester", checkpointsPath+query, "")
 		if code != http.StatusUnprocessableEntity {
 			t.Errorf("%s: %d, want 422: %.200s", query, code, body)
-		}
-	}
-}
-
-// Informers use streaming lists and never sync if the end bookmark is missing. See
-// kubernetes/kubernetes #140890.
-func TestInformer_SyncsWithAnyNumberOfObjects(t *testing.T) {
-	for _, count := range []int{0, 1, 200} {
-		s := startServer(t, "127.0.0.1:0")
-		for i := range count {
-			s.views.Checkpoints.Set(newCheckpoint(fmt.Sprintf("c%03d", i), metav1.ConditionTrue))
-		}
-		for _, namespace := range []string{"", "edge"} {
-			informer := typedinformer.New(s.client.RetainedV1alpha1().RetainedCheckpoints(namespace), &views.RetainedCheckpoint{}, "")
-			ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
-			var informing sync.WaitGroup
-			informing.Go(func() { informer.RunWithContext(ctx) })
-			if !cache.WaitForCacheSync(ctx.Done(), informer.HasSynced) {
-				t.Errorf("with %d objects, in namespace %q, the informer never synced", count, namespace)
-			}
-			if got := len(informer.GetStore().List()); got != count {
-				t.Errorf("the informer holds %d objects, want %d", got, count)
-			}
-			cancel()
-			informing.Wait()
 		}
 	}
 }

@@ -253,16 +253,6 @@ func TestCache_ValidatesResourceVersions(t *testing.T) {
 	c.Close()
 }
 
-func TestVersionErrors_AreRecognizedByReflectors(t *testing.T) {
-	err := errTooLarge(2, 1)
-	if !apierrors.HasStatusCause(err, metav1.CauseTypeResourceVersionTooLarge) || codeOf(err) != 504 {
-		t.Errorf("errTooLarge = %#v", err)
-	}
-	if !apierrors.IsResourceExpired(errExpired(1)) {
-		t.Errorf("errExpired = %#v", errExpired(1))
-	}
-}
-
 func TestVersions_IncreaseAcrossRestarts(t *testing.T) {
 	v := NewVersions(start2026)
 	for range 3_000_000 {

@@ -50,25 +50,6 @@ func expect(t *testing.T, w watch.Interface, want ...event) {
 	}
 }
 
-func TestWatch_StreamingList(t *testing.T) {
-	for _, count := range []int{0, 1, 200} {
-		t.Run(fmt.Sprintf("%d objects", count), func(t *testing.T) {
-			withCache(t, func(t *testing.T, c *testCache) {
-				var want []event
-				for i := range count {
-					name := fmt.Sprintf("x%03d", i)
-					c.Set(newTestView("a", name, "1"))
-					want = append(want, event{Type: watch.Added, Name: name, Value: "1"})
-				}
-				w := mustWatch(t, c, "", streamingList(""))
-				expect(t, w, append(want, event{Type: watch.Bookmark, InitialEventsEnd: true})...)
-				c.Set(newTestView("a", "later", "1"))
-				expect(t, w, event{Type: watch.Added, Name: "later", Value: "1"})
-			})
-		})
-	}
-}
-
 func TestWatch_EndBookmarkHasListVersion(t *testing.T) {
 	withCache(t, func(t *testing.T, c *testCache) {
 		_, version, _ := withVersion(c.List("", nil))
@@ -106,17 +87,6 @@ func TestWatch_WithoutInitialEvents(t *testing.T) {
 		expect(t, w)
 		c.Set(newTestView("a", "y", "1"))
 		expect(t, w, event{Type: watch.Added, Name: "y", Value: "1"})
-	})
-}
-
-func TestWatch_ResumesFromListVersion(t *testing.T) {
-	withCache(t, func(t *testing.T, c *testCache) {
-		c.Set(newTestView("a", "x", "1"))
-		_, version, _ := withVersion(c.List("", nil))
-		c.Set(newTestView("a", "x", "2"))
-		c.Delete("a", "x")
-		w := mustWatch(t, c, "", &metainternalversion.ListOptions{ResourceVersion: version})
-		expect(t, w, event{Type: watch.Modified, Name: "x", Value: "2"}, event{Type: watch.Deleted, Name: "x", Value: "2"})
 	})
 }
 

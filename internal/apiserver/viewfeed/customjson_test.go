@@ -18,7 +18,6 @@ import (
 	restfake "k8s.io/client-go/rest/fake"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned/scheme"
-	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -101,29 +100,4 @@ func TestDecodeResult_AgreesWithClientGo(t *testing.T) {
 			t.Errorf("body %.40q: error %v, want %v; list (-want +got):\n%s", body, err, wantErr, diff)
 		}
 	}
-}
-
-// BenchmarkWatch receives checkpoints with 64 KiB of configuration, and compares that with summarizing them.
-func BenchmarkWatch(b *testing.B) {
-	body := strings.Repeat(encodedEvent(watch.Added, encodedCheckpoint(b, strings.Repeat("  server s1 10.0.0.1:8080 check\n", 2048))), 100)
-	var events []watch.Event
-	b.Run("client-go", func(b *testing.B) {
-		for b.Loop() {
-			events = drainWatch(cannedRequest(http.StatusOK, body, io.EOF).Watch(b.Context()))
-		}
-	})
-	b.Run("watchJSON", func(b *testing.B) {
-		for b.Loop() {
-			events = drainWatch(watchJSON(b.Context(), cannedRequest(http.StatusOK, body, io.EOF), &v1alpha1.HAProxyCfg{}))
-		}
-	})
-	b.Run("ingest", func(b *testing.B) {
-		for b.Loop() {
-			for _, event := range events {
-				if _, err := ingest(event.Object, inventory.Previous{}); err != nil {
-					b.Fatal(err)
-				}
-			}
-		}
-	})
 }

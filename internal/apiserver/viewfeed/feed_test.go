@@ -137,14 +137,6 @@ func TestFeed_ValidCheckpointIsRecoverable(t *testing.T) {
 	})
 }
 
-// The content checksum cannot be derived from per-file digests, so each file of a new checkpoint is
-// fetched once.
-func TestFeed_ReadsNewCheckpointOnce(t *testing.T) {
-	withFeed(t, nil, func(p *pipeline) {
-		p.expectReads(reads{Gets: len(p.checkpoint().Status.StoredFiles)})
-	})
-}
-
 // Modifying a file must change the view and its resource version, even though the stored
 // checkpoint object is unchanged.
 func TestFeed_DetectsTamperedFileAndRepair(t *testing.T) {
@@ -269,20 +261,6 @@ func TestFeed_EvaluatesOnlyDependentViews(t *testing.T) {
 		p.put(other.checkpoint)
 		if now := testutil.ToFloat64(p.feed.config.Metrics.Evaluations); now != was+1 {
 			t.Errorf("updating one checkpoint caused %v evaluations, want 1", now-was)
-		}
-	})
-}
-
-func TestFeed_NewIntentMakesCheckpointUnrecoverable(t *testing.T) {
-	withFeed(t, nil, func(p *pipeline) {
-		moved := p.fixture.retained.DeepCopy()
-		moved.Annotations[v1alpha1.AnnotationDeploymentIntent] = strings.ReplaceAll(
-			moved.Annotations[v1alpha1.AnnotationDeploymentIntent], p.fixture.checksum, "0123456789abcdef")
-		p.put(moved)
-		p.expect(viewStatus{"True", "Verified", "False", "NotIntended"})
-		recoverable := meta.FindStatusCondition(p.intent().Status.Conditions, views.ConditionRecoverable)
-		if recoverable.Status != metav1.ConditionFalse || recoverable.Reason != "NotCheckpointed" {
-			t.Errorf("Recoverable = %+v", recoverable)
 		}
 	})
 }

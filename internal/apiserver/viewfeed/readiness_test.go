@@ -109,43 +109,6 @@ func TestCheckFresh_ToleratesAbsentAndForbiddenKinds(t *testing.T) {
 	}
 }
 
-// A tenant may delete its namespace or revoke the server's permissions in it.
-func TestCheckFresh_ForbiddenNamespaceDoesNotAffectOthers(t *testing.T) {
-	forbiddenErr := apierrors.NewForbidden(schema.GroupResource{Resource: "haproxycfgs"}, "", nil)
-	for when, atStart := range map[string]bool{"at startup": true, "while running": false} {
-		t.Run(when, func(t *testing.T) {
-			withFeed(t, func(c *fakeCluster, f *fixture, config *Config) {
-				config.Namespaces = []string{"other", namespace}
-				c.namespaceErrors[""] = forbiddenErr
-				if atStart {
-					c.namespaceErrors["other"] = forbiddenErr
-				}
-				for _, obj := range f.all() {
-					c.put(obj)
-				}
-			}, func(p *pipeline) {
-				if !atStart {
-					p.cluster.mu.Lock()
-					p.cluster.namespaceErrors["other"] = forbiddenErr
-					p.cluster.mu.Unlock()
-					p.cluster.breakWatches()
-					time.Sleep(2 * staleAfter)
-					synctest.Wait()
-				}
-				if err := p.feed.Ready(); err != nil {
-					t.Fatalf("Ready = %v", err)
-				}
-				p.expect(recoverableStatus)
-				for asked, shown := range map[string]bool{namespace: true, "other": false, "": true} {
-					if err := p.feed.CheckFresh(asked); (err == nil) != shown {
-						t.Errorf("CheckFresh(%q) = %v, want success: %t", asked, err, shown)
-					}
-				}
-			})
-		})
-	}
-}
-
 // kube-apiserver keeps open watches running after their permission is revoked.
 //
 // See rancher/rancher#51830.

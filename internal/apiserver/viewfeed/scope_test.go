@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -81,6 +82,11 @@ func (p *pipeline) expectList(intents int, omitted ...string) {
 	}
 	if diff := cmp.Diff(omitted, p.feed.OmitUnavailable(), cmpopts.EquateEmpty()); diff != "" {
 		p.Errorf("omitted namespaces (-want +got):\n%s", diff)
+	}
+	for _, served := range p.feed.config.Namespaces {
+		if err := p.feed.CheckFresh(served); (err != nil) != slices.Contains(omitted, served) {
+			p.Errorf("CheckFresh(%q) = %v, want an error only for %q", served, err, omitted)
+		}
 	}
 	if found, _, _ := p.views.Intents.List("", nil); len(found) != intents {
 		p.Errorf("got %d intents, want %d", len(found), intents)
