@@ -234,35 +234,27 @@ func TestShutdown_ClosesOpenWatches(t *testing.T) {
 	}
 }
 
-func TestDiscovery_IsServedBeforeViewsAreReady(t *testing.T) {
+// Discovery must keep working, because its failure would block namespace deletion in the whole cluster.
+func TestAPI_ServesDiscoveryWhileViewsAreUnavailable(t *testing.T) {
 	s := startServer(t, "127.0.0.1:0")
-	s.feed.ready.Store(false)
-	for path, want := range map[string]int{
-		groupPath: 200, "/apis": 200, "/openapi/v3": 200, "/livez": 200,
-		"/readyz": 500, checkpointsPath: 503, checkpointsPath + "/x": 503, checkpointsPath + "?watch=true": 503, checkpointsPath + "/x/config": 503,
+	for _, tc := range []struct {
+		name         string
+		ready, stale bool
+		readyz       int
+	}{
+		{name: "not ready", readyz: 500},
+		{name: "stale", ready: true, stale: true, readyz: 200},
 	} {
-		if code, _, body := s.get("tester", path, ""); code != want {
-			t.Errorf("%s: code %d, want %d: %.200s", path, code, want, body)
-		}
-	}
-	s.feed.ready.Store(true)
-	if code, _, body := s.get("tester", "/readyz", ""); code != 200 {
-		t.Errorf("/readyz: %d %s", code, body)
-	}
-}
-
-// Only requests for views fail. Discovery and health checks must keep working, because failing
-// discovery would block namespace deletion in the whole cluster.
-func TestAPI_StaleViewsAreUnavailable(t *testing.T) {
-	s := startServer(t, "127.0.0.1:0")
-	s.feed.stale.Store(true)
-	for path, want := range map[string]int{
-		groupPath: 200, "/apis": 200, "/livez": 200, "/readyz": 200,
-		checkpointsPath: 503, checkpointsPath + "/x": 503, checkpointsPath + "?watch=true": 503, checkpointsPath + "/x/config": 503,
-		groupPath + "/deploymentintents": 503,
-	} {
-		if code, _, body := s.get("tester", path, ""); code != want {
-			t.Errorf("%s: code %d, want %d: %.200s", path, code, want, body)
+		s.feed.ready.Store(tc.ready)
+		s.feed.stale.Store(tc.stale)
+		for path, want := range map[string]int{
+			groupPath: 200, "/apis": 200, "/openapi/v3": 200, "/livez": 200, "/readyz": tc.readyz,
+			checkpointsPath: 503, checkpointsPath + "/x": 503, checkpointsPath + "?watch=true": 503, checkpointsPath + "/x/config": 503,
+			groupPath + "/deploymentintents": 503,
+		} {
+			if code, _, body := s.get("tester", path, ""); code != want {
+				t.Errorf("%s: %s: code %d, want %d: %.200s", tc.name, path, code, want, body)
+			}
 		}
 	}
 }

@@ -3,6 +3,7 @@ package apiserver
 import (
 	"context"
 	"crypto/tls"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -62,12 +63,7 @@ func (d *authFixture) watch(certificate *tls.Certificate) <-chan struct{} {
 	go func() {
 		defer close(ended)
 		defer response.Body.Close()
-		buffer := make([]byte, 1024)
-		for {
-			if _, err := response.Body.Read(buffer); err != nil {
-				return
-			}
-		}
+		_, _ = io.Copy(io.Discard, response.Body) // an error also ends the watch
 	}()
 	d.Cleanup(func() { cancel(); <-ended })
 	return ended

@@ -18,7 +18,7 @@ import (
 	utilnet "k8s.io/apimachinery/pkg/util/net"
 	"k8s.io/apiserver/pkg/authentication/authenticator"
 	"k8s.io/apiserver/pkg/authentication/user"
-	"k8s.io/apiserver/pkg/authorization/authorizer"
+	"k8s.io/apiserver/pkg/authorization/authorizerfactory"
 	genericoptions "k8s.io/apiserver/pkg/server/options"
 	restclient "k8s.io/client-go/rest"
 	"k8s.io/utils/ptr"
@@ -113,12 +113,7 @@ func startServer(t *testing.T, at string, namespaces ...string) *testServer {
 		}
 		return &authenticator.Response{User: &user.DefaultInfo{Name: name}}, true, nil
 	})
-	config.Authorization.Authorizer = authorizer.AuthorizerFunc(func(_ context.Context, a authorizer.Attributes) (authorizer.Decision, string, error) {
-		if a.GetUser().GetName() == unauthorizedUser {
-			return authorizer.DecisionDeny, unauthorizedUser + " has no permissions", nil
-		}
-		return authorizer.DecisionAllow, "", nil
-	})
+	config.Authorization.Authorizer = authorizerfactory.NewAlwaysAllowAuthorizer()
 
 	s := &testServer{T: t, feed: &testFeed{texts: map[string]string{}}, metrics: viewfeed.NewMetrics(prometheus.NewRegistry())}
 	s.views = viewfeed.NewViews(time.Now(), s.metrics)

@@ -6,9 +6,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -86,28 +89,10 @@ func (r *recordingCluster) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		r.serveSlice(w, req)
 		return
 	}
-	outgoing := req.Clone(req.Context())
-	outgoing.URL.Scheme = "http"
-	outgoing.URL.Host = "cluster"
-	outgoing.RequestURI = ""
-	response, err := r.inner.RoundTrip(outgoing)
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusBadGateway)
-		return
-	}
-	defer response.Body.Close()
-	for name, values := range response.Header {
-		w.Header()[name] = values
-	}
-	w.WriteHeader(response.StatusCode)
-	_ = http.NewResponseController(w).Flush()
-	buffer := make([]byte, 32<<10)
-	for err == nil {
-		var n int
-		n, err = response.Body.Read(buffer)
-		_, _ = w.Write(buffer[:n])
-		_ = http.NewResponseController(w).Flush()
-	}
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: "cluster"})
+	proxy.Transport = r.inner
+	proxy.FlushInterval = -1
+	proxy.ServeHTTP(w, req)
 }
 
 // convertProtobufBody converts a protobuf request body to JSON. Clients of built-in kinds send
@@ -273,11 +258,7 @@ func TestServer_ReplicasWriteOnlyLeaseAndOwnEndpoints(t *testing.T) {
 	if r.activeAddress() != two {
 		t.Errorf("after the first replica stopped, the EndpointSlice points to %q, want the second", r.activeAddress())
 	}
-	var got []string
-	for request := range r.written() {
-		got = append(got, request)
-	}
-	slices.Sort(got)
+	got := slices.Sorted(maps.Keys(r.written()))
 	want := []string{
 		createEndpoints,
 		"PUT /apis/coordination.k8s.io/v1/namespaces/system/leases/active",

@@ -90,8 +90,7 @@ func TestReplica_KeepsEndpointsInSync(t *testing.T) {
 // An uninstallation deletes the Service, and with it the Endpoints, before the replicas have stopped.
 func TestReplica_RecreatedEndpointsAreGarbageCollected(t *testing.T) {
 	runWithCluster("during the last handover", t, func(t *testing.T, c *fakeCluster) {
-		a := start(t, c, first)
-		waitUntil(t, "the replica is active", isActive(c, first))
+		a := startActive(t, c)
 		synctest.Wait()
 		c.mu.Lock()
 		c.endpoints = nil

@@ -296,21 +296,27 @@ func configFor(cluster *fakeCluster, address string, views Views) (Config, *link
 
 func start(t *testing.T, cluster *fakeCluster, address string) *process {
 	t.Helper()
-	p := &process{views: &fakeViews{}}
-	config, to := configFor(cluster, address, p.views)
+	views := &fakeViews{}
+	config, to := configFor(cluster, address, views)
+	p := startWith(t, config, to)
+	p.views = views
+	return p
+}
+
+// startWith runs a replica with the results of configFor.
+func startWith(t *testing.T, config Config, to *link) *process {
+	t.Helper()
 	replica, err := New(config)
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.Replica = replica
-	p.link = to
 	ctx, cancel := context.WithCancel(t.Context())
 	go replica.Run(ctx)
-	p.kill = func() {
+	kill := func() {
 		to.cut(true) // a killed process must not write anything while it stops
 		cancel()
 		<-replica.stopped
 	}
-	t.Cleanup(p.kill)
-	return p
+	t.Cleanup(kill)
+	return &process{Replica: replica, link: to, kill: kill}
 }

@@ -37,6 +37,14 @@ func isActive(c *fakeCluster, address string) func() bool {
 	return func() bool { return c.activeAddress() == address }
 }
 
+// startActive starts the first replica, and waits until it is active.
+func startActive(t *testing.T, c *fakeCluster) *process {
+	t.Helper()
+	p := start(t, c, first)
+	waitUntil(t, "the first replica is active", isActive(c, first))
+	return p
+}
+
 // isInactive reports whether the replica knows that the EndpointSlice does not point to it.
 func (r *Replica) isInactive() bool {
 	r.mu.Lock()
@@ -81,18 +89,14 @@ func TestReplica_Takeover(t *testing.T) {
 
 	runWithCluster("a replica does not join the election before it is ready", t, func(t *testing.T, c *fakeCluster) {
 		var ready atomic.Bool
-		config, _ := configFor(c, first, &fakeViews{})
+		config, to := configFor(c, first, &fakeViews{})
 		config.Ready = func() error {
 			if ready.Load() {
 				return nil
 			}
 			return errors.New("verifying")
 		}
-		r, err := New(config)
-		if err != nil {
-			t.Fatal(err)
-		}
-		go r.Run(t.Context())
+		startWith(t, config, to)
 		time.Sleep(waitTimeout)
 		if writes := c.state().writes; writes != 0 || c.activeAddress() != "" {
 			t.Errorf("got %d writes and active address %q, want none", writes, c.activeAddress())
@@ -104,8 +108,7 @@ func TestReplica_Takeover(t *testing.T) {
 	runWithCluster("a term starts above the stored timestamp even if the clock is behind", t, func(t *testing.T, c *fakeCluster) {
 		future := time.Now().Add(1000 * time.Hour)
 		setStamp(c.lease, future.UnixMilli())
-		p := start(t, c, first)
-		waitUntil(t, "it is active", isActive(c, first))
+		p := startActive(t, c)
 		if diff := cmp.Diff([]int64{0, future.UnixMilli() + 1}, p.views.stamps()); diff != "" {
 			t.Errorf("stamps (-want +got):\n%s", diff)
 		}
@@ -117,11 +120,7 @@ func TestReplica_Takeover(t *testing.T) {
 	runWithCluster("a term does not start if the response to the Lease update is lost", t, func(t *testing.T, c *fakeCluster) {
 		config, to := configFor(c, first, &fakeViews{})
 		to.loseReplies(true)
-		r, err := New(config)
-		if err != nil {
-			t.Fatal(err)
-		}
-		go r.Run(t.Context())
+		r := startWith(t, config, to)
 		time.Sleep(waitTimeout)
 		if !r.isInactive() || c.activeAddress() != "" {
 			t.Errorf("isInactive = %t, active address %q, want true and none", r.isInactive(), c.activeAddress())
@@ -132,13 +131,11 @@ func TestReplica_Takeover(t *testing.T) {
 
 	runWithCluster("a missing Lease and EndpointSlice are created", t, func(t *testing.T, c *fakeCluster) {
 		c.delete(true, true)
-		start(t, c, first)
-		waitUntil(t, "it is active", isActive(c, first))
+		startActive(t, c)
 	})
 
 	runWithCluster("a cleared EndpointSlice is restored", t, func(t *testing.T, c *fakeCluster) {
-		start(t, c, first)
-		waitUntil(t, "it is active", isActive(c, first))
+		startActive(t, c)
 		c.mu.Lock()
 		c.slice.Endpoints = nil
 		c.slice.ResourceVersion = "tampered"
@@ -149,8 +146,7 @@ func TestReplica_Takeover(t *testing.T) {
 
 func TestReplica_LosesLease(t *testing.T) {
 	runWithCluster("a replica that reacquires the Lease keeps its history", t, func(t *testing.T, c *fakeCluster) {
-		p := start(t, c, first)
-		waitUntil(t, "it is active", isActive(c, first))
+		p := startActive(t, c)
 		before := p.views.stamps()
 		p.link.cut(true)
 		time.Sleep(2500 * time.Millisecond)
@@ -165,8 +161,7 @@ func TestReplica_LosesLease(t *testing.T) {
 	})
 
 	runWithCluster("a former leader becomes a standby only after the EndpointSlice points elsewhere", t, func(t *testing.T, c *fakeCluster) {
-		a := start(t, c, first)
-		waitUntil(t, "the first is active", isActive(c, first))
+		a := startActive(t, c)
 		b := start(t, c, second)
 		a.link.cut(true)
 		time.Sleep(2500 * time.Millisecond)
@@ -198,11 +193,7 @@ func TestReplica_LosesLease(t *testing.T) {
 			<-resume
 			to.cut(false)
 		}
-		a, err := New(config)
-		if err != nil {
-			t.Fatal(err)
-		}
-		go a.Run(t.Context())
+		startWith(t, config, to)
 		<-paused
 		start(t, c, second)
 		waitUntil(t, "the second is active", isActive(c, second))
@@ -216,8 +207,7 @@ func TestReplica_LosesLease(t *testing.T) {
 
 func TestReplica_HandOver(t *testing.T) {
 	runWithCluster("the successor is in the EndpointSlice before HandOver returns", t, func(t *testing.T, c *fakeCluster) {
-		a := start(t, c, first)
-		waitUntil(t, "the first is active", isActive(c, first))
+		a := startActive(t, c)
 		start(t, c, second)
 		time.Sleep(waitTimeout)
 		began := time.Now()
@@ -240,8 +230,7 @@ func TestReplica_HandOver(t *testing.T) {
 	})
 
 	runWithCluster("the last replica clears the EndpointSlice", t, func(t *testing.T, c *fakeCluster) {
-		a := start(t, c, first)
-		waitUntil(t, "it is active", isActive(c, first))
+		a := startActive(t, c)
 		began := time.Now()
 		a.HandOver(context.Background())
 		if took := time.Since(began); c.activeAddress() != "" || took < a.HandOverLimit || took > a.HandOverLimit+time.Second {
@@ -250,8 +239,7 @@ func TestReplica_HandOver(t *testing.T) {
 	})
 
 	runWithCluster("a standby has nothing to hand over", t, func(t *testing.T, c *fakeCluster) {
-		start(t, c, first)
-		waitUntil(t, "the first is active", isActive(c, first))
+		startActive(t, c)
 		b := start(t, c, second)
 		time.Sleep(waitTimeout)
 		began := time.Now()
@@ -262,8 +250,7 @@ func TestReplica_HandOver(t *testing.T) {
 	})
 
 	runWithCluster("a former leader does not release its successor's Lease", t, func(t *testing.T, c *fakeCluster) {
-		a := start(t, c, first)
-		waitUntil(t, "the first is active", isActive(c, first))
+		a := startActive(t, c)
 		b := start(t, c, second)
 		a.link.cut(true)
 		waitUntil(t, "the second is active", isActive(c, second))
@@ -277,8 +264,7 @@ func TestReplica_HandOver(t *testing.T) {
 
 func TestReplica_RecreatesDeletedLeaseAndEndpointSlice(t *testing.T) {
 	runWithCluster("the active replica recreates both objects and stays active", t, func(t *testing.T, c *fakeCluster) {
-		a := start(t, c, first)
-		waitUntil(t, "the first is active", isActive(c, first))
+		a := startActive(t, c)
 		b := start(t, c, second)
 		before := a.views.stamps()
 		for range 10 {
@@ -299,8 +285,7 @@ func TestReplica_RecreatesDeletedLeaseAndEndpointSlice(t *testing.T) {
 	runWithCluster("a standby recreates the Lease and starts above the last timestamp it saw", t, func(t *testing.T, c *fakeCluster) {
 		future := time.Now().Add(1000 * time.Hour)
 		setStamp(c.lease, future.UnixMilli())
-		a := start(t, c, first)
-		waitUntil(t, "the first is active", isActive(c, first))
+		a := startActive(t, c)
 		b := start(t, c, second)
 		time.Sleep(waitTimeout)
 		a.link.cut(true)
@@ -316,8 +301,7 @@ func TestReplica_RecreatesDeletedLeaseAndEndpointSlice(t *testing.T) {
 
 func TestReplica_RestoredLeaseDoesNotReuseVersions(t *testing.T) {
 	runWithCluster("the replica that was active at backup time leads again", t, func(t *testing.T, c *fakeCluster) {
-		a := start(t, c, first)
-		waitUntil(t, "the first is active", isActive(c, first))
+		a := startActive(t, c)
 		b := start(t, c, second)
 		time.Sleep(waitTimeout)
 		a.link.cut(true)
@@ -339,19 +323,14 @@ func TestReplica_RestoredLeaseDoesNotReuseVersions(t *testing.T) {
 func startUnverified(t *testing.T, c *fakeCluster, address string) (r *Replica, finish func()) {
 	t.Helper()
 	var verified atomic.Bool
-	config, _ := configFor(c, address, &fakeViews{})
+	config, to := configFor(c, address, &fakeViews{})
 	config.Verified = func() error {
 		if verified.Load() {
 			return nil
 		}
 		return errors.New("verifying")
 	}
-	r, err := New(config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	go r.Run(t.Context())
-	return r, func() { verified.Store(true) }
+	return startWith(t, config, to).Replica, func() { verified.Store(true) }
 }
 
 func TestReplica_WithoutVerdicts(t *testing.T) {
@@ -365,8 +344,7 @@ func TestReplica_WithoutVerdicts(t *testing.T) {
 	// withStandby runs a test with an active replica and an unverified standby.
 	withStandby := func(name string, run func(t *testing.T, c *fakeCluster, active *process, standby *Replica, finish func())) {
 		runWithCluster(name, t, func(t *testing.T, c *fakeCluster) {
-			active := start(t, c, first)
-			waitUntil(t, "the first replica is active", isActive(c, first))
+			active := startActive(t, c)
 			standby, finish := startUnverified(t, c, second)
 			time.Sleep(waitTimeout)
 			run(t, c, active, standby, finish)

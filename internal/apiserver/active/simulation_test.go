@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -37,21 +36,7 @@ type server struct {
 	address string
 	*process
 
-	mu    sync.Mutex
-	cache *intents
-}
-
-// serving returns the cache that serves the pod's requests.
-func (s *server) serving() *intents {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.cache
-}
-
-func (s *server) serve(cache *intents) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.cache = cache
+	cache atomic.Pointer[intents]
 }
 
 // simulation has three pods with the same data, and clients that follow the EndpointSlice. Some
@@ -111,7 +96,7 @@ func runSimulation(t *testing.T, round uint64) {
 		cancel()
 		for _, s := range l.servers {
 			s.kill()
-			s.cache.Close()
+			s.cache.Load().Close()
 		}
 	})
 }
@@ -129,7 +114,7 @@ func stored(store cache.Store) map[string]string {
 func (l *simulation) boot(s *server) {
 	if s.process != nil {
 		s.kill()
-		s.cache.Close()
+		s.cache.Load().Close()
 	}
 	started := viewcache.New[views.DeploymentIntent](viewcache.Options[views.DeploymentIntent]{
 		Versions: viewcache.NewStandbyVersions(), HistoryLimit: 4, OnSlowWatcher: func() {},
@@ -138,15 +123,9 @@ func (l *simulation) boot(s *server) {
 	for name, value := range l.want {
 		started.Set(newIntent(name, value))
 	}
-	s.serve(started)
-	config, to := configFor(l.cluster, s.address, s.cache)
-	replica, err := New(config)
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(l.t.Context())
-	go replica.Run(ctx)
-	s.process = &process{Replica: replica, link: to, kill: func() { to.cut(true); cancel(); <-replica.stopped }}
+	s.cache.Store(started)
+	config, to := configFor(l.cluster, s.address, started)
+	s.process = startWith(l.t, config, to)
 }
 
 func (l *simulation) step() {
@@ -184,13 +163,13 @@ func (l *simulation) change() {
 	if l.rand.IntN(4) == 0 {
 		delete(l.want, name)
 		for _, s := range l.servers {
-			s.cache.Delete("edge", name)
+			s.cache.Load().Delete("edge", name)
 		}
 		return
 	}
 	l.want[name] = value
 	for _, s := range l.servers {
-		s.cache.Set(newIntent(name, value))
+		s.cache.Load().Set(newIntent(name, value))
 	}
 }
 
@@ -216,7 +195,7 @@ func (l *simulation) route() *intents {
 	if s == nil || rand.IntN(100) < int(l.misroutedPercent.Load()) {
 		s = l.servers[rand.IntN(len(l.servers))]
 	}
-	return s.serving()
+	return s.cache.Load()
 }
 
 // informer starts a reflector and returns its store. If streams is false, it does not use
@@ -239,11 +218,11 @@ type listWatch struct {
 func (w listWatch) IsWatchListSemanticsUnSupported() bool { return w.old }
 
 func (w listWatch) List(opts metav1.ListOptions) (runtime.Object, error) {
-	items, version, err := withVersion(w.sim.route().List("", internal(opts)))
+	items, list, err := w.sim.route().List("", internal(opts))
 	if err != nil {
 		return nil, err
 	}
-	return &views.DeploymentIntentList{ListMeta: metav1.ListMeta{ResourceVersion: version}, Items: items}, nil
+	return &views.DeploymentIntentList{ListMeta: list, Items: items}, nil
 }
 
 // Watch unwraps shared objects, as encoding and decoding them would.
@@ -275,9 +254,4 @@ func internal(opts metav1.ListOptions) *metainternalversion.ListOptions {
 		ResourceVersion: opts.ResourceVersion, ResourceVersionMatch: opts.ResourceVersionMatch,
 		AllowWatchBookmarks: opts.AllowWatchBookmarks, SendInitialEvents: opts.SendInitialEvents,
 	}
-}
-
-// withVersion reduces the metadata of a list to its resource version.
-func withVersion[V any](items []V, metadata metav1.ListMeta, err error) ([]V, string, error) {
-	return items, metadata.ResourceVersion, err
 }

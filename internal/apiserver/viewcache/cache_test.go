@@ -85,9 +85,6 @@ func drain(w watch.Interface) (events []event, open bool) {
 	}
 }
 
-func yes() *bool { v := true; return &v }
-func no() *bool  { v := false; return &v }
-
 func selector(t *testing.T, text string) labels.Selector {
 	t.Helper()
 	parsed, err := labels.Parse(text)
@@ -99,11 +96,11 @@ func selector(t *testing.T, text string) labels.Selector {
 
 func TestList_IsSortedAndNeverNil(t *testing.T) {
 	c := newTestCache(Options[testView]{})
-	items, version, err := withVersion(c.List("", nil))
+	items, list, err := c.List("", nil)
 	if err != nil || items == nil || len(items) != 0 {
 		t.Fatalf("List of an empty cache = %#v, %v, want an empty, non-nil list", items, err)
 	}
-	if version == "" || version == "0" {
+	if version := list.ResourceVersion; version == "" || version == "0" {
 		t.Fatalf("List of an empty cache has version %q", version)
 	}
 	for _, obj := range []*testView{newTestView("b", "a", "1"), newTestView("a", "b", "2"), newTestView("a", "a", "3")} {
@@ -189,14 +186,14 @@ func TestList_RejectsShardSelector(t *testing.T) {
 func TestCache_ValidatesResourceVersions(t *testing.T) {
 	before := newTestCache(Options[testView]{Versions: NewVersions(start2026)})
 	before.Set(newTestView("a", "x", "1"))
-	_, old, _ := withVersion(before.List("", nil))
+	_, old := mustList(t, before)
 
 	c := newTestCache(Options[testView]{Versions: NewVersions(start2026.Add(time.Millisecond)), HistoryLimit: 4})
-	_, first, _ := withVersion(c.List("", nil))
+	_, first := mustList(t, c)
 	for i := range 20 {
 		c.Set(newTestView("a", "x", fmt.Sprint(i)))
 	}
-	_, last, _ := withVersion(c.List("", nil))
+	_, last := mustList(t, c)
 	future := NewVersions(start2026.Add(time.Hour))
 
 	tests := []struct {
@@ -214,9 +211,9 @@ func TestCache_ValidatesResourceVersions(t *testing.T) {
 		{name: "exact match on the current version", version: last, match: metav1.ResourceVersionMatchExact},
 		{name: "version of an earlier process", version: old, list: 410, watch: 410},
 		{name: "future version", version: formatVersion(future.base), list: 504, watch: 410},
-		{name: "streaming list from a future version", version: formatVersion(future.base), initial: yes(), list: 504, watch: 504},
-		{name: "streaming list from a discarded version", version: first, initial: yes()},
-		{name: "streaming list from a version of an earlier process", version: old, initial: yes(), list: 410, watch: 410},
+		{name: "streaming list from a future version", version: formatVersion(future.base), initial: new(true), list: 504, watch: 504},
+		{name: "streaming list from a discarded version", version: first, initial: new(true)},
+		{name: "streaming list from a version of an earlier process", version: old, initial: new(true), list: 410, watch: 410},
 		{name: "beyond 64 bits", version: "99999999999999999999999", list: 504, watch: 410},
 		{name: "not a number", version: "abc", list: 400, watch: 400},
 		{name: "a leading zero", version: "0" + last, list: 400, watch: 400},
@@ -273,10 +270,10 @@ func TestVersions_IncreaseAcrossRestarts(t *testing.T) {
 func TestCache_NoOpWritesKeepVersion(t *testing.T) {
 	c := newTestCache(Options[testView]{})
 	c.Set(newTestView("a", "x", "1"))
-	_, version, _ := withVersion(c.List("", nil))
+	_, version := mustList(t, c)
 	c.Set(newTestView("a", "x", "1"))
 	c.Delete("a", "y")
-	if _, after, _ := withVersion(c.List("", nil)); after != version {
+	if _, after := mustList(t, c); after != version {
 		t.Errorf("version went from %s to %s without a change", version, after)
 	}
 }
@@ -291,9 +288,4 @@ func TestGet_ReturnsCopy(t *testing.T) {
 	if again.Kind != "" || again.ResourceVersion == "1" {
 		t.Errorf("modifying a returned object changed the cache: %v", again)
 	}
-}
-
-// withVersion reduces the metadata of a list to its resource version.
-func withVersion[V any](items []V, metadata metav1.ListMeta, err error) ([]V, string, error) {
-	return items, metadata.ResourceVersion, err
 }

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	metainternalversion "k8s.io/apimachinery/pkg/apis/meta/internalversion"
 	"k8s.io/apimachinery/pkg/watch"
 )
 
@@ -49,7 +48,7 @@ func TestCache_ListAndWatchDuringConcurrentWrites(t *testing.T) {
 // version by one, so consecutive versions prove that no event was lost or duplicated.
 func listAndWatch(t *testing.T, c *testCache, rounds int, followed *atomic.Int64) {
 	for range rounds {
-		items, version, err := withVersion(c.List("", nil))
+		items, list, err := c.List("", nil)
 		if err != nil {
 			t.Error(err)
 			return
@@ -58,12 +57,12 @@ func listAndWatch(t *testing.T, c *testCache, rounds int, followed *atomic.Int64
 		for i := range items {
 			known[items[i].Name] = items[i].Labels["value"]
 		}
-		w, err := c.Watch(t.Context(), "", &metainternalversion.ListOptions{ResourceVersion: version}, nil)
+		w, err := c.Watch(t.Context(), "", versioned(list.ResourceVersion), nil)
 		if err != nil {
 			t.Error(err)
 			return
 		}
-		last, err := parseVersion(version)
+		last, err := parseVersion(list.ResourceVersion)
 		if err != nil {
 			t.Error(err)
 			return

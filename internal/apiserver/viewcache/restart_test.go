@@ -16,11 +16,11 @@ func versioned(version string) *metainternalversion.ListOptions {
 
 func mustList(t *testing.T, c *testCache) ([]testView, string) {
 	t.Helper()
-	items, version, err := withVersion(c.List("", nil))
+	items, list, err := c.List("", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return items, version
+	return items, list.ResourceVersion
 }
 
 // expectGone checks that a watch sends a single 410 error and then closes.

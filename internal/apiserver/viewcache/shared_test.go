@@ -21,7 +21,7 @@ import (
 func TestWatch_EncodesEachEventOnceForAllWatchers(t *testing.T) {
 	withCache(t, func(t *testing.T, c *testCache) {
 		c.Set(newTestView("a", "x", "old"))
-		_, version, _ := withVersion(c.List("", nil))
+		_, version := mustList(t, c)
 		variants := []struct{ format, selector, want string }{
 			{"json", "", "json MODIFIED new"}, {"table", "", "table MODIFIED new"},
 			{"json", "value=new", "json ADDED new"}, {"json", "value=old", "json DELETED old"},

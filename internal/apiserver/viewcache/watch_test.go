@@ -16,7 +16,7 @@ import (
 func streamingList(version string) *metainternalversion.ListOptions {
 	return &metainternalversion.ListOptions{
 		Watch: true, ResourceVersion: version, AllowWatchBookmarks: true,
-		SendInitialEvents: yes(), ResourceVersionMatch: metav1.ResourceVersionMatchNotOlderThan,
+		SendInitialEvents: new(true), ResourceVersionMatch: metav1.ResourceVersionMatchNotOlderThan,
 	}
 }
 
@@ -52,7 +52,7 @@ func expect(t *testing.T, w watch.Interface, want ...event) {
 
 func TestWatch_EndBookmarkHasListVersion(t *testing.T) {
 	withCache(t, func(t *testing.T, c *testCache) {
-		_, version, _ := withVersion(c.List("", nil))
+		_, version := mustList(t, c)
 		w := mustWatch(t, c, "", streamingList(version))
 		synctest.Wait()
 		if got := (<-w.ResultChan()).Object.(*testView).ResourceVersion; got != version {
@@ -65,7 +65,7 @@ func TestWatch_LegacyWatchHasNoEndBookmark(t *testing.T) {
 	// The API server library converts the first set of options into the second.
 	for name, opts := range map[string]*metainternalversion.ListOptions{
 		"options sent by the client":          {Watch: true},
-		"options defaulted by the API server": {Watch: true, SendInitialEvents: yes(), ResourceVersionMatch: metav1.ResourceVersionMatchNotOlderThan},
+		"options defaulted by the API server": {Watch: true, SendInitialEvents: new(true), ResourceVersionMatch: metav1.ResourceVersionMatchNotOlderThan},
 		"from any version":                    {Watch: true, ResourceVersion: "0"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -83,7 +83,7 @@ func TestWatch_LegacyWatchHasNoEndBookmark(t *testing.T) {
 func TestWatch_WithoutInitialEvents(t *testing.T) {
 	withCache(t, func(t *testing.T, c *testCache) {
 		c.Set(newTestView("a", "x", "1"))
-		w := mustWatch(t, c, "", &metainternalversion.ListOptions{SendInitialEvents: no()})
+		w := mustWatch(t, c, "", &metainternalversion.ListOptions{SendInitialEvents: new(false)})
 		expect(t, w)
 		c.Set(newTestView("a", "y", "1"))
 		expect(t, w, event{Type: watch.Added, Name: "y", Value: "1"})
@@ -211,14 +211,10 @@ func TestClose_EndsAllWatches(t *testing.T) {
 
 func TestDropHistory_ExpiresEarlierVersions(t *testing.T) {
 	withCache(t, func(t *testing.T, c *testCache) {
-		_, version, _ := withVersion(c.List("", nil))
+		_, version := mustList(t, c)
 		c.Set(newTestView("a", "x", "1"))
 		c.DropHistory()
-		w := mustWatch(t, c, "", &metainternalversion.ListOptions{ResourceVersion: version})
-		got, _ := drain(w)
-		if diff := cmp.Diff([]event{{Type: watch.Error, Code: 410}}, got); diff != "" {
-			t.Errorf("events (-want +got):\n%s", diff)
-		}
+		expectGone(t, mustWatch(t, c, "", versioned(version)))
 	})
 }
 

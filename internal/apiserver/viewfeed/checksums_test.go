@@ -74,9 +74,7 @@ func newFleet(t *testing.T, marker string, certificates int) (*fixture, []*corev
 func storeFleet(fleet *fixture, secrets []*corev1.Secret, beforePage func(*fakeCluster) error) func(*fakeCluster, *fixture, *Config) {
 	return func(c *fakeCluster, f *fixture, _ *Config) {
 		*f = *fleet
-		for _, obj := range f.all() {
-			c.put(obj)
-		}
+		c.putAll(f.all())
 		for _, secret := range secrets {
 			c.put(secret)
 		}
@@ -105,9 +103,7 @@ func storeAll(fixtures []*fixture) func(*fakeCluster, *fixture, *Config) {
 	return func(c *fakeCluster, f *fixture, _ *Config) {
 		c.put(f.template)
 		for _, each := range fixtures {
-			for _, obj := range each.stored() {
-				c.put(obj)
-			}
+			c.putAll(each.stored())
 		}
 	}
 }
@@ -211,8 +207,7 @@ func TestChecksums_FetchesFilesIfTheListHangs(t *testing.T) {
 		storeFleet(fleet, secrets, nil)(c, f, config)
 		c.hangPages = true
 	}, func(p *pipeline) {
-		time.Sleep(listTimeout)
-		synctest.Wait()
+		advance(listTimeout)
 		p.expect(recoverableStatus)
 	})
 }
@@ -223,8 +218,7 @@ func TestChecksums_FailedBatchDoesNotFinishInitialVerification(t *testing.T) {
 		c.hold = make(chan struct{})
 	}, func(p *pipeline) {
 		for _, attempt := range []string{"batch", "retry"} {
-			time.Sleep(readTimeout + time.Second)
-			synctest.Wait()
+			advance(readTimeout + time.Second)
 			if err := p.feed.CheckVerified(namespace); (err == nil) != (attempt == "retry") {
 				t.Errorf("CheckVerified = %v after the %s timed out", err, attempt)
 			}
@@ -251,11 +245,10 @@ func TestChecksums_RejectsSecretThatIsReplacedWithoutAnEvent(t *testing.T) {
 		p.cluster.mu.Lock()
 		p.cluster.objects[v1alpha1.KindSecret][keyOf(replaced)] = secrets[3]
 		p.cluster.mu.Unlock()
-		time.Sleep(retryMax)
-		synctest.Wait()
+		advance(retryMax)
 		p.expect(recoverableStatus)
 		p.put(replaced)
-		p.expect(viewStatus{"False", "ChecksumMismatch", "False", "NotVerified"})
+		p.expect(damaged("ChecksumMismatch"))
 	})
 }
 
@@ -276,9 +269,7 @@ func TestChecksums_NoNamespaceWaitsForAnother(t *testing.T) {
 			refs.SSLCertificates[0].Namespace = "slow"
 			c.put(each.checkpoint)
 		}
-		for _, obj := range f.all() {
-			c.put(obj)
-		}
+		c.putAll(f.all())
 		c.hold = make(chan struct{})
 		c.holdIn = "slow"
 	}, func(p *pipeline) {

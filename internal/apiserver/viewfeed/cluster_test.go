@@ -110,6 +110,12 @@ func (c *fakeCluster) put(obj object) {
 	c.send(kind, before, obj)
 }
 
+func (c *fakeCluster) putAll(objects []object) {
+	for _, obj := range objects {
+		c.put(obj)
+	}
+}
+
 // remove deletes an object.
 func (c *fakeCluster) remove(obj object) {
 	c.mu.Lock()
@@ -216,8 +222,8 @@ func (c *fakeCluster) List(ctx context.Context, kind, namespace string, opts met
 		list.Continue = key(found[len(found)-1])
 	}
 	if readsContent {
-		c.pages = c.pages + 1
-		c.items = c.items + len(found)
+		c.pages++
+		c.items += len(found)
 	}
 	return list, meta.SetList(list, found)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -42,7 +43,7 @@ func withFeed(t *testing.T, prepare func(c *fakeCluster, f *fixture, config *Con
 		if prepare != nil {
 			prepare(p.cluster, p.fixture, &config)
 		} else {
-			p.putAll()
+			p.cluster.putAll(p.fixture.all())
 		}
 		p.feed = New(config)
 		ctx, stop := context.WithCancel(t.Context())
@@ -56,12 +57,6 @@ func withFeed(t *testing.T, prepare func(c *fakeCluster, f *fixture, config *Con
 	})
 }
 
-func (p *pipeline) putAll() {
-	for _, obj := range p.fixture.all() {
-		p.cluster.put(obj)
-	}
-}
-
 func (p *pipeline) put(obj object) {
 	p.cluster.put(obj)
 	synctest.Wait()
@@ -69,6 +64,12 @@ func (p *pipeline) put(obj object) {
 
 func (p *pipeline) remove(obj object) {
 	p.cluster.remove(obj)
+	synctest.Wait()
+}
+
+// advance lets virtual time pass, and waits until the feed is idle.
+func advance(d time.Duration) {
+	time.Sleep(d)
 	synctest.Wait()
 }
 
@@ -108,6 +109,8 @@ func (p *pipeline) expect(want viewStatus) {
 
 var recoverableStatus = viewStatus{"True", "Verified", "True", "Recoverable"}
 
+func damaged(reason string) viewStatus { return viewStatus{"False", reason, "False", "NotVerified"} }
+
 func TestFeed_ValidCheckpointIsRecoverable(t *testing.T) {
 	withFeed(t, withProxy(0), func(p *pipeline) {
 		if err := p.feed.Ready(); err != nil {
@@ -144,7 +147,7 @@ func TestFeed_DetectsTamperedFileAndRepair(t *testing.T) {
 		before := p.cluster.gets
 		version := p.checkpoint().ResourceVersion
 		p.put(p.fixture.tampered())
-		p.expect(viewStatus{"False", "ChecksumMismatch", "False", "NotVerified"})
+		p.expect(damaged("ChecksumMismatch"))
 		v := p.checkpoint()
 		if v.ResourceVersion == version {
 			t.Errorf("the verdict changed, but the resource version is still %s", version)
@@ -207,28 +210,37 @@ func TestMetrics_CheckpointsByState(t *testing.T) {
 	})
 }
 
-func TestFeed_DetectsTamperedSecretAndConfiguration(t *testing.T) {
-	withFeed(t, nil, func(p *pipeline) {
-		secret := p.fixture.certificate.DeepCopy()
-		secret.Data[v1alpha1.SecretKeyCertificate][40] ^= 1
-		p.put(secret)
-		p.expect(viewStatus{"False", "ChecksumMismatch", "False", "NotVerified"})
-		p.put(p.fixture.certificate)
-		p.expect(recoverableStatus)
-
-		cfg := p.fixture.checkpoint.DeepCopy()
-		cfg.Spec.Content += "# added\n"
-		p.put(cfg)
-		p.expect(viewStatus{"False", "PlanDigestMismatch", "False", "NotVerified"})
-		p.put(p.fixture.checkpoint)
-		p.expect(recoverableStatus)
-	})
+func TestFeed_DetectsModifiedObjectAndRepair(t *testing.T) {
+	f := newFixture(t, "one")
+	for name, tc := range map[string]struct {
+		original, modified object
+		want               viewStatus
+	}{
+		"certificate":   {f.certificate, altered(f.certificate, func(s *corev1.Secret) { s.Data[v1alpha1.SecretKeyCertificate][40] ^= 1 }), damaged("ChecksumMismatch")},
+		"configuration": {f.checkpoint, altered(f.checkpoint, func(c *v1alpha1.HAProxyCfg) { c.Spec.Content += "# added\n" }), damaged("PlanDigestMismatch")},
+		// The watch reports a deletion, but the Secret is not missing.
+		"label of a Secret": {f.certificate, f.unlabeledCertificate(), damaged("SecretMalformed")},
+		"terminating output": {
+			f.ordinary, altered(f.ordinary, func(c *v1alpha1.HAProxyCfg) { c.DeletionTimestamp = new(metav1.Unix(1, 0)) }),
+			viewStatus{"True", "Verified", "False", "Terminating"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFeed(t, nil, func(p *pipeline) {
+				p.put(tc.modified)
+				p.expect(tc.want)
+				p.expectIntent("False")
+				p.put(tc.original)
+				p.expect(recoverableStatus)
+			})
+		})
+	}
 }
 
 func TestFeed_LeaseRenewalsChangeNoView(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
 		was := testutil.ToFloat64(p.feed.config.Metrics.Evaluations)
-		_, version, _ := listedAt(p.views.Intents.List("", nil))
+		_, version := listed(p.views.Intents, nil)
 		for range 5 {
 			renewed := p.fixture.election.DeepCopy()
 			renewed.Spec.RenewTime = &metav1.MicroTime{Time: time.Now()}
@@ -237,7 +249,7 @@ func TestFeed_LeaseRenewalsChangeNoView(t *testing.T) {
 		if now := testutil.ToFloat64(p.feed.config.Metrics.Evaluations); now != was {
 			t.Errorf("renewals caused %v evaluations, want 0", now-was)
 		}
-		if _, now, _ := listedAt(p.views.Intents.List("", nil)); now != version {
+		if _, now := listed(p.views.Intents, nil); now != version {
 			t.Errorf("renewals moved the version from %s to %s", version, now)
 		}
 	})
@@ -246,9 +258,7 @@ func TestFeed_LeaseRenewalsChangeNoView(t *testing.T) {
 func TestFeed_EvaluatesOnlyDependentViews(t *testing.T) {
 	other := newFixture(t, "two")
 	withFeed(t, func(c *fakeCluster, f *fixture, _ *Config) {
-		for _, obj := range f.all() {
-			c.put(obj)
-		}
+		c.putAll(f.all())
 		c.put(other.checkpoint)
 	}, func(p *pipeline) {
 		unrelated := p.fixture.hosts.DeepCopy()
@@ -268,7 +278,7 @@ func TestFeed_EvaluatesOnlyDependentViews(t *testing.T) {
 func TestFeed_DeletedAndRestoredFile(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
 		p.remove(p.fixture.page)
-		p.expect(viewStatus{"False", "ChildMissing", "False", "NotVerified"})
+		p.expect(damaged("ChildMissing"))
 		p.put(p.fixture.page)
 		p.expect(recoverableStatus)
 		p.remove(p.fixture.checkpoint)
@@ -279,11 +289,7 @@ func TestFeed_DeletedAndRestoredFile(t *testing.T) {
 }
 
 func TestFeed_LateFileIsNotReportedAsDamage(t *testing.T) {
-	withFeed(t, func(c *fakeCluster, f *fixture, _ *Config) {
-		for _, obj := range f.all() {
-			c.put(obj)
-		}
-	}, func(p *pipeline) {
+	withFeed(t, nil, func(p *pipeline) {
 		p.remove(p.fixture.checkpoint)
 		p.remove(p.fixture.page)
 		hold := make(chan struct{})
@@ -299,9 +305,7 @@ func TestFeed_LateFileIsNotReportedAsDamage(t *testing.T) {
 
 func TestFeed_ServesUnfinishedCheckpointsAsVerifying(t *testing.T) {
 	withFeed(t, func(c *fakeCluster, f *fixture, _ *Config) {
-		for _, obj := range f.all() {
-			c.put(obj)
-		}
+		c.putAll(f.all())
 		c.hold = make(chan struct{})
 	}, func(p *pipeline) {
 		metrics := p.feed.config.Metrics
@@ -334,16 +338,14 @@ func TestFeed_CatchesUpAfterBrokenWatches(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
 		p.cluster.breakWatches()
 		p.cluster.put(p.fixture.tampered())
-		time.Sleep(time.Minute)
-		synctest.Wait()
-		p.expect(viewStatus{"False", "ChecksumMismatch", "False", "NotVerified"})
+		advance(time.Minute)
+		p.expect(damaged("ChecksumMismatch"))
 
 		p.cluster.breakWatches()
 		p.cluster.remove(p.fixture.page)
 		p.cluster.put(p.fixture.hosts)
-		time.Sleep(time.Minute)
-		synctest.Wait()
-		p.expect(viewStatus{"False", "ChildMissing", "False", "NotVerified"})
+		advance(time.Minute)
+		p.expect(damaged("ChildMissing"))
 	})
 }
 
@@ -382,7 +384,7 @@ func TestFeed_UnpromotedCheckpointCannotReplaceViewWithSameName(t *testing.T) {
 	})
 }
 
-// Every endpoint change updates the intent in a Lease. The feed must not verify the files of a
+// Every deployment updates the intent in a Lease. The feed must not verify the files of a
 // checkpoint again after such an update.
 func TestFeed_IntentChangeDoesNotVerifyAgain(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
@@ -413,6 +415,6 @@ func TestFeed_IntentChangeDoesNotVerifyAgain(t *testing.T) {
 		ordinary := p.fixture.ordinary.DeepCopy()
 		ordinary.Status.RetainedConfigs[0].UID = "another"
 		p.put(ordinary)
-		p.expect(viewStatus{"False", "PointerMismatch", "False", "NotVerified"})
+		p.expect(damaged("PointerMismatch"))
 	})
 }

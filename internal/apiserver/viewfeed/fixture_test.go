@@ -182,6 +182,11 @@ func (f *fixture) tampered() *v1alpha1.HAProxyMapFile {
 	return hosts
 }
 
+// unlabeledCertificate returns the Secret without the label that its watch selects.
+func (f *fixture) unlabeledCertificate() *corev1.Secret {
+	return altered(f.certificate, func(s *corev1.Secret) { s.Labels = nil })
+}
+
 // emptyTemplate returns an unstructured HAProxyTemplateConfig.
 func emptyTemplate() *unstructured.Unstructured {
 	template := &unstructured.Unstructured{}

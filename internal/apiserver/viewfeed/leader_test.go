@@ -32,15 +32,13 @@ func TestFeed_ExpiredLeaseIsNotRecoverable(t *testing.T) {
 		}
 		synctest.Wait()
 		p.expect(recoverableStatus)
-		time.Sleep(11 * time.Second)
-		synctest.Wait()
+		advance(11 * time.Second)
 		p.expect(viewStatus{"True", "Verified", "False", "NoLeader"})
 		if c := meta.FindStatusCondition(p.intent().Status.Conditions, views.ConditionRecoverable); c.Reason != "NoLeader" {
 			t.Errorf("the intent is recoverable without a leader: %+v", c)
 		}
 		p.cluster.breakWatches() // listing the unchanged Lease again is not a renewal
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		advance(time.Minute)
 		p.expect(viewStatus{"True", "Verified", "False", "NoLeader"})
 		renew(time.Hour)
 		p.expect(recoverableStatus)
@@ -66,8 +64,7 @@ func TestFeed_RefusedTermIsNotRecoverable(t *testing.T) {
 		p.expectIntent("False")
 
 		p.cluster.setError(inventory.KindLease, apierrors.NewForbidden(schema.GroupResource{Resource: "leases"}, "", nil))
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		advance(time.Minute)
 		p.expectIntent("Unknown")
 	})
 }

@@ -7,11 +7,9 @@ import (
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -37,8 +35,9 @@ func newCatalog(t *testing.T) *catalog {
 	t.Helper()
 	first := newFixture(t, "one")
 	second := newFixture(t, "two")
-	third := newFixture(t, "three")
-	third = otherMap(t, third)
+	artifacts := fixtureArtifacts()
+	artifacts[0].Content = append(artifacts[0].Content, "b.example web\n"...)
+	third := fixtureWith(t, "three", artifacts)
 	c := &catalog{files: map[string][]string{}}
 	for _, f := range []*fixture{first, second, third} {
 		f.hosts.UID = types.UID("m" + f.hosts.Name)
@@ -53,9 +52,7 @@ func newCatalog(t *testing.T) *catalog {
 	c.add(v1alpha1.KindGeneralFile, first.page, altered(first.page, func(o *v1alpha1.HAProxyGeneralFile) { o.Spec.Content = "x" }))
 	bad := first.certificate.DeepCopy()
 	bad.Data[v1alpha1.SecretKeyCertificate] = []byte("x")
-	unlabelled := first.certificate.DeepCopy()
-	unlabelled.Labels = nil
-	c.add(v1alpha1.KindSecret, first.certificate, bad, unlabelled)
+	c.add(v1alpha1.KindSecret, first.certificate, bad, first.unlabeledCertificate())
 	c.add(v1alpha1.KindTemplateConfig, first.template)
 	c.add(v1alpha1.KindCfg, withPointers(first.ordinary, first, second, third), withPointers(first.ordinary, second, first),
 		withPointers(first.ordinary, third), withPointers(first.ordinary),
@@ -145,7 +142,9 @@ func (tr *clusterModel) put(e *entity, variant int) {
 	tr.version++
 	version := strconv.FormatInt(tr.version, 10)
 	at := time.Unix(1_770_000_000+tr.version, 0).UTC()
-	obj := withVersion(e.variants[variant], version, at)
+	obj := e.variants[variant].DeepCopyObject().(object)
+	obj.SetResourceVersion(version)
+	obj.SetManagedFields([]metav1.ManagedFieldsEntry{{Manager: "test", Time: &metav1.Time{Time: at}}})
 	fact, err := inventory.Read(obj)
 	if err != nil {
 		panic(err)
@@ -207,43 +206,4 @@ func (tr *clusterModel) verified() map[string]bool {
 		}
 	}
 	return want
-}
-
-// otherMap returns a fixture whose map has an extra entry. Its other two files are the same as in
-// other fixtures.
-func otherMap(t *testing.T, f *fixture) *fixture {
-	t.Helper()
-	output := &checkpoint.Output{ConfigurationPath: "haproxy.cfg", Configuration: []byte(f.checkpoint.Spec.Content), Artifacts: fixtureArtifacts()}
-	output.Artifacts[0].Content = append(output.Artifacts[0].Content, "b.example web\n"...)
-	output.Plan = planOf(t, output.Configuration, output.Artifacts)
-	payload, err := checkpoint.EncodePayload(output)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return newStored(output, payload)
-}
-
-// withVersion returns a copy of an object with the given resource version and write time. The copy
-// may be shallow and must not be modified.
-func withVersion(variant object, version string, at time.Time) object {
-	var obj object
-	switch o := variant.(type) {
-	case *v1alpha1.HAProxyCfg:
-		c := *o
-		obj = &c
-	case *v1alpha1.HAProxyMapFile:
-		c := *o
-		obj = &c
-	case *v1alpha1.HAProxyGeneralFile:
-		c := *o
-		obj = &c
-	case *corev1.Secret:
-		c := *o
-		obj = &c
-	default:
-		obj = variant.DeepCopyObject().(object)
-	}
-	obj.SetResourceVersion(version)
-	obj.SetManagedFields([]metav1.ManagedFieldsEntry{{Manager: "test", Time: &metav1.Time{Time: at}}})
-	return obj
 }

@@ -3,7 +3,6 @@ package viewfeed
 import (
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -56,17 +55,6 @@ func TestFeed_CheckpointMovedToAnotherTemplate(t *testing.T) {
 		p.put(p.fixture.checkpoint)
 		p.expect(recoverableStatus)
 		p.expectIntent("True")
-	})
-}
-
-// Recovery rejects the pointers of an ordinary HAProxyCfg that is being deleted.
-func TestFeed_TerminatingOutputIsNotRecoverable(t *testing.T) {
-	withFeed(t, nil, func(p *pipeline) {
-		changed := p.fixture.ordinary.DeepCopy()
-		changed.DeletionTimestamp = &metav1.Time{Time: time.Unix(1, 0)}
-		p.put(changed)
-		p.expect(viewStatus{"True", "Verified", "False", "Terminating"})
-		p.expectIntent("False")
 	})
 }
 

@@ -3,7 +3,6 @@ package viewfeed
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
@@ -34,18 +33,14 @@ func TestFeed_WithoutSecretsReportsCertificatesAsUnknown(t *testing.T) {
 			t.Errorf("%d live reads", p.cluster.gets)
 		}
 		p.put(p.fixture.tampered())
-		p.expect(viewStatus{"False", "ChecksumMismatch", "False", "NotVerified"})
+		p.expect(damaged("ChecksumMismatch"))
 	})
 }
 
 func TestFeed_FetchesUnlabeledSecret(t *testing.T) {
 	withFeed(t, func(c *fakeCluster, f *fixture, _ *Config) {
-		for _, obj := range f.all() {
-			c.put(obj)
-		}
-		unlabelled := f.certificate.DeepCopy()
-		unlabelled.Labels = nil
-		c.put(unlabelled)
+		c.putAll(f.all())
+		c.put(f.unlabeledCertificate())
 	}, func(p *pipeline) {
 		v := p.checkpoint()
 		if got := v.Status.StoredFiles[2]; got.Checksum == "" {
@@ -54,20 +49,15 @@ func TestFeed_FetchesUnlabeledSecret(t *testing.T) {
 		p.put(p.fixture.certificate)
 		p.expect(recoverableStatus)
 
-		unlabelled := p.fixture.certificate.DeepCopy()
-		unlabelled.Labels = nil
 		p.cluster.remove(p.fixture.certificate)
-		time.Sleep(recheckInterval + time.Second)
-		synctest.Wait()
-		p.expect(viewStatus{"False", "ChildMissing", "False", "NotVerified"})
+		advance(recheckInterval + time.Second)
+		p.expect(damaged("ChildMissing"))
 	})
 }
 
 func TestFeed_ToleratesMissingCRD(t *testing.T) {
 	withFeed(t, func(c *fakeCluster, f *fixture, _ *Config) {
-		for _, obj := range f.all() {
-			c.put(obj)
-		}
+		c.putAll(f.all())
 		c.kindErrors[v1alpha1.KindCRTListFile] = apierrors.NewNotFound(schema.GroupResource{Resource: "haproxycrtlistfiles"}, "")
 	}, func(p *pipeline) {
 		if err := p.feed.Ready(); err != nil {
@@ -78,8 +68,7 @@ func TestFeed_ToleratesMissingCRD(t *testing.T) {
 			t.Errorf("absent streams = %v", got)
 		}
 		p.cluster.setError(v1alpha1.KindCRTListFile, nil)
-		time.Sleep(absentRetry + time.Second)
-		synctest.Wait()
+		advance(absentRetry + time.Second)
 		if got := testutil.ToFloat64(p.feed.config.Metrics.Streams.WithLabelValues(v1alpha1.KindCRTListFile, "streaming")); got != 1 {
 			t.Errorf("streams after the installation = %v", got)
 		}
@@ -90,14 +79,12 @@ func TestFeed_KeepsObjectsWhileCRDIsBrieflyMissing(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
 		missing := apierrors.NewNotFound(schema.GroupResource{Resource: "haproxycfgs"}, "")
 		p.cluster.setError(v1alpha1.KindCfg, missing)
-		time.Sleep(absentRetry)
-		synctest.Wait()
+		advance(absentRetry)
 		p.expect(recoverableStatus)
 		p.cluster.setError(v1alpha1.KindCfg, nil)
 		time.Sleep(time.Minute)
 		p.cluster.setError(v1alpha1.KindCfg, missing)
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		advance(time.Minute)
 		if p.views.Checkpoints.Peek(namespace, checkpoint.ViewName(p.fixture.checkpoint.Name)) != nil {
 			t.Error("the checkpoint still has a view after its CRD was removed")
 		}
@@ -105,7 +92,6 @@ func TestFeed_KeepsObjectsWhileCRDIsBrieflyMissing(t *testing.T) {
 }
 
 func TestFeed_ForbiddenKinds(t *testing.T) {
-	deny := apierrors.NewForbidden(schema.GroupResource{Resource: "x"}, "", nil)
 	tests := []struct {
 		name, kind string
 		ready      bool
@@ -118,10 +104,8 @@ func TestFeed_ForbiddenKinds(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			withFeed(t, func(c *fakeCluster, f *fixture, _ *Config) {
-				for _, obj := range f.all() {
-					c.put(obj)
-				}
-				c.kindErrors[tc.kind] = deny
+				c.putAll(f.all())
+				c.kindErrors[tc.kind] = errDenied
 			}, func(p *pipeline) {
 				if err := p.feed.Ready(); (err == nil) != tc.ready {
 					t.Fatalf("Ready = %v, want ready: %v", err, tc.ready)
@@ -130,8 +114,7 @@ func TestFeed_ForbiddenKinds(t *testing.T) {
 					p.expect(tc.want)
 				}
 				p.cluster.setError(tc.kind, nil)
-				time.Sleep(absentRetry + time.Second)
-				synctest.Wait()
+				advance(absentRetry + time.Second)
 				if err := p.feed.Ready(); err != nil {
 					t.Errorf("Ready = %v after the permission was granted", err)
 				}
@@ -139,23 +122,6 @@ func TestFeed_ForbiddenKinds(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestFeed_WatchesOnlyConfiguredNamespaces(t *testing.T) {
-	withFeed(t, func(c *fakeCluster, f *fixture, config *Config) {
-		config.Namespaces = []string{"other", namespace}
-		for _, obj := range f.all() {
-			c.put(obj)
-		}
-		elsewhere := f.template.DeepCopy()
-		elsewhere.SetNamespace("elsewhere")
-		c.put(elsewhere)
-	}, func(p *pipeline) {
-		p.expect(recoverableStatus)
-		if found, _, _ := p.views.Intents.List("", nil); len(found) != 1 {
-			t.Errorf("got %d intents, want only the one in namespace %s", len(found), namespace)
-		}
-	})
 }
 
 func TestFeed_ReadsTemplateWithForeignSchema(t *testing.T) {
@@ -166,9 +132,7 @@ func TestFeed_ReadsTemplateWithForeignSchema(t *testing.T) {
 			"maps": []any{"x"}, "podSelector": "y",
 			"controller": map[string]any{"leaderElection": map[string]any{"enabled": "perhaps", "leaseName": "named"}},
 		}
-		for _, obj := range f.all() {
-			c.put(obj)
-		}
+		c.putAll(f.all())
 	}, func(p *pipeline) {
 		p.expect(recoverableStatus)
 		if p.intent().Status.Leader == "" {
@@ -177,30 +141,14 @@ func TestFeed_ReadsTemplateWithForeignSchema(t *testing.T) {
 	})
 }
 
-func TestFeed_SecretWithoutLabelIsNotReportedAsMissing(t *testing.T) {
-	withFeed(t, nil, func(p *pipeline) {
-		p.expect(recoverableStatus)
-		unlabelled := p.fixture.certificate.DeepCopy()
-		unlabelled.Labels = nil
-		p.put(unlabelled)
-		p.expect(viewStatus{"False", "SecretMalformed", "False", "NotVerified"})
-		p.put(p.fixture.certificate)
-		p.expect(recoverableStatus)
-	})
-}
-
 func TestFeed_FindsUnlabeledSecretAfterPermissionIsRestored(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
 		p.expect(recoverableStatus)
 		p.cluster.setError(v1alpha1.KindSecret, apierrors.NewForbidden(corev1.Resource("secrets"), "", nil))
-		time.Sleep(time.Minute)
-		synctest.Wait()
-		unlabelled := p.fixture.certificate.DeepCopy()
-		unlabelled.Labels = nil
-		p.put(unlabelled)
+		advance(time.Minute)
+		p.put(p.fixture.unlabeledCertificate())
 		p.cluster.setError(v1alpha1.KindSecret, nil)
-		time.Sleep(time.Minute)
-		synctest.Wait()
-		p.expect(viewStatus{"False", "SecretMalformed", "False", "NotVerified"})
+		advance(time.Minute)
+		p.expect(damaged("SecretMalformed"))
 	})
 }

@@ -17,7 +17,7 @@ func TestFeed_RelistSkipsUnchangedObjects(t *testing.T) {
 		p.remove(p.fixture.template) // a relisted template is always evaluated
 		before := testutil.ToFloat64(p.feed.config.Metrics.Evaluations)
 		p.cluster.breakWatches()
-		p.advance(time.Minute)
+		advance(time.Minute)
 		if after := testutil.ToFloat64(p.feed.config.Metrics.Evaluations); after != before {
 			t.Errorf("the relist caused %v evaluations, want 0", after-before)
 		}
@@ -33,7 +33,7 @@ func TestFeed_RelistFindsFieldsThatTheCRDPrunes(t *testing.T) {
 		p.cluster.objects[v1alpha1.KindCfg][key] = pruned // the resourceVersion stays the same
 		p.cluster.mu.Unlock()
 		p.cluster.breakWatches()
-		p.advance(time.Minute)
+		advance(time.Minute)
 		if got := inventory.StateOf(p.checkpoint()); got != checkpoint.Damaged {
 			p.Errorf("state = %s, want Damaged", got)
 		}

@@ -6,7 +6,6 @@ import (
 	"path"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -120,11 +119,6 @@ func (p *pipeline) expectPublished(want, wantSetID string) {
 	}
 }
 
-func sleep(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
-}
-
 const publishedTrue = "True Verified"
 
 // publishedCase modifies a valid set before it is stored.
@@ -145,7 +139,7 @@ func runPublishedCases(t *testing.T, tests []publishedCase) {
 				for _, o := range s.all() {
 					p.put(o)
 				}
-				sleep(maxStreamLag)
+				advance(maxStreamLag)
 				shown := "none"
 				if tc.want == publishedTrue {
 					shown = tc.setID
@@ -276,7 +270,7 @@ func TestPublished_KeepsPreviousSetWhileReplacementIsIncomplete(t *testing.T) {
 		next := newOrdinarySet(p.fixture, contentID+"2", "b web\n")
 		p.put(next.cfg)
 		p.expectPublished("Unknown Verifying", contentID)
-		sleep(maxStreamLag)
+		advance(maxStreamLag)
 		p.expectPublished("False ChildMissing", contentID)
 		p.put(altered(next.hosts, func(o *v1alpha1.HAProxyMapFile) { o.Spec.Entries = "x" }))
 		p.expectPublished("False ChecksumMismatch", contentID)
@@ -341,7 +335,7 @@ func TestPublished_StreamLagIsNotDamage(t *testing.T) {
 						"new": func() { p.put(next.hosts) }, "commit": func() { p.put(next.cfg) }, "delete": func() { p.remove(old.hosts) },
 					}
 					for event := range strings.FieldsSeq(order) {
-						sleep(maxStreamLag * 3 / 10)
+						advance(maxStreamLag * 3 / 10)
 						if c := inventory.FindCondition(p.intent().Status.Conditions, views.ConditionPublished); c.Status == metav1.ConditionFalse {
 							t.Fatalf("Published is False before event %q: %s", event, c.Message)
 						}
@@ -362,12 +356,12 @@ func TestPublished_WaitsForFailingStream(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
 		p.publish(contentID, "a web\n")
 		p.cluster.setError(v1alpha1.KindMapFile, apierrors.NewInternalError(context.Canceled))
-		sleep(time.Minute)
+		advance(time.Minute)
 		p.publish(contentID+"2", "b web\n")
-		sleep(3 * maxStreamLag)
+		advance(3 * maxStreamLag)
 		p.expectPublished("Unknown Verifying", contentID)
 		p.cluster.setError(v1alpha1.KindMapFile, nil)
-		sleep(2 * time.Minute)
+		advance(2 * time.Minute)
 		p.expectPublished(publishedTrue, contentID+"2")
 	})
 }
@@ -378,7 +372,7 @@ func TestPublished_WithoutSecretsIsUnknown(t *testing.T) {
 		c.put(f.template)
 	}, func(p *pipeline) {
 		s := p.publish(contentID, "a web\n")
-		sleep(2 * maxStreamLag)
+		advance(2 * maxStreamLag)
 		p.expectPublished("Unknown NotPermitted", "none")
 		s.hosts.Spec.Entries = "x"
 		p.put(s.hosts)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
@@ -19,16 +18,15 @@ import (
 // Views that may be stale must not be served as current. They stay in the cache, so that clients
 // do not see an empty list when the stream recovers.
 func TestCheckFresh_FailsWhileStreamIsFailing(t *testing.T) {
-	forbiddenErr := apierrors.NewForbidden(schema.GroupResource{Resource: "x"}, "", nil)
 	tests := []struct {
 		name, kind string
 		refuse     error
 		watchAlone bool
 	}{
-		{"HAProxyCfgs are forbidden", v1alpha1.KindCfg, forbiddenErr, false},
-		{"templates are forbidden", v1alpha1.KindTemplateConfig, forbiddenErr, false},
-		{"watching HAProxyCfgs is forbidden", v1alpha1.KindCfg, forbiddenErr, true},
-		{"watching files is forbidden", v1alpha1.KindMapFile, forbiddenErr, true},
+		{"HAProxyCfgs are forbidden", v1alpha1.KindCfg, errDenied, false},
+		{"templates are forbidden", v1alpha1.KindTemplateConfig, errDenied, false},
+		{"watching HAProxyCfgs is forbidden", v1alpha1.KindCfg, errDenied, true},
+		{"watching files is forbidden", v1alpha1.KindMapFile, errDenied, true},
 		{"connection refused", v1alpha1.KindCfg, errors.New("connection refused"), false},
 		{"internal error for Leases", inventory.KindLease, apierrors.NewInternalError(errors.New("etcd")), false},
 	}
@@ -46,15 +44,13 @@ func TestCheckFresh_FailsWhileStreamIsFailing(t *testing.T) {
 					p.cluster.breakWatches()
 				}
 				refuse(tc.refuse)
-				time.Sleep(staleAfter / 2)
-				synctest.Wait()
+				advance(staleAfter / 2)
 				p.expect(recoverableStatus)
 				revoked := apierrors.IsForbidden(tc.refuse) && !tc.watchAlone
 				if err := p.feed.CheckFresh(""); (err != nil) != revoked {
 					t.Errorf("after %s: %v, want an error: %t", staleAfter/2, err, revoked)
 				}
-				time.Sleep(staleAfter)
-				synctest.Wait()
+				advance(staleAfter)
 				p.expect(recoverableStatus)
 				if err := p.feed.CheckFresh(""); err == nil || !strings.Contains(err.Error(), tc.kind) {
 					t.Errorf("after %s: %v, want an error that names %s", 3*staleAfter/2, err, tc.kind)
@@ -72,8 +68,7 @@ func TestCheckFresh_FailsWhileStreamIsFailing(t *testing.T) {
 					t.Errorf("%d lists in %s, want at most %d", lists, 3*staleAfter/2, most)
 				}
 				refuse(nil)
-				time.Sleep(staleAfter)
-				synctest.Wait()
+				advance(staleAfter)
 				p.expect(recoverableStatus)
 				if err := p.feed.CheckFresh(""); err != nil {
 					t.Errorf("after the stream recovered: %v", err)
@@ -90,15 +85,13 @@ func TestCheckFresh_FailsWhileStreamIsFailing(t *testing.T) {
 // stale. Their conditions report the unavailable objects.
 func TestCheckFresh_ToleratesAbsentAndForbiddenKinds(t *testing.T) {
 	absent := apierrors.NewNotFound(schema.GroupResource{Resource: "x"}, "")
-	forbiddenErr := apierrors.NewForbidden(schema.GroupResource{Resource: "x"}, "", nil)
 	for kind, err := range map[string]error{
-		v1alpha1.KindMapFile: forbiddenErr, v1alpha1.KindSecret: forbiddenErr, inventory.KindLease: forbiddenErr,
+		v1alpha1.KindMapFile: errDenied, v1alpha1.KindSecret: errDenied, inventory.KindLease: errDenied,
 		v1alpha1.KindCRTListFile: absent, v1alpha1.KindCfg: absent,
 	} {
 		withFeed(t, nil, func(p *pipeline) {
 			p.cluster.setError(kind, err)
-			time.Sleep(2 * staleAfter)
-			synctest.Wait()
+			advance(2 * staleAfter)
 			if err := p.feed.CheckFresh(""); err != nil {
 				t.Errorf("%s: %v", kind, err)
 			}
@@ -116,17 +109,17 @@ func TestCheckFresh_NoticesRevokedPermissionWhenWatchesEnd(t *testing.T) {
 	withFeed(t, serving(namespace), func(p *pipeline) {
 		p.cluster.setNamespaceError(namespace, errDenied)
 		p.put(p.fixture.tampered())
-		p.expect(viewStatus{"False", "ChecksumMismatch", "False", "NotVerified"})
+		p.expect(damaged("ChecksumMismatch"))
 		p.put(p.fixture.hosts)
 
 		p.cluster.breakWatches()
-		p.advance(time.Hour)
+		advance(time.Hour)
 		p.cluster.setNamespaceError(namespace, nil)
 		if p.feed.CheckFresh(namespace) == nil {
 			t.Error("CheckFresh succeeds although the watches could not be renewed")
 		}
 		// The failed request has ended the backoff.
-		p.advance(minWakeupDelay)
+		advance(minWakeupDelay)
 		if err := p.feed.CheckFresh(namespace); err != nil {
 			t.Errorf("CheckFresh = %v after the permission was restored", err)
 		}
@@ -141,8 +134,7 @@ func TestCheckFresh_NoticesWatchesThatFailInsideTheStream(t *testing.T) {
 			p.cluster.streamError = failure
 			p.cluster.mu.Unlock()
 			p.cluster.breakWatches()
-			time.Sleep(2 * staleAfter)
-			synctest.Wait()
+			advance(2 * staleAfter)
 			if err := p.feed.CheckFresh(namespace); (err == nil) != (failure == nil) {
 				t.Errorf("CheckFresh = %v while watches end with %v", err, failure)
 			}

@@ -17,9 +17,7 @@ func TestObserve_NamesDamagedObjectsAndTheirWriters(t *testing.T) {
 		withFeed(t, func(c *fakeCluster, f *fixture, config *Config) {
 			config.WithoutSecrets = withoutSecrets
 			config.Observe = func(_, _ string, o *inventory.Observation) { last = o }
-			for _, obj := range f.all() {
-				c.put(obj)
-			}
+			c.putAll(f.all())
 		}, func(p *pipeline) {
 			name := p.fixture.checkpoint.Name
 			check := func(want ...inventory.Damage) {

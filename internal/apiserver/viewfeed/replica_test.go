@@ -193,7 +193,7 @@ func listed[V any, P interface {
 	viewcache.View[V]
 	object
 }](cache *viewcache.Cache[V, P], opts *listOptions) ([]object, string) {
-	items, version, err := listedAt(cache.List("", opts))
+	items, list, err := cache.List("", opts)
 	if err != nil {
 		panic(err)
 	}
@@ -201,7 +201,7 @@ func listed[V any, P interface {
 	for i := range items {
 		found = append(found, P(&items[i]))
 	}
-	return found, version
+	return found, list.ResourceVersion
 }
 
 // record appends the changes of the last step to the timelines.
@@ -308,9 +308,4 @@ func selectedBy(selector fields.Selector, obj object) bool {
 		return selector.Matches(inventory.IntentFields(o))
 	}
 	return false
-}
-
-// listedAt reduces the metadata of a list to its resource version.
-func listedAt[V any](items []V, metadata metav1.ListMeta, err error) ([]V, string, error) {
-	return items, metadata.ResourceVersion, err
 }

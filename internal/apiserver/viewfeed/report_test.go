@@ -44,9 +44,7 @@ func withProxy(reportAge time.Duration) func(*fakeCluster, *fixture, *Config) {
 		time.Sleep(30 * 365 * 24 * time.Hour) // virtual time starts before the fixture's timestamps
 		f.template.Object["spec"] = map[string]any{"podSelector": map[string]any{"matchLabels": map[string]any{fleetstatus.ProxyLabel: fleetstatus.ProxyLabelValue}}}
 		f.election.Spec.AcquireTime = new(metav1.NowMicro())
-		for _, obj := range append(f.all(), readyPod(), f.report(time.Now().Add(-reportAge))) {
-			c.put(obj)
-		}
+		c.putAll(append(f.all(), readyPod(), f.report(time.Now().Add(-reportAge))))
 	}
 }
 
@@ -98,8 +96,7 @@ func TestFeed_PendingEndsWithoutAnEvent(t *testing.T) {
 			if got := p.intent().Status.State; got != want {
 				t.Errorf("state = %s, want %s", got, want)
 			}
-			time.Sleep(25 * time.Second)
-			synctest.Wait()
+			advance(25 * time.Second)
 		}
 	})
 }

@@ -26,9 +26,7 @@ var errDenied = apierrors.NewForbidden(schema.GroupResource{Resource: "x"}, "", 
 func serving(namespaces ...string) func(*fakeCluster, *fixture, *Config) {
 	return func(c *fakeCluster, f *fixture, config *Config) {
 		config.Namespaces = namespaces
-		for _, obj := range f.all() {
-			c.put(obj)
-		}
+		c.putAll(f.all())
 	}
 }
 
@@ -51,11 +49,6 @@ func (c *fakeCluster) setNamespaceError(namespace string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.namespaceErrors[namespace] = err
-}
-
-func (p *pipeline) advance(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
 }
 
 // expectWatches checks the number of open watches by namespace.
@@ -120,9 +113,13 @@ func TestFeed_UsesOneWatchPerKindExceptForSecrets(t *testing.T) {
 	}
 }
 
-func TestFeed_IgnoresEventsOutsideServedNamespaces(t *testing.T) {
-	withFeed(t, serving(namespace, "other"), func(p *pipeline) {
-		p.put(copyTo("elsewhere", p.fixture.template))
+func TestFeed_IgnoresObjectsOutsideServedNamespaces(t *testing.T) {
+	withFeed(t, func(c *fakeCluster, f *fixture, config *Config) {
+		serving(namespace, "other")(c, f, config)
+		c.put(copyTo("before-start", f.template))
+	}, func(p *pipeline) {
+		p.put(copyTo("after-start", p.fixture.template))
+		p.expect(recoverableStatus)
 		p.expectList(1)
 		p.expectWatches(map[string]int{"": len(inventory.Resources) - 1, namespace: 1})
 	})
@@ -151,9 +148,9 @@ func TestFeed_DoesNotPollForPermissions(t *testing.T) {
 				}
 			}, func(p *pipeline) {
 				p.expect(recoverableStatus)
-				p.advance(2 * maxRetry)
+				advance(2 * maxRetry)
 				requests.Store(0)
-				p.advance(time.Hour)
+				advance(time.Hour)
 				if got := requests.Load(); got > tc.perHour {
 					t.Errorf("%d requests in an hour, want at most %d", got, tc.perHour)
 				}
@@ -168,19 +165,19 @@ func TestFeed_FallsBackToNamespacesOnlyAfterLastingDenial(t *testing.T) {
 			p.cluster.setNamespaceError("", errDenied)
 			p.cluster.breakWatches()
 			for range seconds {
-				p.advance(time.Second)
+				advance(time.Second)
 				p.expectList(1)
 				p.expect(recoverableStatus)
 			}
 			p.cluster.setNamespaceError("", nil)
-			p.advance(time.Minute)
+			advance(time.Minute)
 		}
 		deny(5)
 		p.expectWatches(map[string]int{"": len(inventory.Resources) - 1, namespace: 1})
 		deny(90)
 		p.expectWatches(map[string]int{namespace: len(inventory.Resources), "other": 2})
 		p.put(p.fixture.tampered())
-		p.expect(viewStatus{"False", "ChecksumMismatch", "False", "NotVerified"})
+		p.expect(damaged("ChecksumMismatch"))
 	})
 }
 
@@ -193,19 +190,19 @@ func TestFeed_BrokenNamespaceAffectsOnlyItself(t *testing.T) {
 				c.namespaceErrors[""] = errDenied
 				c.namespaceErrors["other"] = failure
 			}, func(p *pipeline) {
-				p.advance(maxStartupWait)
+				advance(maxStartupWait)
 				p.expectList(1, "other")
-				p.advance(maxVerificationWait)
+				advance(maxVerificationWait)
 				if err := p.feed.CheckVerified(""); err != nil {
 					t.Errorf("CheckVerified = %v", err)
 				}
 				p.cluster.setNamespaceError("other", nil)
-				p.advance(maxRetry)
+				advance(maxRetry)
 				p.expectList(2)
 
 				p.cluster.setNamespaceError("other", failure)
 				p.cluster.breakWatches()
-				p.advance(2 * staleAfter)
+				advance(2 * staleAfter)
 				p.expectList(1, "other")
 				p.expect(recoverableStatus)
 			})
@@ -233,13 +230,13 @@ func TestFeed_SlowNamespaceAffectsOnlyItself(t *testing.T) {
 					p.put(copyTo("other", p.fixture.template))
 					p.expectList(1)
 				}
-				p.advance(max(maxStartupWait, maxStreamLag) + time.Second)
+				advance(max(maxStartupWait, maxStreamLag) + time.Second)
 				p.expectList(1, "other")
 				p.expect(recoverableStatus)
 				if err := p.feed.CheckVerified(""); (err != nil) != atStart {
 					t.Errorf("CheckVerified = %v, want an error: %t", err, atStart)
 				}
-				p.advance(time.Minute)
+				advance(time.Minute)
 				p.expectList(2)
 				if err := p.feed.CheckVerified(""); err != nil {
 					t.Errorf("CheckVerified = %v after the namespace synced", err)
@@ -274,8 +271,8 @@ func TestFeed_HangingReadsLeaveAWorkerForOtherNamespaces(t *testing.T) {
 			lease.Spec.LeaseDurationSeconds = new(int32(1))
 			p.put(copyTo("other", lease))
 		}
-		p.advance(minLeaseTimeout)
-		p.putAll()
+		advance(minLeaseTimeout)
+		p.cluster.putAll(p.fixture.all())
 		synctest.Wait()
 		p.expect(recoverableStatus)
 

@@ -42,14 +42,14 @@ type counts struct {
 }
 
 func (c *counts) add(o counts) {
-	c.steps = c.steps + o.steps
-	c.changes = c.changes + o.changes
-	c.lists = c.lists + o.lists
-	c.watches = c.watches + o.watches
-	c.events = c.events + o.events
-	c.expired = c.expired + o.expired
-	c.restarts = c.restarts + o.restarts
-	c.reads = c.reads + o.reads
+	c.steps += o.steps
+	c.changes += o.changes
+	c.lists += o.lists
+	c.watches += o.watches
+	c.events += o.events
+	c.expired += o.expired
+	c.restarts += o.restarts
+	c.reads += o.reads
 }
 
 // simulation is one random run. It has a model of the cluster, replicas that receive its changes
