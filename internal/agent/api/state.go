@@ -115,10 +115,6 @@ type State struct {
 	Generation   uint64       `json:"generation"`
 
 	MasterStatus MasterStatus `json:"master_status,omitempty"`
-	// StartFlags lists the master's command-line options without their values. It is absent if the
-	// agent cannot see the master's process. A master without -dr rejects outputs that contain an
-	// unresolvable server name.
-	StartFlags []string `json:"start_flags,omitempty"`
 	// OldWorkers is nil if the master's process table cannot be read, which is different from a
 	// count of zero.
 	OldWorkers *OldWorkers `json:"old_workers,omitempty"`
@@ -219,16 +215,6 @@ type ErrorDetail struct {
 	Message string `json:"message"`
 }
 
-// Reload describes a successful or failed reload.
-type Reload struct {
-	// PreviousPID is the worker's PID before the reload, or zero if none responded.
-	PreviousPID int64 `json:"previous_pid"`
-	// WorkerPID is the current worker's PID when the result was determined.
-	WorkerPID int64 `json:"worker_pid"`
-	// Log is HAProxy's startup log.
-	Log string `json:"log,omitempty"`
-}
-
 // Result is the response to an apply that the agent processed, whether or not HAProxy accepted the
 // output. Plans reflects the pod's state afterwards.
 type Result struct {
@@ -242,8 +228,6 @@ type Result struct {
 	OpResults []OpResult `json:"op_results,omitempty"`
 	// ReloadPendingAt is set only for OutcomeScheduled.
 	ReloadPendingAt *time.Time `json:"reload_pending_at,omitempty"`
-	Reload          *Reload    `json:"reload,omitempty"`
-	Rollback        bool       `json:"rollback"`
 	// FailedProbe is the name of the probe that failed. It is set only for StageProbe.
 	FailedProbe string `json:"failed_probe,omitempty"`
 	// InvariantViolation is the pod's invariant violation after the apply, if any. It means that

@@ -11,5 +11,5 @@
 // instead, because only the caller knows whether it is still the leader. The caller can read the
 // pod's state or resend the same manifest, for which the agent returns the original result.
 //
-// If the agent supports it, file contents are compressed, once for all pods.
+// File contents are compressed, once for all pods.
 package client

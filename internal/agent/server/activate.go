@@ -52,7 +52,6 @@ func (a *agent) activate(ctx context.Context, act *activation) (*api.Result, err
 		a.verifyLoadedMaps(ctx)
 		result = a.recordResult(act.staged.PlanID, api.OutcomeReload)
 	}
-	result.Reload = &api.Reload{PreviousPID: outcome.Before.Info.PID, WorkerPID: outcome.After.Info.PID, Log: sanitizeMessage(outcome.Log)}
 	result.OpResults = act.ops
 	a.metrics.applies.WithLabelValues(string(result.Mode)).Inc()
 	a.finishApply(ctx, result)
@@ -257,7 +256,6 @@ func (a *agent) restorePreviousSet(ctx context.Context) {
 func (a *agent) reject(planID string, detail *api.ErrorDetail) *api.Result {
 	a.metrics.rejections.WithLabelValues(detail.Stage).Inc()
 	result := a.recordResult(planID, api.OutcomeRejected)
-	result.Rollback = true
 	result.Error = detail
 	return result
 }

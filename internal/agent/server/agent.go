@@ -71,7 +71,6 @@ type agent struct {
 	lastStoppedAt   time.Time
 	lastEviction    *api.Eviction
 	lastSweep       time.Time              // start of the last sweepDraining
-	masterFlags     []string               // the master's command-line options; nil if unknown
 	drift           *runtimeapi.DriftError // result of the last comparison with the worker
 	lastDrift       *api.Drift             // last modification by someone else; it outlasts the repair
 	driftAfterLoad  *runtimeapi.DriftError // drift found right after the current set was loaded
@@ -188,7 +187,6 @@ func (a *agent) recordObservation(ctx context.Context, seen haproxy.Observation,
 		}
 		if next != a.master {
 			a.drift = nil // The drift belonged to the previous worker.
-			a.masterFlags = haproxy.StartFlags(a.haproxy.MasterPeerPID(ctx))
 		}
 		a.master = next
 	}

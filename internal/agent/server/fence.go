@@ -26,9 +26,6 @@ func checkTemplate(requested, actual templateRef) *api.Conflict {
 		return newConflict(api.ReasonWrongTemplate, "request has no template UID")
 	case actual.uid == "", requested.uid == actual.uid, actual.name != "" && requested.name == actual.name:
 		return nil
-	case actual.name == "":
-		return newConflict(api.ReasonWrongTemplate, "this pod belongs to template %s, but the request is for %s; replace the pod if its template was recreated",
-			actual.uid, requested.uid)
 	}
 	return newConflict(api.ReasonWrongTemplate, "this pod belongs to template %q (%s), but the request is for %q (%s)",
 		actual.name, actual.uid, requested.name, requested.uid)

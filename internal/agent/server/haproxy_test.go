@@ -25,14 +25,8 @@ func iterations(full, quick int) int {
 
 func (p *pod) startHAProxy() {
 	p.t.Helper()
-	p.startHAProxyWith("-dr")
-}
-
-func (p *pod) startHAProxyWith(flags ...string) {
-	p.t.Helper()
-	arguments := append([]string{"-W"}, flags...)
-	command := exec.Command(requires.HAProxy(p.t), append(arguments, "-S", p.layout.MasterSocket()+",level,admin",
-		"-f", filepath.Join(p.layout.Current(), "haproxy.cfg"), "-f", p.layout.Nonce())...)
+	command := exec.Command(requires.HAProxy(p.t), "-W", "-dr", "-S", p.layout.MasterSocket()+",level,admin",
+		"-f", filepath.Join(p.layout.Current(), "haproxy.cfg"), "-f", p.layout.Nonce())
 	command.Env = append(os.Environ(), "POD_IP=127.0.0.1")
 	command.Stdout = p.log
 	command.Stderr = p.log

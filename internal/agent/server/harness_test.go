@@ -51,17 +51,15 @@ type pod struct {
 	disk           *filestore.Disk
 	reloadTimeout  time.Duration
 	reloadInterval time.Duration
-	// templateUID is the value of --template-uid.
-	templateUID   string
-	uploadTimeout time.Duration
-	maxOld        int             // zero selects the default
-	secondPort    int             // second frontend port, allocated by tlsPort
-	logs          context.Context // carries the agent's logger
-	agent         *agent
-	stop          func()
-	client        *client.Client
-	target        client.Target
-	seq           uint64
+	uploadTimeout  time.Duration
+	maxOld         int             // zero selects the default
+	secondPort     int             // second frontend port, allocated by tlsPort
+	logs           context.Context // carries the agent's logger
+	agent          *agent
+	stop           func()
+	client         *client.Client
+	target         client.Target
+	seq            uint64
 	// sent holds the api.Content of earlier requests by plan proof.
 	sent sync.Map
 }
@@ -186,8 +184,7 @@ func (p *pod) newConfig() Config {
 	p.t.Cleanup(p.client.Close)
 	p.target = client.Target{PodName: "edge-0", PodUID: testPodUID, TemplateUID: testTemplateUID, Address: p.agentAddr}
 	return Config{
-		TemplateUID: p.templateUID,
-		Dir:         p.layout.Dir, PodName: "edge-0", PodUID: testPodUID,
+		Dir: p.layout.Dir, PodName: "edge-0", PodUID: testPodUID,
 		ListenAddress: p.agentAddr, HealthAddress: p.healthAddr, CertDir: filepath.Join(p.dir, "agent-tls"),
 		Version: "test", MinReloadInterval: p.reloadInterval, MaxOldWorkers: cmp.Or(p.maxOld, defaultMaxOldWorkers), Registry: prometheus.NewRegistry(),
 	}

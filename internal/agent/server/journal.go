@@ -18,9 +18,8 @@ const maxJournalBytes = api.MaxManifestBytes
 
 // journal is the state that the agent persists across its own restarts.
 type journal struct {
-	Version     int    `json:"version"`
-	TemplateUID string `json:"template_uid,omitempty"`
-	// TemplateName is empty if a flag fixes TemplateUID, so that the pod is never taken over.
+	Version      int    `json:"version"`
+	TemplateUID  string `json:"template_uid,omitempty"`
 	TemplateName string `json:"template_name,omitempty"`
 
 	// Fence is the highest token that this pod has seen, including those of rejected applies and
@@ -94,16 +93,7 @@ type goodSet struct {
 
 func decodeJournal(raw []byte) (*journal, error) {
 	var j journal
-	// Decode LastApply leniently, as clients do. An unknown field written by another release must
-	// not make the journal unreadable, which would lose the fence.
-	stored := struct {
-		*journal
-		LastApply json.RawMessage `json:"last_apply"`
-	}{&j, []byte("null")}
-	if err := decodeStrict(raw, &stored); err != nil {
-		return nil, err
-	}
-	if err := json.Unmarshal(stored.LastApply, &j.LastApply); err != nil {
+	if err := decodeStrict(raw, &j); err != nil {
 		return nil, err
 	}
 	if j.Version != journalVersion {

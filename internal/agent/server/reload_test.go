@@ -91,7 +91,7 @@ func checkLoaded(t *testing.T, p *pod, before *api.State, result *api.Result, af
 
 func checkRejected(t *testing.T, before *api.State, result *api.Result, after *api.State, message string) {
 	t.Helper()
-	if result.OK || result.Mode != api.OutcomeRejected || !result.Rollback || result.Error == nil || result.Error.Stage != api.StageReload {
+	if result.OK || result.Mode != api.OutcomeRejected || result.Error == nil || result.Error.Stage != api.StageReload {
 		t.Fatalf("apply outcome %s: %+v", result.Mode, result.Error)
 	}
 	if !strings.Contains(result.Error.Message, message) {
@@ -225,7 +225,7 @@ func TestReload_UnresolvedIsRolledBack(t *testing.T) {
 	p.killHAProxy()
 	p.locked(func(a *agent) { a.haproxy.ReloadTimeout = time.Millisecond })
 	result, err := p.client.Apply(t.Context(), p.target, request)
-	if err != nil || result.OK || result.Error.Stage != api.StageUnresolved || !result.Rollback {
+	if err != nil || result.OK || result.Error.Stage != api.StageUnresolved {
 		t.Fatalf("apply without HAProxy: %+v, %v", result, err)
 	}
 	p.locked(func(a *agent) { a.haproxy.ReloadTimeout = waitLimit }) // repairWorker needs time to reload the restarted HAProxy.

@@ -128,7 +128,7 @@ func TestScheduledReload_FailureRollsBack(t *testing.T) {
 		t.Errorf("frontend serves %q after the failed reload; plans (-before +after):\n%s", p.served(), diff)
 	}
 	last := state.LastApply
-	if last.OK || last.Mode != api.OutcomeRejected || last.PlanID != scheduled.PlanID || !last.Rollback || last.Error.Stage != api.StageReload {
+	if last.OK || last.Mode != api.OutcomeRejected || last.PlanID != scheduled.PlanID || last.Error.Stage != api.StageReload {
 		t.Errorf("last apply: %+v", last)
 	}
 	p.checkNoLeftovers("after the failed reload")

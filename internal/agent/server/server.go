@@ -39,11 +39,10 @@ const (
 
 // Config configures an agent. AddFlags documents the fields that have a flag.
 type Config struct {
-	Dir         string // shared with HAProxy
-	PodName     string
-	PodUID      string
-	PodIP       string // the value of ${POD_IP} in HAProxy's configuration
-	TemplateUID string
+	Dir     string // shared with HAProxy
+	PodName string
+	PodUID  string
+	PodIP   string // the value of ${POD_IP} in HAProxy's configuration
 
 	ListenAddress string
 	HealthAddress string
@@ -65,8 +64,6 @@ func (c *Config) AddFlags(flags *pflag.FlagSet, env func(string) string) {
 	c.PodIP = env("POD_IP")
 	flags.StringVar(&c.PodName, "pod-name", env("POD_NAME"), "name of this pod (default from $POD_NAME)")
 	flags.StringVar(&c.PodUID, "pod-uid", env("POD_UID"), "UID of this pod; requests for any other UID are rejected (default from $POD_UID)")
-	flags.StringVar(&c.TemplateUID, "template-uid", "",
-		"UID of the only template that may configure this pod; if empty, it is taken from the first accepted apply and a recreated template can take over")
 	flags.StringVar(&c.ListenAddress, "listen", net.JoinHostPort(c.PodIP, defaultPort), "listen address of the controller API, which requires TLS 1.3 and a client certificate (default host from $POD_IP)")
 	flags.StringVar(&c.HealthAddress, "health-listen", net.JoinHostPort(c.PodIP, defaultHealth), "listen address for /healthz, /readyz and /metrics (default host from $POD_IP)")
 	flags.StringVar(&c.CertDir, "tls-dir", defaultCertDir, "directory with tls.crt, tls.key and ca.crt; changes are picked up without a restart")

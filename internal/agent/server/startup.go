@@ -78,10 +78,6 @@ func (a *agent) restoreState(ctx context.Context) {
 	if opsSetID, err := os.Readlink(a.layout.OpsMarker()); err == nil && opsSetID != j.Current && j.Pending == nil && !j.Disowned {
 		j.RollbackWorker = &haproxy.WorkerID{} // The previous process may have run runtime operations.
 	}
-	if a.config.TemplateUID != "" {
-		j.TemplateUID = a.config.TemplateUID
-		j.TemplateName = ""
-	}
 	a.current, err = filestore.LoadSet(a.layout, j.Current)
 	if err != nil {
 		klog.FromContext(ctx).Error(err, "Failed to load the committed file set")

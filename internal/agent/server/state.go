@@ -26,8 +26,8 @@ func (a *agent) publishState() {
 		AgentOps: supportedOps(),
 		PodName:  a.config.PodName, PodUID: a.config.PodUID, TemplateUID: j.TemplateUID, TemplateName: j.TemplateName,
 		Phase: a.phase(), WorkerStatus: a.workerStatus(), HAProxy: a.workerIdentity(), Generation: j.Generation,
-		MasterStatus: a.observed.Master, StartFlags: a.masterFlags,
-		Plans: a.plans(), AppliedToken: j.token(), EpochFloor: j.Fence.LeaderEpoch,
+		MasterStatus: a.observed.Master,
+		Plans:        a.plans(), AppliedToken: j.token(), EpochFloor: j.Fence.LeaderEpoch,
 		LastApply: j.LastApply, LastDrift: a.lastDrift, LastEviction: a.lastEviction, InvariantViolation: a.violation(),
 	}}
 	if a.drift != nil && next.state.InvariantViolation == a.drift.Invariant {

@@ -110,14 +110,3 @@ func TestTakeover_NeedsSameName(t *testing.T) {
 	p.mustLoad(p.output("new"))
 	p.wantTemplate("web", "new")
 }
-
-func TestTakeover_DisabledByTemplateUIDFlag(t *testing.T) {
-	t.Parallel()
-	p := newStoppedPod(t)
-	p.templateUID = "old"
-	p.startHAProxy()
-	p.startAgent()
-	must(t, p.lead("web", "old", 1))
-	p.mustLoad(p.output("old"))
-	wantConflict(t, p.lead("web", "new", 2), api.ReasonWrongTemplate)
-}
