@@ -63,18 +63,17 @@ type agent struct {
 	observeErr error
 	master     masterState // the last master that responded
 	// lastReload is the time of the last reload attempt, successful or not.
-	lastReload      time.Time
-	scheduled       *filestore.Set // the set named by journal.Scheduled
-	opsAppliedEarly bool           // the worker already has parts of the scheduled set
-	wake            wakeup.Signal  // tells the watch loop that a reload was scheduled
-	lastStoppedPID  int64          // the last old worker whose sessions were closed
-	lastStoppedAt   time.Time
-	lastEviction    *api.Eviction
-	lastSweep       time.Time              // start of the last sweepDraining
-	drift           *runtimeapi.DriftError // result of the last comparison with the worker
-	lastDrift       *api.Drift             // last modification by someone else; it outlasts the repair
-	driftAfterLoad  *runtimeapi.DriftError // drift found right after the current set was loaded
-	verifiedAt      time.Time              // end of the last verification of all files and the worker; zero if it was incomplete
+	lastReload     time.Time
+	scheduled      *filestore.Set // the set named by journal.Scheduled
+	wake           wakeup.Signal  // tells the watch loop that a reload was scheduled
+	lastStoppedPID int64          // the last old worker whose sessions were closed
+	lastStoppedAt  time.Time
+	lastEviction   *api.Eviction
+	lastSweep      time.Time              // start of the last sweepDraining
+	drift          *runtimeapi.DriftError // result of the last comparison with the worker
+	lastDrift      *api.Drift             // last modification by someone else; it outlasts the repair
+	driftAfterLoad *runtimeapi.DriftError // drift found right after the current set was loaded
+	verifiedAt     time.Time              // end of the last verification of all files and the worker; zero if it was incomplete
 	// matchedCertificates has the results of the last drift check, by group of files.
 	matchedCertificates [fileGroups]sets.Set[certificateMatch]
 

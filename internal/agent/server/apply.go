@@ -174,7 +174,7 @@ func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*a
 		return nil, err
 	}
 	if !fileOnly {
-		return a.reloadOrSchedule(ctx, act, m.Ops)
+		return a.reloadOrSchedule(ctx, act)
 	}
 	// As with a reload, canceling the request must not interrupt the switch.
 	ctx = context.WithoutCancel(ctx)

@@ -290,18 +290,3 @@ func TestScheduledReload_DoesNotRouteHostBeforeItsCertificate(t *testing.T) {
 		t.Errorf("serves %q before the reload, want the previous row", got)
 	}
 }
-
-func TestEarlyOps_KeepRemovedBackends(t *testing.T) {
-	endpoint := plan.Operation{Kind: plan.OpServerDelete, Backend: "kept", Server: "s"}
-	for _, waiting := range [][]plan.Operation{
-		{{Kind: plan.OpCRTListUpdate, Path: sniList}, setRow("new")},
-		{{Kind: plan.OpMapReplace, Path: "m.map"}},
-		nil, // The map changed in an earlier scheduled output.
-	} {
-		got := earlyOps(append(waiting, endpoint,
-			plan.Operation{Kind: plan.OpServerDelete, Backend: "old", Server: "s"}, plan.Operation{Kind: plan.OpBackendDelete, Backend: "old"}))
-		if len(got) != 1 || got[0] != endpoint {
-			t.Errorf("with %+v waiting, earlyOps() = %+v, want only %+v", waiting, got, endpoint)
-		}
-	}
-}

@@ -31,7 +31,7 @@ func (a *agent) reloadMayFixDrift() bool {
 // compareCurrent compares an owned worker with the committed set and stores the result in a.drift.
 // It returns an error only if the worker could not be read.
 func (a *agent) compareCurrent(ctx context.Context, justLoaded bool) error {
-	if a.workerStatus() != api.WorkerOwned || a.current == nil || a.filesErr != nil || a.hasEarlyOps() {
+	if a.workerStatus() != api.WorkerOwned || a.current == nil || a.filesErr != nil {
 		a.drift = nil
 		return nil
 	}

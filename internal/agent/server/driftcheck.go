@@ -185,7 +185,7 @@ func spreadOver(duration time.Duration, hurry <-chan struct{}) func(context.Cont
 
 // isIntact reports whether the worker and the files match the committed set, as far as the agent knows.
 func (a *agent) isIntact() bool {
-	return a.current != nil && a.workerStatus() == api.WorkerOwned && a.violation() == "" && !a.hasEarlyOps()
+	return a.current != nil && a.workerStatus() == api.WorkerOwned && a.violation() == ""
 }
 
 // noteVerified records the end of a verification of all files and the worker.

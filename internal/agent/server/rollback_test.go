@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/plan"
@@ -37,36 +35,6 @@ func TestRollback_UndoesOperationsOfRejectedOutput(t *testing.T) {
 		t.Fatalf("apply outcome %s", result.Mode)
 	}
 	eventually(t, "the previous map value", func() bool { return p.served() == "old" })
-}
-
-// Operations that ran ahead of a scheduled reload must be undone when a later term cancels that
-// reload.
-func TestRollback_UndoesOperationsOfCanceledReload(t *testing.T) {
-	t.Parallel()
-	p := newStoppedPod(t)
-	p.reloadInterval = time.Minute
-	p.startHAProxy()
-	p.startAgent()
-	withWeight := func(rules, value, weight string) output {
-		o := mapOutput(t, p, rules, value)
-		return o.with(api.ConfigPath, o[api.ConfigPath]+"backend b\n    server s 127.0.0.1:1 weight "+weight+"\n")
-	}
-	hasWeight := func(weight string) bool {
-		response, _ := queryCLI(t.Context(), p.layout.WorkerSocket(), "get weight b/s")
-		return strings.HasPrefix(response, weight+" ")
-	}
-	const rule = "    http-request set-header a b\n"
-	p.mustLoad(withWeight("", "old", "1"))
-	p.mustSchedule(withWeight(rule, "old", "1"))
-	p.waitForHandover()
-	p.applyOps(withWeight(rule, "new", "2"), setRow("new"), plan.Operation{Kind: plan.OpServerWeight, Backend: "b", Server: "s", Weight: new(int64(2))})
-	eventually(t, "the early server update", func() bool { return hasWeight("2") })
-	if got := p.served(); got != "old" {
-		t.Errorf("map value before the reload = %q, want old, because the new row may depend on the new rule", got)
-	}
-	_, err := p.client.Announce(t.Context(), p.target, 5)
-	must(t, err)
-	eventually(t, "the previous weight", func() bool { return hasWeight("1") })
 }
 
 // Idle HTTP/2 connections keep an old worker alive but are not sessions that can be closed. They

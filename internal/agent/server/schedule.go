@@ -3,15 +3,12 @@ package server
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/filestore"
-	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
-	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
 // minWatchDelay prevents a busy loop when a reload is due but cannot run yet.
@@ -50,7 +47,7 @@ func (a *agent) nextWatchDelay() time.Duration {
 
 // reloadOrSchedule reloads HAProxy with a complete set now if possible, and otherwise schedules
 // the reload. Until a scheduled reload runs, the last verified set remains current.
-func (a *agent) reloadOrSchedule(ctx context.Context, act *activation, ops []plan.Operation) (*api.Result, error) {
+func (a *agent) reloadOrSchedule(ctx context.Context, act *activation) (*api.Result, error) {
 	if !act.due.After(time.Now()) && a.makeRoomForReload(ctx, a.observed) {
 		return a.activate(ctx, act)
 	}
@@ -73,64 +70,11 @@ func (a *agent) reloadOrSchedule(ctx context.Context, act *activation, ops []pla
 	a.wake.Raise()
 	klog.FromContext(ctx).V(2).Info("Scheduled a reload", "plan", staged.PlanID, "token", act.pending.Token, "due", due)
 	a.removeUnusedSets(ctx)
-	if before.Scheduled != nil {
-		a.applyOpsEarly(ctx, staged, ops)
-		return result, nil
+	if before.Scheduled == nil {
+		a.metrics.reloadsScheduled.Inc()
 	}
-	a.metrics.reloadsScheduled.Inc()
-	a.opsAppliedEarly = false
 	return result, nil
 }
-
-// earlyOps returns the server and backend operations that can run before a scheduled reload. Maps
-// wait, because a new route may depend on a certificate or a protection that only the reload loads.
-// A removed backend therefore stays, with its servers.
-func earlyOps(ops []plan.Operation) []plan.Operation {
-	removed := removedBackends(ops)
-	return slices.DeleteFunc(slices.Clone(ops), func(op plan.Operation) bool { return op.Backend == "" || removed[op.Backend] })
-}
-
-func removedBackends(ops []plan.Operation) map[string]bool {
-	removed := map[string]bool{}
-	for _, op := range ops {
-		if op.Kind == plan.OpBackendDelete {
-			removed[op.Backend] = true
-		}
-	}
-	return removed
-}
-
-// applyOpsEarly runs the earlyOps of an output that replaced a scheduled one, without waiting for
-// the reload. Failures are harmless because the reload loads the whole output. Until then, the
-// worker matches neither set and is not compared.
-func (a *agent) applyOpsEarly(ctx context.Context, staged *filestore.Set, ops []plan.Operation) {
-	// Like a route, a reference takes effect with the reload. Until then, its backend keeps its source of servers.
-	ops = slices.DeleteFunc(earlyOps(ops), func(op plan.Operation) bool {
-		return a.outputOf(a.current).Has(op.Backend) || a.outputOf(staged).Has(op.Backend)
-	})
-	if len(ops) == 0 || a.workerStatus() != api.WorkerOwned {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), inPlaceTimeout)
-	defer cancel()
-	logger := klog.FromContext(ctx)
-	c, err := a.newRuntimeClient(staged, a.haproxy.WorkerSocket, "")
-	if err != nil {
-		logger.Error(err, "Failed to open the scheduled file set", "plan", staged.PlanID)
-		return
-	}
-	defer c.Close()
-	defer a.recordDraining(c.Draining)
-	a.opsAppliedEarly = true
-	for _, op := range ops {
-		if err := c.RunOp(ctx, op); err != nil {
-			logger.V(2).Info("Runtime operation failed; the scheduled reload will apply the change", "operation", op.Kind, "reason", err)
-		}
-	}
-}
-
-// hasEarlyOps reports whether the worker already has parts of the scheduled set.
-func (a *agent) hasEarlyOps() bool { return a.opsAppliedEarly && a.scheduled != nil }
 
 // runScheduledReload runs the scheduled reload, unless it has been fenced or has to wait for an
 // old worker.
@@ -172,9 +116,6 @@ func (a *agent) cancelFencedReload(ctx context.Context) bool {
 // cancelScheduledReload discards the scheduled set and records it as rejected.
 func (a *agent) cancelScheduledReload(ctx context.Context, detail *api.ErrorDetail) {
 	plan := a.journal.Scheduled.Plan.ID
-	if a.hasEarlyOps() {
-		a.journal.RollbackWorker = &haproxy.WorkerID{}
-	}
 	a.journal.Scheduled = nil
 	a.scheduled = nil
 	a.finishApply(ctx, a.reject(plan, detail))
