@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// maxConnResponseBytes fits the state of more than 200,000 servers.
-const maxConnResponseBytes = 64 << 20
+// MaxServerTableBytes fits the state of more than 200,000 servers.
+const MaxServerTableBytes = 64 << 20
 
 // prompt ends each response in interactive mode.
 const prompt = "\n> "
@@ -81,7 +81,7 @@ func (c *Conn) Run(commands ...string) ([]string, error) {
 
 func (c *Conn) readResponse() (string, error) {
 	var response []byte
-	for len(response) < maxConnResponseBytes {
+	for len(response) < MaxServerTableBytes {
 		part, err := c.reader.ReadSlice(prompt[len(prompt)-1])
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
 			return "", err
@@ -91,5 +91,5 @@ func (c *Conn) readResponse() (string, error) {
 			return string(text), nil
 		}
 	}
-	return "", fmt.Errorf("exceeds %d bytes", maxConnResponseBytes)
+	return "", fmt.Errorf("exceeds %d bytes", MaxServerTableBytes)
 }

@@ -22,9 +22,9 @@ const (
 
 // Bits of the srv_admin_state column in "show servers state".
 const (
-	ForcedMaintenance     = 0x01
-	ConfiguredMaintenance = 0x04
-	ForcedDrain           = 0x08
+	forcedMaintenance     = 0x01
+	configuredMaintenance = 0x04
+	forcedDrain           = 0x08
 )
 
 // Server is a server of a running worker.
@@ -34,6 +34,13 @@ type Server struct {
 	Address netip.AddrPort
 	Weight  int
 	State   ServerState
+	// InitialWeight and InitiallyDisabled are the settings with which the server was loaded or added.
+	InitialWeight     int
+	InitiallyDisabled bool
+	// HasHostName means that a resolver can change the address.
+	HasHostName bool
+	// HasAgentCheck means that an HAProxy agent check can change the weight and the state.
+	HasAgentCheck bool
 }
 
 // ErrNoBackend means that the worker has no backend with the requested name.
@@ -59,23 +66,27 @@ func (c *Conn) Servers(backend string) (map[string][]Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	if strings.HasPrefix(responses[0], "Can't find backend") {
-		return nil, ErrNoBackend
-	}
-	return parseServerStates(responses[0])
+	return ParseServers(responses[0])
 }
 
 // Columns in version 1 of the format of "show servers state".
 const (
-	columnBackend = 1
-	columnName    = 3
-	columnAddress = 4
-	columnState   = 6
-	columnWeight  = 7
-	columnPort    = 18
+	columnBackend       = 1
+	columnName          = 3
+	columnAddress       = 4
+	columnState         = 6
+	columnWeight        = 7
+	columnInitialWeight = 8
+	columnAgentState    = 14
+	columnHostName      = 17
+	columnPort          = 18
 )
 
-func parseServerStates(response string) (map[string][]Server, error) {
+// ParseServers parses a complete "show servers state" response. Its result is that of Conn.Servers.
+func ParseServers(response string) (map[string][]Server, error) {
+	if strings.HasPrefix(response, "Can't find backend") {
+		return nil, ErrNoBackend
+	}
 	rows, known := strings.CutPrefix(response, "1\n")
 	if !known {
 		return nil, errors.New("the table of servers has an unknown format")
@@ -90,14 +101,19 @@ func parseServerStates(response string) (map[string][]Server, error) {
 		ip, _ := netip.ParseAddr(fields[columnAddress]) // See Server.Address.
 		port, portErr := strconv.Atoi(fields[columnPort])
 		weight, weightErr := strconv.Atoi(fields[columnWeight])
+		initialWeight, initialErr := strconv.Atoi(fields[columnInitialWeight])
 		state, stateErr := strconv.Atoi(fields[columnState])
-		if err := errors.Join(portErr, weightErr, stateErr); err != nil {
+		if err := errors.Join(portErr, weightErr, initialErr, stateErr); err != nil {
 			return nil, fmt.Errorf("parsing the table of servers: %w", err)
 		}
-		s := Server{Name: strings.Clone(fields[columnName]), Address: netip.AddrPortFrom(ip, uint16(port)), Weight: weight, State: ServerReady}
-		if state&ForcedMaintenance != 0 {
+		s := Server{
+			Name: strings.Clone(fields[columnName]), Address: netip.AddrPortFrom(ip, uint16(port)), Weight: weight, State: ServerReady,
+			InitialWeight: initialWeight, InitiallyDisabled: state&configuredMaintenance != 0,
+			HasHostName: fields[columnHostName] != "-", HasAgentCheck: fields[columnAgentState] != "0",
+		}
+		if state&forcedMaintenance != 0 {
 			s.State = ServerMaintenance
-		} else if state&ForcedDrain != 0 {
+		} else if state&forcedDrain != 0 {
 			s.State = ServerDrain
 		}
 		servers[fields[columnBackend]] = append(servers[fields[columnBackend]], s)

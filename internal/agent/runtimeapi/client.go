@@ -3,10 +3,8 @@
 package runtimeapi
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"path"
 	"path/filepath"
@@ -46,12 +44,11 @@ type Client struct {
 	loadedCerts []string
 	// Changed limits comparisons to these paths. If it is nil, all files are compared.
 	Changed map[string]bool
-	// ChangedBackends limits parsing and comparisons to these backends. If it is nil, all servers are compared.
-	// It must be set before the first operation.
+	// ChangedBackends limits comparisons to these backends. If it is nil, all servers are compared.
 	ChangedBackends sets.Set[string]
 	// servers caches the parsed configuration. It returns nil if the servers cannot be determined.
 	servers func() *backendConfig
-	// output tells the streamed servers, which are not compared with the configuration, from the others.
+	// output identifies the streamed servers, which are not compared with the configuration.
 	output *streamed.Output
 	// committedServers is like servers, for the set that an update starts from.
 	committedServers func() *backendConfig
@@ -103,19 +100,19 @@ func New(o Options) (*Client, error) {
 		cli: o.CLI, socket: o.Socket, prefix: o.Prefix, Root: root, Files: o.Set.Index, Config: config,
 		output: o.Output, routingWait: o.RoutingWait, Draining: o.Draining,
 	}
-	c.servers = c.parseServersOnce(config)
-	c.committedServers = c.parseServersOnce(o.CommittedConfig)
+	c.servers = parseServersOnce(config)
+	c.committedServers = parseServersOnce(o.CommittedConfig)
 	c.crtLists = sync.OnceValues(c.readCRTLists)
 	return c, nil
 }
 
-func (c *Client) parseServersOnce(read func() (string, error)) func() *backendConfig {
+func parseServersOnce(read func() (string, error)) func() *backendConfig {
 	return sync.OnceValue(func() *backendConfig {
 		text, err := read()
 		if err != nil {
 			return nil
 		}
-		return parseServersOf(text, c.ChangedBackends)
+		return parseServers(text)
 	})
 }
 
@@ -149,54 +146,36 @@ func (c *Client) Run(ctx context.Context, ops []plan.Operation) ([]api.OpResult,
 			c.awaitRouting(ctx, c.routingWait)
 		}
 		rerouted = changesRoutes
-		count, err := c.runNext(ctx, ops[i:])
-		if err != nil {
+		batch := nextBatch(ops[i:])
+		if err := c.runBatch(ctx, batch); err != nil {
 			results = append(results, api.OpResult{Kind: op.Kind, Message: err.Error()})
 			return results, fmt.Errorf("operation %d, %s: %w", i, op.Kind, err)
 		}
-		for range count {
+		for range batch {
 			results = append(results, api.OpResult{Kind: op.Kind, OK: true})
 		}
 	}
 	return results, nil
 }
 
-// runNext executes the first operation, or the batch that starts with it, and returns the number of operations.
-func (c *Client) runNext(ctx context.Context, ops []plan.Operation) (int, error) {
-	batch := c.serverBatch(ops)
-	switch {
-	case batch == nil:
-		return 1, c.RunOp(ctx, ops[0])
-	case batch[0].Kind == plan.OpServerAdd:
-		return len(batch), c.addServers(ctx, batch)
-	}
-	return len(batch), c.removeServers(ctx, batch)
-}
-
-// canVerify reports whether the servers of a backend can be compared with the configuration.
-func (c *Client) canVerify(backend string) bool {
-	return c.servers() != nil && !c.servers().conditional.Has(backend)
-}
-
-// RunOp executes one operation.
-func (c *Client) RunOp(ctx context.Context, op plan.Operation) error {
-	server := op.Backend + "/" + op.Server
-	if op.Backend != "" && !c.canVerify(op.Backend) {
+// runBatch executes a result of nextBatch.
+func (c *Client) runBatch(ctx context.Context, batch []plan.Operation) error {
+	op := batch[0]
+	if op.Backend != "" && (c.servers() == nil || c.servers().conditional.Has(op.Backend)) {
 		return opError("configuration is unreadable or has conditional servers, so they cannot be verified")
 	}
 	switch op.Kind {
 	case plan.OpServerAddress:
 		c.addressChanged = true
-		return c.exec(ctx, fmt.Sprintf("set server %s addr %s port %d", server, op.Address, op.Port),
-			"IP changed from", "port changed from", "no need to change", "nothing changed")
+		return c.exec(ctx, addressCommand(op), "IP changed from", "port changed from", "no need to change", "nothing changed")
 	case plan.OpServerWeight:
-		return c.exec(ctx, fmt.Sprintf("set server %s weight %d", server, *op.Weight))
+		return c.exec(ctx, weightCommand(op))
 	case plan.OpServerState:
-		return c.setState(ctx, server, op.Disabled)
+		return c.exec(ctx, stateCommand(op, op.Disabled))
 	case plan.OpServerAdd:
-		return c.addServer(ctx, server, op)
+		return c.addServers(ctx, batch)
 	case plan.OpServerDelete:
-		return c.removeServer(ctx, server)
+		return c.removeServers(ctx, batch)
 	case plan.OpBackendAdd:
 		return c.addBackend(ctx, op)
 	case plan.OpBackendDelete:
@@ -260,60 +239,14 @@ func (c *Client) query(ctx context.Context, command string) (string, error) {
 
 // exec sends a command and checks that a line of the response starts with one of successPrefixes.
 // Server state messages may precede that line. Without prefixes, the response must be empty.
-func (c *Client) exec(ctx context.Context, exec string, successPrefixes ...string) error {
-	response, err := c.query(ctx, exec)
+func (c *Client) exec(ctx context.Context, command string, successPrefixes ...string) error {
+	response, err := c.query(ctx, command)
 	if err != nil {
 		return err
 	}
 	worked := len(successPrefixes) == 0 && strings.TrimSpace(response) == ""
 	if !worked && !slices.ContainsFunc(successPrefixes, func(s string) bool { return strings.Contains("\n"+response, "\n"+s) }) {
 		return errRejectedByWorker
-	}
-	return nil
-}
-
-func (c *Client) setState(ctx context.Context, server string, disabled bool) error {
-	state := "ready"
-	if disabled {
-		state = "maint"
-	}
-	return c.exec(ctx, "set server "+server+" state "+state)
-}
-
-// addServer adds a server with its backend's default-server keywords and, unless it is disabled,
-// takes it out of its initial maintenance state.
-func (c *Client) addServer(ctx context.Context, server string, op plan.Operation) error {
-	keywords, ok := c.servers().inheritedKeywords(op.Backend)
-	if !ok {
-		return errDefaultServer
-	}
-	if c.reclaim(server) && c.reuseServer(ctx, op) == nil {
-		return nil
-	}
-	command := "add server " + server + " " + net.JoinHostPort(op.Address, fmt.Sprint(op.Port)) + keywords
-	if op.Weight != nil {
-		command += fmt.Sprintf(" weight %d", *op.Weight)
-	}
-	if op.Disabled {
-		command += " disabled"
-	}
-	if err := c.exec(ctx, command, "New server registered."); err != nil {
-		return err
-	}
-	if op.Disabled {
-		return nil
-	}
-	return c.setState(ctx, server, false)
-}
-
-// reuseServer gives a draining server the address, weight and state with which it would be added.
-func (c *Client) reuseServer(ctx context.Context, op plan.Operation) error {
-	op.Weight = cmp.Or(op.Weight, new(int64(1))) // HAProxy's default weight
-	for _, kind := range []plan.OperationKind{plan.OpServerAddress, plan.OpServerWeight, plan.OpServerState} {
-		op.Kind = kind
-		if err := c.RunOp(ctx, op); err != nil {
-			return err
-		}
 	}
 	return nil
 }

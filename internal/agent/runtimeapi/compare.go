@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/internal/util/bounded"
 )
 
 // Names of the invariants that an owned worker must satisfy, in addition to reporting the right
@@ -111,32 +112,36 @@ const ServersPerQuery = 100
 // CompareServers compares the worker's servers with the configuration. After an update, it compares
 // only the changed backends, unless comparing all servers is about as fast.
 func (c *Client) CompareServers(ctx context.Context) error {
-	config, err := c.Config()
-	if err != nil {
+	if _, err := c.Config(); err != nil {
 		return err
 	}
 	want := c.servers()
 	if want == nil {
 		return nil
 	}
-	check := func(command string, want *backendConfig) error {
-		want.draining = c.Draining
-		want.output = c.output
-		return c.cli.Stream(ctx, c.socket, c.prefix+command, func(response io.Reader) error { return checkServers(response, want) })
+	check := func(command string, requested sets.Set[string]) error {
+		return c.cli.Stream(ctx, c.socket, c.prefix+command, func(r io.Reader) error {
+			response, err := bounded.ReadAll(r, haproxy.MaxServerTableBytes)
+			if err != nil {
+				return err
+			}
+			return c.checkServers(string(response), requested)
+		})
+	}
+	total := len(c.output.Backends())
+	for _, servers := range want.servers {
+		total += len(servers)
 	}
 	backends := sets.List(c.ChangedBackends)
-	if c.ChangedBackends == nil || len(want.list)+want.skipped+len(c.output.Backends()) <= (len(backends)+1)*ServersPerQuery ||
+	if c.ChangedBackends == nil || total <= (len(backends)+1)*ServersPerQuery ||
 		slices.ContainsFunc(backends, func(name string) bool { return !api.NamePattern.MatchString(name) }) {
-		if c.ChangedBackends != nil {
-			want = parseServers(config)
-		}
-		return check("show servers state", want)
+		return check("show servers state", sets.KeySet(want.servers))
 	}
 	for _, name := range backends {
-		if _, declared := want.hasTemplate[name]; !declared {
+		if want.servers[name] == nil {
 			continue // an operation deleted the backend
 		}
-		if err := check("show servers state "+name, want.only(name)); err != nil {
+		if err := check("show servers state "+name, sets.New(name)); err != nil {
 			return err
 		}
 	}

@@ -3,8 +3,13 @@ package runtimeapi
 import (
 	"errors"
 	"io"
+	"maps"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 )
@@ -41,7 +46,17 @@ func TestCompareRows(t *testing.T) {
 	}
 }
 
-const serversHeader = "1\n# be_id be_name srv_id srv_name srv_addr srv_op_state srv_admin_state srv_uweight srv_iweight srv_agent_state srv_fqdn srv_port\n"
+// checkTable compares a configuration with a table of servers, whose rows omit the columns that are not compared.
+func checkTable(config, rows string) error {
+	want := parseServers(config)
+	if want == nil {
+		return nil
+	}
+	// The last three columns are the agent check's state, the host name and the port.
+	rows = regexp.MustCompile(`(\S+) (\S+ \S+)\n`).ReplaceAllString(rows, "9 1 0 2 0 $1 0 0 $2\n")
+	c := &Client{servers: func() *backendConfig { return want }}
+	return c.checkServers("1\n# be_id be_name\n"+rows, sets.KeySet(want.servers))
+}
 
 func TestCheckServers(t *testing.T) {
 	const config = `
@@ -56,7 +71,7 @@ listen l
 frontend f
     server x 127.0.0.1:1
 `
-	const good = serversHeader + "2 b 1 s1 127.0.0.1 2 0 10 10 0 - 1\n2 b 2 s2 2001:db8::1 0 5 1 1 0 - 2\n" +
+	const good = "2 b 1 s1 127.0.0.1 2 0 10 10 0 - 1\n2 b 2 s2 2001:db8::1 0 5 1 1 0 - 2\n" +
 		"2 b 3 s3 192.0.2.9 2 32 1 1 0 name.example 80\n3 l 1 t 10.0.0.1 2 0 1 1 0 - 1\n3 l 2 u1 127.0.0.1 2 0 1 1 0 - 80\n4 other 1 z 1.2.3.4 2 1 1 1 0 - 1\n\n"
 	tests := []struct {
 		name     string
@@ -74,11 +89,8 @@ frontend f
 		{"address changed by a resolver", "192.0.2.9", "192.0.2.10", ""},
 		{"extra server", "b 1 s1", "b 1 s0 127.0.0.1 2 0 1 1 0 - 1\n2 b 1 s1", "b/s0: is not in the configuration"},
 		{"extra server from a server-template", "l 2 u1", "l 2 u7", ""},
+		{"truncated response", "\n\n", "\n", "unexpected EOF"},
 		{"missing server", "3 l 1 t 10.0.0.1 2 0 1 1 0 - 1\n", "", "l/t is missing"},
-	}
-	want := parseServers(config)
-	if want == nil {
-		t.Fatal("parseServers() = nil")
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -86,7 +98,7 @@ frontend f
 			if tc.from != "" && response == good {
 				t.Fatal("test case does not modify the response")
 			}
-			err := checkServers(strings.NewReader(response), want)
+			err := checkTable(config, response)
 			if (err != nil) != (tc.drift != "") || err != nil && !strings.Contains(err.Error(), tc.drift) {
 				t.Errorf("got %v, want %q", err, tc.drift)
 			}
@@ -107,9 +119,7 @@ func TestParseServers_ConditionalBlocks(t *testing.T) {
 	} {
 		got := ""
 		if parsed := parseServers("backend a\n" + server + block + "backend b\n" + server); parsed != nil {
-			for _, s := range parsed.list {
-				got += s.backend
-			}
+			got = strings.Join(slices.Sorted(maps.Keys(parsed.servers)), "")
 		}
 		if got != want {
 			t.Errorf("with %q, the compared backends are %q, want %q", block, got, want)
@@ -119,13 +129,11 @@ func TestParseServers_ConditionalBlocks(t *testing.T) {
 
 // FuzzWorkerResponses checks that no response or configuration makes the comparison panic.
 func FuzzWorkerResponses(f *testing.F) {
-	f.Add("k v\n", "0x1 k v\n\n", "backend b\n server s 1.2.3.4:5\n", serversHeader+"2 b 1 s 1.2.3.4 2 0 1 1 0 - 5\n\n")
+	f.Add("k v\n", "0x1 k v\n\n", "backend b\n server s 1.2.3.4:5\n", "2 b 1 s 1.2.3.4 2 0 1 1 0 - 5\n\n")
 	f.Fuzz(func(_ *testing.T, file, rows, config, servers string) {
 		_ = compareRows(strings.NewReader(file), strings.NewReader(rows))
 		patternFiles(rows)
 		_, _ = haproxy.ParseSessions(strings.NewReader(rows))
-		if want := parseServers(config); want != nil {
-			_ = checkServers(strings.NewReader(servers), want)
-		}
+		_ = checkTable(config, servers)
 	})
 }

@@ -123,16 +123,6 @@ func (c *Client) tryDelete(ctx context.Context, name string) (bool, error) {
 	return false, errRejectedByWorker
 }
 
-// removeServer stops new requests to a server, and deletes it now or after its last request.
-func (c *Client) removeServer(ctx context.Context, server string) error {
-	if err := c.setState(ctx, server, true); err != nil {
-		return err
-	}
-	c.Draining[server] = DrainingObject{Since: time.Now()}
-	_, err := c.deleteWithinBudget(ctx, server)
-	return err
-}
-
 // removeBackend stops new requests to a backend, and deletes it now or after its last request.
 func (c *Client) removeBackend(ctx context.Context, backend string) error {
 	if err := c.exec(ctx, "unpublish backend "+backend, "Backend unpublished."); err != nil {

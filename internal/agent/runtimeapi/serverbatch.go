@@ -1,6 +1,7 @@
 package runtimeapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -14,33 +15,52 @@ import (
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
-// A CLI connection costs about ten times as much as a server command. With one connection for each command, the
-// endpoints of a single large Service could make an update time out, which reloads HAProxy.
-
-// minServerBatch is the number of operations from which they share connections. Fewer keep their individual errors.
-const minServerBatch = 4
-
-// serverBatch returns the leading operations that add, or that remove, ordinary servers of one backend. It returns nil
-// if the first operation must run alone.
-func (c *Client) serverBatch(ops []plan.Operation) []plan.Operation {
+// nextBatch returns the leading operations that all add, or all remove, servers of one backend. Any other operation
+// runs alone. A batch shares CLI connections, which cost ten times as much as a command. Otherwise a large backend
+// could make the update time out.
+func nextBatch(ops []plan.Operation) []plan.Operation {
 	first := ops[0]
-	if first.Kind != plan.OpServerAdd && first.Kind != plan.OpServerDelete || !c.canVerify(first.Backend) {
-		return nil
+	if first.Kind != plan.OpServerAdd && first.Kind != plan.OpServerDelete {
+		return ops[:1]
 	}
-	count := 0
-	for _, op := range ops {
-		if op.Kind != first.Kind || op.Backend != first.Backend || op.Weight != nil || op.Disabled {
-			break
+	for i, op := range ops {
+		if op.Kind != first.Kind || op.Backend != first.Backend {
+			return ops[:i]
 		}
-		count++
 	}
-	if count < minServerBatch {
-		return nil
-	}
-	return ops[:count]
+	return ops
 }
 
-// addServers is addServer for a result of serverBatch. The comparison after the update verifies addresses and states.
+func serverOf(op plan.Operation) string { return op.Backend + "/" + op.Server }
+
+func addressCommand(op plan.Operation) string {
+	return fmt.Sprintf("set server %s addr %s port %d", serverOf(op), op.Address, op.Port)
+}
+
+func weightCommand(op plan.Operation) string {
+	return fmt.Sprintf("set server %s weight %d", serverOf(op), *cmp.Or(op.Weight, new(int64(defaultWeight))))
+}
+
+func stateCommand(op plan.Operation, disabled bool) string {
+	if disabled {
+		return "set server " + serverOf(op) + " state maint"
+	}
+	return "set server " + serverOf(op) + " state ready"
+}
+
+func addCommand(op plan.Operation, keywords string) string {
+	command := "add server " + serverOf(op) + " " + net.JoinHostPort(op.Address, fmt.Sprint(op.Port)) + keywords
+	if op.Weight != nil {
+		command += fmt.Sprintf(" weight %d", *op.Weight)
+	}
+	if op.Disabled {
+		command += " disabled"
+	}
+	return command
+}
+
+// addServers adds servers with their backend's default-server keywords, or reuses draining ones with the same names.
+// The comparison after the update verifies their addresses, weights and states.
 func (c *Client) addServers(ctx context.Context, ops []plan.Operation) error {
 	keywords, ok := c.servers().inheritedKeywords(ops[0].Backend)
 	if !ok {
@@ -49,15 +69,14 @@ func (c *Client) addServers(ctx context.Context, ops []plan.Operation) error {
 	var additions, states []string
 	added := 0
 	for _, op := range ops {
-		server := op.Backend + "/" + op.Server
-		if c.reclaim(server) {
+		if c.reclaim(serverOf(op)) {
 			c.addressChanged = true
-			additions = append(additions, fmt.Sprintf("set server %s addr %s port %d", server, op.Address, op.Port), "set server "+server+" weight 1")
+			additions = append(additions, addressCommand(op), weightCommand(op))
 		} else {
 			added++
-			additions = append(additions, "add server "+server+" "+net.JoinHostPort(op.Address, fmt.Sprint(op.Port))+keywords)
+			additions = append(additions, addCommand(op, keywords))
 		}
-		states = append(states, "set server "+server+" state ready")
+		states = append(states, stateCommand(op, op.Disabled))
 	}
 	response, err := c.queryAll(ctx, additions)
 	if err != nil {
@@ -69,19 +88,18 @@ func (c *Client) addServers(ctx context.Context, ops []plan.Operation) error {
 	return c.execAll(ctx, states)
 }
 
-// removeServers is removeServer for a result of serverBatch.
+// removeServers stops new requests to servers, and deletes each now or after its last request.
 func (c *Client) removeServers(ctx context.Context, ops []plan.Operation) error {
 	var states []string
 	for _, op := range ops {
-		states = append(states, "set server "+op.Backend+"/"+op.Server+" state maint")
+		states = append(states, stateCommand(op, true))
 	}
 	if err := c.execAll(ctx, states); err != nil {
 		return err
 	}
 	for _, op := range ops {
-		server := op.Backend + "/" + op.Server
-		c.Draining[server] = DrainingObject{Since: time.Now()}
-		if _, err := c.deleteWithinBudget(ctx, server); err != nil {
+		c.Draining[serverOf(op)] = DrainingObject{Since: time.Now()}
+		if _, err := c.deleteWithinBudget(ctx, serverOf(op)); err != nil {
 			return err
 		}
 	}
@@ -117,11 +135,12 @@ func (c *Client) queryAll(ctx context.Context, commands []string) (string, error
 	return responses.String(), nil
 }
 
-// TakeOverServers lets ops reuse the streamed servers of the backends, and adds the removal of those that ops do not list.
+// TakeOverServers handles backends that no longer name a Service port. Their streamed servers are reused if ops adds
+// a server of the same name. It returns ops with the removal of the others.
 func (c *Client) TakeOverServers(ctx context.Context, backends []string, ops []plan.Operation) ([]plan.Operation, error) {
-	listed := map[serverKey]bool{}
+	listed := map[string]bool{}
 	for _, op := range ops {
-		listed[serverKey{op.Backend, op.Server}] = op.Kind == plan.OpServerAdd
+		listed[serverOf(op)] = op.Kind == plan.OpServerAdd
 	}
 	var removals []plan.Operation
 	for _, backend := range backends {
@@ -130,8 +149,8 @@ func (c *Client) TakeOverServers(ctx context.Context, backends []string, ops []p
 			return nil, err
 		}
 		for _, s := range actual[backend] {
-			if listed[serverKey{backend, s.Name}] {
-				c.Draining[backend+"/"+s.Name] = DrainingObject{Since: time.Now()} // addServer reclaims it.
+			if listed[backend+"/"+s.Name] {
+				c.Draining[backend+"/"+s.Name] = DrainingObject{Since: time.Now()} // addServers reclaims it.
 			} else if streamed.IsServerName(s.Name) {
 				removals = append(removals, plan.Operation{Kind: plan.OpServerDelete, Backend: backend, Server: s.Name})
 			}
