@@ -26,23 +26,11 @@ func DigestString(s string) string {
 // LinesDigest computes a backend's bodyDigest or commentsDigest. It hashes the lines joined by
 // newlines, without a trailing newline. An empty list has the digest of the empty string.
 func LinesDigest(lines []string) string {
-	d := xxhash.New()
-	for i, line := range lines {
-		if i > 0 {
-			// Writes to a hash never fail.
-			_, _ = d.WriteString("\n")
-		}
-		_, _ = d.WriteString(line)
-	}
-	return formatDigest(d.Sum64())
+	return DigestString(strings.Join(lines, "\n"))
 }
 
 func formatDigest(sum uint64) string {
-	var digest [8]byte
-	var text [16]byte
-	binary.BigEndian.PutUint64(digest[:], sum)
-	hex.Encode(text[:], digest[:])
-	return string(text[:])
+	return hex.EncodeToString(binary.BigEndian.AppendUint64(nil, sum))
 }
 
 // ComputeID returns the ID that the plan should have, without modifying the plan. The ID does not

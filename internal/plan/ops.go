@@ -96,15 +96,15 @@ func DiffOperations(from, to *Plan, crtLists ...string) ([]Operation, bool) {
 		return nil, false
 	}
 	d := differ{from: from, to: to, crtLists: crtLists}
-	d.findChangedBackends()
-	before := changedFiles(from.Files, to.Files)
-	after := changedFiles(to.Files, from.Files)
-	switch {
-	case hasDuplicatePaths(from.Files) || hasDuplicatePaths(to.Files),
-		!d.onlyBackendsDiffer(), !d.diffCertificates(before, after), !d.diffBackends(), !d.diffFiles(before, after), !d.diffMaps(), !d.removeBackends():
-		return nil, false
+	before := byPath(from.Files)
+	after := byPath(to.Files)
+	if len(before) != len(from.Files) || len(after) != len(to.Files) {
+		return nil, false // A path is listed twice.
 	}
-	return d.ops, true
+	if d.onlyBackendsDiffer() && d.diffCertificates(before, after) && d.diffBackends() && d.diffFiles(before, after) && d.diffMaps() && d.removeBackends() {
+		return d.ops, true
+	}
+	return nil, false
 }
 
 // differ collects the operations for DiffOperations. Its methods return false if the change needs
@@ -114,9 +114,6 @@ type differ struct {
 	changedMaps []string
 	crtLists    []string
 	ops         []Operation
-	// changedBackends has the sorted names of the backends that are new or have another text.
-	changedBackends []string
-	removedBackends []string
 }
 
 // add appends operations. It returns false if they would exceed MaxOperations.
@@ -131,29 +128,15 @@ func (d *differ) add(ops ...Operation) bool {
 // onlyBackendsDiffer reports whether the configurations differ at most in backend sections that
 // were generated from records. Changing any other text requires a reload.
 func (d *differ) onlyBackendsDiffer() bool {
-	before, after := trimEqual(d.from.Sections, d.to.Sections)
 	return sectionsMatchRecords(d.from) && sectionsMatchRecords(d.to) &&
 		maps.Equal(d.from.Profiles, d.to.Profiles) && maps.EqualFunc(d.from.CRTLists, d.to.CRTLists, sameCRTList) &&
-		slices.EqualFunc(sharedSections(before, d.to), sharedSections(after, d.from), func(before, after Section) bool {
+		slices.EqualFunc(sharedSections(d.from.Sections, d.to), sharedSections(d.to.Sections, d.from), func(before, after Section) bool {
 			return before.Kind == after.Kind && before.Name == after.Name && (before.Kind == SectionBackend || before == after)
 		})
 }
 
 // blankLine is a separator between sections that has no effect.
 var blankLine = Section{Kind: SectionCore, TextDigest: DigestString("\n"), Length: 1}
-
-// trimEqual removes the elements with which both lists start or end.
-func trimEqual[T comparable](a, b []T) ([]T, []T) {
-	for len(a) > 0 && len(b) > 0 && a[0] == b[0] {
-		a = a[1:]
-		b = b[1:]
-	}
-	for len(a) > 0 && len(b) > 0 && a[len(a)-1] == b[len(b)-1] {
-		a = a[:len(a)-1]
-		b = b[:len(b)-1]
-	}
-	return a, b
-}
 
 // sectionsMatchRecords reports whether every backend section was generated from its record. Any other
 // section may contain settings that the record does not describe.
@@ -213,26 +196,12 @@ func (d *differ) diffFile(before, after File) bool {
 // loaded.
 func loadedByWorker(file File) bool { return file.Kind != FileGeneral || file.ReloadOnChange }
 
-// changedFiles returns, by path, the configuration and the files that may differ from others. It omits a file
-// that others has at the same distance from the start or from the end, as nearly all files are.
-func changedFiles(files, others []File) map[string]File {
-	found := map[string]File{}
-	for i, f := range files {
-		shifted := i + len(others) - len(files)
-		unchanged := i < len(others) && f == others[i] || shifted >= 0 && f == others[shifted]
-		if !unchanged || f.Path == ConfigPath {
-			found[f.Path] = f
-		}
+func byPath(files []File) map[string]File {
+	found := make(map[string]File, len(files))
+	for _, f := range files {
+		found[f.Path] = f
 	}
 	return found
-}
-
-func hasDuplicatePaths(files []File) bool {
-	paths := make(map[string]struct{}, len(files))
-	for i := range files {
-		paths[files[i].Path] = struct{}{}
-	}
-	return len(paths) != len(files)
 }
 
 // sectionsCoverConfig reports whether the section lengths add up to the size of the configuration.

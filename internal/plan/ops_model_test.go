@@ -115,7 +115,7 @@ func (w fakeWorker) apply(t *testing.T, op Operation, to *Plan) {
 		if _, stored := w.Certs[op.Path]; !stored {
 			reject("no such certificate")
 		}
-		w.Certs[op.Path] = changedFiles(to.Files, nil)[op.Path].Digest
+		w.Certs[op.Path] = byPath(to.Files)[op.Path].Digest
 		return
 	default:
 		reject("unknown kind")

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"reflect"
 	"regexp"
@@ -12,54 +13,35 @@ import (
 // diffBackends adds the operations for new and changed backends. It runs before diffMaps, so that
 // a backend exists before a map routes traffic to it.
 func (d *differ) diffBackends() bool {
-	for _, name := range d.changedBackends {
-		before, ok := d.from.Backends[name]
+	for _, name := range slices.Sorted(maps.Keys(d.to.Backends)) {
+		before, exists := d.from.Backends[name]
 		after := d.to.Backends[name]
-		if !ok {
-			if before = after; !d.isProfileOnly(after) || !d.add(Operation{Kind: OpBackendAdd, Backend: name, Profile: after.Profile}) {
+		switch {
+		case !exists:
+			if !d.isProfileOnly(after) || !d.add(Operation{Kind: OpBackendAdd, Backend: name, Profile: after.Profile}) {
 				return false
 			}
+			before = after
 			before.Servers = nil
-			if !d.diffServers(before, after) {
-				return false
-			}
+		case before.TextDigest == after.TextDigest:
 			continue
+		case !onlyServersDiffer(before, after):
+			return false
 		}
-		if !onlyServersDiffer(before, after) || !d.diffServers(before, after) {
+		if !d.diffServers(before, after) {
 			return false
 		}
 	}
 	return true
 }
 
-// findChangedBackends sets changedBackends and removedBackends. These are usually a few out of thousands.
-func (d *differ) findChangedBackends() {
-	shared := 0
-	for name, after := range d.to.Backends {
-		before, exists := d.from.Backends[name]
-		if exists {
-			shared++
-		}
-		if !exists || before.TextDigest != after.TextDigest {
-			d.changedBackends = append(d.changedBackends, name)
-		}
-	}
-	slices.Sort(d.changedBackends)
-	if shared == len(d.from.Backends) {
-		return
-	}
-	for name := range d.from.Backends {
-		if _, exists := d.to.Backends[name]; !exists {
-			d.removedBackends = append(d.removedBackends, name)
-		}
-	}
-	slices.Sort(d.removedBackends)
-}
-
 // removeBackends adds the operations for removed backends. It runs last, after the map entries
 // that route to them are gone.
 func (d *differ) removeBackends() bool {
-	for _, name := range d.removedBackends {
+	for _, name := range slices.Sorted(maps.Keys(d.from.Backends)) {
+		if _, kept := d.to.Backends[name]; kept {
+			continue
+		}
 		before := d.from.Backends[name]
 		after := before
 		after.Servers = nil

@@ -3,7 +3,6 @@ package plan
 import (
 	"net"
 	"net/netip"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -37,7 +36,7 @@ func (b *Backend) ComputeShape() (shape, reason string) {
 	switch {
 	case len(b.DefaultServer) > 0:
 		return ShapeStructural, "default-server is set"
-	case !slices.Contains([]string{"", "roundrobin", "leastconn", "random"}, algorithm) && !strings.HasPrefix(algorithm, "random("):
+	case !isDynamicBalance(b.Balance):
 		return ShapeStructural, "balance " + algorithm + " is not dynamic"
 	}
 	for _, s := range b.Servers {

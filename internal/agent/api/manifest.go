@@ -30,7 +30,7 @@ func (t Token) Before(other Token) bool {
 }
 
 // ConfigPath is the path of the main HAProxy configuration among an output's files.
-const ConfigPath = "haproxy.cfg"
+const ConfigPath = plan.ConfigPath
 
 // File declares one file of an output. The path is relative to the directory of the file set.
 type File struct {

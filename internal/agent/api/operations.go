@@ -49,16 +49,9 @@ func (m *Manifest) ValidateOps() error {
 	case len(m.Ops) > plan.MaxOperations:
 		return fieldError("ops", "%d operations exceed the limit of %d", len(m.Ops), plan.MaxOperations)
 	}
-	kinds := map[string]string{} // of the files that operations name
-	for _, op := range m.Ops {
-		if op.Path != "" {
-			kinds[op.Path] = ""
-		}
-	}
-	for i := range m.Files {
-		if _, named := kinds[m.Files[i].Path]; named {
-			kinds[m.Files[i].Path] = m.Files[i].Kind
-		}
+	kinds := make(map[string]string, len(m.Files))
+	for _, f := range m.Files {
+		kinds[f.Path] = f.Kind
 	}
 	for i, op := range m.Ops {
 		if problem := checkOp(op, kinds); problem != "" {

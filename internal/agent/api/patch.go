@@ -4,9 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"slices"
-	"strconv"
-	"sync"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -71,13 +68,10 @@ func diffIfShorter(base, target []byte) []byte {
 }
 
 func diffFiles(base, target []File) []FileEdit {
-	targetPaths := sync.OnceValue(func() sets.Set[string] {
-		paths := make(sets.Set[string], len(target))
-		for _, f := range target {
-			paths.Insert(f.Path)
-		}
-		return paths
-	})
+	targetPaths := make(sets.Set[string], len(target))
+	for _, f := range target {
+		targetPaths.Insert(f.Path)
+	}
 	var edits []FileEdit
 	for rest := target; ; {
 		var edit FileEdit
@@ -95,7 +89,7 @@ func diffFiles(base, target []File) []FileEdit {
 		case base[0].Path == rest[0].Path:
 			edit.Skip = 1
 			edit.Insert = rest[:1]
-		case targetPaths().Has(base[0].Path):
+		case targetPaths.Has(base[0].Path):
 			edit.Insert = rest[:1]
 		default:
 			edit.Skip = 1
@@ -142,38 +136,8 @@ func (m *Manifest) ExpandFiles(base []File) error {
 	return nil
 }
 
-// FilesProof returns the SHA-256 of the concatenated JSON encodings of files.
+// FilesProof returns the SHA-256 of the JSON encoding of files.
 func FilesProof(files []File) string {
-	hash := sha256.New()
-	var encoded []byte
-	for batch := range slices.Chunk(files, 32) {
-		encoded = encoded[:0]
-		for i := range batch {
-			encoded = batch[i].AppendJSON(encoded)
-		}
-		_, _ = hash.Write(encoded) // Writes to a hash never fail.
-	}
-	return fmt.Sprintf("%s%x", proofPrefix, hash.Sum(nil))
-}
-
-// AppendJSON appends the JSON encoding of a file whose digest, proof and kind are valid. It avoids reflection,
-// because every apply encodes thousands of files.
-func (f *File) AppendJSON(b []byte) []byte {
-	b = appendQuoted(append(b, `{"path":`...), f.Path)
-	b = append(append(b, `,"digest":"`...), f.Digest...)
-	b = append(append(b, `","proof":"`...), f.Proof...)
-	b = strconv.AppendInt(append(b, `","size":`...), f.Size, 10)
-	b = append(append(b, `,"kind":"`...), f.Kind...)
-	b = strconv.AppendBool(append(b, `","reload_on_change":`...), f.ReloadOnChange)
-	return append(b, '}')
-}
-
-func appendQuoted(b []byte, text string) []byte {
-	for _, c := range []byte(text) {
-		if c < ' ' || c == '"' || c == '\\' {
-			quoted, _ := json.Marshal(text) // Marshaling a string cannot fail.
-			return append(b, quoted...)
-		}
-	}
-	return append(append(append(b, '"'), text...), '"')
+	encoded, _ := json.Marshal(files) // Marshaling strings and numbers cannot fail.
+	return fmt.Sprintf("%s%x", proofPrefix, sha256.Sum256(encoded))
 }

@@ -17,11 +17,7 @@ func fieldError(field, format string, args ...any) error {
 
 // Validate checks everything about a manifest that does not depend on a pod's state. The error
 // starts with the JSON path of the first invalid field.
-func (m *Manifest) Validate() error { return m.ValidateAfter(nil) }
-
-// ValidateAfter is like Validate, but does not repeat the checks that the files of an earlier, valid manifest
-// have passed.
-func (m *Manifest) ValidateAfter(valid []File) error {
+func (m *Manifest) Validate() error {
 	switch {
 	case m.FileEdits != nil:
 		return fieldError("file_edits", "must be expanded first")
@@ -42,7 +38,7 @@ func (m *Manifest) ValidateAfter(valid []File) error {
 	case m.PlanSchemaVersion != PlanSchemaVersion:
 		return fieldError("plan_schema_version", "must be %d, got %d", PlanSchemaVersion, m.PlanSchemaVersion)
 	}
-	if err := validateFiles(m.Files, valid); err != nil {
+	if err := validateFiles(m.Files); err != nil {
 		return err
 	}
 	if m.Canary != nil {
@@ -53,17 +49,13 @@ func (m *Manifest) ValidateAfter(valid []File) error {
 	return m.ValidateOps()
 }
 
-func validateFiles(files, valid []File) error {
+func validateFiles(files []File) error {
 	if len(files) > MaxFiles {
 		return fieldError("files", "%d files exceed the limit of %d", len(files), MaxFiles)
 	}
 	var total int64
 	for i, f := range files {
 		total += f.Size
-		// Files after an insertion or a removal keep their distance from the end.
-		if shifted := i + len(valid) - len(files); i < len(valid) && f == valid[i] || shifted >= 0 && f == valid[shifted] {
-			continue
-		}
 		field := func(name string) string { return fmt.Sprintf("files[%d].%s", i, name) }
 		if err := ValidatePath(f.Path); err != nil {
 			return fieldError(field("path"), "%v", err)
@@ -83,9 +75,6 @@ func validateFiles(files, valid []File) error {
 	}
 	if total > MaxApplyBytes {
 		return fieldError("files", "%d bytes exceed the limit of %d", total, int64(MaxApplyBytes))
-	}
-	if len(valid) > 0 && slices.EqualFunc(files, valid, func(a, b File) bool { return a.Path == b.Path }) {
-		return nil
 	}
 	return validateTree(files)
 }

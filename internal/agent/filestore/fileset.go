@@ -1,7 +1,6 @@
 package filestore
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/rand"
 	"encoding/json"
@@ -35,7 +34,7 @@ type Set struct {
 	NonceSetID string `json:"nonce,omitempty"`
 
 	// UpdatedWorker is the worker that runtime operations updated to this set, if any.
-	UpdatedWorker *UpdatedWorker `json:"moved,omitempty"`
+	UpdatedWorker *UpdatedWorker `json:"updated_worker,omitempty"`
 
 	// Plan is the encoded plan, which is stored in a separate file.
 	Plan []byte `json:"-"`
@@ -50,22 +49,6 @@ func (s *Set) FileStates() map[string]api.FileState {
 		states[f.Path] = f.FileState
 	}
 	return states
-}
-
-// encode returns the content of set.json.
-func (s *Set) encode() []byte {
-	const typicalFileBytes = 224
-	header := *s
-	header.Files = nil
-	fields, _ := json.Marshal(header) // Marshaling strings and numbers cannot fail.
-	encoded := append(make([]byte, 0, len(fields)+typicalFileBytes*len(s.Files)), `{"files":[`...)
-	for i := range s.Files {
-		if i > 0 {
-			encoded = append(encoded, ',')
-		}
-		encoded = s.Files[i].AppendJSON(encoded)
-	}
-	return append(append(encoded, "],"...), fields[len("{"):]...)
 }
 
 // ReadFile reads one of the set's files, up to its declared size, without hashing it.
@@ -120,35 +103,17 @@ func (s *Set) Ref() PlanRef { return PlanRef{ID: s.PlanID, Proof: s.PlanProof} }
 func (s *Set) IsOutput() bool { return s.PlanID != "" }
 
 // SameFiles reports whether files declares the same files as the set, in any order.
-func (s *Set) SameFiles(files []api.File) bool {
-	for range s.Changes(files) {
-		return false
-	}
-	return true
-}
+func (s *Set) SameFiles(files []api.File) bool { return maps.Equal(s.Index, ByPath(files)) }
 
 // Changes yields the set's and the new declaration of each file that differs. A zero api.File
 // stands for the missing side of an added or removed file.
 func (s *Set) Changes(files []api.File) iter.Seq2[api.File, api.File] {
 	return func(yield func(was, now api.File) bool) {
-		// Consecutive outputs list their files in the same order, and most of them are equal.
-		old := s.Files
-		files := files
-		for len(old) > 0 && len(files) > 0 && old[0].Path == files[0].Path {
-			if old[0] != files[0] && !yield(old[0], files[0]) {
-				return
-			}
-			old = old[1:]
-			files = files[1:]
-		}
-		for len(old) > 0 && len(files) > 0 && old[len(old)-1] == files[len(files)-1] {
-			old = old[:len(old)-1]
-			files = files[:len(files)-1]
-		}
-		left := ByPath(old)
+		left := ByPath(s.Files)
 		for _, now := range files {
 			was := left[now.Path]
-			if delete(left, now.Path); was != now && !yield(was, now) {
+			delete(left, now.Path)
+			if was != now && !yield(was, now) {
 				return
 			}
 		}
@@ -227,7 +192,7 @@ func LoadSet(l Layout, id string) (*Set, error) {
 	if loaded.ID != id {
 		return nil, fmt.Errorf("slot of set %s contains set %q instead", id, loaded.ID)
 	}
-	if blob, err := ReadBounded(filepath.Join(l.Set(id), PlanFile), api.MaxPlanBytes); err == nil && api.PlanProof(blob) == loaded.PlanProof {
+	if blob, err := bounded.ReadFile(filepath.Join(l.Set(id), PlanFile), api.MaxPlanBytes); err == nil && api.PlanProof(blob) == loaded.PlanProof {
 		loaded.Plan = blob
 	}
 	return loaded, nil
@@ -235,7 +200,7 @@ func LoadSet(l Layout, id string) (*Set, error) {
 
 // ReadSlotMetadata reads the set.json of a slot.
 func ReadSlotMetadata(l Layout, slot string) (*Set, error) {
-	raw, err := ReadBounded(filepath.Join(l.Slot(slot), MetadataFile), maxSetMetaBytes)
+	raw, err := bounded.ReadFile(filepath.Join(l.Slot(slot), MetadataFile), maxSetMetaBytes)
 	if err != nil {
 		return nil, fmt.Errorf("reading slot %s: %w", slot, err)
 	}
@@ -267,24 +232,6 @@ func decodeSet(raw []byte) (*Set, error) {
 	}
 	decoded.Index = ByPath(decoded.Files)
 	return &decoded, nil
-}
-
-// ReadBounded reads a file. More than limit bytes are an error.
-func ReadBounded(path string, limit int64) ([]byte, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	info, err := file.Stat()
-	if err != nil {
-		return nil, err
-	}
-	content, err := bounded.ReadInto(make([]byte, 0, min(info.Size(), limit)+bytes.MinRead), file, limit)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	return content, nil
 }
 
 // hashFile returns the digest, proof, size and permissions of a regular file. It rejects symlinks,
@@ -383,7 +330,7 @@ func VerifySetLayout(l Layout, s *Set) error {
 	if len(missing) > 0 {
 		return fmt.Errorf("%d files are missing: %q", len(missing), slices.Sorted(maps.Keys(missing)))
 	}
-	nonce, err := ReadBounded(filepath.Join(l.Set(s.ID), NonceFile), 1<<12)
+	nonce, err := bounded.ReadFile(filepath.Join(l.Set(s.ID), NonceFile), 1<<12)
 	if err != nil {
 		return err
 	}

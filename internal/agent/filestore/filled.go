@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/util/bounded"
 )
 
 // A set is filled if its haproxy.cfg has streamed servers. The declared content is then in api.UnfilledConfigPath, and
@@ -48,7 +49,7 @@ func ReadFilled(l Layout, id string) ([]byte, error) {
 	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%q is not a regular file", api.ConfigPath)
 	}
-	return ReadBounded(path, maxFilledBytes)
+	return bounded.ReadFile(path, maxFilledBytes)
 }
 
 // WriteFilled atomically replaces the configuration that HAProxy loads from a set, and keeps the unfilled one. If it

@@ -2,6 +2,7 @@ package filestore
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -193,16 +194,17 @@ func (st *Staging) Finish(s *Set) error {
 // WriteMetadata writes set.json, nonce.cfg and the plan.
 func (st *Staging) WriteMetadata(s *Set) error {
 	dir := st.Layout.Set(st.ID)
-	added := map[string][]byte{MetadataFile: s.encode(), NonceFile: []byte(nonceConfig(st.Layout, s.Nonce()))}
+	metadata, _ := json.Marshal(s) // Marshaling strings and numbers cannot fail.
+	added := map[string][]byte{MetadataFile: metadata, NonceFile: []byte(nonceConfig(st.Layout, s.Nonce()))}
 	if len(s.Plan) > 0 {
 		added[PlanFile] = s.Plan
 	}
 	for name, content := range added {
-		added := filepath.Join(dir, name)
-		if err := st.disk.Write(added, content); err != nil {
+		file := filepath.Join(dir, name)
+		if err := st.disk.Write(file, content); err != nil {
 			return fmt.Errorf("writing %s: %w", name, err)
 		}
-		st.written = append(st.written, added)
+		st.written = append(st.written, file)
 	}
 	return nil
 }
@@ -210,13 +212,7 @@ func (st *Staging) WriteMetadata(s *Set) error {
 // Sync calls fsync on the written files and on the directories of the complete set.
 func (st *Staging) Sync(s *Set) error {
 	dirs := map[string]bool{".": true}
-	previous := ""
 	for _, f := range s.Files {
-		parent, _ := path.Split(f.Path)
-		if parent == previous {
-			continue
-		}
-		previous = parent
 		for dir := path.Dir(f.Path); !dirs[dir]; dir = path.Dir(dir) {
 			dirs[dir] = true
 		}

@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -15,6 +14,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/util/bounded"
 )
 
 // File names in a Secret of type kubernetes.io/tls that includes its CA.
@@ -137,7 +138,7 @@ func (f *Files) read() (raw [3][]byte, err error) {
 		dir = data
 	}
 	for i, name := range []string{CertFile, KeyFile, CAFile} {
-		raw[i], err = readFile(filepath.Join(dir, name))
+		raw[i], err = bounded.ReadFile(filepath.Join(dir, name), maxFileBytes)
 		if err != nil {
 			return raw, err
 		}
@@ -167,17 +168,6 @@ func (f *Files) trustedCAs() *x509.CertPool {
 		roots.AppendCertsFromPEM(r.pem)
 	}
 	return roots
-}
-
-func readFile(path string) ([]byte, error) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return nil, err
-	}
-	if info.Size() > maxFileBytes {
-		return nil, fmt.Errorf("%s has %d bytes, the limit is %d", path, info.Size(), maxFileBytes)
-	}
-	return os.ReadFile(path)
 }
 
 // RegisterExpiryMetric registers a gauge for the certificate's remaining validity in seconds.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 // extractAlerts returns the [ALERT] lines of HAProxy's output, or the whole output if there are
@@ -21,8 +22,7 @@ func extractAlerts(output string) string {
 // sanitizeMessage redacts private keys and truncates the message to api.MaxMessageBytes at a
 // character boundary.
 func sanitizeMessage(message string) string {
-	message = strings.ToValidUTF8(redactKeys(message), "?")
-	return strings.ToValidUTF8(message[:min(len(message), api.MaxMessageBytes)], "")
+	return textutil.Truncate(redactKeys(message), api.MaxMessageBytes)
 }
 
 // base64Run matches text that could be a line of a private key. HAProxy quotes lines that it

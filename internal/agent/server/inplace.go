@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/agent/runtimeapi"
 	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/util/bounded"
 )
 
 // inPlaceTimeout limits the runtime operations of one apply and the comparison that follows them.
@@ -200,7 +201,7 @@ func (a *agent) changedBackends(staged *runtimeapi.Client, ops []plan.Operation)
 
 // committedConfig reads the configuration of the committed set, which must exist.
 func (a *agent) committedConfig() (string, error) {
-	text, err := filestore.ReadBounded(a.layout.Config(a.current.ID), api.MaxApplyBytes)
+	text, err := bounded.ReadFile(a.layout.Config(a.current.ID), api.MaxApplyBytes)
 	return string(text), err
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/util/bounded"
 )
 
 const journalVersion = 1
@@ -45,7 +46,7 @@ type journal struct {
 	// RollbackWorker is set from a rollback until repairWorker has checked HAProxy. It identifies
 	// the worker from before the switch, the only one known to run the committed set. It points to
 	// a zero ID if runtime operations had modified that worker.
-	RollbackWorker *haproxy.WorkerID `json:"undone,omitempty"`
+	RollbackWorker *haproxy.WorkerID `json:"rollback_worker,omitempty"`
 	// Draining is replaced and never modified, because published snapshots share it.
 	Draining drainingSet `json:"draining,omitzero"`
 	// Disowned means that the pod's files may not match the set named in Current.
@@ -108,7 +109,7 @@ func decodeJournal(raw []byte) (*journal, error) {
 }
 
 func loadJournal(l filestore.Layout) (*journal, error) {
-	raw, err := filestore.ReadBounded(l.Journal(), maxJournalBytes)
+	raw, err := bounded.ReadFile(l.Journal(), maxJournalBytes)
 	if err != nil {
 		return nil, fmt.Errorf("reading journal: %w", err)
 	}

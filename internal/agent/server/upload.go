@@ -95,7 +95,7 @@ func (up *upload) decodeManifest(raw []byte) error {
 	if err := up.manifest.ExpandFiles(up.base.Files); err != nil {
 		return err
 	}
-	return up.manifest.ValidateAfter(up.base.Files)
+	return up.manifest.Validate()
 }
 
 // hashManifest returns a hash that does not depend on how the manifest's files are encoded.

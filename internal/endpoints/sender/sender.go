@@ -145,10 +145,7 @@ func (s *Sender) serve(ctx context.Context, pod Pod) {
 		if failures%logEvery == 0 {
 			klog.FromContext(ctx).Error(err, "Cannot send endpoints to a pod, will retry", "pod", pod.Name)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(reconnectBackoff.Delay(failures)):
-		}
+		_ = backoff.Sleep(ctx, reconnectBackoff.Delay(failures)) // The loop checks ctx.
 	}
 }
 

@@ -135,10 +135,7 @@ func (w *watcher) run(ctx context.Context) {
 			w.notify()
 		}
 		failures++
-		select {
-		case <-ctx.Done():
-		case <-time.After(listBackoff.Delay(failures)):
-		}
+		_ = backoff.Sleep(ctx, listBackoff.Delay(failures)) // The loop checks ctx.
 	}
 }
 

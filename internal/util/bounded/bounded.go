@@ -1,10 +1,11 @@
-// Package bounded reads streams up to a size limit.
+// Package bounded reads streams and files up to a size limit.
 package bounded
 
 import (
 	"bytes"
 	"fmt"
 	"io"
+	"os"
 )
 
 // ReadAll reads r to its end. More than limit bytes are an error.
@@ -20,4 +21,22 @@ func ReadInto(buffer []byte, r io.Reader, limit int64) ([]byte, error) {
 		return nil, fmt.Errorf("exceeds %d bytes", limit)
 	}
 	return content.Bytes(), nil
+}
+
+// ReadFile reads a file. More than limit bytes are an error.
+func ReadFile(path string, limit int64) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	content, err := ReadInto(make([]byte, 0, min(info.Size(), limit)+bytes.MinRead), file, limit)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return content, nil
 }

@@ -82,11 +82,7 @@ func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redac
 	// Validate a manifest with a placeholder state and token. Only the fields derived from the
 	// output matter here.
 	m := o.newRequest(&api.State{}, api.Token{LeaderEpoch: 1}).Manifest
-	var valid []api.File
-	if before != nil {
-		valid = before.files
-	}
-	if err := m.ValidateAfter(valid); err != nil {
+	if err := m.Validate(); err != nil {
 		return nil, fmt.Errorf("%w: %w", errTooLarge, err)
 	}
 	return o, nil
