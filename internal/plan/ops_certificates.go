@@ -101,7 +101,7 @@ func FindCRTLists(config []byte) map[string]CRTListUse {
 			exclusive = exclusive && onlyCRTList(words) == name
 			strict = strict && slices.Contains(words, "strict-sni") && !slices.Contains(words, "no-strict-sni")
 		}
-		lists[name] = (CRTListUse{StrictSNI: strict})
+		lists[name] = CRTListUse{StrictSNI: strict}
 		if !exclusive {
 			delete(lists, name)
 		}

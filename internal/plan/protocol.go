@@ -26,8 +26,8 @@ var (
 
 // AreProtocolKeywords reports whether the keywords of a server line only select the protocol and
 // TLS settings for connections to the server, or its position in a consistent hash. Such
-// keywords have the same effect in an "add
-// server" command as in a configuration, and do not affect the server's address, weight or state.
+// keywords have the same effect in an "add server" command as in a configuration, and
+// do not affect the server's address, weight or state.
 // It is true for an empty string.
 func AreProtocolKeywords(keywords string) bool {
 	for words := strings.Fields(keywords); len(words) > 0; {

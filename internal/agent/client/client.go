@@ -51,7 +51,7 @@ type Client struct {
 	http       *http.Client
 	compressed compressionCache
 
-	stateTimeout, applyTimeout time.Duration
+	applyTimeout time.Duration
 }
 
 // New returns a client that authenticates with tls.crt, tls.key and ca.crt from certDir. The
@@ -75,7 +75,7 @@ func New(certDir string) (*Client, error) {
 		MaxIdleConnsPerHost: 2,
 		DisableCompression:  true,
 	}
-	return &Client{files: files, stateTimeout: stateTimeout, applyTimeout: ApplyTimeout, http: &http.Client{
+	return &Client{files: files, applyTimeout: ApplyTimeout, http: &http.Client{
 		Transport: transport,
 		// Agents never redirect. Following a redirect could send the configuration to a third
 		// party.
@@ -105,7 +105,7 @@ type StateOptions struct {
 
 // State returns the pod's state. It fails if the agent reports a different API version or pod UID.
 func (c *Client) State(ctx context.Context, target Target, opts StateOptions) (*api.State, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.stateTimeout+opts.Spread)
+	ctx, cancel := context.WithTimeout(ctx, stateTimeout+opts.Spread)
 	defer cancel()
 	query := url.Values{}
 	if opts.Verify {
@@ -137,7 +137,7 @@ func (c *Client) State(ctx context.Context, target Target, opts StateOptions) (*
 // Announce tells the pod that a term with this epoch has started, and returns the pod's new epoch
 // floor. A ConflictError with api.ReasonStaleEpoch means that the pod has seen a later term.
 func (c *Client) Announce(ctx context.Context, target Target, epoch uint64) (api.Floor, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.stateTimeout)
+	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
 	announced, _ := json.Marshal(api.Announcement{LeaderEpoch: epoch}) // Marshaling a number cannot fail.
 	var floor api.Floor

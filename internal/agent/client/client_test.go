@@ -25,7 +25,7 @@ func newFakeAgent(t *testing.T, handler http.HandlerFunc) (*Client, Target) {
 	t.Helper()
 	server := httptest.NewTLSServer(handler)
 	t.Cleanup(server.Close)
-	c := &Client{stateTimeout: 2 * time.Second, applyTimeout: 2 * time.Second, http: server.Client()}
+	c := &Client{applyTimeout: 2 * time.Second, http: server.Client()}
 	c.http.CheckRedirect = func(*http.Request, []*http.Request) error { return errRedirect }
 	return c, Target{PodName: "p", PodUID: "uid", TemplateUID: "template", Address: strings.TrimPrefix(server.URL, "https://")}
 }

@@ -41,7 +41,7 @@ const (
 	maxCLIConnLifetime = 10 * time.Minute
 
 	// ShutdownTimeout is how long a stopping agent waits for unfinished responses.
-	// Added to shutdownTimeout, it fits Kubernetes' default grace period of 30s.
+	// Added to the time for open requests, it fits Kubernetes' default grace period of 30s.
 	ShutdownTimeout = 10 * time.Second
 )
 
@@ -61,7 +61,7 @@ var (
 // Each connection is served by a goroutine that outlives the caller if necessary.
 // Under overload, new commands wait; an open connection is never closed to make room.
 //
-// The zero value is ready to use. Call shutdown before the process exits.
+// The zero value is ready to use. Call Shutdown before the process exits.
 type CLI struct {
 	// connLifetime overrides maxCLIConnLifetime in tests.
 	connLifetime time.Duration
@@ -110,7 +110,7 @@ func (c *CLI) Query(ctx context.Context, socket, command string) (string, error)
 }
 
 // Stream sends one command and passes the response to read, which may stop at any
-// point. The rest of the response is discarded. stream returns when the response has
+// point. The rest of the response is discarded. Stream returns when the response has
 // ended or ctx is done; in the latter case, discarding continues in the background.
 func (c *CLI) Stream(ctx context.Context, socket, command string, read func(io.Reader) error) error {
 	name, _, _ := strings.Cut(command, "\n") // The payload may be a private key.

@@ -97,7 +97,7 @@ func (c *Client) QueryWorker(ctx context.Context, socket, prefix string, pid int
 	return info, err
 }
 
-// ObserveBoth is like observe, but also checks that the worker socket leads to the current worker.
+// ObserveBoth is like Observe, but also checks that the worker socket leads to the current worker.
 // After a reload that failed to bind a port, HAProxy can leave the serving worker without its
 // socket until the next reload.
 func (c *Client) ObserveBoth(ctx context.Context) (Observation, error) {

@@ -75,7 +75,8 @@ func (c *Client) AwaitHandover(ctx context.Context, pid int64, timeout time.Dura
 		if err != nil || info.Stopping == 0 {
 			continue
 		}
-		if stopping = true; info.Listeners <= info.UnstoppableJobs {
+		stopping = true
+		if info.Listeners <= info.UnstoppableJobs {
 			break
 		}
 	}

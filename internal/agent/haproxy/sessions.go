@@ -14,7 +14,7 @@ import (
 
 // Session is a request or a tunnel in a "show sess" response.
 type Session struct {
-	// ID is a memory address, which HAProxy reuses. epoch tells such sessions apart, because every
+	// ID is a memory address, which HAProxy reuses. Epoch tells such sessions apart, because every
 	// "show sess" increments it.
 	ID, Epoch string
 	Backend   string

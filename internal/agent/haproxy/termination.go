@@ -41,7 +41,7 @@ func (c *Client) Drain(ctx context.Context, timeout time.Duration) api.DrainRepo
 	}
 }
 
-// announcements records the variables that drain has set.
+// announcements records the variables that Drain has set.
 type announcements struct {
 	// terminating is the PID of the worker whose terminatingVariable is true.
 	terminating int64

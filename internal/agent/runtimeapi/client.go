@@ -76,7 +76,7 @@ type Options struct {
 	Prefix string
 	Layout filestore.Layout
 	Set    *filestore.Set
-	// Output tells which servers of Set are streamed.
+	// Output identifies the streamed servers of Set.
 	Output *streamed.Output
 	// CommittedConfig reads the configuration that an update starts from.
 	CommittedConfig func() (string, error)

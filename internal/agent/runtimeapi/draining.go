@@ -147,7 +147,7 @@ func (c *Client) deleteWithinBudget(ctx context.Context, name string) (bool, err
 }
 
 // reclaim ends the draining of a server or backend whose name has returned, and reports whether it
-// was draining. The worker may lack it all the same, if an agent crashed right after deleting it.
+// was draining. The worker may still lack it, if an agent crashed right after deleting it.
 func (c *Client) reclaim(name string) bool {
 	_, draining := c.Draining[name]
 	delete(c.Draining, name)

@@ -46,7 +46,7 @@ type agent struct {
 	endpoints *streamed.Updater
 	// probeTimeout limits one attempt of a canary's probe. The canary's other timeouts are derived from it.
 	probeTimeout time.Duration
-	// maxDraining and DefaultRoutingWait are the constants of the same names, except in tests.
+	// maxDraining and routingWait are fields so that tests can change them.
 	maxDraining int
 	routingWait time.Duration
 

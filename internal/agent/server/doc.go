@@ -58,6 +58,6 @@
 //
 // HAProxy does not show private keys, so only certificates are compared.
 // CA files and crt-lists with options or without SNI filters are not compared, and
-// neither are servers if the configuration has conditional blocks (".if"). The agent
+// neither are the servers of backends with conditional blocks (".if"). The agent
 // does not start HAProxy; it gets the version from the running process.
 package server

@@ -18,7 +18,7 @@ const fillInterval = 2 * time.Second
 // filledConfig is the filled configuration that this process last derived for a set.
 type filledConfig struct {
 	content []byte
-	// revision is that of the endpoint state.
+	// revision is the revision of the endpoint state from which content was derived.
 	revision uint64
 }
 

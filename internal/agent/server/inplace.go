@@ -181,7 +181,7 @@ func (a *agent) changedPaths(m *api.Manifest) map[string]bool {
 	return changed
 }
 
-// ChangedBackends returns the backends to compare with the worker after the operations: those whose
+// changedBackends returns the backends to compare with the worker after the operations: those whose
 // text differs from the committed set's, and those that an operation names. It returns nil, which
 // stands for all backends, if a configuration cannot be read.
 func (a *agent) changedBackends(staged *runtimeapi.Client, ops []plan.Operation) sets.Set[string] {
@@ -205,8 +205,7 @@ func (a *agent) committedConfig() (string, error) {
 	return string(text), err
 }
 
-// isLoadedByWorker reports whether a worker reads the file when it starts and keeps the content in
-// memory.
+// isLoadedByWorker reports whether a worker reads the file when it starts and keeps the content in memory.
 func isLoadedByWorker(file api.File) bool {
 	return file.Kind != "" && (file.Kind != plan.FileGeneral || file.ReloadOnChange)
 }

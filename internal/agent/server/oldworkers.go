@@ -53,7 +53,7 @@ func (a *agent) makeRoomForReload(ctx context.Context, seen haproxy.Observation)
 	return true
 }
 
-// stopOldWorker closes the connections of one old worker. It keeps to that worker until it has exited.
+// stopOldWorker closes the connections of one old worker. Later calls choose the same worker until it has exited.
 func (a *agent) stopOldWorker(ctx context.Context, old []haproxy.OldWorker) {
 	logger := klog.FromContext(ctx)
 	if !slices.ContainsFunc(old, func(w haproxy.OldWorker) bool { return w.PID == a.lastStoppedPID }) {

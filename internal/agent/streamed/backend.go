@@ -67,7 +67,7 @@ func (b *backend) commands(actual []haproxy.Server) (commands, removed []string)
 	return slices.Insert(commands, min(len(commands), 2*maxReplacements), removals...), removed
 }
 
-// isDue reports whether the backend has work that waited for a time.
+// isDue reports whether the backend needs a turn to retry a deletion or a rejected command.
 func (b *backend) isDue(now time.Time) bool {
 	for _, s := range b.draining {
 		if !now.Before(s.nextAttempt) {

@@ -137,7 +137,7 @@ func (s server) arguments(settings string) string {
 	return strings.TrimSpace(fmt.Sprintf("%s weight %d %s", s.address, s.weight, settings))
 }
 
-// servers skips repeated addresses, with which HAProxy would reject the configuration.
+// servers returns the servers for an answer. It skips duplicate addresses, which HAProxy would reject.
 func servers(answer endpoints.Answer) []server {
 	list := make([]server, 0, answer.Len())
 	seen := make(map[netip.AddrPort]bool, answer.Len())

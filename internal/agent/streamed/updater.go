@@ -3,6 +3,8 @@
 // The Updater has its own goroutine and its own connection to the worker, so it never waits for an apply. It keeps no
 // record of its commands: each turn reads a backend's servers and sends the difference. A new worker, a restarted agent
 // and a manual change are therefore all corrected in the same way.
+//
+// A turn is a bounded amount of work on one backend. A portion is a series of turns that share a connection.
 package streamed
 
 import (
@@ -222,7 +224,7 @@ func (u *Updater) Sync(ctx context.Context, id haproxy.WorkerID) error {
 	}
 }
 
-// awaitedProgress returns a nil channel if Sync has its result.
+// awaitedProgress returns the channel on which Sync waits next, or a nil channel and the result of Sync.
 func (u *Updater) awaitedProgress(id haproxy.WorkerID) (<-chan struct{}, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -281,7 +283,7 @@ func (u *Updater) receive(ctx context.Context) {
 	u.worker.setAnswers(keys, u.answers)
 }
 
-// save leaves a failed write to the next tick. HAProxy gets the change all the same.
+// save stores an answer. If that fails, the next tick retries. HAProxy still gets the change.
 func (u *Updater) save(ctx context.Context, key endpoints.Key) {
 	err := u.config.Files.Write(key, u.answers[key])
 	if err == nil {

@@ -168,7 +168,7 @@ func (w *worker) finish(b *backend) {
 	delete(w.awaited, b)
 }
 
-// reject leaves the backend to the next tick.
+// reject counts a failed turn. The next tick queues the backend again.
 func (w *worker) reject(ctx context.Context, b *backend, err error) {
 	if b.rejections == 0 {
 		klog.FromContext(ctx).Error(err, "Failed to update the servers of a backend, will retry", "backend", b.name)

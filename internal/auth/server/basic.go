@@ -96,7 +96,7 @@ func (b *basicAuth) check(ctx context.Context, p *policy.Policy, r *request) ver
 	return accepted
 }
 
-// findHash returns the hash of a user. If the user does not exist, it returns that of another.
+// findHash returns the hash of a user. If the user does not exist, it returns another user's hash.
 func (b *basicAuth) findHash(path, user string) (hash string, exists bool, err error) {
 	if !filepath.IsLocal(path) {
 		return "", false, errors.New("the path leaves the configuration's directory")

@@ -66,8 +66,8 @@ func (t *table) subscribe(references []endpoints.Reference) bool {
 	return !same
 }
 
-// topics omits stored keys until subscribe has provided their limits. A sender ends the stream above stream.MaxTopics,
-// so the keys without an answer yield to those of the running output.
+// topics returns the topics for a subscription. It omits stored keys until subscribe has provided their limits. Above
+// stream.MaxTopics, it drops keys without an answer first, so that the running output keeps its endpoints.
 func (t *table) topics() stream.Topics {
 	topics := make(stream.Topics, 0, len(t.entries))
 	for _, answered := range []bool{true, false} {

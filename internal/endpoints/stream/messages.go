@@ -96,7 +96,7 @@ func (t *Topics) UnmarshalText(text []byte) error {
 type Update struct {
 	// Sender is the name of the sender's pod.
 	Sender string `json:"sender"`
-	// Serial is that of the newest subscription.
+	// Serial repeats the serial of the newest subscription.
 	Serial   uint64   `json:"serial,omitempty"`
 	Progress Progress `json:"progress,omitempty"`
 	// Answers holds the answers that are new or have changed.
