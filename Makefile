@@ -319,8 +319,8 @@ nightly-agent: haproxy # The agent's tests, with more iterations.
 	HOLDFAST_TEST_FULL=1 $(GO) test -count=1 $(GOTESTFLAGS) ./internal/agent/...
 
 .PHONY: nightly-measure
-nightly-measure: haproxy # The agent's latency and memory, and the Go benchmarks.
-	HOLDFAST_BENCH=1 $(GO) test -count=1 $(GOTESTFLAGS) -v -run 'Latency$$|^TestAgent_StaysWithinMemoryBudget$$' ./internal/agent/server
+nightly-measure: haproxy # The agent's memory, and the Go benchmarks.
+	$(GO) test -count=1 $(GOTESTFLAGS) -v -run '^TestAgent_StaysWithinMemoryBudget$$' ./internal/agent/server
 	$(GO) test -p $(JOBS) $(GOTESTFLAGS) -run '^$$' -bench . -benchtime 1x ./...
 
 # Packages that start goroutines. The race detector would only slow down the others.

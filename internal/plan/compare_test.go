@@ -3,15 +3,8 @@ package plan
 import "testing"
 
 func TestDifferOnlyInServers(t *testing.T) {
-	backend := func(name string, change func(*Backend)) func(*planSpec) {
-		return func(s *planSpec) {
-			b := s.backends[name]
-			change(&b)
-			s.backends[name] = b
-		}
-	}
 	server := func(name string, change func(*Server)) func(*planSpec) {
-		return backend(name, func(b *Backend) { change(&b.Servers[0]) })
+		return editBackend(name, func(b *Backend) { change(&b.Servers[0]) })
 	}
 	tests := []struct {
 		name   string
@@ -28,8 +21,8 @@ func TestDifferOnlyInServers(t *testing.T) {
 			s.Disabled = true
 		}), true},
 		{"name", server("checked", func(s *Server) { s.Name = "other" }), true},
-		{"order", backend("hash", func(b *Backend) { b.Servers[0], b.Servers[1] = b.Servers[1], b.Servers[0] }), true},
-		{"all servers removed", backend("b", func(b *Backend) { b.Servers = nil }), true},
+		{"order", editBackend("hash", func(b *Backend) { b.Servers[0], b.Servers[1] = b.Servers[1], b.Servers[0] }), true},
+		{"all servers removed", editBackend("b", func(b *Backend) { b.Servers = nil }), true},
 		{"host name", server("named", func(s *Server) { s.Address = "other.example" }), false},
 		{"host name instead of an address", server("b", func(s *Server) { s.Address = "other.example" }), false},
 		{"keyword", server("b", func(s *Server) { s.Extra = []Keyword{{Name: "ssl"}} }), false},
@@ -37,15 +30,15 @@ func TestDifferOnlyInServers(t *testing.T) {
 			s.Name = "other"
 			s.Extra = nil
 		}), false},
-		{"balance and address", backend("b", func(b *Backend) {
+		{"balance and address", editBackend("b", func(b *Backend) {
 			b.Balance = "leastconn"
 			b.Servers[0].Port = 81
 		}), false},
-		{"options and address", backend("b", func(b *Backend) {
+		{"options and address", editBackend("b", func(b *Backend) {
 			b.BodyDigest = "y"
 			b.Servers[0].Port = 81
 		}), false},
-		{"comments", backend("b", func(b *Backend) { b.CommentsDigest = "y" }), false},
+		{"comments", editBackend("b", func(b *Backend) { b.CommentsDigest = "y" }), false},
 		{"backend", func(s *planSpec) { delete(s.backends, "app") }, false},
 		{"core section", func(s *planSpec) { s.core += "  daemon\n" }, false},
 		{"map row", func(s *planSpec) { s.maps["m.map"][0].Value = "z" }, false},

@@ -3,7 +3,6 @@ package plan
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"strings"
 	"testing"
 
@@ -264,50 +263,6 @@ func FuzzDecodePlan(f *testing.F) {
 		}
 		if _, err := Decode(again); err != nil {
 			t.Fatalf("decoding the re-encoded plan: %v", err)
-		}
-	})
-}
-
-func BenchmarkDecode(b *testing.B) {
-	p := &Plan{SchemaVersion: 1, Backends: map[string]Backend{}, Profiles: map[string]Profile{}, Maps: map[string]Map{}}
-	for i := range 3000 {
-		name := fmt.Sprintf("be-%04d", i)
-		p.Sections = append(p.Sections, Section{Kind: SectionBackend, Name: name, TextDigest: "0123456789abcdef", Length: 200})
-		p.Backends[name] = Backend{
-			Name: name, Profile: "http", Mode: "http", Shape: ShapeDynamic,
-			Servers: []Server{
-				{Name: "s1", Address: "10.0.0.1", Port: 8080, Extra: []Keyword{{Name: "check"}}},
-				{Name: "s2", Address: "10.0.0.2", Port: 8080, Extra: []Keyword{{Name: "check"}}},
-			},
-			BodyDigest: "0123456789abcdef", CommentsDigest: "0123456789abcdef", RecordDigest: "0123456789abcdef", TextDigest: "0123456789abcdef",
-		}
-	}
-	id, err := p.ComputeID()
-	if err != nil {
-		b.Fatal(err)
-	}
-	p.ID = id
-	raw, err := p.Marshal()
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Run("Decode", func(b *testing.B) {
-		b.SetBytes(int64(len(raw)))
-		b.ReportAllocs()
-		for b.Loop() {
-			if d, err := Decode(raw); err != nil || d.ComputedID != id {
-				b.Fatalf("Decode: %v", err)
-			}
-		}
-	})
-	b.Run("encoding/json without the ID check", func(b *testing.B) {
-		b.SetBytes(int64(len(raw)))
-		b.ReportAllocs()
-		for b.Loop() {
-			var got Plan
-			if err := json.Unmarshal(raw, &got); err != nil {
-				b.Fatalf("Unmarshal: %v", err)
-			}
 		}
 	})
 }

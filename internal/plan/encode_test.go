@@ -6,8 +6,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func ptr[T any](v T) *T { return &v }
-
 // The digests are published test vectors of xxHash64 with seed 0.
 func TestDigest(t *testing.T) {
 	tests := []struct{ name, text, want string }{
@@ -63,7 +61,7 @@ func fullPlan() *Plan {
 				Servers: []Server{
 					{Name: "s1", Address: "10.0.0.1", Port: 80},
 					{
-						Name: "s2", Address: "10.0.0.2", Port: 81, Weight: ptr(int64(0)), Disabled: true, GUID: "sg",
+						Name: "s2", Address: "10.0.0.2", Port: 81, Weight: new(int64(0)), Disabled: true, GUID: "sg",
 						Comment: "c", Extra: []Keyword{{Name: "check"}, {Name: "sni", Args: []string{"str(x)"}}},
 					},
 				},

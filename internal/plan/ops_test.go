@@ -57,12 +57,12 @@ func setContent(path, text string) func(*planSpec) {
 	}
 }
 
-func setRows(setRows ...MapEntry) func(*planSpec) {
-	return func(s *planSpec) { s.maps["m.map"] = setRows }
+func setRows(rows ...MapEntry) func(*planSpec) {
+	return func(s *planSpec) { s.maps["m.map"] = rows }
 }
 
-func setCRTListEntries(setCRTListEntries ...CRTListEntry) func(*planSpec) {
-	return func(s *planSpec) { s.lists = map[string][]CRTListEntry{"list.txt": setCRTListEntries} }
+func setCRTListEntries(entries ...CRTListEntry) func(*planSpec) {
+	return func(s *planSpec) { s.lists = map[string][]CRTListEntry{"list.txt": entries} }
 }
 
 func TestDiffOperations(t *testing.T) {

@@ -172,8 +172,7 @@ func describe(t *testing.T, part *multipart.Part, params map[string]string) stri
 	return path + "=" + string(content)
 }
 
-// Files are compressed only for agents that support it, and the result is cached for as long as
-// outputs contain the file.
+// A compressed file is cached for as long as outputs contain it.
 func TestApply_CompressesEachFileOnce(t *testing.T) {
 	content := []byte(strings.Repeat("backend b\n", 10_000))
 	file := api.Declare(api.File{Path: "a", Kind: plan.FileMap}, content)
@@ -204,5 +203,14 @@ func TestApply_CompressesEachFileOnce(t *testing.T) {
 	request.Manifest.Files = nil
 	if send(); len(c.compressed.entries) != 0 {
 		t.Errorf("cache still has %d files from earlier outputs", len(c.compressed.entries))
+	}
+}
+
+func TestApply_UnsentRequestIsNotReportedAsPossiblyApplied(t *testing.T) {
+	c, target := newFakeAgent(t, nil)
+	target.Address = "127.0.0.1:1"
+	_, err := c.Apply(t.Context(), target, ApplyRequest{})
+	if _, unanswered := errors.AsType[*NoResponseError](err); err == nil || unanswered {
+		t.Errorf("apply to a closed port = %v, want a plain connection error", err)
 	}
 }

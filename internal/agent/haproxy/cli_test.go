@@ -36,11 +36,7 @@ func shortTempDir(t *testing.T) string {
 
 func newFakeCLI(t *testing.T) *fakeCLI {
 	t.Helper()
-	return newFakeCLIAt(t, filepath.Join(shortTempDir(t), "s"))
-}
-
-func newFakeCLIAt(t *testing.T, socket string) *fakeCLI {
-	t.Helper()
+	socket := filepath.Join(shortTempDir(t), "s")
 	listener, err := net.ListenUnix("unix", &net.UnixAddr{Net: "unix", Name: socket})
 	must(t, err)
 	t.Cleanup(func() { listener.Close() })

@@ -138,3 +138,35 @@ func FuzzCLIResponses(f *testing.F) {
 		parseReload(response)
 	})
 }
+
+// HAProxy lists the serving worker under "# old workers" after a failed reload.
+func TestParseProcesses_FindsWorkerAfterFailedReload(t *testing.T) {
+	// One reload has succeeded and one has failed. Worker 9557 is serving, and worker 9267 still has a session.
+	got, err := parseProcesses("#<PID> <type> <reloads>\n9256 master 2 [failed: 1]\n# workers\n# old workers\n9557 worker 1\n9267 worker 2\n\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff([]OldWorker{{PID: 9267, Reloads: 2}}, got.Old); got.Worker != 9557 || diff != "" {
+		t.Errorf("current worker = %d, want 9557; old workers (-want +got):\n%s", got.Worker, diff)
+	}
+	for _, stopping := range []int64{0, 1} { // 1 means that the pod is terminating.
+		if got.inferredWorkerWasReplaced(WorkerInfo{PID: 9557, Stopping: stopping}) {
+			t.Errorf("serving worker is reported as replaced (stopping: %d)", stopping)
+		}
+	}
+}
+
+// A worker that a successful reload told to stop keeps serving its connections. It must not count
+// as current if its successor dies.
+func TestParseProcesses_ReplacedWorkerIsNotCurrent(t *testing.T) {
+	got, err := parseProcesses("#<PID> <type> <reloads>\n9256 master 1 [failed: 0]\n# workers\n# old workers\n9267 worker 1\n\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !got.inferredWorkerWasReplaced(WorkerInfo{PID: 9267, Stopping: 1}) {
+		t.Error("stopping worker is reported as current")
+	}
+	if got.inferredWorkerWasReplaced(WorkerInfo{PID: 9267}) {
+		t.Error("worker that still serves during a reload is reported as replaced")
+	}
+}

@@ -108,11 +108,7 @@ func TestAuthorize(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			conn := &tls.ConnectionState{}
 			if tc.from != nil {
-				raw, _ := tc.from.issue(t, tc.change)
-				block, _ := pem.Decode(raw)
-				leaf, err := x509.ParseCertificate(block.Bytes)
-				must(t, err)
-				conn.PeerCertificates = []*x509.Certificate{leaf}
+				conn = tc.from.peerConn(t, tc.change)
 			}
 			if err := files.Authorize(t.Context(), conn, role); !tc.accept(err) {
 				t.Errorf("Authorize() returned unexpected result: %v", err)

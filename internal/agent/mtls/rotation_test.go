@@ -37,9 +37,9 @@ func mountSecret(t *testing.T, dir string, generation int, certificate, key, ca 
 func longLived(c *x509.Certificate) { c.NotAfter = time.Now().Add(72 * time.Hour) }
 
 // peerConn returns the connection state for a peer with a certificate from this CA.
-func (a testCA) peerConn(t *testing.T) *tls.ConnectionState {
+func (a testCA) peerConn(t *testing.T, change func(*x509.Certificate)) *tls.ConnectionState {
 	t.Helper()
-	raw, _ := a.issue(t, longLived)
+	raw, _ := a.issue(t, change)
 	block, _ := pem.Decode(raw)
 	leaf, err := x509.ParseCertificate(block.Bytes)
 	must(t, err)
@@ -59,7 +59,9 @@ func TestPreviousCA_ExpiresAfterGracePeriod(t *testing.T) {
 				mountSecret(t, dir, 1, certificate, key, first.pem())
 				files, err := Open(dir, gracePeriod)
 				must(t, err)
-				trusted := func(a testCA) bool { return files.Authorize(context.Background(), a.peerConn(t), role) == nil }
+				trusted := func(a testCA) bool {
+					return files.Authorize(context.Background(), a.peerConn(t, longLived), role) == nil
+				}
 
 				mountSecret(t, dir, 2, certificate, key, second.pem())
 				time.Sleep(recheckInterval)
@@ -106,7 +108,7 @@ func TestAuthorize_AcceptsRenewedCA(t *testing.T) {
 		mountSecret(t, dir, 1, certificate, key, pair[0].pem())
 		files, err := Open(dir, 0)
 		must(t, err)
-		if err := files.Authorize(t.Context(), pair[1].peerConn(t), role); err != nil {
+		if err := files.Authorize(t.Context(), pair[1].peerConn(t, longLived), role); err != nil {
 			t.Error(err)
 		}
 	}

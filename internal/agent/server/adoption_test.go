@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,16 +18,16 @@ func TestVerify_WaitsForReloadAdoption(t *testing.T) {
 	p := newPod(t)
 	p.mustLoad(p.output("one"))
 	request := p.request(p.output("two"))
-	reads := 0
+	var reads atomic.Int32
 	p.agent.disk.Intercept(func(string) error {
 		// The agent writes its journal after the reload, to adopt the new worker.
-		if reads > 0 {
+		if reads.Load() > 0 {
 			return nil
 		}
 		if seen, err := p.agent.haproxy.Observe(t.Context()); err != nil || seen.Info.PID == p.agent.published.Load().state.HAProxy.WorkerPID {
 			return nil
 		}
-		reads++
+		reads.Add(1)
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
 		if state, err := p.agent.verifiedState(ctx); !errors.Is(err, context.DeadlineExceeded) {
@@ -40,7 +41,7 @@ func TestVerify_WaitsForReloadAdoption(t *testing.T) {
 	}
 	state, err := p.client.State(t.Context(), p.target, client.StateOptions{Verify: true})
 	must(t, err)
-	if reads != 1 || state.WorkerStatus != api.WorkerOwned || state.RunningPlanID != result.PlanID {
-		t.Errorf("%d reads during the reload, then the state %+v; want 1 and an owned worker with plan %s", reads, state, result.PlanID)
+	if reads.Load() != 1 || state.WorkerStatus != api.WorkerOwned || state.RunningPlanID != result.PlanID {
+		t.Errorf("%d reads during the reload, then the state %+v; want 1 and an owned worker with plan %s", reads.Load(), state, result.PlanID)
 	}
 }

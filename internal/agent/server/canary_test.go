@@ -32,7 +32,7 @@ func newCanaryPod(t *testing.T) *canaryPod {
 	t.Helper()
 	p := &canaryPod{pod: newPod(t)}
 	p.locked(func(a *agent) { a.probeTimeout = waitLimit }) // A slow machine must not fail a probe.
-	certificate, key := p.certs.pair(t, "shop.example")
+	certificate, key := p.certs.Issue("shop.example", nil)
 	p.pem = string(certificate) + string(key)
 	p.probes = []api.Probe{
 		{Name: "ready", Protocol: api.ProtocolHTTP, Port: int32(p.port), Path: "/ready", ExpectedStatus: 204},

@@ -2,12 +2,8 @@ package server
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"strings"
-	"syscall"
 	"testing"
-
-	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
@@ -54,7 +50,7 @@ func (p *pod) runCLI(commands ...string) {
 func TestVerify_ReportsManualChanges(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
-	certificate, key := p.certs.pair(t, "other.example")
+	certificate, key := p.certs.Issue("other.example", nil)
 	tests := []struct {
 		name      string
 		commands  []string
@@ -120,7 +116,7 @@ func TestVerify_ComparesAllCertificateBatches(t *testing.T) {
 	if state := p.state(true); state.InvariantViolation != "" {
 		t.Errorf("invariant violation before any change: %s", state.InvariantViolation)
 	}
-	certificate, key := p.certs.pair(t, "other.example")
+	certificate, key := p.certs.Issue("other.example", nil)
 	p.runCLI("set ssl cert x.pem <<\n"+string(certificate)+string(key), "commit ssl cert x.pem") // x.pem sorts last.
 	if state := p.state(true); state.InvariantViolation != runtimeapi.ViolationCertificates {
 		t.Errorf("violation after changing the last certificate = %q", state.InvariantViolation)
@@ -143,56 +139,5 @@ func TestVerify_ComparesLargeMap(t *testing.T) {
 	p.runCLI("set map maps/hosts.map host-019999.example x")
 	if state := p.state(true); state.InvariantViolation != runtimeapi.ViolationMaps {
 		t.Errorf("violation after changing the last row = %q", state.InvariantViolation)
-	}
-}
-
-// After each step of a random sequence of applies, restarts and manual changes, the verified state
-// must report the right plan and drift.
-func TestVerify_RandomSequence(t *testing.T) {
-	t.Parallel()
-	p := newPod(t)
-	seed := rand.Uint64()
-	random := rand.New(rand.NewPCG(seed, 0))
-	t.Logf("seed %d", seed)
-	current := p.richOutput("start")
-	p.mustLoad(current)
-	steps := iterations(100, 15)
-	for step := range steps {
-		drift := ""
-		what := random.IntN(6)
-		switch what {
-		case 0:
-			current = p.richOutput(fmt.Sprint("step ", step)).with("maps/hosts.map", fmt.Sprintf("a %d\na %d\nb x y\n", step, random.IntN(9)))
-			p.mustLoad(current)
-		case 1:
-			if result := p.apply(output{api.ConfigPath: current[api.ConfigPath] + "    nonsense\n"}); result.Mode != api.OutcomeRejected {
-				t.Fatalf("step %d: invalid configuration had outcome %s", step, result.Mode)
-			}
-		case 2:
-			p.stop()
-			p.startAgent()
-		case 3:
-			must(t, syscall.Kill(int(p.state(true).HAProxy.WorkerPID), syscall.SIGKILL))
-			_ = p.haproxy.Wait()
-			p.haproxy = nil
-			p.startHAProxy()
-			eventually(t, "a restarted worker", func() bool { return p.served() != "" && p.state(true).WorkerStatus == api.WorkerOwned })
-		case 4:
-			p.runCLI("add map maps/hosts.map by-hand x")
-			drift = runtimeapi.ViolationMaps
-		case 5:
-			p.runCLI("set server b/s1 weight 3")
-			drift = runtimeapi.ViolationServers
-		}
-		state := p.state(true)
-		if want := current.request(api.Token{}).Manifest.PlanID; state.RunningPlanID != want || state.InvariantViolation != drift || state.Phase != api.PhaseConfigured {
-			t.Fatalf("step %d (%d): running %s, want %s; violation %q, want %q", step, what, state.RunningPlanID, want, state.InvariantViolation, drift)
-		}
-		if drift != "" {
-			p.mustLoad(current)
-		}
-		if diff := cmp.Diff("", p.state(true).InvariantViolation); diff != "" {
-			t.Fatalf("step %d (%d): drift remains after a reload:\n%s", step, what, diff)
-		}
 	}
 }

@@ -3,9 +3,7 @@ package server
 import (
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -13,9 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/go-logr/logr/funcr"
 	"github.com/google/go-cmp/cmp"
-	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/runtimeapi"
@@ -56,7 +52,7 @@ func (p *pod) withLines(o output, lines ...string) output {
 }
 
 func (p *pod) newPEM() string {
-	certificate, key := p.certs.pair(p.t, "unrelated.invalid")
+	certificate, key := p.certs.Issue("unrelated.invalid", nil)
 	return string(certificate) + string(key)
 }
 
@@ -130,12 +126,9 @@ func TestInPlace_CRTListServesLikeReload(t *testing.T) {
 	for _, bindOptions := range []string{"", "strict-sni"} {
 		t.Run("options="+bindOptions, func(t *testing.T) {
 			t.Parallel()
-			p := newStoppedPod(t)
+			p := newRecordingPod(t)
 			reference := newPod(t)
-			logs := &lockedBuffer{}
-			p.logs = klog.NewContext(context.Background(), funcr.New(func(_, args string) { _, _ = io.WriteString(logs, args+"\n") }, funcr.Options{Verbosity: 10}))
-			p.startHAProxy()
-			p.startAgent()
+			var keys keyFragments
 			const first = "first default_certificate.invalid"
 			current := p.sniOutput(bindOptions, first, "b b.example")
 			p.mustLoad(current)
@@ -144,16 +137,15 @@ func TestInPlace_CRTListServesLikeReload(t *testing.T) {
 				if step.renew != "" {
 					next["ssl/"+step.renew+".pem"] = p.newPEM()
 				}
-				result, err := json.Marshal(p.mustApplyInPlace(next, certificateOps(t, current, next)...))
-				must(t, err)
+				p.record(p.mustApplyInPlace(next, certificateOps(t, current, next)...), nil)
 				p.checkSameAsReload(reference, bindOptions, next)
-				for path, content := range next {
-					if at := strings.Index(content, "-----BEGIN EC"); at >= 0 && strings.Contains(logs.String()+p.log.String()+string(result), keyFragment([]byte(content[at:]))) {
-						t.Errorf("the key of %s was logged or returned", path)
-					}
+				for _, content := range next {
+					_, key, _ := strings.Cut(content, "PRIVATE KEY-----")
+					keys.add(key)
 				}
 				current = next
 			}
+			keys.checkNotLeaked(t, p.pod, p.recorded())
 			if got, want := p.handshakes("b.example")["127.0.0.2 b.example"], serialOf(t, []byte(current["ssl/a.pem"]))+" h2"; got != want {
 				t.Errorf("handshake for b.example = %q, want %q", got, want)
 			}
@@ -254,8 +246,8 @@ func TestInPlace_RejectedCertificateIsRolledBack(t *testing.T) {
 	start := p.sniOutput("strict-sni", "a a.example")
 	p.mustLoad(start)
 	before := p.handshakes(sniNames...)
-	certificate, _ := p.certs.pair(t, "b.example")
-	_, otherKey := p.certs.pair(t, "b.example")
+	certificate, _ := p.certs.Issue("b.example", nil)
+	_, otherKey := p.certs.Issue("b.example", nil)
 	next := p.withLines(start, "a a.example", "b b.example").with("ssl/a.pem", p.newPEM()).with("ssl/b.pem", string(certificate)+string(otherKey))
 	if result := p.applyOps(next, certificateOps(t, start, next)...); result.OK || len(result.OpResults) != 2 {
 		t.Fatalf("apply outcome %s, operations %+v", result.Mode, result.OpResults)
@@ -279,10 +271,7 @@ func TestVerify_ReportsManualCRTListChanges(t *testing.T) {
 // While a reload is scheduled, a new host's map rows must wait for it like the host's certificate.
 func TestScheduledReload_DoesNotRouteHostBeforeItsCertificate(t *testing.T) {
 	t.Parallel()
-	p := newStoppedPod(t)
-	p.reloadInterval = api.MaxReloadInterval
-	p.startHAProxy()
-	p.startAgent()
+	p := newPod(t, func(p *pod) { p.reloadInterval = api.MaxReloadInterval })
 	p.mustLoad(mapOutput(t, p, "", "old"))
 	p.mustSchedule(mapOutput(t, p, "", "old").with(sniList, "one"))
 	p.applyOps(mapOutput(t, p, "", "new").with(sniList, "two"), plan.Operation{Kind: plan.OpCRTListUpdate, Path: sniList}, setRow("new"))

@@ -102,8 +102,7 @@ func TestDraining_ServerOutlivesItsRemoval(t *testing.T) {
 	if p.cookieFor(cookie) == cookie {
 		t.Error("a cookie led a new request to the removed server")
 	}
-	p.stop()
-	p.startAgent()
+	p.restartAgent()
 	p.wantViolation("", "after a restart of the agent")
 	for change, undo := range map[string]string{
 		"add server b/rogue 127.0.0.1:1": "del server b/rogue",

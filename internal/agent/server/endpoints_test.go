@@ -175,9 +175,10 @@ func TestEndpoints_UnchangedConfigurationStaysVerifiable(t *testing.T) {
 func TestEndpoints_ScheduledReload(t *testing.T) {
 	t.Parallel()
 	p, sender, _ := newStreamedPod(t)
-	p.agent.config.MinReloadInterval = time.Minute
-	if result := p.apply(p.routedOutput("b", streamedBackend("b", "blog"))); result.Mode != api.OutcomeScheduled {
-		t.Fatalf("outcome %s, want a scheduled reload", result.Mode)
+	request := p.request(p.routedOutput("b", streamedBackend("b", "blog")))
+	request.MinReloadInterval = time.Minute
+	if result, err := p.client.Apply(t.Context(), p.target, request); err != nil || result.Mode != api.OutcomeScheduled {
+		t.Fatalf("apply = %+v, %v, want a scheduled reload", result, err)
 	}
 	sender.set("blog", readyAt(startApp(t, "blog")))
 	sender.set("shop", readyAt(startApp(t, "two")))
@@ -239,8 +240,7 @@ func TestEndpoints_RemovedServerDrains(t *testing.T) {
 	sender.set("shop", two)
 	p.awaitServing("two")
 	eventually(t, "a draining server", func() bool { return metricValue(t, p.agent.metrics.draining) == 1 })
-	p.stop()
-	p.startAgent()
+	p.restartAgent()
 	if state := p.state(true); state.InvariantViolation != "" || state.LastDrift != nil {
 		t.Errorf("state with a draining server: %+v", state)
 	}
@@ -396,7 +396,7 @@ func TestEndpoints_StreamNeedsControllerAndPod(t *testing.T) {
 		t.Error("accepted a stream with an agent's certificate")
 	}
 	sender := p.connectSender(answers{})
-	newTestCA(t).issue(t, filepath.Join(p.dir, "agent-tls"), api.AgentName)
+	issueSecret(t, newTestCA(t), filepath.Join(p.dir, "agent-tls"), api.AgentName)
 	select {
 	case <-sender.ended:
 	case <-time.After(waitLimit):

@@ -6,7 +6,7 @@ import (
 )
 
 func TestSanitizeMessage_RedactsKeys(t *testing.T) {
-	_, key := newTestCA(t).pair(t, "x")
+	_, key := newTestCA(t).Issue("x", nil)
 	for line := range strings.Lines(string(key)) {
 		line = strings.TrimSpace(line)
 		if strings.HasPrefix(line, "-----") || len(line) < 40 {

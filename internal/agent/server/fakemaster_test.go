@@ -28,7 +28,7 @@ func runWithFakeMaster(ctx context.Context, t *testing.T) (net.Listener, <-chan 
 	}
 	must(t, os.Mkdir(config.Dir, 0o700))
 	must(t, Initialize(t.Context(), config.Dir, nil))
-	newTestCA(t).issue(t, config.CertDir, api.AgentName)
+	issueSecret(t, newTestCA(t), config.CertDir, api.AgentName)
 	server, err := New(config)
 	must(t, err)
 	master, err := net.Listen("unix", server.agent.layout.MasterSocket())

@@ -35,8 +35,7 @@ func TestFileOnly_ReplacesFilesWithoutReload(t *testing.T) {
 		}
 	}
 	before := p.stateWithoutOldWorkers()
-	p.stop()
-	p.startAgent()
+	p.restartAgent()
 	if diff := cmp.Diff(before, p.state(true)); diff != "" {
 		t.Errorf("state across a restart of the agent (-before +after):\n%s", diff)
 	}
@@ -48,9 +47,6 @@ func TestFileOnly_ReplacesFilesWithoutReload(t *testing.T) {
 	p.mustLoad(p.output("one").with("a.map", "a b\n"))
 	p.mustLoad(p.output("two").with("notes.txt", "b").with("a.map", "a b\n"))
 	// So does a pod whose files were modified.
-	if _, err := queryCLI(t.Context(), p.layout.WorkerSocket(), "set server x/y weight 1"); err != nil {
-		t.Fatal(err)
-	}
 	writeFile(t, filepath.Join(p.layout.Current(), "notes.txt"), "changed")
 	p.mustLoad(p.output("two").with("notes.txt", "d").with("a.map", "a b\n"))
 }

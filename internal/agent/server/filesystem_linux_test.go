@@ -173,7 +173,7 @@ func TestApply_BindMountedFile(t *testing.T) {
 	over := filepath.Join(t.TempDir(), "over")
 	writeFile(t, over, "foreign\n")
 	for i := range filestore.MaxSlots {
-		if slot := fmt.Sprintf("s%d", i); !p.agent.journal.slots()[slot] {
+		if slot := fmt.Sprintf("s%d", i); !p.agent.published.Load().journal.slots()[slot] {
 			target := filepath.Join(p.layout.Slot(slot), filestore.FilesDir)
 			must(t, os.MkdirAll(target, 0o700))
 			writeFile(t, filepath.Join(target, api.ConfigPath), "")
@@ -208,7 +208,7 @@ func TestApply_DoesNotFollowSymlinksInSlots(t *testing.T) {
 	must(t, os.Mkdir(filepath.Join(elsewhere, filestore.FilesDir), 0o700))
 	for i := range filestore.MaxSlots {
 		slot := fmt.Sprintf("s%d", i)
-		if p.agent.journal.slots()[slot] {
+		if p.agent.published.Load().journal.slots()[slot] {
 			continue
 		}
 		must(t, os.RemoveAll(p.layout.Slot(slot)))
@@ -233,7 +233,7 @@ func TestApply_DoesNotFollowSymlinksInSlots(t *testing.T) {
 	}
 	// A symlink in place of the committed set's directory is a violation, even if the files are
 	// identical.
-	files := filepath.Join(p.layout.Set(p.agent.journal.Current), filestore.FilesDir)
+	files := filepath.Join(p.layout.Set(p.agent.published.Load().journal.Current), filestore.FilesDir)
 	must(t, os.Rename(files, filepath.Join(p.dir, "moved")))
 	must(t, os.Symlink(filepath.Join(p.dir, "moved"), files))
 	if state := p.state(true); state.InvariantViolation != violationFiles || state.Phase != api.PhaseDisowned {

@@ -108,7 +108,7 @@ func TestRestart_ReportsCorruptPlan(t *testing.T) {
 	p := newPod(t)
 	loaded := p.mustLoad(p.output("one"))
 	p.stop()
-	writeFile(t, p.layout.Set(p.agent.journal.Current)+"/"+filestore.PlanFile, "damaged")
+	writeFile(t, p.layout.Set(p.agent.published.Load().journal.Current)+"/"+filestore.PlanFile, "damaged")
 	p.startAgent()
 	lost := p.state(true)
 	if lost.AppliedPlanStored || lost.AppliedPlan != nil || lost.Phase != api.PhaseConfigured || lost.RunningPlanID != loaded.RunningPlanID {

@@ -30,9 +30,7 @@ func (p *pod) startHAProxy() {
 	command.Env = append(os.Environ(), "POD_IP=127.0.0.1")
 	command.Stdout = p.log
 	command.Stderr = p.log
-	if err := command.Start(); err != nil {
-		p.t.Fatal(err)
-	}
+	must(p.t, command.Start())
 	p.haproxy = command
 	p.t.Cleanup(p.killHAProxy)
 }

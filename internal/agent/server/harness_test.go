@@ -27,6 +27,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -47,9 +48,8 @@ type pod struct {
 	healthAddr     string
 	haproxy        *exec.Cmd
 	log            *lockedBuffer
-	certs          *testCA
+	certs          *certificates.Authority
 	disk           *filestore.Disk
-	reloadTimeout  time.Duration
 	reloadInterval time.Duration
 	uploadTimeout  time.Duration
 	maxOld         int             // zero selects the default
@@ -64,10 +64,13 @@ type pod struct {
 	sent sync.Map
 }
 
-// newPod initializes a directory and starts HAProxy and an agent.
-func newPod(t *testing.T) *pod {
+// newPod initializes a directory and starts HAProxy and an agent. The options run before both start.
+func newPod(t *testing.T, options ...func(*pod)) *pod {
 	t.Helper()
 	p := newStoppedPod(t)
+	for _, option := range options {
+		option(p)
+	}
 	p.startHAProxy()
 	p.startAgent()
 	return p
@@ -89,23 +92,17 @@ func newStoppedPodWith(t *testing.T, prepare func(shared string)) *pod {
 	// Prefer memory unless TMPDIR is set, because fsync on a disk also waits for other tests'
 	// writes.
 	dir, err := os.MkdirTemp(cmp.Or(os.Getenv("TMPDIR"), "/dev/shm"), "hf")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	l, err := filestore.NewLayout(filepath.Join(dir, "d"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	must(t, os.Mkdir(l.Dir, 0o700))
 	prepare(l.Dir)
 	p := &pod{t: t, dir: dir, layout: l, port: freePort(t), certs: newTestCA(t), disk: &filestore.Disk{},
-		reloadTimeout: waitLimit, uploadTimeout: uploadTimeout, log: &lockedBuffer{}, logs: t.Context()}
-	p.certs.issue(t, filepath.Join(dir, "agent-tls"), api.AgentName)
-	p.certs.issue(t, filepath.Join(dir, "controller-tls"), api.ControllerName)
-	if err := initializeDir(t.Context(), p.disk, l, []byte(p.config("bootstrap"))); err != nil {
-		t.Fatal(err)
-	}
+		uploadTimeout: uploadTimeout, log: &lockedBuffer{}, logs: t.Context()}
+	issueSecret(t, p.certs, filepath.Join(dir, "agent-tls"), api.AgentName)
+	issueSecret(t, p.certs, filepath.Join(dir, "controller-tls"), api.ControllerName)
+	must(t, initializeDir(t.Context(), p.disk, l, []byte(p.config("bootstrap"))))
 	return p
 }
 
@@ -159,15 +156,22 @@ func (p *pod) startAgent() {
 	}
 }
 
+// restartAgent restarts the agent and keeps the client's identity.
+func (p *pod) restartAgent() {
+	target := p.target
+	p.stop()
+	p.startAgent()
+	target.Address = p.target.Address
+	p.target = target
+}
+
 func (p *pod) newServer() *Server {
 	p.t.Helper()
 	server, err := New(p.newConfig())
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	must(p.t, err)
 	server.agent.disk = p.disk
 	server.agent.slots = filestore.NewSlotPool(p.disk, server.agent.layout)
-	server.agent.haproxy.ReloadTimeout = p.reloadTimeout
+	server.agent.haproxy.ReloadTimeout = waitLimit
 	return server
 }
 
@@ -178,9 +182,7 @@ func (p *pod) newConfig() Config {
 	p.healthAddr = fmt.Sprintf("127.0.0.1:%d", freePort(p.t))
 	var err error
 	p.client, err = client.New(filepath.Join(p.dir, "controller-tls"))
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	must(p.t, err)
 	p.t.Cleanup(p.client.Close)
 	p.target = client.Target{PodName: "edge-0", PodUID: testPodUID, TemplateUID: testTemplateUID, Address: p.agentAddr}
 	return Config{
@@ -193,9 +195,7 @@ func (p *pod) newConfig() Config {
 func (p *pod) state(verify bool) *api.State {
 	p.t.Helper()
 	state, err := p.client.State(p.t.Context(), p.target, client.StateOptions{Verify: verify})
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	must(p.t, err)
 	return state
 }
 
@@ -244,9 +244,7 @@ func (p *pod) withPatch(request client.ApplyRequest) client.ApplyRequest {
 func (p *pod) apply(o output) *api.Result {
 	p.t.Helper()
 	result, err := p.client.Apply(p.t.Context(), p.target, p.withPatch(p.request(o)))
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	must(p.t, err)
 	return result
 }
 
@@ -314,9 +312,7 @@ func eventually(t *testing.T, what string, condition func() bool) {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out waiting for %s after %s", what, waitLimit)
 		}
-		if err := backoff.Sleep(t.Context(), 10*time.Millisecond); err != nil {
-			t.Fatal(err)
-		}
+		must(t, backoff.Sleep(t.Context(), 10*time.Millisecond))
 	}
 }
 

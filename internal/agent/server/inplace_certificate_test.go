@@ -1,17 +1,14 @@
 package server
 
 import (
-	"context"
-	"encoding/json"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/go-logr/logr/funcr"
-	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/plan"
@@ -22,18 +19,13 @@ import (
 // certificate, and no key may leak. See haproxytech/kubernetes-ingress #787.
 func TestInPlace_CertificateFileLayouts(t *testing.T) {
 	t.Parallel()
-	p := newStoppedPod(t)
-	logs := &lockedBuffer{}
-	logger := funcr.New(func(prefix, args string) { _, _ = io.WriteString(logs, prefix+args+"\n") }, funcr.Options{Verbosity: 10})
-	p.logs = klog.NewContext(context.Background(), logger)
-	p.startHAProxy()
-	p.startAgent()
+	p := newRecordingPod(t)
 	port := freePort(t)
 	bind := p.output("tls")[api.ConfigPath] + fmt.Sprintf("    bind 127.0.0.1:%d ssl crt certs\n", port)
 	renew := plan.Operation{Kind: plan.OpCertReplace, Path: "certs/www.pem"}
 	chain := func(length int) (long string) {
 		for range length {
-			long += string(newTestCA(t).pem())
+			long += string(newTestCA(t).PEM)
 		}
 		return long
 	}
@@ -44,7 +36,7 @@ func TestInPlace_CertificateFileLayouts(t *testing.T) {
 	}{
 		{"a normal file", func(c, k string) string { return c + k }, api.OutcomeRuntime},
 		{"an empty line in the middle", func(c, k string) string { return c + "\n" + k }, api.OutcomeRuntime},
-		{"mismatched key", func(c, _ string) string { _, k := p.certs.pair(t, "x"); return c + string(k) }, api.OutcomeRejected},
+		{"mismatched key", func(c, _ string) string { _, k := p.certs.Issue("x", nil); return c + string(k) }, api.OutcomeRejected},
 		{"CRLF line endings", func(c, k string) string { return strings.ReplaceAll(c+k, "\n", "\r\n") }, api.OutcomeRuntime},
 		{"leading blank lines", func(c, k string) string { return "\n\n" + c + k }, api.OutcomeRuntime},
 		{"no key", func(c, _ string) string { return c }, api.OutcomeRejected},
@@ -55,19 +47,18 @@ func TestInPlace_CertificateFileLayouts(t *testing.T) {
 		{"chain above the CLI payload limit", func(c, k string) string { return c + chain(30) + k }, api.OutcomeReload},
 		{"CLI commands between the blocks", func(c, k string) string { return "quit\nshow env\n" + c + "show env\n\nquit\n" + k }, api.OutcomeRuntime},
 	}
-	certificate, key := p.certs.pair(t, "www.example.org")
+	certificate, key := p.certs.Issue("www.example.org", nil)
 	current := output{api.ConfigPath: bind}.with("certs/www.pem", string(certificate)+string(key))
 	p.mustLoad(current)
 	serial := serialOf(t, certificate)
-	secrets := []string{keyFragment(key)}
-	var results []*api.Result
+	var keys keyFragments
+	keys.add(string(key))
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			certificate, key := p.certs.pair(t, "www.example.org")
-			secrets = append(secrets, keyFragment(key))
+			certificate, key := p.certs.Issue("www.example.org", nil)
+			keys.add(string(key))
 			next := current.with("certs/www.pem", tc.shape(string(certificate), string(key)))
-			result := p.applyOps(next, renew)
-			results = append(results, result)
+			result := p.record(p.applyOps(next, renew), nil)
 			if result.Mode != tc.want {
 				t.Fatalf("apply outcome %s, operations %+v: %+v", result.Mode, result.OpResults, result.Error)
 			}
@@ -97,18 +88,23 @@ func TestInPlace_CertificateFileLayouts(t *testing.T) {
 			}
 		})
 	}
-	p.client.Close()
-	state, err := json.Marshal(p.agent.published.Load().state)
+	keys.checkNotLeaked(t, p.pod, p.recorded())
+}
+
+// servedSerial returns the serial number of the certificate served on port.
+func (p *pod) servedSerial(port int) string {
+	p.t.Helper()
+	p.waitForHandover()
+	conn, err := tls.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port), &tls.Config{InsecureSkipVerify: true})
+	must(p.t, err)
+	defer conn.Close()
+	return conn.ConnectionState().PeerCertificates[0].SerialNumber.String()
+}
+
+func serialOf(t *testing.T, certificate []byte) string {
+	t.Helper()
+	block, _ := pem.Decode(certificate)
+	parsed, err := x509.ParseCertificate(block.Bytes)
 	must(t, err)
-	responses, err := json.Marshal(results)
-	must(t, err)
-	journal, err := os.ReadFile(p.layout.Journal())
-	must(t, err)
-	for where, text := range map[string]string{"logs": logs.String(), "state": string(state), "results": string(responses), "journal": string(journal), "haproxy": p.log.String()} {
-		for _, secret := range secrets {
-			if text == "" || strings.Contains(text, secret) {
-				t.Errorf("%s: empty, or contains part of a private key", where)
-			}
-		}
-	}
+	return parsed.SerialNumber.String()
 }

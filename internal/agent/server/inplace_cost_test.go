@@ -164,9 +164,7 @@ func TestVerify_FindsModificationThatUpdateSkipped(t *testing.T) {
 	o, _ := p.manyHostsOutput(2)
 	o, weight := p.fillSlots(o)
 	next := o.edit(t, api.ConfigPath, fmt.Sprint("weight ", weight), "weight 0")
-	request := p.request(next)
-	request.Manifest.InPlaceOps = true
-	request.Manifest.Ops = []plan.Operation{{Kind: plan.OpServerWeight, Backend: "b", Server: "s", Weight: new(int64(0))}}
+	request := p.requestWithOps(next, plan.Operation{Kind: plan.OpServerWeight, Backend: "b", Server: "s", Weight: new(int64(0))})
 	writeFile(t, filepath.Join(p.layout.Current(), "ssl/h1.pem"), p.newPEM())
 	if result, err := p.client.Apply(t.Context(), p.target, request); err != nil || result.Mode != api.OutcomeRuntime {
 		t.Fatalf("apply: %+v, %v", result, err)
@@ -302,7 +300,6 @@ func TestInPlace_FirstUpdatesLinkNoFiles(t *testing.T) {
 		}
 	}
 	update("in a new pod")
-	p.stop()
-	p.startAgent()
+	p.restartAgent()
 	update("after a restart of the agent")
 }

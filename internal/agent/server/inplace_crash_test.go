@@ -28,8 +28,7 @@ func TestInPlace_WorkerRestart(t *testing.T) {
 	next := start.edit(t, "maps/hosts.map", "two words", "x")
 	p.mustApplyInPlace(next, set)
 	before := p.stateWithoutOldWorkers()
-	p.stop()
-	p.startAgent()
+	p.restartAgent()
 	if diff := cmp.Diff(before, p.state(true)); diff != "" {
 		t.Errorf("state across a restart of the agent (-before +after):\n%s", diff)
 	}
@@ -42,9 +41,7 @@ func TestInPlace_WorkerRestart(t *testing.T) {
 		t.Errorf("file-only update after an in-place update: %+v", result)
 	}
 	// Kill the worker between the state request and the apply.
-	request := p.request(next.with("note.txt", "x"))
-	request.Manifest.InPlaceOps = true
-	request.Manifest.Ops = []plan.Operation{set}
+	request := p.requestWithOps(next.with("note.txt", "x"), set)
 	must(t, syscall.Kill(int(p.state(true).HAProxy.WorkerPID), syscall.SIGKILL))
 	_ = p.haproxy.Wait()
 	p.haproxy = nil
@@ -72,9 +69,7 @@ func TestInPlace_SurvivesKillAtEveryStep(t *testing.T) {
 		value := fmt.Sprint(step)
 		next := current.with("maps/hosts.map", "k "+value+"\n")
 		doomed := p.startAgentProcess(step)
-		request := p.request(next)
-		request.Manifest.InPlaceOps = true
-		request.Manifest.Ops = []plan.Operation{{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "k", Value: value}}
+		request := p.requestWithOps(next, plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "k", Value: value})
 		writeFile(t, doomed.armed, "")
 		_, err := p.client.Apply(t.Context(), p.target, p.withPatch(request))
 		killed := doomed.wasKilled(t, err)
@@ -122,9 +117,7 @@ func TestInPlace_ReloadsIfWorkerRestartsDuringSwitch(t *testing.T) {
 	start := p.richOutput("start")
 	p.mustLoad(start)
 	next := start.edit(t, "maps/hosts.map", "two words", "x")
-	request := p.request(next)
-	request.Manifest.InPlaceOps = true
-	request.Manifest.Ops = []plan.Operation{{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}}
+	request := p.requestWithOps(next, plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"})
 	worker := p.state(true).HAProxy
 	restarted := false
 	p.agent.disk.Intercept(func(step string) error {
@@ -164,9 +157,7 @@ func TestInPlace_RequestsMissingFileFirst(t *testing.T) {
 	start := p.richOutput("start")
 	p.mustLoad(start)
 	next := start.edit(t, "maps/hosts.map", "two words", "x")
-	request := p.request(next)
-	request.Manifest.InPlaceOps = true
-	request.Manifest.Ops = []plan.Operation{{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}}
+	request := p.requestWithOps(next, plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"})
 	must(t, os.Remove(filepath.Join(p.layout.Current(), "paths.lst")))
 	if result, err := p.client.Apply(t.Context(), p.target, p.withPatch(request)); err != nil || result.Mode != api.OutcomeRuntime {
 		t.Fatalf("apply: %+v, %v", result, err)
@@ -181,10 +172,7 @@ func TestInPlace_RequestsMissingFileFirst(t *testing.T) {
 // usual, and the partially updated worker is reported as drifted until then.
 func TestInPlace_FallbackRespectsReloadInterval(t *testing.T) {
 	t.Parallel()
-	p := newStoppedPod(t)
-	p.reloadInterval = api.MaxReloadInterval
-	p.startHAProxy()
-	p.startAgent()
+	p := newPod(t, func(p *pod) { p.reloadInterval = api.MaxReloadInterval })
 	start := p.richOutput("start")
 	p.mustLoad(start)
 	set := plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}

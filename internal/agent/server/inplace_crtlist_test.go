@@ -1,14 +1,9 @@
 package server
 
 import (
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
 	"fmt"
-	"math/big"
 	"testing"
-	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/plan"
@@ -20,7 +15,7 @@ func (p *pod) crtListOutput(port int, names ...string) output {
 	p.t.Helper()
 	o := output{
 		api.ConfigPath: p.output("tls")[api.ConfigPath] + fmt.Sprintf("    bind 127.0.0.1:%d ssl ca-file auth/ca.pem crl-file auth/crl.pem verify optional crt-list certs/list.crtlist\n", port),
-		"auth/ca.pem":  string(p.certs.pem()), "auth/crl.pem": p.certs.crl(p.t, 1),
+		"auth/ca.pem":  string(p.certs.PEM), "auth/crl.pem": string(p.certs.Revoke()),
 	}
 	list := "# certificates by host\n"
 	for _, name := range names {
@@ -32,20 +27,8 @@ func (p *pod) crtListOutput(port int, names ...string) output {
 
 func (o output) certificateFor(p *pod, name string) output {
 	p.t.Helper()
-	certificate, key := p.certs.pair(p.t, name)
+	certificate, key := p.certs.Issue(name, nil)
 	return o.with("certs/"+name+".pem", string(certificate)+string(key))
-}
-
-// crl returns a PEM-encoded certificate revocation list.
-func (a *testCA) crl(t *testing.T, number int64, serials ...int64) string {
-	t.Helper()
-	list := &x509.RevocationList{Number: big.NewInt(number), ThisUpdate: time.Now().Add(time.Duration(number-60) * time.Minute), NextUpdate: time.Now().Add(time.Hour)}
-	for _, serial := range serials {
-		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: big.NewInt(serial), RevocationTime: time.Now()})
-	}
-	raw, err := x509.CreateRevocationList(rand.Reader, list, a.certificate, a.key)
-	must(t, err)
-	return string(pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: raw}))
 }
 
 // servedSerialFor returns the serial number of the certificate served for an SNI name.
@@ -67,11 +50,7 @@ func (p *pod) servedSerialFor(port int, name string) (string, error) {
 
 func (p *pod) mustServeCertificate(port int, o output, name string, from string) {
 	p.t.Helper()
-	block, rest := pem.Decode([]byte(o[from]))
-	for block != nil && block.Type != "CERTIFICATE" {
-		block, rest = pem.Decode(rest)
-	}
-	want := parseCertificate(p.t, block.Bytes).SerialNumber.String()
+	want := serialOf(p.t, []byte(o[from]))
 	if got, err := p.servedSerialFor(port, name); err != nil || got != want {
 		p.t.Errorf("%s is served with serial %s, want the certificate from %s with serial %s (error: %v)", name, got, from, want, err)
 	}

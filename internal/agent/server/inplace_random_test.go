@@ -119,7 +119,7 @@ func (p *pod) workerRows() (rows []plan.MapEntry) {
 	return rows
 }
 
-// This test mixes operations from plan.Compose with reloads, restarts, kills, rejected outputs and
+// This test mixes operations from plan.DiffOperations with reloads, restarts, kills, rejected outputs and
 // manual changes. After each step, the worker's map rows must match the plan, and the worker must
 // have been replaced only if necessary.
 func TestInPlace_RandomSequence(t *testing.T) {
@@ -146,8 +146,7 @@ func TestInPlace_RandomSequence(t *testing.T) {
 				t.Fatalf("step %d: invalid configuration had outcome %s", step, result.Mode)
 			}
 		case 2:
-			p.stop()
-			p.startAgent()
+			p.restartAgent()
 		case 3:
 			must(t, syscall.Kill(int(before.HAProxy.WorkerPID), syscall.SIGKILL))
 			_ = p.haproxy.Wait()
@@ -176,7 +175,7 @@ func TestInPlace_RandomSequence(t *testing.T) {
 		if want != "" {
 			ops, ok := plan.DiffOperations(from, to)
 			if ok != (want == api.OutcomeRuntime || drift != "") {
-				t.Fatalf("step %d: plan.Compose succeeded = %t, want outcome %s", step, ok, want)
+				t.Fatalf("step %d: plan.DiffOperations succeeded = %t, want outcome %s", step, ok, want)
 			}
 			request := p.request(o)
 			request.Manifest.InPlaceOps = ok

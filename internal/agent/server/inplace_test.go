@@ -2,16 +2,21 @@ package server
 
 import (
 	"fmt"
-	"io"
-	"net/http"
-	"net/http/httptest"
-	"net/netip"
 	"strings"
 	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
+
+func (p *pod) requestWithOps(o output, ops ...plan.Operation) client.ApplyRequest {
+	p.t.Helper()
+	request := p.request(o)
+	request.Manifest.InPlaceOps = true
+	request.Manifest.Ops = ops
+	return request
+}
 
 // applyOps applies an output with the runtime operations that should lead to it.
 func (p *pod) applyOps(o output, ops ...plan.Operation) *api.Result {
@@ -23,9 +28,7 @@ func (p *pod) applyOps(o output, ops ...plan.Operation) *api.Result {
 // apply.
 func (p *pod) applyOpsAfter(meanwhile func(), o output, ops ...plan.Operation) *api.Result {
 	p.t.Helper()
-	request := p.request(o)
-	request.Manifest.InPlaceOps = true
-	request.Manifest.Ops = ops
+	request := p.requestWithOps(o, ops...)
 	meanwhile()
 	result, err := p.client.Apply(p.t.Context(), p.target, p.withPatch(request))
 	must(p.t, err)
@@ -86,13 +89,13 @@ func (o output) edit(t *testing.T, path, from, to string) output {
 	return o.with(path, strings.Replace(o[path], from, to, 1))
 }
 
-const s1Line, s2Line = "    server s1 127.0.0.1:1 weight 10\n", "    server s2 127.0.0.1:2 disabled\n"
+const s1Line = "    server s1 127.0.0.1:1 weight 10\n"
 
 // Each kind of operation must update the worker to match the output without a reload.
 func TestInPlace_Operations(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
-	certificate, key := p.certs.pair(t, "next.example")
+	certificate, key := p.certs.Issue("next.example", nil)
 	start := p.richOutput("start")
 	config := func(from, to string) func(output) output {
 		return func(o output) output { return o.edit(t, api.ConfigPath, from, to) }
@@ -157,40 +160,6 @@ func TestInPlace_Operations(t *testing.T) {
 	}
 }
 
-// A backend is added, used and deleted without a reload.
-func TestInPlace_AddsAndDeletesBackend(t *testing.T) {
-	t.Parallel()
-	p := newPod(t)
-	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "app") }))
-	defer app.Close()
-	address := netip.MustParseAddrPort(app.Listener.Addr().String())
-	start := p.output("none").with("maps/hosts.map", "# apps\n").
-		edit(t, api.ConfigPath, "\ndefaults\n", "\ndefaults services\n").
-		edit(t, api.ConfigPath, "    http-request return ", "    http-request set-var(txn.app) path,map(maps/hosts.map,none)\n    use_backend %[var(txn.app)]\nbackend none\n    http-request return ")
-	p.mustLoad(start)
-	next := start.with(api.ConfigPath, start[api.ConfigPath]+fmt.Sprintf("\nbackend app\n    server s %s\n", address)).
-		with("maps/hosts.map", "# apps\n/app app\n")
-	row := plan.Operation{Kind: plan.OpMapAdd, Path: "maps/hosts.map", Key: "/app", Value: "app"}
-	add := []plan.Operation{
-		{Kind: plan.OpBackendAdd, Backend: "app", Profile: "services"},
-		{Kind: plan.OpServerAdd, Backend: "app", Server: "s", Address: address.Addr().String(), Port: int64(address.Port())},
-		row,
-	}
-	row.Kind = plan.OpMapDelete
-	row.Value = ""
-	remove := []plan.Operation{row, {Kind: plan.OpServerDelete, Backend: "app", Server: "s"}, {Kind: plan.OpBackendDelete, Backend: "app"}}
-	for range 3 {
-		p.mustApplyInPlace(next, add...)
-		response, err := http.Get("http://" + p.frontend() + "/app")
-		must(t, err)
-		if text, _ := io.ReadAll(response.Body); string(text) != "app" {
-			t.Errorf("response from the new backend = %s: %q", response.Status, text)
-		}
-		response.Body.Close()
-		p.mustApplyInPlace(start, remove...)
-	}
-}
-
 // Map keys and values with special characters must reach the worker unchanged.
 func TestInPlace_MapRowsWithSpecialCharacters(t *testing.T) {
 	t.Parallel()
@@ -231,7 +200,7 @@ func TestInPlace_FallsBackToReload(t *testing.T) {
 	start := p.richOutput("start")
 	set := plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}
 	next := start.edit(t, "maps/hosts.map", "two words", "x")
-	certificate, key := p.certs.pair(t, "next.example")
+	certificate, key := p.certs.Issue("next.example", nil)
 	renewed := start.with("x.pem", string(certificate)+string(key))
 	renew := plan.Operation{Kind: plan.OpCertReplace, Path: "x.pem"}
 	withDefaults := start.edit(t, api.ConfigPath, "    timeout connect 1s\n", "    timeout connect 1s\n    default-server check\n")

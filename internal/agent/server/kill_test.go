@@ -122,9 +122,7 @@ func TestApply_SurvivesKillAtEveryWrite(t *testing.T) {
 	for name, pace := range map[string]time.Duration{"an apply that reloads at once": 0, "an apply that is scheduled": 400 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := newStoppedPod(t)
-			p.startHAProxy()
-			p.startAgent()
+			p := newPod(t)
 			p.mustLoad(p.outputWithKey("round 0"))
 			p.stop()
 			p.reloadInterval = pace
@@ -141,7 +139,7 @@ func TestApply_SurvivesKillAtEveryWrite(t *testing.T) {
 
 // outputWithKey returns an output that includes a private key.
 func (p *pod) outputWithKey(body string) output {
-	certificate, key := p.certs.pair(p.t, "x.example")
+	certificate, key := p.certs.Issue("x.example", nil)
 	return p.output(body).with("a.map", body+"\n").with("x.pem", string(bytes.Join([][]byte{certificate, key}, nil)))
 }
 

@@ -76,11 +76,8 @@ func (p *pod) mustServe(outputOf func(body string) output, body string) {
 // worker only. See haproxy/haproxy #155 and jcmoraisjr/haproxy-ingress #745.
 func TestOldWorkers_OldestIsStoppedAtLimit(t *testing.T) {
 	t.Parallel()
-	p := newStoppedPod(t)
-	p.maxOld = 3
+	p := newPod(t, func(p *pod) { p.maxOld = 3 })
 	l := p.tunnels()
-	p.startHAProxy()
-	p.startAgent()
 	var held []session
 	for i := range 8 {
 		p.mustServe(l.output, fmt.Sprintf("round %d", i))
@@ -143,10 +140,7 @@ func TestOldWorkers_ReloadStorm(t *testing.T) {
 // automatically once that worker exits.
 func TestOldWorkers_StuckWorkerDefersReload(t *testing.T) {
 	t.Parallel()
-	p := newStoppedPod(t)
-	p.maxOld = 1
-	p.startHAProxy()
-	p.startAgent()
+	p := newPod(t, func(p *pod) { p.maxOld = 1 })
 	l := p.tunnels()
 	stuck := p.mustLoad(l.output("one")).HAProxy.WorkerPID
 	p.stateWithoutOldWorkers()
@@ -170,11 +164,8 @@ func TestOldWorkers_StuckWorkerDefersReload(t *testing.T) {
 // A tenant that causes reloads has more connections on every worker than the bystander has on the first.
 func TestOldWorkers_BystanderIsNotEvicted(t *testing.T) {
 	t.Parallel()
-	p := newStoppedPod(t)
-	p.maxOld = 3
+	p := newPod(t, func(p *pod) { p.maxOld = 3 })
 	l := p.tunnels()
-	p.startHAProxy()
-	p.startAgent()
 	p.mustServe(l.output, "bystander")
 	bystander := l.open()
 	for i := range 5 {

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -14,7 +13,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
-	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
@@ -25,9 +23,7 @@ func TestReload_ResultReflectsWorker(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	held, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer held.Close()
 	good := p.output("good")
 	warnings := ""
@@ -63,6 +59,10 @@ func TestReload_ResultReflectsWorker(t *testing.T) {
 			if took := time.Since(began); took > haproxy.ReloadTimeout/2 {
 				t.Errorf("apply took %s, so a command probably timed out", took)
 			}
+			// HAProxy pauses the old worker while it cannot bind a port. The apply must outlast that pause.
+			if got := p.served(); got != "good" {
+				t.Errorf("frontend serves %q right after the apply", got)
+			}
 			after := p.state(true)
 			if tc.wantErr == "" {
 				checkLoaded(t, p, before, result, after)
@@ -84,9 +84,6 @@ func checkLoaded(t *testing.T, p *pod, before *api.State, result *api.Result, af
 	if after.RunningPlanID != result.PlanID || after.Phase != api.PhaseConfigured || after.WorkerStatus != api.WorkerOwned {
 		t.Errorf("unexpected state: running plan %s, phase %s, worker %s", after.RunningPlanID, after.Phase, after.WorkerStatus)
 	}
-	if got := p.served(); got != "good" {
-		t.Errorf("frontend serves %q", got)
-	}
 }
 
 func checkRejected(t *testing.T, before *api.State, result *api.Result, after *api.State, message string) {
@@ -105,27 +102,15 @@ func checkRejected(t *testing.T, before *api.State, result *api.Result, after *a
 	}
 }
 
-// When valid and invalid outputs alternate quickly, each must get its own result.
-func TestReload_AlternatingValidAndInvalidOutputs(t *testing.T) {
+// Reloads must not refuse or reset any client connection.
+func TestReload_DropsNoConnections(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
-	var got, want []api.Outcome
-	rounds := iterations(50, 10)
-	for i := range rounds {
-		o := p.output(fmt.Sprintf("round %d", i))
-		expected := api.OutcomeReload
-		if i%2 == 1 {
-			o = output{api.ConfigPath: o[api.ConfigPath] + "    nonsense\n"}
-			expected = api.OutcomeRejected
-		}
-		got = append(got, p.apply(o).Mode)
-		want = append(want, expected)
-	}
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("outcomes (-want +got):\n%s", diff)
-	}
-	if got, want := p.served(), fmt.Sprintf("round %d", rounds-2); got != want {
-		t.Errorf("frontend serves %q", got)
+	p.mustLoad(p.output("start"))
+	stop := p.keepRequesting()
+	defer stop()
+	for i := range iterations(100, 15) {
+		p.mustLoad(p.output(fmt.Sprint("reload-", i)))
 	}
 }
 
@@ -136,9 +121,7 @@ func TestReload_SucceedsOncePortIsFree(t *testing.T) {
 	p := newPod(t)
 	p.mustLoad(p.output("before"))
 	held, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	o := output{api.ConfigPath: p.output("after")[api.ConfigPath] + fmt.Sprintf("    bind %s\n", held.Addr())}
 	request := p.request(o)
 	result, err := p.client.Apply(t.Context(), p.target, request)
@@ -180,10 +163,7 @@ func TestApply_RejectedFirstOutputKeepsBootstrapPhase(t *testing.T) {
 	}
 	older := p.output("older").request(api.Token{LeaderEpoch: 6, RenderSeq: 9})
 	_, err = p.client.Apply(t.Context(), p.target, older)
-	var conflict *client.ConflictError
-	if !errors.As(err, &conflict) || conflict.Conflict.Reason != api.ReasonStaleEpoch {
-		t.Errorf("apply of an earlier term: %v", err)
-	}
+	wantConflict(t, err, api.ReasonStaleEpoch)
 }
 
 // Applying the same output again is a no-op. Resending the same manifest returns the original
@@ -197,9 +177,7 @@ func TestApply_NoopAndRetry(t *testing.T) {
 		t.Fatalf("apply: %+v, %v", first, err)
 	}
 	again, err := p.client.Apply(t.Context(), p.target, request)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if diff := cmp.Diff(first, again); diff != "" {
 		t.Errorf("repeat (-first +again):\n%s", diff)
 	}

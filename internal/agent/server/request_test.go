@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"mime/multipart"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -286,4 +289,28 @@ func TestFencing_RejectsSameEpochFromAnotherTerm(t *testing.T) {
 	if p.served() != "x" {
 		t.Errorf("frontend serves %q", p.served())
 	}
+}
+
+// listFiles returns the permissions of every file in the sets, and the committed set's ID under
+// the key "current".
+func (p *pod) listFiles() map[string]string {
+	p.t.Helper()
+	found := make(map[string]string)
+	err := filepath.WalkDir(p.layout.Sets(), func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		info, err := entry.Info()
+		if err == nil {
+			found[path] = info.Mode().String()
+		}
+		return err
+	})
+	must(p.t, err)
+	journal, err := os.ReadFile(p.layout.Journal())
+	must(p.t, err)
+	j, err := decodeJournal(journal)
+	must(p.t, err)
+	found["current"] = j.Current
+	return found
 }

@@ -26,8 +26,7 @@ func TestRestart_PreservesState(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := p.stateWithoutOldWorkers()
-	p.stop()
-	p.startAgent()
+	p.restartAgent()
 	after := p.state(true)
 	if diff := cmp.Diff(before, after); diff != "" {
 		t.Errorf("state across a restart of the agent (-before +after):\n%s", diff)
@@ -43,9 +42,7 @@ func TestApply_SucceedsAcrossHAProxyRestart(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("one"))
-	if err := syscall.Kill(int(p.state(true).HAProxy.WorkerPID), syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
+	must(t, syscall.Kill(int(p.state(true).HAProxy.WorkerPID), syscall.SIGKILL))
 	_ = p.haproxy.Wait()
 	p.haproxy = nil
 	request := p.request(p.output("two"))
@@ -78,9 +75,7 @@ func TestVerify_ReportsForeignWorker(t *testing.T) {
 	p.mustLoad(p.output("one"))
 	nonce := filepath.Join(p.layout.Current(), "..", filestore.NonceFile)
 	ours, err := os.ReadFile(nonce)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	writeFile(t, nonce, "global\n    description foreign\n    stats socket "+p.layout.WorkerSocket()+" mode 600 level admin expose-fd listeners\n")
 	if _, err := queryCLI(t.Context(), p.layout.MasterSocket(), "reload"); err != nil {
 		t.Fatal(err)

@@ -41,11 +41,8 @@ func TestRollback_UndoesOperationsOfRejectedOutput(t *testing.T) {
 // must not block reloads.
 func TestOldWorkers_IdleConnectionsDoNotBlockReload(t *testing.T) {
 	t.Parallel()
-	p := newStoppedPod(t)
-	p.maxOld = 1
-	p.startHAProxy()
-	p.startAgent()
-	certificate, key := p.certs.pair(t, "a.example")
+	p := newPod(t, func(p *pod) { p.maxOld = 1 })
+	certificate, key := p.certs.Issue("a.example", nil)
 	served := func(text string) output {
 		return p.output(text).edit(t, api.ConfigPath, "    timeout client 10s\n", "    timeout client 5m\n").
 			edit(t, api.ConfigPath, "    http-request return", fmt.Sprintf("    bind \"${POD_IP}:%d\" ssl crt x.pem alpn h2,http/1.1\n    http-request return", p.tlsPort())).

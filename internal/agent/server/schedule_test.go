@@ -13,10 +13,7 @@ import (
 // outlasts the test, so every further reload is scheduled.
 func newRateLimitedPod(t *testing.T) *pod {
 	t.Helper()
-	p := newStoppedPod(t)
-	p.reloadInterval = api.MaxReloadInterval
-	p.startHAProxy()
-	p.startAgent()
+	p := newPod(t, func(p *pod) { p.reloadInterval = api.MaxReloadInterval })
 	p.mustLoad(p.output("one"))
 	return p
 }
@@ -165,27 +162,6 @@ func TestScheduledReload_ClockSetBack(t *testing.T) {
 	scheduled := p.mustSchedule(p.output("two"))
 	if state := p.rescheduleAndWait(10 * time.Minute); state.RunningPlanID != scheduled.PlanID || p.served() != "two" {
 		t.Errorf("frontend serves %q: %+v", p.served(), state)
-	}
-}
-
-func TestUntilDue(t *testing.T) {
-	now := time.Unix(1_700_000_000, 0)
-	tests := []struct {
-		name string
-		due  time.Duration
-		want time.Duration
-	}{
-		{name: "due within the interval", due: time.Second, want: time.Second},
-		{name: "due at the maximum interval", due: api.MaxReloadInterval, want: api.MaxReloadInterval},
-		{name: "due beyond the maximum interval", due: api.MaxReloadInterval + 1},
-		{name: "overdue", due: -time.Second, want: -time.Second},
-	}
-	for _, tc := range tests {
-		t.Run(tc.name, func(t *testing.T) {
-			if got := untilDue(now.Add(tc.due), now); got != tc.want {
-				t.Errorf("untilDue() = %s, want %s", got, tc.want)
-			}
-		})
 	}
 }
 

@@ -18,15 +18,6 @@ func (p *pod) lead(name, uid string, epoch uint64) error {
 	return err
 }
 
-// restartAgent restarts the agent and keeps the client's identity.
-func (p *pod) restartAgent() {
-	target := p.target
-	p.stop()
-	p.startAgent()
-	target.Address = p.target.Address
-	p.target = target
-}
-
 func (p *pod) wantTemplate(name, uid string) {
 	p.t.Helper()
 	if s := p.state(true); s.TemplateName != name || s.TemplateUID != uid {
@@ -77,10 +68,7 @@ func TestTakeover_RecreatedTemplate(t *testing.T) {
 
 func TestTakeover_WaitsForScheduledReload(t *testing.T) {
 	t.Parallel()
-	p := newStoppedPod(t)
-	p.reloadInterval = time.Minute
-	p.startHAProxy()
-	p.startAgent()
+	p := newPod(t, func(p *pod) { p.reloadInterval = time.Minute })
 	must(t, p.lead("web", "old", 1))
 	p.mustLoad(p.output("old"))
 	must(t, p.lead("web", "new", 2))

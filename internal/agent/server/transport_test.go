@@ -21,9 +21,9 @@ func TestAPIPort_RequiresControllerCertificate(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	stranger := newTestCA(t)
-	p.certs.issue(t, filepath.Join(p.dir, "agent-as-client"), api.AgentName)
-	stranger.issue(t, filepath.Join(p.dir, "stranger"), api.ControllerName)
-	writeSecret(t, filepath.Join(p.dir, "stranger"), map[string][]byte{"ca.crt": p.certs.pem()})
+	issueSecret(t, p.certs, filepath.Join(p.dir, "agent-as-client"), api.AgentName)
+	issueSecret(t, stranger, filepath.Join(p.dir, "stranger"), api.ControllerName)
+	writeSecret(t, filepath.Join(p.dir, "stranger"), map[string][]byte{"ca.crt": p.certs.PEM})
 	tests := []struct {
 		name   string
 		dir    string
@@ -84,7 +84,7 @@ func TestClient_RejectsServerWithWrongRole(t *testing.T) {
 	t.Parallel()
 	p := newStoppedPod(t)
 	p.startHAProxy()
-	p.certs.issue(t, filepath.Join(p.dir, "agent-tls"), api.ControllerName)
+	issueSecret(t, p.certs, filepath.Join(p.dir, "agent-tls"), api.ControllerName)
 	p.startAgent()
 	_, err := p.client.State(t.Context(), p.target, client.StateOptions{})
 	var wrongName *tls.CertificateVerificationError
@@ -100,14 +100,14 @@ func TestAPIPort_ReloadsCertificatesAndCA(t *testing.T) {
 	p := newPod(t)
 	p.state(false)
 	next := newTestCA(t)
-	certificate, key := next.pair(t, api.AgentName)
-	writeSecret(t, filepath.Join(p.dir, "agent-tls"), map[string][]byte{"tls.crt": certificate, "tls.key": key, "ca.crt": next.pem()})
+	certificate, key := next.Issue(api.AgentName, nil)
+	writeSecret(t, filepath.Join(p.dir, "agent-tls"), map[string][]byte{"tls.crt": certificate, "tls.key": key, "ca.crt": next.PEM})
 	eventually(t, "rejection of the old CA", func() bool {
 		_, err := p.client.State(t.Context(), p.target, client.StateOptions{})
 		var statusErr *client.StatusError
 		return errors.As(err, &statusErr) && statusErr.Status == http.StatusUnauthorized
 	})
-	next.issue(t, filepath.Join(p.dir, "controller-tls"), api.ControllerName)
+	issueSecret(t, next, filepath.Join(p.dir, "controller-tls"), api.ControllerName)
 	eventually(t, "a successful request with the new CA", func() bool {
 		_, err := p.client.State(t.Context(), p.target, client.StateOptions{})
 		return err == nil

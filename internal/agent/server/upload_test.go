@@ -60,9 +60,7 @@ func FuzzUpload(f *testing.F) {
 				}
 			}
 			err = up.staging.Discard()
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 		}
 		for i := range filestore.MaxSlots {
 			left, _ := os.ReadDir(filepath.Join(l.Slot("s"+string(rune('0'+i))), filestore.FilesDir))
