@@ -141,7 +141,7 @@ func (a *agent) removeTempFiles(ctx context.Context) {
 
 // switchToSet makes the staged set current on disk.
 func (a *agent) switchToSet(ctx context.Context, act *activation) error {
-	if err := a.prepareSwitch(ctx, act, len(act.ops) > 0); err != nil {
+	if err := a.prepareSwitch(ctx, act, len(act.ops) > 0 || a.journal.workerModified()); err != nil {
 		return err
 	}
 	return a.executeSwitch()

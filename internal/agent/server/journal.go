@@ -84,6 +84,8 @@ type scheduledApply struct {
 	NewTemplateUID string `json:"new_template_uid,omitempty"`
 	// Due is the time of the reload. A newer apply replaces the set but keeps this time.
 	Due time.Time `json:"due"`
+	// WorkerModified means that a failed in-place update has left some of its operations in the worker.
+	WorkerModified bool `json:"worker_modified,omitempty"`
 }
 
 // goodSet is a set that a worker was verified to run.
@@ -178,6 +180,9 @@ func (j *journal) token() api.Token {
 	}
 	return j.AppliedToken
 }
+
+// workerModified reports whether the worker must be replaced even if the scheduled set is never loaded.
+func (j *journal) workerModified() bool { return j.Scheduled != nil && j.Scheduled.WorkerModified }
 
 // reusableSets returns the sets from which a new set can reuse files, newest first.
 func (j *journal) reusableSets() []string {

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/plan"
@@ -35,6 +36,34 @@ func TestRollback_UndoesOperationsOfRejectedOutput(t *testing.T) {
 		t.Fatalf("apply outcome %s", result.Mode)
 	}
 	eventually(t, "the previous map value", func() bool { return p.served() == "old" })
+}
+
+// The same applies if the fallback reload is scheduled, and then does not succeed.
+func TestRollback_UndoesOperationsOfScheduledOutput(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(*pod){
+		"canceled by a later term": func(p *pod) {
+			_, err := p.client.Announce(p.t.Context(), p.target, 5)
+			must(p.t, err)
+		},
+		"replaced by a rejected output": func(p *pod) {
+			p.mustSchedule(output{api.ConfigPath: "nonsense\n"})
+			p.rescheduleAndWait(0)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPod(t, func(p *pod) { p.reloadInterval = time.Minute })
+			start := mapOutput(t, p, "", "old")
+			p.mustLoad(start)
+			p.waitForHandover()
+			result := p.applyOps(mapOutput(t, p, "", "new"), setRow("new"), plan.Operation{Kind: plan.OpMapDelete, Path: "m.map", Key: "absent"})
+			if result.Mode != api.OutcomeScheduled || p.served() != "new" {
+				t.Fatalf("apply outcome %s, frontend serves %q", result.Mode, p.served())
+			}
+			end(p)
+			p.mustRun(start, "after the scheduled output was dropped")
+		})
+	}
 }
 
 // Idle HTTP/2 connections keep an old worker alive but are not sessions that can be closed. They

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 )
 
 // minWatchDelay prevents a busy loop when a reload is due but cannot run yet.
@@ -57,6 +58,7 @@ func (a *agent) reloadOrSchedule(ctx context.Context, act *activation) (*api.Res
 	due := act.due.UTC().Truncate(time.Millisecond)
 	j.Scheduled = &scheduledApply{
 		Set: staged.ID, Plan: staged.Ref(), Token: act.pending.Token, Manifest: act.pending.Manifest, NewTemplateUID: act.pending.NewTemplateUID, Due: due,
+		WorkerModified: len(act.ops) > 0 || j.workerModified(),
 	}
 	result := a.recordResult(staged.PlanID, api.OutcomeScheduled)
 	result.OpResults = act.ops
@@ -116,6 +118,9 @@ func (a *agent) cancelFencedReload(ctx context.Context) bool {
 // cancelScheduledReload discards the scheduled set and records it as rejected.
 func (a *agent) cancelScheduledReload(ctx context.Context, detail *api.ErrorDetail) {
 	plan := a.journal.Scheduled.Plan.ID
+	if a.journal.workerModified() {
+		a.journal.RollbackWorker = &haproxy.WorkerID{}
+	}
 	a.journal.Scheduled = nil
 	a.scheduled = nil
 	a.finishApply(ctx, a.reject(plan, detail))
