@@ -133,7 +133,9 @@ func (h *fakeHAProxy) respond(command string) string {
 	case "show info":
 		return fmt.Sprintf("Name: HAProxy\nVersion: %s\nPid: %d\nCurrConns: 0\ndescription: %s\nStart_time_sec: %d\n\n",
 			version, h.worker(), h.nonce, h.began.Unix())
-	case "show map", "show acl", "show ssl cert", "show servers state", "show sess":
+	case "show servers state":
+		return "1\n# be_id be_name\n\n"
+	case "show map", "show acl", "show ssl cert", "show sess":
 		return "\n"
 	}
 	return "Unknown command.\n\n"
