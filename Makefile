@@ -327,7 +327,7 @@ nightly-measure: haproxy # The agent's memory, and the Go benchmarks.
 CONCURRENT := ./pkg/controller/... ./internal/agent/client ./internal/agent/mtls ./internal/apiserver/... \
 	./internal/haproxycheck ./internal/httpsource ./internal/issuer ./internal/render ./internal/watches \
 	./internal/util/kubeconfig ./internal/util/probes \
-	./test/framework/agenttest ./test/framework/fakeapi ./test/simulation/streams
+	./test/framework/fakeapi ./test/simulation/streams
 
 # -cpu 1 avoids a crash in Go 1.26: under testing/synctest, timers that fire on two threads at once share one context
 # of the race detector. It still finds races, because it compares the order of operations and not their timing.

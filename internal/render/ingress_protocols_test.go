@@ -52,7 +52,7 @@ func withAnnotations(objects string, annotations ...string) string {
 
 func startAgent(t *testing.T) *agenttest.Agent {
 	t.Helper()
-	return agenttest.Start(t, agenttest.Options{PodName: "edge-0", PodUID: "uid", TemplateUID: "template", CA: agenttest.NewCA(t), HAProxy: requires.HAProxy(t)})
+	return agenttest.Start(t, requires.HAProxy(t))
 }
 
 // runLocally moves the library's listeners to a loopback port and to sockets in runDir. A new generation forces a

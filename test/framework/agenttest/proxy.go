@@ -23,8 +23,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
-// This file has the parts of a test pod that need Options.HAProxy.
-
 // bootstrap listens on no port, so that pods can run in parallel.
 const bootstrap = "global\n    httpclient.ssl.verify none\n"
 
@@ -32,11 +30,11 @@ const bootstrap = "global\n    httpclient.ssl.verify none\n"
 func (a *Agent) RunDir() string { return filepath.Join(a.config.Dir, "run") }
 
 // startMaster starts HAProxy as the manifests do.
-func (a *Agent) startMaster() {
+func (a *Agent) startMaster(haproxy string) {
 	a.t.Helper()
 	log, err := os.Create(filepath.Join(a.t.TempDir(), "log"))
 	check(a.t, err)
-	a.master = exec.CommandContext(a.t.Context(), a.options.HAProxy, "-W", "-dr", "-S", a.RunDir()+"/master.sock,level,admin",
+	a.master = exec.CommandContext(a.t.Context(), haproxy, "-W", "-dr", "-S", a.RunDir()+"/master.sock,level,admin",
 		"-f", a.config.Dir+"/current/haproxy.cfg", "-f", a.config.Dir+"/nonce.cfg")
 	a.master.Stderr = log
 	a.master.Cancel = func() error { return a.master.Process.Signal(syscall.SIGTERM) }
