@@ -125,7 +125,7 @@ spec:
                   minDeploymentInterval:
                     description: |-
                       minDeploymentInterval is the minimum time between two HAProxy reloads of a pod. Changes
-                      that need no reload are not delayed. Defaults to 2s.
+                      that need no reload wait only for a pending reload, and streamed endpoints never wait. Defaults to 2s.
                     type: string
                 type: object
               files:

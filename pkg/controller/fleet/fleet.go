@@ -421,7 +421,7 @@ type Dependencies struct {
 type Settings struct {
 	Template checkpoint.Template
 	// MinReloadInterval is the minimum time between two reloads of a pod. The agent enforces it.
-	// Changes that need no reload are not delayed.
+	// Changes that need no reload wait only for a pending reload, and streamed endpoints never wait.
 	MinReloadInterval time.Duration
 	// DriftInterval is how often an up-to-date pod is checked for drift.
 	DriftInterval time.Duration

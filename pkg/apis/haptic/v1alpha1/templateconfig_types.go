@@ -367,7 +367,7 @@ type ConfigPublishingSettings struct {
 // DataplaneSettings configures how outputs are deployed to the HAProxy pods.
 type DataplaneSettings struct {
 	// minDeploymentInterval is the minimum time between two HAProxy reloads of a pod. Changes
-	// that need no reload are not delayed. Defaults to 2s.
+	// that need no reload wait only for a pending reload, and streamed endpoints never wait. Defaults to 2s.
 	// +optional
 	MinDeploymentInterval *metav1.Duration `json:"minDeploymentInterval,omitempty"`
 	// driftPreventionInterval is how often the controller verifies that each pod still runs the
