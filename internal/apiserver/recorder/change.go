@@ -49,7 +49,7 @@ var summaries = map[string]string{
 	reasonNotReported:       "new checkpoint",
 	reasonContentAdded:      "content of the current output was recorded",
 	reasonTemplateDeleted:   "the template was deleted",
-	reasonRecorderStarted:   "the recorder was not running",
+	reasonRecorderStarted:   "the recorder restarted and may have missed changes",
 	reasonHistoryIncomplete: "the controller's history does not continue the log",
 	reasonWatchFailed:       "the fleet could not be watched",
 	reasonCheckpointUnread:  "a new checkpoint could not be read",

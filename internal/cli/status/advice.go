@@ -17,7 +17,7 @@ const remedyFull = "Delete unused routes, set namespaceLimits, or add a second f
 var remedies = map[checkpoint.Reason]string{
 	checkpoint.ReasonTermRefused:       "Fix the Lease, the RBAC permission or the webhook named above.",
 	checkpoint.ReasonIntentNotRecorded: "Find out what rejects updates of the Lease: an admission policy, RBAC, or a full etcd.",
-	checkpoint.ReasonWatchesFailing:    "Grant the controller the RBAC verbs list and watch, or install the CRD.",
+	checkpoint.ReasonWatchesFailing:    "Grant the controller the RBAC verbs list and watch, or install the CRD. This error is shown until the watches have worked for a minute.",
 	checkpoint.ReasonAuthRestarted:     "Read the events of the pod, and run kubectl logs --previous -c auth for it.",
 	checkpoint.ReasonMostBackendsEmpty: "Check that the pods of the applications are Ready.",
 
