@@ -334,6 +334,20 @@ func TestReconciler_ListedServersFollowCheckInOrder(t *testing.T) {
 	}
 }
 
+func TestReconciler_EndpointChangeThatNeedsCheckIsNotDeployedDuringAnother(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.setEndpoint("10.0.0.1")
+		s.restart()
+		s.haproxy.setDelay(3 * time.Second)
+		s.setSite("new/site", "route")
+		pass(time.Second)
+		s.setEndpoint("faulty")
+		pass(time.Minute)
+		s.expectHistory("", "route")
+		s.expectHeld("endpoints app/app")
+	})
+}
+
 func TestQueue_InvalidObjectAffectsOnlyItself(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		for _, name := range []string{"w", "x", "y"} {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-project/holdfast/internal/haproxycheck"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -263,6 +264,25 @@ func TestUnfinishedCheck_SimultaneousChangeIsDeployed(t *testing.T) {
 			limit += checkTimeout // listed servers wait for a retry of the slow object
 		}
 		s.rollOut("shop", limit)
+	})
+}
+
+func TestUnfinishedCheck_EndpointsStayLiveIfNoCheckFinishes(t *testing.T) {
+	runTenants(t, func(_ *testing.T, s *tenants) {
+		s.restart()
+		s.keepUp("shop", "blog")
+		s.haproxy.verdict.Store(&haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "signal: killed"})
+		s.setTag("blog", "edited")
+		for range 6 {
+			pass(5 * time.Minute)
+			s.rollOut("shop", promptly)
+			s.rollOut("blog", promptly)
+		}
+		if text := s.conditions(); !strings.Contains(text, "CheckUnfinished") && !strings.Contains(text, "blog/web") {
+			s.t.Errorf("the waiting change is not reported%s", text)
+		}
+		s.haproxy.verdict.Store(nil)
+		s.expectText(6*time.Minute, "'edited'")
 	})
 }
 
@@ -769,6 +789,9 @@ func TestOverride_HasNoEffectOnLaterFailures(t *testing.T) {
 			pass(time.Minute)
 			s.override(s.refusal("CanaryFailed"))
 			s.expectText(maxTenantDelay, harmfulLine)
+			if record := s.intent().Canary; record != nil {
+				s.t.Errorf("the intent still has the canary %+v", record)
+			}
 		},
 	}
 	failures := map[string]func(s *tenants){

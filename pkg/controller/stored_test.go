@@ -11,6 +11,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -284,6 +285,29 @@ func TestStoredInputs_IntentWithoutInputsRemovesNoRoute(t *testing.T) {
 		s.expectHistory("a1 b1", "b1")
 		s.expectHeld("sites a/site")
 		s.expectCondition(v1alpha1.ConditionValidated, "True")
+	})
+}
+
+func TestStoredInputs_StandbyKeepsAcceptedRevision(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.startSites()
+		s.start("standby")
+		s.setSite("a/site", "faulty")
+		s.setSite("b/site", "b2")
+		pass(time.Minute)
+		var recorded atomic.Bool
+		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
+			recorded.CompareAndSwap(false, c.Client == "standby" && isIntentWrite(c))
+			return nil
+		}})
+		s.leader.end()
+		pass(time.Minute)
+		s.setSite("b/site", "b3")
+		pass(time.Second)
+		s.expectHistory("a1 b1", "a1 b2", "a1 b3")
+		if !recorded.Load() {
+			t.Error("the standby did not take over")
+		}
 	})
 }
 

@@ -201,7 +201,11 @@ func TestPrivateKeys_DoNotLeakInAnyFormat(t *testing.T) {
 			// Depending on the format, these are applied in place, reloaded or rejected.
 			send(start.with("certs/one.example.pem", key+"\n\n"+certificate), replace)
 			send(start.with("certs/one.example.pem", certificate+key+string(other)), replace)
-			send(start.with("certs/one.example.pem", key), replace)
+			for name, content := range map[string]string{"no certificate": key, "a mismatched key": certificate + string(other)} {
+				if send(start.with("certs/one.example.pem", content), replace).OK {
+					t.Errorf("a file with %s was loaded", name)
+				}
+			}
 			send(start.with("certs/one.example.pem", certificate+key[:len(key)/2]), replace)
 			if result := send(start.with("certs/one.example.pem", certificate+key)); result.OK == shape.rejected {
 				t.Errorf("result.OK = %t, error: %+v", result.OK, result.Error)

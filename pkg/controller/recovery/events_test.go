@@ -69,6 +69,22 @@ func TestEventNotes_KeepEssentialsWhenTruncated(t *testing.T) {
 	}
 }
 
+func TestEmitEvent_Deduplicates(t *testing.T) {
+	env := newTestEnv(t)
+	f := &Recovery{config: Config{Sink: env, Strict: env.strict.Load}}
+	for _, step := range []struct {
+		reason, cause, text string
+		want                bool
+	}{
+		{selection.EventUnavailable, "a", "1", true}, {selection.EventUnavailable, "a", "2", false}, {selection.EventUnavailable, "b", "1", true},
+		{selection.EventUnavailable, "a", "1", false}, {selection.EventActive, "a", "1", true},
+	} {
+		if got := f.emitEvent(step.reason, step.cause, step.text); got != step.want {
+			t.Errorf("emitEvent(%s, %s, %s) = %v, want %v", step.reason, step.cause, step.text, got, step.want)
+		}
+	}
+}
+
 func TestRedact_RemovesSecretsFromHAProxyMessages(t *testing.T) {
 	one := fleettest.SiteOutput(t, "one")
 	text := "[ALERT] (1) : parsing [haproxy.cfg:4]: unknown keyword 'passwd' near 'hunter22'; bad PEM " + fleettest.KeyLine + " in 'ssl/site.pem'"

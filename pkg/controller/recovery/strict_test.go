@@ -27,8 +27,8 @@ func TestRecovery_DamagedPredecessorBlocksOnlyInStrictMode(t *testing.T) {
 				if refused := strings.Contains(events, string(checkpoint.ReasonCheckpointDamaged)); refused != strict || (fresh.applyCount() == 0) != strict {
 					t.Errorf("strict = %t: %d applies, events:\n%s", strict, fresh.applyCount(), events)
 				}
-				if !strings.Contains(events, old.checkpoint.Name) {
-					t.Errorf("strict = %t: no event names the damaged checkpoint:\n%s", strict, events)
+				if !strings.Contains(events, old.checkpoint.Name+" (PlanDigestMismatch)") {
+					t.Errorf("strict = %t: no event names the checkpoint and its damage:\n%s", strict, events)
 				}
 			})
 		})
