@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 )
 
 // runWithFakeMaster runs an agent until ctx ends. It returns the master's socket and the result of Run.
@@ -61,6 +62,27 @@ func TestRun_WaitsForUnfinishedCLIResponse(t *testing.T) {
 	must(t, err)
 	must(t, conn.Close())
 	must(t, <-result)
+}
+
+func TestOldWorkers_FailedObservationDefersReload(t *testing.T) {
+	t.Parallel()
+	dir, err := os.MkdirTemp("", "hf") // short enough for Unix sockets
+	must(t, err)
+	defer os.RemoveAll(dir)
+	master, err := net.Listen("unix", filepath.Join(dir, "master"))
+	must(t, err)
+	defer master.Close()
+	go func() {
+		for conn, err := master.Accept(); err == nil; conn, err = master.Accept() {
+			_, _ = io.ReadAll(conn)
+			conn.Close()
+		}
+	}()
+	a := &agent{config: Config{MaxOldWorkers: 1}, haproxy: &haproxy.Client{MasterSocket: master.Addr().String()}, lastStoppedPID: 7, lastStoppedAt: time.Now()}
+	seen := haproxy.Observation{Master: api.MasterResponsive, ProcessTable: haproxy.ProcessTable{Old: []haproxy.OldWorker{{PID: 7}}}}
+	if a.makeRoomForReload(t.Context(), seen) {
+		t.Error("a reload may run although the master has stopped listing its workers")
+	}
 }
 
 func TestRun_RejectsOldHAProxy(t *testing.T) {

@@ -36,9 +36,6 @@ const (
 // It returns false while that worker has not exited, and while the master is unresponsive, since
 // the number of workers is then unknown. An absent master has no workers.
 func (a *agent) makeRoomForReload(ctx context.Context, seen haproxy.Observation) bool {
-	if seen.Master == api.MasterUnresponsive {
-		return false
-	}
 	var deadline time.Time
 	for len(seen.Old) >= a.config.MaxOldWorkers {
 		a.stopOldWorker(ctx, seen.Old)
@@ -48,9 +45,9 @@ func (a *agent) makeRoomForReload(ctx context.Context, seen haproxy.Observation)
 		if time.Now().After(deadline) || backoff.Sleep(ctx, haproxy.PollStart) != nil {
 			return false
 		}
-		seen, _ = a.haproxy.Observe(ctx)
+		seen, _ = a.haproxy.Observe(ctx) // An unresponsive master lists no workers.
 	}
-	return true
+	return seen.Master != api.MasterUnresponsive
 }
 
 // stopOldWorker closes the connections of one old worker. Later calls choose the same worker until it has exited.
