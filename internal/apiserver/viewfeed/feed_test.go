@@ -255,6 +255,22 @@ func TestFeed_LeaseRenewalsChangeNoView(t *testing.T) {
 	})
 }
 
+func TestFeed_ForgetsDeletedLease(t *testing.T) {
+	withFeed(t, nil, func(p *pipeline) {
+		lease := p.fixture.election.DeepCopy()
+		lease.Spec.RenewTime = &metav1.MicroTime{Time: time.Now()}
+		lease.Spec.LeaseDurationSeconds = new(int32(20))
+		p.put(lease)
+		p.remove(lease)
+		advance(time.Minute) // the expiry check is still queued
+		p.feed.mu.Lock()
+		defer p.feed.mu.Unlock()
+		if p.feed.renewals[task{namespace, inventory.File{Kind: inventory.KindLease, Name: lease.Name}}] != nil {
+			p.Error("the renewal of a deleted Lease is still tracked")
+		}
+	})
+}
+
 func TestFeed_EvaluatesOnlyDependentViews(t *testing.T) {
 	other := newFixture(t, "two")
 	withFeed(t, func(c *fakeCluster, f *fixture, _ *Config) {

@@ -248,6 +248,9 @@ func (f *Feed) checkLeaseExpiry(ctx context.Context, t task) error {
 	f.mu.Lock()
 	last := f.renewals[t]
 	f.mu.Unlock()
+	if last == nil {
+		return nil // the Lease was deleted
+	}
 	if remaining := last.timeout - time.Since(last.observedAt); remaining > 0 {
 		f.tasks.AddAfter(t, remaining)
 		return nil
@@ -257,6 +260,9 @@ func (f *Feed) checkLeaseExpiry(ctx context.Context, t task) error {
 		return err
 	}
 	f.withInventory(t.namespace, func(stored *inventory.Namespace) {
+		if f.renewals[t] != last {
+			return // the stream has delivered a renewal or the deletion in the meantime
+		}
 		last.expired = last.at.Equal(current.Renewed)
 		stored.Put(f.trackRenewal(current))
 	})

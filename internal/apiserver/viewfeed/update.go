@@ -70,6 +70,7 @@ func (f *Feed) applyEvent(src *source, namespace string, do func(stored *invento
 // fetched again.
 func (f *Feed) remove(stored *inventory.Namespace, t task) {
 	stored.Remove(t.Kind, t.Name)
+	delete(f.renewals, t)
 	if t.Kind == v1alpha1.KindSecret && stored.IsReferenced(t.File) {
 		f.enqueue(t)
 	}
