@@ -333,6 +333,24 @@ func TestDecide_SendTimeoutLiftsNoLockedReadTimeout(t *testing.T) {
 	}
 }
 
+func TestDecide_RelatedAnnotationLiftsNoLock(t *testing.T) {
+	for own, defaults := range map[string]string{
+		"proxy-read-timeout=3600":     "{annotations: {proxy-send-timeout: 90}, locked: [proxy-send-timeout]}",
+		"session-cookie-max-age=3600": "{annotations: {affinity: cookie, session-cookie-expires: 60}, locked: [session-cookie-expires]}",
+		"affinity=cookie":             "{annotations: {upstream-hash-by: $uri}, locked: [upstream-hash-by]}",
+	} {
+		options := *decode[parse.Options](t, "defaults: "+defaults)
+		want, _ := decide(t, inputOf(t, "1 a/a x.example/"), options).Map("settings")
+		in := inputOf(t, "1 a/a x.example/")
+		in.Ingresses[0].Annotations = annotationsOf(own)
+		r := decide(t, in, options)
+		name, _, _ := strings.Cut(own, "=")
+		if got, _ := r.Map("settings"); got != want || !strings.Contains(fmt.Sprint(r.Problems), name) {
+			t.Errorf("%s: settings = %q with problems %v, want %q and a warning", own, got, r.Problems, want)
+		}
+	}
+}
+
 func TestParseLocation_SplitsAtVariables(t *testing.T) {
 	// An empty result stands for an error.
 	for value, want := range map[string]string{

@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// DefaultReadTimeout equals the server timeout of the Ingress library.
+const DefaultReadTimeout = time.Minute
+
 // Traffic says how requests and responses are passed on. The zero value changes nothing.
 type Traffic struct {
 	// HTTPSOnly and AllowHTTP override the fleet's redirect to HTTPS.

@@ -30,6 +30,9 @@ func (d *Defaults) ForOperator() Inheritance {
 	return Inheritance{Kinds: d.set, Limits: d.limitsFor(nil)}
 }
 
+// outrankedBy maps an annotation to another that takes precedence, and is therefore locked with it.
+var outrankedBy = map[string]string{"session-cookie-expires": "session-cookie-max-age", "upstream-hash-by": "affinity"}
+
 // parseWithDefaults parses the annotations of an Ingress, and the defaults for traffic that it inherits.
 func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Options) {
 	d := &options.Defaults
@@ -47,6 +50,13 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Option
 	maps.Copy(merged.Annotations, source.Annotations)
 	isSolver := hasOnlyChallenges(source)
 	var overruled []string
+	for _, locked := range d.Locked {
+		if name := outrankedBy[locked]; own[name] != "" && own[name] != string(d.Annotations[name]) {
+			overruled = append(overruled, name)
+			delete(own, name)
+			delete(merged.Annotations, ingressNginx+name)
+		}
+	}
 	for name, value := range d.Annotations {
 		key := ingressNginx + name
 		given, isOwn := own[name]
@@ -66,11 +76,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Option
 
 	p.annotations = parseAnnotations(merged.Annotations, source)
 	p.overruled = overruled
-	// HAProxy has one timeout for both directions, so a longer send timeout would lift a locked read timeout.
-	if t := &d.Parsed.Route.Traffic; slices.Contains(d.Locked, "proxy-read-timeout") && p.traffic.SendTimeout > max(t.ReadTimeout, t.SendTimeout) {
-		p.traffic.SendTimeout = t.SendTimeout
-		p.overruled = append(p.overruled, "proxy-send-timeout")
-	}
+	p.enforceLockedTimeouts(d)
 	p.completeSnippets(options)
 	p.complete(&merged)
 	if d.set.Has(ExternalAuth) && p.auth.external.url == nil {
@@ -83,6 +89,20 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Option
 	p.out.Inherited = d.ForOperator()
 	if !isSolver {
 		p.inheritProtections(d, own)
+	}
+}
+
+// enforceLockedTimeouts keeps either timeout from lifting a lock on the other, because HAProxy uses the longer one for both directions.
+func (p *parser) enforceLockedTimeouts(d *Defaults) {
+	t := &d.Parsed.Route.Traffic
+	limit := max(cmp.Or(t.ReadTimeout, model.DefaultReadTimeout), t.SendTimeout)
+	if slices.Contains(d.Locked, "proxy-read-timeout") && p.traffic.SendTimeout > limit {
+		p.traffic.SendTimeout = t.SendTimeout
+		p.overruled = append(p.overruled, "proxy-send-timeout")
+	}
+	if slices.Contains(d.Locked, "proxy-send-timeout") && p.traffic.ReadTimeout > limit {
+		p.traffic.ReadTimeout = t.ReadTimeout
+		p.overruled = append(p.overruled, "proxy-read-timeout")
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 
 // These equal the timeouts of the Ingress library.
 const (
-	defaultTimeout       = time.Minute
+	defaultTimeout       = model.DefaultReadTimeout
 	defaultTunnelTimeout = time.Hour
 )
 
