@@ -8,13 +8,11 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/checkpoint"
@@ -103,35 +101,20 @@ func MayExpireBy(v *views.ServedIngress, t time.Time) bool {
 	})
 }
 
-// Print prints ServedIngresses in one of display.TableFormats. The table is that of the aggregated API, with the hosts added.
+// Print prints ServedIngresses in one of display.TableFormats. The table is that of the aggregated API, but always shows the hosts.
 func Print(out io.Writer, all []*views.ServedIngress, format string, now time.Time) error {
 	if len(all) == 0 && display.IsTable(format) {
 		_, err := fmt.Fprintln(out, "No Ingresses found.")
 		return err
 	}
-	const afterName = 1
-	table := &metav1.Table{ColumnDefinitions: slices.Insert(slices.Clone(columns.Definitions), afterName, metav1.TableColumnDefinition{Name: "Hosts"})}
-	for _, v := range all {
-		cells := slices.Insert(columns.Cells(v, now), afterName, any(hostsOf(v)))
-		table.Rows = append(table.Rows, metav1.TableRow{Object: runtime.RawExtension{Object: v}, Cells: cells})
-	}
-	return display.PrintTable(out, table, format, true)
-}
-
-// hostsOf lists the first hosts of the routes, followed by "..." if there may be more.
-func hostsOf(v *views.ServedIngress) string {
-	const maxListed = 3
-	hosts := sets.New[string]()
-	var omittedRoutes int32
-	for _, f := range v.Status.Fleets {
-		omittedRoutes += f.OmittedRoutes
-		for _, r := range f.Routes {
-			hosts.Insert(cmp.Or(r.Host, "*"))
+	table := &metav1.Table{ColumnDefinitions: slices.Clone(columns.Definitions)}
+	for i, column := range table.ColumnDefinitions {
+		if column.Name == "Hosts" {
+			table.ColumnDefinitions[i].Priority = 0
 		}
 	}
-	listed := sets.List(hosts)[:min(len(hosts), maxListed)]
-	if len(hosts) > maxListed || omittedRoutes > 0 {
-		listed = append(listed, "...")
+	for _, v := range all {
+		table.Rows = append(table.Rows, metav1.TableRow{Object: runtime.RawExtension{Object: v}, Cells: columns.Cells(v, now)})
 	}
-	return strings.Join(listed, ",")
+	return display.PrintTable(out, table, format, true)
 }

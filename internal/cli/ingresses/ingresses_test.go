@@ -37,7 +37,7 @@ func TestIngresses_FromFiles(t *testing.T) {
 		}
 		var table, page strings.Builder
 		err = ingresses.Print(&table, all, "table", clitest.Created.Time)
-		if got := strings.Join(strings.Fields(table.String()), " "); err != nil || !strings.HasSuffix(got, "shop admin shop.example edge/web Served Restricted CertificateUnread") {
+		if got := strings.Join(strings.Fields(table.String()), " "); err != nil || !strings.HasSuffix(got, "shop admin edge/web Served Restricted CertificateUnread shop.example") {
 			t.Errorf("%s: got the table %q and %v", name, got, err)
 		}
 		if err := status.New(report).WriteHTML(&page, clitest.Created.Time); err != nil || !strings.Contains(page.String(), "shop/admin</th><td>Served</td><td>Restricted") {
@@ -52,9 +52,9 @@ func TestIngresses_FromFiles(t *testing.T) {
 
 func TestPrint_AbbreviatesHosts(t *testing.T) {
 	for want, fleet := range map[string]views.IngressFleet{
-		" *,a ":       {Routes: []views.IngressRoute{{Host: "a"}, {Host: "a"}, {}}},
-		" a,b,c,... ": {Routes: []views.IngressRoute{{Host: "d"}, {Host: "c"}, {Host: "b"}, {Host: "a"}}},
-		" a,... ":     {Routes: []views.IngressRoute{{Host: "a"}}, OmittedRoutes: 1},
+		" *,a\n":       {Routes: []views.IngressRoute{{Host: "a"}, {Host: "a"}, {}}},
+		" a,b,c,...\n": {Routes: []views.IngressRoute{{Host: "d"}, {Host: "c"}, {Host: "b"}, {Host: "a"}}},
+		" a,...\n":     {Routes: []views.IngressRoute{{Host: "a"}}, OmittedRoutes: 1},
 	} {
 		v := &views.ServedIngress{}
 		v.Status.Fleets = []views.IngressFleet{fleet}
@@ -63,5 +63,12 @@ func TestPrint_AbbreviatesHosts(t *testing.T) {
 			t.Fatal(err)
 		}
 		clitest.WantText(t, table.String(), want)
+	}
+}
+
+func TestPrint_WideTableHasHostsOnce(t *testing.T) {
+	var table strings.Builder
+	if err := ingresses.Print(&table, []*views.ServedIngress{{}}, "wide", clitest.Created.Time); err != nil || strings.Count(table.String(), "HOSTS") != 1 {
+		t.Errorf("got the table %q and %v, want one column of hosts", table.String(), err)
 	}
 }
