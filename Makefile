@@ -115,11 +115,12 @@ test: ## Run the unit tests, the simulation and the most important integration t
 	@MAKE='$(MAKE)' hack/test.sh 'deps $(STAGES)' $(PARALLEL_STAGES)
 
 # Every stage that compiles the dependencies again, with other flags or for another platform, belongs here.
+# The outages come last in their lane, so that they overlap little with the third lane, which needs the most CPU.
 .PHONY: test-all
 test-all: ## Also run the slower integration tests, the race detector and a part of e2e.
 	@MAKE='$(MAKE)' hack/test.sh \
-		'deps build test-unit helm definitions etcd-tools lint-all acceptance,QUICK=1 outages test-neighbors e2e,QUICK=1' \
-		'test-integration test-install' 'conformance test-release test-cluster test-browser' 'test-race tenants sim'
+		'deps build test-unit helm definitions etcd-tools lint-all acceptance,QUICK=1' \
+		'test-install test-cluster e2e,QUICK=1 outages' 'conformance test-integration test-neighbors test-release test-browser' 'test-race tenants sim'
 
 # These processes are short-lived, so trade memory for speed. Pods do not inherit the setting.
 verify helm test-unit test-race test-chart test-release test-integration test-install acceptance outages: export GOGC := 400
