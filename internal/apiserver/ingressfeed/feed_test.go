@@ -129,9 +129,10 @@ func (w *world) store(fleet, checksum string, ingresses ...*networkingv1.Ingress
 		files[plan.OutcomesPath] += fmt.Sprintln(i.Namespace, i.Name, i.UID, parse.Digest(i), i.CreationTimestamp.Unix())
 	}
 	tables := rows.Write(&sites)
-	for _, name := range []string{"hosts", "exact", "prefix", "settings", "sources"} {
+	for _, name := range []string{"hosts", "exact", "settings", "sources"} {
 		files["maps/"+name+".map"], _ = tables.Map(name)
 	}
+	files["maps/prefix.map"], _ = tables.Map("string-prefix")
 	v := &views.RetainedCheckpoint{Status: views.RetainedCheckpointStatus{StoredName: checksum, Checksum: checksum}}
 	v.Name = checkpoint.ViewName(checksum)
 	for path, text := range files {
