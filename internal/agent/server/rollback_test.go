@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/plan"
 )
 
@@ -45,6 +48,13 @@ func TestRollback_UndoesOperationsOfScheduledOutput(t *testing.T) {
 		"canceled by a later term": func(p *pod) {
 			_, err := p.client.Announce(p.t.Context(), p.target, 5)
 			must(p.t, err)
+		},
+		"lost while the agent restarts": func(p *pod) {
+			var metadata string
+			p.locked(func(a *agent) { metadata = filepath.Join(a.layout.Set(a.scheduled.ID), filestore.MetadataFile) })
+			p.stop()
+			must(p.t, os.Remove(metadata))
+			p.startAgent()
 		},
 		"replaced by a rejected output": func(p *pod) {
 			p.mustSchedule(output{api.ConfigPath: "nonsense\n"})
