@@ -83,6 +83,22 @@ func TestIngressLibrary_RegexPrecedence(t *testing.T) {
 	})
 }
 
+func TestIngressLibrary_GuestGetsNoChallenges(t *testing.T) {
+	const solved = someChallenge + "2"
+	for _, path := range []string{"/", "/.well-known"} {
+		t.Run(path, func(t *testing.T) {
+			var s regexSite
+			s.add("shop/solver shared" + solved)
+			s.add("guest/app shared" + path)
+			s.add("guest/expression shared/x/.+", useRegex)
+			s.expect(t, map[string]string{
+				"shared" + someChallenge: "403", "shared" + solved: "solver " + solved,
+				"shared/.well-known/acme": "app /.well-known/acme", "shared/x/y": "expression /x/y",
+			})
+		})
+	}
+}
+
 func TestIngressLibrary_Rewrites(t *testing.T) {
 	var s regexSite
 	s.add("shop/same a/", "rewrite-target: /", "x-forwarded-prefix: /fixed")

@@ -103,8 +103,9 @@ type Path struct {
 	// Widening says when Segments such as /app/ are meant to match /apple too. Widened is true if they do.
 	Widening Widening `json:"-"`
 	Widened  bool     `json:",omitempty"`
-	// Respelling marks another encoding of a protected path. It has no row among the expressions, which match decoded paths.
-	Respelling bool `json:",omitempty"`
+	// Unscanned marks a closed path that has no row among the expressions. Those match decoded paths, so another encoding
+	// of a protected path needs none.
+	Unscanned bool `json:",omitempty"`
 	// Shadow marks a closed path that has a row only among the expressions.
 	Shadow bool `json:",omitempty"`
 	// Snippet is set for an expression that stands for a directive. It does not change how the site's paths are matched.

@@ -80,9 +80,9 @@ func (u SecretUse) Size(bytes int) Size {
 // IsChallenge reports whether the claim answers one ACME HTTP-01 challenge.
 func (c *Claim) IsChallenge() bool { return urlpath.IsChallenge(c.Path.Declared) }
 
-func costOf(i *Ingress, d *Defaults) Cost {
+func costOf(i *Ingress, options *Options) Cost {
 	cost := Cost{Secrets: secretUses(i)}
-	cost.Size = sizeOf(i, i.Rules, cost.Secrets, d)
+	cost.Size = sizeOf(i, i.Rules, cost.Secrets, options)
 	cost.Lasting = cost.Size
 
 	// cert-manager either adds a challenge to an existing Ingress, or creates an Ingress that has nothing else.
@@ -101,7 +101,7 @@ func costOf(i *Ingress, d *Defaults) Cost {
 	}
 	var rest Size
 	if len(lasting)+len(i.TLS)+len(cost.Secrets) > 0 {
-		rest = sizeOf(i, lasting, cost.Secrets, d)
+		rest = sizeOf(i, lasting, cost.Secrets, options)
 	}
 	if cost.Routes-rest.Routes <= maxChallengeRoutes*len(challenges) {
 		cost.Challenges = challenges
@@ -142,10 +142,10 @@ func (m *meter) addRows(count, bytes int) {
 	m.PlanBytes += count * bytes
 }
 
-func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse, d *Defaults) Size {
+func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse, options *Options) Size {
 	m := meter{Size: Size{StoredBytes: len(i.Name)}}
 	m.addAnnotations(i)
-	m.addDefaults(i, d)
+	m.addDefaults(i, &options.Defaults)
 	hosts := sets.New[string]()
 	backends := sets.New[networkingv1.IngressServiceBackend]()
 	for _, rule := range rules {
@@ -176,6 +176,9 @@ func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse, d *Defaults) Size {
 
 	for host := range hosts {
 		m.addHost(i, host)
+		if options.IsShared(host) {
+			m.addRows(1, len(host)+len(urlpath.ACME)+m.valueBytes) // the route that closes the ACME directory
+		}
 	}
 	for _, entry := range i.Source.Spec.TLS {
 		for _, host := range entry.Hosts {

@@ -187,7 +187,7 @@ func newUnparsable(source *networkingv1.Ingress) *Ingress {
 	}
 	i.Problems = append(i.Problems, model.NewProblem(i.At(AnnotationsField), model.ReasonAnnotationInvalid,
 		"no request reaches this Ingress because of an internal error in the parser; undo its last edit, and report the manifest as a bug"))
-	i.Cost = costOf(i, &Defaults{})
+	i.Cost = costOf(i, &Options{})
 	i.Source = source
 	i.Digest = Digest(source)
 	return i
@@ -232,7 +232,7 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Ingress {
 	}
 
 	i.parseTLS()
-	i.Cost = costOf(i, &options.Defaults)
+	i.Cost = costOf(i, options)
 	return i
 }
 

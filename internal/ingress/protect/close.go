@@ -121,7 +121,7 @@ func (c closer) protectPath(s *site, claim *parse.Claim) {
 	}
 	for _, prefix := range urlpath.Respellings(path.Value) {
 		other := model.Prefix(prefix)
-		other.Respelling = true
+		other.Unscanned = true
 		c.closePath(s, claim.From, other)
 	}
 }
@@ -234,6 +234,31 @@ func (p *protector) closeIfShadowed(s *site, r *model.Route) {
 			return
 		}
 	}
+}
+
+// reserveChallenges closes the ACME directory of a shared host if a guest's prefix, such as /, would get its requests.
+// The guest could otherwise obtain a certificate for the host. The owner's routes below the directory still apply.
+func (p *protector) reserveChallenges(s *site) {
+	if !s.Shared {
+		return
+	}
+	directory := model.Prefix(urlpath.ACME + "/")
+	var longest *model.Route
+	for _, r := range s.Routes {
+		isPrefix := r.Path.Kind == model.Segments || r.Path.Kind == model.StringPrefix
+		if isPrefix && strings.HasPrefix(directory.Value, r.Path.Value) && (longest == nil || len(r.Path.Value) > len(longest.Path.Value)) {
+			longest = r
+		}
+	}
+	if longest == nil || longest.IsClosed() || !p.hosts.IsReserved(longest.From.Namespace, s.Host, directory.Value) {
+		return
+	}
+
+	directory.Unscanned = true // expressions never get these requests
+	p.sequence++
+	s.Routes = append(s.Routes, &model.Route{
+		From: longest.From, Host: s.Host, Path: directory, Action: model.Action{Kind: model.Close}, Rank: longest.Rank, Sequence: p.sequence,
+	})
 }
 
 func hasPrefixFold(text, prefix string) bool {

@@ -41,7 +41,7 @@ func (p *protector) order(s *site) {
 	var last []*model.Route
 	shadowed := map[string]bool{}
 	for _, r := range s.Routes {
-		if r.Path.Kind == model.Fallback || r.Path.Respelling {
+		if r.Path.Kind == model.Fallback || r.Path.Unscanned {
 			last = append(last, r)
 			continue
 		}

@@ -83,6 +83,7 @@ func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(
 		}
 
 		p.narrow(s)
+		p.reserveChallenges(s)
 		s.listTargets()
 		p.order(s)
 		p.orderSnippets(s)

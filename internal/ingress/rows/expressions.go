@@ -45,7 +45,7 @@ func (w *writer) addExpressions(sites []*model.Site) {
 	targets := map[string]string{}
 	for _, site := range sites {
 		if slices.ContainsFunc(site.Routes, func(r *model.Route) bool { return r.Path.Kind == model.Expression }) {
-			scanned[site] = slices.DeleteFunc(slices.Clone(site.Routes), func(r *model.Route) bool { return r.Path.Kind == model.Fallback || r.Path.Respelling })
+			scanned[site] = slices.DeleteFunc(slices.Clone(site.Routes), func(r *model.Route) bool { return r.Path.Kind == model.Fallback || r.Path.Unscanned })
 		}
 
 		for _, t := range site.ProtectedTargets {
