@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -103,6 +104,28 @@ func TestEventWriter_StoresWarningOnceDespiteAPIErrors(t *testing.T) {
 		noise := in.warnings("RenderFailed")
 		if len(noise) < eventBurst || len(noise) > eventBurst+10 || !slices.ContainsFunc(noise, func(n string) bool { return strings.Contains(n, "reason 4:") }) {
 			t.Errorf("%d events about renders, want the first %d, one a minute since, and the last failure", len(noise), eventBurst)
+		}
+	})
+}
+
+func TestEvents_HeldChangeNamesNoOtherNamespace(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		// The template fails at the second of two equal sites.
+		s.spec.HAProxyConfig.Template += `{{ $last := "" }}{{ range resources "sites" }}{{ if eq .data.v $last }}{{ fail "twice" }}{{ end }}{{ $last = .data.v }}{{ end }}`
+		s.setSite("z2/hidden", "same")
+		s.restart()
+		s.setSite("z1/new", "same")
+		pass(10 * time.Second)
+		s.expectHeld("sites z1/new")
+
+		namesOther := map[string]bool{}
+		for _, stored := range s.server.Objects("events") {
+			if event := decode[corev1.Event](t, stored); event.Reason == eventChangeHeld {
+				namesOther[event.InvolvedObject.Kind] = strings.Contains(event.Message, "z2/hidden")
+			}
+		}
+		if diff := cmp.Diff(map[string]bool{"ConfigMap": false, "HAProxyTemplateConfig": true}, namesOther); diff != "" {
+			t.Errorf("events that name the other namespace (-want +got):\n%s", diff)
 		}
 	})
 }

@@ -59,7 +59,7 @@ const (
 	// eventCanaryPassed means that a new template revision passed its probes on the canary pod.
 	eventCanaryPassed = "CanaryPassed"
 	// eventChangeHeld means that the newest revision of an input has failed and is held.
-	// It is emitted on that object or, for an HTTP resource, on the template.
+	// It is emitted on that object. The template gets the errors of HTTP resources, and those that involve another namespace.
 	eventChangeHeld = "ChangeHeld"
 )
 
@@ -311,18 +311,7 @@ func (r *reporter) heldCondition(entries []core.Held) metav1.Condition {
 		if e.Message == "" || notified[e.Key] == r.notified[e.Key] {
 			continue
 		}
-		consequence := "is held and not used: "
-		switch {
-		case e.New == nil:
-			consequence = "stays in use, because its deletion is held: "
-		case e.Old != nil:
-			consequence = "is held, and its proven revision stays in use: "
-		}
-		if e.Key.Resource == render.DocumentResource {
-			r.event(corev1.EventTypeWarning, eventChangeHeld, e.Key.String()+" "+consequence+e.Message)
-		} else {
-			r.events.Event(cmp.Or(e.New, e.Old), corev1.EventTypeWarning, eventChangeHeld, "This object "+consequence+e.Message)
-		}
+		r.reportHeld(e)
 	}
 	r.notified = notified
 	if len(entries) == 0 {
@@ -339,6 +328,28 @@ func (r *reporter) heldCondition(entries []core.Held) metav1.Condition {
 	first := entries[0]
 	message := fmt.Sprintf("Held: %s. %s: %s", strings.Join(names, "; "), first.Key, textutil.Truncate(cmp.Or(first.Message, first.Reason), maxMessageBytes))
 	return newCondition(v1alpha1.ConditionInputsAccepted, false, reasonHeld, message)
+}
+
+// reportHeld emits the ChangeHeld event. Tenants read the events of their objects, so an error that names an object of
+// another namespace goes to the template.
+func (r *reporter) reportHeld(held core.Held) {
+	consequence := "is held and not used: "
+	switch {
+	case held.New == nil:
+		consequence = "stays in use, because its deletion is held: "
+	case held.Old != nil:
+		consequence = "is held, and its proven revision stays in use: "
+	}
+	message := held.Message
+	isDocument := held.Key.Resource == render.DocumentResource
+	isForeign := func(key core.Key) bool { return key.Namespace != "" && key.Namespace != held.Key.Namespace }
+	if isDocument || slices.ContainsFunc(held.Suspects, isForeign) {
+		r.event(corev1.EventTypeWarning, eventChangeHeld, held.Key.String()+" "+consequence+message)
+		message = "the error involves another namespace; ask the operator to read the ChangeHeld event of the template"
+	}
+	if !isDocument {
+		r.events.Event(cmp.Or(held.New, held.Old), corev1.EventTypeWarning, eventChangeHeld, "This object "+consequence+message)
+	}
 }
 
 // storeCondition describes the Secrets that hold the proven inputs.

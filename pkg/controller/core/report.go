@@ -22,6 +22,8 @@ type Held struct {
 	Hash string
 	// Message is empty if only a predecessor has tried the change.
 	Reason, Message string
+	// Suspects are the inputs that Message names.
+	Suspects []Key
 }
 
 // CanaryPhase is the state of the newest template's canary.
@@ -130,7 +132,7 @@ func (m *Machine) canaryPhase() CanaryPhase {
 func (m *Machine) heldChanges() (held []Held) {
 	for _, key := range m.keysWhere(func(c *change) bool { return c.hold != nil }) {
 		c := m.changes[key]
-		h := Held{Change: c.Change, Hash: c.failed, Reason: c.hold.failure.Reason, Message: c.hold.failure.Message}
+		h := Held{Change: c.Change, Hash: c.failed, Reason: c.hold.failure.Reason, Message: c.hold.failure.Message, Suspects: c.hold.failure.Suspects}
 		h.Key = key
 		held = append(held, h)
 	}
