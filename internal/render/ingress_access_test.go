@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/ingress/access"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 )
 
@@ -189,5 +190,23 @@ func TestIngressLibrary_Weakenings(t *testing.T) {
 				t.Errorf("got %q (incomplete: %t), want %q", text, d.Incomplete, tc[0])
 			}
 		})
+	}
+}
+
+func TestAccess_OwnersChallengeDoesNotWeakenGuest(t *testing.T) {
+	var s regexSite
+	render := func() *Output {
+		app := servingYAML(80, "")
+		share := func(template *v1alpha1.HAProxyTemplateConfig) {
+			setIngressOption(t, template, `"sharedHosts":["shared"]`)
+		}
+		return renderEdited(t, share, app+strings.ReplaceAll("---\n"+app, "shop", "guest")+s.objects)
+	}
+	s.add("shop/owner shared/owner")
+	s.add("guest/app shared/")
+	before := render()
+	s.add("shop/solver shared" + someChallenge)
+	if weakened := access.Compare(before.Plan.Maps, render().Plan.Maps, nil).Weakened; len(weakened) > 0 {
+		t.Errorf("weakened = %+v, want none", weakened)
 	}
 }

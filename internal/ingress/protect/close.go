@@ -256,9 +256,8 @@ func (p *protector) reserveChallenges(s *site) {
 
 	directory.Unscanned = true // expressions never get these requests
 	p.sequence++
-	s.Routes = append(s.Routes, &model.Route{
-		From: longest.From, Host: s.Host, Path: directory, Action: model.Action{Kind: model.Close}, Rank: longest.Rank, Sequence: p.sequence,
-	})
+	// The route belongs to no Ingress. Otherwise, each challenge of the owner would count as a weakening of that Ingress.
+	s.Routes = append(s.Routes, &model.Route{Host: s.Host, Path: directory, Action: model.Action{Kind: model.Close}, Rank: -1, Sequence: p.sequence})
 }
 
 func hasPrefixFold(text, prefix string) bool {
