@@ -15,9 +15,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
 )
 
-// isStopping reports whether HAProxy is in a soft stop: it serves open connections but accepts no
-// new ones. A reload in that state would start a worker that never receives the stop signal.
-func (a *agent) isStopping() bool { return a.observed.Info.Stopping != 0 }
+// isStopping reports whether HAProxy is shutting down and must not be reloaded. During a soft stop, a reload would start
+// a worker that never receives the stop signal. After it, a reload would wait for a master that does not return.
+func (a *agent) isStopping() bool {
+	return a.observed.Info.Stopping != 0 || a.terminating.Load() && a.workerStatus() == api.WorkerAbsent
+}
 
 // activation is a staged file set that is about to become current, and the apply that delivered
 // it.

@@ -49,6 +49,8 @@ type agent struct {
 	// maxDraining and routingWait are fields so that tests can change them.
 	maxDraining int
 	routingWait time.Duration
+	// terminating is true while the preStop hook waits for HAProxy, and after it has seen HAProxy exit.
+	terminating atomic.Bool
 
 	// lock serializes applies, epoch announcements, verified reads and the watch loop. It is a
 	// semaphore so that waiting for it can be canceled.

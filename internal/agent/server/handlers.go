@@ -178,8 +178,10 @@ func (s *Server) drain(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(bound + haproxy.CommandTimeout)); err != nil {
 		return nil, err
 	}
+	s.agent.terminating.Store(true)
 	report := s.agent.haproxy.Drain(r.Context(), bound)
 	if !report.Ended {
+		s.agent.terminating.Store(false)
 		return report, nil
 	}
 	return report, s.agent.disk.Write(s.agent.layout.Drained(), nil)

@@ -3,8 +3,10 @@ package server
 import (
 	"errors"
 	"net/http"
+	"net/http/httptest"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
@@ -25,15 +27,46 @@ func TestApply_RejectedDuringSoftStop(t *testing.T) {
 		seen, err := p.agent.haproxy.Observe(t.Context())
 		return err == nil && seen.Info.Stopping != 0
 	})
-	_, err := p.client.Apply(t.Context(), p.target, next)
-	var statusErr *client.StatusError
-	if !errors.As(err, &statusErr) || statusErr.Status != http.StatusServiceUnavailable || statusErr.Detail.Stage != api.StageStopping {
-		t.Errorf("apply during the soft stop = %v, want status 503 with stage stopping", err)
-	}
+	p.wantRejectedAsStopping(next)
 	ended := make(chan api.DrainReport, 1)
 	go func() { ended <- p.agent.haproxy.Drain(t.Context(), waitLimit) }()
 	open.close()
 	if report := <-ended; !report.Ended {
 		t.Errorf("HAProxy did not exit: %+v", report)
+	}
+}
+
+// The leader tries to repair a pod without a worker. If the pod is terminating, that apply would wait for a master that
+// never returns, and delay the agent's exit.
+func TestApply_RejectedAfterHAProxyExitsDuringDrain(t *testing.T) {
+	t.Parallel()
+	p := newPod(t)
+	drained := make(chan error, 1)
+	go func() {
+		request := httptest.NewRequestWithContext(t.Context(), http.MethodGet, api.RouteDrain+"?bound=5m", nil)
+		_, err := (&Server{agent: p.agent}).drain(deadlineRecorder{httptest.NewRecorder()}, request)
+		drained <- err
+	}()
+	eventually(t, "the drain to begin", p.agent.terminating.Load)
+	p.mustLoad(p.output("one")) // A terminating pod is updated for as long as it serves.
+	next := p.request(p.output("two"))
+
+	must(t, p.haproxy.Process.Signal(syscall.SIGTERM))
+	eventually(t, "HAProxy to exit", func() bool { return p.state(true).MasterStatus == api.MasterAbsent })
+	p.wantRejectedAsStopping(next)
+	must(t, <-drained)
+	p.wantRejectedAsStopping(next)
+}
+
+type deadlineRecorder struct{ *httptest.ResponseRecorder }
+
+func (deadlineRecorder) SetWriteDeadline(time.Time) error { return nil }
+
+func (p *pod) wantRejectedAsStopping(request client.ApplyRequest) {
+	p.t.Helper()
+	_, err := p.client.Apply(p.t.Context(), p.target, request)
+	var statusErr *client.StatusError
+	if !errors.As(err, &statusErr) || statusErr.Status != http.StatusServiceUnavailable || statusErr.Detail.Stage != api.StageStopping {
+		p.t.Fatalf("Apply() = %v, want status 503 with stage stopping", err)
 	}
 }
