@@ -222,6 +222,24 @@ func TestFeed_ExplainsUnservedIngresses(t *testing.T) {
 	})
 }
 
+// The feed cannot see that a Secret has changed, so every Ingress of a blocked fleet must say that changes wait.
+func TestFeed_BlockedFleetIsReportedOnUnchangedIngresses(t *testing.T) {
+	run(t, "", func(w *world) {
+		healthy := w.store("edge", "1", w.apply("web/pay", "edge", office))
+		w.observe("edge", healthy)
+		w.expect("", "pay edge Served Restricted")
+
+		blocked := healthy
+		blocked.Status = healthy.Status.DeepCopy()
+		blocked.Status.Conditions = []metav1.Condition{{Type: views.ConditionRendering, Status: metav1.ConditionFalse}}
+		w.observe("edge", blocked)
+		w.expect("", "pay edge Served Restricted FleetBlocked")
+
+		w.observe("edge", healthy)
+		w.expect("", "pay edge Served Restricted")
+	})
+}
+
 func TestFeed_BlockedFleetSaysWhetherEarlierRevisionIsServed(t *testing.T) {
 	for name, tc := range map[string]struct {
 		ingress, intended string

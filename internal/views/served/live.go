@@ -63,6 +63,9 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 			}
 			withdrawProtections(s, views.AccessPublic)
 		}
+		if live.isBlocked() {
+			appendProblem(s, dependenciesFrozen)
+		}
 	}
 	return entries
 }
@@ -71,8 +74,10 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 func (c *Checkpoint) SameEntries(a, b Live) bool {
 	changedA, reasonA, causeA := c.unverifiedAccess(&a)
 	changedB, reasonB, causeB := c.unverifiedAccess(&b)
-	return reasonA == reasonB && causeA == causeB && changedA.Equal(changedB) && a.emptyBackends().Equal(b.emptyBackends())
+	return reasonA == reasonB && causeA == causeB && changedA.Equal(changedB) && a.emptyBackends().Equal(b.emptyBackends()) && a.isBlocked() == b.isBlocked()
 }
+
+func (l Live) isBlocked() bool { return l.Report != nil && l.Report.Rendering.IsFalse() }
 
 func (l Live) emptyBackends() sets.Set[string] {
 	if l.Report == nil {
@@ -82,6 +87,11 @@ func (l Live) emptyBackends() sets.Set[string] {
 }
 
 var accessChanging = views.IngressProblem{Reason: "AccessChanging", Message: "a change of access is not yet verified for all proxies", Fix: askOperator}
+
+// dependenciesFrozen applies to every Ingress of a blocked fleet, because the views cannot see changes of tenants' Secrets.
+var dependenciesFrozen = views.IngressProblem{
+	Reason: FleetBlocked, Message: "the fleet does not deploy changes, so it may still use Secrets that were edited or deleted", Fix: askOperator,
+}
 
 func isProtected(r views.IngressRoute) bool {
 	return r.Access != views.AccessPublic || len(r.Protections) > 0
@@ -211,7 +221,7 @@ func (l Live) WhyPending(namespace, name string) views.IngressProblem {
 			}
 		case at >= 0:
 			return views.IngressProblem{Reason: "ChangeHeld", Message: "this revision is held with the reason " + l.Report.Held[at].Reason, Fix: "see the ChangeHeld event of the Ingress"}
-		case l.Report.Rendering.IsFalse():
+		case l.isBlocked():
 			return views.IngressProblem{Reason: FleetBlocked, Message: "the fleet does not deploy changes", Fix: askOperator}
 		}
 	}
