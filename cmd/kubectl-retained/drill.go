@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"os/exec"
 	"regexp"
 
 	"github.com/spf13/cobra"
@@ -98,6 +99,9 @@ func newDrillCommand(o *options) *cobra.Command {
 						verdict.Outcome = haproxycheck.Unknown
 						verdict.Message = "HAProxy accepts the configuration, but the real certificates were not validated."
 					}
+				}
+				if _, err := exec.LookPath(haproxy); err != nil {
+					verdict.Warnings = append(verdict.Warnings, "Install the HAProxy version that you want to test, or pass its path with --haproxy.")
 				}
 				*o.exitCode = max(*o.exitCode, drillExitCodes[verdict.Outcome])
 				text := fmt.Sprintf("%s: %s for HAProxy %s\n", restored.DisplayName, verdict.Outcome, verdict.Version)

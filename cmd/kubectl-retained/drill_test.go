@@ -16,7 +16,7 @@ func TestDrill_RemovesTemporaryDirectory(t *testing.T) {
 		code          int
 		wantText      string
 	}{
-		{"binary is missing", "/nonexistent/haproxy", 2, ": unknown for HAProxy"},
+		{"binary is missing", "/nonexistent/haproxy", 2, "or pass its path with --haproxy"},
 		{"HAProxy rejects the configuration", fakeHAProxy(t, "exit 1"), 1, ": refused for HAProxy 9.9"},
 		{"HAProxy prints a warning", fakeHAProxy(t, "echo '[WARNING]  (1) : config : old keyword' >&2"), 0, "old keyword"},
 		{"files are only accessible to the owner", fakeHAProxy(t, `
