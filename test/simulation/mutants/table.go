@@ -92,7 +92,7 @@ var mutants = []mutant{
 	{"streams: new sender does not list", unit(streamsPackage, "TestSchedules"), []edit{{"internal/endpoints/sender/session.go",
 		"case state.listed < max(1, s.requiredLists[w]):",
 		"case state.listed < max(1, s.requiredLists[w]) && !MUTANT || state.listed == 0:"}}},
-	{"streams: earlier sender does not list again", unit(streamsPackage, "TestSchedules"), []edit{{"internal/endpoints/follower/senders.go",
+	{"streams: earlier sender does not list again", unit(streamsPackage, "TestFollower_ReturnsToStaleSenderWithoutOldAddresses"), []edit{{"internal/endpoints/follower/senders.go",
 		"if s != c.followed {",
 		"if s != c.followed && !MUTANT {"}}},
 	{"streams: lagging sender is kept", unit(streamsPackage, "TestSchedules"), []edit{{"internal/endpoints/follower/senders.go",

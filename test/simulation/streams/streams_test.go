@@ -58,6 +58,24 @@ func TestFollower_KeepsServersWithoutSender(t *testing.T) {
 	}
 }
 
+func TestFollower_ReturnsToStaleSenderWithoutOldAddresses(t *testing.T) {
+	simulate(t, func(_ *testing.T, w *world) {
+		app := w.addService("n0", "app", 1)
+		p := w.follow(app)
+		w.startSender("b")
+		w.setFault("a", stalled)
+		w.move(app, 2)
+		advance(withNewSender)
+		w.expect(p, app, 2)
+
+		w.setFault("b", disconnected)
+		for range withNewSender / step {
+			advance(step)
+			w.expect(p, app, 2)
+		}
+	})
+}
+
 func TestFollower_AwaitFailsOnlyForNewKeysWithoutSender(t *testing.T) {
 	simulate(t, func(t *testing.T, w *world) {
 		both := []endpoints.Reference{w.addService("n0", "old", 1), w.addService("n0", "new", 2)}
