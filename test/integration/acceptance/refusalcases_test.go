@@ -82,7 +82,7 @@ var refusalCases = []refusalCase{
 		lost := r.createLostProxy(r.createLostNode(), "proxy-on-lost-node")
 		// At first, recovery assumes that the pod is still starting.
 		r.await("/healthz reports the starting pod", func(ctx context.Context) error { return r.wantRecoveryHealth(ctx, "PodStarting: pod "+lost.Name) })
-		return []string{"pod " + lost.Name, "kubectl delete pod " + lost.Name}, func() { r.deletePod(lost, new(int64)) }
+		return []string{"pod " + lost.Name, "kubectl delete pod -n " + r.namespace + " " + lost.Name}, func() { r.deletePod(lost, new(int64)) }
 	}},
 	{reason: "PodWorkerUnknown", provoke: func(r *refusalScenario) ([]string, func()) {
 		r.signal(r.victim, "haproxy", syscall.SIGSTOP)

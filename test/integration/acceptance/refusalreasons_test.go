@@ -23,7 +23,8 @@ import (
 )
 
 // TestRecovery_ReportsEveryRefusalReason provokes, one after another in a single outage, the
-// reasons for which recovery refuses to start pods.
+// reasons for which recovery refuses to start pods. It uses strict mode, because the default mode ignores
+// a pod that is not Ready and does not respond in time.
 //
 // Throughout the first part, the intended checkpoint is one that HAProxy rejects, so no pod is
 // started between two cases. The other reasons still surface, because recovery checks stored
@@ -35,7 +36,7 @@ import (
 //   - PodUnverified, PodContradictory and PodFilesDiffer need an agent that violates its API
 //     contract.
 func TestRecovery_ReportsEveryRefusalReason(t *testing.T) {
-	s := newScenario(t)
+	s := newScenario(t, strictMode)
 	r := &refusalScenario{scenario: s, valid: s.renderNow()}
 	s.blockSource()
 	s.stopAll(controllerDeployment, controllerName)
