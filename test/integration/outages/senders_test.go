@@ -179,32 +179,42 @@ func (s *scenario) withoutSenders(meanwhile func()) {
 func (s *scenario) killContainer(pod *corev1.Pod, name string) (awaitRestart func()) {
 	s.t.Helper()
 	must(s.t, signalContainer(pod, name, syscall.SIGKILL))
+	return func() { s.awaitRestart(pod, name) }
+}
+
+// awaitRestart waits until a container has restarted since pod was read, and is ready.
+func (s *scenario) awaitRestart(pod *corev1.Pod, name string) {
+	s.t.Helper()
 	at := slices.IndexFunc(pod.Status.ContainerStatuses, func(c corev1.ContainerStatus) bool { return c.Name == name })
-	return func() {
-		s.await("the container "+name+" has restarted", func(ctx context.Context) error {
-			now, err := s.core.Pods(fleetNamespace).Get(ctx, pod.Name, metav1.GetOptions{})
-			if err != nil {
-				return err
-			}
-			if c := now.Status.ContainerStatuses[at]; !c.Ready || c.RestartCount == pod.Status.ContainerStatuses[at].RestartCount {
-				return fmt.Errorf("ready is %t after %d restarts", c.Ready, c.RestartCount)
-			}
-			return nil
-		})
-	}
+	s.await("the container "+name+" has restarted", func(ctx context.Context) error {
+		now, err := s.core.Pods(fleetNamespace).Get(ctx, pod.Name, metav1.GetOptions{})
+		if err != nil {
+			return err
+		}
+		if c := now.Status.ContainerStatuses[at]; !c.Ready || c.RestartCount == pod.Status.ContainerStatuses[at].RestartCount {
+			return fmt.Errorf("ready is %t after %d restarts", c.Ready, c.RestartCount)
+		}
+		return nil
+	})
 }
 
 // etcd is restored without a revision bump, so later changes have lower resourceVersions than the senders have seen.
 func etcdRestored(s *scenario) (repair func()) {
 	const lostRevisions = 1000
+	// leaseSeenWithin covers a renewal of the leader's Lease, and the standby's next read of it.
+	const leaseSeenWithin = 7 * time.Second
 	s.requireDevCluster("replaces the data of etcd")
 	defer s.churn.pause()()
 	s.awaitReplicas(proxyWorkload)
 	s.rollOut(s.background)
+	s.awaitRolledOut(controllerDeployment)
+	controllers, err := s.readyPods(s.t.Context(), controllerSelector)
+	must(s.t, err)
 	restore := owncluster.SnapshotEtcd(s.t, "etcdutl snapshot restore snapshot.db --data-dir restored", "etcd", "kube-apiserver", "kube-controller-manager")
 	for i := range lostRevisions {
 		s.put(configMaps, fmt.Sprintf(`{apiVersion: v1, kind: ConfigMap, metadata: {namespace: %s, name: counter}, data: {count: "%d"}}`, tenant, i))
 	}
+	time.Sleep(leaseSeenWithin)
 	// The previous endpoint keeps responding, because the snapshot lists it.
 	must(s.t, s.background.app.replaceEndpoint(s.t.Context(), s.cluster, s.backendIP))
 	s.awaitLiveEndpoints()
@@ -223,6 +233,10 @@ func etcdRestored(s *scenario) (repair func()) {
 	s.rollOut(s.background)
 	s.report("every proxy served a new endpoint %.1f s after kube-apiserver was back", time.Since(began).Seconds())
 	s.startTraffic()
+	// Each controller exits when it sees that the Lease's resourceVersion has decreased.
+	for i := range controllers {
+		s.awaitRestart(&controllers[i], "controller")
+	}
 	stop()
 	return func() {}
 }
