@@ -14,20 +14,25 @@ func TestDrill_RemovesTemporaryDirectory(t *testing.T) {
 	tests := []struct {
 		name, haproxy string
 		code          int
-		wantText      string
+		wantTexts     []string
 	}{
-		{"binary is missing", "/nonexistent/haproxy", 2, "or pass its path with --haproxy"},
-		{"HAProxy rejects the configuration", fakeHAProxy(t, "exit 1"), 1, ": refused for HAProxy 9.9"},
-		{"HAProxy prints a warning", fakeHAProxy(t, "echo '[WARNING]  (1) : config : old keyword' >&2"), 0, "old keyword"},
+		{"binary is missing", "/nonexistent/haproxy", 2, []string{": unknown for HAProxy", "or pass its path with --haproxy"}},
+		{"HAProxy rejects the configuration", fakeHAProxy(t, "exit 1"), 1, []string{": refused for HAProxy 9.9"}},
+		{"HAProxy prints a warning", fakeHAProxy(t, "echo '[WARNING]  (1) : config : old keyword' >&2"), 0, []string{"old keyword"}},
 		{"files are only accessible to the owner", fakeHAProxy(t, `
 			for file; do :; done
-			ls -ld "$(dirname "$file")" | grep -q '^drwx------' && ls -l "$file" | grep -q '^-rw-------'`), 0, ": valid for HAProxy 9.9"},
+			ls -ld "$(dirname "$file")" | grep -q '^drwx------' && ls -l "$file" | grep -q '^-rw-------'`), 0, []string{": valid for HAProxy 9.9"}},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			code, out, errOut := runPlugin(t, "", "kubectl-retained", "drill", "-f", testdataDir+"healthy.yaml", "--haproxy", tc.haproxy)
-			if code != tc.code || !strings.Contains(out, tc.wantText) {
-				t.Errorf("exit code %d, want %d, and %q in:\n%s%s", code, tc.code, tc.wantText, out, errOut)
+			if code != tc.code {
+				t.Errorf("exit code %d, want %d:\n%s%s", code, tc.code, out, errOut)
+			}
+			for _, want := range tc.wantTexts {
+				if !strings.Contains(out, want) {
+					t.Errorf("the output does not contain %q:\n%s%s", want, out, errOut)
+				}
 			}
 			if left, _ := os.ReadDir(dir); len(left) > 0 {
 				t.Errorf("the drill left %v behind", left)
