@@ -3,10 +3,8 @@ package server
 import (
 	"errors"
 	"net/http"
-	"net/http/httptest"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/agent/client"
@@ -41,11 +39,15 @@ func TestApply_RejectedDuringSoftStop(t *testing.T) {
 func TestApply_RejectedAfterHAProxyExitsDuringDrain(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
-	drained := make(chan error, 1)
+	drained := make(chan int, 1) // the response status, or zero if the request failed
 	go func() {
-		request := httptest.NewRequestWithContext(t.Context(), http.MethodGet, api.RouteDrain+"?bound=5m", nil)
-		_, err := (&Server{agent: p.agent}).drain(deadlineRecorder{httptest.NewRecorder()}, request)
-		drained <- err
+		response, err := p.localClient().Get("http://agent" + api.RouteDrain + "?bound=5m")
+		if err != nil {
+			drained <- 0
+			return
+		}
+		response.Body.Close()
+		drained <- response.StatusCode
 	}()
 	eventually(t, "the drain to begin", p.agent.terminating.Load)
 	p.mustLoad(p.output("one")) // A terminating pod is updated for as long as it serves.
@@ -54,13 +56,11 @@ func TestApply_RejectedAfterHAProxyExitsDuringDrain(t *testing.T) {
 	must(t, p.haproxy.Process.Signal(syscall.SIGTERM))
 	eventually(t, "HAProxy to exit", func() bool { return p.state(true).MasterStatus == api.MasterAbsent })
 	p.wantRejectedAsStopping(next)
-	must(t, <-drained)
+	if status := <-drained; status != http.StatusOK {
+		t.Fatalf("drain: status %d", status)
+	}
 	p.wantRejectedAsStopping(next)
 }
-
-type deadlineRecorder struct{ *httptest.ResponseRecorder }
-
-func (deadlineRecorder) SetWriteDeadline(time.Time) error { return nil }
 
 func (p *pod) wantRejectedAsStopping(request client.ApplyRequest) {
 	p.t.Helper()

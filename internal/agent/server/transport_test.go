@@ -128,11 +128,7 @@ func TestLocalSocket_ServesReadOnlyRoutes(t *testing.T) {
 	if info.Mode().Perm() != 0o600 {
 		t.Errorf("socket has mode %s", info.Mode())
 	}
-	local := &http.Client{Transport: &http.Transport{DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			var dialer net.Dialer
-			return dialer.DialContext(ctx, "unix", p.layout.AgentSocket())
-		}}}
+	local := p.localClient()
 	get := func(route string, into any) int {
 		t.Helper()
 		response, err := local.Get("http://agent" + route)
@@ -176,4 +172,13 @@ func TestLocalSocket_ServesReadOnlyRoutes(t *testing.T) {
 	if _, err := os.Stat(p.layout.Drained()); err == nil {
 		t.Error("the drain marker survived a restart")
 	}
+}
+
+// localClient returns a client that sends every request to the agent's local socket.
+func (p *pod) localClient() *http.Client {
+	return &http.Client{Transport: &http.Transport{DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			var dialer net.Dialer
+			return dialer.DialContext(ctx, "unix", p.layout.AgentSocket())
+		}}}
 }
