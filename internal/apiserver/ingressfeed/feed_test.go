@@ -222,7 +222,8 @@ func TestFeed_ExplainsUnservedIngresses(t *testing.T) {
 	})
 }
 
-// The feed cannot see that a Secret has changed, so every Ingress of a blocked fleet must say that changes wait.
+// The API server does not watch the Secrets that an Ingress references, so it cannot tell which Ingresses have pending
+// changes. It therefore reports a blocked fleet on all of them.
 func TestFeed_BlockedFleetIsReportedOnUnchangedIngresses(t *testing.T) {
 	run(t, "", func(w *world) {
 		healthy := w.store("edge", "1", w.apply("web/pay", "edge", office))
