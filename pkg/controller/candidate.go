@@ -22,8 +22,8 @@ import (
 // become the leader, for example because it cannot write a Lease.
 const reasonTermRefused = string(checkpoint.ReasonTermRefused)
 
-// headStart is how long a replica that has never deployed leaves the election of a recreated template to the others.
-// The previous leader remembers the served certificates, whose checkpoints are deleted with the template.
+// headStart is how long a replica that remembers no certificates leaves the election of a recreated template to the
+// others. The previous leader remembers the served certificates, whose checkpoints are deleted with the template.
 const headStart = 3 * time.Second
 
 // candidate takes part in leader election for as long as the template's UID and settings

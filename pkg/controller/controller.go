@@ -141,7 +141,7 @@ type Controller struct {
 	pods   *fleet.Discovery
 	// inputsChanged is raised when the next render might differ.
 	inputsChanged wakeup.Signal
-	// certificates are those of the last output that this process deployed, or nil.
+	// certificates are those of the last output that this process deployed or inherited, or nil.
 	certificates atomic.Pointer[certificates.Served]
 	// term is the running term, or nil.
 	term atomic.Pointer[leaderTerm]

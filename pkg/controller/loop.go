@@ -43,7 +43,7 @@ type loop struct {
 	publisher      *publish.Publisher
 	reporter       *reporter
 	fleetReporter  *fleetReporter
-	// certificates are those of the last output that this process deployed. They outlive the template.
+	// certificates are those of the last output that this process deployed or inherited. They outlive the template.
 	certificates *atomic.Pointer[certificates.Served]
 	// changed is raised when the next render might differ.
 	changed wakeup.Signal

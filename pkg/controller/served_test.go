@@ -393,6 +393,32 @@ func TestServedCertificate_SurvivesRenewalBetweenLeaders(t *testing.T) {
 	}
 }
 
+// An operator may recreate the template to repair a leader that has never been able to deploy.
+func TestServedCertificate_SurvivesRecreationBeforeFirstDeployment(t *testing.T) {
+	mistakes := map[string]string{"syntax error": "{{ if }}", "render fails": `{{ fail "broken" }}`}
+	for name, mistake := range mistakes {
+		t.Run(name, func(t *testing.T) {
+			forEach(t, []disruption{lostInputs, lostLeases}, func(_ *testing.T, s *tenants, d disruption) {
+				served := s.enableTLS("shop")
+				s.restart()
+				unusableRenewals["wrong key"](s)
+				pass(time.Minute)
+				working := s.spec.HAProxyConfig.Template
+				s.spec.HAProxyConfig.Template += mistake
+				d.do(s)
+
+				s.spec.HAProxyConfig.Template = working
+				recreatedTemplate.do(s)
+				s.within(0, "shop.example has its first certificate", presents("shop.example", served))
+				s.expectOnlyHeld("shop/tls")
+
+				s.remove("Secret", "shop/tls")
+				s.within(promptly, "the deleted certificate is gone", func(f files) bool { return f.certificateOf("shop.example") == "" })
+			})
+		})
+	}
+}
+
 func TestServedCertificate_IsKeptPerName(t *testing.T) {
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		served := s.enableTLS("shop", "www.shop.example")

@@ -48,6 +48,7 @@ func (l *loop) restore(ctx context.Context) bool {
 		OtherRelease: intent.Inputs.Release != release.Get().GitVersion,
 	}
 	acknowledged := l.loadCheckpoint(ctx, intent)
+	l.rememberCertificates(ctx, acknowledged)
 	if state.Proven != nil && acknowledged == nil && l.podsRun(ctx, state.Proven.PlanID, intent.Canary) {
 		stored.Proven = new(l.restoreInputs(ctx, *state.Proven, intent.Inputs.Proven.Template))
 	}
@@ -57,6 +58,22 @@ func (l *loop) restore(ctx context.Context) bool {
 	l.state.storeProblems = inherited.Problems
 	l.reporter.reportRestoreProblems(inherited.Problems)
 	return true
+}
+
+// rememberCertificates keeps the served certificates in memory, because the template and its checkpoints may be deleted
+// before this leader deploys anything. output is the intent's checkpoint. If it is nil, another checkpoint is used.
+func (l *loop) rememberCertificates(ctx context.Context, output *checkpoint.Output) {
+	if output == nil {
+		ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
+		defer cancel()
+		var err error
+		if output, err = l.recovery.ServedCheckpoint(ctx); err != nil {
+			klog.FromContext(ctx).Info("Could not read the served certificates from a checkpoint", "err", err)
+		}
+	}
+	if output != nil {
+		l.certificates.Store(new(render.CertificatesOf(output)))
+	}
 }
 
 // restoreInputs compiles a stored template, and hands the stored HTTP resources to their fetchers.

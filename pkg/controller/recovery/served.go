@@ -50,6 +50,16 @@ func (r *Recovery) Served(ctx context.Context, canary *fencing.Canary) (Served, 
 	return served, nil
 }
 
+// ServedCheckpoint returns Served.Checkpoint without contacting the pods. It returns an error if the API server cannot
+// be read.
+func (r *Recovery) ServedCheckpoint(ctx context.Context) (*checkpoint.Output, error) {
+	stored, err := r.readStoredOutputs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return cmp.Or(stored.intended, stored.newest), nil
+}
+
 // storedOutputs holds the newest checkpoint that passes verification, and the one that the intent can be recovered
 // from. Either may be nil.
 type storedOutputs struct{ newest, intended *checkpoint.Output }
