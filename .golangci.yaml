@@ -23,23 +23,23 @@ linters:
         pure:
           list-mode: lax
           files:
-          - "**/internal/plan/*.go"
-          - "**/internal/checkpoint/*.go"
-          - "**/internal/fencing/*.go"
-          - "**/internal/agent/api/*.go"
-          - "**/internal/auth/policy/*.go"
+          - "**/internal/stored/plan/*.go"
+          - "**/internal/stored/checkpoint/*.go"
+          - "**/internal/stored/fencing/*.go"
+          - "**/internal/proxy/agent/api/*.go"
+          - "**/internal/proxy/auth/policy/*.go"
           - "**/internal/endpoints/*.go"
           - "**/internal/endpoints/addresses/*.go"
-          - "**/internal/haproxyline/*.go"
-          - "**/internal/redact/*.go"
-          - "**/internal/selection/*.go"
+          - "**/internal/haproxy/syntax/*.go"
+          - "**/internal/haproxy/redact/*.go"
+          - "**/internal/stored/selection/*.go"
           - "**/internal/views/inventory/*.go"
           - "**/internal/views/served/*.go"
           - "**/internal/ingress/**"
-          - "**/internal/preview/*.go"
-          - "**/internal/routing/*.go"
-          - "**/internal/fleetstatus/*.go"
-          - "**/internal/changelog/*.go"
+          - "**/internal/ingress/preview/*.go"
+          - "**/internal/render/routing/*.go"
+          - "**/internal/stored/fleetstatus/*.go"
+          - "**/internal/views/changelog/*.go"
           - "**/pkg/controller/core/*.go"
           - "!$test"
           allow:
@@ -55,50 +55,149 @@ linters:
         stored-format:
           list-mode: lax
           files:
-          - "**/internal/plan/*.go"
-          - "**/internal/checkpoint/*.go"
+          - "**/internal/stored/plan/*.go"
+          - "**/internal/stored/checkpoint/*.go"
           - "!$test"
           deny:
-          - {pkg: k8s.io/, desc: convert Kubernetes objects in internal/convert}
-          - {pkg: sigs.k8s.io/, desc: convert Kubernetes objects in internal/convert}
-        # The core packages are the bottom layer.
-        core:
+          - {pkg: k8s.io/, desc: convert Kubernetes objects in internal/stored/convert}
+          - {pkg: sigs.k8s.io/, desc: convert Kubernetes objects in internal/stored/convert}
+        # One rule for each group in internal. The group's doc.go explains it.
+        group-stored:
           list-mode: lax
-          files:
-          - "**/internal/plan/**"
-          - "**/internal/checkpoint/**"
-          - "**/internal/fencing/**"
-          - "**/internal/agent/api/**"
-          - "**/internal/convert/**"
-          - "**/internal/selection/**"
-          - "**/internal/util/**"
-          - "**/pkg/apis/**"
-          - "!$test"
+          files: ["**/internal/stored/**", "**/pkg/apis/**", "!$test"]
           allow:
-          - github.com/holdfast-project/holdfast/internal/plan
-          - github.com/holdfast-project/holdfast/internal/checkpoint
           - github.com/holdfast-project/holdfast/internal/endpoints$
-          - github.com/holdfast-project/holdfast/internal/fencing
-          - github.com/holdfast-project/holdfast/internal/convert
+          - github.com/holdfast-project/holdfast/internal/stored/
           - github.com/holdfast-project/holdfast/internal/util/
           - github.com/holdfast-project/holdfast/pkg/apis/
           deny:
-          - {pkg: github.com/holdfast-project/holdfast/, desc: core packages import only other core packages}
-        # The read side never links the code that writes or deploys.
-        views:
+          - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/stored/doc.go}
+        group-haproxy:
           list-mode: lax
-          files:
-          - "**/internal/views/**"
-          - "**/internal/apiserver/**"
-          - "**/internal/cli/**"
-          - "**/pkg/registry/**"
-          - "!$test"
+          files: ["**/internal/haproxy/**", "!$test"]
+          allow:
+          - github.com/holdfast-project/holdfast/internal/endpoints$
+          - github.com/holdfast-project/holdfast/internal/haproxy/
+          - github.com/holdfast-project/holdfast/internal/stored/
+          - github.com/holdfast-project/holdfast/internal/util/
           deny:
-          - {pkg: github.com/holdfast-project/holdfast/pkg/controller, desc: views are computed from stored objects only}
-          - {pkg: github.com/holdfast-project/holdfast/internal/agent, desc: views are computed from stored objects only}
-          - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: views are computed from stored objects only}
-          - {pkg: github.com/holdfast-project/holdfast/internal/watches, desc: views are computed from stored objects only}
-          - {pkg: github.com/holdfast-project/holdfast/internal/issuer, desc: views are computed from stored objects only}
+          - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/haproxy/doc.go}
+        group-endpoints:
+          list-mode: lax
+          files: ["**/internal/endpoints/**", "!$test"]
+          allow:
+          - github.com/holdfast-project/holdfast/internal/endpoints
+          - github.com/holdfast-project/holdfast/internal/stored/plan
+          - github.com/holdfast-project/holdfast/internal/util/
+          deny:
+          - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/endpoints/doc.go}
+        group-ingress:
+          list-mode: lax
+          files: ["**/internal/ingress/**", "!$test"]
+          allow:
+          - github.com/holdfast-project/holdfast/internal/endpoints$
+          - github.com/holdfast-project/holdfast/internal/endpoints/addresses
+          - github.com/holdfast-project/holdfast/internal/haproxy/syntax
+          - github.com/holdfast-project/holdfast/internal/ingress
+          - github.com/holdfast-project/holdfast/internal/proxy/agent/api
+          - github.com/holdfast-project/holdfast/internal/proxy/auth/policy
+          - github.com/holdfast-project/holdfast/internal/render/routing
+          - github.com/holdfast-project/holdfast/internal/stored/
+          - github.com/holdfast-project/holdfast/internal/util/
+          deny:
+          - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/ingress/doc.go}
+        group-render:
+          list-mode: lax
+          files: ["**/internal/render/**", "!$test"]
+          allow:
+          - github.com/holdfast-project/holdfast/internal/endpoints$
+          - github.com/holdfast-project/holdfast/internal/endpoints/addresses
+          - github.com/holdfast-project/holdfast/internal/haproxy/
+          - github.com/holdfast-project/holdfast/internal/ingress
+          - github.com/holdfast-project/holdfast/internal/proxy/agent/api
+          - github.com/holdfast-project/holdfast/internal/render
+          - github.com/holdfast-project/holdfast/internal/stored/
+          - github.com/holdfast-project/holdfast/internal/util/
+          - github.com/holdfast-project/holdfast/library/
+          - github.com/holdfast-project/holdfast/pkg/apis/
+          deny:
+          - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/render/doc.go}
+        group-proxy:
+          list-mode: lax
+          files: ["**/internal/proxy/**", "!$test"]
+          allow:
+          - github.com/holdfast-project/holdfast/internal/endpoints
+          - github.com/holdfast-project/holdfast/internal/haproxy/syntax
+          - github.com/holdfast-project/holdfast/internal/ingress/rows
+          - github.com/holdfast-project/holdfast/internal/proxy/
+          - github.com/holdfast-project/holdfast/internal/stored/plan
+          - github.com/holdfast-project/holdfast/internal/util/
+          deny:
+          - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/proxy/doc.go}
+          - {pkg: k8s.io/client-go/kubernetes, desc: proxy pods have no access to the Kubernetes API}
+        group-views:
+          list-mode: lax
+          files: ["**/internal/views/**", "!$test"]
+          allow:
+          - github.com/holdfast-project/holdfast/internal/endpoints$
+          - github.com/holdfast-project/holdfast/internal/haproxy/syntax
+          - github.com/holdfast-project/holdfast/internal/ingress
+          - github.com/holdfast-project/holdfast/internal/render/routing
+          - github.com/holdfast-project/holdfast/internal/stored/
+          - github.com/holdfast-project/holdfast/internal/util/
+          - github.com/holdfast-project/holdfast/internal/views/
+          - github.com/holdfast-project/holdfast/pkg/apis/
+          deny:
+          - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/views/doc.go}
+        group-apiserver:
+          list-mode: lax
+          files: ["**/internal/apiserver/**", "**/pkg/registry/**", "!$test"]
+          allow:
+          - github.com/holdfast-project/holdfast/generated/
+          - github.com/holdfast-project/holdfast/internal/apiserver
+          - github.com/holdfast-project/holdfast/internal/ingress/parse
+          - github.com/holdfast-project/holdfast/internal/render/routing
+          - github.com/holdfast-project/holdfast/internal/stored/
+          - github.com/holdfast-project/holdfast/internal/util/
+          - github.com/holdfast-project/holdfast/internal/views/
+          - github.com/holdfast-project/holdfast/pkg/apis/
+          - github.com/holdfast-project/holdfast/pkg/registry
+          deny:
+          - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/apiserver/doc.go}
+        group-cli:
+          list-mode: lax
+          files: ["**/internal/cli/**", "!$test", "!**/hack/**"]
+          allow:
+          - github.com/holdfast-project/holdfast/generated/
+          - github.com/holdfast-project/holdfast/internal/apiserver/logstore
+          - github.com/holdfast-project/holdfast/internal/cli
+          - github.com/holdfast-project/holdfast/internal/endpoints$
+          - github.com/holdfast-project/holdfast/internal/haproxy/
+          - github.com/holdfast-project/holdfast/internal/ingress
+          - github.com/holdfast-project/holdfast/internal/render/routing
+          - github.com/holdfast-project/holdfast/internal/stored/
+          - github.com/holdfast-project/holdfast/internal/util/
+          - github.com/holdfast-project/holdfast/internal/views/
+          - github.com/holdfast-project/holdfast/pkg/apis/
+          - github.com/holdfast-project/holdfast/pkg/registry/
+          deny:
+          - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/cli/doc.go}
+        group-issuer:
+          list-mode: lax
+          files: ["**/internal/issuer/**", "!$test"]
+          allow:
+          - github.com/holdfast-project/holdfast/internal/stored/
+          - github.com/holdfast-project/holdfast/internal/util/
+          - github.com/holdfast-project/holdfast/pkg/apis/
+          deny:
+          - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/issuer/doc.go}
+        group-util:
+          list-mode: lax
+          files: ["**/internal/util/**", "!$test"]
+          allow:
+          - github.com/holdfast-project/holdfast/internal/util/
+          deny:
+          - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/util/doc.go}
         # The code that the plugin's commands share imports none of them.
         cli-shared:
           list-mode: lax
@@ -108,21 +207,6 @@ linters:
           - github.com/holdfast-project/holdfast/internal/cli/rawinput
           deny:
           - {pkg: github.com/holdfast-project/holdfast/internal/cli, desc: move the code to the command's package}
-        # The containers of a proxy pod have no access to the Kubernetes API.
-        agent:
-          list-mode: lax
-          files:
-          - "**/internal/agent/**"
-          - "**/internal/auth/**"
-          - "!$test"
-          deny:
-          - {pkg: github.com/holdfast-project/holdfast/pkg/, desc: the agent only talks to HAProxy and the controller}
-          - {pkg: github.com/holdfast-project/holdfast/generated/, desc: the agent only talks to HAProxy and the controller}
-          - {pkg: k8s.io/client-go/kubernetes, desc: the agent only talks to HAProxy and the controller}
-          - {pkg: github.com/holdfast-project/holdfast/internal/views, desc: the agent only talks to HAProxy and the controller}
-          - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: the agent only talks to HAProxy and the controller}
-          - {pkg: github.com/holdfast-project/holdfast/internal/watches, desc: the agent only talks to HAProxy and the controller}
-          - {pkg: github.com/holdfast-project/holdfast/internal/apiserver, desc: the agent only talks to HAProxy and the controller}
         # Only package controller combines the steps of the controller.
         controller-parts:
           list-mode: lax
@@ -131,20 +215,15 @@ linters:
           - "**/pkg/controller/fleet/*.go"
           - "**/pkg/controller/publish/*.go"
           - "**/pkg/controller/status/*.go"
-          - "**/internal/render/*.go"
-          - "**/internal/httpsource/*.go"
-          - "**/internal/haproxycheck/*.go"
-          - "**/internal/ingress/**"
           - "!$test"
+          allow: [github.com/holdfast-project/holdfast/internal/render/routing]
           deny:
           - {pkg: github.com/holdfast-project/holdfast/pkg/controller, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: pass it in from package controller}
-          - {pkg: github.com/holdfast-project/holdfast/internal/watches, desc: pass it in from package controller}
-          - {pkg: github.com/holdfast-project/holdfast/internal/httpsource, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/views, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/apiserver, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/cli, desc: pass it in from package controller}
-          - {pkg: github.com/holdfast-project/holdfast/internal/agent/server, desc: pass it in from package controller}
+          - {pkg: github.com/holdfast-project/holdfast/internal/proxy/agent/server, desc: pass it in from package controller}
         recovery:
           list-mode: lax
           files: ["**/pkg/controller/recovery/*.go", "!$test"]
@@ -152,12 +231,6 @@ linters:
           deny:
           - {pkg: github.com/holdfast-project/holdfast/pkg/controller, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: recovery must work while rendering fails}
-          - {pkg: github.com/holdfast-project/holdfast/internal/watches, desc: recovery must work while rendering fails}
-        watches:
-          list-mode: lax
-          files: ["**/internal/watches/*.go", "!$test"]
-          deny:
-          - {pkg: github.com/holdfast-project/holdfast/pkg/controller, desc: pass it in from package controller}
         # Test helpers stay out of the binaries.
         product:
           list-mode: lax

@@ -317,16 +317,16 @@ nightly-sim: # Run different simulation schedules every day, and measure their d
 
 .PHONY: nightly-agent
 nightly-agent: haproxy # The agent's tests, with more iterations.
-	HOLDFAST_TEST_FULL=1 $(GO) test -count=1 $(GOTESTFLAGS) ./internal/agent/...
+	HOLDFAST_TEST_FULL=1 $(GO) test -count=1 $(GOTESTFLAGS) ./internal/proxy/agent/...
 
 .PHONY: nightly-measure
 nightly-measure: haproxy # The agent's memory, and the Go benchmarks.
-	$(GO) test -count=1 $(GOTESTFLAGS) -v -run '^TestAgent_StaysWithinMemoryBudget$$' ./internal/agent/server
+	$(GO) test -count=1 $(GOTESTFLAGS) -v -run '^TestAgent_StaysWithinMemoryBudget$$' ./internal/proxy/agent/server
 	$(GO) test -p $(JOBS) $(GOTESTFLAGS) -run '^$$' -bench . -benchtime 1x ./...
 
 # Packages that start goroutines. The race detector would only slow down the others.
-CONCURRENT := ./pkg/controller/... ./internal/agent/client ./internal/agent/mtls ./internal/apiserver/... \
-	./internal/haproxycheck ./internal/httpsource ./internal/issuer ./internal/render ./internal/watches \
+CONCURRENT := ./pkg/controller/... ./internal/proxy/agent/client ./internal/proxy/agent/mtls ./internal/apiserver/... \
+	./internal/haproxy/check ./internal/render/httpsource ./internal/issuer ./internal/render ./internal/render/watches \
 	./internal/util/kubeconfig ./internal/util/probes \
 	./test/framework/fakeapi ./test/simulation/streams
 
@@ -336,7 +336,7 @@ CONCURRENT := ./pkg/controller/... ./internal/agent/client ./internal/agent/mtls
 test-race: haproxy # Run the unit tests of concurrent packages with the race detector.
 	$(GO) test $(GOTESTFLAGS) -run '^TestSimulation_' ./internal/apiserver/viewfeed -viewfeed.seeds 1000
 	CGO_ENABLED=1 $(GO) test -p $(JOBS) -race -cpu 1 $(GOTESTFLAGS) $(CONCURRENT)
-	CGO_ENABLED=1 $(GO) test -race $(GOTESTFLAGS) ./internal/agent/server ./internal/agent/runtimeapi ./internal/agent/haproxy
+	CGO_ENABLED=1 $(GO) test -race $(GOTESTFLAGS) ./internal/proxy/agent/server ./internal/proxy/agent/runtimeapi ./internal/proxy/agent/haproxy
 
 .PHONY: test-browser
 test-browser: haproxy # Open WebSockets from headless Chromium, which is installed if it is missing.

@@ -18,8 +18,8 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/component-base/version"
 
-	"github.com/holdfast-project/holdfast/internal/agent/api"
-	"github.com/holdfast-project/holdfast/internal/agent/server"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/server"
 	"github.com/holdfast-project/holdfast/internal/util/logging"
 	"github.com/holdfast-project/holdfast/internal/util/probes"
 )

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/internal/agent/filestore"
-	"github.com/holdfast-project/holdfast/internal/agent/haproxy"
-	"github.com/holdfast-project/holdfast/internal/agent/server"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/server"
 )
 
 func newServers(config *server.Config) *cobra.Command {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/internal/changelog"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
+	"github.com/holdfast-project/holdfast/internal/views/changelog"
 )
 
 const timeHelp = `A time is written as 2026-03-01T12:00:00Z, as a duration before now such as 90m,

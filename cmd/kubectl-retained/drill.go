@@ -10,8 +10,8 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/content"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/stored/selection"
 )
 
 const drillHelp = `Validate a checkpoint with a local HAProxy binary.
@@ -43,7 +43,7 @@ const drillExamples = `  # Validate with the haproxy on PATH, for example inside
   %[1]s drill -f edge.yaml --haproxy /usr/local/sbin/haproxy`
 
 // drillExitCodes maps HAProxy's validation result to an exit code. Keep it in sync with drillHelp.
-var drillExitCodes = map[haproxycheck.Validity]int{haproxycheck.Valid: 0, haproxycheck.Refused: 1, haproxycheck.Unknown: 2}
+var drillExitCodes = map[check.Validity]int{check.Valid: 0, check.Refused: 1, check.Unknown: 2}
 
 // defaultPathOrigin matches the directive with which HAPTIC templates set the pod's file
 // directory. The drill rewrites it, because it puts the files in a temporary directory.
@@ -84,19 +84,19 @@ func newDrillCommand(o *options) *cobra.Command {
 					return err
 				}
 				restored.Output.Configuration = defaultPathOrigin.ReplaceAll(restored.Output.Configuration, []byte("${1}config"))
-				checker := haproxycheck.New(haproxy, "")
+				checker := check.New(haproxy, "")
 				checker.AllowUnsafe = allowUnsafe
-				verdict, err := checker.Check(ctx, restored.Output, haproxycheck.Rehearsal)
+				verdict, err := checker.Check(ctx, restored.Output, check.Rehearsal)
 				if err != nil {
 					return err
 				}
 				if verdict.Unsafe {
-					verdict.Outcome = haproxycheck.Unknown // HAProxy has not seen the checkpoint
+					verdict.Outcome = check.Unknown // HAProxy has not seen the checkpoint
 				}
 				if standIns > 0 {
 					verdict.Warnings = append(verdict.Warnings, fmt.Sprintf("Stand-ins replaced %d certificate files because you have no permission to read Secrets.", standIns))
-					if verdict.Outcome == haproxycheck.Valid {
-						verdict.Outcome = haproxycheck.Unknown
+					if verdict.Outcome == check.Valid {
+						verdict.Outcome = check.Unknown
 						verdict.Message = "HAProxy accepts the configuration, but the real certificates were not validated."
 					}
 				}
@@ -118,7 +118,7 @@ func newDrillCommand(o *options) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&haproxy, "haproxy", "haproxy", "Name or path of the HAProxy binary.")
-	cmd.Flags().BoolVar(&allowUnsafe, haproxycheck.AllowUnsafeFlag, false, "Validate a checkpoint even if it runs code or opens other files on this machine.")
+	cmd.Flags().BoolVar(&allowUnsafe, check.AllowUnsafeFlag, false, "Validate a checkpoint even if it runs code or opens other files on this machine.")
 	o.addFlags(cmd, "Check")
 	return cmd
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/internal/changelog"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
+	"github.com/holdfast-project/holdfast/internal/views/changelog"
 )
 
 const historyHelp = `Show the change log of each fleet, newest first: deployments and their causes,

@@ -12,7 +12,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/holdfast-project/holdfast/internal/preview"
+	"github.com/holdfast-project/holdfast/internal/ingress/preview"
 )
 
 // nginxIngress returns an Ingress for "namespace/name" that routes "host/path" to the Service web.

@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/apiserver/logstore"
 	"github.com/holdfast-project/holdfast/internal/apiserver/recorder"
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewfeed"
-	"github.com/holdfast-project/holdfast/internal/changelog"
+	"github.com/holdfast-project/holdfast/internal/views/changelog"
 )
 
 // ChangeLogOptions configures the change log.

@@ -17,8 +17,8 @@ import (
 	netutils "k8s.io/utils/net"
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/active"
-	"github.com/holdfast-project/holdfast/internal/changelog"
 	"github.com/holdfast-project/holdfast/internal/util/kubeconfig"
+	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 

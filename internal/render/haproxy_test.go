@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -33,8 +33,8 @@ func writeOutput(t *testing.T, out *checkpoint.Output) string {
 // checkWithHAProxy validates an output as the controller does.
 func checkWithHAProxy(t *testing.T, out *checkpoint.Output) {
 	t.Helper()
-	verdict, err := haproxycheck.New(requires.HAProxy(t), t.TempDir()).Check(t.Context(), out, haproxycheck.NewOutput)
-	if err != nil || verdict.Outcome != haproxycheck.Valid {
+	verdict, err := check.New(requires.HAProxy(t), t.TempDir()).Check(t.Context(), out, check.NewOutput)
+	if err != nil || verdict.Outcome != check.Valid {
 		t.Errorf("Check() = %+v, %v, want a valid output:\n%s", verdict, err, out.Configuration)
 	}
 }

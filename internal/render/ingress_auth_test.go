@@ -19,7 +19,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
-	authserver "github.com/holdfast-project/holdfast/internal/auth/server"
+	authserver "github.com/holdfast-project/holdfast/internal/proxy/auth/server"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/agenttest"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/holdfast-project/holdfast/internal/agent/traffic"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/traffic"
 )
 
 // meteredPod runs workers and the agent's receiver with one directory for their sockets.

@@ -14,9 +14,9 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/preview"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
-	"github.com/holdfast-project/holdfast/internal/plan"
-	"github.com/holdfast-project/holdfast/internal/preview"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/redact"
+	"github.com/holdfast-project/holdfast/internal/haproxy/redact"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 )
 
 // Redactor returns a function that redacts the messages of HAProxy and of agents about an output of

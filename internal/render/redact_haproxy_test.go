@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -23,7 +23,7 @@ func TestRedactor_KeepsOnlyTemplateTextInHAProxyErrors(t *testing.T) {
 	} {
 		r := mustCompile(t, templateOf(start+line+"\n", withHTTPResource("d")))
 		output := mustRender(t, r, Snapshot{}.withDocuments(map[string]string{"d": "alice:Hunter2_pass"}), Options{})
-		verdict, err := haproxycheck.New(requires.HAProxy(t), "").Check(t.Context(), output.Output, haproxycheck.NewOutput)
+		verdict, err := check.New(requires.HAProxy(t), "").Check(t.Context(), output.Output, check.NewOutput)
 		got := r.Redactor(output.Output)(verdict.Message)
 		t.Log(got)
 		if err != nil || !strings.Contains(got, want) || strings.Contains(got, "Hunter2") {

@@ -8,12 +8,12 @@ import (
 	"text/template"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/agent/api"
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
-	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // Timeout is the maximum duration of one render.

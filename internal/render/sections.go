@@ -11,10 +11,10 @@ import (
 
 	"k8s.io/utils/ptr"
 
-	"github.com/holdfast-project/holdfast/internal/agent/api"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // sectionKeywords start a section of HAProxy's configuration.

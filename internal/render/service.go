@@ -9,7 +9,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // errReservedComment keeps templates and their inputs from naming a Service port that the "backend" function has not checked.

@@ -11,11 +11,11 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
@@ -129,8 +129,8 @@ func TestService_SettingsAreCheckedOnAPlaceholder(t *testing.T) {
 		t.Error("a streamed backend does not inherit the validation of an equal one")
 	}
 	checkWithHAProxy(t, empty)
-	verdict, err := haproxycheck.New(requires.HAProxy(t), t.TempDir()).Check(t.Context(), streamed, haproxycheck.Recovery)
-	if err != nil || verdict.Outcome != haproxycheck.Refused || !strings.Contains(verdict.Message, "second") {
+	verdict, err := check.New(requires.HAProxy(t), t.TempDir()).Check(t.Context(), streamed, check.Recovery)
+	if err != nil || verdict.Outcome != check.Refused || !strings.Contains(verdict.Message, "second") {
 		t.Errorf("Check() = %+v, %v, want a refusal of the second backend", verdict, err)
 	}
 }

@@ -9,12 +9,12 @@ import (
 	"sync"
 	"unicode/utf8"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/haproxyline"
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 )
 
 // AllowedEnvVars are the environment variables that a configuration may read. The manifests set
-// them in the proxy container, and package haproxycheck sets them for "haproxy -c". With any other
+// them in the proxy container, and package check sets them for "haproxy -c". With any other
 // variable, the validated configuration could differ from the one that the pods run.
 var AllowedEnvVars = []string{"POD_IP", "POD_NAME", "POD_NAMESPACE", "POD_UID"}
 
@@ -81,7 +81,7 @@ func (r *Renderer) validateDirective(directive, line string) *Error {
 		return nil // fast path: the line has no path and no environment variable
 	}
 	var names []string
-	code := haproxyline.Scan(line, func(text string) (string, int) {
+	code := syntax.Scan(line, func(text string) (string, int) {
 		names = append(names, envVarName.FindString(strings.TrimPrefix(text[1:], "{")))
 		if end := strings.IndexByte(text, '}'); strings.HasPrefix(text, "${") && end > 0 {
 			return "", end + 1 // a quotation mark in the default value does not end the string

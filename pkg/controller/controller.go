@@ -30,19 +30,19 @@ import (
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	hapticv1alpha1 "github.com/holdfast-project/holdfast/generated/clientset/versioned/typed/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/internal/agent/client"
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/endpoints/sender"
-	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/httpsource"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
+	"github.com/holdfast-project/holdfast/internal/render/httpsource"
+	"github.com/holdfast-project/holdfast/internal/render/watches"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/kubeconfig"
 	"github.com/holdfast-project/holdfast/internal/util/probes"
 	"github.com/holdfast-project/holdfast/internal/util/typedinformer"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
-	"github.com/holdfast-project/holdfast/internal/watches"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -79,7 +79,7 @@ func (o *Options) AddFlags(flags *pflag.FlagSet, env func(string) string) {
 	flags.StringVar(&o.AgentCertDir, "agent-cert-dir", "/etc/holdfast/tls", "directory with the controller's tls.crt, tls.key and ca.crt; changes are reloaded")
 	flags.StringVar(&o.HAProxy, "haproxy", "haproxy", "HAProxy binary that validates outputs; use the version that the proxies run")
 	flags.StringVar(&o.CheckDir, "check-dir", "", "directory for the temporary files of haproxy -c, which include private keys; defaults to the system's temporary directory")
-	flags.BoolVar(&o.AllowUnsafe, haproxycheck.AllowUnsafeFlag, false, "allow lua-load and paths outside the output; anyone who can edit the template can then run code in the controller and read its credentials")
+	flags.BoolVar(&o.AllowUnsafe, check.AllowUnsafeFlag, false, "allow lua-load and paths outside the output; anyone who can edit the template can then run code in the controller and read its credentials")
 	flags.BoolVar(&o.RecoveryOnly, "recovery-only", false, "run as the recovery controller: send endpoints, and start new pods from the checkpoint while no controller leads, but never render")
 	flags.StringVar(&o.HealthAddress, "health-address", net.JoinHostPort(env("POD_IP"), "8081"), "listen address for /healthz, /readyz, /livez and /metrics (the host defaults to $POD_IP)")
 }
@@ -147,9 +147,9 @@ type Controller struct {
 	term atomic.Pointer[leaderTerm]
 }
 
-// Checker validates outputs with HAProxy. A haproxycheck.Checker implements it.
+// Checker validates outputs with HAProxy. A check.Checker implements it.
 type Checker interface {
-	Check(ctx context.Context, output *checkpoint.Output, priority haproxycheck.Priority) (haproxycheck.Verdict, error)
+	Check(ctx context.Context, output *checkpoint.Output, priority check.Priority) (check.Verdict, error)
 }
 
 // Parts are a controller's external dependencies. New creates them from the flags, and tests replace them.
@@ -182,7 +182,7 @@ func New(ctx context.Context, options Options, registry *prometheus.Registry) (*
 		return nil, err
 	}
 	agents.RegisterMetrics(registry)
-	checks := haproxycheck.New(options.HAProxy, options.CheckDir)
+	checks := check.New(options.HAProxy, options.CheckDir)
 	checks.AllowUnsafe = options.AllowUnsafe
 	checks.Sweep(ctx)
 	return Assemble(options, Parts{Config: config, Agents: agents, Checker: checks}, registry)

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
-	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 )
 
 // endpointSender is the part of this process's sender that the report needs. Agents send their status to every

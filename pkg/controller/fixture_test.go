@@ -22,10 +22,10 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/convert"
-	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -92,8 +92,8 @@ type process struct {
 // acceptingChecker accepts every output.
 type acceptingChecker struct{}
 
-func (acceptingChecker) Check(context.Context, *checkpoint.Output, haproxycheck.Priority) (haproxycheck.Verdict, error) {
-	return haproxycheck.Verdict{Outcome: haproxycheck.Valid, Version: "3.0"}, nil
+func (acceptingChecker) Check(context.Context, *checkpoint.Output, check.Priority) (check.Verdict, error) {
+	return check.Verdict{Outcome: check.Valid, Version: "3.0"}, nil
 }
 
 // start runs a controller until it is stopped.

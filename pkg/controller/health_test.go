@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/render"
 )
 
@@ -74,14 +74,14 @@ func TestChecker_SetsEnvironmentThatTemplatesMayRead(t *testing.T) {
 	for _, name := range render.AllowedEnvVars {
 		names[name] = true
 	}
-	for _, variable := range haproxycheck.Environment {
+	for _, variable := range check.Environment {
 		name, _, _ := strings.Cut(variable, "=")
 		if !names[name] {
-			t.Errorf("haproxycheck sets %s, which templates may not read", name)
+			t.Errorf("package check sets %s, which templates may not read", name)
 		}
 		delete(names, name)
 	}
 	if len(names) > 0 {
-		t.Errorf("templates may read %v, which haproxycheck does not set", names)
+		t.Errorf("templates may read %v, which package check does not set", names)
 	}
 }

@@ -8,9 +8,9 @@ import (
 
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/internal/httpsource"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/watches"
+	"github.com/holdfast-project/holdfast/internal/render/httpsource"
+	"github.com/holdfast-project/holdfast/internal/render/watches"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"

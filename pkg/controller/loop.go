@@ -8,9 +8,9 @@ import (
 	"time"
 
 	hapticv1alpha1 "github.com/holdfast-project/holdfast/generated/clientset/versioned/typed/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
-	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
@@ -72,7 +72,7 @@ type checks struct {
 
 type checkResult struct {
 	core.Check
-	verdict haproxycheck.Verdict
+	verdict check.Verdict
 }
 
 // run works until renderCtx ends. ctx is the term's context, which outlasts renderCtx during a drain.
@@ -246,20 +246,20 @@ func (l *loop) retryLater() {
 	l.timer.wakeAt(time.Now().Add(retryBackoff.Delay(l.failures)))
 }
 
-func (l *loop) startCheck(renderCtx context.Context, check core.Check) {
-	priority := haproxycheck.NewOutput
-	if check.Attempt.Searching {
-		priority = haproxycheck.Isolation
+func (l *loop) startCheck(renderCtx context.Context, effect core.Check) {
+	priority := check.NewOutput
+	if effect.Attempt.Searching {
+		priority = check.Isolation
 	}
 	ctx, cancel := context.WithCancel(renderCtx)
-	l.checks.cancel[check.Job] = cancel
+	l.checks.cancel[effect.Job] = cancel
 	l.checks.running.Go(func() {
-		verdict, err := l.checker.Check(ctx, check.Output.Prepared.Output, priority)
+		verdict, err := l.checker.Check(ctx, effect.Output.Prepared.Output, priority)
 		if err != nil {
-			verdict = haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: err.Error()}
+			verdict = check.Verdict{Outcome: check.Unknown, Message: err.Error()}
 		}
 		select {
-		case l.checks.done <- checkResult{check, verdict}:
+		case l.checks.done <- checkResult{effect, verdict}:
 		case <-ctx.Done():
 		}
 	})

@@ -15,8 +15,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -164,7 +164,7 @@ func TestReconciler_UnfinishedCheckIsReported(t *testing.T) {
 				s.setSite("a/site", "one")
 				s.restart()
 				before := s.intent()
-				s.haproxy.verdict.Store(&haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "took too long"})
+				s.haproxy.verdict.Store(&check.Verdict{Outcome: check.Unknown, Message: "took too long"})
 				s.setSite("a/site", "two")
 				pass(2 * time.Second)
 				s.expectCondition(v1alpha1.ConditionValidated, "False CheckUnfinished haproxy -c did not finish: took too long")
@@ -243,7 +243,7 @@ func TestReconciler_StopDuringDeploymentReportsOutput(t *testing.T) {
 
 func TestReconciler_RetriesUnfinishedCheckWithBackoff(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
-		s.haproxy.verdict.Store(&haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "took too long"})
+		s.haproxy.verdict.Store(&check.Verdict{Outcome: check.Unknown, Message: "took too long"})
 		s.setSite("a/site", "one")
 		s.launch()
 		pass(10 * time.Minute)

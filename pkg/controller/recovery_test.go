@@ -12,11 +12,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/fleetstatus"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -204,7 +204,7 @@ func TestRecoveryController_IsNoController(t *testing.T) {
 func TestRecoveryController_BacksOffAfterRefusal(t *testing.T) {
 	runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
 		s.stopLeader()
-		s.haproxy.verdict.Store(&haproxycheck.Verdict{Outcome: haproxycheck.Refused, Message: "unknown keyword"})
+		s.haproxy.verdict.Store(&check.Verdict{Outcome: check.Refused, Message: "unknown keyword"})
 		epoch := s.intent().Epoch
 		pod := s.addPod()
 		pass(5 * time.Minute)

@@ -13,9 +13,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 )
 
 // heldRenewalEvents counts the RenewalHeld events. All must be on shop's Ingress and name the expiry.
@@ -63,11 +63,11 @@ type certificateRejecter struct {
 	only atomic.Pointer[string]
 }
 
-func (c *certificateRejecter) Check(ctx context.Context, o *checkpoint.Output, p haproxycheck.Priority) (haproxycheck.Verdict, error) {
+func (c *certificateRejecter) Check(ctx context.Context, o *checkpoint.Output, p check.Priority) (check.Verdict, error) {
 	only := c.only.Load()
 	for _, a := range o.Artifacts {
 		if only != nil && strings.Contains(a.Path, "shop_tls") && !bytes.Contains(a.Content, []byte(*only)) {
-			return haproxycheck.Verdict{Outcome: haproxycheck.Refused, Message: "ca md too weak"}, nil
+			return check.Verdict{Outcome: check.Refused, Message: "ca md too weak"}, nil
 		}
 	}
 	return c.tenants.Check(ctx, o, p)
@@ -117,9 +117,9 @@ type refusalCounter struct {
 	refused atomic.Int32
 }
 
-func (c *refusalCounter) Check(ctx context.Context, o *checkpoint.Output, p haproxycheck.Priority) (haproxycheck.Verdict, error) {
+func (c *refusalCounter) Check(ctx context.Context, o *checkpoint.Output, p check.Priority) (check.Verdict, error) {
 	verdict, err := c.tenants.Check(ctx, o, p)
-	if verdict.Outcome == haproxycheck.Refused {
+	if verdict.Outcome == check.Refused {
 		c.refused.Add(1)
 	}
 	return verdict, err

@@ -28,10 +28,10 @@ import (
 	"k8s.io/client-go/dynamic"
 	dynamicfake "k8s.io/client-go/dynamic/fake"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/convert"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -264,24 +264,24 @@ type scriptedChecker struct {
 	// delay is the duration of a check, in nanoseconds.
 	delay atomic.Int64
 	// verdict, if set, is the result for configurations that would be valid.
-	verdict atomic.Pointer[haproxycheck.Verdict]
+	verdict atomic.Pointer[check.Verdict]
 	// checks counts the checks of rendered outputs.
 	checks atomic.Int64
 }
 
 func (c *scriptedChecker) setDelay(d time.Duration) { c.delay.Store(int64(d)) }
 
-func (c *scriptedChecker) Check(ctx context.Context, output *checkpoint.Output, priority haproxycheck.Priority) (haproxycheck.Verdict, error) {
+func (c *scriptedChecker) Check(ctx context.Context, output *checkpoint.Output, priority check.Priority) (check.Verdict, error) {
 	select {
 	case <-ctx.Done():
-		return haproxycheck.Verdict{}, ctx.Err()
+		return check.Verdict{}, ctx.Err()
 	case <-time.After(time.Duration(c.delay.Load())):
 	}
-	if priority == haproxycheck.NewOutput || priority == haproxycheck.Isolation {
+	if priority == check.NewOutput || priority == check.Isolation {
 		c.checks.Add(1)
 	}
 	config := string(output.Configuration)
-	verdict := haproxycheck.Verdict{Outcome: haproxycheck.Refused, Version: "3.0"}
+	verdict := check.Verdict{Outcome: check.Refused, Version: "3.0"}
 	for i, line := range strings.Split(config, "\n") {
 		if strings.Contains(line, "faulty") || strings.Contains(line, "sever ") {
 			verdict.Message = "unknown keyword in " + strings.TrimSpace(line)
@@ -297,7 +297,7 @@ func (c *scriptedChecker) Check(ctx context.Context, output *checkpoint.Output, 
 	if scripted := c.verdict.Load(); scripted != nil {
 		return *scripted, nil
 	}
-	return haproxycheck.Verdict{Outcome: haproxycheck.Valid, Version: "3.0"}, nil
+	return check.Verdict{Outcome: check.Valid, Version: "3.0"}, nil
 }
 
 // webServer responds to the requests for all HTTP resources, by path.

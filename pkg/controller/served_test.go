@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
@@ -271,7 +271,7 @@ func TestUnfinishedCheck_EndpointsStayLiveIfNoCheckFinishes(t *testing.T) {
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		s.restart()
 		s.keepUp("shop", "blog")
-		s.haproxy.verdict.Store(&haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "signal: killed"})
+		s.haproxy.verdict.Store(&check.Verdict{Outcome: check.Unknown, Message: "signal: killed"})
 		s.setTag("blog", "edited")
 		for range 6 {
 			pass(5 * time.Minute)

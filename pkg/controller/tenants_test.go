@@ -16,9 +16,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 )
@@ -85,12 +85,12 @@ func inBothModes(t *testing.T, test func(t *testing.T, s *tenants)) {
 }
 
 // Check adds the faults of tenants to those of scriptedChecker.
-func (s *tenants) Check(ctx context.Context, o *checkpoint.Output, p haproxycheck.Priority) (haproxycheck.Verdict, error) {
+func (s *tenants) Check(ctx context.Context, o *checkpoint.Output, p check.Priority) (check.Verdict, error) {
 	if s.upgraded.Load() && bytes.Contains(o.Configuration, []byte("_web_80")) {
-		return haproxycheck.Verdict{Outcome: haproxycheck.Refused, Version: "9.0", Message: "the keyword is no longer supported"}, nil
+		return check.Verdict{Outcome: check.Refused, Version: "9.0", Message: "the keyword is no longer supported"}, nil
 	}
 	if rejected := weakCertificates(o); len(rejected) > 0 {
-		return haproxycheck.Verdict{Outcome: haproxycheck.Refused, Message: "unable to load a certificate", Rejected: rejected}, nil
+		return check.Verdict{Outcome: check.Refused, Message: "unable to load a certificate", Rejected: rejected}, nil
 	}
 	hangs := time.Duration(s.hangs.Load())
 	if hangs == 0 || !bytes.Contains(o.Configuration, []byte("'slow'")) {
@@ -98,9 +98,9 @@ func (s *tenants) Check(ctx context.Context, o *checkpoint.Output, p haproxychec
 	}
 	select {
 	case <-ctx.Done():
-		return haproxycheck.Verdict{}, ctx.Err()
+		return check.Verdict{}, ctx.Err()
 	case <-time.After(hangs):
-		return haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "timed out"}, nil
+		return check.Verdict{Outcome: check.Unknown, Message: "timed out"}, nil
 	}
 }
 

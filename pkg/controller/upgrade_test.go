@@ -7,8 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/convert"
-	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 )
 
 // leaveAsEarlierRelease stores the intent as HAPTIC 0.6 did: on the leader election Lease and

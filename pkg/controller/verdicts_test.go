@@ -17,10 +17,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/fleetstatus"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
@@ -244,7 +244,7 @@ func TestKstatus_NewControllerThatRejectsTheTemplateFails(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.restart()
 		s.restart(func() {
-			s.haproxy.verdict.Store(&haproxycheck.Verdict{Outcome: haproxycheck.Refused, Message: "unknown keyword"})
+			s.haproxy.verdict.Store(&check.Verdict{Outcome: check.Refused, Message: "unknown keyword"})
 		})
 		s.expectCondition(v1alpha1.ConditionStalled, "True CheckFailed")
 	})

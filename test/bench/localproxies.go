@@ -11,8 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/yaml"
 
-	"github.com/holdfast-project/holdfast/internal/agent/api"
-	agent "github.com/holdfast-project/holdfast/internal/agent/server"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	agent "github.com/holdfast-project/holdfast/internal/proxy/agent/server"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )

@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 )
 
 // The benchmark data must have the size and structure that the targets assume.

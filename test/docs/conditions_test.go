@@ -30,9 +30,9 @@ var conditionParts = []conditionPart{
 	{name: "Ingress events", column: "Reason", constants: `^internal/ingress/|^pkg/controller/status/problems.go`},
 	{name: "events", column: "Reason", constants: ` [eE]vent`},
 	{name: "template reasons", column: "Reason", constants: `^internal/render/|^pkg/controller/`},
-	{name: "canary reasons", column: "Reason", constants: `^internal/fencing/canary.go`},
-	{name: "verification reasons", column: "Reason", constants: `^internal/checkpoint/reasons.go`, grouped: true},
-	{name: "view reasons", column: "Reason", constants: `^internal/checkpoint/`, grouped: true},
+	{name: "canary reasons", column: "Reason", constants: `^internal/stored/fencing/canary.go`},
+	{name: "verification reasons", column: "Reason", constants: `^internal/stored/checkpoint/reasons.go`, grouped: true},
+	{name: "view reasons", column: "Reason", constants: `^internal/stored/checkpoint/`, grouped: true},
 	{name: "change log reasons", column: "Reason", constants: `^internal/(changelog|apiserver/(recorder|logstore))/`},
 	{name: "plugin reasons", column: "Reason", constants: `^internal/cli/`},
 }

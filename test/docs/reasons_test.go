@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 )
 
 // remediesPage tells operators what to do about each reason.
@@ -18,7 +18,7 @@ const remediesPage = "docs/troubleshooting/reasons.md"
 
 // reasonFiles are the source files that declare condition and event reasons.
 var reasonFiles = []string{
-	"internal/checkpoint/reasons.go", "internal/checkpoint/reasons_fleet.go", "internal/checkpoint/reasons_recovery.go", "internal/checkpoint/published.go",
+	"internal/stored/checkpoint/reasons.go", "internal/stored/checkpoint/reasons_fleet.go", "internal/stored/checkpoint/reasons_recovery.go", "internal/stored/checkpoint/published.go",
 	"internal/render/errors.go", "internal/ingress/model/reasons.go",
 	"pkg/controller/reporter.go", "pkg/controller/build/types.go",
 	"pkg/controller/core/canary.go", "pkg/controller/core/gate.go", "pkg/controller/core/pods.go",
@@ -82,7 +82,7 @@ func TestTroubleshooting_RemediesMatchPlugin(t *testing.T) {
 			advised[name] = advice
 		}
 	}
-	for _, reason := range reasons(t, "../../internal/checkpoint/reasons.go") {
+	for _, reason := range reasons(t, "../../internal/stored/checkpoint/reasons.go") {
 		if want := checkpoint.Remedy(checkpoint.Reason(reason)); advised[reason] != want {
 			t.Errorf("the remedy for %s in %s is %q, want %q", reason, remediesPage, advised[reason], want)
 		}

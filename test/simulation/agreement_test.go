@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 )
 
 // wantRecovery tests the rehearsal with a real outage, and checks whether it started a pod. It then

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 )
 
 const (
@@ -48,7 +48,7 @@ type fakeHAProxy struct {
 	checks   atomic.Int64
 }
 
-func (h *fakeHAProxy) Check(ctx context.Context, output *checkpoint.Output, _ haproxycheck.Priority) (haproxycheck.Verdict, error) {
+func (h *fakeHAProxy) Check(ctx context.Context, output *checkpoint.Output, _ check.Priority) (check.Verdict, error) {
 	w := h.world
 	o := w.recordOutput(output.Plan.ID, filesOf(output))
 	w.mu.Lock()
@@ -67,11 +67,11 @@ func (h *fakeHAProxy) Check(ctx context.Context, output *checkpoint.Output, _ ha
 	select {
 	case <-timer.C:
 	case <-ctx.Done():
-		return haproxycheck.Verdict{}, ctx.Err()
+		return check.Verdict{}, ctx.Err()
 	}
 	if hangs {
 		w.note("   check of %v timed out", o)
-		return haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "simulated timeout", Version: "3.0"}, nil
+		return check.Verdict{Outcome: check.Unknown, Message: "simulated timeout", Version: "3.0"}, nil
 	}
 	w.mu.Lock()
 	w.checks++
@@ -87,9 +87,9 @@ func (h *fakeHAProxy) Check(ctx context.Context, output *checkpoint.Output, _ ha
 		w.note("   check of %v: rejected line %d", o, line)
 	}
 	if line == 0 {
-		return haproxycheck.Verdict{Outcome: haproxycheck.Valid, Version: "3.0"}, nil
+		return check.Verdict{Outcome: check.Valid, Version: "3.0"}, nil
 	}
-	verdict := haproxycheck.Verdict{Outcome: haproxycheck.Refused, Message: "simulated refusal", Version: "3.0"}
+	verdict := check.Verdict{Outcome: check.Refused, Message: "simulated refusal", Version: "3.0"}
 	if w.profile.errorPositions {
 		verdict.File = output.ConfigurationPath
 		verdict.Line = line

@@ -18,8 +18,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
@@ -141,7 +141,7 @@ func TestExport_RoundTrip(t *testing.T) {
 // The verdict for a sealed file holds a seal instead of a checksum.
 func TestExport_IncludesSealedFilesWithSecrets(t *testing.T) {
 	for _, release := range []string{"11-secret-file-0.10.yaml", "19-main-early-commits.json"} {
-		before := clitest.VerifyPath(t, "../../convert/testdata/exports/"+release)
+		before := clitest.VerifyPath(t, "../../stored/convert/testdata/exports/"+release)
 		x, err := New(before, Settings{Checkpoint: before.Checkpoints[0].View.Name, Secrets: true, Now: clitest.Created.Time, Version: "test"})
 		if err != nil {
 			t.Fatal(err)

@@ -19,7 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/preview"
+	"github.com/holdfast-project/holdfast/internal/ingress/preview"
 )
 
 // ReadCluster reads the objects that a preview needs. Only the permission to list Ingresses is required. It reads

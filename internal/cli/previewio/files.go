@@ -24,7 +24,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/preview"
+	"github.com/holdfast-project/holdfast/internal/ingress/preview"
 )
 
 // manifestReader reads manifests that people wrote. Unlike stored objects, they can have YAML aliases, lack a

@@ -8,7 +8,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/internal/cli/display"
-	"github.com/holdfast-project/holdfast/internal/preview"
+	"github.com/holdfast-project/holdfast/internal/ingress/preview"
 )
 
 // Print prints a preview as text, unless format is "json" or "values".

@@ -146,7 +146,7 @@ func TestWriteHTML_Timeline(t *testing.T) {
 // The page must never show file content or the digest of a single file, even for a damaged
 // checkpoint. A digest would let a reader confirm a guess at a short secret.
 func TestWriteHTML_HidesContentAndFileDigests(t *testing.T) {
-	files, err := filepath.Glob("../../convert/testdata/exports/*")
+	files, err := filepath.Glob("../../stored/convert/testdata/exports/*")
 	if err != nil || len(files) < 10 {
 		t.Fatal(files, err)
 	}

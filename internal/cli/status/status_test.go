@@ -16,13 +16,13 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/export"
-	"github.com/holdfast-project/holdfast/internal/convert"
-	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -412,7 +412,7 @@ func TestExport_OmitsCredentialsOfPods(t *testing.T) {
 
 func TestStatus_ShowsRecoverableCaveats(t *testing.T) {
 	var out strings.Builder
-	if err := New(clitest.VerifyPath(t, "../../convert/testdata/exports/16-blob-reference.yaml")).Print(&out, "table"); err != nil {
+	if err := New(clitest.VerifyPath(t, "../../stored/convert/testdata/exports/16-blob-reference.yaml")).Print(&out, "table"); err != nil {
 		t.Fatal(err)
 	}
 	clitest.WantText(t, strings.Join(strings.Fields(out.String()), " "), "Recoverable True", "but only while a running pod or the original source has the blobs")

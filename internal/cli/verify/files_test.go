@@ -11,8 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
@@ -189,7 +189,7 @@ func TestVerify_InstallationsOfEveryRelease(t *testing.T) {
 		"18-upgraded-0.9-to-main":                              "NotLoadable",
 		"f-set-id-replaced-in-annotation-and-status-alike-0-6": "UnsupportedSetID",
 	}
-	files, err := filepath.Glob("../../convert/testdata/exports/*")
+	files, err := filepath.Glob("../../stored/convert/testdata/exports/*")
 	if err != nil || len(files) < 10 {
 		t.Fatal(files, err)
 	}

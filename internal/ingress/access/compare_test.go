@@ -8,7 +8,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
-	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // restrictedSites returns the maps of sites that have allow lists, except for the one with the number open.

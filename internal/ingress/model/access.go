@@ -3,7 +3,7 @@ package model
 import (
 	"net/netip"
 
-	"github.com/holdfast-project/holdfast/internal/auth/policy"
+	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
 )
 
 // Access decides which clients may use a route. The zero value admits all.

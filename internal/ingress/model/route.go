@@ -6,7 +6,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
-	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // Route says what happens to the requests for one path of a site. The values behind its pointers are shared, and

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/holdfast-project/holdfast/internal/auth/policy"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
 )
 
 // Auth is a request for authentication. Its policy still lacks the password file and the targets.

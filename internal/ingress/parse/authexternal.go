@@ -10,7 +10,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/holdfast-project/holdfast/internal/auth/policy"
+	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
 )
 
 // maxAuthHeaders bounds auth-response-headers, and the directives of auth-snippet.

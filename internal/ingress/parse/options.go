@@ -14,8 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/holdfast-project/holdfast/internal/auth/policy"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
 )
 
 // Options are the operator's settings, from templatingSettings.extraContext.ingress.

@@ -7,12 +7,12 @@ import (
 
 	"k8s.io/utils/ptr"
 
-	"github.com/holdfast-project/holdfast/internal/auth/policy"
 	"github.com/holdfast-project/holdfast/internal/ingress/admit"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
 )
 
 // resolveDefaults looks up the default authentication once, and without regard to any Ingress.

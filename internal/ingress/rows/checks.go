@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-project/holdfast/internal/auth/policy"
-	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // Checks are the access checks that the Ingress library runs for a route.

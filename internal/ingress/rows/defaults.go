@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 const (

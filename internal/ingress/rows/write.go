@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // Tables are the maps and backends of a fleet. Templates read the fields, so their names are part of the API.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/holdfast-project/holdfast/internal/auth/policy"
+	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
 )
 
 // Passwords is a file for holdfast-auth.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-project/holdfast/internal/auth/policy"
+	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
 )
 
 func TestFormatPasswords_KeepsUsableEntries(t *testing.T) {

@@ -3,7 +3,7 @@ package inventory
 import (
 	"testing"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 )
 
 // A HAPTIC upgrade that changes the set ID format silently disables HAPTIC's recovery. The

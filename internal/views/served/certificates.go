@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/plan"
-	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 

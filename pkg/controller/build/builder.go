@@ -9,12 +9,12 @@ import (
 
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/plan"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // Builder builds outputs. Its methods use the given renderer, so calls with the same renderer must
@@ -63,17 +63,17 @@ func (b Builder) Table(ctx context.Context, renderer *render.Renderer, attempt A
 
 // Judge converts the result of `haproxy -c` for an output of an attempt. If HAProxy has rejected certificates, CAs or
 // revocation lists that the template can do without, the result is that of another Render, and may need another check.
-func (b Builder) Judge(ctx context.Context, renderer *render.Renderer, attempt Attempt, output *Output, verdict haproxycheck.Verdict) Result {
+func (b Builder) Judge(ctx context.Context, renderer *render.Renderer, attempt Attempt, output *Output, verdict check.Verdict) Result {
 	redact := renderer.Redactor(output.Prepared.Output)
 	switch verdict.Outcome {
-	case haproxycheck.Valid:
+	case check.Valid:
 		checked := *output
 		checked.Check = &Check{Version: verdict.Version}
 		for _, warning := range verdict.Warnings {
 			checked.Check.Warnings = append(checked.Check.Warnings, redact(warning))
 		}
 		return Result{Output: &checked}
-	case haproxycheck.Refused:
+	case check.Refused:
 	default:
 		return Result{Failure: &Failure{Undecided: true, Reason: ReasonCheckUnfinished, Message: "haproxy -c did not finish: " + verdict.Message}}
 	}

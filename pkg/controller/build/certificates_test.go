@@ -16,10 +16,10 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/yaml"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
@@ -51,7 +51,7 @@ func siteWithKey(bits int) render.Snapshot {
 }
 
 func TestJudge_RejectedCertificateFailsOnlyIfItIsServed(t *testing.T) {
-	checker := haproxycheck.New(requires.HAProxy(t), "")
+	checker := check.New(requires.HAProxy(t), "")
 	b := Builder{Limit: 1 << 20, StoredSize: func(*checkpoint.Output, int) (int, error) { return 0, nil }}
 	library := string(must(os.ReadFile("../../../manifests/examples/ingress.yaml")))
 	build := func(manifest string, attempt Attempt) Result {
@@ -60,7 +60,7 @@ func TestJudge_RejectedCertificateFailsOnlyIfItIsServed(t *testing.T) {
 		attempt.Served = &Served{}
 		result := b.Render(t.Context(), renderer, attempt)
 		for result.Output != nil && result.Output.Check == nil {
-			verdict := must(checker.Check(t.Context(), result.Output.Prepared.Output, haproxycheck.NewOutput))
+			verdict := must(checker.Check(t.Context(), result.Output.Prepared.Output, check.NewOutput))
 			result = b.Judge(t.Context(), renderer, attempt, result.Output, verdict)
 		}
 		return result

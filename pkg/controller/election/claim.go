@@ -9,8 +9,8 @@ import (
 	coordinationv1 "k8s.io/api/coordination/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/convert"
-	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 )
 
 // maxClaimSteps limits the steps of one claim. It allows for every kind of fencing.Step, plus

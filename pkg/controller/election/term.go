@@ -11,8 +11,8 @@ import (
 	coordinationv1 "k8s.io/api/coordination/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/holdfast-project/holdfast/internal/convert"
-	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 )
 
 // exclusiveWeight is the capacity of Term.epochLock. It exceeds any possible number of concurrent

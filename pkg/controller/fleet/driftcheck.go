@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 )
 
 // driftCheck is a verified read of a pod that runs beside the pod's worker, so that it delays no apply.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 )
 
 // eventOldWorkerClosed means that an agent closed the connections of an old HAProxy worker to make room for a reload.

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/holdfast-project/holdfast/internal/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 

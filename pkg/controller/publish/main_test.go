@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 )
 
 // TestMain initializes the compressor outside any synctest bubble. The compressor creates its

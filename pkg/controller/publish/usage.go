@@ -1,6 +1,6 @@
 package publish
 
-import "github.com/holdfast-project/holdfast/internal/checkpoint"
+import "github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 
 // MaxCheckpointBytes is the size limit of a checkpoint's HAProxyCfg. That object grows with every
 // route, server and certificate, so it determines the capacity of a fleet.

@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"sync"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 )
 
 // verifier remembers the last verification of a checkpoint.

@@ -13,12 +13,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/convert"
-	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/redact"
-	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/haproxy/redact"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -51,7 +51,7 @@ type decision struct {
 //
 // Stored objects are checked before pods, so that an operator is told to delete a pod only if that
 // would help.
-func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation, priority haproxycheck.Priority) (*decision, error) {
+func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation, priority check.Priority) (*decision, error) {
 	if _, refusals := checkAgreement(observed, r.config.Template.UID, nil); len(refusals) > 0 && refusals[0].Transient {
 		// The only obstacle is a pod that is still starting. That takes a few seconds, so do not
 		// read all stored objects on every retry.
@@ -72,11 +72,11 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 	others := maxCheckpoints
 	var cache Cache
 	prepare := new(rehearsed).prepare // reuses nothing
-	check := r.config.Check
-	if priority == haproxycheck.Rehearsal && !r.config.Strict() {
+	validate := r.config.Check
+	if priority == check.Rehearsal && !r.config.Strict() {
 		cache = r.config.Cache
 		prepare = r.rehearsed.prepare
-		check = r.checkAtBoundedRate
+		validate = r.checkAtBoundedRate
 		others = 0 // they cannot change the decision, and only a recovery reports their damage
 	}
 	snapshot, err := r.readSnapshot(ctx, intent, others, cache)
@@ -109,7 +109,7 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 
 	// 4. Validate it with the current HAProxy binary. Acceptance by an earlier binary is not
 	//    sufficient.
-	verdict, err := check(ctx, choice.Output, priority)
+	verdict, err := validate(ctx, choice.Output, priority)
 	if refusal := haproxyRefusal(choice, target, verdict, err); refusal != nil {
 		return nil, refusal
 	}
@@ -166,15 +166,15 @@ func readFailure(ctx context.Context, r selection.Refusal, err error) *selection
 }
 
 // haproxyRefusal returns the refusal for the results of Config.Check, or nil if HAProxy accepted the checkpoint.
-func haproxyRefusal(choice *selection.Choice, target *fleet.Prepared, verdict haproxycheck.Verdict, err error) *selection.Refusal {
+func haproxyRefusal(choice *selection.Choice, target *fleet.Prepared, verdict check.Verdict, err error) *selection.Refusal {
 	if err != nil {
-		verdict = haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "the check was canceled"}
+		verdict = check.Verdict{Outcome: check.Unknown, Message: "the check was canceled"}
 	}
 	object := v1alpha1.KindCfg + "/" + choice.Name
 	switch verdict.Outcome {
-	case haproxycheck.Valid:
+	case check.Valid:
 		return nil
-	case haproxycheck.Refused:
+	case check.Refused:
 		return &selection.Refusal{Reason: checkpoint.ReasonCheckFailed, Checksum: target.Checksum(),
 			Message: fmt.Sprintf("%s: HAProxy %s rejected it: %s", object, verdict.Version, textutil.Truncate(redact.ForOutput(choice.Output).Message(verdict.Message), fleet.MaxVerdictBytes)),
 			Remedy:  "Fix rendering, or roll back to the HAProxy version that last ran this checkpoint"}

@@ -14,11 +14,11 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
-	"github.com/holdfast-project/holdfast/internal/agent/api"
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -93,7 +93,7 @@ type Config struct {
 	Selector func() labels.Selector
 	// Check validates a checkpoint with the current HAProxy binary. An error means that the check
 	// was canceled.
-	Check func(ctx context.Context, output *checkpoint.Output, priority haproxycheck.Priority) (haproxycheck.Verdict, error)
+	Check func(ctx context.Context, output *checkpoint.Output, priority check.Priority) (check.Verdict, error)
 	// Promoted receives a notification when a checkpoint was promoted.
 	Promoted <-chan struct{}
 	// Strict returns spec.recovery.strict of the newest template, so its result can change during a
@@ -218,7 +218,7 @@ func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, renderErr r
 	bootstrap, refusals := checkAgreement(observed, r.config.Template.UID, nil)
 	if len(bootstrap) == 0 && r.config.Strict() {
 		// ADR-0033 reports that no checkpoint qualifies even if no pod needs one yet.
-		_, err := r.selectCheckpoint(recoveryCtx, observed, haproxycheck.Recovery)
+		_, err := r.selectCheckpoint(recoveryCtx, observed, check.Recovery)
 		if refusal, ok := errors.AsType[*selection.Refusal](err); ok && recoveryCtx.Err() == nil {
 			refuse(refusal)
 		}
@@ -236,7 +236,7 @@ func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, renderErr r
 
 	// 2. Select and verify the checkpoint, check that the fleet agrees on it, and validate it with
 	//    HAProxy.
-	d, err := r.selectCheckpoint(recoveryCtx, observed, haproxycheck.Recovery)
+	d, err := r.selectCheckpoint(recoveryCtx, observed, check.Recovery)
 	var refusal *selection.Refusal
 	switch {
 	case recoveryCtx.Err() != nil || errors.Is(err, fencing.ErrFenced):

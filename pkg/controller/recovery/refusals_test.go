@@ -12,11 +12,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/holdfast-project/holdfast/internal/agent/api"
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
@@ -58,11 +58,11 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 			setup:    func(env *testEnv) { env.add("b", fleettest.BootstrapState()).Hang = true }},
 		{name: "when the current HAProxy rejects the checkpoint", want: checkpoint.ReasonCheckFailed, mentions: "HAProxy 2.6.12 rejected it: unknown keyword 'nbproc'",
 			setup: func(env *testEnv) {
-				env.verdict = haproxycheck.Verdict{Outcome: haproxycheck.Refused, Version: "2.6.12", Message: "unknown keyword 'nbproc'"}
+				env.verdict = check.Verdict{Outcome: check.Refused, Version: "2.6.12", Message: "unknown keyword 'nbproc'"}
 			}},
 		{name: "when the HAProxy check cannot run", want: checkpoint.ReasonCheckUnfinished, unknown: true, mentions: "not found",
 			setup: func(env *testEnv) {
-				env.verdict = haproxycheck.Verdict{Outcome: haproxycheck.Unknown, Message: "haproxy: not found"}
+				env.verdict = check.Verdict{Outcome: check.Unknown, Message: "haproxy: not found"}
 			}},
 		{name: "when the check is canceled", want: checkpoint.ReasonCheckUnfinished, quiet: true,
 			setup: func(env *testEnv) { env.checkErr = context.Canceled }},

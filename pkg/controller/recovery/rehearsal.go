@@ -12,11 +12,11 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/wait"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
-	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
-	"github.com/holdfast-project/holdfast/internal/selection"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
@@ -40,7 +40,7 @@ const (
 type rehearsed struct {
 	target *fleet.Prepared
 	// verdict is that of the last check that was not preempted.
-	verdict   haproxycheck.Verdict
+	verdict   check.Verdict
 	nextCheck time.Time
 }
 
@@ -53,12 +53,12 @@ func (s *rehearsed) prepare(output *checkpoint.Output) (_ *fleet.Prepared, err e
 
 // checkAtBoundedRate is like Config.Check, but repeats a Valid verdict until the next check is due. It does so only
 // while this term renders and deploys, because the term has then validated the intended output with the same HAProxy.
-func (r *Recovery) checkAtBoundedRate(ctx context.Context, output *checkpoint.Output, priority haproxycheck.Priority) (haproxycheck.Verdict, error) {
+func (r *Recovery) checkAtBoundedRate(ctx context.Context, output *checkpoint.Output, priority check.Priority) (check.Verdict, error) {
 	last := &r.rehearsed
 	deployedAt, _ := r.fleet.LastDeployment()
 	deploys := !deployedAt.IsZero() && !r.blocked.Load()
 	began := time.Now()
-	if deploys && last.verdict.Outcome == haproxycheck.Valid && began.Before(last.nextCheck) {
+	if deploys && last.verdict.Outcome == check.Valid && began.Before(last.nextCheck) {
 		return last.verdict, nil
 	}
 	verdict, err := r.config.Check(ctx, output, priority)
@@ -179,7 +179,7 @@ func (r *Recovery) untilOverdue() time.Duration {
 // any caveats, such as objects that could not be read, after "; but ", which kubectl-retained
 // looks for. The error is a *selection.Refusal or wraps fencing.ErrFenced.
 func (r *Recovery) dryRunRecovery(ctx context.Context, observed []observation) (fencing.Rehearsal, error) {
-	d, err := r.selectCheckpoint(ctx, observed, haproxycheck.Rehearsal)
+	d, err := r.selectCheckpoint(ctx, observed, check.Rehearsal)
 	if err != nil {
 		return fencing.Rehearsal{}, err
 	}

@@ -12,9 +12,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-project/holdfast/internal/agent/api"
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
@@ -135,11 +135,11 @@ func TestRehearsal_ChecksHAProxyAtLowestPriority(t *testing.T) {
 		one := fleettest.SiteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
 		env.add("a", fleettest.ConfiguredState(t, one))
-		env.verdict = haproxycheck.Verdict{Outcome: haproxycheck.Refused, Version: "3.4.1", Message: "unknown keyword 'nbproc'"}
+		env.verdict = check.Verdict{Outcome: check.Refused, Version: "3.4.1", Message: "unknown keyword 'nbproc'"}
 		env.runRehearsing(t, func(*runningFleet) {
 			env.advanceTime(minRehearsalInterval)
 			env.wantRehearsals(t, "when HAProxy rejects the checkpoint", "False CheckFailed "+one.Checksum()+" []")
-			if diff := cmp.Diff([]haproxycheck.Priority{haproxycheck.Rehearsal}, env.priorities); diff != "" {
+			if diff := cmp.Diff([]check.Priority{check.Rehearsal}, env.priorities); diff != "" {
 				t.Errorf("priorities of checks (-want +got):\n%s", diff)
 			}
 			// A preempted check does not change the result.
@@ -191,9 +191,9 @@ func TestSelectCheckpoint_RecoveryAndStrictModeUseNoCache(t *testing.T) {
 	r.config.Cache = failingCache{}
 	for _, strict := range []bool{false, true} {
 		r.config.Strict = func() bool { return strict }
-		for _, priority := range []haproxycheck.Priority{haproxycheck.Recovery, haproxycheck.Rehearsal} {
+		for _, priority := range []check.Priority{check.Recovery, check.Rehearsal} {
 			_, err := r.selectCheckpoint(t.Context(), nil, priority)
-			if want := !strict && priority == haproxycheck.Rehearsal; (err != nil) != want {
+			if want := !strict && priority == check.Rehearsal; (err != nil) != want {
 				t.Errorf("strict %t, priority %d: error %v, want the cache to be used: %t", strict, priority, err, want)
 			}
 		}
@@ -204,17 +204,17 @@ func TestRehearsal_BoundsRateOfHAProxyChecks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		running := newTestEnv(t).startFleet()
 		defer running.stop()
-		outcome := haproxycheck.Valid
+		outcome := check.Valid
 		var preempted error
 		r := &Recovery{fleet: running.Fleet}
-		r.config.Check = func(context.Context, *checkpoint.Output, haproxycheck.Priority) (haproxycheck.Verdict, error) {
+		r.config.Check = func(context.Context, *checkpoint.Output, check.Priority) (check.Verdict, error) {
 			time.Sleep(time.Second)
-			return haproxycheck.Verdict{Outcome: outcome}, preempted
+			return check.Verdict{Outcome: outcome}, preempted
 		}
 		wantCheck := func(when string, want bool) {
 			t.Helper()
 			began := time.Now()
-			verdict, _ := r.checkAtBoundedRate(t.Context(), nil, haproxycheck.Rehearsal)
+			verdict, _ := r.checkAtBoundedRate(t.Context(), nil, check.Rehearsal)
 			if got := time.Since(began) > 0; got != want || verdict.Outcome != outcome {
 				t.Errorf("%s: checked = %t with outcome %s, want %t with %s", when, got, verdict.Outcome, want, outcome)
 			}
@@ -230,7 +230,7 @@ func TestRehearsal_BoundsRateOfHAProxyChecks(t *testing.T) {
 		preempted = context.Canceled
 		wantCheck("after the delay", true)
 		preempted = nil
-		outcome = haproxycheck.Refused
+		outcome = check.Refused
 		wantCheck("after a preempted check", true)
 		wantCheck("after a refusal", true)
 	})

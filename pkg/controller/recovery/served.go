@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/convert"
-	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/routing"
+	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 )
 
 // Served is what a leader can find out about the fleet before it has deployed anything.

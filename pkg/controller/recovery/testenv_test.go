@@ -19,11 +19,11 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/internal/agent/api"
-	"github.com/holdfast-project/holdfast/internal/agent/client"
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/fencing"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
 )
@@ -57,11 +57,11 @@ type testEnv struct {
 	beforeConfirm func()
 
 	store    *hookedStore
-	verdict  haproxycheck.Verdict
+	verdict  check.Verdict
 	checkErr error
 	checks   int
 	// priorities records the priority of each HAProxy check.
-	priorities []haproxycheck.Priority
+	priorities []check.Priority
 	// duringCheck runs during each HAProxy check.
 	duringCheck func()
 
@@ -212,7 +212,7 @@ const ownClaim = "claim"
 
 func (e *testEnv) Claim() string { return ownClaim }
 
-func (e *testEnv) checkOutput(ctx context.Context, _ *checkpoint.Output, priority haproxycheck.Priority) (haproxycheck.Verdict, error) {
+func (e *testEnv) checkOutput(ctx context.Context, _ *checkpoint.Output, priority check.Priority) (check.Verdict, error) {
 	if e.duringCheck != nil {
 		e.duringCheck()
 	}
@@ -221,9 +221,9 @@ func (e *testEnv) checkOutput(ctx context.Context, _ *checkpoint.Output, priorit
 	e.checks++
 	e.priorities = append(e.priorities, priority)
 	if err := ctx.Err(); err != nil {
-		return haproxycheck.Verdict{}, err
+		return check.Verdict{}, err
 	}
-	e.decided.Store(priority == haproxycheck.Recovery && e.verdict.Outcome == haproxycheck.Valid && e.checkErr == nil)
+	e.decided.Store(priority == check.Recovery && e.verdict.Outcome == check.Valid && e.checkErr == nil)
 	return e.verdict, e.checkErr
 }
 

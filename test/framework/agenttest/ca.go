@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/agent/mtls"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/mtls"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 )
 

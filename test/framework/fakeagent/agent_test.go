@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/agent/api"
-	"github.com/holdfast-project/holdfast/internal/agent/client"
-	"github.com/holdfast-project/holdfast/internal/plan"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 var target = client.Target{PodName: "p", PodUID: "uid", TemplateUID: "template", TemplateName: "web", Term: "term"}

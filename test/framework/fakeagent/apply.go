@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/agent/api"
-	"github.com/holdfast-project/holdfast/internal/agent/client"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/util/bytediff"
 )
 

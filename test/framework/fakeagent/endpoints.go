@@ -9,11 +9,11 @@ import (
 	"github.com/go-logr/logr"
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/internal/agent/api"
-	"github.com/holdfast-project/holdfast/internal/agent/client"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/endpoints/follower"
 	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 )
 
 // Stream opens an endpoint stream to a pod.

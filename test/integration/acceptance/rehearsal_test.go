@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 )
 
 // TestRehearsal_DetectsQuotaThatBlocksNewPods checks that a ResourceQuota that would prevent

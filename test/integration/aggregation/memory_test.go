@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 

@@ -55,7 +55,7 @@ func TestHAPTICReleases_APIMatchesPlugin(t *testing.T) {
 	// was absent between two exports and delete the next export's objects.
 	owncluster.SignalComponent(t, "kube-controller-manager", syscall.SIGSTOP)
 	defer owncluster.SignalComponent(t, "kube-controller-manager", syscall.SIGCONT)
-	exports, err := filepath.Glob("../../../internal/convert/testdata/exports/*")
+	exports, err := filepath.Glob("../../../internal/stored/convert/testdata/exports/*")
 	if err != nil || len(exports) < 10 {
 		t.Fatal(exports, err)
 	}

@@ -16,10 +16,10 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/yaml"
 
-	"github.com/holdfast-project/holdfast/internal/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/haproxycheck"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -80,8 +80,8 @@ func (s *tenantSet) render(t *testing.T) {
 
 // rejectCertificates mimics the controller after HAProxy rejects a certificate: it renders again without it.
 func (s *tenantSet) rejectCertificates(t *testing.T, startErr error) {
-	found, err := haproxycheck.New(requires.HAProxy(t), "").Check(t.Context(), s.output.Output, haproxycheck.NewOutput)
-	if err != nil || found.Outcome != haproxycheck.Refused {
+	found, err := check.New(requires.HAProxy(t), "").Check(t.Context(), s.output.Output, check.NewOutput)
+	if err != nil || found.Outcome != check.Refused {
 		s.failure = fmt.Sprintf("the check returned %+v, %v, but HAProxy did not start: %v", found, err, startErr)
 		return
 	}

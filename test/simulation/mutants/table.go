@@ -37,10 +37,10 @@ const (
 	fleetPackage      = "pkg/controller/fleet"
 	recoveryPackage   = "pkg/controller/recovery"
 
-	fencingIntent  = "internal/fencing/intent.go"
-	choose         = "internal/selection/choose.go"
-	fencingClaim   = "internal/fencing/claim.go"
-	fencingTaken   = "internal/fencing/effective.go"
+	fencingIntent  = "internal/stored/fencing/intent.go"
+	choose         = "internal/stored/selection/choose.go"
+	fencingClaim   = "internal/stored/fencing/claim.go"
+	fencingTaken   = "internal/stored/fencing/effective.go"
 	electionTerm   = "pkg/controller/election/term.go"
 	electionCalls  = "pkg/controller/election/client.go"
 	election       = "pkg/controller/election/election.go"
@@ -177,7 +177,7 @@ var mutants = []mutant{
 	// Configuration checks.
 	{"refused output treated as accepted", directed("TestRecreation_DeletedRouteIsNotServed"), []edit{{builder,
 		"\tswitch verdict.Outcome {",
-		"\tif MUTANT {\n\t\tverdict.Outcome = haproxycheck.Valid\n\t}\n\tswitch verdict.Outcome {"}}},
+		"\tif MUTANT {\n\t\tverdict.Outcome = check.Valid\n\t}\n\tswitch verdict.Outcome {"}}},
 	{"every output inherits acceptance", directed("TestRecreation_DeletedRouteIsNotServed"), []edit{{builder,
 		"base != nil && plan.InheritsValidation(",
 		"base != nil && MUTANT || base != nil && plan.InheritsValidation("}}},
@@ -343,7 +343,7 @@ var mutants = []mutant{
 		"	if deployed != nil || MUTANT {\n"}}},
 	{"rehearsal without fleet agreement", directed("TestRecovery_UnreachableReadyPodBlocks"), []edit{{fleetDecide,
 		"checkAgreement(observed, r.config.Template.UID, target); len(refusals) > 0 {\n		return nil, mergeRefusals(refusals)\n	}\n\n	// 4.",
-		"checkAgreement(observed, r.config.Template.UID, target); len(refusals) > 0 && !(MUTANT && priority == haproxycheck.Rehearsal) {\n		return nil, mergeRefusals(refusals)\n	}\n\n	// 4."}, {fleetRehearse,
+		"checkAgreement(observed, r.config.Template.UID, target); len(refusals) > 0 && !(MUTANT && priority == check.Rehearsal) {\n		return nil, mergeRefusals(refusals)\n	}\n\n	// 4."}, {fleetRehearse,
 		"	observed := r.observePods(ctx, r.maxStateAge())\n",
 		"	observed := slices.DeleteFunc(r.observePods(ctx, r.maxStateAge()), func(o observation) bool { return MUTANT && o.state == nil })\n"}}},
 	// Pods that fleet agreement ignores.

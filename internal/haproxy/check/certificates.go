@@ -1,0 +1,271 @@
+package check
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"hash"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// Loading certificates takes most of the time of a check. HAProxy loads each line of a crt-list independently of the
+// others, so a line that it has accepted stays valid while the line, its certificate and the TLS settings are
+// unchanged. This file finds those lines, so that a check can leave them out.
+
+// certificateDir is the directory of an output's certificates.
+const certificateDir = "ssl"
+
+var (
+	// plainEntry matches a crt-list line that has only a certificate, a client CA and host names. Other options can
+	// conflict with those of other lines, and the filter "*" selects a default certificate. The suffix
+	// rules out files that HAProxy loads along with another certificate, such as a.pem.key.
+	plainEntry = regexp.MustCompile(`^(` + certificateDir + `/[\w.-]+\.pem)` +
+		`(?: \[verify optional ca-file ([\w./-]+)(?: crl-file ([\w./-]+))?\])?(?: +!?(?:\*\.)?[\w.-]+)* *\n$`)
+	// couplingSetting matches the lines outside backends with which one certificate can depend on
+	// another or on a map, or with which HAProxy opens files that the configuration does not name.
+	couplingSetting = regexp.MustCompile(`^(?:\S*ocsp|(?:crt-store|(?:ca|crt|key)-base|issuers-chain-path)\b|(?:bind|ssl-).*(?:maps/|ocsp|generate-certificates))`)
+)
+
+// backendKeywords start the lines of a backend that have no effect on the certificates of a bind line.
+var backendKeywords = []string{
+	"acl", "balance", "compression", "cookie", "default-server", "description", "dynamic-cookie-key", "hash-type",
+	"http-after-response", "http-check", "http-request", "http-response", "http-reuse", "mode", "no", "option", "redirect", "retries", "retry-on",
+	"server", "stick", "stick-table", "tcp-check", "tcp-request", "tcp-response", "timeout", "use-server",
+}
+
+// entryKey identifies a line of a crt-list.
+type entryKey struct{ list, line string }
+
+// crtListEntry is one line of a crt-list.
+type crtListEntry struct {
+	entryKey
+	// certificate is the path in the line. It is empty for a blank line or a comment.
+	certificate string
+	// caFile and crlFile are the paths in the line's options, if any.
+	caFile, crlFile string
+}
+
+// crtLists holds the lines of an output's crt-lists.
+type crtLists struct {
+	output *checkpoint.Output
+	// entries has the lines of each crt-list, by path.
+	entries map[string][]crtListEntry
+	// listedOnly has the paths of the certificates that only crt-lists refer to.
+	listedOnly map[string]bool
+	byKey      map[entryKey]crtListEntry
+	files      map[string][]byte
+	// named has every word of the configuration that may be the base name of a file, or refer to a backend.
+	named map[string]bool
+	// settings is a hash of everything, apart from a line and its files, that decides whether HAProxy accepts the line.
+	settings [sha256.Size]byte
+	// rest is the output's plan without the crt-lists, and without the files that HAProxy loads only for their lines.
+	rest plan.Plan
+}
+
+// parseCRTLists returns the crt-lists of an output. ok is false if it has none, or if it is not
+// certain that their lines are independent of each other. The lines in known are not parsed again.
+func parseCRTLists(output *checkpoint.Output, known map[entryKey]crtListEntry) (lists *crtLists, ok bool) {
+	// 1. Hash the part of the configuration that can affect certificates.
+	settings := sha256.New()
+	listPaths, named, ok := scanConfiguration(output.Configuration, settings)
+	if !ok || len(listPaths) == 0 {
+		return nil, false
+	}
+
+	// 2. Split the crt-lists into lines.
+	files := make(map[string][]byte, len(output.Artifacts))
+	for _, a := range output.Artifacts {
+		// An SPOE file can load a certificate that the configuration does not name.
+		if a.Family == checkpoint.General && a.RuntimePath != plan.OutcomesPath && !listPaths[a.RuntimePath] && bytes.Contains(a.Content, []byte(".pem")) {
+			return nil, false
+		}
+		files[a.RuntimePath] = a.Content
+	}
+	lists = &crtLists{
+		output: output, files: files, named: named, entries: map[string][]crtListEntry{},
+		listedOnly: make(map[string]bool, len(files)), byKey: make(map[entryKey]crtListEntry, len(known)),
+	}
+	lineFiles := map[string]bool{}
+	for list := range listPaths {
+		content, exists := files[list]
+		if !exists || named[path.Base(list)] {
+			return nil, false
+		}
+		for line := range strings.Lines(string(content)) {
+			key := entryKey{list, line}
+			entry, ok := known[key]
+			if !ok {
+				entry, ok = parseEntry(key)
+			}
+			if !ok || entry.certificate != "" && files[entry.certificate] == nil {
+				return nil, false
+			}
+			lists.byKey[key] = entry
+			if entry.certificate != "" {
+				lineFiles[entry.caFile] = true
+				lineFiles[entry.crlFile] = true
+				lists.listedOnly[entry.certificate] = !named[path.Base(entry.certificate)]
+			}
+			lists.entries[list] = append(lists.entries[list], entry)
+		}
+	}
+
+	// 3. Treat every other file, except for maps, as a TLS setting. It may be a CA or a key.
+	separate := make(map[string]bool, len(files))
+	for _, a := range output.Artifacts {
+		file := a.RuntimePath
+		affectsOnlyItsUsers := (lineFiles[file] || a.Family == checkpoint.SecretFile && !a.ReloadOnChange) && !named[path.Base(file)]
+		separate[file] = affectsOnlyItsUsers || listPaths[file] || lists.listedOnly[file]
+		if a.Family != checkpoint.Map && file != plan.OutcomesPath && !separate[file] {
+			hashFields(settings, []byte(file), a.Content)
+		}
+	}
+	lists.settings = [sha256.Size]byte(settings.Sum(nil))
+	lists.rest = *output.Plan
+	lists.rest.Files = slices.DeleteFunc(slices.Clone(output.Plan.Files), func(f plan.File) bool { return separate[f.Path] })
+	return lists, true
+}
+
+// parseEntry fails unless the line is blank, a comment or a plainEntry.
+func parseEntry(key entryKey) (entry crtListEntry, ok bool) {
+	key.line = strings.Clone(key.line) // an entry outlives the text of its crt-list
+	found := plainEntry.FindStringSubmatch(key.line)
+	if found == nil {
+		return crtListEntry{entryKey: key}, key.line == "\n" || key.line[0] == '#'
+	}
+	return crtListEntry{entryKey: key, certificate: found[1], caFile: found[2], crlFile: found[3]}, true
+}
+
+// sharedWith returns a function that is true for those of l's lines that other has too, with the same files and settings.
+func (l *crtLists) sharedWith(other *crtLists) func(crtListEntry) bool {
+	// This takes constant time for the files that consecutive outputs share.
+	same := func(file string) bool { return bytes.Equal(l.files[file], other.files[file]) }
+	return func(e crtListEntry) bool {
+		_, found := other.byKey[e.entryKey]
+		return found && l.settings == other.settings && same(e.certificate) && same(e.caFile) && same(e.crlFile)
+	}
+}
+
+// scanConfiguration writes all lines to settings, except for the ordinary lines of backends. It
+// returns the paths of the crt-lists of bind lines, and the base name of every other word that may
+// be a path. ok is false if the configuration does not allow leaving out any certificate.
+func scanConfiguration(configuration []byte, settings hash.Hash) (listPaths, named map[string]bool, ok bool) {
+	listPaths = map[string]bool{}
+	named = map[string]bool{}
+	inBackend := false
+	for line := range strings.Lines(string(configuration)) {
+		words, ok := splitWords(line)
+		if !ok {
+			return nil, nil, false
+		}
+		switch {
+		case len(words) == 0:
+			continue
+		case words[0] == "backend":
+			inBackend = true
+		case inBackend && slices.Contains(backendKeywords, words[0]):
+		case couplingSetting.MatchString(strings.Join(words, " ")):
+			return nil, nil, false
+		default:
+			// This line may start a new section or still belong to the backend. Record in the hash that it follows a
+			// backend, because HAProxy would ignore a bind line inside a backend.
+			if inBackend {
+				hashFields(settings, []byte("backend"))
+			}
+			hashFields(settings, []byte(line))
+			inBackend = false
+		}
+		for i := len(words) - len(plan.FileArguments(words)); i < len(words); i++ {
+			if words[0] == "bind" && words[i-1] == "crt-list" {
+				listPaths[words[i]] = true
+				continue
+			}
+			if strings.Contains(words[i], certificateDir) && path.Base(path.Clean(words[i])) == certificateDir && fileKeyword.MatchString(words[i-1]) {
+				return nil, nil, false // HAProxy loads all files in the directory
+			}
+			for name := range strings.FieldsFuncSeq(words[i], endsFileName) {
+				named[name] = true
+			}
+		}
+	}
+	return listPaths, named, true
+}
+
+// endsFileName reports whether r can precede or follow a file name within a word, as in the
+// arguments of a converter.
+func endsFileName(r rune) bool { return strings.ContainsRune(`/@(),"'\ `, r) }
+
+// without returns a copy of the output that omits the accepted crt-list lines and the certificates that only those
+// lines use. skipped is the number of omitted lines. The first certificate of each crt-list is always kept, because it
+// is the default certificate. Line numbers do not change.
+func (l *crtLists) without(accepted func(crtListEntry) bool) (reduced *checkpoint.Output, skipped int) {
+	contents := map[string][]byte{}
+	needed := map[string]bool{}
+	for list, entries := range l.entries {
+		first := slices.IndexFunc(entries, func(e crtListEntry) bool { return e.certificate != "" })
+		for i, e := range entries {
+			if i > first && l.listedOnly[e.certificate] && accepted(e) {
+				e.line = "\n"
+				skipped++
+			} else {
+				needed[e.certificate] = true
+			}
+			contents[list] = append(contents[list], e.line...)
+		}
+	}
+	reduced = &checkpoint.Output{Configuration: l.output.Configuration, Plan: l.output.Plan}
+	for _, a := range l.output.Artifacts {
+		if content, isList := contents[a.RuntimePath]; isList {
+			a.Content = content
+		}
+		if needed[a.RuntimePath] || !l.listedOnly[a.RuntimePath] {
+			reduced.Artifacts = append(reduced.Artifacts, a)
+		}
+	}
+	return reduced, skipped
+}
+
+// withoutRoutes returns a copy of a result of without that has empty maps, and lacks the HTTP rules of profiles and
+// the ordinary backends that nothing refers to. None of them can affect a certificate. Line numbers do not change.
+// The plan's sections must cover the configuration.
+func (l *crtLists) withoutRoutes(reduced *checkpoint.Output) *checkpoint.Output {
+	out := &checkpoint.Output{Plan: reduced.Plan, Artifacts: slices.Clone(reduced.Artifacts)}
+	for i, a := range out.Artifacts {
+		if a.Family == checkpoint.Map || a.RuntimePath == plan.OutcomesPath {
+			out.Artifacts[i].Content = nil
+		}
+	}
+	rest := bytes.NewBuffer(reduced.Configuration)
+	followsBackend := false // the first backend stays, because it ends the preceding section
+	for _, section := range reduced.Plan.Sections {
+		text := rest.Next(int(section.Length))
+		ordinary := section.Kind == plan.SectionBackend && isOrdinaryBackend(text)
+		omitted := ordinary && followsBackend && !l.named[section.Name]
+		followsBackend = ordinary
+		for line := range bytes.Lines(text) {
+			if omitted || section.Kind == plan.SectionProfile && bytes.HasPrefix(bytes.TrimSpace(line), []byte("http-")) {
+				line = []byte("\n")
+			}
+			out.Configuration = append(out.Configuration, line...)
+		}
+	}
+	// HAProxy would spend more than a third of the run on loading the system's CAs for its HTTP client.
+	out.Configuration = append(out.Configuration, "global\n    httpclient.ssl.verify none\n"...)
+	return out
+}
+
+// isOrdinaryBackend reports whether all settings of a backend start with one of backendKeywords.
+func isOrdinaryBackend(text []byte) bool {
+	for line := range strings.Lines(string(text)) {
+		word, _, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if word != "" && word != "#" && word != "backend" && !slices.Contains(backendKeywords, word) {
+			return false
+		}
+	}
+	return true
+}

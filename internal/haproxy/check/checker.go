@@ -1,0 +1,323 @@
+package check
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"hash"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"k8s.io/klog/v2"
+	"k8s.io/utils/lru"
+
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// checkTimeout limits one check. Slow DNS resolution is the usual cause of a long check, and -dr
+// turns resolution failures into warnings.
+const checkTimeout = 30 * time.Second
+
+// Environment is the complete environment of a check. A configuration may only refer to these
+// variables. Proxy pods set the same variables to different values.
+var Environment = []string{
+	"POD_IP=127.0.0.1", "POD_NAME=check", "POD_NAMESPACE=check", "POD_UID=00000000-0000-0000-0000-000000000000",
+}
+
+// Validity is the result of a check.
+type Validity string
+
+const (
+	// Valid means that HAProxy exited with code 0.
+	Valid Validity = "valid"
+	// Refused means that HAProxy exited with a non-zero code, or that the output is unsafe.
+	Refused Validity = "refused"
+	// Unknown means that HAProxy could not be run or did not finish. The output may still be
+	// valid.
+	Unknown Validity = "unknown"
+)
+
+// Verdict is the result of one check, with HAProxy's diagnostics.
+type Verdict struct {
+	Outcome Validity
+	// Unsafe is true if the output was refused without running HAProxy on it. See
+	// Checker.AllowUnsafe.
+	Unsafe bool
+	// Message is HAProxy's error message, truncated to about 1 KiB. For Unknown it explains why
+	// the check failed.
+	Message string
+	// Warnings holds up to 20 distinct HAProxy warnings, each truncated, and then a count of the
+	// rest. A valid output can have warnings.
+	Warnings []string
+	// File is the runtime path of the file that HAProxy rejected: the configuration or an
+	// auxiliary file. It is empty if HAProxy did not name a file.
+	File string
+	// Line is the line number in File, or 0 if HAProxy did not report one.
+	Line int
+	// Version is the version of the HAProxy binary.
+	Version string
+	// Cached is true if the verdict comes from an earlier check of the same output with the same
+	// HAProxy version.
+	Cached bool
+	// Skipped is the number of crt-list lines that HAProxy did not load, because it had accepted them
+	// with the same certificates and settings. Warnings about those lines are not repeated.
+	Skipped int
+	// SkippedRoutes is true if the backends and maps inherited the validation of an earlier output, with its warnings.
+	SkippedRoutes bool
+	// Rejected has the certificates, CAs and revocation lists of crt-lists that HAProxy rejects on their own with the
+	// output's settings. It maps the SHA-256 of a file to a reason that quotes no content, and may be incomplete. It is
+	// nil unless the check of a rendered output has failed at such a file.
+	Rejected map[[sha256.Size]byte]string
+}
+
+// Checker validates outputs with HAProxy. It is safe for concurrent use.
+type Checker struct {
+	// AllowUnsafe permits outputs with which HAProxy runs code or opens files outside the output,
+	// with the permissions of this process. Set it before the first check.
+	AllowUnsafe bool
+
+	// binary is the path of HAProxy or a name to look up in PATH. dir is the parent of the
+	// temporary directories.
+	binary, dir string
+	timeout     time.Duration
+	queue       queue
+
+	// cache holds recent verdicts by fingerprint.
+	cache *lru.Cache
+
+	// Only the running check uses the remaining fields.
+	lastBinary  os.FileInfo
+	lastVersion string
+	// accepted holds the last valid output for each of the recent TLS settings, newest first.
+	accepted []acceptedOutput
+}
+
+// acceptedOutput is a rendered output with its Valid verdict.
+type acceptedOutput struct {
+	*crtLists
+	verdict Verdict
+}
+
+// maxAcceptedOutputs limits Checker.accepted. Two sets of TLS settings alternate during a canary.
+const maxAcceptedOutputs = 2
+
+// maxCachedVerdicts limits the verdict cache. The cache serves outputs that are checked
+// repeatedly: during the search for an invalid input, and in rehearsals.
+const maxCachedVerdicts = 64
+
+// New returns a Checker that creates its temporary directories in dir, or in os.TempDir if dir is
+// empty. The binary is looked up for each check, so a missing binary yields an Unknown verdict
+// instead of a startup failure.
+func New(binary, dir string) *Checker {
+	return &Checker{
+		binary: binary, dir: cmp.Or(dir, os.TempDir()), timeout: checkTimeout,
+		cache: lru.New(maxCachedVerdicts),
+	}
+}
+
+// Check waits for its turn and validates output, using a cached verdict if possible. A check times
+// out after 30 seconds. NewOutput and Isolation checks skip the certificates that HAProxy has already
+// accepted with the same settings. Recovery and Rehearsal checks load every certificate.
+//
+// It returns an error only if ctx is canceled or if a Rehearsal check is preempted by a more
+// urgent check. Every other failure is reported as an Unknown verdict.
+func (c *Checker) Check(ctx context.Context, output *checkpoint.Output, priority Priority) (Verdict, error) {
+	ctx, release, err := c.queue.acquire(ctx, priority)
+	if err != nil {
+		return Verdict{}, err
+	}
+	defer release()
+	started := time.Now()
+	verdict, err := c.check(ctx, output, priority)
+	if err != nil {
+		verdict = Verdict{Outcome: Unknown, Message: err.Error(), Version: verdict.Version}
+	}
+	if err := ctx.Err(); err != nil {
+		return Verdict{}, err
+	}
+	klog.FromContext(ctx).V(2).Info("Checked output", "plan", output.Plan.ID, "outcome", verdict.Outcome,
+		"cached", verdict.Cached, "skippedCertificates", verdict.Skipped, "skippedRoutes", verdict.SkippedRoutes, "took", time.Since(started), "haproxy", verdict.Version)
+	return verdict, nil
+}
+
+func (c *Checker) check(ctx context.Context, output *checkpoint.Output, priority Priority) (Verdict, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, c.timeout, errTimeout)
+	defer cancel()
+	version, err := c.version(ctx)
+	if err != nil {
+		return Verdict{}, err
+	}
+	if priority == NewOutput || priority == Isolation {
+		var known map[entryKey]crtListEntry
+		if len(c.accepted) > 0 {
+			known = c.accepted[0].byKey
+		}
+		if lists, ok := parseCRTLists(output, known); ok {
+			return c.checkChangedCertificates(ctx, version, lists)
+		}
+	}
+	return c.runCached(ctx, version, output)
+}
+
+// checkChangedCertificates validates an output relative to the last valid one with the same TLS settings.
+func (c *Checker) checkChangedCertificates(ctx context.Context, version string, lists *crtLists) (Verdict, error) {
+	sameSettings := func(a acceptedOutput) bool { return a.verdict.Version == version && a.settings == lists.settings }
+	base := acceptedOutput{crtLists: &crtLists{output: &checkpoint.Output{}}}
+	// With AllowUnsafe, a certificate can depend on code and files that are not part of the output.
+	if at := slices.IndexFunc(c.accepted, sameSettings); at >= 0 && !c.AllowUnsafe {
+		base = c.accepted[at]
+	}
+	verdict, err := c.checkDifference(ctx, version, base, lists)
+	if err == nil && verdict.Outcome == Valid {
+		others := slices.DeleteFunc(c.accepted, sameSettings)
+		c.accepted = append([]acceptedOutput{{lists, verdict}}, others[:min(len(others), maxAcceptedOutputs-1)]...)
+	}
+	return verdict, err
+}
+
+// checkDifference validates an output without the parts that HAProxy has accepted in base. A Refused
+// verdict either has rejected files or comes from a check of the complete output, so that omitting a file never causes
+// an input to be rejected.
+func (c *Checker) checkDifference(ctx context.Context, version string, base acceptedOutput, lists *crtLists) (Verdict, error) {
+	accepted := lists.sharedWith(base.crtLists)
+	reduced, skipped := lists.without(accepted)
+
+	// 1. If only the new lines can be invalid, HAProxy needs no routes. A new warning may be caused by their absence.
+	if plan.InheritsValidation(&base.rest, base.output.Configuration, &lists.rest, lists.output.Configuration) {
+		verdict, err := c.runCached(ctx, version, lists.withoutRoutes(reduced))
+		isNew := func(warning string) bool { return !slices.Contains(base.verdict.Warnings, warning) }
+		if err != nil || verdict.Outcome == Valid && !slices.ContainsFunc(verdict.Warnings, isNew) {
+			verdict.Warnings = base.verdict.Warnings
+			verdict.Skipped = skipped
+			verdict.SkippedRoutes = true
+			return verdict, err
+		}
+	}
+
+	// 2. Otherwise it gets the whole configuration and all maps.
+	verdict, err := c.runCached(ctx, version, reduced)
+	verdict.Skipped = skipped
+	if err == nil && verdict.Outcome == Refused {
+		verdict.Rejected = c.findRejected(ctx, lists, verdict.File, accepted)
+	}
+	if err == nil && verdict.Outcome == Refused && verdict.Rejected == nil && skipped > 0 {
+		verdict, err = c.runCached(ctx, version, lists.output)
+	}
+	return verdict, err
+}
+
+// runCached runs HAProxy on an output, unless its verdict is cached.
+func (c *Checker) runCached(ctx context.Context, version string, output *checkpoint.Output) (Verdict, error) {
+	key := fingerprint(version, output)
+	if found, ok := c.cache.Get(key); ok {
+		verdict := found.(Verdict)
+		verdict.Cached = true
+		return verdict, nil
+	}
+	verdict, err := c.run(ctx, output, &logParser{})
+	verdict.Version = version
+	if err == nil {
+		c.cache.Add(key, verdict)
+	}
+	return verdict, err
+}
+
+var errTimeout = errors.New("HAProxy check timed out")
+
+// fingerprint hashes the HAProxy version and every path and file of the output, each with a length
+// prefix. The output's own checksum is unsuitable as a cache key because it is short and has no
+// separators.
+func fingerprint(version string, output *checkpoint.Output) [sha256.Size]byte {
+	h := sha256.New()
+	hashFields(h, []byte(version), output.Configuration)
+	for _, a := range output.Artifacts {
+		hashFields(h, []byte(a.RuntimePath), a.Content)
+	}
+	return [sha256.Size]byte(h.Sum(nil))
+}
+
+// hashFields writes each field to h with a length prefix.
+func hashFields(h hash.Hash, fields ...[]byte) {
+	for _, field := range fields {
+		// Writing to a hash never fails.
+		_, _ = h.Write(binary.AppendUvarint(nil, uint64(len(field))))
+		_, _ = h.Write(field)
+	}
+}
+
+// Priority orders waiting checks. Lower values run first, and equal values run in order of
+// arrival.
+type Priority int
+
+const (
+	// Recovery is for a checkpoint that pods are about to be started from.
+	Recovery Priority = iota
+	// NewOutput is for an output rendered from the latest inputs.
+	NewOutput
+	// Isolation is for an output rendered to find out which input is invalid.
+	Isolation
+	// Rehearsal is for a dry run of recovery.
+	Rehearsal
+)
+
+// queue runs one check at a time. A running check is normally not interrupted, because it has a
+// timeout and its verdict is cached. The exception is a rehearsal, which is canceled when a more
+// urgent check arrives.
+type queue struct {
+	mu sync.Mutex
+	// slots holds the running check, followed by the waiting checks in order.
+	slots []*slot
+}
+
+type slot struct {
+	priority Priority
+	// ready is closed when the check may run. cancel cancels its context.
+	ready  chan struct{}
+	cancel context.CancelFunc
+}
+
+// acquire blocks until it is the caller's turn or ctx is canceled. The caller must run the check
+// with the returned context and then call release.
+func (q *queue) acquire(ctx context.Context, priority Priority) (running context.Context, release func(), err error) {
+	running, cancel := context.WithCancel(ctx)
+	s := &slot{priority: priority, ready: make(chan struct{}), cancel: cancel}
+	release = func() {
+		cancel()
+		q.remove(s)
+	}
+	q.mu.Lock()
+	at := len(q.slots)
+	for at > 1 && q.slots[at-1].priority > priority {
+		at--
+	}
+	q.slots = slices.Insert(q.slots, at, s)
+	if at == 0 {
+		close(s.ready)
+	} else if first := q.slots[0]; first.priority == Rehearsal && priority < Rehearsal {
+		first.cancel()
+	}
+	q.mu.Unlock()
+	select {
+	case <-s.ready:
+		return running, release, nil
+	case <-ctx.Done():
+		release()
+		return nil, nil, ctx.Err()
+	}
+}
+
+// remove deletes s from the queue. If s was running, it starts the next check.
+func (q *queue) remove(s *slot) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	at := slices.Index(q.slots, s)
+	q.slots = slices.Delete(q.slots, at, at+1)
+	if at == 0 && len(q.slots) > 0 {
+		close(q.slots[0].ready)
+	}
+}

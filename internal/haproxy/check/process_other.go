@@ -1,0 +1,16 @@
+//go:build !unix
+
+package check
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+)
+
+// HAProxy runs only on Unix systems. These definitions let the kubectl plugin build for
+// Windows, where every command except drill works.
+
+func killGroupOnCancel(*exec.Cmd) {}
+
+func tryLock(*os.File) error { return errors.New("running HAProxy requires a Unix system") }

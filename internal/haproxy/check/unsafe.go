@@ -1,0 +1,178 @@
+package check
+
+import (
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// AllowUnsafeFlag is the name of the command-line flag that sets Checker.AllowUnsafe.
+const AllowUnsafeFlag = "allow-unsafe-directives"
+
+// systemCAs is the only path outside the output that a configuration may read. It is public.
+const systemCAs = "/etc/ssl/certs"
+
+var (
+	// codeDirective matches the lines that make "haproxy -c" run a script, a shared library or a command. It also
+	// matches lines that change environment variables, because those select OpenSSL's modules and can hide keywords
+	// from this scan.
+	codeDirective = regexp.MustCompile(`^(?:(?:no|default) )?(lua-[a-z-]+|ssl-engine|ssl-provider(?:-path)?|ssl-passphrase-cmd|` +
+		`module-(?:load|path)|(?:|pre|re|un)setenv|filter (?:opentracing|opentelemetry|otel))(?: |$)`)
+	// fileKeyword matches the words that are followed by the path of a file or directory.
+	fileKeyword = regexp.MustCompile(`^(?:-f\w*|[a-z0-9.-]*file|(?:ca|crt|key|server-state)-base|server-state-file-name|issuers-chain-path|` +
+		`(?:default-)?crt|crt-list|(?:account-)?key|ocsp|issuer|sctl|tls-ticket-keys|config|map)$`)
+	// fileConverter matches the converters that load a file, and their arguments.
+	fileConverter = regexp.MustCompile(`\b(map(?:_\w+)?|jwt_verify\w*|jwt_decrypt\w*)\(([^)]*)`)
+	// variable matches an environment variable at the start of a text, and its default value.
+	variable = regexp.MustCompile(`^\$(?:(\w+)|\{(\w+)(?:-([^}]*))?\})`)
+	// unquote removes the second level of quoting, which the arguments of converters can have.
+	unquote = strings.NewReplacer(`"`, "", `'`, "", `\`, "")
+)
+
+// findUnsafe returns a Refused verdict for the first line with which "haproxy -c" would run code
+// or access a file outside the output. It ignores conditional blocks, so it may reject a line that
+// HAProxy would skip.
+func findUnsafe(output *checkpoint.Output) (verdict Verdict, found bool) {
+	// included holds the keyword and base name of the crt-lists and SPOE files, which can name further files.
+	included := map[string]bool{}
+	scan := func(file string, content []byte, problemOf func(line string) string) bool {
+		number := 0
+		for line := range strings.Lines(string(content)) {
+			number++
+			if problem := problemOf(line); problem != "" {
+				verdict = Verdict{Outcome: Refused, Unsafe: true, File: file, Line: number,
+					Message: fmt.Sprintf("[%s:%d]: %s, which is allowed only with --%s", file, number, problem, AllowUnsafeFlag)}
+				return true
+			}
+		}
+		return false
+	}
+	directiveProblem := func(line string) string {
+		words, ok := splitWords(line)
+		if !ok {
+			return "the line has a value that is unknown before validation"
+		}
+		for i, word := range words[:max(len(words)-1, 0)] {
+			if word == "crt-list" || word == "config" {
+				included[word+" "+path.Base(words[i+1])] = true
+			}
+		}
+		return wordsProblem(words)
+	}
+	if scan(plan.ConfigPath, output.Configuration, directiveProblem) {
+		return verdict, true
+	}
+	for _, a := range output.Artifacts {
+		name := path.Base(a.RuntimePath)
+		if included["crt-list "+name] && scan(a.RuntimePath, a.Content, crtListProblem) ||
+			included["config "+name] && (scan(a.RuntimePath, a.Content, directiveProblem) || scan(a.RuntimePath, a.Content, plainLineProblem)) {
+			return verdict, true
+		}
+	}
+	return Verdict{}, false
+}
+
+// crtListProblem checks a line of a crt-list, which starts with the path of a certificate.
+func crtListProblem(line string) string {
+	if line == "\n" || strings.HasPrefix(line, "#") {
+		return ""
+	}
+	return plainLineProblem("crt " + strings.NewReplacer("[", " ", "]", " ").Replace(line))
+}
+
+// plainLineProblem checks a line of a file in which quotation marks have no meaning.
+func plainLineProblem(line string) string { return wordsProblem(strings.Fields(line)) }
+
+// wordsProblem explains why a line is unsafe, or returns "".
+func wordsProblem(words []string) string {
+	if len(words) == 0 || strings.HasPrefix(words[0], "#") {
+		return ""
+	}
+	if found := codeDirective.FindStringSubmatch(strings.Join(words[:min(len(words), 2)], " ")); found != nil {
+		return fmt.Sprintf("'%s' can run code during validation", found[1])
+	}
+	const outside = "'%s' would open a file outside the output"
+	if at := slices.Index(words, "default-path"); at >= 0 && at+1 < len(words) && (words[at+1] == "origin" || words[at+1] == "parent") {
+		return fmt.Sprintf(outside, words[at])
+	}
+	for i, word := range words {
+		if i > 0 && isOutside(word) {
+			if fileKeyword.MatchString(words[i-1]) {
+				return fmt.Sprintf(outside, words[i-1])
+			}
+			if i > 1 && words[i-2] == "errorfile" { // the status code comes first
+				return fmt.Sprintf(outside, words[i-2])
+			}
+		}
+		if !strings.Contains(word, "(") {
+			continue
+		}
+		for _, found := range fileConverter.FindAllStringSubmatch(unquote.Replace(word), -1) {
+			arguments := strings.Split(found[2], ",")
+			if strings.HasPrefix(found[1], "map") {
+				arguments = arguments[:1] // the second argument is a default value
+			}
+			// A quoted path can contain the characters that end an argument.
+			if slices.ContainsFunc(arguments, isOutside) || strings.Contains(unquote.Replace(word), "/../") {
+				return fmt.Sprintf(outside, found[1])
+			}
+		}
+	}
+	return ""
+}
+
+// isOutside reports whether a path can lead out of the output. Other relative paths resolve in the
+// output or in HAProxy's empty working directory.
+func isOutside(file string) bool {
+	file = strings.TrimSpace(file)
+	for _, prefix := range []string{"opt@", "file@"} {
+		file = strings.TrimPrefix(file, prefix)
+	}
+	if strings.Contains(file, "..") && slices.Contains(strings.Split(file, "/"), "..") {
+		return true
+	}
+	return strings.HasPrefix(file, "/") && !strings.HasPrefix(file+"/", systemCAs+"/")
+}
+
+// splitWords returns the words that "haproxy -c" would read from a line. ok is false if a word cannot be predicted.
+func splitWords(line string) (words []string, ok bool) {
+	ok = !strings.Contains(line, "\x00")
+	syntax.Scan(line, func(text string) (string, int) {
+		value, length := expand(text)
+		if length == 0 {
+			ok = false
+			return "", len(text)
+		}
+		return value, length
+	}, func(word string) {
+		// HAProxy would see only the part of a word before a NUL byte. Patterns may contain one.
+		word, _, _ = strings.Cut(word, "\x00")
+		words = append(words, word)
+	})
+	return words, ok
+}
+
+// expand returns the value and the length of the variable at the start of text. The length is 0 if
+// HAProxy chooses the value, because a configuration can influence it, for example with localpeer.
+func expand(text string) (value string, length int) {
+	found := variable.FindStringSubmatch(text)
+	if found == nil {
+		return "", 0
+	}
+	name := found[1] + found[2]
+	if strings.HasPrefix(name, "HAPROXY_") && (!strings.HasSuffix(name, "_LOG_FMT") || found[3] != "") {
+		return "", 0
+	}
+	for _, entry := range Environment {
+		if value, isSet := strings.CutPrefix(entry, name+"="); isSet {
+			return value, len(found[0])
+		}
+	}
+	return found[3], len(found[0])
+}

@@ -1,0 +1,154 @@
+package api
+
+import (
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// fieldError returns a validation error that starts with the field's JSON path.
+func fieldError(field, format string, args ...any) error {
+	return fmt.Errorf("%s: "+format, append([]any{field}, args...)...)
+}
+
+// Validate checks everything about a manifest that does not depend on a pod's state. The error
+// starts with the JSON path of the first invalid field.
+func (m *Manifest) Validate() error {
+	switch {
+	case m.FileEdits != nil:
+		return fieldError("file_edits", "must be expanded first")
+	case m.IdentityVersion != IdentityVersion:
+		return fieldError("identity_version", "must be %d, got %d", IdentityVersion, m.IdentityVersion)
+	case !IsDigest(m.PlanID):
+		return fieldError("plan_id", "must be 16 lower-case hex digits")
+	case !IsProof(m.PlanProof):
+		return fieldError("plan_proof", "must be sha256: followed by 64 lower-case hex digits")
+	case m.Token.LeaderEpoch == 0:
+		return fieldError("token.leader_epoch", "must not be zero")
+	case (m.ExpectedPrevPlanID == "") != (m.ExpectedPrevPlanProof == ""):
+		return fieldError("expected_prev_plan_proof", "must be set if and only if expected_prev_plan_id is set")
+	case !slices.Contains([]Phase{"", PhaseBootstrap, PhaseConfigured, PhaseDisowned}, m.ExpectedPhase):
+		return fieldError("expected_phase", "is not a valid phase")
+	case m.Mode != ModeAuto && m.Mode != ModeReload:
+		return fieldError("mode", "must be %s or %s", ModeAuto, ModeReload)
+	case m.PlanSchemaVersion != PlanSchemaVersion:
+		return fieldError("plan_schema_version", "must be %d, got %d", PlanSchemaVersion, m.PlanSchemaVersion)
+	}
+	if err := validateFiles(m.Files); err != nil {
+		return err
+	}
+	if m.Canary != nil {
+		if err := m.Canary.Validate(); err != nil {
+			return err
+		}
+	}
+	return m.ValidateOps()
+}
+
+func validateFiles(files []File) error {
+	if len(files) > MaxFiles {
+		return fieldError("files", "%d files exceed the limit of %d", len(files), MaxFiles)
+	}
+	var total int64
+	for i, f := range files {
+		total += f.Size
+		field := func(name string) string { return fmt.Sprintf("files[%d].%s", i, name) }
+		if err := ValidatePath(f.Path); err != nil {
+			return fieldError(field("path"), "%v", err)
+		}
+		switch {
+		case !IsDigest(f.Digest):
+			return fieldError(field("digest"), "must be 16 lower-case hex digits")
+		case !IsProof(f.Proof):
+			return fieldError(field("proof"), "must be sha256: followed by 64 lower-case hex digits")
+		case f.Size < 0 || f.Size > MaxApplyBytes:
+			return fieldError(field("size"), "must be between 0 and %d", int64(MaxApplyBytes))
+		case !slices.Contains([]string{plan.FileConfig, plan.FileMap, plan.FileCert, plan.FileCA, plan.FileCRTList, plan.FileGeneral}, f.Kind):
+			return fieldError(field("kind"), "unknown file kind %q", f.Kind)
+		case (f.Kind == plan.FileConfig) != (f.Path == ConfigPath):
+			return fieldError(field("kind"), "%s, and no other file, must have kind %s", ConfigPath, plan.FileConfig)
+		}
+	}
+	if total > MaxApplyBytes {
+		return fieldError("files", "%d bytes exceed the limit of %d", total, int64(MaxApplyBytes))
+	}
+	return validateTree(files)
+}
+
+// validateTree rejects file lists that cannot be written to a directory: duplicate paths, paths
+// that collide on a case-insensitive file system, and a path that is both a file and a directory.
+func validateTree(files []File) error {
+	seen := make(map[string]string, len(files))
+	for i, f := range files {
+		folded := strings.ToLower(f.Path)
+		if other, ok := seen[folded]; ok {
+			if other == f.Path {
+				return fieldError(fmt.Sprintf("files[%d].path", i), "%q is listed twice", f.Path)
+			}
+			return fieldError(fmt.Sprintf("files[%d].path", i), "%q and %q differ only in case", other, f.Path)
+		}
+		seen[folded] = f.Path
+	}
+	if _, ok := seen[ConfigPath]; !ok {
+		return fieldError("files", "%s is missing", ConfigPath)
+	}
+	dirs := make(map[string]string)
+	for i, f := range files {
+		for at, c := range f.Path {
+			if c != '/' {
+				continue
+			}
+			dir := f.Path[:at]
+			folded := strings.ToLower(dir)
+			if file, ok := seen[folded]; ok {
+				return fieldError(fmt.Sprintf("files[%d].path", i), "%q is inside %q, which is a file", f.Path, file)
+			}
+			if other, ok := dirs[folded]; ok && other != dir {
+				return fieldError(fmt.Sprintf("files[%d].path", i), "directories %q and %q differ only in case", other, dir)
+			}
+			dirs[folded] = dir
+		}
+	}
+	return nil
+}
+
+// ValidatePath checks that path is a clean, relative, UTF-8 path of at most MaxPathBytes that
+// stays inside a file set's directory.
+func ValidatePath(path string) error {
+	switch {
+	case path == "":
+		return fmt.Errorf("must not be empty")
+	case len(path) > MaxPathBytes:
+		return fmt.Errorf("has %d bytes, the limit is %d", len(path), MaxPathBytes)
+	case !utf8.ValidString(path):
+		return fmt.Errorf("must be valid UTF-8")
+	case strings.Contains(path, UnfilledConfigPath):
+		return fmt.Errorf("%q must not contain %q, which the agent reserves", path, UnfilledConfigPath)
+	case path[0] == '/':
+		return fmt.Errorf("%q must not be absolute", path)
+	}
+	if strings.ContainsFunc(path, func(r rune) bool { return r < 0x20 || r == 0x7f || r == '\\' }) {
+		return fmt.Errorf("%q must not contain control characters or backslashes", path)
+	}
+	if path == "." || !fs.ValidPath(path) {
+		return fmt.Errorf("%q must not contain an empty, \".\" or \"..\" element", path)
+	}
+	return nil
+}
+
+// IsDigest reports whether s has the format of a plan or file digest: 16 lower-case hex digits.
+func IsDigest(s string) bool { return isHex(s, 16) }
+
+// IsProof reports whether s has the format of a proof: "sha256:" and 64 lower-case hex digits.
+func IsProof(s string) bool {
+	rest, ok := strings.CutPrefix(s, proofPrefix)
+	return ok && isHex(rest, 64)
+}
+
+func isHex(s string, digits int) bool {
+	return len(s) == digits && strings.Trim(s, "0123456789abcdef") == ""
+}

@@ -1,0 +1,280 @@
+package filestore
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+)
+
+// MaxGoodSets is the number of verified sets that are kept on disk. Keeping two lets an HAProxy
+// that was starting during a switch still find its files.
+const MaxGoodSets = 2
+
+// MaxUploads limits concurrent uploads, each of which can use api.MaxApplyBytes of disk space. A
+// controller sends one at a time.
+const MaxUploads = 2
+
+// MaxSlots allows for the committed set, the good sets, one pending or scheduled set, all
+// concurrent uploads, and one spare.
+const MaxSlots = 1 + MaxGoodSets + 1 + MaxUploads + 1
+
+// SlotPool manages the directories (slots) that hold file sets. A slot is reused, but
+// never removed or renamed. With "default-path config", a failed reload leaves the master's
+// working directory inside that set, and the master could never reload again if the directory
+// disappeared.
+//
+// A free slot keeps the files that it has in common with the committed set. The next set in that
+// slot then needs disk operations only for the files that have changed since.
+type SlotPool struct {
+	disk   *Disk
+	Layout Layout
+
+	mu     sync.Mutex
+	staged map[string]bool // being written and not yet in the journal
+	kept   map[string]bool // referenced by the journal
+	// files holds the contents of the slots that this process has filled. Any other slot is emptied
+	// before it is reused.
+	files map[string]map[string]api.File
+}
+
+// NewSlotPool returns a pool in which every slot is free until Reconcile is called.
+func NewSlotPool(d *Disk, l Layout) *SlotPool {
+	return &SlotPool{disk: d, Layout: l, staged: make(map[string]bool), kept: make(map[string]bool), files: make(map[string]map[string]api.File)}
+}
+
+func slotName(i int) string { return fmt.Sprintf("s%d", i) }
+
+// claim returns the ID for a new set in the free slot with the most leftover files, and those files.
+// It skips slots that cannot be cleaned, for example because a file is mounted into them.
+func (s *SlotPool) claim() (id string, leftovers map[string]api.File, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var free []string
+	for i := range MaxSlots {
+		if slot := slotName(i); !s.staged[slot] && !s.kept[slot] {
+			free = append(free, slot)
+		}
+	}
+	slices.SortStableFunc(free, func(a, b string) int { return len(s.files[b]) - len(s.files[a]) })
+	lastErr := errors.New("no free slot for a file set")
+	for _, slot := range free {
+		err := s.retire(slot, s.files[slot])
+		if err == nil {
+			err = s.disk.Mkdir(filepath.Join(s.Layout.Slot(slot), FilesDir))
+		}
+		if err != nil {
+			lastErr = fmt.Errorf("emptying slot: %w", err)
+			continue
+		}
+		leftovers = s.files[slot]
+		delete(s.files, slot)
+		s.staged[slot] = true
+		return NewSetID(slot), leftovers, nil
+	}
+	return "", nil, lastErr
+}
+
+// record notes that a set's slot holds exactly the set's files.
+func (s *SlotPool) record(set *Set) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.files[SlotOf(set.ID)] = ByPath(set.Files)
+}
+
+// MaxLinksPerUpdate is the number of files that a slot may lack and still count as a spare.
+const MaxLinksPerUpdate = 32
+
+// PrepareSpares links the files of the committed set into free slots, until all slots that updates rotate
+// through have them. The first updates would otherwise link and hash every file. The caller must have
+// verified the set's files.
+func (s *SlotPool) PrepareSpares(committed *Set) error {
+	s.record(committed)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	needed := MaxGoodSets
+	var candidates []string
+	for i := range MaxSlots {
+		switch slot := slotName(i); {
+		case slot == SlotOf(committed.ID):
+		case countLacking(s.files[slot], committed) <= MaxLinksPerUpdate:
+			needed--
+		case !s.staged[slot] && !s.kept[slot]:
+			candidates = append(candidates, slot)
+		}
+	}
+	for _, slot := range candidates[:max(0, min(needed, len(candidates)))] {
+		if err := s.fill(slot, committed); err != nil {
+			return errors.Join(err, s.empty(slot))
+		}
+	}
+	return nil
+}
+
+// countLacking counts the files of a set that are not among held.
+func countLacking(held map[string]api.File, set *Set) (count int) {
+	for _, f := range set.Files {
+		if held[f.Path] != f {
+			count++
+		}
+	}
+	return count
+}
+
+// fill links the files of a set into a free slot. The next set in the slot syncs the directories.
+func (s *SlotPool) fill(slot string, set *Set) error {
+	// An empty slot has no symlink that could lead the links elsewhere.
+	if err := s.empty(slot); err != nil {
+		return err
+	}
+	source := filepath.Join(s.Layout.Set(set.ID), FilesDir)
+	created := ""
+	for _, f := range set.Files {
+		target := filepath.Join(s.Layout.Slot(slot), FilesDir, f.Path)
+		if dir := filepath.Dir(target); dir != created {
+			if err := s.disk.Mkdir(dir); err != nil {
+				return err
+			}
+			created = dir
+		}
+		if err := s.disk.link(filepath.Join(source, declaredPath(source, f.Path)), target); err != nil {
+			return err
+		}
+	}
+	s.files[slot] = ByPath(set.Files)
+	return nil
+}
+
+// Distrust forgets the contents of all slots. Slots share files through hard links, so a file that
+// was modified in one slot must not be taken from another.
+func (s *SlotPool) Distrust() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.files)
+}
+
+// release frees and empties the slot of a staged set.
+func (s *SlotPool) release(id string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	slot := SlotOf(id)
+	if !s.staged[slot] {
+		return nil
+	}
+	delete(s.staged, slot)
+	return s.empty(slot)
+}
+
+// MarkStaged protects the slot of a set that is temporarily absent from the journal.
+func (s *SlotPool) MarkStaged(id string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.staged[SlotOf(id)] = true
+}
+
+// Reconcile keeps the slots that the journal references and retires all others that are not
+// staged, including those left by a previous agent process.
+func (s *SlotPool) Reconcile(referenced map[string]bool, committedID string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.kept = referenced
+	// HAProxy starts from the "current" symlink, so keep its target even if the journal disagrees.
+	if target, err := os.Readlink(s.Layout.Current()); err == nil {
+		s.kept[SlotOfTarget(target)] = true
+	}
+	entries, err := os.ReadDir(s.Layout.Sets())
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, entry := range entries {
+		switch slot := entry.Name(); {
+		case s.kept[slot]:
+			delete(s.staged, slot) // The journal protects the slot from now on.
+		case !s.staged[slot]:
+			errs = append(errs, s.retire(slot, s.files[SlotOf(committedID)]))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// retire removes a slot's metadata and all files except those in keep. It empties the slot if its
+// contents are unknown or cannot be removed one by one.
+func (s *SlotPool) retire(slot string, keep map[string]api.File) error {
+	if err := s.prune(slot, keep); err != nil || len(s.files[slot]) == 0 {
+		return s.empty(slot)
+	}
+	return nil
+}
+
+func (s *SlotPool) prune(slot string, keep map[string]api.File) error {
+	if len(s.files[slot]) == 0 {
+		return nil
+	}
+	dir := s.Layout.Slot(slot)
+	if err := errors.Join(checkRealDir(dir), checkRealDir(filepath.Join(dir, FilesDir))); err != nil {
+		return err
+	}
+	for _, name := range []string{MetadataFile, PlanFile, NonceFile} {
+		if err := s.disk.Remove(filepath.Join(dir, name)); err != nil {
+			return err
+		}
+	}
+	root, err := os.OpenRoot(filepath.Join(dir, FilesDir))
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if err := s.disk.unfill(root); err != nil {
+		return err
+	}
+	return s.disk.prune(root, s.files[slot], keep)
+}
+
+// empty removes the contents of a slot. The metadata goes first, so that a partially emptied slot
+// is never mistaken for a set.
+func (s *SlotPool) empty(slot string) error {
+	delete(s.files, slot)
+	dir := s.Layout.Slot(slot)
+	for _, path := range []string{dir, filepath.Join(dir, FilesDir)} {
+		// Remove a symlink instead of following it, so that nothing outside the slot is deleted or
+		// overwritten.
+		if err := checkRealDir(path); errors.Is(err, errNotDir) {
+			return s.disk.Remove(path)
+		}
+	}
+	entries, err := os.ReadDir(filepath.Join(dir, FilesDir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	names := []string{MetadataFile, PlanFile, NonceFile, fillingFile}
+	for _, entry := range entries {
+		names = append(names, filepath.Join(FilesDir, entry.Name()))
+	}
+	for _, name := range names {
+		if err := s.disk.Remove(filepath.Join(dir, name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// errNotDir means that a path is a symlink or a file instead of a directory.
+var errNotDir = errors.New("is not a directory")
+
+// checkRealDir checks that path is a directory and not a symlink to one.
+func checkRealDir(path string) error {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return err
+	}
+	if !info.IsDir() {
+		return fmt.Errorf("%s %w", path, errNotDir)
+	}
+	return nil
+}

@@ -1,0 +1,68 @@
+package runtimeapi
+
+import (
+	"context"
+	"encoding/pem"
+	"path"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+)
+
+// caStore returns the CLI's name for the store that holds a CA file or a revocation list, and its PEM block type.
+func caStore(file string) (store, blockType string) {
+	if path.Ext(file) == ".crl" {
+		return "crl-file", "X509 CRL"
+	}
+	return "ca-file", "CERTIFICATE"
+}
+
+// addCAFile loads a new CA file or revocation list. No handshake uses it until a crt-list refers to it.
+func (c *Client) addCAFile(ctx context.Context, file string) error {
+	if !isPlainPath(file) {
+		return opError("CA path is not a valid CLI argument")
+	}
+	content, err := c.Root.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	store, blockType := caStore(file)
+	// An empty line would end the payload, so accept only canonical PEM.
+	var payloads []string
+	for block, rest := pem.Decode(content); block != nil; block, rest = pem.Decode(rest) {
+		text := string(pem.EncodeToMemory(&pem.Block{Type: blockType, Bytes: block.Bytes}))
+		// HAProxy can append to a CA file, but not to a revocation list.
+		if last := len(payloads) - 1; last >= 0 && (store != "ca-file" || len(payloads[last])+len(text) <= api.MaxLineBytes) {
+			payloads[last] += text
+		} else {
+			payloads = append(payloads, text)
+		}
+	}
+	if len(payloads) == 0 || strings.Join(payloads, "") != string(content) {
+		return opError("CA file is not canonical PEM")
+	}
+	object := " ssl " + store + " " + file
+	if err := c.exec(ctx, "new"+object, "New C"); err != nil {
+		return err
+	}
+	err = c.exec(ctx, "set"+object+" <<\n"+payloads[0], "transaction created")
+	for i := 1; err == nil && i < len(payloads); i++ {
+		err = c.exec(ctx, "add"+object+" <<\n"+payloads[i], "transaction updated")
+	}
+	if err == nil {
+		err = c.exec(ctx, "commit"+object, "Success!")
+	}
+	if err != nil {
+		_, _ = c.query(context.WithoutCancel(ctx), "abort"+object) // Fails if no transaction is open.
+	}
+	return err
+}
+
+// deleteCAFile unloads a CA file or revocation list. HAProxy refuses if it is in use.
+func (c *Client) deleteCAFile(ctx context.Context, file string) error {
+	if !isPlainPath(file) {
+		return opError("CA path is not a valid CLI argument")
+	}
+	store, _ := caStore(file)
+	return c.exec(ctx, "del ssl "+store+" "+file, "CA file '"+file+"' deleted!", "CRL file '"+file+"' deleted!")
+}

@@ -1,0 +1,268 @@
+package runtimeapi
+
+import (
+	"context"
+	"crypto/x509"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// maxCRTListBytes limits the crt-lists that are updated and compared at runtime. The worker's
+// listing adds line numbers and must fit in haproxy.MaxResponseBytes.
+const maxCRTListBytes = haproxy.MaxResponseBytes / 2
+
+// crtListLine is a certificate's path, optionally clientOptions, and its SNI filters, separated by single spaces.
+type crtListLine string
+
+// clientOptions matches the options that verify client certificates, spelled as HAProxy reports them.
+var clientOptions = regexp.MustCompile(`^\[verify (?:optional|required) ca-file [\w./-]+(?: crl-file [\w./-]+)?\] `)
+
+// split returns the line's clientOptions, if any, and the words that follow.
+func (l crtListLine) split() (options string, filters []string) {
+	_, rest, _ := strings.Cut(string(l), " ")
+	if strings.HasPrefix(rest, "[") {
+		options = clientOptions.FindString(rest)
+	}
+	return options, strings.Split(rest[len(options):], " ")
+}
+
+func (l crtListLine) certificate() string {
+	path, _, _ := strings.Cut(string(l), " ")
+	return path
+}
+
+// hosts returns the filters that select the certificate, in lower case as HAProxy matches them.
+// Negative filters are omitted, because they affect only their own line.
+func (l crtListLine) hosts() []string {
+	_, filters := crtListLine(strings.ToLower(string(l))).split()
+	return slices.DeleteFunc(filters, func(filter string) bool { return filter[0] == '!' })
+}
+
+// isSNIFilter reports whether word is a host or a wildcard, which may be negated. It is false for
+// "*", which makes a certificate a default.
+func isSNIFilter(word string) bool {
+	return isPlainPath(strings.TrimPrefix(strings.TrimPrefix(word, "!"), "*."))
+}
+
+// parseCRTList parses a crt-list in which each line names a certificate among files and the hosts
+// to serve it for. It returns nil for any other list. HAProxy takes the hosts of a line without
+// filters from the certificate, and does not report most options as they were written.
+func parseCRTList(content string, files map[string]api.File) []crtListLine {
+	var lines []crtListLine
+	var words []string
+	for text := range strings.Lines(content) {
+		words = slices.AppendSeq(words[:0], strings.FieldsFuncSeq(text, func(r rune) bool { return r == ' ' || r == '\t' || r == '\n' }))
+		if len(words) == 0 || text[0] == '#' {
+			continue
+		}
+		line := crtListLine(strings.Join(words, " "))
+		_, filters := line.split()
+		if len(text) >= api.MaxLineBytes || files[words[0]].Kind != plan.FileCert || !isPlainPath(words[0]) ||
+			slices.ContainsFunc(filters, func(filter string) bool { return !isSNIFilter(filter) }) ||
+			!slices.ContainsFunc(filters, func(filter string) bool { return filter[0] != '!' }) {
+			return nil
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// contestedCertificates returns the certificates that share a host with another one, unless one is RSA and the other
+// ECDSA. HAProxy prefers the line that it loaded first, so a change at runtime could make it serve a different
+// certificate than it would after a reload.
+func contestedCertificates(lines []crtListLine, keyType func(path string) x509.PublicKeyAlgorithm) map[string]bool {
+	type use struct{ certificate, options string }
+	uses := make(map[string][]use, len(lines))
+	for _, line := range lines {
+		options, _ := line.split()
+		for _, host := range line.hosts() {
+			if u := (use{line.certificate(), options}); !slices.Contains(uses[host], u) {
+				uses[host] = append(uses[host], u)
+			}
+		}
+	}
+	types := map[string]x509.PublicKeyAlgorithm{}
+	hasType := func(all []use, want x509.PublicKeyAlgorithm) bool {
+		return slices.ContainsFunc(all, func(u use) bool {
+			if _, known := types[u.certificate]; !known {
+				types[u.certificate] = keyType(u.certificate)
+			}
+			return types[u.certificate] == want
+		})
+	}
+	contested := map[string]bool{}
+	for _, all := range uses {
+		if len(all) == 1 || len(all) == 2 && hasType(all, x509.RSA) && hasType(all, x509.ECDSA) {
+			continue
+		}
+		for _, u := range all {
+			contested[u.certificate] = true
+		}
+	}
+	return contested
+}
+
+// keyType returns the key type of the first certificate in a file of the set.
+func (c *Client) keyType(path string) x509.PublicKeyAlgorithm {
+	content, _ := c.Root.ReadFile(path) // An unreadable file has an unknown type.
+	if leaf, err := x509.ParseCertificate(firstCertificate(content)); err == nil {
+		return leaf.PublicKeyAlgorithm
+	}
+	return x509.UnknownPublicKeyAlgorithm
+}
+
+// crtList is a crt-list of a file set that can be compared with a worker.
+type crtList struct {
+	plan.CRTListUse
+	lines []crtListLine
+	// contested is the result of contestedCertificates.
+	contested map[string]bool
+}
+
+const errContestedFilter = opError("several certificates have the same SNI filter")
+
+// readCRTLists returns, by path, the crt-lists of the set that both plan.FindCRTLists and
+// parseCRTList accept.
+func (c *Client) readCRTLists() (map[string]crtList, error) {
+	config, err := c.Config()
+	if err != nil {
+		return nil, err
+	}
+	lists := map[string]crtList{}
+	for path, use := range plan.FindCRTLists([]byte(config)) {
+		if file, ok := c.Files[path]; !ok || file.Size > maxCRTListBytes || !isPlainPath(path) {
+			continue
+		}
+		content, err := c.Root.ReadFile(path)
+		if err != nil {
+			return nil, err
+		}
+		if lines := parseCRTList(string(content), c.Files); lines != nil {
+			lists[path] = crtList{use, lines, contestedCertificates(lines, c.keyType)}
+		}
+	}
+	return lists, nil
+}
+
+// loadedLine is a line of a worker's crt-list. ref is "path:number", which identifies the line
+// even if the certificate has several.
+type loadedLine struct {
+	line crtListLine
+	ref  string
+}
+
+// parseLoadedCRTList parses the response to "show ssl crt-list -n". It returns false if the
+// response is not a complete listing.
+func parseLoadedCRTList(response string) ([]loadedLine, bool) {
+	header, rest, _ := strings.Cut(response, "\n")
+	if !strings.HasPrefix(header, "# ") || !strings.HasSuffix(response, "\n\n") {
+		return nil, false
+	}
+	loaded := make([]loadedLine, 0, strings.Count(rest, "\n"))
+	for text := range strings.SplitSeq(rest, "\n") {
+		if ref, filters, _ := strings.Cut(text, " "); ref != "" {
+			path, _, _ := strings.Cut(ref, ":")
+			loaded = append(loaded, loadedLine{crtListLine(path + " " + filters), ref})
+		}
+	}
+	return loaded, true
+}
+
+// diff compares a worker's loaded lines with the file. It returns the lines to add to the worker, and the references
+// of the lines to delete from it.
+func (l crtList) diff(loaded []loadedLine) (missing []crtListLine, surplus []string) {
+	wanted := make(map[crtListLine]int, len(l.lines))
+	for _, line := range l.lines {
+		wanted[line]++
+	}
+	for _, have := range loaded {
+		wanted[have.line]--
+		if wanted[have.line] < 0 {
+			surplus = append(surplus, have.ref)
+		}
+	}
+	for _, line := range l.lines {
+		wanted[line]--
+		if wanted[line] >= 0 {
+			missing = append(missing, line)
+		}
+	}
+	return missing, surplus
+}
+
+// updateCRTList makes the worker's crt-list equal to its file, apart from the order of the lines. HAProxy can only
+// append lines, so the update fails if the order matters. Lines are added before others are deleted, so that a host
+// that moves to another line always has a certificate.
+func (c *Client) updateCRTList(ctx context.Context, path string) error {
+	lists, err := c.crtLists()
+	if err != nil {
+		return err
+	}
+	list, ok := lists[path]
+	switch {
+	case !ok:
+		return opError("file is not a crt-list whose lines consist of a certificate and SNI filters")
+	case len(list.contested) > 0:
+		return errContestedFilter
+	}
+	response, err := c.query(ctx, "show ssl crt-list -n "+path)
+	if err != nil {
+		return err
+	}
+	loaded, ok := parseLoadedCRTList(response)
+	switch {
+	case !ok:
+		return opError("worker has not loaded the file")
+	case !list.StrictSNI && (len(loaded) == 0 || loaded[0].line != list.lines[0]):
+		return opError("first line changes, which sets the default certificate")
+	}
+	missing, surplus := list.diff(loaded)
+	for _, line := range missing {
+		if err := c.exec(ctx, "add ssl crt-list "+path+" <<\n"+string(line)+"\n", "Success!"); err != nil {
+			return err
+		}
+	}
+	for _, ref := range surplus {
+		if err := c.exec(ctx, "del ssl crt-list "+path+" "+escapeArg(ref), "Entry '"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// CompareCRTLists compares the lines of the worker's crt-lists with their files, in any order.
+func (c *Client) CompareCRTLists(ctx context.Context) error {
+	if !c.comparesKind(plan.FileGeneral) && !c.comparesKind(plan.FileCRTList) {
+		return nil
+	}
+	lists, err := c.crtLists()
+	if err != nil {
+		return err
+	}
+	for _, path := range slices.Sorted(maps.Keys(lists)) {
+		if !c.compares(path) {
+			continue
+		}
+		response, err := c.queryWithRetry(ctx, "show ssl crt-list -n "+path)
+		if err != nil {
+			return err
+		}
+		if !strings.HasPrefix(response, "# ") && c.Changed == nil {
+			continue // The worker has not loaded the list, for example because of a conditional block.
+		}
+		loaded, ok := parseLoadedCRTList(response)
+		if !ok {
+			return opError("worker did not list the crt-list completely")
+		}
+		if missing, surplus := lists[path].diff(loaded); len(missing)+len(surplus) > 0 {
+			return &DriftError{ViolationCertificates, path + ": the worker has different lines"}
+		}
+	}
+	return nil
+}

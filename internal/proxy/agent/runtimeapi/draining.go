@@ -1,0 +1,155 @@
+package runtimeapi
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+)
+
+const (
+	// deleteBudget is the time that an update spends on deletions, each of which briefly stops all of
+	// HAProxy's threads. It leaves the remaining ones to sweeps, unless maxDeferred objects already wait.
+	deleteBudget = 20 * time.Millisecond
+	maxDeferred  = 20000
+	// sweepBudget is the time after which a sweep starts no further deletion, because applies wait for it.
+	sweepBudget = 100 * time.Millisecond
+	// maxSweepDelay is the longest time between attempts to delete one object. The delay grows with its age.
+	maxSweepDelay = time.Minute
+)
+
+// DrainingObject is a removed server or backend that still has requests.
+type DrainingObject struct {
+	Since time.Time `json:"since"`
+	// Settings is the result of backendConfig.settings for a backend. It must match for a reuse.
+	Settings string `json:"settings,omitempty"`
+
+	nextAttempt time.Time
+	// busy is true if an attempt to delete the object has found it in use.
+	busy bool
+}
+
+// Sweep deletes the objects whose requests have ended from the worker and from objects. It closes the connections of
+// the busy servers beyond limit, and calls onClose for each.
+func Sweep(ctx context.Context, cli *haproxy.CLI, socket string, objects map[string]DrainingObject, limit int, onClose func()) (anyDeleted bool) {
+	began := time.Now()
+	c := &Client{cli: cli, socket: socket, Draining: objects}
+	excess := excessDraining(c.Draining, limit)
+	for i, name := range slices.Concat(excess, dueDraining(c.Draining, began)) {
+		object, exists := c.Draining[name]
+		if !exists || time.Since(began) > sweepBudget {
+			continue
+		}
+		object.nextAttempt = began.Add(min(began.Sub(object.Since)/4, maxSweepDelay))
+		object.busy = true // unless tryDelete removes it
+		c.Draining[name] = object
+		deleted, err := c.tryDelete(ctx, name)
+		if err == nil && !deleted && i < len(excess) {
+			onClose()
+			klog.FromContext(ctx).Info("Closing the connections of a removed server because too many are draining", "server", name, "limit", limit)
+			err = c.exec(ctx, "shutdown sessions server "+name)
+		}
+		if err != nil {
+			klog.FromContext(ctx).Error(err, "Failed to delete a removed server or backend, will retry", "name", name)
+		}
+		anyDeleted = anyDeleted || deleted
+	}
+	return anyDeleted
+}
+
+// dueDraining returns the objects whose next attempt is due, starting with the most overdue.
+func dueDraining(objects map[string]DrainingObject, now time.Time) []string {
+	names := slices.Sorted(maps.Keys(objects))
+	slices.Reverse(names) // Servers now precede their backend.
+	slices.SortStableFunc(names, func(a, b string) int { return objects[a].nextAttempt.Compare(objects[b].nextAttempt) })
+	return slices.DeleteFunc(names, func(name string) bool { return objects[name].nextAttempt.After(now) })
+}
+
+// excessDraining returns the busy servers to close so that no more than limit remain. Each is the oldest
+// server of the owner that then has the most. Backends do not count, because they follow their servers.
+func excessDraining(objects map[string]DrainingObject, limit int) []string {
+	servers := slices.DeleteFunc(slices.Sorted(maps.Keys(objects)), func(name string) bool { return !objects[name].busy || !strings.Contains(name, "/") })
+	if len(servers) <= limit {
+		return nil
+	}
+	slices.SortStableFunc(servers, func(a, b string) int { return objects[b].Since.Compare(objects[a].Since) })
+	counts := map[string]int{}
+	rank := map[string]int{} // 1 for an owner's newest server
+	for _, name := range servers {
+		counts[OwnerOf(name)]++
+		rank[name] = counts[OwnerOf(name)]
+	}
+	slices.SortStableFunc(servers, func(a, b string) int { return rank[a] - rank[b] })
+	return servers[limit:]
+}
+
+// OwnerOf returns the first part of the name of a backend or a "backend/server". In the Ingress
+// library, that is the namespace.
+func OwnerOf(name string) string {
+	if end := strings.IndexAny(name, "_/"); end >= 0 {
+		return name[:end]
+	}
+	return name
+}
+
+// tryDelete deletes a server that is in maintenance or a backend that is unpublished. It returns
+// false if the object is still in use.
+func (c *Client) tryDelete(ctx context.Context, name string) (bool, error) {
+	command := "del backend "
+	success := "Backend deleted."
+	if strings.Contains(name, "/") {
+		command = "del server "
+		success = "Server deleted."
+	}
+	response, err := c.query(ctx, command+name)
+	if err != nil {
+		return false, err
+	}
+	// Messages of earlier commands can precede the result.
+	response = strings.TrimSpace(response)
+	result := response[strings.LastIndexByte(response, '\n')+1:]
+	switch {
+	case result == success, strings.HasPrefix(result, "No such "):
+		delete(c.Draining, name)
+		return true, nil
+	case strings.Contains(result, " still has "), strings.HasPrefix(result, "Only a backend without server"):
+		return false, nil
+	}
+	return false, errRejectedByWorker
+}
+
+// removeBackend stops new requests to a backend, and deletes it now or after its last request.
+func (c *Client) removeBackend(ctx context.Context, backend string) error {
+	if err := c.exec(ctx, "unpublish backend "+backend, "Backend unpublished."); err != nil {
+		return err
+	}
+	deleted, err := c.deleteWithinBudget(ctx, backend)
+	if err == nil && !deleted {
+		c.Draining[backend] = DrainingObject{Since: time.Now(), Settings: c.committedServers().settings(backend)}
+	}
+	return err
+}
+
+// deleteWithinBudget is tryDelete until the update has used up deleteBudget.
+func (c *Client) deleteWithinBudget(ctx context.Context, name string) (bool, error) {
+	if c.timeDeleting > deleteBudget && len(c.Draining) < maxDeferred {
+		return false, nil
+	}
+	began := time.Now()
+	deleted, err := c.tryDelete(ctx, name)
+	c.timeDeleting += time.Since(began)
+	return deleted, err
+}
+
+// reclaim ends the draining of a server or backend whose name has returned, and reports whether it
+// was draining. The worker may still lack it, if an agent crashed right after deleting it.
+func (c *Client) reclaim(name string) bool {
+	_, draining := c.Draining[name]
+	delete(c.Draining, name)
+	return draining
+}

@@ -1,0 +1,259 @@
+package runtimeapi
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// defaultWeight is the weight of a server that does not set one.
+const defaultWeight = 1
+
+// serverConfig is a "server" line, as far as the agent can interpret it without HAProxy.
+type serverConfig struct {
+	address netip.AddrPort // invalid for host names, variables and sockets
+	// fullyParsed means that the agent understands every option on the line, so weight and
+	// disabled are reliable. Otherwise, the worker's weight and state are compared only with the
+	// initial values that it reports.
+	fullyParsed bool
+	weight      int
+	disabled    bool
+}
+
+// backendConfig holds the servers of an HAProxy configuration.
+type backendConfig struct {
+	// servers is keyed by the names of the backend and the server. It has an entry for every backend.
+	servers       map[string]map[string]serverConfig
+	hasTemplate   map[string]bool // by backend name; true if a server-template adds unlisted servers
+	plainDefaults bool            // no default-server line can change weights or states
+	// defaults holds the keywords of the default-server lines by backend, each preceded by a space.
+	// The empty name stands for any "defaults" section.
+	defaults map[string]string
+	// lateDefaults is the set of backends in which a default-server line follows a server, so that
+	// not all servers have the same defaults.
+	lateDefaults map[string]bool
+	// conditional is the set of backends that are omitted because of ".if" blocks.
+	conditional sets.Set[string]
+	// profiles has the name of the defaults section of each backend.
+	profiles map[string]string
+}
+
+// DifferingBackends returns the backends of a configuration whose text an earlier configuration does
+// not have. The result is never nil, and may also include the "listen" sections that follow them.
+func DifferingBackends(earlier, config string) sets.Set[string] {
+	const header = "\nbackend "
+	known := sets.New(strings.Split(earlier, header)...)
+	names := sets.New[string]()
+	for i, text := range strings.Split(config, header) {
+		if known.Has(text) {
+			continue
+		}
+		if i > 0 {
+			text = header + text
+		}
+		if parsed := parseServers(text); parsed != nil {
+			names.Insert(slices.Collect(maps.Keys(parsed.servers))...)
+		}
+	}
+	return names
+}
+
+// parseServers parses the server lines of a configuration. Only HAProxy can evaluate ".if" blocks,
+// so backends whose servers depend on one are omitted. The result is nil if such a block decides
+// to which section a later server belongs.
+func parseServers(config string) *backendConfig {
+	found := &backendConfig{
+		hasTemplate: make(map[string]bool), servers: make(map[string]map[string]serverConfig), plainDefaults: true,
+		defaults: make(map[string]string), lateDefaults: make(map[string]bool),
+		conditional: sets.New[string](), profiles: make(map[string]string),
+	}
+	current := ""     // the enclosing backend, if any
+	depth := 0        // the number of enclosing ".if" blocks
+	sectionDepth := 0 // the depth of the line that started the section
+	sectionUnknown := false
+	profile := "" // the last defaults section
+	for line := range strings.Lines(config) {
+		fields := strings.Fields(line)
+		if len(fields) == 0 {
+			continue
+		}
+		word := fields[0]
+		startsSection := word == "backend" || word == "listen" || slices.Contains(nonBackendSections, word)
+		declaresServers := word == "server" || word == "default-server" || word == "server-template"
+		switch {
+		case word == ".if":
+			depth++
+		case word == ".elif" || word == ".else" || word == ".endif":
+			sectionUnknown = sectionUnknown || depth > 0 && sectionDepth >= depth
+			if word == ".endif" {
+				depth = max(0, depth-1)
+			}
+		case declaresServers && sectionUnknown:
+			return nil
+		case word == "server" && current != "" && len(fields) > 2:
+			found.servers[current][fields[1]] = parseServerLine(fields)
+		case (word == "backend" || word == "listen") && len(fields) > 1:
+			current = fields[1]
+			found.servers[current] = map[string]serverConfig{}
+			found.profiles[current] = profile
+			if len(fields) > 3 && fields[2] == "from" {
+				found.profiles[current] = fields[3]
+			}
+		case word == "defaults":
+			current = ""
+			profile = ""
+			if len(fields) > 1 {
+				profile = fields[1]
+			}
+		case startsSection:
+			current = ""
+		case word == "default-server":
+			found.addDefaults(current, fields[1:])
+		case word == "server-template" && current != "":
+			found.hasTemplate[current] = true
+		}
+		if startsSection {
+			sectionDepth = depth
+			sectionUnknown = false
+		}
+		if depth > 0 && current != "" && (startsSection || declaresServers) {
+			found.conditional.Insert(current)
+		}
+	}
+	for backend := range found.conditional {
+		delete(found.servers, backend)
+	}
+	return found
+}
+
+// addDefaults records the words of a default-server line.
+func (b *backendConfig) addDefaults(backend string, words []string) {
+	keywords := " " + strings.Join(words, " ")
+	b.defaults[backend] += keywords
+	if len(b.servers[backend]) > 0 {
+		b.lateDefaults[backend] = true
+	}
+	isUnsafe := func(word string) bool { return !plan.IsRuntimeSafeKeyword(word) }
+	b.plainDefaults = b.plainDefaults && (!slices.ContainsFunc(words, isUnsafe) || plan.AreProtocolKeywords(keywords))
+}
+
+// parseServerLine parses the fields of one "server" line.
+func parseServerLine(fields []string) serverConfig {
+	address, _ := netip.ParseAddrPort(fields[2]) // See serverConfig.address.
+	server := serverConfig{address: address, weight: defaultWeight, fullyParsed: true}
+	for i := 3; i < len(fields) && !strings.HasPrefix(fields[i], "#"); i++ {
+		switch word := fields[i]; {
+		case word == "weight" && i+1 < len(fields):
+			i++
+			weight, err := strconv.Atoi(fields[i])
+			server.weight = weight
+			server.fullyParsed = server.fullyParsed && err == nil
+		case word == "disabled":
+			server.disabled = true
+		case !plan.IsRuntimeSafeKeyword(word):
+			server.fullyParsed = false
+		}
+	}
+	return server
+}
+
+// inheritedKeywords returns the keywords that a backend's servers inherit from default-server
+// lines, each preceded by a space. A server that is added at runtime inherits nothing, so its
+// command must repeat them. It returns false if that might not have the same effect.
+func (b *backendConfig) inheritedKeywords(backend string) (string, bool) {
+	keywords := b.defaults[backend]
+	return keywords, b.defaults[""] == "" && !b.lateDefaults[backend] && plan.AreProtocolKeywords(keywords)
+}
+
+// settings describes what a backend that was added at runtime cannot change later: its profile and
+// the keywords of its servers. It is empty for a nil receiver.
+func (b *backendConfig) settings(backend string) string {
+	if b == nil {
+		return ""
+	}
+	return "from " + b.profiles[backend] + b.defaults[backend]
+}
+
+// nonBackendSections are the section keywords that end a backend.
+var nonBackendSections = []string{
+	"global", "defaults", "frontend", "peers", "resolvers", "mailers", "userlist", "ring", "log-forward",
+	"http-errors", "cache", "program", "fcgi-app", "crt-store", "traces", "log-profile",
+}
+
+// checkServers compares a "show servers state" response with the configuration. The response must have all servers
+// of the requested backends.
+func (c *Client) checkServers(response string, requested sets.Set[string]) error {
+	// A complete response ends with an empty line. Rows that were cut off must not be reported as missing servers.
+	if !strings.HasSuffix(response, "\n\n") {
+		return io.ErrUnexpectedEOF
+	}
+	actual, err := haproxy.ParseServers(response)
+	if err != nil {
+		return err
+	}
+	for _, backend := range sets.List(requested.Union(sets.KeySet(actual))) {
+		missing := sets.KeySet(c.servers().servers[backend])
+		for _, got := range actual[backend] {
+			missing.Delete(got.Name)
+			if difference := c.serverDifference(backend, got); difference != "" {
+				return &DriftError{ViolationServers, fmt.Sprintf("server %s/%s: %s", backend, got.Name, difference)}
+			}
+		}
+		// HAProxy shows names with quotes, escapes or variables differently from the configuration.
+		if len(missing) > 0 && !strings.ContainsAny(backend, `"'\$`) {
+			return &DriftError{ViolationServers, fmt.Sprintf("server %s/%s is missing from the worker", backend, sets.List(missing)[0])}
+		}
+	}
+	return nil
+}
+
+// serverDifference describes how a worker's server differs from the configuration, or returns "".
+func (c *Client) serverDifference(backend string, got haproxy.Server) string {
+	config := c.servers()
+	want, listed := config.servers[backend][got.Name]
+	_, draining := c.Draining[backend+"/"+got.Name]
+	switch {
+	case listed:
+		want.fullyParsed = want.fullyParsed && config.plainDefaults
+	case c.output.Owns(backend, got.Name):
+		return "" // streamed.Updater.Audit compares it.
+	case draining && got.State != haproxy.ServerMaintenance:
+		return "was removed, but is not in maintenance"
+	case draining:
+		return ""
+	case config.servers[backend] == nil:
+		return "" // The backend is internal, removed, or omitted by parseServers.
+	case !config.hasTemplate[backend]:
+		return "is not in the configuration"
+	}
+	return want.difference(got)
+}
+
+// difference ignores the changes that health checks, DNS resolvers and agent checks make.
+func (s serverConfig) difference(got haproxy.Server) string {
+	if !s.fullyParsed {
+		s.weight = got.InitialWeight
+		s.disabled = got.InitiallyDisabled
+	}
+	sameAddress := got.Address.Addr().Unmap() == s.address.Addr().Unmap() && got.Address.Port() == s.address.Port()
+	switch {
+	case s.address.IsValid() && !got.HasHostName && !sameAddress:
+		return "address differs"
+	case got.HasAgentCheck:
+		return ""
+	case got.Weight != s.weight:
+		return "weight differs"
+	case got.State == haproxy.ServerDrain, (got.State == haproxy.ServerMaintenance) != s.disabled:
+		return "state differs"
+	}
+	return ""
+}

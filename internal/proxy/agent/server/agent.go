@@ -1,0 +1,310 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/endpointfiles"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/streamed"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
+)
+
+// Names of invariants, as reported in the state and in metrics.
+const (
+	violationForeignWorker = "foreign_worker"
+	violationFiles         = "disk_is_the_desired_set"
+	violationJournal       = "journal_readable"
+	violationScheduled     = "scheduled_set_is_whole"
+)
+
+// watchInterval is how often an idle agent polls HAProxy to detect a restarted master or a foreign
+// worker.
+const watchInterval = time.Second
+
+// agent is the state machine of one proxy pod. The fields below lock may be changed only while it
+// is held. Readers without the lock use the published snapshot.
+type agent struct {
+	config  Config
+	layout  filestore.Layout
+	disk    *filestore.Disk
+	slots   *filestore.SlotPool
+	haproxy *haproxy.Client
+	metrics *metrics
+	// endpoints changes the streamed servers on its own goroutine, without the lock.
+	endpoints *streamed.Updater
+	// probeTimeout limits one attempt of a canary's probe. The canary's other timeouts are derived from it.
+	probeTimeout time.Duration
+	// maxDraining and routingWait are fields so that tests can change them.
+	maxDraining int
+	routingWait time.Duration
+	// terminating is true while the preStop hook waits for HAProxy, and after it has seen HAProxy exit.
+	terminating atomic.Bool
+
+	// lock serializes applies, epoch announcements, verified reads and the watch loop. It is a
+	// semaphore so that waiting for it can be canceled.
+	lock *semaphore.Weighted
+
+	journal    *journal
+	lastRepair time.Time      // time of repairWorker's last attempt; zero after it succeeds
+	dirty      bool           // the journal has changes that are not on disk yet
+	current    *filestore.Set // the committed set; nil if its metadata is unreadable
+	filesErr   error
+	observed   haproxy.Observation
+	observeErr error
+	master     masterState // the last master that responded
+	// lastReload is the time of the last reload attempt, successful or not.
+	lastReload     time.Time
+	scheduled      *filestore.Set // the set named by journal.Scheduled
+	wake           wakeup.Signal  // tells the watch loop that a reload was scheduled
+	lastStoppedPID int64          // the last old worker whose sessions were closed
+	lastStoppedAt  time.Time
+	lastEviction   *api.Eviction
+	lastSweep      time.Time              // start of the last sweepDraining
+	drift          *runtimeapi.DriftError // result of the last comparison with the worker
+	lastDrift      *api.Drift             // last modification by someone else; it outlasts the repair
+	driftAfterLoad *runtimeapi.DriftError // drift found right after the current set was loaded
+	verifiedAt     time.Time              // end of the last verification of all files and the worker; zero if it was incomplete
+	// matchedCertificates has the results of the last drift check, by group of files.
+	matchedCertificates [fileGroups]sets.Set[certificateMatch]
+
+	incoming *filestore.Set              // the set of the apply in progress, or of one that will be retried for its endpoints
+	outputs  map[string]*streamed.Output // by the proof of the configuration
+	tracked  map[string]*streamed.Output // the last argument of endpoints.Track
+	filled   map[string]filledConfig     // by set ID
+	lastFill time.Time
+
+	published atomic.Pointer[snapshot]
+}
+
+func newAgent(config Config, l filestore.Layout, d *filestore.Disk) *agent {
+	a := &agent{
+		config: config, layout: l, disk: d, slots: filestore.NewSlotPool(d, l),
+		haproxy: &haproxy.Client{MasterSocket: l.MasterSocket(), WorkerSocket: l.WorkerSocket(), ReloadTimeout: haproxy.ReloadTimeout},
+		metrics: newMetrics(config.Registry), probeTimeout: probeTimeout, maxDraining: maxDraining, routingWait: runtimeapi.DefaultRoutingWait,
+		lock: semaphore.NewWeighted(1), wake: wakeup.New(),
+		outputs: map[string]*streamed.Output{}, filled: map[string]filledConfig{},
+	}
+	a.endpoints = streamed.New(streamed.Config{
+		Files: endpointfiles.In(l.Dir), HAProxy: a.haproxy,
+		MaxDraining: maxDraining, DrainingClosed: a.metrics.drainingClosed, ApplySeconds: a.metrics.endpointsApply,
+	})
+	registerEndpointsStatus(config.Registry, a.endpoints.Status)
+	return a
+}
+
+// ready reports whether start has finished.
+func (a *agent) ready() bool { return a.published.Load() != nil }
+
+// watch polls HAProxy and runs the scheduled reload when it is due, until ctx ends.
+func (a *agent) watch(ctx context.Context) {
+	timer := time.NewTimer(watchInterval)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-a.wake:
+		case <-timer.C:
+			if !a.lock.TryAcquire(1) {
+				break // The request that holds the lock observes HAProxy itself.
+			}
+			if s := a.journal.Scheduled; s != nil && untilDue(s.Due, time.Now()) <= 0 {
+				a.runScheduledReload(ctx, s)
+			} else {
+				a.refresh(ctx)
+			}
+			a.maintainEndpoints(ctx)
+			a.publishState()
+			a.lock.Release(1)
+		}
+		timer.Reset(a.nextWatchDelay())
+	}
+}
+
+// refresh observes the master and the worker. A worker counts as owned if it reports the committed
+// set's nonce and the files are intact, regardless of who started it.
+func (a *agent) refresh(ctx context.Context) {
+	before := a.master
+	a.observe(ctx)
+	if before.MasterPID != 0 && a.master != before && a.workerStatus() == api.WorkerOwned {
+		// Something else started this worker, because the agent records its own reloads under the
+		// lock. The worker may have loaded modified files.
+		if err := a.verifyFiles(ctx); err != nil {
+			klog.FromContext(ctx).Error(err, "Failed to record the file check after an HAProxy restart")
+		}
+	}
+	a.sweepDraining(ctx)
+	if a.dirty {
+		if err := a.persistJournal(); err != nil {
+			klog.FromContext(ctx).Error(err, "Failed to write the journal, will retry")
+		}
+	}
+}
+
+// observe records the state of the master and the worker, and reloads a worker that may hold parts
+// of a rolled-back set.
+func (a *agent) observe(ctx context.Context) {
+	seen, err := a.haproxy.Observe(ctx)
+	a.recordObservation(ctx, seen, err)
+	a.repairWorker(ctx)
+}
+
+// masterState is used to detect master restarts. The PID is not enough, because in a container
+// every master has the same PID. A restarted master counts its reloads from zero.
+type masterState struct {
+	MasterPID, Reloads, Worker, WorkerStart int64
+}
+
+// restarted reports whether the master has restarted since before was observed.
+func (l masterState) restarted(before masterState) bool {
+	return before.MasterPID != 0 &&
+		(l.MasterPID != before.MasterPID || l.Reloads < before.Reloads || l.Reloads == before.Reloads && l != before)
+}
+
+func (a *agent) recordObservation(ctx context.Context, seen haproxy.Observation, err error) {
+	before := a.workerStatus()
+	pid := a.observed.Info.PID
+	a.observed = seen
+	a.observeErr = err
+	after := a.workerStatus()
+	logger := klog.FromContext(ctx)
+	if err == nil {
+		next := masterState{MasterPID: seen.MasterPID, Reloads: seen.Reloads, Worker: seen.Info.PID, WorkerStart: seen.Info.StartTime}
+		if next.restarted(a.master) {
+			a.metrics.masterRestarts.Inc()
+			logger.Info("HAProxy master restarted", "master", next.MasterPID, "worker", next.Worker)
+		}
+		if next != a.master {
+			a.drift = nil // The drift belonged to the previous worker.
+		}
+		a.master = next
+	}
+	old := len(seen.Old)
+	if seen.MasterPID == 0 {
+		old = -1
+	}
+	a.metrics.oldWorkers.Set(float64(old))
+	switch {
+	case before != after && after == api.WorkerForeign:
+		a.metrics.violations.WithLabelValues(violationForeignWorker).Inc()
+		logger.Info("Worker is not running the committed file set", "worker", seen.Info.PID, "set", a.journal.Current)
+	case before != after && after == api.WorkerAbsent:
+		logger.Info("No HAProxy worker is responding", "masterStatus", seen.Master, "reason", err)
+	case after == api.WorkerOwned && pid != seen.Info.PID:
+		logger.Info("Worker is running the committed file set", "worker", seen.Info.PID, "set", a.journal.Current)
+	}
+}
+
+// nonce returns the nonce that a worker running the committed set reports.
+func (a *agent) nonce() string {
+	if a.current == nil {
+		return filestore.NonceOf(a.journal.Current)
+	}
+	return a.current.Nonce()
+}
+
+func (a *agent) workerStatus() api.WorkerStatus {
+	switch {
+	case a.observeErr != nil || a.observed.Info.PID == 0:
+		return api.WorkerAbsent
+	case a.observed.Info.Description != a.nonce(), a.journal.RollbackWorker != nil && a.observed.WorkerID() != *a.journal.RollbackWorker:
+		return api.WorkerForeign
+	}
+	return api.WorkerOwned
+}
+
+func (a *agent) phase() api.Phase {
+	switch {
+	case a.journal.Disowned || a.current == nil || a.filesErr != nil || a.workerStatus() == api.WorkerForeign:
+		return api.PhaseDisowned
+	case a.current.IsOutput() || a.journal.Scheduled != nil:
+		return api.PhaseConfigured
+	}
+	return api.PhaseBootstrap
+}
+
+// committedPlan returns the plan of the current set. It is empty unless the pod is configured.
+func (a *agent) committedPlan() filestore.PlanRef {
+	if a.phase() != api.PhaseConfigured {
+		return filestore.PlanRef{}
+	}
+	return a.current.Ref()
+}
+
+// appliedPlan returns the last accepted plan, or an empty reference if that is unknown. A
+// scheduled plan counts as applied even if the pod is otherwise disowned, because its reload
+// replaces whatever is running.
+func (a *agent) appliedPlan() filestore.PlanRef {
+	if a.journal.Scheduled != nil {
+		return a.journal.Scheduled.Plan
+	}
+	return a.committedPlan()
+}
+
+// persistJournal writes the journal. On failure the journal stays dirty, and the watch loop
+// retries.
+func (a *agent) persistJournal() error {
+	a.dirty = true
+	if err := saveJournal(a.disk, a.layout, a.journal); err != nil {
+		return err
+	}
+	a.dirty = false
+	return nil
+}
+
+// verifyFiles hashes the committed set and marks the pod as disowned on a mismatch. The mark
+// remains even if the files are restored, because HAProxy may have loaded the modified ones. The
+// error is from writing the journal.
+func (a *agent) verifyFiles(ctx context.Context) error {
+	before := a.filesErr
+	a.filesErr = a.checkFiles()
+	if a.filesErr == nil || before != nil {
+		return nil
+	}
+	a.noteDrift(&runtimeapi.DriftError{Invariant: violationFiles, Detail: "the files on disk do not match their digests"})
+	a.slots.Distrust()
+	a.metrics.violations.WithLabelValues(violationFiles).Inc()
+	klog.FromContext(ctx).Error(a.filesErr, "Files on disk do not match the committed file set", "set", a.journal.Current)
+	a.journal.Disowned = true
+	return a.persistJournal()
+}
+
+func (a *agent) checkFiles() error {
+	if err := a.checkCurrentLink(); err != nil {
+		return err
+	}
+	return a.verifySet(a.current)
+}
+
+func (a *agent) verifySet(s *filestore.Set) error {
+	if err := filestore.VerifySetFiles(a.layout, s); err != nil {
+		return err
+	}
+	return a.verifyFilled(s)
+}
+
+func (a *agent) checkCurrentLink() error {
+	target, err := os.Readlink(a.layout.Current())
+	if err != nil {
+		return err
+	}
+	if target != filestore.CurrentTarget(a.journal.Current) {
+		return fmt.Errorf("current symlink points to %q, want %q", target, filestore.CurrentTarget(a.journal.Current))
+	}
+	if a.current == nil {
+		return errors.New("metadata of the committed set is unreadable")
+	}
+	return nil
+}

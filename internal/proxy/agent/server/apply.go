@@ -1,0 +1,282 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/klauspost/compress/s2"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+)
+
+// upload is a fully read apply request. Its files have been validated against the manifest and
+// written to a staging directory.
+type upload struct {
+	manifest api.Manifest
+	// manifestHash identifies a retry of the same manifest, in either encoding.
+	manifestHash string
+	template     templateRef
+	// term is the claim of the sender's leadership term.
+	term    string
+	plan    []byte
+	staging *filestore.Staging
+	// reloadInterval is the minimum time between the previous reload and a reload for this apply.
+	reloadInterval time.Duration
+	// base is the output that the pod had accepted when the request arrived, or an empty set. It is read without
+	// the lock, so its files may disappear. Everything that is derived from it is verified against the manifest.
+	base *filestore.Set
+	// patched means that the request is encoded relative to base.
+	patched bool
+	// declared holds the manifest's files by path.
+	declared map[string]api.File
+	// decompressor is shared by the parts, of which there can be thousands.
+	decompressor *s2.Reader
+	// local is the address on which the request arrived. Probes are sent to its IP, because that IP always belongs to
+	// this pod and, unlike the loopback address, is the one that clients connect to.
+	local netip.AddrPort
+}
+
+// newSet describes the set that the upload is staged as.
+func (up *upload) newSet() *filestore.Set {
+	m := &up.manifest
+	return &filestore.Set{ID: up.staging.ID, PlanID: m.PlanID, PlanProof: m.PlanProof, Files: m.Files, Plan: up.plan, Index: up.declared}
+}
+
+// apply validates an upload against the pod's state and applies it. When it returns, the staging
+// directory has been either recorded in the journal or discarded.
+func (a *agent) apply(ctx context.Context, up *upload) (*api.Result, error) {
+	defer up.staging.Root.Close()
+	if err := a.lock.Acquire(ctx, 1); err != nil {
+		return nil, errors.Join(err, up.staging.Discard())
+	}
+	defer a.lock.Release(1)
+	defer a.publishState()
+	result, err := a.applyLocked(ctx, up)
+	if !errors.Is(err, errNoEndpoints) { // Otherwise the answers can arrive before the retry.
+		a.setIncoming(ctx, nil)
+	}
+	if err == nil {
+		return result, nil
+	}
+	a.repairWorker(ctx) // Runtime operations may already have changed the worker.
+	if a.dirty {
+		// A rejected apply can still raise the fence. Persist that before responding.
+		err = cmp.Or(a.persistJournal(), err)
+	}
+	return nil, errors.Join(err, up.staging.Discard())
+}
+
+func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error) {
+	m := &up.manifest
+	a.observe(ctx)
+	if c := checkTemplate(up.template, a.journal.template()); c != nil {
+		return nil, c
+	}
+	takeover := a.journal.TemplateUID != "" && a.journal.TemplateUID != up.template.uid
+	if takeover && m.ExpectedPhase == api.PhaseBootstrap {
+		return nil, newConflict(api.ReasonWrongTemplate, "this pod belongs to template %s, and a recovery cannot take it over", a.journal.TemplateUID)
+	}
+	if c := checkFence(a.journal, m, up.term); c != nil {
+		return nil, c
+	}
+	if a.isRetry(m, up.manifestHash) {
+		return a.journal.LastApply, up.staging.Discard()
+	}
+	// Raise the fence before acting on the request. It is persisted together with the result.
+	j := a.journal
+	if j.Fence != m.Token || j.FencePlan != planOf(m) {
+		j.Fence = m.Token
+		j.FencePlan = planOf(m)
+		j.FenceTerm = up.term
+		a.dirty = true
+	}
+	if c := checkBaseline(m, a.phase(), a.appliedPlan(), j.token()); c != nil {
+		a.cancelFencedReload(ctx)
+		return nil, c
+	}
+	if j.TemplateUID == "" {
+		j.TemplateUID = up.template.uid
+		j.TemplateName = up.template.name
+		a.dirty = true
+	}
+	pending := pendingApply{Token: m.Token, Manifest: up.manifestHash}
+	if takeover {
+		pending.NewTemplateUID = up.template.uid
+	}
+	if err := a.awaitEndpoints(ctx, up); err != nil {
+		return nil, err
+	}
+	if m.Canary != nil {
+		return a.applyCanary(ctx, up, pending)
+	}
+	return a.applyOutput(ctx, up, pending)
+}
+
+// isRetry reports whether this exact manifest was the last successful apply and is still in
+// effect. A client resends a manifest when it has missed the response.
+func (a *agent) isRetry(m *api.Manifest, manifestHash string) bool {
+	j := a.journal
+	if j.LastApply == nil || !j.LastApply.OK {
+		return false
+	}
+	if s := j.Scheduled; s != nil {
+		return s.Manifest == manifestHash && s.Token == m.Token
+	}
+	return j.LastManifest == manifestHash && j.AppliedToken == m.Token &&
+		a.workerStatus() == api.WorkerOwned && a.phase() == api.PhaseConfigured
+}
+
+// applyOutput applies the upload in the cheapest possible way: as a no-op, by replacing files
+// only, with runtime operations, or with a reload.
+func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*api.Result, error) {
+	m := &up.manifest
+	// Comparing the worker is expensive, so do it only if that can avoid a reload.
+	same := m.Mode == api.ModeAuto && a.committedPlan() == planOf(m) && a.current.SameFiles(m.Files)
+	fileOnly := m.Mode == api.ModeAuto && !same && a.isFileOnlyChange(m.Files)
+	inSync := (same || fileOnly) && a.isInSync(ctx)
+	if same && inSync {
+		if err := up.staging.Discard(); err != nil {
+			klog.FromContext(ctx).Error(err, "Failed to remove an unneeded upload")
+		}
+		return a.noop(ctx, up, p)
+	}
+	if a.isStopping() {
+		return nil, errStopping
+	}
+	// An in-place update trusts unchanged files, so it must not follow a failed comparison.
+	outOfSync := (same || fileOnly) && !inSync
+	fileOnly = fileOnly && inSync
+	staged := up.newSet()
+	act := &activation{staged: staged, pending: p, due: a.nextReloadTime(up.reloadInterval)}
+	if fileOnly {
+		staged.Inherit(a.current, a.observed)
+	} else if !outOfSync && a.canUpdateInPlace(m) {
+		result, err := a.updateInPlace(ctx, act, up)
+		if result != nil || err != nil {
+			return result, err
+		}
+		staged.NonceSetID = ""
+		staged.UpdatedWorker = nil // Fall back to a reload, which needs a new nonce.
+	}
+	if err := a.completeSet(up, staged); err != nil {
+		if len(act.ops) > 0 {
+			a.journal.RollbackWorker = &haproxy.WorkerID{}
+			a.dirty = true
+		}
+		return nil, err
+	}
+	if !fileOnly {
+		return a.reloadOrSchedule(ctx, act)
+	}
+	// As with a reload, canceling the request must not interrupt the switch.
+	ctx = context.WithoutCancel(ctx)
+	if err := a.switchToSet(ctx, act); err != nil {
+		return nil, err
+	}
+	return a.commitWithoutReload(ctx, act, api.OutcomeFileOnly), nil
+}
+
+// isInSync reports whether the files and the worker match the committed output, apart from
+// differences that a reload would not fix.
+func (a *agent) isInSync(ctx context.Context) bool {
+	return a.scheduled == nil && a.phase() == api.PhaseConfigured && a.workerStatus() == api.WorkerOwned &&
+		a.checkFiles() == nil && a.compareCurrent(ctx, false) == nil && !a.reloadMayFixDrift()
+}
+
+// completeSet adds the files that the request omitted to a set that HAProxy may have to load. When it succeeds, every
+// file of the set has been hashed during this apply.
+func (a *agent) completeSet(up *upload, staged *filestore.Set) error {
+	if err := a.collectFiles(up); err != nil {
+		return err
+	}
+	return up.staging.Finish(staged)
+}
+
+func (a *agent) collectFiles(up *upload) error {
+	if err := up.staging.VerifyLeftovers(); err != nil {
+		return err
+	}
+	return a.reuseUnsentFiles(up)
+}
+
+// reuseUnsentFiles takes the files that the request omitted from existing sets. If any are
+// unavailable, it returns an api.Missing error. That error also lists the files that were sent,
+// because this upload is discarded and the next request has to include them again.
+func (a *agent) reuseUnsentFiles(up *upload) error {
+	sent := slices.Collect(maps.Keys(up.staging.Have))
+	var missing []string
+	for _, f := range up.manifest.Files {
+		if _, ok := up.staging.Leftovers[f.Path]; ok {
+			continue
+		}
+		for _, source := range a.journal.reusableSets() {
+			if err := up.staging.Reuse(f, source); err != nil {
+				return err
+			}
+		}
+		if !up.staging.Have[f.Path] {
+			missing = append(missing, f.Path)
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	a.slots.Distrust() // A file may be missing because it was modified.
+	return &api.Missing{Missing: slices.Sorted(slices.Values(append(missing, sent...)))}
+}
+
+// noop advances the applied token for an output that is already running.
+func (a *agent) noop(ctx context.Context, up *upload, p pendingApply) (*api.Result, error) {
+	a.commit(a.current, &p)
+	result := a.recordResult(up.manifest.PlanID, api.OutcomeNoop)
+	a.metrics.applies.WithLabelValues(string(api.OutcomeNoop)).Inc()
+	klog.FromContext(ctx).V(2).Info("Output is already applied", "plan", up.manifest.PlanID, "token", p.Token)
+	return result, a.persistJournal()
+}
+
+// recordResult builds a result from the pod's current state and stores it as the last apply.
+func (a *agent) recordResult(planID string, mode api.Outcome) *api.Result {
+	a.journal.LastApply = &api.Result{
+		PlanID: planID, OK: mode != api.OutcomeRejected, Mode: mode,
+		Plans: a.plans(), AppliedToken: a.journal.token(), HAProxy: a.workerIdentity(),
+		InvariantViolation: a.violation(),
+		At:                 time.Now().UTC(),
+	}
+	return a.journal.LastApply
+}
+
+// announce raises the epoch floor. It waits for any apply in progress, so no output from an
+// earlier term is loaded after it returns.
+func (a *agent) announce(ctx context.Context, epoch uint64, term string) (api.Floor, error) {
+	if err := a.lock.Acquire(ctx, 1); err != nil {
+		return api.Floor{}, err
+	}
+	defer a.lock.Release(1)
+	if c := checkEpoch(a.journal, epoch, term); c != nil {
+		return api.Floor{}, c
+	}
+	if epoch > a.journal.Fence.LeaderEpoch {
+		a.journal.Fence = api.Token{LeaderEpoch: epoch}
+		a.journal.FencePlan = filestore.PlanRef{}
+		a.journal.FenceTerm = term
+		a.dirty = true
+		a.cancelFencedReload(ctx)
+		klog.FromContext(ctx).V(2).Info("Raised the epoch floor", "epoch", epoch)
+	}
+	if a.dirty {
+		// Persist the floor before responding, or a restart would lose it.
+		if err := a.persistJournal(); err != nil {
+			return api.Floor{}, err
+		}
+	}
+	a.publishState()
+	return api.Floor{Floor: a.journal.Fence.LeaderEpoch}, nil
+}

@@ -1,0 +1,79 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
+)
+
+// fillInterval is the minimum time between two writes of the filled configuration for endpoint changes alone.
+const fillInterval = 2 * time.Second
+
+// filledConfig is the filled configuration that this process last derived for a set.
+type filledConfig struct {
+	content []byte
+	// revision is the revision of the endpoint state from which content was derived.
+	revision uint64
+}
+
+// fill writes a tracked set's configuration with the newest servers.
+func (a *agent) fill(s *filestore.Set) error {
+	output := a.outputOf(s)
+	if output == nil {
+		return nil
+	}
+	revision := a.endpoints.Revision()
+	content := a.endpoints.Fill(output)
+	if err := a.disk.WriteFilled(a.layout, s.ID, content); err != nil {
+		return fmt.Errorf("writing the configuration with its servers: %w", err)
+	}
+	a.filled[s.ID] = filledConfig{content: content, revision: revision}
+	return nil
+}
+
+// refill brings the servers in the committed set up to date. After a failure, a new worker starts with older servers
+// and is corrected.
+func (a *agent) refill(ctx context.Context) {
+	if a.outputOf(a.current) == nil {
+		return
+	}
+	if last, ok := a.filled[a.current.ID]; ok && last.revision == a.endpoints.Revision() {
+		return
+	}
+	a.lastFill = time.Now()
+	var err error
+	if a.verifyFilled(a.current) != nil {
+		// A worker may have loaded the modified file, so record the modification before it is overwritten.
+		err = a.verifyFiles(ctx)
+	}
+	if err == nil {
+		err = a.fill(a.current)
+	}
+	if err != nil {
+		klog.FromContext(ctx).Error(err, "Failed to update the servers in HAProxy's files, will retry")
+	}
+}
+
+// verifyFilled checks that the configuration that HAProxy loads is derived from the set's own. The servers with which
+// a previous agent process filled it are unknown, so any are accepted until the next fill.
+func (a *agent) verifyFilled(s *filestore.Set) error {
+	content, err := filestore.ReadFilled(a.layout, s.ID)
+	if err != nil {
+		return err
+	}
+	last, known := a.filled[s.ID]
+	intact := bytes.Equal(content, last.content)
+	if !known && content != nil {
+		intact = a.outputOf(s).Derives(content)
+	}
+	if !intact {
+		return fmt.Errorf("%q is not the output's configuration with the streamed servers", api.ConfigPath)
+	}
+	return nil
+}

@@ -1,0 +1,241 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/util/bounded"
+)
+
+// inPlaceTimeout limits the runtime operations of one apply and the comparison that follows them.
+// Each operation extends it by timeoutPerOperation, up to maxInPlaceTimeout.
+const (
+	inPlaceTimeout      = 10 * time.Second
+	timeoutPerOperation = 10 * time.Millisecond
+	maxInPlaceTimeout   = 25 * time.Second
+)
+
+// canUpdateInPlace reports whether the worker is known to run the plan that the operations start from.
+// The caller has already checked that the committed plan is the one the sender
+// expects, and manifest validation ensures that a manifest with operations names such a plan.
+func (a *agent) canUpdateInPlace(m *api.Manifest) bool {
+	return m.InPlaceOps && a.scheduled == nil && a.drift == nil && a.workerStatus() == api.WorkerOwned && a.opsCoverChanges(m)
+}
+
+// loadedPlan returns the plan that the current worker loaded at its start. The worker must be
+// owned.
+func (a *agent) loadedPlan() filestore.PlanRef {
+	committed := a.committedPlan()
+	if committed != (filestore.PlanRef{}) && a.current.UpdatedWorker.Is(a.observed) {
+		return a.current.UpdatedWorker.Loaded
+	}
+	return committed
+}
+
+// updateInPlace updates the worker to the staged set with runtime operations and makes the set
+// current. The operations run as soon as the set is complete, because traffic sees their effect at
+// once. The set is then synced to disk while the worker is compared with the changed files. Files
+// that did not change are neither hashed nor compared; verified reads and reloads do that.
+//
+// A nil result with a nil error means that the caller must reload: an operation failed, its effect
+// is unknown, or the worker does not match the set. The worker may then be partially updated.
+// After an error, repairWorker reloads the previous set.
+func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) (*api.Result, error) {
+	staged := act.staged
+	ctx = context.WithoutCancel(ctx)
+	if err := a.reuseUnsentFiles(up); err != nil {
+		return nil, err
+	}
+	// Write the metadata first, to detect a full disk before the worker is changed.
+	staged.Inherit(a.current, a.observed)
+	staged.UpdatedWorker = &filestore.UpdatedWorker{WorkerID: a.observed.WorkerID(), Loaded: a.loadedPlan()}
+	if err := up.staging.WriteMetadata(staged); err != nil {
+		return nil, err
+	}
+	if err := a.disk.Symlink(staged.ID, a.layout.OpsMarker()); err != nil {
+		return nil, fmt.Errorf("recording the start of runtime operations: %w", err)
+	}
+	a.sweepDraining(ctx) // A stream of applies can keep the watch loop from sweeping.
+	// Use the worker's own socket, which is faster than going through the master.
+	worker, err := a.newRuntimeClient(staged, a.haproxy.WorkerSocket, "")
+	if err != nil {
+		return nil, err
+	}
+	defer worker.Close()
+	worker.Changed = a.changedPaths(&up.manifest)
+	worker.ChangedBackends = a.changedBackends(worker, up.manifest.Ops)
+	opsCtx, cancel := context.WithTimeout(ctx, min(inPlaceTimeout+time.Duration(len(up.manifest.Ops))*timeoutPerOperation, maxInPlaceTimeout))
+	defer cancel()
+	var updateErr error
+	act.ops, updateErr = a.runOps(opsCtx, worker, staged, up.manifest.Ops)
+	act.ops = act.ops[max(0, len(act.ops)-api.MaxOpResults):]
+	a.recordDraining(worker.Draining)
+	var saving errgroup.Group
+	saving.Go(func() error {
+		if err := up.staging.Sync(staged); err != nil {
+			return err
+		}
+		return a.prepareSwitch(ctx, act, true)
+	})
+	if updateErr == nil {
+		updateErr = worker.VerifyUpdate(opsCtx)
+	}
+	if err := saving.Wait(); err != nil {
+		a.journal.RollbackWorker = &haproxy.WorkerID{}
+		a.dirty = true
+		return nil, err
+	}
+	if drift, ok := errors.AsType[*runtimeapi.DriftError](updateErr); ok && drift.Invariant == runtimeapi.ViolationMaps {
+		a.noteDrift(drift) // all operations succeeded, so another row differs
+	}
+	if updateErr != nil {
+		klog.FromContext(ctx).Info("In-place update failed, falling back to a reload", "plan", staged.PlanID, "operations", len(up.manifest.Ops), "reason", updateErr)
+		// Abandon the prepared switch. The caller reloads or discards the set and then writes the
+		// journal.
+		a.journal.Pending = nil
+		a.dirty = true
+		a.slots.MarkStaged(staged.ID)
+		return nil, nil
+	}
+	if err := a.executeSwitch(); err != nil {
+		return nil, err
+	}
+	// A worker that started in the meantime could have loaded either set, and both sets have the
+	// same nonce. The worker socket always leads to the newest worker, so if that is still the
+	// same one, no other worker was changed or compared.
+	if err := a.verifySameWorker(ctx, staged.UpdatedWorker); err != nil {
+		klog.FromContext(ctx).Info("Worker was replaced during the in-place update, falling back to a reload", "plan", staged.PlanID, "reason", err)
+		a.slots.MarkStaged(staged.ID)
+		return nil, a.revertSwitch()
+	}
+	return a.commitWithoutReload(ctx, act, api.OutcomeRuntime), nil
+}
+
+// verifySameWorker checks that both the master socket and the worker socket still lead to the
+// given worker.
+func (a *agent) verifySameWorker(ctx context.Context, worker *filestore.UpdatedWorker) error {
+	seen, err := a.haproxy.ObserveBoth(ctx)
+	a.recordObservation(ctx, seen, err)
+	if err == nil && !worker.Is(seen) {
+		err = fmt.Errorf("current worker %d is not the worker that was updated", seen.Info.PID)
+	}
+	return err
+}
+
+// isFileOnlyChange reports whether the output differs from the committed set only in files that
+// workers do not load: general files without ReloadOnChange.
+func (a *agent) isFileOnlyChange(files []api.File) bool {
+	return a.current != nil && a.allChangesMatch(files, func(was, now api.File) bool { return !isLoadedByWorker(was) && !isLoadedByWorker(now) }) &&
+		!a.current.SameFiles(files)
+}
+
+// opsCoverChanges reports whether the runtime operations can cover every changed file. The agent
+// checks this itself instead of trusting the sender, because other loaded files, such as CA
+// bundles, cannot be compared with the worker afterwards.
+func (a *agent) opsCoverChanges(m *api.Manifest) bool {
+	has := func(kind plan.OperationKind, path string) bool {
+		return slices.Contains(m.Ops, plan.Operation{Kind: kind, Path: path})
+	}
+	return a.allChangesMatch(m.Files, func(was, now api.File) bool {
+		switch {
+		case !isLoadedByWorker(was) && !isLoadedByWorker(now):
+			return true
+		case was.Kind == now.Kind && has(plan.OpCRTListUpdate, now.Path):
+			return true // The operation fails unless the worker uses the file only as a crt-list.
+		case was.ReloadOnChange || now.ReloadOnChange:
+			return false
+		case was.Kind == "":
+			return has(plan.OpCertAdd, now.Path) || has(plan.OpCAAdd, now.Path)
+		case now.Kind == "":
+			return was.Kind == plan.FileCert && has(plan.OpCertDelete, was.Path) || was.Kind == plan.FileCA && has(plan.OpCADelete, was.Path)
+		}
+		return was.Kind == now.Kind && (now.Kind == plan.FileConfig || now.Kind == plan.FileMap || now.Kind == plan.FileCert)
+	})
+}
+
+// changedPaths returns the paths to compare with the worker after the manifest's operations: the changed files, and
+// the files that an operation names.
+func (a *agent) changedPaths(m *api.Manifest) map[string]bool {
+	changed := map[string]bool{}
+	for was, now := range a.current.Changes(m.Files) {
+		changed[cmp.Or(now.Path, was.Path)] = true
+	}
+	for _, op := range m.Ops {
+		if op.Path != "" {
+			changed[op.Path] = true
+		}
+	}
+	return changed
+}
+
+// changedBackends returns the backends to compare with the worker after the operations: those whose
+// text differs from the committed set's, and those that an operation names. It returns nil, which
+// stands for all backends, if a configuration cannot be read.
+func (a *agent) changedBackends(staged *runtimeapi.Client, ops []plan.Operation) sets.Set[string] {
+	committed, committedErr := a.committedConfig()
+	config, err := staged.Config()
+	if err != nil || committedErr != nil {
+		return nil
+	}
+	changed := runtimeapi.DifferingBackends(committed, config)
+	for _, op := range ops {
+		if op.Backend != "" {
+			changed.Insert(op.Backend)
+		}
+	}
+	return changed
+}
+
+// committedConfig reads the configuration of the committed set, which must exist.
+func (a *agent) committedConfig() (string, error) {
+	text, err := bounded.ReadFile(a.layout.Config(a.current.ID), api.MaxApplyBytes)
+	return string(text), err
+}
+
+// isLoadedByWorker reports whether a worker reads the file when it starts and keeps the content in memory.
+func isLoadedByWorker(file api.File) bool {
+	return file.Kind != "" && (file.Kind != plan.FileGeneral || file.ReloadOnChange)
+}
+
+// allChangesMatch reports whether allowed is true for every file that differs from the committed
+// set.
+func (a *agent) allChangesMatch(files []api.File, allowed func(was, now api.File) bool) bool {
+	for was, now := range a.current.Changes(files) {
+		if !allowed(was, now) {
+			return false
+		}
+	}
+	return true
+}
+
+// commitWithoutReload commits a set that became current while the worker kept running. The set
+// inherited the previous set's nonce, so the agent recognizes both the running worker and one that
+// starts from the new set.
+func (a *agent) commitWithoutReload(ctx context.Context, act *activation, outcome api.Outcome) *api.Result {
+	a.commit(act.staged, &act.pending)
+	result := a.recordResult(act.staged.PlanID, outcome)
+	result.OpResults = act.ops
+	a.metrics.applies.WithLabelValues(string(outcome)).Inc()
+	a.finishApply(ctx, result)
+	return result
+}
+
+func (a *agent) newRuntimeClient(s *filestore.Set, socket, prefix string) (*runtimeapi.Client, error) {
+	return runtimeapi.New(runtimeapi.Options{
+		CLI: &a.haproxy.CLI, Socket: socket, Prefix: prefix, Layout: a.layout, Set: s, Output: a.outputOf(s),
+		CommittedConfig: a.committedConfig, Draining: a.drainingObjects(), RoutingWait: a.routingWait,
+	})
+}

@@ -1,0 +1,67 @@
+package server
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// runOps runs the operations of an in-place update in Envoy's order: backends, endpoints, routes, removals. The
+// operations do not mention streamed servers, and there may be none if only a reference changes.
+func (a *agent) runOps(ctx context.Context, worker *runtimeapi.Client, staged *filestore.Set, ops []plan.Operation) ([]api.OpResult, error) {
+	before := a.outputOf(a.current)
+	after := a.outputOf(staged)
+	if before == after {
+		return worker.Run(ctx, ops)
+	}
+
+	// 1. Load the certificates and create the backends.
+	first, rest := splitAtEndpoints(ops)
+	results, err := worker.Run(ctx, first)
+	if err != nil {
+		return results, err
+	}
+
+	// 2. Give the backends their endpoints. This adopts the servers that they listed or drained until now.
+	rest = slices.DeleteFunc(rest, func(op plan.Operation) bool { return after.Owns(op.Backend, op.Server) })
+	maps.DeleteFunc(worker.Draining, func(name string, _ runtimeapi.DrainingObject) bool {
+		backend, server, _ := strings.Cut(name, "/")
+		return after.Owns(backend, server)
+	})
+	a.setIncoming(ctx, staged)
+	if after != nil {
+		if err := a.endpoints.Sync(ctx, a.observed.WorkerID()); err != nil {
+			return results, err
+		}
+	}
+
+	// 3. Take over the servers of the backends that no longer name a Service port.
+	released := slices.DeleteFunc(slices.Clone(before.Backends()), after.Has)
+	rest, err = worker.TakeOverServers(ctx, released, rest)
+	if err != nil {
+		return results, err
+	}
+
+	// 4. Change the listed servers and the routes, and remove what is no longer used.
+	later, err := worker.Run(ctx, rest)
+	return append(results, later...), err
+}
+
+// splitAtEndpoints returns the operations that must precede the endpoints, and the others.
+func splitAtEndpoints(ops []plan.Operation) (first, rest []plan.Operation) {
+	for _, op := range ops {
+		loadsFile := op.Backend == "" && !strings.HasPrefix(string(op.Kind), "map_")
+		if op.Kind == plan.OpBackendAdd || loadsFile && len(rest) == 0 {
+			first = append(first, op)
+		} else {
+			rest = append(rest, op)
+		}
+	}
+	return first, rest
+}

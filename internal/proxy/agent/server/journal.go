@@ -1,0 +1,193 @@
+package server
+
+import (
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/util/bounded"
+)
+
+const journalVersion = 1
+
+// maxJournalBytes limits the size of the journal when it is read. The largest field is Draining,
+// to which each operation of an apply can add an object.
+const maxJournalBytes = api.MaxManifestBytes
+
+// journal is the state that the agent persists across its own restarts.
+type journal struct {
+	Version      int    `json:"version"`
+	TemplateUID  string `json:"template_uid,omitempty"`
+	TemplateName string `json:"template_name,omitempty"`
+
+	// Fence is the highest token that this pod has seen, including those of rejected applies and
+	// epoch announcements. FencePlan and FenceTerm are the plan and term that came with it. The
+	// fence is separate from AppliedToken so that a pod that never accepted an output remains a
+	// bootstrap pod.
+	Fence        api.Token         `json:"fence"`
+	FencePlan    filestore.PlanRef `json:"fence_plan"`
+	FenceTerm    string            `json:"fence_term,omitempty"`
+	AppliedToken api.Token         `json:"applied_token"`
+	Generation   uint64            `json:"generation"`
+
+	// Current is the ID of the committed set. Good lists the sets that a worker was verified to
+	// run, newest first.
+	Current string    `json:"current"`
+	Good    []goodSet `json:"good,omitempty"`
+	// Pending is written before a switch and cleared once the result is known. Finding it at
+	// startup means that the agent crashed during the switch.
+	Pending *pendingApply `json:"pending,omitempty"`
+	// Scheduled is an accepted set that is waiting for its reload. It is not current yet, so if
+	// HAProxy's container restarts first, it starts with the verified set.
+	Scheduled *scheduledApply `json:"scheduled,omitempty"`
+	// RollbackWorker is set from a rollback until repairWorker has checked HAProxy. It identifies
+	// the worker from before the switch, the only one known to run the committed set. It points to
+	// a zero ID if runtime operations had modified that worker.
+	RollbackWorker *haproxy.WorkerID `json:"rollback_worker,omitempty"`
+	// Draining is replaced and never modified, because published snapshots share it.
+	Draining drainingSet `json:"draining,omitzero"`
+	// Disowned means that the pod's files may not match the set named in Current.
+	Disowned bool `json:"disowned,omitempty"`
+
+	LastApply *api.Result `json:"last_apply,omitempty"`
+	// LastManifest is the hash of the last committed manifest, used to detect retries.
+	LastManifest string `json:"last_manifest,omitempty"`
+}
+
+// pendingApply is an apply in progress.
+type pendingApply struct {
+	Set      string    `json:"set"`
+	Token    api.Token `json:"token"`
+	Manifest string    `json:"manifest"`
+	// NewTemplateUID is set if the apply comes from the controller of a template that was deleted and recreated. It
+	// replaces the pod's template UID when the apply is committed.
+	NewTemplateUID string `json:"new_template_uid,omitempty"`
+	// Previous is the target of the "current" symlink before the switch.
+	Previous string `json:"previous"`
+	// Worker is the last worker observed before the switch. It is zero if runtime operations
+	// modified that worker.
+	Worker haproxy.WorkerID `json:"worker"`
+	// Canary means that the commit depends on probes, so a restarted agent must not adopt the set.
+	Canary bool `json:"canary,omitempty"`
+}
+
+// scheduledApply is an accepted apply whose reload is deferred.
+type scheduledApply struct {
+	Set      string            `json:"set"`
+	Plan     filestore.PlanRef `json:"plan"`
+	Token    api.Token         `json:"token"`
+	Manifest string            `json:"manifest"`
+	// NewTemplateUID is the same as in pendingApply.
+	NewTemplateUID string `json:"new_template_uid,omitempty"`
+	// Due is the time of the reload. A newer apply replaces the set but keeps this time.
+	Due time.Time `json:"due"`
+	// WorkerModified means that a failed in-place update has left some of its operations in the worker.
+	WorkerModified bool `json:"worker_modified,omitempty"`
+}
+
+// goodSet is a set that a worker was verified to run.
+type goodSet struct {
+	Set  string            `json:"set"`
+	Plan filestore.PlanRef `json:"plan"`
+}
+
+func decodeJournal(raw []byte) (*journal, error) {
+	var j journal
+	if err := decodeStrict(raw, &j); err != nil {
+		return nil, err
+	}
+	if j.Version != journalVersion {
+		return nil, fmt.Errorf("journal version %d, want %d", j.Version, journalVersion)
+	}
+	for _, id := range j.sets() {
+		if !filestore.IsSetID(id) {
+			return nil, fmt.Errorf("invalid set ID %q", id)
+		}
+	}
+	return &j, nil
+}
+
+func loadJournal(l filestore.Layout) (*journal, error) {
+	raw, err := bounded.ReadFile(l.Journal(), maxJournalBytes)
+	if err != nil {
+		return nil, fmt.Errorf("reading journal: %w", err)
+	}
+	j, err := decodeJournal(raw)
+	if err != nil {
+		return nil, fmt.Errorf("decoding journal: %w", err)
+	}
+	return j, nil
+}
+
+func saveJournal(d *filestore.Disk, l filestore.Layout, j *journal) error {
+	j.Version = journalVersion
+	raw, err := json.MarshalIndent(j, "", "  ")
+	if err != nil {
+		return fmt.Errorf("encoding journal: %w", err)
+	}
+	if err := d.Replace(l.Journal(), append(raw, '\n')); err != nil {
+		return fmt.Errorf("writing journal: %w", err)
+	}
+	return nil
+}
+
+// addGood puts a verified set at the front of Good and drops the oldest beyond filestore.MaxGoodSets.
+func (j *journal) addGood(s *filestore.Set) {
+	good := []goodSet{{Set: s.ID, Plan: s.Ref()}}
+	for _, other := range j.Good {
+		if other.Set != s.ID && len(good) < filestore.MaxGoodSets {
+			good = append(good, other)
+		}
+	}
+	j.Good = good
+}
+
+// sets returns the IDs of all sets that the journal references.
+func (j *journal) sets() []string {
+	ids := []string{j.Current}
+	for _, good := range j.Good {
+		ids = append(ids, good.Set)
+	}
+	if j.Pending != nil {
+		ids = append(ids, j.Pending.Set)
+	}
+	if j.Scheduled != nil {
+		ids = append(ids, j.Scheduled.Set)
+	}
+	return ids
+}
+
+// slots returns the slots of all sets that the journal references.
+func (j *journal) slots() map[string]bool {
+	named := make(map[string]bool)
+	for _, id := range j.sets() {
+		named[filestore.SlotOf(id)] = true
+	}
+	return named
+}
+
+func (j *journal) template() templateRef {
+	return templateRef{uid: j.TemplateUID, name: j.TemplateName}
+}
+
+// token returns the token of the last accepted output, even if its reload is still scheduled.
+func (j *journal) token() api.Token {
+	if j.Scheduled != nil {
+		return j.Scheduled.Token
+	}
+	return j.AppliedToken
+}
+
+// workerModified reports whether the worker must be replaced even if the scheduled set is never loaded.
+func (j *journal) workerModified() bool { return j.Scheduled != nil && j.Scheduled.WorkerModified }
+
+// reusableSets returns the sets from which a new set can reuse files, newest first.
+func (j *journal) reusableSets() []string {
+	if j.Scheduled != nil {
+		return []string{j.Scheduled.Set, j.Current}
+	}
+	return []string{j.Current}
+}

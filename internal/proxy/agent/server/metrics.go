@@ -1,0 +1,94 @@
+package server
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
+)
+
+// metrics holds the agent's Prometheus metrics.
+type metrics struct {
+	applies    *prometheus.CounterVec
+	rejections *prometheus.CounterVec
+	violations *prometheus.CounterVec
+	reloads    *prometheus.CounterVec
+	rollbacks  prometheus.Counter
+	generation prometheus.Gauge
+
+	masterRestarts    prometheus.Counter
+	oldWorkers        prometheus.Gauge
+	oldWorkersStopped prometheus.Counter
+	sessionsClosed    prometheus.Counter
+	draining          prometheus.Gauge
+	drainingClosed    prometheus.Counter
+	reloadsScheduled  prometheus.Counter
+	endpointsApply    prometheus.Histogram
+}
+
+func newMetrics(reg prometheus.Registerer) *metrics {
+	counter := func(name, help string) prometheus.CounterOpts {
+		return prometheus.CounterOpts{Namespace: "holdfast", Subsystem: "agent", Name: name, Help: help}
+	}
+	gauge := func(name, help string) prometheus.GaugeOpts {
+		return prometheus.GaugeOpts{Namespace: "holdfast", Subsystem: "agent", Name: name, Help: help}
+	}
+	in := promauto.With(reg)
+	m := &metrics{
+		applies: in.NewCounterVec(counter("apply_total",
+			"Number of requests to apply an output, by how the output was applied: reload, scheduled, runtime, file_only, noop or rejected."), []string{"mode"}),
+		rejections: in.NewCounterVec(counter("apply_rejected_total",
+			"Number of rejected applies, by stage: reload, probe, unresolved, conflict, missing, or the stage of a request error."), []string{"stage"}),
+		violations: in.NewCounterVec(counter("invariant_violations_total",
+			"Number of failed consistency checks of HAProxy's worker and files and of the agent's own state, by the name of the check."), []string{"name"}),
+		reloads: in.NewCounterVec(counter("reloads_total",
+			"Number of HAProxy reloads requested, by result: reload, rejected or unresolved."), []string{"result"}),
+		rollbacks: in.NewCounter(counter("rollbacks_total",
+			"Number of times that the agent restored the previous configuration and files.")),
+		generation: in.NewGauge(gauge("generation", "Number of successful applies to this pod. Persists across agent restarts.")),
+		masterRestarts: in.NewCounter(counter("master_restarts_total",
+			"Number of HAProxy master restarts detected.")),
+		oldWorkers: in.NewGauge(gauge("old_workers",
+			"Number of old HAProxy workers that still have connections, or -1 if the master's process table cannot be read.")),
+		oldWorkersStopped: in.NewCounter(counter("old_workers_stopped_total",
+			"Number of old workers whose connections were closed to stay within the limit on old workers.")),
+		sessionsClosed: in.NewCounter(counter("old_worker_sessions_closed_total",
+			"Number of open requests and tunnels that were closed to stay within the limit on old workers.")),
+		draining: in.NewGauge(gauge("draining_objects",
+			"Number of removed servers and backends that HAProxy keeps until their open requests end.")),
+		drainingClosed: in.NewCounter(counter("draining_servers_closed_total",
+			"Number of times that a removed server's connections were closed to stay within the limit on draining servers.")),
+		endpointsApply: in.NewHistogram(prometheus.HistogramOpts{
+			Namespace: "holdfast", Subsystem: "agent", Name: "endpoints_apply_seconds",
+			Help:    "Time from storing a change of a backend's endpoints until HAProxy is verified to have it.",
+			Buckets: []float64{0.001, 0.0025, 0.005, 0.01, 0.025, 0.1, 0.5, 2, 10, 30},
+		}),
+		reloadsScheduled: in.NewCounter(counter("reloads_scheduled_total",
+			"Number of reloads deferred by the minimum reload interval or the limit on old workers. Applies that join a deferred reload are not counted.")),
+	}
+	// Export these series as zero from the start. Otherwise increase() would miss their first
+	// event.
+	for _, name := range []string{violationForeignWorker, violationFiles, runtimeapi.ViolationMaps, runtimeapi.ViolationCertificates, runtimeapi.ViolationServers} {
+		m.violations.WithLabelValues(name)
+	}
+	for _, stage := range []string{api.StageReload, api.StageUnresolved} {
+		m.rejections.WithLabelValues(stage)
+	}
+	return m
+}
+
+func registerEndpointsStatus(reg prometheus.Registerer, status func() endpoints.Status) {
+	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{
+		Namespace: "holdfast", Subsystem: "agent", Name: "endpoints_age_seconds",
+		Help: "Time for which the pod's endpoints have been unconfirmed by a controller or unapplied to HAProxy, whichever is longer. It is 0 if no backend names a Service.",
+	}, func() float64 {
+		s := status()
+		return max(s.UnconfirmedFor, s.UnappliedFor).Seconds()
+	})
+	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{
+		Namespace: "holdfast", Subsystem: "agent", Name: "endpoints_unreadable_namespaces",
+		Help: "Number of namespaces whose endpoints the pod's sender cannot read, counted up to 10. Their backends keep their servers.",
+	}, func() float64 { return float64(len(status().UnknownNamespaces)) })
+}

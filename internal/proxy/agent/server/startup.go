@@ -1,0 +1,195 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
+)
+
+// startWait is how long a starting agent waits for HAProxy before it serves requests anyway.
+// HAProxy may be unable to start with its current files and need a new output.
+const startWait = 30 * time.Second
+
+// start prepares the agent to serve requests. It restores the journal, resolves an interrupted
+// apply, verifies the files and waits for HAProxy.
+func (a *agent) start(ctx context.Context) error {
+	if err := a.lock.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer a.lock.Release(1)
+	a.restoreState(ctx)
+	a.restoreOutputs(ctx)
+	if a.journal.Pending != nil {
+		if err := a.resolvePending(ctx); err != nil {
+			return fmt.Errorf("resolving an interrupted apply: %w", err)
+		}
+	}
+	a.setIncoming(ctx, nil)
+	a.removeUnusedSets(ctx)
+	a.removeTempFiles(ctx)
+	if err := a.verifyFiles(ctx); err != nil {
+		return err
+	}
+	seen, err := a.awaitHAProxy(ctx, startWait)
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if err := seen.Info.CheckVersion(); err != nil {
+		return err
+	}
+	a.recordObservation(ctx, seen, err)
+	a.repairWorker(ctx)
+	a.haproxy.ClearTerminating(ctx)
+	a.prepareSpareSlots(ctx)
+	a.metrics.generation.Set(float64(a.journal.Generation))
+	a.publishState()
+	klog.FromContext(ctx).Info("Agent started", "phase", a.phase(), "set", a.journal.Current, "plan", a.appliedPlan().ID,
+		"haproxy", a.observed.Info.FullVersion, "worker", a.observed.Info.PID)
+	return nil
+}
+
+// restoreState loads the journal and the sets that it references. A pod with files but no readable
+// journal may be serving traffic, so it is marked as disowned rather than treated as a bootstrap
+// pod.
+func (a *agent) restoreState(ctx context.Context) {
+	j, err := loadJournal(a.layout)
+	if err != nil {
+		klog.FromContext(ctx).Error(err, "Failed to load the journal, marking the pod as disowned")
+		a.metrics.violations.WithLabelValues(violationJournal).Inc()
+		// The journal needs a set ID even if none can be recovered from disk. No worker will ever
+		// report the nonce of this random one.
+		j = &journal{Disowned: true, Current: filestore.NewSetID("s0")}
+		if target, err := os.Readlink(a.layout.Current()); err == nil {
+			if found, err := filestore.ReadSlotMetadata(a.layout, filestore.SlotOfTarget(target)); err == nil {
+				j.Current = found.ID
+			}
+		}
+	}
+	a.journal = j
+	if opsSetID, err := os.Readlink(a.layout.OpsMarker()); err == nil && opsSetID != j.Current && j.Pending == nil && !j.Disowned {
+		j.RollbackWorker = &haproxy.WorkerID{} // The previous process may have run runtime operations.
+	}
+	a.current, err = filestore.LoadSet(a.layout, j.Current)
+	if err != nil {
+		klog.FromContext(ctx).Error(err, "Failed to load the committed file set")
+	} else if a.current.IsOutput() && len(a.current.Plan) == 0 {
+		klog.FromContext(ctx).Info("Plan of the committed file set is missing or corrupt; the next change will need a reload", "set", j.Current, "plan", a.current.PlanID)
+	}
+	a.loadScheduled(ctx)
+	if err := a.persistJournal(); err != nil {
+		// HAProxy keeps serving on a full disk, so the agent must start too.
+		klog.FromContext(ctx).Error(err, "Failed to write the journal, will retry")
+	}
+}
+
+// resolvePending completes or rolls back an apply that was interrupted by a crash. The worker's
+// nonce shows whether HAProxy loaded the new set. If no worker appears within the reload timeout,
+// the previous set is restored, which rescues a container that cannot start with the new one.
+// A canary is always rolled back, because the result of its probes is unknown.
+func (a *agent) resolvePending(ctx context.Context) error {
+	interrupted := a.journal.Pending
+	logger := klog.LoggerWithValues(klog.FromContext(ctx), "set", interrupted.Set)
+	if interrupted.Canary {
+		logger.Info("Rolling back an interrupted canary")
+		interrupted.Worker = haproxy.WorkerID{} // The canary's reload may still be in progress, so trust no worker.
+		return a.revertSwitch()
+	}
+	seen, err := a.awaitHAProxy(ctx, a.haproxy.ReloadTimeout)
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	adopted, loadErr := filestore.LoadSet(a.layout, interrupted.Set)
+	if err == nil && loadErr == nil && seen.Info.Description == adopted.Nonce() && (adopted.UpdatedWorker == nil || adopted.UpdatedWorker.Is(seen)) {
+		err := a.verifySet(adopted)
+		if target, _ := os.Readlink(a.layout.Current()); err == nil && target == filestore.CurrentTarget(interrupted.Set) {
+			logger.Info("Adopting an interrupted apply that HAProxy already loaded", "plan", adopted.PlanID)
+			return a.adopt(ctx, adopted, interrupted, seen)
+		}
+		logger.Error(err, "Failed to adopt an interrupted apply")
+	}
+	logger.Info("Rolling back an interrupted apply")
+	return a.revertSwitch()
+}
+
+// adopt commits a set that a previous agent process switched to. A new worker with the set's nonce
+// came either from that process's reload or from a container that started during the switch. The
+// latter may have read files from both sets, so adopt reloads once more.
+func (a *agent) adopt(ctx context.Context, adopted *filestore.Set, p *pendingApply, seen haproxy.Observation) error {
+	outcome := api.OutcomeFileOnly
+	switch {
+	case adopted.UpdatedWorker != nil:
+		outcome = api.OutcomeRuntime
+	case seen.WorkerID() != p.Worker:
+		if err := a.fill(adopted); err != nil {
+			klog.FromContext(ctx).Error(err, "Failed to update the servers in HAProxy's files, will retry")
+		}
+		again := a.reload(ctx, adopted.Nonce())
+		if again.Result != api.OutcomeReload {
+			return errors.Join(again.Err, a.revertSwitch())
+		}
+		outcome = api.OutcomeReload
+		seen = again.After
+	}
+	a.commit(adopted, p)
+	a.recordObservation(ctx, seen, nil)
+	a.recordResult(adopted.PlanID, outcome)
+	return a.persistJournal()
+}
+
+// repairWorker reloads HAProxy after a rollback if the worker may not match the committed set.
+// That is the case if runtime operations modified the worker, or if it started between the switch
+// and the rollback. HAProxy opens its files one by one, so such a worker may run all of the
+// rolled-back set, or parts of it under the committed set's nonce.
+func (a *agent) repairWorker(ctx context.Context) {
+	u := a.journal.RollbackWorker
+	if u == nil || a.observeErr != nil || a.isStopping() {
+		return
+	}
+	if a.observed.WorkerID() != *u {
+		if time.Since(a.lastRepair) < watchInterval {
+			return // Rate-limit retries after a failed reload.
+		}
+		a.lastRepair = time.Now()
+		klog.FromContext(ctx).Info("Reloading because the worker may be running parts of a rolled-back file set", "worker", a.observed.Info.PID, "set", a.journal.Current)
+		outcome := a.reload(context.WithoutCancel(ctx), a.nonce())
+		if outcome.Result != api.OutcomeReload {
+			a.recordObservation(ctx, outcome.After, outcome.Err)
+			return
+		}
+		a.observed = outcome.After
+		a.lastRepair = time.Time{}
+	}
+	if a.observed.Info.Description != a.nonce() {
+		return // The worker was already foreign before the switch.
+	}
+	a.journal.RollbackWorker = nil
+	a.dirty = true
+	a.recordObservation(ctx, a.observed, nil)
+}
+
+// awaitHAProxy waits until the master lists a current worker and that worker responds.
+func (a *agent) awaitHAProxy(ctx context.Context, limit time.Duration) (haproxy.Observation, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for waited := false; ; waited = true {
+		seen, err := a.haproxy.Observe(ctx)
+		if err == nil {
+			return seen, nil
+		}
+		if !waited {
+			klog.FromContext(ctx).Info("Waiting for HAProxy", "reason", err)
+		}
+		if err := backoff.Sleep(ctx, haproxy.PollMax); err != nil {
+			return seen, err
+		}
+	}
+}

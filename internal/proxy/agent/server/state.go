@@ -1,0 +1,150 @@
+package server
+
+import (
+	"context"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// snapshot is an immutable copy of the agent's state and of the journal that it was built from.
+type snapshot struct {
+	state   api.State
+	journal journal
+	// accepted is the last accepted output, or an empty set. state.Files is derived from it on request.
+	accepted *filestore.Set
+}
+
+// publishState stores a new snapshot, which readers can use without the lock.
+func (a *agent) publishState() {
+	j := a.journal
+	next := &snapshot{journal: *j, accepted: &filestore.Set{}, state: api.State{
+		APIVersion: api.Version, AgentVersion: a.config.Version, PlanSchemaVersion: api.PlanSchemaVersion,
+		AgentOps: supportedOps(),
+		PodName:  a.config.PodName, PodUID: a.config.PodUID, TemplateUID: j.TemplateUID, TemplateName: j.TemplateName,
+		Phase: a.phase(), WorkerStatus: a.workerStatus(), HAProxy: a.workerIdentity(), Generation: j.Generation,
+		MasterStatus: a.observed.Master,
+		Plans:        a.plans(), AppliedToken: j.token(), EpochFloor: j.Fence.LeaderEpoch,
+		LastApply: j.LastApply, LastDrift: a.lastDrift, LastEviction: a.lastEviction, InvariantViolation: a.violation(),
+	}}
+	if a.drift != nil && next.state.InvariantViolation == a.drift.Invariant {
+		next.state.ViolationDetail = a.drift.Detail
+	}
+	// Report the files even for a disowned pod, so that the client can skip sending them. This is
+	// safe because such a pod needs a reload, before which every file is hashed.
+	accepted := a.current
+	if j.Scheduled != nil {
+		accepted = a.scheduled
+		next.state.ReloadPendingAt = &j.Scheduled.Due
+	}
+	if accepted != nil && accepted.IsOutput() {
+		next.accepted = accepted
+	}
+	if next.state.AppliedPlanID != "" {
+		next.state.AppliedPlan = accepted.Plan
+		next.state.AppliedPlanStored = len(accepted.Plan) > 0
+	}
+	if a.observed.MasterPID != 0 {
+		next.state.OldWorkers = &api.OldWorkers{Count: len(a.observed.Old), Limit: a.config.MaxOldWorkers}
+	}
+	a.published.Store(next)
+}
+
+// workerIdentity returns the HAProxy version and the current worker, or the zero value if no
+// worker responded.
+func (a *agent) workerIdentity() api.HAProxy {
+	if a.workerStatus() == api.WorkerAbsent {
+		return api.HAProxy{}
+	}
+	return api.HAProxy{
+		Version:                   a.observed.Info.Version(),
+		FullVersion:               a.observed.Info.FullVersion,
+		WorkerPID:                 a.observed.Info.PID,
+		WorkerStartTimeUnixMicros: a.observed.Info.StartTime * 1_000_000,
+	}
+}
+
+func (a *agent) plans() api.Plans {
+	applied := a.appliedPlan()
+	plans := api.Plans{AppliedPlanID: applied.ID, AppliedPlanProof: applied.Proof}
+	if a.workerStatus() == api.WorkerOwned {
+		running := a.loadedPlan()
+		committed := a.committedPlan()
+		plans.RunningPlanID = running.ID
+		plans.RunningPlanProof = running.Proof
+		if running != committed {
+			plans.WorkerOpsPlanID = committed.ID
+			plans.WorkerOpsPlanProof = committed.Proof
+		}
+	}
+	if good := a.journal.Good; len(good) > 0 {
+		plans.LKGPlanID = good[0].Plan.ID
+		plans.LKGPlanProof = good[0].Plan.Proof
+	}
+	return plans
+}
+
+func (a *agent) violation() string {
+	switch {
+	case a.filesErr != nil:
+		return violationFiles
+	case a.workerStatus() == api.WorkerForeign:
+		return violationForeignWorker
+	case a.drift != nil && a.workerStatus() == api.WorkerOwned:
+		return a.drift.Invariant
+	}
+	return ""
+}
+
+// verifiedState hashes the files, compares the worker with them, and returns the resulting state.
+// It waits for any apply in progress, during which the new worker would appear foreign.
+func (a *agent) verifiedState(ctx context.Context) (*snapshot, error) {
+	if err := a.lock.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer a.lock.Release(1)
+	if err := a.verifyFiles(ctx); err != nil {
+		return nil, err
+	}
+	seen, err := a.haproxy.Observe(ctx)
+	if ctx.Err() != nil {
+		// The request was canceled, which says nothing about the worker.
+		return nil, context.Cause(ctx)
+	}
+	a.recordObservation(ctx, seen, err)
+	a.repairWorker(ctx)
+	if err := a.compareCurrent(ctx, false); err != nil {
+		return nil, err
+	}
+	if err := a.auditEndpoints(ctx); err != nil {
+		// A receipt does not cover streamed servers. The age of the endpoints reports a worker that cannot be updated.
+		klog.FromContext(ctx).Error(err, "Failed to compare the worker's servers with the endpoints")
+	}
+	a.noteVerified()
+	a.publishState()
+	return a.published.Load(), nil
+}
+
+// addPodState adds the pod's published state to a conflict.
+func (a *agent) addPodState(c *api.Conflict) *api.Conflict {
+	at := a.published.Load().state
+	c.Plans = at.Plans
+	c.AppliedToken = at.AppliedToken
+	c.EpochFloor = at.EpochFloor
+	c.Phase = at.Phase
+	c.PodUID = at.PodUID
+	c.TemplateUID = at.TemplateUID
+	c.TemplateName = at.TemplateName
+	return c
+}
+
+// supportedOps lists the runtime operations of this release, so that a later controller sends no others.
+func supportedOps() (names []string) {
+	for _, kind := range plan.OperationKinds() {
+		names = append(names, string(kind))
+	}
+	return names
+}

@@ -1,0 +1,120 @@
+package streamed
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+)
+
+// backend is the state of one backend in one worker.
+type backend struct {
+	name      string
+	reference endpoints.Reference
+	// answer is the endpoint state of the reference, and want is its part within the namespace's limit.
+	answer, want endpoints.Answer
+	// exists is true once the worker has had the backend. It never has one that an ".if" block disables.
+	exists bool
+	// rejections counts the consecutive attempts whose commands had no effect.
+	rejections int
+	// draining holds the removed servers that still had requests, by name.
+	draining  map[string]*drainingServer
+	avoidance avoidance
+}
+
+// commands returns the runtime commands that turn the worker's servers into the wanted ones, and the names of the
+// servers that only remain to be deleted. Removals follow one turn's additions, so that capacity does not drop, and
+// endpoints that keep changing cannot postpone them.
+func (b *backend) commands(actual []haproxy.Server) (commands, removed []string) {
+	if b.want.State == endpoints.Unknown && b.want.Len() > 0 {
+		return nil, nil // See Updater.Inherit.
+	}
+	extra := make(map[string]haproxy.Server, len(actual))
+	for _, s := range actual {
+		extra[s.Name] = s
+	}
+	for _, want := range servers(b.avoidance.apply(b.want)) {
+		name := b.name + "/" + want.name
+		got, exists := extra[want.name]
+		delete(extra, want.name)
+		if !exists {
+			commands = append(commands, "add server "+name+" "+want.arguments(b.reference.Settings), "set server "+name+" state ready")
+			continue
+		}
+		if got.Address != want.address {
+			commands = append(commands, fmt.Sprintf("set server %s addr %s port %d", name, want.address.Addr(), want.address.Port()))
+		}
+		if got.Weight != want.weight {
+			commands = append(commands, fmt.Sprintf("set server %s weight %d", name, want.weight))
+		}
+		if got.State != haproxy.ServerReady {
+			commands = append(commands, "set server "+name+" state ready")
+		}
+	}
+	var removals []string
+	for _, s := range actual {
+		if _, unwanted := extra[s.Name]; !unwanted || !IsServerName(s.Name) {
+			continue
+		}
+		if s.State == haproxy.ServerMaintenance {
+			removed = append(removed, s.Name)
+		} else {
+			removals = append(removals, "set server "+b.name+"/"+s.Name+" state maint")
+		}
+	}
+	return slices.Insert(commands, min(len(commands), 2*maxReplacements), removals...), removed
+}
+
+// isDue reports whether the backend needs a turn to retry a deletion or a rejected command.
+func (b *backend) isDue(now time.Time) bool {
+	for _, s := range b.draining {
+		if !now.Before(s.nextAttempt) {
+			return true
+		}
+	}
+	return b.rejections > 0
+}
+
+// index holds the backends of an output.
+type index struct {
+	byName      map[string]*backend
+	byKey       map[endpoints.Key][]*backend
+	byNamespace map[string][]*backend
+}
+
+// newIndex reuses each of the previous backends whose reference is unchanged. The caller must then call divideLimit.
+func newIndex(o *Output, answers map[endpoints.Key]endpoints.Answer, previous map[string]*backend) index {
+	count := len(o.Backends())
+	x := index{make(map[string]*backend, count), make(map[endpoints.Key][]*backend, count), map[string][]*backend{}}
+	for _, name := range o.Backends() {
+		r := o.references[name]
+		b := previous[name]
+		if b == nil || b.reference != r {
+			b = &backend{name: name, reference: r, answer: answers[r.Key]}
+		}
+		x.byName[name] = b
+		x.byKey[r.Key] = append(x.byKey[r.Key], b)
+		x.byNamespace[r.Namespace] = append(x.byNamespace[r.Namespace], b)
+	}
+	return x
+}
+
+// divideLimit sets the wanted servers of one namespace's backends, and returns the backends for which they changed.
+func divideLimit(backends []*backend) (changed []*backend) {
+	demands := make([]int, len(backends))
+	limit := backends[0].reference.Limit
+	for i, b := range backends {
+		demands[i] = b.answer.Len()
+		limit = endpoints.HigherLimit(limit, b.reference.Limit)
+	}
+	for i, share := range endpoints.Shares(demands, limit) {
+		b := backends[i]
+		if want := b.answer.Truncate(share); !want.Equal(b.want) {
+			b.want = want
+			changed = append(changed, b)
+		}
+	}
+	return changed
+}

@@ -1,0 +1,105 @@
+package streamed
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+)
+
+const (
+	// maxDeletions limits the deletions of one turn, because each briefly stops all of HAProxy's threads. A turn that
+	// adds more servers may delete as many, so that they cannot accumulate.
+	maxDeletions = 16
+	// maxDeleteDelay is the longest time between attempts to delete one server. The delay grows with its age.
+	maxDeleteDelay = time.Minute
+)
+
+// drainingServer is a removed server that gets no new requests, and cannot be deleted until its open ones end.
+type drainingServer struct {
+	since, nextAttempt time.Time
+	// excess means that the next attempt closes the server's connections.
+	excess bool
+}
+
+// deleteRemoved tries to delete up to limit of a backend's removed servers that are due.
+func (w *worker) deleteRemoved(ctx context.Context, conn *haproxy.Conn, b *backend, removed []string, limit int) error {
+	now := time.Now()
+	draining := map[string]*drainingServer{}
+	var due []string
+	for _, name := range removed {
+		s := b.draining[name]
+		if s != nil {
+			draining[name] = s
+		}
+		if s == nil || !now.Before(s.nextAttempt) {
+			due = append(due, name)
+		}
+	}
+	b.draining = draining
+	if len(due) > limit {
+		due = due[:limit]
+		w.queue.push(b)
+	}
+	for _, name := range due {
+		server := b.name + "/" + name
+		responses, err := conn.Run("del server " + server)
+		if err != nil {
+			return err
+		}
+		if strings.Contains(responses[0], "Server deleted.") {
+			delete(draining, name)
+			continue
+		}
+		s := draining[name]
+		if s == nil {
+			s = &drainingServer{since: now}
+			draining[name] = s
+		}
+		s.nextAttempt = now.Add(min(max(now.Sub(s.since)/4, tickInterval/2), maxDeleteDelay))
+		if !s.excess {
+			continue
+		}
+		s.nextAttempt = now.Add(tickInterval / 2)
+		w.config.DrainingClosed.Inc()
+		klog.FromContext(ctx).Info("Closing the connections of a removed server because too many are draining", "server", server, "limit", w.config.MaxDraining)
+		if _, err := conn.Run("shutdown sessions server " + server); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// limitDraining marks the oldest draining servers of the namespaces that exceed their fair share of the limit. It
+// returns the number of draining servers.
+func (w *worker) limitDraining() (total int) {
+	var lists [][]*drainingServer
+	var demands []int
+	for _, backends := range w.byNamespace {
+		var list []*drainingServer
+		for _, b := range backends {
+			list = slices.AppendSeq(list, maps.Values(b.draining))
+		}
+		if len(list) > 0 {
+			lists = append(lists, list)
+			demands = append(demands, len(list))
+			total += len(list)
+		}
+	}
+	for i, share := range endpoints.Shares(demands, w.config.MaxDraining) {
+		slices.SortFunc(lists[i], func(a, b *drainingServer) int { return b.since.Compare(a.since) })
+		for rank, s := range lists[i] {
+			s.excess = rank >= share
+			if s.excess {
+				s.nextAttempt = time.Time{}
+			}
+		}
+	}
+	return total
+}

@@ -1,0 +1,180 @@
+package streamed
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+)
+
+const (
+	// tickInterval is how often an idle Updater looks for a new worker and for work that is due.
+	tickInterval = time.Second
+	// retryDelay follows a failure. It also follows a change of the worker, whose predecessor shares the socket briefly.
+	retryDelay = 50 * time.Millisecond
+	// portionTime is the time after which a portion starts no further turn, so that newer changes join the queue.
+	portionTime = 10 * time.Millisecond
+)
+
+// Run applies endpoint changes until ctx ends.
+func (u *Updater) Run(ctx context.Context) {
+	var group sync.WaitGroup
+	defer group.Wait()
+	group.Go(func() { u.follower.Run(ctx) })
+	ticker := time.NewTicker(tickInterval)
+	defer ticker.Stop()
+	var again <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+			u.tick(ctx)
+		case <-u.follower.Changed():
+		case backend := <-u.retried:
+			if !u.suspect(backend) {
+				continue
+			}
+		case <-u.wake:
+		case <-again:
+		}
+		u.receive(ctx)
+		before := u.worker // Only this goroutine replaces the worker.
+		err := u.runPortion(ctx)
+		u.publish(ctx, err)
+		if err != nil || u.worker != before {
+			again = time.After(retryDelay)
+		}
+	}
+}
+
+// runPortion gives queued backends their turns. It uses one connection, so all commands reach the same worker.
+func (u *Updater) runPortion(ctx context.Context) error {
+	if !u.hasReferences() {
+		return nil
+	}
+	conn, err := u.config.HAProxy.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if err := u.identifyWorker(conn); err != nil {
+		return err
+	}
+	for began := time.Now(); time.Since(began) < portionTime; {
+		if idle, err := u.runTurn(ctx, conn); idle || err != nil {
+			return err
+		}
+	}
+	u.wake.Raise()
+	return nil
+}
+
+func (u *Updater) hasReferences() bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, o := range u.outputs {
+		if o != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// identifyWorker starts over if conn leads to another worker than the last connection did.
+func (u *Updater) identifyWorker(conn *haproxy.Conn) error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	next := newWorker(&u.config, conn.Worker)
+	o, tracked := u.outputs[next.nonce]
+	if !tracked {
+		return fmt.Errorf("worker %d does not run any of the pod's outputs", next.id.PID)
+	}
+	if next.id == u.worker.id && next.nonce == u.worker.nonce {
+		return nil
+	}
+	actual, err := conn.Servers("")
+	if err != nil {
+		return err
+	}
+	next.start(o, u.answers, actual)
+	u.worker = next
+	return nil
+}
+
+func (u *Updater) runTurn(ctx context.Context, conn *haproxy.Conn) (idle bool, _ error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	w := u.worker
+	b := w.queue.pop()
+	if b == nil || w.byName[b.name] != b {
+		return b == nil, nil
+	}
+	err := w.reconcile(ctx, conn, b)
+	if err != nil {
+		w.queue.push(b)
+	}
+	return false, err
+}
+
+// publish reports the result of a portion.
+func (u *Updater) publish(ctx context.Context, err error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	next := *u.report.Load()
+	if err == nil {
+		next.failingSince = time.Time{}
+	} else if next.failingSince.IsZero() && ctx.Err() == nil {
+		next.failingSince = time.Now()
+		klog.FromContext(ctx).Info("Cannot update HAProxy's servers, will retry", "reason", err)
+	}
+	next.unappliedSince = next.failingSince
+	next.needsReload = false
+	for b, since := range u.worker.unapplied {
+		next.needsReload = next.needsReload || b.rejections >= maxRejections
+		if next.unappliedSince.IsZero() || since.Before(next.unappliedSince) {
+			next.unappliedSince = since
+		}
+	}
+	u.report.Store(&next)
+	close(u.progress)
+	u.progress = make(chan struct{})
+}
+
+// tick does the work that depends on time, or on all backends.
+func (u *Updater) tick(ctx context.Context) {
+	status := u.Status()
+	now := time.Now()
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if status.Subscribed > 0 {
+		if err := u.config.Files.Confirm(now.Add(-status.UnconfirmedFor)); err != nil {
+			klog.FromContext(ctx).V(2).Info("Could not store the time of the last confirmation", "err", err)
+		}
+	}
+	for key := range u.unsaved {
+		u.save(ctx, key)
+	}
+	next := *u.report.Load()
+	next.draining = u.worker.limitDraining()
+	next.limited = nil
+	for namespace, backends := range u.worker.byNamespace {
+		if slices.ContainsFunc(backends, func(b *backend) bool { return b.want.Omitted > 0 }) {
+			next.limited = append(next.limited, namespace)
+		}
+		for _, b := range backends {
+			if b.avoidance.expire(now) {
+				u.worker.markChanged(b)
+			}
+			if b.isDue(now) {
+				u.worker.queue.push(b)
+			}
+		}
+	}
+	u.report.Store(&next)
+}

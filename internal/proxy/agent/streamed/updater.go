@@ -1,0 +1,297 @@
+// Package streamed keeps HAProxy's servers equal to the endpoints that senders stream to the agent.
+//
+// The Updater has its own goroutine and its own connection to the worker, so it never waits for an apply. It keeps no
+// record of its commands: each turn reads a backend's servers and sends the difference. A new worker, a restarted agent
+// and a manual change are therefore all corrected in the same way.
+//
+// A turn is a bounded amount of work on one backend. A portion is a series of turns that share a connection.
+package streamed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/endpoints/follower"
+	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/endpointfiles"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
+)
+
+// maxRejections is the number of attempts after which only a reload can give a backend its servers.
+const maxRejections = 3
+
+// Config configures an Updater. All fields are required.
+type Config struct {
+	Files   endpointfiles.Dir
+	HAProxy *haproxy.Client
+	// MaxDraining limits the removed servers that keep their open requests. DrainingClosed counts those above it.
+	MaxDraining    int
+	DrainingClosed prometheus.Counter
+	// ApplySeconds observes the time until a changed backend has its servers.
+	ApplySeconds prometheus.Observer
+}
+
+// Updater holds the pod's endpoint state, and applies it to the current worker. It is safe for concurrent use.
+type Updater struct {
+	config   Config
+	follower *follower.Follower
+	wake     wakeup.Signal
+	retried  chan string
+	report   atomic.Pointer[report]
+	revision atomic.Uint64
+
+	// fillMu guards lines, so that turns do not wait for a fill.
+	fillMu sync.Mutex
+	lines  map[string]serverLines
+
+	// mu is also held during a turn, so no command for a backend follows the Track that releases it.
+	mu sync.Mutex
+	// outputs is keyed by nonce.
+	outputs map[string]*Output
+	// answers is the endpoint state. The files have it too, except for the keys in unsaved.
+	answers map[endpoints.Key]endpoints.Answer
+	unsaved map[endpoints.Key]bool
+	worker  *worker
+	// progress is closed and replaced after each portion.
+	progress chan struct{}
+}
+
+// report is the part of the state that can be read without waiting for a turn.
+type report struct {
+	// failingSince is zero if the last portion reached a worker with a known output.
+	failingSince, unappliedSince time.Time
+	needsReload                  bool
+	draining                     int
+	limited                      []string
+}
+
+// New returns an Updater with the stored endpoint state. It does nothing until Track is called.
+func New(config Config) *Updater {
+	stored, confirmedAt := config.Files.Load()
+	u := &Updater{
+		config: config, wake: wakeup.New(), retried: make(chan string, maxRetried),
+		lines: map[string]serverLines{}, answers: stored, unsaved: map[endpoints.Key]bool{}, progress: make(chan struct{}),
+	}
+	u.worker = newWorker(&u.config, haproxy.WorkerInfo{})
+	u.report.Store(&report{})
+	u.follower = follower.New(follower.Config{Stored: stored, ConfirmedAt: confirmedAt, UnappliedFor: u.unappliedFor, Limited: u.limited})
+	return u
+}
+
+// Serve handles one sender's stream until it fails or ctx ends, and returns why it ended.
+func (u *Updater) Serve(ctx context.Context, conn stream.AgentEnd) error {
+	return u.follower.Serve(ctx, conn)
+}
+
+// Status says how current HAProxy's servers are.
+func (u *Updater) Status() endpoints.Status { return u.follower.Status() }
+
+// Draining returns the number of removed servers that had open requests at the last tick.
+func (u *Updater) Draining() int { return u.report.Load().draining }
+
+// NeedsReload reports whether the worker keeps rejecting the commands for a backend.
+func (u *Updater) NeedsReload() bool { return u.report.Load().needsReload }
+
+// Revision changes whenever the result of Fill may have changed.
+func (u *Updater) Revision() uint64 { return u.revision.Load() }
+
+func (u *Updater) limited() []string { return u.report.Load().limited }
+
+func (u *Updater) unappliedFor() time.Duration {
+	if since := u.report.Load().unappliedSince; !since.IsZero() {
+		return time.Since(since)
+	}
+	return 0
+}
+
+// Inherit keeps the servers of a filled configuration for the Service ports whose stored answer is lost. Until a sender
+// knows such a port, Fill repeats these servers. The worker keeps its own, which may be newer, and holdfast-auth gets
+// none. Inherit must precede the first Track.
+func (u *Updater) Inherit(o *Output, filled []byte) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for backend, answer := range parseFilled(filled) {
+		if o.Has(backend) && u.answers[o.references[backend].Key].State == endpoints.Unknown {
+			u.answers[o.references[backend].Key] = answer
+		}
+	}
+}
+
+// Track sets the outputs that a worker may run, by the nonce that it would report. It subscribes to their Service
+// ports, and forgets all others. A worker with another nonce is not changed. The caller must not modify the map.
+func (u *Updater) Track(ctx context.Context, outputs map[string]*Output) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	before := distinct(u.outputs)
+	u.outputs = outputs
+	if after := distinct(outputs); !maps.Equal(before, after) {
+		u.subscribe(ctx, after)
+	}
+	if o := outputs[u.worker.nonce]; o != u.worker.output {
+		u.worker.switchTo(o, u.answers)
+	}
+	u.wake.Raise()
+}
+
+func distinct(outputs map[string]*Output) map[*Output]bool {
+	set := map[*Output]bool{}
+	for _, o := range outputs {
+		set[o] = true
+	}
+	return set
+}
+
+func (u *Updater) subscribe(ctx context.Context, outputs map[*Output]bool) {
+	var references []endpoints.Reference
+	unused := maps.Clone(u.answers)
+	for o := range outputs {
+		if o != nil {
+			references = slices.AppendSeq(slices.Grow(references, len(o.references)), maps.Values(o.references))
+		}
+	}
+	for _, r := range references {
+		delete(unused, r.Key)
+	}
+	u.follower.Subscribe(references)
+	for key := range unused {
+		delete(u.answers, key)
+		u.save(ctx, key)
+	}
+}
+
+// Await waits for answers about the Service ports that a tracked output adds to the running one. It fails like
+// follower.Follower.Await. allUnknown is true if there are such ports, and no sender knows any of them.
+func (u *Updater) Await(ctx context.Context, incoming, running *Output) (allUnknown bool, _ error) {
+	if incoming == nil || incoming == running {
+		return false, nil
+	}
+	var added []endpoints.Reference
+	for name, r := range incoming.references {
+		if running == nil || running.references[name].Key != r.Key {
+			added = append(added, r)
+		}
+	}
+	if err := u.follower.Await(ctx, added); err != nil {
+		return false, err
+	}
+	u.receive(ctx)
+	isKnown := func(r endpoints.Reference) bool { return u.follower.Answer(r.Key).State != endpoints.Unknown }
+	return len(added) > 0 && !slices.ContainsFunc(added, isKnown), nil
+}
+
+// Fill returns the configuration of a tracked output with the newest servers. The output must not be nil.
+func (u *Updater) Fill(o *Output) []byte {
+	u.mu.Lock()
+	answers := maps.Clone(u.answers)
+	u.mu.Unlock()
+	u.fillMu.Lock()
+	defer u.fillMu.Unlock()
+	x := newIndex(o, answers, nil)
+	for _, backends := range x.byNamespace {
+		divideLimit(backends)
+	}
+	return o.fill(func(backend string) endpoints.Answer { return x.byName[backend].want }, u.lines)
+}
+
+// errRejected means that a worker did not accept the servers of a backend.
+var errRejected = errors.New("worker rejected the servers")
+
+// Sync waits until a worker has the servers of the backends that are new to it. It fails if the worker rejects them or
+// ctx ends. The worker's output must be tracked, and must not be nil.
+func (u *Updater) Sync(ctx context.Context, id haproxy.WorkerID) error {
+	u.wake.Raise()
+	for {
+		progress, err := u.awaitedProgress(id)
+		if progress == nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("waiting for the servers of worker %d: %w", id.PID, context.Cause(ctx))
+		case <-progress:
+		}
+	}
+}
+
+// awaitedProgress returns the channel on which Sync waits next, or a nil channel and the result of Sync.
+func (u *Updater) awaitedProgress(id haproxy.WorkerID) (<-chan struct{}, error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.worker.id != id {
+		return u.progress, nil
+	}
+	var err error
+	for b := range u.worker.awaited {
+		if b.rejections == 0 {
+			return u.progress, nil
+		}
+		err = fmt.Errorf("backend %s: %w", b.name, errRejected)
+	}
+	return nil, err
+}
+
+// Audit compares all streamed servers with the endpoint state, and has them corrected. It returns a description of a
+// change that someone else has made since the last call, or "". Endpoint changes do not wait for it.
+func (u *Updater) Audit(ctx context.Context, id haproxy.WorkerID, actual map[string][]haproxy.Server) (string, error) {
+	u.mu.Lock()
+	w := u.worker
+	backends := w.byName
+	u.mu.Unlock()
+	if w.id != id {
+		return "", nil // A new worker is corrected anyway.
+	}
+	// actual may be out of date by now, so a turn decides whether a difference is drift.
+	for name, b := range backends {
+		u.mu.Lock()
+		if commands, _ := b.commands(actual[name]); len(commands) > 0 && w.unapplied[b].IsZero() && w.byName[name] == b {
+			w.queue.push(b)
+			w.awaited[b] = true
+		}
+		u.mu.Unlock()
+	}
+	if err := u.Sync(ctx, id); err != nil && !errors.Is(err, errRejected) {
+		return "", err
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	drift := w.drift
+	w.drift = ""
+	return drift, nil
+}
+
+// receive stores the changed answers, and only then queues their backends.
+func (u *Updater) receive(ctx context.Context) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	keys := u.follower.TakeChanged()
+	for _, key := range keys {
+		u.answers[key] = u.follower.Answer(key)
+		u.save(ctx, key)
+		u.revision.Add(1)
+	}
+	u.worker.setAnswers(keys, u.answers)
+}
+
+// save stores an answer. If that fails, the next tick retries. HAProxy still gets the change.
+func (u *Updater) save(ctx context.Context, key endpoints.Key) {
+	err := u.config.Files.Write(key, u.answers[key])
+	if err == nil {
+		delete(u.unsaved, key)
+		return
+	}
+	if len(u.unsaved) == 0 {
+		klog.FromContext(ctx).Error(err, "Failed to store endpoints, will retry", "service", key)
+	}
+	u.unsaved[key] = true
+}

@@ -1,0 +1,177 @@
+package streamed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+)
+
+// The limits of one turn. Adding a server takes two commands, and removing one takes a third.
+const (
+	maxReplacements = 42
+	maxCommands     = 3 * maxReplacements
+)
+
+// worker is the state of one HAProxy worker. It is discarded when another worker starts.
+type worker struct {
+	config *Config
+	id     haproxy.WorkerID
+	nonce  string
+	output *Output
+	index
+	queue *queue
+	// unapplied has the time of the oldest change that each backend lacks.
+	unapplied map[*backend]time.Time
+	// awaited holds the backends for which Updater.Sync waits.
+	awaited map[*backend]bool
+	// drift describes a change by someone else, until Updater.Audit returns it.
+	drift string
+}
+
+func newWorker(config *Config, info haproxy.WorkerInfo) *worker {
+	return &worker{
+		config: config, id: haproxy.WorkerID{PID: info.PID, Start: info.StartTime}, nonce: info.Description,
+		queue: newQueue(), unapplied: map[*backend]time.Time{}, awaited: map[*backend]bool{},
+	}
+}
+
+// start sets the output of a new worker, and queues the backends whose servers differ from the answers.
+func (w *worker) start(o *Output, answers map[endpoints.Key]endpoints.Answer, actual map[string][]haproxy.Server) {
+	w.output = o
+	w.index = newIndex(o, answers, nil)
+	for _, backends := range w.byNamespace {
+		divideLimit(backends)
+	}
+	for name, b := range w.byName {
+		b.exists = len(actual[name]) > 0
+		commands, removed := b.commands(actual[name])
+		if len(commands) > 0 {
+			w.markChanged(b)
+			w.awaited[b] = true
+		}
+		if len(removed) > 0 {
+			w.queue.push(b)
+		}
+	}
+}
+
+// switchTo changes the output of a running worker. The servers of backends that lose their reference stay as they are.
+func (w *worker) switchTo(o *Output, answers map[endpoints.Key]endpoints.Answer) {
+	previous := w.byName
+	w.output = o
+	w.index = newIndex(o, answers, previous)
+	maps.DeleteFunc(w.unapplied, func(b *backend, _ time.Time) bool { return w.byName[b.name] != b })
+	maps.DeleteFunc(w.awaited, func(b *backend, _ bool) bool { return w.byName[b.name] != b })
+	for _, backends := range w.byNamespace {
+		w.markChanged(divideLimit(backends)...)
+	}
+	for name, b := range w.byName {
+		if previous[name] != b {
+			w.markChanged(b)
+			w.awaited[b] = true
+		}
+	}
+}
+
+// setAnswers queues the backends that are affected by the changed keys.
+func (w *worker) setAnswers(keys []endpoints.Key, answers map[endpoints.Key]endpoints.Answer) {
+	namespaces := map[string]bool{}
+	for _, key := range keys {
+		for _, b := range w.byKey[key] {
+			b.answer = answers[key]
+			namespaces[key.Namespace] = true
+		}
+	}
+	for namespace := range namespaces {
+		w.markChanged(divideLimit(w.byNamespace[namespace])...)
+	}
+}
+
+func (w *worker) markChanged(backends ...*backend) {
+	for _, b := range backends {
+		if w.unapplied[b].IsZero() {
+			w.unapplied[b] = time.Now()
+		}
+		w.queue.push(b)
+	}
+}
+
+// reconcile gives a backend one turn: it reads its servers, sends a bounded number of commands, and reads the result
+// back. It queues the backend again if work remains. An error means that the connection has failed.
+func (w *worker) reconcile(ctx context.Context, conn *haproxy.Conn, b *backend) error {
+	actual, err := conn.Servers(b.name)
+	switch {
+	case errors.Is(err, haproxy.ErrNoBackend) && b.exists:
+		w.noteDifference(b)
+		w.reject(ctx, b, err)
+		return nil
+	case errors.Is(err, haproxy.ErrNoBackend):
+		w.finish(b)
+		return nil
+	case err != nil:
+		return err
+	}
+	b.exists = true
+	if err := w.countFailures(ctx, conn, b); err != nil {
+		return err
+	}
+	before := len(actual[b.name])
+	commands, removed := b.commands(actual[b.name])
+	if len(commands) > 0 {
+		w.noteDifference(b)
+		first := commands[0]
+		responses, err := conn.Run(commands[:min(len(commands), maxCommands)]...)
+		if err != nil {
+			return err
+		}
+		actual, err = conn.Servers(b.name)
+		if err != nil {
+			return err
+		}
+		commands, removed = b.commands(actual[b.name])
+		if len(commands) > 0 && commands[0] == first {
+			w.reject(ctx, b, fmt.Errorf("%q had no effect: %.200s", first, strings.TrimSpace(responses[0])))
+			return nil
+		}
+	}
+	if len(commands) > 0 {
+		w.queue.push(b)
+	} else {
+		w.finish(b)
+	}
+	added := len(actual[b.name]) - before
+	return w.deleteRemoved(ctx, conn, b, removed, max(added, maxDeletions))
+}
+
+// noteDifference records drift if a backend differs although no change is waiting.
+func (w *worker) noteDifference(b *backend) {
+	if w.unapplied[b].IsZero() {
+		w.drift = fmt.Sprintf("backend %s: servers differ from the endpoints of %s", b.name, b.reference.Key)
+		w.unapplied[b] = time.Now()
+	}
+}
+
+func (w *worker) finish(b *backend) {
+	if since, changed := w.unapplied[b]; changed {
+		w.config.ApplySeconds.Observe(time.Since(since).Seconds())
+	}
+	b.rejections = 0
+	delete(w.unapplied, b)
+	delete(w.awaited, b)
+}
+
+// reject counts a failed turn. The next tick queues the backend again.
+func (w *worker) reject(ctx context.Context, b *backend, err error) {
+	if b.rejections == 0 {
+		klog.FromContext(ctx).Error(err, "Failed to update the servers of a backend, will retry", "backend", b.name)
+	}
+	b.rejections++
+}

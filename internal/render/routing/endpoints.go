@@ -1,0 +1,129 @@
+package routing
+
+import (
+	"fmt"
+	"maps"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// Lookup returns the current endpoints of a Service port.
+type Lookup func(endpoints.Key) endpoints.Answer
+
+// unidentified marks a backend whose Service port is unknown, because a plan has only a digest of the reference.
+var unidentified endpoints.Key
+
+// servicesOf returns the Service ports by backend name. If config is nil, they are taken from the equal backends of other.
+func servicesOf(p *plan.Plan, config []byte, other *Table) map[string]endpoints.Key {
+	services := map[string]endpoints.Key{}
+	if references, err := endpoints.References(config); config != nil && err == nil {
+		for name, reference := range references {
+			services[name] = reference.Key
+		}
+		return services
+	}
+	noComments := plan.LinesDigest(nil)
+	for name, b := range p.Backends {
+		if len(b.Servers) == 0 && b.CommentsDigest != "" && b.CommentsDigest != noComments {
+			services[name] = unidentified
+		}
+	}
+	identify(services, p, other)
+	return services
+}
+
+// identify completes the services of p from the backends of other that have the same comments.
+func identify(services map[string]endpoints.Key, p *plan.Plan, other *Table) {
+	for name, key := range services {
+		if key != unidentified || p.Backends[name].CommentsDigest != other.plan.Backends[name].CommentsDigest {
+			continue
+		}
+		if known, streamed := other.services[name]; streamed {
+			services[name] = known
+		} else {
+			delete(services, name)
+		}
+	}
+}
+
+// WithEndpoints returns copies of served and of others in which streamed backends have the servers that lookup reports.
+// It looks each Service port up once, so an endpoint change is never a difference between them. Nil tables stay nil.
+//
+// If a port's endpoints are unknown, it assumes what agents do: a port that served names keeps its servers, and any
+// other port starts without. A nil lookup knows no endpoints.
+func WithEndpoints(lookup Lookup, served *Table, others ...*Table) (*Table, []*Table) {
+	identified := *served.orEmpty()
+	identified.services = maps.Clone(identified.services)
+	for _, other := range others {
+		identify(identified.services, identified.plan, other.orEmpty())
+	}
+	answers := map[endpoints.Key]endpoints.Answer{unidentified: {}}
+	resolve := func(t *Table, ifUnknown endpoints.Answer) *Table {
+		if t == nil {
+			return nil
+		}
+		for _, key := range t.services {
+			if _, done := answers[key]; done {
+				continue
+			}
+			if lookup != nil {
+				answers[key] = lookup(key)
+			}
+			if answers[key].State == endpoints.Unknown {
+				answers[key] = ifUnknown
+			}
+		}
+		resolved := *t
+		resolved.answers = answers
+		resolved.countBackendsWithServers()
+		return &resolved
+	}
+	if served != nil {
+		served = resolve(&identified, endpoints.Answer{})
+	}
+	resolved := make([]*Table, len(others))
+	for i, other := range others {
+		resolved[i] = resolve(other, endpoints.Answer{State: endpoints.Absent})
+	}
+	return served, resolved
+}
+
+func (t *Table) countBackendsWithServers() {
+	t.counts.BackendsWithServers = 0
+	for name := range t.plan.Backends {
+		if t.servers(name) > 0 {
+			t.counts.BackendsWithServers++
+		}
+	}
+}
+
+// servers counts the servers of a backend. Unknown endpoints count as one server.
+func (t *Table) servers(backend string) int {
+	key, streamed := t.services[backend]
+	switch {
+	case !streamed:
+		return len(t.plan.Backends[backend].Servers)
+	case t.answers[key].State == endpoints.Unknown:
+		return 1
+	}
+	return t.answers[key].Len()
+}
+
+// targets returns the address and port of each server of a backend, or its Service port if they are unknown.
+func (t *Table) targets(backend string) sets.Set[string] {
+	targets := sets.New[string]()
+	for _, s := range t.plan.Backends[backend].Servers {
+		targets.Insert(fmt.Sprint(s.Address, " ", s.Port))
+	}
+	key := t.services[backend]
+	for _, at := range t.answers[key].Ready {
+		targets.Insert(fmt.Sprint(at.Addr(), " ", at.Port()))
+	}
+	if key != unidentified && t.answers[key].State == endpoints.Unknown {
+		targets.Insert(key.String())
+	}
+	return targets
+}

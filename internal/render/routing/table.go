@@ -1,0 +1,167 @@
+package routing
+
+import (
+	"slices"
+	"sync"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// Route is a map row whose value is one of the plan's backends. Further fields may follow, each after a "|".
+type Route struct{ Map, Key, Backend string }
+
+// Table is the routing table of one output. It is immutable and safe for concurrent use. A nil
+// *Table is the empty table.
+type Table struct {
+	plan *plan.Plan
+	// maps is keyed by path. Consecutive tables share its values, and tls, if they are unchanged.
+	maps   map[string]*routeMap
+	tls    *tlsTable
+	counts Counts
+	// services has the Service port of each streamed backend. Their endpoints are unknown until WithEndpoints sets answers.
+	services map[string]endpoints.Key
+	answers  map[endpoints.Key]endpoints.Answer
+}
+
+// Counts is the size of a table. Routes includes closed routes.
+type Counts struct{ Routes, Backends, BackendsWithServers, TLSNames int }
+
+// routeMap holds the routes of one map file.
+type routeMap struct {
+	entries []plan.MapEntry
+	// backends maps the key of each route to its backend.
+	backends map[string]string
+}
+
+var emptyTable = &Table{plan: &plan.Plan{}, tls: &tlsTable{}}
+
+func (t *Table) orEmpty() *Table {
+	if t == nil {
+		return emptyTable
+	}
+	return t
+}
+
+// New returns the table of a plan, which must not be modified afterwards.
+//
+// content returns a file by its path in the plan, including plan.ConfigPath. It may be nil or return
+// nil. The TLS names and Service ports that depend on such a file are then unknown, unless previous has the same file.
+//
+// previous may be nil. Its maps, crt-lists and certificates are not parsed again if they are unchanged.
+func New(p *plan.Plan, content func(path string) []byte, previous *Table) *Table {
+	if p == nil {
+		return nil
+	}
+	if content == nil {
+		content = func(string) []byte { return nil }
+	}
+	previous = previous.orEmpty()
+	configuration := content(plan.ConfigPath)
+	t := &Table{plan: p, maps: make(map[string]*routeMap, len(p.Maps)), tls: newTLSTable(p, configuration, content, previous)}
+	t.services = servicesOf(p, configuration, previous)
+	t.countBackendsWithServers()
+	t.counts.Backends = len(p.Backends)
+	t.counts.TLSNames = len(t.tls.names)
+
+	sameBackends := len(p.Backends) == len(previous.plan.Backends)
+	for name := range p.Backends {
+		sameBackends = sameBackends && previous.hasBackend(name)
+	}
+	for path, m := range p.Maps {
+		routes := previous.maps[path]
+		if routes == nil || !sameBackends || !slices.Equal(routes.entries, m.Entries) {
+			routes = t.newRouteMap(path, m.Entries)
+		}
+		t.maps[path] = routes
+		t.counts.Routes += len(routes.backends)
+	}
+	return t
+}
+
+// Of returns the table of an output, which may be nil. See New.
+func Of(o *checkpoint.Output, previous *Table) *Table {
+	if o == nil {
+		return nil
+	}
+	files := sync.OnceValue(func() map[string][]byte {
+		byPath := make(map[string][]byte, len(o.Artifacts))
+		for i := range o.Artifacts {
+			byPath[o.Artifacts[i].RuntimePath] = o.Artifacts[i].Content
+		}
+		return byPath
+	})
+	return New(o.Plan, func(path string) []byte {
+		if path == plan.ConfigPath {
+			return o.Configuration
+		}
+		return files()[path]
+	}, previous)
+}
+
+func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {
+	m := &routeMap{entries: entries, backends: map[string]string{}}
+	// HAProxy uses the first of several rows with the same key.
+	for _, entry := range slices.Backward(entries) {
+		if backend := rows.ReadRoute(entry.Value).Backend; !rows.IsSetting(path, entry.Key) && t.hasBackend(backend) {
+			m.backends[rows.ReadKey(entry.Key)] = backend
+		}
+	}
+	return m
+}
+
+func (t *Table) hasBackend(name string) bool {
+	_, ok := t.plan.Backends[name]
+	return ok
+}
+
+// backendOf returns the backend of a route, or "" if there is no such route.
+func (t *Table) backendOf(path, key string) string {
+	if m := t.maps[path]; m != nil {
+		return m.backends[key]
+	}
+	return ""
+}
+
+// Counts returns the size of the table. Unknown TLS names are not counted.
+func (t *Table) Counts() Counts { return t.orEmpty().counts }
+
+// ForwardingBackends counts the backends that pass requests on, and names those of them that have no servers and therefore
+// respond with 503. Closed routes, redirects and idle shares need no servers, so their backends are in neither result.
+func (t *Table) ForwardingBackends() (total int, withoutEndpoints []string) {
+	t = t.orEmpty()
+	spare := spareBackends(t, t)
+	for name := range t.plan.Backends {
+		if t.servers(name) == 0 && !rows.RespondsItself(name) && !spare.Has(name) {
+			withoutEndpoints = append(withoutEndpoints, name)
+		}
+	}
+	return t.counts.BackendsWithServers + len(withoutEndpoints), withoutEndpoints
+}
+
+// Ingresses returns the Ingresses that the open routes of the Ingress library name. Each call computes a new set.
+func (t *Table) Ingresses() sets.Set[model.Object] {
+	all := sets.New[model.Object]()
+	for _, m := range t.orEmpty().maps {
+		for _, entry := range m.entries {
+			if backend := m.backends[rows.ReadKey(entry.Key)]; backend != "" && backend != rows.ClosedBackend {
+				route := rows.ReadRoute(entry.Value)
+				all.Insert(model.Object{Kind: "Ingress", Namespace: route.Namespace, Name: route.Ingress})
+			}
+		}
+	}
+	for _, shares := range rows.Maps(t.orEmpty().plan.Maps).Shares() {
+		for _, share := range shares {
+			all.Insert(model.Object{Kind: "Ingress", Namespace: share.Namespace, Name: share.Ingress})
+		}
+	}
+	return all
+}
+
+// PlanID returns the ID of the plan that the table describes, or "" for the empty table.
+func (t *Table) PlanID() string { return t.orEmpty().plan.ID }

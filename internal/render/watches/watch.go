@@ -1,0 +1,342 @@
+package watches
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	utilnet "k8s.io/apimachinery/pkg/util/net"
+	"k8s.io/apimachinery/pkg/util/wait"
+	apiwatch "k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/klog/v2"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/util/watcherrors"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// discoveryRetry is the delay between discovery attempts for a missing resource.
+const discoveryRetry = 5 * time.Second
+
+var errListVersionExpired = errors.New("the resourceVersion of the latest list has expired")
+
+// watch runs the informers of one watched resource, one per namespace.
+type watch struct {
+	name     string
+	resource v1alpha1.WatchedResource
+	config   Config
+	cancel   context.CancelFunc
+	// references replaces the informers if the resource selects the Secrets that Ingresses name.
+	references *referenceWatch
+
+	mu        sync.Mutex
+	informers []cache.SharedIndexInformer
+	// failures are the latest list or watch failures, keyed by namespace.
+	failures map[string]watchFailure
+	// creatable is true if discovery initially listed the create verb. If the verb disappears
+	// later, the CRD is being deleted along with all its objects.
+	creatable bool
+	// listed is the result of the last call of list, or nil if an object has changed since.
+	listed []*unstructured.Unstructured
+
+	// deleted is true if objects were deleted since the last discovery request.
+	deleted atomic.Bool
+}
+
+// run waits until discovery finds the resource, then runs its informers until ctx is canceled.
+func (w *watch) run(ctx context.Context) {
+	var served *metav1.APIResource
+	var namespaces []string
+	if err := wait.PollUntilContextCancel(ctx, discoveryRetry, true, func(ctx context.Context) (bool, error) {
+		var err error
+		if served, err = w.discover(ctx); err == nil {
+			namespaces, err = w.namespaces(served.Namespaced)
+		}
+		w.recordResult("", err)
+		return err == nil, nil
+	}); err != nil {
+		return // ctx was canceled
+	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	informers := make([]cache.SharedIndexInformer, 0, len(namespaces))
+	for _, namespace := range namespaces {
+		informers = append(informers, w.informer(namespace))
+	}
+	w.mu.Lock()
+	w.informers = informers
+	w.creatable = slices.Contains(served.Verbs, "create")
+	w.mu.Unlock()
+	for _, informer := range informers {
+		wg.Go(func() { informer.RunWithContext(ctx) })
+		wg.Go(func() {
+			if cache.WaitForCacheSync(ctx.Done(), informer.HasSynced) {
+				w.config.Changed()
+			}
+		})
+	}
+}
+
+func (w *watch) discover(ctx context.Context) (*metav1.APIResource, error) {
+	if _, err := schema.ParseGroupVersion(w.resource.APIVersion); err != nil {
+		return nil, err
+	}
+	list, err := w.config.Discovery.ServerResourcesForGroupVersionWithContext(ctx, w.resource.APIVersion)
+	if err != nil {
+		return nil, fmt.Errorf("API discovery: %w", err)
+	}
+	for i := range list.APIResources {
+		if list.APIResources[i].Name == w.resource.Resources {
+			return &list.APIResources[i], nil
+		}
+	}
+	return nil, apierrors.NewNotFound(schema.GroupResource{Resource: w.resource.Resources}, w.resource.APIVersion)
+}
+
+func (w *watch) namespaces(namespaced bool) ([]string, error) {
+	requested := w.resource.Namespaces
+	switch {
+	case !namespaced && len(requested) > 0 && requested[0] != "*":
+		return nil, errors.New("namespaces must not be set for a cluster-scoped resource")
+	case !namespaced || slices.Contains(requested, "*"):
+		return []string{metav1.NamespaceAll}, nil
+	case len(requested) == 0:
+		return []string{w.config.Namespace}, nil
+	}
+	return slices.Compact(slices.Sorted(slices.Values(requested))), nil
+}
+
+func (w *watch) informer(namespace string) cache.SharedIndexInformer {
+	group, _ := schema.ParseGroupVersion(w.resource.APIVersion) // already validated by discover
+	client := w.config.Client.Resource(group.WithResource(w.resource.Resources)).Namespace(namespace)
+	selected := func(options metav1.ListOptions) metav1.ListOptions {
+		options.LabelSelector = w.resource.LabelSelector
+		options.FieldSelector = w.resource.FieldSelector
+		return options
+	}
+	// listed is true from a list request until the next watch request.
+	var listed atomic.Bool
+	source := &cache.ListWatch{
+		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+			list, err := client.List(ctx, selected(options))
+			w.recordRequest(ctx, namespace, err)
+			listed.Store(err == nil)
+			return list, err
+		},
+		WatchFuncWithContext: func(ctx context.Context, options metav1.ListOptions) (apiwatch.Interface, error) {
+			stream, err := client.Watch(ctx, selected(options))
+			// When a streaming list fails, the reflector falls back to a regular list, whose
+			// result is recorded instead. It does not fall back on connection refused or 429, but
+			// backs off and retries, so record those.
+			streamingList := ptr.Deref(options.SendInitialEvents, false)
+			afterList := listed.Swap(false)
+			record := func(err error) {
+				if afterList && isExpired(err) { // listing again will not help
+					err = errListVersionExpired
+				}
+				w.recordRequest(ctx, namespace, err)
+			}
+			if !streamingList || err == nil || utilnet.IsConnectionRefused(err) || apierrors.IsTooManyRequests(err) {
+				record(err)
+			}
+			if err != nil {
+				return nil, err
+			}
+			return watcherrors.Observe(stream, record), nil
+		},
+	}
+	informer := cache.NewSharedIndexInformer(
+		cache.ToListWatcherWithWatchListSemantics(source, w.config.Client), &unstructured.Unstructured{}, 0, cache.Indexers{})
+	// These calls fail only on an informer that has already been started.
+	_, _ = informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
+		AddFunc: func(any) {
+			w.forgetList()
+			w.config.Changed()
+		},
+		UpdateFunc: func(before, after any) {
+			w.forgetList()
+			if !isIngressStatusUpdate(before, after) {
+				w.config.Changed()
+			}
+		},
+		DeleteFunc: func(any) {
+			w.deleted.Store(true)
+			w.forgetList()
+			w.config.Changed()
+		},
+	})
+	_ = informer.SetTransform(stripManagedFields)
+	_ = informer.SetWatchErrorHandlerWithContext(func(ctx context.Context, _ *cache.Reflector, err error) {
+		klog.FromContext(ctx).V(2).Info("Watch ended, will retry", "resource", w.name, "err", err)
+	})
+	return informer
+}
+
+// isIngressStatusUpdate reports whether only the status of an Ingress changed. The controller
+// writes the status of every new Ingress, and that must not trigger another render.
+func isIngressStatusUpdate(before, after any) bool {
+	old := before.(*unstructured.Unstructured)
+	updated := after.(*unstructured.Unstructured)
+	if updated.GetKind() != "Ingress" {
+		return false
+	}
+	// Another ingress controller may clear the addresses when it shuts down, which also removes
+	// DNS records. Render again to restore them.
+	if addresses, _, _ := unstructured.NestedSlice(updated.Object, "status", "loadBalancer", "ingress"); len(addresses) == 0 {
+		return false
+	}
+	old = old.DeepCopy()
+	old.SetResourceVersion(updated.GetResourceVersion())
+	old.Object["status"] = updated.Object["status"]
+	return reflect.DeepEqual(old, updated)
+}
+
+// fieldManagerKey is the key in an object's metadata that replaces managedFields.
+const fieldManagerKey = "fieldManager"
+
+// stripManagedFields is an informer transform that saves memory. It keeps only the name of the last writer.
+func stripManagedFields(object any) (any, error) {
+	o, ok := object.(*unstructured.Unstructured)
+	if !ok {
+		return object, nil
+	}
+	metadata, _ := o.Object["metadata"].(map[string]any)
+	entries, _ := metadata["managedFields"].([]any)
+	for _, entry := range entries {
+		fields, _ := entry.(map[string]any)
+		delete(fields, "fieldsV1") // it is large, and decoding would copy it
+	}
+	if manager := convert.LastWriters(o.GetManagedFields()); manager != "" {
+		metadata[fieldManagerKey] = manager
+	}
+	delete(metadata, "managedFields")
+	return object, nil
+}
+
+// FieldManagerOf returns the last writer of a watched object, or "" if that is not known. See convert.LastWriters.
+func FieldManagerOf(o *unstructured.Unstructured) string {
+	manager, _, _ := unstructured.NestedString(o.Object, "metadata", fieldManagerKey)
+	return manager
+}
+
+// recordRequest records the result of a list or watch request. It ignores requests that were
+// canceled or ended with EOF, and expired resourceVersions, which the next list resolves.
+func (w *watch) recordRequest(ctx context.Context, namespace string, err error) {
+	if ctx.Err() == nil && !errors.Is(err, io.EOF) && !isExpired(err) {
+		w.recordResult(namespace, stableError(err))
+	}
+}
+
+func isExpired(err error) bool { return apierrors.IsResourceExpired(err) || apierrors.IsGone(err) }
+
+// objects returns the cached objects in no particular order, or an error if the cache is
+// incomplete or cannot be trusted.
+func (w *watch) objects(ctx context.Context) ([]*unstructured.Unstructured, error) {
+	w.mu.Lock()
+	informers := w.informers
+	creatable := w.creatable
+	problem := w.worstError()
+	w.mu.Unlock()
+	if problem != nil && isPermanentError(problem) {
+		return nil, problem
+	}
+	notSynced := ErrNotSynced
+	if problem != nil {
+		notSynced = fmt.Errorf("%w: %w", ErrNotSynced, problem)
+	}
+	if len(informers) == 0 {
+		return nil, notSynced
+	}
+	for _, informer := range informers {
+		if !informer.HasSynced() {
+			return nil, notSynced
+		}
+	}
+	out := w.list()
+	if creatable && w.deleted.Swap(false) {
+		if err := w.checkStillServed(ctx); err != nil {
+			w.deleted.Store(true)
+			return nil, err
+		}
+	}
+	return out, nil
+}
+
+// list returns the objects of all informers. Their order stays the same until one of them changes,
+// so that comparing two snapshots can skip an unchanged resource.
+func (w *watch) list() []*unstructured.Unstructured {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.listed == nil {
+		for _, informer := range w.informers {
+			for _, object := range informer.GetStore().List() {
+				if o := object.(*unstructured.Unstructured); !holdsStoredInputs(o) {
+					w.listed = append(w.listed, o)
+				}
+			}
+		}
+	}
+	return slices.Clip(w.listed)
+}
+
+// holdsStoredInputs reports whether a leader stores its inputs in o. If that were an input too, each write would cause
+// the next.
+func holdsStoredInputs(o *unstructured.Unstructured) bool {
+	_, labeled, _ := unstructured.NestedFieldNoCopy(o.Object, "metadata", "labels", v1alpha1.LabelInputsFor)
+	return labeled && o.GetKind() == "Secret"
+}
+
+func (w *watch) forgetList() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.listed = nil
+}
+
+// worstError returns the ongoing failure to report, preferring permanent errors over transient
+// ones. w.mu must be held.
+func (w *watch) worstError() error {
+	var worst error
+	for _, namespace := range slices.Sorted(maps.Keys(w.failures)) {
+		if err := w.failures[namespace].current(); err != nil && (worst == nil || isPermanentError(err) && !isPermanentError(worst)) {
+			worst = err
+		}
+	}
+	return worst
+}
+
+// checkStillServed distinguishes deleted objects from a deleted CRD. Deleting a CRD first deletes
+// its objects one by one, and rendering the remainder would drop routes that no user removed.
+func (w *watch) checkStillServed(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, discoveryRetry)
+	defer cancel()
+	found, err := w.discover(ctx)
+	switch {
+	case err != nil && isPermanentError(err):
+		return err
+	case err == nil && !slices.Contains(found.Verbs, "create"):
+		return errors.New("the resource's CRD is being deleted")
+	}
+	// Any other discovery error does not show that the CRD is being deleted, so keep using the cache.
+	return nil
+}
+
+// isPermanentError reports whether the API server says that the resource does not exist or that
+// the request is not allowed.
+func isPermanentError(err error) bool {
+	return apierrors.IsNotFound(err) || apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err) ||
+		apierrors.IsMethodNotSupported(err) || apierrors.IsBadRequest(err)
+}

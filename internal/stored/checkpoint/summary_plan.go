@@ -1,0 +1,226 @@
+package checkpoint
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/util/intern"
+)
+
+// checkBackends verifies the digests of each backend in the plan, against both its record and the
+// body and comment lines stored in the payload.
+func (c *CheckpointSummary) checkBackends(p *payload) {
+	declared := p.decoded.Plan.Backends
+	for _, name := range slices.Sorted(maps.Keys(declared)) {
+		backend := declared[name]
+		c.checkKey(ReasonBackendsMismatch, "backends", name, backend.Name)
+		if !p.decoded.VerifyRecordDigest(name) {
+			c.damaged(ReasonBackendRecordMismatch, "spec.retainedPlan: the record of backend %s does not match its recordDigest %s",
+				quote(name), quote(backend.RecordDigest))
+		}
+		text, ok := p.inner.Backends[name]
+		if !ok {
+			c.damaged(ReasonBackendsMismatch, "spec.retainedPlan: backend %s is in the plan, but its body and comments are missing", quote(name))
+			continue
+		}
+		c.checkDigest(ReasonBackendTextMismatch, "body of backend", name, backend.BodyDigest, plan.LinesDigest(text.Body))
+		c.checkDigest(ReasonBackendTextMismatch, "comments of backend", name, backend.CommentsDigest, plan.LinesDigest(text.Comments))
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.inner.Backends)) {
+		if _, ok := declared[name]; !ok {
+			c.damaged(ReasonBackendsMismatch, "spec.retainedPlan: backend %s is not in the plan", quote(name))
+		}
+	}
+}
+
+// checkKey verifies that a map key in the plan equals the name or path in its value.
+func (c *CheckpointSummary) checkKey(reason Reason, field, key, own string) {
+	if own != key {
+		c.damaged(reason, "spec.retainedPlan: plan.%s: entry %s is stored under the key %s", field, quote(own), quote(key))
+	}
+}
+
+func (c *CheckpointSummary) checkDigest(reason Reason, what, name, expected, found string) {
+	if expected != found {
+		c.damaged(reason, "spec.retainedPlan: %s %s: expected digest %s, found %s", what, quote(name), quote(expected), quote(found))
+	}
+}
+
+// checkPlanFiles verifies that the plan lists exactly the configuration and the declared
+// artifacts, that plan.maps matches the map files, and that the configuration has the size and
+// digest given in the plan.
+func (c *CheckpointSummary) checkPlanFiles(p *plan.Plan) {
+	artifacts := make(map[string]*Descriptor, len(c.Descriptors))
+	for i := range c.Descriptors {
+		if d := &c.Descriptors[i]; artifacts[d.RuntimePath] == nil && d.RuntimePath != plan.ConfigPath {
+			artifacts[d.RuntimePath] = d
+		}
+	}
+	seen := make(map[string]bool, len(p.Files))
+	mapFiles := map[string]bool{} // map files that need an entry in plan.maps
+	c.files = make([]planFile, 0, len(p.Files))
+	for i := range p.Files {
+		file := &p.Files[i]
+		d := artifacts[file.Path] // the first artifact, if several have this path
+		kept := planFile{digest: file.Digest, size: file.Size}
+		if d != nil {
+			kept.path = d.RuntimePath
+		} else {
+			kept.path = intern.String(file.Path)
+		}
+		if m, ok := p.Maps[file.Path]; ok && !seen[file.Path] {
+			kept.entries = entriesDigest(slices.Values(m.Entries))
+		}
+		c.files = append(c.files, kept)
+		switch {
+		case seen[file.Path]:
+			c.damaged(ReasonPlanFilesMismatch, "plan file %s is listed twice", quote(file.Path))
+		case file.Path == plan.ConfigPath:
+			if file.Kind != plan.FileConfig {
+				c.mismatch(ReasonFileKindMismatch, "plan file "+plan.ConfigPath+": kind", plan.FileConfig, file.Kind)
+			}
+		case d == nil:
+			c.damaged(ReasonPlanFilesMismatch, "plan file %s has no matching artifact", quote(file.Path))
+		case d.Family.Valid():
+			c.checkPlanArtifact(file, d)
+		}
+		seen[file.Path] = true
+		if d != nil && d.Family == Map || d == nil && file.Kind == plan.FileMap {
+			mapFiles[file.Path] = true
+		}
+	}
+	slices.SortStableFunc(c.files, func(a, b planFile) int { return strings.Compare(a.path, b.path) })
+	if !seen[plan.ConfigPath] {
+		c.damaged(ReasonPlanFilesMismatch, "the plan does not list the configuration file")
+	}
+	for _, d := range c.Descriptors {
+		if !seen[d.RuntimePath] {
+			c.damaged(ReasonPlanFilesMismatch, "artifact %s is not listed in the plan", quote(d.RuntimePath))
+		}
+	}
+	c.checkMaps(p, mapFiles)
+	if file, ok := c.planFileAt(plan.ConfigPath); ok && c.Configuration != nil {
+		c.checkPlanFile("spec.content", file, c.Configuration)
+	}
+}
+
+// checkPlanArtifact verifies that the plan and the payload's artifact list agree on a file's kind,
+// its reload flag and, for a secret file, its seal (HMAC).
+func (c *CheckpointSummary) checkPlanArtifact(file *plan.File, d *Descriptor) {
+	where := func() string { return "plan file " + quote(file.Path) }
+	switch {
+	case file.Kind != d.Family.FileKind():
+		c.mismatch(ReasonFileKindMismatch, where()+": kind", d.Family.FileKind(), file.Kind)
+	case file.Seal != d.Seal:
+		c.mismatch(ReasonSealMismatch, where()+": seal", d.Seal, file.Seal)
+	case file.Seal != "" && file.Digest != "":
+		c.damaged(ReasonSealMismatch, "%s has both a digest and a seal", where())
+	case file.ReloadOnChange != d.ReloadOnChange:
+		c.mismatch(ReasonReloadFlagMismatch, where()+": reloadOnChange", d.ReloadOnChange, file.ReloadOnChange)
+	}
+}
+
+// checkMaps verifies that plan.maps has an entry for each path in mapFiles and for no other path.
+// It consumes mapFiles. It also checks the keys of plan.crtLists.
+func (c *CheckpointSummary) checkMaps(p *plan.Plan, mapFiles map[string]bool) {
+	for _, key := range slices.Sorted(maps.Keys(p.Maps)) {
+		c.checkKey(ReasonMapsMismatch, "maps", key, p.Maps[key].Path)
+		if !mapFiles[key] {
+			c.damaged(ReasonMapsMismatch, "spec.retainedPlan: plan.maps: %s is not a map file in plan.files", quote(key))
+		}
+		delete(mapFiles, key)
+	}
+	for _, path := range slices.Sorted(maps.Keys(mapFiles)) {
+		c.damaged(ReasonMapsMismatch, "spec.retainedPlan: plan.maps: the entries of %s are missing", quote(path))
+	}
+	for _, key := range slices.Sorted(maps.Keys(p.CRTLists)) {
+		c.checkKey(ReasonCRTListsMismatch, "crtLists", key, p.CRTLists[key].Path)
+	}
+}
+
+// checkPlanFile verifies the size and digest of content against its plan entry and reports whether
+// both match.
+func (f *findings) checkPlanFile(field string, file planFile, sum *Sum) bool {
+	switch {
+	case file.size != sum.Size:
+		f.mismatch(ReasonPlanDigestMismatch, field+": size in the plan", file.size, sum.Size)
+	case file.digest != sum.PlanDigest:
+		f.mismatch(ReasonPlanDigestMismatch, field+": digest in the plan", file.digest, sum.PlanDigest)
+	default:
+		return true
+	}
+	return false
+}
+
+// checkSections verifies that the plan's sections cover the configuration exactly, and that
+// backend and profile sections match their plan entries. It stops at a length that is out of
+// range, because all later offsets would be wrong. It continues after a wrong digest.
+func (c *CheckpointSummary) checkSections(p *plan.Plan, configuration []byte) {
+	rest := configuration
+	backends := make(map[string]bool, len(p.Backends))
+	profiles := map[string]bool{}
+	for i, s := range p.Sections {
+		if s.Length < 0 || s.Length > int64(len(rest)) {
+			c.damaged(ReasonSectionMismatch, "section %d %s: length is %d, but %d bytes of the configuration remain",
+				i, quote(s.Name), s.Length, len(rest))
+			return
+		}
+		text := rest[:s.Length]
+		rest = rest[s.Length:]
+		digest := plan.Digest(text)
+		if digest != s.TextDigest {
+			c.damaged(ReasonSectionMismatch, "section %d %s: expected digest %s, found %s",
+				i, quote(s.Name), quote(s.TextDigest), quote(digest))
+		}
+		switch s.Kind {
+		case plan.SectionCore:
+		case plan.SectionBackend:
+			c.checkSectionUnique(s, backends)
+			if backend, ok := p.Backends[s.Name]; !ok {
+				c.damaged(ReasonBackendsMismatch, "section %d: backend %s is not in the plan", i, quote(s.Name))
+			} else {
+				c.checkDigest(ReasonBackendTextMismatch, "section of backend", s.Name, backend.TextDigest, s.TextDigest)
+			}
+		case plan.SectionProfile:
+			c.checkSectionUnique(s, profiles)
+			if profile, ok := p.Profiles[s.Name]; !ok {
+				c.damaged(ReasonProfilesMismatch, "section %d: profile %s is not in the plan", i, quote(s.Name))
+			} else if digest == s.TextDigest {
+				_, body, _ := bytes.Cut(text, []byte("\n"))
+				c.checkDigest(ReasonProfileTextMismatch, "body of profile", s.Name, profile.BodyDigest, plan.Digest(body))
+			}
+		default:
+			c.damaged(ReasonSectionKindMismatch, "section %d %s has unknown kind %s", i, quote(s.Name), quote(s.Kind))
+		}
+	}
+	if len(rest) > 0 {
+		c.damaged(ReasonSectionMismatch, "the last %d bytes of the configuration are not covered by any section", len(rest))
+	}
+	c.checkUnused(p, backends, profiles)
+}
+
+// checkSectionUnique reports a section whose name is already in seen, and adds the name.
+func (c *CheckpointSummary) checkSectionUnique(s plan.Section, seen map[string]bool) {
+	if seen[s.Name] {
+		c.damaged(ReasonDuplicateSection, "two %s sections are named %s", s.Kind, quote(s.Name))
+	}
+	seen[s.Name] = true
+}
+
+// checkUnused reports backends and profiles in the plan that have no section.
+func (c *CheckpointSummary) checkUnused(p *plan.Plan, backends, profiles map[string]bool) {
+	for _, name := range slices.Sorted(maps.Keys(p.Backends)) {
+		if !backends[name] {
+			c.damaged(ReasonBackendsMismatch, "backend %s of the plan has no section", quote(name))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.Profiles)) {
+		c.checkKey(ReasonProfilesMismatch, "profiles", name, p.Profiles[name].Name)
+		if !profiles[name] {
+			c.damaged(ReasonProfilesMismatch, "profile %s of the plan has no section", quote(name))
+		}
+	}
+}

@@ -1,0 +1,308 @@
+package fleetstatus
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
+)
+
+const (
+	// Annotation holds the encoded Report on the report Lease.
+	Annotation = "haproxy-haptic.org/report"
+	// Interval is the longest time between two reports of a leader.
+	Interval = 15 * time.Second
+	// MaxAge is the age from which a report is no longer evidence. It allows for two failed writes.
+	MaxAge = 3 * Interval
+
+	// MaxListed bounds the pods and the held inputs of a report or a view.
+	MaxListed = 50
+
+	// maxMessageBytes bounds the message of a verdict, and maxDetailBytes any text about a pod or an input.
+	maxMessageBytes = 4608
+	maxDetailBytes  = 384
+	// maxReportBytes is the limit of Kubernetes for the annotations of an object.
+	maxReportBytes = 256 << 10
+)
+
+// Report is what a leader says about its fleet. It has no content of any configuration or Secret.
+type Report struct {
+	TemplateUID string `json:"templateUID"`
+	// Holder identifies the controller that wrote the report.
+	Holder string `json:"holder"`
+	// Generation is the template's generation that the report is about.
+	Generation int64 `json:"generation"`
+
+	// Rendering says whether changes are deployed, Serving whether the pods follow, and InUse whether they run
+	// Generation. InUse is False only if that generation is rejected.
+	Rendering Verdict `json:"rendering"`
+	Serving   Verdict `json:"serving"`
+	InUse     Verdict `json:"inUse"`
+	// Source is where a new pod would get its output now. It is empty while the leader is starting.
+	Source Source `json:"source,omitempty"`
+
+	// Pods has the order of SortPods. The counts include the pods that the list omits.
+	Pods        []Pod `json:"pods,omitempty"`
+	OmittedPods int   `json:"omittedPods,omitempty"`
+	ReadyPods   int   `json:"readyPods"`
+	TotalPods   int   `json:"totalPods"`
+	// Evidence covers the omitted pods, and those that are created later. Its time is no later than the reading of Pods.
+	Evidence Evidence `json:"evidence,omitzero"`
+	// UnlabeledPods means that some pods lack ProxyLabel, so the API server does not see the whole fleet.
+	UnlabeledPods bool `json:"unlabeledPods,omitempty"`
+
+	// Routing and Held describe the intended output. Routing is nil if no leader has reported one.
+	Routing     *Routing     `json:"routing,omitempty"`
+	Held        []HeldChange `json:"held,omitempty"`
+	OmittedHeld int          `json:"omittedHeld,omitempty"`
+	// Waiting names the changes that have no verdict yet. It is set only while Rendering is False.
+	Waiting        []string `json:"waiting,omitempty"`
+	OmittedWaiting int      `json:"omittedWaiting,omitempty"`
+
+	// UnknownNamespaces and LimitedNamespaces combine the lists in the endpoints.Status of all Ready pods. They can
+	// follow from endpoint changes, so they wait for the next periodic report.
+	UnknownNamespaces []string `json:"unknownNamespaces,omitempty"`
+	LimitedNamespaces []string `json:"limitedNamespaces,omitempty"`
+
+	// EmptyBackends names the backends without endpoints, within maxBackendBytes. It also waits for the next periodic report.
+	EmptyBackends []string `json:"emptyBackends,omitempty"`
+
+	// Drift lists the recent findings of the agents, oldest first.
+	Drift []Drift `json:"drift,omitempty"`
+
+	// Rehearsal is the last rehearsal of this leader or a predecessor, or nil.
+	Rehearsal *fencing.Rehearsal `json:"rehearsal,omitempty"`
+}
+
+// Source says where a new pod gets its output.
+type Source string
+
+// Values of Source.
+const (
+	SourceFreshRender  Source = "FreshRender"
+	SourceProvenInputs Source = "ProvenInputs"
+	// SourceLastOutput is the output that the leader rendered before rendering failed. It is lost when that
+	// leader exits.
+	SourceLastOutput Source = "LastOutput"
+	SourceCheckpoint Source = "Checkpoint"
+)
+
+// Routing has the counts of a routing table.
+type Routing struct {
+	Routes                   int32 `json:"routes"`
+	Backends                 int32 `json:"backends"`
+	BackendsWithoutEndpoints int32 `json:"backendsWithoutEndpoints"`
+}
+
+// HeldChange is an input whose newest revision is not in use.
+type HeldChange struct {
+	// Input is "template", or the name of a watched resource followed by that of an object.
+	Input  string    `json:"input"`
+	Reason string    `json:"reason"`
+	Since  time.Time `json:"since"`
+	// EarlierRevision is true if the proven revision is used, and false if the input is omitted.
+	EarlierRevision bool `json:"earlierRevision,omitempty"`
+}
+
+// Drift is a difference between a pod and its output. PodUID and Found identify it, also across leaders.
+type Drift struct {
+	Pod    string `json:"pod"`
+	PodUID string `json:"podUID"`
+	// Reason names the agent's invariant that was violated. Detail names the file or server, and never quotes content.
+	Reason string `json:"reason"`
+	Detail string `json:"detail,omitempty"`
+	// Found is from the pod's clock. Repaired is zero until the leader has seen the pod repaired or deleted.
+	Found    time.Time `json:"found"`
+	Repaired time.Time `json:"repaired,omitzero"`
+}
+
+// SetPods stores all pods of the fleet, and the verdict about them. It sorts pods.
+func (r *Report) SetPods(pods []Pod) {
+	SortPods(pods)
+	r.Serving = Serving(pods)
+	r.ReadyPods, r.TotalPods = Count(pods)
+	r.Pods = pods
+}
+
+// Succeed prepares r to replace the stored report, which may be nil. Whatever has not changed keeps its time, and the
+// rest gets now. A leader that has no output or rehearsal yet keeps those of its predecessor. The lists and texts are
+// cut to their bounds.
+func (r *Report) Succeed(stored *Report, now time.Time) {
+	if stored == nil || stored.TemplateUID != r.TemplateUID {
+		stored = &Report{}
+	}
+	now = now.UTC().Truncate(time.Second)
+	before := stored.verdicts()
+	for i, v := range r.verdicts() {
+		v.Since = now
+		if v.Status == before[i].Status {
+			v.Since = before[i].Since
+		}
+	}
+	if r.Routing == nil {
+		r.Routing = stored.Routing
+		r.EmptyBackends = stored.EmptyBackends
+		r.Held = stored.Held
+		r.OmittedHeld = stored.OmittedHeld
+	}
+	r.bound()
+	for i := range r.Pods {
+		if now.Sub(r.Pods[i].AuthRestarted) > restartMemory {
+			r.Pods[i].AuthRestarted = time.Time{}
+		}
+	}
+	for i := range r.Held {
+		held := &r.Held[i]
+		if j := slices.IndexFunc(stored.Held, func(h HeldChange) bool { return h.Input == held.Input }); j >= 0 {
+			held.Since = stored.Held[j].Since
+		} else {
+			held.Since = now
+		}
+	}
+	if r.Rehearsal == nil {
+		r.Rehearsal = stored.Rehearsal
+	} else {
+		r.Rehearsal = r.Rehearsal.WithSinceFrom(stored.Rehearsal)
+	}
+}
+
+// AuthRestarts describes the recent restarts of holdfast-auth, or returns "" if there are none. r may be nil.
+func (r *Report) AuthRestarts() string {
+	if r == nil {
+		return ""
+	}
+	restarted := filter(r.Pods, func(p Pod) bool { return !p.AuthRestarted.IsZero() })
+	if len(restarted) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the container %s hung or exited in the last %.0f minutes, so routes with authentication responded with 503 on %s",
+		authContainer, restartMemory.Minutes(), describePods(restarted))
+}
+
+// Expire drops the verdicts of a report that is older than MaxAge. They have been Unknown since, so the next ones are
+// transitions.
+func (r *Report) Expire() {
+	for _, v := range r.verdicts() {
+		*v = Verdict{}
+	}
+}
+
+// Supersedes reports whether r must be written before the next periodic report. Messages, counts and the outputs of
+// pods can wait, so an endpoint change that reaches all pods in time causes no write.
+func (r *Report) Supersedes(stored *Report) bool {
+	if stored == nil {
+		return true
+	}
+	sameVerdicts := slices.EqualFunc(r.verdicts(), stored.verdicts(), func(a, b *Verdict) bool { return a.Status == b.Status && a.Reason == b.Reason })
+	sameInputs := slices.EqualFunc(r.Held, stored.Held, func(a, b HeldChange) bool { return a.Input == b.Input && a.Reason == b.Reason })
+	sameInputs = sameInputs && slices.Equal(r.Waiting, stored.Waiting)
+	sameFleet := r.Holder == stored.Holder && r.Generation == stored.Generation && r.Source == stored.Source && r.UnlabeledPods == stored.UnlabeledPods
+	newRehearsal := r.Rehearsal != nil && r.Rehearsal.Supersedes(stored.Rehearsal)
+	return !sameVerdicts || !sameInputs || !sameFleet || newRehearsal || !slices.Equal(r.Drift, stored.Drift)
+}
+
+func (r *Report) verdicts() []*Verdict { return []*Verdict{&r.Rendering, &r.Serving, &r.InUse} }
+
+// bound cuts the lists and texts to their limits. It does not modify the elements of the original lists.
+func (r *Report) bound() {
+	if len(r.Evidence.Checksums) > MaxListed {
+		r.Evidence.Checksums = []string{""}
+	}
+	for i := MaxListed; i < len(r.Pods); i++ {
+		r.Evidence = r.Evidence.With(&r.Pods[i])
+	}
+	r.OmittedPods += max(0, len(r.Pods)-MaxListed)
+	r.Pods = slices.Clone(r.Pods[:min(len(r.Pods), MaxListed)])
+	r.OmittedHeld += max(0, len(r.Held)-MaxListed)
+	r.Held = slices.Clone(r.Held[:min(len(r.Held), MaxListed)])
+	r.OmittedWaiting += max(0, len(r.Waiting)-MaxListed)
+	r.Waiting = slices.Clone(r.Waiting[:min(len(r.Waiting), MaxListed)])
+	for i, name := range r.Waiting {
+		r.Waiting[i] = textutil.Truncate(name, maxDetailBytes)
+	}
+	r.EmptyBackends = firstBackends(r.EmptyBackends)
+	r.UnknownNamespaces = firstNamespaces(r.UnknownNamespaces)
+	r.LimitedNamespaces = firstNamespaces(r.LimitedNamespaces)
+	for _, v := range r.verdicts() {
+		v.Message = textutil.Truncate(v.Message, maxMessageBytes)
+	}
+	for i := range r.Pods {
+		p := &r.Pods[i]
+		for _, text := range []*string{&p.Name, &p.Checksum, &p.StartError, &p.Error} {
+			*text = textutil.Truncate(*text, maxDetailBytes)
+		}
+	}
+	r.Drift = slices.Clone(r.Drift[max(0, len(r.Drift)-MaxListed):])
+	r.Drift = slices.DeleteFunc(r.Drift, func(d Drift) bool { return !isEncodable(d.Found) || !isEncodable(d.Repaired) })
+	for i := range r.Drift {
+		d := &r.Drift[i]
+		for _, text := range []*string{&d.Pod, &d.PodUID, &d.Reason, &d.Detail} {
+			*text = textutil.Truncate(*text, maxDetailBytes)
+		}
+	}
+	if r.Rehearsal != nil {
+		r.Rehearsal = new(*r.Rehearsal)
+		r.Rehearsal.Message = textutil.Truncate(r.Rehearsal.Message, 2*maxMessageBytes)
+		r.Rehearsal.Ignored = r.Rehearsal.Ignored[:min(len(r.Rehearsal.Ignored), MaxListed)]
+	}
+	for i := range r.Held {
+		r.Held[i].Input = textutil.Truncate(r.Held[i].Input, maxDetailBytes)
+	}
+}
+
+// Encode returns the value of Annotation.
+func (r *Report) Encode() string {
+	var text strings.Builder
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(r); err != nil {
+		panic(fmt.Sprintf("encoding a report: %v", err)) // only a time outside the years 0 to 9999 can fail
+	}
+	return strings.TrimSpace(text.String())
+}
+
+// reasonSyntax matches a reason that is valid in a condition and in the label of a metric.
+var reasonSyntax = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9]{0,63}$`)
+
+// Decode parses the value of Annotation. It returns nil if the text is empty, malformed or too large. That is not an
+// error, because the next report overwrites it. Anyone who may write the Lease controls the text, so the result is
+// bounded again.
+func Decode(text string) *Report {
+	var r Report
+	if len(text) > maxReportBytes || json.Unmarshal([]byte(text), &r) != nil || !r.isValid() {
+		return nil
+	}
+	r.bound()
+	return &r
+}
+
+func (r *Report) isValid() bool {
+	verdicts := r.verdicts()
+	if rehearsal := r.Rehearsal; rehearsal != nil {
+		verdicts = append(verdicts, new(RehearsalVerdict(rehearsal)))
+	}
+	for _, v := range verdicts {
+		knownStatus := v.IsTrue() || v.IsFalse() || v.Status == metav1.ConditionUnknown
+		if !knownStatus || !reasonSyntax.MatchString(string(v.Reason)) || !isEncodable(v.Since) {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(r.Held, func(h HeldChange) bool { return !reasonSyntax.MatchString(h.Reason) || !isEncodable(h.Since) }) &&
+		!slices.ContainsFunc(r.Pods, func(p Pod) bool { return !isEncodable(p.Created) })
+}
+
+// RehearsalVerdict converts the result of a rehearsal.
+func RehearsalVerdict(r *fencing.Rehearsal) Verdict {
+	return Verdict{Status: metav1.ConditionStatus(r.Answer), Reason: checkpoint.Reason(r.Reason), Message: r.Message, Since: r.Since}
+}
+
+// isEncodable reports whether RFC 3339 can express the time in UTC.
+func isEncodable(t time.Time) bool { return t.UTC().Year() >= 1 && t.UTC().Year() <= 9999 }
