@@ -12,4 +12,7 @@
 //
 // Views are computed in memory. The server writes only the objects that select the active replica
 // (see package active) and the change log (see package recorder).
+//
+// This group holds the I/O around the views: watches, caches and the change log's storage. It may import views,
+// stored, render/routing, ingress/parse, the API packages and util, but no code that renders or deploys.
 package apiserver

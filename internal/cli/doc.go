@@ -15,4 +15,7 @@
 //     different output.
 //   - Condition timestamps come from managedFields, which kubectl omits by default. Without them,
 //     creation timestamps are used.
+//
+// This group may import views, stored, ingress, haproxy, render/routing, apiserver/logstore, package endpoints, the
+// API packages and util, but no code that deploys.
 package cli

@@ -9,4 +9,6 @@
 //   - follower runs in the agent. It chooses a sender and holds the newest answers.
 //
 // See docs/concepts/endpoints.md for the rules.
+//
+// This group must work while rendering fails, so it imports only stored/plan and util.
 package endpoints

@@ -11,4 +11,6 @@
 //
 // The issuer never creates or lists Secrets, so its RBAC rules can name every object that it
 // accesses. It polls these few objects every few seconds instead of watching them.
+//
+// The chart's setup and wait Jobs also belong here. The package may import stored, pkg/apis and util.
 package issuer

@@ -16,4 +16,8 @@
 //
 // Limitations: except for certificates, file names are fixed by the HAProxyTemplateConfig. A
 // render fails if it takes longer than Timeout or if its output is larger than the agents accept.
+//
+// This group also holds the sources of a render's inputs (watches, httpsource), and the reader of an output's routes
+// (routing). It may import ingress, stored, haproxy, the Ingress library, pkg/apis, util, and the pure packages of
+// endpoints and proxy.
 package render

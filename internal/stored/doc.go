@@ -1,0 +1,6 @@
+// Package stored groups the formats that Holdfast keeps in the Kubernetes API, and the rules for reading them:
+// checkpoints, plans, intents and the leader's report. A package belongs here if the writer and the readers of an
+// object must agree on it.
+//
+// The group performs no I/O. It may import pkg/apis, package endpoints and util.
+package stored
