@@ -219,7 +219,7 @@ soak-views: # Tampering, deletions and restarts, comparing an informer with the 
 .PHONY: path-readings
 path-readings: haproxy # Search for paths that Tomcat, Node, Go or nginx read as protected although the router does not: make path-readings FOR=10m SEED=1.
 	@hack/install-deps.sh path-readings
-	$(GO) test -count=1 $(GOTESTFLAGS) -timeout 0 -v ./internal/render -run RealServers -real-servers-for $(FOR) -real-servers-seed $(SEED)
+	$(GO) test -count=1 $(GOTESTFLAGS) -timeout 0 -v ./test/library -run RealServers -real-servers-for $(FOR) -real-servers-seed $(SEED)
 
 ##@ Measure
 
@@ -328,7 +328,7 @@ nightly-measure: haproxy # The agent's memory, and the Go benchmarks.
 CONCURRENT := ./pkg/controller/... ./internal/proxy/agent/client ./internal/proxy/agent/mtls ./internal/apiserver/... \
 	./internal/haproxy/check ./internal/render/httpsource ./internal/issuer ./internal/render ./internal/render/watches \
 	./internal/util/kubeconfig ./internal/util/probes \
-	./test/framework/fakeapi ./test/simulation/streams
+	./test/framework/fakeapi ./test/library ./test/simulation/streams
 
 # -cpu 1 avoids a crash in Go 1.26: under testing/synctest, timers that fire on two threads at once share one context
 # of the race detector. It still finds races, because it compares the order of operations and not their timing.
@@ -341,7 +341,7 @@ test-race: haproxy # Run the unit tests of concurrent packages with the race det
 .PHONY: test-browser
 test-browser: haproxy # Open WebSockets from headless Chromium, which is installed if it is missing.
 	@hack/install-deps.sh browser
-	HOLDFAST_TEST_CHROMIUM=chromium $(GO) test -count=1 $(GOTESTFLAGS) -run Chromium ./internal/render
+	HOLDFAST_TEST_CHROMIUM=chromium $(GO) test -count=1 $(GOTESTFLAGS) -run Chromium ./test/library
 
 .PHONY: test-neighbors
 test-neighbors: build helm definitions # Test the chart beside cert-manager, Pebble and Prometheus. [RUN=regexp]
@@ -394,7 +394,7 @@ $(BIN)/oauth2-proxy:
 
 .PHONY: test-oauth2-proxy
 test-oauth2-proxy: haproxy $(OAUTH2_PROXY) # Sign in through a real oauth2-proxy: make test-oauth2-proxy [OAUTH2_PROXY=path].
-	$(GO) test $(GOTESTFLAGS) -count=1 ./internal/render -run OAuth2Proxy -oauth2-proxy $(abspath $(OAUTH2_PROXY))
+	$(GO) test $(GOTESTFLAGS) -count=1 ./test/library -run OAuth2Proxy -oauth2-proxy $(abspath $(OAUTH2_PROXY))
 
 # The tests that need cosign.
 SIGNING := ^TestSigning_

@@ -11,7 +11,7 @@ bin/haproxy -q -f "$work/app.cfg" &
 send() { curl -fsS --unix-socket "$work/web" "http://test/$1/[1-$2]"; }
 
 for commit; do
-	git archive "$commit:internal/render/testdata/ingress" | tar -xC "$work"
+	git archive "$commit:test/library/testdata/ingress" | tar -xC "$work"
 	sed -i -e "s|bind \"0.0.0.0:8080\".*|bind $work/web|; s|bind \"0.0.0.0:\(840.\)\".*|bind $work/\1|; /bind \"/d; /log stdout/d" \
 		-e "s|/var/lib/holdfast/run|$work|; s|^    log-format .*|    log-format -|; s|hard-stop-after.*|nbthread 1|" "$work/haproxy.cfg"
 	printf 'backend %s from %s\n server app %s\n' a plain "$work/app" b features "$work/app" >>"$work/haproxy.cfg"

@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
 // demoTemplate returns the Ingress library with the demo's patch applied. It is a JSON merge
@@ -17,7 +18,7 @@ import (
 func demoTemplate(t *testing.T) *v1alpha1.HAProxyTemplateConfig {
 	t.Helper()
 	read := func(path string) []byte {
-		text := readFile(t, path)
+		text := rendertest.ReadFile(t, path)
 		raw, err := yaml.YAMLToJSONStrict(text)
 		if err != nil {
 			t.Fatal(err)
@@ -41,7 +42,7 @@ const demoManifests = "../../manifests/overlays/demo"
 // cluster would have for them.
 func TestDemo_PassesHAProxyCheck(t *testing.T) {
 	template := demoTemplate(t)
-	text := readFile(t, filepath.Join(demoManifests, "web/ingresses.yaml"))
+	text := rendertest.ReadFile(t, filepath.Join(demoManifests, "web/ingresses.yaml"))
 	snapshot := readObjects(t, text, template)
 	for _, ingress := range snapshot["ingresses"].Objects {
 		ingress.SetNamespace("web") // as the demo's kustomization does
@@ -51,9 +52,9 @@ func TestDemo_PassesHAProxyCheck(t *testing.T) {
 			snapshot[name] = kind
 		}
 	}
-	certificate, key := keyPair(t, "shop.example")
+	certificate, key := rendertest.KeyPair(t, "shop.example")
 	kind := snapshot["certificates"]
-	kind.Objects = append(kind.Objects, tlsSecret("web", "web-tls", certificate, key))
+	kind.Objects = append(kind.Objects, rendertest.TLSSecret("web", "web-tls", certificate, key))
 	snapshot["certificates"] = kind
 	out := mustRenderOnce(t, template, snapshot)
 	for _, want := range []string{
@@ -64,5 +65,5 @@ func TestDemo_PassesHAProxyCheck(t *testing.T) {
 			t.Errorf("the configuration lacks %q:\n%s", want, out.Configuration)
 		}
 	}
-	checkWithHAProxy(t, out)
+	rendertest.CheckWithHAProxy(t, out)
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
 const templatingDoc = "../../docs/reference/templating.md"
@@ -31,7 +32,7 @@ var fence = regexp.MustCompile("(?ms)^```([^\n]*)\n(.*?)^```$")
 
 func docBlocks(t *testing.T) (out []docBlock) {
 	t.Helper()
-	raw := readFile(t, templatingDoc)
+	raw := rendertest.ReadFile(t, templatingDoc)
 	for _, at := range fence.FindAllSubmatchIndex(raw, -1) {
 		out = append(out, docBlock{
 			kind: string(raw[at[2]:at[3]]), text: string(raw[at[4]:at[5]]), line: 1 + strings.Count(string(raw[:at[0]]), "\n"),
@@ -139,7 +140,7 @@ func TestDocs_ExamplesRenderAsDocumented(t *testing.T) {
 }
 
 func TestDocs_ListEveryTemplateFunction(t *testing.T) {
-	raw := readFile(t, templatingDoc)
+	raw := rendertest.ReadFile(t, templatingDoc)
 	fixed := staticFunctions()
 	for name := range (&renderState{}).functions() {
 		if fixed[name] == nil && !strings.HasPrefix(name, "holdfast") && !regexp.MustCompile("`"+name+"[` ]").Match(raw) {

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
 // errorCase is a template that must fail to render, and the expected error.
@@ -264,8 +265,8 @@ func TestRender_RejectsMisplacedBackends(t *testing.T) {
 }
 
 func TestRender_RejectsInvalidCertificates(t *testing.T) {
-	certificate, key := keyPair(t, "a.example.org")
-	otherCertificate, other := keyPair(t, "b.example.org")
+	certificate, key := rendertest.KeyPair(t, "a.example.org")
+	otherCertificate, other := rendertest.KeyPair(t, "b.example.org")
 	// Pass the PEM data as values, so that errors quote only the names of the values.
 	values := func(texts map[string][]byte) func(*v1alpha1.HAProxyTemplateConfigSpec) {
 		raw := map[string]string{}

@@ -2,41 +2,14 @@ package render
 
 import (
 	"maps"
-	"os"
 	"testing"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
-
-// loadTemplate puts the Ingress library into strict mode, so that HAProxy can serve its outputs without an agent.
-func loadTemplate(t *testing.T, path string) *v1alpha1.HAProxyTemplateConfig {
-	t.Helper()
-	template := readTemplate(t, path)
-	if path == ingressTemplate {
-		template.Spec.Recovery.Strict = true
-		template.Spec.WatchedResources["endpoints"] = EndpointWatches(&template.Spec)["services"+endpointsSuffix]
-	}
-	return template
-}
-
-// loadStreamedLibrary returns the Ingress library as it is shipped.
-func loadStreamedLibrary(t *testing.T) *v1alpha1.HAProxyTemplateConfig {
-	t.Helper()
-	return readTemplate(t, ingressTemplate)
-}
-
-func readTemplate(t *testing.T, path string) *v1alpha1.HAProxyTemplateConfig {
-	t.Helper()
-	raw := readFile(t, path)
-	out := &v1alpha1.HAProxyTemplateConfig{}
-	if err := yaml.UnmarshalStrict(raw, out); err != nil {
-		t.Fatal(err)
-	}
-	return out
-}
 
 // object parses one object from YAML.
 func object(t *testing.T, text string) *unstructured.Unstructured {
@@ -94,11 +67,11 @@ func smallSnapshot(t *testing.T) Snapshot {
 	}
 }
 
-func readFile(t *testing.T, path string) []byte {
+func readObjects(t *testing.T, text []byte, template *v1alpha1.HAProxyTemplateConfig) Snapshot {
 	t.Helper()
-	content, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
+	snapshot := Snapshot{}
+	for name, objects := range rendertest.WatchedObjects(t, text, template) {
+		snapshot[name] = Kind{Objects: objects}
 	}
-	return content
+	return snapshot
 }

@@ -2,12 +2,10 @@ package render
 
 import (
 	"context"
-	"flag"
 	"math/rand/v2"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,13 +16,15 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
 // smallTemplate is the path of a template that uses most features once.
 const smallTemplate = "testdata/small/template.yaml"
 
-var update = flag.Bool("update", false, "rewrite golden files")
+// ingressTemplate is the path of the Ingress library, whose own tests are in test/library.
+const ingressTemplate = "../../manifests/examples/ingress.yaml"
 
 // templateOf returns an HAProxyTemplateConfig with the given main template and spec changes.
 func templateOf(configuration string, change ...func(*v1alpha1.HAProxyTemplateConfigSpec)) *v1alpha1.HAProxyTemplateConfig {
@@ -117,54 +117,18 @@ func mustRenderOnce(t *testing.T, template *v1alpha1.HAProxyTemplateConfig, snap
 }
 
 func TestRender_MatchesGoldenFiles(t *testing.T) {
-	out := mustRenderOnce(t, loadTemplate(t, smallTemplate), smallSnapshot(t))
+	out := mustRenderOnce(t, rendertest.ReadTemplate(t, smallTemplate), smallSnapshot(t))
 	files := map[string][]byte{"haproxy.cfg": out.Configuration}
 	for _, a := range out.Artifacts {
 		files[a.RuntimePath] = a.Content
 	}
-	checkGolden(t, "small", files)
-}
-
-// checkGolden compares rendered files with the golden files in testdata/<template>.
-func checkGolden(t *testing.T, template string, files map[string][]byte) {
-	t.Helper()
-	for name, content := range files {
-		golden := filepath.Join("testdata", template, name)
-		if *update {
-			if err := os.MkdirAll(filepath.Dir(golden), 0o755); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(golden, content, 0o644); err != nil {
-				t.Fatal(err)
-			}
-		}
-		want := readFile(t, golden)
-		if diff := cmp.Diff(string(want), string(content)); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", name, diff)
-		}
-	}
-}
-
-func TestRender_IndependentOfObjectOrder(t *testing.T) {
-	library := loadTemplate(t, ingressTemplate)
-	for template, snapshot := range map[*v1alpha1.HAProxyTemplateConfig]Snapshot{loadTemplate(t, smallTemplate): smallSnapshot(t), library: ingressSnapshot(t, library)} {
-		first := mustRenderOnce(t, template, snapshot)
-		for i := range 20 {
-			for _, kind := range snapshot {
-				rand.Shuffle(len(kind.Objects), reflect.Swapper(kind.Objects))
-			}
-			// Each render has a new Renderer, so that caches cannot hide a dependency on order.
-			if again := mustRenderOnce(t, template, snapshot); !reflect.DeepEqual(first, again) { // cmp.Diff is slower than a render
-				t.Fatalf("render %d differs (-first +again):\n%s", i, cmp.Diff(first, again))
-			}
-		}
-	}
+	rendertest.CheckGolden(t, "small", files)
 }
 
 // The test repeats the verification that a checkpoint reader performs, without using the code
 // under test.
 func TestRender_SectionsCoverConfiguration(t *testing.T) {
-	out := mustRenderOnce(t, loadTemplate(t, smallTemplate), smallSnapshot(t))
+	out := mustRenderOnce(t, rendertest.ReadTemplate(t, smallTemplate), smallSnapshot(t))
 	rest := out.Configuration
 	backends := 0
 	for i, section := range out.Plan.Sections {
@@ -201,11 +165,11 @@ func TestRender_SectionsCoverConfiguration(t *testing.T) {
 
 func TestRender_PassesHAProxyCheck(t *testing.T) {
 	binary := requires.HAProxy(t)
-	out := mustRenderOnce(t, loadTemplate(t, smallTemplate), smallSnapshot(t))
+	out := mustRenderOnce(t, rendertest.ReadTemplate(t, smallTemplate), smallSnapshot(t))
 	// The fixture's certificate is a placeholder, so that the repository contains no private key.
 	out.Configuration = []byte(strings.ReplaceAll(string(out.Configuration), " ssl crt ssl/web.pem", ""))
 	cmd := exec.Command(binary, "-c", "-dr", "-f", "haproxy.cfg")
-	cmd.Dir = writeOutput(t, out)
+	cmd.Dir = rendertest.WriteOutput(t, out)
 	cmd.Env = []string{"POD_IP=127.0.0.1"}
 	if output, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("haproxy rejected the output: %v\n%s", err, output)
@@ -259,5 +223,38 @@ func TestLookup_MatchesLeadingIndexValues(t *testing.T) {
 	out := mustRender(t, r, snapshot, Options{})
 	if diff := cmp.Diff(head+"# a c d e | a | 0 nil\n", string(out.Configuration)); diff != "" {
 		t.Errorf("Render() (-want +got):\n%s", diff)
+	}
+}
+
+// A renewal changes nothing except for the content of one certificate.
+func TestRender_ReplacesRenewedCertificate(t *testing.T) {
+	renderer := mustCompile(t, templateOf(head+`# {{ http "comment" }} {{ certificate "a.pem" (http "pem") }}`+"\n", mapFile("a.map", "k v"),
+		func(s *v1alpha1.HAProxyTemplateConfigSpec) {
+			s.HTTPResources = map[string]v1alpha1.HTTPResource{"comment": {}, "pem": {}}
+		}))
+	artifacts := func(comment string, pem []byte) []checkpoint.Artifact {
+		output := mustRender(t, renderer, Snapshot{}.withDocuments(map[string]string{"comment": comment, "pem": string(pem)}), Options{})
+		return output.Artifacts
+	}
+	pem := slices.Concat(rendertest.KeyPair(t, "a.example"))
+	renewed := slices.Concat(rendertest.KeyPair(t, "b.example"))
+	artifacts("two", pem)
+	if got := artifacts("two", renewed); !slices.ContainsFunc(got, func(a checkpoint.Artifact) bool { return slices.Equal(a.Content, renewed) }) {
+		t.Error("the output lacks the renewed certificate")
+	}
+}
+
+func TestRender_IndependentOfObjectOrder(t *testing.T) {
+	template := rendertest.ReadTemplate(t, smallTemplate)
+	snapshot := smallSnapshot(t)
+	first := mustRenderOnce(t, template, snapshot)
+	for i := range 20 {
+		for _, kind := range snapshot {
+			rand.Shuffle(len(kind.Objects), reflect.Swapper(kind.Objects))
+		}
+		// Each render has a new Renderer, so that caches cannot hide a dependency on order.
+		if again := mustRenderOnce(t, template, snapshot); !reflect.DeepEqual(first, again) { // cmp.Diff is slower than a render
+			t.Fatalf("render %d differs (-first +again):\n%s", i, cmp.Diff(first, again))
+		}
 	}
 }

@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
 func TestOmitted_ListsSortedIdentitiesOnly(t *testing.T) {
 	snapshot := Snapshot{"secrets": {
-		Objects: []*unstructured.Unstructured{tlsSecret("a", "served", nil, nil)},
-		Held:    []*unstructured.Unstructured{tlsSecret("b", "one", nil, []byte("key")), tlsSecret("a", "two", nil, []byte("key"))},
+		Objects: []*unstructured.Unstructured{rendertest.TLSSecret("a", "served", nil, nil)},
+		Held:    []*unstructured.Unstructured{rendertest.TLSSecret("b", "one", nil, []byte("key")), rendertest.TLSSecret("a", "two", nil, []byte("key"))},
 	}}
 	out := mustRenderOnce(t, templateOf(docHead+`# {{ omitted "secrets" | toJson }}`+"\n"), snapshot)
 	const want = docHead + `# [{"kind":"Secret","name":"two","namespace":"a"},{"kind":"Secret","name":"one","namespace":"b"}]` + "\n"

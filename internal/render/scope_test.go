@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
 func TestChangeFilter_PostponesOnlyUnservedObjects(t *testing.T) {
@@ -24,8 +26,8 @@ func TestChangeFilter_PostponesOnlyUnservedObjects(t *testing.T) {
 		}
 		return s
 	}
-	template := loadStreamedLibrary(t)
-	setIngressOption(t, template, `"defaultCertificate": {"namespace": "tls", "name": "default"}, "authURLs": ["http://login.sso.svc/"], "sharedClientCAs": ["pki/ca"]`)
+	template := rendertest.ReadTemplate(t, ingressTemplate)
+	rendertest.SetIngressOption(t, template, `"defaultCertificate": {"namespace": "tls", "name": "default"}, "authURLs": ["http://login.sso.svc/"], "sharedClientCAs": ["pki/ca"]`)
 	library := mustCompile(t, template)
 	template.Spec.HAProxyConfig.Template += `{{ if true }}{{ range resources "services" }}{{ end }}{{ end }}`
 	custom := mustCompile(t, template)

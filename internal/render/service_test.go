@@ -4,19 +4,17 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 
 	gocmp "github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-project/holdfast/internal/endpoints"
-	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -53,20 +51,8 @@ func TestService_ErrorsNameTheFix(t *testing.T) {
 	}
 }
 
-// A Service that appears may have annotations that close its routes, so its endpoints must not arrive first.
-func TestService_MissingServiceIsNotStreamed(t *testing.T) {
-	template := loadStreamedLibrary(t)
-	objects := servingYAML(8000, "") + ingressYAML(2, "new", "new", "new.example", rootToWeb+"}")
-	out := mustRender(t, mustCompile(t, template), readObjects(t, []byte(objects), template), Options{})
-	got, err := endpoints.References(out.Configuration)
-	want := map[string]endpoints.Reference{"shop_web_80": {Key: endpoints.Key{Namespace: "shop", Service: "web", Port: "80"}, Limit: 3000}}
-	if diff := gocmp.Diff(want, got); diff != "" || err != nil {
-		t.Errorf("error = %v, references (-want +got):\n%s", err, diff)
-	}
-}
-
 func TestService_OnlyStrictModeWatchesEndpoints(t *testing.T) {
-	spec := &loadStreamedLibrary(t).Spec
+	spec := &rendertest.ReadTemplate(t, ingressTemplate).Spec
 	for strict, want := range map[bool][]string{false: nil, true: {"*"}} {
 		spec.Recovery.Strict = strict
 		var got []string
@@ -81,28 +67,7 @@ func TestService_OnlyStrictModeWatchesEndpoints(t *testing.T) {
 	}
 }
 
-func TestService_StrictModeListsServers(t *testing.T) {
-	template := loadTemplate(t, ingressTemplate)
-	setIngressOption(t, template, `"namespaceLimits": {"shop": {"endpoints": 2}}`)
-	options := Options{Reserved: addresses.Reserved{netip.MustParseAddrPort("10.0.0.1:8405"): true}}
-	const second = "    server srv-10-0-0-2-8405 10.0.0.2:8405\n"
-	const third = "    server srv-10-0-0-3-8405 10.0.0.3:8405"
-	for others, want := range map[string]string{
-		"{addresses: [10.0.0.1]}":                                            second,
-		"{addresses: [10.0.0.3]}, {addresses: [10.0.0.4]}":                   second + third + "\n",
-		"{addresses: [10.0.0.3], conditions: {ready: false, serving: true}}": second + third + " weight 0\n",
-	} {
-		snapshot := readObjects(t, []byte(servingYAML(8405, "{addresses: [10.0.0.2]}, "+others)), template)
-		out := mustRender(t, mustCompile(t, template), snapshot, options)
-		got := ""
-		for _, s := range out.Plan.Backends["shop_web_80"].Servers {
-			got += s.Line()
-		}
-		if got != want || endpoints.HasReferences(out.Configuration) {
-			t.Errorf("%s: servers = %q, want %q and no reference", others, got, want)
-		}
-	}
-
+func TestService_StrictModeNeedsWatchedServices(t *testing.T) {
 	strict := func(s *v1alpha1.HAProxyTemplateConfigSpec) { s.Recovery.Strict = true }
 	_, err := renderOnce(t, templateOf(head+backendCall("web", shopService), strict), nil)
 	if want := "add services to watchedResources"; !strings.Contains(fmt.Sprint(err), want) {
@@ -128,7 +93,7 @@ func TestService_SettingsAreCheckedOnAPlaceholder(t *testing.T) {
 	if !inherits(render(""), render(backendCall("second", shopService+h2))) {
 		t.Error("a streamed backend does not inherit the validation of an equal one")
 	}
-	checkWithHAProxy(t, empty)
+	rendertest.CheckWithHAProxy(t, empty)
 	verdict, err := check.New(requires.HAProxy(t), t.TempDir()).Check(t.Context(), streamed, check.Recovery)
 	if err != nil || verdict.Outcome != check.Refused || !strings.Contains(verdict.Message, "second") {
 		t.Errorf("Check() = %+v, %v, want a refusal of the second backend", verdict, err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -19,7 +20,7 @@ import (
 // want.
 func wantSuspects(t *testing.T, r *Renderer, s Snapshot, out *checkpoint.Output, file string, line int, want ObjectRef) {
 	t.Helper()
-	dir := writeOutput(t, out)
+	dir := rendertest.WriteOutput(t, out)
 	cmd := exec.CommandContext(t.Context(), requires.HAProxy(t), "-c", "-f", out.ConfigurationPath)
 	cmd.Dir = dir
 	cmd.Env = []string{"POD_IP=127.0.0.1"}
@@ -36,14 +37,14 @@ func wantSuspects(t *testing.T, r *Renderer, s Snapshot, out *checkpoint.Output,
 // #16359, haproxy/haproxy #2152 and kubernetes/ingress-nginx #4811.
 func TestSuspects_TracesCertificateToSecret(t *testing.T) {
 	requires.HAProxy(t)
-	certificate, key := keyPair(t, "a.example.org")
-	other, otherKey := keyPair(t, "b.example.org")
+	certificate, key := rendertest.KeyPair(t, "a.example.org")
+	other, otherKey := rendertest.KeyPair(t, "b.example.org")
 	// Go parses only the first certificate, but HAProxy also parses the chain.
 	issuer, _ := pem.Decode(certificate)
 	issuer.Bytes = issuer.Bytes[:len(issuer.Bytes)/2]
 	cut := slices.Concat(other, pem.EncodeToMemory(issuer))
 	snapshot := Snapshot{"secrets": {Objects: []*unstructured.Unstructured{
-		tlsSecret("a", "good", certificate, key), tlsSecret("b", "cut", append(cut, '\n'), otherKey),
+		rendertest.TLSSecret("a", "good", certificate, key), rendertest.TLSSecret("b", "cut", append(cut, '\n'), otherKey),
 	}}}
 	r := mustCompile(t, templateOf(head+`defaults
   mode http
@@ -89,37 +90,11 @@ func TestSuspects_TracesLineToDocument(t *testing.T) {
 	}
 }
 
-// Every part of the Ingress library's output can be traced to exactly one object.
-func TestSuspects_TracesIngressLibraryOutput(t *testing.T) {
-	template := loadTemplate(t, ingressTemplate)
-	snapshot := ingressSnapshot(t, template)
-	r := mustCompile(t, template)
-	out := mustRender(t, r, snapshot, Options{})
-	server := 1 + strings.Count(strings.Split(string(out.Configuration), "server srv-10-244-0-9-8081")[0], "\n")
-	tests := []struct {
-		name, file string
-		line       int
-		want       ObjectRef
-	}{
-		{"a certificate", "ssl/shop_shop-tls.pem", 0, ObjectRef{Kind: "Secret", Namespace: "shop", Name: "shop-tls"}},
-		{"a crt-list entry", "files/certificates.txt", 1, ObjectRef{Kind: "Secret", Namespace: "blog", Name: "blog-tls"}},
-		{"a map entry", "maps/prefix.map", 4, ObjectRef{Kind: "Ingress", Namespace: "blog", Name: "blog"}},
-		{"a server", "haproxy.cfg", server, ObjectRef{Kind: "Service", Namespace: "shop", Name: "api"}},
-	}
-	for _, tc := range tests {
-		t.Run(tc.name, func(t *testing.T) {
-			if diff := cmp.Diff([]ObjectRef{tc.want}, r.Suspects(snapshot, out.Output, tc.file, tc.line, Options{})); diff != "" {
-				t.Errorf("Suspects() (-want +got):\n%s", diff)
-			}
-		})
-	}
-}
-
 func TestRender_MissingObjectBlamesNoBystander(t *testing.T) {
 	r := mustCompile(t, templateOf(head+`{{ range resources "secrets" }}{{ $_ := required "no settings" (resource "secrets" .metadata.namespace "settings") }}{{ end }}`))
-	certificate, key := keyPair(t, "a.example.org")
+	certificate, key := rendertest.KeyPair(t, "a.example.org")
 	_, err := r.Render(t.Context(), Snapshot{"secrets": {Objects: []*unstructured.Unstructured{
-		tlsSecret("a", "settings", certificate, key), tlsSecret("b", "site", certificate, key),
+		rendertest.TLSSecret("a", "settings", certificate, key), rendertest.TLSSecret("b", "site", certificate, key),
 	}}}, Options{})
 	if want := "no settings (see Secret b/site)"; err == nil || !strings.HasSuffix(err.Error(), want) {
 		t.Errorf("Render() error = %v, want the suffix %q", err, want)

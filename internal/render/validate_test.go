@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -89,8 +90,8 @@ func TestMaxLineBytes_MatchesHAProxy(t *testing.T) {
 }
 
 func TestRender_OverlongFileNameNamesObject(t *testing.T) {
-	certificate, key := keyPair(t, "a.example.org")
-	snapshot := Snapshot{"secrets": {Objects: []*unstructured.Unstructured{tlsSecret("shop", strings.Repeat("n", 250), certificate, key)}}}
+	certificate, key := rendertest.KeyPair(t, "a.example.org")
+	snapshot := Snapshot{"secrets": {Objects: []*unstructured.Unstructured{rendertest.TLSSecret("shop", strings.Repeat("n", 250), certificate, key)}}}
 	_, err := renderOnce(t, templateOf(head+`{{ range resources "secrets" }}{{ $_ := certificate (printf "%s_%s.pem" .metadata.namespace .metadata.name) (b64dec (index .data "tls.crt")) }}{{ end }}`), snapshot)
 	var got *Error
 	if !errors.As(err, &got) || got.Reason != ReasonRenderFailed || !strings.HasSuffix(got.Err.Error(), "file name has 263 bytes, the limit is 255") {

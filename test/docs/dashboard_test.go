@@ -79,7 +79,7 @@ func panels(t *testing.T) []panel {
 }
 
 // TestDashboard_UsesDeclaredMetrics checks that some binary declares every metric that the
-// dashboard queries. The tests in internal/render check HAProxy's own metrics.
+// dashboard queries. The tests in test/library check HAProxy's own metrics.
 func TestDashboard_UsesDeclaredMetrics(t *testing.T) {
 	exists := seriesNames(t)
 	ids := map[int]bool{}

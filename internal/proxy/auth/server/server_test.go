@@ -21,7 +21,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
 )
 
-// The tests in internal/render send requests through HAProxy.
+// The tests in test/library send requests through HAProxy.
 
 func writeFile(t *testing.T, dir, name, content string) {
 	t.Helper()

@@ -1,0 +1,76 @@
+package library
+
+import (
+	"testing"
+
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/rendertest"
+)
+
+// loadTemplate puts the Ingress library into strict mode, so that HAProxy can serve its outputs without an agent.
+func loadTemplate(t *testing.T, path string) *v1alpha1.HAProxyTemplateConfig {
+	t.Helper()
+	template := rendertest.ReadTemplate(t, path)
+	if path == ingressTemplate {
+		template.Spec.Recovery.Strict = true
+		template.Spec.WatchedResources["endpoints"] = render.EndpointWatches(&template.Spec)["services.endpoints"]
+	}
+	return template
+}
+
+// loadStreamedLibrary returns the Ingress library as it is shipped.
+func loadStreamedLibrary(t *testing.T) *v1alpha1.HAProxyTemplateConfig {
+	t.Helper()
+	return rendertest.ReadTemplate(t, ingressTemplate)
+}
+
+func readObjects(t *testing.T, text []byte, template *v1alpha1.HAProxyTemplateConfig) render.Snapshot {
+	t.Helper()
+	snapshot := render.Snapshot{}
+	for name, objects := range rendertest.WatchedObjects(t, text, template) {
+		snapshot[name] = render.Kind{Objects: objects}
+	}
+	return snapshot
+}
+
+func renderOnce(t *testing.T, template *v1alpha1.HAProxyTemplateConfig, snapshot render.Snapshot) (*checkpoint.Output, error) {
+	t.Helper()
+	r, err := render.Compile(template)
+	if err != nil {
+		return nil, err
+	}
+	out, err := r.Render(t.Context(), snapshot, render.Options{})
+	if err != nil {
+		return nil, err
+	}
+	return out.Output, nil
+}
+
+func mustCompile(t *testing.T, template *v1alpha1.HAProxyTemplateConfig) *render.Renderer {
+	t.Helper()
+	r, err := render.Compile(template)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+func mustRender(t *testing.T, r *render.Renderer, snapshot render.Snapshot, options render.Options) *render.Output {
+	t.Helper()
+	out, err := r.Render(t.Context(), snapshot, options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+func mustRenderOnce(t *testing.T, template *v1alpha1.HAProxyTemplateConfig, snapshot render.Snapshot) *checkpoint.Output {
+	t.Helper()
+	out, err := renderOnce(t, template, snapshot)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}

@@ -1,0 +1,158 @@
+package library
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/rendertest"
+)
+
+// roundTrip sends a request with headers of the form "Name: value". HTTPS uses HTTP/2.
+func (p ingressProxy) roundTrip(t *testing.T, method, url, body string, headers ...string) reply {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, header := range headers {
+		name, value, _ := strings.Cut(header, ": ")
+		request.Header.Add(name, value)
+	}
+	transport := &http.Transport{ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
+	transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return dialSocket(ctx, map[string]string{"http": p.web, "https": p.tls}[request.URL.Scheme])
+	}
+	defer transport.CloseIdleConnections()
+	response, err := transport.RoundTrip(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = response.Body.Close() }()
+	text, err := io.ReadAll(response.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return reply{response.StatusCode, response.Header, string(text)}
+}
+
+// serveBothSchemes serves objects over HTTP, and over HTTPS with a default certificate.
+func serveBothSchemes(t *testing.T, objects string, edit func(*v1alpha1.HAProxyTemplateConfig)) ingressProxy {
+	t.Helper()
+	certificate, key := rendertest.KeyPair(t, "default.example")
+	out := renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) {
+		edit(template)
+		rendertest.SetIngressOption(t, template, `"defaultCertificate":{"namespace":"edge","name":"tls"}`)
+	}, objects, rendertest.TLSSecret("edge", "tls", certificate, key))
+	return startProxy(t, out.Output, string(out.Configuration))
+}
+
+// Regression test for kubernetes/ingress-nginx #4944.
+func TestIngressLibrary_LimitsExecutionsOfUnansweredRequest(t *testing.T) {
+	var executions atomic.Int32
+	objects := startApp(t, func(http.ResponseWriter, *http.Request) {
+		executions.Add(1)
+		panic(http.ErrAbortHandler)
+	})
+	for retry, wantForGet := range map[bool]int32{false: 1, true: 3} {
+		p := serveBothSchemes(t, objects, replaceSetting(`"retryUnanswered":false`, fmt.Sprint(`"retryUnanswered":`, retry)))
+		for method, want := range map[string]int32{http.MethodGet: wantForGet, http.MethodPost: 1} {
+			status := p.roundTrip(t, method, "http://shop.example/", "").status
+			if got := executions.Swap(0); got != want || status != http.StatusBadGateway {
+				t.Errorf("%s with retryUnanswered %t: %d executions and status %d, want %d and 502", method, retry, got, status, want)
+			}
+		}
+	}
+}
+
+// Regression test for openshift/origin #4437.
+func TestIngressLibrary_SkipsManyDeadEndpoints(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(respondOK))
+	defer server.Close()
+	endpoints := ""
+	for i := range 8 {
+		endpoints += fmt.Sprintf("{addresses: [127.0.0.%d]}, ", i+1)
+	}
+	p := serveBothSchemes(t, servingYAML(portOf(t, server), endpoints), unchanged)
+	for range 3 {
+		if got := p.roundTrip(t, http.MethodPost, "http://shop.example/", "x").status; got != http.StatusOK {
+			t.Errorf("status = %d, want 200", got)
+		}
+	}
+}
+
+// Regression test for kubernetes/ingress-nginx #3095.
+func TestIngressLibrary_PassesLargeHeaders(t *testing.T) {
+	objects := startApp(t, func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		w.Header().Set("Set-Cookie", r.Header.Get("Cookie"))
+	})
+	for limit, size := range map[int]int{24576: 24000, 65536: 64000} {
+		p := serveBothSchemes(t, objects, replaceSetting(`"maxHeaderBytes":24576`, fmt.Sprint(`"maxHeaderBytes":`, limit)))
+		// Browsers keep up to 180 cookies per site, and HTTP/2 sends each as a separate field.
+		for _, cookies := range []string{"a=" + strings.Repeat("x", size), strings.Repeat("a="+strings.Repeat("x", size/180-4)+"; ", 179) + "z=1"} {
+			for _, url := range []string{"http://shop.example/", "https://shop.example/"} {
+				got := p.roundTrip(t, http.MethodPost, url, strings.Repeat("body", 20000), "Cookie: "+cookies)
+				if got.status != http.StatusOK || got.header.Get("Set-Cookie") != cookies {
+					t.Errorf("%s with %d bytes of cookies: status = %d, want 200 and the cookies", url, len(cookies), got.status)
+				}
+			}
+		}
+	}
+}
+
+func TestIngressLibrary_ForwardedPortAndHSTSFollowURL(t *testing.T) {
+	const policy = "max-age=60; includeSubDomains"
+	p := serveBothSchemes(t, startApp(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header()["Strict-Transport-Security"] = r.URL.Query()["hsts"]
+		w.Header()["Port"] = r.Header["X-Forwarded-Port"]
+	}), replaceSetting(`"hsts":""`, `"hsts":"`+policy+`"`))
+	for url, want := range map[string]string{
+		"http://shop.example/":                 "[80] []",
+		"http://shop.example:30080/":           "[30080] []",
+		"https://shop.example/":                "[443] [" + policy + "]",
+		"https://shop.example:30443/":          "[30443] [" + policy + "]",
+		"https://shop.example/?hsts=max-age=0": "[443] [max-age=0]",
+		"https://unknown.example/":             "[] [" + policy + "]",
+	} {
+		header := p.roundTrip(t, http.MethodGet, url, "").header
+		if got := fmt.Sprint(header["Port"], header["Strict-Transport-Security"]); got != want {
+			t.Errorf("%s: port and policy = %s, want %s", url, got, want)
+		}
+	}
+}
+
+func TestIngressLibrary_HealthPathAndTenantsDoNotShadowEachOther(t *testing.T) {
+	objects := startApp(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "tenant") }) +
+		ingressYAML(2, "shop", "addresses", "*.0.2.1", rootToWeb+"}") + ingressYAML(2, "shop", "wildcard", "*.shop.example", rootToWeb+"}")
+	p := serveBothSchemes(t, objects, unchanged)
+	for host, want := range map[string]string{"shop.example": "tenant", "a.shop.example": "tenant", "192.0.2.1:8080": "ok\n", "[2001:db8::1]": "ok\n", "balancer": "ok\n"} {
+		if got, _ := p.get(t, "http://"+host+"/holdfast-healthz"); got != want {
+			t.Errorf("%s: response = %q, want %q", host, got, want)
+		}
+	}
+	connection := dial(t, p.web)
+	defer func() { _ = connection.Close() }()
+	if got := exchange(t, connection, "OPTIONS /holdfast-healthz HTTP/1.0").status; got != http.StatusOK {
+		t.Errorf("without a host: status = %d, want 200", got)
+	}
+}
+
+func TestIngressLibrary_RejectsInvalidHTTPSettings(t *testing.T) {
+	for from, value := range map[string]string{`"hsts":""`: "true", `"healthPath":"/holdfast-healthz"`: `"/a b"`, `"maxHeaderBytes":24576`: `"32k"`} {
+		name, _, _ := strings.Cut(from, ":")
+		template := loadTemplate(t, ingressTemplate)
+		replaceSetting(from, name+":"+value)(template)
+		if _, err := renderOnce(t, template, readObjects(t, nil, template)); err == nil || !strings.Contains(err.Error(), strings.Trim(name, `"`)+" must") {
+			t.Errorf("%s: %s: error = %v, want one about the setting", name, value, err)
+		}
+	}
+}

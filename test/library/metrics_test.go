@@ -1,0 +1,254 @@
+package library
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/traffic"
+	"github.com/holdfast-project/holdfast/internal/render"
+)
+
+// meteredPod runs workers and the agent's receiver with one directory for their sockets.
+type meteredPod struct {
+	t        *testing.T
+	dir      string
+	registry *prometheus.Registry
+}
+
+func newMeteredPod(t *testing.T) *meteredPod {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "run") // t.TempDir can be too long for a socket
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return &meteredPod{t: t, dir: dir}
+}
+
+func (p *meteredPod) startAgent() (stop func()) {
+	p.registry = prometheus.NewRegistry()
+	metrics := traffic.NewMetrics(p.registry)
+	ctx, cancel := context.WithCancel(p.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := metrics.Receive(ctx, p.dir); err != nil {
+			p.t.Error(err)
+		}
+	})
+	p.t.Cleanup(running.Wait)
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+func (p *meteredPod) startWorker(out *render.Output, edits ...string) ingressProxy {
+	return startProxy(p.t, out.Output, strings.NewReplacer(append(edits, "/var/lib/holdfast/run", p.dir)...).Replace(string(out.Configuration)))
+}
+
+// gather returns the nonzero counters and the sums of the latencies, by "ingress,namespace,service[,class]".
+func (p *meteredPod) gather() (counts map[string]int, seconds map[string]float64) {
+	families, err := p.registry.Gather()
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	counts = map[string]int{}
+	seconds = map[string]float64{}
+	for _, family := range families {
+		for _, metric := range family.Metric {
+			var labels []string
+			for _, label := range metric.Label {
+				labels = append(labels, label.GetValue())
+			}
+			if count := int(metric.GetCounter().GetValue()); count > 0 {
+				counts[strings.Join(labels, ",")] = count
+			}
+			seconds[strings.Join(labels, ",")] = metric.GetHistogram().GetSampleSum()
+		}
+	}
+	return counts, seconds
+}
+
+func (p *meteredPod) awaitCounts(want map[string]int) {
+	p.t.Helper()
+	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+		got, _ := p.gather()
+		if diff := cmp.Diff(want, got); diff == "" {
+			return
+		} else if time.Now().After(deadline) {
+			p.t.Fatalf("requests (-want +got):\n%s", diff)
+		}
+	}
+}
+
+// sendOnly sends a request for shop.example without reading the response.
+func sendOnly(t *testing.T, connection net.Conn, path string, headers ...string) net.Conn {
+	t.Helper()
+	t.Cleanup(func() { _ = connection.Close() })
+	if _, err := fmt.Fprintf(connection, "GET %s HTTP/1.1\r\n%s\r\n\r\n", path, strings.Join(append(headers, "Host: shop.example"), "\r\n")); err != nil {
+		t.Fatal(err)
+	}
+	return connection
+}
+
+func TestIngressLibrary_MetricsNameTheTenant(t *testing.T) {
+	for _, accessLog := range []string{"true", "false"} {
+		t.Run("accessLog="+accessLog, func(t *testing.T) {
+			t.Parallel()
+			pod := newMeteredPod(t)
+			objects := startApp(t, func(w http.ResponseWriter, r *http.Request) {
+				switch r.URL.Path {
+				case "/":
+					return
+				case "/socket":
+					w.Header().Set("Connection", "upgrade")
+					w.Header().Set("Upgrade", "chat")
+					w.WriteHeader(http.StatusSwitchingProtocols)
+					w.(http.Flusher).Flush()
+				case "/stream":
+					w.WriteHeader(http.StatusEarlyHints)
+					w.(http.Flusher).Flush()
+				}
+				<-t.Context().Done()
+			}) + annotatedYAML("/slow", "proxy-read-timeout: '1'") + annotatedYAML("/closed", "allowlist-source-range: invalid") +
+				ingressYAML(1, "blog", "posts", "blog.example", rootToWeb+"}")
+			pod.startAgent()
+			p := pod.startWorker(renderEdited(t, replaceSetting(`"accessLog":true`, `"accessLog":`+accessLog), objects))
+			idle := dial(t, p.web)
+			sendOnly(t, dial(t, p.web), "/socket", "Connection: upgrade", "Upgrade: chat")
+			sendOnly(t, dial(t, p.web), "/stream")
+			for _, target := range []string{"shop.example/", "shop.example/slow", "shop.example/closed", "a.invented/", "b.invented/x|y|z|"} {
+				p.get(t, "http://"+target)
+			}
+			began := time.Now()
+			exchange(t, idle, "GET / HTTP/1.1", "Host: blog.example")
+			took := time.Since(began) + 100*time.Millisecond
+			_ = idle.Close()
+			// The stream and the upgraded connection are counted although they are still open.
+			pod.awaitCounts(map[string]int{
+				"shop,shop,web,1xx": 1, "shop,shop,web,2xx": 2, "slow,shop,web,5xx": 1, "closed,shop,,4xx": 1, "posts,blog,web,5xx": 1, ",,,4xx": 2,
+			})
+			if _, seconds := pod.gather(); seconds["slow,shop,web"] < 0.9 || seconds["posts,blog,web"] > took.Seconds() {
+				t.Errorf("latencies = %v, want 1s for the timeout, and at most %s for the request on an idle connection", seconds, took)
+			}
+		})
+	}
+}
+
+func TestIngressLibrary_MetricsCountEachRequestOnceAcrossReload(t *testing.T) {
+	const inFlight = 100
+	pod := newMeteredPod(t)
+	var arrived sync.WaitGroup
+	held, release := context.WithCancel(t.Context())
+	defer release()
+	out := renderObjects(t, startApp(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/held" {
+			arrived.Done()
+			<-held.Done()
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	}))
+	pod.startAgent()
+	old := pod.startWorker(out, "proc.replaced bool(false)", "proc.replaced bool(true)")
+	arrived.Add(inFlight)
+	for range inFlight {
+		sendOnly(t, dial(t, old.web), "/held")
+	}
+	arrived.Wait()
+	idle := dial(t, old.web)
+	defer idle.Close()
+	exchange(t, idle, "GET / HTTP/1.1", "Host: shop.example")
+	pod.awaitCounts(map[string]int{"shop,shop,web,2xx": 1})
+
+	_ = os.Remove(pod.dir + "/handover.sock") // so that startWorker waits for the new listener
+	pod.startWorker(out)
+	if err := old.process.Signal(syscall.SIGUSR1); err != nil {
+		t.Fatal(err)
+	}
+	for {
+		probe, err := net.Dial("unix", old.web)
+		if err != nil {
+			break
+		}
+		_ = probe.Close()
+		time.Sleep(10 * time.Millisecond)
+	}
+	exchange(t, idle, "GET / HTTP/1.1", "Host: shop.example")
+	release()
+	pod.awaitCounts(map[string]int{"shop,shop,web,2xx": 2, "shop,shop,web,5xx": inFlight})
+}
+
+func TestIngressLibrary_ServesAndCountsWhileAgentRestarts(t *testing.T) {
+	pod := newMeteredPod(t)
+	stop := pod.startAgent()
+	p := pod.startWorker(renderObjects(t, startApp(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") })))
+	p.get(t, "http://invented.example/")
+	pod.awaitCounts(map[string]int{",,,4xx": 1})
+	stop()
+	for range 20 {
+		if got, _ := p.get(t, "http://shop.example/"); got != "ok" {
+			t.Fatalf("response without the agent = %q, want ok", got)
+		}
+	}
+	pod.startAgent()
+	// Lines can be lost until HAProxy has reconnected, but none may be sent again.
+	var counts map[string]int
+	for deadline := time.Now().Add(time.Minute); len(counts) == 0 && time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+		p.get(t, "http://shop.example/")
+		counts, _ = pod.gather()
+	}
+	if len(counts) != 1 || counts["shop,shop,web,2xx"] == 0 {
+		t.Errorf("requests = %v, want only those for shop.example", counts)
+	}
+}
+
+func TestIngressLibrary_ServesAndReportsDropsWhileAgentHangs(t *testing.T) {
+	pod := newMeteredPod(t)
+	pod.startAgent()
+	hanging, err := net.Listen("unix", pod.dir+"/hanging")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer hanging.Close()
+	// Long lines and a small ring fill all buffers quickly.
+	p := pod.startWorker(renderEdited(t, replaceSetting(`"accessLog":true`, `"accessLog":false`), ""), "size 2097152", "size 65536",
+		"/var/lib/holdfast/run/traffic.sock", pod.dir+"/hanging", "%ST %ts", "%ST %ts"+strings.Repeat("-", 900))
+	lines, err := hanging.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	client := dial(t, p.web)
+	defer client.Close()
+	sent := 1500
+	for range sent {
+		exchange(t, client, "GET / HTTP/1.1", "Host: invented.example")
+	}
+	agent := dial(t, pod.dir+"/traffic.sock")
+	defer agent.Close()
+	var relay sync.WaitGroup
+	relay.Go(func() { _, _ = io.Copy(agent, lines) })
+	defer relay.Wait()
+	defer lines.Close()
+	// HAProxy reports the drops before the next line that fits.
+	var counts map[string]int
+	for deadline := time.Now().Add(time.Minute); counts[""] == 0 || counts[""]+counts[",,,4xx"] != sent; counts, _ = pod.gather() {
+		if time.Now().After(deadline) {
+			t.Fatalf("%d requests are counted and %d dropped, want %d in total", counts[",,,4xx"], counts[""], sent)
+		}
+		exchange(t, client, "GET / HTTP/1.1", "Host: invented.example")
+		sent++
+		time.Sleep(200 * time.Millisecond)
+	}
+}

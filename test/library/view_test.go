@@ -1,0 +1,243 @@
+package library
+
+import (
+	"crypto/tls"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/access"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/views/served"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/rendertest"
+)
+
+// loadView evaluates an output, after applying the pairs of old and new texts to its files.
+func loadView(t *testing.T, out *render.Output, replacements ...string) *served.Checkpoint {
+	t.Helper()
+	files := map[string][]byte{}
+	var all []views.Certificate
+	for _, a := range out.Artifacts {
+		if served.Reads(a.Path) {
+			files[a.Path] = []byte(strings.NewReplacer(replacements...).Replace(string(a.Content)))
+		}
+		all = append(all, views.Certificate{Path: a.Path, Fingerprint: a.Path, NotAfter: metav1.NewTime(time.Unix(1, 0))})
+	}
+	c, err := served.Load(out.Checksum(), files, all)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// liveAfter describes a fleet that has recorded some outputs, and whose pod runs one of them.
+func liveAfter(running *render.Output, outputs ...*render.Output) served.Live {
+	pod := fleetstatus.Pod{Ready: true, Progress: fleetstatus.Progress{State: fleetstatus.PodCurrent, Checksum: running.Checksum()}}
+	live := served.Live{Intent: fencing.Intent{Checksum: outputs[0].Checksum()}, Report: &fleetstatus.Report{Pods: []fleetstatus.Pod{pod}}}
+	for i, next := range outputs[1:] {
+		changed := access.Compare(outputs[i].Plan.Maps, next.Plan.Maps, nil).Changed
+		live.Intent.Record(fencing.Output{Checksum: next.Checksum(), Previous: live.Intent.Checksum, AccessChanged: changed})
+	}
+	return live
+}
+
+func TestView_DescribesIngresses(t *testing.T) {
+	certificate, key := rendertest.KeyPair(t, "shop.example")
+	const paths = ", http: {paths: [{path: /admin, pathType: Prefix, backend: {service: {name: gone, port: {number: 80}}}}]}}]}"
+	out := renderObjects(t, servingYAML(80, "")+
+		strings.Replace(accessYAML("admin", "shop.example", "/admin", fromOffice), "rules:", "tls: [{hosts: [shop.example], secretName: tls}], rules:", 1)+
+		accessYAML("bad", "bad.example", "/", "allowlist-source-range: hunter2")+
+		ingressYAML(28, "team", "late", "shop.example", paths)+ingressYAML(28, "team", "wild", "*.example", paths), rendertest.TLSSecret("shop", "tls", certificate, key))
+	live := liveAfter(out, out)
+	live.Report.EmptyBackends = []string{"shop_web_80.features"}
+	var got []string
+	for _, e := range loadView(t, out).Entries(live) {
+		s := e.Status
+		r := s.Routes[0]
+		got = append(got, fmt.Sprintln(e.Name, s.State, s.Access, s.Reason, r.Host+r.Path, r.Action, r.Service, r.Protections, s.CertificateNotAfter != nil))
+		if text := fmt.Sprint(s.Problems); strings.Contains(text, "hunter2") || e.Namespace == "team" && (strings.Contains(text, "namespace shop") || strings.Contains(text, "bad.example")) {
+			t.Errorf("%s reveals a value or another tenant: %s", e.Name, text)
+		}
+	}
+	want := []string{
+		"admin Degraded Restricted NoEndpoints shop.example/admin/ Forward web:80 [AllowList] true\n",
+		"bad Closed None AnnotationInvalid bad.example/ Close  [] false\n",
+		"shop Served Public  shop.example/ Forward web:80 [] true\n",
+		"late Closed Restricted HostTaken shop.example/admin/ NotServed  [AllowList] false\n",
+		"wild Closed Public ServiceNotFound *.example/admin/ Forward gone:80 [] false\n",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("entries (-want +got):\n%s", diff)
+	}
+}
+
+func TestView_ExplainsSatisfyAny(t *testing.T) {
+	for annotations, want := range map[string]bool{
+		byLogin + ";satisfy: any;" + fromOffice: true,
+		byLogin + ";satisfy: any":               false,
+		byLogin + ";" + fromOffice:              false,
+		"satisfy: any;" + fromOffice:            false,
+	} {
+		out := renderObjects(t, servingYAML(80, "")+loginYAML("shop", 80)+accessYAML("a", "a.example", "/", annotations))
+		if r := loadView(t, out).Entries(liveAfter(out, out))[0].Status.Routes[0]; (r.AccessNote != "") != want {
+			t.Errorf("%s: got %+v, want a note: %t", annotations, r, want)
+		}
+	}
+}
+
+func TestView_UnknownAccess(t *testing.T) {
+	other := servingYAML(80, "") + accessYAML("b", "b.example", "/", fromOffice)
+	objects := other + accessYAML("a", "a.example", "/", fromOffice)
+	first := renderObjects(t, objects)
+	open := renderObjects(t, other+accessYAML("a", "a.example", "/", unprotected))
+	withSnippet := func(name string) *render.Output {
+		return renderEdited(t, func(c *v1alpha1.HAProxyTemplateConfig) {
+			c.Spec.TemplateSnippets[name] = v1alpha1.Template{Template: "\n# own"}
+		}, objects)
+	}
+	extended := withSnippet("requestRules")
+	modified := withSnippet("sourceLists")
+	drifting := liveAfter(first, first)
+	drifting.Report.Drift = []fleetstatus.Drift{{}}
+	for name, tc := range map[string]struct {
+		stored *render.Output
+		live   served.Live
+		want   string
+	}{
+		"timeout":          {first, liveAfter(first, first, renderObjects(t, other+accessYAML("a", "a.example", "/", fromOffice+";"+unprotected))), "Restricted Restricted"},
+		"opened":           {first, liveAfter(first, first, open), "Unknown Restricted"},
+		"moved and opened": {first, liveAfter(first, first, renderObjects(t, other+accessYAML("a", "c.example", "/", unprotected))), "Unknown Restricted"},
+		"pod lags":         {first, liveAfter(open, open, first), "Unknown Restricted"},
+		"not compared":     {first, liveAfter(open, open), "Unknown Unknown"},
+		"drift":            {first, drifting, "Unknown Unknown"},
+		"added snippet":    {extended, liveAfter(extended, extended), "Restricted Restricted"},
+		"modified library": {modified, liveAfter(modified, modified), "Unknown Unknown"},
+	} {
+		all := loadView(t, tc.stored).Entries(tc.live)
+		if got := fmt.Sprint(all[0].Status.Access, " ", all[1].Status.Access); got != tc.want || all[0].Status.Snippets != (tc.stored == extended) {
+			t.Errorf("%s: got %s (snippets: %t), want %s", name, got, all[0].Status.Snippets, tc.want)
+		}
+	}
+}
+
+func TestView_OutcomesNeedNoReloadCheckOrRecord(t *testing.T) {
+	objects := servingYAML(80, "") + accessYAML("a", "a.example", "/", unprotected+";no-such-thing: one")
+	before := renderObjects(t, objects)
+	after := renderObjects(t, strings.Replace(objects, ": one", ": two", 1))
+	ops, ok := plan.DiffOperations(before.Plan, after.Plan)
+	got := []bool{before.Checksum() != after.Checksum(), ok, len(ops) == 0, plan.DifferOnlyInServers(before.Plan, after.Plan),
+		plan.InheritsValidation(before.Plan, before.Configuration, after.Plan, after.Configuration)}
+	if slices.Contains(got, false) {
+		t.Errorf("got %v, want all true", got)
+	}
+}
+
+// Each round edits or holds a quarter of the Ingresses. The view is compared with anonymous requests while the pod lags,
+// while a blocked fleet has only an earlier checkpoint, and once all agree.
+func TestView_AgreesWithRequests(t *testing.T) {
+	const domains, rounds, verify = 8, 6, "auth-tls-secret: shop/ca"
+	protections := append(slices.Clone(accessProtections), verify, verify+";auth-tls-verify-client: optional")
+	random := rand.New(rand.NewPCG(3, 4))
+	p := startAuthPod(t)
+	securePort := freePort(t)
+	p.edit = replaceSetting(`"httpsPort":8443`, fmt.Sprint(`"httpsPort":`, securePort))
+	var names []string
+	for domain := range domains {
+		names = append(names, fmt.Sprintf("*.d%d.example", domain))
+	}
+	certificate, key := rendertest.KeyPair(t, names[0], names[1:]...)
+	ca, _ := certificates.NewAuthority(t, "ca").Issue("ca", nil)
+	base := strings.Replace(startApp(t, respondOK), "holdfast", "other", 1) + loginYAML("shop", startLogin(t, fakeLogin))
+
+	order := []views.Access{views.AccessUnknown, views.AccessPublic, views.AccessRestricted, views.AccessAuthenticated, views.AccessNone}
+	observed := map[string]int{}
+	observe := func(host, path string) int {
+		if level, known := observed[host+path]; known {
+			return level
+		}
+		level := 4
+		for source, admitted := range map[string]int{"127.0.0.1": 1, "127.0.0.2": 2} {
+			dialer := tls.Dialer{NetDialer: &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(source)}}, Config: &tls.Config{ServerName: host, InsecureSkipVerify: true}}
+			connection, err := dialer.DialContext(t.Context(), "tcp", fmt.Sprint("127.0.0.1:", securePort))
+			if err != nil {
+				continue // the host has no certificate
+			}
+			if status := exchange(t, connection, "GET "+path+" HTTP/1.1", "Host: "+host).status; status < http.StatusBadRequest {
+				level = min(level, admitted)
+			} else if status == http.StatusUnauthorized { // a missing certificate is refused even if no source is admitted
+				level = min(level, 3)
+			}
+			connection.Close()
+		}
+		observed[host+path] = level
+		return level
+	}
+	confirmed := map[string]int{}
+	check := func(situation string, stored *render.Output, live served.Live) {
+		// The pod's template differs from the library in its sockets.
+		for _, e := range loadView(t, stored, `"Modified":true`, `"Modified":false`).Entries(live) {
+			for _, r := range e.Status.Routes {
+				path := map[string]string{"Exact": r.Path, "Prefix": r.Path + "z", "StringPrefix": r.Path + "z", "DefaultBackend": "/z", "RegularExpression": "/a/c"}[r.PathType]
+				if outer, own, isSnippet := strings.Cut(r.Path, "(?-i)"); isSnippet {
+					path = strings.TrimSuffix(own+"z", "$z")
+					if !regexp.MustCompile("^" + strings.ReplaceAll(outer, "(?=", "(")).MatchString(path) {
+						continue // the directive is outside the path of its Ingress
+					}
+				}
+				level := observe(strings.Replace(r.Host, "*", "z", 1), path)
+				if max(slices.Index(order, r.Access), slices.Index(order, e.Status.Access)) > level || situation == "settled" && r.Access == views.AccessUnknown {
+					t.Errorf("%s: Ingress %s is %s with %+v, but requests show %s", situation, e.Name, e.Status.Access, r, order[level])
+				}
+				if r.Access == order[level] {
+					confirmed[fmt.Sprint(situation, " ", r.Access)]++
+				}
+			}
+		}
+	}
+
+	ingresses := make([]string, domains*len(accessRoutes))
+	var outputs []*render.Output
+	for round := range rounds {
+		held := heldMarker
+		for i := range ingresses {
+			route := accessRoutes[i%len(accessRoutes)]
+			host := route[0] + names[i/len(accessRoutes)][1:]
+			next := protections[random.IntN(len(protections))]
+			if next != "" {
+				next = strings.Replace(accessYAML(fmt.Sprint("i", i), host, route[1], next), "rules:", "tls: [{hosts: ['"+host+"'], secretName: tls}], rules:", 1)
+			}
+			if choice := random.IntN(len(accessRoutes)); round == 0 || choice == 0 {
+				ingresses[i] = next
+			} else if choice == 1 {
+				held += next
+			}
+		}
+		out := p.render(base+strings.Join(ingresses, "")+held, passwordSecret("users", "auth", "ann:"+apr1Hash), caSecret("shop", "ca", ca, nil), rendertest.TLSSecret("shop", "tls", certificate, key))
+		outputs = append(outputs, out)
+		if round > 0 {
+			check("lagging", out, liveAfter(outputs[round-1], outputs...))
+		}
+		p.Deploy(out.Output)
+		clear(observed)
+		check("blocked", outputs[max(0, round-2)], liveAfter(out, outputs...))
+		check("settled", out, liveAfter(out, outputs...))
+	}
+	if len(confirmed) < 3*4 {
+		t.Errorf("not every level was confirmed in every situation: %v", confirmed)
+	}
+}
