@@ -207,14 +207,14 @@ linters:
           - github.com/holdfast-project/holdfast/internal/cli/rawinput
           deny:
           - {pkg: github.com/holdfast-project/holdfast/internal/cli, desc: move the code to the command's package}
-        # Only package controller combines the steps of the controller.
+        # Only the process and its terms combine the steps of the controller.
         controller-parts:
           list-mode: lax
           files:
           - "**/pkg/controller/election/*.go"
           - "**/pkg/controller/fleet/*.go"
           - "**/pkg/controller/publish/*.go"
-          - "**/pkg/controller/status/*.go"
+          - "**/pkg/controller/health/*.go"
           - "!$test"
           allow: [github.com/holdfast-project/holdfast/internal/render/routing]
           deny:
@@ -224,6 +224,25 @@ linters:
           - {pkg: github.com/holdfast-project/holdfast/internal/apiserver, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/cli, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/proxy/agent/server, desc: pass it in from package controller}
+        # What the terms share depends on no kind of term.
+        controller-shared:
+          list-mode: lax
+          files: ["**/pkg/controller/replica/*.go", "**/pkg/controller/status/*.go", "!$test"]
+          deny:
+          - {pkg: github.com/holdfast-project/holdfast/pkg/controller/leader, desc: pass it in from the term}
+          - {pkg: github.com/holdfast-project/holdfast/pkg/controller/standin, desc: pass it in from the term}
+          - {pkg: github.com/holdfast-project/holdfast/internal/views, desc: pass it in from the term}
+          - {pkg: github.com/holdfast-project/holdfast/internal/apiserver, desc: pass it in from the term}
+          - {pkg: github.com/holdfast-project/holdfast/internal/cli, desc: pass it in from the term}
+          - {pkg: github.com/holdfast-project/holdfast/internal/proxy/agent/server, desc: pass it in from the term}
+        standin:
+          list-mode: lax
+          files: ["**/pkg/controller/standin/*.go", "!$test"]
+          deny:
+          - {pkg: github.com/holdfast-project/holdfast/pkg/controller/leader, desc: move shared code to package replica}
+          - {pkg: github.com/holdfast-project/holdfast/pkg/controller/build, desc: the recovery controller never renders}
+          - {pkg: github.com/holdfast-project/holdfast/pkg/controller/core, desc: the recovery controller never renders}
+          - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: the recovery controller never renders}
         recovery:
           list-mode: lax
           files: ["**/pkg/controller/recovery/*.go", "!$test"]

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/klog/v2"
 
@@ -14,7 +13,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
-	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/health"
+	"github.com/holdfast-project/holdfast/pkg/controller/leader"
+	"github.com/holdfast-project/holdfast/pkg/controller/replica"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 )
 
@@ -45,22 +46,22 @@ type candidate struct {
 func (c *Controller) runElections(ctx context.Context) error {
 	var previous *v1alpha1.HAProxyTemplateConfig
 	for ctx.Err() == nil {
-		template := c.templates.current()
+		template := c.replica.Templates.Current()
 		if template == nil {
-			c.health.started()
-			c.health.set(componentElection, "the template does not exist")
+			c.replica.Health.Started()
+			c.replica.Health.Set(health.ComponentElection, "the template does not exist")
 			klog.FromContext(ctx).Info("Waiting for the template to be created")
 			select {
 			case <-ctx.Done():
-			case <-c.templates.changed:
+			case <-c.replica.Templates.Changed:
 			}
 			continue
 		}
 		if err := c.checkLeaseHolder(ctx, template); err != nil {
 			return err
 		}
-		c.health.started()
-		if previous != nil && previous.UID != template.UID && c.certificates.Load() == nil {
+		c.replica.Health.Started()
+		if previous != nil && previous.UID != template.UID && c.rendering.Certificates.Load() == nil {
 			select {
 			case <-ctx.Done():
 				return nil
@@ -68,7 +69,7 @@ func (c *Controller) runElections(ctx context.Context) error {
 			}
 		}
 		previous = template
-		writer := status.NewTemplateWriter(status.TemplateConfig{Client: c.templateClient, Template: template, Cached: c.templates.current})
+		writer := status.NewTemplateWriter(status.TemplateConfig{Client: c.replica.TemplateClient, Template: template, Cached: c.replica.Templates.Current})
 		if err := (&candidate{controller: c, template: template, status: writer}).run(ctx); err != nil {
 			return err
 		}
@@ -87,30 +88,24 @@ func (cand *candidate) run(ctx context.Context) error {
 	background.Go(func() { cand.status.Run(ctx) })
 	background.Go(func() {
 		defer cancel()
-		for cand.hasSettingsOf(c.templates.current()) {
+		for replica.HasSameSettings(cand.template, c.replica.Templates.Current()) {
 			select {
 			case <-ctx.Done():
 				return
-			case <-c.templates.changed:
+			case <-c.replica.Templates.Changed:
 			}
 		}
 		klog.FromContext(ctx).Info("Restarting leader election because the template was replaced or its settings changed")
 	})
-	settings := election.SettingsFor(cand.template, c.identity)
+	settings := election.SettingsFor(cand.template, c.replica.Identity)
 	settings.OnStartFailure = cand.reportStartFailure
-	e, err := election.New(settings, c.kubernetes.CoordinationV1().Leases(c.options.Namespace), c.templateClient, cand, c.electionMetrics)
+	e, err := election.New(settings, c.replica.Kubernetes.CoordinationV1().Leases(c.options.Namespace), c.replica.TemplateClient, cand, c.replica.ElectionMetrics)
 	cand.reportStartFailure(err)
 	if err != nil {
 		<-ctx.Done() // the settings are invalid, so wait for new ones
 		return nil
 	}
 	return e.Run(ctx)
-}
-
-// hasSettingsOf reports whether t needs the same election settings and intervals.
-func (cand *candidate) hasSettingsOf(t *v1alpha1.HAProxyTemplateConfig) bool {
-	return t != nil && t.UID == cand.template.UID && equality.Semantic.DeepEqual(t.Spec.Controller, cand.template.Spec.Controller) &&
-		equality.Semantic.DeepEqual(t.Spec.Dataplane, cand.template.Spec.Dataplane)
 }
 
 // reportStartFailure reports why no term can start, once per cause. A nil error clears it.
@@ -121,41 +116,42 @@ func (cand *candidate) reportStartFailure(cause error) {
 	text := ""
 	if cause != nil {
 		text = "No term can begin: " + cause.Error()
-		condition = newCondition(condition.Type, false, reasonTermRefused, textutil.Truncate(text, maxMessageBytes))
+		condition = status.NewCondition(condition.Type, false, reasonTermRefused, textutil.Truncate(text, status.MaxMessageBytes))
 		condition.ObservedGeneration = cand.template.Generation
 	}
-	cand.controller.health.set(componentElection, text)
+	cand.controller.replica.Health.Set(health.ComponentElection, text)
 	if text == cand.startFailure {
 		return
 	}
 	cand.startFailure = text
 	cand.status.Set(condition)
 	if text != "" {
-		cand.controller.events.Event(cand.template, corev1.EventTypeWarning, reasonTermRefused, text)
+		cand.controller.replica.Events.Event(cand.template, corev1.EventTypeWarning, reasonTermRefused, text)
 	}
 }
 
-// Announce sends the term's epoch to every discovered agent. It returns the epoch floors of
-// the agents that reject it.
+// Announce implements election.Leader.
 func (cand *candidate) Announce(ctx context.Context, term *election.Term) (floors []uint64) {
-	pods, _ := cand.controller.pods.Pods()
-	template := checkpoint.Template{Namespace: cand.template.Namespace, Name: cand.template.Name, UID: string(cand.template.UID)}
-	return fleet.Announce(ctx, cand.controller.agents, term, template, pods)
+	return cand.controller.replica.Announce(ctx, cand.template, term)
 }
 
 // Lead runs one term. It returns when all of the term's goroutines have stopped.
 func (cand *candidate) Lead(ctx context.Context, term *election.Term) {
 	c := cand.controller
-	t := newLeaderTerm(ctx, c, cand.template, term)
+	t := leader.NewTerm(ctx, c.replica, c.rendering, cand.template, term)
 	c.term.Store(t)
 	defer c.term.Store(nil)
 	cand.reportStartFailure(nil)
-	t.run(ctx)
+	conflicts := &conflictMonitor{controller: c, reporter: t.Reporter()}
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { conflicts.run(ctx) })
+	t.Run(ctx)
 }
 
 // Drain drains the running term, if there is one.
 func (cand *candidate) Drain(ctx context.Context, _ *election.Term) {
 	if t := cand.controller.term.Load(); t != nil {
-		t.drain(ctx)
+		t.Drain(ctx)
 	}
 }

@@ -18,14 +18,13 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
+	"github.com/holdfast-project/holdfast/pkg/controller/health"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
 // problem returns the /healthz error of a component.
 func (p *process) problem(component string) string {
-	p.health.mu.Lock()
-	defer p.health.mu.Unlock()
-	return p.health.components[component].Error
+	return p.health.Problem(component)
 }
 
 // warnings returns the messages of the events with a reason, repeated by their count.
@@ -53,7 +52,7 @@ func TestCandidate_ReportsUnparsableIntent(t *testing.T) {
 		leader := in.start("c2")
 		pass(5 * time.Minute)
 		const want = "No term can begin: claiming the retained-state lease: stored epoch or intent cannot be parsed"
-		if got := leader.problem(componentElection); !strings.HasPrefix(got, want) {
+		if got := leader.problem(health.ComponentElection); !strings.HasPrefix(got, want) {
 			t.Errorf("election health = %q, want %q", got, want)
 		}
 		if got := in.warnings(reasonTermRefused); len(got) != 1 || !strings.HasPrefix(got[0], want) {
@@ -63,7 +62,7 @@ func TestCandidate_ReportsUnparsableIntent(t *testing.T) {
 		lease.Annotations[v1alpha1.AnnotationDeploymentIntent] = intact
 		in.update(lease)
 		pass(time.Minute)
-		if got := leader.problem(componentElection); got != "" {
+		if got := leader.problem(health.ComponentElection); got != "" {
 			t.Errorf("election health = %q after the repair, want nothing", got)
 		}
 		if got := in.intent().Holder; !strings.HasPrefix(got, "c2_") {
@@ -118,7 +117,7 @@ func TestCandidate_ReportsWhyLeaseCannotBeAcquired(t *testing.T) {
 				tc.prepare(in)
 				p := in.start("c1")
 				pass(5 * time.Minute)
-				if got := p.problem(componentElection); !strings.Contains(got, tc.want) {
+				if got := p.problem(health.ComponentElection); !strings.Contains(got, tc.want) {
 					t.Errorf("election health = %q, want %q", got, tc.want)
 				}
 				if got := in.warnings(reasonTermRefused); len(got) != 1 || !strings.Contains(got[0], tc.want) {
@@ -129,7 +128,7 @@ func TestCandidate_ReportsWhyLeaseCannotBeAcquired(t *testing.T) {
 				}
 				tc.repair(in)
 				pass(5 * time.Minute)
-				if got, left := p.problem(componentElection), in.condition(v1alpha1.ConditionLeaderElected); got != "" || len(left) == 0 || left[0] != "True" {
+				if got, left := p.problem(health.ComponentElection), in.condition(v1alpha1.ConditionLeaderElected); got != "" || len(left) == 0 || left[0] != "True" {
 					t.Errorf("after the repair /healthz says %q, condition %q, want nothing and True", got, left)
 				}
 			})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
 )
 
 // runSmallFleet serves shop.example from the Ingress library, with a size limit that a few dozen
@@ -97,15 +98,15 @@ func TestCapacity_FullFleetKeepsUpdatingAdmittedRoutes(t *testing.T) {
 		s.setIngress("other/large", noise("other", 3000))
 		pass(time.Second)
 		s.fill()
-		pass(usageInterval)
-		s.expectWarning(eventChangeHeld, "the fleet is full: new routes of namespace filler")
+		pass(status.UsageInterval)
+		s.expectWarning(status.EventChangeHeld, "the fleet is full: new routes of namespace filler")
 		admitted := s.countServed("maps/prefix.map", "filler.example")
 
 		// Another namespace can still scale, renew its certificate and add a route.
 		s.setEndpoints("shop", "fd01", 10)
 		renewed := s.setCertificate("shop/tls", true)
 		s.setIngress("shop/new", "")
-		pass(usageInterval)
+		pass(status.UsageInterval)
 		s.expectServed(renewed, "new.shop.example/ ")
 		if got := s.countServers("fd01"); got != 10 {
 			t.Errorf("the shop has %d servers, want 10", got)
@@ -153,7 +154,7 @@ func TestCapacity_NamespaceLimits(t *testing.T) {
 		s.setEndpoints("shop", "fd01", 5)
 		pass(10 * time.Second)
 		s.expectHeld("ingresses a/two")
-		s.expectWarning(eventChangeHeld, "namespace a would exceed its limit of 2 routes")
+		s.expectWarning(status.EventChangeHeld, "namespace a would exceed its limit of 2 routes")
 		s.expectWarning(string(model.ReasonEndpointsLimited), "namespace shop exceeds its limit of 3 endpoints")
 		if got := s.countServers("fd01"); got != 3 {
 			t.Errorf("the shop has %d servers, want 3", got)

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
 )
 
 const (
@@ -41,7 +42,7 @@ func (c *Controller) allowExistingFleet(ctx context.Context, err error) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, preflightInterval)
 	defer cancel()
-	lease, readErr := c.kubernetes.CoordinationV1().Leases(c.options.Namespace).Get(ctx, checkpoint.RetainedStateLeaseName(c.options.Template), metav1.GetOptions{})
+	lease, readErr := c.replica.Kubernetes.CoordinationV1().Leases(c.options.Namespace).Get(ctx, checkpoint.RetainedStateLeaseName(c.options.Template), metav1.GetOptions{})
 	if readErr != nil || !election.IsIdentity(convert.RetainedLease(lease).Intent.Intent.Holder) {
 		return err
 	}
@@ -52,7 +53,7 @@ func (c *Controller) allowExistingFleet(ctx context.Context, err error) error {
 // conflictMonitor repeats the startup checks for HAPTIC's CRDs and controllers during one term.
 type conflictMonitor struct {
 	controller *Controller
-	reporter   *reporter
+	reporter   *status.Reporter
 
 	// schemaURL identifies the OpenAPI document that was last checked, and crds is the result of that check.
 	schemaURL string
@@ -68,7 +69,7 @@ func (m *conflictMonitor) run(ctx context.Context) {
 			klog.FromContext(ctx).V(2).Info("Could not verify that the CRDs are Holdfast's", "err", err)
 		}
 		conflict := m.crds
-		pods, _ := m.controller.pods.Lister.List(labels.Everything()) // listing an informer's cache cannot fail
+		pods, _ := m.controller.replica.Pods.Lister.List(labels.Everything()) // listing an informer's cache cannot fail
 		if found, ok := errors.AsType[*RefusalError](checkNoHAPTICController(pods)); ok {
 			conflict = found
 		}
@@ -87,7 +88,7 @@ func (m *conflictMonitor) checkCRDs(ctx context.Context) error {
 			URL string `json:"serverRelativeURL"`
 		} `json:"paths"`
 	}
-	raw, err := c.kubernetes.Discovery().RESTClient().Get().AbsPath("/openapi/v3").SetHeader("Accept", "application/json").DoRaw(indexCtx)
+	raw, err := c.replica.Kubernetes.Discovery().RESTClient().Get().AbsPath("/openapi/v3").SetHeader("Accept", "application/json").DoRaw(indexCtx)
 	if err == nil {
 		err = json.Unmarshal(raw, &index)
 	}
@@ -114,16 +115,16 @@ func (m *conflictMonitor) checkCRDs(ctx context.Context) error {
 
 // report sets the condition. conflict may be nil.
 func (m *conflictMonitor) report(ctx context.Context, conflict *RefusalError) {
-	condition := newCondition(v1alpha1.ConditionConflictFree, true, reasonNoConflict, "")
+	condition := status.NewCondition(v1alpha1.ConditionConflictFree, true, reasonNoConflict, "")
 	if conflict != nil {
 		message := "HAPTIC was installed after Holdfast: " + conflict.Found + ". Holdfast keeps managing this fleet, but refuses to start for a new one. " +
 			"Remove HAPTIC and apply Holdfast's CRDs again (docs/troubleshooting/controllers.md)."
-		condition = newCondition(condition.Type, false, reasonHAPTICInstalled, textutil.Truncate(message, maxMessageBytes))
+		condition = status.NewCondition(condition.Type, false, reasonHAPTICInstalled, textutil.Truncate(message, status.MaxMessageBytes))
 	}
-	m.reporter.status.Set(condition)
+	m.reporter.Status.Set(condition)
 	if conflict != nil && condition.Message != m.reported {
 		klog.FromContext(ctx).Error(errors.New(conflict.Found), "HAPTIC was installed after Holdfast")
-		m.reporter.event(corev1.EventTypeWarning, reasonHAPTICInstalled, condition.Message)
+		m.reporter.Event(corev1.EventTypeWarning, reasonHAPTICInstalled, condition.Message)
 	}
 	m.reported = condition.Message
 }

@@ -18,7 +18,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/client-go/discovery"
 	"k8s.io/client-go/dynamic"
@@ -29,15 +28,10 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
-	hapticv1alpha1 "github.com/holdfast-project/holdfast/generated/clientset/versioned/typed/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
-	"github.com/holdfast-project/holdfast/internal/endpoints/sender"
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
-	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/render/httpsource"
 	"github.com/holdfast-project/holdfast/internal/render/watches"
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/kubeconfig"
 	"github.com/holdfast-project/holdfast/internal/util/probes"
@@ -46,8 +40,13 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/health"
+	"github.com/holdfast-project/holdfast/pkg/controller/leader"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
+	"github.com/holdfast-project/holdfast/pkg/controller/replica"
+	"github.com/holdfast-project/holdfast/pkg/controller/standin"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
 )
 
 // Options holds the controller's command-line flags.
@@ -109,47 +108,18 @@ func (o *Options) Validate() error {
 
 // Controller is the controller process. It holds the clients and watches that outlive leadership terms.
 type Controller struct {
-	options  Options
-	identity string
-	// sizeLimit is the size limit of a checkpoint. Tests lower it.
-	sizeLimit int
+	options   Options
+	replica   *replica.Replica
+	rendering *leader.Rendering
 
 	agents    Agents
-	checker   Checker
 	transport http.RoundTripper
+	dynamic   dynamic.Interface
+	discovery discovery.DiscoveryInterfaceWithContext
+	registry  *prometheus.Registry
 
-	kubernetes     kubernetes.Interface
-	haptic         versioned.Interface
-	dynamic        dynamic.Interface
-	discovery      discovery.DiscoveryInterfaceWithContext
-	templateClient hapticv1alpha1.HAProxyTemplateConfigInterface
-	events         *eventWriter
-
-	registry        *prometheus.Registry
-	metrics         *Metrics
-	electionMetrics *election.Metrics
-	publishMetrics  *publish.Metrics
-	recoveryMetrics *recovery.Metrics
-	health          *health
-
-	templates *templateWatch
-	sender    *sender.Sender
-	// reserved are the administrative ports of the fleet's pods, which are an input of rendering in strict mode.
-	reserved atomic.Pointer[addresses.Reserved]
-	// inputs and pods are set before the first election.
-	inputs *inputs
-	pods   *fleet.Discovery
-	// inputsChanged is raised when the next render might differ.
-	inputsChanged wakeup.Signal
-	// certificates are those of the last output that this process deployed or inherited, or nil.
-	certificates atomic.Pointer[certificates.Served]
 	// term is the running term, or nil.
-	term atomic.Pointer[leaderTerm]
-}
-
-// Checker validates outputs with HAProxy. A check.Checker implements it.
-type Checker interface {
-	Check(ctx context.Context, output *checkpoint.Output, priority check.Priority) (check.Verdict, error)
+	term atomic.Pointer[leader.Term]
 }
 
 // Parts are a controller's external dependencies. New creates them from the flags, and tests replace them.
@@ -157,7 +127,7 @@ type Parts struct {
 	// Config connects to the Kubernetes API server.
 	Config  *rest.Config
 	Agents  Agents
-	Checker Checker
+	Checker replica.Checker
 	// Documents fetches httpResources. If it is nil, they are fetched over the network.
 	Documents http.RoundTripper
 }
@@ -208,17 +178,25 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 		holder += fencing.RecoveryHolderSuffix
 		electionRegistry = prometheus.NewRegistry() // not served, because alerts count controllers by these metrics
 	}
-	metrics := NewMetrics(registry)
+	metrics := status.NewMetrics(registry)
 	c := &Controller{
-		agents: parts.Agents, checker: parts.Checker, transport: parts.Documents, options: options, identity: election.NewIdentity(holder),
-		kubernetes: core, haptic: haptic, dynamic: objects, discovery: discovery.ToDiscoveryInterfaceWithContext(core.Discovery()),
-		templateClient: haptic.HapticV1alpha1().HAProxyTemplateConfigs(options.Namespace),
-		events:         newEventWriter(core.CoreV1(), metrics.Events),
-		registry:       registry, metrics: metrics, electionMetrics: election.NewMetrics(electionRegistry),
-		publishMetrics: publish.NewMetrics(registry), recoveryMetrics: recovery.NewMetrics(registry), health: newHealth(),
-		templates: &templateWatch{changed: wakeup.New()}, inputsChanged: wakeup.New(), sizeLimit: publish.MaxCheckpointBytes,
+		options: options, agents: parts.Agents, transport: parts.Documents, registry: registry,
+		dynamic: objects, discovery: discovery.ToDiscoveryInterfaceWithContext(core.Discovery()),
+		rendering: &leader.Rendering{InputsChanged: wakeup.New(), SizeLimit: publish.MaxCheckpointBytes},
+		replica: &replica.Replica{
+			Identity: election.NewIdentity(holder), PodName: options.Identity, Namespace: options.Namespace,
+			Agents: parts.Agents, Checker: parts.Checker, Kubernetes: core, Haptic: haptic,
+			TemplateClient:  haptic.HapticV1alpha1().HAProxyTemplateConfigs(options.Namespace),
+			Templates:       &replica.TemplateWatch{Changed: wakeup.New()},
+			Events:          status.NewEventWriter(core.CoreV1(), metrics.Events),
+			Health:          health.New(),
+			Metrics:         metrics,
+			ElectionMetrics: election.NewMetrics(electionRegistry),
+			PublishMetrics:  publish.NewMetrics(registry),
+			RecoveryMetrics: recovery.NewMetrics(registry),
+		},
 	}
-	c.sender = c.newSender(name)
+	c.replica.Sender = c.newSender(name)
 	return c, nil
 }
 
@@ -227,7 +205,7 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 func (c *Controller) Run(ctx context.Context) error {
 	processCtx, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
-	waitHealth, err := probes.Serve(processCtx, c.options.HealthAddress, c.health.handler(c.registry))
+	waitHealth, err := probes.Serve(processCtx, c.options.HealthAddress, c.replica.Health.Handler(c.registry))
 	if err != nil {
 		return err
 	}
@@ -244,16 +222,15 @@ func (c *Controller) Work(ctx context.Context) error {
 	processCtx, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	var background sync.WaitGroup
-	background.Go(func() { c.events.Run(processCtx) })
+	background.Go(func() { c.replica.Events.Run(processCtx) })
 
 	err := c.serve(ctx, processCtx, &background)
-	c.health.ready.Store(false)
+	c.replica.Health.Stopped()
 	c.agents.Close()
 	end()
 	background.Wait()
-	if c.inputs != nil {
-		c.inputs.watches.Wait()
-		c.inputs.documents.Wait()
+	if c.rendering.Inputs != nil {
+		c.rendering.Inputs.Wait()
 	}
 	return err
 }
@@ -272,36 +249,35 @@ func (c *Controller) serve(ctx, processCtx context.Context, background *sync.Wai
 	if err := c.startWatches(ctx, processCtx, background, podsSynced); err != nil || ctx.Err() != nil {
 		return err
 	}
-	pods, _ := c.pods.Lister.List(labels.Everything()) // listing an informer's cache cannot fail
+	pods, _ := c.replica.Pods.Lister.List(labels.Everything()) // listing an informer's cache cannot fail
 	if err := c.allowExistingFleet(ctx, checkNoHAPTICController(pods)); err != nil {
 		return err
 	}
 	if c.options.RecoveryOnly {
-		return c.runRecovery(ctx)
+		return standin.Run(ctx, c.replica)
 	}
-	c.inputs.open(processCtx)
+	c.rendering.Inputs.Open(processCtx)
 	return c.runElections(ctx)
 }
 
 // startWatches starts the informers and fetchers that outlive terms. They run until processCtx
-// ends. The template's own resources are read only after inputs.open.
+// ends. The template's own resources are read only after Inputs.Open.
 func (c *Controller) startWatches(ctx, processCtx context.Context, background *sync.WaitGroup, podsSynced cache.InformerSynced) error {
-	c.inputs = &inputs{
-		watches: watches.New(processCtx, watches.Config{
-			Client: c.dynamic, Discovery: c.discovery, Namespace: c.options.Namespace, Changed: c.inputsChanged.Raise,
-		}),
-		documents: httpsource.New(processCtx, httpsource.Config{
-			Changed: c.inputsChanged.Raise, Metrics: httpsource.NewMetrics(c.registry), Transport: c.transport,
-		}),
-	}
-	c.registry.MustRegister(c.inputs.watches)
+	watched := watches.New(processCtx, watches.Config{
+		Client: c.dynamic, Discovery: c.discovery, Namespace: c.options.Namespace, Changed: c.rendering.InputsChanged.Raise,
+	})
+	documents := httpsource.New(processCtx, httpsource.Config{
+		Changed: c.rendering.InputsChanged.Raise, Metrics: httpsource.NewMetrics(c.registry), Transport: c.transport,
+	})
+	c.registry.MustRegister(watched)
+	c.rendering.Inputs = leader.NewInputs(watched, documents)
 	only := fields.OneTermEqualSelector("metadata.name", c.options.Template).String()
-	template := typedinformer.New(c.haptic.HapticV1alpha1().HAProxyTemplateConfigs(c.options.Namespace), &v1alpha1.HAProxyTemplateConfig{}, only)
+	template := typedinformer.New(c.replica.Haptic.HapticV1alpha1().HAProxyTemplateConfigs(c.options.Namespace), &v1alpha1.HAProxyTemplateConfig{}, only)
 	if _, err := template.AddEventHandler(c.templateHandler(processCtx)); err != nil {
 		return err
 	}
 	background.Go(func() { template.RunWithContext(processCtx) })
-	c.health.set(componentStart, "waiting for the template and pod caches to sync")
+	c.replica.Health.Set(health.ComponentStart, "waiting for the template and pod caches to sync")
 	if !cache.WaitForCacheSync(ctx.Done(), template.HasSynced, podsSynced) && ctx.Err() == nil {
 		return errors.New("the template and pod watches stopped before they synced")
 	}
@@ -310,10 +286,10 @@ func (c *Controller) startWatches(ctx, processCtx context.Context, background *s
 
 // startSender runs the pod informer and the sender until ctx ends. Neither waits for the CRDs or the template.
 func (c *Controller) startSender(ctx context.Context, background *sync.WaitGroup) (podsSynced cache.InformerSynced, _ error) {
-	pods := informers.NewSharedInformerFactoryWithOptions(c.kubernetes, 0,
+	pods := informers.NewSharedInformerFactoryWithOptions(c.replica.Kubernetes, 0,
 		informers.WithNamespace(c.options.Namespace), informers.WithTransform(fleet.TrimPod),
 	).Core().V1().Pods()
-	c.pods = &fleet.Discovery{Lister: pods.Lister().Pods(c.options.Namespace), Template: c.templates.current, Port: c.options.AgentPort}
+	c.replica.Pods = &fleet.Discovery{Lister: pods.Lister().Pods(c.options.Namespace), Template: c.replica.Templates.Current, Port: c.options.AgentPort}
 	informer := pods.Informer()
 	wake := func(any) { c.wakeFleet() }
 	_, err := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: wake, DeleteFunc: wake, UpdateFunc: func(before, after any) {
@@ -327,20 +303,20 @@ func (c *Controller) startSender(ctx context.Context, background *sync.WaitGroup
 	background.Go(func() {
 		// Wait for kube-apiserver here, because the informer's own backoff would delay the start by up to a minute.
 		for ctx.Err() == nil && !c.canListPods(ctx) {
-			sleep(ctx, 2*time.Second, nil)
+			wakeup.Sleep(ctx, 2*time.Second, nil)
 		}
 		informer.RunWithContext(ctx)
 	})
 	background.Go(func() {
 		if cache.WaitFor(ctx, "", informer.HasSyncedChecker()) {
-			c.sender.Run(ctx)
+			c.replica.Sender.Run(ctx)
 		}
 	})
 	return informer.HasSynced, nil
 }
 
 func (c *Controller) canListPods(ctx context.Context) bool {
-	_, err := c.kubernetes.CoreV1().Pods(c.options.Namespace).List(ctx, metav1.ListOptions{Limit: 1})
+	_, err := c.replica.Kubernetes.CoreV1().Pods(c.options.Namespace).List(ctx, metav1.ListOptions{Limit: 1})
 	if err != nil {
 		klog.FromContext(ctx).Error(err, "Cannot list the fleet's pods, will retry")
 	}
@@ -350,20 +326,40 @@ func (c *Controller) canListPods(ctx context.Context) bool {
 // resyncTemplateStatus makes the running term restore the status if another client changed it.
 func (c *Controller) resyncTemplateStatus() {
 	if t := c.term.Load(); t != nil {
-		t.reporter.status.TemplateChanged()
+		t.TemplateChanged()
 	}
-}
-
-func (c *Controller) patchIngressStatus(ctx context.Context, name cache.ObjectName, patch []byte) error {
-	_, err := c.kubernetes.NetworkingV1().Ingresses(name.Namespace).Patch(ctx, name.Name, types.MergePatchType, patch, metav1.PatchOptions{}, "status")
-	return err
 }
 
 // wakeFleet makes the sender and the running term discover the proxy pods again.
 func (c *Controller) wakeFleet() {
-	c.sender.PodsChanged()
+	c.replica.Sender.PodsChanged()
 	if t := c.term.Load(); t != nil {
-		t.fleet.Wake()
-		t.fleetReporter.changed.Raise()
+		t.PodsChanged()
+	}
+}
+
+// templateHandler keeps c.replica.Templates up to date, and starts the watches and fetches that the template declares.
+func (c *Controller) templateHandler(ctx context.Context) cache.ResourceEventHandler {
+	update := func(template *v1alpha1.HAProxyTemplateConfig) {
+		defer c.resyncTemplateStatus()
+		if !replica.AffectsOutput(c.replica.Templates.Current(), template) {
+			c.replica.Templates.Set(template)
+			return
+		}
+		// Start the watches first, so that the loop never sees a template without them.
+		var spec *v1alpha1.HAProxyTemplateConfigSpec
+		if template != nil {
+			spec = &template.Spec
+		}
+		c.rendering.Inputs.SetNewest(ctx, spec)
+		c.replica.Templates.Set(template)
+		c.replica.Templates.Changed.Raise()
+		c.rendering.InputsChanged.Raise()
+		c.wakeFleet()
+	}
+	return cache.ResourceEventHandlerFuncs{
+		AddFunc:    func(object any) { update(object.(*v1alpha1.HAProxyTemplateConfig)) },
+		UpdateFunc: func(_, object any) { update(object.(*v1alpha1.HAProxyTemplateConfig)) },
+		DeleteFunc: func(any) { update(nil) },
 	}
 }

@@ -13,6 +13,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/leader"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -62,11 +64,11 @@ func TestStatus_FailingPodIsReportedWhileOutputsChange(t *testing.T) {
 		for n := range 50 {
 			s.setEndpoint(fmt.Sprint("10.0.1.", n))
 			pass(100 * time.Millisecond)
-			if got := s.warnings(eventPodFailed); n < 15 && len(got) > 0 {
+			if got := s.warnings(status.EventPodFailed); n < 15 && len(got) > 0 {
 				t.Fatalf("events %q after %d outputs, want none while the pod may be restarting", got, n)
 			}
 		}
-		if events, failing := s.warnings(eventPodFailed), testutil.ToFloat64(s.leader.metrics.Failing); len(events) != 1 || failing != 1 {
+		if events, failing := s.warnings(status.EventPodFailed), testutil.ToFloat64(s.leader.metrics.Failing); len(events) != 1 || failing != 1 {
 			t.Errorf("events = %q, failing pods = %v; want one of each", events, failing)
 		}
 	})
@@ -93,12 +95,12 @@ func TestStatus_StartingPodIsReportedOnlyIfItStaysUnreachable(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.restart()
 		s.addUnreachablePod(corev1.ConditionFalse)
-		pass(podStartLimit - time.Second)
-		if got := s.warnings(eventPodFailed); len(got) > 0 {
+		pass(leader.PodStartLimit - time.Second)
+		if got := s.warnings(status.EventPodFailed); len(got) > 0 {
 			t.Errorf("events = %q, want none while the pod is starting", got)
 		}
-		pass(podStartLimit)
-		if got := s.warnings(eventPodFailed); len(got) != 1 {
+		pass(leader.PodStartLimit)
+		if got := s.warnings(status.EventPodFailed); len(got) != 1 {
 			t.Errorf("events = %q, want one for a pod that did not start", got)
 		}
 	})
@@ -113,7 +115,7 @@ func TestStatus_TerminatingPodIsNotReported(t *testing.T) {
 		pass(30 * time.Second)
 		_, err := pods.Get(t.Context(), name, metav1.GetOptions{})
 		s.must(err)
-		if got := s.warnings(eventPodFailed); len(got) > 0 {
+		if got := s.warnings(status.EventPodFailed); len(got) > 0 {
 			t.Errorf("events = %q, want none for a pod whose agent has stopped", got)
 		}
 	})

@@ -26,17 +26,17 @@ type Agents interface {
 	Stream(ctx context.Context, target client.Target) (stream.SenderEnd, error)
 }
 
-// newSender returns the sender of endpoints. It may run once c.pods is set.
+// newSender returns the sender of endpoints. It may run once c.replica.Pods is set.
 func (c *Controller) newSender(name string) *sender.Sender {
 	targets := &streamTargets{port: c.options.AgentPort}
 	return sender.New(sender.Config{
-		Name: name, Client: c.kubernetes, Namespaces: c.options.EndpointNamespaces,
+		Name: name, Client: c.replica.Kubernetes, Namespaces: c.options.EndpointNamespaces,
 		Pods: func() ([]sender.Pod, addresses.Reserved) {
-			all, _ := c.pods.Lister.List(labels.Everything()) // listing an informer's cache cannot fail
-			proxies, reserved := targets.update(all, c.pods.Selector())
-			before := c.reserved.Swap(&reserved)
+			all, _ := c.replica.Pods.Lister.List(labels.Everything()) // listing an informer's cache cannot fail
+			proxies, reserved := targets.update(all, c.replica.Pods.Selector())
+			before := c.rendering.Reserved.Swap(&reserved)
 			if before == nil || !maps.Equal(*before, reserved) {
-				c.inputsChanged.Raise()
+				c.rendering.InputsChanged.Raise()
 			}
 			return proxies, reserved
 		},

@@ -19,6 +19,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -29,9 +30,9 @@ func TestEventWriter_AlarmSurvivesFlood(t *testing.T) {
 		in.set(version(1))
 		template := in.template()
 		in.server.Hooks(fakeapi.Hooks{Before: func(context.Context, fakeapi.Call) error { return apierrors.NewServiceUnavailable("no leader") }})
-		w := newEventWriter(kubernetes.NewForConfigOrDie(in.server.Config("c1")).CoreV1(), NewMetrics(prometheus.NewRegistry()).Events)
+		w := status.NewEventWriter(kubernetes.NewForConfigOrDie(in.server.Config("c1")).CoreV1(), status.NewMetrics(prometheus.NewRegistry()).Events)
 		go w.Run(t.Context())
-		for n := range maxWaiting + 100 {
+		for n := range status.MaxWaitingEvents + 100 {
 			name := fmt.Sprint("tenant-", n)
 			w.Event(&corev1.ObjectReference{Kind: "Ingress", Namespace: namespace, Name: name, UID: types.UID(name)}, corev1.EventTypeWarning, "HostTaken", name)
 			w.Event(template, corev1.EventTypeWarning, "RenderFailed", name)
@@ -63,7 +64,7 @@ func TestEventWriter_StoresWarningOnceDespiteAPIErrors(t *testing.T) {
 		}
 		fail(0)
 		in.start("c2")
-		for n := range 2 * eventBurst {
+		for n := range 2 * status.EventBurst {
 			fail(n)
 		}
 		resource := schema.GroupResource{Resource: "events"}
@@ -102,8 +103,8 @@ func TestEventWriter_StoresWarningOnceDespiteAPIErrors(t *testing.T) {
 			t.Errorf("events %s: %q, want one of at most %d bytes that begins with the checksum", selection.EventActive, notes, fleet.MaxNoteBytes)
 		}
 		noise := in.warnings("RenderFailed")
-		if len(noise) < eventBurst || len(noise) > eventBurst+10 || !slices.ContainsFunc(noise, func(n string) bool { return strings.Contains(n, "reason 4:") }) {
-			t.Errorf("%d events about renders, want the first %d, one a minute since, and the last failure", len(noise), eventBurst)
+		if len(noise) < status.EventBurst || len(noise) > status.EventBurst+10 || !slices.ContainsFunc(noise, func(n string) bool { return strings.Contains(n, "reason 4:") }) {
+			t.Errorf("%d events about renders, want the first %d, one a minute since, and the last failure", len(noise), status.EventBurst)
 		}
 	})
 }
@@ -120,7 +121,7 @@ func TestEvents_HeldChangeNamesNoOtherNamespace(t *testing.T) {
 
 		namesOther := map[string]bool{}
 		for _, stored := range s.server.Objects("events") {
-			if event := decode[corev1.Event](t, stored); event.Reason == eventChangeHeld {
+			if event := decode[corev1.Event](t, stored); event.Reason == status.EventChangeHeld {
 				namesOther[event.InvolvedObject.Kind] = strings.Contains(event.Message, "z2/hidden")
 			}
 		}

@@ -27,6 +27,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/health"
+	"github.com/holdfast-project/holdfast/pkg/controller/replica"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -47,7 +50,7 @@ type installation struct {
 	core    kubernetes.Interface
 	haptic  versioned.Interface
 	fleet   *proxyPods
-	checker Checker
+	checker replica.Checker
 	// objects replaces the API server for watched resources, if it is set.
 	objects *watchedObjects
 	// documents responds to the requests for httpResources.
@@ -81,8 +84,8 @@ func install(t *testing.T, test func(t *testing.T, in *installation)) {
 // process is a running controller.
 type process struct {
 	name     string
-	health   *health
-	metrics  *Metrics
+	health   *health.Health
+	metrics  *status.Metrics
 	registry *prometheus.Registry
 	stop     func()
 	done     chan struct{}
@@ -107,7 +110,7 @@ func (in *installation) start(name string, edits ...func(*Options)) *process {
 		Parts{Config: in.config(name), Agents: in.fleet, Checker: in.checker, Documents: in.documents}, prometheus.NewRegistry())
 	in.must(err)
 	if in.sizeLimit > 0 {
-		c.sizeLimit = in.sizeLimit
+		c.rendering.SizeLimit = in.sizeLimit
 	}
 	if in.objects != nil {
 		c.dynamic = in.objects.client
@@ -118,7 +121,7 @@ func (in *installation) start(name string, edits ...func(*Options)) *process {
 		logger = funcr.New(func(_, args string) { fmt.Println(time.Now().Format("15:04:05.000"), name, args) }, funcr.Options{Verbosity: 2})
 	}
 	ctx, cancel := context.WithCancel(klog.NewContext(context.Background(), logger))
-	p := &process{name: name, health: c.health, metrics: c.metrics, registry: c.registry, stop: cancel, done: make(chan struct{})}
+	p := &process{name: name, health: c.replica.Health, metrics: c.replica.Metrics, registry: c.registry, stop: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(p.done)
 		p.err = c.Work(ctx)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 )
 
@@ -46,7 +47,7 @@ func TestNamespaceLimits_DefaultRefusesLongTLSList(t *testing.T) {
 		s.setRules("dev/large", list, "*.dev.example/")
 		s.setRules("dormant/large", list, "*.dev.example/other")
 		pass(10 * time.Second)
-		s.expectWarning(eventChangeHeld, "limit of 1000 routes, and this Ingress counts as 1001")
+		s.expectWarning(status.EventChangeHeld, "limit of 1000 routes, and this Ingress counts as 1001")
 		s.expectHeld("ingresses dev/large", "ingresses dormant/large")
 
 		// Neither adds a route, but a new leader must not conclude that they are being served.

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
 )
 
 // fetching returns a template with a critical HTTP resource that is not retained.
@@ -65,7 +66,7 @@ func TestRecovery_StartsPodsWhileCriticalHTTPResourceIsDown(t *testing.T) {
 		pass(30 * time.Second)
 		expect("the old pod under the standby", old, loaded)
 		expect("a new pod under the standby", fresh, loaded)
-		wantCondition := []string{"False", reasonNotCurrent, `httpResource "list" (https://lists.example.org): fetch failed: connection refused; using the previously fetched content`}
+		wantCondition := []string{"False", status.ReasonNotCurrent, `httpResource "list" (https://lists.example.org): fetch failed: connection refused; using the previously fetched content`}
 		if diff := cmp.Diff(wantCondition, in.condition(v1alpha1.ConditionHTTPResources)); diff != "" {
 			t.Errorf("condition under the standby (-want +got):\n%s", diff)
 		}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
+	"github.com/holdfast-project/holdfast/pkg/controller/health"
 )
 
 // preflightInterval is the delay between two checks for the CRDs, and the timeout of each request.
@@ -52,7 +53,7 @@ func (c *Controller) preflight(ctx context.Context) error {
 		}
 		if problem := err.Error(); problem != last {
 			last = problem
-			c.health.set(componentStart, problem)
+			c.replica.Health.Set(health.ComponentStart, problem)
 			klog.FromContext(ctx).Info("Waiting for Holdfast's CRDs to be installed", "err", err)
 		}
 		return false, nil
@@ -87,7 +88,7 @@ func (c *Controller) verifyCRDs(ctx context.Context, served []metav1.APIResource
 	ctx, cancel := context.WithTimeout(ctx, preflightInterval)
 	defer cancel()
 	path := "/openapi/v3/apis/" + v1alpha1.SchemeGroupVersion.String()
-	document, err := c.kubernetes.Discovery().RESTClient().Get().AbsPath(path).SetHeader("Accept", "application/json").DoRaw(ctx)
+	document, err := c.replica.Kubernetes.Discovery().RESTClient().Get().AbsPath(path).SetHeader("Accept", "application/json").DoRaw(ctx)
 	if err != nil {
 		return fmt.Errorf("reading the OpenAPI schemas of the CRDs: %w", err)
 	}
@@ -99,13 +100,13 @@ func (c *Controller) verifyCRDs(ctx context.Context, served []metav1.APIResource
 // come from the holder's clock. If the Lease cannot be read, the election reads it later and waits
 // for its holder.
 func (c *Controller) checkLeaseHolder(ctx context.Context, template *v1alpha1.HAProxyTemplateConfig) error {
-	settings := election.SettingsFor(template, c.identity)
+	settings := election.SettingsFor(template, c.replica.Identity)
 	if settings.Standalone {
 		return nil
 	}
 	var first *coordinationv1.Lease
 	err := wait.PollUntilContextTimeout(ctx, settings.RetryPeriod, settings.LeaseDuration, true, func(ctx context.Context) (done bool, err error) {
-		lease, err := c.kubernetes.CoordinationV1().Leases(c.options.Namespace).Get(ctx, settings.LeaseName, metav1.GetOptions{})
+		lease, err := c.replica.Kubernetes.CoordinationV1().Leases(c.options.Namespace).Get(ctx, settings.LeaseName, metav1.GetOptions{})
 		if err != nil {
 			klog.FromContext(ctx).V(2).Info("Starting leader election without knowing the Lease's holder", "lease", settings.LeaseName, "err", err)
 			return true, nil

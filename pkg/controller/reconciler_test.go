@@ -18,6 +18,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/leader"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -55,15 +57,15 @@ func TestReconciler_RendersPromptlyWhenRendersAreFast(t *testing.T) {
 		s.restart()
 		for i := range 3 { // the events of one change
 			s.setSite("a/site", fmt.Sprint(i))
-			pass(minQuiet / 2)
+			pass(leader.MinQuiet / 2)
 		}
-		pass(minQuiet)
+		pass(leader.MinQuiet)
 		if got := s.renders(); got != 2 {
 			t.Errorf("got %d renders after one change, want 2", got)
 		}
 		for i := range 10 {
 			s.setSite("a/site", fmt.Sprint("x", i))
-			pass(2 * minQuiet)
+			pass(2 * leader.MinQuiet)
 			if got := s.renders(); got != 3+i {
 				t.Errorf("got %d renders after %d changes", got, i+2)
 			}
@@ -73,12 +75,12 @@ func TestReconciler_RendersPromptlyWhenRendersAreFast(t *testing.T) {
 
 func TestReconciler_BatchesChangesWhenRendersAreSlow(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
-		s.haproxy.setDelay(maxQuiet)
+		s.haproxy.setDelay(leader.MaxQuiet)
 		s.restart()
 		before := s.renders()
 		for i := range 60 {
 			s.setSite("a/site", fmt.Sprint("x", i))
-			pass(maxQuiet / 2)
+			pass(leader.MaxQuiet / 2)
 		}
 		pass(time.Second)
 		if got := s.renders() - before; got < 8 || got > 13 {
@@ -204,7 +206,7 @@ func TestReconciler_RetriesFailedIntentWrite(t *testing.T) {
 		pass(5 * time.Second)
 		s.expectHistory("one")
 		s.server.Hooks(fakeapi.Hooks{})
-		pass(retryBackoff.Max)
+		pass(leader.RetryBackoff.Max)
 		s.expectHistory("one", "two")
 		s.expectChecks(2)
 	})
@@ -251,7 +253,7 @@ func TestReconciler_RetriesUnfinishedCheckWithBackoff(t *testing.T) {
 			t.Errorf("haproxy -c ran %d times in ten minutes, want 5 to 30", got)
 		}
 		s.haproxy.verdict.Store(nil)
-		pass(retryBackoff.Max + time.Second)
+		pass(leader.RetryBackoff.Max + time.Second)
 		s.expectHistory("one")
 	})
 }
@@ -261,14 +263,14 @@ func TestReconciler_WaitsForWatchesToSync(t *testing.T) {
 		s.objects.discoverable = make(chan struct{})
 		s.setSite("a/site", "one")
 		s.launch()
-		pass(syncGrace - time.Second)
+		pass(leader.SyncGrace - time.Second)
 		if got := s.condition(v1alpha1.ConditionValidated); got != nil {
 			t.Errorf("Validated = %q within the grace period, want none", got)
 		}
-		pass(retryBackoff.Max)
+		pass(leader.RetryBackoff.Max)
 		s.expectCondition(v1alpha1.ConditionValidated, "False InputUnavailable")
 		close(s.objects.discoverable)
-		pass(retryBackoff.Max)
+		pass(leader.RetryBackoff.Max)
 		s.expectHistory("one")
 	})
 }
@@ -318,10 +320,10 @@ func TestReconciler_ListedServersFollowCheckInOrder(t *testing.T) {
 				tc.change(s)
 				var address string
 				for i := range int(tc.checks)*4 + 1 {
-					pass(800*time.Millisecond - 2*maxQuiet)
+					pass(800*time.Millisecond - 2*leader.MaxQuiet)
 					address = fmt.Sprint("10.0.0.", i+2)
 					s.setEndpoint(address)
-					pass(2 * maxQuiet)
+					pass(2 * leader.MaxQuiet)
 				}
 				s.expectServed(tc.served)
 				pass(2 * checkTime)
@@ -434,7 +436,7 @@ func TestQueue_ObjectsAddedBetweenLeadersDoNotAffectOtherTenants(t *testing.T) {
 		s.setSite("shop/web", "shop")
 		s.put("Service", "shop/web", map[string]any{})
 		s.restart()
-		const count = maxListedInputs + 5
+		const count = status.MaxListedInputs + 5
 		s.restart(func() {
 			for i := range count {
 				s.setSite(fmt.Sprint("tenant/web", i), "faulty")

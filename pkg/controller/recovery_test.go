@@ -195,7 +195,7 @@ func TestRecoveryController_IsNoController(t *testing.T) {
 				t.Errorf("it exports %s, by which alerts count controllers", family.GetName())
 			}
 		}
-		if !p.health.ready.Load() {
+		if !p.health.IsReady() {
 			t.Error("it is not ready")
 		}
 	})

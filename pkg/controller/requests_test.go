@@ -7,10 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
-	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -50,18 +47,4 @@ func TestRequests_IdleLeaderWritesOnlyRenewals(t *testing.T) {
 			t.Errorf("%d renewals in an hour by %d processes", renewals, len(writers))
 		}
 	})
-}
-
-// outputOf renders a template without inputs.
-func outputOf(t *testing.T, spec v1alpha1.HAProxyTemplateConfigSpec) *checkpoint.Output {
-	t.Helper()
-	renderer, err := render.Compile(&v1alpha1.HAProxyTemplateConfig{Spec: spec})
-	if err != nil {
-		t.Fatal(err)
-	}
-	output, err := renderer.Render(t.Context(), render.Snapshot{}, render.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return output.Output
 }

@@ -14,6 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/health"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
 )
 
 // Damage is repaired within a minute, after which only the events show that it happened.
@@ -23,7 +25,7 @@ func TestRetention_ReportsTamperingInEvents(t *testing.T) {
 		in.set(version(1))
 		in.start("c1")
 		pass(2 * time.Minute)
-		if got := append(in.warnings(eventDamaged), in.warnings(eventRepaired)...); len(got) > 0 {
+		if got := append(in.warnings(status.EventDamaged), in.warnings(status.EventRepaired)...); len(got) > 0 {
 			t.Errorf("events %q before anything was changed", got)
 		}
 		files := in.haptic.HapticV1alpha1().HAProxyMapFiles(namespace)
@@ -38,7 +40,7 @@ func TestRetention_ReportsTamperingInEvents(t *testing.T) {
 		}
 		pass(2 * time.Minute)
 		in.newest()
-		for reason, want := range map[string]string{eventDamaged: "written by kubectl-edit at ", eventRepaired: "verified again"} {
+		for reason, want := range map[string]string{status.EventDamaged: "written by kubectl-edit at ", status.EventRepaired: "verified again"} {
 			if got := in.warnings(reason); len(got) != 1 || !strings.Contains(got[0], "file maps/hosts.map: ChecksumMismatch") || !strings.Contains(got[0], want) {
 				t.Errorf("events %s: %q, want one with the cause and %q", reason, got, want)
 			}
@@ -108,8 +110,8 @@ func TestRetention_ReportsUnstorableCheckpoint(t *testing.T) {
 				if got := in.condition(v1alpha1.ConditionRetained); writes > 40 || got[0] != "False" || !strings.Contains(got[2], named) {
 					t.Errorf("%d writes in 5 minutes, condition Retained = %q, want False and %s", writes, got, named)
 				}
-				problem := func() string { return c.problem(componentRetention) }
-				if got := in.warnings(reasonNotRetained); len(got) != 1 || problem() == "" {
+				problem := func() string { return c.problem(health.ComponentRetention) }
+				if got := in.warnings(status.ReasonNotRetained); len(got) != 1 || problem() == "" {
 					t.Errorf("events %q, health %q, want one event and the cause", got, problem())
 				}
 				in.pruned.Store(&nothing)

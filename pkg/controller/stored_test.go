@@ -24,6 +24,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/health"
+	"github.com/holdfast-project/holdfast/pkg/controller/leader"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -94,22 +97,22 @@ func TestStoredInputs_HeldTemplateIsReported(t *testing.T) {
 		s.expectEarlierRevisions()
 		since := time.Now()
 		s.breakTemplate()
-		if got := s.warnings(eventChangesHeld); len(got) != 1 {
+		if got := s.warnings(status.EventChangesHeld); len(got) != 1 {
 			t.Errorf("events = %q, want one", got)
 		}
 		for range 2 {
 			s.expectEarlierRevisions("template (CheckFailed)")
-			if got := s.report().Held[0].Since; got.Sub(since).Abs() > minVerdictInterval {
+			if got := s.report().Held[0].Since; got.Sub(since).Abs() > status.MinVerdictInterval {
 				t.Errorf("the template is held since %s, want %s", got, since)
 			}
-			if problem := s.leader.problem(componentRender); !strings.Contains(problem, "sever") || gauge() != 1 {
+			if problem := s.leader.problem(health.ComponentRender); !strings.Contains(problem, "sever") || gauge() != 1 {
 				t.Errorf("/healthz = %q, gauge = %v; want the template's error and 1", problem, gauge())
 			}
 			s.restart()
 		}
 		s.repairTemplate()
 		s.expectEarlierRevisions()
-		if problem := s.leader.problem(componentRender); problem != "" || gauge() != 0 || len(s.report().Held) > 0 {
+		if problem := s.leader.problem(health.ComponentRender); problem != "" || gauge() != 0 || len(s.report().Held) > 0 {
 			t.Errorf("after the repair: /healthz = %q, gauge = %v, held changes = %v", problem, gauge(), s.report().Held)
 		}
 	})
@@ -163,7 +166,7 @@ func TestStoredInputs_LostSecretRemovesNoRoute(t *testing.T) {
 				}
 
 				s.restart(lose)
-				s.expectCondition(v1alpha1.ConditionInputsStored, "False "+reasonInputsNotRestored, "cannot restore the template from Secret holdfast-inputs-")
+				s.expectCondition(v1alpha1.ConditionInputsStored, "False "+status.ReasonInputsNotRestored, "cannot restore the template from Secret holdfast-inputs-")
 				s.expectHistory("a1 b1")
 				s.repairTemplate()
 				pass(time.Minute)
@@ -189,8 +192,8 @@ func TestStoredInputs_FullQuotaStopsNoDeployment(t *testing.T) {
 		}})
 		s.repairTemplate()
 		s.expectServed("maxconn 10")
-		s.expectCondition(v1alpha1.ConditionInputsStored, "False "+reasonInputsNotStored, "cannot store the template", "exceeded quota")
-		if reference, events := s.intent().Inputs.Template, s.warnings(reasonInputsNotStored); reference != "" || len(events) != 1 {
+		s.expectCondition(v1alpha1.ConditionInputsStored, "False "+status.ReasonInputsNotStored, "cannot store the template", "exceeded quota")
+		if reference, events := s.intent().Inputs.Template, s.warnings(status.ReasonInputsNotStored); reference != "" || len(events) != 1 {
 			t.Errorf("reference = %q, events = %q; want no reference and one event", reference, events)
 		}
 		s.setSite("a/site", "faulty")
@@ -237,7 +240,7 @@ func TestStoredInputs_CollectsUnreferencedSecrets(t *testing.T) {
 		}
 		s.remove("ConfigMap", "a/site")
 		s.repairTemplate()
-		pass(storeInterval)
+		pass(leader.StoreInterval)
 		if got := len(s.inputSecrets()); got != 4 || !s.stores("maxconn 10") || s.stores(`"a1"`) {
 			t.Errorf("got %d input Secrets, want only the newest template, the index and the pieces of two namespaces", got)
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 )
 
@@ -382,7 +383,7 @@ func (s *tenants) expectOnlyHeld(name string) {
 
 func (s *tenants) expectNothingHeld() {
 	s.t.Helper()
-	if events := s.warnings(eventChangeHeld); len(events) > 0 {
+	if events := s.warnings(status.EventChangeHeld); len(events) > 0 {
 		s.t.Errorf("ChangeHeld events %q, want none", events)
 	}
 }

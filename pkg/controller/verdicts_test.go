@@ -19,11 +19,9 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/build"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -38,7 +36,7 @@ func (in *installation) report() *fleetstatus.Report {
 // expectEarlierRevisions checks the inputs of which an earlier revision is used. Each has the form "INPUT (REASON)".
 func (s *scenario) expectEarlierRevisions(want ...string) {
 	s.t.Helper()
-	pass(minVerdictInterval)
+	pass(status.MinVerdictInterval)
 	var got []string
 	for _, held := range s.report().Held {
 		if held.EarlierRevision {
@@ -131,7 +129,7 @@ func TestKstatus_RejectionDuringRolloutIsNotFinal(t *testing.T) {
 		s.restart()
 		expect := s.traceKstatus()
 		s.setConfig("{{ functionOfTheNextRelease }}")
-		pass(stallDelay / 2)
+		pass(status.StallDelay / 2)
 		s.addControllerPod("c2", "new")
 		pass(5 * time.Minute)
 		expect(kstatus.InProgressStatus)
@@ -140,25 +138,6 @@ func TestKstatus_RejectionDuringRolloutIsNotFinal(t *testing.T) {
 		pass(time.Minute)
 		expect(kstatus.FailedStatus)
 	})
-}
-
-func TestReadiness_NeedsNoPodIfNoneIsDesired(t *testing.T) {
-	accepted := fleetstatus.True(checkpoint.ReasonReady, "")
-	for name, tc := range map[string]struct {
-		readiness
-		inUse fleetstatus.Verdict
-		want  string
-	}{
-		"pods are desired":      {readiness{}, accepted, "False NoReadyProxy"},
-		"scaled to zero":        {readiness{scaledToZero: true}, accepted, "True ScaledToZero"},
-		"no pod for the canary": {readiness{scaledToZero: true, awaitsCanaryPod: true}, fleetstatus.Unknown(checkpoint.ReasonProgressing, ""), "True ScaledToZero"},
-		"rejected":              {readiness{scaledToZero: true}, fleetstatus.False("CheckFailed", ""), "False CheckFailed"},
-	} {
-		tc.report = &fleetstatus.Report{Rendering: accepted, Serving: fleetstatus.Serving(nil), InUse: tc.inUse}
-		if got := tc.ready(); fmt.Sprint(got.Status, " ", got.Reason) != tc.want {
-			t.Errorf("%s: Ready = %+v, want %s", name, got, tc.want)
-		}
-	}
 }
 
 func TestReport_SaysThatIntentCannotBeWritten(t *testing.T) {
@@ -248,14 +227,4 @@ func TestKstatus_NewControllerThatRejectsTheTemplateFails(t *testing.T) {
 		})
 		s.expectCondition(v1alpha1.ConditionStalled, "True CheckFailed")
 	})
-}
-
-// After an upgrade, the controller may be unable to render the template that the proxies still run.
-func TestInUse_CanaryDoesNotInheritFailureOfPreviousTemplate(t *testing.T) {
-	for _, phase := range []core.CanaryPhase{core.CanaryWaiting, core.CanaryRunning} {
-		s := loopState{Report: core.Report{Blocked: &build.Failure{Reason: "TemplateOutdated"}, CanaryPhase: phase, Canary: &fencing.Canary{}}}
-		if got := s.inUse(0); got.Reason != checkpoint.ReasonProgressing {
-			t.Errorf("phase %d: InUse = %+v, want Progressing", phase, got)
-		}
-	}
 }

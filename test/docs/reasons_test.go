@@ -20,7 +20,7 @@ const remediesPage = "docs/troubleshooting/reasons.md"
 var reasonFiles = []string{
 	"internal/stored/checkpoint/reasons.go", "internal/stored/checkpoint/reasons_fleet.go", "internal/stored/checkpoint/reasons_recovery.go", "internal/stored/checkpoint/published.go",
 	"internal/render/errors.go", "internal/ingress/model/reasons.go",
-	"pkg/controller/reporter.go", "pkg/controller/build/types.go",
+	"pkg/controller/status/reporter.go", "pkg/controller/build/types.go",
 	"pkg/controller/core/canary.go", "pkg/controller/core/gate.go", "pkg/controller/core/pods.go",
 }
 

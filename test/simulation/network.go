@@ -395,17 +395,25 @@ func componentAt(counter uintptr) string {
 		if strings.Contains(frame.Function, "(*ReportWriter)") {
 			return "report"
 		}
-		if _, rest, ours := strings.Cut(frame.Function, "/pkg/controller/"); ours && !strings.HasPrefix(rest, "election.(*") {
+		if _, rest, ours := strings.Cut(frame.Function, "/pkg/controller/"); ours && !isSharedCode(rest) {
 			part, _, _ := strings.Cut(rest, ".")
 			return part
-		}
-		if strings.Contains(frame.Function, "(*reporter)") {
-			return "status"
 		}
 		if !more {
 			return ""
 		}
 	}
+}
+
+// isSharedCode reports whether a function below pkg/controller connects or serves several components, and so does not
+// identify one.
+func isSharedCode(function string) bool {
+	for _, prefix := range []string{"election.(*", "leader.", "replica.", "standin."} {
+		if strings.HasPrefix(function, prefix) {
+			return true
+		}
+	}
+	return false
 }
 
 // bypassesSchedule reports whether a request is irrelevant to the simulation and is delivered

@@ -1,6 +1,11 @@
 // Package wakeup tells a goroutine that it has work.
 package wakeup
 
+import (
+	"context"
+	"time"
+)
+
 // Signal holds at most one pending notification, so that any number of changes trigger only one
 // reconciliation.
 type Signal chan struct{}
@@ -13,5 +18,16 @@ func (s Signal) Raise() {
 	select {
 	case s <- struct{}{}:
 	default:
+	}
+}
+
+// Sleep waits for d, or until ctx ends or wake is raised. wake may be nil.
+func Sleep(ctx context.Context, d time.Duration, wake Signal) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-wake:
+	case <-timer.C:
 	}
 }

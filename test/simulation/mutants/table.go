@@ -60,12 +60,12 @@ const (
 	secretCache    = "pkg/controller/publish/secrets.go"
 	verifier       = "pkg/controller/publish/verifier.go"
 	publishStep    = "pkg/controller/publish/step.go"
-	leaderTerm     = "pkg/controller/leaderterm.go"
-	recovery       = "pkg/controller/recovery.go"
+	leaderTerm     = "pkg/controller/leader/leaderterm.go"
+	recovery       = "pkg/controller/standin/recovery.go"
 	storeParts     = "pkg/controller/store/parts.go"
 	storeRun       = "pkg/controller/store/run.go"
-	loop           = "pkg/controller/loop.go"
-	effects        = "pkg/controller/effects.go"
+	loop           = "pkg/controller/leader/loop.go"
+	effects        = "pkg/controller/leader/effects.go"
 	builder        = "pkg/controller/build/builder.go"
 	coreCanary     = "pkg/controller/core/canary.go"
 	coreChanges    = "pkg/controller/core/changes.go"
@@ -81,7 +81,7 @@ const (
 	coreReport     = "pkg/controller/core/report.go"
 	storeLoad      = "pkg/controller/store/load.go"
 	storePieces    = "pkg/controller/store/pieces.go"
-	stored         = "pkg/controller/stored.go"
+	stored         = "pkg/controller/leader/stored.go"
 	fleetCanary    = "pkg/controller/fleet/canary.go"
 )
 
@@ -332,8 +332,8 @@ var mutants = []mutant{
 		"\tl.revisions.inputs.watches.Relist()\n",
 		"\tif !MUTANT {\n\t\tl.revisions.inputs.watches.Relist()\n\t}\n"}}},
 	{"inputs: stale template rendered", directed("TestLeaderChange_StaleCachesAreNotRendered"), []edit{{stored,
-		"affectsOutput(l.revisions.template, stored)",
-		"affectsOutput(l.revisions.template, stored) && !MUTANT"}}},
+		"replica.AffectsOutput(l.revisions.template, stored)",
+		"replica.AffectsOutput(l.revisions.template, stored) && !MUTANT"}}},
 	// Recovery.
 	{"recovery without the final confirmation", unit(recoveryPackage, "TestRecovery_RechecksIgnoredPod"), []edit{{fleetRecover,
 		"	bootstrap, err = r.confirmDecision(recoveryCtx, observed, d)\n",
@@ -385,9 +385,9 @@ var mutants = []mutant{
 	{"drain without publication", directed("TestDrain_WaitsForScheduledReload"), []edit{{leaderTerm,
 		"	if err := t.publisher.Flush(ctx); err != nil {",
 		"	if MUTANT {\n		return\n	}\n	if err := t.publisher.Flush(ctx); err != nil {"}}},
-	{"Retained not updated while blocked", fromSeed(6), []edit{{"pkg/controller/observer.go",
-		"	if !o.publisher.IsActive() || o.reporter.blocked.Load() {",
-		"	if (!o.publisher.IsActive() || o.reporter.blocked.Load()) && !MUTANT {"}}},
+	{"Retained not updated while blocked", fromSeed(6), []edit{{"pkg/controller/leader/observer.go",
+		"	if !o.publisher.IsActive() || o.reporter.IsBlocked() {",
+		"	if (!o.publisher.IsActive() || o.reporter.IsBlocked()) && !MUTANT {"}}},
 	{"scheduled reload treated as a receipt", directed("TestDrain_WaitsForScheduledReload"), []edit{{fleetAnswer,
 		"	case response.Mode != api.OutcomeScheduled:",
 		"	case response.Mode != api.OutcomeScheduled || MUTANT:"}, {fleetAnswer,

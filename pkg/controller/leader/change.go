@@ -1,0 +1,214 @@
+package leader
+
+import (
+	"cmp"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/internal/render/watches"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
+)
+
+// maxChangeNameBytes bounds each name in a fencing.Change. A custom template can choose longer backend names.
+const maxChangeNameBytes = 253
+
+// lastRecorded is the output of the last confirmed intent, with which the next one is compared for the change log.
+type lastRecorded struct {
+	// id is zero if there is no intent yet.
+	id checkpoint.OutputID
+	// plan and table are nil if a predecessor recorded the output and left no checkpoint of it. table is a function
+	// because a new leader rarely needs it.
+	plan  *plan.Plan
+	table func() *routing.Table
+	// template is the hash of the template.
+	template string
+	// objects is nil if a predecessor recorded the output and its stored objects are lost.
+	objects render.Snapshot
+}
+
+func recordedFrom(r core.Record) lastRecorded {
+	return lastRecorded{
+		id: r.Output.ID, plan: r.Output.Prepared.Plan, table: func() *routing.Table { return r.Output.Table },
+		template: r.Template, objects: r.Objects,
+	}
+}
+
+// inheritedFrom describes a predecessor's output. stored is its checkpoint, or nil.
+func inheritedFrom(intent fencing.Intent, stored *checkpoint.Output, objects render.Snapshot) lastRecorded {
+	last := lastRecorded{id: intent.Output(), template: intent.Inputs.Template, objects: objects}
+	if stored != nil {
+		last.plan = stored.Plan
+		last.table = func() *routing.Table { return routing.Of(stored, nil) }
+	}
+	return last
+}
+
+// changeTo describes the next output. It returns nil if only servers differ. template identifies the template
+// of that output.
+func (last lastRecorded) changeTo(next core.Record, changes []render.Change, template fencing.ChangeCause) *fencing.Change {
+	if plan.DifferOnlyInServers(last.plan, next.Output.Prepared.Plan) {
+		return nil
+	}
+	c := &fencing.Change{}
+	switch {
+	case last.id.Checksum == "":
+		c = describeDifference(routing.Diff(nil, next.Output.Table))
+	case last.table != nil:
+		c = describeDifference(routing.Diff(last.table(), next.Output.Table))
+	}
+	c.Incomplete = last.id.Checksum != "" && (last.objects == nil || last.table == nil)
+
+	if last.template != next.Template {
+		c.Causes = append(c.Causes, template)
+	}
+	// Endpoints and statuses change all the time, so they are causes only if nothing else has changed.
+	if edits := slices.DeleteFunc(slices.Clone(changes), isRoutineChange); len(edits)+len(c.Causes) > 0 {
+		changes = edits
+	}
+	listed := min(len(changes), fencing.MaxChangeNames-len(c.Causes))
+	for _, change := range changes[:listed] {
+		c.Causes = append(c.Causes, causeOf(change))
+	}
+	c.OmittedCauses = len(changes) - listed
+	return c
+}
+
+func (last lastRecorded) changedObjects(objects render.Snapshot) []render.Change {
+	if last.objects == nil {
+		return nil
+	}
+	// A predecessor's revisions lack their resourceVersions, and some lack their content.
+	return slices.DeleteFunc(objects.Diff(last.objects), func(c render.Change) bool {
+		return c.Old != nil && c.Old.GetResourceVersion() == "" && slices.Contains([]string{"", core.ContentHash(c.New)}, core.ContentHash(c.Old))
+	})
+}
+
+// changedServices returns the routed Services that were created, or whose selector, ports or type changed. That sends
+// requests to other pods, although the output may stay the same.
+func changedServices(changes []render.Change, routed render.ServiceBackends) (causes []fencing.ChangeCause) {
+	target := func(o *unstructured.Unstructured) []any {
+		spec, _ := o.Object["spec"].(map[string]any)
+		return []any{spec["selector"], spec["ports"], spec["type"]}
+	}
+	isRouted := sync.OnceValue(func() map[[2]string]bool {
+		names := make(map[[2]string]bool, len(routed))
+		for _, b := range routed {
+			names[[2]string{b.Key.Namespace, b.Key.Service}] = true
+		}
+		return names
+	})
+	for _, c := range changes {
+		changed := c.New != nil && c.New.GetKind() == "Service" && (c.Old == nil || !reflect.DeepEqual(target(c.Old), target(c.New)))
+		if changed && isRouted()[[2]string{c.Key.Namespace, c.Key.Name}] {
+			causes = append(causes, causeOf(c))
+		}
+	}
+	return causes
+}
+
+// withServices returns c, or a change that only names the Services if c is nil.
+func withServices(c *fencing.Change, services []fencing.ChangeCause) *fencing.Change {
+	if c != nil || len(services) == 0 {
+		return c
+	}
+	listed := min(len(services), fencing.MaxChangeNames)
+	return &fencing.Change{Causes: services[:listed], OmittedCauses: len(services) - listed}
+}
+
+// isRoutineChange reports whether a change affects only endpoints or the status of an object.
+func isRoutineChange(c render.Change) bool {
+	return build.IsEndpointChange(c) || c.Old != nil && c.New != nil && reflect.DeepEqual(editable(c.Old), editable(c.New))
+}
+
+// editable returns the fields of an object that its author chooses, and its UID.
+func editable(o *unstructured.Unstructured) map[string]any {
+	fields := maps.Clone(o.Object)
+	metadata, _ := fields["metadata"].(map[string]any)
+	fields["metadata"] = map[string]any{"uid": metadata["uid"], "labels": metadata["labels"], "annotations": metadata["annotations"]}
+	delete(fields, "status")
+	return fields
+}
+
+// setsFields reports whether an edit has added or changed a value. Kubernetes records no field manager for a removal.
+func setsFields(before, after any) bool {
+	switch after := after.(type) {
+	case map[string]any:
+		fields, _ := before.(map[string]any)
+		for name, value := range after {
+			if setsFields(fields[name], value) {
+				return true
+			}
+		}
+		return false
+	case []any:
+		items, _ := before.([]any)
+		for _, item := range items {
+			if len(after) > 0 && !setsFields(item, after[0]) {
+				after = after[1:]
+			}
+		}
+		return len(after) > 0
+	}
+	return after != nil && !reflect.DeepEqual(before, after)
+}
+
+func causeOf(c render.Change) fencing.ChangeCause {
+	cause := fencing.ChangeCause{Kind: cmp.Or(c.New, c.Old).GetKind(), Namespace: c.Key.Namespace, Name: c.Key.Name, Deleted: c.New == nil}
+	if c.New != nil && c.Key.Resource != render.DocumentResource {
+		cause.ResourceVersion = c.New.GetResourceVersion()
+		if c.Old == nil || setsFields(editable(c.Old), editable(c.New)) {
+			cause.FieldManager = watches.FieldManagerOf(c.New)
+		}
+	}
+	return cause
+}
+
+// causeOf identifies a revision of the template. The writer is known only for the newest one.
+func (r *revisions) causeOf(hash string) fencing.ChangeCause {
+	cause := fencing.ChangeCause{Kind: v1alpha1.KindTemplateConfig, Namespace: r.template.Namespace, Name: r.template.Name}
+	if hash == r.newest.hash {
+		cause.ResourceVersion = r.template.ResourceVersion
+		cause.FieldManager = convert.LastWriters(r.template.ManagedFields)
+	}
+	return cause
+}
+
+func describeDifference(d routing.Difference) *fencing.Change {
+	var backends []string
+	for _, route := range slices.Concat(d.Routes.Changed, d.Routes.Added, d.Routes.Removed) {
+		backends = append(backends, route.Backend)
+	}
+	d.Backends.Changed = nil // only their servers have changed
+	return &fencing.Change{
+		Routes: countChanges(d.Routes), Backends: countChanges(d.Backends), TLSNames: countChanges(d.TLSNames),
+		BackendNames: firstNames(backends), Certificates: firstNames(slices.Concat(d.TLSNames.Changed, d.TLSNames.Added, d.TLSNames.Removed)),
+	}
+}
+
+func countChanges[T any](c routing.Changes[T]) fencing.ChangeCounts {
+	return fencing.ChangeCounts{Added: int32(len(c.Added)), Removed: int32(len(c.Removed)), Changed: int32(len(c.Changed))}
+}
+
+// firstNames returns as many distinct names as a fencing.Change can list.
+func firstNames(all []string) (names []string) {
+	for _, name := range all {
+		name = textutil.Truncate(name, maxChangeNameBytes)
+		if len(names) < fencing.MaxChangeNames && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,237 @@
+package leader
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/health"
+)
+
+// This file has the parts of the loop that talk to the API server and to the pods.
+
+// compare returns the tables for the gate.
+func (l *loop) compare(ctx context.Context, e core.Compare) core.Compared {
+	var reference *routing.Table
+	if e.Reference != nil {
+		reference = l.builder.Table(ctx, l.revisions.renderer(e.Reference.Template), *e.Reference)
+	}
+	served, others := routing.WithEndpoints(l.endpoints, e.Served, e.Candidate, reference)
+	return core.Compared{Job: e.Job, Served: served, Candidate: others[0], Reference: others[1]}
+}
+
+// readServed takes the served certificates from the checkpoint. A recreated template has none, but this process may
+// remember them.
+func (l *loop) readServed(ctx context.Context, e core.ReadServed) core.ServedRead {
+	found, err := l.recovery.Served(ctx, e.Canary)
+	served := build.Served{Table: found.Table}
+	if found.Checkpoint != nil {
+		served.Certificates = render.CertificatesOf(found.Checkpoint)
+	} else if remembered := l.certificates.Load(); remembered != nil {
+		served.Certificates = *remembered
+	}
+	return core.ServedRead{Served: served, Err: err}
+}
+
+// startTrial records a canary in the intent and then hands it to the fleet.
+func (l *loop) startTrial(ctx, renderCtx context.Context, e core.StartTrial) core.TrialStarted {
+	if e.Optional && l.fleet.ServesNothing(renderCtx) {
+		return core.TrialStarted{Job: e.Job}
+	}
+	record := e.Canary
+	pod, err := l.fleet.ChooseCanaryPod(renderCtx)
+	if err == nil {
+		record.PlanID = e.Output.ID.PlanID
+		record.PodName = pod.Name
+		record.PodUID = pod.UID
+		err = l.intent.syncCanary(ctx, &record)
+	}
+	if err != nil {
+		klog.FromContext(ctx).V(2).Info("Could not start a canary, will retry", "err", err)
+		return core.TrialStarted{Job: e.Job, Err: err}
+	}
+	trial := fleet.Canary{Pod: pod, Output: e.Output.Prepared.WithSequence(e.Sequence)}
+	if !record.Search && !record.WithoutProbes {
+		trial.Probes = l.pods.AppendKubeletProbes(agentProbes(l.revisions.newest.spec, l.revisions.baseSpec()))
+	}
+	l.fleet.StartCanary(trial)
+	klog.FromContext(ctx).Info("Started a canary", "generation", record.Generation, "plan", record.PlanID, "pod", record.PodName, "search", record.Search)
+	return core.TrialStarted{Job: e.Job, Canary: &record}
+}
+
+// agentProbes returns the probes of a new template. Those that the previous template lacks must pass even if they
+// failed before, because they describe only the new one. previous is nil if it is not known.
+func agentProbes(spec, previous *v1alpha1.HAProxyTemplateConfigSpec) []api.Probe {
+	probes := make([]api.Probe, len(spec.Rollout.Probes))
+	for i, p := range spec.Rollout.Probes {
+		probes[i] = api.Probe{
+			Name: p.Name, Protocol: api.Protocol(p.Protocol), Port: p.Port, Host: p.Host, Path: p.Path, ExpectedStatus: p.ExpectedStatus,
+			Required: previous != nil && !slices.Contains(previous.Rollout.Probes, p),
+		}
+	}
+	return probes
+}
+
+func (l *loop) finishTrial(ctx, renderCtx context.Context) {
+	result, ended := l.fleet.CanaryResult()
+	if !ended || l.machine == nil {
+		return
+	}
+	if before := l.machine.Report(); before.CanaryPhase == core.CanaryRunning {
+		l.reporter.ReportCanaryResult(ctx, before.Canary, result)
+	}
+	l.step(renderCtx, core.TrialEnded{Result: result})
+}
+
+// record runs a Record effect. ctx is the term's context: a write that has begun is completed during a drain.
+func (l *loop) record(ctx, renderCtx context.Context, e core.Record) core.Recorded {
+	err := l.deploy(ctx, renderCtx, e)
+	if err == nil {
+		err = l.intent.syncCanary(ctx, e.Canary)
+		if !e.HoldsPod {
+			l.fleet.EndCanary()
+		}
+	}
+	l.reporter.Health.Set(health.ComponentDeploy, errorText(err))
+	l.state.RecordError = errorText(err)
+	if err == nil {
+		l.failures = 0
+		l.report(ctx) // during a drain too, because the drain needs an unblocked publisher
+		return core.Recorded{}
+	}
+	if renderCtx.Err() == nil {
+		klog.FromContext(ctx).Error(err, "Could not record the intent, so the output is not deployed")
+	}
+	l.retryLater()
+	return core.Recorded{Err: err}
+}
+
+// deploy brings the stored inputs, the intent and the fleet up to date. The Secrets are written before the intent
+// that references them, and unreferenced ones are deleted only after it.
+func (l *loop) deploy(ctx, renderCtx context.Context, e core.Record) error {
+	if e.Output == nil {
+		return nil
+	}
+	l.revisions.follow(ctx, l.machine)
+	l.revisions.inputs.documents.Accept(e.Objects.Documents())
+	inputs := l.save(renderCtx, e)
+	if err := renderCtx.Err(); err != nil {
+		return err // a canceled Save must not drop references
+	}
+	if err := l.intent.sync(ctx, renderCtx, e, inputs, l.store.Key()); err != nil {
+		return fmt.Errorf("recording the intent for plan %s: %w", e.Output.ID.PlanID, err)
+	}
+	l.store.Recorded()
+	l.certificates.Store(new(e.Output.Ingresses.ServedCertificates))
+	return nil
+}
+
+// recoverWhileSearching starts new pods from the checkpoint while a leader that has not deployed yet finishes its
+// search.
+func (l *loop) recoverWhileSearching() {
+	if l.intent.current != nil {
+		return
+	}
+	if failure := l.machine.Report().Searching; failure != nil {
+		l.recovery.SetRenderError(failure.Reason, failure.Message)
+	}
+}
+
+func (l *loop) report(ctx context.Context) { l.publish(ctx, l.machine.Report()) }
+
+// publish completes the machine's report, and passes it to everything that depends on it.
+func (l *loop) publish(ctx context.Context, report core.Report) {
+	// 1. The goroutine that writes the verdicts gets every state.
+	isRecorded := report.Output != nil && l.intent.isCurrent(report.Output)
+	l.updateState(report, isRecorded)
+	l.fleetReporter.SetState(l.state)
+
+	// 2. Each write of the template's status costs three requests, so it waits for a result.
+	blocked := report.Blocked
+	switch {
+	case ctx.Err() != nil:
+		return // the term is ending
+	case report.BlockedIsOutdated:
+		return // a repaired generation must not inherit the error of the one before
+	case blocked != nil:
+	case !isRecorded, report.Evaluating && cmp.Or(report.Degraded, report.TemplateFailure) == nil && report.Output == l.reporter.LastOutput():
+		return
+	}
+
+	// 3. Tell recovery, the publisher and the operator whether there is a usable output.
+	l.recovery.SetBlocked(blocked != nil)
+	if blocked != nil && !l.revisions.policy().PublishesWhileBlocked() {
+		l.publisher.Block()
+	} else {
+		l.publisher.Unblock()
+	}
+	state := l.state
+	if l.intent.current == nil {
+		l.recovery.SetRenderError(blocked.Reason, blocked.Message)
+		state.Output = nil
+	}
+	l.reporter.Report(ctx, state)
+	if at, due := l.reporter.ReportUsage(ctx, l.revisions.template, l.builder, state.Output); due {
+		l.timer.wakeAt(at)
+	}
+}
+
+func (l *loop) updateState(report core.Report, isRecorded bool) {
+	s := &l.state
+	s.Report = report
+	s.Template = l.revisions.template
+	s.Generation = s.Template.Generation
+	s.Recorded = l.intent.last.id
+	s.WatchError = strings.Join(l.revisions.inputs.watches.Problems(), "; ")
+	s.FetchError = strings.Join(l.revisions.inputs.documents.Problems(), "; ")
+	if isRecorded {
+		s.Deployed = report.Output
+		s.HeldChanges = l.heldChanges(report)
+	}
+	if !report.NewestAccepted || s.TemplateHash != l.revisions.newest.hash {
+		s.TemplateHash = l.revisions.newest.hash
+		s.TemplateSequence = 0
+	}
+	if report.NewestAccepted && isRecorded && s.TemplateSequence == 0 {
+		s.TemplateSequence = l.intent.current.Sequence
+	}
+}
+
+// heldChanges lists the inputs whose newest revision the intended output does not use.
+func (l *loop) heldChanges(report core.Report) (list []fleetstatus.HeldChange) {
+	if report.TemplateHeld {
+		list = append(list, fleetstatus.HeldChange{Input: core.TemplateName, Reason: report.TemplateFailure.Reason, EarlierRevision: true})
+	}
+	if spec := l.revisions.baseSpec(); spec != nil {
+		documents, _ := l.revisions.inputs.documents.Documents(spec.HTTPResources) // an error is reported as Blocked
+		for _, d := range documents {
+			if key := (core.Key{Resource: render.DocumentResource, Name: d.Name}); d.Restored {
+				list = append(list, fleetstatus.HeldChange{Input: key.String(), Reason: string(render.ReasonInputUnavailable), EarlierRevision: true})
+			}
+		}
+	}
+	for _, h := range report.Held {
+		list = append(list, fleetstatus.HeldChange{Input: h.Key.String(), Reason: h.Reason, EarlierRevision: h.Old != nil})
+	}
+	return list
+}
+
+// errorText returns the text of err, or "" if it is nil.
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}

@@ -1,0 +1,200 @@
+package leader
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/render/httpsource"
+	"github.com/holdfast-project/holdfast/internal/render/watches"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/store"
+)
+
+// SyncGrace is how long the watches and first fetches of a template revision may take
+// before they count as a failure.
+const SyncGrace = 10 * time.Second
+
+// Inputs runs the watches and HTTP fetches of the newest template and, on the leader, of the base's template.
+// It outlives terms, so a replica has already fetched the HTTP resources when it becomes the leader.
+type Inputs struct {
+	watches   *watches.Set
+	documents *httpsource.Sources
+
+	mu           sync.Mutex
+	newest, base v1alpha1.HAProxyTemplateConfigSpec
+	// opened is false until Open is called. Until then, nothing is watched or fetched.
+	opened bool
+}
+
+// NewInputs returns Inputs that watch and fetch nothing until Open is called.
+func NewInputs(watches *watches.Set, documents *httpsource.Sources) *Inputs {
+	return &Inputs{watches: watches, documents: documents}
+}
+
+// Wait returns when the watches and fetches have stopped.
+func (in *Inputs) Wait() {
+	in.watches.Wait()
+	in.documents.Wait()
+}
+
+// Open starts the watches and fetches.
+func (in *Inputs) Open(ctx context.Context) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.opened = true
+	in.update(ctx)
+}
+
+// SetNewest watches and fetches the inputs of the newest template. spec is nil if there is none.
+func (in *Inputs) SetNewest(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) {
+	in.set(ctx, &in.newest, spec)
+}
+
+// setBase watches and fetches the inputs of the base's template. spec may be nil.
+func (in *Inputs) setBase(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) {
+	in.set(ctx, &in.base, spec)
+}
+
+func (in *Inputs) set(ctx context.Context, field, spec *v1alpha1.HAProxyTemplateConfigSpec) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	*field = (v1alpha1.HAProxyTemplateConfigSpec{})
+	if spec != nil {
+		*field = *spec
+	}
+	if in.opened {
+		in.update(ctx)
+	}
+}
+
+// update runs exactly the watches and fetches that the two revisions need. The caller must hold in.mu.
+func (in *Inputs) update(ctx context.Context) {
+	err := errors.Join(
+		in.watches.Update(watches.Of(&in.newest), watches.Of(&in.base)),
+		in.documents.Update(in.newest.HTTPResources, in.base.HTTPResources))
+	if err != nil {
+		// The leader reports the same error when it compiles the template.
+		klog.FromContext(ctx).V(2).Info("Ignoring invalid inputs of the template", "err", err)
+	}
+}
+
+// revision is one compiled revision of the template.
+type revision struct {
+	// spec and hash are the result of store.RenderSpec.
+	spec *v1alpha1.HAProxyTemplateConfigSpec
+	hash string
+	// renderer and filter are nil if err is set.
+	renderer *render.Renderer
+	filter   *render.ChangeFilter
+	err      error
+	// firstSeen is when the revision was compiled. Its SyncGrace starts at that time.
+	firstSeen time.Time
+}
+
+// compile compiles spec as a revision of template.
+func compile(template *v1alpha1.HAProxyTemplateConfig, spec *v1alpha1.HAProxyTemplateConfigSpec, hash string) *revision {
+	rev := &revision{spec: spec, hash: hash, firstSeen: time.Now()}
+	if err := httpsource.Validate(spec.HTTPResources); err != nil {
+		rev.err = &render.Error{Reason: render.ReasonTemplateInvalid, Err: err}
+		return rev
+	}
+	rev.renderer, rev.err = render.Compile(&v1alpha1.HAProxyTemplateConfig{ObjectMeta: template.ObjectMeta, Spec: *spec})
+	if rev.err == nil {
+		rev.filter = rev.renderer.NewChangeFilter()
+	}
+	return rev
+}
+
+// load returns everything that a revision is rendered from. If only an HTTP resource is missing, the source
+// still has the watched objects, so that a blocked leader can name the changes that wait.
+func (in *Inputs) load(ctx context.Context, rev *revision) core.Source {
+	source := core.Source{Template: rev.hash}
+	err := rev.err
+	if err == nil {
+		source.Classes = rev.renderer.Classes()
+		source.Objects, err = in.snapshot(ctx, rev.spec)
+	}
+	if err == nil {
+		source.Objects = rev.filter.Apply(source.Objects, in.watches.Accepted())
+	}
+	syncing := errors.Is(err, watches.ErrNotSynced) || errors.Is(err, httpsource.ErrPending)
+	source.Pending = syncing && time.Since(rev.firstSeen) < SyncGrace
+	if err != nil && !source.Pending {
+		source.Failure = build.FailureOf(err, nil)
+	}
+	return source
+}
+
+func (in *Inputs) snapshot(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) (render.Snapshot, error) {
+	objects, err := in.watches.Snapshot(ctx, watches.Of(spec))
+	if err != nil {
+		return nil, err
+	}
+	documents, err := in.documents.Documents(spec.HTTPResources)
+	if errors.Is(err, httpsource.ErrTooLarge) {
+		return objects, &render.Error{Reason: render.ReasonTooLarge, Err: err}
+	} else if err != nil {
+		return objects, &render.Error{Reason: render.ReasonInputUnavailable, Err: err}
+	}
+	var kind render.Kind
+	for _, d := range documents {
+		kind.Objects = append(kind.Objects, documentObject(d))
+	}
+	objects[render.DocumentResource] = kind
+	return objects, nil
+}
+
+// documentObject wraps an HTTP resource as an object, so that its changes are held like those of one.
+func documentObject(d httpsource.Document) *core.Object {
+	o := render.NewDocument(d.Name, d.Text)
+	if d.Critical {
+		render.MarkCritical(o)
+	}
+	o.SetResourceVersion(d.Digest) // empty if it was never fetched
+	return o
+}
+
+// mayRetain reports whether the body of an HTTP resource may be stored and restored. The newest spec decides, even if
+// the resource belongs to an earlier revision of the template.
+func mayRetain(newest *v1alpha1.HAProxyTemplateConfigSpec, name, url string) bool {
+	for otherName, other := range newest.HTTPResources {
+		if (otherName == name || other.URL == url) && other.Retain != nil && !*other.Retain {
+			return false
+		}
+	}
+	return !newest.Recovery.Strict
+}
+
+// restoreDocuments hands the stored bodies of spec's HTTP resources to their fetchers and
+// returns them as objects. A body that is not stored becomes a stub.
+func (in *Inputs) restoreDocuments(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, stored map[string]string) (accepted []*core.Object) {
+	for name, resource := range spec.HTTPResources {
+		if text, ok := stored[store.URLHash(resource.URL)]; ok && mayRetain(newest, name, resource.URL) {
+			content := in.documents.Restore(name, resource.URL, text)
+			accepted = append(accepted, documentObject(httpsource.Document{Name: name, Critical: resource.Critical, Content: content}))
+		} else {
+			accepted = append(accepted, core.NewStub(core.Key{Name: name}, render.KindDocument, "", ""))
+		}
+	}
+	return accepted
+}
+
+// documentsToStore returns the accepted bodies that may be retained, by URL hash.
+func documentsToStore(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, objects render.Snapshot) map[string]string {
+	texts := objects.Documents()
+	bodies := map[string]string{}
+	for _, o := range objects[render.DocumentResource].Objects {
+		name := o.GetName()
+		if url := spec.HTTPResources[name].URL; o.GetResourceVersion() != "" && mayRetain(newest, name, url) {
+			bodies[store.URLHash(url)] = texts[name]
+		}
+	}
+	return bodies
+}

@@ -1,0 +1,149 @@
+package leader
+
+import (
+	"bytes"
+	"context"
+	"reflect"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/access"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/election"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+)
+
+// intentWriter records outputs as the intent and then hands them to the fleet.
+type intentWriter struct {
+	term      *election.Term
+	fleet     *fleet.Fleet
+	publisher *publish.Publisher
+	observer  *observer
+
+	// current is the output that the fleet was last given, or nil.
+	current *fleet.Prepared
+	// last is what the next change is compared with. templateCause identifies a revision of the template by its hash.
+	last          lastRecorded
+	templateCause func(hash string) fencing.ChangeCause
+	// removed are the protected paths that this term has stopped serving.
+	removed []access.Removed
+	// inputs are the references to the stored inputs in the last confirmed intent, and writtenAt is
+	// the time of that write. Until this term's first write they are the predecessor's.
+	inputs    fencing.Inputs
+	writtenAt time.Time
+	// key signed the last confirmed intent. It is nil until this term has signed one.
+	key []byte
+	// unconfirmed means that the last write failed but may have been stored.
+	unconfirmed bool
+	// canary is the canary in the last confirmed intent. canaryUnconfirmed means that a later write
+	// may have changed it.
+	canary            *fencing.Canary
+	canaryUnconfirmed bool
+}
+
+// sync makes the record's output the intent, with the given references, and deploys it. It does
+// nothing if both are already recorded. A write also stores the record's canary. key is the term's
+// current signing key, or nil.
+//
+// ctx is the term's context. renderCtx ends earlier, when the term is drained: a write
+// that has begun is completed and its output is deployed.
+func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, inputs fencing.Inputs, key []byte) error {
+	output := w.current
+	if output == nil || output.Sequence != record.Sequence {
+		output = record.Output.Prepared.WithSequence(record.Sequence)
+	}
+	newOutput := w.unconfirmed || output != w.current
+	// After a change of the key, write every signed field again. The old key may have been used to forge them.
+	newKey := !bytes.Equal(key, w.key)
+	changes := w.last.changedObjects(record.Objects)
+	services := changedServices(changes, record.Output.Services)
+	if !newOutput && !newKey && len(services) == 0 && reflect.DeepEqual(inputs, w.inputs) {
+		w.last = recordedFrom(record)
+		return nil
+	}
+	// No pod may be starting from a checkpoint when another output becomes the intent.
+	if err := w.fleet.StopRecovery(renderCtx); err != nil {
+		return err
+	}
+	described := w.describe(output, inputs)
+	described.Canary = record.Canary
+	described.Previous = w.last.id.Checksum
+	difference := access.Difference{Removed: w.removed}
+	if described.Checksum != described.Previous {
+		described.Change = w.last.changeTo(record, changes, w.templateCause(record.Template))
+		difference = w.last.accessTo(output.Plan.Maps, w.removed)
+	}
+	described.Change = withServices(described.Change, services)
+	described.Weakenings = describeWeakenings(difference, changes)
+	if w.last.template == record.Template { // other rules can give the same rows another meaning
+		described.AccessChanged = difference.Changed
+	}
+	err := w.term.Record(ctx, described)
+	w.unconfirmed = err != nil
+	w.canaryUnconfirmed = err != nil
+	if err != nil {
+		return err
+	}
+	w.last = recordedFrom(record)
+	w.removed = difference.Removed
+	w.inputs = inputs
+	w.canary = described.Canary
+	w.writtenAt = time.Now()
+	w.key = key
+	if newOutput {
+		// Tell the publisher about the output before any pod can return a receipt for it.
+		w.publisher.EnqueueOutput(output.Output, output.OutputID(), output.Sequence)
+		w.fleet.Deploy(output)
+		w.current = output
+		klog.FromContext(ctx).Info("Recorded and deployed an output",
+			"plan", output.Plan.ID, "checksum", output.Checksum(), "sequence", output.Sequence, "files", len(output.Artifacts)+1)
+	}
+	return nil
+}
+
+// isCurrent reports whether output is the confirmed intent.
+func (w *intentWriter) isCurrent(output *build.Output) bool {
+	return w.current != nil && !w.unconfirmed && w.current.OutputID() == output.ID
+}
+
+// syncCanary stores a canary, which may be nil, unless the intent already has it.
+func (w *intentWriter) syncCanary(ctx context.Context, canary *fencing.Canary) error {
+	if canary.Equal(w.canary) && !w.canaryUnconfirmed {
+		return nil
+	}
+	err := w.term.SetCanary(ctx, canary)
+	w.canaryUnconfirmed = err != nil
+	if err == nil {
+		w.canary = canary
+	}
+	return err
+}
+
+// inherit takes over the predecessor's references and canary. intent must come from
+// store.Load, because this term signs what it inherits. stored is the intent's checkpoint, or nil.
+func (w *intentWriter) inherit(intent fencing.Intent, stored *checkpoint.Output, objects render.Snapshot) {
+	w.inputs = intent.Inputs
+	w.canary = intent.Canary
+	w.last = inheritedFrom(intent, stored, objects)
+}
+
+// describe returns an output as the intent and its history store it.
+func (w *intentWriter) describe(output *fleet.Prepared, inputs fencing.Inputs) fencing.Output {
+	o := fencing.Output{
+		PlanID: output.Plan.ID, Checksum: output.Checksum(), Inputs: inputs,
+		// Record Term.Epoch, because that is the epoch that pods receive. The Lease's epoch can be higher while the
+		// epoch is being raised.
+		Position: fencing.Position{Epoch: w.term.Epoch(), Sequence: output.Sequence},
+		Time:     time.Now(), Outcomes: w.publisher.Outcomes(),
+	}
+	if checksum := w.observer.rejected.Load(); checksum != nil {
+		o.Outcomes[*checksum] = max(o.Outcomes[*checksum], fencing.OutcomeRefused)
+	}
+	return o
+}

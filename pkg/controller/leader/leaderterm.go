@@ -1,0 +1,152 @@
+package leader
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
+	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/election"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
+	"github.com/holdfast-project/holdfast/pkg/controller/replica"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
+	"github.com/holdfast-project/holdfast/pkg/controller/store"
+)
+
+// flushReserve is the part of a drain that is reserved for publishing receipts, so that one hung pod cannot prevent
+// the receipts of the other pods from being published.
+const flushReserve = 4 * time.Second
+
+// Rendering is the state that a process keeps for rendering, from one term to the next.
+type Rendering struct {
+	// Inputs is set before the first election.
+	Inputs *Inputs
+	// InputsChanged is raised when the next render might differ.
+	InputsChanged wakeup.Signal
+	// Reserved are the administrative ports of the fleet's pods, which are an input of rendering in strict mode.
+	Reserved atomic.Pointer[addresses.Reserved]
+	// Certificates are those of the last output that this process deployed or inherited, or nil.
+	Certificates atomic.Pointer[certificates.Served]
+	// SizeLimit is the size limit of a checkpoint in bytes.
+	SizeLimit int
+}
+
+// driver chooses the outputs of a Term, and passes a status.State to its reporters.
+type driver interface {
+	// run works until driverCtx ends. ctx is the term's context, which outlasts driverCtx during a drain.
+	run(ctx, driverCtx context.Context)
+}
+
+// Term owns the components that deploy, publish and report during one leadership term. Only its driver knows where
+// outputs come from.
+type Term struct {
+	driver        driver
+	intent        *intentWriter
+	fleet         *fleet.Fleet
+	recovery      *recovery.Recovery
+	publisher     *publish.Publisher
+	store         *store.Store
+	reporter      *status.Reporter
+	fleetReporter *status.FleetReporter
+
+	// driverCtx ends when a drain starts, ahead of the term. driverDone is closed when the driver has stopped.
+	driverCtx  context.Context
+	stopDriver context.CancelFunc
+	driverDone chan struct{}
+}
+
+// NewTerm returns a term that renders. ctx is the term's context.
+func NewTerm(ctx context.Context, r *replica.Replica, rendering *Rendering, template *v1alpha1.HAProxyTemplateConfig, term *election.Term) *Term {
+	t := &Term{driverDone: make(chan struct{})}
+	t.driverCtx, t.stopDriver = context.WithCancel(ctx)
+	t.reporter = status.NewReporter(status.ReporterConfig{
+		Template: template, Events: r.Events, Health: r.Health, Metrics: r.Metrics, Endpoints: r.Sender.Lookup,
+		Status: status.NewTemplateWriter(status.TemplateConfig{Client: r.TemplateClient, Template: template, Cached: r.Templates.Current, CheckTerm: term.Check}),
+		Ingresses: status.NewIngressWriter(status.IngressConfig{
+			Template: template, Events: r.Events, Cached: rendering.Inputs.watches.Ingress, Patch: r.PatchIngressStatus, CheckTerm: term.Check,
+		}),
+	})
+
+	observer := newObserver(t.reporter)
+	clients := r.NewPublishClients(template)
+	t.publisher = publish.New(publish.SettingsFor(template), clients, term, observer, r.PublishMetrics)
+	observer.publisher = t.publisher
+
+	t.store = store.New(r.Kubernetes.CoreV1().Secrets(template.Namespace), template, term)
+	t.fleet, t.recovery = r.NewFleet(template, term, observer, clients, t.publisher.Promoted)
+	t.intent = &intentWriter{term: term, fleet: t.fleet, publisher: t.publisher, observer: observer}
+
+	t.fleetReporter = status.NewFleetReporter(status.FleetConfig{
+		Holder: r.Identity, PodName: r.PodName, Pods: r.Pods, Fleet: t.fleet, Recovery: t.recovery,
+		Sender: r.Sender, Endpoints: r.Sender.Lookup, EndpointChanges: r.Sender.Changes, Status: t.reporter.Status,
+		Writer: status.ReportWriter{Leases: r.Kubernetes.CoordinationV1().Leases(template.Namespace), Template: template, CheckTerm: term.Check},
+	}, cmp.Or(r.Templates.Current(), template).Generation)
+	observer.fleetReporter = t.fleetReporter
+
+	t.driver = newLoop(t, r, rendering, template.UID)
+	return t
+}
+
+// Reporter returns the term's reporter.
+func (t *Term) Reporter() *status.Reporter { return t.reporter }
+
+// TemplateChanged makes the term restore the template's status if another client changed it.
+func (t *Term) TemplateChanged() { t.reporter.Status.TemplateChanged() }
+
+// PodsChanged makes the term discover the proxy pods again.
+func (t *Term) PodsChanged() {
+	t.fleet.Wake()
+	t.fleetReporter.Wake()
+}
+
+// Run works until ctx ends and all goroutines have stopped.
+func (t *Term) Run(ctx context.Context) {
+	defer t.reporter.Reset()
+	defer t.stopDriver()
+	var wg sync.WaitGroup
+	wg.Go(func() { t.publisher.Run(ctx) })
+	wg.Go(func() { t.store.Run(t.driverCtx) })
+	wg.Go(func() { t.recovery.Run(ctx) })
+	wg.Go(func() { t.recovery.Rehearse(ctx) })
+	wg.Go(func() { t.reporter.Status.Run(ctx) })
+	wg.Go(func() { t.reporter.Ingresses.Run(ctx) })
+	wg.Go(func() { t.fleetReporter.Run(t.driverCtx) })
+	wg.Go(func() {
+		defer close(t.driverDone)
+		t.driver.run(ctx, t.driverCtx)
+	})
+	wg.Wait()
+}
+
+// Drain stops the driver and recovery, waits for the last deployment as long as time allows,
+// and publishes the newest receipt.
+func (t *Term) Drain(ctx context.Context) {
+	logger := klog.FromContext(ctx)
+	waitCtx, cancel := context.WithTimeout(ctx, election.DrainTimeout-flushReserve)
+	defer cancel()
+	t.stopDriver()
+	select {
+	case <-t.driverDone:
+	case <-waitCtx.Done():
+	}
+	if err := t.reporter.Status.Sync(waitCtx); err != nil {
+		logger.Info("Could not write the template's status", "err", err)
+	}
+	if err := t.fleet.Drain(waitCtx); err != nil {
+		logger.Info("Stopped waiting for pods, so some receipts are missing", "err", err)
+	}
+	if err := t.publisher.Flush(ctx); err != nil {
+		logger.Error(err, "Could not publish the newest receipt")
+		return
+	}
+	logger.Info("Drained the term")
+}

@@ -1,0 +1,303 @@
+package leader
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	hapticv1alpha1 "github.com/holdfast-project/holdfast/generated/clientset/versioned/typed/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
+	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
+	"github.com/holdfast-project/holdfast/pkg/controller/replica"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
+	"github.com/holdfast-project/holdfast/pkg/controller/store"
+)
+
+// resyncInterval is the longest time between two reads of the inputs.
+const resyncInterval = time.Minute
+
+// RetryBackoff paces the retries of failed API requests.
+var RetryBackoff = backoff.Exponential{Initial: 2 * time.Second, Max: time.Minute}
+
+// loop is the driver of a term that renders. It turns notifications into events, passes them to
+// core.Machine.Step, and runs the effects that come back. The machine chooses what to render and to deploy. The loop
+// still decides when inputs are read, stored and reported, and which stored inputs a new leader may return to.
+// One goroutine runs it.
+type loop struct {
+	templateClient hapticv1alpha1.HAProxyTemplateConfigInterface
+	revisions      *revisions
+	builder        build.Builder
+	checker        replica.Checker
+	store          *store.Store
+	intent         *intentWriter
+	fleet          *fleet.Fleet
+	recovery       *recovery.Recovery
+	pods           *fleet.Discovery
+	endpoints      routing.Lookup
+	publisher      *publish.Publisher
+	reporter       *status.Reporter
+	fleetReporter  *status.FleetReporter
+	// certificates are those of the last output that this process deployed or inherited. They outlive the template.
+	certificates *atomic.Pointer[certificates.Served]
+	// changed is raised when the next render might differ.
+	changed wakeup.Signal
+
+	// machine is nil until the predecessor's state has been restored.
+	machine *core.Machine
+	// blocking is the effect whose answer the machine waits for, or nil.
+	blocking core.Effect
+	checks   checks
+	timer    timer
+	// saved is what the store was last given.
+	saved store.State
+	// failures counts consecutive failed API requests.
+	failures int
+	// started is the start of the term, and state what the loop last passed to fleetReporter.
+	started time.Time
+	state   status.State
+}
+
+func newLoop(t *Term, r *replica.Replica, rendering *Rendering, template types.UID) *loop {
+	l := &loop{
+		templateClient: r.TemplateClient, checker: r.Checker, pods: r.Pods, endpoints: r.Sender.Lookup,
+		store: t.store, intent: t.intent, fleet: t.fleet, recovery: t.recovery, publisher: t.publisher,
+		reporter: t.reporter, fleetReporter: t.fleetReporter,
+		certificates: &rendering.Certificates, changed: rendering.InputsChanged, started: time.Now(),
+		revisions: &revisions{uid: template, templates: r.Templates, inputs: rendering.Inputs, reserved: &rendering.Reserved, byHash: map[string]*revision{}},
+		builder:   build.Builder{Limit: rendering.SizeLimit, StoredSize: t.publisher.CheckSize},
+	}
+	l.intent.templateCause = l.revisions.causeOf
+	return l
+}
+
+// checks are the running checks. Each has a goroutine that sends its result to done.
+type checks struct {
+	cancel  map[core.JobID]context.CancelFunc
+	done    chan checkResult
+	running sync.WaitGroup
+}
+
+type checkResult struct {
+	core.Check
+	verdict check.Verdict
+}
+
+// run works until renderCtx ends. ctx is the term's context, which outlasts renderCtx during a drain.
+func (l *loop) run(ctx, renderCtx context.Context) {
+	l.checks = checks{cancel: map[core.JobID]context.CancelFunc{}, done: make(chan checkResult)}
+	defer l.checks.running.Wait()
+	l.timer = newTimer()
+	defer l.timer.Stop()
+	defer l.revisions.stop(ctx)
+	// A follower's caches can be behind the previous leader's. Rendering them would undo changes that are
+	// already being served.
+	l.revisions.inputs.watches.Relist()
+
+	for renderCtx.Err() == nil {
+		// 1. Wait for a notification, and pass it on as an event.
+		l.fleetReporter.SetWaitingSince(l.waitingSince())
+		l.receive(ctx, renderCtx)
+		if l.machine == nil {
+			continue
+		}
+
+		// 2. Run the blocking effects. Each answer can lead to the next one.
+		started := time.Now()
+		for l.blocking != nil && renderCtx.Err() == nil {
+			effect := l.blocking
+			l.blocking = nil
+			l.noteBusy()
+			answer := l.runEffect(ctx, renderCtx, effect)
+			if _, isRender := effect.(core.Render); isRender {
+				// A search can take many renders, and must not keep new changes and receipts waiting.
+				l.poll(ctx, renderCtx)
+			}
+			l.step(renderCtx, answer)
+		}
+		l.timer.worked(started)
+
+		// 3. Report the state, and schedule the retries that no notification will trigger.
+		l.report(renderCtx)
+		if at, scheduled := l.machine.NextWake(); scheduled {
+			l.timer.wakeAt(at)
+		}
+	}
+}
+
+// waitingSince returns when the loop began to work on its oldest unfinished change, or zero if there is none.
+func (l *loop) waitingSince() time.Time {
+	if l.intent.current == nil {
+		return l.started
+	}
+	return l.machine.WaitingSince()
+}
+
+// noteBusy precedes a call that can block. All changes wait until it returns.
+func (l *loop) noteBusy() { l.fleetReporter.SetWaitingSince(cmp.Or(l.waitingSince(), time.Now())) }
+
+// poll reads the results of pods, and the inputs if that is due. It does not wait.
+func (l *loop) poll(ctx, renderCtx context.Context) {
+	select {
+	case <-l.changed:
+		l.timer.inputsChanged()
+	default:
+	}
+	select {
+	case <-l.fleet.ResultsChanged:
+		l.step(renderCtx, core.PodsReported{Pods: l.fleet.Results()})
+	default:
+	}
+	select {
+	case <-l.timer.C:
+		l.observe(ctx, renderCtx)
+	default:
+	}
+}
+
+// receive waits for a notification that is worth an event.
+func (l *loop) receive(ctx, renderCtx context.Context) {
+	for {
+		select {
+		case <-renderCtx.Done():
+			return
+		case <-l.changed:
+			l.timer.inputsChanged()
+		case <-l.store.Changed():
+			l.timer.inputsChanged()
+		case <-l.timer.C:
+			l.observe(ctx, renderCtx)
+			return
+		case result := <-l.checks.done:
+			l.finishCheck(renderCtx, result)
+			return
+		case <-l.fleet.ResultsChanged:
+			l.step(renderCtx, core.PodsReported{Pods: l.fleet.Results()})
+			return
+		case <-l.fleet.CanaryEnded:
+			l.finishTrial(ctx, renderCtx)
+			return
+		}
+	}
+}
+
+// step passes one event to the machine. It starts the background effects, and keeps the blocking one for run.
+func (l *loop) step(renderCtx context.Context, event core.Event) {
+	if l.machine == nil || renderCtx.Err() != nil {
+		return // during a drain, a canceled request would look like a failure
+	}
+	for _, effect := range l.machine.Step(time.Now(), event) {
+		switch e := effect.(type) {
+		case core.Check:
+			l.startCheck(renderCtx, e)
+		case core.CancelCheck:
+			l.cancelCheck(e.Job)
+		case core.Withdraw:
+			l.fleet.Withdraw()
+		case core.Observe:
+			l.timer.waitForQuiet(e.Quiet)
+		case core.Decided:
+			l.reporter.Metrics.ObserveRender(e.Outcome, e.Took)
+		default:
+			l.blocking = effect
+		}
+	}
+}
+
+// runEffect runs a blocking effect and returns its answer.
+func (l *loop) runEffect(ctx, renderCtx context.Context, effect core.Effect) core.Event {
+	switch e := effect.(type) {
+	case core.Render:
+		l.recoverWhileSearching()
+		return core.Rendered{Job: e.Job, Result: l.builder.Render(renderCtx, l.revisions.renderer(e.Attempt.Template), e.Attempt)}
+	case core.Compare:
+		return l.compare(renderCtx, e)
+	case core.ReadServed:
+		return l.readServed(renderCtx, e)
+	case core.StartTrial:
+		return l.startTrial(ctx, renderCtx, e)
+	case core.Record:
+		return l.record(ctx, renderCtx, e)
+	}
+	panic("unknown effect")
+}
+
+// observe reads the newest inputs. The first call restores the predecessor's state.
+func (l *loop) observe(ctx, renderCtx context.Context) {
+	l.timer.fired()
+	l.noteBusy()
+	if !l.revisions.refresh() {
+		return // the term is about to end
+	}
+	if l.machine == nil && !l.restore(renderCtx) {
+		return
+	}
+	l.revisions.follow(ctx, l.machine)
+	l.revisions.inputs.watches.SetAccepted(l.machine.Superseded())
+	observed := l.revisions.load(renderCtx)
+	l.timer.wakeAt(time.Now().Add(resyncInterval))
+	if !isSettled(&observed.Newest) || !isSettled(observed.Previous) {
+		l.timer.wakeAt(time.Now().Add(RetryBackoff.Initial))
+	}
+	l.step(renderCtx, observed)
+}
+
+// isSettled reports whether a source, which may be nil, is neither pending nor Undecided. Those states can end
+// without a notification.
+func isSettled(s *core.Source) bool {
+	return s == nil || !s.Pending && s.Failure.Outcome() != build.Undecided
+}
+
+// retryLater schedules the next attempt after a failed API request.
+func (l *loop) retryLater() {
+	l.failures++
+	l.timer.wakeAt(time.Now().Add(RetryBackoff.Delay(l.failures)))
+}
+
+func (l *loop) startCheck(renderCtx context.Context, effect core.Check) {
+	priority := check.NewOutput
+	if effect.Attempt.Searching {
+		priority = check.Isolation
+	}
+	ctx, cancel := context.WithCancel(renderCtx)
+	l.checks.cancel[effect.Job] = cancel
+	l.checks.running.Go(func() {
+		verdict, err := l.checker.Check(ctx, effect.Output.Prepared.Output, priority)
+		if err != nil {
+			verdict = check.Verdict{Outcome: check.Unknown, Message: err.Error()}
+		}
+		select {
+		case l.checks.done <- checkResult{effect, verdict}:
+		case <-ctx.Done():
+		}
+	})
+}
+
+// cancelCheck returns false if the check was already canceled.
+func (l *loop) cancelCheck(job core.JobID) bool {
+	cancel, running := l.checks.cancel[job]
+	if running {
+		cancel()
+		delete(l.checks.cancel, job)
+	}
+	return running
+}
+
+func (l *loop) finishCheck(renderCtx context.Context, c checkResult) {
+	wasRunning := l.cancelCheck(c.Job)
+	if wasRunning {
+		result := l.builder.Judge(renderCtx, l.revisions.renderer(c.Attempt.Template), c.Attempt, c.Output, c.verdict)
+		l.step(renderCtx, core.Checked{Job: c.Job, Result: result})
+	}
+}

@@ -1,0 +1,173 @@
+package leader
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	release "k8s.io/component-base/version"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/replica"
+	"github.com/holdfast-project/holdfast/pkg/controller/store"
+)
+
+// This file passes the machine's state from one leader to the next.
+
+const (
+	// inheritTimeout bounds how long a new leader waits for the intent's checkpoint, and for the pods' plans.
+	inheritTimeout = 2 * time.Second
+	// StoreInterval is the minimum time between two writes of the stored objects that change neither the output nor a
+	// held change. Without it, every receipt and every irrelevant edit would cause one.
+	StoreInterval = 5 * time.Second
+)
+
+// restore creates the machine from the inputs that the intent references. It returns false if it must be retried.
+func (l *loop) restore(ctx context.Context) bool {
+	inherited, err := l.loadInherited(ctx)
+	if err != nil {
+		if time.Since(l.revisions.newest.firstSeen) >= SyncGrace {
+			l.publish(ctx, core.Report{Blocked: &build.Failure{
+				Undecided: true, Reason: string(render.ReasonInputUnavailable), Message: "restoring the stored inputs: " + err.Error(),
+			}})
+		}
+		l.retryLater()
+		return false
+	}
+	intent := inherited.Intent
+	state := inherited.State
+	state.PlanID = intent.PlanID
+	stored := core.Stored{
+		Inputs: l.restoreInputs(ctx, state.Inputs, intent.Inputs.Template), Held: state.Held, Canary: intent.Canary,
+		OtherRelease: intent.Inputs.Release != release.Get().GitVersion,
+	}
+	acknowledged := l.loadCheckpoint(ctx, intent)
+	l.rememberCertificates(ctx, acknowledged)
+	if state.Proven != nil && acknowledged == nil && l.podsRun(ctx, state.Proven.PlanID, intent.Canary) {
+		stored.Proven = new(l.restoreInputs(ctx, *state.Proven, intent.Inputs.Proven.Template))
+	}
+	l.machine = core.New(stored)
+	l.intent.inherit(intent, acknowledged, stored.Objects)
+	l.failures = 0
+	l.state.StoreProblems = inherited.Problems
+	l.reporter.ReportRestoreProblems(inherited.Problems)
+	return true
+}
+
+// rememberCertificates keeps the served certificates in memory, because the template and its checkpoints may be deleted
+// before this leader deploys anything. output is the intent's checkpoint. If it is nil, another checkpoint is used.
+func (l *loop) rememberCertificates(ctx context.Context, output *checkpoint.Output) {
+	if output == nil {
+		ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
+		defer cancel()
+		var err error
+		if output, err = l.recovery.ServedCheckpoint(ctx); err != nil {
+			klog.FromContext(ctx).Info("Could not read the served certificates from a checkpoint", "err", err)
+		}
+	}
+	if output != nil {
+		l.certificates.Store(new(render.CertificatesOf(output)))
+	}
+}
+
+// restoreInputs compiles a stored template, and hands the stored HTTP resources to their fetchers.
+func (l *loop) restoreInputs(ctx context.Context, stored store.Inputs, template string) core.Inputs {
+	r := l.revisions
+	in := core.Inputs{Objects: stored.Objects, Override: stored.Override, PlanID: stored.PlanID}
+	spec := r.newest.spec
+	if stored.Spec != nil || template == r.newest.hash {
+		in.Template = template
+		spec = r.add(stored.Spec, template).spec
+	}
+	if r.base == nil {
+		r.setBase(ctx, in.Template)
+	}
+	documents := r.inputs.restoreDocuments(&r.template.Spec, spec, stored.HTTPResources)
+	if in.Objects != nil {
+		in.Objects[render.DocumentResource] = render.Kind{Objects: documents}
+	}
+	return in
+}
+
+// podsRun reports whether the pods are known to have applied nothing newer than a plan. Only then may a new leader
+// return to it.
+func (l *loop) podsRun(ctx context.Context, planID string, canary *fencing.Canary) bool {
+	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
+	defer cancel()
+	served, err := l.recovery.Served(ctx, canary)
+	return err == nil && served.Table.PlanID() == planID
+}
+
+// save stores the inputs of a Record effect, and returns the references for the intent.
+func (l *loop) save(ctx context.Context, e core.Record) fencing.Inputs {
+	state := store.State{Inputs: l.inputsToStore(e.Inputs), Held: e.Held}
+	if e.Proven != nil && e.Proven.Template != "" {
+		state.Proven = new(l.inputsToStore(*e.Proven))
+	}
+	due := l.intent.writtenAt.Add(StoreInterval)
+	if due.After(time.Now()) && state.DiffersOnlyInObjects(l.saved) {
+		state = l.saved
+		l.timer.wakeAt(due)
+	}
+	l.saved = state
+	refs, problems := l.store.Save(ctx, state)
+	refs.Release = release.Get().GitVersion
+	l.state.StoreProblems = problems
+	return refs
+}
+
+func (l *loop) inputsToStore(in core.Inputs) store.Inputs {
+	spec := l.revisions.byHash[in.Template].spec
+	return store.Inputs{
+		Spec: spec, Objects: in.Objects, Override: in.Override, PlanID: in.PlanID,
+		HTTPResources: documentsToStore(&l.revisions.template.Spec, spec, in.Objects),
+	}
+}
+
+func (l *loop) loadInherited(ctx context.Context) (store.Inherited, error) {
+	if err := l.checkTemplateIsCurrent(ctx); err != nil {
+		return store.Inherited{}, err
+	}
+	intent, err := l.intent.term.Intent(ctx)
+	if err != nil {
+		return store.Inherited{}, err
+	}
+	return l.store.Load(ctx, intent)
+}
+
+// checkTemplateIsCurrent returns an error if the watch has not delivered the newest template yet. The previous
+// leader may already have deployed it.
+func (l *loop) checkTemplateIsCurrent(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, SyncGrace)
+	defer cancel()
+	stored, err := l.templateClient.Get(ctx, l.revisions.template.Name, metav1.GetOptions{})
+	if err != nil {
+		return fmt.Errorf("reading the template: %w", err)
+	}
+	if replica.AffectsOutput(l.revisions.template, stored) {
+		return errors.New("the watch of the template is out of date")
+	}
+	return nil
+}
+
+// loadCheckpoint returns the predecessor's output, or nil. Without it, the change log lacks the details of this
+// term's first change.
+func (l *loop) loadCheckpoint(ctx context.Context, intent fencing.Intent) *checkpoint.Output {
+	if !intent.HasPlan() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
+	defer cancel()
+	output, err := l.recovery.LoadCheckpoint(ctx, intent)
+	if err != nil {
+		klog.FromContext(ctx).V(2).Info("Could not load the previous leader's checkpoint", "err", err)
+	}
+	return output
+}

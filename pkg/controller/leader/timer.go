@@ -1,0 +1,83 @@
+package leader
+
+import "time"
+
+const (
+	// MinQuiet is how long inputs must be unchanged before they are read, because one change can arrive as
+	// several events. If changes arrived while the loop was working, the wait grows to the duration of that work,
+	// up to MaxQuiet.
+	MinQuiet = 2 * time.Millisecond
+	MaxQuiet = 100 * time.Millisecond
+	// If the inputs keep changing, they are read after the duration of the last work, within these bounds. A busy tenant
+	// then uses at most about half of a core, and delays the changes of others no more than that requires.
+	minDelay = 250 * time.Millisecond
+	maxDelay = time.Second
+)
+
+// timer fires when the loop should read its inputs: after a burst of changes, or for a retry.
+type timer struct {
+	*time.Timer
+	// changedSince is the time of the first unread change, and readAt the end of its debounce. wake is the
+	// earliest retry. Each is zero if there is none.
+	changedSince, readAt, wake time.Time
+	// quiet is the wait that was last asked for, before it was bounded.
+	quiet time.Duration
+	// idleSince and took describe the loop's last work.
+	idleSince time.Time
+	took      time.Duration
+}
+
+// newTimer returns a timer that fires at once.
+func newTimer() timer { return timer{Timer: time.NewTimer(0)} }
+
+func (t *timer) inputsChanged() {
+	if t.changedSince.IsZero() {
+		t.quiet = MinQuiet
+		if time.Since(t.idleSince) < MinQuiet {
+			t.quiet = t.took
+		}
+	}
+	t.waitForQuiet(t.quiet)
+}
+
+// waitForQuiet makes the timer fire once the inputs have been unchanged for d.
+func (t *timer) waitForQuiet(d time.Duration) {
+	now := time.Now()
+	if t.changedSince.IsZero() {
+		t.changedSince = now
+	}
+	t.quiet = d
+	quiet := min(max(MinQuiet, d), MaxQuiet)
+	latest := t.changedSince.Add(min(max(minDelay, d), maxDelay))
+	t.readAt = now.Add(min(quiet, latest.Sub(now)))
+	t.arm()
+}
+
+// wakeAt makes the timer fire no later than at.
+func (t *timer) wakeAt(at time.Time) {
+	if t.wake.IsZero() || at.Before(t.wake) {
+		t.wake = at
+		t.arm()
+	}
+}
+
+func (t *timer) arm() {
+	at := t.wake
+	if at.IsZero() || !t.readAt.IsZero() && t.readAt.Before(at) {
+		at = t.readAt
+	}
+	t.Reset(time.Until(at))
+}
+
+// fired forgets all schedules. Whoever still needs a retry asks for it again.
+func (t *timer) fired() {
+	t.changedSince = time.Time{}
+	t.readAt = time.Time{}
+	t.wake = time.Time{}
+}
+
+// worked notes that the loop has been busy since started.
+func (t *timer) worked(started time.Time) {
+	t.idleSince = time.Now()
+	t.took = t.idleSince.Sub(started)
+}

@@ -1,0 +1,90 @@
+package leader
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/access"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
+)
+
+// accessTo compares the access of the last output with that of the next one.
+func (last lastRecorded) accessTo(next rows.Maps, removed []access.Removed) access.Difference {
+	if last.plan == nil {
+		return access.Difference{Incomplete: last.id.Checksum != "" && next.AreOfLibrary()}
+	}
+	return access.Compare(last.plan.Maps, next, removed)
+}
+
+// describeWeakenings returns one entry for each namespace, and one for the defaults. changes are the inputs that changed with the output.
+func describeWeakenings(d access.Difference, changes []render.Change) (entries []fencing.Weakening) {
+	for _, w := range attributeEdits(d.Weakened, changes) {
+		namespace := textutil.Truncate(w.Subject().Namespace, maxChangeNameBytes)
+		if len(entries) == 0 || entries[len(entries)-1].Namespace != namespace {
+			entries = append(entries, fencing.Weakening{Namespace: namespace})
+		}
+		entry := &entries[len(entries)-1]
+		if entry.Truncated {
+			continue
+		}
+		next := fencing.WeakenedIngress{
+			Name: textutil.Truncate(w.Subject().Name, maxChangeNameBytes), Before: w.Before.String(), After: w.After.String(), Reason: w.Reason,
+			FieldManager: authorOf(w, changes),
+		}
+		switch {
+		case slices.Contains(entry.Ingresses, next):
+		case len(entry.Ingresses) < fencing.MaxChangeNames:
+			entry.Ingresses = append(entry.Ingresses, next)
+		default:
+			entry.Truncated = true
+		}
+	}
+	for _, namespace := range d.Skipped {
+		entries = append(entries, fencing.Weakening{Namespace: textutil.Truncate(namespace, maxChangeNameBytes)})
+	}
+	if d.Incomplete {
+		entries = append(entries, fencing.Weakening{})
+	}
+	return entries
+}
+
+// attributeEdits names an Ingress that was edited together with the defaults. Its rows do not show which of the two
+// removed a refusal or a default protection, so its edit could otherwise hide in the entry for the defaults.
+func attributeEdits(all []access.Weakening, changes []render.Change) []access.Weakening {
+	if !slices.ContainsFunc(all, func(w access.Weakening) bool { return w.ByDefaults }) {
+		return all
+	}
+	edited := map[[2]string]bool{}
+	for _, c := range changes {
+		if c.New != nil && c.New.GetKind() == "Ingress" && !isRoutineChange(c) {
+			edited[[2]string{c.Key.Namespace, c.Key.Name}] = true
+		}
+	}
+	all = slices.Clone(all)
+	for at, w := range all {
+		all[at].ByDefaults = w.ByDefaults && !edited[[2]string{w.Before.Namespace, w.Before.Ingress}]
+	}
+	slices.SortStableFunc(all, func(a, b access.Weakening) int { return strings.Compare(a.Subject().Namespace, b.Subject().Namespace) })
+	return all
+}
+
+// authorOf returns a field manager only if exactly one of the Ingresses before and after has changed.
+func authorOf(w access.Weakening, changes []render.Change) string {
+	var authors []string
+	for _, c := range changes {
+		names := func(a *access.Access) bool { return c.Key.Name == a.Ingress && c.Key.Namespace == a.Namespace }
+		if !names(w.Before) && !names(w.After) || isRoutineChange(c) {
+			continue
+		}
+		if cause := causeOf(c); cause.Kind == "Ingress" {
+			authors = append(authors, cause.FieldManager)
+		}
+	}
+	if len(authors) != 1 {
+		return ""
+	}
+	return authors[0]
+}

@@ -1,0 +1,44 @@
+package leader
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/access"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+func TestWeakenings_LeaderWithoutCheckpointReportsAGap(t *testing.T) {
+	next := rows.Maps{}
+	for _, path := range []string{"maps/hosts.map", "maps/exact.map", "maps/prefix.map", rows.SettingsMap, rows.SourcesMap} {
+		next[path] = plan.Map{Path: path}
+	}
+	last := inheritedFrom(fencing.Intent{PlanID: "plan", Checksum: "sum"}, nil, nil)
+	if diff := cmp.Diff([]fencing.Weakening{{}}, describeWeakenings(last.accessTo(next, nil), nil)); diff != "" {
+		t.Errorf("weakenings (-want +got):\n%s", diff)
+	}
+}
+
+func TestWeakenings_DefaultsHaveOneEntryAndHideNoEdit(t *testing.T) {
+	var d access.Difference
+	for n := range 100 {
+		a := &access.Access{Namespace: fmt.Sprint("team-", n), Ingress: "web"}
+		d.Weakened = append(d.Weakened, access.Weakening{Before: a, After: a, ByDefaults: true})
+	}
+	edited := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": map[string]any{"namespace": "team-7", "name": "web"}}}
+	var got []string
+	for _, entry := range describeWeakenings(d, []render.Change{{Key: render.KeyOf("ingresses", edited), New: edited}}) {
+		for _, i := range entry.Ingresses {
+			got = append(got, entry.Namespace+"/"+i.Name)
+		}
+	}
+	if diff := cmp.Diff([]string{"*/*", "team-7/web"}, got); diff != "" {
+		t.Errorf("weakenings (-want +got):\n%s", diff)
+	}
+}

@@ -1,0 +1,243 @@
+package standin
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	coordinationv1 "k8s.io/api/coordination/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/election"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/replica"
+)
+
+const (
+	// recoveryTermTimeout limits one term of the recovery controller, in addition to one lease duration for acquiring the
+	// Lease. It covers the longest haproxy -c and the pods' reloads.
+	recoveryTermTimeout = time.Minute
+	// maxRecoveryBackoff limits the factor by which the delay between two terms grows while pods keep waiting.
+	maxRecoveryBackoff = 8
+)
+
+// standIn is the recovery controller's work while no controller leads. It starts bootstrap pods in short terms, and
+// reports whether it could start another one.
+type standIn struct {
+	discardSink
+	replica  *replica.Replica
+	template *v1alpha1.HAProxyTemplateConfig
+	leases   election.LeaseClient
+	intent   storedIntent
+
+	// rehearsal is the latest result, or nil. rehearsed is raised when it is set.
+	rehearsal atomic.Pointer[fencing.Rehearsal]
+	rehearsed wakeup.Signal
+
+	cancel  context.CancelFunc
+	workers sync.WaitGroup
+}
+
+// startStandIn starts a standIn. The caller must stop it.
+func startStandIn(ctx context.Context, process *replica.Replica, template *v1alpha1.HAProxyTemplateConfig, leases election.LeaseClient) *standIn {
+	klog.FromContext(ctx).Info("No controller leads, so new pods will be started from the checkpoint")
+	s := &standIn{
+		replica: process, template: template, leases: leases,
+		intent: storedIntent{leases: leases, template: template}, rehearsed: wakeup.New(),
+	}
+	ctx, s.cancel = context.WithCancel(ctx)
+	s.workers.Go(func() { s.startPods(ctx) })
+	s.workers.Go(func() { s.rehearse(ctx) })
+	s.workers.Go(func() { s.report(ctx) })
+	return s
+}
+
+// stop returns when the Lease has been released and the report withdrawn.
+func (s *standIn) stop() {
+	s.cancel()
+	s.workers.Wait()
+}
+
+// startPods leads a term whenever bootstrap pods wait, until ctx ends. After each term it leaves the Lease free for long
+// enough that a controller can acquire it.
+func (s *standIn) startPods(ctx context.Context) {
+	settings := election.SettingsFor(s.template, s.replica.Identity)
+	minDelay := max(leaderlessDelay, 3*settings.RetryPeriod) // with jitter, a candidate waits for up to 2.2 retry periods
+	delay := minDelay
+	for ctx.Err() == nil {
+		waiting := s.waitingPods(ctx, nil)
+		if len(waiting) == 0 || !s.hasIntent(ctx) {
+			delay = minDelay
+			wakeup.Sleep(ctx, recoveryPollInterval, nil)
+			continue
+		}
+		klog.FromContext(ctx).Info("Joining the leader election to start waiting pods", "pods", len(waiting))
+		if err := s.leadOneTerm(ctx, settings, waiting); err != nil {
+			klog.FromContext(ctx).Error(err, "Could not start the waiting pods")
+		}
+		if len(s.waitingPods(ctx, nil)) == 0 {
+			delay = minDelay
+		}
+		wakeup.Sleep(ctx, delay, nil)
+		delay = min(2*delay, maxRecoveryBackoff*minDelay)
+	}
+}
+
+// hasIntent reports whether an output of this template is recorded. The rehearsal reports a failure to read it.
+func (s *standIn) hasIntent(ctx context.Context) bool {
+	intent, err := s.intent.Intent(ctx)
+	return err == nil && intent.HasPlan()
+}
+
+// leadOneTerm takes part in the ordinary leader election. It releases the Lease and returns when no pod waits any
+// longer, when the recovery is refused, or at the timeout.
+func (s *standIn) leadOneTerm(ctx context.Context, settings election.Settings, waiting []string) error {
+	var background sync.WaitGroup
+	defer background.Wait()
+	ctx, cancel := context.WithTimeout(ctx, settings.LeaseDuration+recoveryTermTimeout)
+	defer cancel()
+	background.Go(func() {
+		wait.UntilWithContext(ctx, func(ctx context.Context) {
+			waiting = s.waitingPods(ctx, waiting)
+			if len(waiting) == 0 {
+				cancel()
+			}
+		}, recoveryPollInterval)
+	})
+	term := &recoveryTerm{replica: s.replica, template: s.template, end: cancel}
+	e, err := election.New(settings, s.leases, s.replica.TemplateClient, term, s.replica.ElectionMetrics)
+	if err != nil {
+		return err
+	}
+	return e.Run(ctx)
+}
+
+// waitingPods returns the UIDs of the bootstrap pods. A pod in before keeps waiting while its agent does not respond,
+// as is the case while it loads the checkpoint.
+func (s *standIn) waitingPods(ctx context.Context, before []string) []string {
+	ctx, cancel := context.WithTimeout(ctx, recoveryRequestTimeout)
+	defer cancel()
+	pods, _ := s.replica.Pods.Pods()
+	pods = slices.DeleteFunc(pods, func(pod fleet.Pod) bool { return pod.Terminating })
+	waiting := make([]string, len(pods))
+	var requests sync.WaitGroup
+	for i, pod := range pods {
+		requests.Go(func() {
+			target := client.Target{
+				PodName: pod.Name, PodUID: pod.UID, Address: pod.Address, TemplateName: s.template.Name, TemplateUID: string(s.template.UID),
+			}
+			state, err := s.replica.Agents.State(ctx, target, client.StateOptions{WithoutPlan: true})
+			if err == nil && state.IsBootstrap() || err != nil && slices.Contains(before, pod.UID) {
+				waiting[i] = pod.UID
+			}
+		})
+	}
+	requests.Wait()
+	return slices.DeleteFunc(waiting, func(uid string) bool { return uid == "" })
+}
+
+// rehearse runs dry runs of recovery until ctx ends. No other sender may be left, so a problem of this process's
+// sender counts as an obstacle.
+func (s *standIn) rehearse(ctx context.Context) {
+	_, r := s.replica.NewFleet(s.template, s.intent, s, s.replica.NewPublishClients(s.template), nil)
+	checkSender := func() { r.SetEndpointsProblem(s.replica.Sender.Problem()) }
+	checkSender()
+	s.workers.Go(func() { wait.Until(checkSender, recoveryPollInterval, ctx.Done()) })
+	r.Observe(ctx)
+}
+
+// OnRehearsal implements recovery.Sink.
+func (s *standIn) OnRehearsal(result fencing.Rehearsal) {
+	s.rehearsal.Store(result.WithSinceFrom(s.rehearsal.Load()))
+	s.rehearsed.Raise()
+}
+
+// report keeps the latest rehearsal in the recovery Lease until ctx ends, and then withdraws it.
+func (s *standIn) report(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+		return
+	case <-s.rehearsed:
+	}
+	for ctx.Err() == nil {
+		if err := s.writeReport(ctx, s.rehearsal.Load()); err != nil {
+			klog.FromContext(ctx).Info("Could not write the report, will retry", "err", err)
+		}
+		wakeup.Sleep(ctx, fleetstatus.Interval, s.rehearsed)
+	}
+	if err := s.writeReport(context.WithoutCancel(ctx), nil); err != nil {
+		klog.FromContext(ctx).Info("Could not withdraw the report, leaving it to expire", "err", err)
+	}
+}
+
+// writeReport stores a rehearsal, or removes it if rehearsal is nil.
+func (s *standIn) writeReport(ctx context.Context, rehearsal *fencing.Rehearsal) error {
+	ctx, cancel := context.WithTimeout(ctx, recoveryRequestTimeout)
+	defer cancel()
+	unknown := fleetstatus.Unknown(checkpoint.ReasonNoLeader, "")
+	report := &fleetstatus.Report{
+		TemplateUID: string(s.template.UID), Holder: s.replica.Identity,
+		Rendering: unknown, Serving: unknown, InUse: unknown, Rehearsal: rehearsal,
+	}
+	name := checkpoint.RecoveryLeaseName(s.template.Name)
+	lease, err := s.leases.Get(ctx, name, metav1.GetOptions{})
+	switch {
+	case apierrors.IsNotFound(err) && rehearsal == nil:
+		return nil
+	case apierrors.IsNotFound(err):
+		lease = &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: s.template.Namespace, Name: name}}
+		_, err = s.leases.Create(ctx, fleetstatus.WithReport(lease, s.template, report, time.Now()), metav1.CreateOptions{})
+	case err == nil:
+		_, err = s.leases.Update(ctx, fleetstatus.WithReport(lease, s.template, report, time.Now()), metav1.UpdateOptions{})
+	}
+	return err
+}
+
+// storedIntent is the recovery.Term of a process that does not lead. It has no epoch, and only reads the intent.
+type storedIntent struct {
+	leases   election.LeaseClient
+	template *v1alpha1.HAProxyTemplateConfig
+}
+
+var errNotLeading = errors.New("this process does not lead")
+
+// Intent returns the template's intent, or the zero value if there is none.
+func (s storedIntent) Intent(ctx context.Context) (fencing.Intent, error) {
+	ctx, cancel := context.WithTimeout(ctx, recoveryRequestTimeout)
+	defer cancel()
+	lease, err := s.leases.Get(ctx, checkpoint.RetainedStateLeaseName(s.template.Name), metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return fencing.Intent{}, nil
+	}
+	if err != nil {
+		return fencing.Intent{}, err
+	}
+	stored := convert.RetainedLease(lease).Intent
+	if stored.Err != nil || stored.Intent.UID != string(s.template.UID) {
+		return fencing.Intent{}, stored.Err
+	}
+	return stored.Intent, nil
+}
+
+func (storedIntent) Epoch() uint64 { return 0 }
+
+func (storedIntent) Claim() string { return "" }
+
+func (storedIntent) Reclaim(context.Context, uint64) error { return errNotLeading }
+
+func (storedIntent) SetActiveRecovery(context.Context, *fencing.ActiveRecovery) error {
+	return errNotLeading
+}

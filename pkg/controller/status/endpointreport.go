@@ -1,0 +1,51 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+)
+
+// EndpointSender is the part of this process's sender that the report needs. Agents send their status to every
+// sender, whichever one they follow.
+type EndpointSender interface {
+	PodStatus(podUID string) (_ endpoints.Status, fresh bool)
+	Problem() error
+}
+
+// reportEndpoints adds the status of a pod's endpoints to the pod and to the report. namesServices means that the pod
+// is known to depend on endpoint streams.
+func reportEndpoints(report *fleetstatus.Report, pod *fleetstatus.Pod, namesServices bool, sender EndpointSender) {
+	status, fresh := sender.PodStatus(pod.UID)
+	state := fleetstatus.EndpointStateOf(status)
+	switch {
+	case !pod.Ready:
+		// The API server can see the pod become Ready before the next report. A new pod has its endpoints by then.
+		if namesServices && state.IsStale() {
+			pod.Endpoints = fleetstatus.EndpointsUnverified
+		}
+	case fresh:
+		pod.Endpoints = state
+		report.UnknownNamespaces = append(report.UnknownNamespaces, status.UnknownNamespaces...)
+		report.LimitedNamespaces = append(report.LimitedNamespaces, status.LimitedNamespaces...)
+	case namesServices:
+		pod.Endpoints = fleetstatus.EndpointsUnverified
+	}
+}
+
+// endpointsProblem returns why a new pod would get no endpoints, or nil. The other senders are known only through the
+// pods: confirmed endpoints prove that some sender works.
+func endpointsProblem(pods []fleetstatus.Pod, sender EndpointSender) error {
+	problem := sender.Problem()
+	for _, pod := range pods {
+		switch pod.Endpoints {
+		case fleetstatus.EndpointsCurrent, fleetstatus.EndpointsUnapplied:
+			return nil
+		case fleetstatus.EndpointsUnconfirmed:
+			problem = cmp.Or(problem, fmt.Errorf("none has confirmed those of pod %s for more than %s", pod.Name, fleetstatus.Deadline))
+		}
+	}
+	return problem
+}

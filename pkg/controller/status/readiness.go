@@ -1,0 +1,94 @@
+package status
+
+import (
+	"strings"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// StallDelay is how long a generation must stay rejected, without a rollout, before the template is Stalled. An
+// upgrade changes the template and the workloads together, and their new pods need a moment to appear.
+const StallDelay = 10 * time.Second
+
+// readiness is what the template's Ready, Reconciling and Stalled conditions are derived from.
+type readiness struct {
+	report *fleetstatus.Report
+	// scaledToZero means that no proxy pod exists or is desired.
+	scaledToZero bool
+	// awaitsCanaryPod means that the generation is valid, and only lacks a pod for its canary.
+	awaitsCanaryPod bool
+	// stalled means that the rejection of the generation is final.
+	stalled bool
+}
+
+// conditions follows the conventions of kstatus: Reconciling and Stalled are absent unless they are True, and one of
+// them is True whenever Ready is not.
+func (r readiness) conditions() []metav1.Condition {
+	ready := r.ready()
+	var reconciling, stalled fleetstatus.Verdict
+	switch {
+	case r.stalled:
+		stalled = r.report.InUse
+		stalled.Status = metav1.ConditionTrue
+	case !ready.IsTrue():
+		reconciling = ready
+		reconciling.Status = metav1.ConditionTrue
+	}
+	return []metav1.Condition{
+		r.condition(v1alpha1.ConditionReady, ready),
+		r.condition(v1alpha1.ConditionReconciling, reconciling),
+		r.condition(v1alpha1.ConditionStalled, stalled),
+	}
+}
+
+func (r readiness) ready() fleetstatus.Verdict {
+	if !r.scaledToZero {
+		return fleetstatus.Ready(r.report.Rendering, r.report.Serving, r.report.InUse)
+	}
+	idle := fleetstatus.True(checkpoint.ReasonScaledToZero, "generation %d is valid, and no proxy is desired", r.report.Generation)
+	inUse := r.report.InUse
+	if r.awaitsCanaryPod {
+		inUse = idle
+	}
+	if ready := fleetstatus.Ready(r.report.Rendering, idle, inUse); !ready.IsTrue() {
+		return ready
+	}
+	return idle
+}
+
+func (r readiness) condition(conditionType string, v fleetstatus.Verdict) metav1.Condition {
+	return metav1.Condition{Type: conditionType, Status: v.Status, Reason: string(v.Reason), Message: v.Message, ObservedGeneration: r.report.Generation}
+}
+
+// isRollingOut reports whether a workload has pods from more than one pod template.
+func isRollingOut(pods []*corev1.Pod) bool {
+	revisions := map[string]string{}
+	for _, stored := range pods {
+		pod, running := fleetstatus.PodOf(stored)
+		if !running {
+			continue
+		}
+		if other, found := revisions[workloadOf(stored)]; found && other != pod.Revision {
+			return true
+		}
+		revisions[workloadOf(stored)] = pod.Revision
+	}
+	return false
+}
+
+// workloadOf returns the name of a pod's Deployment, DaemonSet or StatefulSet, or "" if it has no owner. A ReplicaSet
+// is named after its Deployment and the hash of its pod template.
+func workloadOf(pod *corev1.Pod) string {
+	owner := metav1.GetControllerOf(pod)
+	if owner == nil {
+		return ""
+	}
+	return strings.TrimSuffix(owner.Name, "-"+pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey])
+}

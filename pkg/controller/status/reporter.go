@@ -1,0 +1,456 @@
+package status
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/health"
+)
+
+// These messages are constant, so that frequent outputs do not cause status writes.
+const (
+	messageAccepted = "The configuration rendered and passed haproxy -c."
+	messageRetained = "The last acknowledged output is stored and verified."
+)
+
+// Reasons of events. Their comments appear in docs/reference/conditions.md, like those of all reasons.
+const (
+	// EventDocuments means that an HTTP resource cannot be fetched, or that its response was
+	// rejected. The last accepted content stays in use.
+	EventDocuments = "HTTPResourcesNotCurrent"
+	// EventWatches means that a watched resource cannot be listed or watched, so it is rendered
+	// from cached objects.
+	EventWatches = "WatchesNotCurrent"
+	// EventDamaged means that the leader found a checkpoint modified or deleted. It is also emitted
+	// on the RetainedCheckpoint.
+	EventDamaged = "CheckpointDamaged"
+	// EventRepaired means that the leader has published a damaged checkpoint again. It is also
+	// emitted on the RetainedCheckpoint.
+	EventRepaired = "CheckpointRepaired"
+	// EventPodFailed means that a proxy pod rejected an output, or that three attempts in a row to
+	// apply one failed. Failed attempts do not count for a pod that is terminating, or that is
+	// starting and less than two minutes old.
+	EventPodFailed = "DeploymentFailed"
+
+	// EventChangesHeld means that the output uses an earlier revision of the inputs in the message. It is
+	// also emitted on the DeploymentIntent.
+	EventChangesHeld = "ChangesHeld"
+	// EventCanaryPassed means that a new template revision passed its probes on the canary pod.
+	EventCanaryPassed = "CanaryPassed"
+	// EventChangeHeld means that the newest revision of an input has failed and is held.
+	// It is emitted on that object. The template gets the errors of HTTP resources, and those that involve another namespace.
+	EventChangeHeld = "ChangeHeld"
+)
+
+// Reasons of conditions. Those of failures are also the reasons of their events.
+const (
+	// ReasonAccepted means that Validated or InputsAccepted is True. The message of Validated
+	// includes HAProxy's warnings.
+	ReasonAccepted = "Accepted"
+	// ReasonElected means that LeaderElected is True.
+	ReasonElected = "Elected"
+	// ReasonCurrent means that HTTPResourcesCurrent is True: the newest content is in use.
+	ReasonCurrent = "Current"
+	// ReasonNotCurrent means that HTTPResourcesCurrent is False, because an HTTP resource cannot be
+	// fetched and its cached content is used.
+	ReasonNotCurrent = "NotCurrent"
+	// ReasonHeld means that InputsAccepted is False, because the changes in the message are held.
+	ReasonHeld = "Held"
+	// ReasonRetained means that Retained is True: the last acknowledged output is stored and
+	// verified.
+	ReasonRetained = "CheckpointStored"
+	// ReasonNotRetained means that Retained is False, because the checkpoint could not be stored.
+	// The message has the cause.
+	ReasonNotRetained = "CheckpointNotStored"
+
+	// ReasonInputsStored means that InputsStored is True: a new leader can restore the
+	// proven inputs.
+	ReasonInputsStored = "InputsStored"
+	// ReasonInputsNotStored means that InputsStored is False, because a Secret with
+	// proven inputs cannot be written.
+	ReasonInputsNotStored = "InputsNotStored"
+	// ReasonInputsNotRestored means that InputsStored is False, because a new leader found a
+	// Secret with proven inputs missing or damaged.
+	ReasonInputsNotRestored = "InputsNotRestored"
+
+	// ReasonBelowHighWaterMark means that CapacityAvailable is True: the fleet has room for new
+	// routes.
+	ReasonBelowHighWaterMark = "BelowHighWaterMark"
+	// ReasonAboveHighWaterMark means that CapacityAvailable is False, because the output is so close
+	// to its size limit that new routes may be refused.
+	ReasonAboveHighWaterMark = "AboveHighWaterMark"
+)
+
+const (
+	// MaxListedInputs bounds the names in the InputsAccepted condition.
+	MaxListedInputs = 50
+	// UsageInterval is the minimum time between two reports of the usage. Each needs the exact size of
+	// an output, and may write the template's status.
+	UsageInterval = 15 * time.Second
+)
+
+// ReporterConfig says where a Reporter reports. The caller runs the two writers.
+type ReporterConfig struct {
+	Template  *v1alpha1.HAProxyTemplateConfig
+	Events    EventRecorder
+	Status    *TemplateWriter
+	Health    *health.Health
+	Metrics   *Metrics
+	Ingresses *IngressWriter
+	Endpoints routing.Lookup
+}
+
+// Reporter reports the state of one term through conditions, events, metrics and /healthz.
+type Reporter struct {
+	ReporterConfig
+
+	// Only Report's goroutine uses the following fields. lastEvent has the text of the last event about each
+	// condition. notified has the hash of each held revision for which an event was emitted.
+	lastEvent  map[string]string
+	notified   map[core.Key]string
+	lastOutput *build.Output
+	// limited are the last reported problems about omitted endpoints, which were counted at limitedAt.
+	limited   []model.Problem
+	limitedAt time.Time
+	// usageOutput is the output whose usage was reported at usageAt.
+	usageOutput *build.Output
+	usageAt     time.Time
+
+	// blocked is true while the last reported state has no usable output.
+	blocked atomic.Bool
+
+	// retentionMu guards retention, the last message about checkpoints.
+	retentionMu sync.Mutex
+	retention   string
+}
+
+// NewReporter returns the Reporter of a term.
+func NewReporter(config ReporterConfig) *Reporter {
+	return &Reporter{ReporterConfig: config, lastEvent: map[string]string{}}
+}
+
+// IsBlocked reports whether the last reported state has no usable output.
+func (r *Reporter) IsBlocked() bool { return r.blocked.Load() }
+
+// LastOutput returns the last reported output, or nil. It must not be called concurrently with Report.
+func (r *Reporter) LastOutput() *build.Output { return r.lastOutput }
+
+// Event emits an event on the template.
+func (r *Reporter) Event(eventType, reason, message string) {
+	r.Events.Event(r.Template, eventType, reason, message)
+}
+
+// EventWithViews emits an event on the template, on its DeploymentIntent and, unless stored is
+// nil, on the RetainedCheckpoint of stored. "kubectl describe" selects events by kind, name and
+// UID, so each object needs its own copy. The API server cannot emit them, because it is
+// read-only.
+func (r *Reporter) EventWithViews(stored *v1alpha1.HAProxyCfg, eventType, reason, message string) {
+	r.Event(eventType, reason, message)
+	r.Events.Event(convert.IntentViewReference(r.Template.Namespace, r.Template.Name, string(r.Template.UID)), eventType, reason, message)
+	if stored != nil {
+		r.Events.Event(convert.CheckpointViewReference(stored.Namespace, stored.Name, string(stored.UID)), eventType, reason, message)
+	}
+}
+
+// isNew reports whether text differs from the last one about the same subject.
+func (r *Reporter) isNew(subject, text string) bool {
+	changed := text != r.lastEvent[subject]
+	r.lastEvent[subject] = text
+	return changed
+}
+
+// Report reports a state. It must not be called concurrently with itself or with ReportUsage.
+func (r *Reporter) Report(ctx context.Context, s State) {
+	r.Metrics.observeState(s)
+	r.blocked.Store(s.Blocked != nil)
+	if s.Output != nil {
+		r.reportIngresses(s.Output)
+	}
+	if text := s.WatchError; r.isNew(EventWatches, text) && text != "" {
+		r.Event(corev1.EventTypeWarning, EventWatches, text)
+	}
+	if text := describeEarlierRevisions(s.HeldChanges); s.Output != nil && r.isNew(EventChangesHeld, text) && text != "" {
+		r.EventWithViews(nil, corev1.EventTypeWarning, EventChangesHeld, text)
+	}
+	// The template gets its own event about a rejection, when its Validated condition changes.
+	if s.CanaryPhase == core.CanaryRejected && r.isNew(core.ReasonCanaryFailed, s.Canary.Describe()) {
+		view := convert.IntentViewReference(r.Template.Namespace, r.Template.Name, string(r.Template.UID))
+		r.Events.Event(view, corev1.EventTypeWarning, core.ReasonCanaryFailed, s.Canary.Describe())
+	}
+	conditions := []metav1.Condition{
+		r.documentsCondition(s),
+		r.heldCondition(s.Held),
+		r.storeCondition(s),
+		NewCondition(v1alpha1.ConditionLeaderElected, true, ReasonElected, ""),
+	}
+	// Leave the Validated condition unchanged until the newest template has been accepted or has failed.
+	if failure := cmp.Or(s.TemplateFailure, s.Blocked, s.Degraded); failure != nil || s.NewestAccepted {
+		r.Status.SetOverride(s.override())
+		conditions = append(conditions, r.validatedCondition(ctx, s, failure))
+	}
+	for i := range conditions {
+		conditions[i].ObservedGeneration = s.Template.Generation
+	}
+	r.Status.Set(conditions...)
+}
+
+// minRecountInterval keeps the many steps of one change from each resolving the endpoints of all Services.
+const minRecountInterval = 10 * time.Second
+
+// reportIngresses reports the problems of an output and of its current endpoints, if they have changed. Streamed
+// endpoints do not wake the loop, so their problems can take about a minute to appear.
+func (r *Reporter) reportIngresses(output *build.Output) {
+	if output == r.lastOutput && time.Since(r.limitedAt) < minRecountInterval {
+		return
+	}
+	r.limitedAt = time.Now()
+	omitted, limited := output.Services.Omitted(r.Endpoints)
+	r.Metrics.OmittedEndpoints.Set(float64(omitted))
+	if output == r.lastOutput && slices.Equal(limited, r.limited) {
+		return
+	}
+	r.lastOutput = output
+	r.limited = limited
+	report := output.Ingresses
+	report.Problems = slices.Concat(report.Problems, limited)
+	r.Metrics.observeIngressProblems(report)
+	r.Ingresses.Report(report)
+}
+
+// validatedCondition describes the newest template. failure is nil if it is accepted.
+func (r *Reporter) validatedCondition(ctx context.Context, s State, failure *build.Failure) metav1.Condition {
+	if failure == nil {
+		message := messageAccepted
+		if len(s.Output.Check.Warnings) > 0 {
+			message += " HAProxy warns: " + strings.Join(s.Output.Check.Warnings, "; ")
+		}
+		r.Health.Set(health.ComponentRender, "")
+		if r.isNew(v1alpha1.ConditionValidated, message) {
+			r.Event(corev1.EventTypeNormal, ReasonAccepted, message)
+		}
+		return NewCondition(v1alpha1.ConditionValidated, true, ReasonAccepted, textutil.Truncate(message, MaxMessageBytes))
+	}
+
+	message := textutil.Truncate(failure.Message, MaxMessageBytes)
+	if blocked := s.Blocked; blocked != nil && s.TemplateHeld {
+		message += ". The proven template also fails: " + textutil.Truncate(blocked.Message, MaxMessageBytes)
+	}
+	if override := s.override(); override != "" {
+		advice := ". Fix the input, or accept this loss: "
+		if failure.Reason == core.ReasonCanaryFailed {
+			advice = ". Fix the template or its probes, or repeat the canary without probes: "
+		}
+		message += advice + v1alpha1.OverrideCommand(s.Template, override)
+	}
+	r.Health.Set(health.ComponentRender, failure.Reason+": "+message)
+	if r.isNew(v1alpha1.ConditionValidated, failure.Reason+": "+message) {
+		r.Event(corev1.EventTypeWarning, failure.Reason, message)
+		logger := klog.LoggerWithValues(klog.FromContext(ctx), "reason", failure.Reason)
+		switch {
+		case s.Blocked != nil:
+			logger.Error(errors.New(message), "Rendered no valid output, so the proxies keep their routes")
+		case s.TemplateFailure != nil:
+			logger.Error(errors.New(message), "The newest template is invalid, so the proven one is used")
+		default:
+			logger.Error(errors.New(message), "Some changes are not deployed")
+		}
+	}
+	return NewCondition(v1alpha1.ConditionValidated, false, failure.Reason, message)
+}
+
+// documentsCondition returns the HTTPResourcesCurrent condition. It is False while cached content is used because a
+// fetch fails.
+func (r *Reporter) documentsCondition(s State) metav1.Condition {
+	const conditionType = v1alpha1.ConditionHTTPResources
+	text := s.FetchError
+	if r.isNew(conditionType, text) && text != "" {
+		r.Event(corev1.EventTypeWarning, EventDocuments, text)
+	}
+	switch {
+	case text != "":
+		return NewCondition(conditionType, false, ReasonNotCurrent, textutil.Truncate(text, MaxMessageBytes))
+	case len(s.Template.Spec.HTTPResources) == 0:
+		return metav1.Condition{Type: conditionType}
+	}
+	return NewCondition(conditionType, true, ReasonCurrent, "")
+}
+
+// describeEarlierRevisions returns the message of the ChangesHeld event, or "" if no earlier revision is in use.
+func describeEarlierRevisions(held []fleetstatus.HeldChange) string {
+	var names []string
+	for _, h := range held {
+		if h.EarlierRevision {
+			names = append(names, h.Input+" ("+h.Reason+")")
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "Using the proven revision of: " + strings.Join(names, "; ") + "."
+}
+
+// heldCondition lists the held changes of objects and HTTP resources. Each one gets an event per revision.
+func (r *Reporter) heldCondition(entries []core.Held) metav1.Condition {
+	notified := make(map[core.Key]string, len(entries))
+	for _, e := range entries {
+		// Without a message, the predecessor has emitted the event. Without a hash, the newest revision is untried.
+		notified[e.Key] = cmp.Or(e.Hash, r.notified[e.Key])
+		if e.Message == "" || notified[e.Key] == r.notified[e.Key] {
+			continue
+		}
+		r.reportHeld(e)
+	}
+	r.notified = notified
+	if len(entries) == 0 {
+		return NewCondition(v1alpha1.ConditionInputsAccepted, true, ReasonAccepted, "")
+	}
+
+	var names []string
+	for _, e := range entries[:min(len(entries), MaxListedInputs)] {
+		names = append(names, e.Key.String())
+	}
+	if more := len(entries) - len(names); more > 0 {
+		names = append(names, fmt.Sprintf("%d more", more))
+	}
+	first := entries[0]
+	message := fmt.Sprintf("Held: %s. %s: %s", strings.Join(names, "; "), first.Key, textutil.Truncate(cmp.Or(first.Message, first.Reason), MaxMessageBytes))
+	return NewCondition(v1alpha1.ConditionInputsAccepted, false, ReasonHeld, message)
+}
+
+// reportHeld emits the ChangeHeld event. Tenants read the events of their objects, so an error that names an object of
+// another namespace goes to the template.
+func (r *Reporter) reportHeld(held core.Held) {
+	consequence := "is held and not used: "
+	switch {
+	case held.New == nil:
+		consequence = "stays in use, because its deletion is held: "
+	case held.Old != nil:
+		consequence = "is held, and its proven revision stays in use: "
+	}
+	message := held.Message
+	isDocument := held.Key.Resource == render.DocumentResource
+	isForeign := func(key core.Key) bool { return key.Namespace != "" && key.Namespace != held.Key.Namespace }
+	if isDocument || slices.ContainsFunc(held.Suspects, isForeign) {
+		r.Event(corev1.EventTypeWarning, EventChangeHeld, held.Key.String()+" "+consequence+message)
+		message = "the error involves another namespace; ask the operator to read the ChangeHeld event of the template"
+	}
+	if !isDocument {
+		r.Events.Event(cmp.Or(held.New, held.Old), corev1.EventTypeWarning, EventChangeHeld, "This object "+consequence+message)
+	}
+}
+
+// storeCondition describes the Secrets that hold the proven inputs.
+func (r *Reporter) storeCondition(s State) metav1.Condition {
+	const conditionType = v1alpha1.ConditionInputsStored
+	text := textutil.Truncate(strings.Join(s.StoreProblems, "; "), MaxMessageBytes)
+	switch {
+	case s.Output == nil && text == "":
+		return metav1.Condition{Type: conditionType}
+	case s.Output == nil:
+		return NewCondition(conditionType, false, ReasonInputsNotRestored, text)
+	}
+	if r.isNew(conditionType, text) && text != "" {
+		r.Event(corev1.EventTypeWarning, ReasonInputsNotStored, text)
+	}
+	if text == "" {
+		return NewCondition(conditionType, true, ReasonInputsStored, "")
+	}
+	return NewCondition(conditionType, false, ReasonInputsNotStored, text)
+}
+
+// ReportUsage reports how full an output is, which may be nil. If a report has to wait, it returns the time at which
+// that is due.
+func (r *Reporter) ReportUsage(ctx context.Context, template *v1alpha1.HAProxyTemplateConfig, builder build.Builder, output *build.Output) (at time.Time, due bool) {
+	if output == nil || output == r.usageOutput {
+		return time.Time{}, false
+	}
+	if at := r.usageAt.Add(UsageInterval); at.After(time.Now()) {
+		return at, true
+	}
+	r.usageOutput = output
+	r.usageAt = time.Now()
+	usage, err := builder.Usage(output)
+	if err != nil {
+		klog.FromContext(ctx).Error(fmt.Errorf("measuring plan %s: %w", output.ID.PlanID, err), "Could not report the usage")
+		return time.Time{}, false
+	}
+	r.Metrics.CapacityUsed.Set(usage.Share)
+	condition := NewCondition(v1alpha1.ConditionCapacityAvailable, true, ReasonBelowHighWaterMark, usage.Message)
+	if usage.NearlyFull {
+		condition.Status = metav1.ConditionFalse
+		condition.Reason = ReasonAboveHighWaterMark
+	}
+	condition.ObservedGeneration = template.Generation
+	r.Status.Set(condition)
+	return time.Time{}, false
+}
+
+// ReportCanaryResult counts the result of a template's canary.
+func (r *Reporter) ReportCanaryResult(ctx context.Context, record *fencing.Canary, result fencing.CanaryResult) {
+	r.Metrics.Canaries.WithLabelValues(string(result.Outcome)).Inc()
+	klog.FromContext(ctx).Info("Canary ended", "generation", record.Generation, "pod", record.PodName, "outcome", result.Outcome, "detail", result.Detail)
+	if result.Outcome == fencing.CanaryPassed {
+		r.Event(corev1.EventTypeNormal, EventCanaryPassed, fmt.Sprintf("Generation %d passed its canary on pod %s", record.Generation, record.PodName))
+	}
+}
+
+// ReportRestoreProblems emits an event about missing or damaged input Secrets. The condition
+// shows them only until the leader has rewritten the Secrets.
+func (r *Reporter) ReportRestoreProblems(problems []string) {
+	if len(problems) > 0 {
+		r.Event(corev1.EventTypeWarning, ReasonInputsNotRestored, strings.Join(problems, "; "))
+	}
+}
+
+// ReportRetention reports why the acknowledged output has no checkpoint. An empty problem
+// means that it has one.
+func (r *Reporter) ReportRetention(problem string) {
+	r.retentionMu.Lock()
+	defer r.retentionMu.Unlock()
+	r.Health.Set(health.ComponentRetention, problem)
+	eventType := corev1.EventTypeNormal
+	reason := ReasonRetained
+	message := messageRetained
+	if problem != "" {
+		eventType = corev1.EventTypeWarning
+		reason = ReasonNotRetained
+		message = textutil.Truncate(problem, MaxMessageBytes)
+	}
+	if message == r.retention {
+		return
+	}
+	if problem != "" || r.retention != "" {
+		r.Event(eventType, reason, message)
+	}
+	r.retention = message
+	r.Status.Set(NewCondition(v1alpha1.ConditionRetained, problem == "", reason, message))
+}
+
+// Reset clears the metrics and health of a term that has ended.
+func (r *Reporter) Reset() {
+	r.Metrics.reset()
+	for _, component := range []string{health.ComponentRender, health.ComponentDeploy, health.ComponentRetention} {
+		r.Health.Set(component, "")
+	}
+}

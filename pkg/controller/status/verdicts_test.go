@@ -1,0 +1,41 @@
+package status
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
+)
+
+func TestReadiness_NeedsNoPodIfNoneIsDesired(t *testing.T) {
+	accepted := fleetstatus.True(checkpoint.ReasonReady, "")
+	for name, tc := range map[string]struct {
+		readiness
+		inUse fleetstatus.Verdict
+		want  string
+	}{
+		"pods are desired":      {readiness{}, accepted, "False NoReadyProxy"},
+		"scaled to zero":        {readiness{scaledToZero: true}, accepted, "True ScaledToZero"},
+		"no pod for the canary": {readiness{scaledToZero: true, awaitsCanaryPod: true}, fleetstatus.Unknown(checkpoint.ReasonProgressing, ""), "True ScaledToZero"},
+		"rejected":              {readiness{scaledToZero: true}, fleetstatus.False("CheckFailed", ""), "False CheckFailed"},
+	} {
+		tc.report = &fleetstatus.Report{Rendering: accepted, Serving: fleetstatus.Serving(nil), InUse: tc.inUse}
+		if got := tc.ready(); fmt.Sprint(got.Status, " ", got.Reason) != tc.want {
+			t.Errorf("%s: Ready = %+v, want %s", name, got, tc.want)
+		}
+	}
+}
+
+// After an upgrade, the controller may be unable to render the template that the proxies still run.
+func TestInUse_CanaryDoesNotInheritFailureOfPreviousTemplate(t *testing.T) {
+	for _, phase := range []core.CanaryPhase{core.CanaryWaiting, core.CanaryRunning} {
+		s := State{Report: core.Report{Blocked: &build.Failure{Reason: "TemplateOutdated"}, CanaryPhase: phase, Canary: &fencing.Canary{}}}
+		if got := s.inUse(0); got.Reason != checkpoint.ReasonProgressing {
+			t.Errorf("phase %d: InUse = %+v, want Progressing", phase, got)
+		}
+	}
+}
