@@ -41,7 +41,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.IngressFleet{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressFleet(ref),
 		v1alpha1.IngressProblem{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_IngressProblem(ref),
 		v1alpha1.IngressRoute{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressRoute(ref),
-		v1alpha1.IngressShare{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressShare(ref),
+		v1alpha1.IngressSplit{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressSplit(ref),
 		v1alpha1.IngressSummary{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_IngressSummary(ref),
 		v1alpha1.Intent{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Intent(ref),
 		v1alpha1.LeaseReference{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_LeaseReference(ref),
@@ -1749,19 +1749,19 @@ func schema_pkg_apis_retained_v1alpha1_IngressRoute(ref common.ReferenceCallback
 							Format:      "",
 						},
 					},
-					"shares": {
+					"splits": {
 						VendorExtensible: spec.VendorExtensible{
 							Extensions: spec.Extensions{
 								"x-kubernetes-list-type": "atomic",
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "shares lists the other Services that get some of the requests. A canary Ingress has the routes of its main Ingress.",
+							Description: "splits lists the other Services that get some of the requests. A canary Ingress has the routes of its main Ingress.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.IngressShare{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.IngressSplit{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -1772,20 +1772,20 @@ func schema_pkg_apis_retained_v1alpha1_IngressRoute(ref common.ReferenceCallback
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.IngressCertificate{}.OpenAPIModelName(), v1alpha1.IngressShare{}.OpenAPIModelName()},
+			v1alpha1.IngressCertificate{}.OpenAPIModelName(), v1alpha1.IngressSplit{}.OpenAPIModelName()},
 	}
 }
 
-func schema_pkg_apis_retained_v1alpha1_IngressShare(ref common.ReferenceCallback) common.OpenAPIDefinition {
+func schema_pkg_apis_retained_v1alpha1_IngressSplit(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "IngressShare is a canary or the Service in the annotation default-backend. It has the access of its route.",
+				Description: "IngressSplit is a canary Ingress or the Service in the annotation default-backend. It has the access of its route.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"ingress": {
 						SchemaProps: spec.SchemaProps{
-							Description: "ingress is the name of the Ingress that declares the share.",
+							Description: "ingress is the name of the Ingress that declares the split.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",

@@ -134,8 +134,8 @@ func (d *Decider) addresses(services *resolve.Services, problems model.Problems)
 // Ingress library.
 func (r *Result) NeedsRules() (model.Object, bool) {
 	for route := range r.Fleet.Routes {
-		if shares := route.Action.Shares; len(shares) > 0 {
-			return shares[0].From.Object, true
+		if splits := route.Action.Splits; len(splits) > 0 {
+			return splits[0].From.Object, true
 		}
 		if guard := route.Access.Guard; route.Path.Kind == model.Expression || rows.HasSettings(route) || guard != nil && !guard.Optional {
 			return route.From.Object, true

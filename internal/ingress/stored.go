@@ -71,10 +71,10 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 	}
 	owners := make(map[model.Key]*model.Route, len(r.rendered))
 	hasRows := make(map[model.Object]bool, len(r.rendered))
-	hasShare := map[model.Origin]bool{}
+	hasSplit := map[model.Origin]bool{}
 	for route := range r.Fleet.Routes {
-		for _, share := range route.Action.Shares {
-			hasShare[share.From] = share.Split != nil
+		for _, split := range route.Action.Splits {
+			hasSplit[split.From] = split.Selector != nil
 		}
 		hasRows[route.From.Object] = true
 		if d := details[route.From.Object]; d != nil && route.Action.Kind == model.Redirect && route.Action.Location != nil {
@@ -89,7 +89,7 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 	out = append(slices.Grow(out, 100*len(r.rendered)), '\n')
 	for _, i := range r.rendered {
 		for c := range i.Claims {
-			if owner := owners[c.Key()]; c.Host != "" && c.Path.Kind != "" && !hasShare[c.From] && (owner == nil || owner.From.Object != i.Object) {
+			if owner := owners[c.Key()]; c.Host != "" && c.Path.Kind != "" && !hasSplit[c.From] && (owner == nil || owner.From.Object != i.Object) {
 				d := detailsOf(i.Object)
 				d.Unserved = append(d.Unserved, model.Key{Host: c.Host, Kind: c.Path.Kind, Value: c.Path.Value})
 			}

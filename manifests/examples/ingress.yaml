@@ -120,7 +120,7 @@ spec:
         http-request allow if { var(txn.denied) -m found } || { var(txn.ambiguous) -m found } || cors_allowed METH_OPTIONS || !{ var(txn.flags) -m sub ,limits, ,auth, ,share, }
         {{ include "rateLimits" . }}
         http-request send-spoe-group auth auth if {{ include "has" "auth" }} { {{ include "setting" "auth" }},set-var(req.policy) -m found }
-        {{ include "shares" . }}
+        {{ include "splits" . }}
     # The rules of all profiles for routes with annotations, in order.
     features:
       template: |
@@ -146,8 +146,8 @@ spec:
         {{ with (ingress).Defaults.RequestHeaders }}{{ if .Locked }}{{ include "defaultRequestHeaders" . }}{{ end }}{{ end }}
         {{ include "externalName" . }}
         {{ include "timeouts" . }}
-        # Keep this rule last. Logs and metrics name a share, but the rules above must see the main route.
-        http-request set-var-fmt(txn.route) %[var(txn.share)]|%[var(txn.route),field(5,|,0)] if { var(txn.share) -m found }
+        # Keep this rule last. Logs and metrics name a traffic split, but the rules above must see the main route.
+        http-request set-var-fmt(txn.route) %[var(txn.split)]|%[var(txn.route),field(5,|,0)] if { var(txn.split) -m found }
     # Text from clients is shortened and escaped, so that it can neither forge nor displace a field.
     accessLogFormat:
       template: |
@@ -553,9 +553,16 @@ spec:
         http-request set-header X-Forwarded-Prefix %[var(txn.encoded),field(3,?)] if { var(txn.encoded),field(3,?) -m reg . }
         http-request set-header X-Forwarded-Prefix %[{{ include "setting" "forwarded-prefix" }}] if {{ include "has" "forwarded-prefix" }}
         http-request set-header Host %[{{ include "pathSetting" "vhost" }}] if {{ include "has" "vhost" }}
+    # allowlist-source-range and denylist-source-range
+    sourceLists:
+      template: |
+        {{- range list "allow" "deny" }}
+        {{ include "matchClient" (dict "list" . "flag" (print . "list")) }}
+        http-request set-var(txn.denied) bool(true) if {{ include "has" (print . "list") }} !{ var(txn.listed) -m str pass }{{ if eq . "allow" }} !{{ include "has" "auth-any" }}{{ end }}
+        {{- end }}
     # Canaries and default-backend. These rules change only the backend, so a request keeps the protections and settings
-    # of its route. internal/ingress/rows/shares.go describes the fields of txn.canary.
-    shares:
+    # of its route. internal/ingress/rows/splits.go describes the fields of txn.canary.
+    splits:
       template: |
         {{- /* As in the snippet "hash", a backreference finds the name that precedes the text. */}}
         {{- $header := `concat(;,req.headers),regsub("(?is)^([^;]++);(?:.*?\n)??\1: ([^\r]*).*|.+",\2)` }}
@@ -578,17 +585,10 @@ spec:
         http-request set-var(req.choice) var(txn.canary),field(11,|),concat(,req.header),map_reg({{ mapPath "subjects.map" }}) if !chosen !{ var(txn.canary) -m end | } { var(req.header),length 1:512 }
         http-request set-var(req.choice) 'var(txn.canary),field(9,|),{{ $cookie }}' if !chosen
         http-request set-var(req.choice) str(always) if !chosen { rand,mod(req.total),sub(req.weight) lt 0 }
-        http-request set-var(txn.share) var(txn.canary),field(1,|,4) if { var(req.choice) -m str always } { var(txn.canary),field(1,|),nbsrv gt 0 }
-        http-request set-var(txn.cookie_suffix) str(.canary) if { var(txn.share) -m found }
-        http-request set-var(txn.share,ifnotset) {{ include "pathSetting" "standby" }} if { var(txn.backend),nbsrv eq 0 } { {{ include "pathSetting" "standby" }},field(1,|),nbsrv gt 0 }
-        http-request set-var(txn.backend) var(txn.share),field(1,|)
-    # allowlist-source-range and denylist-source-range
-    sourceLists:
-      template: |
-        {{- range list "allow" "deny" }}
-        {{ include "matchClient" (dict "list" . "flag" (print . "list")) }}
-        http-request set-var(txn.denied) bool(true) if {{ include "has" (print . "list") }} !{ var(txn.listed) -m str pass }{{ if eq . "allow" }} !{{ include "has" "auth-any" }}{{ end }}
-        {{- end }}
+        http-request set-var(txn.split) var(txn.canary),field(1,|,4) if { var(req.choice) -m str always } { var(txn.canary),field(1,|),nbsrv gt 0 }
+        http-request set-var(txn.cookie_suffix) str(.canary) if { var(txn.split) -m found }
+        http-request set-var(txn.split,ifnotset) {{ include "pathSetting" "standby" }} if { var(txn.backend),nbsrv eq 0 } { {{ include "pathSetting" "standby" }},field(1,|),nbsrv gt 0 }
+        http-request set-var(txn.backend) var(txn.split),field(1,|)
     # proxy-read-timeout and proxy-send-timeout. The frontend sets the timeout for the client.
     timeouts:
       template: |

@@ -40,9 +40,9 @@ func accessYAML(name, host, path, annotations string) string {
 	return withPath(path, text)
 }
 
-// withShare sends all requests of an Ingress to the Service next: through a canary without annotations if kind is 1,
+// withSplit sends all requests of an Ingress to the Service next: through a canary without annotations if kind is 1,
 // and through default-backend if it is 2.
-func withShare(ingress string, kind int) string {
+func withSplit(ingress string, kind int) string {
 	switch kind {
 	case 1:
 		return ingress + canaryOf(ingress, "canary-weight: '100'")
@@ -95,7 +95,7 @@ func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
 				ingresses[i] = protections[random.IntN(len(protections))]
 				if ingresses[i] != "" {
 					ingresses[i] = accessYAML(fmt.Sprintf("d%d-%d", domain, i), fmt.Sprintf("%s.d%d.example", route[0], domain), route[1], ingresses[i])
-					ingresses[i] = withShare(ingresses[i], (round+i)%3)
+					ingresses[i] = withSplit(ingresses[i], (round+i)%3)
 				}
 			}
 		}

@@ -77,7 +77,7 @@ func TestDefaults_Protections(t *testing.T) {
 		case "/canary":
 			ingress += canaryOf(ingress, "canary-weight: '100'", optOut, "allowlist-source-range: 0.0.0.0/0")
 		case "/standby", "/wider-standby":
-			ingress = withShare(ingress, 2)
+			ingress = withSplit(ingress, 2)
 		}
 		objects += ingress
 	}

@@ -78,8 +78,8 @@ func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
 						t.Errorf("the canary %s has no weight, but gets requests", result.Name)
 					}
 					reaches = slices.ContainsFunc(out.Plan.Maps[rows.SettingsMap].Entries, func(row plan.MapEntry) bool {
-						share, _ := rows.ReadShare(row.Key, row.Value)
-						return share.Ingress == result.Name
+						split, _ := rows.ReadSplit(row.Key, row.Value)
+						return split.Ingress == result.Name
 					})
 				}
 				overlaps := slices.ContainsFunc(result.Findings, func(f preview.Finding) bool { return strings.Contains(f.Message, "only one of them") })

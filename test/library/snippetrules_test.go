@@ -146,7 +146,7 @@ func TestIngressLibrary_SnippetsKeepCanariesAndLocks(t *testing.T) {
 	p := startAuthPod(t)
 	p.edit = withDefaults(t, "annotations: {"+fromOffice+"}, locked: [allowlist-source-range], exemptPaths: [/a]")
 	main := startApp(t, http.NotFound)
-	p.Deploy(p.render(main + versionYAML(t, "next") + withShare(accessYAML("a", "shop.example", "/a", snippet), 1)).Output)
+	p.Deploy(p.render(main + versionYAML(t, "next") + withSplit(accessYAML("a", "shop.example", "/a", snippet), 1)).Output)
 	for request, want := range map[string]int{"1 /a": 200, "1 /a/old": 403, "1 /a/go": 403, "2 /a/old": 200, "2 /a/go": 302} {
 		if got := exchange(t, p.connect("127.0.0."+request[:1]), "GET"+request[1:]+" HTTP/1.1", "Host: shop.example").status; got != want {
 			t.Errorf("127.0.0.%s: status = %d, want %d", request, got, want)

@@ -102,7 +102,7 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 	// The reverse comparison finds the added protections, which a lagging pod does not enforce yet.
 	reverse := comparison{before: c.after, after: c.before, compared: map[[2]*Access]bool{}}
 	c.Changed = map[string][]string{}
-	c.noteCanaries(before.Shares(), after.Shares())
+	c.noteCanaries(before.Splits(), after.Splits())
 	for _, host := range slices.Sorted(maps.Keys(changed)) {
 		owner := ownerOf(cmp.Or(c.before.sites[host], c.after.site(host)))
 		complete := c.compareWithinBudget(owner, host)
@@ -123,12 +123,12 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 }
 
 // noteCanaries notes the canaries that have joined or left a route, because they have the access of their routes.
-func (c *comparison) noteCanaries(before, after map[string][]rows.Share) {
-	for _, pair := range [][2]map[string][]rows.Share{{before, after}, {after, before}} {
+func (c *comparison) noteCanaries(before, after map[string][]rows.Split) {
+	for _, pair := range [][2]map[string][]rows.Split{{before, after}, {after, before}} {
 		for _, id := range slices.Sorted(maps.Keys(pair[0])) {
-			for _, share := range pair[0][id] {
-				if share.IsCanary() && !slices.ContainsFunc(pair[1][id], func(other rows.Share) bool { return other.Ingress == share.Ingress }) {
-					c.noteChanged(share.Namespace, share.Ingress)
+			for _, split := range pair[0][id] {
+				if split.IsCanary() && !slices.ContainsFunc(pair[1][id], func(other rows.Split) bool { return other.Ingress == split.Ingress }) {
+					c.noteChanged(split.Namespace, split.Ingress)
 				}
 			}
 		}

@@ -174,10 +174,10 @@ type Action struct {
 	Status int `json:",omitempty"`
 	// Backend may be nil for a closed route, which never uses it.
 	Backend *Backend `json:",omitempty"`
-	// Shares has at most one canary and one standby, and only for the kind Forward.
-	Shares []Share `json:",omitempty"`
-	// IsShare marks the copy of a route from which the backend of a share is derived.
-	IsShare bool `json:"-"`
+	// Splits has at most one canary and one standby, and only for the kind Forward.
+	Splits []Split `json:",omitempty"`
+	// IsSplit marks the copy of a route from which the backend of a split is derived.
+	IsSplit bool `json:"-"`
 	// ExternalName is the DNS name or address in a Service of that type.
 	ExternalName string `json:",omitempty"`
 	// AppRoot takes precedence over Location, and over all expressions of the site.

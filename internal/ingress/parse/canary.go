@@ -22,8 +22,8 @@ const (
 
 var canaryKeys = keys(ingressNginx, "canary "+splitOptions)
 
-// shareAnnotations store only the value of default-backend. newCanary reads the canary annotations itself.
-var shareAnnotations = []annotation[string]{
+// splitAnnotations store only the value of default-backend. newCanary reads the canary annotations itself.
+var splitAnnotations = []annotation[string]{
 	{
 		keys: keys(ingressNginx, "canary"), description: "`true` makes the Ingress [a canary](#canary-ingresses).",
 		parse: func(_ *string, value string) error {
@@ -58,7 +58,7 @@ func newCanary(source *networkingv1.Ingress) *Ingress {
 	i := newIngress(&bare, &Options{})
 	i.Canary = true
 	var err error
-	i.Split, err = parseSplit(func(name string) string { return strings.TrimSpace(source.Annotations[ingressNginx+name]) })
+	i.Selector, err = parseSelector(func(name string) string { return strings.TrimSpace(source.Annotations[ingressNginx+name]) })
 	if err != nil {
 		i.Problems = append(i.Problems, model.NewProblem(i.At(AnnotationsField), model.ReasonCanaryIgnored, "this canary gets no requests because annotation %s%v", ingressNginx, err))
 	}
@@ -70,8 +70,8 @@ func newCanary(source *networkingv1.Ingress) *Ingress {
 	return i
 }
 
-func parseSplit(value func(name string) string) (*model.Split, error) {
-	s := &model.Split{Header: strings.ReplaceAll(value("canary-by-header"), "_", "-"), HeaderValue: value("canary-by-header-value"), Cookie: value("canary-by-cookie")}
+func parseSelector(value func(name string) string) (*model.Selector, error) {
+	s := &model.Selector{Header: strings.ReplaceAll(value("canary-by-header"), "_", "-"), HeaderValue: value("canary-by-header-value"), Cookie: value("canary-by-cookie")}
 	var numbers [2]int
 	for at, name := range []string{"canary-weight", "canary-weight-total"} {
 		number, err := strconv.ParseUint(value(name), 10, 31)
@@ -123,10 +123,10 @@ func (i *Ingress) Overridden(main *Ingress) string {
 	}))
 }
 
-// addShares counts the rows for a canary or a standby. A canary's cost cannot depend on the snippets of its main Ingress, so
+// addSplits counts the rows for a canary or a standby. A canary's cost cannot depend on the snippets of its main Ingress, so
 // every route from a snippet is charged as if it had a canary.
-func (m *meter) addShares(i *Ingress, rules []Rule) {
-	// Each row of a route gains two IDs, which can be those of another Ingress. A share's row has a digest as its key.
+func (m *meter) addSplits(i *Ingress, rules []Rule) {
+	// Each row of a route gains two IDs, which can be those of another Ingress. A split's row has a digest as its key.
 	const routeRows, idBytes, storedBytes, splitBytes, longestCanaryBytes = 5, 64, 60, 120, 512
 	add := func(routes, text int) {
 		m.StoredBytes += routes * storedBytes
@@ -142,7 +142,7 @@ func (m *meter) addShares(i *Ingress, rules []Rule) {
 		}
 	}
 	add(derived, longestCanaryBytes)
-	if s := i.Split; s != nil {
+	if s := i.Selector; s != nil {
 		add(claims, len(s.Header)+len(s.Cookie))
 		m.StoredBytes += splitBytes + 2*(len(s.Header)+len(s.Cookie)+len(s.HeaderPattern))
 		m.addRows(1, idBytes+2*len(s.HeaderPattern))

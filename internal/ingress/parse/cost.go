@@ -166,7 +166,7 @@ func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse, options *Options) Siz
 		m.items += max(1, items+len(rule.Snippets))
 	}
 
-	m.addShares(i, rules)
+	m.addSplits(i, rules)
 	for b := range backends {
 		m.Size = m.Plus(1, backendSize)
 		// The usual name of a port compresses as well as a number.

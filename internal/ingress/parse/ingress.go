@@ -37,9 +37,9 @@ type Ingress struct {
 	Closed, ClosesHosts bool
 	// HostSources is a digest of the allow and deny directives of server-snippet, if they exclude a client.
 	HostSources string
-	// Canary is true if the Ingress asks only for a share of another one's requests. Split is nil if that is invalid.
-	Canary bool
-	Split  *model.Split
+	// Canary is true if the Ingress asks only for some of another one's requests. Selector is nil if that is invalid.
+	Canary   bool
+	Selector *model.Selector
 	// Standby is the name of a Service for the paths without endpoints. It has not been validated.
 	Standby      string
 	RedirectsWWW bool
@@ -179,7 +179,7 @@ func newUnparsable(source *networkingv1.Ingress) *Ingress {
 	}
 	i := newIngress(&bare, &Options{})
 	i.Canary = isCanary(source)
-	i.Closed = !i.Canary // a canary without a Split gets no requests
+	i.Closed = !i.Canary // a canary without a Selector gets no requests
 	for key := range source.Annotations {
 		// An expression can protect the paths of the namespace's other Ingresses too.
 		reachesOthers := appliesToHost(key) || key == ingressNginx+"use-regex" || key == ingressNginx+"rewrite-target"

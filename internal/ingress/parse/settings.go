@@ -43,7 +43,7 @@ var implementedAnnotations = slices.Concat(
 	into(rewriteAnnotations, func(s *settings) *rewrite { return &s.rewrite }),
 	into(snippetsAnnotations, func(s *settings) *snippets { return &s.snippets }),
 	into(redirectsAnnotations, func(s *settings) *redirects { return &s.redirects }),
-	into(shareAnnotations, func(s *settings) *string { return &s.standby }),
+	into(splitAnnotations, func(s *settings) *string { return &s.standby }),
 )
 
 // annotation is a row of annotationTable that stores its value in a T. See annotationGroup.

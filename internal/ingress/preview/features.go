@@ -70,8 +70,8 @@ func (p *preview) checkTopology() {
 		prefersNearby[model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name}] = s.Spec.TrafficDistribution != nil || strings.EqualFold(mode, "auto")
 	}
 	for r := range p.decision.Fleet.Routes {
-		for _, share := range append([]model.Share{{From: r.From, Backend: r.Action.Backend}}, r.Action.Shares...) {
-			if b, result := share.Backend, p.results[share.From.Object]; b != nil && result != nil && prefersNearby[b.Service] && !b.Reference.Key.ClusterIP {
+		for _, split := range append([]model.Split{{From: r.From, Backend: r.Action.Backend}}, r.Action.Splits...) {
+			if b, result := split.Backend, p.results[split.From.Object]; b != nil && result != nil && prefersNearby[b.Service] && !b.Reference.Key.ClusterIP {
 				result.add(Finding{Differs, findingTopology, fmt.Sprintf("%s prefers nearby endpoints, but requests go to all zones, unlike with --enable-topology-aware-routing", b.Service),
 					"accept the traffic between zones, or set service-upstream"})
 			}

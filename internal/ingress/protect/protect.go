@@ -72,7 +72,7 @@ func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(
 	}
 
 	// 2. Restrict the other routes of each site.
-	p.protectShares()
+	p.protectSplits()
 	for _, each := range hosts.Sites() {
 		s := cmp.Or(p.sites[each], &site{Site: each})
 		p.confineChallenges(s)
@@ -150,6 +150,6 @@ func (p *protector) isProtected(r *model.Route) bool {
 // closeRoute keeps the backend and the settings, so that closing and reopening change only one row.
 func closeRoute(r *model.Route) {
 	r.Action.Kind = model.Close
-	r.Action.Shares = nil
+	r.Action.Splits = nil
 	r.Access.Guard = nil
 }

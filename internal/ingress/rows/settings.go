@@ -48,7 +48,7 @@ func settingsOf(r *model.Route) settings {
 	s.addTraffic(&r.Traffic)
 	s.addClientPolicy(r.Access.ClientPolicy)
 	s.addExternalName(r.Action.ExternalName)
-	s.addShares(&r.Action)
+	s.addSplits(&r.Action)
 	return s
 }
 

@@ -117,8 +117,8 @@ func backendsOf(routes []*model.Route, others []*model.Backend) []model.Backend 
 			add(closedBackend)
 		}
 		add(r.Action.Backend)
-		for _, share := range r.Action.Shares {
-			add(share.Backend)
+		for _, split := range r.Action.Splits {
+			add(split.Backend)
 		}
 	}
 	for _, b := range others {
@@ -170,7 +170,7 @@ func (w *writer) addRoute(r *model.Route) {
 	s.useDefaultRows(&w.defaults)
 	w.addSettings(&s)
 
-	w.addPatterns(r.Action.Shares)
+	w.addPatterns(r.Action.Splits)
 	key := Key(r)
 	value := valueOf(r, &s)
 	w.values[r] = value

@@ -34,7 +34,7 @@ type Loss struct {
 //
 // Closing a route is not a loss, nor is the removal of a backend whose routes were all closed. A closed
 // route serves nothing, so it cannot be lost either. Otherwise a tenant could cause a loss by editing a
-// rejected Ingress, whose protected paths are closed. Nor is the end of a share a loss, if its routes have servers.
+// rejected Ingress, whose protected paths are closed. Nor is the end of a split a loss, if its routes have servers.
 func Lost(before, after *Table) Loss {
 	before = before.orEmpty()
 	after = after.orEmpty()
@@ -96,7 +96,7 @@ func MergedBackends(before, after *Table) int {
 			targets.Insert(m.to)
 		}
 	}
-	// Shares are counted on both sides, because a renamed backend has not ended.
+	// Splits are counted on both sides, because a renamed backend has not ended.
 	withServers := func(t *Table) int {
 		return len(filter(spareBackends(t, after).UnsortedList(), func(name string) bool { return t.servers(name) > 0 }))
 	}

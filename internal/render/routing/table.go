@@ -132,7 +132,7 @@ func (t *Table) backendOf(path, key string) string {
 func (t *Table) Counts() Counts { return t.orEmpty().counts }
 
 // ForwardingBackends counts the backends that pass requests on, and names those of them that have no servers and therefore
-// respond with 503. Closed routes, redirects and idle shares need no servers, so their backends are in neither result.
+// respond with 503. Closed routes, redirects and idle splits need no servers, so their backends are in neither result.
 func (t *Table) ForwardingBackends() (total int, withoutEndpoints []string) {
 	t = t.orEmpty()
 	spare := spareBackends(t, t)
@@ -155,9 +155,9 @@ func (t *Table) Ingresses() sets.Set[model.Object] {
 			}
 		}
 	}
-	for _, shares := range rows.Maps(t.orEmpty().plan.Maps).Shares() {
-		for _, share := range shares {
-			all.Insert(model.Object{Kind: "Ingress", Namespace: share.Namespace, Name: share.Ingress})
+	for _, splits := range rows.Maps(t.orEmpty().plan.Maps).Splits() {
+		for _, split := range splits {
+			all.Insert(model.Object{Kind: "Ingress", Namespace: split.Namespace, Name: split.Ingress})
 		}
 	}
 	return all

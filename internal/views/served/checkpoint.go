@@ -101,15 +101,15 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 		return nil, err
 	}
 
-	l := loader{table: access.New(maps), certificates: newCertificateIndex(files, certificates), shares: maps.Shares(), routesLeft: maxAllRoutes}
+	l := loader{table: access.New(maps), certificates: newCertificateIndex(files, certificates), splits: maps.Splits(), routesLeft: maxAllRoutes}
 	paths := map[types.NamespacedName][]rows.Row{}
 	for row := range l.table.Rows {
 		route := rows.ReadRoute(row.Route)
 		name := types.NamespacedName{Namespace: route.Namespace, Name: route.Ingress}
 		paths[name] = append(paths[name], row)
-		for _, share := range l.shares[route.PathID] {
-			if share.IsCanary() {
-				name.Name = share.Ingress
+		for _, split := range l.splits[route.PathID] {
+			if split.IsCanary() {
+				name.Name = split.Ingress
 				paths[name] = append(paths[name], row)
 			}
 		}
@@ -136,7 +136,7 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 type loader struct {
 	table        *access.Table
 	certificates certificateIndex
-	shares       map[string][]rows.Share
+	splits       map[string][]rows.Split
 	// routesLeft counts down from maxAllRoutes.
 	routesLeft int
 }
@@ -219,8 +219,8 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) views.IngressRoute 
 	default:
 		r.Action = string(model.Forward)
 		r.Service = clean(route.ServicePort(), maxNameBytes)
-		for _, share := range l.shares[route.PathID] {
-			r.Shares = append(r.Shares, describeShare(share))
+		for _, split := range l.splits[route.PathID] {
+			r.Splits = append(r.Splits, describeSplit(split))
 		}
 	}
 	if row.Route != "" {
@@ -248,7 +248,7 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) views.IngressRoute 
 	return r
 }
 
-func describeShare(s rows.Share) views.IngressShare {
+func describeSplit(s rows.Split) views.IngressSplit {
 	requests := "all while the route's Service has no endpoints"
 	if s.IsCanary() {
 		requests = s.Weight + " of " + s.Total
@@ -259,7 +259,7 @@ func describeShare(s rows.Share) views.IngressShare {
 	if s.Header != "" {
 		requests = "header " + s.Header + ", " + requests
 	}
-	return views.IngressShare{Ingress: clean(s.Ingress, maxNameBytes), Service: clean(s.ServicePort(), maxNameBytes), Requests: clean(requests, maxNameBytes)}
+	return views.IngressSplit{Ingress: clean(s.Ingress, maxNameBytes), Service: clean(s.ServicePort(), maxNameBytes), Requests: clean(requests, maxNameBytes)}
 }
 
 // prependProblem puts a problem first. It does not modify the previous list.

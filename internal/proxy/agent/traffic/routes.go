@@ -48,7 +48,7 @@ func readOwners(files fs.FS) (map[owner]bool, error) {
 		}
 		for row := range strings.SplitSeq(string(content), "\n") {
 			key, value, _ := strings.Cut(row, " ")
-			if _, isShare := rows.ReadShare(key, value); name == rows.SettingsMap && !isShare {
+			if _, isSplit := rows.ReadSplit(key, value); name == rows.SettingsMap && !isSplit {
 				continue
 			}
 			o := ownerOf(rows.ReadRoute(value))

@@ -158,15 +158,15 @@ type IngressRoute struct {
 	// exempt is true if the path skips the fleet's default protections.
 	// +optional
 	Exempt bool `json:"exempt,omitempty"`
-	// shares lists the other Services that get some of the requests. A canary Ingress has the routes of its main Ingress.
+	// splits lists the other Services that get some of the requests. A canary Ingress has the routes of its main Ingress.
 	// +optional
 	// +listType=atomic
-	Shares []IngressShare `json:"shares,omitempty"`
+	Splits []IngressSplit `json:"splits,omitempty"`
 }
 
-// IngressShare is a canary or the Service in the annotation default-backend. It has the access of its route.
-type IngressShare struct {
-	// ingress is the name of the Ingress that declares the share.
+// IngressSplit is a canary Ingress or the Service in the annotation default-backend. It has the access of its route.
+type IngressSplit struct {
+	// ingress is the name of the Ingress that declares the split.
 	Ingress string `json:"ingress"`
 	// service is the Service and port. It gets requests only while it has endpoints.
 	Service string `json:"service"`

@@ -123,8 +123,8 @@ func (in IngressRoute) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
-func (in IngressShare) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.IngressShare"
+func (in IngressSplit) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.IngressSplit"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.

@@ -29,9 +29,9 @@ func nameOf(c *parse.Claim) pathName {
 	return pathName{c.From.Namespace, c.Host, c.Path.Declared, c.Literal.Kind == model.Exact, c.Listed}
 }
 
-// Shares adds standbys and canaries to the routes that have been placed. A share that cannot be served is left out,
+// Splits adds standbys and canaries to the routes that have been placed. A split that cannot be served is left out,
 // so it never closes a route. rendered is sorted oldest first.
-func Shares(in Input, rendered []*parse.Ingress, problems model.Problems) (paths []CanaryPath) {
+func Splits(in Input, rendered []*parse.Ingress, problems model.Problems) (paths []CanaryPath) {
 	r := &resolver{Input: in, problems: problems}
 	canaries := slices.DeleteFunc(slices.Clone(rendered), func(i *parse.Ingress) bool { return !i.Canary })
 	names := pathNames(in.Ingresses, canaries)
@@ -55,14 +55,14 @@ func Shares(in Input, rendered []*parse.Ingress, problems model.Problems) (paths
 		var main *parse.Ingress
 		for c := range i.Claims {
 			path := CanaryPath{Claim: c}
-			if i.Split != nil {
+			if i.Selector != nil {
 				path.Main = routes[nameOf(c)]
 			}
 			for _, route := range path.Main {
-				r.addShare(route, model.Share{From: c.From, Split: i.Split}, c.To)
+				r.addSplit(route, model.Split{From: c.From, Selector: i.Selector}, c.To)
 				main = in.Ingresses[route.Rank].Ingress
 			}
-			if i.Split != nil && len(path.Main) == 0 {
+			if i.Selector != nil && len(path.Main) == 0 {
 				problems.Report(c.From, model.ReasonCanaryIgnored, "host %s, path %s: no other Ingress of this namespace serves this path; copy the host, path and pathType of the main Ingress",
 					c.Host, model.Quote(c.Path.Declared))
 			}
@@ -99,26 +99,26 @@ func (r *resolver) addStandby(route *model.Route, name string) {
 	if service := r.Services.Get(route.From.Sibling("Service", name)); service != nil && len(service.Spec.Ports) > 0 {
 		to.Port.Number = service.Spec.Ports[0].Port
 	}
-	r.addShare(route, model.Share{From: route.From.At(parse.AnnotationsField)}, to)
+	r.addSplit(route, model.Split{From: route.From.At(parse.AnnotationsField)}, to)
 }
 
-func (r *resolver) addShare(route *model.Route, share model.Share, to *networkingv1.IngressServiceBackend) {
+func (r *resolver) addSplit(route *model.Route, split model.Split, to *networkingv1.IngressServiceBackend) {
 	if route.Action.Kind != model.Forward || urlpath.InACME(route.Path.Value) {
 		return
 	}
 	if !parse.HasValidNames(to) {
-		r.problems.Add(share.Ignored("it names no valid Service; name a Service of this namespace"))
+		r.problems.Add(split.Ignored("it names no valid Service; name a Service of this namespace"))
 		return
 	}
 	name := route.From.Sibling("Service", to.Name)
 	service := r.Services.Get(name)
-	refuse := func(why string) { r.problems.Add(share.Ignored(fmt.Sprint(name, " ", why))) }
+	refuse := func(why string) { r.problems.Add(split.Ignored(fmt.Sprint(name, " ", why))) }
 	own := route.Action.Backend.Reference
 	switch {
 	case name == route.Service() && (!own.NamesPort() || own.Key.Port == parse.PortName(to.Port)):
 		// Argo Rollouts and Flagger also copy the paths of other Services, which may have canaries of their own.
-	case share.Split != nil && slices.ContainsFunc(route.Action.Shares, func(s model.Share) bool { return s.Split != nil }):
-		r.problems.Add(share.Ignored("the path has an older canary; delete one of them"))
+	case split.Selector != nil && slices.ContainsFunc(route.Action.Splits, func(s model.Split) bool { return s.Selector != nil }):
+		r.problems.Add(split.Ignored("the path has an older canary; delete one of them"))
 	case service == nil:
 		refuse("does not exist; create it")
 	case service.Spec.Type == corev1.ServiceTypeExternalName:
@@ -129,10 +129,10 @@ func (r *resolver) addShare(route *model.Route, share model.Share, to *networkin
 		refuse("has unsupported annotations; remove them")
 	default:
 		other := *route
-		other.From = share.From
-		other.Action = model.Action{IsShare: true}
+		other.From = split.From
+		other.Action = model.Action{IsSplit: true}
 		r.forward(&other, to)
-		share.Backend = other.Action.Backend
-		route.Action.Shares = append(route.Action.Shares, share)
+		split.Backend = other.Action.Backend
+		route.Action.Splits = append(route.Action.Splits, split)
 	}
 }

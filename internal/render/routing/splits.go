@@ -6,11 +6,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 )
 
-// spareBackends returns the backends of before that only shares use, and whose routes all have servers of their own in
+// spareBackends returns the backends of before that only splits use, and whose routes all have servers of their own in
 // after. No request fails if such a backend is empty or gone.
 func spareBackends(before, after *Table) sets.Set[string] {
-	shares := rows.Maps(before.plan.Maps).Shares()
-	if len(shares) == 0 {
+	splits := rows.Maps(before.plan.Maps).Splits()
+	if len(splits) == 0 {
 		return nil
 	}
 	spare := sets.New[string]()
@@ -22,10 +22,10 @@ func spareBackends(before, after *Table) sets.Set[string] {
 				continue
 			}
 			needed.Insert(m.backends[key])
-			for _, share := range shares[rows.ReadRoute(row.Value).PathID] {
-				spare.Insert(share.Backend)
+			for _, split := range splits[rows.ReadRoute(row.Value).PathID] {
+				spare.Insert(split.Backend)
 				if own := after.backendOf(path, key); own != rows.ClosedBackend && after.servers(own) == 0 {
-					needed.Insert(share.Backend)
+					needed.Insert(split.Backend)
 				}
 			}
 		}

@@ -1,25 +1,25 @@
 package model
 
-// Share is another Service that gets some of a route's requests while it has endpoints. It has no access or traffic
+// Split is another Service that gets some of a route's requests while it has endpoints. It has no access or traffic
 // settings of its own, because the requests pass all rules of the route.
-type Share struct {
+type Split struct {
 	From    Origin
 	Backend *Backend
-	// Split selects the requests for a canary. If it is nil, the share is a standby, which gets the requests while the
+	// Selector selects the requests for a canary. If it is nil, the split is a standby, which gets the requests while the
 	// route's Service has no endpoints.
-	Split *Split `json:",omitempty"`
+	Selector *Selector `json:",omitempty"`
 }
 
-// Ignored returns the problem of a share that is left out. why has the form "cause; fix".
-func (s Share) Ignored(why string) Problem {
-	if s.Split == nil {
+// Ignored returns the problem of a split that is left out. why has the form "cause; fix".
+func (s Split) Ignored(why string) Problem {
+	if s.Selector == nil {
 		return NewProblem(s.From, ReasonAnnotationNotApplied, "default-backend has no effect because %s", why)
 	}
 	return NewProblem(s.From, ReasonCanaryIgnored, "this canary gets no requests because %s", why)
 }
 
-// Split selects requests by the affinity cookie, or else by Header, or else by Cookie, or else by Weight.
-type Split struct {
+// Selector selects requests by the affinity cookie, or else by Header, or else by Cookie, or else by Weight.
+type Selector struct {
 	// Weight of Total requests are selected at random.
 	Weight, Total int
 	// Header and Cookie are names. The values "always" and "never" decide.

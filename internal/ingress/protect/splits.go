@@ -6,9 +6,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 )
 
-// protectShares guards or removes the canaries and standbys that lead around a protection. Guards are keyed by a route's
-// main Service, so they would miss a protected Service that is also reached through a share.
-func (p *protector) protectShares() {
+// protectSplits guards or removes the canaries and standbys that lead around a protection. Guards are keyed by a route's
+// main Service, so they would miss a protected Service that is also reached through a split.
+func (p *protector) protectSplits() {
 	// behind maps each Service to the main Services of the protected routes that lead to it. Two are enough to find one that
 	// differs from any given Service.
 	behind := map[model.Object][]model.Object{}
@@ -22,20 +22,20 @@ func (p *protector) protectShares() {
 	}
 	fleet := model.Fleet{Sites: p.hosts.Sites()}
 	for r := range fleet.Routes {
-		for _, share := range r.Action.Shares {
+		for _, split := range r.Action.Splits {
 			if p.isProtected(r) {
-				add(share.Backend.Service, r.Service())
-				p.services[share.Backend.Service] = true
+				add(split.Backend.Service, r.Service())
+				p.services[split.Backend.Service] = true
 			}
 		}
 	}
 
 	for _, each := range fleet.Sites {
 		for _, r := range each.WithSnippets() {
-			r.Action.Shares = slices.DeleteFunc(r.Action.Shares, func(share model.Share) bool {
-				crosses := slices.ContainsFunc(behind[share.Backend.Service], func(own model.Object) bool { return own != r.Service() })
-				if p.opensDetour(each, r, share.Backend.Service, crosses) {
-					p.problems.Add(share.Ignored("a rewrite or a regular expression could lead around a protection of its Service; give it a Service of its own"))
+			r.Action.Splits = slices.DeleteFunc(r.Action.Splits, func(split model.Split) bool {
+				crosses := slices.ContainsFunc(behind[split.Backend.Service], func(own model.Object) bool { return own != r.Service() })
+				if p.opensDetour(each, r, split.Backend.Service, crosses) {
+					p.problems.Add(split.Ignored("a rewrite or a regular expression could lead around a protection of its Service; give it a Service of its own"))
 					return true
 				}
 				if crosses {
@@ -47,8 +47,8 @@ func (p *protector) protectShares() {
 	}
 }
 
-// opensDetour reports whether a share must be removed, because a rewrite or an expression could bypass a guard. crosses is
-// true if a protected route with another main Service also leads to the share's Service.
+// opensDetour reports whether a split must be removed, because a rewrite or an expression could bypass a guard. crosses is
+// true if a protected route with another main Service also leads to the split's Service.
 func (p *protector) opensDetour(each *model.Site, r *model.Route, service model.Object, crosses bool) bool {
 	s := p.sites[each]
 	if s == nil || len(s.rewritten)+len(s.patterns) == 0 {

@@ -28,7 +28,7 @@ func canaryOf(ingress string, annotations ...string) string {
 	return withAnnotations("---\n{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: shop, name: canary-"+rest, append(annotations, "canary: 'true'")...)
 }
 
-func TestIngressLibrary_Shares(t *testing.T) {
+func TestIngressLibrary_Splits(t *testing.T) {
 	const all, byHeader, sticky = "canary-weight: '100'", "canary-by-header: X-Try", "affinity: cookie"
 	const mainCookie, canaryCookie = "Cookie: INGRESSCOOKIE=0123456789abcdef", "Cookie: a=b; INGRESSCOOKIE=0123456789abcdef.canary"
 	pair := func(main string, canary ...string) string {
@@ -184,14 +184,14 @@ func TestIngressLibrary_RoutingTableSeesCanaries(t *testing.T) {
 	}
 }
 
-func TestView_ShowsShares(t *testing.T) {
+func TestView_ShowsSplits(t *testing.T) {
 	main := accessYAML("app", "a.example", "/(a|b)", fromOffice+";default-backend: next")
 	open := accessYAML("open", "b.example", "/", unprotected)
 	site := versionYAML(t, "web") + versionYAML(t, "next") + main + open
 	out := renderObjects(t, site+canaryOf(main, "canary-weight: '30'", "canary-by-header: X-Try", "canary-by-header-value: hunter2"))
 	const want = "Served Restricted 1 [{app next:80 all while the route's Service has no endpoints} {canary-app next:80 header X-Try, 30 of 100}]\n"
 	for _, e := range loadView(t, out).Entries(liveAfter(out, out))[:2] {
-		if got := fmt.Sprintln(e.Status.State, e.Status.Access, len(e.Status.Routes), e.Status.Routes[0].Shares); got != want {
+		if got := fmt.Sprintln(e.Status.State, e.Status.Access, len(e.Status.Routes), e.Status.Routes[0].Splits); got != want {
 			t.Errorf("%s: got %s, want %s", e.Name, got, want)
 		}
 	}
