@@ -129,3 +129,23 @@ func TestChurn_LongSearchDelaysNobodyElse(t *testing.T) {
 		t.Error("the search has ended too early for this test")
 	}
 }
+
+func TestChurn_UnprovenOutputsAreBoundedByBytes(t *testing.T) {
+	for mebibytes, want := range map[int]int{1: maxUnproven, 15: 4, 65: 2} {
+		h := newHarness(t, "a/r:1")
+		h.settle()
+		m := h.machine
+		m.base.output.Prepared.Configuration = make([]byte, mebibytes<<20)
+		h.intendAnother()
+		oldest := m.base
+		for range 2 * maxUnproven {
+			h.intendAnother()
+		}
+		if len(m.unproven) != want {
+			t.Errorf("%d outputs of %d MiB are kept, want %d", len(m.unproven), mebibytes, want)
+		}
+		if m.unproven[0] != oldest || m.unproven[len(m.unproven)-1] != m.base {
+			t.Errorf("the oldest or the newest output of %d MiB was dropped", mebibytes)
+		}
+	}
+}

@@ -16,8 +16,11 @@ import (
 // `haproxy -c` but the proxy pods could not load it.
 const ReasonLoadFailed = "LoadFailed"
 
-// maxUnproven bounds the versions that wait for a receipt. A receipt for a dropped one proves nothing.
-const maxUnproven = 16
+// maxUnproven and maxUnprovenBytes bound the versions that wait for a receipt. A receipt for a dropped one proves nothing.
+const (
+	maxUnproven      = 16
+	maxUnprovenBytes = 64 << 20
+)
 
 // maxAwaitedOutputs bounds the newer outputs whose answers a rejection waits for. Without a limit, steady changes
 // would postpone the verdict forever.
@@ -39,11 +42,24 @@ func (m *Machine) intend(before *build.Output) {
 	}
 	m.sequence++
 	m.base.sequence = m.sequence
-	if len(m.unproven) == maxUnproven {
-		// The oldest stays, so that steady changes cannot outrun the answers of slow pods.
+	m.unproven = append(m.unproven, m.base)
+	// The oldest stays besides the newest, so that steady changes cannot outrun the answers of slow pods.
+	for len(m.unproven) > 2 && m.exceedsUnprovenLimits() {
 		m.unproven = slices.Delete(m.unproven, 1, 2)
 	}
-	m.unproven = append(m.unproven, m.base)
+}
+
+// exceedsUnprovenLimits measures each output by its files and its encoded plan.
+func (m *Machine) exceedsUnprovenLimits() bool {
+	size := 0
+	for _, v := range m.unproven {
+		output := v.output.Prepared
+		size += len(output.Configuration) + len(output.PlanJSON)
+		for i := range output.Artifacts {
+			size += len(output.Artifacts[i].Content)
+		}
+	}
+	return len(m.unproven) > maxUnproven || size > maxUnprovenBytes
 }
 
 func (m *Machine) onPodsReported(pods []fleet.PodResult) {
