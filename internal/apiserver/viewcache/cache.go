@@ -12,13 +12,16 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/util/memsize"
 )
 
 const (
-	// defaultHistoryLimit is the minimum number of changes that the history keeps. It bounds how
-	// far a watcher may lag and how old a resumed resource version may be. Each entry uses about
-	// as much memory as one view.
-	defaultHistoryLimit = 1024
+	// defaultHistoryLimit and maxHistoryBytes bound the history, and thus how far a watcher may lag
+	// and how old a resumed resource version may be. A count alone is not enough, because the view
+	// of a large fleet's checkpoint takes more than a megabyte.
+	defaultHistoryLimit = 4096
+	maxHistoryBytes     = 16 << 20
 	// bookmarkInterval matches the interval of kube-apiserver.
 	bookmarkInterval = time.Minute
 	// sendTimeout is how long a watcher waits for its client to accept one event.
@@ -43,7 +46,7 @@ type Options[V any] struct {
 	// Fields returns an object's selectable fields, other than metadata.name and
 	// metadata.namespace. It is required and must return a new, non-nil set.
 	Fields func(obj *V) fields.Set
-	// HistoryLimit is the minimum number of changes to keep. Zero means 1024.
+	// HistoryLimit is the maximum number of changes to keep. Zero means 4096.
 	HistoryLimit int
 	// OnSlowWatcher is called when a watch is closed because its client stopped reading. It is
 	// required.
@@ -66,6 +69,8 @@ type Cache[V any, P View[V]] struct {
 	history []change[V, P]
 	oldest  uint64
 	current uint64
+	// historyBytes is the sum of the changes' bytes.
+	historyBytes int
 	// omitted holds the namespaces that requests across all namespaces skip. Such requests cannot
 	// continue from a version before omittedSince.
 	omitted      sets.Set[string]
@@ -90,6 +95,8 @@ func (k key) compare(other key) int {
 type change[V any, P View[V]] struct {
 	version       uint64
 	before, after P
+	// bytes is the memory that before adds. after is either a current view or the before of a later change.
+	bytes int
 	// omitted is true if the view's namespace was omitted at the time.
 	omitted bool
 	// shared holds the objects of the change's watch events.
@@ -175,6 +182,7 @@ func (c *Cache[V, P]) DropHistory() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.history = nil
+	c.historyBytes = 0
 	c.oldest = c.current
 }
 
@@ -191,6 +199,7 @@ func (c *Cache[V, P]) Restart(versions *Versions) {
 	c.generation++
 	c.omittedSince = 0
 	c.history = nil
+	c.historyBytes = 0
 	// Start at the counter's last version, not at its base. The counter may have been used before,
 	// and watches must not resume from the versions it issued then.
 	c.current = versions.last.Load()
@@ -207,16 +216,22 @@ func (c *Cache[V, P]) Restart(versions *Versions) {
 
 func (c *Cache[V, P]) append(step change[V, P]) {
 	step.shared = new(sharedSlots)
+	step.bytes = memsize.Unshared[V](step.before, step.after)
 	c.history = append(c.history, step)
+	c.historyBytes += step.bytes
 	c.current = step.version
-	// Let the history grow to twice the limit and then copy the newer half. This takes amortized
-	// constant time and frees the old backing array.
-	if len(c.history) >= 2*c.opts.HistoryLimit {
-		cut := len(c.history) - c.opts.HistoryLimit
-		c.oldest = c.history[cut-1].version
-		c.history = slices.Clone(c.history[cut:])
+	// The newest change stays whatever its size, so that watchers can still send it.
+	for len(c.history) > 1 && c.isHistoryTooLarge() {
+		c.oldest = c.history[0].version
+		c.historyBytes -= c.history[0].bytes
+		clear(c.history[:1]) // the backing array must not keep the views alive
+		c.history = c.history[1:]
 	}
 	c.wakeWatchers()
+}
+
+func (c *Cache[V, P]) isHistoryTooLarge() bool {
+	return len(c.history) > c.opts.HistoryLimit || c.historyBytes > maxHistoryBytes
 }
 
 func (c *Cache[V, P]) wakeWatchers() {
@@ -263,7 +278,7 @@ func (c *Cache[V, P]) snapshot(objects map[key]P, selected selection, start posi
 }
 
 // changesSince returns the changes after version. It returns false if some of them have been
-// discarded or the cache was restarted. The caller must hold c.mu.
+// discarded or the cache was restarted. The caller must hold c.mu while it uses the result.
 func (c *Cache[V, P]) changesSince(version uint64, generation int) ([]change[V, P], bool) {
 	if version < c.oldest || generation != c.generation {
 		return nil, false

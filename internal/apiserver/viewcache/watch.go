@@ -12,9 +12,9 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 )
 
-// resultBuffer is the capacity of a watcher's channel. It absorbs short delays, so that the send
-// timer is only needed for clients that really lag.
-const resultBuffer = 64
+// resultBuffer is the capacity of a watcher's channel. It is small, because a buffered event keeps
+// its view in memory after the history has dropped it.
+const resultBuffer = 2
 
 // checkInterval is how often an open watch checks that its views are still current.
 const checkInterval = 2 * time.Second
@@ -135,23 +135,12 @@ func (w *watcher[V, P]) run(ctx context.Context) {
 	for {
 		c := w.cache
 		c.mu.RLock()
-		steps, known := c.changesSince(w.cursor, w.generation)
-		known = known && !c.omissionsChanged(w.selected, w.cursor)
+		current := c.current
 		changed := c.changed
 		closed := c.closed
 		c.mu.RUnlock()
-		if closed {
+		if closed || !w.sendChanges(ctx, current) {
 			return
-		}
-		if !known {
-			w.send(ctx, errorEvent(errExpired(w.cursor)))
-			return
-		}
-		for _, step := range steps {
-			if event, relevant := w.event(step); relevant && !w.send(ctx, event) {
-				return
-			}
-			w.cursor = step.version
 		}
 		select {
 		case <-ctx.Done():
@@ -168,6 +157,40 @@ func (w *watcher[V, P]) run(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// sendChanges sends the changes up to a version. It returns false if the watch has ended. It takes
+// one change at a time, so that a blocked watcher does not keep a discarded history in memory.
+func (w *watcher[V, P]) sendChanges(ctx context.Context, until uint64) bool {
+	for {
+		step, found, err := w.nextChange()
+		if err != nil {
+			w.send(ctx, errorEvent(err))
+			return false
+		}
+		if !found || step.version > until {
+			return true
+		}
+		if event, relevant := w.event(step); relevant && !w.send(ctx, event) {
+			return false
+		}
+		w.cursor = step.version
+	}
+}
+
+// nextChange returns the first change after the cursor, or 410 Expired if the watch cannot continue.
+func (w *watcher[V, P]) nextChange() (step change[V, P], found bool, err error) {
+	c := w.cache
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	steps, known := c.changesSince(w.cursor, w.generation)
+	if !known || c.omissionsChanged(w.selected, w.cursor) {
+		return step, false, errExpired(w.cursor)
+	}
+	if len(steps) == 0 {
+		return step, false, nil
+	}
+	return steps[0], true, nil
 }
 
 // sendInitialEvents sends the existing objects and, if requested, the end bookmark. It returns
