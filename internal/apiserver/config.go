@@ -81,7 +81,8 @@ func newConfig() *genericapiserver.Config {
 // 0.1.0, because the library panics on an invalid version.
 func plainVersion(stamped string) string {
 	parsed, err := version.ParseGeneric(stamped)
-	if err != nil || parsed.Major() == 0 && parsed.Minor() == 0 {
+	isRelease := err == nil && (parsed.Major() > 0 || parsed.Minor() > 0)
+	if !isRelease {
 		return "0.1.0"
 	}
 	return parsed.String()

@@ -52,7 +52,8 @@ func (r *Replica) syncSlice(ctx context.Context) error {
 		pointsHere, err := r.slicePointsHere(ctx)
 		// If the EndpointSlice cannot be read, assume a successor once the Lease has expired.
 		// Clients that stayed on this replica would see stale views.
-		if err != nil && time.Since(lost) < leaseDuration || pointsHere {
+		mayPointHere := err != nil && time.Since(lost) < leaseDuration
+		if mayPointHere || pointsHere {
 			return err
 		}
 		if r.becomeStandby() {

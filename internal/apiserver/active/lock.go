@@ -126,7 +126,8 @@ func (l *lock) checkHandOver(ctx context.Context) error {
 		return nil
 	}
 	slice, err := l.Slices.Get(ctx, l.sliceName(), metav1.GetOptions{})
-	if apierrors.IsNotFound(err) || err == nil && (len(slice.Endpoints) == 0 || hasAddress(slice, l.Address)) {
+	noOtherReplica := err == nil && (len(slice.Endpoints) == 0 || hasAddress(slice, l.Address))
+	if apierrors.IsNotFound(err) || noOtherReplica {
 		return nil
 	}
 	return fmt.Errorf("postponing the takeover while another replica serves: %w", unverified)

@@ -34,7 +34,9 @@ func ParseGrants(entries []string) (Grants, error) {
 	grants := Grants{}
 	for _, entry := range entries {
 		fleet, namespace, limited := strings.Cut(entry, "=")
-		if len(validation.IsDNS1123Label(fleet)) > 0 || limited && len(validation.IsDNS1123Label(namespace)) > 0 {
+		validFleet := len(validation.IsDNS1123Label(fleet)) == 0
+		validNamespace := !limited || len(validation.IsDNS1123Label(namespace)) == 0
+		if !validFleet || !validNamespace {
 			return nil, fmt.Errorf("found %q, expected FLEET_NAMESPACE or FLEET_NAMESPACE=NAMESPACE", entry)
 		}
 		grants[fleet] = grants[fleet].Union(sets.New(namespace))

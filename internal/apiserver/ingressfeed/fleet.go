@@ -127,7 +127,8 @@ func (f *Feed) refresh(fl *fleet, newContent bool) {
 		return
 	}
 	fl.unread = fl.loaded == nil && fl.observed.Status.Intent != nil
-	if newContent || fl.content != nil && !fl.content.SameEntries(fl.live, before.live) {
+	entriesCurrent := !newContent && (fl.content == nil || fl.content.SameEntries(fl.live, before.live))
+	if !entriesCurrent {
 		fl.computeEntries()
 	}
 
@@ -179,13 +180,21 @@ func (f *Feed) dueCheckpoints(namespace string, stale bool) map[*fleet]*views.Re
 		}
 		fl.stale = stale
 		f.refresh(fl, false)
-		switch v := fl.checkpointToLoad(); {
-		case v == nil, stale, v.Status.StoredName == fl.failed && time.Since(fl.failedAt) < recheckInterval:
-		case fl.loaded == nil, v.Status.StoredName != fl.loaded.Status.StoredName, !reflect.DeepEqual(v.Status.Certificates, fl.loaded.Status.Certificates):
+		if v := fl.checkpointToLoad(); v != nil && !stale && fl.isReadDue(v) {
 			due[fl] = v
 		}
 	}
 	return due
+}
+
+// isReadDue reports whether a checkpoint differs from the loaded one, and is not waiting for a retry.
+func (fl *fleet) isReadDue(v *views.RetainedCheckpoint) bool {
+	failedRecently := v.Status.StoredName == fl.failed && time.Since(fl.failedAt) < recheckInterval
+	if failedRecently {
+		return false
+	}
+	isLoaded := fl.loaded != nil && v.Status.StoredName == fl.loaded.Status.StoredName
+	return !isLoaded || !reflect.DeepEqual(v.Status.Certificates, fl.loaded.Status.Certificates)
 }
 
 // readCheckpoint fetches the files that describe Ingresses, and checks them against their verified digests. known

@@ -70,11 +70,10 @@ func (f *Feed) sync(k key) {
 func (f *Feed) syncView(k key) {
 	v := f.view(k)
 	before := f.cache.Peek(k.Namespace, k.Name)
-	switch {
-	case before == nil:
-	case v != nil && v.UID == before.UID:
+	sameObject := before != nil && v != nil && v.UID == before.UID
+	if sameObject {
 		v.Status.Conditions = slices.Clone(before.Status.Conditions)
-	default:
+	} else if before != nil {
 		if earliest, found := f.oldestDeleted[k.Namespace]; !found || earliest.After(before.CreationTimestamp.Time) {
 			f.oldestDeleted[k.Namespace] = before.CreationTimestamp.Time
 		}
@@ -190,16 +189,17 @@ func (f *Feed) classesOf(ingress *object) sets.Set[string] {
 func (f *Feed) explainMissingFleet(ingress *object, classes sets.Set[string]) views.IngressSummary {
 	foreign := f.classes.objects == nil
 	for name := range classes {
-		switch class := f.classes.objects[key{Name: name}]; {
-		case class == nil:
-		case class.isForeign:
-			foreign = true
-		default:
+		class := f.classes.objects[key{Name: name}]
+		if class == nil {
+			continue
+		}
+		if !class.isForeign {
 			return views.IngressSummary{
 				State: views.IngressUnknown, Access: views.AccessUnknown, Reason: "FleetUnknown",
 				Message: "no fleet of this class has a readable checkpoint and may report on this namespace; ask the operator to check the fleet and --ingress-fleets",
 			}
 		}
+		foreign = true
 	}
 	if foreign {
 		return views.IngressSummary{}

@@ -180,6 +180,7 @@ func (f *Feed) CatchUp(ctx context.Context, namespace, name string) error {
 		defer f.mu.Unlock()
 		seen := ptr.Deref(f.ingresses.objects[key{Namespace: namespace, Name: name}], object{})
 		order, err := resourceversion.CompareResourceVersion(seen.ResourceVersion, current.ResourceVersion)
-		return f.ingresses.err != nil || err == nil && order >= 0, nil
+		caughtUp := err == nil && order >= 0
+		return caughtUp || f.ingresses.err != nil, nil
 	})
 }

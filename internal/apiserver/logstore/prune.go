@@ -136,7 +136,8 @@ func (s *Store) removeUnusedContent(ctx context.Context) error {
 	}
 	for name, chunk := range s.chunks {
 		keep, hasRecord := needed[chunk.group]
-		if keep || !hasRecord && s.opts.Now().Sub(chunk.created) < grace {
+		awaitsRecord := !hasRecord && s.opts.Now().Sub(chunk.created) < grace
+		if keep || awaitsRecord {
 			continue
 		}
 		if err := remove(ctx, s.opts.Secrets, name, chunk.revision); err != nil {

@@ -192,5 +192,9 @@ func byName(c chain) map[string]*views.ChangeRecord {
 }
 
 func sameRecord(r, other *views.ChangeRecord) bool {
-	return r == other || other != nil && r.UID == other.UID && r.Status.Problem == other.Status.Problem && reflect.DeepEqual(r.Status.Envelope, other.Status.Envelope)
+	if r == other {
+		return true
+	}
+	sameObject := other != nil && r.UID == other.UID
+	return sameObject && r.Status.Problem == other.Status.Problem && reflect.DeepEqual(r.Status.Envelope, other.Status.Envelope)
 }

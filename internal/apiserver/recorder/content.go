@@ -119,6 +119,7 @@ func fixedSettings(arguments string) string {
 		case word == "weight" || word == "guid":
 			i++
 		case word == "disabled" || word == "enabled":
+			continue // the state follows the endpoint's readiness
 		case i == 1:
 			host := word[:max(0, strings.LastIndexByte(word, ':'))]
 			if _, err := netip.ParseAddr(strings.Trim(host, "[]")); err != nil {

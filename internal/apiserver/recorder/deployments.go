@@ -124,7 +124,8 @@ func (d *deployments) nextRequest(o *inventory.Observation) *contentRequest {
 		if out.captured && !out.written {
 			shape = out.shape
 		}
-		if out.captured || out.written && out != d.current {
+		tooLateForContent := out.written && out != d.current
+		if out.captured || tooLateForContent {
 			continue
 		}
 		for _, c := range o.Checkpoints {

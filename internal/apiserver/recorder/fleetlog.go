@@ -104,8 +104,9 @@ func (l *fleetLog) hasUnwritten() bool { return len(l.batch)+len(l.waiting) > 0 
 func (l *fleetLog) start(ctx context.Context) error {
 	in := l.inbox
 	namespace, err := l.owners.refresh(ctx, in.namespace)
-	gone := in.isClosed() && (apierrors.IsNotFound(err) || apierrors.IsForbidden(err))
-	if gone || err == nil && in.isClosed() && namespace.CreationTimestamp.After(in.created) {
+	gone := apierrors.IsNotFound(err) || apierrors.IsForbidden(err)
+	recreated := err == nil && namespace.CreationTimestamp.After(in.created)
+	if in.isClosed() && (gone || recreated) {
 		l.closed = true // the observations must not reach a later owner of the name
 		return nil
 	}
@@ -289,8 +290,9 @@ func (l *fleetLog) write(ctx context.Context) error {
 			return fmt.Errorf("appending %d records: %w", len(l.batch), err)
 		}
 		l.batch = nil
-		if failedAt := l.writeFailedAt; l.dropped || !failedAt.IsZero() && time.Since(failedAt) >= minGap {
-			l.add(newGap(reasonWriteFailed, failedAt, time.Now()))
+		failedForLong := !l.writeFailedAt.IsZero() && time.Since(l.writeFailedAt) >= minGap
+		if l.dropped || failedForLong {
+			l.add(newGap(reasonWriteFailed, l.writeFailedAt, time.Now()))
 		}
 		l.dropped = false
 		l.writeFailedAt = time.Time{}

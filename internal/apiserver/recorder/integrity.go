@@ -103,7 +103,8 @@ func (g *integrity) observeDamage(now time.Time, o *inventory.Observation) (chan
 	var remaining []*openDamage
 	for _, d := range g.open {
 		intact, inUse := o.Intact[d.Within]
-		ended := !damaged[d.Object] && (intact || !inUse && (d.Within != "" || allIntact))
+		retired := !inUse && (d.Within != "" || allIntact)
+		ended := !damaged[d.Object] && (intact || retired)
 		// Garbage collection deletes a file after its pointer, but the watches can deliver the two in any order.
 		mayBeGarbage := d.Deleted && d.Object.Kind != checkpoint.KindCfg && !intact && now.Sub(d.foundAt) < streamLag
 		if !d.written && !mayBeGarbage {

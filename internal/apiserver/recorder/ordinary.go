@@ -23,13 +23,13 @@ type ordinary struct {
 
 // observe returns the damage of a version whose intent has not arrived in time, even if that version is gone.
 func (d *ordinary) observe(now time.Time, o *inventory.Observation) []inventory.Damage {
-	switch {
-	case o.Ordinary == nil || d.suspect != nil:
-	case d.accepted == nil:
-		d.accepted = o.Ordinary
-	case d.accepted.Checksum != o.Ordinary.Checksum:
-		d.suspect = o.Ordinary
-		d.foundAt = now
+	if o.Ordinary != nil && d.suspect == nil {
+		if d.accepted == nil {
+			d.accepted = o.Ordinary
+		} else if d.accepted.Checksum != o.Ordinary.Checksum {
+			d.suspect = o.Ordinary
+			d.foundAt = now
+		}
 	}
 	if d.suspect != nil && mayBeIntended(d.suspect.Checksum, d.foundAt, o) {
 		d.accepted = d.suspect
@@ -52,9 +52,13 @@ func (d *ordinary) observe(now time.Time, o *inventory.Observation) []inventory.
 // time: those within a series, and those before its oldest entry. HAPTIC keeps no history.
 func mayBeIntended(checksum string, at time.Time, o *inventory.Observation) bool {
 	for i, e := range o.Changes {
-		omits := e.Checksum != e.Change.Checksum || e.Last.After(e.First) || i == 0 && e.Change.Number > 1
+		if e.Checksum == checksum || e.Change.Checksum == checksum {
+			return true
+		}
+		isSeries := e.Checksum != e.Change.Checksum || e.Last.After(e.First)
+		followsDroppedEntries := i == 0 && e.Change.Number > 1
 		recent := at.Sub(e.Last) < publishLag && (i == 0 || e.First.Sub(at) < streamLag)
-		if e.Checksum == checksum || e.Change.Checksum == checksum || omits && recent {
+		if recent && (isSeries || followsDroppedEntries) {
 			return true
 		}
 	}

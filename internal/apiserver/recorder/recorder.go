@@ -252,7 +252,9 @@ func (t *term) maintain(ctx context.Context) (loaded bool) {
 
 // isGone reports whether a fleet is known not to be recorded anymore.
 func (t *term) isGone(fleet changelog.Fleet) bool {
-	if uid := t.owners.uidOf(fleet.Namespace); uid != "" && uid != fleet.NamespaceUID || !t.serves(fleet.Namespace) {
+	uid := t.owners.uidOf(fleet.Namespace)
+	namespaceRecreated := uid != "" && uid != fleet.NamespaceUID
+	if namespaceRecreated || !t.serves(fleet.Namespace) {
 		return true
 	}
 	return t.feed.FailingSince(fleet.Namespace).IsZero() && !t.hasTemplate(fleet)

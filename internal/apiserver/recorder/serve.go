@@ -34,7 +34,8 @@ func (r *Recorder) Check(ctx context.Context, namespace string) (warning string,
 		}
 	}
 	for _, p := range r.store.Problems() {
-		if namespace == "" || p.Fleet.Namespace == namespace && p.Fleet.NamespaceUID == r.owners.uidOf(namespace) {
+		inNamespace := p.Fleet.Namespace == namespace && p.Fleet.NamespaceUID == r.owners.uidOf(namespace)
+		if namespace == "" || inNamespace {
 			return "the change log fails verification: " + clean(p.String()), nil
 		}
 	}

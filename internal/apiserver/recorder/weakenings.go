@@ -105,7 +105,8 @@ func (w *weakenings) hold(now time.Time, t *tenant, e *fencing.Weakening) {
 	}
 	r := t.held.Reported
 	r.Number = e.Number
-	r.Incomplete = r.Incomplete || e.Truncated || merged && (len(r.Weakened) == 0) != (len(e.Ingresses) == 0)
+	mixesNamedAndUnnamed := merged && (len(r.Weakened) == 0) != (len(e.Ingresses) == 0)
+	r.Incomplete = r.Incomplete || e.Truncated || mixesNamedAndUnnamed
 	for _, in := range e.Ingresses {
 		next := views.WeakenedIngress{Name: clean(in.Name), Before: clean(in.Before), After: clean(in.After), Reason: clean(in.Reason), FieldManager: clean(in.FieldManager)}
 		if !slices.Contains(r.Weakened, next) {

@@ -35,7 +35,9 @@ func decodeAs(text []byte, empty runtime.Object) (runtime.Object, error) {
 		return nil, fmt.Errorf("decoding %T: %w", obj, err)
 	}
 	kind := obj.GetObjectKind().GroupVersionKind().Kind
-	if _, wantStatus := obj.(*metav1.Status); kind == "" || kind == "Status" && !wantStatus {
+	_, wantStatus := obj.(*metav1.Status)
+	unexpectedStatus := kind == "Status" && !wantStatus
+	if kind == "" || unexpectedStatus {
 		// Such a response must not be mistaken for an empty list.
 		return nil, fmt.Errorf("decoding %T: unexpected kind %q", obj, kind)
 	}

@@ -97,9 +97,10 @@ func (f *Feed) runTask(ctx context.Context, t task) error {
 
 // recordOutcome counts a live read in the metrics. It returns err if the read must be retried.
 func (f *Feed) recordOutcome(label string, err error) error {
-	outcome := "ok"
+	var outcome string
 	switch {
 	case err == nil:
+		outcome = "ok"
 	case errors.Is(err, errNotWatched):
 		return err // nothing was read
 	case apierrors.IsNotFound(err):

@@ -38,8 +38,10 @@ func (f *Feed) trackAwaitedFile(namespace, template string) {
 func (f *Feed) checkAwaitedFile(t task) {
 	f.withInventory(t.namespace, func(stored *inventory.Namespace) {
 		awaited, found := f.awaited[t]
+		if !found {
+			return
+		}
 		switch remaining := time.Until(awaited.deadline); {
-		case !found:
 		case remaining > 0:
 			f.tasks.AddAfter(t, remaining)
 		case slices.ContainsFunc(f.sourcesOf(t.namespace), func(src *source) bool { return !src.failingSince.IsZero() }):

@@ -127,7 +127,11 @@ func (f *Feed) CheckVerified(namespace string) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.initialReads[namespace] != nil || namespace == "" && len(f.initialReads) > 0 {
+	verifying := f.initialReads[namespace] != nil
+	if namespace == "" {
+		verifying = len(f.initialReads) > 0
+	}
+	if verifying {
 		return errors.New("the initial verification of checkpoints has not finished")
 	}
 	return nil

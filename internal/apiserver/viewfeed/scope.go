@@ -31,11 +31,13 @@ func (f *Feed) serves(namespace string) bool {
 func (f *Feed) addInitialSources() {
 	for _, resource := range inventory.Resources {
 		secrets := resource.Kind == v1alpha1.KindSecret
-		switch {
-		case secrets && f.config.WithoutSecrets:
-		case f.served.Len() == 1, secrets && f.served.Len() > 0:
+		if secrets && f.config.WithoutSecrets {
+			continue
+		}
+		restrictedSecrets := secrets && f.served.Len() > 0
+		if f.served.Len() == 1 || restrictedSecrets {
 			f.namespaced = append(f.namespaced, resource)
-		default:
+		} else {
 			f.addSource(resource, "")
 		}
 	}

@@ -107,11 +107,12 @@ func (f *Feed) replace(src *source, objects []*inventory.Object, to streamState)
 			continue
 		}
 		for _, name := range stored.Names(src.Kind) {
-			switch {
-			case present.Has(types.NamespacedName{Namespace: namespace, Name: name}):
-			case to != stateStreaming:
+			if present.Has(types.NamespacedName{Namespace: namespace, Name: name}) {
+				continue
+			}
+			if to != stateStreaming {
 				stored.RemoveUnreadable(src.Kind, name)
-			default:
+			} else {
 				f.remove(stored, task{namespace, inventory.File{Kind: src.Kind, Name: name}})
 			}
 		}
@@ -151,7 +152,10 @@ func (f *Feed) setState(src *source, to streamState) bool {
 	}
 	src.state = to
 	f.config.Metrics.Streams.WithLabelValues(src.Kind, string(to)).Inc()
-	src.synced = src.synced || to != stateWaiting && (to != stateForbidden || !src.required)
+	lacksRequiredPermission := to == stateForbidden && src.required
+	if to != stateWaiting && !lacksRequiredPermission {
+		src.synced = true
+	}
 	return before != to
 }
 

@@ -43,7 +43,8 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 
 func (l *limitedListener) onConnState(conn net.Conn, state http.ConnState) {
 	secure, ok := conn.(*tls.Conn)
-	if state == http.StateClosed || ok && state == http.StateActive && len(secure.ConnectionState().VerifiedChains) > 0 {
+	authenticated := ok && state == http.StateActive && len(secure.ConnectionState().VerifiedChains) > 0
+	if state == http.StateClosed || authenticated {
 		l.unauthenticated.Remove(conn)
 		return
 	}

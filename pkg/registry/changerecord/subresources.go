@@ -89,7 +89,9 @@ func (s *Storage) file(ctx context.Context, name string, query url.Values) ([]by
 }
 
 func (s *Storage) attestation(v *views.RetainedCheckpoint, subject string) ([]byte, error) {
-	if digest, err := hex.DecodeString(subject); err != nil || subject != "" && len(digest) != sha256.Size {
+	digest, err := hex.DecodeString(subject)
+	isDigest := err == nil && len(digest) == sha256.Size
+	if subject != "" && !isDigest {
 		return nil, apierrors.NewBadRequest("subject must be a SHA-256 digest in hex")
 	}
 	envelope, err := s.log.Attest(v, subject)

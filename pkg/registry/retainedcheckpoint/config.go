@@ -93,7 +93,8 @@ func (s *ConfigStorage) Get(ctx context.Context, name string, options runtime.Ob
 	if i := slices.IndexFunc(view.Status.StoredFiles, func(a views.ArtifactStatus) bool { return a.Path == path }); i >= 0 && path != "" {
 		return s.file(view, &view.Status.StoredFiles[i])
 	}
-	if path == "" || path == plan.ConfigPath || view.Status.Configuration != nil && path == view.Status.Configuration.Path {
+	isPathOnDisk := view.Status.Configuration != nil && path == view.Status.Configuration.Path
+	if path == "" || path == plan.ConfigPath || isPathOnDisk {
 		return s.configuration(view)
 	}
 	notFound := apierrors.NewNotFound(configResource, view.Name)

@@ -37,12 +37,11 @@ func Cells(v *views.ServedIngress, now time.Time) []any {
 		fleets = append(fleets, strings.TrimSuffix(f.Namespace+"/"+f.Name, "/"+f.Namespace))
 	}
 	var certificate string
-	switch expiry := s.CertificateNotAfter; {
-	case expiry == nil:
-	case expiry.After(now):
-		certificate = duration.HumanDuration(expiry.Sub(now))
-	default:
+	if expiry := s.CertificateNotAfter; expiry != nil {
 		certificate = "Expired"
+		if expiry.After(now) {
+			certificate = duration.HumanDuration(expiry.Sub(now))
+		}
 	}
 	return []any{v.Name, strings.Join(fleets, ","), string(s.State), string(s.Access), certificate, s.Reason, formatHosts(s.Fleets), s.Message}
 }
