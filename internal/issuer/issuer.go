@@ -86,7 +86,6 @@ func newRegistrar(cluster ClusterOptions) (*registrar, error) {
 
 // metrics holds the issuer's Prometheus metrics and readiness state.
 type metrics struct {
-	expiry  *prometheus.GaugeVec
 	success prometheus.Gauge
 	// problem is the last reconcile error as a string. /readyz succeeds if it is empty.
 	problem atomic.Value
@@ -95,10 +94,6 @@ type metrics struct {
 func newMetrics(registry prometheus.Registerer) *metrics {
 	auto := promauto.With(registry)
 	m := &metrics{
-		expiry: auto.NewGaugeVec(prometheus.GaugeOpts{
-			Namespace: "holdfast", Subsystem: "issuer", Name: "certificate_expiry_timestamp_seconds",
-			Help: "Expiry time of the certificate in each Secret, including the CA, in seconds since the Unix epoch.",
-		}, []string{"secret"}),
 		success: auto.NewGauge(prometheus.GaugeOpts{
 			Namespace: "holdfast", Subsystem: "issuer", Name: "last_success_timestamp_seconds",
 			Help: "Time of the last successful reconcile, in seconds since the Unix epoch.",
@@ -106,10 +101,6 @@ func newMetrics(registry prometheus.Registerer) *metrics {
 	}
 	m.problem.Store("first reconcile has not completed")
 	return m
-}
-
-func (m *metrics) setExpiry(secret string, at time.Time) {
-	m.expiry.WithLabelValues(secret).Set(float64(at.Unix()))
 }
 
 // handler serves liveness, readiness and metrics.

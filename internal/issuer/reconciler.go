@@ -85,7 +85,6 @@ func (r *reconciler) ensureCA(ctx context.Context) (*keyPair, error) {
 		}
 		klog.FromContext(ctx).Info("Generated CA", "secret", klog.KObj(secret), "notAfter", signer.certificate.NotAfter.Format(time.RFC3339))
 	}
-	r.metrics.setExpiry(r.caSecret, signer.certificate.NotAfter)
 	return signer, nil
 }
 
@@ -117,11 +116,6 @@ func (r *reconciler) syncCertificate(ctx context.Context, signer *keyPair, spec 
 		}
 		klog.FromContext(ctx).Info("Updated certificate Secret", "secret", klog.KObj(secret), "renewalReason", reason)
 	}
-	current, err := parseKeyPair(data)
-	if err != nil {
-		return err
-	}
-	r.metrics.setExpiry(spec.secret, current.certificate.NotAfter)
 	return nil
 }
 

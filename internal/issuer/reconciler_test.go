@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/testutil"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -120,8 +119,12 @@ func TestReconcile_FillsSecretsAndIsIdempotent(t *testing.T) {
 			t.Errorf("%d writes, want one for each Secret", h.writes)
 		}
 	}
-	if got, want := testutil.ToFloat64(h.reconciler.metrics.expiry.WithLabelValues("a")), begin.Add(certificateLifetime).Unix(); int64(got) != want {
-		t.Errorf("expiry metric = %v, want %v", got, want)
+	issued, err := parseKeyPair(h.data("a"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := issued.certificate.NotAfter, begin.Add(certificateLifetime); !got.Equal(want) {
+		t.Errorf("expiry = %v, want %v", got, want)
 	}
 }
 

@@ -65,10 +65,9 @@ const (
 // Replica takes part in the election on behalf of one API server process.
 type Replica struct {
 	Config
-	lock      *lock
-	elector   *leaderelection.LeaderElector
-	active    prometheus.Gauge
-	takeovers prometheus.Counter
+	lock    *lock
+	elector *leaderelection.LeaderElector
+	active  prometheus.Gauge
 
 	// stopping is closed by HandOver. stopped is closed when Run returns.
 	stopping, stopped chan struct{}
@@ -91,10 +90,6 @@ func New(config Config) (*Replica, error) {
 		active: promauto.With(config.Metrics).NewGauge(prometheus.GaugeOpts{
 			Namespace: "holdfast", Subsystem: "apiserver", Name: "active",
 			Help: "1 if this replica is the active one, otherwise 0.",
-		}),
-		takeovers: promauto.With(config.Metrics).NewCounter(prometheus.CounterOpts{
-			Namespace: "holdfast", Subsystem: "apiserver", Name: "takeovers_total",
-			Help: "Number of times this process became the active replica.",
 		}),
 	}
 	// The random suffix gives a restarted container a new identity.
@@ -172,7 +167,6 @@ func (r *Replica) startLeading(versions *viewcache.Versions) {
 		r.Views.Restart(versions)
 	}
 	r.active.Set(1)
-	r.takeovers.Inc()
 	r.wake.Raise()
 }
 

@@ -117,22 +117,6 @@ func (s *Store) Problems() []changelog.Problem {
 	return append(problems, s.strays...)
 }
 
-// Bytes returns the size of the log, as Limits.MaxBytes counts it.
-func (s *Store) Bytes() int64 {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	var total int64
-	for _, c := range s.chains {
-		for _, segment := range c.segments {
-			total += segment.span().Bytes
-		}
-	}
-	for _, c := range s.chunks {
-		total += c.bytes
-	}
-	return total
-}
-
 func (s *Store) chain(id chainID) chain {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

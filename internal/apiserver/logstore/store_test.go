@@ -130,3 +130,19 @@ func TestPrune_KeepsWhatIsServedUntilTheFleetIsGone(t *testing.T) {
 		t.Errorf("%v and %d views remain, want only the parts of the key", left, len(r.served))
 	}
 }
+
+// Bytes returns the size of the log, as Limits.MaxBytes counts it.
+func (s *Store) Bytes() int64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	var total int64
+	for _, c := range s.chains {
+		for _, segment := range c.segments {
+			total += segment.span().Bytes
+		}
+	}
+	for _, c := range s.chunks {
+		total += c.bytes
+	}
+	return total
+}

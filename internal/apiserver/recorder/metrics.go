@@ -9,13 +9,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/klog/v2"
-
-	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 type metrics struct {
-	records                  *prometheus.CounterVec
-	failing, problems, bytes prometheus.Gauge
+	failing, problems prometheus.Gauge
 
 	mu sync.Mutex
 	// failed holds the tasks whose last attempt failed.
@@ -24,12 +21,8 @@ type metrics struct {
 
 func newMetrics(reg prometheus.Registerer) *metrics {
 	auto := promauto.With(reg)
-	m := &metrics{
+	return &metrics{
 		failed: sets.New[string](),
-		records: auto.NewCounterVec(prometheus.CounterOpts{
-			Namespace: "holdfast", Subsystem: "apiserver", Name: "change_records_total",
-			Help: "Number of records that this process appended to the change log, by type.",
-		}, []string{"type"}),
 		failing: auto.NewGauge(prometheus.GaugeOpts{
 			Namespace: "holdfast", Subsystem: "apiserver", Name: "change_log_failing",
 			Help: "1 while the active replica cannot read, write or prune the change log, otherwise 0.",
@@ -38,16 +31,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 			Namespace: "holdfast", Subsystem: "apiserver", Name: "change_log_problems",
 			Help: "Number of problems that the verification of the stored change log has found. 0 on a standby.",
 		}),
-		bytes: auto.NewGauge(prometheus.GaugeOpts{
-			Namespace: "holdfast", Subsystem: "apiserver", Name: "change_log_bytes",
-			Help: "Stored size of the change log. 0 on a standby.",
-		}),
 	}
-	// increase() misses the first record of a series that does not start at 0.
-	for _, kind := range []views.ChangeType{views.ChangeDeployed, views.ChangeWeakened, views.ChangeTampered, views.ChangeRepaired, views.ChangeHealth, views.ChangeGap, views.ChangePruned} {
-		m.records.WithLabelValues(string(kind))
-	}
-	return m
 }
 
 // setFailure notes the result of a task. It logs only the first failure of a series.
@@ -70,5 +54,4 @@ func (m *metrics) reset() {
 	clear(m.failed)
 	m.failing.Set(0)
 	m.problems.Set(0)
-	m.bytes.Set(0)
 }

@@ -106,7 +106,6 @@ func New(config Config) *Recorder {
 }
 
 func (r *Recorder) print(record *views.ChangeRecord) {
-	r.metrics.records.WithLabelValues(string(record.Status.Type)).Inc()
 	line := *record
 	line.SetGroupVersionKind(views.SchemeGroupVersion.WithKind("ChangeRecord"))
 	if err := json.NewEncoder(r.config.Output).Encode(&line); err != nil {
@@ -246,7 +245,6 @@ func (t *term) maintain(ctx context.Context) (loaded bool) {
 	}
 	t.metrics.setFailure(ctx, "prune", t.store.Prune(ctx, func(fleet changelog.Fleet) bool { return !gone.Has(fleet) }))
 	t.metrics.problems.Set(float64(len(t.store.Problems())))
-	t.metrics.bytes.Set(float64(t.store.Bytes()))
 	return true
 }
 

@@ -40,7 +40,6 @@ func (p *Publisher) reportRepair(ctx context.Context, r *checkpointPublication) 
 		return
 	}
 	p.damage = damage{}
-	p.metrics.Repaired.Inc()
 	klog.FromContext(ctx).Info("Repaired a damaged checkpoint", "checkpoint", klog.KObj(r.checkpoint), "checksum", was.checksum)
 	p.sink.OnCheckpointRepaired(r.checkpoint, fmt.Sprintf("Checkpoint with checksum %s was repaired and verified again. The damage was: %s", was.checksum, was.cause))
 }

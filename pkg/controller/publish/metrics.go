@@ -4,9 +4,9 @@ import "github.com/prometheus/client_golang/prometheus"
 
 // Metrics holds the Prometheus metrics of publication. All terms of a process share them.
 type Metrics struct {
-	Publishes, Collected                                *prometheus.CounterVec
-	LargestObject, ObjectLimit, Pointers, HiddenPods    prometheus.Gauge
-	DroppedPointers, DroppedReceipts, Damaged, Repaired prometheus.Counter
+	Publishes, Collected                             *prometheus.CounterVec
+	LargestObject, ObjectLimit, Pointers, HiddenPods prometheus.Gauge
+	DroppedPointers, DroppedReceipts, Damaged        prometheus.Counter
 }
 
 // NewMetrics creates the metrics and registers them with reg. It panics if they are already
@@ -34,11 +34,10 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		DroppedPointers: counter("checkpoint_pointers_dropped_total", "Number of checkpoints that were dropped from the full pointer list although a pod still reported them."),
 		DroppedReceipts: counter("receipts_dropped_total", "Number of acknowledged but superseded outputs for which no checkpoint was stored, because the publication queue was full."),
 		Damaged:         counter("checkpoints_damaged_total", "Number of times that the leader found a promoted checkpoint modified or deleted by another client."),
-		Repaired:        counter("checkpoints_repaired_total", "Number of damaged checkpoints that the leader repaired by publishing them again."),
 	}
 	m.ObjectLimit.Set(maxObjectBytes)
 	reg.MustRegister(m.Publishes, m.LargestObject, m.ObjectLimit, m.Pointers, m.DroppedPointers,
-		m.DroppedReceipts, m.HiddenPods, m.Damaged, m.Repaired, m.Collected)
+		m.DroppedReceipts, m.HiddenPods, m.Damaged, m.Collected)
 	return m
 }
 

@@ -35,8 +35,8 @@ type DrainingObject struct {
 }
 
 // Sweep deletes the objects whose requests have ended from the worker and from objects. It closes the connections of
-// the busy servers beyond limit, and calls onClose for each.
-func Sweep(ctx context.Context, cli *haproxy.CLI, socket string, objects map[string]DrainingObject, limit int, onClose func()) (anyDeleted bool) {
+// the busy servers beyond limit.
+func Sweep(ctx context.Context, cli *haproxy.CLI, socket string, objects map[string]DrainingObject, limit int) (anyDeleted bool) {
 	began := time.Now()
 	c := &Client{cli: cli, socket: socket, Draining: objects}
 	excess := excessDraining(c.Draining, limit)
@@ -50,7 +50,6 @@ func Sweep(ctx context.Context, cli *haproxy.CLI, socket string, objects map[str
 		c.Draining[name] = object
 		deleted, err := c.tryDelete(ctx, name)
 		if err == nil && !deleted && i < len(excess) {
-			onClose()
 			klog.FromContext(ctx).Info("Closing the connections of a removed server because too many are draining", "server", name, "limit", limit)
 			err = c.exec(ctx, "shutdown sessions server "+name)
 		}

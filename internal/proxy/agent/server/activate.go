@@ -221,7 +221,6 @@ func (a *agent) commit(verified *filestore.Set, p *pendingApply) {
 	j.addGood(verified)
 	a.current = verified
 	a.filesErr = nil
-	a.metrics.generation.Set(float64(j.Generation))
 }
 
 // rollback restores the previous set and returns a result that explains why the new set was

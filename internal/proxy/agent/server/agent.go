@@ -98,7 +98,7 @@ func newAgent(config Config, l filestore.Layout, d *filestore.Disk) *agent {
 	}
 	a.endpoints = streamed.New(streamed.Config{
 		Files: endpointfiles.In(l.Dir), HAProxy: a.haproxy,
-		MaxDraining: maxDraining, DrainingClosed: a.metrics.drainingClosed, ApplySeconds: a.metrics.endpointsApply,
+		MaxDraining: maxDraining,
 	})
 	registerEndpointsStatus(config.Registry, a.endpoints.Status)
 	return a

@@ -36,11 +36,6 @@ func (a *agent) recordDraining(objects map[string]runtimeapi.DrainingObject) {
 	if len(objects) > 0 {
 		a.journal.Draining = drainingSet{Worker: a.observed.WorkerID(), Objects: objects}
 	}
-	a.reportDraining()
-}
-
-func (a *agent) reportDraining() {
-	a.metrics.draining.Set(float64(len(a.journal.Draining.Objects) + a.endpoints.Draining()))
 }
 
 // sweepDraining deletes the draining objects whose requests have ended, and enforces maxDraining.
@@ -51,7 +46,7 @@ func (a *agent) sweepDraining(ctx context.Context) {
 	}
 	a.lastSweep = began
 	objects := a.drainingObjects()
-	if runtimeapi.Sweep(ctx, &a.haproxy.CLI, a.haproxy.WorkerSocket, objects, a.maxDraining, a.metrics.drainingClosed.Inc) {
+	if runtimeapi.Sweep(ctx, &a.haproxy.CLI, a.haproxy.WorkerSocket, objects, a.maxDraining) {
 		a.dirty = true
 	}
 	a.recordDraining(objects)

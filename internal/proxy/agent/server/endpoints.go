@@ -166,7 +166,6 @@ func (a *agent) auditEndpoints(ctx context.Context) error {
 // maintainEndpoints is the watch loop's part of keeping the endpoints current.
 func (a *agent) maintainEndpoints(ctx context.Context) {
 	a.trackOutputs(ctx)
-	a.reportDraining()
 	if time.Since(a.lastFill) >= fillInterval {
 		a.refill(ctx)
 	}

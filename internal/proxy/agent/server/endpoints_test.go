@@ -239,7 +239,7 @@ func TestEndpoints_RemovedServerDrains(t *testing.T) {
 	p.awaitServing("slow")
 	sender.set("shop", two)
 	p.awaitServing("two")
-	eventually(t, "a draining server", func() bool { return metricValue(t, p.agent.metrics.draining) == 1 })
+	eventually(t, "a draining server", func() bool { return len(p.serversOf("b")) == 2 })
 	p.restartAgent()
 	if state := p.state(true); state.InvariantViolation != "" || state.LastDrift != nil {
 		t.Errorf("state with a draining server: %+v", state)

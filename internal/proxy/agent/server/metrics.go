@@ -16,16 +16,11 @@ type metrics struct {
 	violations *prometheus.CounterVec
 	reloads    *prometheus.CounterVec
 	rollbacks  prometheus.Counter
-	generation prometheus.Gauge
 
 	masterRestarts    prometheus.Counter
 	oldWorkers        prometheus.Gauge
 	oldWorkersStopped prometheus.Counter
-	sessionsClosed    prometheus.Counter
-	draining          prometheus.Gauge
-	drainingClosed    prometheus.Counter
 	reloadsScheduled  prometheus.Counter
-	endpointsApply    prometheus.Histogram
 }
 
 func newMetrics(reg prometheus.Registerer) *metrics {
@@ -47,24 +42,12 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 			"Number of HAProxy reloads requested, by result: reload, rejected or unresolved."), []string{"result"}),
 		rollbacks: in.NewCounter(counter("rollbacks_total",
 			"Number of times that the agent restored the previous configuration and files.")),
-		generation: in.NewGauge(gauge("generation", "Number of successful applies to this pod. Persists across agent restarts.")),
 		masterRestarts: in.NewCounter(counter("master_restarts_total",
 			"Number of HAProxy master restarts detected.")),
 		oldWorkers: in.NewGauge(gauge("old_workers",
 			"Number of old HAProxy workers that still have connections, or -1 if the master's process table cannot be read.")),
 		oldWorkersStopped: in.NewCounter(counter("old_workers_stopped_total",
 			"Number of old workers whose connections were closed to stay within the limit on old workers.")),
-		sessionsClosed: in.NewCounter(counter("old_worker_sessions_closed_total",
-			"Number of open requests and tunnels that were closed to stay within the limit on old workers.")),
-		draining: in.NewGauge(gauge("draining_objects",
-			"Number of removed servers and backends that HAProxy keeps until their open requests end.")),
-		drainingClosed: in.NewCounter(counter("draining_servers_closed_total",
-			"Number of times that a removed server's connections were closed to stay within the limit on draining servers.")),
-		endpointsApply: in.NewHistogram(prometheus.HistogramOpts{
-			Namespace: "holdfast", Subsystem: "agent", Name: "endpoints_apply_seconds",
-			Help:    "Time from storing a change of a backend's endpoints until HAProxy is verified to have it.",
-			Buckets: []float64{0.001, 0.0025, 0.005, 0.01, 0.025, 0.1, 0.5, 2, 10, 30},
-		}),
 		reloadsScheduled: in.NewCounter(counter("reloads_scheduled_total",
 			"Number of reloads deferred by the minimum reload interval or the limit on old workers. Applies that join a deferred reload are not counted.")),
 	}

@@ -59,7 +59,6 @@ func (a *agent) stopOldWorker(ctx context.Context, old []haproxy.OldWorker) {
 		open := len(sessions[a.lastStoppedPID])
 		a.lastEviction = &api.Eviction{At: time.Now(), Sessions: open}
 		a.metrics.oldWorkersStopped.Inc()
-		a.metrics.sessionsClosed.Add(float64(open))
 		logger.Info("Closing an old worker's connections because the limit on old workers is reached", "worker", a.lastStoppedPID, "sessions", open, "limit", a.config.MaxOldWorkers)
 	} else if time.Since(a.lastStoppedAt) < closeSessionsInterval {
 		return

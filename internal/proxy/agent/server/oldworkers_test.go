@@ -183,7 +183,7 @@ func TestOldWorkers_BystanderIsNotEvicted(t *testing.T) {
 	if last := p.state(false).LastEviction; last == nil || last.Sessions != 2 {
 		t.Errorf("last eviction = %+v, want 2 sessions", last)
 	}
-	if got := metricValue(t, p.agent.metrics.sessionsClosed); got != 4 {
-		t.Errorf("%v sessions were closed, want 4", got)
+	if got := metricValue(t, p.agent.metrics.oldWorkersStopped); got != 2 {
+		t.Errorf("%v workers were stopped, want 2", got)
 	}
 }

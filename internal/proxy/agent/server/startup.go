@@ -50,7 +50,6 @@ func (a *agent) start(ctx context.Context) error {
 	a.repairWorker(ctx)
 	a.haproxy.ClearTerminating(ctx)
 	a.prepareSpareSlots(ctx)
-	a.metrics.generation.Set(float64(a.journal.Generation))
 	a.publishState()
 	klog.FromContext(ctx).Info("Agent started", "phase", a.phase(), "set", a.journal.Current, "plan", a.appliedPlan().ID,
 		"haproxy", a.observed.Info.FullVersion, "worker", a.observed.Info.PID)

@@ -67,7 +67,6 @@ func (w *worker) deleteRemoved(ctx context.Context, conn *haproxy.Conn, b *backe
 			continue
 		}
 		s.nextAttempt = now.Add(tickInterval / 2)
-		w.config.DrainingClosed.Inc()
 		klog.FromContext(ctx).Info("Closing the connections of a removed server because too many are draining", "server", server, "limit", w.config.MaxDraining)
 		if _, err := conn.Run("shutdown sessions server " + server); err != nil {
 			return err
@@ -76,9 +75,8 @@ func (w *worker) deleteRemoved(ctx context.Context, conn *haproxy.Conn, b *backe
 	return nil
 }
 
-// limitDraining marks the oldest draining servers of the namespaces that exceed their fair share of the limit. It
-// returns the number of draining servers.
-func (w *worker) limitDraining() (total int) {
+// limitDraining marks the oldest draining servers of the namespaces that exceed their fair share of the limit.
+func (w *worker) limitDraining() {
 	var lists [][]*drainingServer
 	var demands []int
 	for _, backends := range w.byNamespace {
@@ -89,7 +87,6 @@ func (w *worker) limitDraining() (total int) {
 		if len(list) > 0 {
 			lists = append(lists, list)
 			demands = append(demands, len(list))
-			total += len(list)
 		}
 	}
 	for i, share := range endpoints.Shares(demands, w.config.MaxDraining) {
@@ -101,5 +98,4 @@ func (w *worker) limitDraining() (total int) {
 			}
 		}
 	}
-	return total
 }

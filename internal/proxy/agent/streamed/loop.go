@@ -160,8 +160,8 @@ func (u *Updater) tick(ctx context.Context) {
 	for key := range u.unsaved {
 		u.save(ctx, key)
 	}
+	u.worker.limitDraining()
 	next := *u.report.Load()
-	next.draining = u.worker.limitDraining()
 	next.limited = nil
 	for namespace, backends := range u.worker.byNamespace {
 		if slices.ContainsFunc(backends, func(b *backend) bool { return b.want.Omitted > 0 }) {

@@ -36,9 +36,7 @@ func TestLimitDraining_ClosesOldestOfLargestNamespace(t *testing.T) {
 	large := &backend{draining: map[string]*drainingServer{"old": since(2), "newer": since(3), "newest": since(4)}}
 	small := &backend{draining: map[string]*drainingServer{"oldest": since(1)}}
 	w := &worker{config: &Config{MaxDraining: 3}, index: index{byNamespace: map[string][]*backend{"a": {large}, "b": {small}}}}
-	if total := w.limitDraining(); total != 4 {
-		t.Errorf("%d servers drain, want 4", total)
-	}
+	w.limitDraining()
 	for _, b := range []*backend{large, small} {
 		for name, s := range b.draining {
 			if s.excess != (name == "old") {

@@ -17,7 +17,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
@@ -35,11 +34,8 @@ const maxRejections = 3
 type Config struct {
 	Files   endpointfiles.Dir
 	HAProxy *haproxy.Client
-	// MaxDraining limits the removed servers that keep their open requests. DrainingClosed counts those above it.
-	MaxDraining    int
-	DrainingClosed prometheus.Counter
-	// ApplySeconds observes the time until a changed backend has its servers.
-	ApplySeconds prometheus.Observer
+	// MaxDraining limits the removed servers that keep their open requests.
+	MaxDraining int
 }
 
 // Updater holds the pod's endpoint state, and applies it to the current worker. It is safe for concurrent use.
@@ -72,7 +68,6 @@ type report struct {
 	// failingSince is zero if the last portion reached a worker with a known output.
 	failingSince, unappliedSince time.Time
 	needsReload                  bool
-	draining                     int
 	limited                      []string
 }
 
@@ -96,9 +91,6 @@ func (u *Updater) Serve(ctx context.Context, conn stream.AgentEnd) error {
 
 // Status says how current HAProxy's servers are.
 func (u *Updater) Status() endpoints.Status { return u.follower.Status() }
-
-// Draining returns the number of removed servers that had open requests at the last tick.
-func (u *Updater) Draining() int { return u.report.Load().draining }
 
 // NeedsReload reports whether the worker keeps rejecting the commands for a backend.
 func (u *Updater) NeedsReload() bool { return u.report.Load().needsReload }

@@ -160,9 +160,6 @@ func (w *worker) noteDifference(b *backend) {
 }
 
 func (w *worker) finish(b *backend) {
-	if since, changed := w.unapplied[b]; changed {
-		w.config.ApplySeconds.Observe(time.Since(since).Seconds())
-	}
 	b.rejections = 0
 	delete(w.unapplied, b)
 	delete(w.awaited, b)
