@@ -75,7 +75,7 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 			return shrinking
 		case earlier == nil && changes.IsServed != nil && changes.IsServed(i.Object):
 			return served
-		case i.Cost.Lasting.Routes == 0:
+		case i.IsACMEChallenge():
 			return challenge
 		}
 

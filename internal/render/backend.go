@@ -239,7 +239,7 @@ func (f *dictReader) line(key string, value any) string {
 // hasControl reports whether text has an ASCII control character other than a tab.
 func hasControl(text string) bool {
 	for i := range len(text) {
-		if c := text[i]; c < ' ' && c != '\t' || c == 0x7f {
+		if c := text[i]; (c < ' ' && c != '\t') || c == 0x7f {
 			return true
 		}
 	}

@@ -86,7 +86,7 @@ func strictDecoder(decode func(string) ([]byte, error)) func(string) (string, er
 
 // required fails the render with message if value is nil or the empty string.
 func required(message string, value any) (any, error) {
-	if text, isText := value.(string); value == nil || isText && text == "" {
+	if value == nil || value == "" {
 		return nil, errors.New(message)
 	}
 	return value, nil
@@ -121,7 +121,8 @@ func printf(format string, args ...any) (string, error) {
 }
 
 func repeat(count int, text string) (string, error) {
-	if count < 0 || len(text) > 0 && count > maxTextLen/len(text) {
+	isTooLong := len(text) > 0 && count > maxTextLen/len(text)
+	if count < 0 || isTooLong {
 		return "", fmt.Errorf("repeating %d bytes %d times is out of bounds", len(text), count)
 	}
 	return strings.Repeat(text, count), nil
@@ -137,7 +138,13 @@ func indent(spaces int, text string) (string, error) {
 
 func untilStep(start, stop, step int) ([]int, error) {
 	out := []int{}
-	for i := start; step > 0 && i < stop || step < 0 && i > stop; i += step {
+	isBeforeStop := func(i int) bool {
+		if step < 0 {
+			return i > stop
+		}
+		return i < stop
+	}
+	for i := start; step != 0 && isBeforeStop(i); i += step {
 		if len(out) == maxListLen {
 			return nil, fmt.Errorf("a list from %d to %d exceeds the limit of %d numbers", start, stop, maxListLen)
 		}

@@ -118,7 +118,8 @@ func (r *Renderer) Admit(s Snapshot, changes []Change, served *routing.Table, st
 	var counted ingress.Changes
 	keys := map[ObjectRef][]ObjectKey{}
 	for _, c := range changes {
-		if c.New == nil || c.New.GetKind() != "Ingress" && c.New.GetKind() != "Secret" {
+		usesCapacity := c.New != nil && (c.New.GetKind() == "Ingress" || c.New.GetKind() == "Secret")
+		if !usesCapacity {
 			continue
 		}
 		name := ObjectRef{Kind: c.New.GetKind(), Namespace: c.Key.Namespace, Name: c.Key.Name}

@@ -212,7 +212,8 @@ func (r *renderState) addresses(name string) ([]string, error) {
 		if address, err := netip.ParseAddr(line); prefixErr != nil && (err != nil || address.Zone() != "") {
 			return nil, fmt.Errorf("httpResource %q: line %d: expected an IP address or a CIDR such as 192.0.2.0/24", name, number)
 		}
-		if network.Bits() == 0 || network.Bits() <= ipv4Mapped.Bits() && network.Contains(ipv4Mapped.Addr()) {
+		coversIPv4 := network.Bits() <= ipv4Mapped.Bits() && network.Contains(ipv4Mapped.Addr())
+		if network.Bits() == 0 || coversIPv4 {
 			return nil, fmt.Errorf("httpResource %q: line %d: the network matches all addresses or all IPv4 addresses; use a narrower one", name, number)
 		}
 		out = append(out, line)

@@ -144,7 +144,8 @@ func (t *sectionBuilder) addText(text []byte, after string) error {
 	for line := range bytes.Lines(text) {
 		words := strings.Fields(string(line))
 		starts := len(words) > 0 && slices.Contains(sectionKeywords, words[0])
-		if after != "" && !starts && len(words) > 0 && !strings.HasPrefix(words[0], "#") {
+		isDirective := len(words) > 0 && !starts && !strings.HasPrefix(words[0], "#")
+		if after != "" && isDirective {
 			return templateInvalid(configTemplate, "the line %q after backend %q does not start a new section; pass it in the backend's options instead", bytes.TrimSpace(line), after)
 		}
 		if starts {
@@ -152,7 +153,8 @@ func (t *sectionBuilder) addText(text []byte, after string) error {
 			defaults = nil
 			next := ""
 			if words[0] == "defaults" {
-				if len(words) > 1 && api.NamePattern.MatchString(words[1]) && words[1] != "from" && t.profiles[words[1]].Name == "" && words[1] != name {
+				isNamed := len(words) > 1 && api.NamePattern.MatchString(words[1]) && words[1] != "from"
+				if isNamed && t.profiles[words[1]].Name == "" && words[1] != name {
 					next = words[1]
 				}
 				t.profile = next

@@ -174,5 +174,8 @@ func KeyOf(resource string, o *unstructured.Unstructured) ObjectKey {
 // resourceVersions is not enough: after an etcd restore, one resourceVersion can refer to two
 // different contents.
 func SameRevision(a, b *unstructured.Unstructured) bool {
-	return a == b || a != nil && b != nil && reflect.DeepEqual(a.Object, b.Object)
+	if a == b {
+		return true
+	}
+	return a != nil && b != nil && reflect.DeepEqual(a.Object, b.Object)
 }

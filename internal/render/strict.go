@@ -34,7 +34,8 @@ func EndpointWatches(spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]v1alph
 	watches := map[string]v1alpha1.WatchedResource{}
 	for name, r := range spec.WatchedResources {
 		covers := func(own v1alpha1.WatchedResource) bool {
-			return watchesEndpointSlices(own) && own.LabelSelector == "" && own.FieldSelector == "" && slices.Equal(own.Namespaces, r.Namespaces)
+			selectsAll := own.LabelSelector == "" && own.FieldSelector == ""
+			return watchesEndpointSlices(own) && selectsAll && slices.Equal(own.Namespaces, r.Namespaces)
 		}
 		if watchesServices(r) && !slices.ContainsFunc(slices.Collect(maps.Values(spec.WatchedResources)), covers) {
 			watches[name+endpointsSuffix] = v1alpha1.WatchedResource{APIVersion: discoveryv1.SchemeGroupVersion.String(), Resources: "endpointslices", Namespaces: r.Namespaces}

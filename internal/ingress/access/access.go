@@ -90,7 +90,8 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 		a.exempt = listed
 		a.admitted.allow = limit
 	}
-	if c.Closed || route.Backend == "" || route.Backend == rows.NoRoute || a.admitted.isEmpty() {
+	hasBackend := route.Backend != "" && route.Backend != rows.NoRoute
+	if c.Closed || !hasBackend || a.admitted.isEmpty() {
 		return a
 	}
 
@@ -140,7 +141,11 @@ func methodsOf(p *policy.Policy, host string) (methods []string) {
 
 // isProtected reports whether a route exists and can refuse a client.
 func (a *Access) isProtected() bool {
-	return a.Namespace != "" && (a.Level != Public || a.clientMode > 0 || len(a.exempt.deny) > 0 || !slices.Equal(a.exempt.allow, everyone))
+	if a.Namespace == "" {
+		return false
+	}
+	hasSourceList := len(a.exempt.deny) > 0 || !slices.Equal(a.exempt.allow, everyone)
+	return a.Level != Public || a.clientMode > 0 || hasSourceList
 }
 
 // weakenedBy says why next may admit a request that the protected route a refuses. It returns "" if next cannot.
@@ -164,7 +169,9 @@ func (a *Access) weakenedBy(next *Access) string {
 }
 
 func (a *Access) dependsOnSource() bool {
-	return len(a.admitted.deny) > 0 || !slices.Equal(a.admitted.allow, everyone) || !a.exempt.isEmpty() && !slices.Equal(a.exempt.allow, everyone)
+	admitsOnlySome := len(a.admitted.deny) > 0 || !slices.Equal(a.admitted.allow, everyone)
+	exemptsOnlySome := !a.exempt.isEmpty() && !slices.Equal(a.exempt.allow, everyone)
+	return admitsOnlySome || exemptsOnlySome
 }
 
 // acceptsUsersOf reports whether every request that passes the methods of next passes those of a.

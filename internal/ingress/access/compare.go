@@ -65,9 +65,10 @@ type comparison struct {
 	budget budget
 }
 
-// Compare finds the routes whose access is weaker in after than in before. A route for a path that had none counts only if
-// that path is in removed. Only the hosts whose rows differ are evaluated. Two expressions are assumed to overlap if their
-// literal prefixes do.
+// Compare finds the routes whose access is weaker in after than in before. A new path counts only if it is in removed:
+// for example, a tenant deletes a protected /admin, and later recreates it without the password.
+//
+// Only the hosts whose rows differ are evaluated. Two expressions are assumed to overlap if their literal prefixes do.
 func Compare(before, after rows.Maps, removed []Removed) Difference {
 	if !after.AreOfLibrary() {
 		return Difference{Removed: removed, Incomplete: before.AreOfLibrary()}
@@ -208,15 +209,18 @@ func (c *comparison) comparePath(host, path string, before, after []candidate) {
 }
 
 func (c *comparison) compareRoutes(host, path string, was, is *Access) {
+	if !was.isProtected() {
+		return
+	}
 	switch pair := [2]*Access{was, is}; {
-	case !was.isProtected():
 	case is.Namespace == "" && is.Level == None:
 		c.Removed = append(c.Removed, Removed{strings.Clone(host), strings.Clone(path), was})
 	case !c.compared[pair]:
 		c.steps += was.listed + is.listed
 		c.compared[pair] = true
 		if reason := was.weakenedBy(is); reason != "" {
-			unchanged := was.Namespace == is.Namespace && was.Ingress == is.Ingress && (was.revision == is.revision || was.Level == None)
+			sameIngress := was.Namespace == is.Namespace && was.Ingress == is.Ingress
+			unchanged := sameIngress && (was.revision == is.revision || was.Level == None)
 			c.Weakened = append(c.Weakened, Weakening{was, is, reason, unchanged && c.before.defaultsRevision != c.after.defaultsRevision})
 		}
 	}

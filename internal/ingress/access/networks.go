@@ -38,7 +38,8 @@ func union(lists ...[]string) (set networks) {
 
 func (n networks) contains(network string) bool {
 	at, found := slices.BinarySearch(n, network)
-	return found || at > 0 && strings.HasPrefix(network, n[at-1])
+	isInPrevious := at > 0 && strings.HasPrefix(network, n[at-1])
+	return found || isInPrevious
 }
 
 func (n networks) containsAll(other networks) bool {

@@ -62,14 +62,16 @@ func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []
 	if row.Route != "" {
 		routes = append(routes, candidate{Access: t.access(s, row.Route)})
 	}
-	switch {
-	case row.Route != "" && row.Kind == model.Expression:
+	isServed := row.Route != ""
+	takesAllItsRequests := isServed && len(s.Scan) == 0 && row.Kind != model.Fallback
+	if isServed && row.Kind == model.Expression {
 		routes = append(routes, t.beforeExpression(s, row.Value)...)
-	case row.Route != "" && len(s.Scan) == 0 && row.Kind != model.Fallback:
-	case row.Kind == model.Exact:
-		routes = append(routes, t.candidates(s, row.Value)...)
-	default:
-		routes = append(routes, t.candidates(s, cmp.Or(row.Value, "/")+"\x00")...)
+	} else if !takesAllItsRequests {
+		path := row.Value
+		if row.Kind != model.Exact {
+			path = cmp.Or(path, "/") + "\x00" // stands for the longer paths that have no route of their own
+		}
+		routes = append(routes, t.candidates(s, path)...)
 	}
 	t.budget.spend(namespace, t.checks.Steps-before+len(s.Scan))
 	if t.budget.remaining(namespace) < 0 {

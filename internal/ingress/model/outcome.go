@@ -113,7 +113,8 @@ var mention = regexp.MustCompile(`(?:Ingress|Service|Secret) ([a-z0-9-]+)/[a-z0-
 func withoutOthers(text, namespace string) string {
 	// The expression is slow, and most messages name only the Ingress's own objects.
 	isOwn := func(kind string) bool { return strings.Count(text, kind) == strings.Count(text, kind+namespace+"/") }
-	if !strings.Contains(text, "namespace ") && isOwn("Ingress ") && isOwn("Service ") && isOwn("Secret ") {
+	namesOnlyOwnObjects := isOwn("Ingress ") && isOwn("Service ") && isOwn("Secret ")
+	if namesOnlyOwnObjects && !strings.Contains(text, "namespace ") {
 		return text
 	}
 	return mention.ReplaceAllStringFunc(text, func(match string) string {

@@ -34,26 +34,38 @@ type annotations struct {
 	accessDigest string
 }
 
-// parseAnnotations classifies the annotations of the Ingress i, or of a Service if i is nil.
+// parseServiceAnnotations classifies the annotations of a Service. None of them is implemented there, so a protection
+// counts as unsupported.
+func parseServiceAnnotations(s *corev1.Service) annotations {
+	return parseAnnotations(s.Annotations, nil)
+}
+
+// parseAnnotations classifies the annotations of the Ingress i. Only parseServiceAnnotations passes nil.
 func parseAnnotations(all map[string]string, i *networkingv1.Ingress) (a annotations) {
 	if len(all) == 0 {
 		return a
 	}
+	onService := i == nil
 	waived := sets.New(splitList(all[AnnotationWaiver])...)
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		group := annotationsByKey[key]
+		isUnrelated := group == nil && !hasVendorPrefix(key)
+		if isUnrelated || key == AnnotationWaiver {
+			continue
+		}
 		value := strings.TrimSpace(all[key])
+		undefined := group == nil && isUndefined(key)
 		switch {
-		case key == AnnotationWaiver, group == nil && !hasVendorPrefix(key):
-		case group == nil && isUndefined(key) && (waived.Has(key) || !resemblesProtection(key)):
+		// A misspelled protection, such as auth-ur, is unsupported instead, and closes the routes.
+		case undefined && (waived.Has(key) || !resemblesProtection(key)):
 			a.undefined = append(a.undefined, key)
 		case waived.Has(key):
 			a.waived = append(a.waived, key)
-		case group == nil, group.support == unsupported, group.restrictsAccess && i == nil, group.onlyIf != nil && !group.onlyIf(value, i):
+		case group == nil, group.support == unsupported, group.restrictsAccess && onService, group.onlyIf != nil && !group.onlyIf(value, i):
 			a.unsupported = append(a.unsupported, key)
 		case group.support == noticeable && (group.harmlessIf == nil || !group.harmlessIf(value, i)):
 			a.noticeable = append(a.noticeable, key)
-		case group.support != implemented, i == nil:
+		case group.support != implemented, onService:
 			a.ignored = append(a.ignored, key)
 		default:
 			if group.restrictsAccess {
@@ -153,6 +165,6 @@ type Service struct {
 
 // NewService parses the annotations of one revision.
 func NewService(s *corev1.Service) Service {
-	a := parseAnnotations(s.Annotations, nil)
+	a := parseServiceAnnotations(s)
 	return Service{a.closes(), a.problems(model.Origin{}, model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name})}
 }

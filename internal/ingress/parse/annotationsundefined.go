@@ -71,5 +71,8 @@ func isWithinEdits(a, b string, n int) bool {
 	if a == "" || b == "" {
 		return len(a)+len(b) <= n
 	}
-	return n > 0 && (isWithinEdits(a[1:], b, n-1) || isWithinEdits(a, b[1:], n-1) || isWithinEdits(a[1:], b[1:], n-1))
+	if n <= 0 {
+		return false
+	}
+	return isWithinEdits(a[1:], b, n-1) || isWithinEdits(a, b[1:], n-1) || isWithinEdits(a[1:], b[1:], n-1)
 }

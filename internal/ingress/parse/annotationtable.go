@@ -209,6 +209,9 @@ func tlsMatcher(i *networkingv1.Ingress) func(host string) bool {
 	}
 	return func(host string) bool {
 		host = strings.ToLower(host)
-		return host != "" && host != model.AnyHost && (all || named[host] || named[model.WildcardOf(host)])
+		if host == "" || host == model.AnyHost {
+			return false
+		}
+		return all || named[host] || named[model.WildcardOf(host)]
 	}
 }

@@ -75,13 +75,15 @@ func (o *Options) parseAuthURLs() error {
 	return nil
 }
 
-// AllowsAuthURL reports whether an entry of AuthURLs covers a URL.
+// AllowsAuthURL reports whether an entry of AuthURLs covers a URL. For example, http://sso/auth/ covers
+// http://sso/auth/verify, but http://sso/auth covers only itself.
 func (o *Options) AllowsAuthURL(u *AuthURL) bool {
 	// The value of $request_uri starts with a slash.
 	path := strings.ReplaceAll(u.Path, "$request_uri", "/$request_uri")
 	return slices.ContainsFunc(o.authURLs, func(allowed *AuthURL) bool {
-		return u.Scheme == allowed.Scheme && u.Host == allowed.Host && u.Port == allowed.Port &&
-			(path == allowed.Path || strings.HasSuffix(allowed.Path, "/") && strings.HasPrefix(path, allowed.Path))
+		sameOrigin := u.Scheme == allowed.Scheme && u.Host == allowed.Host && u.Port == allowed.Port
+		isBelow := strings.HasSuffix(allowed.Path, "/") && strings.HasPrefix(path, allowed.Path)
+		return sameOrigin && (path == allowed.Path || isBelow)
 	})
 }
 

@@ -84,7 +84,8 @@ func clientAnnotation(name, description string, parse func(*ClientAuth, string) 
 
 // result returns the values with their defaults, or nil if they ask for no certificates.
 func (a ClientAuth) result(namespace string) *ClientAuth {
-	isOff := a.Mode == "off" || a.secret == "" && a.Mode == ""
+	isUnset := a.secret == "" && a.Mode == ""
+	isOff := a.Mode == "off" || isUnset
 	if isOff && !a.Invalid && a.Subject == "" {
 		return nil
 	}

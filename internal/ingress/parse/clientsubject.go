@@ -91,7 +91,9 @@ func printSubject(re *syntax.Regexp) (pattern string, choices int) {
 		return "(?:" + parts[0] + ")?", sum + 1
 	case syntax.OpStar, syntax.OpPlus, syntax.OpRepeat:
 		sub := re.Sub[0]
-		if sub.Op != syntax.OpCharClass && parts[0] != "." && (sub.Op != syntax.OpLiteral || len(sub.Rune) > 1) {
+		isOneLiteral := sub.Op == syntax.OpLiteral && len(sub.Rune) <= 1
+		repeatsCharacter := isOneLiteral || sub.Op == syntax.OpCharClass || parts[0] == "."
+		if !repeatsCharacter {
 			return "", unsupported
 		}
 		if re.Op == syntax.OpPlus {

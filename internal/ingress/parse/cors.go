@@ -87,11 +87,13 @@ func (s *cors) parseCredentials(value string) bool {
 
 func (s *cors) parseOrigins(value string) bool {
 	for entry := range strings.SplitSeq(strings.ToLower(value), ",") {
-		switch origin := strings.TrimSpace(entry); {
-		case origin == "":
-		case len(s.origins) < maxCORSOrigins && corsOriginPattern.MatchString(origin):
+		origin := strings.TrimSpace(entry)
+		if origin == "" {
+			continue
+		}
+		if len(s.origins) < maxCORSOrigins && corsOriginPattern.MatchString(origin) {
 			s.origins = append(s.origins, origin)
-		default:
+		} else {
 			s.skippedOrigin = cmp.Or(s.skippedOrigin, origin)
 		}
 	}

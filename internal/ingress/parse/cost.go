@@ -212,7 +212,8 @@ func (m *meter) addAnnotations(i *Ingress) {
 			m.StoredBytes += len(value) + len(urlpath.Escape(value)) + words*wordBytes
 			m.PlanBytes += escapedBytes * len(value)
 			m.addRows(words, id+fixedBytes)
-			if group.restrictsAccess || i.Sources != nil && strings.HasSuffix(key, "-snippet") {
+			mayListSources := i.Sources != nil && strings.HasSuffix(key, "-snippet")
+			if group.restrictsAccess || mayListSources {
 				m.StoredBytes += flagBytes // digests in the keys
 				m.PlanBytes += words * networkBytes
 			}

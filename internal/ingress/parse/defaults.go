@@ -122,7 +122,8 @@ func (d *Defaults) parseAnnotations() error {
 	}
 	all := map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(d.Annotations)) {
-		if !isImplemented(ingressNginx+name) || kindOf(name) == 0 && name != "satisfy" && !trafficDefault.MatchString(name) {
+		isAccessOrTraffic := kindOf(name) != 0 || name == "satisfy" || trafficDefault.MatchString(name)
+		if !isImplemented(ingressNginx+name) || !isAccessOrTraffic {
 			return fmt.Errorf("annotations: %q cannot have a default; use an annotation for access or traffic, without its prefix", name)
 		}
 		all[ingressNginx+name] = string(d.Annotations[name])
@@ -193,7 +194,8 @@ func (o *Options) NamedSecrets() []string {
 }
 
 // ExemptionOf says why a route skips the default protections, if it does. An expression or a rewrite could lead
-// to any path of the application, so it is exempt only with its whole host.
+// to any path of the application, so it is exempt only with its whole host. For example, the entry /healthz does not
+// exempt a route that rewrites /healthz to /admin.
 func (d *Defaults) ExemptionOf(r *model.Route) model.Exemption {
 	if d.set == 0 {
 		return ""
@@ -208,7 +210,9 @@ func (d *Defaults) ExemptionOf(r *model.Route) model.Exemption {
 	}
 	for _, entry := range d.ExemptPaths {
 		host, prefix, _ := strings.Cut(strings.TrimSuffix(entry, "/")+"/", "/")
-		if (host == "" || host == r.Host) && (prefix == "" || isLiteral && strings.HasPrefix(path, "/"+prefix)) {
+		coversHost := host == "" || host == r.Host
+		coversPath := prefix == "" || (isLiteral && strings.HasPrefix(path, "/"+prefix))
+		if coversHost && coversPath {
 			return model.ExemptPath
 		}
 	}

@@ -14,7 +14,8 @@ import (
 func Digest(i *networkingv1.Ingress) string {
 	parts := []any{&i.Spec}
 	for _, key := range slices.Sorted(maps.Keys(i.Annotations)) {
-		if key == ClassAnnotation || key == AnnotationWaiver || annotationsByKey[key] != nil || hasVendorPrefix(key) {
+		isKnown := key == ClassAnnotation || key == AnnotationWaiver || annotationsByKey[key] != nil
+		if isKnown || hasVendorPrefix(key) {
 			parts = append(parts, key, i.Annotations[key])
 		}
 	}

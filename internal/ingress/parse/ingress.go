@@ -92,11 +92,19 @@ type Claim struct {
 	outerBytes int
 }
 
+// IsACMEChallenge reports whether the Ingress has no routes other than ACME challenges, like those of cert-manager.
+func (i *Ingress) IsACMEChallenge() bool {
+	return i.Cost.Lasting.Routes == 0
+}
+
 // HasValidNames reports whether the Service and port names are safe to print in a configuration. The API server
 // rejects invalid names too, but an Ingress that was stored with one would make the configuration invalid and block
 // the changes of all tenants.
 func HasValidNames(s *networkingv1.IngressServiceBackend) bool {
-	return s != nil && len(validation.IsDNS1123Label(s.Name)) == 0 && (s.Port.Name == "" || len(validation.IsValidPortName(s.Port.Name)) == 0)
+	if s == nil || len(validation.IsDNS1123Label(s.Name)) > 0 {
+		return false
+	}
+	return s.Port.Name == "" || len(validation.IsValidPortName(s.Port.Name)) == 0
 }
 
 // Target returns the Service that the claim names, or the zero value.
@@ -183,7 +191,9 @@ func newUnparsable(source *networkingv1.Ingress) *Ingress {
 	for key := range source.Annotations {
 		// An expression can protect the paths of the namespace's other Ingresses too.
 		reachesOthers := appliesToHost(key) || key == ingressNginx+"use-regex" || key == ingressNginx+"rewrite-target"
-		i.ClosesHosts = i.ClosesHosts || i.Closed && reachesOthers
+		if i.Closed && reachesOthers {
+			i.ClosesHosts = true
+		}
 	}
 	i.Problems = append(i.Problems, model.NewProblem(i.At(AnnotationsField), model.ReasonAnnotationInvalid,
 		"no request reaches this Ingress because of an internal error in the parser; undo its last edit, and report the manifest as a bug"))
@@ -286,8 +296,9 @@ func (p *parser) listedPath(from model.Origin, host string, given *networkingv1.
 	c.Err = err
 	c.Literal = literal
 	c.Listed = true
-	c.Loose = path.Kind == model.Segments && path.Value != "/" && ptr.Deref(given.PathType, "") != networkingv1.PathTypePrefix &&
-		!strings.HasSuffix(strings.TrimSuffix(given.Path, "*"), "/")
+	isBelowRoot := path.Kind == model.Segments && path.Value != "/"
+	endsWithSlash := strings.HasSuffix(strings.TrimSuffix(given.Path, "*"), "/")
+	c.Loose = isBelowRoot && !endsWithSlash && ptr.Deref(given.PathType, "") != networkingv1.PathTypePrefix
 	all := p.out.Source.Annotations
 	c.Indirect = cmp.Or(all[ingressNginx+"rewrite-target"], given.Path) != given.Path ||
 		slices.ContainsFunc(indirectAnnotations, func(key string) bool { return all[key] != "" })
@@ -313,8 +324,9 @@ func (p *parser) claim(from model.Origin, host string, path model.Path) Claim {
 	}
 
 	c.Traffic.Affinity = p.affinity.cookieFor(path.Value)
+	wantsHTTPS := p.redirects.forceHTTPS || (p.redirects.redirectTLSHosts && p.hasTLS(host))
 	// A host needs plain HTTP for ACME challenges to obtain its first certificate.
-	c.Traffic.HTTPSOnly = (p.redirects.forceHTTPS || p.redirects.redirectTLSHosts && p.hasTLS(host)) && !c.ServesChallenges()
+	c.Traffic.HTTPSOnly = wantsHTTPS && !c.ServesChallenges()
 	c.Traffic.AllowHTTP = p.redirects.allowHTTP && !c.Traffic.HTTPSOnly
 	p.rewrite.apply(&c)
 	if path.Challenge() != "" {

@@ -60,7 +60,8 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Option
 	for name, value := range d.Annotations {
 		key := ingressNginx + name
 		given, isOwn := own[name]
-		if isSolver || !trafficDefault.MatchString(name) || isOwn && !slices.Contains(d.Locked, name) {
+		overridesDefault := isOwn && !slices.Contains(d.Locked, name)
+		if isSolver || overridesDefault || !trafficDefault.MatchString(name) {
 			continue
 		}
 		if isOwn && given != string(value) {
@@ -128,15 +129,23 @@ func (p *parser) inheritProtections(d *Defaults, own map[string]string) {
 	overridden := replaced & d.set &^ d.locked
 	in := Inheritance{Kinds: d.set &^ overridden, Overridden: overridden, Limits: d.limitsFor(own), Satisfy: strings.ToLower(own["satisfy"])}
 	defaultIsAny := d.Auth != nil && d.Auth.Policy.Any
-	recombines := in.Satisfy == "all" && defaultIsAny || in.Satisfy == "any" && !defaultIsAny && !d.Locks(BasicAuth|ExternalAuth)
-	in.Deviates = overridden != 0 || recombines && in.Kinds.Has(AllowList|BasicAuth|ExternalAuth)
+	// An Ingress can deviate without replacing a protection. For example, if the fleet requires an allow list and a
+	// password, "satisfy: any" lets the listed clients skip the password.
+	authIsLocked := d.Locks(BasicAuth | ExternalAuth)
+	tightens := in.Satisfy == "all" && defaultIsAny
+	loosens := in.Satisfy == "any" && !defaultIsAny && !authIsLocked
+	recombines := (tightens || loosens) && in.Kinds.Has(AllowList|BasicAuth|ExternalAuth)
+	in.Deviates = overridden != 0 || recombines
 	// Other auth-tls annotations without a CA close the routes.
 	if in.Kinds.Has(ClientCertificates) && (p.out.Client == nil || replaced.Has(ClientCertificates)) {
 		p.out.Client = d.client
 	}
 	for name := range own {
-		weakens := name == "enable-global-auth" && p.auth.optsOut || name == "satisfy" && p.auth.satisfyAny
-		if weakens && d.Locks(BasicAuth|ExternalAuth) || in.Kinds.Has(kindOf(name)&(BasicAuth|ExternalAuth|ClientCertificates)) {
+		optsOut := name == "enable-global-auth" && p.auth.optsOut
+		satisfiesAny := name == "satisfy" && p.auth.satisfyAny
+		weakensLocked := authIsLocked && (optsOut || satisfiesAny)
+		configuresInherited := in.Kinds.Has(kindOf(name) & (BasicAuth | ExternalAuth | ClientCertificates))
+		if weakensLocked || configuresInherited {
 			p.overruled = append(p.overruled, name)
 		}
 	}
@@ -200,7 +209,8 @@ func (m *meter) addDefaults(i *Ingress, d *Defaults) {
 		copied |= BasicAuth | ExternalAuth
 	}
 	for name, value := range d.Annotations {
-		if copied.Has(kindOf(name)) || hasCORS && strings.Contains(name, "cors") || strings.HasPrefix(name, "session-cookie-") {
+		joinsOwnCORS := hasCORS && strings.Contains(name, "cors")
+		if copied.Has(kindOf(name)) || joinsOwnCORS || strings.HasPrefix(name, "session-cookie-") {
 			m.StoredBytes += len(value)
 			m.PlanBytes += escapedBytes * len(value)
 			m.addRows(len(splitList(string(value))), m.valueBytes)

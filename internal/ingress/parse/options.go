@@ -129,7 +129,8 @@ func (o *Options) Complete() error {
 		}
 	}
 	for namespace, limits := range o.NamespaceLimits {
-		if namespace != "*" && len(validation.IsDNS1123Label(namespace)) > 0 || limits.Routes < 0 || limits.Endpoints < 0 {
+		isValidKey := namespace == "*" || len(validation.IsDNS1123Label(namespace)) == 0
+		if !isValidKey || limits.Routes < 0 || limits.Endpoints < 0 {
 			return fmt.Errorf(`namespaceLimits: %q: expected a namespace or "*", with routes and endpoints that are not negative`, namespace)
 		}
 	}

@@ -104,12 +104,15 @@ func parseReplacement(value string, code int) (t target, err error) {
 	parts := targetPattern.FindStringSubmatch(bracedGroupReference.ReplaceAllString(value[len(origin):], "$$$1"))
 	url, dropsQuery := strings.CutSuffix(value, "?")
 	if parts == nil && origin != "" && !hasGroup(value) {
-		if !dropsQuery && !strings.Contains(url, "request_uri") && !strings.ContainsAny(url, "?#") && !strings.Contains(url, "$args") {
+		setsQuery := strings.Contains(url, "request_uri") || strings.ContainsAny(url, "?#") || strings.Contains(url, "$args")
+		if !dropsQuery && !setsQuery {
 			url += "$is_args$args"
 		}
 		return parseRedirect(url, code)
 	}
-	if parts == nil || len(value) > maxTargetBytes || strings.HasPrefix(value, "http") && strings.Contains(value, "://") && origin == "" || strings.TrimRight(origin, ".-") != origin {
+	looksLikeURL := strings.HasPrefix(value, "http") && strings.Contains(value, "://")
+	hasInvalidOrigin := (looksLikeURL && origin == "") || strings.TrimRight(origin, ".-") != origin
+	if parts == nil || len(value) > maxTargetBytes || hasInvalidOrigin {
 		return t, withValue(value, fmt.Errorf("expected a path or a URL of up to %d bytes without escapes; use only $1 to $9 in the path, and only $scheme and $host before it", maxTargetBytes))
 	}
 	t, err = parseRedirect(origin, code)
@@ -137,7 +140,8 @@ func (s *rewrite) rewrites(path string) bool { return s.target != "" && s.target
 // it to any Ingress.
 func (s *rewrite) isExpression(path string) bool {
 	isChallenge := strings.HasPrefix(path, urlpath.ACME) && !strings.ContainsAny(path, `()[]{}|^$*+?\`)
-	return !isChallenge && (s.rewrites(path) || s.useRegex && path != "/")
+	asksForRegex := s.useRegex && path != "/"
+	return !isChallenge && (s.rewrites(path) || asksForRegex)
 }
 
 func (s *rewrite) apply(c *Claim) {

@@ -217,14 +217,17 @@ type accessList struct {
 func (l *accessList) restricts() bool { return l.deniesRest || len(l.deny) > 0 }
 
 func (l *accessList) addAccess(allows bool, clients string) error {
+	if l.ended {
+		return nil // nginx never reaches a directive after "allow all" or "deny all"
+	}
 	switch networks, err := parseNetworks([]string{clients}); {
-	case l.ended:
 	case clients == "all":
 		l.ended = true
 		l.deniesRest = !allows
 	case err != nil:
 		return errors.New("needs an IP address, a CIDR or all")
-	case len(within(networks, slices.Concat(l.allow, l.deny))) > 0: // an earlier directive decides
+	case len(within(networks, slices.Concat(l.allow, l.deny))) > 0:
+		return nil // an earlier directive decides, as in "deny 10.0.0.0/8; allow 10.0.0.1"
 	case allows:
 		l.allow = append(l.allow, networks[0])
 	case len(within(l.allow, networks)) > 0:

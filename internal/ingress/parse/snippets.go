@@ -50,6 +50,7 @@ func staticVariables(i *networkingv1.Ingress) map[string]string {
 }
 
 func (e *headerEdits) addDirective(name string, args []string, inServer bool) error {
+	editsInput := name == "more_set_input_headers" || name == "more_clear_input_headers"
 	switch {
 	case name == "add_header" && len(args) == 2:
 		return e.addedOnSuccess.add(args[0], args[1])
@@ -65,8 +66,8 @@ func (e *headerEdits) addDirective(name string, args []string, inServer bool) er
 		return e.request.add(args[0], args[1])
 	case (name == "more_set_headers" || name == "more_clear_headers") && len(args) > 0:
 		return e.replaced.addLines(args, name == "more_clear_headers")
-	// In a server block, these two could protect the other Ingresses of the host.
-	case (name == "more_set_input_headers" || name == "more_clear_input_headers") && len(args) > 0 && !inServer:
+	// In a server block, the directive could protect the host's other Ingresses, for example by clearing X-User.
+	case editsInput && len(args) > 0 && !inServer:
 		return e.request.addLines(args, name == "more_clear_input_headers")
 	}
 	return errors.New("is not supported")

@@ -34,6 +34,7 @@ func parseDirectives(text string) (directives []directive, err error) {
 	for {
 		text = strings.TrimLeft(text, space)
 		inLocation := list != &directives
+		mayOpenBlock := words != nil && words[0] == "location" && !inLocation
 		switch {
 		case text == "" && words == nil && !inLocation:
 			return directives, nil
@@ -41,7 +42,7 @@ func parseDirectives(text string) (directives []directive, err error) {
 			return nil, errors.New("the last directive does not end with a semicolon or a brace")
 		case text[0] == '#':
 			_, text, _ = strings.Cut(text, "\n")
-		case text[0] == ';' && words != nil, text[0] == '{' && words != nil && words[0] == "location" && !inLocation:
+		case text[0] == ';' && words != nil, text[0] == '{' && mayOpenBlock:
 			*list = append(*list, directive{words: words})
 			if text[0] == '{' {
 				list = &directives[len(directives)-1].block
@@ -54,7 +55,8 @@ func parseDirectives(text string) (directives []directive, err error) {
 		default:
 			word := snippetWord.FindString(text)
 			text = text[len(word):]
-			if word == "" || text != "" && !strings.Contains(space+";{", text[:1]) {
+			isDelimited := text == "" || strings.Contains(space+";{", text[:1])
+			if word == "" || !isDelimited {
 				words = append(words, word)
 				return nil, fmt.Errorf("directive %d%s is malformed, or is an unsupported block", len(*list)+1, directiveLabel(words[0]))
 			}

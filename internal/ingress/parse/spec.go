@@ -82,7 +82,8 @@ func canonicalPath(p *networkingv1.HTTPIngressPath) (path string, exact bool, er
 	case networkingv1.PathTypePrefix:
 		regexpChars = `|^*{}\` // ordinary paths can contain parentheses
 	}
-	if strings.ContainsAny(path, regexpChars) || regexpChars != "" && strings.Contains(path, ".+") {
+	hasWildcard := regexpChars != "" && strings.Contains(path, ".+")
+	if hasWildcard || strings.ContainsAny(path, regexpChars) {
 		return "", false, errors.New("the path looks like a regular expression; set the annotation " + ingressNginx + "use-regex to true, or use a prefix")
 	}
 	if strings.ContainsAny(path, "?#") {
@@ -113,6 +114,7 @@ func literalPath(p *networkingv1.HTTPIngressPath) (model.Path, error) {
 	case exact:
 		path.Kind = model.Exact
 	case value == "/", value != urlpath.Escape(p.Path)+"/", strings.HasPrefix(value, urlpath.ACME):
+		return path, nil // never widen the root, an ACME path, or a path such as /app/ or /app/*
 	case ptr.Deref(p.PathType, "") == networkingv1.PathTypePrefix:
 		path.Widening = model.WidenBesideExpressions
 	default:

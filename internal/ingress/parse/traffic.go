@@ -86,7 +86,8 @@ func parseUpstreamHash(h *model.Traffic, value string) error {
 		if part == "http" {
 			name = strings.ReplaceAll(name, "_", "-")
 		}
-		if !slices.Contains([]string{"http", "cookie", "arg"}, part) || name == "" || h.HashBy[part] != "" && h.HashBy[part] != name {
+		isSecondOfKind := h.HashBy[part] != "" && h.HashBy[part] != name
+		if !slices.Contains([]string{"http", "cookie", "arg"}, part) || name == "" || isSecondOfKind {
 			return withValue(found, errors.New("expected $request_uri, $uri, $args, $host, $remote_addr, and at most one each of $http_NAME, $cookie_NAME and $arg_NAME"))
 		}
 		h.HashBy[part] = name

@@ -18,7 +18,8 @@ func (p *preview) compareAuthBuffers(globalSize string, hasGlobalAuth bool) {
 	largest := 0
 	for _, i := range p.ingresses {
 		size := min(parseBufferSize(cmp.Or(annotation(i, "proxy-buffer-size"), globalSize)), policy.MaxResponseBytes)
-		asksServer := hasAnnotation(i, "auth-url") || hasGlobalAuth && annotation(i, "enable-global-auth") != "false"
+		usesGlobalAuth := hasGlobalAuth && annotation(i, "enable-global-auth") != "false"
+		asksServer := usesGlobalAuth || hasAnnotation(i, "auth-url")
 		if !p.shows(i.Namespace) || !asksServer || size <= max(defaultReservedBytes, p.options.AuthResponseBytes) {
 			continue
 		}

@@ -119,8 +119,9 @@ func translateProxies(data map[string]string) settings {
 			return nil
 		}
 	}
+	trustsHeaders := isTrue(data["use-forwarded-headers"]) || isTrue(data["enable-real-ip"])
 	// With the PROXY protocol, the networks are those that may send its header.
-	if len(networks) == 0 || isTrue(data["use-proxy-protocol"]) || !isTrue(data["use-forwarded-headers"]) && !isTrue(data["enable-real-ip"]) {
+	if len(networks) == 0 || isTrue(data["use-proxy-protocol"]) || !trustsHeaders {
 		return nil
 	}
 	return settings{"trustedProxies": networks}

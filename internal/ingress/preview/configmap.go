@@ -126,8 +126,10 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 
 // noteOmitted lists a key that was not translated, according to its consequence.
 func (p *preview) noteOmitted(key string, s *globalSetting) {
+	if s.isReplaced != nil && s.isReplaced(&p.options) {
+		return
+	}
 	switch r := p.report; {
-	case s.isReplaced != nil && s.isReplaced(&p.options):
 	case s.protects:
 		r.Omissions = slices.Insert(r.Omissions, 0, fmt.Sprintf("PROTECTION LOST: %s; %s", key, s.fix))
 	case s.fix != "":
@@ -145,7 +147,8 @@ func (p *preview) reportSetting(c *corev1.ConfigMap, key string, s *globalSettin
 		f.Message += ", so any protection in it would be lost"
 	}
 	for _, i := range p.ingresses {
-		if !p.shows(i.Namespace) || s.isOverridden != nil && s.isOverridden(i, key) {
+		isOverridden := s.isOverridden != nil && s.isOverridden(i, key)
+		if isOverridden || !p.shows(i.Namespace) {
 			continue
 		}
 		p.addGlobal(f)

@@ -80,8 +80,9 @@ func mayConfigureIngressNginx(c *corev1.ConfigMap) bool {
 	if strings.Contains(text, "nginx") && strings.Contains(text, "ingress") && strings.HasSuffix(c.Name, "controller") {
 		return true
 	}
+	hasLikelyName := strings.Contains(text, "nginx") || strings.Contains(text, "ingress")
 	return slices.ContainsFunc(globalSettings, func(s globalSetting) bool {
-		return (s.protects || strings.Contains(text, "nginx") || strings.Contains(text, "ingress")) && len(s.keysIn(c)) > 0
+		return (s.protects || hasLikelyName) && len(s.keysIn(c)) > 0
 	})
 }
 
@@ -150,12 +151,13 @@ func (p *preview) compareFlags(flags map[string]string) {
 func (p *preview) reportClassless(servedBefore bool) {
 	skipped := 0
 	for _, i := range p.in.Ingresses {
-		switch {
-		case classOf(i) != "" || p.results[objectOf(i)] != nil || !p.shows(i.Namespace):
-		case servedBefore:
+		if classOf(i) != "" || p.results[objectOf(i)] != nil || !p.shows(i.Namespace) {
+			continue
+		}
+		if servedBefore {
 			p.resultOf(i).add(Finding{Refused, findingClass, "the Ingress has no class, and is served only because of --watch-ingress-without-class",
 				"set spec.ingressClassName, or make the IngressClass the default"})
-		default:
+		} else {
 			skipped++
 		}
 	}

@@ -71,7 +71,9 @@ func (p *preview) checkTopology() {
 	}
 	for r := range p.decision.Fleet.Routes {
 		for _, split := range append([]model.Split{{From: r.From, Backend: r.Action.Backend}}, r.Action.Splits...) {
-			if b, result := split.Backend, p.results[split.From.Object]; b != nil && result != nil && prefersNearby[b.Service] && !b.Reference.Key.ClusterIP {
+			b := split.Backend
+			ignoresTopology := b != nil && prefersNearby[b.Service] && !b.Reference.Key.ClusterIP
+			if result := p.results[split.From.Object]; result != nil && ignoresTopology {
 				result.add(Finding{Differs, findingTopology, fmt.Sprintf("%s prefers nearby endpoints, but requests go to all zones, unlike with --enable-topology-aware-routing", b.Service),
 					"accept the traffic between zones, or set service-upstream"})
 			}

@@ -37,7 +37,8 @@ type location struct {
 // needsRegex reports whether the location makes ingress-nginx read all paths of its host as regular expressions.
 func (l location) needsRegex() bool {
 	target := annotation(l.owner, "rewrite-target")
-	return isTrue(annotation(l.owner, "use-regex")) || target != "" && target != l.Path
+	rewrites := target != "" && target != l.Path
+	return rewrites || isTrue(annotation(l.owner, "use-regex"))
 }
 
 // compareHosts reports where ingress-nginx treats the paths of a host differently.
@@ -114,21 +115,28 @@ func (p *preview) comparePaths(host string, locations []location) {
 // compareRegexPaths handles a host on which ingress-nginx reads every path as an expression, and tries the longest first.
 func (p *preview) compareRegexPaths(host string, locations []location) {
 	for _, l := range locations {
-		differs := func(message, fix string) {
+		if message, fix := p.regexPathDifference(host, l); message != "" {
 			p.resultOf(l.owner).add(Finding{Differs, findingPathMatching, fmt.Sprintf("host %s, path %.80q: %s", host, l.Path, message), fix})
-		}
-		switch {
-		case strings.HasPrefix(l.Path, acmePrefix):
-		case ptr.Deref(l.PathType, "") == networkingv1.PathTypeExact && !strings.HasSuffix(l.Path, "$"):
-			differs("ingress-nginx ignores the type Exact on a host with regular expressions, but Holdfast does not", "change the type if longer paths must match too")
-		case p.isStringPrefix(host, l.Path) && p.decision.Fleet.Site(host).HasExpressions() && !strings.ContainsAny(l.Path, `()[]$+`):
-		case !l.needsRegex() && len(l.Path) > 1:
-			differs("another path of the host makes ingress-nginx read this one as a regular expression, but Holdfast matches whole segments", "set use-regex on this Ingress too")
 		}
 		if l.needsRegex() {
 			p.reportOverlaps(host, l, locations)
 		}
 	}
+}
+
+// regexPathDifference says how Holdfast matches a path differently on such a host. The message is empty if it does not.
+func (p *preview) regexPathDifference(host string, l location) (message, fix string) {
+	if strings.HasPrefix(l.Path, acmePrefix) {
+		return "", ""
+	}
+	if ptr.Deref(l.PathType, "") == networkingv1.PathTypeExact && !strings.HasSuffix(l.Path, "$") {
+		return "ingress-nginx ignores the type Exact on a host with regular expressions, but Holdfast does not", "change the type if longer paths must match too"
+	}
+	matchesAlike := p.isStringPrefix(host, l.Path) && p.decision.Fleet.Site(host).HasExpressions() && !strings.ContainsAny(l.Path, `()[]$+`)
+	if matchesAlike || l.needsRegex() || len(l.Path) <= 1 {
+		return "", ""
+	}
+	return "another path of the host makes ingress-nginx read this one as a regular expression, but Holdfast matches whole segments", "set use-regex on this Ingress too"
 }
 
 // reportOverlaps reports the paths of other Ingresses that an expression hides in ingress-nginx. Holdfast may serve
@@ -140,7 +148,12 @@ func (p *preview) reportOverlaps(host string, l location, locations []location) 
 	}
 	for _, other := range locations {
 		literal := other.Path[:strings.IndexAny(other.Path+"$", `()[]{}|$*+?\`)]
-		if other.owner == l.owner || other.Path == l.Path && other.needsRegex() && ptr.Equal(other.PathType, l.PathType) || len(other.Path) > len(l.Path) || !expression.MatchString(literal) {
+		isDuplicate := other.Path == l.Path && other.needsRegex() && ptr.Equal(other.PathType, l.PathType)
+		if other.owner == l.owner || isDuplicate {
+			continue
+		}
+		isHidden := len(other.Path) <= len(l.Path) && expression.MatchString(literal)
+		if !isHidden {
 			continue
 		}
 		f := Finding{Differs, findingPathMatching, fmt.Sprintf("host %s: the expression %.80q of %s also matches the path %.80q of %s, and only one of them gets those requests",
@@ -174,8 +187,8 @@ func (p *preview) compareHostWide(host string, locations []location) {
 		}
 		source := locations[at].owner
 		for _, l := range locations {
-			isInherited := l.owner.Namespace == source.Namespace &&
-				(name == "auth-tls-secret" || name == "server-snippet" && annotation(l.owner, name) == "" && !strings.Contains(annotation(source, name), "_header"))
+			inheritsSnippet := name == "server-snippet" && annotation(l.owner, name) == "" && !strings.Contains(annotation(source, name), "_header")
+			isInherited := l.owner.Namespace == source.Namespace && (name == "auth-tls-secret" || inheritsSnippet)
 			if !isInherited && annotation(l.owner, name) != annotation(source, name) {
 				p.resultOf(l.owner).add(Finding{Differs, findingHostWide, fmt.Sprintf("host %s: ingress-nginx applies the %s of %s to this Ingress too", host, name, objectOf(source)),
 					"keep the Ingresses of the host in one namespace and give them the same annotation, or remove it"})
@@ -214,8 +227,10 @@ func (p *preview) reportNoCertificate(host string, locations []location) {
 		explained := slices.ContainsFunc(result.Findings, func(f Finding) bool {
 			return f.Verdict == Refused || f.Reason == string(model.ReasonSecretNotFound) || f.Reason == string(model.ReasonCertificateInvalid)
 		})
+		if explained {
+			continue
+		}
 		switch {
-		case explained:
 		case len(l.owner.Spec.TLS) > 0 && host != model.AnyHost, hasAnnotation(l.owner, "auth-tls-secret"):
 			// ingress-nginx uses any certificate of the Ingress that is valid for the host.
 			result.add(Finding{Differs, findingNoCertificate, fmt.Sprintf("host %s gets no trusted certificate", host),

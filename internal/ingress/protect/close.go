@@ -21,7 +21,7 @@ const (
 
 // shadow stands for a protected expression that is not served, or for a protection of a whole host. It closes the routes
 // of the namespace's other Ingresses that start with prefix and have at most length bytes. Longer paths stay open,
-// because ingress-nginx tries them first.
+// because ingress-nginx tries them first. For example, the shadow of /api/v[12] closes /api/v1, but not /api/v1/public.
 type shadow struct {
 	rank   int
 	prefix string
@@ -37,6 +37,7 @@ type closer struct {
 }
 
 // closeBypasses adds closed routes for the requests that the revision protects, but that its own routes do not match.
+// For example, while a new Ingress with a password for /admin is held, an open route for / must not serve /admin.
 // If protected is false, it handles only the paths whose Service denies requests.
 func (c closer) closeBypasses(protected bool) {
 	for _, rule := range c.revision.Rules {
@@ -51,9 +52,11 @@ func (c closer) closeBypasses(protected bool) {
 			claim := &rule.Claims[at]
 			service := claim.Target()
 			if protected && claim.To != nil {
-				c.services[service] = c.services[service] || !c.isPending && c.revision.Protects()
+				servesProtection := !c.isPending && c.revision.Protects()
+				c.services[service] = c.services[service] || servesProtection
 			}
-			if !mayUse || !protected && !c.serviceProtects(service) {
+			mustProtect := mayUse && (protected || c.serviceProtects(service))
+			if !mustProtect {
 				continue
 			}
 			switch s := c.siteFor(rule.Host); {
@@ -141,9 +144,10 @@ func (c closer) closePath(s *site, from model.Origin, path model.Path) bool {
 	if c.hosts.IsReserved(from.Namespace, s.Host, path.Value) || !c.spend(s, path, len(urlpath.QuoteLiteral(path.Value))) {
 		return false
 	}
-	if c.isTrial {
+	if c.isDryRun {
 		// On a shared site, each namespace must pay for the row, because the others may have no room for it.
-		if !c.isPending || !s.Shared && s.Host != model.AnyHost {
+		isExclusive := !s.Shared && s.Host != model.AnyHost
+		if !c.isPending || isExclusive {
 			s.byKey[closed.Key()] = closed
 		}
 		return true
@@ -216,10 +220,13 @@ func (p *protector) closeIfShadowed(s *site, r *model.Route) {
 		length = max(1, len(r.Path.Declared))
 	}
 
-	if r.IsClosed() || r.Path.Kind != model.Expression && urlpath.InACME(path) {
+	isChallenge := r.Path.Kind != model.Expression && urlpath.InACME(path)
+	if r.IsClosed() || isChallenge {
 		return
 	}
-	if start, ok := s.overflow[r.From.Namespace]; ok && (r.Traffic.Rewrite != nil || r.HasSnippets || overlap(start, strings.TrimSuffix(r.Path.Start(), "/"))) {
+	mayRewrite := r.Traffic.Rewrite != nil || r.HasSnippets
+	start, hasOverflow := s.overflow[r.From.Namespace]
+	if hasOverflow && (mayRewrite || overlap(start, strings.TrimSuffix(r.Path.Start(), "/"))) {
 		p.problems.Report(r.From, model.ReasonAccessRuleRejected, "host %s: requests get 403, because the held or waiting Ingresses of this namespace "+
 			"have too many protected paths to close them individually; correct or delete those Ingresses", s.Host)
 		closeRoute(r)
@@ -227,7 +234,8 @@ func (p *protector) closeIfShadowed(s *site, r *model.Route) {
 	}
 
 	for _, each := range s.shadows[r.From.Namespace] {
-		if r.Path.Kind != model.Fallback && each.rank != r.Rank && length <= each.length && hasPrefixFold(path, each.prefix) {
+		isCovered := length <= each.length && hasPrefixFold(path, each.prefix)
+		if isCovered && each.rank != r.Rank && r.Path.Kind != model.Fallback {
 			p.problems.Report(r.From, model.ReasonPathTaken, "host %s, path %s: requests get 403, because %s protects them with a regular expression or an annotation for the whole host",
 				s.Host, model.Quote(path), p.ingresses[each.rank].Object)
 			closeRoute(r)
@@ -246,7 +254,8 @@ func (p *protector) reserveChallenges(s *site) {
 	var longest *model.Route
 	for _, r := range s.Routes {
 		isPrefix := r.Path.Kind == model.Segments || r.Path.Kind == model.StringPrefix
-		if isPrefix && strings.HasPrefix(directory.Value, r.Path.Value) && (longest == nil || len(r.Path.Value) > len(longest.Path.Value)) {
+		coversDirectory := isPrefix && strings.HasPrefix(directory.Value, r.Path.Value)
+		if coversDirectory && (longest == nil || len(r.Path.Value) > len(longest.Path.Value)) {
 			longest = r
 		}
 	}

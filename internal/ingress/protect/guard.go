@@ -10,6 +10,7 @@ import (
 )
 
 // guard gives a Guard to a route whose Service has a protected route anywhere, or that is exempt from the defaults.
+// For example, if / and a protected /admin lead to one Service, the application may read /x/..;/admin as /admin.
 func (p *protector) guard(s *site, r *model.Route) {
 	required, isProtected := p.services[r.Service()]
 	isExempt := r.Access.Defaults.Exempt != "" && !r.IsClosed()
@@ -57,15 +58,16 @@ func (s *site) isException(source model.Object, path string) bool {
 }
 
 // narrow keeps a path to whole segments if it could otherwise take requests from a protected route, or expose more
-// of a protected Service.
+// of a protected Service. For example, /app normally also matches /apple, but not if /apple is protected.
 func (p *protector) narrow(s *site) {
 	var starts []string
 	for _, r := range s.Routes {
-		switch {
-		case !p.isProtected(r):
-		case r.Path.Kind == model.Exact:
+		if !p.isProtected(r) {
+			continue
+		}
+		if r.Path.Kind == model.Exact {
 			starts = append(starts, model.Prefix(r.Path.Value).Start())
-		default:
+		} else {
 			starts = append(starts, r.Path.Start())
 		}
 	}

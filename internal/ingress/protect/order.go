@@ -122,8 +122,12 @@ func trueFirst(a, b bool) int {
 }
 
 // encloses reports whether the route is an expression of another Ingress that is less specific than other.
+// For example, /app/(.*) encloses /app/admin.
 func (r *contender) encloses(other *contender) bool {
-	return r.expression != nil && len(r.prefix) < len(other.prefix) && strings.HasPrefix(other.prefix, r.prefix) && r.route.Rank != other.route.Rank
+	if r.expression == nil || r.route.Rank == other.route.Rank {
+		return false
+	}
+	return len(r.prefix) < len(other.prefix) && strings.HasPrefix(other.prefix, r.prefix)
 }
 
 // outranks reports whether an enclosing expression that ingress-nginx tries first must keep the requests that it shares

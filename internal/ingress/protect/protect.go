@@ -27,8 +27,8 @@ type protector struct {
 	overriding map[string]bool
 	// spent has the bytes of the rows for pending revisions, and room their limits.
 	spent, room map[account]int
-	// isTrial is true if the rows are only counted, and no route changes.
-	isTrial  bool
+	// isDryRun is true if the rows are only counted, and no route changes.
+	isDryRun bool
 	sequence int
 }
 
@@ -138,13 +138,18 @@ func (p *protector) siteFor(host string) *site {
 }
 
 // protects reports whether a revision needs guards. A default protection counts only if another route of the namespace may
-// lack it.
+// lack it. For example, if the Ingress for /public turns off the default password, it must not open a way to /admin.
 func (p *protector) protects(i *parse.Ingress) bool {
-	return i.Protects() || i.Inherited.Kinds != 0 && p.overriding[i.Namespace]
+	defaultCanBeBypassed := i.Inherited.Kinds != 0 && p.overriding[i.Namespace]
+	return i.Protects() || defaultCanBeBypassed
 }
 
 func (p *protector) isProtected(r *model.Route) bool {
-	return r.IsClosed() || r.Rank >= 0 && p.protects(p.ingresses[r.Rank].Ingress)
+	if r.IsClosed() {
+		return true
+	}
+	hasIngress := r.Rank >= 0
+	return hasIngress && p.protects(p.ingresses[r.Rank].Ingress)
 }
 
 // closeRoute keeps the backend and the settings, so that closing and reopening change only one row.

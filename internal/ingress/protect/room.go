@@ -26,15 +26,15 @@ type account struct {
 // divideRoom returns the bytes that each account may spend. Namespaces get equal shares, and pass on the part that they
 // do not need. Sites without routes get the rest.
 func (p *protector) divideRoom() map[account]int {
-	trial := newProtector(p.ingresses, p.hosts, p.serviceProtects, model.Problems{})
-	trial.isTrial = true
+	dryRun := newProtector(p.ingresses, p.hosts, p.serviceProtects, model.Problems{})
+	dryRun.isDryRun = true
 	for _, i := range p.ingresses {
 		if i.Pending != nil {
-			trial.closeBypassesOf(i)
+			dryRun.closeBypassesOf(i)
 		}
 	}
 
-	room := trial.spent
+	room := dryRun.spent
 	byNeed := slices.SortedFunc(maps.Keys(room), func(a, b account) int { return cmp.Or(room[a]-room[b], cmp.Compare(a.namespace, b.namespace)) })
 	left := maxPendingBytes
 	for _, emptySite := range []bool{false, true} {
@@ -54,7 +54,7 @@ func (c closer) spend(s *site, path model.Path, bytes int) bool {
 	}
 	a := account{c.revision.Namespace, s.wasEmpty}
 	room := c.room[a]
-	if c.isTrial {
+	if c.isDryRun {
 		room = maxPendingBytes
 	}
 	bytes += rowBytes + len(s.Host) + len(a.namespace) + len(c.revision.Name)

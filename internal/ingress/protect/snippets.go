@@ -39,7 +39,11 @@ func (c closer) protectSnippets(rule parse.Rule, protected bool) {
 		for _, prefix := range claim.Targets {
 			c.addTarget(s, claim, prefix)
 		}
-		if !isEnforced && claim.IsClosed() && claim.Path.Snippet.WholeHost && c.spend(s, claim.Path, 2*len(claim.Path.Expression.Pattern)) {
+		refusesForHost := claim.IsClosed() && claim.Path.Snippet.WholeHost
+		if isEnforced || !refusesForHost {
+			continue
+		}
+		if c.spend(s, claim.Path, 2*len(claim.Path.Expression.Pattern)) {
 			c.sequence++
 			s.pending = append(s.pending, &model.Route{From: claim.From, Host: s.Host, Path: claim.Path, Action: claim.Action, Rank: c.rank, Sequence: c.sequence})
 		}
@@ -71,7 +75,10 @@ func (p *protector) closeExceptChallenge(s *site, r *model.Route) []*model.Route
 
 func (p *protector) lacksHostSources(s *site, r *model.Route) bool {
 	source := s.hostSources[r.From.Namespace]
-	return source != nil && r.Rank >= 0 && source.Object != r.From.Object && source.HostSources != p.ingresses[r.Rank].HostSources
+	if source == nil || r.Rank < 0 {
+		return false
+	}
+	return source.Object != r.From.Object && source.HostSources != p.ingresses[r.Rank].HostSources
 }
 
 // closeIfLacksHostSources closes a route that lacks the source list of its host's server-snippet.

@@ -61,6 +61,8 @@ func (p *protector) opensDetour(each *model.Site, r *model.Route, service model.
 		if other.Rank == r.Rank || other.From.Namespace != r.From.Namespace || other.Service() == r.Service() {
 			return false
 		}
-		return crosses && evades(r, other) || other.Service() == service && evades(other, r)
+		routeEvades := crosses && evades(r, other)
+		otherEvades := other.Service() == service && evades(other, r)
+		return routeEvades || otherEvades
 	})
 }

@@ -46,7 +46,10 @@ func (ca *ClientCA) CertificateFile(name string) string {
 
 // Equal reports whether both have the same content. Either may be nil.
 func (ca *ClientCA) Equal(other *ClientCA) bool {
-	return ca == other || ca != nil && other != nil && ca.ID == other.ID
+	if ca == nil || other == nil {
+		return ca == other
+	}
+	return ca.ID == other.ID
 }
 
 func (ca *ClientCA) fileStem() string { return ca.Secret.FileStem() + "_" + ca.ID }
@@ -142,8 +145,10 @@ var oidBasicConstraints = asn1.ObjectIdentifier{2, 5, 29, 19}
 // for the depth, but OpenSSL applies the constraint of a trusted root, whose own signature it does not verify.
 func limitPathLength(root *x509.Certificate, depth int) ([]byte, error) {
 	// OpenSSL also lets a root without basic constraints issue certificates.
-	mayIssue := root.IsCA || !root.BasicConstraintsValid && (root.Version == 1 || root.KeyUsage&x509.KeyUsageCertSign != 0)
-	if !mayIssue || root.IsCA && root.MaxPathLen >= 0 && root.MaxPathLen <= depth {
+	isLegacyCA := !root.BasicConstraintsValid && (root.Version == 1 || root.KeyUsage&x509.KeyUsageCertSign != 0)
+	mayIssue := root.IsCA || isLegacyCA
+	isAlreadyLimited := root.IsCA && root.MaxPathLen >= 0 && root.MaxPathLen <= depth
+	if !mayIssue || isAlreadyLimited {
 		return root.Raw, nil
 	}
 	var certificate struct { // RFC 5280, section 4.1

@@ -42,7 +42,9 @@ func ParseKeyPair(text string) (*KeyPair, error) {
 		if isKey && strings.Contains(block.Type, "ENCRYPTED") {
 			block.Type = "PRIVATE KEY"
 		}
-		isCostly = isCostly || isKey && isCostlyKey(block.Bytes)
+		if isKey && !isCostly {
+			isCostly = isCostlyKey(block.Bytes)
+		}
 		// Drop all other blocks. HAProxy recognizes more certificate block types than Go, and
 		// would serve a certificate that was not validated.
 		isFirstKey := isKey && !hasKey

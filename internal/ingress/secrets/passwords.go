@@ -49,14 +49,16 @@ func formatPasswords(entries []string) (content []byte, skipped int, err error) 
 		entry = strings.TrimSpace(entry)
 		user, rest, _ := strings.Cut(entry, ":")
 		hash, _, _ := strings.Cut(rest, ":") // a comment may follow
-		switch {
-		case entry == "", entry[0] == '#', seen[user]:
-		case user == "", strings.ContainsFunc(user, unicode.IsControl), !policy.IsSupportedHash(hash):
-			skipped++
-		default:
-			content = append(content, user+":"+hash+"\n"...)
-		}
+		isIgnored := entry == "" || entry[0] == '#' || seen[user]
 		seen[user] = true
+		if isIgnored {
+			continue
+		}
+		if user == "" || strings.ContainsFunc(user, unicode.IsControl) || !policy.IsSupportedHash(hash) {
+			skipped++
+			continue
+		}
+		content = append(content, user+":"+hash+"\n"...)
 	}
 	switch {
 	case len(content) > policy.MaxPasswordFileBytes:

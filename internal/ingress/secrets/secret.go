@@ -105,15 +105,15 @@ func NewIndex(rendered, waiting, held []*Secret, rejected Rejected, options *par
 		x.Current[s.Object] = &Secret{Object: s.Object, ID: s.ID, InvalidReason: "has not been checked yet; wait for the next output"}
 	}
 	for _, s := range rendered {
-		switch {
-		case s.Pair == nil:
-		case x.exceedsPEMLimit(s.Object, s.Pair.PEM):
-			s = s.withoutPair("has a certificate chain and key of " + tooLargeAdvice)
-		case rejected.reason(s.Pair.PEM) != "":
-			s = s.withoutPair("has a certificate that HAProxy rejects: " + rejected.reason(s.Pair.PEM) + "; issue one with a stronger key and signature")
-		}
-
 		x.Current[s.Object] = s
+		if s.Pair == nil {
+			continue
+		}
+		if x.exceedsPEMLimit(s.Object, s.Pair.PEM) {
+			x.Current[s.Object] = s.withoutPair("has a certificate chain and key of " + tooLargeAdvice)
+		} else if reason := rejected.reason(s.Pair.PEM); reason != "" {
+			x.Current[s.Object] = s.withoutPair("has a certificate that HAProxy rejects: " + reason + "; issue one with a stronger key and signature")
+		}
 	}
 
 	for _, s := range held {

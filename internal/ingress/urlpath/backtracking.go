@@ -75,12 +75,13 @@ func repeated(re *syntax.Regexp, rest remainder, length int) remainder {
 		retries = re.Max - re.Min
 	}
 	out.steps = 1 + re.Min + rest.steps
-	switch {
-	case rest.certain:
-	case out.first.overlaps(rest.first):
-		out.steps += retries * (1 + rest.steps)
-	default:
-		out.steps += retries * (1 + rest.rejectSteps)
+	if !rest.certain {
+		// In [a-z]+/x, each retry fails at its first character. In .+/x, each retry may run all of the rest.
+		stepsPerRetry := rest.rejectSteps
+		if out.first.overlaps(rest.first) {
+			stepsPerRetry = rest.steps
+		}
+		out.steps += retries * (1 + stepsPerRetry)
 	}
 	if re.Op != syntax.OpPlus && re.Min == 0 {
 		out.first = out.first.union(rest.first)

@@ -197,15 +197,19 @@ func (p *expressionPrinter) printClass(ranges []rune) {
 	}
 	start := p.Len()
 	for pair := range slices.Chunk(ranges, 2) {
-		switch {
-		case pair[0] > pair[1], pair[0] == pair[1] && (pair[0] == '\u017f' || pair[0] == '\u212a'): // (?i) adds these for s and k
-		case pair[1] > unicode.MaxASCII:
+		first := pair[0]
+		last := pair[1]
+		isCaseVariant := first == last && (first == '\u017f' || first == '\u212a') // (?i) adds these for s and k
+		if first > last || isCaseVariant {
+			continue
+		}
+		if last > unicode.MaxASCII {
 			p.err = errors.New("the regular expression has a character class that is not ASCII; use [^/] instead")
-		default:
-			p.WriteString(QuoteLiteral(string(pair[0])))
-			if pair[1] > pair[0] {
-				p.WriteString("-" + QuoteLiteral(string(pair[1])))
-			}
+			continue
+		}
+		p.WriteString(QuoteLiteral(string(first)))
+		if last > first {
+			p.WriteString("-" + QuoteLiteral(string(last)))
 		}
 	}
 	if p.Len() == start && p.err == nil {
@@ -215,8 +219,10 @@ func (p *expressionPrinter) printClass(ranges []rune) {
 }
 
 func isCharacter(re *syntax.Regexp) bool {
-	return re.Op == syntax.OpAnyChar || re.Op == syntax.OpAnyCharNotNL || re.Op == syntax.OpCharClass ||
-		re.Op == syntax.OpLiteral && len(re.Rune) == 1 && re.Rune[0] <= unicode.MaxASCII
+	if re.Op == syntax.OpLiteral {
+		return len(re.Rune) == 1 && re.Rune[0] <= unicode.MaxASCII
+	}
+	return re.Op == syntax.OpAnyChar || re.Op == syntax.OpAnyCharNotNL || re.Op == syntax.OpCharClass
 }
 
 // QuoteLiteral returns a pattern that matches the bytes of text, also within a character class.

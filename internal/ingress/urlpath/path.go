@@ -47,7 +47,7 @@ func Escape(path string) string {
 	for i := 0; i < len(path); i++ {
 		c := path[i]
 		switch {
-		case c == '%' && i+2 < len(path) && isHex(path[i+1]) && isHex(path[i+2]):
+		case c == '%' && startsWithHexByte(path[i+1:]):
 			if plain, _ := url.PathUnescape(path[i : i+3]); isUnreserved(plain[0]) {
 				out.WriteByte(plain[0])
 			} else {
@@ -63,8 +63,16 @@ func Escape(path string) string {
 	return out.String()
 }
 
+func startsWithHexByte(text string) bool {
+	return len(text) >= 2 && isHex(text[0]) && isHex(text[1])
+}
+
 func isUnreserved(c byte) bool {
-	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte("-._~", c) >= 0
+	switch {
+	case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9':
+		return true
+	}
+	return strings.IndexByte("-._~", c) >= 0
 }
 
 func isHex(c byte) bool { return strings.IndexByte("0123456789abcdefABCDEF", c) >= 0 }
@@ -128,11 +136,13 @@ func LiteralPrefix(expression string) string {
 	}
 	literal := expression[:end]
 	rest := expression[end:]
+	// The last character can be optional, as in /apps?, or a wildcard, as in /app.+.
+	lastCanVary := rest != "" && (strings.Contains("*?{", rest[:1]) || strings.HasSuffix(literal, "."))
 	switch {
 	case strings.HasPrefix(rest, "(/|$)"), strings.HasPrefix(rest, "($|/)"), rest == "$":
 		literal += "/"
-	case rest != "" && literal != "" && (strings.Contains("*?{", rest[:1]) || strings.HasSuffix(literal, ".")):
-		literal = literal[:len(literal)-1] // the last character is optional or a wildcard
+	case lastCanVary && literal != "":
+		literal = literal[:len(literal)-1]
 	}
 	if literal = Escape(literal); !strings.HasPrefix(literal, "/") || len(literal) > MaxBytes {
 		return "/"

@@ -111,7 +111,7 @@ func (s *source) recordFetch(content *Content, newValidators validators, err err
 	if err == nil {
 		err = s.checkLoss(s.spec, content, time.Now())
 	}
-	changed = !s.attempted || (s.lastErr == nil) != (err == nil) || err != nil && s.lastErr.Error() != err.Error()
+	changed = !s.attempted || !sameError(s.lastErr, err)
 	s.attempted = true
 	s.lastErr = err
 	if err != nil {
@@ -124,11 +124,20 @@ func (s *source) recordFetch(content *Content, newValidators validators, err err
 	if content != nil && !s.hasAccepted {
 		s.acceptedSize = int64(len(content.Text))
 	}
-	if content == nil || s.latest != nil && s.latest.Digest == content.Digest {
+	isNew := content != nil && (s.latest == nil || s.latest.Digest != content.Digest)
+	if !isNew {
 		return outcomeUnchanged, changed, nil
 	}
 	s.latest = content
 	return outcomeChanged, true, nil
+}
+
+// sameError reports whether both errors are nil, or have the same message.
+func sameError(a, b error) bool {
+	if a == nil || b == nil {
+		return a == nil && b == nil
+	}
+	return a.Error() == b.Error()
 }
 
 // restore makes stored the accepted content. See Sources.Restore.

@@ -111,13 +111,12 @@ func (s *Sources) start(name string, want v1alpha1.HTTPResource, old *source) *s
 	ctx, cancel := context.WithCancel(s.ctx)
 	src := &source{name: name, spec: want, config: s.config, cancel: cancel}
 	switch {
-	case old == nil:
-	case old.spec.URL == want.URL:
+	case old != nil && old.spec.URL == want.URL:
 		src.fetchState = old.state()
 		// The content must be checked against the new limits, so do not send a conditional
 		// request.
 		src.validators = validators{}
-	default:
+	case old != nil:
 		// Keep the old URL's content until the new URL responds, because usually only a token has
 		// changed. Do not use it as the baseline for maxLossPercent.
 		state := old.state()

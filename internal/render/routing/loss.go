@@ -121,9 +121,12 @@ func (l Loss) IsEmpty() bool { return len(l.Routes)+len(l.Backends)+len(l.TLSNam
 func (l Loss) KeptBy(t *Table) Loss {
 	t = t.orEmpty()
 	empty := sets.New(l.EmptyBackends...)
+	keepsBackend := func(name string) bool {
+		return t.servers(name) > 0 || (empty.Has(name) && t.hasBackend(name))
+	}
 	return Loss{
 		Routes:        filter(l.Routes, func(r Route) bool { return t.backendOf(r.Map, r.Key) == r.Backend }),
-		Backends:      filter(l.Backends, func(name string) bool { return t.servers(name) > 0 || empty.Has(name) && t.hasBackend(name) }),
+		Backends:      filter(l.Backends, keepsBackend),
 		EmptyBackends: filter(l.EmptyBackends, t.hasBackend),
 		TLSNames: filter(l.TLSNames, func(name string) bool {
 			_, ok := t.Certificate(name)

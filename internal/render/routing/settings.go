@@ -14,12 +14,17 @@ func reconfigured(before, after *Table) (routes []Route) {
 	ids := changedSettings(before, after)
 	for path, m := range after.maps {
 		was := before.maps[path]
-		if was == nil || len(m.backends) == 0 || len(ids) == 0 && slices.Equal(was.entries, m.entries) {
+		if was == nil || len(m.backends) == 0 {
+			continue
+		}
+		if len(ids) == 0 && slices.Equal(was.entries, m.entries) {
 			continue
 		}
 		earlier := valuesOf(was.entries)
 		for key, value := range valuesOf(m.entries) {
-			if backend := m.backends[key]; backend != "" && backend == was.backends[key] && (value != earlier[key] || hasID(value, ids)) {
+			backend := m.backends[key]
+			keepsBackend := backend != "" && backend == was.backends[key]
+			if keepsBackend && (value != earlier[key] || hasID(value, ids)) {
 				routes = append(routes, Route{path, key, backend})
 			}
 		}

@@ -100,7 +100,8 @@ func newTLSTable(p *plan.Plan, configuration []byte, content func(string) []byte
 		t.sources = declaredLists(p)
 		t.incomplete = slices.ContainsFunc(p.Files, func(f plan.File) bool { return f.Kind == plan.FileCert })
 	}
-	if t.sourcesKnown && before.sourcesKnown && !before.incomplete && slices.Equal(t.sources, before.sources) && sameTLSFiles(p, previous.plan) {
+	sameSources := t.sourcesKnown && before.sourcesKnown && slices.Equal(t.sources, before.sources)
+	if sameSources && !before.incomplete && sameTLSFiles(p, previous.plan) {
 		return before
 	}
 
@@ -125,7 +126,9 @@ func newTLSTable(p *plan.Plan, configuration []byte, content func(string) []byte
 // sameTLSFiles compares the records of all files that can be certificates or crt-lists.
 func sameTLSFiles(a, b *plan.Plan) bool {
 	return slices.EqualFunc(a.Files, b.Files, func(x, y plan.File) bool {
-		return x == y || x.Kind == y.Kind && (x.Kind == plan.FileConfig || x.Kind == plan.FileMap || x.Path == plan.OutcomesPath && y.Path == x.Path)
+		areOutcomes := x.Path == plan.OutcomesPath && y.Path == plan.OutcomesPath
+		isUnrelated := x.Kind == plan.FileConfig || x.Kind == plan.FileMap || areOutcomes
+		return x.Kind == y.Kind && (isUnrelated || x == y)
 	})
 }
 
@@ -159,12 +162,14 @@ func listenerSources(configuration []byte) (sources []source) {
 		var line []byte
 		line, rest, _ = bytes.Cut(rest[bytes.LastIndexByte(rest[:at], '\n')+1:], []byte("\n"))
 		words := wordsOf(string(line))
-		if len(words) == 0 || words[0] != "bind" && words[0] != "ssl-f-use" {
+		isListener := len(words) > 0 && (words[0] == "bind" || words[0] == "ssl-f-use")
+		if !isListener {
 			continue
 		}
 		for i, keyword := range words[:len(words)-1] {
 			s := source{name: strings.Trim(words[i+1], `"'`), isList: keyword == "crt-list"}
-			if (s.isList || keyword == "crt" || keyword == "default-crt") && !slices.Contains(sources, s) {
+			loadsCertificates := s.isList || keyword == "crt" || keyword == "default-crt"
+			if loadsCertificates && !slices.Contains(sources, s) {
 				sources = append(sources, s)
 			}
 		}
@@ -275,8 +280,10 @@ func (b *tlsBuilder) addCertificate(file plan.File, filters []string) {
 	}
 	b.leaves[file] = l
 	add := func(name string) {
+		if !l.covers(name) {
+			return
+		}
 		switch first, taken := b.names[name]; {
-		case !l.covers(name):
 		case !taken:
 			b.names[name] = l.Certificate
 		case first.Path != l.Path:

@@ -306,7 +306,10 @@ func (w *secretWatch) isPending() bool {
 func (r *referenceWatch) mustWait(i *referrer, now time.Time) bool {
 	isUnread := func(name string) bool {
 		w := r.secrets[cache.NewObjectName(i.header.Namespace, name)]
-		return w != nil && !w.initial && now.Sub(w.startedAt) < referenceTimeout && w.isPending()
+		if w == nil || w.initial {
+			return false
+		}
+		return now.Sub(w.startedAt) < referenceTimeout && w.isPending()
 	}
 	return slices.ContainsFunc(i.annotated, isUnread) || slices.ContainsFunc(i.tls, isUnread)
 }

@@ -54,7 +54,9 @@ func (w *watch) recordResult(namespace string, err error) {
 	case err != nil:
 		after.err = err
 		after.recoveredAt = time.Time{}
-		if before.err == nil || !before.recoveredAt.IsZero() && now.Sub(before.recoveredAt) >= staleAfter {
+		// A brief recovery does not restart the timer, or a flapping watch would never count as stale.
+		recoveryLasted := !before.recoveredAt.IsZero() && now.Sub(before.recoveredAt) >= staleAfter
+		if before.err == nil || recoveryLasted {
 			after.since = now
 		}
 	}

@@ -150,7 +150,9 @@ func (w *watch) informer(namespace string) cache.SharedIndexInformer {
 				}
 				w.recordRequest(ctx, namespace, err)
 			}
-			if !streamingList || err == nil || utilnet.IsConnectionRefused(err) || apierrors.IsTooManyRequests(err) {
+			isRetried := err != nil && (utilnet.IsConnectionRefused(err) || apierrors.IsTooManyRequests(err))
+			fallsBackToList := streamingList && err != nil && !isRetried
+			if !fallsBackToList {
 				record(err)
 			}
 			if err != nil {
@@ -311,7 +313,11 @@ func (w *watch) forgetList() {
 func (w *watch) worstError() error {
 	var worst error
 	for _, namespace := range slices.Sorted(maps.Keys(w.failures)) {
-		if err := w.failures[namespace].current(); err != nil && (worst == nil || isPermanentError(err) && !isPermanentError(worst)) {
+		err := w.failures[namespace].current()
+		if isPermanentError(err) {
+			return err
+		}
+		if worst == nil {
 			worst = err
 		}
 	}
@@ -337,6 +343,7 @@ func (w *watch) checkStillServed(ctx context.Context) error {
 // isPermanentError reports whether the API server says that the resource does not exist or that
 // the request is not allowed.
 func isPermanentError(err error) bool {
-	return apierrors.IsNotFound(err) || apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err) ||
-		apierrors.IsMethodNotSupported(err) || apierrors.IsBadRequest(err)
+	isDenied := apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err)
+	isUnsupported := apierrors.IsNotFound(err) || apierrors.IsMethodNotSupported(err) || apierrors.IsBadRequest(err)
+	return isDenied || isUnsupported
 }

@@ -30,7 +30,8 @@ func ModifiedAt(m *metav1.ObjectMeta, withStatus bool) time.Time {
 	newest := m.CreationTimestamp.Time
 	for i := range m.ManagedFields {
 		entry := &m.ManagedFields[i]
-		if entry.Time != nil && entry.Time.After(newest) && (withStatus || entry.Subresource == "") {
+		counts := withStatus || entry.Subresource == ""
+		if counts && entry.Time != nil && entry.Time.After(newest) {
 			newest = entry.Time.Time
 		}
 	}

@@ -18,8 +18,10 @@ func LastWriters(entries []metav1.ManagedFieldsEntry) string {
 	var newest time.Time
 	var managers []string
 	for _, e := range entries {
+		if e.Subresource != "" || e.Time == nil {
+			continue
+		}
 		switch {
-		case e.Subresource != "" || e.Time == nil:
 		case e.Time.After(newest):
 			newest = e.Time.Time
 			managers = []string{e.Manager}

@@ -13,24 +13,40 @@ import (
 // Every other difference makes it false, including a changed host name, a server keyword that only
 // one of the two backends has, and a server line that was not generated from a backend record.
 func DifferOnlyInServers(a, b *Plan) bool {
-	if a == nil || b == nil || a.SchemaVersion != SchemaVersion || b.SchemaVersion != SchemaVersion {
+	if !hasCurrentSchema(a) || !hasCurrentSchema(b) {
 		return false
 	}
 	sameSection := func(x, y Section) bool {
+		if x == y {
+			return true
+		}
+		sameBackend := x.Kind == SectionBackend && y.Kind == SectionBackend && x.Name == y.Name
 		// A backend section that does not match its record may have settings that the record lacks.
-		return x == y || x.Kind == SectionBackend && y.Kind == SectionBackend && x.Name == y.Name && x.TextDigest != y.TextDigest &&
-			x.TextDigest == a.Backends[x.Name].TextDigest && y.TextDigest == b.Backends[y.Name].TextDigest
+		matchRecords := x.TextDigest == a.Backends[x.Name].TextDigest && y.TextDigest == b.Backends[y.Name].TextDigest
+		return sameBackend && matchRecords && x.TextDigest != y.TextDigest
 	}
 	sameFile := func(x, y File) bool {
-		return x == y || x.Path == OutcomesPath && y.Path == OutcomesPath ||
-			x.Path == ConfigPath && y.Path == ConfigPath && sectionsCoverConfig(a, x) && sectionsCoverConfig(b, y)
+		switch {
+		case x.Path != y.Path:
+			return false
+		case x == y, x.Path == OutcomesPath:
+			return true
+		}
+		return x.Path == ConfigPath && sectionsCoverConfig(a, x) && sectionsCoverConfig(b, y)
 	}
 	sameMap := func(x, y Map) bool {
 		return x.Path == y.Path && x.Ordered == y.Ordered && slices.Equal(x.Entries, y.Entries)
 	}
-	return slices.EqualFunc(a.Sections, b.Sections, sameSection) && slices.EqualFunc(a.Files, b.Files, sameFile) &&
-		maps.Equal(a.Profiles, b.Profiles) && maps.EqualFunc(a.Maps, b.Maps, sameMap) && maps.EqualFunc(a.CRTLists, b.CRTLists, sameCRTList) &&
-		maps.EqualFunc(a.Backends, b.Backends, sameExceptForServers)
+	sameLayout := slices.EqualFunc(a.Sections, b.Sections, sameSection) && slices.EqualFunc(a.Files, b.Files, sameFile)
+	if !sameLayout || !maps.Equal(a.Profiles, b.Profiles) {
+		return false
+	}
+	sameEntries := maps.EqualFunc(a.Maps, b.Maps, sameMap) && maps.EqualFunc(a.CRTLists, b.CRTLists, sameCRTList)
+	return sameEntries && maps.EqualFunc(a.Backends, b.Backends, sameExceptForServers)
+}
+
+func hasCurrentSchema(p *Plan) bool {
+	return p != nil && p.SchemaVersion == SchemaVersion
 }
 
 // sameExceptForServers is DifferOnlyInServers for two records of one backend.
@@ -38,7 +54,10 @@ func sameExceptForServers(a, b Backend) bool {
 	if a.TextDigest == b.TextDigest {
 		return true
 	}
-	return a.CommentsDigest == b.CommentsDigest && onlyServersDiffer(a, b) && hasCounterparts(a.Servers, b.Servers) && hasCounterparts(b.Servers, a.Servers)
+	if a.CommentsDigest != b.CommentsDigest || !onlyServersDiffer(a, b) {
+		return false
+	}
+	return hasCounterparts(a.Servers, b.Servers) && hasCounterparts(b.Servers, a.Servers)
 }
 
 // hasCounterparts reports whether, for each of servers, others contains a server with the same fixedSettings. If

@@ -34,19 +34,24 @@ func InheritsValidation(accepted *Plan, acceptedText []byte, next *Plan, nextTex
 		return false
 	}
 	after, ok := newLayout(next, nextText)
-	return ok && bytes.Equal(before.core, after.core) && inheritsFiles(accepted.Files, next.Files, nextText) && inheritsBackends(before, after)
+	if !ok {
+		return false
+	}
+	return bytes.Equal(before.core, after.core) && inheritsFiles(accepted.Files, next.Files, nextText) && inheritsBackends(before, after)
 }
 
 // inheritsFiles reports whether the auxiliary files are identical, except for maps that are only
 // looked up as text. It relies on equal sets of files being listed in the same order.
 func inheritsFiles(accepted, next []File, text []byte) bool {
 	return slices.EqualFunc(accepted, next, func(before, after File) bool {
+		sameRecord := before.Digest == after.Digest && before.Seal == after.Seal && before.Size == after.Size
+		identifiesContent := after.Digest != "" || after.Seal != ""
 		switch {
 		case before.Path != after.Path || before.Kind != after.Kind:
 			return false
 		case after.Kind == FileConfig, after.Path == OutcomesPath:
 			return true
-		case before.Digest == after.Digest && before.Seal == after.Seal && before.Size == after.Size && after.Digest+after.Seal != "":
+		case sameRecord && identifiesContent:
 			return true
 		}
 		return after.Kind == FileMap && isTextMap(text, after.Path)
@@ -75,7 +80,8 @@ func isTextMap(text []byte, file string) bool {
 		}
 		before, ok := bytes.CutSuffix(line, []byte("("+dir))
 		converter := before[bytes.LastIndexFunc(before, func(r rune) bool { return !isNameRune(r) })+1:]
-		if !ok || !slices.Contains(textConverters, string(converter)) || from == len(text) || text[from] != ')' && text[from] != ',' {
+		endsArgument := from < len(text) && (text[from] == ')' || text[from] == ',')
+		if !ok || !endsArgument || !slices.Contains(textConverters, string(converter)) {
 			return false
 		}
 		used = true
@@ -128,8 +134,10 @@ const disabled = "disabled"
 // trailing "disabled". The reverse does not hold for non-empty keywords: in an accepted "cookie
 // disabled" the last word is an argument, so "cookie" alone is invalid.
 func isAccepted(keywords string, accepted func(string) bool) bool {
-	return accepted(keywords) || keywords == "" && accepted(disabled) ||
-		accepted(strings.TrimPrefix(strings.TrimSuffix(" "+keywords, " "+disabled), " "))
+	if keywords == "" && accepted(disabled) {
+		return true
+	}
+	return accepted(keywords) || accepted(strings.TrimPrefix(strings.TrimSuffix(" "+keywords, " "+disabled), " "))
 }
 
 // acceptedBackends indexes the accepted backends by their settings and records the server keywords
@@ -228,7 +236,8 @@ func (c changedBackends) foundIn(text []byte) bool {
 			end = len(text)
 		}
 		serversOnly, ok := c[string(text[:end])]
-		if ok && (!serversOnly || end < len(text) && text[end] == '/') {
+		namesServer := end < len(text) && text[end] == '/' // as in srv_is_up(backend/server)
+		if ok && (!serversOnly || namesServer) {
 			return true
 		}
 		text = text[min(end+1, len(text)):]
@@ -240,13 +249,16 @@ func (c changedBackends) foundIn(text []byte) bool {
 // health checks enabled.
 func usesTrack(text []byte) bool {
 	const keyword = "track"
+	const delimiters = " \t\"'"
 	for {
 		at := bytes.Index(text, []byte(keyword))
 		if at < 0 {
 			return false
 		}
 		end := at + len(keyword)
-		if at > 0 && end < len(text) && strings.IndexByte(" \t\"'", text[at-1]) >= 0 && strings.IndexByte(" \t\"'", text[end]) >= 0 {
+		startsWord := at > 0 && strings.IndexByte(delimiters, text[at-1]) >= 0
+		endsWord := end < len(text) && strings.IndexByte(delimiters, text[end]) >= 0
+		if startsWord && endsWord {
 			return true
 		}
 		text = text[end:]

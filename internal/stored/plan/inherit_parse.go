@@ -140,7 +140,8 @@ func parseServer(line []byte) (s parsedServer, ok bool) {
 	name, line := cutWord(line)
 	address, line := cutWord(line)
 	endpoint, err := netip.ParseAddrPort(string(address))
-	if err != nil || endpoint.Port() == 0 || !isHost(endpoint.Addr()) || !isName(string(name)) {
+	isPlainEndpoint := err == nil && endpoint.Port() != 0 && isHost(endpoint.Addr())
+	if !isPlainEndpoint || !isName(string(name)) {
 		return s, false
 	}
 	if word, rest := cutWord(line); string(word) == "weight" {
@@ -164,7 +165,9 @@ func hasUniqueKeyword(keywords string) bool {
 
 // isHost reports whether a is a plain unicast address. HAProxy treats other addresses specially.
 func isHost(a netip.Addr) bool {
-	return a.Zone() == "" && !a.IsUnspecified() && !a.IsMulticast() && a != netip.AddrFrom4([4]byte{255, 255, 255, 255})
+	broadcast := netip.AddrFrom4([4]byte{255, 255, 255, 255})
+	isUnicast := !a.IsUnspecified() && !a.IsMulticast() && a != broadcast
+	return isUnicast && a.Zone() == ""
 }
 
 func cutWord(line []byte) (word, rest []byte) {
@@ -183,5 +186,11 @@ func isName(name string) bool {
 
 // isNameRune reports whether r is valid in a backend or server name.
 func isNameRune(r rune) bool {
-	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '_' || r == '-' || r == '.' || r == ':'
+	switch {
+	case 'a' <= r && r <= 'z', 'A' <= r && r <= 'Z', '0' <= r && r <= '9':
+		return true
+	case r == '_', r == '-', r == '.', r == ':':
+		return true
+	}
+	return false
 }

@@ -92,7 +92,7 @@ type Operation struct {
 // A plan does not show which general files are crt-lists. crtLists names the files that may be
 // updated as such; see FindCRTLists.
 func DiffOperations(from, to *Plan, crtLists ...string) ([]Operation, bool) {
-	if from == nil || to == nil || from.SchemaVersion != SchemaVersion || to.SchemaVersion != SchemaVersion {
+	if !hasCurrentSchema(from) || !hasCurrentSchema(to) {
 		return nil, false
 	}
 	d := differ{from: from, to: to, crtLists: crtLists}
@@ -101,10 +101,21 @@ func DiffOperations(from, to *Plan, crtLists ...string) ([]Operation, bool) {
 	if len(before) != len(from.Files) || len(after) != len(to.Files) {
 		return nil, false // A path is listed twice.
 	}
-	if d.onlyBackendsDiffer() && d.diffCertificates(before, after) && d.diffBackends() && d.diffFiles(before, after) && d.diffMaps() && d.removeBackends() {
-		return d.ops, true
+	if !d.onlyBackendsDiffer() {
+		return nil, false
 	}
-	return nil, false
+	// A route's certificate and backend must exist before a map sends requests to it.
+	if !d.diffCertificates(before, after) || !d.diffBackends() {
+		return nil, false
+	}
+	if !d.diffFiles(before, after) || !d.diffMaps() {
+		return nil, false
+	}
+	// A backend is removed only after the maps have stopped using it.
+	if !d.removeBackends() {
+		return nil, false
+	}
+	return d.ops, true
 }
 
 // differ collects the operations for DiffOperations. Its methods return false if the change needs
@@ -128,11 +139,16 @@ func (d *differ) add(ops ...Operation) bool {
 // onlyBackendsDiffer reports whether the configurations differ at most in backend sections that
 // were generated from records. Changing any other text requires a reload.
 func (d *differ) onlyBackendsDiffer() bool {
-	return sectionsMatchRecords(d.from) && sectionsMatchRecords(d.to) &&
-		maps.Equal(d.from.Profiles, d.to.Profiles) && maps.EqualFunc(d.from.CRTLists, d.to.CRTLists, sameCRTList) &&
-		slices.EqualFunc(sharedSections(d.from.Sections, d.to), sharedSections(d.to.Sections, d.from), func(before, after Section) bool {
-			return before.Kind == after.Kind && before.Name == after.Name && (before.Kind == SectionBackend || before == after)
-		})
+	if !sectionsMatchRecords(d.from) || !sectionsMatchRecords(d.to) {
+		return false
+	}
+	if !maps.Equal(d.from.Profiles, d.to.Profiles) || !maps.EqualFunc(d.from.CRTLists, d.to.CRTLists, sameCRTList) {
+		return false
+	}
+	return slices.EqualFunc(sharedSections(d.from.Sections, d.to), sharedSections(d.to.Sections, d.from), func(before, after Section) bool {
+		sameBackend := before.Kind == SectionBackend && after.Kind == SectionBackend && before.Name == after.Name
+		return sameBackend || before == after
+	})
 }
 
 // blankLine is a separator between sections that has no effect.

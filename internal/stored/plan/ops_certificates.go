@@ -19,9 +19,13 @@ const MaxPEMBytes = 12 << 10
 func (d *differ) diffCertificates(before, after map[string]File) bool {
 	var loads, lists, deletes []Operation
 	for name, now := range after {
-		switch was, exists := before[name]; {
-		case was == now:
-		case now.Size > MaxPEMBytes && (now.Kind == FileCert || now.Kind == FileCA && path.Ext(name) == ".crl"):
+		was, exists := before[name]
+		if was == now {
+			continue
+		}
+		isCRL := now.Kind == FileCA && path.Ext(name) == ".crl"
+		switch {
+		case now.Size > MaxPEMBytes && (now.Kind == FileCert || isCRL):
 			return false
 		case !exists && isRuntimeCertificate(now):
 			loads = append(loads, Operation{Kind: OpCertAdd, Path: name})
@@ -47,7 +51,8 @@ func (d *differ) diffCertificates(before, after map[string]File) bool {
 	for _, op := range ops {
 		// Only a crt-list can start or stop using a certificate at runtime. A file with another
 		// extension may be the key, issuer or OCSP response of a second certificate.
-		if (op.Kind == OpCertAdd || op.Kind == OpCertDelete) && (len(lists) == 0 || path.Ext(op.Path) != ".pem") {
+		addsOrDeletesCert := op.Kind == OpCertAdd || op.Kind == OpCertDelete
+		if addsOrDeletesCert && (len(lists) == 0 || path.Ext(op.Path) != ".pem") {
 			return false
 		}
 		if (op.Kind == OpCAAdd || op.Kind == OpCADelete) && len(lists) == 0 {
@@ -64,7 +69,8 @@ func isRuntimeCertificate(file File) bool { return file.Kind == FileCert && !fil
 func isRuntimeCA(file File) bool { return file.Kind == FileCA && !file.ReloadOnChange }
 
 func (d *differ) isCRTListChange(before, after File) bool {
-	return slices.Contains(d.crtLists, after.Path) && before.Kind == after.Kind && (after.Kind == FileCRTList || after.Kind == FileGeneral)
+	canBeList := after.Kind == FileCRTList || after.Kind == FileGeneral
+	return canBeList && before.Kind == after.Kind && slices.Contains(d.crtLists, after.Path)
 }
 
 // CRTListUse describes how the listeners of a configuration use a crt-list.
@@ -125,8 +131,11 @@ func FileArguments(words []string) []string {
 // onlyCRTList returns the crt-list of a bind line that has no other certificates, or "".
 func onlyCRTList(words []string) string {
 	at := slices.Index(words, "crt-list")
-	if words[0] != "bind" || at < 0 || at+1 == len(words) ||
-		slices.Contains(words[at+1:], "crt-list") || slices.Contains(words, "crt") || slices.Contains(words, "default-crt") {
+	if words[0] != "bind" || at < 0 || at+1 == len(words) {
+		return ""
+	}
+	hasOthers := slices.Contains(words[at+1:], "crt-list") || slices.Contains(words, "crt") || slices.Contains(words, "default-crt")
+	if hasOthers {
 		return ""
 	}
 	return words[at+1]

@@ -29,6 +29,7 @@ func IsRouteMap(file string) bool { return precedence(file) >= 0 }
 // diffMaps adds the operations for the changed maps. HAProxy changes only one map at a time, yet each
 // request must get either its old or its new route, with that route's settings. The maps therefore
 // first gain their new entries in order of precedence, and then lose their old entries in reverse order.
+// For example, a path that moves from exact.map to prefix.map is briefly in both, and never in neither.
 func (d *differ) diffMaps() bool {
 	slices.SortStableFunc(d.changedMaps, func(a, b string) int { return cmp.Compare(precedence(a), precedence(b)) })
 	var grow, shrink []Operation
@@ -43,9 +44,10 @@ func (d *differ) diffMaps() bool {
 			loses = losesKeys(before.Entries, after.Entries)
 			update = mapUpdate(file, before.Entries, after.Entries)
 		}
+		if !gains && len(before.Entries) == len(after.Entries) {
+			continue // only comments or whitespace changed
+		}
 		switch {
-		case !gains && len(before.Entries) == len(after.Entries):
-		// Only comments or whitespace changed.
 		case !gains:
 			shrink = append(shrink, update)
 		case !loses || i == len(d.changedMaps)-1:
@@ -86,17 +88,19 @@ func mapUpdate(file string, before, after []MapEntry) Operation {
 	// Set and delete affect all entries with a key.
 	hasKey := func(row MapEntry) bool { return row.Key == before[at].Key }
 	unique := at < len(before) && !slices.ContainsFunc(before[:at], hasKey) && !slices.ContainsFunc(before[at+1:], hasKey)
+	keepsKey := unique && at < len(after) && hasKey(after[at])
 	var op Operation
 	switch {
 	case at == len(before) && len(after) == at+1:
 		op = Operation{Kind: OpMapAdd, Path: file, Key: after[at].Key, Value: after[at].Value}
 	case unique && slices.Equal(before[at+1:], after[at:]):
 		op = Operation{Kind: OpMapDelete, Path: file, Key: before[at].Key}
-	// HAProxy can load or add an entry with an empty value, but cannot set one.
-	case unique && at < len(after) && hasKey(after[at]) && after[at].Value != "" && slices.Equal(before[at+1:], after[at+1:]):
+		// HAProxy can load or add an entry with an empty value, but cannot set one.
+	case keepsKey && after[at].Value != "" && slices.Equal(before[at+1:], after[at+1:]):
 		op = Operation{Kind: OpMapSet, Path: file, Key: after[at].Key, Value: after[at].Value}
 	}
-	if op.Kind == "" || !isPlainText(op.Key) || !isPlainText(op.Value) || len(op.Key)+len(op.Value) > maxRowBytes {
+	fitsCommand := isPlainText(op.Key) && isPlainText(op.Value) && len(op.Key)+len(op.Value) <= maxRowBytes
+	if op.Kind == "" || !fitsCommand {
 		return Operation{Kind: OpMapReplace, Path: file}
 	}
 	return op
@@ -105,5 +109,8 @@ func mapUpdate(file string, before, after []MapEntry) Operation {
 // isPlainText reports whether text can be sent unchanged in JSON and on one line of the runtime
 // API. Other entries are loaded by replacing the map from its file.
 func isPlainText(text string) bool {
-	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return r < 0x20 && r != '\t' || r == 0x7f || r == utf8.RuneError })
+	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool {
+		isControl := r < 0x20 || r == 0x7f
+		return (isControl && r != '\t') || r == utf8.RuneError
+	})
 }

@@ -55,16 +55,21 @@ func (d *differ) removeBackends() bool {
 // isProfileOnly reports whether a backend consists only of servers, their protocol keywords and a
 // profile. Only such backends can be created at runtime. They also inherit the profile's rules.
 func (d *differ) isProfileOnly(b Backend) bool {
-	_, ok := d.to.Profiles[b.Profile]
-	return ok && hasDynamicServers(b) && b.BodyDigest == LinesDigest(nil) && b.Mode == "" && b.GUID == "" && b.Balance == "" && b.HashType == ""
+	if _, hasProfile := d.to.Profiles[b.Profile]; !hasProfile {
+		return false
+	}
+	setsBalancing := b.Balance != "" || b.HashType != ""
+	hasOtherSettings := b.BodyDigest != LinesDigest(nil) || b.Mode != "" || b.GUID != ""
+	return hasDynamicServers(b) && !setsBalancing && !hasOtherSettings
 }
 
 // onlyServersDiffer reports whether two records of a backend whose text changed differ only in
 // servers and comments.
 func onlyServersDiffer(before, after Backend) bool {
-	if before.Name != after.Name || before.Profile != after.Profile || before.Mode != after.Mode || before.GUID != after.GUID ||
-		before.Balance != after.Balance || before.HashType != after.HashType || before.BodyDigest != after.BodyDigest ||
-		!sameKeywords(before.DefaultServer, after.DefaultServer) {
+	sameIdentity := before.Name == after.Name && before.Profile == after.Profile && before.GUID == after.GUID
+	sameBalancing := before.Balance == after.Balance && before.HashType == after.HashType
+	sameSettings := before.Mode == after.Mode && before.BodyDigest == after.BodyDigest && sameKeywords(before.DefaultServer, after.DefaultServer)
+	if !sameIdentity || !sameBalancing || !sameSettings {
 		return false
 	}
 	// If the text changed but the record did not, the text has settings that the record does not
@@ -88,6 +93,7 @@ func (d *differ) diffServers(before, after Backend) bool {
 	var adds, changes, deletes []Operation
 	for _, s := range after.Servers {
 		old, exists := beforeByName[s.Name]
+		hasOwnSettings := len(s.Extra) > 0 || s.GUID != "" || s.Template != 0
 		switch {
 		case exists:
 			ops, ok := changeServer(after, old, s)
@@ -95,7 +101,7 @@ func (d *differ) diffServers(before, after Backend) bool {
 				return false
 			}
 			changes = append(changes, ops...)
-		case !dynamic || len(s.Extra) > 0 || s.GUID != "" || s.Template != 0 || !isAddress(s):
+		case !dynamic || hasOwnSettings || !isAddress(s):
 			return false
 		default:
 			adds = append(adds, Operation{
@@ -165,7 +171,8 @@ func changeServer(backend Backend, before, after Server) ([]Operation, bool) {
 		ops = append(ops, Operation{Kind: OpServerAddress, Backend: backend.Name, Server: after.Name, Address: after.Address, Port: after.Port})
 	}
 	if !reflect.DeepEqual(before.Weight, after.Weight) {
-		if !isDynamicBalance(backend.Balance) || after.Weight == nil && len(backend.DefaultServer) > 0 {
+		mayInheritWeight := after.Weight == nil && len(backend.DefaultServer) > 0
+		if !isDynamicBalance(backend.Balance) || mayInheritWeight {
 			return nil, false
 		}
 		weight := cmp.Or(after.Weight, new(int64(1))) // HAProxy's default weight
@@ -182,7 +189,8 @@ func changeServer(backend Backend, before, after Server) ([]Operation, bool) {
 
 func isAddress(s Server) bool {
 	address, err := netip.ParseAddr(s.Address)
-	return err == nil && address.Zone() == "" && s.Port > 0 && s.Port <= 65535
+	hasValidPort := s.Port > 0 && s.Port <= 65535
+	return err == nil && address.Zone() == "" && hasValidPort
 }
 
 // isDynamicBalance reports whether the balancing algorithm allows weight changes at runtime. An
