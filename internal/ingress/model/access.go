@@ -49,7 +49,7 @@ type ClientPolicy struct {
 // MaxRateLimit keeps the arithmetic of the library's rules within 64 bits.
 const MaxRateLimit = 1_000_000_000
 
-// DefaultBurstMultiplier is that of ingress-nginx.
+// DefaultBurstMultiplier equals the default of limit-burst-multiplier in ingress-nginx.
 const DefaultBurstMultiplier = 5
 
 // RateLimits apply to each client address. Zero means no limit, or the default multiplier.

@@ -13,7 +13,7 @@ import (
 type State uint8
 
 const (
-	// Served means that it works as declared.
+	// Served means that the field works as declared.
 	Served State = iota
 	// Differs means that requests reach their Service, but not entirely as declared.
 	Differs

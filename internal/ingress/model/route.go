@@ -135,7 +135,8 @@ func Prefix(value string) Path {
 	return Path{Kind: StringPrefix, Value: value}
 }
 
-// Start returns a decoded, lower-case prefix of all matching paths. Append a slash to a path before comparing it.
+// Start returns a decoded, lower-case prefix of all matching paths. Append a slash to a request path before comparing
+// it: for example, the request /app belongs to the start /app/.
 func (p Path) Start() string {
 	switch p.Kind {
 	case Expression:
@@ -150,7 +151,7 @@ func (p Path) Start() string {
 // Widening says when ingress-nginx reads a path as a string prefix.
 type Widening uint8
 
-// A larger value matches more.
+// A larger Widening applies in more cases.
 const (
 	WidenNever Widening = iota
 	WidenBesideExpressions

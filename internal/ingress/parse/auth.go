@@ -29,7 +29,7 @@ type authentication struct {
 	basic      basicAuth
 	external   externalAuth
 	satisfyAny bool
-	// wantsDefault and optsOut are the two values of enable-global-auth.
+	// wantsDefault and optsOut mean that enable-global-auth is true or false. Neither is set if it is absent.
 	wantsDefault, optsOut bool
 }
 

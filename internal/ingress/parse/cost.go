@@ -14,7 +14,7 @@ import (
 )
 
 // Cost is the most that an Ingress can add to an output. It does not depend on whether the Ingress is served now,
-// because a deletion elsewhere can activate it at any time.
+// because a deletion elsewhere can activate it at any time. For example, the older Ingress that has its host may be deleted.
 type Cost struct {
 	Size
 	// Secrets are charged once for each namespace, whether or not they exist.
@@ -245,7 +245,7 @@ func (m *meter) addHost(i *Ingress, host string) {
 func (m *meter) addClaim(c *Claim, protected bool) {
 	text := len(urlpath.Escape(c.Path.Declared))
 	pattern := urlpath.QuoteLiteral(c.Path.Value)
-	// Another Ingress can give the host an expression, which copies all of its routes.
+	// Another Ingress can give the host an expression, which gives each route of the host a second row.
 	rows := 2
 	if c.Loose || c.Path.Widening != model.WidenNever {
 		rows++

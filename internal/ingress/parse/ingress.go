@@ -122,7 +122,7 @@ func (i *Ingress) Protects() bool { return i.Closed || i.Protections != Protecti
 // nobody, and client certificates apply to the whole host.
 func (i *Ingress) SelectsClients() bool { return i.Sources != nil || i.Auth != nil }
 
-// Names reports whether a rule has the host.
+// Names reports whether the Ingress has a rule for the host.
 func (i *Ingress) Names(host string) bool {
 	return slices.ContainsFunc(i.Rules, func(r Rule) bool { return r.Host == host })
 }

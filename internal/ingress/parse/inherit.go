@@ -93,7 +93,8 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Option
 	}
 }
 
-// enforceLockedTimeouts keeps either timeout from lifting a lock on the other, because HAProxy uses the longer one for both directions.
+// enforceLockedTimeouts applies a lock on the read or send timeout to both, because HAProxy uses the longer one for
+// both directions. For example, a proxy-send-timeout of 3600 must not lift a proxy-read-timeout that is locked at 60.
 func (p *parser) enforceLockedTimeouts(d *Defaults) {
 	t := &d.Parsed.Route.Traffic
 	limit := max(cmp.Or(t.ReadTimeout, model.DefaultReadTimeout), t.SendTimeout)
@@ -136,7 +137,7 @@ func (p *parser) inheritProtections(d *Defaults, own map[string]string) {
 	loosens := in.Satisfy == "any" && !defaultIsAny && !authIsLocked
 	recombines := (tightens || loosens) && in.Kinds.Has(AllowList|BasicAuth|ExternalAuth)
 	in.Deviates = overridden != 0 || recombines
-	// Other auth-tls annotations without a CA close the routes.
+	// An Ingress with auth-tls annotations but no auth-tls-secret does not inherit the CA, so its routes are closed.
 	if in.Kinds.Has(ClientCertificates) && (p.out.Client == nil || replaced.Has(ClientCertificates)) {
 		p.out.Client = d.client
 	}

@@ -26,7 +26,7 @@ type redirects struct {
 	permanent, temporal         target
 	permanentCode, temporalCode int
 	appRoot                     *model.Location
-	// redirectTLSHosts and allowHTTP are the two values of ssl-redirect.
+	// redirectTLSHosts and allowHTTP mean that ssl-redirect is true or false. Neither is set if it is absent.
 	redirectTLSHosts, allowHTTP bool
 	forceHTTPS, www             bool
 }

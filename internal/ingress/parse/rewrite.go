@@ -80,7 +80,7 @@ func hasGroup(text string) bool {
 	return model.GroupReference.MatchString(text) || bracedGroupReference.MatchString(text)
 }
 
-// parseRedirect parses the URL of a return, which drops the client's query unless it names it. The result for a
+// parseRedirect parses the URL of a return, which drops the client's query unless the URL includes it. The result for a
 // valid URL always has a location.
 func parseRedirect(url string, code int) (t target, err error) {
 	if hasGroup(url) && targetOrigin.MatchString(url) {
@@ -98,7 +98,7 @@ func parseRedirect(url string, code int) (t target, err error) {
 }
 
 // parseReplacement parses the replacement of a rewrite, which keeps the client's query unless it ends with "?". A URL
-// redirects with the code.
+// as the replacement causes a redirect with the status code.
 func parseReplacement(value string, code int) (t target, err error) {
 	origin := targetOrigin.FindString(value)
 	parts := targetPattern.FindStringSubmatch(bracedGroupReference.ReplaceAllString(value[len(origin):], "$$$1"))

@@ -191,7 +191,7 @@ func (b *block) addLocation(args []string, directives []directive) (err error) {
 	return nil
 }
 
-// ordered returns the rules in the order of nginx. A server runs its own before it chooses a location.
+// ordered returns the rules in the order of nginx. The rules of the server block come before those of its locations.
 func (b *block) ordered() []snippetRule {
 	rules := b.rules
 	// A path's own route sends its redirect, because the URL can have the groups of that path.

@@ -23,7 +23,7 @@ type account struct {
 	emptySite bool
 }
 
-// divideRoom returns the bytes that each account may spend. Namespaces get equal shares, and pass on the part that they
+// divideRoom returns the bytes that each account may spend. Namespaces get equal quotas, and pass on the part that they
 // do not need. Sites without routes get the rest.
 func (p *protector) divideRoom() map[account]int {
 	dryRun := newProtector(p.ingresses, p.hosts, p.serviceProtects, model.Problems{})

@@ -66,8 +66,8 @@ func (ca *ClientCA) Files() map[string][]byte {
 	return files
 }
 
-// Options returns the options of a crt-list line, followed by a space. Rules and not the handshake reject a client,
-// so that it gets a response. ca may be nil.
+// Options returns the options of a crt-list line, followed by a space. The handshake accepts every client, and HTTP
+// rules reject it later, so that the client gets an error response. ca may be nil.
 func (ca *ClientCA) Options() string {
 	if ca == nil {
 		return ""

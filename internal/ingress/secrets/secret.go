@@ -40,7 +40,7 @@ type Secret struct {
 	Bytes int
 }
 
-// Parse parses a Secret of any type. Invalid content is no error, but leaves Pair nil.
+// Parse parses a Secret of any type. Invalid content is not an error, but leaves Pair nil.
 func Parse(s *corev1.Secret) *Secret {
 	out := &Secret{Object: model.Object{Kind: "Secret", Namespace: s.Namespace, Name: s.Name}, ID: model.Digest(s.Namespace, s.Name, string(s.UID)), Data: map[string][]byte{}, Bytes: dataBytes(s.Data)}
 	for key, value := range s.Data {
@@ -90,7 +90,7 @@ func (r Rejected) reason(file []byte) string {
 
 // Index has the Secrets of one decision.
 type Index struct {
-	// Current has all existing Secrets. One without a rendered revision has no content.
+	// Current has all existing Secrets. A Secret without a rendered revision has no content.
 	Current map[model.Object]*Secret
 	// Held has the newest revisions that failed.
 	Held     map[model.Object]*Secret

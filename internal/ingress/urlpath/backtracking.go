@@ -11,7 +11,8 @@ import (
 type remainder struct {
 	// steps bounds the work of one attempt to match it. It saturates at maxExpressionSteps.
 	steps int
-	// first has the characters that it can consume first. rejectSteps bounds the work if the next one is another.
+	// first has the characters with which a match can start. rejectSteps bounds the work if the text starts with any
+	// other character.
 	first       characters
 	rejectSteps int
 	// certain is true if it matches any text, so that the matcher never backtracks out of it.

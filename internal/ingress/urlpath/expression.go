@@ -184,7 +184,8 @@ func (p *expressionPrinter) printRepetition(re *syntax.Regexp) {
 	}
 }
 
-// printClass prints a negated class as such. Its complement would contain the other case of each excluded letter.
+// printClass keeps a negated class negated. Written as ranges, [^a] would contain A, and would then match a too,
+// because matching ignores case.
 func (p *expressionPrinter) printClass(ranges []rune) {
 	p.WriteString("[")
 	if len(ranges) > 0 && ranges[len(ranges)-1] == unicode.MaxRune {

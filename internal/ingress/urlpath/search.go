@@ -36,7 +36,7 @@ var (
 	segmentStart = regexp.MustCompile(`^(\((?:\?:)?)(?:\^\|/|/\|\^)(\)(?:\\\.|\w)(?:[^?*{]|$))`)
 )
 
-// Within returns the expression for the paths that outer matches too. It has only the groups of e.
+// Within returns an expression for the paths that match both e and outer. It has only the groups of e.
 func (e *Expression) Within(outer *Expression) *Expression {
 	both := *e
 	both.Pattern = "(?=" + captureStart.ReplaceAllStringFunc(outer.Pattern, func(start string) string {
