@@ -8,10 +8,11 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
+	"github.com/holdfast-project/holdfast/internal/util/roundrobin"
 )
 
-// portionSize is the number of keys and addresses after which an update is sent, and another namespace has its turn.
-const portionSize = 2000
+// batchSize is the number of keys and addresses after which an update is sent, and another namespace has its turn.
+const batchSize = 2000
 
 // outbox tracks which answers an agent still needs. It keeps no addresses, so its size depends only on the number of
 // topics. Namespaces take turns, so that one with many changes does not delay the others. The zero value is empty.
@@ -19,23 +20,23 @@ type outbox struct {
 	byKey       map[endpoints.Key]*topic
 	byService   map[cache.ObjectName][]*topic
 	byNamespace map[string]*tenant
-	// queue holds the tenants that have marked topics.
-	queue []*tenant
+	// queue holds the dirty topics.
+	queue roundrobin.Queue[*topic]
 }
 
 // tenant holds the topics of one namespace.
 type tenant struct {
 	limit int
 	// topics is sorted, so that all senders divide the limit in the same way.
-	topics, marked []*topic
+	topics []*topic
 }
 
 type topic struct {
 	key endpoints.Key
 	// demand is the number of addresses at the last lookup, and sent the number that the limit allowed.
 	demand, sent int
-	// marked means that the answer must be sent.
-	marked bool
+	// dirty means that the answer must be sent.
+	dirty bool
 }
 
 // newOutbox returns the outbox for a new subscription. It does not repeat the answers that previous has sent.
@@ -59,8 +60,8 @@ func newOutbox(topics stream.Topics, previous *outbox) *outbox {
 			t.demand = before.demand
 			t.sent = before.sent
 		}
-		if before == nil || before.marked || given.Resend {
-			o.mark(t)
+		if before == nil || before.dirty || given.Resend {
+			o.markDirty(t)
 		}
 	}
 	for _, n := range o.byNamespace {
@@ -76,44 +77,38 @@ func compareTopics(a, b stream.Topic) int {
 	return strings.Compare(a.Key.String(), b.Key.String())
 }
 
-func (o *outbox) isEmpty() bool { return len(o.queue) == 0 }
+func (o *outbox) isEmpty() bool { return o.queue.Len() == 0 }
 
-func (o *outbox) mark(topics ...*topic) {
+func (o *outbox) markDirty(topics ...*topic) {
 	for _, t := range topics {
-		if t.marked {
+		if t.dirty {
 			continue
 		}
-		t.marked = true
-		n := o.byNamespace[t.key.Namespace]
-		if len(n.marked) == 0 {
-			o.queue = append(o.queue, n)
-		}
-		n.marked = append(n.marked, t)
+		t.dirty = true
+		o.queue.Push(t.key.Namespace, t)
 	}
 }
 
-func (o *outbox) markService(service cache.ObjectName) { o.mark(o.byService[service]...) }
+func (o *outbox) markService(service cache.ObjectName) { o.markDirty(o.byService[service]...) }
 
 // markNamespace marks the topics of a namespace, or all topics for "".
 func (o *outbox) markNamespace(namespace string) {
 	for name, n := range o.byNamespace {
 		if namespace == "" || name == namespace {
-			o.mark(n.topics...)
+			o.markDirty(n.topics...)
 		}
 	}
 }
 
-// take returns the next portion of answers. It drops the keys for which lookup returns false.
+// take returns the next batch of answers. It drops the keys for which lookup returns false.
 func (o *outbox) take(lookup func(endpoints.Key) (endpoints.Answer, bool)) map[endpoints.Key]endpoints.Answer {
 	answers := map[endpoints.Key]endpoints.Answer{}
-	for size := 0; size < portionSize && !o.isEmpty(); {
-		n := o.queue[0]
-		o.queue = o.queue[1:]
+	for size := 0; size < batchSize && !o.isEmpty(); {
+		var n *tenant
 		found := map[*topic]endpoints.Answer{}
-		for size < portionSize && len(n.marked) > 0 {
-			t := n.marked[0]
-			n.marked = n.marked[1:]
-			t.marked = false
+		for t := range o.queue.Turn() {
+			n = o.byNamespace[t.key.Namespace]
+			t.dirty = false
 			answer, ok := lookup(t.key)
 			size += 1 + answer.Len()
 			t.demand = answer.Len()
@@ -121,9 +116,9 @@ func (o *outbox) take(lookup func(endpoints.Key) (endpoints.Answer, bool)) map[e
 			if ok {
 				found[t] = answer
 			}
-		}
-		if len(n.marked) > 0 {
-			o.queue = append(o.queue, n)
+			if size >= batchSize {
+				break
+			}
 		}
 		o.applyLimit(n, found)
 		for t, answer := range found {
@@ -148,7 +143,7 @@ func (o *outbox) applyLimit(n *tenant, sending map[*topic]endpoints.Answer) {
 		if _, ok := sending[t]; ok {
 			t.sent = share
 		} else {
-			o.mark(t)
+			o.markDirty(t)
 		}
 	}
 }

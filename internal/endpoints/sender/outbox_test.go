@@ -16,13 +16,13 @@ func TestOutbox_NamespacesTakeTurns(t *testing.T) {
 		topics = append(topics, stream.Topic{Key: endpoints.Key{Namespace: "busy", Service: "a", Port: fmt.Sprint(port)}})
 	}
 	large := func(endpoints.Key) (endpoints.Answer, bool) {
-		return endpoints.Answer{Ready: make([]netip.AddrPort, portionSize)}, true
+		return endpoints.Answer{Ready: make([]netip.AddrPort, batchSize)}, true
 	}
 	o := newOutbox(topics, &outbox{})
 	if got := len(o.take(large)); got != 1 {
-		t.Errorf("the first portion has %d large answers, want 1", got)
+		t.Errorf("the first batch has %d large answers, want 1", got)
 	}
 	if _, sent := o.take(large)[quiet]; !sent {
-		t.Error("the second portion lacks the other namespace")
+		t.Error("the second batch lacks the other namespace")
 	}
 }

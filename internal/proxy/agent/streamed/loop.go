@@ -17,8 +17,8 @@ const (
 	tickInterval = time.Second
 	// retryDelay follows a failure. It also follows a change of the worker, whose predecessor shares the socket briefly.
 	retryDelay = 50 * time.Millisecond
-	// portionTime is the time after which a portion starts no further turn, so that newer changes join the queue.
-	portionTime = 10 * time.Millisecond
+	// batchTime is the time after which a batch starts no further turn, so that newer changes join the queue.
+	batchTime = 10 * time.Millisecond
 )
 
 // Run applies endpoint changes until ctx ends.
@@ -45,7 +45,7 @@ func (u *Updater) Run(ctx context.Context) {
 		}
 		u.receive(ctx)
 		before := u.worker // Only this goroutine replaces the worker.
-		err := u.runPortion(ctx)
+		err := u.runBatch(ctx)
 		u.publish(ctx, err)
 		if err != nil || u.worker != before {
 			again = time.After(retryDelay)
@@ -53,8 +53,8 @@ func (u *Updater) Run(ctx context.Context) {
 	}
 }
 
-// runPortion gives queued backends their turns. It uses one connection, so all commands reach the same worker.
-func (u *Updater) runPortion(ctx context.Context) error {
+// runBatch gives queued backends their turns. It uses one connection, so all commands reach the same worker.
+func (u *Updater) runBatch(ctx context.Context) error {
 	if !u.hasReferences() {
 		return nil
 	}
@@ -66,7 +66,7 @@ func (u *Updater) runPortion(ctx context.Context) error {
 	if err := u.identifyWorker(conn); err != nil {
 		return err
 	}
-	for began := time.Now(); time.Since(began) < portionTime; {
+	for began := time.Now(); time.Since(began) < batchTime; {
 		if idle, err := u.runTurn(ctx, conn); idle || err != nil {
 			return err
 		}
@@ -122,7 +122,7 @@ func (u *Updater) runTurn(ctx context.Context, conn *haproxy.Conn) (idle bool, _
 	return false, err
 }
 
-// publish reports the result of a portion.
+// publish reports the result of a batch.
 func (u *Updater) publish(ctx context.Context, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -4,7 +4,7 @@
 // record of its commands: each turn reads a backend's servers and sends the difference. A new worker, a restarted agent
 // and a manual change are therefore all corrected in the same way.
 //
-// A turn is a bounded amount of work on one backend. A portion is a series of turns that share a connection.
+// A turn is a bounded amount of work on one backend. A batch is a series of turns that share a connection.
 package streamed
 
 import (
@@ -59,13 +59,13 @@ type Updater struct {
 	answers map[endpoints.Key]endpoints.Answer
 	unsaved map[endpoints.Key]bool
 	worker  *worker
-	// progress is closed and replaced after each portion.
+	// progress is closed and replaced after each batch.
 	progress chan struct{}
 }
 
 // report is the part of the state that can be read without waiting for a turn.
 type report struct {
-	// failingSince is zero if the last portion reached a worker with a known output.
+	// failingSince is zero if the last batch reached a worker with a known output.
 	failingSince, unappliedSince time.Time
 	needsReload                  bool
 	limited                      []string
