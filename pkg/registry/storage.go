@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -19,6 +18,7 @@ import (
 	"k8s.io/apiserver/pkg/warning"
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 // Resource describes an API resource whose objects have the type V.
@@ -69,10 +69,7 @@ const maxNamedNamespaces = 10
 // formatNamespaces returns a sorted, bounded list for a warning.
 func formatNamespaces(namespaces []string) string {
 	sorted := slices.Compact(slices.Sorted(slices.Values(namespaces)))
-	if more := len(sorted) - maxNamedNamespaces; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(sorted[:maxNamedNamespaces], ", "), more)
-	}
-	return strings.Join(sorted, ", ")
+	return textutil.List(sorted, maxNamedNamespaces)
 }
 
 // warning returns the Warning header for a request that includes namespaces that are not served,

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -203,7 +204,7 @@ func (s *screen) addRehearsal() {
 		s.add("haproxy", "%s", versions)
 	}
 	if ignored := s.intent.Status.IgnoredPods; len(ignored) > 0 {
-		s.add("ignored", "%s", listNames(ignored, len(ignored)))
+		s.add("ignored", "%s", textutil.List(ignored, maxListedNames))
 	}
 }
 
@@ -276,7 +277,7 @@ func (s *screen) addProxies() {
 		text += fmt.Sprintf(", %d of them started from the checkpoint", recovered)
 	}
 	if len(notReady) > 0 {
-		text += "; not ready: " + listNames(notReady, int(proxies.Total-proxies.Ready))
+		text += "; not ready: " + textutil.PartialList(notReady, maxListedNames, int(proxies.Total-proxies.Ready))
 	}
 	s.add("proxies", "%s", text)
 
@@ -312,15 +313,6 @@ const (
 	maxMessageRunes = 360
 	maxListedNames  = 3
 )
-
-// listNames joins the first maxListedNames names, and says how many of the total are left.
-func listNames(names []string, total int) string {
-	listed := names[:min(len(names), maxListedNames)]
-	if more := total - len(listed); more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(listed, ", "), more)
-	}
-	return strings.Join(listed, ", ")
-}
 
 // abbreviate cuts a message to maxMessageRunes. It removes the middle, because errors tend to end with
 // their cause or with a suggestion.

@@ -2,7 +2,6 @@ package check
 
 import (
 	"bytes"
-	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
@@ -59,10 +58,7 @@ func (s *lineSet) add(line string, limit int) {
 
 // all returns the lines, followed by the number of omitted lines if there are any.
 func (s *lineSet) all() []string {
-	if s.omitted == 0 {
-		return s.lines
-	}
-	return append(slices.Clone(s.lines), fmt.Sprintf("and %d more", s.omitted))
+	return textutil.Abridge(s.lines, len(s.lines), len(s.lines)+s.omitted)
 }
 
 // Write implements io.Writer. It never returns an error.

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 // maxListedKeys keeps a message within the size limit of an event.
@@ -131,11 +132,7 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 }
 
 func formatKeys(keys []string) string {
-	text := strings.Join(keys[:min(len(keys), maxListedKeys)], ", ")
-	if more := len(keys) - maxListedKeys; more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
+	return textutil.List(keys, maxListedKeys)
 }
 
 // splitList splits a value at commas and white space.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -238,13 +237,10 @@ func SortPods(pods []Pod) {
 // describePods names the first pods, and adds the error of the first one.
 func describePods(pods []Pod) string {
 	var names []string
-	for _, p := range pods[:min(len(pods), maxNamedPods)] {
+	for _, p := range pods {
 		names = append(names, p.Name)
 	}
-	text := strings.Join(names, ", ")
-	if more := len(pods) - len(names); more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
+	text := textutil.List(names, maxNamedPods)
 	if first := pods[0]; first.Error != "" {
 		text += fmt.Sprintf("; the last error of %s is: %s", first.Name, first.Error)
 	}

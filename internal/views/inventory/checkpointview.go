@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -230,7 +231,7 @@ func verdictMessage(verdict *checkpoint.Verdict) string {
 	case more == 1:
 		message += " (and one more finding)"
 	case more > 1:
-		message += fmt.Sprintf(" (and %d more findings)", more)
+		message += " (" + textutil.AndMore(more) + " findings)"
 	}
 	return message
 }

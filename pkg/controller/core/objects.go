@@ -4,15 +4,14 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
@@ -106,13 +105,5 @@ func namespacesOf(keys []Key) sets.Set[string] {
 const maxListedObjects = 3
 
 func listKeys(keys []Key) string {
-	var names []string
-	for _, key := range keys[:min(len(keys), maxListedObjects)] {
-		names = append(names, key.String())
-	}
-	listed := strings.Join(names, ", ")
-	if more := len(keys) - len(names); more > 0 {
-		listed += fmt.Sprintf(" and %d more", more)
-	}
-	return listed
+	return textutil.List(keys, maxListedObjects)
 }

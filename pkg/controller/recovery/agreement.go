@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
@@ -172,7 +173,7 @@ func mergeRefusals(refusals []*selection.Refusal) *selection.Refusal {
 		}
 	}
 	if more := len(refusals) - 1 - maxDetailedPods; more > 0 {
-		first.OtherPods = append(first.OtherPods, fmt.Sprintf("and %d more", more))
+		first.OtherPods = append(first.OtherPods, textutil.AndMore(more))
 	}
 	return &first
 }

@@ -1,12 +1,12 @@
 package recovery
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
@@ -77,10 +77,7 @@ func describeIgnored(observed []observation) (pods []string) {
 		pods = append(pods, o.pod.Name+" ("+reason+")")
 	}
 	slices.Sort(pods)
-	if more := len(pods) - maxListedPods; more > 0 {
-		return append(pods[:maxListedPods], fmt.Sprintf("and %d more", more))
-	}
-	return pods
+	return textutil.Abridge(pods, maxListedPods, len(pods))
 }
 
 // ignoreCanaryPod marks the canary pod as ignored if it still runs the output of the canary in the intent. That output

@@ -9,6 +9,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -50,8 +51,5 @@ func causeOf(c *views.Change) string {
 	} else if first.FieldManager != "" {
 		text += " (" + first.FieldManager + ")"
 	}
-	if more := len(c.Reported.Causes) - 1 + int(c.Reported.OmittedCauses); more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
+	return textutil.PartialList([]string{text}, 1, len(c.Reported.Causes)+int(c.Reported.OmittedCauses))
 }
