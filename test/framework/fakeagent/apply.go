@@ -188,7 +188,7 @@ func (a *Agent) activate(up *upload) (*api.Result, error) {
 	if a.Rejects != nil {
 		if message := a.Rejects(up.Output); message != "" {
 			if s.ReloadPendingAt != nil {
-				a.store(a.beforeSchedule) // The real agent's rollback also discards a scheduled output.
+				a.store(a.beforeSchedule) // The real agent's restore also discards a scheduled output.
 			}
 			return a.reject(m, api.StageReload, message), nil
 		}

@@ -27,7 +27,7 @@ const (
 	// apply in the same pod.
 	stateTimeout = 10 * time.Second
 	// ApplyTimeout limits one apply, including the upload, the wait for a new worker and a
-	// rollback.
+	// restore.
 	ApplyTimeout = 150 * time.Second
 )
 

@@ -48,10 +48,10 @@ func (l Layout) MasterSocket() string    { return filepath.Join(l.Run(), "master
 func (l Layout) WorkerSocket() string    { return filepath.Join(l.Run(), "worker.sock") }
 func (l Layout) AgentSocket() string     { return filepath.Join(l.Run(), "agent.sock") }
 
-// ForwardLink and RollbackLink are symlinks that an apply creates in advance, so that neither the
-// switch nor the rollback needs free disk space.
-func (l Layout) ForwardLink() string  { return filepath.Join(l.Dir, "current.forward") }
-func (l Layout) RollbackLink() string { return filepath.Join(l.Dir, "current.back") }
+// ForwardLink and RestoreLink are symlinks that an apply creates in advance, so that neither the
+// switch nor the restore needs free disk space.
+func (l Layout) ForwardLink() string { return filepath.Join(l.Dir, "current.forward") }
+func (l Layout) RestoreLink() string { return filepath.Join(l.Dir, "current.back") }
 
 // OpsMarker is a symlink to the ID of the set that runtime operations are being applied for. It
 // exists from before the first operation until the journal records the result.

@@ -32,7 +32,7 @@ type activation struct {
 }
 
 // activate makes a complete file set current and reloads HAProxy. It commits the set if the reload
-// succeeds and a canary's probes pass, and rolls back otherwise. It ignores cancellation of ctx so
+// succeeds and a canary's probes pass, and restores the previous set otherwise. It ignores cancellation of ctx so
 // that an apply never stops halfway.
 func (a *agent) activate(ctx context.Context, act *activation) (*api.Result, error) {
 	if a.isStopping() {
@@ -45,9 +45,9 @@ func (a *agent) activate(ctx context.Context, act *activation) (*api.Result, err
 	outcome := a.load(ctx, act.staged)
 	var result *api.Result
 	if outcome.Result != api.OutcomeReload {
-		result = a.rollback(ctx, act.staged, outcome)
+		result = a.rejectReload(ctx, act.staged, outcome)
 	} else if failure := a.probeCanary(ctx, act.canary, outcome); failure != nil {
-		result = a.rollbackCanary(ctx, act.staged, failure)
+		result = a.restoreAfterCanary(ctx, act.staged, failure)
 	} else {
 		a.commit(act.staged, &act.pending)
 		a.recordObservation(ctx, outcome.After, nil)
@@ -104,7 +104,7 @@ func (a *agent) reload(ctx context.Context, nonce string) haproxy.ReloadResult {
 
 // finishApply persists the result of an apply and cleans up. If the journal cannot be written, the watch loop retries.
 // If the agent restarts first, resolvePending derives the same result from the pending entry on disk, except that it
-// always rolls back a canary.
+// always restores the set from before a canary.
 func (a *agent) finishApply(ctx context.Context, result *api.Result) {
 	logger := klog.FromContext(ctx)
 	if err := a.persistJournal(); err != nil {
@@ -134,7 +134,7 @@ func (a *agent) removeTempFiles(ctx context.Context) {
 		return
 	}
 	l := a.layout
-	for _, leftover := range []string{l.Journal() + ".tmp", l.Nonce() + ".tmp", l.ForwardLink(), l.RollbackLink(), l.OpsMarker()} {
+	for _, leftover := range []string{l.Journal() + ".tmp", l.Nonce() + ".tmp", l.ForwardLink(), l.RestoreLink(), l.OpsMarker()} {
 		if err := a.disk.Remove(leftover); err != nil {
 			klog.FromContext(ctx).Error(err, "Failed to remove a temporary file")
 		}
@@ -150,10 +150,10 @@ func (a *agent) switchToSet(ctx context.Context, act *activation) error {
 }
 
 // prepareSwitch fills the set and records the upcoming switch in the journal. It first creates the symlinks for both
-// the switch and its rollback, so that a full disk cannot block the rollback.
+// the switch and the restore, so that a full disk cannot block the restore.
 //
 // workerModified means that runtime operations have changed the worker. Such a worker may hold a
-// mix of both sets, so a rollback must replace it.
+// mix of both sets, so a restore must replace it.
 func (a *agent) prepareSwitch(ctx context.Context, act *activation, workerModified bool) error {
 	previous, err := os.Readlink(a.layout.Current())
 	if err != nil {
@@ -168,8 +168,8 @@ func (a *agent) prepareSwitch(ctx context.Context, act *activation, workerModifi
 	if !workerModified {
 		p.Worker = a.observed.WorkerID()
 	}
-	if err := a.disk.Symlink(previous, a.layout.RollbackLink()); err != nil {
-		return fmt.Errorf("preparing the rollback: %w", err)
+	if err := a.disk.Symlink(previous, a.layout.RestoreLink()); err != nil {
+		return fmt.Errorf("preparing the restore: %w", err)
 	}
 	if err := a.disk.Symlink(filestore.CurrentTarget(p.Set), a.layout.ForwardLink()); err != nil {
 		return fmt.Errorf("preparing the switch: %w", err)
@@ -187,21 +187,21 @@ func (a *agent) prepareSwitch(ctx context.Context, act *activation, workerModifi
 func (a *agent) executeSwitch() error {
 	if err := a.disk.Rename(a.layout.ForwardLink(), a.layout.Current()); err != nil {
 		// The rename may have succeeded and only the fsync failed.
-		return errors.Join(fmt.Errorf("switching to the new set: %w", err), a.revertSwitch())
+		return errors.Join(fmt.Errorf("switching to the new set: %w", err), a.switchBack())
 	}
 	return nil
 }
 
-// revertSwitch makes the previous set current again. Only the worker from before the switch is
+// switchBack makes the previous set current again. Only the worker from before the switch is
 // known to run that set; repairWorker replaces any other worker.
-func (a *agent) revertSwitch() error {
+func (a *agent) switchBack() error {
 	p := a.journal.Pending
-	if err := a.disk.Relink(p.Previous, a.layout.RollbackLink(), a.layout.Current()); err != nil {
+	if err := a.disk.Relink(p.Previous, a.layout.RestoreLink(), a.layout.Current()); err != nil {
 		return fmt.Errorf("restoring the previous set: %w", err)
 	}
-	a.metrics.rollbacks.Inc()
+	a.metrics.restores.Inc()
 	a.journal.Pending = nil
-	a.journal.RollbackWorker = &p.Worker
+	a.journal.RestoreWorker = &p.Worker
 	return a.persistJournal()
 }
 
@@ -210,7 +210,7 @@ func (a *agent) commit(verified *filestore.Set, p *pendingApply) {
 	j := a.journal
 	j.Current = verified.ID
 	j.Pending = nil
-	j.RollbackWorker = nil
+	j.RestoreWorker = nil
 	j.Disowned = false
 	j.Scheduled = nil
 	a.scheduled = nil // The scheduled set was this one or an older one.
@@ -223,9 +223,9 @@ func (a *agent) commit(verified *filestore.Set, p *pendingApply) {
 	a.filesErr = nil
 }
 
-// rollback restores the previous set and returns a result that explains why the new set was
+// rejectReload restores the previous set and returns a result that explains why the new set was
 // rejected.
-func (a *agent) rollback(ctx context.Context, staged *filestore.Set, outcome haproxy.ReloadResult) *api.Result {
+func (a *agent) rejectReload(ctx context.Context, staged *filestore.Set, outcome haproxy.ReloadResult) *api.Result {
 	detail := &api.ErrorDetail{Stage: api.StageReload}
 	switch {
 	case outcome.Result == api.StageUnresolved:
@@ -243,10 +243,10 @@ func (a *agent) rollback(ctx context.Context, staged *filestore.Set, outcome hap
 	return a.reject(staged.PlanID, detail)
 }
 
-// restorePreviousSet reverts the switch of an apply that is being rejected.
+// restorePreviousSet undoes the switch of an apply that is being rejected.
 func (a *agent) restorePreviousSet(ctx context.Context) {
-	if err := a.revertSwitch(); err != nil {
-		// The pending entry remains, so a restarted agent retries the rollback. Until then, report
+	if err := a.switchBack(); err != nil {
+		// The pending entry remains, so a restarted agent retries the restore. Until then, report
 		// that the "current" symlink does not point to the committed set.
 		klog.FromContext(ctx).Error(err, "Failed to restore the previous file set")
 		a.filesErr = a.checkFiles()

@@ -154,7 +154,7 @@ func (a *agent) refresh(ctx context.Context) {
 }
 
 // observe records the state of the master and the worker, and reloads a worker that may hold parts
-// of a rolled-back set.
+// of a rejected set.
 func (a *agent) observe(ctx context.Context) {
 	seen, err := a.haproxy.Observe(ctx)
 	a.recordObservation(ctx, seen, err)
@@ -219,7 +219,7 @@ func (a *agent) workerStatus() api.WorkerStatus {
 	switch {
 	case a.observeErr != nil || a.observed.Info.PID == 0:
 		return api.WorkerAbsent
-	case a.observed.Info.Description != a.nonce(), a.journal.RollbackWorker != nil && a.observed.WorkerID() != *a.journal.RollbackWorker:
+	case a.observed.Info.Description != a.nonce(), a.journal.RestoreWorker != nil && a.observed.WorkerID() != *a.journal.RestoreWorker:
 		return api.WorkerForeign
 	}
 	return api.WorkerOwned

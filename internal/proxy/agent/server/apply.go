@@ -168,7 +168,7 @@ func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*a
 	}
 	if err := a.completeSet(up, staged); err != nil {
 		if len(act.ops) > 0 {
-			a.journal.RollbackWorker = &haproxy.WorkerID{}
+			a.journal.RestoreWorker = &haproxy.WorkerID{}
 			a.dirty = true
 		}
 		return nil, err

@@ -112,10 +112,10 @@ func (a *agent) probeBaseline(ctx context.Context, p probeClient, probes []api.P
 	if a.workerStatus() == api.WorkerAbsent {
 		return nil, errCanaryNotStarted("no HAProxy worker is responding")
 	}
-	if u := a.journal.RollbackWorker; u != nil && a.observed.WorkerID() != *u {
+	if u := a.journal.RestoreWorker; u != nil && a.observed.WorkerID() != *u {
 		// The current worker may still run the output of a rejected canary. Probes that this output breaks would fail
 		// in the baseline and be ignored, so a second canary of the same output would pass.
-		return nil, errCanaryNotStarted("HAProxy has not loaded the previous configuration after a rollback yet")
+		return nil, errCanaryNotStarted("HAProxy has not loaded the restored configuration yet")
 	}
 	began := time.Now()
 	before := a.observed
@@ -170,9 +170,9 @@ func (a *agent) probeCanary(ctx context.Context, c *canary, loaded haproxy.Reloa
 	return nil
 }
 
-// rollbackCanary restores the previous set and replaces the canary's worker immediately, even at
+// restoreAfterCanary restores the previous set and replaces the canary's worker immediately, even at
 // the limit on old workers. If that reload fails, the watch loop retries it.
-func (a *agent) rollbackCanary(ctx context.Context, staged *filestore.Set, failure *canaryFailure) *api.Result {
+func (a *agent) restoreAfterCanary(ctx context.Context, staged *filestore.Set, failure *canaryFailure) *api.Result {
 	a.restorePreviousSet(ctx)
 	// Bypass recordObservation, which would count the canary's worker as an invariant violation.
 	a.observed, a.observeErr = a.haproxy.Observe(ctx)

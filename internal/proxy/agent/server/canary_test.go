@@ -296,7 +296,7 @@ func TestCanary_IsNotAdoptedAfterCrashDuringProbes(t *testing.T) {
 
 // An agent process is killed at later and later disk writes of a failing canary, until HAProxy has
 // loaded the output.
-func TestCanary_IsRolledBackAfterAgentIsKilled(t *testing.T) {
+func TestCanary_RestoresPreviousSetAfterAgentIsKilled(t *testing.T) {
 	t.Parallel()
 	p := newCanaryPod(t)
 	before := p.state(true)

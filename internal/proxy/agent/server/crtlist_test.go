@@ -240,7 +240,7 @@ func TestInPlace_CRTListFallsBackToReload(t *testing.T) {
 }
 
 // If HAProxy accepts one new certificate and rejects another, clients must see neither afterwards.
-func TestInPlace_RejectedCertificateIsRolledBack(t *testing.T) {
+func TestInPlace_RejectedCertificateRestoresPreviousSet(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	start := p.sniOutput("strict-sni", "a a.example")

@@ -21,7 +21,7 @@
 //     set is written to its own directory and becomes current in one rename.
 //   - An apply is reported as reloaded only after the master's current worker has
 //     reported that set's nonce. A response to the reload command is not enough.
-//   - An output that HAProxy does not run is rolled back, including on disk.
+//   - If HAProxy does not run an output, the previous one is restored, including on disk.
 //   - Nothing is written for a request that is fenced, malformed, or addressed to
 //     another pod or template.
 //   - A foreign worker, modified files and a lost journal are reported as such.

@@ -65,7 +65,7 @@ func (a *agent) trackOutputs(ctx context.Context) {
 		}
 		proofs[configProof(s)] = true
 		tracked[s.Nonce()] = a.outputOf(s)
-		tracked[s.ID] = a.outputOf(s) // No worker reports this key. It keeps the subscription for a rollback.
+		tracked[s.ID] = a.outputOf(s) // No worker reports this key. It keeps the subscription for a restore.
 	}
 	if maps.Equal(tracked, a.tracked) {
 		return

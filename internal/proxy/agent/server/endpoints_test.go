@@ -187,7 +187,7 @@ func TestEndpoints_ScheduledReload(t *testing.T) {
 	p.mustReach("blog")
 }
 
-func TestEndpoints_RollbackHasNewestServers(t *testing.T) {
+func TestEndpoints_RestoreHasNewestServers(t *testing.T) {
 	t.Parallel()
 	p, sender, o := newStreamedPod(t)
 	two := readyAt(startApp(t, "two"))
@@ -208,7 +208,7 @@ func TestEndpoints_RollbackHasNewestServers(t *testing.T) {
 		t.Fatalf("result %+v, configuration:\n%s", result, p.loadedConfig())
 	}
 	p.mustReach("two")
-	p.mustRun(o, "after the rollback")
+	p.mustRun(o, "after the restore")
 }
 
 func TestEndpoints_RemovedServerDrains(t *testing.T) {

@@ -100,7 +100,7 @@ func TestApply_FullFileSystem(t *testing.T) {
 	if failed < 5 {
 		t.Errorf("only %d applies ran out of space, want at least 5", failed)
 	}
-	// Rolling back a rejected output must work on a full file system.
+	// Restoring the previous output must work on a full file system.
 	before := p.state(true)
 	request := p.request(output{api.ConfigPath: p.output("x")[api.ConfigPath] + "    no-such-keyword\n"})
 	fillDisk(t, filler, 32<<10)

@@ -94,7 +94,7 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 		updateErr = worker.VerifyUpdate(opsCtx)
 	}
 	if err := saving.Wait(); err != nil {
-		a.journal.RollbackWorker = &haproxy.WorkerID{}
+		a.journal.RestoreWorker = &haproxy.WorkerID{}
 		a.dirty = true
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 	if err := a.verifySameWorker(ctx, staged.UpdatedWorker); err != nil {
 		klog.FromContext(ctx).Info("Worker was replaced during the in-place update, falling back to a reload", "plan", staged.PlanID, "reason", err)
 		a.slots.MarkStaged(staged.ID)
-		return nil, a.revertSwitch()
+		return nil, a.switchBack()
 	}
 	return a.commitWithoutReload(ctx, act, api.OutcomeRuntime), nil
 }

@@ -56,7 +56,7 @@ func TestInPlace_WorkerRestart(t *testing.T) {
 }
 
 // The agent is killed at each step of an in-place update. After a restart, the update must be
-// either complete or rolled back, with a partially updated worker reloaded.
+// either complete or undone, with a partially updated worker reloaded.
 func TestInPlace_SurvivesKillAtEveryStep(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)

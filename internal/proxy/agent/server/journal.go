@@ -43,10 +43,10 @@ type journal struct {
 	// Scheduled is an accepted set that is waiting for its reload. It is not current yet, so if
 	// HAProxy's container restarts first, it starts with the verified set.
 	Scheduled *scheduledApply `json:"scheduled,omitempty"`
-	// RollbackWorker is set from a rollback until repairWorker has checked HAProxy. It identifies
+	// RestoreWorker is set from a restore until repairWorker has checked HAProxy. It identifies
 	// the worker from before the switch, the only one known to run the committed set. It points to
 	// a zero ID if runtime operations had modified that worker.
-	RollbackWorker *haproxy.WorkerID `json:"rollback_worker,omitempty"`
+	RestoreWorker *haproxy.WorkerID `json:"rollback_worker,omitempty"` // Other versions of the agent read this key.
 	// Draining is replaced and never modified, because published snapshots share it.
 	Draining drainingSet `json:"draining,omitzero"`
 	// Disowned means that the pod's files may not match the set named in Current.

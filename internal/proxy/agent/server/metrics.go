@@ -15,7 +15,7 @@ type metrics struct {
 	rejections *prometheus.CounterVec
 	violations *prometheus.CounterVec
 	reloads    *prometheus.CounterVec
-	rollbacks  prometheus.Counter
+	restores   prometheus.Counter
 
 	masterRestarts    prometheus.Counter
 	oldWorkers        prometheus.Gauge
@@ -40,7 +40,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 			"Number of failed consistency checks of HAProxy's worker and files and of the agent's own state, by the name of the check."), []string{"name"}),
 		reloads: in.NewCounterVec(counter("reloads_total",
 			"Number of HAProxy reloads requested, by result: reload, rejected or unresolved."), []string{"result"}),
-		rollbacks: in.NewCounter(counter("rollbacks_total",
+		restores: in.NewCounter(counter("restores_total",
 			"Number of times that the agent restored the previous configuration and files.")),
 		masterRestarts: in.NewCounter(counter("master_restarts_total",
 			"Number of HAProxy master restarts detected.")),

@@ -193,9 +193,9 @@ func TestApply_NoopAndRetry(t *testing.T) {
 	}
 }
 
-// If the result of a reload cannot be determined, the apply reports that and rolls back, so
+// If the result of a reload cannot be determined, the apply reports that and restores the previous set, so
 // HAProxy restarts with the previous set.
-func TestReload_UnresolvedIsRolledBack(t *testing.T) {
+func TestReload_UnresolvedRestoresPreviousSet(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	first := p.mustLoad(p.output("one"))

@@ -114,7 +114,7 @@ func TestScheduledReload_RetryKeepsDueTime(t *testing.T) {
 }
 
 // A failed scheduled reload restores the previous set and removes the rejected one.
-func TestScheduledReload_FailureRollsBack(t *testing.T) {
+func TestScheduledReload_FailureRestoresPreviousSet(t *testing.T) {
 	t.Parallel()
 	p := newRateLimitedPod(t)
 	before := p.state(true)

@@ -75,7 +75,7 @@ func (a *agent) restoreState(ctx context.Context) {
 	}
 	a.journal = j
 	if opsSetID, err := os.Readlink(a.layout.OpsMarker()); err == nil && opsSetID != j.Current && j.Pending == nil && !j.Disowned {
-		j.RollbackWorker = &haproxy.WorkerID{} // The previous process may have run runtime operations.
+		j.RestoreWorker = &haproxy.WorkerID{} // The previous process may have run runtime operations.
 	}
 	a.current, err = filestore.LoadSet(a.layout, j.Current)
 	if err != nil {
@@ -90,17 +90,17 @@ func (a *agent) restoreState(ctx context.Context) {
 	}
 }
 
-// resolvePending completes or rolls back an apply that was interrupted by a crash. The worker's
+// resolvePending completes or undoes an apply that was interrupted by a crash. The worker's
 // nonce shows whether HAProxy loaded the new set. If no worker appears within the reload timeout,
 // the previous set is restored, which rescues a container that cannot start with the new one.
-// A canary is always rolled back, because the result of its probes is unknown.
+// A canary is always undone, because the result of its probes is unknown.
 func (a *agent) resolvePending(ctx context.Context) error {
 	interrupted := a.journal.Pending
 	logger := klog.LoggerWithValues(klog.FromContext(ctx), "set", interrupted.Set)
 	if interrupted.Canary {
-		logger.Info("Rolling back an interrupted canary")
+		logger.Info("Restoring the previous file set after an interrupted canary")
 		interrupted.Worker = haproxy.WorkerID{} // The canary's reload may still be in progress, so trust no worker.
-		return a.revertSwitch()
+		return a.switchBack()
 	}
 	seen, err := a.awaitHAProxy(ctx, a.haproxy.ReloadTimeout)
 	if ctx.Err() != nil {
@@ -115,8 +115,8 @@ func (a *agent) resolvePending(ctx context.Context) error {
 		}
 		logger.Error(err, "Failed to adopt an interrupted apply")
 	}
-	logger.Info("Rolling back an interrupted apply")
-	return a.revertSwitch()
+	logger.Info("Restoring the previous file set after an interrupted apply")
+	return a.switchBack()
 }
 
 // adopt commits a set that a previous agent process switched to. A new worker with the set's nonce
@@ -133,7 +133,7 @@ func (a *agent) adopt(ctx context.Context, adopted *filestore.Set, p *pendingApp
 		}
 		again := a.reload(ctx, adopted.Nonce())
 		if again.Result != api.OutcomeReload {
-			return errors.Join(again.Err, a.revertSwitch())
+			return errors.Join(again.Err, a.switchBack())
 		}
 		outcome = api.OutcomeReload
 		seen = again.After
@@ -144,12 +144,12 @@ func (a *agent) adopt(ctx context.Context, adopted *filestore.Set, p *pendingApp
 	return a.persistJournal()
 }
 
-// repairWorker reloads HAProxy after a rollback if the worker may not match the committed set.
+// repairWorker reloads HAProxy after a restore if the worker may not match the committed set.
 // That is the case if runtime operations modified the worker, or if it started between the switch
-// and the rollback. HAProxy opens its files one by one, so such a worker may run all of the
-// rolled-back set, or parts of it under the committed set's nonce.
+// and the restore. HAProxy opens its files one by one, so such a worker may run all of the
+// rejected set, or parts of it under the committed set's nonce.
 func (a *agent) repairWorker(ctx context.Context) {
-	u := a.journal.RollbackWorker
+	u := a.journal.RestoreWorker
 	if u == nil || a.observeErr != nil || a.isStopping() {
 		return
 	}
@@ -158,7 +158,7 @@ func (a *agent) repairWorker(ctx context.Context) {
 			return // Rate-limit retries after a failed reload.
 		}
 		a.lastRepair = time.Now()
-		klog.FromContext(ctx).Info("Reloading because the worker may be running parts of a rolled-back file set", "worker", a.observed.Info.PID, "set", a.journal.Current)
+		klog.FromContext(ctx).Info("Reloading because the worker may be running parts of a rejected file set", "worker", a.observed.Info.PID, "set", a.journal.Current)
 		outcome := a.reload(context.WithoutCancel(ctx), a.nonce())
 		if outcome.Result != api.OutcomeReload {
 			a.recordObservation(ctx, outcome.After, outcome.Err)
@@ -170,7 +170,7 @@ func (a *agent) repairWorker(ctx context.Context) {
 	if a.observed.Info.Description != a.nonce() {
 		return // The worker was already foreign before the switch.
 	}
-	a.journal.RollbackWorker = nil
+	a.journal.RestoreWorker = nil
 	a.dirty = true
 	a.recordObservation(ctx, a.observed, nil)
 }

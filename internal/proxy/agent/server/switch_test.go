@@ -82,9 +82,9 @@ func TestReload_HAProxyRestartDuringSwitch(t *testing.T) {
 	p.mustRun(next, "after HAProxy restarted during the switch")
 }
 
-// A container that starts during a rollback can combine the restored nonce with the rejected
+// A container that starts during a restore can combine the restored nonce with the rejected
 // files. The agent must reload it.
-func TestReload_HAProxyRestartDuringRollback(t *testing.T) {
+func TestReload_HAProxyRestartDuringRestore(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	start := p.richOutput("start")
@@ -101,7 +101,7 @@ func TestReload_HAProxyRestartDuringRollback(t *testing.T) {
 		}
 		rejected, err := os.Readlink(p.layout.Current())
 		must(t, err)
-		previous, err := os.Readlink(p.layout.RollbackLink())
+		previous, err := os.Readlink(p.layout.RestoreLink())
 		must(t, err)
 		// Make the rejected configuration valid, so that HAProxy can start from it.
 		config := filepath.Join(p.layout.Dir, rejected, api.ConfigPath)
@@ -115,5 +115,5 @@ func TestReload_HAProxyRestartDuringRollback(t *testing.T) {
 	if got := p.served(); got != "start" {
 		t.Errorf("frontend serves %q", got)
 	}
-	p.mustRun(start, "after HAProxy restarted during the rollback")
+	p.mustRun(start, "after HAProxy restarted during the restore")
 }

@@ -27,7 +27,7 @@ func setRow(value string) plan.Operation {
 }
 
 // If some operations succeed and the fallback reload is rejected, their effects must be undone.
-func TestRollback_UndoesOperationsOfRejectedOutput(t *testing.T) {
+func TestRestore_UndoesOperationsOfRejectedOutput(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(mapOutput(t, p, "", "old"))
@@ -42,7 +42,7 @@ func TestRollback_UndoesOperationsOfRejectedOutput(t *testing.T) {
 }
 
 // The same applies if the fallback reload is scheduled, and then does not succeed.
-func TestRollback_UndoesOperationsOfScheduledOutput(t *testing.T) {
+func TestRestore_UndoesOperationsOfScheduledOutput(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(*pod){
 		"canceled by a later term": func(p *pod) {
