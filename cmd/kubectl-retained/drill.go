@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/content"
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
-	"github.com/holdfast-project/holdfast/internal/stored/selection"
+	"github.com/holdfast-project/holdfast/internal/haproxy/redact"
 )
 
 const drillHelp = `Validate a checkpoint with a local HAProxy binary.
@@ -25,6 +25,9 @@ Without CHECKPOINT, the intended checkpoint of each template is validated. The
 checkpoint, including its private keys, is written to a temporary directory that
 only you can read. The directory is removed before the result is printed.
 If you cannot read Secrets, a generated certificate stands in for the real ones.
+
+Text that HAProxy quotes from the checkpoint is redacted. To read the line that
+a message names, use the config command.
 
 A checkpoint that would make HAProxy run code, such as Lua, or open other files
 on this machine is not validated unless you pass --allow-unsafe-directives.
@@ -90,6 +93,7 @@ func newDrillCommand(o *options) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				verdict = redactVerdict(verdict, redact.ForOutput(restored.Output, haproxy))
 				if verdict.Unsafe {
 					verdict.Outcome = check.Unknown // HAProxy has not seen the checkpoint
 				}
@@ -110,7 +114,7 @@ func newDrillCommand(o *options) *cobra.Command {
 						text += "  " + line + "\n"
 					}
 				}
-				if _, err := io.WriteString(o.Out, selection.Redact(restored.Output, text)); err != nil {
+				if _, err := io.WriteString(o.Out, text); err != nil {
 					return err
 				}
 			}
@@ -121,4 +125,15 @@ func newDrillCommand(o *options) *cobra.Command {
 	cmd.Flags().BoolVar(&allowUnsafe, check.AllowUnsafeFlag, false, "Validate a checkpoint even if it runs code or opens other files on this machine.")
 	o.addFlags(cmd, "Check")
 	return cmd
+}
+
+// redactVerdict removes the checkpoint's content from HAProxy's messages, because drills often run in CI jobs.
+func redactVerdict(verdict check.Verdict, filter *redact.Filter) check.Verdict {
+	var warnings []string
+	for _, warning := range verdict.Warnings {
+		warnings = append(warnings, filter.Message(warning))
+	}
+	verdict.Warnings = warnings
+	verdict.Message = filter.Message(verdict.Message)
+	return verdict
 }

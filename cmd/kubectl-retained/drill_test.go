@@ -41,6 +41,19 @@ func TestDrill_RemovesTemporaryDirectory(t *testing.T) {
 	}
 }
 
+func TestDrill_RedactsQuotedCredentials(t *testing.T) {
+	for severity, code := range map[string]string{"ALERT": "1", "WARNING": "0"} {
+		t.Run(severity, func(t *testing.T) {
+			haproxy := fakeHAProxy(t, `echo "[`+severity+`] (1) : config : parsing [haproxy.cfg:7] : unexpected 'Bearer Zq7-t0ken'" >&2; exit `+code)
+			_, out, errOut := runPlugin(t, "", "kubectl-retained", "drill", "-f", testdataDir+"healthy.yaml", "--haproxy", haproxy)
+			const want = "[haproxy.cfg:7] : unexpected '[redacted]'"
+			if !strings.Contains(out, want) || strings.Contains(out+errOut, "Zq7") {
+				t.Errorf("want %q and no token, got:\n%s%s", want, out, errOut)
+			}
+		})
+	}
+}
+
 // fakeHAProxy writes a shell script that prints a version for -v and runs body otherwise. It
 // returns the script's path.
 func fakeHAProxy(t *testing.T, body string) string {

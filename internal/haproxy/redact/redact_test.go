@@ -12,7 +12,8 @@ import (
 func TestForOutput_KeepsOnlyPublicQuotations(t *testing.T) {
 	const template = "frontend main\n  timeout sever 5s\n  # admin pass\n  stats auth root:Literal9\n"
 	output := &checkpoint.Output{
-		Configuration: []byte(template + "  Hunter2-pass admin-pass swordfish ab'cd Op\"en\"Sesame 12 4711 correct horse\n"),
+		Configuration: []byte(template + "  Hunter2-pass admin-pass swordfish ab'cd Op\"en\"Sesame 12 4711 correct horse\n" +
+			`  acl ok hdr(Authorization) "Bearer Zq7.t0ken"`),
 		Artifacts: []checkpoint.Artifact{{
 			Descriptor: checkpoint.Descriptor{RuntimePath: "maps/a.map"}, Content: []byte("198.51.100.0/24 wJalrXUtnFEMIbPxRfiCY\n"),
 		}},
@@ -33,6 +34,7 @@ func TestForOutput_KeepsOnlyPublicQuotations(t *testing.T) {
 		{"cut off", "near ...fish Hunt …", "near [redacted] [redacted] …"},
 		{"long list of keywords", "expects " + strings.Repeat("'sc-inc-gpc0(*)', ", 300) + "but got 'sever'. Did you mean 'server' maybe ?",
 			"expects a valid keyword, but got 'sever'. Did you mean 'server' maybe ?"},
+		{"bearer token", "got 'Bearer Zq7.t0ken' near Zq7.t0ken", "got '[redacted]' near [redacted]"},
 		{"literal credential", "got 'root:Literal9'", "got '[redacted]'"},
 	}
 	for _, tc := range tests {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/redact"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
@@ -87,10 +88,10 @@ func TestEmitEvent_Deduplicates(t *testing.T) {
 
 func TestRedact_RemovesSecretsFromHAProxyMessages(t *testing.T) {
 	one := fleettest.SiteOutput(t, "one")
-	text := "[ALERT] (1) : parsing [haproxy.cfg:4]: unknown keyword 'passwd' near 'hunter22'; bad PEM " + fleettest.KeyLine + " in 'ssl/site.pem'"
+	text := "parsing [haproxy.cfg:4]: unknown keyword 'passwd' near 'hunter22'; bad PEM " + fleettest.KeyLine + " in 'ssl/site.pem'"
 	want := "[ALERT] (1) : parsing [haproxy.cfg:4]: unknown keyword 'passwd' near '[redacted]'; bad PEM [redacted] in 'ssl/site.pem'"
-	if got := selection.Redact(one, text); got != want {
-		t.Errorf("selection.Redact() = %q, want %q", got, want)
+	if got := redact.ForOutput(one).Message(text); got != want {
+		t.Errorf("Message() = %q, want %q", got, want)
 	}
 }
 
