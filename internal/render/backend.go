@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -173,8 +174,8 @@ func parseKeywords(lines []string) (out []plan.Keyword) {
 // or settings which the plan record would then lack.
 func validateOptions(lines checkpoint.BackendText) error {
 	for _, line := range lines.Body {
-		switch word := strings.Fields(line)[0]; {
-		case slices.Contains(sectionKeywords, word):
+		switch word := syntax.Keyword(line); {
+		case syntax.StartsSection(word):
 			return fmt.Errorf("option %q would start another section", line)
 		case slices.Contains([]string{"server", "server-template", "default-server", "mode", "balance", "hash-type"}, word):
 			return fmt.Errorf("option %q must be set through its own dict key, not in options", line)

@@ -12,16 +12,11 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
-
-// sectionKeywords start a section of HAProxy's configuration.
-var sectionKeywords = []string{
-	"acme", "backend", "cache", "crt-store", "defaults", "fcgi-app", "frontend", "global", "healthcheck", "http-errors", "listen",
-	"log-forward", "log-profile", "mailers", "peers", "program", "resolvers", "ring", "traces", "userlist",
-}
 
 // The "backend" function prints a placeholder, markStart + name + markEnd, which is replaced after
 // rendering. This way pipelines cannot alter a backend's text, and its offsets are exact. The two
@@ -142,9 +137,9 @@ func (t *sectionBuilder) addText(text []byte, after string) error {
 		t.addSection(plan.SectionProfile, name, text[start:at])
 	}
 	for line := range bytes.Lines(text) {
-		words := strings.Fields(string(line))
-		starts := len(words) > 0 && slices.Contains(sectionKeywords, words[0])
-		isDirective := len(words) > 0 && !starts && !strings.HasPrefix(words[0], "#")
+		words := syntax.Fields(string(line))
+		starts := len(words) > 0 && syntax.StartsSection(words[0])
+		isDirective := len(words) > 0 && !starts
 		if after != "" && isDirective {
 			return templateInvalid(configTemplate, "the line %q after backend %q does not start a new section; pass it in the backend's options instead", bytes.TrimSpace(line), after)
 		}

@@ -41,18 +41,15 @@ func (r *Renderer) validateConfiguration(text []byte) *Error {
 	section := ""
 	defaultPath := false
 	problem := validateLines(configTemplate, text, func(line string) *Error {
-		var directive string
-		for directive = range strings.FieldsSeq(line) {
-			break
-		}
-		if problem := validateText(line); problem != nil || directive == "" || directive[0] == '#' {
+		directive := syntax.Keyword(line)
+		if problem := validateText(line); problem != nil || directive == "" {
 			return problem
 		}
-		if slices.Contains(sectionKeywords, directive) {
+		if syntax.StartsSection(directive) {
 			section = directive
 		}
 		if section == "global" && directive == "default-path" {
-			if words := strings.Fields(line); len(words) != 2 || words[1] != "config" {
+			if words := syntax.Fields(line); len(words) != 2 || words[1] != "config" {
 				return renderFailed(strings.TrimSpace(line), "the only supported value is 'default-path config'")
 			}
 			defaultPath = true
@@ -83,10 +80,7 @@ func (r *Renderer) validateDirective(directive, line string) *Error {
 	var names []string
 	code := syntax.Scan(line, func(text string) (string, int) {
 		names = append(names, envVarName.FindString(strings.TrimPrefix(text[1:], "{")))
-		if end := strings.IndexByte(text, '}'); strings.HasPrefix(text, "${") && end > 0 {
-			return "", end + 1 // a quotation mark in the default value does not end the string
-		}
-		return "", 1
+		return syntax.KeepVariable(text)
 	}, nil)
 	if strings.Contains(code, "env(") || strings.Contains(code, "defined(") { // much faster than the expression
 		for _, found := range envFunctionCall.FindAllStringSubmatch(code, -1) {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
@@ -262,8 +263,8 @@ func (l *crtLists) withoutRoutes(reduced *checkpoint.Output) *checkpoint.Output 
 // isOrdinaryBackend reports whether all settings of a backend start with one of backendKeywords.
 func isOrdinaryBackend(text []byte) bool {
 	for line := range strings.Lines(string(text)) {
-		word, _, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if word != "" && word != "#" && word != "backend" && !slices.Contains(backendKeywords, word) {
+		word := syntax.Keyword(line)
+		if word != "" && word != "backend" && !slices.Contains(backendKeywords, word) {
 			return false
 		}
 	}

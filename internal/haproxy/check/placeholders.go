@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
@@ -33,11 +34,11 @@ func withPlaceholders(output *checkpoint.Output) (*checkpoint.Output, error) {
 	defaults := 0
 	backend := ""
 	for line := range bytes.Lines(output.Configuration) {
-		switch words := bytes.Fields(line); {
-		case len(words) > 0 && string(words[0]) == "defaults":
+		switch words := syntax.Fields(string(line)); {
+		case len(words) > 0 && words[0] == "defaults":
 			defaults++
-		case len(words) > 1 && string(words[0]) == "backend":
-			backend = string(words[1])
+		case len(words) > 1 && words[0] == "backend":
+			backend = words[1]
 		case plan.IsServiceComment(line):
 			b := output.Plan.Backends[backend]
 			kind := serverKind{defaults, b.Profile, b.Mode, b.Balance, b.BodyDigest, references[backend].Settings}

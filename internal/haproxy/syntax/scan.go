@@ -40,7 +40,7 @@ func Scan(line string, expand func(text string) (value string, length int), emit
 			quote = c
 		case c == '#':
 			line = line[:i]
-		case c == ' ' || c >= '\t' && c <= '\r':
+		case isSpace(c):
 			endWord()
 		default:
 			word = append(word, c)
@@ -64,3 +64,5 @@ func unescape(text string, inDoubleQuotes bool) (value byte, length int) {
 	}
 	return '\\', 1
 }
+
+func isSpace(c byte) bool { return c == ' ' || ('\t' <= c && c <= '\r') }

@@ -15,6 +15,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
@@ -161,25 +162,19 @@ func listenerSources(configuration []byte) (sources []source) {
 		}
 		var line []byte
 		line, rest, _ = bytes.Cut(rest[bytes.LastIndexByte(rest[:at], '\n')+1:], []byte("\n"))
-		words := wordsOf(string(line))
+		words := syntax.Words(string(line))
 		isListener := len(words) > 0 && (words[0] == "bind" || words[0] == "ssl-f-use")
 		if !isListener {
 			continue
 		}
 		for i, keyword := range words[:len(words)-1] {
-			s := source{name: strings.Trim(words[i+1], `"'`), isList: keyword == "crt-list"}
+			s := source{name: words[i+1], isList: keyword == "crt-list"}
 			loadsCertificates := s.isList || keyword == "crt" || keyword == "default-crt"
 			if loadsCertificates && !slices.Contains(sources, s) {
 				sources = append(sources, s)
 			}
 		}
 	}
-}
-
-// wordsOf returns the words of a line, up to its comment.
-func wordsOf(line string) []string {
-	line, _, _ = strings.Cut(line, "#")
-	return strings.Fields(line)
 }
 
 // fileIndex finds the files that a configuration refers to.
@@ -263,7 +258,8 @@ func ParseCRTList(text string) (entries []plan.CRTListEntry) {
 			_, after, _ := strings.Cut(rest, "]")
 			line = before + " " + after
 		}
-		if words := wordsOf(line); len(words) > 0 {
+		line, _, _ = strings.Cut(line, "#") // a crt-list has no quoting
+		if words := strings.Fields(line); len(words) > 0 {
 			entries = append(entries, plan.CRTListEntry{Cert: words[0], SNIFilters: words[1:]})
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
@@ -82,18 +83,19 @@ func parseServers(config string) *backendConfig {
 	sectionUnknown := false
 	profile := "" // the last defaults section
 	for line := range strings.Lines(config) {
-		fields := strings.Fields(line)
+		fields := syntax.Fields(line)
 		if len(fields) == 0 {
 			continue
 		}
 		word := fields[0]
-		startsSection := word == "backend" || word == "listen" || slices.Contains(nonBackendSections, word)
+		startsSection := syntax.StartsSection(word)
 		declaresServers := word == "server" || word == "default-server" || word == "server-template"
 		switch {
 		case word == ".if":
 			depth++
 		case word == ".elif" || word == ".else" || word == ".endif":
-			sectionUnknown = sectionUnknown || depth > 0 && sectionDepth >= depth
+			sectionStartedInBlock := depth > 0 && sectionDepth >= depth
+			sectionUnknown = sectionUnknown || sectionStartedInBlock
 			if word == ".endif" {
 				depth = max(0, depth-1)
 			}
@@ -150,7 +152,7 @@ func (b *backendConfig) addDefaults(backend string, words []string) {
 func parseServerLine(fields []string) serverConfig {
 	address, _ := netip.ParseAddrPort(fields[2]) // See serverConfig.address.
 	server := serverConfig{address: address, weight: defaultWeight, fullyParsed: true}
-	for i := 3; i < len(fields) && !strings.HasPrefix(fields[i], "#"); i++ {
+	for i := 3; i < len(fields); i++ {
 		switch word := fields[i]; {
 		case word == "weight" && i+1 < len(fields):
 			i++
@@ -181,12 +183,6 @@ func (b *backendConfig) settings(backend string) string {
 		return ""
 	}
 	return "from " + b.profiles[backend] + b.defaults[backend]
-}
-
-// nonBackendSections are the section keywords that end a backend.
-var nonBackendSections = []string{
-	"global", "defaults", "frontend", "peers", "resolvers", "mailers", "userlist", "ring", "log-forward",
-	"http-errors", "cache", "program", "fcgi-app", "crt-store", "traces", "log-profile",
 }
 
 // checkServers compares a "show servers state" response with the configuration. The response must have all servers

@@ -59,7 +59,7 @@ func TestInheritedKeywords(t *testing.T) {
 		{name: "defaults section", config: "defaults\n default-server ssl verify none\nbackend b\n" + server, reload: true},
 		{name: "defaults section and own line", config: "defaults\n default-server ssl verify none\nbackend b\n default-server proto h2\n", reload: true},
 		{name: "other keyword on an earlier line", config: "backend b\n default-server crt c.pem\n default-server ssl verify none\n", reload: true},
-		{name: "comment", config: "backend b\n default-server proto h2 # ssl\n", reload: true},
+		{name: "comment", config: "backend b\n default-server proto h2 # ssl\n", want: " proto h2"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			got, ok := parseServers(tc.config).inheritedKeywords("b")

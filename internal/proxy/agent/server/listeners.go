@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 )
@@ -69,27 +70,29 @@ func (a *agent) listenersOf(set *filestore.Set) []listener {
 // than POD_IP, or with options that change how the address is bound.
 func parseListeners(config, podIP string) []listener {
 	var listeners []listener
-	expand := strings.NewReplacer(`"`, "", "'", "", "${POD_IP}", podIP, "$POD_IP", podIP)
+	expand := strings.NewReplacer("${POD_IP}", podIP, "$POD_IP", podIP)
 	number := 0
 	conditions := 0
 	for line := range strings.Lines(config) {
 		number++
-		line, _, _ = strings.Cut(line, "#")
-		line = strings.TrimSpace(line)
-		switch {
-		case strings.HasPrefix(line, ".if"):
+		keyword := syntax.Keyword(line)
+		switch keyword {
+		case ".if":
 			conditions++
-		case strings.HasPrefix(line, ".endif"):
+		case ".endif":
 			conditions--
 		}
-		if conditions > 0 || !strings.HasPrefix(line, "bind") || podIP == "" && strings.Contains(line, "POD_IP") {
+		if conditions > 0 || keyword != "bind" {
 			continue
 		}
-		words := strings.Fields(expand.Replace(line))
-		if len(words) < 2 || words[0] != "bind" || slices.ContainsFunc(words, changesBinding) {
+		words := syntax.Words(line)
+		if len(words) < 2 || slices.ContainsFunc(words, changesBinding) {
 			continue
 		}
-		for address := range strings.SplitSeq(words[1], ",") {
+		if podIP == "" && strings.Contains(words[1], "POD_IP") {
+			continue
+		}
+		for address := range strings.SplitSeq(expand.Replace(words[1]), ",") {
 			for _, parsed := range parseBindAddress(address) {
 				if len(listeners) == maxListeners {
 					return listeners

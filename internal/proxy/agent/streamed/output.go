@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 )
 
 // Output is an unfilled configuration and its references. It is immutable. A nil Output has no references.
@@ -102,7 +103,7 @@ func parseFilled(filled []byte) map[string]endpoints.Answer {
 	found := map[string]endpoints.Answer{}
 	backend := ""
 	for line := range strings.Lines(string(filled)) {
-		words := strings.Fields(line)
+		words := syntax.Fields(line)
 		if len(words) > 1 && words[0] == "backend" {
 			backend = words[1]
 		}
