@@ -103,7 +103,8 @@ func parseCRTLists(output *checkpoint.Output, known map[entryKey]crtListEntry) (
 			if !ok {
 				entry, ok = parseEntry(key)
 			}
-			if !ok || entry.certificate != "" && files[entry.certificate] == nil {
+			lacksFile := entry.certificate != "" && files[entry.certificate] == nil
+			if !ok || lacksFile {
 				return nil, false
 			}
 			lists.byKey[key] = entry
@@ -120,7 +121,8 @@ func parseCRTLists(output *checkpoint.Output, known map[entryKey]crtListEntry) (
 	separate := make(map[string]bool, len(files))
 	for _, a := range output.Artifacts {
 		file := a.RuntimePath
-		affectsOnlyItsUsers := (lineFiles[file] || a.Family == checkpoint.SecretFile && !a.ReloadOnChange) && !named[path.Base(file)]
+		isRuntimeSecret := a.Family == checkpoint.SecretFile && !a.ReloadOnChange
+		affectsOnlyItsUsers := (lineFiles[file] || isRuntimeSecret) && !named[path.Base(file)]
 		separate[file] = affectsOnlyItsUsers || listPaths[file] || lists.listedOnly[file]
 		if a.Family != checkpoint.Map && file != plan.OutcomesPath && !separate[file] {
 			hashFields(settings, []byte(file), a.Content)
@@ -164,15 +166,16 @@ func scanConfiguration(configuration []byte, settings hash.Hash) (listPaths, nam
 		if !ok {
 			return nil, nil, false
 		}
-		switch {
-		case len(words) == 0:
+		if len(words) == 0 {
 			continue
-		case words[0] == "backend":
+		}
+		isBackendSetting := inBackend && slices.Contains(backendKeywords, words[0])
+		if words[0] == "backend" {
 			inBackend = true
-		case inBackend && slices.Contains(backendKeywords, words[0]):
-		case couplingSetting.MatchString(strings.Join(words, " ")):
-			return nil, nil, false
-		default:
+		} else if !isBackendSetting {
+			if couplingSetting.MatchString(strings.Join(words, " ")) {
+				return nil, nil, false
+			}
 			// This line may start a new section or still belong to the backend. Record in the hash that it follows a
 			// backend, because HAProxy would ignore a bind line inside a backend.
 			if inBackend {
@@ -249,7 +252,8 @@ func (l *crtLists) withoutRoutes(reduced *checkpoint.Output) *checkpoint.Output 
 		omitted := ordinary && followsBackend && !l.named[section.Name]
 		followsBackend = ordinary
 		for line := range bytes.Lines(text) {
-			if omitted || section.Kind == plan.SectionProfile && bytes.HasPrefix(bytes.TrimSpace(line), []byte("http-")) {
+			isProfileRule := section.Kind == plan.SectionProfile && bytes.HasPrefix(bytes.TrimSpace(line), []byte("http-"))
+			if omitted || isProfileRule {
 				line = []byte("\n")
 			}
 			out.Configuration = append(out.Configuration, line...)

@@ -191,7 +191,8 @@ func (c *Checker) checkDifference(ctx context.Context, version string, base acce
 	if plan.InheritsValidation(&base.rest, base.output.Configuration, &lists.rest, lists.output.Configuration) {
 		verdict, err := c.runCached(ctx, version, lists.withoutRoutes(reduced))
 		isNew := func(warning string) bool { return !slices.Contains(base.verdict.Warnings, warning) }
-		if err != nil || verdict.Outcome == Valid && !slices.ContainsFunc(verdict.Warnings, isNew) {
+		validAsBefore := verdict.Outcome == Valid && !slices.ContainsFunc(verdict.Warnings, isNew)
+		if err != nil || validAsBefore {
 			verdict.Warnings = base.verdict.Warnings
 			verdict.Skipped = skipped
 			verdict.SkippedRoutes = true

@@ -47,13 +47,14 @@ type lineSet struct {
 }
 
 func (s *lineSet) add(line string, limit int) {
-	switch {
-	case slices.Contains(s.lines, line):
-	case len(s.lines) == limit:
-		s.omitted++
-	default:
-		s.lines = append(s.lines, line)
+	if slices.Contains(s.lines, line) {
+		return
 	}
+	if len(s.lines) == limit {
+		s.omitted++
+		return
+	}
+	s.lines = append(s.lines, line)
 }
 
 // all returns the lines, followed by the number of omitted lines if there are any.
@@ -98,18 +99,22 @@ func (p *logParser) endLine() {
 
 // flushMessage files the current message by severity. It drops HAProxy's closing summary lines.
 func (p *logParser) flushMessage() {
-	switch {
-	case strings.HasPrefix(p.message, "Error(s) found in") || strings.HasPrefix(p.message, "Fatal errors found"):
-	case p.severity == "ALERT":
-		p.alerts.add(redact.OmitKeywordLists(p.message), maxAlerts)
-		if len(p.everyAlert) < maxKeptAlerts {
-			p.everyAlert = append(p.everyAlert, p.message)
-		}
-	case p.severity == "WARNING":
-		p.warnings.add(textutil.Truncate(p.message, maxWarningBytes), maxWarnings)
-	}
+	severity := p.severity
+	message := p.message
 	p.severity = ""
 	p.message = ""
+	if strings.HasPrefix(message, "Error(s) found in") || strings.HasPrefix(message, "Fatal errors found") {
+		return
+	}
+	switch severity {
+	case "ALERT":
+		p.alerts.add(redact.OmitKeywordLists(message), maxAlerts)
+		if len(p.everyAlert) < maxKeptAlerts {
+			p.everyAlert = append(p.everyAlert, message)
+		}
+	case "WARNING":
+		p.warnings.add(textutil.Truncate(message, maxWarningBytes), maxWarnings)
+	}
 }
 
 // finish processes any unterminated line and the last message.
@@ -141,7 +146,8 @@ func errorLocation(alerts []string, isFile func(path string) bool) (file string,
 			if certificate := strings.TrimSuffix(path, ".key"); isFile(certificate) {
 				path = certificate // HAProxy tries <certificate>.key if the certificate file contains no key
 			}
-			if isFile(path) || path == plan.ConfigPath && file == "" {
+			isFirstConfigLine := path == plan.ConfigPath && file == ""
+			if isFile(path) || isFirstConfigLine {
 				file = path
 				line, _ = strconv.Atoi(found[1] + found[4]) // digits, or empty for line 0
 			}

@@ -70,8 +70,13 @@ func findUnsafe(output *checkpoint.Output) (verdict Verdict, found bool) {
 	}
 	for _, a := range output.Artifacts {
 		name := path.Base(a.RuntimePath)
-		if included["crt-list "+name] && scan(a.RuntimePath, a.Content, crtListProblem) ||
-			included["config "+name] && (scan(a.RuntimePath, a.Content, directiveProblem) || scan(a.RuntimePath, a.Content, plainLineProblem)) {
+		if included["crt-list "+name] && scan(a.RuntimePath, a.Content, crtListProblem) {
+			return verdict, true
+		}
+		if !included["config "+name] {
+			continue
+		}
+		if scan(a.RuntimePath, a.Content, directiveProblem) || scan(a.RuntimePath, a.Content, plainLineProblem) {
 			return verdict, true
 		}
 	}

@@ -136,7 +136,9 @@ func (f *Filter) Message(text string) string {
 			cutOff := strings.Contains(text[start:end], "...") || strings.HasPrefix(text[end:], " "+ellipsis)
 			end = start + len(strings.TrimRight(text[start:end], ".:?"))
 			word := text[start:end]
-			keep = word == ellipsis || f.isPublic(word) || f.isPosition(text[:start], word) || start < valueStart && !cutOff && !f.hasPrivatePart(word)
+			knownPublic := word == ellipsis || f.isPublic(word) || f.isPosition(text[:start], word)
+			searchable := start < valueStart && !cutOff
+			keep = knownPublic || (searchable && !f.hasPrivatePart(word))
 		}
 		if !keep {
 			out.WriteString(text[done:start] + Placeholder)
@@ -149,7 +151,10 @@ func (f *Filter) Message(text string) string {
 // keepsQuotation reports whether quoted text may stay in a message. It keeps public text. It also
 // keeps keywords that occur in no private data, such as those that HAProxy suggests for a typo.
 func (f *Filter) keepsQuotation(text string) bool {
-	return f.isPublic(text) || f.complete && keyword.MatchString(text) && !strings.Contains(f.private, text)
+	if f.isPublic(text) {
+		return true
+	}
+	return f.complete && keyword.MatchString(text) && !strings.Contains(f.private, text)
 }
 
 func (f *Filter) isPublic(text string) bool {
@@ -168,13 +173,17 @@ func (f *Filter) isPosition(before, word string) bool {
 func (f *Filter) hasPrivatePart(word string) bool {
 	word = strings.ToLower(word)
 	for _, part := range append(strings.FieldsFunc(word, isBoundary), word) {
-		found := containsWord(f.private, part) ||
-			len(part) >= minFragmentBytes && strings.Contains(f.private, part) && !strings.Contains(f.public, part)
+		found := containsWord(f.private, part) || f.isPrivateFragment(part)
 		if found && !f.isPublic(part) {
 			return true
 		}
 	}
 	return false
+}
+
+// isPrivateFragment reports whether text occurs only in private data, possibly inside a longer word.
+func (f *Filter) isPrivateFragment(text string) bool {
+	return len(text) >= minFragmentBytes && strings.Contains(f.private, text) && !strings.Contains(f.public, text)
 }
 
 // containsWord reports whether word occurs in text with no letter or digit next to it.

@@ -29,6 +29,11 @@ func Printable(text string) string {
 	}, text)
 }
 
+// IsAlphanumeric reports whether r is an ASCII letter or digit.
+func IsAlphanumeric(r rune) bool {
+	return r <= unicode.MaxASCII && (unicode.IsLetter(r) || unicode.IsDigit(r))
+}
+
 // AndMore returns the end of a list from which items were omitted, such as "and 3 more".
 func AndMore(omitted int) string { return fmt.Sprintf("and %d more", omitted) }
 

@@ -174,7 +174,7 @@ func checkRow(op plan.Operation) string {
 		return "value must not be empty"
 	case len(op.Key)+len(op.Value) > MaxLineBytes/2:
 		return fmt.Sprintf("row exceeds %d bytes", MaxLineBytes/2)
-	case !utf8.ValidString(row) || strings.ContainsFunc(row, func(r rune) bool { return r < 0x20 && r != '\t' || r == 0x7f }):
+	case !utf8.ValidString(row) || strings.ContainsFunc(row, isForbiddenInRow):
 		return "row must be valid UTF-8 without control characters"
 	}
 	return ""
@@ -183,4 +183,9 @@ func checkRow(op plan.Operation) string {
 // SupportsOps reports whether the agent supports all of the given runtime operations.
 func (s *State) SupportsOps(ops []plan.Operation) bool {
 	return !slices.ContainsFunc(ops, func(op plan.Operation) bool { return !slices.Contains(s.AgentOps, string(op.Kind)) })
+}
+
+func isForbiddenInRow(r rune) bool {
+	isControl := r < 0x20 || r == 0x7f
+	return isControl && r != '\t'
 }

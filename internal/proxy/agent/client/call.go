@@ -65,7 +65,8 @@ func (c *Client) do(ctx context.Context, call call, result any) error {
 	ended := wait.ExponentialBackoffWithContext(ctx, retryBackoff, func(ctx context.Context) (bool, error) {
 		lost, err := c.attempt(ctx, call, result)
 		last = err
-		again := lost && call.method != http.MethodPost || isBusy(err)
+		safeToRepeat := lost && call.method != http.MethodPost
+		again := safeToRepeat || isBusy(err)
 		return !again, nil
 	})
 	return cmp.Or(last, ended)

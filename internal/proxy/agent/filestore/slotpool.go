@@ -100,8 +100,11 @@ func (s *SlotPool) PrepareSpares(committed *Set) error {
 	needed := MaxGoodSets
 	var candidates []string
 	for i := range MaxSlots {
-		switch slot := slotName(i); {
-		case slot == SlotOf(committed.ID):
+		slot := slotName(i)
+		if slot == SlotOf(committed.ID) {
+			continue
+		}
+		switch {
 		case countLacking(s.files[slot], committed) <= MaxLinksPerUpdate:
 			needed--
 		case !s.staged[slot] && !s.kept[slot]:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 // CertificatesPerQuery is the number of certificates queried in one CLI line. That many 255-byte
@@ -134,9 +135,9 @@ func firstCertificate(content []byte) []byte {
 
 // isPlainPath reports whether a path is safe as a CLI argument without escaping.
 func isPlainPath(path string) bool {
-	for i, c := range []byte(path) {
-		isWord := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
-		if !isWord && (i == 0 || c != '_' && c != '.' && c != '/' && c != '-') {
+	for i, c := range path {
+		isSeparator := i > 0 && strings.ContainsRune("_./-", c)
+		if !textutil.IsAlphanumeric(c) && !isSeparator {
 			return false
 		}
 	}
@@ -279,8 +280,7 @@ func certificatePayload(content []byte) (string, error) {
 			certificates++
 		case strings.HasSuffix(block.Type, "PRIVATE KEY") && !strings.Contains(block.Type, "ENCRYPTED"):
 			keys++
-		case block.Type == "DH PARAMETERS" || block.Type == "EC PARAMETERS":
-		default:
+		case block.Type != "DH PARAMETERS" && block.Type != "EC PARAMETERS":
 			return "", opError("unsupported PEM block type")
 		}
 		payload.Write(pem.EncodeToMemory(block))

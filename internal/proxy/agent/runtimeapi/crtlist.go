@@ -98,7 +98,8 @@ func contestedCertificates(lines []crtListLine, keyType func(path string) x509.P
 	}
 	contested := map[string]bool{}
 	for _, all := range uses {
-		if len(all) == 1 || len(all) == 2 && hasType(all, x509.RSA) && hasType(all, x509.ECDSA) {
+		onePerKeyType := len(all) == 2 && hasType(all, x509.RSA) && hasType(all, x509.ECDSA)
+		if len(all) == 1 || onePerKeyType {
 			continue
 		}
 		for _, u := range all {

@@ -18,7 +18,8 @@ import (
 // isStopping reports whether HAProxy is shutting down and must not be reloaded. During a soft stop, a reload would start
 // a worker that never receives the stop signal. After it, a reload would wait for a master that does not return.
 func (a *agent) isStopping() bool {
-	return a.observed.Info.Stopping != 0 || a.terminating.Load() && a.workerStatus() == api.WorkerAbsent
+	hasExited := a.terminating.Load() && a.workerStatus() == api.WorkerAbsent
+	return a.observed.Info.Stopping != 0 || hasExited
 }
 
 // activation is a staged file set that is about to become current, and the apply that delivered

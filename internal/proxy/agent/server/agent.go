@@ -169,8 +169,11 @@ type masterState struct {
 
 // restarted reports whether the master has restarted since before was observed.
 func (l masterState) restarted(before masterState) bool {
-	return before.MasterPID != 0 &&
-		(l.MasterPID != before.MasterPID || l.Reloads < before.Reloads || l.Reloads == before.Reloads && l != before)
+	if before.MasterPID == 0 {
+		return false
+	}
+	changedWithoutReload := l.Reloads == before.Reloads && l != before
+	return l.MasterPID != before.MasterPID || l.Reloads < before.Reloads || changedWithoutReload
 }
 
 func (a *agent) recordObservation(ctx context.Context, seen haproxy.Observation, err error) {

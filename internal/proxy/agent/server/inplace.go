@@ -160,7 +160,9 @@ func (a *agent) opsCoverChanges(m *api.Manifest) bool {
 		case was.Kind == "":
 			return has(plan.OpCertAdd, now.Path) || has(plan.OpCAAdd, now.Path)
 		case now.Kind == "":
-			return was.Kind == plan.FileCert && has(plan.OpCertDelete, was.Path) || was.Kind == plan.FileCA && has(plan.OpCADelete, was.Path)
+			deletesCertificate := was.Kind == plan.FileCert && has(plan.OpCertDelete, was.Path)
+			deletesCA := was.Kind == plan.FileCA && has(plan.OpCADelete, was.Path)
+			return deletesCertificate || deletesCA
 		}
 		return was.Kind == now.Kind && (now.Kind == plan.FileConfig || now.Kind == plan.FileMap || now.Kind == plan.FileCert)
 	})

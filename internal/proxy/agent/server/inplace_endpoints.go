@@ -57,7 +57,8 @@ func (a *agent) runOps(ctx context.Context, worker *runtimeapi.Client, staged *f
 func splitAtEndpoints(ops []plan.Operation) (first, rest []plan.Operation) {
 	for _, op := range ops {
 		loadsFile := op.Backend == "" && !strings.HasPrefix(string(op.Kind), "map_")
-		if op.Kind == plan.OpBackendAdd || loadsFile && len(rest) == 0 {
+		isLeadingLoad := loadsFile && len(rest) == 0
+		if op.Kind == plan.OpBackendAdd || isLeadingLoad {
 			first = append(first, op)
 		} else {
 			rest = append(rest, op)

@@ -40,10 +40,13 @@ func (a *agent) checkNewListeners(staged *filestore.Set) error {
 		if slices.Contains(samePort, l.Address) {
 			continue
 		}
-		// Other errors are left to HAProxy. For example, its container may have a capability that the agent lacks.
-		switch err := tryBind(l.Address); {
-		case errors.Is(err, unix.EADDRINUSE) && slices.ContainsFunc(samePort, isInUse):
+		err := tryBind(l.Address)
+		if errors.Is(err, unix.EADDRINUSE) && slices.ContainsFunc(samePort, isInUse) {
 			// The worker does not share the port with the agent, so the conflict may be with the worker itself.
+			continue
+		}
+		// Other errors are left to HAProxy. For example, its container may have a capability that the agent lacks.
+		switch {
 		case errors.Is(err, unix.EADDRINUSE), errors.Is(err, unix.EADDRNOTAVAIL), errors.Is(err, unix.EAFNOSUPPORT), errors.Is(err, unix.EINVAL):
 			return fmt.Errorf("%s:%d: cannot bind %s: %w", api.ConfigPath, l.Line, l.Address, err)
 		}

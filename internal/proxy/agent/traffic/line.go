@@ -85,7 +85,8 @@ func parseDropped(line string) uint64 {
 	number, text, _ := strings.Cut(strings.TrimPrefix(line, levelNotice), " ")
 	text = strings.TrimSuffix(text, "\x00") // HAProxy includes the end of its C string.
 	count, err := strconv.ParseUint(number, 10, 32)
-	if err != nil || text != "event dropped" && text != "events dropped" {
+	reportsDrop := text == "event dropped" || text == "events dropped"
+	if err != nil || !reportsDrop {
 		return 0
 	}
 	return count

@@ -101,7 +101,8 @@ func (m *Metrics) observe(r response) {
 
 // withinLimits returns the owner under which the responses of o are counted.
 func (m *Metrics) withinLimits(o owner) owner {
-	if m.owners[o] != nil || len(m.owners) < maxNamed && m.perNamespace[o.namespace] < maxPerNamespace {
+	hasRoom := len(m.owners) < maxNamed && m.perNamespace[o.namespace] < maxPerNamespace
+	if m.owners[o] != nil || hasRoom {
 		return o
 	}
 	shared := owner{o.namespace, other, other}

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 const (
@@ -241,7 +242,7 @@ func spellingsOf(names []string, r *request) (found []string) {
 // foldName replaces all punctuation with dashes. CGI, PHP and WSGI map X-User, X_User and X.User to one variable.
 func foldName(name string) string {
 	return strings.Map(func(c rune) rune {
-		if c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' {
+		if textutil.IsAlphanumeric(c) {
 			return c
 		}
 		return '-'

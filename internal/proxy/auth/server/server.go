@@ -147,7 +147,9 @@ func (s *Server) applyMethods(ctx context.Context, p *policy.Policy, r *request)
 	}
 	basic := s.basic.check(ctx, p, r)
 	accepted := basic.status == http.StatusOK
-	if p.External == nil || accepted && p.Any || !accepted && !p.Any {
+	alreadyAllowed := accepted && p.Any
+	alreadyDenied := !accepted && !p.Any
+	if p.External == nil || alreadyAllowed || alreadyDenied {
 		return basic
 	}
 	external := s.external.check(ctx, p, r)
