@@ -84,7 +84,8 @@ func (o *options) runChecks(ctx context.Context, attempt func(context.Context) (
 			}
 		}
 		printed = text
-		if checkErr == nil && len(problems) == 0 || !waitForNextPoll(waitCtx) {
+		passed := checkErr == nil && len(problems) == 0
+		if passed || !waitForNextPoll(waitCtx) {
 			return checkErr
 		}
 	}

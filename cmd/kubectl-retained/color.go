@@ -29,8 +29,11 @@ func isTerminal(out io.Writer) bool {
 // enabled reports whether output to out is colored. As no-color.org specifies, a non-empty
 // NO_COLOR disables colors unless the flag overrides it.
 func (c colorMode) enabled(out io.Writer) bool {
+	if c != "auto" {
+		return c == "always"
+	}
 	plain := os.Getenv("NO_COLOR") != "" || os.Getenv("TERM") == "dumb"
-	return c == "always" || c == "auto" && isTerminal(out) && !plain
+	return isTerminal(out) && !plain
 }
 
 // formatDiff prepares a diff for out. Uncolored output that does not go to a terminal is left

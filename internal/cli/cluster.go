@@ -142,9 +142,11 @@ func (c *Cluster) read(ctx context.Context) (*Input, error) {
 	for i := range inventory.Resources {
 		resource := &inventory.Resources[i]
 		err := c.readAll(ctx, in, resource)
+		// NotFound means that the CRD is not installed, so there are no objects.
+		if err == nil || apierrors.IsNotFound(err) {
+			continue
+		}
 		switch {
-		case err == nil, apierrors.IsNotFound(err):
-			// NotFound means that the CRD is not installed, so there are no objects.
 		case apierrors.IsForbidden(err) && resource.Kind != v1alpha1.KindCfg:
 			in.forbiddenKinds[resource.Kind] = true
 		case apierrors.IsForbidden(err):
@@ -315,12 +317,12 @@ func (c *Cluster) findReplacedFiles(ctx context.Context, in *Input) error {
 		resource := ResourceOf(v1alpha1.KindCfg)
 		raw, err := c.GetRaw(ctx, resource.GroupVersion(), cfg.Namespace, resource.Resource, cfg.Name)
 		var current v1alpha1.HAProxyCfg
-		switch {
-		case apierrors.IsNotFound(err), apierrors.IsForbidden(err):
-			// The current references are unknown, so treat all absent files as replaced.
-		case err != nil:
+		// If the current references are unknown, treat all absent files as replaced.
+		referencesUnknown := apierrors.IsNotFound(err) || apierrors.IsForbidden(err)
+		if err != nil && !referencesUnknown {
 			return fmt.Errorf("reading %s %s: %w", resource.Resource, cfg.Name, err)
-		default:
+		}
+		if err == nil {
 			if err := json.Unmarshal(raw, &current); err != nil {
 				return fmt.Errorf("decoding %s %s: %w", resource.Resource, cfg.Name, rawinput.DecodeError(err))
 			}

@@ -157,7 +157,9 @@ func (in *Input) readExport(t *rawinput.Tree, directory string) error {
 	e := &exportedFiles{ObjectKey{v1alpha1.KindCfg, manifest.Namespace, manifest.Checkpoint}, manifest.Secrets, map[string]string{}, manifest.ObservedAt}
 	for name := range t.Files {
 		within, inside := strings.CutPrefix(name, directory+"/")
-		if !inside && directory != "." || !strings.HasPrefix(within, ExportDirectory+"/") { // not an extracted file of this export
+		inExport := inside || directory == "."
+		isExtracted := inExport && strings.HasPrefix(within, ExportDirectory+"/")
+		if !isExtracted {
 			continue
 		}
 		raw, err := t.Read(name)

@@ -57,7 +57,8 @@ func (in *Input) ReadTree(t *rawinput.Tree) error {
 	found := len(exports) > 0
 	for _, file := range t.Names() {
 		inExport := slices.ContainsFunc(exports, func(directory string) bool { return directory == "." || strings.HasPrefix(file, directory+"/") })
-		if inExport || !t.Single && !rawinput.HasExtension(file, rawinput.Extensions) && !rawinput.HasExtension(file, rawinput.Archives) {
+		isInput := t.Single || rawinput.HasExtension(file, rawinput.Extensions) || rawinput.HasExtension(file, rawinput.Archives)
+		if inExport || !isInput {
 			continue
 		}
 		found = true

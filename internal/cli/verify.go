@@ -155,9 +155,11 @@ func (r *Report) checkPointers(cfg *v1alpha1.HAProxyCfg, absence inventory.Absen
 	}
 	others := slices.ContainsFunc(ObjectsOf[*v1alpha1.HAProxyCfg](r.Input, cfg.Namespace), convert.IsCheckpoint)
 	for _, p := range pointers {
+		if r.Input.CheckpointIn(cfg.Namespace, p.Name) != nil {
+			continue
+		}
 		presence := absence(v1alpha1.KindCfg, p.Name, &checkpoint.Meta{})
 		switch {
-		case r.Input.CheckpointIn(cfg.Namespace, p.Name) != nil:
 		case r.Input.onlyFromExports(cfg.Namespace):
 			r.AddNotice(cfg.Namespace, checkpoint.Note, checkpoint.ReasonNotGiven,
 				"%s: status.retainedConfigs: checkpoint %s is not in the export, which contains only one checkpoint", object, display.Quoted(p.Name))

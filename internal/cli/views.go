@@ -137,8 +137,11 @@ func (c *Cluster) Contents(ctx context.Context) (*Report, error) {
 // Report.APIError. It reads them a second time if the result is not acceptable.
 func (c *Cluster) Fleets(ctx context.Context, acceptable func(*Report) bool) (*Report, error) {
 	report, apiErr := c.readViews(ctx)
+	if apiErr == nil || ctx.Err() != nil {
+		return report, apiErr
+	}
 	// If the API is not installed, no role grants access to it, and most users get Forbidden.
-	if apiErr == nil || ctx.Err() != nil || !IsUnavailable(apiErr) && !apierrors.IsForbidden(apiErr) {
+	if !IsUnavailable(apiErr) && !apierrors.IsForbidden(apiErr) {
 		return report, apiErr
 	}
 	report, err := c.verifyWithRetry(ctx, acceptable)
@@ -295,7 +298,10 @@ func (c *Cluster) Records(ctx context.Context, template string) ([]*views.Change
 	records, err := selectViews[views.ChangeRecord](ctx, c, RecordViews, options)
 	// The log of another namespace has valid signatures too.
 	return slices.DeleteFunc(records, func(r *views.ChangeRecord) bool {
-		return r == nil || c.Namespace != "" && r.Namespace != c.Namespace
+		if r == nil {
+			return true
+		}
+		return c.Namespace != "" && r.Namespace != c.Namespace
 	}), err
 }
 

@@ -125,13 +125,14 @@ func File(ctx context.Context, r *cli.Report, ref, path string) ([]byte, error) 
 		return restored.Output.Configuration, nil
 	}
 	for i := range restored.Output.Artifacts {
-		switch a := &restored.Output.Artifacts[i]; {
-		case a.Path != path && a.RuntimePath != path:
-		case IsSensitive(a):
-			return nil, sensitiveFileError(path, restored.DisplayName, a.Family.String())
-		default:
-			return a.Content, nil
+		a := &restored.Output.Artifacts[i]
+		if a.Path != path && a.RuntimePath != path {
+			continue
 		}
+		if IsSensitive(a) {
+			return nil, sensitiveFileError(path, restored.DisplayName, a.Family.String())
+		}
+		return a.Content, nil
 	}
 	return nil, fmt.Errorf("checkpoint %s has no file %s", restored.DisplayName, path)
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"unicode"
 )
 
 // Printable replaces line breaks and terminal control characters with "?". It returns "-" for an
@@ -17,7 +18,8 @@ func Printable(cell string) string {
 		return "-"
 	}
 	return strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0 || r == 0x2028 || r == 0x2029 {
+		isLineSeparator := r == 0x2028 || r == 0x2029
+		if unicode.IsControl(r) || isLineSeparator {
 			return '?'
 		}
 		return r
@@ -54,7 +56,9 @@ func PrintJSON(out io.Writer, value any) error {
 func escapeControls(raw []byte) []byte {
 	var out bytes.Buffer
 	for _, r := range string(raw) {
-		if r >= 0x7f && r < 0xa0 || r == 0xfeff || r == 0xfffe || r == 0xffff {
+		isControl := r >= 0x7f && r < 0xa0
+		isReserved := r == 0xfeff || r == 0xfffe || r == 0xffff
+		if isControl || isReserved {
 			fmt.Fprintf(&out, "\\u%04x", r)
 			continue
 		}

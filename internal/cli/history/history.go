@@ -40,9 +40,18 @@ func (o *Options) includes(r *views.ChangeRecord) bool {
 	if o.Weakened && r.Status.Link.Chain != views.ChainAccess && r.Status.Type != views.ChangeGap {
 		return false
 	}
-	begun := o.Until.IsZero() || !isAfter(r, o.Until) || r.Status.Gap != nil && !r.Status.Gap.From.After(o.Until)
-	begun = begun || isLate(&r.Status) && !r.Status.Reported.Time.After(o.Until)
-	return begun && !r.Status.Time.Time.Before(o.Since) || r.Status.Type == views.ChangeUnverified
+	if r.Status.Type == views.ChangeUnverified {
+		return true
+	}
+	if r.Status.Time.Time.Before(o.Since) {
+		return false
+	}
+	if o.Until.IsZero() || !isAfter(r, o.Until) {
+		return true
+	}
+	gapBeganInTime := r.Status.Gap != nil && !r.Status.Gap.From.After(o.Until)
+	happenedInTime := isLate(&r.Status) && !r.Status.Reported.Time.After(o.Until)
+	return gapBeganInTime || happenedInTime
 }
 
 // Print prints the records of each log, newest first.

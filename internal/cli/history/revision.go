@@ -91,9 +91,10 @@ func findRevision(l *Log, ref string, now time.Time) (*Revision, error) {
 	}
 	found := &Revision{Record: current}
 	switch {
-	case next == nil && now.Sub(at) < recordingDelay:
-		found.Warnings = append(found.Warnings, fmt.Sprintf("a change in the last %s may not be recorded yet", recordingDelay))
 	case next == nil:
+		if now.Sub(at) < recordingDelay {
+			found.Warnings = append(found.Warnings, fmt.Sprintf("a change in the last %s may not be recorded yet", recordingDelay))
+		}
 	case current.Status.Content == nil && next.Status.Checksum == current.Status.Checksum:
 		found.Record = next // the content arrived late
 		if outcome := current.Status.Outcome; outcome == views.OutcomePending || outcome == views.OutcomeRefused {
@@ -135,7 +136,9 @@ func deploymentsAround(l *Log, at time.Time) (current, next *views.ChangeRecord,
 	slices.SortFunc(chain, compareLinks)
 	broken := false
 	for i, r := range chain {
-		broken = broken || isRollback(r) || r.Status.Type == views.ChangeUnverified || i > 0 && r.Status.Link.Sequence != chain[i-1].Status.Link.Sequence+1
+		followsMissing := i > 0 && r.Status.Link.Sequence != chain[i-1].Status.Link.Sequence+1
+		breaksChain := isRollback(r) || r.Status.Type == views.ChangeUnverified || followsMissing
+		broken = broken || breaksChain
 		if r.Status.Type != views.ChangeDeployed {
 			continue
 		}

@@ -94,7 +94,8 @@ func ReadCluster(ctx context.Context, c *cli.Cluster, request *preview.Request) 
 		if o.Kind == "Secret" {
 			return !tried.Has(o)
 		}
-		return servicesErr != nil || scope != "" && o.Namespace != scope
+		outOfScope := scope != "" && o.Namespace != scope
+		return servicesErr != nil || outOfScope
 	}
 	return in, nil
 }

@@ -78,8 +78,10 @@ func (r *manifestReader) readFile(content []byte, source string, isNamed bool) e
 		} else if !rawinput.IsBlank(document) {
 			err = r.readDocument(document, where)
 		}
+		if err == nil {
+			continue
+		}
 		switch {
-		case err == nil:
 		case isNamed || errors.Is(err, rawinput.ErrTooLarge):
 			return fmt.Errorf("%s %w", where, err)
 		case mentionsPreviewedKind.Match(document):
@@ -178,7 +180,8 @@ func (r *manifestReader) readObject(o *unstructured.Unstructured, version, kind,
 	if decode == nil && kind == "Ingress" {
 		return skip("its apiVersion is not networking.k8s.io/v1")
 	}
-	if decode == nil || kind == "Secret" && o.Object["sops"] != nil {
+	isEncrypted := kind == "Secret" && o.Object["sops"] != nil
+	if decode == nil || isEncrypted {
 		return nil
 	}
 	raw, err := json.Marshal(o.Object)

@@ -212,7 +212,8 @@ func writeNode(out *jsontext.Encoder, n *yaml.Node, depth int) error {
 // do not quote a checksum such as 12e4567890123456, which would parse as one.
 func scalarToken(n *yaml.Node) jsontext.Token {
 	const quoted = yaml.DoubleQuotedStyle | yaml.SingleQuotedStyle | yaml.LiteralStyle | yaml.FoldedStyle
-	if n.Style&quoted != 0 || n.Style&yaml.TaggedStyle != 0 && n.Tag == "!!str" {
+	taggedAsString := n.Style&yaml.TaggedStyle != 0 && n.Tag == "!!str"
+	if n.Style&quoted != 0 || taggedAsString {
 		return jsontext.String(n.Value)
 	}
 	switch n.Value {

@@ -110,6 +110,7 @@ func (t *Tree) addDirectory(top, prefix string, seen map[string]bool) error {
 		case err != nil:
 			return err
 		case isMacOSMetadata(name):
+			return nil
 		case info.Mode().IsRegular():
 			t.Files[below] = func() (io.ReadCloser, error) {
 				file, err := os.Open(name)

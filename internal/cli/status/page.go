@@ -161,8 +161,10 @@ func timelineRecords(in *cli.Input, intent *views.DeploymentIntent) (records []*
 
 // needsAttention reports whether a record is about a problem.
 func needsAttention(s *views.ChangeRecordStatus) bool {
-	return slices.Contains([]views.ChangeType{views.ChangeWeakened, views.ChangeTampered, views.ChangeGap, views.ChangeUnverified}, s.Type) ||
-		s.Outcome == views.OutcomeRefused || s.Outcome == views.OutcomeRecovery || s.Condition != nil && s.Condition.Status != metav1.ConditionTrue
+	problemTypes := []views.ChangeType{views.ChangeWeakened, views.ChangeTampered, views.ChangeGap, views.ChangeUnverified}
+	badOutcome := s.Outcome == views.OutcomeRefused || s.Outcome == views.OutcomeRecovery
+	badCondition := s.Condition != nil && s.Condition.Status != metav1.ConditionTrue
+	return slices.Contains(problemTypes, s.Type) || badOutcome || badCondition
 }
 
 // canariesOf returns the running canary, if there is one, followed by the last rejected ones.

@@ -106,8 +106,11 @@ func (s *screen) lasting(start metav1.Time) string {
 
 func (s *screen) addCondition(c metav1.Condition) {
 	verdict := verdictRow{Type: c.Type, Status: string(c.Status)}
+	if c.Status == metav1.ConditionTrue {
+		s.Verdicts = append(s.Verdicts, verdict)
+		return
+	}
 	switch {
-	case c.Status == metav1.ConditionTrue:
 	case isNotReported(c):
 		verdict.Detail = " (" + c.Reason + ")"
 	case isPending(s.intent, c):

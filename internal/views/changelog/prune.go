@@ -114,7 +114,9 @@ func (l Limits) Cuts(usage []Usage, now time.Time) []Cut {
 	candidates := slices.Clone(chains)
 	for total > l.MaxBytes {
 		candidates = slices.DeleteFunc(candidates, func(p *pruning) bool {
-			return byNamespace[p.Fleet.Namespace] <= l.MaxBytes/int64(len(byNamespace)) || len(p.Groups) == 0 && !p.canDropSegment()
+			withinShare := byNamespace[p.Fleet.Namespace] <= l.MaxBytes/int64(len(byNamespace))
+			nothingToPrune := len(p.Groups) == 0 && !p.canDropSegment()
+			return withinShare || nothingToPrune
 		})
 		if len(candidates) == 0 {
 			break

@@ -105,7 +105,9 @@ func LostHead(chains map[views.Chain][]*views.ChangeRecord, chain views.Chain) P
 			}
 			head, signed := signedHeads(r)[chain]
 			i, found := slices.BinarySearchFunc(own, head.Sequence, func(r *views.ChangeRecord, n int64) int { return cmp.Compare(r.Status.Link.Sequence, n) })
-			if signed && (i == len(own) || found && own[i].Status.Problem == "" && PositionOf(own[i]) != head) {
+			removed := i == len(own)
+			replaced := found && own[i].Status.Problem == "" && PositionOf(own[i]) != head
+			if signed && (removed || replaced) {
 				return head
 			}
 		}
@@ -184,8 +186,10 @@ func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, 
 	}
 
 	// 3. Compare with the earlier head. If that record is missing or invalid, step 1 or 2 has said so.
+	if last.Sequence == 0 {
+		return result
+	}
 	switch {
-	case last.Sequence == 0:
 	case last.Sequence > previous.Sequence:
 		report(last.Sequence, ReasonRolledBack, "the chain now ends at record %d; it was truncated or restored from a backup", previous.Sequence)
 	case last.Sequence < pruned:

@@ -237,11 +237,15 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) views.IngressRoute 
 		}
 	}
 	for _, a := range deciding {
-		switch name := a.Namespace + "/" + a.Ingress; {
-		case a.Namespace == e.Namespace && a.Ingress == e.Name, slices.Contains(e.dependencies, name):
-		case a.Namespace == "", len(e.dependencies) == maxDependencies, len(name) > 2*maxNameBytes:
+		name := a.Namespace + "/" + a.Ingress
+		isSelf := a.Namespace == e.Namespace && a.Ingress == e.Name
+		if isSelf || slices.Contains(e.dependencies, name) {
+			continue
+		}
+		exceedsLimits := len(e.dependencies) == maxDependencies || len(name) > 2*maxNameBytes
+		if a.Namespace == "" || exceedsLimits {
 			e.dependsOnAll = true
-		default:
+		} else {
 			e.dependencies = append(e.dependencies, name)
 		}
 	}

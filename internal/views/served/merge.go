@@ -24,7 +24,9 @@ func Merge(uid types.UID, fleets []views.IngressFleet) views.ServedIngressStatus
 	})
 	s := fleets[0].IngressSummary
 	for _, f := range fleets[1:] {
-		if slices.Index(worstStateFirst, f.State) < slices.Index(worstStateFirst, s.State) || f.State == s.State && s.Reason == "" {
+		isWorse := slices.Index(worstStateFirst, f.State) < slices.Index(worstStateFirst, s.State)
+		mayAddReason := f.State == s.State && s.Reason == ""
+		if isWorse || mayAddReason {
 			s.State = f.State
 			s.Reason = f.Reason
 			s.Message = f.Message
