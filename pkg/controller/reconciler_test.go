@@ -442,7 +442,7 @@ func TestQueue_ObjectsAddedBetweenLeadersDoNotAffectOtherTenants(t *testing.T) {
 				s.setSite(fmt.Sprint("tenant/web", i), "faulty")
 			}
 		})
-		s.expectCondition(v1alpha1.ConditionInputsAccepted, "False", "; 5 more. ")
+		s.expectCondition(v1alpha1.ConditionInputsAccepted, "False", "; and 5 more. ")
 		s.expectCondition(v1alpha1.ConditionValidated, "True")
 		pass(time.Minute)
 		checks := s.haproxy.checks.Load()

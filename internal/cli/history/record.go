@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -46,7 +47,7 @@ func RecordDetails(s *views.ChangeRecordStatus) []string {
 			add("cause: ", describeObject(&cause))
 		}
 		if r.OmittedCauses > 0 {
-			add("cause: ", fmt.Sprintf("%d more objects", r.OmittedCauses))
+			add("cause: ", textutil.AndMore(int(r.OmittedCauses))+" objects")
 		}
 		if r.Incomplete && s.Type == views.ChangeWeakened {
 			add("", "further Ingresses are not listed")

@@ -173,7 +173,7 @@ func (s *screen) addHeld() {
 		s.add("held", "%s%s (%s); %s", h.Input, s.lasting(h.Since), h.Reason, effect)
 	}
 	if more := len(held) - len(listed) + int(s.intent.Status.OmittedHeld); more > 0 {
-		s.add("held", "%d more", more)
+		s.add("held", "%s", textutil.AndMore(more))
 	}
 	if slices.ContainsFunc(held, func(h views.HeldChange) bool { return h.Input != "template" }) {
 		s.suggest(heldEventsCommand)
@@ -187,7 +187,7 @@ func (s *screen) addWaiting() {
 		s.add("waiting", "%s has not taken effect", name)
 	}
 	if more := len(waiting) - len(listed) + int(s.intent.Status.OmittedWaiting); more > 0 {
-		s.add("waiting", "%d more", more)
+		s.add("waiting", "%s", textutil.AndMore(more))
 	}
 }
 

@@ -265,12 +265,12 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 		{"changes wait", func(e *fleet) {
 			e.LeaderReport.Waiting = []string{"secrets web/users (deleted)"}
 			e.LeaderReport.OmittedWaiting = 7
-		}, Healthy, []string{"waiting secrets web/users (deleted) has not taken effect waiting 7 more"}},
+		}, Healthy, []string{"waiting secrets web/users (deleted) has not taken effect waiting and 7 more"}},
 		{"1,500 objects are held", func(e *fleet) {
 			for i := range 1500 {
 				e.hold(fmt.Sprint("certificates web/tls-", i))
 			}
-		}, Healthy, []string{"held 1497 more"}},
+		}, Healthy, []string{"held and 1497 more"}},
 		{"the template is newer than the report", func(e *fleet) { e.Template.Generation++ }, HealthUnknown, []string{"Ready Unknown", "Progressing"}},
 		{"the canary failed", func(e *fleet) { e.rejectCanary() }, Unhealthy, []string{"Rendering True", rejection, "override annotation to 2-abc"}},
 		{"the report is stale", func(e *fleet) { e.Reported = fleetTime.Add(-time.Minute) }, HealthUnknown, []string{"Ready Unknown", "ReportMissing"}},

@@ -330,9 +330,7 @@ func (r *Reporter) heldCondition(entries []core.Held) metav1.Condition {
 	for _, e := range entries[:min(len(entries), MaxListedInputs)] {
 		names = append(names, e.Key.String())
 	}
-	if more := len(entries) - len(names); more > 0 {
-		names = append(names, fmt.Sprintf("%d more", more))
-	}
+	names = textutil.Abridge(names, MaxListedInputs, len(entries))
 	first := entries[0]
 	message := fmt.Sprintf("Held: %s. %s: %s", strings.Join(names, "; "), first.Key, textutil.Truncate(cmp.Or(first.Message, first.Reason), MaxMessageBytes))
 	return NewCondition(v1alpha1.ConditionInputsAccepted, false, ReasonHeld, message)
