@@ -135,7 +135,7 @@ func (r *Report) checkUnsupportedKinds() {
 		if _, name, _ := strings.Cut(kind, " "); ResourceOf(name) != nil {
 			state = checkpoint.Unknown
 		}
-		r.AddNotice("", state, checkpoint.ReasonUnsupportedKind, "skipped %d objects of unsupported kind %s", r.Input.unsupportedKinds[kind], display.Quoted(kind))
+		r.AddNotice("", state, checkpoint.ReasonUnsupportedFormat, "skipped %d objects of unsupported kind %s", r.Input.unsupportedKinds[kind], display.Quoted(kind))
 	}
 }
 
@@ -150,7 +150,7 @@ func (r *Report) checkPointers(cfg *v1alpha1.HAProxyCfg, absence inventory.Absen
 	for _, t := range ObjectsOf[*unstructured.Unstructured](r.Input, cfg.Namespace) {
 		root := checkpoint.Template{Namespace: cfg.Namespace, Name: t.GetName(), UID: string(t.GetUID())}
 		if problem := root.OwnerProblem(convert.ControllerOwner(&cfg.ObjectMeta), cfg.Namespace); problem != "" && cfg.Name == checkpoint.OrdinaryName(root.Name) {
-			r.AddNotice(cfg.Namespace, checkpoint.Damaged, checkpoint.ReasonOwnerMismatch, "%s: %s", object, problem)
+			r.AddNotice(cfg.Namespace, checkpoint.Damaged, checkpoint.ReasonMetadataModified, "%s: %s", object, problem)
 		}
 	}
 	others := slices.ContainsFunc(ObjectsOf[*v1alpha1.HAProxyCfg](r.Input, cfg.Namespace), convert.IsCheckpoint)
@@ -170,7 +170,7 @@ func (r *Report) checkPointers(cfg *v1alpha1.HAProxyCfg, absence inventory.Absen
 			reason, message := presence.Reason()
 			r.AddNotice(cfg.Namespace, checkpoint.Unknown, reason, "%s: status.retainedConfigs: checkpoint %s: %s", object, display.Quoted(p.Name), message)
 		default:
-			r.AddNotice(cfg.Namespace, checkpoint.Damaged, checkpoint.ReasonCheckpointMissing,
+			r.AddNotice(cfg.Namespace, checkpoint.Damaged, checkpoint.ReasonObjectMissing,
 				"%s: status.retainedConfigs: expected checkpoint %s, found none", object, display.Quoted(p.Name))
 		}
 	}

@@ -114,7 +114,7 @@ func checkTemplate(ctx context.Context, client dynamic.Interface, name cache.Obj
 		return fmt.Errorf("%w: %s: %s", errRejected, stalled.Reason, stalled.Message)
 	case ready.Status != metav1.ConditionTrue:
 		return fmt.Errorf("%s: %s", ready.Reason, ready.Message)
-	case ready.Reason == string(checkpoint.ReasonScaledToZero) && report.Rendering.IsTrue() && !report.InUse.IsFalse():
+	case ready.Reason == string(fleetstatus.ReasonScaledToZero) && report.Rendering.IsTrue() && !report.InUse.IsFalse():
 		return nil // the generation is not in use until its canary has a pod
 	case !report.InUse.IsTrue():
 		return fmt.Errorf("%s: %s", report.InUse.Reason, report.InUse.Message)

@@ -16,7 +16,6 @@ import (
 	dynamicfake "k8s.io/client-go/dynamic/fake"
 	"k8s.io/client-go/tools/cache"
 
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -30,7 +29,7 @@ type awaitedFleet struct {
 }
 
 func newAwaitedFleet(rejected bool) *awaitedFleet {
-	fine := fleetstatus.True(checkpoint.ReasonReady, "")
+	fine := fleetstatus.True(fleetstatus.ReasonReady, "")
 	f := &awaitedFleet{report: fleetstatus.Report{TemplateUID: "uid", Holder: "leader_suffix", Generation: 2, Rendering: fine, Serving: fine, InUse: fine}}
 	f.template.ObjectMeta = metav1.ObjectMeta{Namespace: "edge", Name: "edge", UID: "uid", Generation: 2}
 	f.template.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue, ObservedGeneration: 2}}
@@ -68,8 +67,8 @@ func TestWait_ReturnsTheVerdict(t *testing.T) {
 		t.Errorf("waiting for a Ready template: %v", err)
 	}
 	idle := newAwaitedFleet(false)
-	idle.template.Status.Conditions[0].Reason = string(checkpoint.ReasonScaledToZero)
-	idle.report.InUse = fleetstatus.Unknown(checkpoint.ReasonProgressing, "")
+	idle.template.Status.Conditions[0].Reason = string(fleetstatus.ReasonScaledToZero)
+	idle.report.InUse = fleetstatus.Unknown(fleetstatus.ReasonProgressing, "")
 	if err := idle.wait(t); err != nil {
 		t.Errorf("waiting for a fleet without proxies: %v", err)
 	}
@@ -90,8 +89,8 @@ func TestWait_IgnoresOutdatedVerdicts(t *testing.T) {
 		"the old leader is terminating": func(f *awaitedFleet) { f.leader.DeletionTimestamp = new(metav1.Now()) },
 		"the old leader is gone":        func(f *awaitedFleet) { f.leader.Name = "successor" },
 		"the new leader is starting": func(f *awaitedFleet) {
-			f.report.Rendering = fleetstatus.Unknown(checkpoint.ReasonLeaderChanging, "")
-			f.report.InUse = fleetstatus.Unknown(checkpoint.ReasonProgressing, "")
+			f.report.Rendering = fleetstatus.Unknown(fleetstatus.ReasonProgressing, "")
+			f.report.InUse = fleetstatus.Unknown(fleetstatus.ReasonProgressing, "")
 		},
 		"the report is older":        func(f *awaitedFleet) { f.report.Generation-- },
 		"the conditions are older":   func(f *awaitedFleet) { f.template.Status.Conditions[0].ObservedGeneration-- },

@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
@@ -21,7 +21,7 @@ import (
 
 // reasonTermRefused means that LeaderElected is False: a controller is running but cannot
 // become the leader, for example because it cannot write a Lease.
-const reasonTermRefused = string(checkpoint.ReasonTermRefused)
+const reasonTermRefused = string(fleetstatus.ReasonNoLeader)
 
 // headStart is how long a replica that remembers no certificates leaves the election of a recreated template to the
 // others. The previous leader remembers the served certificates, whose checkpoints are deleted with the template.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/store"
@@ -151,7 +152,7 @@ func TestRecovery_ListedServersNeedCheckpoint(t *testing.T) {
 			if status := s.verify().Intents[0].Status; !meta.IsStatusConditionFalse(status.Conditions, views.ConditionRecoverable) {
 				t.Errorf("the view's state is %s, want Recoverable to be False", status.State)
 			}
-			s.expectRefused(s.recoverPod(), checkpoint.ReasonIntentOutranCheckpoint)
+			s.expectRefused(s.recoverPod(), fleetstatus.ReasonNoCheckpoint)
 		})
 	}
 }

@@ -56,14 +56,14 @@ func TestReport_IsNeitherServingNorRecoverableWithoutSender(t *testing.T) {
 		})
 		added := s.addProxy()
 		pass(time.Minute)
-		expect(checkpoint.ReasonEndpointsStale, checkpoint.ReasonEndpointsUnavailable)
+		expect(fleetstatus.ReasonEndpointsStale, fleetstatus.ReasonEndpointsUnavailable)
 		if loaded := added.loaded(); len(loaded) > 0 {
 			t.Errorf("the new pod loaded %q without endpoints", loaded)
 		}
 
 		s.server.Hooks(fakeapi.Hooks{})
 		pass(2 * time.Minute)
-		expect(checkpoint.ReasonProxiesCurrent, checkpoint.ReasonRecoverable)
+		expect(fleetstatus.ReasonAsExpected, fleetstatus.ReasonRecoverable)
 		s.rollOut("shop", promptly)
 		s.expectNothingHeld()
 	})

@@ -106,7 +106,7 @@ func TestRecoveryController_StartsPodsWhileNoControllerLeads(t *testing.T) {
 				}
 				s.expectWrites("events", "leases")
 				s.expectWarning(selection.EventActive, "NoLeader")
-				s.expectRehearsal(checkpoint.ReasonRecoverable)
+				s.expectRehearsal(fleetstatus.ReasonRecoverable)
 
 				s.restart()
 				s.expectTags("two")
@@ -159,7 +159,7 @@ func TestRecoveryController_OnlyRehearsesWhileNoPodWaits(t *testing.T) {
 		s.stopLeader()
 		before := s.intent()
 		pass(12 * time.Second)
-		s.expectRehearsal(checkpoint.ReasonRecoverable)
+		s.expectRehearsal(fleetstatus.ReasonRecoverable)
 		pass(2 * time.Minute)
 		if diff := cmp.Diff(before, s.intent()); diff != "" {
 			t.Errorf("intent (-want +got):\n%s", diff)
@@ -179,7 +179,7 @@ func TestRecoveryController_IsNoController(t *testing.T) {
 		p := s.start(recoveryName, recoveryOnly)
 		pass(time.Minute)
 		s.expectHistory()
-		s.expectRehearsal(checkpoint.ReasonNoIntent)
+		s.expectRehearsal(fleetstatus.ReasonNoIntent)
 		if leases := s.server.Objects("leases"); len(leases) != 1 {
 			t.Errorf("Leases without an intent: %v, want only the report", leases)
 		}
@@ -211,15 +211,15 @@ func TestRecoveryController_BacksOffAfterRefusal(t *testing.T) {
 		if terms := s.intent().Epoch - epoch; terms < 2 || terms > 7 || len(pod.loaded()) > 0 {
 			t.Errorf("the pod loaded %q in %d terms, want nothing in 2 to 7", pod.loaded(), terms)
 		}
-		s.expectWarning(selection.EventUnavailable, string(checkpoint.ReasonCheckFailed))
-		s.expectRehearsal(checkpoint.ReasonCheckFailed)
+		s.expectWarning(selection.EventUnavailable, string(fleetstatus.ReasonCheckFailed))
+		s.expectRehearsal(fleetstatus.ReasonCheckFailed)
 
 		s.haproxy.verdict.Store(nil)
 		pass(90 * time.Second)
 		if len(pod.loaded()) != 1 {
 			t.Errorf("the pod loaded %q after the repair, want the checkpoint", pod.loaded())
 		}
-		s.expectRehearsal(checkpoint.ReasonRecoverable)
+		s.expectRehearsal(fleetstatus.ReasonRecoverable)
 	})
 }
 
@@ -234,7 +234,7 @@ func TestRecoveryController_RefusesOlderCheckpoint(t *testing.T) {
 		if len(pod.loaded()) > 0 {
 			t.Errorf("the pod loaded %q, want nothing", pod.loaded())
 		}
-		s.expectRehearsal(checkpoint.ReasonIntentOutranCheckpoint)
+		s.expectRehearsal(fleetstatus.ReasonNoCheckpoint)
 	})
 }
 
@@ -299,9 +299,9 @@ func TestRecoveryController_ReportsThatItCannotReadEndpoints(t *testing.T) {
 		s.failRequests(errors.New("unavailable"), func(c fakeapi.Call) bool { return c.Resource == "endpointslices" })
 		s.start(recoveryName, recoveryOnly)
 		pass(time.Minute)
-		s.expectRehearsal(checkpoint.ReasonEndpointsUnavailable)
+		s.expectRehearsal(fleetstatus.ReasonEndpointsUnavailable)
 		s.server.Hooks(fakeapi.Hooks{})
 		pass(2 * time.Minute)
-		s.expectRehearsal(checkpoint.ReasonRecoverable)
+		s.expectRehearsal(fleetstatus.ReasonRecoverable)
 	})
 }

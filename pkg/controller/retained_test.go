@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
@@ -58,7 +58,7 @@ func TestRetained_IsFalseWhileStrictModeHoldsReceipt(t *testing.T) {
 		s.deployWithoutCheckpoint()
 		s.blockRendering()
 		pass(2 * time.Minute)
-		s.expectCondition(v1alpha1.ConditionRetained, "False "+status.ReasonNotRetained, string(checkpoint.ReasonIntentOutranCheckpoint))
+		s.expectCondition(v1alpha1.ConditionRetained, "False "+status.ReasonNotRetained, string(fleetstatus.ReasonNoCheckpoint))
 
 		// The next render releases the latch, although its output is unchanged.
 		held := s.intent().Checksum
@@ -79,7 +79,7 @@ func TestRetained_BlockedLeaderCorrectsConditionOfPredecessor(t *testing.T) {
 				s.crashLeader()
 				s.expectCondition(v1alpha1.ConditionRetained, "True")
 				s.recoverPod()
-				s.expectCondition(v1alpha1.ConditionRetained, "False "+status.ReasonNotRetained, string(checkpoint.ReasonIntentOutranCheckpoint))
+				s.expectCondition(v1alpha1.ConditionRetained, "False "+status.ReasonNotRetained, string(fleetstatus.ReasonNoCheckpoint))
 			})
 		})
 	}

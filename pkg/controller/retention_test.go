@@ -41,7 +41,7 @@ func TestRetention_ReportsTamperingInEvents(t *testing.T) {
 		pass(2 * time.Minute)
 		in.newest()
 		for reason, want := range map[string]string{status.EventDamaged: "written by kubectl-edit at ", status.EventRepaired: "verified again"} {
-			if got := in.warnings(reason); len(got) != 1 || !strings.Contains(got[0], "file maps/hosts.map: ChecksumMismatch") || !strings.Contains(got[0], want) {
+			if got := in.warnings(reason); len(got) != 1 || !strings.Contains(got[0], "file maps/hosts.map: ContentModified") || !strings.Contains(got[0], want) {
 				t.Errorf("events %s: %q, want one with the cause and %q", reason, got, want)
 			}
 		}

@@ -57,7 +57,7 @@ func (s *scenario) expectVerdicts(want string) {
 	}
 }
 
-const healthyVerdicts = "Rendering ProxiesCurrent Ready"
+const healthyVerdicts = "Rendering AsExpected Ready"
 
 func kstatusOf(t testing.TB, tree map[string]any) kstatus.Status {
 	t.Helper()
@@ -156,7 +156,7 @@ func TestReport_SaysThatIntentCannotBeWritten(t *testing.T) {
 			pass(2 * time.Second)
 		}
 		s.expectCondition(v1alpha1.ConditionReady, "False IntentNotRecorded", "denied by a policy")
-		s.expectVerdicts("IntentNotRecorded ProxiesCurrent Ready")
+		s.expectVerdicts("IntentNotRecorded AsExpected Ready")
 
 		s.server.Hooks(fakeapi.Hooks{})
 		pass(time.Minute)

@@ -32,8 +32,8 @@ var conditionParts = []conditionPart{
 	{name: "template reasons", column: "Reason", constants: `^internal/render/|^pkg/controller/`},
 	{name: "canary reasons", column: "Reason", constants: `^internal/stored/fencing/canary.go`},
 	{name: "verification reasons", column: "Reason", constants: `^internal/stored/checkpoint/reasons.go`, grouped: true},
-	{name: "view reasons", column: "Reason", constants: `^internal/stored/checkpoint/`, grouped: true},
-	{name: "change log reasons", column: "Reason", constants: `^internal/(changelog|apiserver/(recorder|logstore))/`},
+	{name: "view reasons", column: "Reason", constants: `^internal/stored/fleetstatus/`, grouped: true},
+	{name: "change log reasons", column: "Reason", constants: `^internal/(views/changelog|apiserver/(recorder|logstore))/`},
 	{name: "plugin reasons", column: "Reason", constants: `^internal/cli/`},
 }
 
@@ -139,7 +139,7 @@ func conditionConstants(t *testing.T) []conditionConstant {
 }
 
 // constantValue returns the value of a string literal, or of a conversion such as
-// string(checkpoint.ReasonTermRefused). It returns "" for other expressions.
+// string(fleetstatus.ReasonNoLeader). It returns "" for other expressions.
 func constantValue(t *testing.T, expr ast.Expr) string {
 	t.Helper()
 	if conversion, ok := expr.(*ast.CallExpr); ok && len(conversion.Args) == 1 {

@@ -8,8 +8,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 )
 
 // notReadyGrace is how long an unreachable pod must have been not Ready before recovery may ignore
@@ -57,7 +57,7 @@ func (s *schedule) checkUnreachablePods(result *fencing.Rehearsal) {
 		}
 		a.mu.Unlock()
 	}
-	if len(blocking) > 0 && result.Answer == fencing.RehearsalTrue || len(blocking) == 0 && result.Reason == string(checkpoint.ReasonPodUnreachable) {
+	if len(blocking) > 0 && result.Answer == fencing.RehearsalTrue || len(blocking) == 0 && result.Reason == string(fleetstatus.ReasonPodUnreachable) {
 		s.violate(invariantRehearsal, "the rehearsal result is %s (%s), but the unreachable pods that must block are %v", result.Answer, result.Reason, blocking)
 	}
 }

@@ -208,7 +208,7 @@ func (w *world) setDamage(reason checkpoint.Reason) {
 		if !intact {
 			w.state.Damage = append(w.state.Damage, inventory.Damage{
 				Object: inventory.File{Kind: checkpoint.KindMapFile, Name: "hosts"}, Path: hostsMap, Within: within,
-				Reason: string(reason), Writers: "kubectl", Deleted: reason == checkpoint.ReasonChildMissing,
+				Reason: string(reason), Writers: "kubectl", Deleted: reason == checkpoint.ReasonObjectMissing,
 			})
 		}
 	}
@@ -218,7 +218,7 @@ func (w *world) setDamage(reason checkpoint.Reason) {
 func TestTampered_RecordsDamageThatIsRepairedAtOnce(t *testing.T) {
 	inWorld(t, func(w *world) {
 		for reason, summary := range map[checkpoint.Reason]string{
-			checkpoint.ReasonChecksumMismatch: "map hosts.map was modified", checkpoint.ReasonChildMissing: "map hosts.map was deleted",
+			checkpoint.ReasonContentModified: "map hosts.map was modified", checkpoint.ReasonObjectMissing: "map hosts.map was deleted",
 		} {
 			w.setDamage(reason)
 			w.setDamage("")
@@ -231,7 +231,7 @@ func TestTampered_RecordsDamageThatIsRepairedAtOnce(t *testing.T) {
 
 func TestTampered_IgnoresGarbageCollection(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.setDamage(checkpoint.ReasonChildMissing)
+		w.setDamage(checkpoint.ReasonObjectMissing)
 		w.after(time.Second)
 		w.state.Damage = nil
 		w.state.Intact = nil
@@ -249,10 +249,10 @@ func TestHealth_IgnoresMomentsAndTenants(t *testing.T) {
 		set(views.ConditionRendering, metav1.ConditionTrue, "Rendering")
 		w.want()
 		w.status.State = views.IntentPending
-		set(views.ConditionRecoverable, metav1.ConditionFalse, "NotCheckpointed")
+		set(views.ConditionRecoverable, metav1.ConditionFalse, "NoCheckpoint")
 		w.want()
 		w.status.State = views.IntentUnrecoverable
-		w.want("Health NotCheckpointed")
+		w.want("Health NoCheckpoint")
 
 		w.status.StartFrom = string(fleetstatus.SourceProvenInputs)
 		w.status.Held = []views.HeldChange{{Input: "ingresses web/pay"}}
@@ -270,8 +270,8 @@ func TestRecorder_RestartBridgesChangesAndRepeatsNothing(t *testing.T) {
 		drift := fleetstatus.Drift{Pod: "proxy-1", PodUID: "p1", Found: time.Now()}
 		w.state.Drift = []fleetstatus.Drift{drift}
 		w.status.Conditions = []metav1.Condition{{Type: views.ConditionServing, Status: metav1.ConditionFalse, Reason: "NoPods"}}
-		w.setDamage(checkpoint.ReasonChecksumMismatch)
-		w.want("Deployed to-a [a]", "Tampered ChecksumMismatch kubectl", "Tampered Drift", "Health NoPods")
+		w.setDamage(checkpoint.ReasonContentModified)
+		w.want("Deployed to-a [a]", "Tampered ContentModified kubectl", "Tampered Drift", "Health NoPods")
 		w.after(10 * time.Minute)
 
 		w.stop()
@@ -313,7 +313,7 @@ func TestRecorder_KilledAtEachWriteLosesNoChange(t *testing.T) {
 			}))
 			w.deploy("b")
 			damagedAt := time.Now()
-			w.setDamage(checkpoint.ReasonChecksumMismatch)
+			w.setDamage(checkpoint.ReasonContentModified)
 			w.after(time.Second)
 			w.setDamage("")
 			w.after(5 * time.Minute)

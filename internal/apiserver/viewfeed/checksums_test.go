@@ -248,7 +248,7 @@ func TestChecksums_RejectsSecretThatIsReplacedWithoutAnEvent(t *testing.T) {
 		advance(retryMax)
 		p.expect(recoverableStatus)
 		p.put(replaced)
-		p.expect(damaged("ChecksumMismatch"))
+		p.expect(damaged("ContentModified"))
 	})
 }
 

@@ -147,7 +147,7 @@ func TestFeed_DetectsTamperedFileAndRepair(t *testing.T) {
 		before := p.cluster.gets
 		version := p.checkpoint().ResourceVersion
 		p.put(p.fixture.tampered())
-		p.expect(damaged("ChecksumMismatch"))
+		p.expect(damaged("ContentModified"))
 		v := p.checkpoint()
 		if v.ResourceVersion == version {
 			t.Errorf("the verdict changed, but the resource version is still %s", version)
@@ -216,10 +216,10 @@ func TestFeed_DetectsModifiedObjectAndRepair(t *testing.T) {
 		original, modified object
 		want               viewStatus
 	}{
-		"certificate":   {f.certificate, altered(f.certificate, func(s *corev1.Secret) { s.Data[v1alpha1.SecretKeyCertificate][40] ^= 1 }), damaged("ChecksumMismatch")},
-		"configuration": {f.checkpoint, altered(f.checkpoint, func(c *v1alpha1.HAProxyCfg) { c.Spec.Content += "# added\n" }), damaged("PlanDigestMismatch")},
+		"certificate":   {f.certificate, altered(f.certificate, func(s *corev1.Secret) { s.Data[v1alpha1.SecretKeyCertificate][40] ^= 1 }), damaged("ContentModified")},
+		"configuration": {f.checkpoint, altered(f.checkpoint, func(c *v1alpha1.HAProxyCfg) { c.Spec.Content += "# added\n" }), damaged("ContentModified")},
 		// The watch reports a deletion, but the Secret is not missing.
-		"label of a Secret": {f.certificate, f.unlabeledCertificate(), damaged("SecretMalformed")},
+		"label of a Secret": {f.certificate, f.unlabeledCertificate(), damaged("ContentModified")},
 		"terminating output": {
 			f.ordinary, altered(f.ordinary, func(c *v1alpha1.HAProxyCfg) { c.DeletionTimestamp = new(metav1.Unix(1, 0)) }),
 			viewStatus{"True", "Verified", "False", "Terminating"},
@@ -294,7 +294,7 @@ func TestFeed_EvaluatesOnlyDependentViews(t *testing.T) {
 func TestFeed_DeletedAndRestoredFile(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
 		p.remove(p.fixture.page)
-		p.expect(damaged("ChildMissing"))
+		p.expect(damaged("ObjectMissing"))
 		p.put(p.fixture.page)
 		p.expect(recoverableStatus)
 		p.remove(p.fixture.checkpoint)
@@ -355,13 +355,13 @@ func TestFeed_CatchesUpAfterBrokenWatches(t *testing.T) {
 		p.cluster.breakWatches()
 		p.cluster.put(p.fixture.tampered())
 		advance(time.Minute)
-		p.expect(damaged("ChecksumMismatch"))
+		p.expect(damaged("ContentModified"))
 
 		p.cluster.breakWatches()
 		p.cluster.remove(p.fixture.page)
 		p.cluster.put(p.fixture.hosts)
 		advance(time.Minute)
-		p.expect(damaged("ChildMissing"))
+		p.expect(damaged("ObjectMissing"))
 	})
 }
 
@@ -431,6 +431,6 @@ func TestFeed_IntentChangeDoesNotVerifyAgain(t *testing.T) {
 		ordinary := p.fixture.ordinary.DeepCopy()
 		ordinary.Status.RetainedConfigs[0].UID = "another"
 		p.put(ordinary)
-		p.expect(damaged("PointerMismatch"))
+		p.expect(damaged("ContentModified"))
 	})
 }

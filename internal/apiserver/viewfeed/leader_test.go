@@ -51,7 +51,7 @@ func TestFeed_RefusedTermIsNotRecoverable(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
 		refused := p.fixture.template.DeepCopy()
 		refused.Object["status"] = map[string]any{"conditions": []any{map[string]any{
-			"type": v1alpha1.ConditionLeaderElected, "status": "False", "reason": "TermRefused", "lastTransitionTime": "2026-03-01T12:00:00Z",
+			"type": v1alpha1.ConditionLeaderElected, "status": "False", "reason": "NoLeader", "lastTransitionTime": "2026-03-01T12:00:00Z",
 		}}}
 		p.put(refused)
 		p.expect(recoverableStatus)

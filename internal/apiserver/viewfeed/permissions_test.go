@@ -33,7 +33,7 @@ func TestFeed_WithoutSecretsReportsCertificatesAsUnknown(t *testing.T) {
 			t.Errorf("%d live reads", p.cluster.gets)
 		}
 		p.put(p.fixture.tampered())
-		p.expect(damaged("ChecksumMismatch"))
+		p.expect(damaged("ContentModified"))
 	})
 }
 
@@ -51,7 +51,7 @@ func TestFeed_FetchesUnlabeledSecret(t *testing.T) {
 
 		p.cluster.remove(p.fixture.certificate)
 		advance(recheckInterval + time.Second)
-		p.expect(damaged("ChildMissing"))
+		p.expect(damaged("ObjectMissing"))
 	})
 }
 
@@ -149,6 +149,6 @@ func TestFeed_FindsUnlabeledSecretAfterPermissionIsRestored(t *testing.T) {
 		p.put(p.fixture.unlabeledCertificate())
 		p.cluster.setError(v1alpha1.KindSecret, nil)
 		advance(time.Minute)
-		p.expect(damaged("SecretMalformed"))
+		p.expect(damaged("ContentModified"))
 	})
 }

@@ -105,7 +105,7 @@ func (p *pipeline) publish(setID, hosts string) *ordinarySet {
 }
 
 // expectPublished checks the status and reason of the Published condition, and the set ID in
-// status.published, which is "none" if that field is absent.
+// status.published, which is "none" if that field is absent. Text after a colon in want is a part of the message.
 func (p *pipeline) expectPublished(want, wantSetID string) {
 	p.Helper()
 	status := p.intent().Status
@@ -114,7 +114,8 @@ func (p *pipeline) expectPublished(want, wantSetID string) {
 		setID = status.Published.SetID
 	}
 	c := inventory.FindCondition(status.Conditions, views.ConditionPublished)
-	if got := fmt.Sprintf("%s %s", c.Status, c.Reason); got != want || setID != wantSetID {
+	wantReason, detail, _ := strings.Cut(want, ": ")
+	if got := fmt.Sprintf("%s %s", c.Status, c.Reason); got != wantReason || !strings.Contains(c.Message, detail) || setID != wantSetID {
 		p.Errorf("Published = %s (%s) with set %q, want %s with set %q", got, c.Message, setID, want, wantSetID)
 	}
 }
@@ -159,23 +160,23 @@ func TestPublished_VerifiesEveryChild(t *testing.T) {
 		{"valid", contentID, func(*ordinarySet) {}, publishedTrue},
 		{"no files", contentID, func(s *ordinarySet) { *s.refs() = v1alpha1.AuxiliaryFileReferences{SetID: contentID} }, publishedTrue},
 		{"publication suffix", contentID, func(s *ordinarySet) { s.hosts.Name += "-x"; s.refs().MapFiles[0].Name += "-x" }, publishedTrue},
-		{"longer digest", contentID, func(s *ordinarySet) { s.hosts.Name += "0"; s.refs().MapFiles[0].Name += "0" }, "False ChildNameMismatch"},
-		{"map modified", contentID, func(s *ordinarySet) { s.hosts.Spec.Entries = "x" }, "False ChecksumMismatch"},
-		{"general file modified", contentID, func(s *ordinarySet) { s.page.Spec.Content = "x" }, "False ChecksumMismatch"},
-		{"crt-list modified", contentID, func(s *ordinarySet) { s.list.Spec.Entries = "x" }, "False ChecksumMismatch"},
+		{"longer digest", contentID, func(s *ordinarySet) { s.hosts.Name += "0"; s.refs().MapFiles[0].Name += "0" }, "False ContentModified: digest in metadata.name"},
+		{"map modified", contentID, func(s *ordinarySet) { s.hosts.Spec.Entries = "x" }, "False ContentModified: checksum: expected"},
+		{"general file modified", contentID, func(s *ordinarySet) { s.page.Spec.Content = "x" }, "False ContentModified: checksum: expected"},
+		{"crt-list modified", contentID, func(s *ordinarySet) { s.list.Spec.Entries = "x" }, "False ContentModified: checksum: expected"},
 		{"content and checksum modified", contentID, func(s *ordinarySet) {
 			s.hosts.Spec.Entries = "x"
 			s.hosts.Spec.Checksum = checkpoint.FileChecksum([]byte("x"))
-		}, "False ChildNameMismatch"},
-		{"directory modified", contentID, func(s *ordinarySet) { s.hosts.Spec.Path = "other/hosts.map" }, "False ChildNameMismatch"},
-		{"CA role modified", contentID, func(s *ordinarySet) { s.page.Spec.CAFile = true }, "False ChildNameMismatch"},
-		{"label removed", contentID, func(s *ordinarySet) { s.hosts.Labels = nil }, "False ChildLabelMismatch"},
+		}, "False ContentModified: digest in metadata.name"},
+		{"directory modified", contentID, func(s *ordinarySet) { s.hosts.Spec.Path = "other/hosts.map" }, "False ContentModified: digest in metadata.name"},
+		{"CA role modified", contentID, func(s *ordinarySet) { s.page.Spec.CAFile = true }, "False ContentModified: digest in metadata.name"},
+		{"label removed", contentID, func(s *ordinarySet) { s.hosts.Labels = nil }, "False MetadataModified: label runtime-config"},
 		{"terminating", contentID, func(s *ordinarySet) { s.hosts.DeletionTimestamp = new(metav1.Unix(1, 0)) }, "False Terminating"},
-		{"future format", "content-sha512:1", func(*ordinarySet) {}, "Unknown UnsupportedSetID"},
-		{"future list", contentID, func(s *ordinarySet) { s.refs().Unsupported = []string{"luaFiles"} }, "Unknown UnsupportedFamily"},
+		{"future format", "content-sha512:1", func(*ordinarySet) {}, "Unknown UnsupportedFormat: setID: expected prefix"},
+		{"future list", contentID, func(s *ordinarySet) { s.refs().Unsupported = []string{"luaFiles"} }, "Unknown UnsupportedFormat: unknown list"},
 		{"too many files", contentID, func(s *ordinarySet) {
 			s.refs().MapFiles = make([]v1alpha1.FileReference, checkpoint.MaxFiles)
-		}, "False TooManyFiles"},
+		}, "False TooLarge: references"},
 	})
 }
 
@@ -190,7 +191,7 @@ func TestPublished_DecompressesBeforeHashing(t *testing.T) {
 		p.expectPublished(publishedTrue, contentID)
 		s.hosts.Spec.Compressed = false
 		p.put(s.hosts)
-		p.expectPublished("False ChecksumMismatch", contentID)
+		p.expectPublished("False ContentModified: checksum: expected", contentID)
 	})
 }
 
@@ -198,17 +199,17 @@ func TestPublished_RejectsMissingMalformedAndAliasedChildren(t *testing.T) {
 	var tests []publishedCase
 	for _, id := range []string{contentID, olderID, legacyID} {
 		for _, tc := range []publishedCase{
-			{"map missing", id, func(s *ordinarySet) { s.hosts.Name = "other" }, "False ChildMissing"},
-			{"Secret missing", id, func(s *ordinarySet) { s.ca.Name = "other" }, "False ChildMissing"},
+			{"map missing", id, func(s *ordinarySet) { s.hosts.Name = "other" }, "False ObjectMissing: does not exist"},
+			{"Secret missing", id, func(s *ordinarySet) { s.ca.Name = "other" }, "False ObjectMissing: does not exist"},
 			{"two missing", id, func(s *ordinarySet) {
 				s.hosts.Name = "other"
 				s.ca.Name = "other"
-			}, "False ChildMissing"},
-			{"invalid compression", id, func(s *ordinarySet) { s.list.Spec.Compressed = true }, "False ContentUnreadable"},
-			{"empty with content", id, func(s *ordinarySet) { s.page.Spec.Empty = true }, "False EmptyMismatch"},
-			{"certificate as CA", id, func(s *ordinarySet) { s.refs().SSLCaFiles = s.refs().SSLCertificates }, "False DuplicateReference"},
-			{"wrong kind", id, func(s *ordinarySet) { s.refs().MapFiles[0].Kind = v1alpha1.KindSecret }, "False ReferenceInvalid"},
-			{"other namespace", id, func(s *ordinarySet) { s.refs().MapFiles[0].Namespace = "other" }, "False ReferenceInvalid"},
+			}, "False ObjectMissing: does not exist"},
+			{"invalid compression", id, func(s *ordinarySet) { s.list.Spec.Compressed = true }, "False ContentModified: content: "},
+			{"empty with content", id, func(s *ordinarySet) { s.page.Spec.Empty = true }, "False ContentModified: spec.empty"},
+			{"certificate as CA", id, func(s *ordinarySet) { s.refs().SSLCaFiles = s.refs().SSLCertificates }, "False ContentModified: referenced twice"},
+			{"wrong kind", id, func(s *ordinarySet) { s.refs().MapFiles[0].Kind = v1alpha1.KindSecret }, "False ContentModified: the reference must name"},
+			{"other namespace", id, func(s *ordinarySet) { s.refs().MapFiles[0].Namespace = "other" }, "False ContentModified: the reference must name"},
 			{"implicit namespace", id, func(s *ordinarySet) { s.refs().MapFiles[0].Namespace = "" }, publishedTrue},
 		} {
 			tc.name = checkpoint.FormatOf(id).String() + "/" + tc.name
@@ -229,14 +230,14 @@ func TestPublished_BindsSecretsByMetadataOnly(t *testing.T) {
 			s.certificate.Data = s.sealed.Data
 			s.sealed.Data = s.ca.Data
 		}, publishedTrue},
-		{"checksum modified", contentID, func(s *ordinarySet) { s.certificate.Annotations[v1alpha1.AnnotationChecksum] += "0" }, "False ChildNameMismatch"},
-		{"seal modified", contentID, func(s *ordinarySet) { s.sealed.Annotations[v1alpha1.AnnotationChecksum] += "0" }, "False ChildNameMismatch"},
-		{"path modified", contentID, func(s *ordinarySet) { s.ca.Annotations[v1alpha1.AnnotationAuxiliaryPath] = "x" }, "False ChildNameMismatch"},
-		{"role modified", contentID, func(s *ordinarySet) { s.ca.Labels[v1alpha1.LabelType] = v1alpha1.SecretTypeCertificate }, "False FamilyMismatch"},
+		{"checksum modified", contentID, func(s *ordinarySet) { s.certificate.Annotations[v1alpha1.AnnotationChecksum] += "0" }, "False ContentModified: digest in metadata.name"},
+		{"seal modified", contentID, func(s *ordinarySet) { s.sealed.Annotations[v1alpha1.AnnotationChecksum] += "0" }, "False ContentModified: digest in metadata.name"},
+		{"path modified", contentID, func(s *ordinarySet) { s.ca.Annotations[v1alpha1.AnnotationAuxiliaryPath] = "x" }, "False ContentModified: digest in metadata.name"},
+		{"role modified", contentID, func(s *ordinarySet) { s.ca.Labels[v1alpha1.LabelType] = v1alpha1.SecretTypeCertificate }, "False ContentModified: labeled as family"},
 		{"lists swapped", contentID, func(s *ordinarySet) {
 			s.refs().SSLCaFiles, s.refs().SSLCertificates = s.refs().SSLCertificates, s.refs().SSLCaFiles
-		}, "False FamilyMismatch"},
-		{"not watched", contentID, func(s *ordinarySet) { s.ca.Labels = nil }, "False ChildMissing"},
+		}, "False ContentModified: labeled as family"},
+		{"not watched", contentID, func(s *ordinarySet) { s.ca.Labels = nil }, "False ObjectMissing: does not exist"},
 	})
 }
 
@@ -249,13 +250,13 @@ func TestPublished_OlderFormatsKeepTheirChecks(t *testing.T) {
 	runPublishedCases(t, []publishedCase{
 		{"set ID", olderID, func(*ordinarySet) {}, publishedTrue},
 		{"set ID does not cover content", olderID, func(s *ordinarySet) { s.hosts.Spec.Entries = "x" }, publishedTrue},
-		{"map of another set", olderID, func(s *ordinarySet) { annotate("sha256:2", s.hosts) }, "False ChildSetMismatch"},
-		{"Secret of no set", olderID, func(s *ordinarySet) { annotate("", s.ca) }, "False ChildSetMismatch"},
-		{"all of another set", olderID, func(s *ordinarySet) { annotate("sha256:2", s.all()[:6]...) }, "False ChildSetMismatch"},
+		{"map of another set", olderID, func(s *ordinarySet) { annotate("sha256:2", s.hosts) }, "False ContentModified: auxiliary-set-id"},
+		{"Secret of no set", olderID, func(s *ordinarySet) { annotate("", s.ca) }, "False ContentModified: auxiliary-set-id"},
+		{"all of another set", olderID, func(s *ordinarySet) { annotate("sha256:2", s.all()[:6]...) }, "False ContentModified: auxiliary-set-id"},
 		{"updated in place before the commit", olderID, func(s *ordinarySet) { annotate("sha256:2", s.cfg, s.hosts) }, "Unknown Uncommitted"},
 		{"legacy", legacyID, func(*ordinarySet) {}, publishedTrue},
 		{"legacy with one set", legacyID, func(s *ordinarySet) { annotate("sha256:2", s.all()[:6]...) }, publishedTrue},
-		{"legacy with two sets", legacyID, func(s *ordinarySet) { annotate("sha256:2", s.page) }, "False ChildSetMismatch"},
+		{"legacy with two sets", legacyID, func(s *ordinarySet) { annotate("sha256:2", s.page) }, "False ContentModified: auxiliary-set-id"},
 	})
 }
 
@@ -271,9 +272,9 @@ func TestPublished_KeepsPreviousSetWhileReplacementIsIncomplete(t *testing.T) {
 		p.put(next.cfg)
 		p.expectPublished("Unknown Verifying", contentID)
 		advance(maxStreamLag)
-		p.expectPublished("False ChildMissing", contentID)
+		p.expectPublished("False ObjectMissing: does not exist", contentID)
 		p.put(altered(next.hosts, func(o *v1alpha1.HAProxyMapFile) { o.Spec.Entries = "x" }))
-		p.expectPublished("False ChecksumMismatch", contentID)
+		p.expectPublished("False ContentModified: checksum: expected", contentID)
 		p.put(next.hosts)
 		p.expectPublished(publishedTrue, contentID+"2")
 
@@ -281,9 +282,9 @@ func TestPublished_KeepsPreviousSetWhileReplacementIsIncomplete(t *testing.T) {
 		p.remove(next.hosts)
 		p.expectPublished("Unknown Verifying", contentID+"2")
 		p.put(p.fixture.ordinary)
-		p.expectPublished("False ReferencesMissing", contentID+"2")
+		p.expectPublished("False ObjectMissing: no longer present", contentID+"2")
 		p.remove(p.fixture.ordinary)
-		p.expectPublished("False OrdinaryOutputMissing", contentID+"2")
+		p.expectPublished("False ObjectMissing: ordinary HAProxyCfg", contentID+"2")
 	})
 }
 
@@ -317,7 +318,7 @@ func TestPublished_RecreatedTemplateHasNoHistory(t *testing.T) {
 	withFeed(t, nil, func(p *pipeline) {
 		p.publish(contentID, "a web\n")
 		p.put(altered(p.fixture.template, func(o *unstructured.Unstructured) { o.SetUID("other") }))
-		p.expectPublished("Unknown OrdinaryOutputMissing", "none")
+		p.expectPublished("Unknown ObjectMissing: ordinary HAProxyCfg", "none")
 	})
 }
 
@@ -376,7 +377,7 @@ func TestPublished_WithoutSecretsIsUnknown(t *testing.T) {
 		p.expectPublished("Unknown NotPermitted", "none")
 		s.hosts.Spec.Entries = "x"
 		p.put(s.hosts)
-		p.expectPublished("False ChecksumMismatch", "none")
+		p.expectPublished("False ContentModified: checksum: expected", "none")
 	})
 }
 

@@ -109,7 +109,7 @@ func TestCheckFresh_NoticesRevokedPermissionWhenWatchesEnd(t *testing.T) {
 	withFeed(t, serving(namespace), func(p *pipeline) {
 		p.cluster.setNamespaceError(namespace, errDenied)
 		p.put(p.fixture.tampered())
-		p.expect(damaged("ChecksumMismatch"))
+		p.expect(damaged("ContentModified"))
 		p.put(p.fixture.hosts)
 
 		p.cluster.breakWatches()

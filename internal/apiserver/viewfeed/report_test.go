@@ -24,7 +24,7 @@ import (
 func (f *fixture) report(at time.Time) *coordinationv1.Lease {
 	r := &fleetstatus.Report{
 		TemplateUID: string(f.template.GetUID()), Holder: *f.election.Spec.HolderIdentity, Generation: f.template.GetGeneration(),
-		Rendering: fleetstatus.True(checkpoint.ReasonRendering, ""), InUse: fleetstatus.True(checkpoint.ReasonReady, ""),
+		Rendering: fleetstatus.True(fleetstatus.ReasonAsExpected, ""), InUse: fleetstatus.True(fleetstatus.ReasonReady, ""),
 	}
 	r.SetPods([]fleetstatus.Pod{{Name: "proxy-1", Ready: true}})
 	lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: checkpoint.ReportLeaseName(templateName)}}

@@ -177,7 +177,7 @@ func TestFeed_FallsBackToNamespacesOnlyAfterLastingDenial(t *testing.T) {
 		deny(90)
 		p.expectWatches(map[string]int{namespace: len(inventory.Resources), "other": 2})
 		p.put(p.fixture.tampered())
-		p.expect(damaged("ChecksumMismatch"))
+		p.expect(damaged("ContentModified"))
 	})
 }
 

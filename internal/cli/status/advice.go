@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -15,16 +16,16 @@ const remedyFull = "Delete unused routes, set namespaceLimits, or add a second f
 
 // remedies holds the advice for the reasons of conditions and warnings that checkpoint.Remedy does not cover.
 var remedies = map[checkpoint.Reason]string{
-	checkpoint.ReasonTermRefused:       "Fix the Lease, the RBAC permission or the webhook named above.",
-	checkpoint.ReasonIntentNotRecorded: "Find out what rejects updates of the Lease: an admission policy, RBAC, or a full etcd.",
-	checkpoint.ReasonWatchesFailing:    "Grant the controller the RBAC verbs list and watch, or install the CRD. This error is shown until the watches have worked for a minute.",
-	checkpoint.ReasonAuthRestarted:     "Read the events of the pod, and run kubectl logs --previous -c auth for it.",
-	checkpoint.ReasonMostBackendsEmpty: "Check that the pods of the applications are Ready.",
+	fleetstatus.ReasonNoLeader:          "Check that a controller runs and can write its Lease. If etcd is full, or RBAC or a webhook rejects the write, the controller's log has the error.",
+	fleetstatus.ReasonIntentNotRecorded: "Find out what rejects updates of the Lease: an admission policy, RBAC, or a full etcd.",
+	fleetstatus.ReasonWatchesFailing:    "Grant the controller the RBAC verbs list and watch, or install the CRD. This error is shown until the watches have worked for a minute.",
+	fleetstatus.ReasonAuthRestarted:     "Read the events of the pod, and run kubectl logs --previous -c auth for it.",
+	fleetstatus.ReasonMostBackendsEmpty: "Check that the pods of the applications are Ready.",
 
-	checkpoint.ReasonEndpointsStale:       "Pause rollouts of the applications. Check that a controller can read Services and EndpointSlices, and read the agents' logs.",
-	checkpoint.ReasonEndpointsUnverified:  "Check the network between the leader and these pods.",
-	checkpoint.ReasonNamespacesUnreadable: "Check the controllers' --endpoint-namespaces, and their permission to list and watch Services and EndpointSlices.",
-	checkpoint.ReasonNamespacesLimited:    "Raise namespaceLimits, or reduce the replicas in these namespaces.",
+	fleetstatus.ReasonEndpointsStale:       "Pause rollouts of the applications. Check that a controller can read Services and EndpointSlices, and read the agents' logs.",
+	fleetstatus.ReasonProxiesUnverified:    "Check the network between the leader and these pods.",
+	fleetstatus.ReasonEndpointsUnavailable: "Check the controllers' --endpoint-namespaces, and their permission to list and watch Services and EndpointSlices.",
+	fleetstatus.ReasonEndpointsLimited:     "Raise namespaceLimits, or reduce the replicas in these namespaces.",
 
 	"TemplateInvalid":   "Fix the template.",
 	"RenderFailed":      "Fix the template.",
@@ -45,9 +46,9 @@ var remedies = map[checkpoint.Reason]string{
 	"AboveHighWaterMark":  remedyFull,
 
 	// HAPTIC's reasons.
-	checkpoint.ReasonConfigInvalid:           "Fix the template. Until then, a controller that restarts may be unable to load it.",
-	checkpoint.ReasonLoadGateFailed:          "Fix the template. Until then, do not restart a running controller.",
-	checkpoint.ReasonHAProxyValidationFailed: "Fix the cause that status.validationErrors of the template names.",
+	fleetstatus.ReasonConfigInvalid:           "Fix the template. Until then, a controller that restarts may be unable to load it.",
+	fleetstatus.ReasonLoadGateFailed:          "Fix the template. Until then, do not restart a running controller.",
+	fleetstatus.ReasonHAProxyValidationFailed: "Fix the cause that status.validationErrors of the template names.",
 }
 
 var (

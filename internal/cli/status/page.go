@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/cli/ingresses"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -210,7 +211,7 @@ func timeline(in *cli.Input, intent *views.DeploymentIntent, records []*views.Ch
 		case c.State == views.CanaryRunning:
 			add(c.Since.Time, false, "Canary", "%s", c.Message)
 		case !slices.ContainsFunc(found, func(e timelineEntry) bool { return quotes(e.Text, c.Message) }): // add the rejection unless a condition or Event already reports it
-			add(c.Since.Time, true, string(checkpoint.ReasonCanaryFailed), "%s", c.Message)
+			add(c.Since.Time, true, string(fleetstatus.ReasonCanaryFailed), "%s", c.Message)
 		}
 	}
 	slices.SortStableFunc(found, func(a, b timelineEntry) int { return b.Time.Compare(a.Time) })

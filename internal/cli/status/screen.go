@@ -134,7 +134,7 @@ func (s *screen) addProblem(label, reason, message string) {
 	s.messages = append(s.messages, message)
 	s.add(label, "%s: %s", reason, strings.TrimPrefix(withoutCommands(message), reason+": "))
 	cause := checkpoint.Reason(reason)
-	if cause == checkpoint.ReasonNotVerified && s.checkpoint != nil {
+	if cause == fleetstatus.ReasonNotVerified && s.checkpoint != nil {
 		cause = checkpoint.Reason(cli.ConditionOf(s.checkpoint, views.ConditionVerified).Reason)
 	}
 	if remedy := cmp.Or(remedies[cause], checkpoint.Remedy(cause)); remedy != "" {
@@ -202,7 +202,7 @@ func (s *screen) addRehearsal() {
 			}
 		}
 	}
-	if rehearsed.Reason == string(checkpoint.ReasonHAProxyDiffers) {
+	if rehearsed.Reason == string(fleetstatus.ReasonHAProxyDiffers) {
 		versions, _, _ := strings.Cut(rehearsed.Message, inventory.CaveatSeparator)
 		s.add("haproxy", "%s", versions)
 	}

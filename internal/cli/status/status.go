@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -87,7 +88,7 @@ func intentCondition(intent *views.DeploymentIntent, conditionType string) metav
 	}
 }
 
-func isNotReported(c metav1.Condition) bool { return c.Reason == string(checkpoint.ReasonNotReported) }
+func isNotReported(c metav1.Condition) bool { return c.Reason == string(fleetstatus.ReasonNotReported) }
 
 // isPending reports whether a condition is False only because a checkpoint is being written.
 func isPending(intent *views.DeploymentIntent, c metav1.Condition) bool {

@@ -19,7 +19,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/export"
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
@@ -48,7 +47,7 @@ func newFleet(t *testing.T) *fleet {
 	e.Reported = fleetTime
 	e.LeaderReport = &fleetstatus.Report{
 		TemplateUID: clitest.TemplateUID, Holder: "controller-1", Generation: 1, Source: fleetstatus.SourceFreshRender,
-		Rendering: fleetstatus.True(checkpoint.ReasonRendering, ""), InUse: fleetstatus.True(checkpoint.ReasonReady, ""),
+		Rendering: fleetstatus.True(fleetstatus.ReasonAsExpected, ""), InUse: fleetstatus.True(fleetstatus.ReasonReady, ""),
 		Routing:   &fleetstatus.Routing{Routes: 8, Backends: 4},
 		Rehearsal: &fencing.Rehearsal{Answer: fencing.RehearsalTrue, Reason: "Recoverable", Checksum: e.Newest.Spec.Checksum, Epoch: 3},
 	}
@@ -139,7 +138,7 @@ func (e *fleet) rejectCanary() {
 	c := &fencing.Canary{Generation: e.Template.Generation, PodName: "proxy-0", Since: clitest.Created.Add(-time.Second), Reason: fencing.CanaryProbeFailed, Probe: "ready"}
 	e.setCanary(c)
 	e.LeaderReport.Generation = e.Template.Generation
-	e.LeaderReport.InUse = fleetstatus.False(checkpoint.ReasonCanaryFailed, "%s", c.Describe()+" (status 503). Fix the template or its probes, or repeat the canary without probes: "+
+	e.LeaderReport.InUse = fleetstatus.False(fleetstatus.ReasonCanaryFailed, "%s", c.Describe()+" (status 503). Fix the template or its probes, or repeat the canary without probes: "+
 		v1alpha1.OverrideCommand(e.Template, "2-abc"))
 	e.Template.Status.Override = "2-abc"
 }
@@ -259,7 +258,7 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 		{"stale endpoints", func(e *fleet) {
 			e.LeaderReport.UnknownNamespaces = []string{"shop", "blog", "shop"}
 			e.reportProxy(fleetstatus.Progress{State: fleetstatus.PodCurrent, Endpoints: fleetstatus.EndpointsUnconfirmed})
-		}, Unhealthy, []string{"Serving False", "why EndpointsStale: for more than 30s", "do Pause rollouts", "warning NamespacesUnreadable", "updated: blog, shop do Check"}},
+		}, Unhealthy, []string{"Serving False", "why EndpointsStale: for more than 30s", "do Pause rollouts", "warning EndpointsUnavailable", "updated: blog, shop do Check"}},
 		{"a long error ends with a suggestion", func(e *fleet) { e.freeze("line 3:" + strings.Repeat(" and so on", 200) + " Did you mean 'deny'?") }, Unhealthy,
 			[]string{"line 3:", "Did you mean 'deny'?"}},
 		{"changes wait", func(e *fleet) {
@@ -285,10 +284,10 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 		{"the checkpoint is damaged", (*fleet).damageMaps, Unhealthy, []string{"Ready True", "Recoverable False", "Find out who modified"}},
 		{"independent obstacles to a recovery", func(e *fleet) {
 			e.damageMaps()
-			e.refuseRecovery("QuotaExceeded", "no more pods")
+			e.refuseRecovery("PodsCannotStart", "no more pods")
 		}, Unhealthy, []string{"no more pods", "NotVerified:"}},
 		{"a recovery has limitations", func(e *fleet) {
-			e.LeaderReport.Rehearsal.Reason = string(checkpoint.ReasonHAProxyDiffers)
+			e.LeaderReport.Rehearsal.Reason = string(fleetstatus.ReasonHAProxyDiffers)
 			e.LeaderReport.Rehearsal.Message = "proxy-0 runs 3.0.11" + inventory.CaveatSeparator + "pod creation was not tested"
 			e.LeaderReport.Rehearsal.Ignored = []string{"proxy-1 (unreachable)"}
 		}, Healthy, []string{"haproxy proxy-0 runs 3.0.11", "but pod creation was not tested", "ignored proxy-1 (unreachable)"}},
@@ -309,10 +308,10 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 			e.deployAt(fleetTime.Add(-time.Minute))
 			e.Template.Spec.Dataplane.ConfigPublishInterval = &metav1.Duration{Duration: 2 * time.Minute}
 		}, HealthUnknown, []string{"Recoverable Pending"}},
-		{"the checkpoint is overdue", func(e *fleet) { e.deployAt(fleetTime.Add(-time.Minute)) }, Unhealthy, []string{"NotCheckpointed"}},
+		{"the checkpoint is overdue", func(e *fleet) { e.deployAt(fleetTime.Add(-time.Minute)) }, Unhealthy, []string{"NoCheckpoint"}},
 		{"no checkpoint follows outputs that keep changing", func(e *fleet) {
 			e.deployAt(fleetTime)
-			e.refuseRecovery("IntentOutranCheckpoint", "no checkpoint holds it")
+			e.refuseRecovery("NoCheckpoint", "no checkpoint holds it")
 		}, Unhealthy, []string{"Recoverable False"}},
 		{"the checkpoint cannot be stored", func(e *fleet) {
 			e.deployAt(fleetTime)

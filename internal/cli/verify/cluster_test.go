@@ -42,11 +42,11 @@ func TestClusterVerify_Results(t *testing.T) {
 		findings []string
 	}{
 		{name: "complete installation", want: cli.ResultVerified},
-		{name: "one checkpoint is deleted", edit: func(e *clitest.Fixture) { e.Newest = nil }, want: cli.ResultDamaged, findings: []string{"Damaged CheckpointMissing"}},
+		{name: "one checkpoint is deleted", edit: func(e *clitest.Fixture) { e.Newest = nil }, want: cli.ResultDamaged, findings: []string{"Damaged ObjectMissing"}},
 		{name: "all checkpoints are deleted", edit: func(e *clitest.Fixture) {
 			e.Newest = nil
 			e.Predecessor = nil
-		}, want: cli.ResultDamaged, findings: []string{"Damaged CheckpointMissing"}},
+		}, want: cli.ResultDamaged, findings: []string{"Damaged ObjectMissing"}},
 		{name: "all secrets are deleted", edit: func(e *clitest.Fixture) { e.Secrets = nil }, want: cli.ResultDamaged, findings: []string{"Damaged ChildMissing"}},
 		{name: "a secret is empty", edit: func(e *clitest.Fixture) { e.Secrets[0].Data = nil }, want: cli.ResultDamaged, findings: []string{
 			"Damaged ChecksumMismatch", "Damaged PlanDigestMismatch", "Damaged SecretMalformed",
@@ -164,8 +164,8 @@ func TestClusterVerify_ChecksPublishedSet(t *testing.T) {
 		wantNote bool
 	}{
 		{name: "complete", edit: func(*clitest.Fixture, *clitest.Server) {}, want: "True Verified"},
-		{name: "modified", edit: func(e *clitest.Fixture, _ *clitest.Server) { e.Maps[len(e.Maps)-1].Spec.Entries = "x" }, want: "False ChecksumMismatch", wantNote: true},
-		{name: "deleted", edit: func(e *clitest.Fixture, _ *clitest.Server) { e.Secrets = e.Secrets[:len(e.Secrets)-1] }, want: "False ChildMissing", wantNote: true},
+		{name: "modified", edit: func(e *clitest.Fixture, _ *clitest.Server) { e.Maps[len(e.Maps)-1].Spec.Entries = "x" }, want: "False ContentModified", wantNote: true},
+		{name: "deleted", edit: func(e *clitest.Fixture, _ *clitest.Server) { e.Secrets = e.Secrets[:len(e.Secrets)-1] }, want: "False ObjectMissing", wantNote: true},
 		{name: "Secrets cannot be listed", edit: func(_ *clitest.Fixture, s *clitest.Server) {
 			s.Failures = map[string]int{"list secrets": http.StatusForbidden}
 		}, want: "Unknown NotPermitted"},

@@ -91,7 +91,7 @@ var fileResultTests = []struct {
 	}, want: cli.ResultDamaged, findings: []string{"Damaged ChecksumMismatch", "Damaged PlanDigestMismatch", notGiven}},
 	{name: "the template is missing", edit: func(e *clitest.Fixture) { e.Template = nil }, want: cli.ResultUnknown, findings: []string{notGiven}},
 	{name: "the ordinary output is missing", edit: func(e *clitest.Fixture) { e.Ordinary = nil }, want: cli.ResultUnknown},
-	{name: "one promoted checkpoint is missing", edit: func(e *clitest.Fixture) { e.Predecessor = nil }, want: cli.ResultDamaged, findings: []string{"Damaged CheckpointMissing"}},
+	{name: "one promoted checkpoint is missing", edit: func(e *clitest.Fixture) { e.Predecessor = nil }, want: cli.ResultDamaged, findings: []string{"Damaged ObjectMissing"}},
 	{name: "all checkpoints are missing", edit: func(e *clitest.Fixture) {
 		e.Newest = nil
 		e.Predecessor = nil
@@ -117,11 +117,11 @@ var fileResultTests = []struct {
 		}
 	}, want: cli.ResultUnknown, findings: []string{notGiven}},
 	{name: "only owner references are stripped", edit: func(e *clitest.Fixture) { e.Newest.OwnerReferences = nil }, want: cli.ResultDamaged, findings: []string{"Damaged OwnerMismatch"}},
-	{name: "the ordinary output belongs to another template", edit: func(e *clitest.Fixture) { e.Ordinary.OwnerReferences[0].UID = "other" }, want: cli.ResultDamaged, findings: []string{"Damaged OwnerMismatch"}},
-	{name: "the template was recreated", edit: func(e *clitest.Fixture) { e.Template.UID = "new" }, want: cli.ResultDamaged, findings: []string{"Damaged OwnerMismatch"}},
+	{name: "the ordinary output belongs to another template", edit: func(e *clitest.Fixture) { e.Ordinary.OwnerReferences[0].UID = "other" }, want: cli.ResultDamaged, findings: []string{"Damaged MetadataModified"}},
+	{name: "the template was recreated", edit: func(e *clitest.Fixture) { e.Template.UID = "new" }, want: cli.ResultDamaged, findings: []string{"Damaged MetadataModified", "Damaged OwnerMismatch"}},
 	{name: "a known kind in an unknown version", edit: func(e *clitest.Fixture) {
 		e.Others = append(e.Others, &corev1.ConfigMap{TypeMeta: metav1.TypeMeta{APIVersion: "haproxy-haptic.org/v2", Kind: "HAProxyCfg"}})
-	}, want: cli.ResultUnknown, findings: []string{"Unknown UnsupportedKind"}},
+	}, want: cli.ResultUnknown, findings: []string{"Unknown UnsupportedFormat"}},
 	{name: "an unknown kind in the HAPTIC group", edit: func(e *clitest.Fixture) {
 		e.Others = append(e.Others, &corev1.ConfigMap{TypeMeta: metav1.TypeMeta{APIVersion: "haproxy-haptic.org/v1alpha1", Kind: "HAProxyNovelty"}})
 	}, want: cli.ResultVerified},
@@ -177,7 +177,7 @@ func TestVerify_ChecksPublishedSetInFiles(t *testing.T) {
 	}
 	check("True Verified")
 	e.Maps[len(e.Maps)-1].Spec.Entries = "x"
-	check("False ChecksumMismatch")
+	check("False ContentModified")
 	e.Maps = e.Maps[:len(e.Maps)-1]
 	check("Unknown NotGiven")
 }
@@ -187,7 +187,7 @@ func TestVerify_ChecksPublishedSetInFiles(t *testing.T) {
 func TestVerify_InstallationsOfEveryRelease(t *testing.T) {
 	want := map[string]string{
 		"18-upgraded-0.9-to-main":                              "NotLoadable",
-		"f-set-id-replaced-in-annotation-and-status-alike-0-6": "UnsupportedSetID",
+		"f-set-id-replaced-in-annotation-and-status-alike-0-6": "UnsupportedFormat",
 	}
 	files, err := filepath.Glob("../../stored/convert/testdata/exports/*")
 	if err != nil || len(files) < 10 {
@@ -207,7 +207,7 @@ func TestVerify_InstallationsOfEveryRelease(t *testing.T) {
 			if special := want[name]; special != "" {
 				reason = special
 			}
-			if reason == "UnsupportedSetID" {
+			if reason == "UnsupportedFormat" {
 				outcome = cli.ResultUnknown
 			}
 			got := meta.FindStatusCondition(report.Intents[0].Status.Conditions, views.ConditionRecoverable)

@@ -125,7 +125,7 @@ func benchmarkAgainstSHA256(b *testing.B, o *Output, size int64, verdict func() 
 		verify += cpuTime(b) - hashed
 		plain += hashed - start
 		if v.State != Verified {
-			b.Fatalf("verdict %s: %s", v.Reason, v.Message)
+			b.Fatalf("verdict %s: %s", v.Cause, v.Message)
 		}
 	}
 	runtime.ReadMemStats(&after)

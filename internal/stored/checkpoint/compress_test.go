@@ -88,7 +88,7 @@ func TestDecodeContent_AcceptsAnyZstdEncoder(t *testing.T) {
 			f.child(t, certificateRow).Compressed = true
 			v, _ := f.verify()
 			if v.State != Verified {
-				t.Errorf("verdict %s, %s: %s", v.State, v.Reason, v.Message)
+				t.Errorf("verdict %s, %s: %s", v.State, v.Cause, v.Message)
 			}
 			if diff := cmp.Diff(want, v); diff != "" {
 				t.Errorf("verdict depends on compression (-plain +compressed):\n%s", diff)
@@ -176,13 +176,13 @@ func TestVerify_DecompressionBombIsTooLarge(t *testing.T) {
 			v, _ := f.verify()
 			elapsed := time.Since(start)
 			runtime.ReadMemStats(&after)
-			var reasons []Reason
+			var causes []Cause
 			for _, finding := range v.Findings {
-				reasons = append(reasons, finding.Reason)
+				causes = append(causes, finding.Cause)
 			}
-			want := []Reason{ReasonTooLarge, ReasonTooLarge, ReasonTooLarge, ReasonReceiptMissing}
-			if diff := cmp.Diff(want, reasons); diff != "" {
-				t.Errorf("reasons (-want +got):\n%s", diff)
+			want := []Cause{CauseTooLarge, CauseTooLarge, CauseTooLarge, CauseReceiptMissing}
+			if diff := cmp.Diff(want, causes); diff != "" {
+				t.Errorf("causes (-want +got):\n%s", diff)
 			}
 			if used := after.TotalAlloc - before.TotalAlloc; used > 64<<20 {
 				t.Errorf("allocated %d MiB, want at most 64", used>>20)

@@ -29,22 +29,22 @@ func childByteFaults() []fault {
 		{
 			name:   "a byte of a certificate changed",
 			change: onChild(certificateRow, func(c *StoredChild) { c.Text = strings.Replace(c.Text, "key", "kez", 1) }),
-			state:  Damaged, row: certificateRow, reasons: []Reason{ReasonChecksumMismatch, ReasonPlanDigestMismatch},
+			state:  Damaged, row: certificateRow, causes: []Cause{CauseChecksumMismatch, CausePlanDigestMismatch},
 		},
 		{
 			name:   "a certificate is empty",
 			change: onChild(certificateRow, func(c *StoredChild) { c.Text = "" }),
-			state:  Damaged, row: certificateRow, reasons: []Reason{ReasonChecksumMismatch, ReasonPlanDigestMismatch},
+			state:  Damaged, row: certificateRow, causes: []Cause{CauseChecksumMismatch, CausePlanDigestMismatch},
 		},
 		{
 			name:   "a child's checksum changed",
 			change: onChild(generalRow, func(c *StoredChild) { c.Checksum = refChecksum("x") }),
-			state:  Damaged, row: generalRow, reasons: []Reason{ReasonChecksumMismatch},
+			state:  Damaged, row: generalRow, causes: []Cause{CauseChecksumMismatch},
 		},
 		{
 			name:   "a child's checksum lost its prefix",
 			change: onChild(generalRow, func(c *StoredChild) { c.Checksum = strings.TrimPrefix(c.Checksum, "sha256:") }),
-			state:  Damaged, row: generalRow, reasons: []Reason{ReasonChecksumMismatch},
+			state:  Damaged, row: generalRow, causes: []Cause{CauseChecksumMismatch},
 		},
 		{
 			name: "bytes and checksum of a child changed together",
@@ -52,99 +52,99 @@ func childByteFaults() []fault {
 				c.Text += "x"
 				c.Checksum = refChecksum(c.Text)
 			}),
-			state: Damaged, row: generalRow, reasons: []Reason{ReasonChildNameMismatch, ReasonPlanDigestMismatch},
+			state: Damaged, row: generalRow, causes: []Cause{CauseChildNameMismatch, CausePlanDigestMismatch},
 		},
 		{
 			name:   "a compressed child lost its compressed flag",
 			change: onChild(mapRow, func(c *StoredChild) { c.Compressed = false }),
-			state:  Damaged, row: mapRow, reasons: []Reason{ReasonChecksumMismatch, ReasonPlanDigestMismatch},
+			state:  Damaged, row: mapRow, causes: []Cause{CauseChecksumMismatch, CausePlanDigestMismatch},
 		},
 		{
 			name:   "a plain child is marked compressed",
 			change: onChild(generalRow, func(c *StoredChild) { c.Compressed = true }),
-			state:  Damaged, row: generalRow, reasons: []Reason{ReasonContentUnreadable},
+			state:  Damaged, row: generalRow, causes: []Cause{CauseContentUnreadable},
 		},
 		{
 			name:   "a byte of a compressed child changed",
 			change: onChild(mapRow, func(c *StoredChild) { c.Text = c.Text[:len(c.Text)/2] + "AAAA" + c.Text[len(c.Text)/2+4:] }),
-			state:  Damaged, row: mapRow, reasons: []Reason{ReasonContentUnreadable},
+			state:  Damaged, row: mapRow, causes: []Cause{CauseContentUnreadable},
 		},
 		{
 			name:   "an empty file lost its empty flag",
 			change: onChild("maps/void.map", func(c *StoredChild) { c.Empty = false }),
-			state:  Damaged, row: "maps/void.map", reasons: []Reason{ReasonEmptyMismatch},
+			state:  Damaged, row: "maps/void.map", causes: []Cause{CauseEmptyMismatch},
 		},
 		{
 			name:   "an empty file is also marked compressed",
 			change: onChild("maps/void.map", func(c *StoredChild) { c.Compressed = true }),
-			state:  Damaged, row: "maps/void.map", reasons: []Reason{ReasonEmptyMismatch, ReasonContentUnreadable},
+			state:  Damaged, row: "maps/void.map", causes: []Cause{CauseEmptyMismatch, CauseContentUnreadable},
 		},
 		{
 			name:   "a file with content is marked empty",
 			change: onChild(generalRow, func(c *StoredChild) { c.Empty = true }),
-			state:  Damaged, row: generalRow, reasons: []Reason{ReasonEmptyMismatch},
+			state:  Damaged, row: generalRow, causes: []Cause{CauseEmptyMismatch},
 		},
 		{
 			name:   "a child has a different path",
 			change: onChild(certificateRow, func(c *StoredChild) { c.Path = "/elsewhere.pem" }),
-			state:  Damaged, row: certificateRow, reasons: []Reason{ReasonChildNameMismatch, ReasonPathMismatch},
+			state:  Damaged, row: certificateRow, causes: []Cause{CauseChildNameMismatch, CausePathMismatch},
 		},
 		{
 			name:   "a child has the path of another child",
 			change: onChild("maps/void.map", func(c *StoredChild) { c.Path = "/etc/haproxy/maps/host.map" }),
-			state:  Damaged, row: "maps/void.map", reasons: []Reason{ReasonChildNameMismatch, ReasonDuplicateArtifact},
+			state:  Damaged, row: "maps/void.map", causes: []Cause{CauseChildNameMismatch, CauseDuplicateArtifact},
 		},
 		{
 			name:   "a child has no path",
 			change: onChild(mapRow, func(c *StoredChild) { c.Path = "" }),
-			state:  Damaged, row: mapRow, reasons: []Reason{ReasonPathMissing, ReasonChildNameMismatch},
+			state:  Damaged, row: mapRow, causes: []Cause{CausePathMissing, CauseChildNameMismatch},
 		},
 		{
 			name:   "a general file has a different file name",
 			change: onChild(generalRow, func(c *StoredChild) { c.FileName = "other" }),
-			state:  Damaged, row: generalRow, reasons: []Reason{ReasonFileNameMismatch},
+			state:  Damaged, row: generalRow, causes: []Cause{CauseFileNameMismatch},
 		},
 		{
 			name:   "a general file became a CA bundle",
 			change: onChild(generalRow, func(c *StoredChild) { c.Family = GeneralCA }),
-			state:  Damaged, row: generalRow, reasons: []Reason{ReasonChildNameMismatch, ReasonFamilyMismatch},
+			state:  Damaged, row: generalRow, causes: []Cause{CauseChildNameMismatch, CauseFamilyMismatch},
 		},
 		{
 			name:   "a CA bundle became a general file",
 			change: onChild("general/bundle.pem", func(c *StoredChild) { c.Family = General }),
-			state:  Damaged, row: "general/bundle.pem", reasons: []Reason{ReasonChildNameMismatch, ReasonFamilyMismatch},
+			state:  Damaged, row: "general/bundle.pem", causes: []Cause{CauseChildNameMismatch, CauseFamilyMismatch},
 		},
 		{
 			name:   "a certificate Secret became a CA Secret",
 			change: onChild(certificateRow, func(c *StoredChild) { c.Family = CA }),
-			state:  Damaged, row: certificateRow, reasons: []Reason{ReasonFamilyMismatch, ReasonChildNameMismatch},
+			state:  Damaged, row: certificateRow, causes: []Cause{CauseFamilyMismatch, CauseChildNameMismatch},
 		},
 		{
 			name: "a Secret is malformed",
 			change: onChild(certificateRow, func(c *StoredChild) {
-				c.Problems = []Finding{{State: Damaged, Reason: ReasonSecretMalformed, Message: "Secret/x: data has 3 keys"}}
+				c.Problems = []Finding{{State: Damaged, Cause: CauseSecretMalformed, Message: "Secret/x: data has 3 keys"}}
 			}),
-			state: Damaged, row: certificateRow, reasons: []Reason{ReasonSecretMalformed},
+			state: Damaged, row: certificateRow, causes: []Cause{CauseSecretMalformed},
 		},
 		{
 			name:   "a child is being deleted",
 			change: onChild(certificateRow, func(c *StoredChild) { c.Terminating = true }),
-			state:  Damaged, row: certificateRow, reasons: []Reason{ReasonTerminating},
+			state:  Damaged, row: certificateRow, causes: []Cause{CauseTerminating},
 		},
 		{
 			name:   "a child is missing",
 			change: onChild(certificateRow, func(c *StoredChild) { c.Name = "renamed" }),
-			state:  Damaged, row: certificateRow, reasons: []Reason{ReasonChildMissing},
+			state:  Damaged, row: certificateRow, causes: []Cause{CauseChildMissing},
 		},
 		{
 			name:   "a child is in a different namespace",
 			change: onChild(certificateRow, func(c *StoredChild) { c.Namespace = "elsewhere" }),
-			state:  Damaged, row: certificateRow, reasons: []Reason{ReasonChildMissing},
+			state:  Damaged, row: certificateRow, causes: []Cause{CauseChildMissing},
 		},
 		{
 			name:   "a child of another kind has the referenced name",
 			change: onChild(certificateRow, func(c *StoredChild) { c.Kind = "HAProxyMapFile" }),
-			state:  Damaged, row: certificateRow, reasons: []Reason{ReasonChildMissing},
+			state:  Damaged, row: certificateRow, causes: []Cause{CauseChildMissing},
 		},
 	}
 }
@@ -161,25 +161,25 @@ func childNameFaults() []fault {
 		{
 			name:   "a shared child's name lacks the -retained suffix",
 			change: onNamedChild(certificateRow, withoutSharedSuffix),
-			state:  Damaged, row: certificateRow, reasons: []Reason{ReasonChildNameMismatch},
+			state:  Damaged, row: certificateRow, causes: []Cause{CauseChildNameMismatch},
 		},
 		{
 			name:   "a shared child's name continues after the -retained suffix",
 			change: onNamedChild(certificateRow, func(c *StoredChild) { c.Name += ".v2" }),
-			state:  Damaged, row: certificateRow, reasons: []Reason{ReasonChildNameMismatch},
+			state:  Damaged, row: certificateRow, causes: []Cause{CauseChildNameMismatch},
 		},
 		{
 			name: "a shared child's name has the digest of different content",
 			change: onNamedChild(certificateRow, func(c *StoredChild) {
 				c.Name = "x-content-" + refHex("other") + "-retained"
 			}),
-			state: Damaged, row: certificateRow, reasons: []Reason{ReasonChildNameMismatch},
+			state: Damaged, row: certificateRow, causes: []Cause{CauseChildNameMismatch},
 		},
 		{
 			name:    "an owned child's name continues after the checkpoint's suffix",
 			options: fixtureOptions{owned: true},
 			change:  onNamedChild(certificateRow, func(c *StoredChild) { c.Name += "0" }),
-			state:   Damaged, row: certificateRow, reasons: []Reason{ReasonChildNameMismatch},
+			state:   Damaged, row: certificateRow, causes: []Cause{CauseChildNameMismatch},
 		},
 		{
 			name:    "an owned child's name has the suffix of another checkpoint",
@@ -187,7 +187,7 @@ func childNameFaults() []fault {
 			change: onNamedChild(certificateRow, func(c *StoredChild) {
 				c.Name = c.Name[:len(c.Name)-64] + refHex("other")
 			}),
-			state: Damaged, row: certificateRow, reasons: []Reason{ReasonChildNameMismatch},
+			state: Damaged, row: certificateRow, causes: []Cause{CauseChildNameMismatch},
 		},
 		{
 			name:    "an owned child has a shared name",
@@ -195,7 +195,7 @@ func childNameFaults() []fault {
 			change: onNamedChild(certificateRow, func(c *StoredChild) {
 				c.Name = c.Name[:strings.Index(c.Name, "-retained-")]
 			}),
-			state: Damaged, row: certificateRow, reasons: []Reason{ReasonChildNameMismatch},
+			state: Damaged, row: certificateRow, causes: []Cause{CauseChildNameMismatch},
 		},
 		{
 			name: "two children swapped their content",
@@ -208,7 +208,7 @@ func childNameFaults() []fault {
 				a.Empty, b.Empty = b.Empty, a.Empty
 			},
 			state: Damaged, row: "maps/host.map maps/void.map",
-			reasons: []Reason{ReasonChildNameMismatch, ReasonPlanDigestMismatch, ReasonChildNameMismatch, ReasonPlanDigestMismatch},
+			causes: []Cause{CauseChildNameMismatch, CausePlanDigestMismatch, CauseChildNameMismatch, CausePlanDigestMismatch},
 		},
 	}
 }
@@ -220,7 +220,7 @@ func childOwnerFaults() []fault {
 	wrong := func(name string, owned bool, change func(o *Owner)) fault {
 		return fault{
 			name: name, options: fixtureOptions{owned: owned}, change: owner(change),
-			state: Damaged, row: certificateRow, reasons: []Reason{ReasonOwnerMismatch},
+			state: Damaged, row: certificateRow, causes: []Cause{CauseOwnerMismatch},
 		}
 	}
 	return []fault{
@@ -235,7 +235,7 @@ func childOwnerFaults() []fault {
 		wrong("an owned child's owner is another checkpoint", true, func(o *Owner) { o.UID = "other" }),
 		{
 			name: "a child without any owner", change: onChild(certificateRow, func(c *StoredChild) { c.Owners = nil }),
-			state: Damaged, row: certificateRow, reasons: []Reason{ReasonOwnerMismatch},
+			state: Damaged, row: certificateRow, causes: []Cause{CauseOwnerMismatch},
 		},
 		{
 			name:    "an owned child has the checkpoint as a non-controller owner",
@@ -244,7 +244,7 @@ func childOwnerFaults() []fault {
 		},
 		{
 			name: "an owned child lost its label", change: onChild(certificateRow, func(c *StoredChild) { c.RuntimeConfig = "" }),
-			options: fixtureOptions{owned: true}, state: Damaged, row: certificateRow, reasons: []Reason{ReasonChildLabelMismatch},
+			options: fixtureOptions{owned: true}, state: Damaged, row: certificateRow, causes: []Cause{CauseChildLabelMismatch},
 		},
 		{
 			name: "a shared child among owned children is valid",
@@ -264,7 +264,7 @@ func TestVerify_SharedChildWithWrongLabelIsDamaged(t *testing.T) {
 		for _, file := range refFiles() {
 			f := newFixture(t, fixtureOptions{})
 			f.child(t, file.runtime).RetainedFor = label
-			(&fault{state: Damaged, row: file.runtime, reasons: []Reason{ReasonChildLabelMismatch}}).check(t, f, f.verifySummary())
+			(&fault{state: Damaged, row: file.runtime, causes: []Cause{CauseChildLabelMismatch}}).check(t, f, f.verifySummary())
 		}
 	}
 }

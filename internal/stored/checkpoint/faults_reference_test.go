@@ -7,7 +7,7 @@ func referenceFaults() []fault {
 		{
 			name:   "a promoted checkpoint without references",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.References = nil },
-			state:  Damaged, row: "every", reasons: append([]Reason{ReasonReferencesMissing}, repeat(ReasonUncommitted, 7)...),
+			state:  Damaged, row: "every", causes: append([]Cause{CauseReferencesMissing}, repeat(CauseUncommitted, 7)...),
 		},
 		{
 			name: "a checkpoint that is being published has no references yet",
@@ -15,12 +15,12 @@ func referenceFaults() []fault {
 				f.checkpoint.References = nil
 				f.pointer = nil
 			},
-			state: Unknown, row: "every", reasons: repeat(ReasonUncommitted, 8),
+			state: Unknown, row: "every", causes: repeat(CauseUncommitted, 8),
 		},
 		{
 			name:   "the set ID annotation changed",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.SetIDAnnotation = "content-sha256:" + refHex("x") },
-			state:  Damaged, reasons: []Reason{ReasonSetIDMismatch},
+			state:  Damaged, causes: []Cause{CauseSetIDMismatch},
 		},
 		{
 			name: "the set ID annotation is ahead of an unpromoted checkpoint's references",
@@ -28,62 +28,62 @@ func referenceFaults() []fault {
 				f.checkpoint.SetIDAnnotation = "content-sha256:" + refHex("x")
 				f.pointer = nil
 			},
-			state: Unknown, reasons: []Reason{ReasonUncommitted},
+			state: Unknown, causes: []Cause{CauseUncommitted},
 		},
 		{
 			name:   "the committed set ID changed",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.References.SetID = "content-sha256:" + refHex("x") },
-			state:  Damaged, reasons: []Reason{ReasonSetIDMismatch},
+			state:  Damaged, causes: []Cause{CauseSetIDMismatch},
 		},
 		{
 			name:   "the annotation and the committed set ID changed to the same value",
 			change: setID("content-sha256:" + refHex("x")),
-			state:  Unknown, reasons: []Reason{ReasonUnsupportedSetID},
+			state:  Unknown, causes: []Cause{CauseUnsupportedSetID},
 		},
 		{
 			name:   "the set ID has the form used before ADR-0031",
 			change: setID("sha256:" + refHex("x")),
-			state:  Unknown, reasons: []Reason{ReasonUnsupportedSetID},
+			state:  Unknown, causes: []Cause{CauseUnsupportedSetID},
 		},
 		{
 			name:   "a reference is missing",
 			change: func(t *testing.T, f *fixture) { dropReference(t, f, certificateRow) },
-			state:  Damaged, row: certificateRow, reasons: []Reason{ReasonArtifactMissing},
+			state:  Damaged, row: certificateRow, causes: []Cause{CauseArtifactMissing},
 		},
 		{
 			name:   "a reference is duplicated",
 			change: func(t *testing.T, f *fixture) { addReference(f, *f.reference(t, mapRow)) },
-			state:  Damaged, reasons: []Reason{ReasonDuplicateReference},
+			state:  Damaged, causes: []Cause{CauseDuplicateReference},
 		},
 		{
 			name:   "a reference has a different kind",
 			change: func(t *testing.T, f *fixture) { f.reference(t, certificateRow).Kind = "HAProxyMapFile" },
-			state:  Damaged, row: certificateRow, reasons: []Reason{ReasonReferenceInvalid, ReasonArtifactMissing},
+			state:  Damaged, row: certificateRow, causes: []Cause{CauseReferenceInvalid, CauseArtifactMissing},
 		},
 		{
 			name:   "a reference has a different namespace",
 			change: func(t *testing.T, f *fixture) { f.reference(t, mapRow).Namespace = "elsewhere" },
-			state:  Damaged, row: mapRow, reasons: []Reason{ReasonReferenceInvalid, ReasonArtifactMissing},
+			state:  Damaged, row: mapRow, causes: []Cause{CauseReferenceInvalid, CauseArtifactMissing},
 		},
 		{
 			name:   "a reference has no namespace",
 			change: func(t *testing.T, f *fixture) { f.reference(t, mapRow).Namespace = "" },
-			state:  Damaged, row: mapRow, reasons: []Reason{ReasonReferenceInvalid, ReasonArtifactMissing},
+			state:  Damaged, row: mapRow, causes: []Cause{CauseReferenceInvalid, CauseArtifactMissing},
 		},
 		{
 			name:   "a reference has no name",
 			change: func(t *testing.T, f *fixture) { f.reference(t, mapRow).Name = "" },
-			state:  Damaged, row: mapRow, reasons: []Reason{ReasonReferenceInvalid, ReasonArtifactMissing},
+			state:  Damaged, row: mapRow, causes: []Cause{CauseReferenceInvalid, CauseArtifactMissing},
 		},
 		{
 			name:   "a reference names a nonexistent object",
 			change: func(t *testing.T, f *fixture) { f.reference(t, certificateRow).Name = "nothing" },
-			state:  Damaged, row: certificateRow, reasons: []Reason{ReasonChildMissing},
+			state:  Damaged, row: certificateRow, causes: []Cause{CauseChildMissing},
 		},
 		{
 			name:   "there is an unknown reference list",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.References.Unsupported = []string{"secretMaps"} },
-			state:  Unknown, reasons: []Reason{ReasonUnsupportedFamily},
+			state:  Unknown, causes: []Cause{CauseUnsupportedFamily},
 		},
 		{
 			name: "a child is only referenced in an unknown list",
@@ -91,7 +91,7 @@ func referenceFaults() []fault {
 				dropReference(t, f, certificateRow)
 				f.checkpoint.References.Unsupported = []string{"keyedCertificates"}
 			},
-			state: Unknown, row: certificateRow, reasons: []Reason{ReasonUnsupportedFamily, ReasonUnsupportedFamily},
+			state: Unknown, row: certificateRow, causes: []Cause{CauseUnsupportedFamily, CauseUnsupportedFamily},
 		},
 		{
 			name: "the set ID covers an unknown list",
@@ -99,7 +99,7 @@ func referenceFaults() []fault {
 				setID("content-sha256:"+refHex("x"))(t, f)
 				f.checkpoint.References.Unsupported = []string{"secretMaps"}
 			},
-			state: Unknown, reasons: []Reason{ReasonUnsupportedFamily},
+			state: Unknown, causes: []Cause{CauseUnsupportedFamily},
 		},
 		{
 			name: "an undeclared child is referenced",
@@ -108,7 +108,7 @@ func referenceFaults() []fault {
 				f.addChild(t, f.files[7])
 				f.files = f.files[:7]
 			},
-			state: Damaged, row: "x.pem", reasons: []Reason{ReasonUndeclaredChild},
+			state: Damaged, row: "x.pem", causes: []Cause{CauseUndeclaredChild},
 		},
 		{
 			name: "the order of references does not matter",
@@ -125,7 +125,7 @@ func referenceFaults() []fault {
 					addReference(f, *f.reference(t, mapRow))
 				}
 			},
-			state: Damaged, reasons: append([]Reason{ReasonTooManyFiles}, repeat(ReasonDuplicateReference, maxFindings-1)...),
+			state: Damaged, causes: append([]Cause{CauseTooManyFiles}, repeat(CauseDuplicateReference, maxFindings-1)...),
 		},
 	}
 }

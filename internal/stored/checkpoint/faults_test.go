@@ -13,9 +13,9 @@ type fault struct {
 	name    string
 	options fixtureOptions
 	change  func(t *testing.T, f *fixture)
-	// state is the expected verdict. reasons lists the reasons of all findings in order.
-	state   State
-	reasons []Reason
+	// state is the expected verdict. causes lists the causes of all findings in order.
+	state  State
+	causes []Cause
 	// row lists the runtime paths of the artifacts that must not be Verified, separated by spaces,
 	// or is "every". A row with a child is identified by the child's original path.
 	row string
@@ -24,7 +24,7 @@ type fault struct {
 	summariesDiffer bool
 }
 
-// Each fault must be reported with the right reason on the right object, and cause no other
+// Each fault must be reported with the right cause on the right object, and cause no other
 // findings.
 func TestVerify_SingleFaults(t *testing.T) {
 	var faults []fault
@@ -55,17 +55,17 @@ func TestVerify_SingleFaults(t *testing.T) {
 
 func (tc *fault) check(t *testing.T, f *fixture, v Verdict) {
 	t.Helper()
-	var reasons []Reason
+	var causes []Cause
 	var messages []string
 	for _, finding := range v.Findings {
-		reasons = append(reasons, finding.Reason)
+		causes = append(causes, finding.Cause)
 		messages = append(messages, finding.Message)
 		if !strings.Contains(finding.Message, "/") || strings.Contains(finding.Message, "not really") || len(finding.Message) > 1200 {
 			t.Errorf("message must name an object, omit file content and have at most 1200 bytes: %s", finding.Message)
 		}
 	}
-	if diff := cmp.Diff(tc.reasons, reasons); diff != "" {
-		t.Errorf("reasons (-want +got):\n%s\n%s", diff, strings.Join(messages, "\n"))
+	if diff := cmp.Diff(tc.causes, causes); diff != "" {
+		t.Errorf("causes (-want +got):\n%s\n%s", diff, strings.Join(messages, "\n"))
 	}
 	if v.State != tc.state {
 		t.Errorf("state %s, want %s", v.State, tc.state)
@@ -76,7 +76,7 @@ func (tc *fault) check(t *testing.T, f *fixture, v Verdict) {
 			row = a.RuntimePath
 		}
 		if changed := a.State != Verified; changed != (tc.row == "every" || slices.Contains(strings.Fields(tc.row), row)) {
-			t.Errorf("artifact %s is %s, %s: %s", a.RuntimePath, a.State, a.Reason, a.Message)
+			t.Errorf("artifact %s is %s, %s: %s", a.RuntimePath, a.State, a.Cause, a.Message)
 		}
 	}
 }
@@ -94,37 +94,37 @@ func checkpointFaults() []fault {
 			change: func(_ *testing.T, f *fixture) {
 				f.checkpoint.Content = strings.Replace(f.checkpoint.Content, "http", "HTTP", 1)
 			},
-			state: Damaged, reasons: []Reason{ReasonPlanDigestMismatch, ReasonSectionMismatch},
+			state: Damaged, causes: []Cause{CausePlanDigestMismatch, CauseSectionMismatch},
 		},
 		{
 			name:   "the configuration grew",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.Content += "\n" },
-			state:  Damaged, reasons: []Reason{ReasonPlanDigestMismatch, ReasonSectionMismatch},
+			state:  Damaged, causes: []Cause{CausePlanDigestMismatch, CauseSectionMismatch},
 		},
 		{
 			name:   "the configuration shrank",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.Content = f.checkpoint.Content[:20] },
-			state:  Damaged, reasons: []Reason{ReasonPlanDigestMismatch, ReasonSectionMismatch},
+			state:  Damaged, causes: []Cause{CausePlanDigestMismatch, CauseSectionMismatch},
 		},
 		{
 			name:   "the configuration is empty",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.Content = "" },
-			state:  Damaged, reasons: []Reason{ReasonConfigurationUnreadable},
+			state:  Damaged, causes: []Cause{CauseConfigurationUnreadable},
 		},
 		{
 			name:   "a plain configuration is marked compressed",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.Compressed = true },
-			state:  Damaged, reasons: []Reason{ReasonConfigurationUnreadable},
+			state:  Damaged, causes: []Cause{CauseConfigurationUnreadable},
 		},
 		{
 			name:   "the configuration path is empty",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.Path = "" },
-			state:  Damaged, reasons: []Reason{ReasonConfigurationPathMissing},
+			state:  Damaged, causes: []Cause{CauseConfigurationPathMissing},
 		},
 		{
 			name:   "the content checksum changed",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.Checksum = "0123456789abcdef" },
-			state:  Damaged, reasons: []Reason{ReasonContentChecksumMismatch, ReasonNameMismatch, ReasonPointerMismatch, ReasonReceiptMissing},
+			state:  Damaged, causes: []Cause{CauseContentChecksumMismatch, CauseNameMismatch, CausePointerMismatch, CauseReceiptMissing},
 		},
 		{
 			name: "spec.checksum holds a file checksum, as HAPTIC's API comment wrongly describes",
@@ -133,24 +133,24 @@ func checkpointFaults() []fault {
 				f.pointer.Checksum = f.checkpoint.Checksum
 				f.rename()
 			},
-			state: Damaged, reasons: []Reason{ReasonContentChecksumMismatch, ReasonReceiptMissing},
+			state: Damaged, causes: []Cause{CauseContentChecksumMismatch, CauseReceiptMissing},
 		},
 		{
 			name:   "the object has a different name",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.Name += "0"; f.pointer.Name += "0" },
-			state:  Damaged, reasons: []Reason{ReasonNameMismatch},
+			state:  Damaged, causes: []Cause{CauseNameMismatch},
 		},
 		{
 			name: "the payload was replaced under the old name",
 			change: func(t *testing.T, f *fixture) {
 				f.checkpoint.RetainedPlan = refPack(" " + refUnpack(t, f.checkpoint.RetainedPlan))
 			},
-			state: Damaged, reasons: []Reason{ReasonNameMismatch},
+			state: Damaged, causes: []Cause{CauseNameMismatch},
 		},
 		{
 			name:   "the pointer has a different UID",
 			change: func(_ *testing.T, f *fixture) { f.pointer.UID = "other" },
-			state:  Damaged, reasons: []Reason{ReasonPointerMismatch},
+			state:  Damaged, causes: []Cause{CausePointerMismatch},
 		},
 		{
 			name: "the pointer has no UID, and neither has the object",
@@ -158,37 +158,37 @@ func checkpointFaults() []fault {
 				f.pointer.UID = ""
 				f.checkpoint.UID = ""
 			},
-			state: Damaged, reasons: []Reason{ReasonPointerMismatch},
+			state: Damaged, causes: []Cause{CausePointerMismatch},
 		},
 		{
 			name:   "the pointer has a different checksum",
 			change: func(_ *testing.T, f *fixture) { f.pointer.Checksum = "0123456789abcdef" },
-			state:  Damaged, reasons: []Reason{ReasonPointerMismatch},
+			state:  Damaged, causes: []Cause{CausePointerMismatch},
 		},
 		{
 			name:   "the pointer has a different name",
 			change: func(_ *testing.T, f *fixture) { f.pointer.Name = "other" },
-			state:  Damaged, reasons: []Reason{ReasonPointerMismatch},
+			state:  Damaged, causes: []Cause{CausePointerMismatch},
 		},
 		{
 			name:   "the owner has a different kind",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.Owners[0].Kind = "ConfigMap" },
-			state:  Damaged, reasons: []Reason{ReasonOwnerMismatch},
+			state:  Damaged, causes: []Cause{CauseOwnerMismatch},
 		},
 		{
 			name:   "the owner has a different group",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.Owners[0].APIVersion = "example.org/v1alpha1" },
-			state:  Damaged, reasons: []Reason{ReasonOwnerMismatch},
+			state:  Damaged, causes: []Cause{CauseOwnerMismatch},
 		},
 		{
 			name:   "the owner has a different name",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.Owners[0].Name = "other" },
-			state:  Damaged, reasons: []Reason{ReasonOwnerMismatch},
+			state:  Damaged, causes: []Cause{CauseOwnerMismatch},
 		},
 		{
 			name:   "the owner is an earlier template of the same name",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.Owners[0].UID = "earlier" },
-			state:  Damaged, reasons: []Reason{ReasonOwnerMismatch},
+			state:  Damaged, causes: []Cause{CauseOwnerMismatch},
 		},
 		{
 			name: "the template has no UID, and neither has the owner",
@@ -198,58 +198,58 @@ func checkpointFaults() []fault {
 				f.template.UID = ""
 			},
 			state: Damaged, row: "every",
-			reasons: append(repeat(ReasonOwnerMismatch, 7), ReasonOwnerMismatch),
+			causes: append(repeat(CauseOwnerMismatch, 7), CauseOwnerMismatch),
 		},
 		{
 			name:   "the owner is not the controller",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.Owners[0].Controller = false },
-			state:  Damaged, reasons: []Reason{ReasonOwnerMismatch},
+			state:  Damaged, causes: []Cause{CauseOwnerMismatch},
 		},
 		{
 			name:   "the template is in a different namespace",
 			change: func(_ *testing.T, f *fixture) { f.template.Namespace = "elsewhere" },
 			state:  Damaged, row: "every",
-			reasons: append(repeat(ReasonOwnerMismatch, 7), ReasonOwnerMismatch),
+			causes: append(repeat(CauseOwnerMismatch, 7), CauseOwnerMismatch),
 		},
 		{
 			name:   "the object is being deleted",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.Terminating = true },
-			state:  Damaged, reasons: []Reason{ReasonTerminating},
+			state:  Damaged, causes: []Cause{CauseTerminating},
 		},
 		{
 			name:   "the template label changed, which does not affect recovery",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.TemplateLabel = "other" },
-			state:  Verified, reasons: []Reason{ReasonLabelMismatch},
+			state:  Verified, causes: []Cause{CauseLabelMismatch},
 		},
 		{
 			name:   "the retained-for label is missing",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.RetainedFor = "" },
-			state:  Verified, reasons: []Reason{ReasonLabelMismatch},
+			state:  Verified, causes: []Cause{CauseLabelMismatch},
 		},
 		{
 			name:   "there is no receipt",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.Receipts = nil },
-			state:  Verified, reasons: []Reason{ReasonReceiptMissing},
+			state:  Verified, causes: []Cause{CauseReceiptMissing},
 		},
 		{
 			name:   "the pod entry has only a scheduled reload",
 			change: func(_ *testing.T, f *fixture) { f.checkpoint.Receipts[0].Mode = "scheduled" },
-			state:  Verified, reasons: []Reason{ReasonReceiptMissing},
+			state:  Verified, causes: []Cause{CauseReceiptMissing},
 		},
 		{
 			name: "neither of two pod entries is a receipt",
 			change: func(_ *testing.T, f *fixture) {
 				f.checkpoint.Receipts = []PodEntry{{PodName: "a"}, {PodName: "b"}}
 			},
-			state: Verified, reasons: []Reason{ReasonReceiptMissing},
+			state: Verified, causes: []Cause{CauseReceiptMissing},
 		},
 	}
 }
 
-func repeat(reason Reason, n int) []Reason {
-	reasons := make([]Reason, n)
-	for i := range reasons {
-		reasons[i] = reason
+func repeat(cause Cause, n int) []Cause {
+	causes := make([]Cause, n)
+	for i := range causes {
+		causes[i] = cause
 	}
-	return reasons
+	return causes
 }

@@ -19,40 +19,40 @@ const maxFindings = 256
 
 // add appends a finding and prefixes its message with kind/name. Once the list is full, a finding
 // is only recorded if it makes the verdict worse. It then replaces the last one.
-func (f *findings) add(state State, reason Reason, format string, args ...any) {
+func (f *findings) add(state State, cause Cause, format string, args ...any) {
 	if len(f.list) >= maxFindings {
 		if worst := worstState(f.list); worseState(worst, state) == worst {
 			return
 		}
 		f.list = f.list[:maxFindings-1]
 	}
-	f.list = append(f.list, Finding{State: state, Reason: reason, Message: f.object.String() + ": " + fmt.Sprintf(format, args...)})
+	f.list = append(f.list, NewFinding(state, cause, f.object.String()+": "+fmt.Sprintf(format, args...)))
 }
 
-func (f *findings) damaged(reason Reason, format string, args ...any) {
-	f.add(Damaged, reason, format, args...)
+func (f *findings) damaged(cause Cause, format string, args ...any) {
+	f.add(Damaged, cause, format, args...)
 }
 
-func (f *findings) unknown(reason Reason, format string, args ...any) {
-	f.add(Unknown, reason, format, args...)
+func (f *findings) unknown(cause Cause, format string, args ...any) {
+	f.add(Unknown, cause, format, args...)
 }
 
-func (f *findings) note(reason Reason, format string, args ...any) {
-	f.add(Note, reason, format, args...)
+func (f *findings) note(cause Cause, format string, args ...any) {
+	f.add(Note, cause, format, args...)
 }
 
 // mismatch reports damage for a field that does not have its expected value.
-func (f *findings) mismatch(reason Reason, field string, expected, found any) {
-	f.damaged(reason, "%s: expected %s, found %s", field, quote(expected), quote(found))
+func (f *findings) mismatch(cause Cause, field string, expected, found any) {
+	f.damaged(cause, "%s: expected %s, found %s", field, quote(expected), quote(found))
 }
 
-// unreadable reports damage for a value that cannot be decoded. It uses ReasonTooLarge instead of
-// reason if err is ErrTooLarge.
-func (f *findings) unreadable(reason Reason, field string, err error) {
+// unreadable reports damage for a value that cannot be decoded. It uses CauseTooLarge instead of
+// cause if err is ErrTooLarge.
+func (f *findings) unreadable(cause Cause, field string, err error) {
 	if errors.Is(err, ErrTooLarge) {
-		reason = ReasonTooLarge
+		cause = CauseTooLarge
 	}
-	f.damaged(reason, "%s: %v", field, err)
+	f.damaged(cause, "%s: %v", field, err)
 }
 
 func worstState(list []Finding) State {
@@ -75,14 +75,14 @@ func worseState(a, b State) State {
 }
 
 // primaryFinding returns the first finding with the worst state.
-func primaryFinding(list []Finding) (State, Reason, string) {
+func primaryFinding(list []Finding) (State, Cause, string) {
 	worst := worstState(list)
 	for i := range list {
 		if list[i].State == worst {
-			return worst, list[i].Reason, list[i].Message
+			return worst, list[i].Cause, list[i].Message
 		}
 	}
-	return Verified, ReasonVerified, ""
+	return Verified, CauseVerified, ""
 }
 
 // maxQuotedBytes limits a stored value in a message. It fits any object name (253 characters).

@@ -109,47 +109,47 @@ func TestVerify_RejectsNonCanonicalPlanWithMatchingID(t *testing.T) {
 // Anyone who modifies a plan can recompute its ID, so every value must also be covered by another
 // check. The exceptions are the values that HAPTIC's loader ignores.
 func TestVerify_DetectsForgedPlanValues(t *testing.T) {
-	want := map[string][]Reason{
-		".schemaVersion":         {ReasonUnsupportedSchema},
-		".sections.0.name":       {ReasonVerified},
-		".sections.0.kind":       {ReasonSectionKindMismatch},
-		".sections.0.textDigest": {ReasonSectionMismatch},
-		".sections.0.length":     {ReasonSectionMismatch},
-		".sections.name":         {ReasonBackendsMismatch, ReasonProfilesMismatch},
-		".sections.kind":         {ReasonSectionKindMismatch},
-		".sections.textDigest":   {ReasonSectionMismatch},
-		".sections.length":       {ReasonSectionMismatch},
+	want := map[string][]Cause{
+		".schemaVersion":         {CauseUnsupportedSchema},
+		".sections.0.name":       {CauseVerified},
+		".sections.0.kind":       {CauseSectionKindMismatch},
+		".sections.0.textDigest": {CauseSectionMismatch},
+		".sections.0.length":     {CauseSectionMismatch},
+		".sections.name":         {CauseBackendsMismatch, CauseProfilesMismatch},
+		".sections.kind":         {CauseSectionKindMismatch},
+		".sections.textDigest":   {CauseSectionMismatch},
+		".sections.length":       {CauseSectionMismatch},
 
-		".backends.*.name":            {ReasonBackendsMismatch},
-		".backends.*.shape":           {ReasonBackendRecordMismatch},
-		".backends.*.servers.name":    {ReasonBackendRecordMismatch},
-		".backends.*.servers.address": {ReasonBackendRecordMismatch},
-		".backends.*.servers.port":    {ReasonBackendRecordMismatch},
-		".backends.*.bodyDigest":      {ReasonBackendRecordMismatch},
-		".backends.*.commentsDigest":  {ReasonBackendRecordMismatch},
-		".backends.*.recordDigest":    {ReasonBackendRecordMismatch},
-		".backends.*.textDigest":      {ReasonBackendTextMismatch},
-		".profiles.*.name":            {ReasonProfilesMismatch},
-		".profiles.*.bodyDigest":      {ReasonProfileTextMismatch},
+		".backends.*.name":            {CauseBackendsMismatch},
+		".backends.*.shape":           {CauseBackendRecordMismatch},
+		".backends.*.servers.name":    {CauseBackendRecordMismatch},
+		".backends.*.servers.address": {CauseBackendRecordMismatch},
+		".backends.*.servers.port":    {CauseBackendRecordMismatch},
+		".backends.*.bodyDigest":      {CauseBackendRecordMismatch},
+		".backends.*.commentsDigest":  {CauseBackendRecordMismatch},
+		".backends.*.recordDigest":    {CauseBackendRecordMismatch},
+		".backends.*.textDigest":      {CauseBackendTextMismatch},
+		".profiles.*.name":            {CauseProfilesMismatch},
+		".profiles.*.bodyDigest":      {CauseProfileTextMismatch},
 
-		".maps.*.path":             {ReasonMapsMismatch},
-		".maps.*.ordered":          {ReasonVerified},
-		".maps.*.entries.key":      {ReasonMapEntriesMismatch},
-		".maps.*.entries.value":    {ReasonMapEntriesMismatch},
-		".crtLists.*.path":         {ReasonCRTListsMismatch},
-		".crtLists.*.entries.cert": {ReasonVerified},
+		".maps.*.path":             {CauseMapsMismatch},
+		".maps.*.ordered":          {CauseVerified},
+		".maps.*.entries.key":      {CauseMapEntriesMismatch},
+		".maps.*.entries.value":    {CauseMapEntriesMismatch},
+		".crtLists.*.path":         {CauseCRTListsMismatch},
+		".crtLists.*.entries.cert": {CauseVerified},
 
-		".files.0.path":           {ReasonPlanFilesMismatch},
-		".files.0.kind":           {ReasonFileKindMismatch},
-		".files.0.reloadOnChange": {ReasonVerified},
-		".files.0.digest":         {ReasonPlanDigestMismatch},
-		".files.0.size":           {ReasonPlanDigestMismatch},
-		".files.path":             {ReasonPlanFilesMismatch},
-		".files.kind":             {ReasonFileKindMismatch},
-		".files.reloadOnChange":   {ReasonReloadFlagMismatch},
-		".files.digest":           {ReasonPlanDigestMismatch, ReasonSealMismatch},
-		".files.size":             {ReasonPlanDigestMismatch},
-		".files.seal":             {ReasonSealMismatch},
+		".files.0.path":           {CausePlanFilesMismatch},
+		".files.0.kind":           {CauseFileKindMismatch},
+		".files.0.reloadOnChange": {CauseVerified},
+		".files.0.digest":         {CausePlanDigestMismatch},
+		".files.0.size":           {CausePlanDigestMismatch},
+		".files.path":             {CausePlanFilesMismatch},
+		".files.kind":             {CauseFileKindMismatch},
+		".files.reloadOnChange":   {CauseReloadFlagMismatch},
+		".files.digest":           {CausePlanDigestMismatch, CauseSealMismatch},
+		".files.size":             {CausePlanDigestMismatch},
+		".files.seal":             {CauseSealMismatch},
 	}
 	seen := map[string]bool{".id": true}
 	for _, lists := range []int{6, 7} {
@@ -174,8 +174,8 @@ func TestVerify_DetectsForgedPlanValues(t *testing.T) {
 			seen[changed] = true
 			forged := options
 			forged.planJSON = forgedPlan(t, tree)
-			if v := newFixture(t, forged).verifySummary(); !slices.Contains(want[changed], v.Reason) {
-				t.Errorf("%d lists, value %d, %s: %s, want %s: %s", lists, n, changed, v.Reason, want[changed], v.Message)
+			if v := newFixture(t, forged).verifySummary(); !slices.Contains(want[changed], v.Cause) {
+				t.Errorf("%d lists, value %d, %s: %s, want %s: %s", lists, n, changed, v.Cause, want[changed], v.Message)
 			}
 		}
 	}

@@ -71,8 +71,8 @@ func TestSummarizeCheckpoint_DoesNotRetainLongStrings(t *testing.T) {
 			if used := heapPerCall(len(summary), func(i int) { summary[i] = SummarizeCheckpoint(f.checkpoint) }); int64(used) > kept {
 				t.Errorf("summary retains %d bytes, want at most %d", used, kept)
 			}
-			if v, _ := f.verify(); what != "unknown field" && v.Findings[0].Reason != ReasonTooLarge {
-				t.Errorf("findings %v, want %s first", v.Findings, ReasonTooLarge)
+			if v, _ := f.verify(); what != "unknown field" && v.Findings[0].Cause != CauseTooLarge {
+				t.Errorf("findings %v, want %s first", v.Findings, CauseTooLarge)
 			}
 			runtime.KeepAlive(summary)
 			runtime.KeepAlive(f)

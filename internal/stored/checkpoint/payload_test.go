@@ -222,11 +222,11 @@ func FuzzDecodePayload(f *testing.F) {
 			t.Fatal("a checkpoint without owner is verified")
 		}
 		for _, finding := range v.Findings {
-			if finding.Reason == "" || finding.Message == "" || len(finding.Message) > 4096 {
+			if finding.Cause == "" || finding.Message == "" || len(finding.Message) > 4096 {
 				t.Fatalf("finding %+v", finding)
 			}
 		}
-		later := slices.ContainsFunc(v.Findings, func(f Finding) bool { return f.Reason == ReasonUnknownMembers })
+		later := slices.ContainsFunc(v.Findings, func(f Finding) bool { return f.Cause == CauseUnknownMembers })
 		if !EqualPayload(text, text+"\n") && !later && summary.planReadable {
 			t.Fatal("a payload does not equal itself with a trailing newline")
 		}

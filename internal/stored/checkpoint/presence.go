@@ -22,15 +22,20 @@ const (
 
 // Reason returns the reason and message to report for an object that is not Present.
 func (p Presence) Reason() (Reason, string) {
+	cause, message := p.cause()
+	return cause.Reason(), message
+}
+
+func (p Presence) cause() (Cause, string) {
 	switch p {
 	case Forbidden:
-		return ReasonNotPermitted, "permission to read it was denied"
+		return CauseNotPermitted, "permission to read it was denied"
 	case Pending:
-		return ReasonVerifying, "not read yet"
+		return CauseVerifying, "not read yet"
 	case NotInInput:
-		return ReasonNotGiven, "not in the input"
+		return CauseNotGiven, "not in the input"
 	case InconsistentInput:
-		return ReasonDifferentMoments, "not in the input, whose objects were exported at different times"
+		return CauseDifferentMoments, "not in the input, whose objects were exported at different times"
 	}
-	return ReasonChildMissing, "the referenced object does not exist"
+	return CauseChildMissing, "the referenced object does not exist"
 }

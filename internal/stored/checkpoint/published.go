@@ -5,17 +5,6 @@ import (
 	"strings"
 )
 
-// Reasons of the Published condition of a DeploymentIntent. The condition also uses the
-// verification reasons that concern references and children.
-const (
-	// ReasonFormatDowngraded means that the files of the ordinary HAProxyCfg are stored in an older
-	// format, with weaker checks, than files that were verified earlier.
-	ReasonFormatDowngraded Reason = "FormatDowngraded"
-	// ReasonChildSetMismatch means that a file that is stored in an older format belongs to another
-	// set of files than the one that references it.
-	ReasonChildSetMismatch Reason = "ChildSetMismatch"
-)
-
 // SetFormat identifies the rules that tie the file objects (children) of an ordinary output to its
 // committed set, the list of files in status.auxiliaryFiles (ADR-0031). Newer formats have higher
 // values.
@@ -76,7 +65,7 @@ func SummarizePublishedChild(s *StoredChild, summary *ChildSummary) *PublishedCh
 		checksum = s.Checksum
 		source = "the path and content"
 		for _, f := range slices.Backward(summary.findings) { // the first finding of each sort wins
-			if f.Reason == ReasonChecksumMismatch {
+			if f.Cause == CauseChecksumMismatch {
 				c.modified = f
 			} else {
 				c.malformed = f
@@ -87,7 +76,7 @@ func SummarizePublishedChild(s *StoredChild, summary *ChildSummary) *PublishedCh
 	// Search the whole name for the digest, because a publisher may append a suffix after it.
 	if digest := ContentSuffix(s.Kind, s.Path, checksum, family.IsCA()); c.modified == (Finding{}) && !strings.Contains(s.Name+"-", digest+"-") {
 		found := findings{object: objectName{s.Kind, s.Name}}
-		found.damaged(ReasonChildNameMismatch, "the digest in metadata.name does not match %s", source)
+		found.damaged(CauseChildNameMismatch, "the digest in metadata.name does not match %s", source)
 		c.modified = found.list[0]
 	}
 	return c
@@ -133,16 +122,16 @@ func (s *PublishedSet) Verify(accepted SetFormat, children ChildReader) Finding 
 	v := publishedVerifier{set: s, format: FormatOf(s.SetID), children: children, findings: findings{object: objectName{KindCfg, s.name}}}
 	switch {
 	case v.format < accepted:
-		v.damaged(ReasonFormatDowngraded, "status.auxiliaryFiles has the format %s, but a set in the newer format %s was already accepted", v.format, accepted)
+		v.damaged(CauseFormatDowngraded, "status.auxiliaryFiles has the format %s, but a set in the newer format %s was already accepted", v.format, accepted)
 	case v.format == FormatContent && !strings.HasPrefix(s.SetID, setIDPrefix):
-		v.unknown(ReasonUnsupportedSetID, "status.auxiliaryFiles.setID: expected prefix %s, found %s", quote(setIDPrefix), quote(s.SetID))
+		v.unknown(CauseUnsupportedSetID, "status.auxiliaryFiles.setID: expected prefix %s, found %s", quote(setIDPrefix), quote(s.SetID))
 	case len(s.Lists) > MaxFiles:
-		v.damaged(ReasonTooManyFiles, "status.auxiliaryFiles: more than %d references", MaxFiles)
+		v.damaged(CauseTooManyFiles, "status.auxiliaryFiles: more than %d references", MaxFiles)
 	default:
 		v.checkReferences()
 	}
-	state, reason, message := primaryFinding(v.list)
-	return Finding{state, reason, message}
+	state, cause, message := primaryFinding(v.list)
+	return NewFinding(state, cause, message)
 }
 
 // publishedVerifier holds the state of one PublishedSet.Verify call.
@@ -157,16 +146,16 @@ type publishedVerifier struct {
 
 func (v *publishedVerifier) checkReferences() {
 	for _, list := range v.set.Unsupported {
-		v.unknown(ReasonUnsupportedFamily, "status.auxiliaryFiles: unknown list %s, probably from a newer release", quote(list))
+		v.unknown(CauseUnsupportedFamily, "status.auxiliaryFiles: unknown list %s, probably from a newer release", quote(list))
 	}
 	seen := make(map[objectName]bool, len(v.set.Lists))
 	for _, ref := range v.set.Lists {
 		v.object = objectName{ref.Kind, ref.Name}
 		switch {
 		case ref.Name == "" || ref.Kind != ref.List.Kind() || ref.Namespace != "" && ref.Namespace != v.set.namespace:
-			v.damaged(ReasonReferenceInvalid, "the reference must name a %s in namespace %s", ref.List.Kind(), v.set.namespace)
+			v.damaged(CauseReferenceInvalid, "the reference must name a %s in namespace %s", ref.List.Kind(), v.set.namespace)
 		case seen[v.object]: // for example, as a certificate and as a CA bundle
-			v.damaged(ReasonDuplicateReference, "the object is referenced twice")
+			v.damaged(CauseDuplicateReference, "the object is referenced twice")
 		default:
 			v.checkChild(ref)
 		}
@@ -178,24 +167,24 @@ func (v *publishedVerifier) checkChild(ref Reference) {
 	child := v.children.Child(ref.Kind, ref.Name)
 	if child == nil {
 		presence := v.children.Absence(ref.Kind, ref.Name)
-		if reason, message := presence.Reason(); presence == Missing {
-			v.damaged(reason, "%s", message)
+		if cause, message := presence.cause(); presence == Missing {
+			v.damaged(cause, "%s", message)
 		} else {
-			v.unknown(reason, "%s", message)
+			v.unknown(cause, "%s", message)
 		}
 		return
 	}
 	switch label := LabelValue(v.set.name); {
 	case child.runtimeConfig != label:
-		v.mismatch(ReasonChildLabelMismatch, "label runtime-config", label, child.runtimeConfig)
+		v.mismatch(CauseChildLabelMismatch, "label runtime-config", label, child.runtimeConfig)
 	case child.terminating:
-		v.damagedUnlessPending(ReasonTerminating, "the object is being deleted")
+		v.damagedUnlessPending(CauseTerminating, "the object is being deleted")
 	case child.malformed != Finding{}:
 		v.list = append(v.list, child.malformed)
 	case v.format != FormatContent:
 		v.checkSetID(child)
 	case child.list != ref.List:
-		v.damaged(ReasonFamilyMismatch, "the object is labeled as family %s but is referenced in the list for family %s", child.list, ref.List)
+		v.damaged(CauseFamilyMismatch, "the object is labeled as family %s but is referenced in the list for family %s", child.list, ref.List)
 	case child.modified != Finding{}:
 		v.list = append(v.list, child.modified)
 	}
@@ -214,19 +203,19 @@ func (v *publishedVerifier) checkSetID(child *PublishedChild) {
 	switch {
 	case child.setID == want:
 	case v.set.replacing: // publishers of the older formats update children in place before they commit the set
-		v.unknown(ReasonUncommitted, "the object belongs to a set that is not committed yet")
+		v.unknown(CauseUncommitted, "the object belongs to a set that is not committed yet")
 	default:
-		v.damagedUnlessPending(ReasonChildSetMismatch, "annotation auxiliary-set-id: expected "+quote(want)+", found "+quote(child.setID))
+		v.damagedUnlessPending(CauseChildSetMismatch, "annotation auxiliary-set-id: expected "+quote(want)+", found "+quote(child.setID))
 	}
 }
 
 // damagedUnlessPending reports a child that does not match the set as Damaged. It reports Unknown
 // instead if the reader may have seen the child and the set at different times, because the child
 // may then belong to a newer set.
-func (v *publishedVerifier) damagedUnlessPending(reason Reason, message string) {
+func (v *publishedVerifier) damagedUnlessPending(cause Cause, message string) {
 	if v.children.Absence(v.object.kind, v.object.name) == Pending {
-		v.unknown(ReasonVerifying, "%s", message)
+		v.unknown(CauseVerifying, "%s", message)
 	} else {
-		v.damaged(reason, "%s", message)
+		v.damaged(cause, "%s", message)
 	}
 }

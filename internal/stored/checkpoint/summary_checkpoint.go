@@ -45,7 +45,7 @@ func readCheckpoint(s *StoredCheckpoint, budget *Budget) (*CheckpointSummary, *p
 	summary := &CheckpointSummary{Path: intern.String(s.Path), Checksum: strings.Clone(s.Checksum)}
 	summary.readMetadata(s)
 	if summary.Path == "" {
-		summary.damaged(ReasonConfigurationPathMissing, "spec.path is empty")
+		summary.damaged(CauseConfigurationPathMissing, "spec.path is empty")
 	}
 	configuration, hasher := summary.readConfiguration(s, budget)
 	p := summary.readPayload(s)
@@ -61,12 +61,12 @@ func readCheckpoint(s *StoredCheckpoint, budget *Budget) (*CheckpointSummary, *p
 
 func (c *CheckpointSummary) readConfiguration(s *StoredCheckpoint, budget *Budget) (configuration []byte, hasher contentHasher) {
 	if s.Content == "" {
-		c.damaged(ReasonConfigurationUnreadable, "spec.content is empty")
+		c.damaged(CauseConfigurationUnreadable, "spec.content is empty")
 		return nil, hasher
 	}
 	configuration, err := decodeNoCopy(s.Content, s.Compressed, budget)
 	if err != nil {
-		c.unreadable(ReasonConfigurationUnreadable, "spec.content", err)
+		c.unreadable(CauseConfigurationUnreadable, "spec.content", err)
 		return nil, hasher
 	}
 	hasher = newContentHasher(configuration)
@@ -78,7 +78,7 @@ func (c *CheckpointSummary) readConfiguration(s *StoredCheckpoint, budget *Budge
 
 func (c *CheckpointSummary) readPayload(s *StoredCheckpoint) *payload {
 	if s.RetainedPlan == "" {
-		c.damaged(ReasonPayloadMissing, "spec.retainedPlan is empty")
+		c.damaged(CausePayloadMissing, "spec.retainedPlan is empty")
 		return &payload{}
 	}
 	c.nameDigest = payloadDigest(s.Checksum, s.RetainedPlan)
@@ -89,18 +89,18 @@ func (c *CheckpointSummary) readPayload(s *StoredCheckpoint) *payload {
 	switch {
 	case err == nil:
 	case otherSchema:
-		c.unknown(ReasonUnsupportedSchema, "%s: %v", field, schemaErr)
+		c.unknown(CauseUnsupportedSchema, "%s: %v", field, schemaErr)
 	case errors.Is(err, jsontext.ErrDuplicateName):
-		c.unknown(ReasonNonCanonical, "%s: %v", field, err)
+		c.unknown(CauseNonCanonical, "%s: %v", field, err)
 	case overLimit:
-		c.unreadable(cmp.Or(limitReasons[limitErr.What], ReasonTooLarge), field, err)
+		c.unreadable(cmp.Or(limitCauses[limitErr.What], CauseTooLarge), field, err)
 	default:
-		c.unreadable(ReasonPayloadUnreadable, field, err)
+		c.unreadable(CausePayloadUnreadable, field, err)
 	}
 	return p
 }
 
-var limitReasons = map[string]Reason{plan.LimitFiles: ReasonTooManyFiles, plan.LimitSections: ReasonTooManySections}
+var limitCauses = map[string]Cause{plan.LimitFiles: CauseTooManyFiles, plan.LimitSections: CauseTooManySections}
 
 // checkDescriptors records the declared artifacts and reports conflicts between them.
 func (c *CheckpointSummary) checkDescriptors(p *payload) {
@@ -120,26 +120,26 @@ func (c *CheckpointSummary) checkDescriptors(p *payload) {
 			if d.RuntimePath != plan.ConfigPath {
 				owner = "artifact " + quote(other)
 			}
-			c.damaged(ReasonDuplicatePath, "artifact %s: runtime path %s is already used by %s",
+			c.damaged(CauseDuplicatePath, "artifact %s: runtime path %s is already used by %s",
 				quote(d.Path), quote(d.RuntimePath), owner)
 		} else {
 			runtimePaths[d.RuntimePath] = d.Path
 		}
 		if !d.Family.Valid() {
-			c.unknown(ReasonUnsupportedFamily, "artifact %s: unknown family %d, probably from a newer release", quote(d.Path), d.Family)
+			c.unknown(CauseUnsupportedFamily, "artifact %s: unknown family %d, probably from a newer release", quote(d.Path), d.Family)
 			continue
 		}
 		if d.Family.IsSealed() != (d.Seal != "") {
-			c.damaged(ReasonSealMismatch, "artifact %s of family %s: seal is present: %t, which is invalid for this family", quote(d.Path), d.Family, d.Seal != "")
+			c.damaged(CauseSealMismatch, "artifact %s of family %s: seal is present: %t, which is invalid for this family", quote(d.Path), d.Family, d.Seal != "")
 		}
 		key := artifactKey{d.Family, d.Path}
 		name := artifactKey{nameScope(d.Family), d.Name}
 		other, taken := names[name]
 		switch {
 		case paths[key]:
-			c.damaged(ReasonDuplicateArtifact, "artifact %s of family %s is declared twice", quote(d.Path), d.Family)
+			c.damaged(CauseDuplicateArtifact, "artifact %s of family %s is declared twice", quote(d.Path), d.Family)
 		case taken:
-			c.damaged(ReasonDuplicateArtifact, "artifacts %s and %s are both stored as %s",
+			c.damaged(CauseDuplicateArtifact, "artifacts %s and %s are both stored as %s",
 				quote(other), quote(d.Path), quote(d.Name))
 		}
 		paths[key] = true
@@ -165,10 +165,10 @@ func (c *CheckpointSummary) checkPlan(p *payload) {
 	c.StoredEvidence = p.outer.Evidence
 	c.planJSON = NewSum(p.inner.Plan)
 	if c.PlanID != p.decoded.ComputedID {
-		c.mismatch(ReasonPlanIDMismatch, "plan id", c.PlanID, p.decoded.ComputedID)
+		c.mismatch(CausePlanIDMismatch, "plan id", c.PlanID, p.decoded.ComputedID)
 	}
 	if len(p.unknownFields) > 0 {
-		c.note(ReasonUnknownMembers, "spec.retainedPlan: unknown fields, probably from a newer release: %s", quote(strings.Join(p.unknownFields, ", ")))
+		c.note(CauseUnknownMembers, "spec.retainedPlan: unknown fields, probably from a newer release: %s", quote(strings.Join(p.unknownFields, ", ")))
 	}
 	c.checkBackends(p)
 	c.checkPlanFiles(p.decoded.Plan)

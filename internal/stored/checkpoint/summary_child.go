@@ -38,7 +38,7 @@ func readChild(s *StoredChild, budget *Budget) (*ChildSummary, []byte) {
 	}
 	content, err := decodeNoCopy(s.Text, s.Compressed, budget)
 	if err != nil {
-		found.unreadable(ReasonContentUnreadable, "content", err)
+		found.unreadable(CauseContentUnreadable, "content", err)
 		summary.Checksum = strings.Clone(summary.Checksum)
 		summary.findings = found.list
 		return summary, nil
@@ -54,12 +54,12 @@ func readChild(s *StoredChild, budget *Budget) (*ChildSummary, []byte) {
 	case sealed:
 		// Omit the digest and size. Users who can read verdicts may lack permission to read
 		// Secrets, and could use them to guess short content.
-		found.damaged(ReasonChecksumMismatch, "the content does not match data.checksum")
+		found.damaged(CauseChecksumMismatch, "the content does not match data.checksum")
 	default:
-		found.mismatch(ReasonChecksumMismatch, "checksum", s.Checksum, computed)
+		found.mismatch(CauseChecksumMismatch, "checksum", s.Checksum, computed)
 	}
 	if isSalted(s.Seal) && s.Seal != SaltedSeal(content) {
-		found.damaged(ReasonSealMismatch, "the content does not match its seal")
+		found.damaged(CauseSealMismatch, "the content does not match its seal")
 	}
 	if s.Family == Map {
 		summary.entries = entriesDigest(plan.MapLines(unsafeString(content)))
@@ -72,15 +72,15 @@ func readChild(s *StoredChild, budget *Budget) (*ChildSummary, []byte) {
 // flag, so they may simply have empty content.
 func (f *findings) checkShape(s *StoredChild) {
 	if s.Path == "" && s.Kind != KindSecret {
-		f.damaged(ReasonPathMissing, "spec.path is empty")
+		f.damaged(CausePathMissing, "spec.path is empty")
 	}
 	switch {
 	case s.Empty && s.Compressed:
-		f.damaged(ReasonEmptyMismatch, "spec.empty and spec.compressed are both set")
+		f.damaged(CauseEmptyMismatch, "spec.empty and spec.compressed are both set")
 	case s.Empty && s.Text != "":
-		f.damaged(ReasonEmptyMismatch, "spec.empty is set, but there are %d bytes of content", len(s.Text))
+		f.damaged(CauseEmptyMismatch, "spec.empty is set, but there are %d bytes of content", len(s.Text))
 	case !s.Empty && s.Text == "" && s.Kind != KindSecret:
-		f.damaged(ReasonEmptyMismatch, "there is no content, but spec.empty is not set")
+		f.damaged(CauseEmptyMismatch, "there is no content, but spec.empty is not set")
 	}
 }
 

@@ -16,36 +16,36 @@ func (c *CheckpointSummary) checkBackends(p *payload) {
 	declared := p.decoded.Plan.Backends
 	for _, name := range slices.Sorted(maps.Keys(declared)) {
 		backend := declared[name]
-		c.checkKey(ReasonBackendsMismatch, "backends", name, backend.Name)
+		c.checkKey(CauseBackendsMismatch, "backends", name, backend.Name)
 		if !p.decoded.VerifyRecordDigest(name) {
-			c.damaged(ReasonBackendRecordMismatch, "spec.retainedPlan: the record of backend %s does not match its recordDigest %s",
+			c.damaged(CauseBackendRecordMismatch, "spec.retainedPlan: the record of backend %s does not match its recordDigest %s",
 				quote(name), quote(backend.RecordDigest))
 		}
 		text, ok := p.inner.Backends[name]
 		if !ok {
-			c.damaged(ReasonBackendsMismatch, "spec.retainedPlan: backend %s is in the plan, but its body and comments are missing", quote(name))
+			c.damaged(CauseBackendsMismatch, "spec.retainedPlan: backend %s is in the plan, but its body and comments are missing", quote(name))
 			continue
 		}
-		c.checkDigest(ReasonBackendTextMismatch, "body of backend", name, backend.BodyDigest, plan.LinesDigest(text.Body))
-		c.checkDigest(ReasonBackendTextMismatch, "comments of backend", name, backend.CommentsDigest, plan.LinesDigest(text.Comments))
+		c.checkDigest(CauseBackendTextMismatch, "body of backend", name, backend.BodyDigest, plan.LinesDigest(text.Body))
+		c.checkDigest(CauseBackendTextMismatch, "comments of backend", name, backend.CommentsDigest, plan.LinesDigest(text.Comments))
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.inner.Backends)) {
 		if _, ok := declared[name]; !ok {
-			c.damaged(ReasonBackendsMismatch, "spec.retainedPlan: backend %s is not in the plan", quote(name))
+			c.damaged(CauseBackendsMismatch, "spec.retainedPlan: backend %s is not in the plan", quote(name))
 		}
 	}
 }
 
 // checkKey verifies that a map key in the plan equals the name or path in its value.
-func (c *CheckpointSummary) checkKey(reason Reason, field, key, own string) {
+func (c *CheckpointSummary) checkKey(cause Cause, field, key, own string) {
 	if own != key {
-		c.damaged(reason, "spec.retainedPlan: plan.%s: entry %s is stored under the key %s", field, quote(own), quote(key))
+		c.damaged(cause, "spec.retainedPlan: plan.%s: entry %s is stored under the key %s", field, quote(own), quote(key))
 	}
 }
 
-func (c *CheckpointSummary) checkDigest(reason Reason, what, name, expected, found string) {
+func (c *CheckpointSummary) checkDigest(cause Cause, what, name, expected, found string) {
 	if expected != found {
-		c.damaged(reason, "spec.retainedPlan: %s %s: expected digest %s, found %s", what, quote(name), quote(expected), quote(found))
+		c.damaged(cause, "spec.retainedPlan: %s %s: expected digest %s, found %s", what, quote(name), quote(expected), quote(found))
 	}
 }
 
@@ -77,13 +77,13 @@ func (c *CheckpointSummary) checkPlanFiles(p *plan.Plan) {
 		c.files = append(c.files, kept)
 		switch {
 		case seen[file.Path]:
-			c.damaged(ReasonPlanFilesMismatch, "plan file %s is listed twice", quote(file.Path))
+			c.damaged(CausePlanFilesMismatch, "plan file %s is listed twice", quote(file.Path))
 		case file.Path == plan.ConfigPath:
 			if file.Kind != plan.FileConfig {
-				c.mismatch(ReasonFileKindMismatch, "plan file "+plan.ConfigPath+": kind", plan.FileConfig, file.Kind)
+				c.mismatch(CauseFileKindMismatch, "plan file "+plan.ConfigPath+": kind", plan.FileConfig, file.Kind)
 			}
 		case d == nil:
-			c.damaged(ReasonPlanFilesMismatch, "plan file %s has no matching artifact", quote(file.Path))
+			c.damaged(CausePlanFilesMismatch, "plan file %s has no matching artifact", quote(file.Path))
 		case d.Family.Valid():
 			c.checkPlanArtifact(file, d)
 		}
@@ -94,11 +94,11 @@ func (c *CheckpointSummary) checkPlanFiles(p *plan.Plan) {
 	}
 	slices.SortStableFunc(c.files, func(a, b planFile) int { return strings.Compare(a.path, b.path) })
 	if !seen[plan.ConfigPath] {
-		c.damaged(ReasonPlanFilesMismatch, "the plan does not list the configuration file")
+		c.damaged(CausePlanFilesMismatch, "the plan does not list the configuration file")
 	}
 	for _, d := range c.Descriptors {
 		if !seen[d.RuntimePath] {
-			c.damaged(ReasonPlanFilesMismatch, "artifact %s is not listed in the plan", quote(d.RuntimePath))
+			c.damaged(CausePlanFilesMismatch, "artifact %s is not listed in the plan", quote(d.RuntimePath))
 		}
 	}
 	c.checkMaps(p, mapFiles)
@@ -113,13 +113,13 @@ func (c *CheckpointSummary) checkPlanArtifact(file *plan.File, d *Descriptor) {
 	where := func() string { return "plan file " + quote(file.Path) }
 	switch {
 	case file.Kind != d.Family.FileKind():
-		c.mismatch(ReasonFileKindMismatch, where()+": kind", d.Family.FileKind(), file.Kind)
+		c.mismatch(CauseFileKindMismatch, where()+": kind", d.Family.FileKind(), file.Kind)
 	case file.Seal != d.Seal:
-		c.mismatch(ReasonSealMismatch, where()+": seal", d.Seal, file.Seal)
+		c.mismatch(CauseSealMismatch, where()+": seal", d.Seal, file.Seal)
 	case file.Seal != "" && file.Digest != "":
-		c.damaged(ReasonSealMismatch, "%s has both a digest and a seal", where())
+		c.damaged(CauseSealMismatch, "%s has both a digest and a seal", where())
 	case file.ReloadOnChange != d.ReloadOnChange:
-		c.mismatch(ReasonReloadFlagMismatch, where()+": reloadOnChange", d.ReloadOnChange, file.ReloadOnChange)
+		c.mismatch(CauseReloadFlagMismatch, where()+": reloadOnChange", d.ReloadOnChange, file.ReloadOnChange)
 	}
 }
 
@@ -127,17 +127,17 @@ func (c *CheckpointSummary) checkPlanArtifact(file *plan.File, d *Descriptor) {
 // It consumes mapFiles. It also checks the keys of plan.crtLists.
 func (c *CheckpointSummary) checkMaps(p *plan.Plan, mapFiles map[string]bool) {
 	for _, key := range slices.Sorted(maps.Keys(p.Maps)) {
-		c.checkKey(ReasonMapsMismatch, "maps", key, p.Maps[key].Path)
+		c.checkKey(CauseMapsMismatch, "maps", key, p.Maps[key].Path)
 		if !mapFiles[key] {
-			c.damaged(ReasonMapsMismatch, "spec.retainedPlan: plan.maps: %s is not a map file in plan.files", quote(key))
+			c.damaged(CauseMapsMismatch, "spec.retainedPlan: plan.maps: %s is not a map file in plan.files", quote(key))
 		}
 		delete(mapFiles, key)
 	}
 	for _, path := range slices.Sorted(maps.Keys(mapFiles)) {
-		c.damaged(ReasonMapsMismatch, "spec.retainedPlan: plan.maps: the entries of %s are missing", quote(path))
+		c.damaged(CauseMapsMismatch, "spec.retainedPlan: plan.maps: the entries of %s are missing", quote(path))
 	}
 	for _, key := range slices.Sorted(maps.Keys(p.CRTLists)) {
-		c.checkKey(ReasonCRTListsMismatch, "crtLists", key, p.CRTLists[key].Path)
+		c.checkKey(CauseCRTListsMismatch, "crtLists", key, p.CRTLists[key].Path)
 	}
 }
 
@@ -146,9 +146,9 @@ func (c *CheckpointSummary) checkMaps(p *plan.Plan, mapFiles map[string]bool) {
 func (f *findings) checkPlanFile(field string, file planFile, sum *Sum) bool {
 	switch {
 	case file.size != sum.Size:
-		f.mismatch(ReasonPlanDigestMismatch, field+": size in the plan", file.size, sum.Size)
+		f.mismatch(CausePlanDigestMismatch, field+": size in the plan", file.size, sum.Size)
 	case file.digest != sum.PlanDigest:
-		f.mismatch(ReasonPlanDigestMismatch, field+": digest in the plan", file.digest, sum.PlanDigest)
+		f.mismatch(CausePlanDigestMismatch, field+": digest in the plan", file.digest, sum.PlanDigest)
 	default:
 		return true
 	}
@@ -164,7 +164,7 @@ func (c *CheckpointSummary) checkSections(p *plan.Plan, configuration []byte) {
 	profiles := map[string]bool{}
 	for i, s := range p.Sections {
 		if s.Length < 0 || s.Length > int64(len(rest)) {
-			c.damaged(ReasonSectionMismatch, "section %d %s: length is %d, but %d bytes of the configuration remain",
+			c.damaged(CauseSectionMismatch, "section %d %s: length is %d, but %d bytes of the configuration remain",
 				i, quote(s.Name), s.Length, len(rest))
 			return
 		}
@@ -172,7 +172,7 @@ func (c *CheckpointSummary) checkSections(p *plan.Plan, configuration []byte) {
 		rest = rest[s.Length:]
 		digest := plan.Digest(text)
 		if digest != s.TextDigest {
-			c.damaged(ReasonSectionMismatch, "section %d %s: expected digest %s, found %s",
+			c.damaged(CauseSectionMismatch, "section %d %s: expected digest %s, found %s",
 				i, quote(s.Name), quote(s.TextDigest), quote(digest))
 		}
 		switch s.Kind {
@@ -180,24 +180,24 @@ func (c *CheckpointSummary) checkSections(p *plan.Plan, configuration []byte) {
 		case plan.SectionBackend:
 			c.checkSectionUnique(s, backends)
 			if backend, ok := p.Backends[s.Name]; !ok {
-				c.damaged(ReasonBackendsMismatch, "section %d: backend %s is not in the plan", i, quote(s.Name))
+				c.damaged(CauseBackendsMismatch, "section %d: backend %s is not in the plan", i, quote(s.Name))
 			} else {
-				c.checkDigest(ReasonBackendTextMismatch, "section of backend", s.Name, backend.TextDigest, s.TextDigest)
+				c.checkDigest(CauseBackendTextMismatch, "section of backend", s.Name, backend.TextDigest, s.TextDigest)
 			}
 		case plan.SectionProfile:
 			c.checkSectionUnique(s, profiles)
 			if profile, ok := p.Profiles[s.Name]; !ok {
-				c.damaged(ReasonProfilesMismatch, "section %d: profile %s is not in the plan", i, quote(s.Name))
+				c.damaged(CauseProfilesMismatch, "section %d: profile %s is not in the plan", i, quote(s.Name))
 			} else if digest == s.TextDigest {
 				_, body, _ := bytes.Cut(text, []byte("\n"))
-				c.checkDigest(ReasonProfileTextMismatch, "body of profile", s.Name, profile.BodyDigest, plan.Digest(body))
+				c.checkDigest(CauseProfileTextMismatch, "body of profile", s.Name, profile.BodyDigest, plan.Digest(body))
 			}
 		default:
-			c.damaged(ReasonSectionKindMismatch, "section %d %s has unknown kind %s", i, quote(s.Name), quote(s.Kind))
+			c.damaged(CauseSectionKindMismatch, "section %d %s has unknown kind %s", i, quote(s.Name), quote(s.Kind))
 		}
 	}
 	if len(rest) > 0 {
-		c.damaged(ReasonSectionMismatch, "the last %d bytes of the configuration are not covered by any section", len(rest))
+		c.damaged(CauseSectionMismatch, "the last %d bytes of the configuration are not covered by any section", len(rest))
 	}
 	c.checkUnused(p, backends, profiles)
 }
@@ -205,7 +205,7 @@ func (c *CheckpointSummary) checkSections(p *plan.Plan, configuration []byte) {
 // checkSectionUnique reports a section whose name is already in seen, and adds the name.
 func (c *CheckpointSummary) checkSectionUnique(s plan.Section, seen map[string]bool) {
 	if seen[s.Name] {
-		c.damaged(ReasonDuplicateSection, "two %s sections are named %s", s.Kind, quote(s.Name))
+		c.damaged(CauseDuplicateSection, "two %s sections are named %s", s.Kind, quote(s.Name))
 	}
 	seen[s.Name] = true
 }
@@ -214,13 +214,13 @@ func (c *CheckpointSummary) checkSectionUnique(s plan.Section, seen map[string]b
 func (c *CheckpointSummary) checkUnused(p *plan.Plan, backends, profiles map[string]bool) {
 	for _, name := range slices.Sorted(maps.Keys(p.Backends)) {
 		if !backends[name] {
-			c.damaged(ReasonBackendsMismatch, "backend %s of the plan has no section", quote(name))
+			c.damaged(CauseBackendsMismatch, "backend %s of the plan has no section", quote(name))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.Profiles)) {
-		c.checkKey(ReasonProfilesMismatch, "profiles", name, p.Profiles[name].Name)
+		c.checkKey(CauseProfilesMismatch, "profiles", name, p.Profiles[name].Name)
 		if !profiles[name] {
-			c.damaged(ReasonProfilesMismatch, "profile %s of the plan has no section", quote(name))
+			c.damaged(CauseProfilesMismatch, "profile %s of the plan has no section", quote(name))
 		}
 	}
 }

@@ -19,14 +19,21 @@ const (
 type Finding struct {
 	State   State
 	Reason  Reason
+	Cause   Cause
 	Message string
+}
+
+// NewFinding returns the finding of one of the checks in this package.
+func NewFinding(state State, cause Cause, message string) Finding {
+	return Finding{State: state, Reason: cause.Reason(), Cause: cause, Message: message}
 }
 
 // Verdict is the result of verifying one checkpoint.
 type Verdict struct {
-	// State, Reason and Message are those of the first finding with the worst state.
+	// State, Reason, Cause and Message are those of the first finding with the worst state.
 	State   State
 	Reason  Reason
+	Cause   Cause
 	Message string
 	// Findings holds all findings, including those for artifacts, in the order of the checks.
 	Findings []Finding
@@ -77,5 +84,6 @@ type ArtifactVerdict struct {
 	Shared  bool
 	State   State
 	Reason  Reason
+	Cause   Cause
 	Message string
 }

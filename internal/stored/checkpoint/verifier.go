@@ -51,7 +51,7 @@ func (v *verifier) run() Verdict {
 	v.checkAggregates()
 	v.checkBlobs()
 	if slices.ContainsFunc(summary.Descriptors, func(d Descriptor) bool { return d.Family.IsSealed() && !isSalted(d.Seal) }) {
-		v.trailingFindings.note(ReasonSealUnverifiable, "the seals of secret files cannot be verified without the installation's HMAC key; only their checksums were verified")
+		v.trailingFindings.note(CauseSealUnverifiable, "the seals of secret files cannot be verified without the installation's HMAC key; only their checksums were verified")
 	}
 	v.checkIdentity()
 	v.checkReceipt()
@@ -63,7 +63,8 @@ func (v *verifier) run() Verdict {
 		v.Artifacts = append(v.Artifacts, v.rows[i].verdict())
 	}
 	v.Findings = append(v.Findings, v.trailingFindings.list...)
-	v.State, v.Reason, v.Message = primaryFinding(v.Findings)
+	v.State, v.Cause, v.Message = primaryFinding(v.Findings)
+	v.Reason = v.Cause.Reason()
 	return v.Verdict
 }
 
@@ -73,7 +74,7 @@ func (v *verifier) checkAggregates() {
 	summary := v.Checkpoint
 	sums, size, complete := v.sums()
 	if size > MaxTotalBytes {
-		v.trailingFindings.damaged(ReasonTooLarge, "the configuration and artifacts total %d bytes, which exceeds the limit of %d", size, MaxTotalBytes)
+		v.trailingFindings.damaged(CauseTooLarge, "the configuration and artifacts total %d bytes, which exceeds the limit of %d", size, MaxTotalBytes)
 	}
 	if !complete {
 		return
@@ -82,7 +83,7 @@ func (v *verifier) checkAggregates() {
 	switch {
 	case v.partDamaged:
 	case summary.StoredEvidence != "" && summary.StoredEvidence != v.Evidence:
-		v.trailingFindings.mismatch(ReasonEvidenceMismatch, "spec.retainedPlan: evidence", summary.StoredEvidence, v.Evidence)
+		v.trailingFindings.mismatch(CauseEvidenceMismatch, "spec.retainedPlan: evidence", summary.StoredEvidence, v.Evidence)
 	default:
 		v.detectSetIDForm()
 		v.checkContentChecksum()
@@ -133,7 +134,7 @@ func (v *verifier) detectSetIDForm() {
 	v.SetIDs = newFileSet(v.Checkpoint.Descriptors, checksums).ids()
 	v.SetIDForm = v.SetIDs[refs.SetID]
 	if v.SetIDForm == 0 && refs.SetID == v.Checkpoint.SetIDAnnotation {
-		v.trailingFindings.unknown(ReasonUnsupportedSetID,
+		v.trailingFindings.unknown(CauseUnsupportedSetID,
 			"status.auxiliaryFiles.setID: %s does not match the files in any known form; it was modified or written by a newer release", quote(refs.SetID))
 	}
 }
@@ -146,9 +147,9 @@ func (v *verifier) checkContentChecksum() {
 	}
 	switch {
 	case !known:
-		v.trailingFindings.unknown(ReasonVerifying, "spec.checksum: the content checksum has not been computed yet")
+		v.trailingFindings.unknown(CauseVerifying, "spec.checksum: the content checksum has not been computed yet")
 	case checksum != v.Checksum:
-		v.trailingFindings.mismatch(ReasonContentChecksumMismatch, "spec.checksum", v.Checksum, checksum)
+		v.trailingFindings.mismatch(CauseContentChecksumMismatch, "spec.checksum", v.Checksum, checksum)
 	}
 }
 
@@ -158,31 +159,31 @@ func (v *verifier) checkIdentity() {
 	t := v.Template
 	if summary.nameDigest != "" {
 		if name := checkpointNameFor(t.Name, summary.nameDigest); name != summary.Name {
-			v.trailingFindings.mismatch(ReasonNameMismatch, "metadata.name", name, summary.Name)
+			v.trailingFindings.mismatch(CauseNameMismatch, "metadata.name", name, summary.Name)
 		}
 	}
 	if p := v.Pointer; p != nil {
 		if p.Name != summary.Name {
-			v.trailingFindings.mismatch(ReasonPointerMismatch, "name in the pointer", summary.Name, p.Name)
+			v.trailingFindings.mismatch(CausePointerMismatch, "name in the pointer", summary.Name, p.Name)
 		}
 		if p.UID == "" || p.UID != summary.UID {
-			v.trailingFindings.mismatch(ReasonPointerMismatch, "uid in the pointer", summary.UID, p.UID)
+			v.trailingFindings.mismatch(CausePointerMismatch, "uid in the pointer", summary.UID, p.UID)
 		}
 		if p.Checksum != summary.Checksum {
-			v.trailingFindings.mismatch(ReasonPointerMismatch, "checksum in the pointer", summary.Checksum, p.Checksum)
+			v.trailingFindings.mismatch(CausePointerMismatch, "checksum in the pointer", summary.Checksum, p.Checksum)
 		}
 	}
 	if problem := t.OwnerProblem(summary.controller(), summary.Namespace); problem != "" {
-		v.trailingFindings.damaged(ReasonOwnerMismatch, "%s", problem)
+		v.trailingFindings.damaged(CauseOwnerMismatch, "%s", problem)
 	}
 	if summary.Terminating {
-		v.trailingFindings.damaged(ReasonTerminating, "the object is being deleted")
+		v.trailingFindings.damaged(CauseTerminating, "the object is being deleted")
 	}
 	if summary.TemplateLabel != t.Name && summary.TemplateLabel != LabelValue(t.Name) {
-		v.trailingFindings.note(ReasonLabelMismatch, "label template-config: expected %s, found %s", quote(t.Name), quote(summary.TemplateLabel))
+		v.trailingFindings.note(CauseLabelMismatch, "label template-config: expected %s, found %s", quote(t.Name), quote(summary.TemplateLabel))
 	}
 	if summary.RetainedFor != t.UID {
-		v.trailingFindings.note(ReasonLabelMismatch, "label retained-for: expected %s, found %s", quote(t.UID), quote(summary.RetainedFor))
+		v.trailingFindings.note(CauseLabelMismatch, "label retained-for: expected %s, found %s", quote(t.UID), quote(summary.RetainedFor))
 	}
 }
 
@@ -199,11 +200,11 @@ func (v *verifier) checkReceipt() {
 	}
 	switch len(entries) {
 	case 0:
-		v.trailingFindings.note(ReasonReceiptMissing, "status.deployedToPods is empty")
+		v.trailingFindings.note(CauseReceiptMissing, "status.deployedToPods is empty")
 	case 1:
-		v.trailingFindings.note(ReasonReceiptMissing, "status.deployedToPods: the entry of pod %s is not a valid receipt: %s",
+		v.trailingFindings.note(CauseReceiptMissing, "status.deployedToPods: the entry of pod %s is not a valid receipt: %s",
 			quote(entries[0].PodName), entries[0].whyNotReceipt(v.Checksum, v.PlanID))
 	default:
-		v.trailingFindings.note(ReasonReceiptMissing, "status.deployedToPods: none of the %d entries is a valid receipt", len(entries))
+		v.trailingFindings.note(CauseReceiptMissing, "status.deployedToPods: none of the %d entries is a valid receipt", len(entries))
 	}
 }

@@ -58,7 +58,7 @@ func (row *artifactRow) describeFromChild() {
 // deletion.
 func (row *artifactRow) hasContentDamage() bool {
 	return slices.ContainsFunc(row.list, func(f Finding) bool {
-		return f.State == Damaged && f.Reason != ReasonOwnerMismatch && f.Reason != ReasonTerminating
+		return f.State == Damaged && f.Cause != CauseOwnerMismatch && f.Cause != CauseTerminating
 	})
 }
 
@@ -122,7 +122,7 @@ func (v *verifier) checkArtifact(row *artifactRow) {
 	d := row.Descriptor
 	child := row.child
 	if !d.Family.Valid() {
-		row.unknown(ReasonUnsupportedFamily, "artifact %s has an unknown family, probably from a newer release", quote(d.Path))
+		row.unknown(CauseUnsupportedFamily, "artifact %s has an unknown family, probably from a newer release", quote(d.Path))
 		return
 	}
 	if child == nil {
@@ -130,25 +130,25 @@ func (v *verifier) checkArtifact(row *artifactRow) {
 		return
 	}
 	if child.path() != d.Path && child.path() != "" {
-		reason := ReasonPathMismatch
+		cause := CausePathMismatch
 		if v.hasDuplicateChild(child) {
-			reason = ReasonDuplicateArtifact
+			cause = CauseDuplicateArtifact
 		}
-		row.mismatch(reason, "path", d.Path, child.path())
+		row.mismatch(cause, "path", d.Path, child.path())
 	}
 	if child.family() != d.Family && child.family().ReferenceList() == row.ref.List {
-		row.mismatch(ReasonFamilyMismatch, "family", d.Family.String(), child.family().String())
+		row.mismatch(CauseFamilyMismatch, "family", d.Family.String(), child.family().String())
 	}
 	if d.Family.IsSealed() && child.family().IsSealed() {
 		if seal := sealPrefix + d.Seal; child.Checksum != seal && child.Checksum != sealPrefix {
-			row.mismatch(ReasonSealMismatch, "seal", seal, child.Checksum)
+			row.mismatch(CauseSealMismatch, "seal", seal, child.Checksum)
 		}
 		if reads := child.attrs.Value().haproxyReads; reads != d.ReloadOnChange && child.family() == d.Family {
-			row.mismatch(ReasonReloadFlagMismatch, "label marks the file as read by HAProxy", d.ReloadOnChange, reads)
+			row.mismatch(CauseReloadFlagMismatch, "label marks the file as read by HAProxy", d.ReloadOnChange, reads)
 		}
 	}
 	if d.Family.NamedByFile() && child.fileName() != d.Name {
-		row.mismatch(ReasonFileNameMismatch, "spec.fileName", d.Name, child.fileName())
+		row.mismatch(CauseFileNameMismatch, "spec.fileName", d.Name, child.fileName())
 	}
 	if file, ok := v.Checkpoint.planFileAt(d.RuntimePath); ok && child.Sum != nil {
 		row.checkContent(file)
@@ -163,12 +163,12 @@ func (v *verifier) reportMissingChild(row *artifactRow) {
 	switch {
 	case row.ref != nil:
 	case refs == nil:
-		row.unknown(ReasonUncommitted, "artifact %s: the references have not been committed yet", quote(row.Path))
+		row.unknown(CauseUncommitted, "artifact %s: the references have not been committed yet", quote(row.Path))
 	case len(refs.Unsupported) > 0:
-		row.unknown(ReasonUnsupportedFamily, "artifact %s of family %s: its object may be in an unknown reference list from a newer release",
+		row.unknown(CauseUnsupportedFamily, "artifact %s of family %s: its object may be in an unknown reference list from a newer release",
 			quote(row.Path), row.Family)
 	default:
-		row.damaged(ReasonArtifactMissing, "artifact %s of family %s: no referenced object stores it", quote(row.Path), row.Family)
+		row.damaged(CauseArtifactMissing, "artifact %s of family %s: no referenced object stores it", quote(row.Path), row.Family)
 	}
 }
 
@@ -177,11 +177,11 @@ func (row *artifactRow) checkContent(file planFile) {
 	switch child := row.child; {
 	case row.Family.IsSealed():
 		if file.size != child.Sum.Size {
-			row.damaged(ReasonPlanDigestMismatch, "content: size does not match the plan")
+			row.damaged(CausePlanDigestMismatch, "content: size does not match the plan")
 		}
 	case !row.checkPlanFile("content", file, child.Sum):
 	case row.Family == Map && child.family() == Map && file.entries != 0 && file.entries != child.entries:
-		row.damaged(ReasonMapEntriesMismatch, "content: map entries do not match the plan")
+		row.damaged(CauseMapEntriesMismatch, "content: map entries do not match the plan")
 	}
 }
 
@@ -199,10 +199,10 @@ func (v *verifier) reportUndeclaredChild(row *artifactRow) {
 	switch {
 	case child == nil:
 	case v.hasDuplicateChild(child):
-		row.damaged(ReasonDuplicateArtifact, "path: another referenced object also stores %s", quote(child.path()))
+		row.damaged(CauseDuplicateArtifact, "path: another referenced object also stores %s", quote(child.path()))
 	case slices.ContainsFunc(v.Checkpoint.Descriptors, func(d Descriptor) bool { return !d.Family.Valid() && d.Path == child.path() }):
-		row.unknown(ReasonUnsupportedFamily, "the object stores an artifact of an unknown family, probably from a newer release")
+		row.unknown(CauseUnsupportedFamily, "the object stores an artifact of an unknown family, probably from a newer release")
 	default:
-		row.damaged(ReasonUndeclaredChild, "no artifact is declared with path %s", quote(child.path()))
+		row.damaged(CauseUndeclaredChild, "no artifact is declared with path %s", quote(child.path()))
 	}
 }

@@ -23,7 +23,8 @@ type artifactRow struct {
 
 func (row *artifactRow) verdict() ArtifactVerdict {
 	v := ArtifactVerdict{Descriptor: row.Descriptor, Shared: row.shared}
-	v.State, v.Reason, v.Message = primaryFinding(row.list)
+	v.State, v.Cause, v.Message = primaryFinding(row.list)
+	v.Reason = v.Cause.Reason()
 	if row.ref != nil {
 		v.Kind = row.ref.Kind
 		v.Object = row.ref.Name
@@ -48,18 +49,18 @@ func (v *verifier) checkReferences() {
 	refs := v.Checkpoint.References
 	if refs == nil {
 		if v.Pointer == nil {
-			v.leadingFindings.unknown(ReasonUncommitted, "status.auxiliaryFiles is absent: publication is in progress or was interrupted")
+			v.leadingFindings.unknown(CauseUncommitted, "status.auxiliaryFiles is absent: publication is in progress or was interrupted")
 		} else {
-			v.leadingFindings.damaged(ReasonReferencesMissing, "status.auxiliaryFiles is absent although the checkpoint is promoted")
+			v.leadingFindings.damaged(CauseReferencesMissing, "status.auxiliaryFiles is absent although the checkpoint is promoted")
 		}
 		return
 	}
 	v.checkSetIDAnnotation(refs)
 	for _, list := range refs.Unsupported {
-		v.leadingFindings.unknown(ReasonUnsupportedFamily, "status.auxiliaryFiles: unknown list %s, probably from a newer release", quote(list))
+		v.leadingFindings.unknown(CauseUnsupportedFamily, "status.auxiliaryFiles: unknown list %s, probably from a newer release", quote(list))
 	}
 	if len(refs.Lists) > MaxFiles {
-		v.leadingFindings.damaged(ReasonTooManyFiles, "status.auxiliaryFiles: more than %d references", MaxFiles)
+		v.leadingFindings.damaged(CauseTooManyFiles, "status.auxiliaryFiles: more than %d references", MaxFiles)
 	}
 	seen := make(map[objectName]bool, len(refs.Lists))
 	v.rows = make([]artifactRow, 0, len(refs.Lists))
@@ -81,11 +82,11 @@ func (v *verifier) checkSetIDAnnotation(refs *References) {
 	annotated := v.Checkpoint.SetIDAnnotation
 	switch {
 	case refs.SetID != annotated && v.Pointer == nil:
-		v.leadingFindings.unknown(ReasonUncommitted, "status.auxiliaryFiles.setID: expected %s from the annotation, found %s", quote(annotated), quote(refs.SetID))
+		v.leadingFindings.unknown(CauseUncommitted, "status.auxiliaryFiles.setID: expected %s from the annotation, found %s", quote(annotated), quote(refs.SetID))
 	case refs.SetID != annotated:
-		v.leadingFindings.mismatch(ReasonSetIDMismatch, "status.auxiliaryFiles.setID compared with the annotation", annotated, refs.SetID)
+		v.leadingFindings.mismatch(CauseSetIDMismatch, "status.auxiliaryFiles.setID compared with the annotation", annotated, refs.SetID)
 	case !strings.HasPrefix(refs.SetID, setIDPrefix):
-		v.leadingFindings.unknown(ReasonUnsupportedSetID, "status.auxiliaryFiles.setID: expected prefix %s, found %s", quote(setIDPrefix), quote(refs.SetID))
+		v.leadingFindings.unknown(CauseUnsupportedSetID, "status.auxiliaryFiles.setID: expected prefix %s, found %s", quote(setIDPrefix), quote(refs.SetID))
 	}
 }
 
@@ -94,15 +95,15 @@ func (v *verifier) checkSetIDAnnotation(refs *References) {
 func (v *verifier) checkReference(ref *Reference, named objectName, repeated bool) bool {
 	switch {
 	case ref.Name == "":
-		v.leadingFindings.damaged(ReasonReferenceInvalid, "status.auxiliaryFiles: a %s reference has no name", ref.List)
+		v.leadingFindings.damaged(CauseReferenceInvalid, "status.auxiliaryFiles: a %s reference has no name", ref.List)
 	case ref.Kind != ref.List.Kind():
-		v.leadingFindings.damaged(ReasonReferenceInvalid, "status.auxiliaryFiles: reference to %s: expected kind %s, found %s",
+		v.leadingFindings.damaged(CauseReferenceInvalid, "status.auxiliaryFiles: reference to %s: expected kind %s, found %s",
 			named, quote(ref.List.Kind()), quote(ref.Kind))
 	case ref.Namespace != v.Checkpoint.Namespace:
-		v.leadingFindings.damaged(ReasonReferenceInvalid, "status.auxiliaryFiles: reference to %s: expected namespace %s, found %s",
+		v.leadingFindings.damaged(CauseReferenceInvalid, "status.auxiliaryFiles: reference to %s: expected namespace %s, found %s",
 			named, quote(v.Checkpoint.Namespace), quote(ref.Namespace))
 	case repeated:
-		v.leadingFindings.damaged(ReasonDuplicateReference, "status.auxiliaryFiles: %s is referenced twice", named)
+		v.leadingFindings.damaged(CauseDuplicateReference, "status.auxiliaryFiles: %s is referenced twice", named)
 	default:
 		return true
 	}
@@ -112,15 +113,15 @@ func (v *verifier) checkReference(ref *Reference, named objectName, repeated boo
 // lookUpChild fetches the referenced child and runs the checks that do not need its artifact.
 func (v *verifier) lookUpChild(row *artifactRow) {
 	child, presence := v.Child(row.ref.Kind, row.ref.Name)
-	reason, message := presence.Reason()
+	cause, message := presence.cause()
 	switch presence {
 	case Present:
 		row.child = child
 		v.checkChild(row)
 	case Missing:
-		row.damaged(reason, "%s", message)
+		row.damaged(cause, "%s", message)
 	default:
-		row.unknown(reason, "%s", message)
+		row.unknown(cause, "%s", message)
 	}
 }
 
@@ -128,10 +129,10 @@ func (v *verifier) checkChild(row *artifactRow) {
 	child := row.child
 	row.list = slices.Clone(child.findings)
 	if child.family().ReferenceList() != row.ref.List {
-		row.damaged(ReasonFamilyMismatch, "the object stores family %s but is referenced in the list for family %s", child.family(), row.ref.List)
+		row.damaged(CauseFamilyMismatch, "the object stores family %s but is referenced in the list for family %s", child.family(), row.ref.List)
 	}
 	if child.Terminating {
-		row.damaged(ReasonTerminating, "the object is being deleted")
+		row.damaged(CauseTerminating, "the object is being deleted")
 	}
 	v.checkChildOwner(row)
 	v.checkChildName(row)
@@ -162,13 +163,13 @@ func (v *verifier) checkChildOwner(row *artifactRow) {
 	row.shared = labelled || attrs.runtimeConfig != checkpointLabel && attrs.owner.Kind != KindCfg
 	switch {
 	case row.shared && templateProblem != "":
-		row.damaged(ReasonOwnerMismatch, "%s", templateProblem)
+		row.damaged(CauseOwnerMismatch, "%s", templateProblem)
 	case row.shared:
-		row.mismatch(ReasonChildLabelMismatch, "label retained-for", v.Template.UID, attrs.retainedFor)
+		row.mismatch(CauseChildLabelMismatch, "label retained-for", v.Template.UID, attrs.retainedFor)
 	case !owned:
-		row.damaged(ReasonOwnerMismatch, "%s", controllerProblem(attrs.owner, attrs.namespace, want))
+		row.damaged(CauseOwnerMismatch, "%s", controllerProblem(attrs.owner, attrs.namespace, want))
 	default:
-		row.mismatch(ReasonChildLabelMismatch, "label runtime-config", checkpointLabel, attrs.runtimeConfig)
+		row.mismatch(CauseChildLabelMismatch, "label runtime-config", checkpointLabel, attrs.runtimeConfig)
 	}
 }
 
@@ -197,6 +198,6 @@ func (v *verifier) checkChildName(row *artifactRow) {
 		computed = child.fileChecksum()
 	}
 	if !hasTail || !strings.HasSuffix(name, suffix(computed)) {
-		row.damaged(ReasonChildNameMismatch, "metadata.name: expected suffix %s", quote(suffix(computed)+tail))
+		row.damaged(CauseChildNameMismatch, "metadata.name: expected suffix %s", quote(suffix(computed)+tail))
 	}
 }

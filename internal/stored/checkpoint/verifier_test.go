@@ -9,10 +9,10 @@ func TestVerifySummary_PendingOrForbiddenChildIsUnknown(t *testing.T) {
 	tests := []struct {
 		name     string
 		presence Presence
-		reason   Reason
+		cause    Cause
 	}{
-		{name: "object not read yet", presence: Pending, reason: ReasonVerifying},
-		{name: "permission denied", presence: Forbidden, reason: ReasonNotPermitted},
+		{name: "object not read yet", presence: Pending, cause: CauseVerifying},
+		{name: "permission denied", presence: Forbidden, cause: CauseNotPermitted},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -27,7 +27,7 @@ func TestVerifySummary_PendingOrForbiddenChildIsUnknown(t *testing.T) {
 				return known(kind, name)
 			}
 			v := VerifySummary(in)
-			(&fault{state: Unknown, reasons: []Reason{tc.reason}, row: certificateRow}).check(t, f, v)
+			(&fault{state: Unknown, causes: []Cause{tc.cause}, row: certificateRow}).check(t, f, v)
 			if v.Evidence != "" {
 				t.Errorf("evidence = %q, want none", v.Evidence)
 			}
@@ -39,12 +39,12 @@ func TestVerifySummary_UnknownWithoutContentChecksum(t *testing.T) {
 	f := newFixture(t, fixtureOptions{})
 	in := f.input()
 	in.ContentChecksum = nil
-	(&fault{state: Unknown, reasons: []Reason{ReasonVerifying}}).check(t, f, VerifySummary(in))
+	(&fault{state: Unknown, causes: []Cause{CauseVerifying}}).check(t, f, VerifySummary(in))
 
 	// Other damage must still be reported.
 	f.checkpoint.Created = time.Unix(1, 0)
 	f.checkpoint.Terminating = true
 	in.Checkpoint = SummarizeCheckpoint(f.checkpoint)
 	in.ContentChecksum = func(string) (string, bool) { return "", false }
-	(&fault{state: Damaged, reasons: []Reason{ReasonVerifying, ReasonTerminating}}).check(t, f, VerifySummary(in))
+	(&fault{state: Damaged, causes: []Cause{CauseVerifying, CauseTerminating}}).check(t, f, VerifySummary(in))
 }

@@ -10,7 +10,7 @@ func TestVerify_RestoresValidCheckpoint(t *testing.T) {
 	tests := []struct {
 		name    string
 		options fixtureOptions
-		notes   []Reason
+		notes   []Cause
 	}{
 		{name: "shared children, with evidence"},
 		{name: "children of the checkpoint, with evidence", options: fixtureOptions{owned: true}},
@@ -21,8 +21,8 @@ func TestVerify_RestoresValidCheckpoint(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			f := newFixture(t, tc.options)
 			v, o := f.verify()
-			if v.State != Verified || v.Reason != ReasonVerified || len(v.Findings) != 0 {
-				t.Fatalf("state %s, reason %s, findings %+v", v.State, v.Reason, v.Findings)
+			if v.State != Verified || v.Cause != CauseVerified || len(v.Findings) != 0 {
+				t.Fatalf("state %s, cause %s, findings %+v", v.State, v.Cause, v.Findings)
 			}
 			planJSON, planID := refPlanJSON(refConfiguration, f.files)
 			if diff := cmp.Diff([]string{f.checkpoint.Checksum, planID, refEvidence(refConfiguration, planJSON, f.files)},

@@ -103,7 +103,7 @@ func verifyDocumented(t *testing.T, o *Output, retainedPlan string) {
 		RetainedPlan: retainedPlan, SetIDAnnotation: refs.SetID, References: refs,
 	}, children, nil)
 	if verdict.State != Verified {
-		t.Errorf("the documented checkpoint is %s, %s: %s", verdict.State, verdict.Reason, verdict.Message)
+		t.Errorf("the documented checkpoint is %s, %s: %s", verdict.State, verdict.Cause, verdict.Message)
 	}
 	if diff := cmp.Diff(o, restored); diff != "" {
 		t.Errorf("the documented output, restored (-want +got):\n%s", diff)

@@ -103,7 +103,8 @@ func Secret(o *corev1.Secret) *checkpoint.StoredChild {
 	problem := func(format string, args ...any) {
 		c.Problems = append(c.Problems, checkpoint.Finding{
 			State:   checkpoint.Damaged,
-			Reason:  checkpoint.ReasonSecretMalformed,
+			Reason:  checkpoint.ReasonContentModified,
+			Cause:   checkpoint.CauseSecretMalformed,
 			Message: v1alpha1.KindSecret + "/" + o.Name + ": " + fmt.Sprintf(format, args...),
 		})
 	}

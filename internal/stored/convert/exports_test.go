@@ -100,20 +100,20 @@ func (in *installation) verifyAll(visit func(checkpoint.Verdict, *checkpoint.Out
 // either intact or has one modification. The expected verdicts are listed newest checkpoint first.
 func TestExports_VerdictsMatchHAPTIC(t *testing.T) {
 	type result struct {
-		State  checkpoint.State
-		Reason checkpoint.Reason
-		Form   checkpoint.SetIDForm
+		State checkpoint.State
+		Cause checkpoint.Cause
+		Form  checkpoint.SetIDForm
 		// Kind is the kind of the object named in the verdict's message.
 		Kind string
 	}
 	valid := func(forms ...checkpoint.SetIDForm) (want []result) {
 		for _, form := range forms {
-			want = append(want, result{State: checkpoint.Verified, Reason: checkpoint.ReasonVerified, Form: form})
+			want = append(want, result{State: checkpoint.Verified, Cause: checkpoint.CauseVerified, Form: form})
 		}
 		return want
 	}
-	damaged := func(kind string, reason checkpoint.Reason) []result {
-		return []result{{State: checkpoint.Damaged, Reason: reason, Kind: kind}}
+	damaged := func(kind string, cause checkpoint.Cause) []result {
+		return []result{{State: checkpoint.Damaged, Cause: cause, Kind: kind}}
 	}
 	const cfg, secret = v1alpha1.KindCfg, v1alpha1.KindSecret
 	tests := map[string][]result{
@@ -127,14 +127,14 @@ func TestExports_VerdictsMatchHAPTIC(t *testing.T) {
 		"19-main-early-commits":                         valid(checkpoint.SevenListsEarly),
 		"18-upgraded-0.9-to-main":                       valid(checkpoint.SevenLists, checkpoint.FiveLists),
 		"h01-written-by-holdfast":                       valid(checkpoint.SixLists, checkpoint.SixLists),
-		"d01-configuration-byte":                        damaged(cfg, checkpoint.ReasonPlanDigestMismatch),
-		"d05-map-byte":                                  damaged(v1alpha1.KindMapFile, checkpoint.ReasonChecksumMismatch),
-		"d11-retained-for-label-of-shared-map":          damaged(v1alpha1.KindMapFile, checkpoint.ReasonChildLabelMismatch),
-		"d15-secret-file-byte":                          damaged(secret, checkpoint.ReasonChecksumMismatch),
-		"f-backend-server-address-changed-digests-kept": damaged(cfg, checkpoint.ReasonBackendRecordMismatch),
-		"f-plan-file-kind-map-general":                  damaged(cfg, checkpoint.ReasonFileKindMismatch),
+		"d01-configuration-byte":                        damaged(cfg, checkpoint.CausePlanDigestMismatch),
+		"d05-map-byte":                                  damaged(v1alpha1.KindMapFile, checkpoint.CauseChecksumMismatch),
+		"d11-retained-for-label-of-shared-map":          damaged(v1alpha1.KindMapFile, checkpoint.CauseChildLabelMismatch),
+		"d15-secret-file-byte":                          damaged(secret, checkpoint.CauseChecksumMismatch),
+		"f-backend-server-address-changed-digests-kept": damaged(cfg, checkpoint.CauseBackendRecordMismatch),
+		"f-plan-file-kind-map-general":                  damaged(cfg, checkpoint.CauseFileKindMismatch),
 		"f-set-id-replaced-in-annotation-and-status-alike-0-6": {
-			{State: checkpoint.Unknown, Reason: checkpoint.ReasonUnsupportedSetID, Kind: cfg},
+			{State: checkpoint.Unknown, Cause: checkpoint.CauseUnsupportedSetID, Kind: cfg},
 		},
 	}
 	files, err := filepath.Glob("testdata/exports/*")
@@ -147,7 +147,7 @@ func TestExports_VerdictsMatchHAPTIC(t *testing.T) {
 			var got []result
 			parseInstallation(objectsOf(t, file)).verifyAll(func(v checkpoint.Verdict, _ *checkpoint.Output) {
 				kind, _, _ := strings.Cut(v.Message, "/")
-				got = append(got, result{v.State, v.Reason, v.SetIDForm, kind})
+				got = append(got, result{v.State, v.Cause, v.SetIDForm, kind})
 				if !v.Acknowledged {
 					t.Error("no receipt was found")
 				}

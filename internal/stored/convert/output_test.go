@@ -148,7 +148,7 @@ func certificate() *corev1.Secret {
 func TestSecret(t *testing.T) {
 	valid := checkpoint.StoredChild{Meta: convertedMeta, Kind: "Secret", Family: checkpoint.Certificate, Path: "/c.pem", Text: "pem", Checksum: "s"}
 	malformed := func(message string) []checkpoint.Finding {
-		return []checkpoint.Finding{{State: checkpoint.Damaged, Reason: checkpoint.ReasonSecretMalformed, Message: "Secret/name: " + message}}
+		return []checkpoint.Finding{{State: checkpoint.Damaged, Reason: checkpoint.ReasonContentModified, Cause: checkpoint.CauseSecretMalformed, Message: "Secret/name: " + message}}
 	}
 	tests := []struct {
 		name   string

@@ -9,7 +9,6 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
@@ -165,23 +164,23 @@ func Serving(pods []Pod) Verdict {
 	stuck := filter(pods, isStuck)
 	switch {
 	case len(pods) == 0:
-		return False(checkpoint.ReasonNoReadyProxy, "the template's podSelector matches no pod")
+		return False(ReasonNoReadyProxy, "the template's podSelector matches no pod")
 	case len(ready) == 0 && len(stuck) > 0:
-		return False(checkpoint.ReasonNoReadyProxy, "no proxy is Ready; pod %s: %s", stuck[0].Name, stuck[0].StartError)
+		return False(ReasonNoReadyProxy, "no proxy is Ready; pod %s: %s", stuck[0].Name, stuck[0].StartError)
 	case len(ready) == 0:
-		return False(checkpoint.ReasonNoReadyProxy, "no proxy is Ready")
+		return False(ReasonNoReadyProxy, "no proxy is Ready")
 	case len(unconfirmed) > 0:
-		return False(checkpoint.ReasonEndpointsStale, "for more than %s, no sender has confirmed the endpoints of these Ready proxies: %s", Deadline, describePods(unconfirmed))
+		return False(ReasonEndpointsStale, "for more than %s, no sender has confirmed the endpoints of these Ready proxies: %s", Deadline, describePods(unconfirmed))
 	case len(unapplied) > 0:
-		return False(checkpoint.ReasonEndpointsStale, "for more than %s, these Ready proxies have not applied an endpoint change: %s", Deadline, describePods(unapplied))
+		return False(ReasonEndpointsStale, "for more than %s, these Ready proxies have not applied an endpoint change: %s", Deadline, describePods(unapplied))
 	case len(overdue) > 0:
-		return False(checkpoint.ReasonProxiesOverdue, "Ready proxies do not run the intended output: %s", describePods(overdue))
+		return False(ReasonProxiesOverdue, "Ready proxies do not run the intended output: %s", describePods(overdue))
 	case len(unverified) > 0:
-		return Unknown(checkpoint.ReasonProxiesUnverified, "it is not known which output these Ready proxies run: %s", describePods(unverified))
+		return Unknown(ReasonProxiesUnverified, "it is not known which output these Ready proxies run: %s", describePods(unverified))
 	case len(unreported) > 0:
-		return Unknown(checkpoint.ReasonEndpointsUnverified, "it is not known whether these Ready proxies have current endpoints: %s", describePods(unreported))
+		return Unknown(ReasonProxiesUnverified, "it is not known whether these Ready proxies have current endpoints: %s", describePods(unreported))
 	}
-	return True(checkpoint.ReasonProxiesCurrent, "all Ready proxies follow the intent")
+	return True(ReasonAsExpected, "all Ready proxies follow the intent")
 }
 
 // StartFailure returns a False verdict if Kubernetes cannot start pods of the current pod template. found is false if
@@ -203,7 +202,7 @@ func StartFailure(pods []Pod) (_ Verdict, found bool) {
 			return p.Ready && (stuck.DependsOnNode || !p.Created.Before(stuck.Created))
 		})
 		if !disproved {
-			return False(checkpoint.ReasonPodsCannotStart, "Kubernetes cannot start pod %s: %s", stuck.Name, stuck.StartError).At(stuck.Created), true
+			return False(ReasonPodsCannotStart, "Kubernetes cannot start pod %s: %s", stuck.Name, stuck.StartError).At(stuck.Created), true
 		}
 	}
 	return Verdict{}, false

@@ -56,7 +56,7 @@ func Ready(rendering, serving, inUse Verdict) Verdict {
 			return v
 		}
 	}
-	ready := True(checkpoint.ReasonReady, "the proxies run the current template, and changes are deployed")
+	ready := True(ReasonReady, "the proxies run the current template, and changes are deployed")
 	for _, v := range []Verdict{rendering, serving, inUse} {
 		if !v.IsTrue() {
 			return v

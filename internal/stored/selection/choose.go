@@ -80,10 +80,10 @@ func Choose(t checkpoint.Template, s Snapshot, want checkpoint.OutputID) (*Choic
 	case first != nil:
 		return refuse(first)
 	case len(pointers) == 0:
-		return refuse(&Refusal{Reason: checkpoint.ReasonNoCheckpoint, Remedy: RemedyFixRendering,
+		return refuse(&Refusal{Cause: CauseNoCheckpoint, Remedy: RemedyFixRendering,
 			Message: "status.retainedConfigs is empty: no checkpoint has been promoted"})
 	}
-	return refuse(&Refusal{Reason: checkpoint.ReasonIntentOutranCheckpoint,
+	return refuse(&Refusal{Cause: CauseIntentOutranCheckpoint,
 		Message: fmt.Sprintf("the intent names plan %q with checksum %q, but none of the %d checkpoints holds that output", want.PlanID, want.Checksum, len(pointers)),
 		Remedy:  "Fix rendering. Recovery never falls back to an older checkpoint, and there is no override"})
 }
@@ -94,11 +94,11 @@ func refusalFor(name string, v *checkpoint.Verdict) *Refusal {
 	problem := fmt.Sprintf("%s: %s", v.Reason, v.Message)
 	switch {
 	case v.State == checkpoint.Damaged:
-		return &Refusal{Reason: checkpoint.ReasonCheckpointDamaged, Message: problem, Remedy: "Restore the named object from a backup, or fix rendering"}
+		return &Refusal{Cause: CauseCheckpointDamaged, Message: problem, Remedy: "Restore the named object from a backup, or fix rendering"}
 	case v.State != checkpoint.Verified:
-		return &Refusal{Reason: checkpoint.ReasonCheckpointUnknown, Message: problem, Remedy: RemedyFixRendering}
+		return &Refusal{Cause: CauseCheckpointUnknown, Message: problem, Remedy: RemedyFixRendering}
 	case !v.Acknowledged:
-		return &Refusal{Reason: checkpoint.ReasonCheckpointUnacknowledged, Remedy: RemedyFixRendering,
+		return &Refusal{Cause: CauseCheckpointUnacknowledged, Remedy: RemedyFixRendering,
 			Message: v1alpha1.KindCfg + "/" + name + ": no receipt proves that a worker ran the checkpoint"}
 	}
 	return nil
@@ -110,7 +110,7 @@ func verify(t checkpoint.Template, s Snapshot, pointer *checkpoint.Pointer, inte
 	cfg := s.Checkpoints[pointer.Name]
 	if cfg == nil {
 		return checkpoint.Verdict{
-			State: checkpoint.Damaged, Reason: checkpoint.ReasonPointerMismatch, Checksum: pointer.Checksum,
+			State: checkpoint.Damaged, Reason: checkpoint.ReasonObjectMissing, Cause: checkpoint.CauseChildMissing, Checksum: pointer.Checksum,
 			Message: fmt.Sprintf("%s/%s: expected an object with UID %q, found none", v1alpha1.KindCfg, pointer.Name, pointer.UID),
 		}, nil
 	}
@@ -128,17 +128,17 @@ func verify(t checkpoint.Template, s Snapshot, pointer *checkpoint.Pointer, inte
 // deleted and is owned by the template. It returns nil if so.
 func ValidateOrdinaryOutput(t checkpoint.Template, ordinary *v1alpha1.HAProxyCfg) *Refusal {
 	if ordinary == nil {
-		return &Refusal{Reason: checkpoint.ReasonNoCheckpoint,
+		return &Refusal{Cause: CauseNoCheckpoint,
 			Message: fmt.Sprintf("%s/%s, which lists the checkpoints, does not exist",
 				v1alpha1.KindCfg, checkpoint.OrdinaryName(t.Name)),
 			Remedy: RemedyFixRendering}
 	}
 	object := v1alpha1.KindCfg + "/" + ordinary.Name
 	if ordinary.DeletionTimestamp != nil {
-		return &Refusal{Reason: checkpoint.ReasonPointerUntrusted, Message: object + ": the object is being deleted", Remedy: RemedyFixRendering}
+		return &Refusal{Cause: CausePointerUntrusted, Message: object + ": the object is being deleted", Remedy: RemedyFixRendering}
 	}
 	if problem := t.OwnerProblem(convert.ControllerOwner(&ordinary.ObjectMeta), ordinary.Namespace); problem != "" {
-		return &Refusal{Reason: checkpoint.ReasonPointerUntrusted, Message: object + ": " + problem, Remedy: RemedyFixRendering}
+		return &Refusal{Cause: CausePointerUntrusted, Message: object + ": " + problem, Remedy: RemedyFixRendering}
 	}
 	return nil
 }
@@ -148,7 +148,7 @@ func ValidateOrdinaryOutput(t checkpoint.Template, ordinary *v1alpha1.HAProxyCfg
 func checkUnchanged(before, after *v1alpha1.HAProxyCfg) *Refusal {
 	object := v1alpha1.KindCfg + "/" + before.Name
 	changed := func(what string) *Refusal {
-		return &Refusal{Reason: checkpoint.ReasonSnapshotChanged, Message: object + ": " + what + " changed while the checkpoints were being read",
+		return &Refusal{Cause: CauseSnapshotChanged, Message: object + ": " + what + " changed while the checkpoints were being read",
 			Remedy: "Recovery is retried automatically"}
 	}
 	switch {
@@ -182,7 +182,7 @@ const (
 // It also omits values that vary between attempts, such as timestamps, so that repeated refusals
 // are equal.
 type Refusal struct {
-	Reason checkpoint.Reason
+	Cause Cause
 	// Checksum is the content checksum of the affected checkpoint, or empty if there is none.
 	Checksum string
 	// Message names the pod or object and describes the problem.
@@ -200,8 +200,11 @@ type Refusal struct {
 	Unrestorable bool
 }
 
+// Reason returns the code that operators see.
+func (r *Refusal) Reason() checkpoint.Reason { return r.Cause.Reason() }
+
 // Error implements error, so that a check made while starting a pod can return a Refusal.
-func (r *Refusal) Error() string { return string(r.Reason) + ": " + r.Text() }
+func (r *Refusal) Error() string { return string(r.Reason()) + ": " + r.Text() }
 
 // Text returns the message followed by the remedy.
 func (r *Refusal) Text() string {

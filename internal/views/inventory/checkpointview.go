@@ -83,25 +83,27 @@ func (in *checkpointInput) view() *views.RetainedCheckpoint {
 		loadable.Since = in.Meta.Created
 	}
 	recoverable := combineRequirements([]requirement{
-		{in.templateExists(), checkpoint.ReasonTemplateMissing, "the checkpoint has no template"},
+		{in.templateExists(), fleetstatus.ReasonTemplateMissing, "the checkpoint has no template"},
 		{in.notTerminating(), checkpoint.ReasonTerminating, "deletion is in progress"},
-		{promoted, checkpoint.ReasonNotPromoted, "not promoted"},
-		{verified, checkpoint.ReasonNotVerified, "not verified"},
-		{acknowledged, checkpoint.ReasonNotAcknowledged, "not acknowledged"},
-		{intended, checkpoint.ReasonNotIntended, "not intended"},
-		{unknownAsTrue(loadable), checkpoint.ReasonNotLoadable, "not loadable"},
-		{in.hasLeader(in.Meta.Created), checkpoint.ReasonNoLeader, "no leader"},
+		{promoted, fleetstatus.ReasonNotPromoted, "not promoted"},
+		{verified, fleetstatus.ReasonNotVerified, "not verified"},
+		{acknowledged, checkpoint.ReasonReceiptMissing, "not acknowledged"},
+		{intended, fleetstatus.ReasonNotIntended, "not intended"},
+		{unknownAsTrue(loadable), fleetstatus.ReasonNotLoadable, "not loadable"},
+		{in.hasLeader(in.Meta.Created), fleetstatus.ReasonNoLeader, "no leader"},
 		in.startRequirement(),
 		in.rehearsalRequirement(),
-	}, checkpoint.ReasonRecoverable, "promoted, verified, acknowledged and named by the effective intent"+in.caveats(&loadable))
+	}, fleetstatus.ReasonRecoverable, "promoted, verified, acknowledged and named by the effective intent"+in.caveats(&loadable))
 	v.Status.Conditions = []metav1.Condition{
 		newCondition(views.ConditionVerified, verified),
 		newCondition(views.ConditionPromoted, promoted),
 		newCondition(views.ConditionAcknowledged, acknowledged),
 		newCondition(views.ConditionIntended, intended),
-		newCondition(views.ConditionLoadable, loadable),
-		newCondition(views.ConditionRecoverable, recoverable),
 	}
+	if !in.Load.writtenByHoldfast {
+		v.Status.Conditions = append(v.Status.Conditions, newCondition(views.ConditionLoadable, loadable))
+	}
+	v.Status.Conditions = append(v.Status.Conditions, newCondition(views.ConditionRecoverable, recoverable))
 	v.Status.State, v.Status.Reason = checkpointState(v.Status.Conditions)
 	return v
 }
@@ -241,19 +243,19 @@ func (in *checkpointInput) promoted() fleetstatus.Verdict {
 	case in.Output == nil && in.OutputAbsence != checkpoint.Missing:
 		return unknownFromPresence(in.OutputAbsence, "the ordinary HAProxyCfg with the checkpoint pointers", in.Modified)
 	case in.Output == nil:
-		return conditionFalse(checkpoint.ReasonOrdinaryOutputMissing, fmt.Sprintf("template %s has no ordinary HAProxyCfg, so there are no checkpoint pointers", in.templateName), in.Modified)
+		return conditionFalse(checkpoint.ReasonObjectMissing, fmt.Sprintf("template %s has no ordinary HAProxyCfg, so there are no checkpoint pointers", in.templateName), in.Modified)
 	case in.position() == views.PositionUnpromoted:
-		return conditionFalse(checkpoint.ReasonUnpromoted, "no pointer references the checkpoint: publishing is in progress or was interrupted, or the checkpoint awaits garbage collection", in.Modified)
+		return conditionFalse(fleetstatus.ReasonNotPromoted, "no pointer references the checkpoint: publishing is in progress or was interrupted, or the checkpoint awaits garbage collection", in.Modified)
 	}
-	return conditionTrue(checkpoint.ReasonPromoted, fmt.Sprintf("the ordinary HAProxyCfg references the checkpoint at position %s", in.position()), in.Meta.Created)
+	return conditionTrue(fleetstatus.ReasonAsExpected, fmt.Sprintf("the ordinary HAProxyCfg references the checkpoint at position %s", in.position()), in.Meta.Created)
 }
 
 func (in *checkpointInput) acknowledged() fleetstatus.Verdict {
 	switch {
 	case in.Verdict.Acknowledged:
-		return conditionTrue(checkpoint.ReasonReceiptStored, fmt.Sprintf("pod %s ran the output", in.Verdict.Receipt.PodName), in.Meta.Created)
+		return conditionTrue(fleetstatus.ReasonAsExpected, fmt.Sprintf("pod %s ran the output", in.Verdict.Receipt.PodName), in.Meta.Created)
 	case in.Verdict.PlanID == "":
-		return conditionUnknown(checkpoint.ReasonPlanUnreadable, "the plan cannot be read, so receipts cannot be checked", in.Modified)
+		return conditionUnknown(fleetstatus.ReasonNotVerified, "the plan cannot be read, so receipts cannot be checked", in.Modified)
 	case in.References == nil:
 		return conditionUnknown(checkpoint.ReasonUncommitted, "the checkpoint's status has no file references, which are written before receipts", in.Modified)
 	}
@@ -266,15 +268,15 @@ func (in *checkpointInput) intended() fleetstatus.Verdict {
 	case in.Leases.Absence != checkpoint.Missing:
 		return unknownFromPresence(in.Leases.Absence, "Leases", in.Modified)
 	case in.Intent.Source == fencing.SourceNone && in.Intent.Problem != nil:
-		return conditionUnknown(checkpoint.ReasonIntentUnreadable, in.Intent.Problem.Error(), in.Modified)
+		return conditionUnknown(fleetstatus.ReasonLeaseInvalid, in.Intent.Problem.Error(), in.Modified)
 	case !intent.HasPlan():
-		return conditionFalse(checkpoint.ReasonNoIntent, "no output was recorded as intent for the template", in.Modified)
+		return conditionFalse(fleetstatus.ReasonNoIntent, "no output was recorded as intent for the template", in.Modified)
 	case in.Verdict.PlanID == "" && in.Verdict.Checksum == intent.Checksum:
-		return conditionUnknown(checkpoint.ReasonPlanUnreadable, "the checksum matches the intent, but the checkpoint's plan cannot be read", in.Modified)
+		return conditionUnknown(fleetstatus.ReasonNotVerified, "the checksum matches the intent, but the checkpoint's plan cannot be read", in.Modified)
 	case !intent.Matches(in.Verdict.PlanID, in.Verdict.Checksum):
-		return conditionFalse(checkpoint.ReasonIntentNamesAnotherOutput, fmt.Sprintf("the intent names plan %s with checksum %s", intent.PlanID, intent.Checksum), in.Modified)
+		return conditionFalse(fleetstatus.ReasonNotIntended, fmt.Sprintf("the intent names plan %s with checksum %s", intent.PlanID, intent.Checksum), in.Modified)
 	}
-	return conditionTrue(checkpoint.ReasonIntended, "the checkpoint matches the intent", latest(in.Meta.Created, in.recordedAt()))
+	return conditionTrue(fleetstatus.ReasonAsExpected, "the checkpoint matches the intent", latest(in.Meta.Created, in.recordedAt()))
 }
 
 // templateExists requires the template to exist, because recovery only uses objects that are owned
@@ -284,7 +286,7 @@ func (in *checkpointInput) templateExists() fleetstatus.Verdict {
 		return unknownFromPresence(in.TemplateAbsence, "the checkpoint's template", in.Modified)
 	}
 	if in.Template == nil {
-		return conditionFalse(checkpoint.ReasonTemplateMissing, fmt.Sprintf("template %s does not exist", in.templateName), in.Modified)
+		return conditionFalse(fleetstatus.ReasonTemplateMissing, fmt.Sprintf("template %s does not exist", in.templateName), in.Modified)
 	}
 	return conditionTrue("", "", in.Meta.Created)
 }

@@ -122,12 +122,12 @@ func (in *leadership) unreported() fleetstatus.Verdict {
 	l := &in.Leases
 	switch {
 	case in.controller() == views.ControllerHAPTIC:
-		return conditionUnknown(checkpoint.ReasonNotReported, "HAPTIC has stored no failure, but it does not report whether its changes are deployed in time", in.Template.Created)
+		return conditionUnknown(fleetstatus.ReasonNotReported, "HAPTIC has stored no failure, but it does not report whether its changes are deployed in time", in.Template.Created)
 	case l.Absence != checkpoint.Missing:
 		return unknownFromPresence(l.Absence, "Leases", in.Template.Created)
 	}
 	message := fmt.Sprintf("no leader has written the Lease %s in the last %s", checkpoint.ReportLeaseName(in.Template.Name), fleetstatus.MaxAge)
-	return conditionUnknown(checkpoint.ReasonReportMissing, message, latest(in.Template.Created, l.ReportExpired))
+	return conditionUnknown(fleetstatus.ReasonReportMissing, message, latest(in.Template.Created, l.ReportExpired))
 }
 
 // rendering says whether a leader turns changes into deployments.
@@ -138,15 +138,15 @@ func (in *leadership) rendering() fleetstatus.Verdict {
 	}
 	switch report := in.freshReport(); {
 	case !l.Expired.IsZero():
-		return conditionFalse(checkpoint.ReasonNoLeader, fmt.Sprintf("no controller renews the Lease %s, so routes are not updated", l.ElectionName), l.Expired)
+		return conditionFalse(fleetstatus.ReasonNoLeader, fmt.Sprintf("no controller renews the Lease %s, so routes are not updated", l.ElectionName), l.Expired)
 	case in.controller() == views.ControllerHAPTIC:
 		return in.hapticRendering()
 	case in.lastLedByRecovery(), report == nil && l.Absence == checkpoint.Missing && in.leaderless():
-		return conditionFalse(checkpoint.ReasonNoLeader, fmt.Sprintf("no controller holds the Lease %s, so routes are not updated", l.ElectionName), in.lastChanged())
+		return conditionFalse(fleetstatus.ReasonNoLeader, fmt.Sprintf("no controller holds the Lease %s, so routes are not updated", l.ElectionName), in.lastChanged())
 	case report == nil:
 		return in.unreported()
 	case report.Rendering.IsTrue() && !in.Template.Standalone && report.Holder != l.Election.Holder:
-		return conditionUnknown(checkpoint.ReasonLeaderChanging, "the last report is from a controller that no longer leads", in.lastChanged())
+		return conditionUnknown(fleetstatus.ReasonProgressing, "the last report is from a controller that no longer leads", in.lastChanged())
 	default:
 		return report.Rendering
 	}
@@ -177,7 +177,7 @@ func (in *leadership) inUse() fleetstatus.Verdict {
 	case report == nil:
 		return in.unreported()
 	case report.Generation < in.Template.Generation:
-		return conditionUnknown(checkpoint.ReasonProgressing, fmt.Sprintf("the leader has not reported on generation %d yet", in.Template.Generation), report.InUse.Since)
+		return conditionUnknown(fleetstatus.ReasonProgressing, fmt.Sprintf("the leader has not reported on generation %d yet", in.Template.Generation), report.InUse.Since)
 	default:
 		return in.Template.withError(report.InUse)
 	}
@@ -255,8 +255,7 @@ func (in *leadership) startFrom(recoverable fleetstatus.Verdict) fleetstatus.Sou
 		source = in.hapticSource()
 	}
 	preventsEveryStart := slices.Contains([]checkpoint.Reason{
-		checkpoint.ReasonReplicaFailure, checkpoint.ReasonQuotaExceeded, checkpoint.ReasonPodRejected, checkpoint.ReasonPodsCannotStart,
-		checkpoint.ReasonEndpointsUnavailable,
+		fleetstatus.ReasonLoadFailed, fleetstatus.ReasonPodsCannotStart, fleetstatus.ReasonEndpointsUnavailable,
 	}, recoverable.Reason)
 	if in.leaderless() || preventsEveryStart || source == fleetstatus.SourceCheckpoint && !recoverable.IsTrue() {
 		return ""

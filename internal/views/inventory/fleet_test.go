@@ -20,7 +20,7 @@ import (
 func validReport() *fleetstatus.Report {
 	r := &fleetstatus.Report{
 		TemplateUID: templateUID, Holder: "h1", Source: fleetstatus.SourceFreshRender, Routing: &fleetstatus.Routing{Routes: 4, Backends: 4},
-		Rendering: conditionTrue(checkpoint.ReasonRendering, "", recorded), InUse: conditionTrue(checkpoint.ReasonReady, "", recorded),
+		Rendering: conditionTrue(fleetstatus.ReasonAsExpected, "", recorded), InUse: conditionTrue(fleetstatus.ReasonReady, "", recorded),
 	}
 	r.SetPods([]fleetstatus.Pod{{Name: "p1", UID: "pu", Ready: true, Progress: fleetstatus.Progress{State: fleetstatus.PodCurrent, Checksum: checksum}}})
 	return r
@@ -110,14 +110,14 @@ func TestIntentView_Verdicts(t *testing.T) {
 		"endpoints are current":        {[]change{endpoints(fleetstatus.EndpointsCurrent)}, "True True True Recoverable"},
 		"endpoints are unconfirmed":    {[]change{endpoints(fleetstatus.EndpointsUnconfirmed), overdue}, "False True False Recoverable EndpointsStale"},
 		"endpoints are unapplied":      {[]change{endpoints(fleetstatus.EndpointsUnapplied)}, "False True False Recoverable EndpointsStale"},
-		"endpoints are unreported":     {[]change{endpoints(fleetstatus.EndpointsUnverified)}, "Unknown True Unknown Recoverable EndpointsUnverified"},
-		"a namespace is unreadable":    {[]change{unreadable, limited}, "True True True Recoverable NamespacesUnreadable"},
-		"a namespace is limited":       {[]change{limited}, "True True True Recoverable NamespacesLimited"},
+		"endpoints are unreported":     {[]change{endpoints(fleetstatus.EndpointsUnverified)}, "Unknown True Unknown Recoverable ProxiesUnverified"},
+		"a namespace is unreadable":    {[]change{unreadable, limited}, "True True True Recoverable EndpointsUnavailable"},
+		"a namespace is limited":       {[]change{limited}, "True True True Recoverable EndpointsLimited"},
 		"pods are forbidden":           {[]change{noPod, forbidden}, "True True True Recoverable"},
 		"pods are not labeled":         {[]change{noPod, unlabeled}, "True True True Recoverable"},
 		"most backends are empty":      {[]change{empty, held}, "True True True Recoverable MostBackendsEmpty"},
 		"the checkpoint is not due":    {[]change{newOutput, after(time.Second)}, "True True True Pending"},
-		"the checkpoint is late":       {[]change{newOutput, after(time.Minute)}, "True True True Unrecoverable NotCheckpointed"},
+		"the checkpoint is late":       {[]change{newOutput, after(time.Minute)}, "True True True Unrecoverable NoCheckpoint"},
 		"HAPTIC":                       {[]change{healthyHAPTIC}, "Unknown Unknown Unknown Recoverable NotReported"},
 		"HAPTIC's pods are not found":  {[]change{healthyHAPTIC, noPod}, "Unknown Unknown Unknown Recoverable NotReported"},
 		"HAPTIC cannot apply":          {[]change{healthyHAPTIC, applyFailed}, "False Unknown False Recoverable ProxiesOverdue"},

@@ -27,9 +27,9 @@ const (
 // hapticFailures explains the other reasons. Unlike Holdfast's Validated condition, HAPTIC's does not report a
 // failed render.
 var hapticFailures = map[checkpoint.Reason]string{
-	checkpoint.ReasonConfigInvalid:           "HAPTIC rejected the newest template, and its leader continues with the previous one",
-	checkpoint.ReasonLoadGateFailed:          "no new HAPTIC controller can load the template, so pods start only while a running controller leads",
-	checkpoint.ReasonHAProxyValidationFailed: "HAProxy rejected HAPTIC's newest output, so routes and endpoints are not updated",
+	fleetstatus.ReasonConfigInvalid:           "HAPTIC rejected the newest template, and its leader continues with the previous one",
+	fleetstatus.ReasonLoadGateFailed:          "no new HAPTIC controller can load the template, so pods start only while a running controller leads",
+	fleetstatus.ReasonHAProxyValidationFailed: "HAProxy rejected HAPTIC's newest output, so routes and endpoints are not updated",
 }
 
 func (t *Template) wasValidatedByHAPTIC() bool {
@@ -45,7 +45,7 @@ func (t *Template) hapticFailure() fleetstatus.Verdict {
 		return fleetstatus.Verdict{}
 	}
 	if hapticFailures[reason] == "" {
-		reason = checkpoint.ReasonConfigInvalid // a later release of HAPTIC may have more reasons
+		reason = fleetstatus.ReasonConfigInvalid // a later release of HAPTIC may have more reasons
 	}
 	return conditionFalse(reason, hapticFailures[reason]+". The template's Validated condition has the error", latest(t.Created, c.LastTransitionTime.Time))
 }
@@ -116,7 +116,7 @@ func (in *leadership) hapticRendering() fleetstatus.Verdict {
 	if e := in.RecoveryEvent; e != nil {
 		return conditionFalse(e.reason, "HAPTIC could not render, and has stored no checkpoint since. The template's events have the error", e.lastSeen)
 	}
-	if failure := in.Template.hapticFailure(); failure.Reason == checkpoint.ReasonHAProxyValidationFailed {
+	if failure := in.Template.hapticFailure(); failure.Reason == fleetstatus.ReasonHAProxyValidationFailed {
 		return failure
 	}
 	return in.unreported()
@@ -131,7 +131,7 @@ func (in *leadership) hapticInUse() fleetstatus.Verdict {
 
 func (in *leadership) hapticObstacle() (_ fleetstatus.Verdict, found bool) {
 	const refused = "HAPTIC refused to start pods from the checkpoint"
-	if failure := in.Template.hapticFailure(); failure.Reason == checkpoint.ReasonLoadGateFailed {
+	if failure := in.Template.hapticFailure(); failure.Reason == fleetstatus.ReasonLoadGateFailed {
 		return failure, true
 	}
 	e := in.RecoveryEvent
@@ -148,7 +148,7 @@ func (in *leadership) hapticSource() fleetstatus.Source {
 	switch failure := in.Template.hapticFailure(); {
 	case in.RecoveryEvent != nil:
 		return fleetstatus.SourceCheckpoint
-	case failure.Reason == checkpoint.ReasonHAProxyValidationFailed:
+	case failure.Reason == fleetstatus.ReasonHAProxyValidationFailed:
 		return fleetstatus.SourceLastOutput
 	case failure.IsFalse():
 		return fleetstatus.SourceProvenInputs

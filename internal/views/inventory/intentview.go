@@ -162,15 +162,15 @@ func (in *intentInput) ifLeasesKnown(state fleetstatus.Verdict) fleetstatus.Verd
 func (in *intentInput) missingCheckpoint() fleetstatus.Verdict {
 	switch {
 	case in.Intent.Source == fencing.SourceNone && in.Intent.Problem != nil:
-		return conditionUnknown(checkpoint.ReasonIntentUnreadable, in.Intent.Problem.Error(), in.lastChanged())
+		return conditionUnknown(fleetstatus.ReasonLeaseInvalid, in.Intent.Problem.Error(), in.lastChanged())
 	case !in.Intent.Intent.HasPlan():
-		return conditionFalse(checkpoint.ReasonNoIntent, "no output was ever recorded as intent", in.lastChanged())
+		return conditionFalse(fleetstatus.ReasonNoIntent, "no output was ever recorded as intent", in.lastChanged())
 	}
 	for _, v := range in.Checkpoints {
 		if v.Status.PlanID != "" || v.Status.Checksum != in.Intent.Intent.Checksum {
 			continue
 		}
-		found := conditionUnknown(checkpoint.ReasonPlanUnreadable, fmt.Sprintf("checkpoint %s has the intended checksum, but its plan cannot be read", v.Name), in.lastChanged())
+		found := conditionUnknown(fleetstatus.ReasonNotVerified, fmt.Sprintf("checkpoint %s has the intended checksum, but its plan cannot be read", v.Name), in.lastChanged())
 		if StateOf(v) == checkpoint.Damaged {
 			found.Status = metav1.ConditionFalse
 		}
@@ -179,7 +179,7 @@ func (in *intentInput) missingCheckpoint() fleetstatus.Verdict {
 	if len(in.Checkpoints) == 0 && in.Absence != checkpoint.Missing {
 		return unknownFromPresence(in.Absence, "checkpoints", in.lastChanged())
 	}
-	return conditionFalse(checkpoint.ReasonCheckpointMissing, fmt.Sprintf("no checkpoint holds plan %s with checksum %s. This is normal for one publish interval after a deployment. "+
+	return conditionFalse(fleetstatus.ReasonNoCheckpoint, fmt.Sprintf("no checkpoint holds plan %s with checksum %s. This is normal for one publish interval after a deployment. "+
 		"If it persists, recovery rejects all older checkpoints until a new output is rendered and deployed",
 		in.Intent.Intent.PlanID, in.Intent.Intent.Checksum), in.lastChanged())
 }
@@ -198,7 +198,7 @@ func (in *intentInput) recoverable(intended *views.RetainedCheckpoint) fleetstat
 	}
 	if intended == nil {
 		missing := in.ifLeasesKnown(in.missingCheckpoint())
-		return combineRequirements([]requirement{{missing, checkpoint.ReasonNotCheckpointed, "there is no checkpoint to recover from"}}, "", "")
+		return combineRequirements([]requirement{{missing, fleetstatus.ReasonNoCheckpoint, "there is no checkpoint to recover from"}}, "", "")
 	}
 	condition := meta.FindStatusCondition(intended.Status.Conditions, views.ConditionRecoverable)
 	message := fmt.Sprintf("checkpoint %s: %s", intended.Name, condition.Message)

@@ -153,7 +153,7 @@ func (in *leadership) termRefusal() (why fleetstatus.Verdict, refused bool) {
 		return fleetstatus.Verdict{}, false
 	}
 	c := FindCondition(in.Template.Conditions, v1alpha1.ConditionLeaderElected)
-	return conditionFalse(checkpoint.ReasonTermRefused, c.Message, c.LastTransitionTime.Time), c.Status == metav1.ConditionFalse && !in.leaderHasClaimed()
+	return conditionFalse(fleetstatus.ReasonNoLeader, c.Message, c.LastTransitionTime.Time), c.Status == metav1.ConditionFalse && !in.leaderHasClaimed()
 }
 
 // hasLeader is False if the leader-election Lease has expired or no controller can start a term.
@@ -163,7 +163,7 @@ func (in *leadership) hasLeader(since time.Time) fleetstatus.Verdict {
 		return refusal
 	}
 	if l := &in.Leases; !l.Expired.IsZero() && in.recoveryRehearsal() == nil {
-		return conditionFalse(checkpoint.ReasonNoLeader, fmt.Sprintf("Lease %s expired at %s, and only a leader can start pods",
+		return conditionFalse(fleetstatus.ReasonNoLeader, fmt.Sprintf("Lease %s expired at %s, and only a leader can start pods",
 			l.ElectionName, l.Expired.UTC().Format(time.RFC3339)), l.Expired)
 	}
 	return conditionTrue("", "", since)
@@ -211,15 +211,15 @@ func (in *leadership) rehearsed(since time.Time) (state fleetstatus.Verdict, cur
 	intent := &in.Intent.Intent
 	switch {
 	case r == nil:
-		return conditionUnknown(checkpoint.ReasonNotRehearsed, "no leader has recorded a recovery rehearsal", since), false
+		return conditionUnknown(fleetstatus.ReasonNotRehearsed, "no leader has recorded a recovery rehearsal", since), false
 	case in.leaderless():
-		return conditionUnknown(checkpoint.ReasonNoLeader, "no controller leads, so the last rehearsal may be out of date", latest(since, in.Leases.Expired)), false
+		return conditionUnknown(fleetstatus.ReasonNoLeader, "no controller leads, so the last rehearsal may be out of date", latest(since, in.Leases.Expired)), false
 	case in.freshReport() == nil:
 		return in.unreported(), true
 	case r.Answer == fencing.RehearsalTrue && r.Checksum != intent.Checksum:
-		return conditionUnknown(checkpoint.ReasonNotRehearsed, "the leader has not rehearsed a recovery of the intended output yet", since), false
+		return conditionUnknown(fleetstatus.ReasonNotRehearsed, "the leader has not rehearsed a recovery of the intended output yet", since), false
 	case r.Answer == fencing.RehearsalTrue && r.Epoch < max(intent.Epoch, in.Leases.Election.Epoch):
-		return conditionUnknown(checkpoint.ReasonNotRehearsed, "the current leader has not rehearsed a recovery yet", since), false
+		return conditionUnknown(fleetstatus.ReasonNotRehearsed, "the current leader has not rehearsed a recovery yet", since), false
 	}
 	return fleetstatus.RehearsalVerdict(r), true
 }

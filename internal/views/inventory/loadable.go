@@ -53,7 +53,7 @@ const resolutionHint = "; this resolves once the running release has replaced al
 
 func (in *loadInput) loadable(since time.Time) fleetstatus.Verdict {
 	if in.writtenByHoldfast {
-		return conditionTrue(checkpoint.ReasonOwnController, "Holdfast wrote the checkpoint and accepts every set ID format", since)
+		return conditionTrue(fleetstatus.ReasonAsExpected, "Holdfast wrote the checkpoint and accepts every set ID format", since)
 	}
 	var forms []checkpoint.SetIDForm
 	running := checkpoint.SetIDForm(0)
@@ -63,7 +63,7 @@ func (in *loadInput) loadable(since time.Time) fleetstatus.Verdict {
 			p.form = checkpoint.SevenListsEarly // the two formats are identical when there are no secret files
 		}
 		if p.rejectedByHAPTIC() {
-			return conditionFalse(checkpoint.ReasonPointerRefused, "HAPTIC rejects all checkpoints while any promoted checkpoint is damaged or has no receipt", since)
+			return conditionFalse(fleetstatus.ReasonNotLoadable, "HAPTIC rejects all checkpoints while any promoted checkpoint is damaged or has no receipt", since)
 		}
 		// If set IDs were computed but form is zero, an unknown release wrote the checkpoint. That
 		// counts as a format of its own.
@@ -74,17 +74,17 @@ func (in *loadInput) loadable(since time.Time) fleetstatus.Verdict {
 	}
 	switch {
 	case len(forms) > 1:
-		return conditionFalse(checkpoint.ReasonFormsDiffer, fmt.Sprintf("the promoted checkpoints were written by HAPTIC %s and HAPTIC %s, and no release loads both"+resolutionHint,
+		return conditionFalse(fleetstatus.ReasonNotLoadable, fmt.Sprintf("the promoted checkpoints were written by HAPTIC %s and HAPTIC %s, and no release loads both"+resolutionHint,
 			forms[0].Releases(), forms[1].Releases()), since)
 	case running != 0 && len(forms) == 1 && forms[0] != 0 && forms[0] != running:
-		return conditionFalse(checkpoint.ReasonWrittenByAnotherRelease, fmt.Sprintf("the checkpoint was written by HAPTIC %s, and the running HAPTIC %s rejects it"+resolutionHint,
+		return conditionFalse(fleetstatus.ReasonNotLoadable, fmt.Sprintf("the checkpoint was written by HAPTIC %s, and the running HAPTIC %s rejects it"+resolutionHint,
 			forms[0].Releases(), running.Releases()), since)
 	case running != 0 && in.setIDFromLeader && !slices.ContainsFunc(in.pointers, func(p verdictSummary) bool { return p.form == 0 || p.state != checkpoint.Verified }):
-		return conditionTrue(checkpoint.ReasonLoadable, fmt.Sprintf("the running HAPTIC uses the same set ID format (%s)", running.Releases()), since)
+		return conditionTrue(fleetstatus.ReasonAsExpected, fmt.Sprintf("the running HAPTIC uses the same set ID format (%s)", running.Releases()), since)
 	}
 	message := "the current HAPTIC leader has not written an output yet, so its release is unknown"
 	if slices.ContainsFunc(in.pointers, func(p verdictSummary) bool { return p.state == checkpoint.Unknown }) {
 		message = "a promoted checkpoint could not be verified, and HAPTIC rejects all checkpoints if it rejects one"
 	}
-	return conditionUnknown(checkpoint.ReasonReleaseUnknown, message, since)
+	return conditionUnknown(fleetstatus.ReasonNotReported, message, since)
 }

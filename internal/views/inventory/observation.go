@@ -102,7 +102,7 @@ func (n *Namespace) observeCheckpoint(o *Observation, name string) {
 	o.Intact[name] = false
 	r := n.checkpoints[name]
 	if r == nil || r.view == nil {
-		o.Damage = append(o.Damage, n.damage(self, name, string(checkpoint.ReasonCheckpointMissing), "a pointer references the checkpoint, but it does not exist"))
+		o.Damage = append(o.Damage, n.damage(self, name, string(checkpoint.ReasonObjectMissing), "a pointer references the checkpoint, but it does not exist"))
 		return
 	}
 	before := len(o.Damage)

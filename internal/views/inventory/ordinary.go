@@ -37,7 +37,7 @@ func (n *Namespace) verifyOrdinaryContent(t *Template, output *Output) (_ fleets
 	}
 	name := checkpoint.OrdinaryName(t.Name)
 	if output.content.digest == "" {
-		return fleetstatus.False(checkpoint.ReasonContentUnreadable, "HAProxyCfg/%s: spec.content cannot be decoded", name).At(output.written), true
+		return fleetstatus.False(checkpoint.ReasonContentModified, "HAProxyCfg/%s: spec.content cannot be decoded", name).At(output.written), true
 	}
 	for _, pointer := range output.Pointers {
 		stored := n.checkpoints[pointer.Name]
@@ -45,7 +45,7 @@ func (n *Namespace) verifyOrdinaryContent(t *Template, output *Output) (_ fleets
 			continue
 		}
 		if s := &stored.view.Status; s.Checksum == output.content.checksum && s.Configuration != nil && s.Configuration.SHA256 != output.content.digest {
-			return fleetstatus.False(checkpoint.ReasonChecksumMismatch, "HAProxyCfg/%s: spec.content does not match spec.checksum %s", name, s.Checksum).At(output.written), true
+			return fleetstatus.False(checkpoint.ReasonContentModified, "HAProxyCfg/%s: spec.content does not match spec.checksum %s", name, s.Checksum).At(output.written), true
 		}
 	}
 	return fleetstatus.Verdict{}, false

@@ -19,8 +19,8 @@ func TestOrdinaryContent_IsComparedWithItsCheckpoint(t *testing.T) {
 		want checkpoint.Reason
 	}{
 		"intact":            {v1alpha1.HAProxyCfgSpec{Checksum: checksum, Content: "global"}, ""},
-		"modified":          {v1alpha1.HAProxyCfgSpec{Checksum: checksum, Content: "other"}, checkpoint.ReasonChecksumMismatch},
-		"not decodable":     {v1alpha1.HAProxyCfgSpec{Checksum: checksum, Content: "!", Compressed: true}, checkpoint.ReasonContentUnreadable},
+		"modified":          {v1alpha1.HAProxyCfgSpec{Checksum: checksum, Content: "other"}, checkpoint.ReasonContentModified},
+		"not decodable":     {v1alpha1.HAProxyCfgSpec{Checksum: checksum, Content: "!", Compressed: true}, checkpoint.ReasonContentModified},
 		"no checkpoint yet": {v1alpha1.HAProxyCfgSpec{Checksum: "newer", Content: "other"}, ""},
 	} {
 		in.Output.content = readOrdinaryContent(&v1alpha1.HAProxyCfg{Spec: tc.spec})

@@ -97,13 +97,13 @@ func (n *Namespace) verifyPublished(t *Template, p *publication, children *publi
 	case output == nil && presence != checkpoint.Missing:
 		return unknownFromPresence(presence, "HAProxyCfg/"+name, t.Created)
 	case output == nil && p.complete == nil:
-		return conditionUnknown(checkpoint.ReasonOrdinaryOutputMissing, "the template has no ordinary HAProxyCfg", t.Created)
+		return conditionUnknown(checkpoint.ReasonObjectMissing, "the template has no ordinary HAProxyCfg", t.Created)
 	case output == nil:
-		return conditionFalse(checkpoint.ReasonOrdinaryOutputMissing, "the template no longer has an ordinary HAProxyCfg", t.Created)
+		return conditionFalse(checkpoint.ReasonObjectMissing, "the template no longer has an ordinary HAProxyCfg", t.Created)
 	case output.set == nil && p.complete == nil:
 		return conditionUnknown(checkpoint.ReasonUncommitted, fmt.Sprintf("HAProxyCfg/%s: status.auxiliaryFiles is not committed yet", name), t.Created)
 	case output.set == nil:
-		return conditionFalse(checkpoint.ReasonReferencesMissing, fmt.Sprintf("HAProxyCfg/%s: status.auxiliaryFiles is no longer present", name), output.written)
+		return conditionFalse(checkpoint.ReasonObjectMissing, fmt.Sprintf("HAProxyCfg/%s: status.auxiliaryFiles is no longer present", name), output.written)
 	}
 	if damage, found := n.verifyOrdinaryContent(t, output); found {
 		return damage

@@ -7,6 +7,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -15,7 +16,7 @@ func checkpointState(conditions []metav1.Condition) (state views.CheckpointState
 	verified := FindCondition(conditions, views.ConditionVerified)
 	recoverable := FindCondition(conditions, views.ConditionRecoverable)
 	acknowledged := FindCondition(conditions, views.ConditionAcknowledged)
-	superseded := FindCondition(conditions, views.ConditionIntended).Reason == string(checkpoint.ReasonIntentNamesAnotherOutput)
+	superseded := FindCondition(conditions, views.ConditionIntended).Reason == string(fleetstatus.ReasonNotIntended)
 	switch {
 	case verified.Status == metav1.ConditionFalse:
 		return views.CheckpointDamaged, verified.Reason

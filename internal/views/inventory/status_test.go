@@ -15,7 +15,7 @@ func TestViews_State(t *testing.T) {
 	var (
 		damaged = func(in *checkpointInput) {
 			in.Verdict.State = checkpoint.Damaged
-			in.Verdict.Reason = checkpoint.ReasonChecksumMismatch
+			in.Verdict.Reason = checkpoint.ReasonContentModified
 		}
 		forbidden = func(in *checkpointInput) {
 			in.Verdict.State = checkpoint.Unknown
@@ -34,16 +34,16 @@ func TestViews_State(t *testing.T) {
 	}{
 		{"healthy", nil, "Recoverable", "Recoverable"},
 		{"recovering", []change{recovering}, "Recoverable", "Recovering"},
-		{"damaged", []change{damaged}, "Damaged ChecksumMismatch", "Unrecoverable NotVerified"},
-		{"damaged during a recovery", []change{damaged, recovering}, "Damaged ChecksumMismatch", "Unrecoverable NotVerified"},
+		{"damaged", []change{damaged}, "Damaged ContentModified", "Unrecoverable NotVerified"},
+		{"damaged during a recovery", []change{damaged, recovering}, "Damaged ContentModified", "Unrecoverable NotVerified"},
 		{"not readable", []change{forbidden}, "Unknown NotPermitted", "Unknown NotPermitted"},
 		{"not promoted", []change{unpromoted}, "Unrecoverable NotPromoted", "Unrecoverable NotPromoted"},
 		{"no leader", []change{expired}, "Unrecoverable NoLeader", "Unrecoverable NoLeader"},
-		{"superseded", []change{superseded}, "Superseded", "Unrecoverable NotCheckpointed"},
-		{"superseded and awaiting deletion", []change{superseded, unpromoted}, "Superseded", "Unrecoverable NotCheckpointed"},
-		{"superseded and damaged", []change{superseded, damaged}, "Damaged ChecksumMismatch", "Unrecoverable NotCheckpointed"},
-		{"superseded and not readable", []change{superseded, forbidden}, "Unknown NotPermitted", "Unrecoverable NotCheckpointed"},
-		{"superseded without a receipt", []change{superseded, noReceipt}, "Unrecoverable ReceiptMissing", "Unrecoverable NotCheckpointed"},
+		{"superseded", []change{superseded}, "Superseded", "Unrecoverable NoCheckpoint"},
+		{"superseded and awaiting deletion", []change{superseded, unpromoted}, "Superseded", "Unrecoverable NoCheckpoint"},
+		{"superseded and damaged", []change{superseded, damaged}, "Damaged ContentModified", "Unrecoverable NoCheckpoint"},
+		{"superseded and not readable", []change{superseded, forbidden}, "Unknown NotPermitted", "Unrecoverable NoCheckpoint"},
+		{"superseded without a receipt", []change{superseded, noReceipt}, "Unrecoverable ReceiptMissing", "Unrecoverable NoCheckpoint"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -71,20 +71,20 @@ func TestIntentView_ReportsOnlyCurrentFacts(t *testing.T) {
 		// want holds the conditions Rehearsed and Rendering, and the state.
 		want string
 	}{
-		{"current", func(*leadership) {}, "True Recoverable, True Rendering, Recoverable"},
+		{"current", func(*leadership) {}, "True Recoverable, True AsExpected, Recoverable"},
 		{"an earlier output was rehearsed", func(in *leadership) { in.Leases.Report.Rehearsal.Checksum = "earlier" },
-			"Unknown NotRehearsed, True Rendering, Recoverable"},
+			"Unknown NotRehearsed, True AsExpected, Recoverable"},
 		{"an earlier leader rehearsed", func(in *leadership) { in.Leases.Report.Rehearsal.Epoch-- },
-			"Unknown NotRehearsed, True Rendering, Recoverable"},
+			"Unknown NotRehearsed, True AsExpected, Recoverable"},
 		{"a failure outlasts its output", func(in *leadership) {
-			in.Leases.Report.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "QuotaExceeded", Checksum: "earlier"}
-		}, "False QuotaExceeded, True Rendering, Unrecoverable"},
+			in.Leases.Report.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "PodsCannotStart", Checksum: "earlier"}
+		}, "False PodsCannotStart, True AsExpected, Unrecoverable"},
 		{"the Lease expired", func(in *leadership) { in.Leases.Expired = recorded }, noLeader + "Unrecoverable"},
 		{"the Lease expired during a recovery", func(in *leadership) {
 			in.Leases.Expired = recorded
 			in.Intent.Intent.Active = &fencing.ActiveRecovery{}
 		}, noLeader + "Unrecoverable"},
-		{"the Lease was just released", func(in *leadership) { in.Leases.Election.Holder = "" }, "Unknown NoLeader, Unknown LeaderChanging, Recoverable"},
+		{"the Lease was just released", func(in *leadership) { in.Leases.Election.Holder = "" }, "Unknown NoLeader, Unknown Progressing, Recoverable"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {

@@ -44,9 +44,7 @@ func (in *intentInput) state(recoverable fleetstatus.Verdict) views.IntentState 
 
 // awaitsCheckpoint reports whether the only obstacle to a recovery is a checkpoint that is not due yet.
 func (in *intentInput) awaitsCheckpoint(recoverable fleetstatus.Verdict) bool {
-	missing := slices.Contains([]checkpoint.Reason{
-		checkpoint.ReasonNotCheckpointed, checkpoint.ReasonNotPromoted, checkpoint.ReasonNoCheckpoint, checkpoint.ReasonIntentOutranCheckpoint,
-	}, recoverable.Reason)
+	missing := recoverable.Reason == fleetstatus.ReasonNoCheckpoint || recoverable.Reason == fleetstatus.ReasonNotPromoted
 	storeFails := FindCondition(in.Template.Conditions, v1alpha1.ConditionRetained).Status == metav1.ConditionFalse
 	working := !in.leaderless() && !in.rendering().IsFalse() && !in.serving().IsFalse() && !storeFails
 	return missing && working && in.Intent.Intent.HasPlan() && !in.Now.IsZero() && in.Now.Before(in.checkpointDueAt())
@@ -82,22 +80,22 @@ func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings 
 		}
 	}
 	if r := status.Routing; r != nil && r.BackendsWithoutEndpoints > r.Backends/2 {
-		add(checkpoint.ReasonMostBackendsEmpty, fmt.Sprintf("%d of %d backends have no ready endpoints, so their routes respond with 503", r.BackendsWithoutEndpoints, r.Backends))
+		add(fleetstatus.ReasonMostBackendsEmpty, fmt.Sprintf("%d of %d backends have no ready endpoints, so their routes respond with 503", r.BackendsWithoutEndpoints, r.Backends))
 	}
 	report := in.freshReport()
 	if report != nil && len(report.UnknownNamespaces) > 0 {
-		add(checkpoint.ReasonNamespacesUnreadable, "the endpoints of these namespaces cannot be read, so their servers are not updated: "+listNamespaces(report.UnknownNamespaces))
+		add(fleetstatus.ReasonEndpointsUnavailable, "the endpoints of these namespaces cannot be read, so their servers are not updated: "+listNamespaces(report.UnknownNamespaces))
 	}
 	if inUse := in.inUse(); inUse.IsFalse() {
 		add(inUse.Reason, inUse.Message)
 	}
 	// Recoverable names only the first obstacle. Damage would remain after that one is removed.
 	if intended := in.intendedCheckpoint(); intended != nil && StateOf(intended) == checkpoint.Damaged &&
-		FindCondition(status.Conditions, views.ConditionRecoverable).Reason != string(checkpoint.ReasonNotVerified) {
-		add(checkpoint.ReasonNotVerified, FindCondition(intended.Status.Conditions, views.ConditionVerified).Message)
+		FindCondition(status.Conditions, views.ConditionRecoverable).Reason != string(fleetstatus.ReasonNotVerified) {
+		add(fleetstatus.ReasonNotVerified, FindCondition(intended.Status.Conditions, views.ConditionVerified).Message)
 	}
 	if report != nil && len(report.LimitedNamespaces) > 0 {
-		add(checkpoint.ReasonNamespacesLimited, "these namespaces exceed their limit on endpoints, so some pods get no requests: "+listNamespaces(report.LimitedNamespaces))
+		add(fleetstatus.ReasonEndpointsLimited, "these namespaces exceed their limit on endpoints, so some pods get no requests: "+listNamespaces(report.LimitedNamespaces))
 	}
 	for _, conditionType := range warningConditions {
 		if c := FindCondition(in.Template.Conditions, conditionType); c.Status == metav1.ConditionFalse && status.Controller != views.ControllerHAPTIC {
@@ -105,16 +103,16 @@ func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings 
 		}
 	}
 	if restarts := in.freshReport().AuthRestarts(); restarts != "" {
-		add(checkpoint.ReasonAuthRestarted, restarts)
+		add(fleetstatus.ReasonAuthRestarted, restarts)
 	}
 	if err := in.Leases.Election.EpochErr; err != nil {
-		add(checkpoint.ReasonEpochUnreadable, err.Error())
+		add(fleetstatus.ReasonLeaseInvalid, err.Error())
 	}
 	if in.Intent.Disagreement != "" {
-		add(checkpoint.ReasonLeasesDisagree, in.Intent.Disagreement)
+		add(fleetstatus.ReasonLeaseInvalid, in.Intent.Disagreement)
 	}
 	if in.Intent.Problem != nil && in.Intent.Source != fencing.SourceNone {
-		add(checkpoint.ReasonOtherLeaseUnreadable, in.Intent.Problem.Error())
+		add(fleetstatus.ReasonLeaseInvalid, in.Intent.Problem.Error())
 	}
 	return warnings
 }
@@ -141,13 +139,13 @@ func worstReason(status *views.DeploymentIntentStatus) string {
 	switch {
 	case ready.Status == metav1.ConditionFalse:
 		return ready.Reason
-	case warning == string(checkpoint.ReasonMostBackendsEmpty):
+	case warning == string(fleetstatus.ReasonMostBackendsEmpty):
 		return warning
 	case status.State == views.IntentUnrecoverable:
 		return recoverable.Reason
 	case published.Status == metav1.ConditionFalse:
 		return published.Reason
-	case ready.Status == metav1.ConditionUnknown && ready.Reason != string(checkpoint.ReasonNotReported):
+	case ready.Status == metav1.ConditionUnknown && ready.Reason != string(fleetstatus.ReasonNotReported):
 		return ready.Reason
 	case recoverable.Status == metav1.ConditionUnknown:
 		return recoverable.Reason

@@ -88,8 +88,8 @@ func withOverrides(base map[string]string, changes map[string]string) map[string
 
 func TestCheckpointView_Conditions(t *testing.T) {
 	base := map[string]string{
-		"Verified": "True Verified", "Promoted": "True Promoted", "Acknowledged": "True ReceiptStored",
-		"Intended": "True Intended", "Loadable": "True OwnController", "Recoverable": "True Recoverable",
+		"Verified": "True Verified", "Promoted": "True AsExpected", "Acknowledged": "True AsExpected",
+		"Intended": "True AsExpected", "Recoverable": "True Recoverable",
 	}
 	tests := []struct {
 		name   string
@@ -99,8 +99,8 @@ func TestCheckpointView_Conditions(t *testing.T) {
 		{"valid", func(*checkpointInput) {}, nil},
 		{"damaged", func(in *checkpointInput) {
 			in.Verdict.State = checkpoint.Damaged
-			in.Verdict.Reason = checkpoint.ReasonChecksumMismatch
-		}, map[string]string{"Verified": "False ChecksumMismatch", "Recoverable": "False NotVerified"}},
+			in.Verdict.Reason = checkpoint.ReasonContentModified
+		}, map[string]string{"Verified": "False ContentModified", "Recoverable": "False NotVerified"}},
 		{"verification in progress", func(in *checkpointInput) {
 			in.Verdict.State = checkpoint.Unknown
 			in.Verdict.Reason = checkpoint.ReasonVerifying
@@ -110,14 +110,14 @@ func TestCheckpointView_Conditions(t *testing.T) {
 			in.Verdict.Reason = checkpoint.ReasonVerifying
 			in.Verdict.Acknowledged = false
 			in.Verdict.Receipt = nil
-		}, map[string]string{"Verified": "Unknown Verifying", "Acknowledged": "False ReceiptMissing", "Recoverable": "False NotAcknowledged"}},
+		}, map[string]string{"Verified": "Unknown Verifying", "Acknowledged": "False ReceiptMissing", "Recoverable": "False ReceiptMissing"}},
 		{"not promoted", func(in *checkpointInput) { in.Output.Pointers = nil },
-			map[string]string{"Promoted": "False Unpromoted", "Recoverable": "False NotPromoted"}},
+			map[string]string{"Promoted": "False NotPromoted", "Recoverable": "False NotPromoted"}},
 		{"no ordinary HAProxyCfg", func(in *checkpointInput) { in.Output = nil },
-			map[string]string{"Promoted": "False OrdinaryOutputMissing", "Recoverable": "False NotPromoted"}},
+			map[string]string{"Promoted": "False ObjectMissing", "Recoverable": "False NotPromoted"}},
 		{"rehearsal failed", func(in *checkpointInput) {
-			in.Leases.Report.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "PodViolating"}
-		}, map[string]string{"Recoverable": "False PodViolating"}},
+			in.Leases.Report.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "PodUnverified"}
+		}, map[string]string{"Recoverable": "False PodUnverified"}},
 		{"no template", func(in *checkpointInput) { in.Template = nil },
 			map[string]string{"Recoverable": "False TemplateMissing"}},
 		{"terminating", func(in *checkpointInput) { in.Meta.Terminating = true },
@@ -126,20 +126,20 @@ func TestCheckpointView_Conditions(t *testing.T) {
 			map[string]string{"Recoverable": "False Terminating"}},
 		{"payload unreadable", func(in *checkpointInput) {
 			in.Verdict.State = checkpoint.Damaged
-			in.Verdict.Reason = checkpoint.ReasonPayloadUnreadable
+			in.Verdict.Reason = checkpoint.ReasonContentModified
 			in.Verdict.PlanID = ""
 			in.Verdict.Acknowledged = false
 			in.Verdict.Receipt = nil
 		}, map[string]string{
-			"Verified": "False PayloadUnreadable", "Acknowledged": "Unknown PlanUnreadable",
-			"Intended": "Unknown PlanUnreadable", "Recoverable": "False NotVerified",
+			"Verified": "False ContentModified", "Acknowledged": "Unknown NotVerified",
+			"Intended": "Unknown NotVerified", "Recoverable": "False NotVerified",
 		}},
 		{"intent changed", func(in *checkpointInput) { in.Intent.Intent.Checksum = "another" },
-			map[string]string{"Intended": "False IntentNamesAnotherOutput", "Recoverable": "False NotIntended"}},
+			map[string]string{"Intended": "False NotIntended", "Recoverable": "False NotIntended"}},
 		{"no intent", func(in *checkpointInput) { in.Intent = fencing.EffectiveIntent{} },
 			map[string]string{"Intended": "False NoIntent", "Recoverable": "False NotIntended"}},
 		{"intent unreadable", func(in *checkpointInput) { in.Intent = fencing.EffectiveIntent{Problem: errors.New("broken")} },
-			map[string]string{"Intended": "Unknown IntentUnreadable", "Recoverable": "Unknown IntentUnreadable"}},
+			map[string]string{"Intended": "Unknown LeaseInvalid", "Recoverable": "Unknown LeaseInvalid"}},
 		{"no permission to read Leases", func(in *checkpointInput) { in.Leases.Absence = checkpoint.Forbidden },
 			map[string]string{"Intended": "Unknown NotPermitted", "Recoverable": "Unknown NotPermitted"}},
 	}
@@ -211,7 +211,7 @@ func TestCheckpointView_DerivesUIDAndTimesFromStoredObjects(t *testing.T) {
 	if !v.CreationTimestamp.Time.Equal(created) || v.ManagedFields != nil || v.Annotations != nil {
 		t.Errorf("metadata = %+v", v.ObjectMeta)
 	}
-	want := map[string]time.Time{"Verified": modified, "Promoted": created, "Acknowledged": created, "Intended": recorded, "Loadable": created, "Recoverable": recorded}
+	want := map[string]time.Time{"Verified": modified, "Promoted": created, "Acknowledged": created, "Intended": recorded, "Recoverable": recorded}
 	if diff := cmp.Diff(want, transitions(v.Status.Conditions)); diff != "" {
 		t.Errorf("transition times (-want +got):\n%s", diff)
 	}
@@ -232,7 +232,7 @@ func TestCheckpointView_PodsAreFilteredAndSorted(t *testing.T) {
 
 func TestCheckpointView_MessageNamesFileAndCountsFindings(t *testing.T) {
 	in := validInput()
-	finding := checkpoint.Finding{State: checkpoint.Damaged, Reason: checkpoint.ReasonChecksumMismatch, Message: "HAProxyMapFile/x: checksum differs"}
+	finding := checkpoint.Finding{State: checkpoint.Damaged, Reason: checkpoint.ReasonContentModified, Message: "HAProxyMapFile/x: checksum differs"}
 	in.Verdict.State = finding.State
 	in.Verdict.Reason = finding.Reason
 	in.Verdict.Message = finding.Message
@@ -253,10 +253,10 @@ func validIntentInput() *intentInput {
 
 func TestIntentView_Conditions(t *testing.T) {
 	base := map[string]string{
-		"Ready": "True Ready", "Rendering": "True Rendering", "Serving": "True ProxiesCurrent",
+		"Ready": "True Ready", "Rendering": "True AsExpected", "Serving": "True AsExpected",
 		"Rehearsed": "Unknown NotRehearsed", "Recoverable": "True Recoverable", "Published": "True Verified",
 	}
-	handover := map[string]string{"Ready": "Unknown LeaderChanging", "Rendering": "Unknown LeaderChanging"}
+	handover := map[string]string{"Ready": "Unknown Progressing", "Rendering": "Unknown Progressing"}
 	tests := []struct {
 		name   string
 		change func(in *intentInput)
@@ -271,19 +271,19 @@ func TestIntentView_Conditions(t *testing.T) {
 			in.Leases.Report = nil
 		}, map[string]string{"Ready": "Unknown NotReported", "Rendering": "Unknown NotReported"}},
 		{"nothing was ever deployed", func(in *intentInput) { in.Intent = fencing.EffectiveIntent{} }, map[string]string{
-			"Recoverable": "False NotCheckpointed",
+			"Recoverable": "False NoCheckpoint",
 		}},
 		{"claimed, but nothing deployed yet", func(in *intentInput) {
 			in.Intent.Intent.PlanID = ""
 			in.Intent.Intent.Checksum = ""
 		},
-			map[string]string{"Recoverable": "False NotCheckpointed"}},
+			map[string]string{"Recoverable": "False NoCheckpoint"}},
 		{"unreadable", func(in *intentInput) { in.Intent = fencing.EffectiveIntent{Problem: errors.New("broken")} }, map[string]string{
-			"Recoverable": "Unknown IntentUnreadable",
+			"Recoverable": "Unknown LeaseInvalid",
 		}},
-		{"the Leases disagree", func(in *intentInput) { in.Intent.Disagreement = "differs" }, map[string]string{"warning": "LeasesDisagree"}},
+		{"the Leases disagree", func(in *intentInput) { in.Intent.Disagreement = "differs" }, map[string]string{"warning": "LeaseInvalid"}},
 		{"the other Lease is unreadable", func(in *intentInput) { in.Intent.Problem = errors.New("broken") },
-			map[string]string{"warning": "OtherLeaseUnreadable"}},
+			map[string]string{"warning": "LeaseInvalid"}},
 		{"another leader took over", func(in *intentInput) {
 			in.Leases.Election.Epoch = 8
 			in.Leases.Election.Holder = "h2"
@@ -291,33 +291,33 @@ func TestIntentView_Conditions(t *testing.T) {
 			handover},
 		{"no controller leads", func(in *intentInput) { in.Leases.Election.Holder = "" }, handover},
 		{"the epoch is unreadable", func(in *intentInput) { in.Leases.Election.EpochErr = errors.New("broken") },
-			map[string]string{"warning": "EpochUnreadable"}},
+			map[string]string{"warning": "LeaseInvalid"}},
 		{"a record without a holder", func(in *intentInput) { in.Intent.Intent.Holder = "" }, nil},
 		{"standalone", func(in *intentInput) {
 			in.Template.Standalone = true
 			in.Leases.Election = fencing.ElectionLease{}
 		}, nil},
 		{"the checkpoint is missing", func(in *intentInput) { in.Checkpoints = nil },
-			map[string]string{"Recoverable": "False NotCheckpointed"}},
+			map[string]string{"Recoverable": "False NoCheckpoint"}},
 		{"the checkpoint is damaged", func(in *intentInput) {
 			damaged := validInput()
 			damaged.Verdict.State = checkpoint.Damaged
-			damaged.Verdict.Reason = checkpoint.ReasonChecksumMismatch
+			damaged.Verdict.Reason = checkpoint.ReasonContentModified
 			in.Checkpoints = []*views.RetainedCheckpoint{damaged.view()}
 		}, map[string]string{"Recoverable": "False NotVerified"}},
 		{"the checkpoint's plan cannot be read", func(in *intentInput) { in.Checkpoints[0].Status.PlanID = "" },
-			map[string]string{"Recoverable": "Unknown PlanUnreadable"}},
+			map[string]string{"Recoverable": "Unknown NotVerified"}},
 		{"rehearsal failed", func(in *intentInput) {
 			refused := validInput()
-			refused.Leases.Report.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "PodViolating", Message: "pod p1", Since: recorded}
+			refused.Leases.Report.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "PodUnverified", Message: "pod p1", Since: recorded}
 			in.Leases = refused.Leases
 			in.Checkpoints = []*views.RetainedCheckpoint{refused.view()}
-		}, map[string]string{"Rehearsed": "False PodViolating", "Recoverable": "False PodViolating"}},
+		}, map[string]string{"Rehearsed": "False PodUnverified", "Recoverable": "False PodUnverified"}},
 		{"rehearsal failed and the plan cannot be read", func(in *intentInput) {
-			in.Leases.Report.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "IntentOutranCheckpoint", Since: recorded}
+			in.Leases.Report.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "NoCheckpoint", Since: recorded}
 			in.Checkpoints[0].Status.PlanID = ""
 		}, map[string]string{
-			"Rehearsed": "False IntentOutranCheckpoint", "Recoverable": "False IntentOutranCheckpoint",
+			"Rehearsed": "False NoCheckpoint", "Recoverable": "False NoCheckpoint",
 		}},
 		{"no permission to read Leases", func(in *intentInput) {
 			in.Leases = Leases{Absence: checkpoint.Forbidden}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
@@ -196,7 +195,7 @@ func (f *Fleet) handleStartResult(ctx context.Context, s Start, err error) *sele
 		logger.Info("Started a pod from a checkpoint", "checksum", s.Output.Checksum())
 		return nil
 	}
-	refusal := pod.NewRefusal(checkpoint.ReasonPodNotStarted, "The controller retries automatically. Check the agent's log",
+	refusal := pod.NewRefusal(selection.CausePodNotStarted, "The controller retries automatically. Check the agent's log",
 		"applying the checkpoint failed: %s", TruncateDetail(s.Output.redactError(err, DescribeError(err))))
 	var rejected *rejectedError
 	var unanswered *client.NoResponseError
@@ -206,22 +205,22 @@ func (f *Fleet) handleStartResult(ctx context.Context, s Start, err error) *sele
 	case errors.As(err, &rejected):
 		refusal = s.Output.rejectionRefusal(pod, rejected)
 	case lacksEndpoints(err):
-		refusal.Reason = checkpoint.ReasonEndpointsUnavailable
+		refusal.Cause = selection.CauseEndpointsUnavailable
 		refusal.Remedy = RemedyEndpoints
 	case outranked:
-		refusal = pod.NewRefusal(checkpoint.ReasonEpochOutranked, "The controller retries with a higher epoch. If that does not help, delete the pod",
+		refusal = pod.NewRefusal(selection.CauseEpochOutranked, "The controller retries with a higher epoch. If that does not help, delete the pod",
 			"expected an epoch of at most %d, found %d", f.deps.Term.Epoch(), floor)
 		refusal.Transient = f.raiseEpoch(ctx, floor)
 	case errors.Is(err, errStateChanged), errors.As(err, &conflict):
-		refusal = pod.NewRefusal(checkpoint.ReasonPodMoved, "The controller reads its state again and retries automatically", "its state changed before the checkpoint was applied")
+		refusal = pod.NewRefusal(selection.CausePodMoved, "The controller reads its state again and retries automatically", "its state changed before the checkpoint was applied")
 		refusal.Transient = true
 	case errors.As(err, &unanswered):
-		refusal = pod.NewRefusal(checkpoint.ReasonPodNotStarted, pod.ForceDeleteAdvice(),
+		refusal = pod.NewRefusal(selection.CausePodNotStarted, pod.ForceDeleteAdvice(),
 			"no response to the request to apply the checkpoint: %s", DescribeError(unanswered.Err))
 	}
 	refusal.Checksum = s.Output.Checksum()
 	if refusal.Transient {
-		logger.Info("Skipped starting a pod from a checkpoint", "reason", refusal.Reason, "err", refusal.Message)
+		logger.Info("Skipped starting a pod from a checkpoint", "reason", refusal.Reason(), "err", refusal.Message)
 	} else {
 		logger.Error(refusal, "Could not start a pod from a checkpoint")
 	}
@@ -230,7 +229,7 @@ func (f *Fleet) handleStartResult(ctx context.Context, s Start, err error) *sele
 
 // rejectionRefusal returns the refusal for a pod whose HAProxy rejected the checkpoint.
 func (o *Prepared) rejectionRefusal(pod Pod, rejected *rejectedError) *selection.Refusal {
-	r := pod.NewRefusal(checkpoint.ReasonPodRejected, "Check the HAProxy log in the pod. The pod stays NotReady and is retried after a minute, or when it restarts",
+	r := pod.NewRefusal(selection.CausePodRejected, "Check the HAProxy log in the pod. The pod stays NotReady and is retried after a minute, or when it restarts",
 		"HAProxy rejected the checkpoint: %s", textutil.Truncate(o.redact(selection.SummarizeAlerts(rejected.detail.Message)), MaxVerdictBytes))
 	r.Checksum = o.Checksum()
 	r.Pods = []string{pod.Name}
@@ -238,18 +237,18 @@ func (o *Prepared) rejectionRefusal(pod Pod, rejected *rejectedError) *selection
 }
 
 // NewRefusal returns a refusal whose message starts with the pod's name.
-func (p Pod) NewRefusal(reason checkpoint.Reason, remedy, format string, args ...any) *selection.Refusal {
-	return &selection.Refusal{Reason: reason, Remedy: remedy, Message: "pod " + p.Name + ": " + fmt.Sprintf(format, args...)}
+func (p Pod) NewRefusal(cause selection.Cause, remedy, format string, args ...any) *selection.Refusal {
+	return &selection.Refusal{Cause: cause, Remedy: remedy, Message: "pod " + p.Name + ": " + fmt.Sprintf(format, args...)}
 }
 
 // CheckMatches returns a refusal unless the configured pod runs exactly this output.
 func (o *Prepared) CheckMatches(pod Pod, s *api.State) *selection.Refusal {
 	if diff := o.planDifference(s); diff != "" {
-		return pod.NewRefusal(checkpoint.ReasonPodOnAnotherPlan,
+		return pod.NewRefusal(selection.CausePodOnAnotherPlan,
 			fmt.Sprintf("Fix rendering. Delete pod %s only if you know that its configuration is wrong", pod.Name), "%s", diff)
 	}
 	if diff := o.fileDifference(s.Files); diff != "" {
-		return pod.NewRefusal(checkpoint.ReasonPodFilesDiffer,
+		return pod.NewRefusal(selection.CausePodFilesDiffer,
 			fmt.Sprintf("Fix rendering, or delete pod %s once the other pods can handle its traffic", pod.Name), "%s", diff)
 	}
 	return nil

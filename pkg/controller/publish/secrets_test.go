@@ -217,8 +217,8 @@ func TestSecrets_SecretFileIsStoredInSecretsAndVerified(t *testing.T) {
 	}
 	stored, err := newPublisher(api, &fakeFence{}).listCheckpoints(quietContext())
 	must(t, err)
-	if verdict, _ := checkpoint.Verify(api.web, convert.Checkpoint(stored[0]), forged, nil); verdict.Reason != checkpoint.ReasonSealMismatch {
-		t.Errorf("verdict on a forged file = %s %s, want SealMismatch", verdict.State, verdict.Reason)
+	if verdict, _ := checkpoint.Verify(api.web, convert.Checkpoint(stored[0]), forged, nil); verdict.Cause != checkpoint.CauseSealMismatch {
+		t.Errorf("verdict on a forged file = %s %s, want SealMismatch", verdict.State, verdict.Cause)
 	}
 }
 

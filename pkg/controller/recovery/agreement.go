@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -55,25 +54,25 @@ func (o observation) validate(templateUID string) *selection.Refusal {
 		}
 		return refusal
 	case !st.Verified:
-		return o.pod.NewRefusal(checkpoint.ReasonPodUnverified, "Check the agent's log",
+		return o.pod.NewRefusal(selection.CausePodUnverified, "Check the agent's log",
 			"the agent did not verify its state against its files and the HAProxy worker")
 	case st.InvariantViolation != "":
-		return o.pod.NewRefusal(checkpoint.ReasonPodViolating, replace,
+		return o.pod.NewRefusal(selection.CausePodViolating, replace,
 			"the agent reports invariant violation %q", fleet.TruncateDetail(st.InvariantViolation))
 	case st.Phase == api.PhaseDisowned:
-		return o.pod.NewRefusal(checkpoint.ReasonPodDisowned, fmt.Sprintf("Fix rendering, or delete pod %s once the other pods can handle its traffic", o.pod.Name),
+		return o.pod.NewRefusal(selection.CausePodDisowned, fmt.Sprintf("Fix rendering, or delete pod %s once the other pods can handle its traffic", o.pod.Name),
 			"expected phase %q or %q, found %q, so the configuration that its HAProxy worker runs is unknown", api.PhaseBootstrap, api.PhaseConfigured, st.Phase)
 	case st.ReloadPendingAt != nil:
-		return o.pod.NewRefusal(checkpoint.ReasonPodPending, "Wait for the reload to finish", "it has a pending reload")
+		return o.pod.NewRefusal(selection.CausePodPending, "Wait for the reload to finish", "it has a pending reload")
 	case st.WorkerStatus != api.WorkerOwned || !st.HAProxy.HasWorker():
-		r := o.pod.NewRefusal(checkpoint.ReasonPodWorkerUnknown, fmt.Sprintf("Check why HAProxy is not running in pod %s, or delete the pod", o.pod.Name),
+		r := o.pod.NewRefusal(selection.CausePodWorkerUnknown, fmt.Sprintf("Check why HAProxy is not running in pod %s, or delete the pod", o.pod.Name),
 			"expected an identifiable HAProxy worker with status %q, found status %q", api.WorkerOwned, st.WorkerStatus)
 		r.Transient = o.age < startGrace
 		return r
 	case st.Phase == api.PhaseConfigured && st.AppliedPlanID != "", st.IsBootstrap():
 		return nil
 	}
-	return o.pod.NewRefusal(checkpoint.ReasonPodContradictory, replace,
+	return o.pod.NewRefusal(selection.CausePodContradictory, replace,
 		"phase %q is inconsistent with applied plan %q, running plan %q and token %d/%d",
 		st.Phase, st.AppliedPlanID, st.RunningPlanID, st.AppliedToken.LeaderEpoch, st.AppliedToken.RenderSeq)
 }
@@ -81,23 +80,23 @@ func (o observation) validate(templateUID string) *selection.Refusal {
 // foreignRefusal returns the refusal for a pod that belongs to another template. Such an agent may
 // not even report its state to this controller.
 func (o observation) foreignRefusal(expected, found string) *selection.Refusal {
-	return o.pod.NewRefusal(checkpoint.ReasonPodForeign, "Delete the pod, or change the pod selectors so that only one template selects it",
+	return o.pod.NewRefusal(selection.CausePodForeign, "Delete the pod, or change the pod selectors so that only one template selects it",
 		"expected template UID %q, found %q", expected, found)
 }
 
 // unreachableRefusal returns the refusal for a pod whose agent did not return its state.
 func (o observation) unreachableRefusal() *selection.Refusal {
-	refusal := &selection.Refusal{Reason: checkpoint.ReasonPodUnreachable,
+	refusal := &selection.Refusal{Cause: selection.CausePodUnreachable,
 		Message: fmt.Sprintf("pod %s at %s: cannot read the agent's state: %s", o.pod.Name, o.pod.Address, fleet.DescribeError(o.err)),
 		Remedy:  o.pod.ForceDeleteAdvice() + "; otherwise check the agent's log"}
 	switch {
 	case o.starting:
 		// The agent responds once the apply has finished. Do not advise deleting the pod, because
 		// that would undo the recovery.
-		refusal.Reason = checkpoint.ReasonPodStarting
+		refusal.Cause = selection.CausePodStarting
 		refusal.Remedy = "Wait for the pod to load the checkpoint"
 	case o.age < startGrace:
-		refusal.Reason = checkpoint.ReasonPodStarting
+		refusal.Cause = selection.CausePodStarting
 		refusal.Transient = true
 		refusal.Remedy = "Wait for the pod's agent to start"
 	case !o.strict && o.pod.Status.NotReady:
@@ -141,18 +140,18 @@ func checkAgreement(observed []observation, templateUID string, target *fleet.Pr
 	return bootstrap, refusals
 }
 
-// podReasons lists the pod refusal reasons in reporting order. Reasons that leave a pod's
+// podCauses lists the pod refusal reasons in reporting order. Reasons that leave a pod's
 // configuration unknown come first, then mismatches, then transient conditions.
-var podReasons = []checkpoint.Reason{
-	checkpoint.ReasonPodUnreachable, checkpoint.ReasonPodForeign, checkpoint.ReasonPodUnverified, checkpoint.ReasonPodViolating, checkpoint.ReasonPodDisowned,
-	checkpoint.ReasonPodContradictory, checkpoint.ReasonPodOnAnotherPlan, checkpoint.ReasonPodFilesDiffer, checkpoint.ReasonPodWorkerUnknown, checkpoint.ReasonPodPending,
-	checkpoint.ReasonPodStarting,
+var podCauses = []selection.Cause{
+	selection.CausePodUnreachable, selection.CausePodForeign, selection.CausePodUnverified, selection.CausePodViolating, selection.CausePodDisowned,
+	selection.CausePodContradictory, selection.CausePodOnAnotherPlan, selection.CausePodFilesDiffer, selection.CausePodWorkerUnknown, selection.CausePodPending,
+	selection.CausePodStarting,
 }
 
 func refusalRank(refusal *selection.Refusal) int {
-	position := slices.Index(podReasons, refusal.Reason)
+	position := slices.Index(podCauses, refusal.Cause)
 	if refusal.Transient {
-		position += len(podReasons)
+		position += len(podCauses)
 	}
 	return position
 }
@@ -169,7 +168,7 @@ func mergeRefusals(refusals []*selection.Refusal) *selection.Refusal {
 			first.Pods = append(first.Pods, refusal.Pods...)
 		}
 		if i < maxDetailedPods {
-			first.OtherPods = append(first.OtherPods, fmt.Sprintf("%s: %s", refusal.Reason, refusal.Message))
+			first.OtherPods = append(first.OtherPods, fmt.Sprintf("%s: %s", refusal.Reason(), refusal.Message))
 		}
 	}
 	if more := len(refusals) - 1 - maxDetailedPods; more > 0 {

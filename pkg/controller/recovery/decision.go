@@ -64,7 +64,7 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 		return nil, err
 	}
 	if !intent.HasPlan() {
-		return nil, &selection.Refusal{Reason: checkpoint.ReasonNoIntent, Checksum: intent.Checksum, Remedy: selection.RemedyFixRendering,
+		return nil, &selection.Refusal{Cause: selection.CauseNoIntent, Checksum: intent.Checksum, Remedy: selection.RemedyFixRendering,
 			Message: "the retained-state lease does not record a deployed output"}
 	}
 
@@ -81,12 +81,12 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 	}
 	snapshot, err := r.readSnapshot(ctx, intent, others, cache)
 	if err != nil {
-		return nil, readFailure(ctx, selection.Refusal{Reason: checkpoint.ReasonStoreUnreadable, Checksum: intent.Checksum,
+		return nil, readFailure(ctx, selection.Refusal{Cause: selection.CauseStoreUnreadable, Checksum: intent.Checksum,
 			Message: "cannot read the stored objects"}, err)
 	}
 	choice, refusal := selection.Choose(r.config.Template, snapshot, intent.Output())
 	if refusal == nil && len(choice.Damaged) > 0 && r.config.Strict() {
-		refusal = &selection.Refusal{Reason: checkpoint.ReasonCheckpointDamaged, Checksum: intent.Checksum,
+		refusal = &selection.Refusal{Cause: selection.CauseCheckpointDamaged, Checksum: intent.Checksum,
 			Message: "strict mode requires every listed checkpoint to be intact, but these are damaged: " + strings.Join(choice.Damaged, ", "),
 			Remedy:  "Restore them from a backup, remove them from status.retainedConfigs, or turn off spec.recovery.strict"}
 	}
@@ -96,7 +96,7 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 	}
 	target, err := prepare(choice.Output)
 	if err != nil {
-		return nil, &selection.Refusal{Reason: checkpoint.ReasonCheckpointUnknown, Checksum: intent.Checksum,
+		return nil, &selection.Refusal{Cause: selection.CauseCheckpointUnknown, Checksum: intent.Checksum,
 			Message: fmt.Sprintf("%s/%s: %v", v1alpha1.KindCfg, choice.Name, err), Remedy: selection.RemedyFixRendering}
 	}
 
@@ -137,7 +137,7 @@ func (r *Recovery) confirmDecision(ctx context.Context, observed []observation, 
 		return nil, err
 	}
 	if !intent.Matches(target.Plan.ID, target.Checksum()) {
-		return nil, &selection.Refusal{Reason: checkpoint.ReasonIntentSuperseded, Checksum: target.Checksum(),
+		return nil, &selection.Refusal{Cause: selection.CauseIntentSuperseded, Checksum: target.Checksum(),
 			Message: fmt.Sprintf("the intent on the retained-state lease changed and no longer names plan %q", target.Plan.ID),
 			Remedy:  selection.RemedyFixRendering}
 	}
@@ -153,13 +153,13 @@ func (r *Recovery) readIntent(ctx context.Context, checksum string) (fencing.Int
 	if err == nil || errors.Is(err, fencing.ErrFenced) {
 		return intent, err
 	}
-	return intent, readFailure(ctx, selection.Refusal{Reason: checkpoint.ReasonIntentUnreadable, Checksum: checksum,
+	return intent, readFailure(ctx, selection.Refusal{Cause: selection.CauseIntentUnreadable, Checksum: checksum,
 		Message: "cannot read the intent from the leases"}, err)
 }
 
 // readFailure adds an API error and a remedy to the refusal r.
 func readFailure(ctx context.Context, r selection.Refusal, err error) *selection.Refusal {
-	klog.FromContext(ctx).V(2).Info("Could not read objects needed for recovery", "reason", r.Reason, "err", err)
+	klog.FromContext(ctx).V(2).Info("Could not read objects needed for recovery", "reason", r.Reason(), "err", err)
 	r.Message += ": " + fleet.DescribeError(err)
 	r.Remedy = "Check that the API server is reachable and that the controller has the required RBAC permissions"
 	return &r
@@ -175,11 +175,11 @@ func haproxyRefusal(choice *selection.Choice, target *fleet.Prepared, verdict ch
 	case check.Valid:
 		return nil
 	case check.Refused:
-		return &selection.Refusal{Reason: checkpoint.ReasonCheckFailed, Checksum: target.Checksum(),
+		return &selection.Refusal{Cause: selection.CauseCheckFailed, Checksum: target.Checksum(),
 			Message: fmt.Sprintf("%s: HAProxy %s rejected it: %s", object, verdict.Version, textutil.Truncate(redact.ForOutput(choice.Output).Message(verdict.Message), fleet.MaxVerdictBytes)),
 			Remedy:  "Fix rendering, or roll back to the HAProxy version that last ran this checkpoint"}
 	}
-	return &selection.Refusal{Reason: checkpoint.ReasonCheckUnfinished, Checksum: target.Checksum(),
+	return &selection.Refusal{Cause: selection.CauseCheckUnfinished, Checksum: target.Checksum(),
 		Message: fmt.Sprintf("%s: the HAProxy check did not complete: %s", object, textutil.Truncate(verdict.Message, fleet.MaxVerdictBytes)),
 		Remedy:  "Check why HAProxy cannot run in the controller pod", Transient: err != nil}
 }

@@ -6,7 +6,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/redact"
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
@@ -29,27 +28,27 @@ func TestEventNotes_KeepEssentialsWhenTruncated(t *testing.T) {
 		},
 		{
 			name: "a checkpoint in use, with a long render error and damage elsewhere",
-			note: activeNote(checkpointInUse{checksum: one.Checksum(), damaged: []string{"web-x (NameMismatch)"}},
+			note: activeNote(checkpointInUse{checksum: one.Checksum(), damaged: []string{"web-x (ContentModified)"}},
 				renderError{reason: "RenderFailed", message: long}, excluded),
 			start:    "Checkpoint " + one.Checksum() + " is used to start new pods because rendering failed: RenderFailed: ä€",
-			mentions: []string{"web-x (NameMismatch)", "old-1 (has ended)"},
+			mentions: []string{"web-x (ContentModified)", "old-1 (has ended)"},
 		},
 		{
 			name: "a refusal with long texts everywhere",
-			note: unavailableNote(&selection.Refusal{Reason: checkpoint.ReasonPodUnreachable, Checksum: "0123456789abcdef", Message: "pod a: silent",
+			note: unavailableNote(&selection.Refusal{Cause: selection.CausePodUnreachable, Checksum: "0123456789abcdef", Message: "pod a: silent",
 				Remedy: "Delete it", OtherPods: []string{long}}, renderError{reason: "RenderFailed", message: long}, excluded),
 			start:    "Checkpoint 0123456789abcdef: PodUnreachable: pod a: silent. Delete it",
 			mentions: []string{"old-1 (has ended)", "Render error: RenderFailed: ä€"},
 		},
 		{
 			name: "a refusal whose own message is too long",
-			note: unavailableNote(&selection.Refusal{Reason: checkpoint.ReasonCheckFailed, Checksum: "0123456789abcdef", Message: long},
+			note: unavailableNote(&selection.Refusal{Cause: selection.CauseCheckFailed, Checksum: "0123456789abcdef", Message: long},
 				renderError{reason: "x"}, nil),
 			start: "Checkpoint 0123456789abcdef: CheckFailed: ä€",
 		},
 		{
 			name:  "a refusal without a checkpoint",
-			note:  unavailableNote(&selection.Refusal{Reason: checkpoint.ReasonNoIntent, Message: "no intent"}, renderError{reason: "x"}, nil),
+			note:  unavailableNote(&selection.Refusal{Cause: selection.CauseNoIntent, Message: "no intent"}, renderError{reason: "x"}, nil),
 			start: "Checkpoint none: NoIntent: no intent",
 		},
 	}

@@ -117,10 +117,10 @@ func modifiedState(s *api.State, change func(*api.State)) *api.State {
 	return &copied
 }
 
-func reasons(refusals []*selection.Refusal) []checkpoint.Reason {
-	out := []checkpoint.Reason{}
+func reasons(refusals []*selection.Refusal) []selection.Cause {
+	out := []selection.Cause{}
 	for _, f := range refusals {
-		out = append(out, f.Reason)
+		out = append(out, f.Cause)
 	}
 	return out
 }

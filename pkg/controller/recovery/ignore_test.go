@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
@@ -75,38 +76,38 @@ func TestAgreement_IgnoresOnlyHarmlessPods(t *testing.T) {
 		// ignored is why the default mode ignores the pod, or empty if it blocks.
 		ignored string
 		// refusal is the reason when the pod blocks, and mentions is a part of its text.
-		refusal  checkpoint.Reason
+		refusal  selection.Cause
 		mentions string
 	}{
 		{name: "no container can be pulled", add: func(env *testEnv) { env.addSilent("odd", stuck) },
-			ignored: ignoredNeverStarted + ": cannot pull image " + image, refusal: checkpoint.ReasonPodUnreachable,
+			ignored: ignoredNeverStarted + ": cannot pull image " + image, refusal: selection.CausePodUnreachable,
 			mentions: "cannot pull image " + image + ". Correct the image or its pull secret. For details, run: kubectl describe pod -n ns odd"},
 		{name: "only the agent runs", add: func(env *testEnv) {
 			env.add("odd", modifiedState(fleettest.BootstrapState(), func(s *api.State) {
 				s.WorkerStatus = api.WorkerAbsent
 				s.HAProxy = api.HAProxy{}
 			})).pod.Status = stuck
-		}, ignored: ignoredNeverStarted + ": cannot pull image " + image, refusal: checkpoint.ReasonPodWorkerUnknown, mentions: image},
+		}, ignored: ignoredNeverStarted + ": cannot pull image " + image, refusal: selection.CausePodWorkerUnknown, mentions: image},
 		{name: "HAProxy runs although the status says that it never started", add: func(env *testEnv) {
 			env.addRunning("odd", earlier, 3, 11).pod.Status = fleet.PodStatus{NotReady: true, NeverStarted: true}
-		}, refusal: checkpoint.ReasonPodOnAnotherPlan},
+		}, refusal: selection.CausePodOnAnotherPlan},
 		{name: "lost node", add: func(env *testEnv) { env.addSilent("odd", notReadyNow()) },
-			ignored: ignoredUnreachable, refusal: checkpoint.ReasonPodUnreachable, mentions: "kubectl delete pod -n ns odd --force"},
+			ignored: ignoredUnreachable, refusal: selection.CausePodUnreachable, mentions: "kubectl delete pod -n ns odd --force"},
 		{name: "not Ready without a transition time", add: func(env *testEnv) { env.addSilent("odd", fleet.PodStatus{NotReady: true}) },
-			ignored: ignoredUnreachable, refusal: checkpoint.ReasonPodUnreachable},
+			ignored: ignoredUnreachable, refusal: selection.CausePodUnreachable},
 		{name: "not Ready according to a clock that is ahead", add: func(env *testEnv) {
 			env.addSilent("odd", fleet.PodStatus{NotReady: true, NotReadySince: time.Now().Add(time.Hour)})
-		}, ignored: ignoredUnreachable, refusal: checkpoint.ReasonPodUnreachable},
-		{name: "Ready and silent", add: func(env *testEnv) { env.addSilent("odd", fleet.PodStatus{}) }, refusal: checkpoint.ReasonPodUnreachable},
+		}, ignored: ignoredUnreachable, refusal: selection.CausePodUnreachable},
+		{name: "Ready and silent", add: func(env *testEnv) { env.addSilent("odd", fleet.PodStatus{}) }, refusal: selection.CausePodUnreachable},
 		{name: "not Ready and responding", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 11).pod.Status = notReadyNow() },
-			refusal: checkpoint.ReasonPodOnAnotherPlan},
+			refusal: selection.CausePodOnAnotherPlan},
 		{name: "not Ready and foreign", add: func(env *testEnv) {
 			a := env.addRunning("odd", intended, 3, 10)
 			a.pod.Status = notReadyNow()
 			a.State.TemplateUID = "other"
-		}, refusal: checkpoint.ReasonPodForeign},
-		{name: "earlier output", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9) }, refusal: checkpoint.ReasonPodOnAnotherPlan},
-		{name: "ahead of a restored store", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 11) }, refusal: checkpoint.ReasonPodOnAnotherPlan},
+		}, refusal: selection.CausePodForeign},
+		{name: "earlier output", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 9) }, refusal: selection.CausePodOnAnotherPlan},
+		{name: "ahead of a restored store", add: func(env *testEnv) { env.addRunning("odd", earlier, 3, 11) }, refusal: selection.CausePodOnAnotherPlan},
 	}
 	for _, tc := range tests {
 		for _, strict := range []bool{false, true} {
@@ -120,7 +121,7 @@ func TestAgreement_IgnoresOnlyHarmlessPods(t *testing.T) {
 					env.runBlocked(t, func(running *runningFleet) {
 						env.advanceTime(time.Minute)
 						running.rehearseOnce(t.Context())
-						event := string(tc.refusal) + ": pod odd"
+						event := string(tc.refusal.Reason()) + ": pod odd"
 						answer := fencing.RehearsalFalse
 						applies := 0
 						var ignored []string

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
@@ -50,9 +51,9 @@ func TestRehearsal_ReportsUnschedulablePod(t *testing.T) {
 				env.excluded = []string{"b (no IP address)"}
 				env.runRehearsing(t, func(*runningFleet) {
 					env.advanceTime(minRehearsalInterval)
-					want := checkpoint.ReasonReplicaFailure
+					want := fleetstatus.ReasonPodsCannotStart
 					if beside {
-						want = checkpoint.ReasonRecoverable
+						want = fleetstatus.ReasonRecoverable
 					}
 					env.wantLastRehearsal(t, "with an unschedulable pod", want)
 					env.with(func() {
@@ -82,7 +83,7 @@ func TestRehearsal_ReportsReplicaFailureWithoutPods(t *testing.T) {
 		}
 		env.runRehearsing(t, func(*runningFleet) {
 			env.advanceTime(minRehearsalInterval + time.Second)
-			env.wantLastRehearsal(t, "with no pods and a failing ReplicaSet", checkpoint.ReasonReplicaFailure)
+			env.wantLastRehearsal(t, "with no pods and a failing ReplicaSet", fleetstatus.ReasonPodsCannotStart)
 		})
 	})
 }
@@ -108,16 +109,16 @@ func TestRehearsal_ReportsDaemonSetThatCannotCreatePods(t *testing.T) {
 				}
 				env.runRehearsing(t, func(*runningFleet) {
 					env.advanceTime(minRehearsalInterval + time.Second)
-					env.wantLastRehearsal(t, "at first", checkpoint.ReasonRecoverable)
+					env.wantLastRehearsal(t, "at first", fleetstatus.ReasonRecoverable)
 					env.advanceTime(3 * pendingGrace)
-					env.wantLastRehearsal(t, "after the grace period", checkpoint.ReasonReplicaFailure)
+					env.wantLastRehearsal(t, "after the grace period", fleetstatus.ReasonPodsCannotStart)
 
 					set.Status.CurrentNumberScheduled = 2
 					if _, err := env.store.core.AppsV1().DaemonSets(set.Namespace).UpdateStatus(t.Context(), set, metav1.UpdateOptions{}); err != nil {
 						t.Fatal(err)
 					}
 					env.advanceTime(3 * pendingGrace)
-					env.wantLastRehearsal(t, "with all pods", checkpoint.ReasonRecoverable)
+					env.wantLastRehearsal(t, "with all pods", fleetstatus.ReasonRecoverable)
 				})
 			})
 		})

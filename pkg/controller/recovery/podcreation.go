@@ -17,7 +17,6 @@ import (
 	resourcehelper "k8s.io/component-helpers/resource"
 	"k8s.io/utils/ptr"
 
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -51,7 +50,7 @@ func (r *Recovery) checkPodCreation(ctx context.Context, name string) (_ *select
 	}
 	for _, quota := range quotas.Items {
 		if shortage := quotaShortage(&quota, pod); shortage != "" {
-			return &selection.Refusal{Reason: checkpoint.ReasonQuotaExceeded, Message: "ResourceQuota/" + quota.Name + ": " + shortage,
+			return &selection.Refusal{Cause: selection.CauseQuotaExceeded, Message: "ResourceQuota/" + quota.Name + ": " + shortage,
 				Remedy: "Raise the quota, or adjust the resource requests and limits of the proxy pods"}, nil
 		}
 	}
@@ -108,7 +107,7 @@ func (r *Recovery) PodsDesired(ctx context.Context) (bool, error) {
 func replicaFailure(set *appsv1.ReplicaSet) *selection.Refusal {
 	for _, c := range set.Status.Conditions {
 		if c.Type == appsv1.ReplicaSetReplicaFailure && c.Status == corev1.ConditionTrue {
-			return &selection.Refusal{Reason: checkpoint.ReasonReplicaFailure,
+			return &selection.Refusal{Cause: selection.CauseReplicaFailure,
 				Message: fmt.Sprintf("ReplicaSet/%s cannot create pods: %s", set.Name, textutil.Truncate(c.Message, fleet.MaxVerdictBytes)),
 				Remedy:  "Fix the cause, which is usually a ResourceQuota or an admission policy"}
 		}
@@ -137,7 +136,7 @@ func (r *Recovery) checkDaemonSets(ctx context.Context) (*selection.Refusal, err
 		return nil, nil
 	}
 	set := &sets.Items[i]
-	return &selection.Refusal{Reason: checkpoint.ReasonReplicaFailure,
+	return &selection.Refusal{Cause: selection.CauseReplicaFailure,
 		Message: fmt.Sprintf("DaemonSet/%s has created only %d of %d pods", set.Name, set.Status.CurrentNumberScheduled, set.Status.DesiredNumberScheduled),
 		Remedy:  "Check its events: kubectl describe daemonset -n " + set.Namespace + " " + set.Name}, nil
 }
@@ -177,7 +176,7 @@ func (r *Recovery) checkPendingPods(ctx context.Context) (*selection.Refusal, er
 				reason = c.Message
 			}
 		}
-		return &selection.Refusal{Reason: checkpoint.ReasonReplicaFailure, Pods: []string{pod.Name},
+		return &selection.Refusal{Cause: selection.CauseReplicaFailure, Pods: []string{pod.Name},
 			Message: fmt.Sprintf("pod %s is stuck in Pending: %s", pod.Name, textutil.Truncate(reason, fleet.MaxVerdictBytes)),
 			Remedy:  "Check its events: kubectl describe pod -n " + pod.Namespace + " " + pod.Name}, nil
 	}

@@ -14,6 +14,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
@@ -52,35 +53,35 @@ func TestRehearsal_DetectsPodCreationFailures(t *testing.T) {
 		want      checkpoint.Reason
 		mentions  string
 	}{
-		{name: "no obstacle", want: checkpoint.ReasonRecoverable, mentions: "would be started from checkpoint"},
+		{name: "no obstacle", want: fleetstatus.ReasonRecoverable, mentions: "would be started from checkpoint"},
 		{
-			name: "the ReplicaSet cannot create pods", want: checkpoint.ReasonReplicaFailure, mentions: "ReplicaSet/web-1 cannot create pods: " + refused,
+			name: "the ReplicaSet cannot create pods", want: fleetstatus.ReasonPodsCannotStart, mentions: "ReplicaSet/web-1 cannot create pods: " + refused,
 			objects: []runtime.Object{&appsv1.ReplicaSet{ObjectMeta: meta("web-1", "", ""), Status: appsv1.ReplicaSetStatus{
 				Conditions: []appsv1.ReplicaSetCondition{{Type: appsv1.ReplicaSetReplicaFailure, Status: corev1.ConditionTrue, Message: refused}},
 			}}},
 		},
 		{
-			name: "a quota for pods is used up", want: checkpoint.ReasonQuotaExceeded, mentions: "ResourceQuota/team: another pod would exceed pods: requested 1, used 3, limit 3",
+			name: "a quota for pods is used up", want: fleetstatus.ReasonPodsCannotStart, mentions: "ResourceQuota/team: another pod would exceed pods: requested 1, used 3, limit 3",
 			objects: []runtime.Object{quota(amounts("pods", "3"), amounts("pods", "3"))},
 		},
 		{
-			name: "a quota has too little memory left", want: checkpoint.ReasonQuotaExceeded, mentions: "another pod would exceed limits.memory: requested 2Gi, used 3Gi, limit 4Gi",
+			name: "a quota has too little memory left", want: fleetstatus.ReasonPodsCannotStart, mentions: "another pod would exceed limits.memory: requested 2Gi, used 3Gi, limit 4Gi",
 			objects: []runtime.Object{quota(amounts("limits.memory", "4Gi", "requests.cpu", "4"), amounts("limits.memory", "3Gi", "requests.cpu", "1"))},
 		},
 		{
-			name: "a quota requires a limit that the pods do not set", bare: true, want: checkpoint.ReasonQuotaExceeded, mentions: "the quota requires limits.memory on every container, but container haproxy",
+			name: "a quota requires a limit that the pods do not set", bare: true, want: fleetstatus.ReasonPodsCannotStart, mentions: "the quota requires limits.memory on every container, but container haproxy",
 			objects: []runtime.Object{quota(amounts("limits.memory", "16Gi"), nil)},
 		},
 		{
-			name: "a quota has room for exactly one", want: checkpoint.ReasonRecoverable,
+			name: "a quota has room for exactly one", want: fleetstatus.ReasonRecoverable,
 			objects: []runtime.Object{quota(amounts("pods", "3", "memory", "2Gi", "services", "1"), amounts("pods", "2", "memory", "1Gi", "services", "1"))},
 		},
 		{
-			name: "unreadable quotas are reported as a caveat", want: checkpoint.ReasonRecoverable, mentions: "checking whether they can be created failed: listing ResourceQuotas: ",
+			name: "unreadable quotas are reported as a caveat", want: fleetstatus.ReasonRecoverable, mentions: "checking whether they can be created failed: listing ResourceQuotas: ",
 			forbidden: []string{"resourcequotas"}, objects: []runtime.Object{quota(amounts("pods", "3"), amounts("pods", "3"))},
 		},
 		{
-			name: "quotas are checked without permission to read ReplicaSets", want: checkpoint.ReasonQuotaExceeded,
+			name: "quotas are checked without permission to read ReplicaSets", want: fleetstatus.ReasonPodsCannotStart,
 			forbidden: []string{"replicasets"}, objects: []runtime.Object{quota(amounts("pods", "3"), amounts("pods", "3"))},
 		},
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
@@ -45,12 +45,12 @@ func TestStartPod(t *testing.T) {
 			}},
 		{name: "a scheduled reload is awaited", sent: 1, landed: 1,
 			setup: func(env *testEnv, a *fakeAgent) { a.Schedule = 3 * time.Second }},
-		{name: "a rejected scheduled reload is reported", sent: 1, landed: 1, refusal: "PodRejected: pod a: HAProxy rejected the checkpoint: unknown keyword",
+		{name: "a rejected scheduled reload is reported", sent: 1, landed: 1, refusal: "LoadFailed: pod a: HAProxy rejected the checkpoint: unknown keyword",
 			setup: func(env *testEnv, a *fakeAgent) {
 				a.Schedule = 3 * time.Second
 				a.RejectLater = "unknown keyword"
 			}},
-		{name: "a rejection is not retried immediately", sent: 1, landed: 1, refusal: "PodRejected: pod a: HAProxy rejected the checkpoint: cannot bind socket",
+		{name: "a rejection is not retried immediately", sent: 1, landed: 1, refusal: "LoadFailed: pod a: HAProxy rejected the checkpoint: cannot bind socket",
 			setup: func(env *testEnv, a *fakeAgent) { a.Rejects = fakeagent.RejectAll("cannot bind socket") }},
 	}
 	for _, tc := range tests {
@@ -64,9 +64,9 @@ func TestStartPod(t *testing.T) {
 				}
 				env.runBlocked(t, func(running *runningFleet) {
 					env.advanceTime(20 * time.Second)
-					moved := testutil.ToFloat64(running.metrics.Refusals.WithLabelValues(string(checkpoint.ReasonPodMoved)))
+					moved := testutil.ToFloat64(running.metrics.Refusals.WithLabelValues(string(fleetstatus.ReasonRetrying)))
 					if want := float64(max(tc.sent-1, 1-tc.landed)); moved != want {
-						t.Errorf("%v PodMoved refusals, want %v", moved, want)
+						t.Errorf("%v Retrying refusals, want %v", moved, want)
 					}
 					if len(a.Manifests) != tc.sent || a.Applies != tc.landed {
 						t.Errorf("%d applies sent and %d carried out, want %d and %d", len(a.Manifests), a.Applies, tc.sent, tc.landed)

@@ -296,7 +296,7 @@ func (r *Recovery) onStartEnded(refusal *selection.Refusal) time.Duration {
 	case refusal == nil:
 		r.metrics.Starts.WithLabelValues("started").Inc()
 		return 0
-	case refusal.Reason == checkpoint.ReasonPodRejected:
+	case refusal.Cause == selection.CausePodRejected:
 		r.metrics.Starts.WithLabelValues("rejected").Inc()
 	default:
 		r.metrics.Starts.WithLabelValues("failed").Inc()
@@ -375,9 +375,9 @@ func retryDelayFor(refusal *selection.Refusal) time.Duration {
 	switch {
 	case refusal.Transient:
 		return transientRetryDelay
-	case refusal.Reason == checkpoint.ReasonPodRejected:
+	case refusal.Cause == selection.CausePodRejected:
 		return rejectedRetryDelay
-	case refusal.Reason == checkpoint.ReasonEndpointsUnavailable:
+	case refusal.Cause == selection.CauseEndpointsUnavailable:
 		return fleet.EndpointsRetryDelay
 	}
 	return recoveryRetryDelay

@@ -125,17 +125,17 @@ func TestRecovery_ReportsRejectionAndDelaysRetry(t *testing.T) {
 				t.Errorf("applies %d and %d before the retry delay, want 1 and 1", bad.Applies, good.Applies)
 			}
 			events := strings.Join(env.recordedEvents(), "\n")
-			if !strings.Contains(events, "PodRejected: pod bad: HAProxy rejected the checkpoint: cannot bind socket, [redacted] [redacted].") {
+			if !strings.Contains(events, "LoadFailed: pod bad: HAProxy rejected the checkpoint: cannot bind socket, [redacted] [redacted].") {
 				t.Errorf("events = %q, want the rejection with the password redacted", events)
 			}
-			if !strings.Contains(env.health, "PodRejected") {
+			if !strings.Contains(env.health, "LoadFailed") {
 				t.Errorf("health = %q, want it to name the rejection", env.health)
 			}
 			env.advanceTime(5 * time.Second)
 			if bad.Applies != 2 {
 				t.Errorf("%d applies after the retry delay, want 2", bad.Applies)
 			}
-			if got := strings.Count(strings.Join(env.recordedEvents(), "\n"), "PodRejected"); got != 1 {
+			if got := strings.Count(strings.Join(env.recordedEvents(), "\n"), "LoadFailed"); got != 1 {
 				t.Errorf("the same rejection was reported %d times, want once", got)
 			}
 			// A container restart triggers an immediate retry.
@@ -158,8 +158,8 @@ func TestRecovery_ReportsUnresolvedApplyWithoutRepeatingIt(t *testing.T) {
 		fresh.FailReads = 1 << 20
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(client.ApplyTimeout + time.Second)
-			if !strings.Contains(strings.Join(env.recordedEvents(), "\n"), "PodNotStarted: pod new: no response to the request to apply the checkpoint: connection reset") {
-				t.Errorf("events = %q, want PodNotStarted", env.recordedEvents())
+			if !strings.Contains(strings.Join(env.recordedEvents(), "\n"), "Retrying: pod new: no response to the request to apply the checkpoint: connection reset") {
+				t.Errorf("events = %q, want Retrying", env.recordedEvents())
 			}
 			// The apply had succeeded, which the next state request shows.
 			fresh.With(func() { fresh.FailReads = 0 })
@@ -203,8 +203,8 @@ func TestRecovery_RaisesEpochAbovePodFloor(t *testing.T) {
 					if diff := cmp.Diff(tc.reclaims, env.reclaims); diff != "" {
 						t.Errorf("reclaims (-want +got):\n%s", diff)
 					}
-					if got := strings.Contains(strings.Join(env.recordedEvents(), "\n"), "EpochOutranked"); got != tc.event {
-						t.Errorf("events = %q, want EpochOutranked: %v", env.recordedEvents(), tc.event)
+					if got := strings.Contains(strings.Join(env.recordedEvents(), "\n"), "Retrying"); got != tc.event {
+						t.Errorf("events = %q, want Retrying: %v", env.recordedEvents(), tc.event)
 					}
 					if started := pods[0].Applies == 1; started == tc.event {
 						t.Errorf("%d applies, want a start unless an event is expected (%v)", pods[0].Applies, tc.event)
@@ -244,8 +244,8 @@ func TestRecovery_StartsNewPodDuringSlowStart(t *testing.T) {
 			late := env.add("late", fleettest.BootstrapState())
 			running.Wake()
 			env.advanceTime(15 * time.Second)
-			if late.Applies != 0 || len(env.recordedEvents()) != 1 || !strings.Contains(env.health, "PodStarting: pod stuck") {
-				t.Errorf("%d applies to late, events %q, health %q, want no applies, one event and PodStarting", late.Applies, env.recordedEvents(), env.health)
+			if late.Applies != 0 || len(env.recordedEvents()) != 1 || !strings.Contains(env.health, "Retrying: pod stuck") {
+				t.Errorf("%d applies to late, events %q, health %q, want no applies, one event and Retrying", late.Applies, env.recordedEvents(), env.health)
 			}
 		})
 	})
@@ -259,7 +259,7 @@ func TestRecovery_WaitsForStartingAgent(t *testing.T) {
 		late.Down = errors.New("connection refused")
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(3 * time.Second)
-			if fresh.Applies != 0 || !strings.Contains(env.health, "PodStarting") || len(env.recordedEvents()) > 0 {
+			if fresh.Applies != 0 || !strings.Contains(env.health, "Retrying") || len(env.recordedEvents()) > 0 {
 				t.Errorf("%d applies, health %q, events %q, want no applies or events until every pod responds", fresh.Applies, env.health, env.recordedEvents())
 			}
 			late.With(func() { late.Down = nil })

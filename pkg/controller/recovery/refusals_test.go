@@ -14,7 +14,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
@@ -26,7 +25,7 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 	tests := []struct {
 		name  string
 		setup func(env *testEnv)
-		want  checkpoint.Reason
+		want  selection.Cause
 		// mentions is a substring of the event's note.
 		mentions string
 		// outcome is set instead of want if recovery has no reason to refuse.
@@ -38,43 +37,43 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 		// unknown means that the rehearsal result is Unknown rather than False.
 		unknown bool
 	}{
-		{name: "without an intent", want: checkpoint.ReasonNoIntent, setup: func(env *testEnv) { env.intent = fencing.Intent{UID: web.UID} }},
-		{name: "when the intent is newer than the checkpoint", want: checkpoint.ReasonIntentOutranCheckpoint, mentions: "there is no override",
+		{name: "without an intent", want: selection.CauseNoIntent, setup: func(env *testEnv) { env.intent = fencing.Intent{UID: web.UID} }},
+		{name: "when the intent is newer than the checkpoint", want: selection.CauseIntentOutranCheckpoint, mentions: "there is no override",
 			setup: func(env *testEnv) { env.intent = intentFor(two) }},
-		{name: "when the leases cannot be read", want: checkpoint.ReasonIntentUnreadable, unknown: true,
+		{name: "when the leases cannot be read", want: selection.CauseIntentUnreadable, unknown: true,
 			setup: func(env *testEnv) { env.leaseErr = errors.New("etcd is down") }},
-		{name: "when the store cannot be read", want: checkpoint.ReasonStoreUnreadable, unknown: true, mentions: "forbidden",
+		{name: "when the store cannot be read", want: selection.CauseStoreUnreadable, unknown: true, mentions: "forbidden",
 			setup: func(env *testEnv) { env.store.err = errors.New("forbidden") }},
-		{name: "when a configured pod runs something else", want: checkpoint.ReasonPodOnAnotherPlan, mentions: "pod b",
+		{name: "when a configured pod runs something else", want: selection.CausePodOnAnotherPlan, mentions: "pod b",
 			setup: func(env *testEnv) { env.add("b", fleettest.ConfiguredState(env.t, two)) }},
-		{name: "when a pod is disowned", want: checkpoint.ReasonPodDisowned, mentions: "pod b", setup: func(env *testEnv) {
+		{name: "when a pod is disowned", want: selection.CausePodDisowned, mentions: "pod b", setup: func(env *testEnv) {
 			env.add("b", modifiedState(fleettest.ConfiguredState(env.t, one), func(s *api.State) {
 				s.Phase = api.PhaseDisowned
 				s.Plans = api.Plans{}
 			}))
 		}},
-		{name: "when a pod on a dead node is unreachable", want: checkpoint.ReasonPodUnreachable,
+		{name: "when a pod on a dead node is unreachable", want: selection.CausePodUnreachable,
 			mentions: "If its node is dead, delete the pod: kubectl delete pod -n ns b --force",
 			setup:    func(env *testEnv) { env.add("b", fleettest.BootstrapState()).Hang = true }},
-		{name: "when the current HAProxy rejects the checkpoint", want: checkpoint.ReasonCheckFailed, mentions: "HAProxy 2.6.12 rejected it: unknown keyword 'nbproc'",
+		{name: "when the current HAProxy rejects the checkpoint", want: selection.CauseCheckFailed, mentions: "HAProxy 2.6.12 rejected it: unknown keyword 'nbproc'",
 			setup: func(env *testEnv) {
 				env.verdict = check.Verdict{Outcome: check.Refused, Version: "2.6.12", Message: "unknown keyword 'nbproc'"}
 			}},
-		{name: "when the HAProxy check cannot run", want: checkpoint.ReasonCheckUnfinished, unknown: true, mentions: "not found",
+		{name: "when the HAProxy check cannot run", want: selection.CauseCheckUnfinished, unknown: true, mentions: "not found",
 			setup: func(env *testEnv) {
 				env.verdict = check.Verdict{Outcome: check.Unknown, Message: "haproxy: not found"}
 			}},
-		{name: "when the check is canceled", want: checkpoint.ReasonCheckUnfinished, quiet: true,
+		{name: "when the check is canceled", want: selection.CauseCheckUnfinished, quiet: true,
 			setup: func(env *testEnv) { env.checkErr = context.Canceled }},
-		{name: "when a later intent is recorded before the apply", want: checkpoint.ReasonIntentSuperseded, later: 1,
+		{name: "when a later intent is recorded before the apply", want: selection.CauseIntentSuperseded, later: 1,
 			setup: func(env *testEnv) { env.duringCheck = func() { env.with(func() { env.intent = intentFor(two) }) } }},
-		{name: "when a pod turns out to run something else before the apply", want: checkpoint.ReasonPodOnAnotherPlan, mentions: "pod a",
+		{name: "when a pod turns out to run something else before the apply", want: selection.CausePodOnAnotherPlan, mentions: "pod a",
 			setup: func(env *testEnv) {
 				env.duringCheck = func() { env.with(func() { env.agents["a:9444"].State = fleettest.ConfiguredState(env.t, two) }) }
 			}},
-		{name: "when a pod with something else is discovered before the apply", want: checkpoint.ReasonPodOnAnotherPlan, mentions: "pod d",
+		{name: "when a pod with something else is discovered before the apply", want: selection.CausePodOnAnotherPlan, mentions: "pod d",
 			setup: func(env *testEnv) { env.duringCheck = func() { env.add("d", fleettest.ConfiguredState(env.t, two)) } }},
-		{name: "when the leases cannot be read before the apply", want: checkpoint.ReasonIntentUnreadable, later: 1,
+		{name: "when the leases cannot be read before the apply", want: selection.CauseIntentUnreadable, later: 1,
 			setup: func(env *testEnv) {
 				env.duringCheck = func() { env.with(func() { env.leaseErr = errors.New("etcd is down") }) }
 			}},
@@ -111,7 +110,7 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 							t.Errorf("no attempt had the outcome %q", want)
 						}
 						if tc.want == "" && testutil.CollectAndCount(refused) > 0 ||
-							tc.want != "" && testutil.ToFloat64(refused.WithLabelValues(string(tc.want))) == 0 {
+							tc.want != "" && testutil.ToFloat64(refused.WithLabelValues(string(tc.want.Reason()))) == 0 {
 							t.Errorf("%d refusal reasons were counted, want %q; health: %q", testutil.CollectAndCount(refused), tc.want, env.health)
 						}
 						if len(fresh.Manifests) > 0 {
@@ -123,10 +122,10 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 						t.Errorf("%d RetainedConfigUnavailable events in a minute, want %d: %q", len(unavailable), 1+tc.later, unavailable)
 						return
 					}
-					if first := unavailable[0]; !strings.Contains(first, string(tc.want)+": ") || !strings.Contains(first, tc.mentions) {
+					if first := unavailable[0]; !strings.Contains(first, string(tc.want.Reason())+": ") || !strings.Contains(first, tc.mentions) {
 						t.Errorf("event %q, want %s that mentions %q", first, tc.want, tc.mentions)
 					}
-					if got := testutil.ToFloat64(running.metrics.Refusals.WithLabelValues(string(tc.want))); got == 0 {
+					if got := testutil.ToFloat64(running.metrics.Refusals.WithLabelValues(string(tc.want.Reason()))); got == 0 {
 						t.Errorf("no refusal for %s was counted", tc.want)
 					}
 					if tc.later > 0 {
@@ -147,7 +146,7 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 					if env.leaseErr != nil {
 						return
 					}
-					if len(env.rehearsals) != 1 || env.rehearsals[0].Answer != result || env.rehearsals[0].Reason != string(tc.want) ||
+					if len(env.rehearsals) != 1 || env.rehearsals[0].Answer != result || env.rehearsals[0].Reason != string(tc.want.Reason()) ||
 						!strings.Contains(env.rehearsals[0].Message, tc.mentions) {
 						t.Errorf("rehearsals = %+v, want one with the answer %s for %s that mentions %q", env.rehearsals, result, tc.want, tc.mentions)
 					}
@@ -175,8 +174,8 @@ func TestRecovery_RetriesAfterPointerChange(t *testing.T) {
 		}
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Second)
-			if events := env.recordedEvents(); fresh.Applies != 0 || len(events) != 1 || !strings.Contains(events[0], "SnapshotChanged") {
-				t.Errorf("%d applies and events %q, want none and SnapshotChanged", fresh.Applies, events)
+			if events := env.recordedEvents(); fresh.Applies != 0 || len(events) != 1 || !strings.Contains(events[0], "Retrying") {
+				t.Errorf("%d applies and events %q, want none and Retrying", fresh.Applies, events)
 			}
 			env.advanceTime(recoveryRetryDelay)
 			if fresh.Applies != 1 {
@@ -211,7 +210,7 @@ func TestRecovery_RechecksFleetAfterConflict(t *testing.T) {
 		fresh.Before = func() { env.add("b", fleettest.ConfiguredState(t, two)) }
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Second)
-			if env.confirmed() != 1 || len(fresh.Manifests) != 1 || fresh.Applies != 0 || !strings.Contains(env.health, "PodOnAnotherPlan: pod b") {
+			if env.confirmed() != 1 || len(fresh.Manifests) != 1 || fresh.Applies != 0 || !strings.Contains(env.health, "PodDiffers: pod b") {
 				t.Errorf("%d intent checks passed, %d applies sent, %d performed, health %q, want 1, 1, 0 and pod b",
 					env.confirmed(), len(fresh.Manifests), fresh.Applies, env.health)
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -117,7 +118,7 @@ func (r *Recovery) rehearseOnce(ctx context.Context) time.Duration {
 	//    starting or the checkpoint of a recent deployment is not yet overdue.
 	if !refused {
 		r.refusedSince = time.Time{}
-	} else if wait := r.untilOverdue(); wait > 0 || refusal.Transient || refusal.Reason == checkpoint.ReasonSnapshotChanged {
+	} else if wait := r.untilOverdue(); wait > 0 || refusal.Transient || refusal.Cause == selection.CauseSnapshotChanged {
 		return max(wait, minRehearsalInterval)
 	}
 
@@ -129,18 +130,18 @@ func (r *Recovery) rehearseOnce(ctx context.Context) time.Duration {
 	if refused {
 		refusal.Remedy = r.rehearsalRemedy(refusal)
 		result.Answer = fencing.RehearsalFalse
-		result.Reason = string(refusal.Reason)
+		result.Reason = string(refusal.Reason())
 		result.Pods = refusal.Pods
 		result.Checksum = refusal.Checksum
 		result.Message = textutil.Truncate(refusal.Text()+formatOtherRefusals(refusal), fleet.MaxNoteBytes)
-		switch refusal.Reason {
-		case checkpoint.ReasonIntentUnreadable, checkpoint.ReasonStoreUnreadable, checkpoint.ReasonCheckUnfinished:
+		switch refusal.Cause {
+		case selection.CauseIntentUnreadable, selection.CauseStoreUnreadable, selection.CauseCheckUnfinished:
 			result.Answer = fencing.RehearsalUnknown
 		}
 	}
 	if refused && refusal.Unrestorable {
 		r.config.Sink.OnStoredOutputChecked(refusal.Error())
-	} else if result.Answer != fencing.RehearsalUnknown && result.Reason != string(checkpoint.ReasonNoIntent) {
+	} else if result.Answer != fencing.RehearsalUnknown && result.Reason != string(fleetstatus.ReasonNoIntent) {
 		r.config.Sink.OnStoredOutputChecked("") // pods and HAProxy are checked after the stored objects
 	}
 	switch result.Answer {
@@ -205,7 +206,7 @@ func (r *Recovery) dryRunRecovery(ctx context.Context, observed []observation) (
 		refusal, err = r.checkPodCreation(ctx, samplePod)
 		readErr = errors.Join(readErr, err)
 	}
-	result := fencing.Rehearsal{Answer: fencing.RehearsalTrue, Reason: string(checkpoint.ReasonRecoverable), Checksum: d.Checksum()}
+	result := fencing.Rehearsal{Answer: fencing.RehearsalTrue, Reason: string(fleetstatus.ReasonRecoverable), Checksum: d.Checksum()}
 	caveat := ""
 	switch {
 	case refusal != nil:
@@ -221,7 +222,7 @@ func (r *Recovery) dryRunRecovery(ctx context.Context, observed []observation) (
 	}
 	result.Message = "Replacement pods would be started from checkpoint " + checkpoint.ViewName(d.choice.Name) + caveat
 	if pods, text := d.findVersionMismatch(observed); len(pods) > 0 {
-		result.Reason = string(checkpoint.ReasonHAProxyDiffers)
+		result.Reason = string(fleetstatus.ReasonHAProxyDiffers)
 		result.Pods = pods
 		result.Message = text + caveat
 	}
@@ -261,12 +262,12 @@ func (r *Recovery) rehearsalRemedy(refusal *selection.Refusal) string {
 	if r.blocked.Load() || r.cause() != nil {
 		return refusal.Remedy
 	}
-	switch refusal.Reason {
-	case checkpoint.ReasonNoIntent, checkpoint.ReasonNoCheckpoint, checkpoint.ReasonIntentOutranCheckpoint, checkpoint.ReasonCheckpointUnacknowledged:
+	switch refusal.Cause {
+	case selection.CauseNoIntent, selection.CauseNoCheckpoint, selection.CauseIntentOutranCheckpoint, selection.CauseCheckpointUnacknowledged:
 		return "The leader stores a checkpoint after a pod has applied the output. If this persists, check that a proxy pod is running, and check the template's Retained condition"
-	case checkpoint.ReasonCheckpointDamaged, checkpoint.ReasonCheckpointUnknown, checkpoint.ReasonPointerUntrusted:
+	case selection.CauseCheckpointDamaged, selection.CauseCheckpointUnknown, selection.CausePointerUntrusted:
 		return "The leader stores the checkpoint again. If this persists, check the template's Retained condition"
-	case checkpoint.ReasonPodOnAnotherPlan, checkpoint.ReasonPodFilesDiffer, checkpoint.ReasonPodDisowned:
+	case selection.CausePodOnAnotherPlan, selection.CausePodFilesDiffer, selection.CausePodDisowned:
 		return "The leader applies the current output to the pod. If this persists, check the template's DeploymentFailed events"
 	}
 	return refusal.Remedy
@@ -290,6 +291,6 @@ func (r *Recovery) checkSenders(o *fleet.Prepared) *selection.Refusal {
 	if !endpoints.HasReferences(o.Configuration) || r.endpointsProblem == nil {
 		return nil
 	}
-	return &selection.Refusal{Reason: checkpoint.ReasonEndpointsUnavailable, Checksum: o.Checksum(), Remedy: fleet.RemedyEndpoints,
+	return &selection.Refusal{Cause: selection.CauseEndpointsUnavailable, Checksum: o.Checksum(), Remedy: fleet.RemedyEndpoints,
 		Message: "the output names Services, but no sender can read their endpoints: " + textutil.Truncate(r.endpointsProblem.Error(), fleet.MaxVerdictBytes)}
 }

@@ -19,17 +19,17 @@ import (
 // reportRefusal updates the metrics and health message for a refusal. Unless the refusal is
 // transient, it also emits an event.
 func (r *Recovery) reportRefusal(ctx context.Context, refusal *selection.Refusal, renderErr renderError, excluded []string) {
-	r.metrics.Refusals.WithLabelValues(string(refusal.Reason)).Inc()
+	r.metrics.Refusals.WithLabelValues(string(refusal.Reason())).Inc()
 	r.setHealth(refusal.Error() + formatOtherRefusals(refusal))
 	if refusal.Transient {
-		klog.FromContext(ctx).V(2).Info("Waiting to start pods from a checkpoint", "reason", refusal.Reason, "err", refusal.Message)
+		klog.FromContext(ctx).V(2).Info("Waiting to start pods from a checkpoint", "reason", refusal.Reason(), "err", refusal.Message)
 		return
 	}
 	// Deduplicate by reasons rather than by text, because render errors and HAProxy messages can
 	// differ on every attempt.
-	key := strings.Join(append([]string{renderErr.reason, string(refusal.Reason), refusal.Checksum}, refusal.Pods...), " ")
+	key := strings.Join(append([]string{renderErr.reason, string(refusal.Cause), refusal.Checksum}, refusal.Pods...), " ")
 	if r.emitEvent(selection.EventUnavailable, key, unavailableNote(refusal, renderErr, excluded)) {
-		klog.FromContext(ctx).Info("Refused to start pods from a checkpoint", "reason", refusal.Reason, "checksum", refusal.Checksum, "err", refusal.Message)
+		klog.FromContext(ctx).Info("Refused to start pods from a checkpoint", "reason", refusal.Reason(), "checksum", refusal.Checksum, "err", refusal.Message)
 	}
 }
 

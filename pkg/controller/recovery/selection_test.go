@@ -57,7 +57,7 @@ func TestChoose_SelectsOnlyIntendedCheckpoint(t *testing.T) {
 	tests := []struct {
 		name   string
 		make   func(t *testing.T) (selection.Snapshot, fencing.Intent)
-		want   checkpoint.Reason
+		want   selection.Cause
 		text   string
 		chosen *checkpoint.Output
 	}{
@@ -72,11 +72,11 @@ func TestChoose_SelectsOnlyIntendedCheckpoint(t *testing.T) {
 			old.checkpoint.Spec.Content += "# more"
 			return snapshot(t, publish(t, two), old), intentFor(two)
 		}},
-		{name: "refuses when no checkpoint matches the intent", want: checkpoint.ReasonIntentOutranCheckpoint, text: "there is no override",
+		{name: "refuses when no checkpoint matches the intent", want: selection.CauseIntentOutranCheckpoint, text: "there is no override",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
 				return snapshot(t, publish(t, one)), intentFor(two)
 			}},
-		{name: "refuses the same content with a different plan", want: checkpoint.ReasonIntentOutranCheckpoint, text: `plan "another"`,
+		{name: "refuses the same content with a different plan", want: selection.CauseIntentOutranCheckpoint, text: `plan "another"`,
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
 				intent := intentFor(one)
 				intent.PlanID = "another"
@@ -87,51 +87,51 @@ func TestChoose_SelectsOnlyIntendedCheckpoint(t *testing.T) {
 			renamed.checkpoint.Name += "0"
 			return snapshot(t, renamed, publish(t, one)), intentFor(one)
 		}},
-		{name: "refuses when the plan cannot be read", want: checkpoint.ReasonCheckpointDamaged, text: "PayloadUnreadable",
+		{name: "refuses when the plan cannot be read", want: selection.CauseCheckpointDamaged, text: "spec.retainedPlan: ",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
 				s := publish(t, one)
 				s.checkpoint.Spec.RetainedPlan = "no payload"
 				return snapshot(t, s), intentFor(one)
 			}},
-		{name: "refuses when the intended checkpoint's bytes were changed", want: checkpoint.ReasonCheckpointDamaged, text: "PlanDigestMismatch",
+		{name: "refuses when the intended checkpoint's bytes were changed", want: selection.CauseCheckpointDamaged, text: "in the plan: expected",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
 				s := publish(t, one)
 				s.checkpoint.Spec.Content += " "
 				return snapshot(t, s), intentFor(one)
 			}},
-		{name: "refuses when a certificate's bytes were changed and its annotation was not", want: checkpoint.ReasonCheckpointDamaged, text: "ChecksumMismatch",
+		{name: "refuses when a certificate's bytes were changed and its annotation was not", want: selection.CauseCheckpointDamaged, text: "checksum: expected",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
 				s := publish(t, one)
 				secretOf(s).Data[v1alpha1.SecretKeyCertificate] = []byte("other")
 				return snapshot(t, s), intentFor(one)
 			}},
-		{name: "refuses when a file is missing", want: checkpoint.ReasonCheckpointDamaged, text: "ChildMissing",
+		{name: "refuses when a file is missing", want: selection.CauseCheckpointDamaged, text: "ObjectMissing",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
 				s := publish(t, one)
 				s.children = s.children[1:]
 				return snapshot(t, s), intentFor(one)
 			}},
-		{name: "refuses when a file has another owner", want: checkpoint.ReasonCheckpointDamaged, text: "OwnerMismatch",
+		{name: "refuses when a file has another owner", want: selection.CauseCheckpointDamaged, text: "MetadataModified",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
 				s := publish(t, one)
 				secretOf(s).OwnerReferences[0].UID = "other"
 				return snapshot(t, s), intentFor(one)
 			}},
-		{name: "refuses when the checkpoint is gone", want: checkpoint.ReasonCheckpointDamaged, text: "found none",
+		{name: "refuses when the checkpoint is gone", want: selection.CauseCheckpointDamaged, text: "found none",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
 				s := publish(t, one)
 				snap := snapshot(t, s)
 				snap.Checkpoints[s.checkpoint.Name] = nil
 				return snap, intentFor(one)
 			}},
-		{name: "refuses when the pointer has another UID", want: checkpoint.ReasonCheckpointDamaged, text: "PointerMismatch",
+		{name: "refuses when the pointer has another UID", want: selection.CauseCheckpointDamaged, text: "uid in the pointer",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
 				snap := snapshot(t, publish(t, one))
 				snap.Before.Status.RetainedConfigs[0].UID = "x"
 				snap.After.Status.RetainedConfigs[0].UID = "x"
 				return snap, intentFor(one)
 			}},
-		{name: "refuses when the plan is of another format", want: checkpoint.ReasonCheckpointUnknown, text: "UnsupportedSchema",
+		{name: "refuses when the plan is of another format", want: selection.CauseCheckpointUnknown, text: "UnsupportedFormat",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
 				later := fleettest.SiteOutput(t, "one")
 				later.Plan.SchemaVersion++
@@ -139,47 +139,47 @@ func TestChoose_SelectsOnlyIntendedCheckpoint(t *testing.T) {
 				later.Plan.ID, _ = later.Plan.ComputeID()
 				return snapshot(t, publish(t, later)), intentFor(later)
 			}},
-		{name: "refuses without a receipt", want: checkpoint.ReasonCheckpointUnacknowledged, text: ": HAProxyCfg/web-haproxycfg-retained-",
+		{name: "refuses without a receipt", want: selection.CauseCheckpointUnacknowledged, text: ": HAProxyCfg/web-haproxycfg-retained-",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
 				s := publish(t, one)
 				s.checkpoint.Status.DeployedToPods[0].Mode = v1alpha1.ModeScheduled
 				return snapshot(t, s), intentFor(one)
 			}},
-		{name: "refuses without pointers", want: checkpoint.ReasonNoCheckpoint, text: "retainedConfigs",
+		{name: "refuses without pointers", want: selection.CauseNoCheckpoint, text: "retainedConfigs",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) { return snapshot(t), intentFor(one) }},
-		{name: "refuses without an ordinary output", want: checkpoint.ReasonNoCheckpoint, text: "web-haproxycfg",
+		{name: "refuses without an ordinary output", want: selection.CauseNoCheckpoint, text: "web-haproxycfg",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) { return selection.Snapshot{}, intentFor(one) }},
-		{name: "refuses pointers in an object that another template owns", want: checkpoint.ReasonPointerUntrusted, text: `"other"`,
+		{name: "refuses pointers in an object that another template owns", want: selection.CausePointerUntrusted, text: `"other"`,
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
 				snap := snapshot(t, publish(t, one))
 				snap.Before.OwnerReferences[0].UID = "other"
 				return snap, intentFor(one)
 			}},
-		{name: "refuses pointers in an object that is being deleted", want: checkpoint.ReasonPointerUntrusted, text: "being deleted",
+		{name: "refuses pointers in an object that is being deleted", want: selection.CausePointerUntrusted, text: "being deleted",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
 				snap := snapshot(t, publish(t, one))
 				snap.Before.DeletionTimestamp = &now
 				return snap, intentFor(one)
 			}},
-		{name: "refuses when the pointers changed during the read", want: checkpoint.ReasonSnapshotChanged, text: "status.retainedConfigs",
+		{name: "refuses when the pointers changed during the read", want: selection.CauseSnapshotChanged, text: "status.retainedConfigs",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
 				snap := snapshot(t, publish(t, one))
 				snap.After = ordinary(publish(t, two), publish(t, one))
 				return snap, intentFor(one)
 			}},
-		{name: "refuses when the object was recreated during the read", want: checkpoint.ReasonSnapshotChanged, text: "UID",
+		{name: "refuses when the object was recreated during the read", want: selection.CauseSnapshotChanged, text: "UID",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
 				snap := snapshot(t, publish(t, one))
 				snap.After.UID = "new"
 				return snap, intentFor(one)
 			}},
-		{name: "refuses when the owner changed during the read", want: checkpoint.ReasonSnapshotChanged, text: "owner",
+		{name: "refuses when the owner changed during the read", want: selection.CauseSnapshotChanged, text: "owner",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
 				snap := snapshot(t, publish(t, one))
 				snap.After.OwnerReferences = nil
 				return snap, intentFor(one)
 			}},
-		{name: "refuses when the object went away during the read", want: checkpoint.ReasonSnapshotChanged, text: "existence",
+		{name: "refuses when the object went away during the read", want: selection.CauseSnapshotChanged, text: "existence",
 			make: func(t *testing.T) (selection.Snapshot, fencing.Intent) {
 				snap := snapshot(t, publish(t, one))
 				snap.After = nil
@@ -191,7 +191,7 @@ func TestChoose_SelectsOnlyIntendedCheckpoint(t *testing.T) {
 			snap, intent := tc.make(t)
 			choice, refusal := selection.Choose(web, snap, intent.Output())
 			if tc.want != "" {
-				if refusal == nil || refusal.Reason != tc.want || refusal.Checksum != intent.Checksum || !strings.Contains(refusal.Error(), tc.text) {
+				if refusal == nil || refusal.Cause != tc.want || refusal.Checksum != intent.Checksum || !strings.Contains(refusal.Error(), tc.text) {
 					t.Errorf("refusal = %v, want %s that mentions %q and carries the intent's checksum", refusal, tc.want, tc.text)
 				}
 				return

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
@@ -35,8 +36,8 @@ func TestTakeover_NeverByRecovery(t *testing.T) {
 		env.runBlocked(t, func(*runningFleet) {
 			env.advanceTime(time.Minute)
 			events := strings.Join(env.recordedEvents(), "\n")
-			if applies := a.applyCount() + b.applyCount(); applies != 0 || !strings.Contains(events, string(checkpoint.ReasonPodForeign)) {
-				t.Errorf("%d applies and events %q, want no apply and a PodForeign refusal", applies, events)
+			if applies := a.applyCount() + b.applyCount(); applies != 0 || !strings.Contains(events, string(fleetstatus.ReasonPodDiffers)) {
+				t.Errorf("%d applies and events %q, want no apply and a PodDiffers refusal", applies, events)
 			}
 		})
 	})

@@ -9,9 +9,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
@@ -42,7 +42,7 @@ func (r *recoveryTerm) Lead(ctx context.Context, term *election.Term) {
 	defer r.end()
 	f, recoverer := r.replica.NewFleet(r.template, term, r, r.replica.NewPublishClients(r.template), nil)
 	r.fleet.Store(f)
-	recoverer.SetRenderError(string(checkpoint.ReasonNoLeader), "no controller leads")
+	recoverer.SetRenderError(string(fleetstatus.ReasonNoLeader), "no controller leads")
 	var background sync.WaitGroup
 	defer background.Wait()
 	// The pod informer wakes only the fleets of ordinary terms.

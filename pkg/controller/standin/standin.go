@@ -187,7 +187,7 @@ func (s *standIn) report(ctx context.Context) {
 func (s *standIn) writeReport(ctx context.Context, rehearsal *fencing.Rehearsal) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryRequestTimeout)
 	defer cancel()
-	unknown := fleetstatus.Unknown(checkpoint.ReasonNoLeader, "")
+	unknown := fleetstatus.Unknown(fleetstatus.ReasonNoLeader, "")
 	report := &fleetstatus.Report{
 		TemplateUID: string(s.template.UID), Holder: s.replica.Identity,
 		Rendering: unknown, Serving: unknown, InUse: unknown, Rehearsal: rehearsal,

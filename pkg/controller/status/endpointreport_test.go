@@ -49,15 +49,15 @@ func TestReportEndpoints(t *testing.T) {
 		want        string
 		wantProblem bool
 	}{
-		"listed servers need no status": {listedServers: true, want: "ProxiesCurrent [] []"},
-		"an unready pod is stale":       {sender: fixedSender{pods: statuses{"a": current, "b": current, "unready": unconfirmed}}, want: "ProxiesCurrent [] []"},
-		"single namespaces":             {sender: fixedSender{pods: statuses{"a": partial, "b": partial}}, want: "ProxiesCurrent [shop] [blog]"},
-		"one pod is silent":             {sender: fixedSender{pods: statuses{"a": current}}, want: "EndpointsUnverified [] []"},
+		"listed servers need no status": {listedServers: true, want: "AsExpected [] []"},
+		"an unready pod is stale":       {sender: fixedSender{pods: statuses{"a": current, "b": current, "unready": unconfirmed}}, want: "AsExpected [] []"},
+		"single namespaces":             {sender: fixedSender{pods: statuses{"a": partial, "b": partial}}, want: "AsExpected [shop] [blog]"},
+		"one pod is silent":             {sender: fixedSender{pods: statuses{"a": current}}, want: "ProxiesUnverified [] []"},
 		"one pod is unconfirmed":        {sender: fixedSender{pods: statuses{"a": current, "b": unconfirmed}}, want: "EndpointsStale [] []"},
 		"changes are unapplied":         {sender: fixedSender{pods: statuses{"a": unapplied}}, want: "EndpointsStale [] []"},
 		"no pod is confirmed":           {sender: fixedSender{pods: statuses{"a": unconfirmed}}, want: "EndpointsStale [] []", wantProblem: true},
-		"only another sender works":     {sender: fixedSender{statuses{"a": current, "b": current}, forbidden}, want: "ProxiesCurrent [] []"},
-		"no sender is known to work":    {sender: fixedSender{problem: forbidden}, want: "EndpointsUnverified [] []", wantProblem: true},
+		"only another sender works":     {sender: fixedSender{statuses{"a": current, "b": current}, forbidden}, want: "AsExpected [] []"},
+		"no sender is known to work":    {sender: fixedSender{problem: forbidden}, want: "ProxiesUnverified [] []", wantProblem: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := compose(tc.sender, !tc.listedServers)

@@ -8,7 +8,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -52,7 +51,7 @@ func (r readiness) ready() fleetstatus.Verdict {
 	if !r.scaledToZero {
 		return fleetstatus.Ready(r.report.Rendering, r.report.Serving, r.report.InUse)
 	}
-	idle := fleetstatus.True(checkpoint.ReasonScaledToZero, "generation %d is valid, and no proxy is desired", r.report.Generation)
+	idle := fleetstatus.True(fleetstatus.ReasonScaledToZero, "generation %d is valid, and no proxy is desired", r.report.Generation)
 	inUse := r.report.InUse
 	if r.awaitsCanaryPod {
 		inUse = idle

@@ -41,18 +41,18 @@ func (s *State) rendering(waited time.Duration) fleetstatus.Verdict {
 	case failure != nil:
 		return fleetstatus.False(checkpoint.Reason(failure.Reason), "%s", textutil.Truncate(failure.Message, MaxMessageBytes))
 	case late && s.RecordError != "":
-		return fleetstatus.False(checkpoint.ReasonIntentNotRecorded, "%s", textutil.Truncate(s.RecordError, MaxMessageBytes))
+		return fleetstatus.False(fleetstatus.ReasonIntentNotRecorded, "%s", textutil.Truncate(s.RecordError, MaxMessageBytes))
 	case s.WatchError != "":
-		return fleetstatus.False(checkpoint.ReasonWatchesFailing, "%s", textutil.Truncate(s.WatchError, MaxMessageBytes))
+		return fleetstatus.False(fleetstatus.ReasonWatchesFailing, "%s", textutil.Truncate(s.WatchError, MaxMessageBytes))
 	case late && s.Searching != nil:
-		return fleetstatus.False(checkpoint.ReasonChangeWaiting, "changes wait while the leader searches for the cause of this error: %s",
+		return fleetstatus.False(fleetstatus.ReasonChangeWaiting, "changes wait while the leader searches for the cause of this error: %s",
 			textutil.Truncate(s.Searching.Message, MaxMessageBytes))
 	case late:
-		return fleetstatus.False(checkpoint.ReasonChangeWaiting, "a change has waited for more than %s", fleetstatus.Deadline)
+		return fleetstatus.False(fleetstatus.ReasonChangeWaiting, "a change has waited for more than %s", fleetstatus.Deadline)
 	case s.Deployed == nil:
-		return fleetstatus.Unknown(checkpoint.ReasonLeaderChanging, "the new leader has not deployed an output yet")
+		return fleetstatus.Unknown(fleetstatus.ReasonProgressing, "the new leader has not deployed an output yet")
 	}
-	return fleetstatus.True(checkpoint.ReasonRendering, "the leader deploys changes")
+	return fleetstatus.True(fleetstatus.ReasonAsExpected, "the leader deploys changes")
 }
 
 // templateFailure returns why the newest template has no output, or nil.
@@ -72,15 +72,15 @@ func (s *State) inUse(loaded uint64) fleetstatus.Verdict {
 	case failure.Outcome() == build.Undecided:
 		return fleetstatus.Unknown(checkpoint.Reason(failure.Reason), "%s", textutil.Truncate(failure.Message, MaxMessageBytes))
 	case s.CanaryPhase == core.CanaryWaiting:
-		return fleetstatus.Unknown(checkpoint.ReasonProgressing, "generation %d is valid, and waits for a proxy pod on which its canary can run", s.Generation)
+		return fleetstatus.Unknown(fleetstatus.ReasonProgressing, "generation %d is valid, and waits for a proxy pod on which its canary can run", s.Generation)
 	case s.CanaryPhase == core.CanaryRunning:
-		return fleetstatus.Unknown(checkpoint.ReasonProgressing, "%s", s.Canary.Describe())
+		return fleetstatus.Unknown(fleetstatus.ReasonProgressing, "%s", s.Canary.Describe())
 	case s.TemplateSequence == 0:
-		return fleetstatus.Unknown(checkpoint.ReasonProgressing, "generation %d is being validated", s.Generation)
+		return fleetstatus.Unknown(fleetstatus.ReasonProgressing, "generation %d is being validated", s.Generation)
 	case loaded < s.TemplateSequence:
-		return fleetstatus.Unknown(checkpoint.ReasonProgressing, "generation %d is being sent to the proxies", s.Generation)
+		return fleetstatus.Unknown(fleetstatus.ReasonProgressing, "generation %d is being sent to the proxies", s.Generation)
 	}
-	return fleetstatus.True(checkpoint.ReasonReady, "generation %d is in use", s.Generation)
+	return fleetstatus.True(fleetstatus.ReasonReady, "generation %d is in use", s.Generation)
 }
 
 // source returns where a new pod would get its output now.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
@@ -12,7 +11,7 @@ import (
 )
 
 func TestReadiness_NeedsNoPodIfNoneIsDesired(t *testing.T) {
-	accepted := fleetstatus.True(checkpoint.ReasonReady, "")
+	accepted := fleetstatus.True(fleetstatus.ReasonReady, "")
 	for name, tc := range map[string]struct {
 		readiness
 		inUse fleetstatus.Verdict
@@ -20,7 +19,7 @@ func TestReadiness_NeedsNoPodIfNoneIsDesired(t *testing.T) {
 	}{
 		"pods are desired":      {readiness{}, accepted, "False NoReadyProxy"},
 		"scaled to zero":        {readiness{scaledToZero: true}, accepted, "True ScaledToZero"},
-		"no pod for the canary": {readiness{scaledToZero: true, awaitsCanaryPod: true}, fleetstatus.Unknown(checkpoint.ReasonProgressing, ""), "True ScaledToZero"},
+		"no pod for the canary": {readiness{scaledToZero: true, awaitsCanaryPod: true}, fleetstatus.Unknown(fleetstatus.ReasonProgressing, ""), "True ScaledToZero"},
 		"rejected":              {readiness{scaledToZero: true}, fleetstatus.False("CheckFailed", ""), "False CheckFailed"},
 	} {
 		tc.report = &fleetstatus.Report{Rendering: accepted, Serving: fleetstatus.Serving(nil), InUse: tc.inUse}
@@ -34,7 +33,7 @@ func TestReadiness_NeedsNoPodIfNoneIsDesired(t *testing.T) {
 func TestInUse_CanaryDoesNotInheritFailureOfPreviousTemplate(t *testing.T) {
 	for _, phase := range []core.CanaryPhase{core.CanaryWaiting, core.CanaryRunning} {
 		s := State{Report: core.Report{Blocked: &build.Failure{Reason: "TemplateOutdated"}, CanaryPhase: phase, Canary: &fencing.Canary{}}}
-		if got := s.inUse(0); got.Reason != checkpoint.ReasonProgressing {
+		if got := s.inUse(0); got.Reason != fleetstatus.ReasonProgressing {
 			t.Errorf("phase %d: InUse = %+v, want Progressing", phase, got)
 		}
 	}

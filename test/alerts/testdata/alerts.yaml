@@ -10,7 +10,7 @@ tests:
     values: 1x10 stale
   - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Serving",status="False",reason="NoReadyProxy",pod="b"}
     values: 1x10 stale
-  - series: holdfast_apiserver_intent_condition{template_namespace="sound",template="web",condition="Serving",status="True",reason="ProxiesCurrent"}
+  - series: holdfast_apiserver_intent_condition{template_namespace="sound",template="web",condition="Serving",status="True",reason="AsExpected"}
     values: 1x20
   alert_rule_test:
   - {eval_time: 0m, alertname: HAProxyNoReadyProxy, exp_alerts: []}
@@ -47,7 +47,7 @@ tests:
   input_series:
   - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Rendering",status="False",reason="ChangeWaiting"}
     values: 1 1 stale
-  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Rendering",status="Unknown",reason="LeaderChanging"}
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Rendering",status="Unknown",reason="Progressing"}
     values: _ _ 1 stale
   - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Rendering",status="False",reason="IntentNotRecorded"}
     values: _x3 1x10 stale

@@ -2,6 +2,7 @@ package clitest
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 	"testing"
@@ -47,12 +48,12 @@ func VerifyPath(t *testing.T, path string) *cli.Report {
 	return VerifyFiles(t, &cli.Files{Paths: []string{path}})
 }
 
-// Findings returns the sorted, unique "State Reason" pairs of all findings except notes.
+// Findings returns the sorted, unique "State Cause" pairs of all findings except notes. A notice has only a reason.
 func Findings(report *cli.Report) []string {
 	var all []string
 	add := func(f checkpoint.Finding) {
 		if f.State != checkpoint.Note {
-			all = append(all, string(f.State)+" "+string(f.Reason))
+			all = append(all, string(f.State)+" "+cmp.Or(string(f.Cause), string(f.Reason)))
 		}
 	}
 	for _, c := range report.Checkpoints {

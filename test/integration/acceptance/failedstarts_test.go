@@ -29,13 +29,13 @@ func (r *refusalScenario) checkFailedStarts() {
 		r.t.Fatal(err)
 	}
 	r.retain(r.valid)
-	r.awaitRefusal("PodRejected", "pod "+r.waiting.Name, r.valid.Checksum())
+	r.awaitRefusal("LoadFailed", "pod "+r.waiting.Name, r.valid.Checksum())
 	r.wantUntouchedBootstrap(r.waiting)
 	began := time.Now()
 	if err := occupied.Close(); err != nil {
 		r.t.Fatal(err)
 	}
-	recordTiming(r.t, "PodRejected: fault removed → Ready (includes a one-minute retry delay)", r.awaitServing(r.waiting, firstRelease).Sub(began))
+	recordTiming(r.t, "LoadFailed: fault removed → Ready (includes a one-minute retry delay)", r.awaitServing(r.waiting, firstRelease).Sub(began))
 
 	second, start := r.addBootstrapPod(2)
 	sets := filepath.Join(r.agentDir(second), "sets")
@@ -43,13 +43,13 @@ func (r *refusalScenario) checkFailedStarts() {
 		r.t.Fatal(err)
 	}
 	start()
-	r.awaitRefusal("PodNotStarted", "pod "+second.Name, r.valid.Checksum())
+	r.awaitRefusal("Retrying", "pod "+second.Name, r.valid.Checksum())
 	r.wantUntouchedBootstrap(second)
 	began = time.Now()
 	if err := os.Chmod(sets, 0o777); err != nil {
 		r.t.Fatal(err)
 	}
-	recordTiming(r.t, "PodNotStarted: fault removed → Ready", r.awaitServing(second, firstRelease).Sub(began))
+	recordTiming(r.t, "Retrying: fault removed → Ready", r.awaitServing(second, firstRelease).Sub(began))
 
 	third, start := r.addBootstrapPod(3)
 	for epoch := uint64(900_000); epoch < 2*api.MaxEpochJump; epoch += 900_000 {
@@ -58,7 +58,7 @@ func (r *refusalScenario) checkFailedStarts() {
 		}
 	}
 	start()
-	r.awaitRefusal("EpochOutranked", "pod "+third.Name, "1800000", r.valid.Checksum())
+	r.awaitRefusal("Retrying", "pod "+third.Name, "1800000", r.valid.Checksum())
 	r.wantUntouchedBootstrap(third)
 }
 

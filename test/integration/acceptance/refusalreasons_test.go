@@ -31,7 +31,7 @@ import (
 // objects and pod states before it runs HAProxy. The second part installs a valid checkpoint and
 // makes the starts themselves fail.
 //
-// The unit tests in pkg/controller/recovery cover the reasons that cannot be provoked here:
+// The unit tests in pkg/controller/recovery cover the causes that cannot be provoked here:
 //   - IntentSuperseded and PodMoved need a change between a check and the apply.
 //   - PodUnverified, PodContradictory and PodFilesDiffer need an agent that violates its API
 //     contract.

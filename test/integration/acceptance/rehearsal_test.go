@@ -27,9 +27,9 @@ func TestRehearsal_DetectsQuotaThatBlocksNewPods(t *testing.T) {
 	if _, err := s.core.CoreV1().ResourceQuotas(s.namespace).Create(t.Context(), quota, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	s.awaitRehearsal(fencing.RehearsalFalse, "QuotaExceeded", "ResourceQuota/team: the quota requires limits.cpu on every container")
+	s.awaitRehearsal(fencing.RehearsalFalse, "PodsCannotStart", "ResourceQuota/team: the quota requires limits.cpu on every container")
 	s.scale(proxyDeployment, 3)
-	s.awaitRehearsal(fencing.RehearsalFalse, "ReplicaFailure", "failed quota: team")
+	s.awaitRehearsal(fencing.RehearsalFalse, "PodsCannotStart", "failed quota: team")
 	if err := s.core.CoreV1().ResourceQuotas(s.namespace).Delete(t.Context(), quota.Name, metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,7 @@ func TestRetainedConfigurationFreshness(t *testing.T) {
 	s.restartControllers(func() { s.setPointers(older) })
 	s.scale(proxyDeployment, 3)
 	added := s.awaitNewProxy(proxies)
-	s.awaitRepeatedRefusal(added, "IntentOutranCheckpoint", newer.Checksum)
+	s.awaitRepeatedRefusal(added, "NoCheckpoint", newer.Checksum)
 
 	// Recovery must find the intended checkpoint even if its pointer is not the first.
 	began := time.Now()

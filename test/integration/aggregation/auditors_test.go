@@ -124,7 +124,7 @@ func TestPlugin_AuditorRolesSeeSameOutputAsAdmin(t *testing.T) {
 		return err
 	})
 	checkViewerOutput("NotVerified")
-	checkVerifyAsAuditor(1, "ChecksumMismatch")
+	checkVerifyAsAuditor(1, "ContentModified")
 }
 
 // serviceAccountKubeconfig creates a ServiceAccount that is bound to one ClusterRole in one

@@ -61,7 +61,7 @@ func TestKubectl_Output(t *testing.T) {
 	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 	damaged, damagedMap := storeCheckpoint(t, "damaged")
 	tamper(t, damagedMap, "tampered 1\n")
-	eventually(t, "both checkpoints have a verdict", settleTimeout, verdicts(map[string]string{sound: "Verified", damaged: "ChecksumMismatch"}))
+	eventually(t, "both checkpoints have a verdict", settleTimeout, verdicts(map[string]string{sound: "Verified", damaged: "ContentModified"}))
 	eventually(t, "the OpenAPI schema is served", openAPITimeout, func(ctx context.Context) error {
 		_, err := tryKube(ctx, "explain", "rckpt")
 		return err
@@ -190,11 +190,11 @@ func checkWatchOutput(t *testing.T, name, file string) {
 			return nil
 		})
 	}
-	awaitLast("ChecksumMismatch")
+	awaitLast("ContentModified")
 	tamper(t, file, "damaged.example web\n")
 	awaitLast("NotPromoted")
 	tamper(t, file, "tampered 1\n")
-	awaitLast("ChecksumMismatch")
+	awaitLast("ContentModified")
 	lines := strings.Split(strings.TrimSpace(printed.String()), "\n")
 	columns := len(strings.Fields(strings.Replace(lines[0], "STORED NAME", "STORED-NAME", 1)))
 	for i, line := range lines {

@@ -15,7 +15,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
@@ -73,7 +73,7 @@ func authFrozen(s *scenario) (repair func()) {
 	s.reportWithin(time.Minute, took, "until authentication worked again")
 	s.awaitView("a warning names the pods", func(status *views.DeploymentIntentStatus) error {
 		for _, warning := range status.Warnings {
-			if warning.Reason == string(checkpoint.ReasonAuthRestarted) && containsAll(warning.Message, names...) {
+			if warning.Reason == string(fleetstatus.ReasonAuthRestarted) && containsAll(warning.Message, names...) {
 				return nil
 			}
 		}

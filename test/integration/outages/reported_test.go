@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
@@ -138,7 +139,7 @@ func endpointsUnready(s *scenario) (repair func()) {
 	s.await("the sites are served", s.served(sites...))
 	awaitEmptyBackends := func(want int32) {
 		s.awaitView(fmt.Sprint(want, " backends are empty"), func(status *views.DeploymentIntentStatus) error {
-			warns := slices.ContainsFunc(status.Warnings, func(w views.Warning) bool { return w.Reason == string(checkpoint.ReasonMostBackendsEmpty) })
+			warns := slices.ContainsFunc(status.Warnings, func(w views.Warning) bool { return w.Reason == string(fleetstatus.ReasonMostBackendsEmpty) })
 			if status.Routing == nil || status.Routing.BackendsWithoutEndpoints != want || warns != (want > 0) {
 				return fmt.Errorf("routing is %+v, and the warnings are %v", status.Routing, status.Warnings)
 			}

@@ -37,8 +37,8 @@ const (
 	ConditionAcknowledged = "Acknowledged"
 	// ConditionIntended is True if the checkpoint holds the output that the fleet should run.
 	ConditionIntended = "Intended"
-	// ConditionLoadable is True if the running controller would load the checkpoint. It can be
-	// False for HAPTIC, whose releases only load checkpoints in their own format.
+	// ConditionLoadable is True if the running HAPTIC would load the checkpoint. Its releases only load
+	// their own format. Checkpoints that Holdfast wrote do not have this condition.
 	ConditionLoadable = "Loadable"
 	// ConditionRecoverable is True if recovery would select the checkpoint.
 	ConditionRecoverable = "Recoverable"

@@ -1,0 +1,149 @@
+package fleetstatus
+
+import "github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+
+// Reasons that need no action.
+const (
+	// ReasonAsExpected means that the condition is True, and no action is needed.
+	ReasonAsExpected checkpoint.Reason = "AsExpected"
+	// ReasonReady means that Rendering and Serving are True, and that the template's current generation is in use.
+	ReasonReady checkpoint.Reason = "Ready"
+	// ReasonRecoverable means that a replacement pod would start.
+	ReasonRecoverable checkpoint.Reason = "Recoverable"
+	// ReasonScaledToZero means that the template is Ready without proxies, because none are desired.
+	ReasonScaledToZero checkpoint.Reason = "ScaledToZero"
+	// ReasonProgressing means that a new leader is taking over, or that the template's current generation is still
+	// being validated, tested on its canary or sent to the proxies.
+	ReasonProgressing checkpoint.Reason = "Progressing"
+	// ReasonNotReported means that the controller does not store the evidence for a verdict. That is normal for
+	// HAPTIC.
+	ReasonNotReported checkpoint.Reason = "NotReported"
+)
+
+// Reasons of the Rendering, Serving and Ready conditions. Those conditions can also have the reason of the
+// template's Validated condition.
+const (
+	// ReasonNoLeader means that no controller holds the leader-election Lease, or that the controllers cannot start a
+	// term. The recovery controller does not count.
+	ReasonNoLeader checkpoint.Reason = "NoLeader"
+	// ReasonChangeWaiting means that the leader has been working on a change for more than 30 seconds.
+	ReasonChangeWaiting checkpoint.Reason = "ChangeWaiting"
+	// ReasonIntentNotRecorded means that the leader has been unable to write the retained-state Lease for more than 30
+	// seconds, so it cannot deploy.
+	ReasonIntentNotRecorded checkpoint.Reason = "IntentNotRecorded"
+	// ReasonWatchesFailing means that the leader cannot list or watch a resource, so it does not see its changes.
+	ReasonWatchesFailing checkpoint.Reason = "WatchesFailing"
+	// ReasonReportMissing means that the leader has not written its report in the last 45 seconds.
+	ReasonReportMissing checkpoint.Reason = "ReportMissing"
+	// ReasonCanaryFailed means that the newest template revision is rejected.
+	ReasonCanaryFailed checkpoint.Reason = "CanaryFailed"
+	// ReasonNoReadyProxy means that no proxy pod is Ready, so no request is served.
+	ReasonNoReadyProxy checkpoint.Reason = "NoReadyProxy"
+	// ReasonProxiesOverdue means that a Ready proxy has not loaded an output that was recorded more than 30 seconds
+	// ago.
+	ReasonProxiesOverdue checkpoint.Reason = "ProxiesOverdue"
+	// ReasonProxiesUnverified means that the leader does not know which output or endpoints a Ready proxy has.
+	ReasonProxiesUnverified checkpoint.Reason = "ProxiesUnverified"
+	// ReasonEndpointsStale means that the endpoints of a Ready proxy have been unconfirmed or unapplied for more than
+	// 30 seconds.
+	ReasonEndpointsStale checkpoint.Reason = "EndpointsStale"
+)
+
+// Reasons of warnings.
+const (
+	// ReasonEndpointsLimited means that some namespaces exceed their limit on endpoints, so some of their pods get no
+	// requests.
+	ReasonEndpointsLimited checkpoint.Reason = "EndpointsLimited"
+	// ReasonAuthRestarted means that the container auth of a proxy pod hung or exited in the last 15 minutes.
+	ReasonAuthRestarted checkpoint.Reason = "AuthRestarted"
+	// ReasonMostBackendsEmpty means that more than half of the backends have no endpoints, so their routes respond
+	// with 503.
+	ReasonMostBackendsEmpty checkpoint.Reason = "MostBackendsEmpty"
+	// ReasonLeaseInvalid means that the intent or the epoch on a Lease cannot be parsed, or that the two Leases hold
+	// different intents.
+	ReasonLeaseInvalid checkpoint.Reason = "LeaseInvalid"
+	// ReasonHAProxyDiffers means that a replacement pod would start, but the pods run a different HAProxy version than
+	// the one that validates outputs.
+	ReasonHAProxyDiffers checkpoint.Reason = "HAProxyDiffers"
+)
+
+// Reasons why a replacement pod would not start.
+const (
+	// ReasonNoIntent means that no deployment was ever recorded.
+	ReasonNoIntent checkpoint.Reason = "NoIntent"
+	// ReasonNoCheckpoint means that no promoted checkpoint holds the intended output. This is normal for a few seconds
+	// after a change. Recovery never falls back to an older checkpoint.
+	ReasonNoCheckpoint checkpoint.Reason = "NoCheckpoint"
+	// ReasonStoreUnreadable means that the controller could not read the Leases, the checkpoints or their files.
+	ReasonStoreUnreadable checkpoint.Reason = "StoreUnreadable"
+	// ReasonCheckpointDamaged means that the leader found the intended checkpoint, or the HAProxyCfg that lists it,
+	// modified or deleted.
+	ReasonCheckpointDamaged checkpoint.Reason = "CheckpointDamaged"
+	// ReasonRetrying means that a pod or a stored object was changing, or that an attempt to start a pod did not
+	// finish.
+	ReasonRetrying checkpoint.Reason = "Retrying"
+	// ReasonPodUnreachable means that a pod does not respond, so its configuration is unknown.
+	ReasonPodUnreachable checkpoint.Reason = "PodUnreachable"
+	// ReasonPodUnverified means that a pod's agent responds, but cannot prove which configuration its HAProxy runs.
+	ReasonPodUnverified checkpoint.Reason = "PodUnverified"
+	// ReasonPodDiffers means that a configured pod has another output or other files than the checkpoint, or belongs
+	// to another template.
+	ReasonPodDiffers checkpoint.Reason = "PodDiffers"
+	// ReasonCheckFailed means that the controller's HAProxy binary rejects the checkpoint.
+	ReasonCheckFailed checkpoint.Reason = "CheckFailed"
+	// ReasonCheckUnfinished means that validation with the controller's HAProxy binary produced no result.
+	ReasonCheckUnfinished checkpoint.Reason = "CheckUnfinished"
+	// ReasonLoadFailed means that HAProxy in a new pod rejected the checkpoint.
+	ReasonLoadFailed checkpoint.Reason = "LoadFailed"
+	// ReasonEndpointsUnavailable means that the controllers cannot read endpoints. Backends in the named namespaces
+	// keep their servers, or new pods cannot start.
+	ReasonEndpointsUnavailable checkpoint.Reason = "EndpointsUnavailable"
+	// ReasonPodsCannotStart means that Kubernetes cannot create, schedule or start proxy pods, for example because of
+	// a ResourceQuota or a missing image.
+	ReasonPodsCannotStart checkpoint.Reason = "PodsCannotStart"
+)
+
+// Reasons why a checkpoint is not known to be recoverable.
+const (
+	// ReasonTemplateMissing means that the checkpoint's template does not exist.
+	ReasonTemplateMissing checkpoint.Reason = "TemplateMissing"
+	// ReasonNotPromoted means that no pointer names the checkpoint.
+	ReasonNotPromoted checkpoint.Reason = "NotPromoted"
+	// ReasonNotVerified means that the checkpoint is damaged, or could not be fully verified. Its Verified condition
+	// has the cause.
+	ReasonNotVerified checkpoint.Reason = "NotVerified"
+	// ReasonNotIntended means that the checkpoint is not the intended output.
+	ReasonNotIntended checkpoint.Reason = "NotIntended"
+	// ReasonNotLoadable means that the running HAPTIC would reject the checkpoint, because a promoted checkpoint is
+	// damaged, has no receipt or was written by another release.
+	ReasonNotLoadable checkpoint.Reason = "NotLoadable"
+	// ReasonNotRehearsed means that no rehearsal is recorded for the current output and term.
+	ReasonNotRehearsed checkpoint.Reason = "NotRehearsed"
+)
+
+// Reasons that HAPTIC writes, and that the views repeat.
+const (
+	// ReasonConfigInvalid means that HAPTIC rejected the newest template, and continues with the previous one.
+	ReasonConfigInvalid checkpoint.Reason = "ConfigInvalid"
+	// ReasonLoadGateFailed means that no new HAPTIC controller can load the template.
+	ReasonLoadGateFailed checkpoint.Reason = "LoadGateFailed"
+	// ReasonHAProxyValidationFailed means that HAProxy rejected HAPTIC's newest output.
+	ReasonHAProxyValidationFailed checkpoint.Reason = "HAProxyValidationFailed"
+)
+
+// formerReasons translates the codes in an earlier release's rehearsal on which the state of a fleet depends. Any other
+// stored code is shown unchanged.
+var formerReasons = map[string]checkpoint.Reason{
+	"IntentOutranCheckpoint": ReasonNoCheckpoint,
+	"PodRejected":            ReasonLoadFailed,
+	"QuotaExceeded":          ReasonPodsCannotStart,
+	"ReplicaFailure":         ReasonPodsCannotStart,
+}
+
+// storedReason returns the reason for a code that was read from a Lease.
+func storedReason(code string) checkpoint.Reason {
+	if reason, found := formerReasons[code]; found {
+		return reason
+	}
+	return checkpoint.Reason(code)
+}
