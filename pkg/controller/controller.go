@@ -188,7 +188,7 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 			Agents: parts.Agents, Checker: parts.Checker, Kubernetes: core, Haptic: haptic,
 			TemplateClient:  haptic.HapticV1alpha1().HAProxyTemplateConfigs(options.Namespace),
 			Templates:       &replica.TemplateWatch{Changed: wakeup.New()},
-			Events:          status.NewEventWriter(core.CoreV1(), metrics.Events),
+			Events:          status.NewEventWriter(core.CoreV1()),
 			Health:          health.New(),
 			Metrics:         metrics,
 			ElectionMetrics: election.NewMetrics(electionRegistry),

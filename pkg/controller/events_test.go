@@ -10,7 +10,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -30,7 +29,7 @@ func TestEventWriter_AlarmSurvivesFlood(t *testing.T) {
 		in.set(version(1))
 		template := in.template()
 		in.server.Hooks(fakeapi.Hooks{Before: func(context.Context, fakeapi.Call) error { return apierrors.NewServiceUnavailable("no leader") }})
-		w := status.NewEventWriter(kubernetes.NewForConfigOrDie(in.server.Config("c1")).CoreV1(), status.NewMetrics(prometheus.NewRegistry()).Events)
+		w := status.NewEventWriter(kubernetes.NewForConfigOrDie(in.server.Config("c1")).CoreV1())
 		go w.Run(t.Context())
 		for n := range status.MaxWaitingEvents + 100 {
 			name := fmt.Sprint("tenant-", n)

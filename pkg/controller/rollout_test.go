@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/prometheus/client_golang/prometheus/testutil"
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -80,9 +79,6 @@ func TestCanary_RejectsHarmfulTemplate(t *testing.T) {
 				s.expectCondition(v1alpha1.ConditionReady, "False CanaryFailed", "pod p1", `probe "ready"`)
 				s.expectCondition(v1alpha1.ConditionValidated, "False CanaryFailed", "responded with 503", v1alpha1.AnnotationOverride)
 				s.expectEarlierRevisions("template (CanaryFailed)")
-				if got := testutil.ToFloat64(s.leader.metrics.CanaryRejected); got != 1 {
-					t.Errorf("the gauge is %v, want 1", got)
-				}
 				s.restart()
 				if after := s.intent(); after.PlanID != before.PlanID || len(after.RejectedCanaries) != 1 {
 					t.Errorf("the intent is %+v, want plan %s and one rejection", after, before.PlanID)

@@ -18,7 +18,7 @@ import (
 func TestMetrics_CountFailingPods(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	metrics := status.NewMetrics(registry)
-	reporter := status.NewReporter(status.ReporterConfig{Metrics: metrics, Events: status.NewEventWriter(nil, metrics.Events), Template: &v1alpha1.HAProxyTemplateConfig{}})
+	reporter := status.NewReporter(status.ReporterConfig{Metrics: metrics, Events: status.NewEventWriter(nil), Template: &v1alpha1.HAProxyTemplateConfig{}})
 	w := newObserver(reporter)
 	w.fleetReporter = status.NewFleetReporter(status.FleetConfig{}, 0)
 	w.publisher = publish.New(publish.Settings{}, publish.Clients{}, nil, nil, publish.NewMetrics(registry))

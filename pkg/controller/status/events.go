@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/time/rate"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -54,9 +53,8 @@ var eventBackoff = backoff.Exponential{Initial: 2 * time.Second, Max: time.Minut
 // client-go's recorders do not guarantee that. They drop an event after one error response, such as
 // a 503, and when their queue is full, whatever the event is about.
 type EventWriter struct {
-	client  typedcorev1.EventsGetter
-	results *prometheus.CounterVec
-	wake    wakeup.Signal
+	client typedcorev1.EventsGetter
+	wake   wakeup.Signal
 
 	mu       sync.Mutex
 	limiters *lru.Cache
@@ -79,9 +77,9 @@ type waitingEvent struct {
 	failures  int
 }
 
-// NewEventWriter returns a writer that counts the outcome of each attempt in results.
-func NewEventWriter(client typedcorev1.EventsGetter, results *prometheus.CounterVec) *EventWriter {
-	return &EventWriter{client: client, results: results, wake: wakeup.New(), limiters: lru.New(maxLimiters)}
+// NewEventWriter returns a writer that only queues events until Run is called.
+func NewEventWriter(client typedcorev1.EventsGetter) *EventWriter {
+	return &EventWriter{client: client, wake: wakeup.New(), limiters: lru.New(maxLimiters)}
 }
 
 // Event queues an event without blocking.
@@ -106,7 +104,7 @@ func (w *EventWriter) Event(object runtime.Object, kind, reason, message string)
 		return
 	}
 	if len(w.waiting) >= MaxWaitingEvents && !e.hasPriority() {
-		w.results.WithLabelValues("dropped").Inc()
+		klog.Background().Info("Dropped an event because too many are waiting", "event", reason, "object", klog.KRef(about.Namespace, about.Name))
 		return
 	}
 	limiter, known := w.limiters.Get(e.key)
@@ -163,22 +161,20 @@ func (w *EventWriter) write(ctx context.Context, e *waitingEvent) {
 	callCtx, cancel := context.WithTimeout(ctx, WriteTimeout)
 	defer cancel()
 	_, err := w.client.Events(e.Namespace).Create(callCtx, e.Event, metav1.CreateOptions{})
-	logger := klog.LoggerWithValues(klog.FromContext(ctx), "event", e.Reason, "object", klog.KRef(e.Namespace, e.InvolvedObject.Name))
-	switch {
-	case err == nil || apierrors.IsAlreadyExists(err):
-		w.results.WithLabelValues("stored").Inc()
-	case ctx.Err() != nil:
-	case apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || apierrors.IsNotFound(err):
-		w.results.WithLabelValues("refused").Inc()
-		logger.Error(err, "Could not store an event, giving up")
-	default:
-		w.results.WithLabelValues("failed").Inc()
-		logger.V(2).Info("Could not store an event, will retry", "err", err)
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		e.due = time.Now().Add(eventBackoff.Delay(e.failures + 1))
-		e.throttled = false
-		e.failures++
-		w.waiting = append(w.waiting, e)
+	stored := err == nil || apierrors.IsAlreadyExists(err)
+	if stored || ctx.Err() != nil {
+		return
 	}
+	logger := klog.LoggerWithValues(klog.FromContext(ctx), "event", e.Reason, "object", klog.KRef(e.Namespace, e.InvolvedObject.Name))
+	if apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || apierrors.IsNotFound(err) {
+		logger.Error(err, "Could not store an event, giving up")
+		return
+	}
+	logger.V(2).Info("Could not store an event, will retry", "err", err)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	e.due = time.Now().Add(eventBackoff.Delay(e.failures + 1))
+	e.throttled = false
+	e.failures++
+	w.waiting = append(w.waiting, e)
 }

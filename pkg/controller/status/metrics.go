@@ -10,18 +10,16 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
 // Metrics are the controller's metrics about rendering and deployment.
 type Metrics struct {
-	Renders, Events, Deployments   *prometheus.CounterVec
+	Renders, Deployments           *prometheus.CounterVec
 	RenderSeconds                  prometheus.Histogram
 	Blocked, Pods, Failing         prometheus.Gauge
 	Held, Problems                 *prometheus.GaugeVec
 	Canaries                       *prometheus.CounterVec
-	CanaryRejected                 prometheus.Gauge
 	CapacityUsed, OmittedEndpoints prometheus.Gauge
 }
 
@@ -40,7 +38,6 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	}
 	return &Metrics{
 		Renders:     counter("renders_total", "Number of batches that the leader has tried, by outcome: accepted or failed."),
-		Events:      counter("events_total", "Number of attempts to create an event, by outcome: stored, failed (will be retried), refused (permanent error) or dropped (queue full)."),
 		Deployments: counter("deployments_total", "Number of attempts to apply an output to a pod, by outcome: served, noop (the pod already ran it), scheduled (the reload was deferred), rejected or failed."),
 		RenderSeconds: in.NewHistogram(prometheus.HistogramOpts{
 			Namespace: "holdfast", Subsystem: "controller", Name: "render_duration_seconds",
@@ -48,7 +45,6 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Buckets: prometheus.ExponentialBuckets(0.005, 2, 13),
 		}),
 		Canaries:         counter("canaries_total", "Number of canaries of new template revisions, by outcome: passed, rejected, undecided (no result) or not_started. The last two are retried."),
-		CanaryRejected:   gauge("canary_rejected", "1 while the newest template revision is rejected because its canary failed, otherwise 0."),
 		CapacityUsed:     gauge("capacity_used_ratio", "Stored size of the deployed output's checkpoint as a fraction of the size limit. New routes are refused from 0.9. Only the leader reports it."),
 		OmittedEndpoints: gauge("omitted_endpoints", "Number of endpoints that get no requests because their namespace exceeds its limit. Only the leader reports it."),
 		Blocked:          gauge("render_blocked", "1 while the leader can render neither the newest nor the proven inputs, otherwise 0."),
@@ -71,7 +67,6 @@ func (m *Metrics) ObserveRender(outcome build.Outcome, took time.Duration) {
 
 func (m *Metrics) observeState(s State) {
 	m.Blocked.Set(gaugeValue(s.Blocked != nil))
-	m.CanaryRejected.Set(gaugeValue(s.CanaryPhase == core.CanaryRejected))
 	m.Held.Reset()
 	for _, h := range s.HeldChanges {
 		resource, _, _ := strings.Cut(h.Input, " ")
@@ -96,7 +91,6 @@ func gaugeValue(b bool) float64 {
 // reset clears the gauges that only a leader reports.
 func (m *Metrics) reset() {
 	m.Blocked.Set(0)
-	m.CanaryRejected.Set(0)
 	m.CapacityUsed.Set(0)
 	m.OmittedEndpoints.Set(0)
 	m.Pods.Set(0)
