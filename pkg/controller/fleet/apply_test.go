@@ -211,7 +211,7 @@ func TestApply_FailsForWrongPodUID(t *testing.T) {
 		a.With(func() { a.State.PodUID = "new-uid" })
 		synctest.Wait()
 		stale := &member{pod: Pod{Name: "a", UID: "old-uid", Address: a.pod.Address}}
-		_, err := d.applyOutput(t.Context(), stale, stale.pod, rendered(t, 1, "one"), nil)
+		_, err := d.applyOutput(t.Context(), &podWorker{member: stale}, stale.pod, rendered(t, 1, "one"), nil)
 		if err == nil || !strings.Contains(err.Error(), string(api.ReasonWrongPod)) {
 			t.Errorf("applyOutput() error = %v, want %s", err, api.ReasonWrongPod)
 		}

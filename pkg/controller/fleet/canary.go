@@ -197,11 +197,11 @@ func (f *Fleet) endCanary() {
 
 // isOvertaken reports whether the term's first receipt is newer than the decision to run a canary. The canary's
 // output may then lack routes or certificates that are served now. state is that of the canary pod.
-func (f *Fleet) isOvertaken(run *canaryRun, m *member, state *api.State) bool {
+func (f *Fleet) isOvertaken(run *canaryRun, w *podWorker, state *api.State) bool {
 	if run.afterReceipt {
 		return false
 	}
-	f.noteEarlierResults(m, run.Output, state)
+	f.noteEarlierResults(w, run.Output, state)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.lastLoaded > 0
@@ -241,36 +241,36 @@ func (f *Fleet) takeCanary(m *member) *canaryRun {
 
 // runCanary applies a canary and stores its result. Only the pod's worker calls it, so the pod has no
 // other apply of this term in flight. rejected is the deployed output if the pod has just rejected it, and otherwise nil.
-func (f *Fleet) runCanary(ctx context.Context, m *member, pod Pod, run *canaryRun, rejected *Prepared) {
-	m.lastState = nil
-	result := f.applyCanary(ctx, m, pod, run)
+func (f *Fleet) runCanary(ctx context.Context, w *podWorker, pod Pod, run *canaryRun, rejected *Prepared) {
+	w.lastState = nil
+	result := f.applyCanary(ctx, w, pod, run)
 	if result.Outcome == fencing.CanaryNotStarted && run.afterSchedule {
 		// The agent runs a scheduled reload before a canary. If that reload fails, the pod's state changes, and it refuses
 		// the canary. Try again now, because the next sync would schedule the same reload again.
-		result = f.applyCanary(ctx, m, pod, run)
+		result = f.applyCanary(ctx, w, pod, run)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	result.Version = m.version
-	result.PodDeleted = ctx.Err() != nil || m.pod.Terminating
+	result.Version = w.version
+	result.PodDeleted = ctx.Err() != nil || w.member.pod.Terminating
 	// A pod that cannot load the output that it should be running is itself at fault.
 	failedControl := result.Outcome == fencing.CanaryRejected && f.deployed != nil && f.deployed.OutputID() == run.Output.OutputID()
 	if result.Outcome == fencing.CanaryNotStarted || result.Outcome == fencing.CanaryUndecided || failedControl {
-		m.inconclusiveCanaries++
+		w.member.inconclusiveCanaries++
 	}
 	if result.Outcome == fencing.CanaryNotStarted || run.reverted {
-		m.output = rejected // the pod has not changed, so a rejected output still waits for its retry
+		w.member.output = rejected // the pod has not changed, so a rejected output still waits for its retry
 	}
 	f.finishCanary(run, result)
 }
 
 // applyCanary sends the canary once. Every attempt can harm traffic, so only the caller decides to repeat it.
-func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, run *canaryRun) fencing.CanaryResult {
+func (f *Fleet) applyCanary(ctx context.Context, w *podWorker, pod Pod, run *canaryRun) fencing.CanaryResult {
 	state, err := f.stateForCanary(ctx, pod)
 	if err != nil {
 		return notStarted(err)
 	}
-	if f.isOvertaken(run, m, state) {
+	if f.isOvertaken(run, w, state) {
 		return notStarted(errors.New("a pod has loaded the intended output in the meantime"))
 	}
 	o := run.Output
@@ -286,8 +286,8 @@ func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, run *canary
 	request := f.newApplyRequest(o, state, f.CurrentEpoch(applyCtx))
 	request.Manifest.Canary = &api.Canary{Probes: run.Probes}
 	run.afterSchedule = state.ReloadPendingAt != nil
-	m.version = state.HAProxy.Version
-	m.minSequence = o.Sequence + 1
+	w.version = state.HAProxy.Version
+	w.minSequence = o.Sequence + 1
 	response, err := f.sendApply(applyCtx, target, request)
 	if err == nil {
 		run.reverted = !response.OK && response.InvariantViolation == ""
@@ -317,7 +317,7 @@ func (f *Fleet) applyCanary(ctx context.Context, m *member, pod Pod, run *canary
 	case isStatusError(err) && after.HAProxy == state.HAProxy && after.AppliedToken == state.AppliedToken:
 		return notStarted(err) // the agent failed before the reload, for example on a full disk
 	}
-	m.needsApply = true // the request may still arrive
+	w.needsApply = true // the request may still arrive
 	return fencing.CanaryResult{Outcome: fencing.CanaryUndecided, Detail: DescribeError(err)}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
 const (
@@ -49,24 +50,55 @@ type announcement struct {
 	retryAt       time.Time
 }
 
+// podWorker is the state of the goroutine that syncs one pod. No other goroutine uses it, so it needs no lock.
+type podWorker struct {
+	// member is shared, so its fields require Fleet.mu.
+	member *member
+	wake   wakeup.Signal
+
+	announcement announcement
+	// unconfirmed are the outputs that the pod may have received, but has neither confirmed nor rejected, oldest first.
+	unconfirmed []*Prepared
+	// version is the HAProxy version in the pod's last state.
+	version string
+	// lastState is the pod's predicted state after the last apply, or nil if the state must be
+	// read.
+	lastState *api.State
+	// verifiedAt is when the agent last verified all files. Runtime operations verify only the files
+	// that they change, so they do not postpone the next drift check.
+	verifiedAt time.Time
+	// check is the drift check whose result has not been used yet, or nil.
+	check *driftCheck
+	// repairAttempted is true if the output was applied again because the pod reported an
+	// invariant violation.
+	repairAttempted bool
+	// minSequence is the lowest render sequence that the pod still accepts after a canary.
+	minSequence uint64
+	// needsApply forces an apply even if the pod runs the output. The apply raises the pod's token above that of a
+	// canary request that got no response, so the pod rejects that request if it arrives late.
+	needsApply bool
+}
+
 // runPodWorker keeps one pod on the deployed output until ctx is canceled.
-func (f *Fleet) runPodWorker(ctx context.Context, m *member) {
+func (f *Fleet) runPodWorker(ctx context.Context, w *podWorker) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-m.wake:
+		case <-w.wake:
 		case <-timer.C:
 		}
-		timer.Reset(f.syncPod(ctx, m))
+		timer.Reset(f.syncPod(ctx, w))
 	}
 }
 
 // syncPod announces the epoch to one pod and applies the deployed output if necessary. It returns
 // the time until the pod needs to be synced again.
-func (f *Fleet) syncPod(ctx context.Context, m *member) time.Duration {
+func (f *Fleet) syncPod(ctx context.Context, w *podWorker) time.Duration {
+	m := w.member
+
 	// 1. Announce the epoch before any apply, so that the pod rejects requests from earlier terms.
 	//    This is best effort, because an apply carries the epoch too.
 	f.mu.Lock()
@@ -75,11 +107,11 @@ func (f *Fleet) syncPod(ctx context.Context, m *member) time.Duration {
 	m.changed = false
 	f.mu.Unlock()
 	if changed {
-		m.announcement = announcement{}
-		m.lastState = nil
-		m.cancelDriftCheck()
+		w.announcement = announcement{}
+		w.lastState = nil
+		w.cancelDriftCheck()
 	}
-	delay := f.ensureAnnounced(ctx, m, pod)
+	delay := f.ensureAnnounced(ctx, w, pod)
 
 	// 2. Run a canary that is due. Otherwise use the latest deployed output and skip any earlier ones.
 	f.mu.Lock()
@@ -92,11 +124,11 @@ func (f *Fleet) syncPod(ctx context.Context, m *member) time.Duration {
 	}
 	run := f.takeCanary(m)
 	held := f.holdsCanary(pod)
-	settled := m.confirmed && !changed && !m.needsApply
+	settled := m.confirmed && !changed && !w.needsApply
 	f.mu.Unlock()
 	if run != nil {
-		m.cancelDriftCheck()
-		f.runCanary(ctx, m, pod, run, rejected)
+		w.cancelDriftCheck()
+		f.runCanary(ctx, w, pod, run, rejected)
 		return delay
 	}
 	if o == nil || held {
@@ -106,16 +138,16 @@ func (f *Fleet) syncPod(ctx context.Context, m *member) time.Duration {
 	// 3. Check a pod that has a receipt for drift, in the background. Any other pod is read again when its retry is due.
 	var checked *driftCheck
 	if settled {
-		checked, wait = f.syncDriftCheck(ctx, m, pod)
+		checked, wait = f.syncDriftCheck(ctx, w, pod)
 	} else {
-		m.cancelDriftCheck()
+		w.cancelDriftCheck()
 	}
 	if !outdated && wait > 0 {
 		return min(delay, wait)
 	}
 
 	// 4. Apply the output if the pod does not run it.
-	result, err := f.applyOutput(ctx, m, pod, o, checked)
+	result, err := f.applyOutput(ctx, w, pod, o, checked)
 	if errors.Is(err, errDrained) || errors.Is(err, errWithdrawn) {
 		return f.settings.DriftInterval // not a failure of the pod, so there is nothing to report
 	}
@@ -127,7 +159,7 @@ func (f *Fleet) syncPod(ctx context.Context, m *member) time.Duration {
 		f.mu.Unlock()
 		return 0 // the pod was removed or the term ended, so discard the result
 	}
-	report, wait := f.recordResult(m, Report{Pod: pod, Output: o}, result, err)
+	report, wait := f.recordResult(w, Report{Pod: pod, Output: o}, result, err)
 	f.deps.Sink.OnReport(report)
 	f.updateProgress()
 	f.mu.Unlock()
@@ -138,8 +170,8 @@ func (f *Fleet) syncPod(ctx context.Context, m *member) time.Duration {
 // ensureAnnounced announces the epoch unless the pod has already accepted it. If the pod reports a
 // floor, it raises the term's epoch. It returns the time until the next announcement may be
 // needed.
-func (f *Fleet) ensureAnnounced(ctx context.Context, m *member, pod Pod) time.Duration {
-	a := &m.announcement
+func (f *Fleet) ensureAnnounced(ctx context.Context, w *podWorker, pod Pod) time.Duration {
+	a := &w.announcement
 	for range maxAttempts {
 		epoch := f.CurrentEpoch(ctx)
 		if a.acceptedEpoch == epoch {
@@ -168,20 +200,24 @@ func (f *Fleet) ensureAnnounced(ctx context.Context, m *member, pod Pod) time.Du
 
 // applyOutput makes one pod run the output. The result holds either a receipt or the time of a
 // scheduled reload. checked is a drift check that has just read the pod, or nil.
-func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared, checked *driftCheck) (applyResult, error) {
+func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepared, checked *driftCheck) (applyResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.settings.Timeout)
 	defer cancel()
 	target := f.target(pod)
+	f.mu.Lock()
+	previous := w.member.output
+	wasScheduled := w.member.scheduled
+	f.mu.Unlock()
 	// When moving to a new output, reuse the state from the last sync to save a request.
 	// Retries of the same output always read the state.
-	state := m.lastState
-	m.lastState = nil
+	state := w.lastState
+	w.lastState = nil
 	switch {
 	case checked != nil && checked.err != nil:
 		return applyResult{}, checked.err
 	case checked != nil:
 		state = checked.state
-	case m.output == o:
+	case previous == o:
 		state = nil
 	}
 	var lastErr error
@@ -190,31 +226,31 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 		// 1. The pod may already have the output, from an earlier term or from an apply whose
 		//    response was lost.
 		if state == nil {
-			m.cancelDriftCheck() // this read verifies everything
+			w.cancelDriftCheck() // this read verifies everything
 			var err error
 			if state, err = f.deps.Agents.State(ctx, target, verifiedState); err != nil {
 				return applyResult{}, errors.Join(lastErr, err)
 			}
-			m.verifiedAt = time.Now()
-			f.noteEarlierResults(m, o, state)
-			f.noteState(m, state)
+			w.verifiedAt = time.Now()
+			f.noteEarlierResults(w, o, state)
+			f.noteState(w, state)
 		}
-		m.noteUnconfirmed(o)
+		w.noteUnconfirmed(o)
 		applied, found, err := o.resultFromState(pod, state)
 		// A pod of a deleted template changes its owner only through an apply, even if it already
 		// runs the output.
-		found = found && !m.needsApply && (!isTakeover(state, target) || applied.isScheduled())
+		found = found && !w.needsApply && (!isTakeover(state, target) || applied.isScheduled())
 		violated := found && !applied.isScheduled() && state.InvariantViolation != ""
 		switch {
 		case found && !violated:
-			m.repairAttempted = false
+			w.repairAttempted = false
 			if err == nil && !applied.isScheduled() && !areMany(state.OldWorkers) {
-				m.lastState = state
+				w.lastState = state
 			}
 			return applied, err
-		case violated && m.repairAttempted:
+		case violated && w.repairAttempted:
 			return applyResult{}, fmt.Errorf("%w %q", errInvariantViolated, state.InvariantViolation)
-		case m.output == o && m.scheduled, lastErr != nil:
+		case previous == o && wasScheduled, lastErr != nil:
 			if refusal := o.rejectionFromState(state, before); refusal != nil {
 				return applyResult{}, refusal
 			}
@@ -222,7 +258,7 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 		if f.isWithdrawn(o) {
 			return applyResult{}, errWithdrawn
 		}
-		m.repairAttempted = m.repairAttempted || violated
+		w.repairAttempted = w.repairAttempted || violated
 
 		// 2. Apply the output. The agent treats the request as a compare-and-swap on its state.
 		if err := o.checkStreams(state); err != nil {
@@ -232,24 +268,24 @@ func (f *Fleet) applyOutput(ctx context.Context, m *member, pod Pod, o *Prepared
 			return applyResult{}, err
 		}
 		request := f.newApplyRequest(o, state, f.CurrentEpoch(ctx))
-		request.Manifest.Token.RenderSeq = max(o.Sequence, m.minSequence)
-		request.Patch = o.patchFor(state, m.output)
-		f.addInPlaceOps(ctx, target, state, m.output, o, &request.Manifest)
-		if m.check != nil {
-			m.check.overlapped = true
+		request.Manifest.Token.RenderSeq = max(o.Sequence, w.minSequence)
+		request.Patch = o.patchFor(state, previous)
+		f.addInPlaceOps(ctx, target, state, previous, o, &request.Manifest)
+		if w.check != nil {
+			w.check.overlapped = true
 		}
 		response, err := f.sendApply(ctx, target, request)
 		if err == nil {
-			m.needsApply = false
+			w.needsApply = false
 			if response.Mode != api.OutcomeRuntime {
-				m.verifiedAt = time.Now()
+				w.verifiedAt = time.Now()
 			}
 			applied, err := o.parseResponse(pod, response)
 			if err == nil && !applied.isScheduled() {
-				m.lastState = o.stateAfter(state, response)
-				m.lastState.TemplateUID = target.TemplateUID
+				w.lastState = o.stateAfter(state, response)
+				w.lastState.TemplateUID = target.TemplateUID
 				if response.Mode == api.OutcomeReload {
-					m.predictOldWorker()
+					w.predictOldWorker()
 				}
 			}
 			return applied, err
@@ -329,9 +365,10 @@ func (f *Fleet) shouldRetryApply(ctx context.Context, err error, epoch uint64) b
 	return false
 }
 
-// recordResult stores the result of an attempt in m. It returns the completed report and the time
+// recordResult stores the result of an attempt. It returns the completed report and the time
 // until the next sync. The caller must hold f.mu.
-func (f *Fleet) recordResult(m *member, report Report, result applyResult, err error) (Report, time.Duration) {
+func (f *Fleet) recordResult(w *podWorker, report Report, result applyResult, err error) (Report, time.Duration) {
+	m := w.member
 	isRetry := m.output == report.Output
 	m.output = report.Output
 	m.confirmed = err == nil && !result.isScheduled()
@@ -345,7 +382,7 @@ func (f *Fleet) recordResult(m *member, report Report, result applyResult, err e
 	_, report.Rejected = errors.AsType[*rejectedError](err)
 	m.responded = err == nil || report.Rejected || errors.Is(err, errInvariantViolated)
 	if !m.scheduled && !lacksEndpoints(err) {
-		f.noteResult(m, report.Output, err)
+		f.noteResult(w, report.Output, err)
 	}
 	var delay time.Duration
 	switch {
@@ -353,7 +390,7 @@ func (f *Fleet) recordResult(m *member, report Report, result applyResult, err e
 		m.failures = 0
 		m.lastGood = &report.Entry
 		f.endDrift(report.Pod.UID)
-		delay = f.untilDriftCheck(m)
+		delay = f.untilDriftCheck(w)
 	case m.scheduled:
 		delay = nextFollowUp(time.Until(result.loadsAt))
 	default:

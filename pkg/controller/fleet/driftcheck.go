@@ -23,39 +23,39 @@ type driftCheck struct {
 
 // syncDriftCheck starts a drift check that is due, or collects a finished one. It returns the time until the pod
 // must be synced, and the check if that sync can use its result.
-func (f *Fleet) syncDriftCheck(ctx context.Context, m *member, pod Pod) (*driftCheck, time.Duration) {
-	if check := m.takeFinishedCheck(); check != nil {
+func (f *Fleet) syncDriftCheck(ctx context.Context, w *podWorker, pod Pod) (*driftCheck, time.Duration) {
+	if check := w.takeFinishedCheck(); check != nil {
 		if check.err == nil {
-			m.verifiedAt = laterOf(m.verifiedAt, check.verifiedAt)
+			w.verifiedAt = laterOf(w.verifiedAt, check.verifiedAt)
 		}
 		switch {
 		case !check.overlapped && check.err != nil:
 			return check, 0
-		case !check.overlapped, check.sawLastApply(m.lastState):
-			f.noteState(m, check.state)
+		case !check.overlapped, check.sawLastApply(w.lastState):
+			f.noteState(w, check.state)
 			return check, 0
-		case !check.foundNothing() || m.lastState == nil:
-			m.lastState = nil // An apply may have repaired the pod since, so read it again.
+		case !check.foundNothing() || w.lastState == nil:
+			w.lastState = nil // An apply may have repaired the pod since, so read it again.
 			return nil, 0
 		}
 		// The check passed, but its state is older than the last receipt.
-		f.noteState(m, check.state)
+		f.noteState(w, check.state)
 	}
-	wait := f.untilDriftCheck(m)
+	wait := f.untilDriftCheck(w)
 	if wait > 0 {
 		return nil, wait
 	}
-	f.startDriftCheck(ctx, m, pod)
+	f.startDriftCheck(ctx, w, pod)
 	return nil, f.settings.DriftInterval
 }
 
 // untilDriftCheck returns the time until the next drift check must start, so that it ends one interval after the
 // last verification.
-func (f *Fleet) untilDriftCheck(m *member) time.Duration {
-	if m.check != nil {
+func (f *Fleet) untilDriftCheck(w *podWorker) time.Duration {
+	if w.check != nil {
 		return f.settings.DriftInterval // the end of the check wakes the worker
 	}
-	return time.Until(m.verifiedAt.Add(f.settings.DriftInterval - f.driftSpread()))
+	return time.Until(w.verifiedAt.Add(f.settings.DriftInterval - f.driftSpread()))
 }
 
 // driftSpread returns the time over which an agent spreads one drift check.
@@ -63,29 +63,30 @@ func (f *Fleet) driftSpread() time.Duration {
 	return min(f.settings.DriftInterval/2, api.MaxSpread)
 }
 
-func (f *Fleet) startDriftCheck(ctx context.Context, m *member, pod Pod) {
+func (f *Fleet) startDriftCheck(ctx context.Context, w *podWorker, pod Pod) {
 	options := verifiedState
 	options.Spread = f.driftSpread()
 	ctx, cancel := context.WithTimeout(ctx, f.driftSpread()+f.settings.Timeout)
 	check := &driftCheck{cancel: cancel, done: make(chan struct{})}
-	m.check = check
+	w.check = check
+	wake := w.wake
 	f.workers.Go(func() {
 		defer cancel()
 		began := time.Now()
 		check.state, check.err = f.deps.Agents.State(ctx, f.target(pod), options)
 		check.verifiedAt = began.Add(min(time.Since(began), options.Spread))
 		close(check.done)
-		m.wake.Raise()
+		wake.Raise()
 	})
 }
 
 // noteState records what a verified state says about the pod, apart from its output.
-func (f *Fleet) noteState(m *member, state *api.State) {
-	m.version = state.HAProxy.Version
+func (f *Fleet) noteState(w *podWorker, state *api.State) {
+	w.version = state.HAProxy.Version
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.noteDrift(m, state)
-	f.noteOldWorkers(m, state)
+	f.noteDrift(w.member, state)
+	f.noteOldWorkers(w.member, state)
 }
 
 // sawLastApply reports whether the check's state is at least as new as predicted, the state after the last apply.
@@ -98,14 +99,14 @@ func (c *driftCheck) foundNothing() bool {
 }
 
 // takeFinishedCheck removes and returns the pod's drift check if it has finished.
-func (m *member) takeFinishedCheck() *driftCheck {
-	check := m.check
+func (w *podWorker) takeFinishedCheck() *driftCheck {
+	check := w.check
 	if check == nil {
 		return nil
 	}
 	select {
 	case <-check.done:
-		m.check = nil
+		w.check = nil
 		return check
 	default:
 		return nil
@@ -113,9 +114,9 @@ func (m *member) takeFinishedCheck() *driftCheck {
 }
 
 // cancelDriftCheck discards the pod's drift check, if there is one.
-func (m *member) cancelDriftCheck() {
-	if m.check != nil {
-		m.check.cancel()
-		m.check = nil
+func (w *podWorker) cancelDriftCheck() {
+	if w.check != nil {
+		w.check.cancel()
+		w.check = nil
 	}
 }

@@ -81,7 +81,7 @@ type Fleet struct {
 	draining bool
 }
 
-// member is the state of one pod and its worker goroutine.
+// member is what the Fleet knows about one pod. Fleet.mu guards all of its fields.
 type member struct {
 	// ctx is canceled when the pod is removed or the term ends.
 	ctx    context.Context
@@ -91,9 +91,8 @@ type member struct {
 	// discoveredAt is when this term first discovered the pod.
 	discoveredAt time.Time
 
-	// Fleet.mu guards the fields in this group. changed is true if the pod restarted or got a new
-	// address, which invalidates everything known about it.
-	pod     Pod
+	pod Pod
+	// changed is true if the pod restarted or got a new address, which invalidates everything known about it.
 	changed bool
 	// statusSeenAt is when this term first saw pod.Status.
 	statusSeenAt time.Time
@@ -123,30 +122,8 @@ type member struct {
 	// nextSync is when the pod should be read again.
 	nextSync time.Time
 	start    podStart
-
-	// Only the pod's worker goroutine accesses the fields in this group.
-	announcement announcement
-	// unconfirmed are the outputs that the pod may have received, but has neither confirmed nor rejected, oldest first.
-	unconfirmed []*Prepared
-	// version is the HAProxy version in the pod's last state.
-	version  string
+	// lastGood is the pod's last receipt, or nil.
 	lastGood *checkpoint.PodEntry
-	// lastState is the pod's predicted state after the last apply, or nil if the state must be
-	// read.
-	lastState *api.State
-	// verifiedAt is when the agent last verified all files. Runtime operations verify only the files
-	// that they change, so they do not postpone the next drift check.
-	verifiedAt time.Time
-	// check is the drift check whose result has not been used yet, or nil.
-	check *driftCheck
-	// repairAttempted is true if the output was applied again because the pod reported an
-	// invariant violation.
-	repairAttempted bool
-	// minSequence is the lowest render sequence that the pod still accepts after a canary.
-	minSequence uint64
-	// needsApply forces an apply even if the pod runs the output. The apply raises the pod's token above that of a
-	// canary request that got no response, so the pod rejects that request if it arrives late.
-	needsApply bool
 }
 
 // notReadyFor returns how long the pod has been marked not Ready. The term's own observation is a
@@ -320,7 +297,9 @@ func (f *Fleet) SyncMembers(ctx context.Context) (excluded []string) {
 			}
 			changed = true
 			if !f.settings.ReadOnly {
-				f.workers.Go(func() { f.runPodWorker(m.ctx, m) })
+				podCtx := m.ctx
+				worker := &podWorker{member: m, wake: m.wake}
+				f.workers.Go(func() { f.runPodWorker(podCtx, worker) })
 			}
 		case m.pod != pod:
 			if !m.pod.sameAgent(pod) {

@@ -26,11 +26,11 @@ func areMany(old *api.OldWorkers) bool { return old != nil && 2*old.Count >= old
 
 // predictOldWorker adds the worker that a reload has replaced to the pod's predicted state. That worker may
 // have exited, so a high count discards the prediction, and the next apply reads the real state.
-func (m *member) predictOldWorker() {
-	if old := m.lastState.OldWorkers; old != nil {
-		m.lastState.OldWorkers = &api.OldWorkers{Count: old.Count + 1, Limit: old.Limit}
+func (w *podWorker) predictOldWorker() {
+	if old := w.lastState.OldWorkers; old != nil {
+		w.lastState.OldWorkers = &api.OldWorkers{Count: old.Count + 1, Limit: old.Limit}
 	}
-	if areMany(m.lastState.OldWorkers) {
-		m.lastState = nil
+	if areMany(w.lastState.OldWorkers) {
+		w.lastState = nil
 	}
 }

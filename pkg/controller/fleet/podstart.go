@@ -110,12 +110,13 @@ func (f *Fleet) LaunchStart(ctx context.Context, s Start) bool {
 		return false
 	}
 	m.start.began = time.Now()
+	podCtx := m.ctx
 	f.mu.Unlock()
 	f.workers.Go(func() {
-		err := f.startPod(m.ctx, s)
+		err := f.startPod(podCtx, s)
 		f.applies.Release(1)
 		var ended podStart
-		if m.ctx.Err() == nil {
+		if podCtx.Err() == nil {
 			ended.refusal = f.handleStartResult(ctx, s, err)
 			ended.retryAfter = time.Now().Add(s.Done(ended.refusal))
 		}

@@ -45,26 +45,27 @@ const maxFailedApplies = 3
 
 // noteResult updates the pod's PodResult after it has loaded an output, or has failed to with err. The
 // caller must hold f.mu.
-func (f *Fleet) noteResult(m *member, o *Prepared, err error) {
+func (f *Fleet) noteResult(w *podWorker, o *Prepared, err error) {
+	m := w.member
 	before := m.result
 	rejected, isRejection := errors.AsType[*rejectedError](err)
 	responded := err == nil || isRejection
 	m.failedApplies++
 	if responded {
 		m.failedApplies = 0
-		m.unconfirmed = slices.DeleteFunc(m.unconfirmed, func(sent *Prepared) bool { return sent == o })
+		w.unconfirmed = slices.DeleteFunc(w.unconfirmed, func(sent *Prepared) bool { return sent == o })
 	}
 	if responded || m.failedApplies >= maxFailedApplies || errors.Is(err, context.DeadlineExceeded) {
 		m.result.Answered = max(m.result.Answered, o.Sequence)
 	}
 	if err == nil {
 		m.result.Loaded = o.Sequence
-		m.unconfirmed = slices.DeleteFunc(m.unconfirmed, func(sent *Prepared) bool { return sent.Sequence < o.Sequence })
+		w.unconfirmed = slices.DeleteFunc(w.unconfirmed, func(sent *Prepared) bool { return sent.Sequence < o.Sequence })
 		m.progress.meet(o)
 		f.lastLoaded = max(f.lastLoaded, o.Sequence)
 	} else if isRejection && rejected.detail.Stage == api.StageReload {
 		m.result.Rejected = o.Sequence
-		m.result.Version = m.version
+		m.result.Version = w.version
 		m.result.Message = textutil.Truncate(o.redact(rejected.detail.Message), maxErrorBytes)
 	}
 	if m.result != before {
@@ -77,34 +78,35 @@ func (m *member) hasRejectedOutput() bool {
 	return m.output != nil && !m.confirmed && !m.scheduled && m.result.Rejected == m.output.Sequence
 }
 
-// maxUnconfirmed bounds member.unconfirmed. A few are enough, because the pod's state is read before each is added.
+// maxUnconfirmed bounds podWorker.unconfirmed. A few are enough, because the pod's state is read before each is added.
 const maxUnconfirmed = 3
 
 // noteUnconfirmed notes that the pod may load an output from now on.
-func (m *member) noteUnconfirmed(o *Prepared) {
-	if slices.Contains(m.unconfirmed, o) {
+func (w *podWorker) noteUnconfirmed(o *Prepared) {
+	if slices.Contains(w.unconfirmed, o) {
 		return
 	}
-	if len(m.unconfirmed) == maxUnconfirmed {
-		m.unconfirmed = slices.Delete(m.unconfirmed, 0, 1)
+	if len(w.unconfirmed) == maxUnconfirmed {
+		w.unconfirmed = slices.Delete(w.unconfirmed, 0, 1)
 	}
-	m.unconfirmed = append(m.unconfirmed, o)
+	w.unconfirmed = append(w.unconfirmed, o)
 }
 
 // noteEarlierResults reads from a pod's state whether it has loaded or rejected an output before next. A newer output
 // can arrive before the pod is asked about a scheduled reload, or about an apply whose response was lost.
-func (f *Fleet) noteEarlierResults(m *member, next *Prepared, state *api.State) {
+func (f *Fleet) noteEarlierResults(w *podWorker, next *Prepared, state *api.State) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	m := w.member
 	if m.scheduled && m.output != nil && m.output != next {
 		if err := m.output.rejectionFromState(state, nil); err != nil {
-			f.noteResult(m, m.output, err)
+			f.noteResult(w, m.output, err)
 		}
 	}
-	for _, o := range slices.Backward(m.unconfirmed) {
+	for _, o := range slices.Backward(w.unconfirmed) {
 		reloaded := state.RunningPlanID == o.Plan.ID && state.RunningPlanProof == o.planProof
 		if o != next && (reloaded || workerRunsPlan(state, o.Plan.ID, o.planProof)) && state.InvariantViolation == "" {
-			f.noteResult(m, o, nil)
+			f.noteResult(w, o, nil)
 			return
 		}
 	}

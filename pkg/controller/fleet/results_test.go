@@ -29,7 +29,7 @@ func TestNoteResult_OneLostRequestIsNotAnAnswer(t *testing.T) {
 			f := &Fleet{ResultsChanged: wakeup.New()}
 			m := &member{}
 			for i, err := range tc.errors {
-				f.noteResult(m, &Prepared{Sequence: uint64(i + 1)}, err)
+				f.noteResult(&podWorker{member: m}, &Prepared{Sequence: uint64(i + 1)}, err)
 			}
 			if m.result.Answered != tc.wantAnswered {
 				t.Errorf("Answered = %d, want %d", m.result.Answered, tc.wantAnswered)
