@@ -71,8 +71,11 @@ func (t *streamTargets) update(all []*corev1.Pod, selector labels.Selector) ([]s
 	var proxies []sender.Pod
 	reserved := addresses.Reserved{}
 	for _, pod := range all {
+		finished := pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
+		if finished || pod.Status.PodIP == "" {
+			continue
+		}
 		switch {
-		case pod.Status.PodIP == "", pod.Status.Phase == corev1.PodSucceeded, pod.Status.Phase == corev1.PodFailed:
 		case chosen.Has(pod.UID), selectsNothing && pod.Labels[fleetstatus.ProxyLabel] == fleetstatus.ProxyLabelValue:
 			reserved.AddPod(pod)
 			proxies = append(proxies, sender.Pod{Name: pod.Name, UID: string(pod.UID), Address: net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(t.port))})

@@ -107,8 +107,12 @@ func (o *Prepared) resultFromState(pod Pod, s *api.State) (result applyResult, f
 // apply. It also ignores a reload that was canceled by a newer epoch.
 func (o *Prepared) rejectionFromState(s *api.State, before *api.Result) error {
 	last := s.LastApply
-	if last == nil || last.OK || last.PlanID != o.Plan.ID || last.Error == nil || last.Error.Stage == api.StageFenced ||
-		before != nil && before.At.Equal(last.At) {
+	failed := last != nil && !last.OK && last.Error != nil
+	if !failed || last.PlanID != o.Plan.ID {
+		return nil
+	}
+	predatesApply := before != nil && before.At.Equal(last.At)
+	if predatesApply || last.Error.Stage == api.StageFenced {
 		return nil
 	}
 	return &rejectedError{*last.Error}
@@ -117,9 +121,13 @@ func (o *Prepared) rejectionFromState(s *api.State, before *api.Result) error {
 // applyMode returns how the pod loaded this output: by a reload or by runtime operations. It
 // returns OutcomeNoop if the state does not show which.
 func (o *Prepared) applyMode(s *api.State) api.Outcome {
-	if last := s.LastApply; last != nil && last.OK && last.PlanID == o.Plan.ID &&
-		(last.Mode == api.OutcomeReload || last.Mode == api.OutcomeRuntime) &&
-		last.AppliedToken == s.AppliedToken && last.HAProxy == s.HAProxy {
+	last := s.LastApply
+	if last == nil || !last.OK || last.PlanID != o.Plan.ID {
+		return api.OutcomeNoop
+	}
+	changedWorker := last.Mode == api.OutcomeReload || last.Mode == api.OutcomeRuntime
+	stillCurrent := last.AppliedToken == s.AppliedToken && last.HAProxy == s.HAProxy
+	if changedWorker && stillCurrent {
 		return last.Mode
 	}
 	return api.OutcomeNoop

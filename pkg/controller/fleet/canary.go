@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/utils/ptr"
+
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
@@ -50,7 +52,7 @@ type canaryRun struct {
 // If the term has deployed an output, only pods that have responded to it qualify. A bootstrap pod,
 // or the canary pod of an earlier term, therefore runs that output before it is probed.
 func (f *Fleet) ChooseCanaryPod(ctx context.Context) (Pod, error) {
-	pods, deployed := f.canaryCandidates()
+	pods, deployed := f.rankCanaryPods()
 	for _, pod := range pods {
 		if deployed {
 			return pod, nil
@@ -78,31 +80,35 @@ func (f *Fleet) ServesNothing(ctx context.Context) bool {
 	})
 }
 
-// canaryCandidates returns the pods to consider, best first.
-func (f *Fleet) canaryCandidates() (pods []Pod, deployed bool) {
+// rankCanaryPods returns the pods to consider, best first.
+func (f *Fleet) rankCanaryPods() (pods []Pod, deployed bool) {
 	// Discovery is used instead of the members, which a new term may not have created yet.
 	pods, _ = f.deps.Pods()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	deployed = f.deployed != nil
-	var candidates []canaryCandidate
+	var ranked []rankedPod
 	awaited := false
 	for _, pod := range pods {
+		if pod.Terminating {
+			continue // HAProxy will close its listeners, which would fail the probes
+		}
 		m := f.members[pod.UID]
 		if m == nil {
 			m = &member{}
 		}
+		ready := !pod.Status.NotReady
+		untried := !m.responded && m.failures == 0
 		switch {
-		case pod.Terminating: // HAProxy will close its listeners, which would fail the probes
-		case deployed && !m.responded && m.failures == 0 && !pod.Status.NotReady:
+		case deployed && untried && ready:
 			awaited = true
-		case deployed && m.responded, !deployed && !pod.Status.NotReady:
-			candidates = append(candidates, canaryCandidate{pod, m.failures > 0 || m.lastGood == nil, m.inconclusiveCanaries})
+		case deployed && m.responded, !deployed && ready:
+			ranked = append(ranked, rankedPod{pod, m.failures > 0 || m.lastGood == nil, m.inconclusiveCanaries})
 		}
 	}
-	slices.SortStableFunc(candidates, canaryCandidate.compare)
+	slices.SortStableFunc(ranked, rankedPod.compare)
 	pods = nil
-	for _, c := range candidates {
+	for _, c := range ranked {
 		// Skip pods that are not Ready while a Ready pod has yet to respond to the deployed output. On a pod that is
 		// not Ready, most probes already fail before the canary and are ignored, so the canary would prove little.
 		if !c.pod.Status.NotReady || !awaited {
@@ -112,14 +118,14 @@ func (f *Fleet) canaryCandidates() (pods []Pod, deployed bool) {
 	return pods, deployed
 }
 
-type canaryCandidate struct {
+type rankedPod struct {
 	pod          Pod
 	failing      bool
 	inconclusive int
 }
 
-// compare sorts the better candidate first.
-func (c canaryCandidate) compare(other canaryCandidate) int {
+// compare sorts the better pod first.
+func (c rankedPod) compare(other rankedPod) int {
 	switch {
 	case c.pod.Status.NotReady != other.pod.Status.NotReady:
 		return lastIf(c.pod.Status.NotReady)
@@ -187,7 +193,7 @@ func (f *Fleet) endCanary() {
 	}
 	if m := f.members[f.canary.Pod.UID]; m != nil {
 		m.pendingCanary = nil
-		if m.failures == 0 { // repeated trials must not hide a pod whose applies fail
+		if m.failures == 0 { // repeated canaries must not hide a pod whose applies fail
 			m.progress.excusedAt = time.Now()
 		}
 		m.wake.Raise()
@@ -196,7 +202,8 @@ func (f *Fleet) endCanary() {
 }
 
 // isOvertaken reports whether the term's first receipt is newer than the decision to run a canary. The canary's
-// output may then lack routes or certificates that are served now. state is that of the canary pod.
+// output may then lack routes or certificates that are served now. For example, a slow pod loads the first output
+// just after the leader has decided to try a smaller one. state is that of the canary pod.
 func (f *Fleet) isOvertaken(run *canaryRun, w *podWorker, state *api.State) bool {
 	if run.afterReceipt {
 		return false
@@ -217,7 +224,8 @@ func (f *Fleet) finishCanary(run *canaryRun, result fencing.CanaryResult) {
 // hold f.mu.
 func (f *Fleet) holdsCanary(pod Pod) bool {
 	c := f.canary
-	return c != nil && c.Pod.UID == pod.UID && c.result != nil && c.result.Outcome == fencing.CanaryPassed
+	passed := c != nil && c.result != nil && c.result.Outcome == fencing.CanaryPassed
+	return passed && c.Pod.UID == pod.UID
 }
 
 // takeCanary returns the canary that the pod's worker must run now, or nil. A pending deployment of an earlier output
@@ -308,14 +316,15 @@ func (f *Fleet) applyCanary(ctx context.Context, w *podWorker, pod Pod, run *can
 	readCtx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	after, readErr := f.deps.Agents.State(readCtx, target, verifiedState)
-	switch {
-	case readErr != nil:
-	case after.AppliedToken == request.Manifest.Token && o.runsOn(after) && after.InvariantViolation == "":
-		return fencing.CanaryResult{Outcome: fencing.CanaryPassed}
-	case o.rejectionFromState(after, state.LastApply) != nil:
-		return o.canaryResult(pod, after.LastApply)
-	case isStatusError(err) && after.HAProxy == state.HAProxy && after.AppliedToken == state.AppliedToken:
-		return notStarted(err) // the agent failed before the reload, for example on a full disk
+	if readErr == nil {
+		switch {
+		case after.AppliedToken == request.Manifest.Token && o.runsOn(after) && after.InvariantViolation == "":
+			return fencing.CanaryResult{Outcome: fencing.CanaryPassed}
+		case o.rejectionFromState(after, state.LastApply) != nil:
+			return o.canaryResult(pod, after.LastApply)
+		case isStatusError(err) && after.HAProxy == state.HAProxy && after.AppliedToken == state.AppliedToken:
+			return notStarted(err) // the agent failed before the reload, for example on a full disk
+		}
 	}
 	w.needsApply = true // the request may still arrive
 	return fencing.CanaryResult{Outcome: fencing.CanaryUndecided, Detail: DescribeError(err)}
@@ -350,13 +359,14 @@ func (o *Prepared) canaryResult(pod Pod, response *api.Result) fencing.CanaryRes
 		return fencing.CanaryResult{Outcome: fencing.CanaryPassed}
 	}
 	result.Detail = textutil.Truncate(o.redact(err.Error()), maxErrorBytes)
-	if detail := response.Error; detail != nil && detail.Stage == api.StageProbe {
+	detail := ptr.Deref(response.Error, api.ErrorDetail{})
+	if detail.Stage == api.StageProbe {
 		// The message is built from the probe and a status code, so it quotes no output.
 		result.Outcome = fencing.CanaryRejected
 		result.Reason = fencing.CanaryProbeFailed
 		result.Probe = TruncateDetail(response.FailedProbe)
 		result.Detail = textutil.Truncate(detail.Message, maxErrorBytes)
-	} else if detail != nil && detail.Stage == api.StageReload || errors.Is(err, errInvariantViolated) {
+	} else if detail.Stage == api.StageReload || errors.Is(err, errInvariantViolated) {
 		result.Outcome = fencing.CanaryRejected
 		result.Reason = fencing.CanaryLoadFailed
 	}

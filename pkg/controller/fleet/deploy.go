@@ -40,7 +40,7 @@ const (
 // errDrained means that an apply was not sent because the term is stopping.
 var errDrained = errors.New("the term has been drained")
 
-// errWithdrawn means that an apply was not sent because its output is being rolled back.
+// errWithdrawn means that an apply was not sent because its output is being reverted.
 var errWithdrawn = errors.New("the output has been withdrawn")
 
 // announcement tracks the delivery of the term's epoch to one pod.
@@ -186,9 +186,13 @@ func (f *Fleet) ensureAnnounced(ctx context.Context, w *podWorker, pod Pod) time
 			a.failures = 0
 			continue
 		}
+		if floor == 0 {
+			break // the failure is not about the epoch
+		}
 		// The reported floor may be this term's own epoch, if another pod caused a raise in the meantime. The epoch
 		// need not be raised again in that case.
-		if floor == 0 || (floor == epoch || floor > f.deps.Term.Epoch()) && !f.raiseEpoch(ctx, floor) {
+		outranked := floor == epoch || floor > f.deps.Term.Epoch()
+		if outranked && !f.raiseEpoch(ctx, floor) {
 			break
 		}
 	}
@@ -239,7 +243,8 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 		applied, found, err := o.resultFromState(pod, state)
 		// A pod of a deleted template changes its owner only through an apply, even if it already
 		// runs the output.
-		found = found && !w.needsApply && (!isTakeover(state, target) || applied.isScheduled())
+		needsTakeover := isTakeover(state, target) && !applied.isScheduled()
+		found = found && !w.needsApply && !needsTakeover
 		violated := found && !applied.isScheduled() && state.InvariantViolation != ""
 		switch {
 		case found && !violated:

@@ -120,9 +120,10 @@ func exclusionReason(pod *corev1.Pod, now time.Time) string {
 
 // NeedsRediscovery reports whether a pod update can change the result of Discovery.Pods.
 func NeedsRediscovery(before, after *corev1.Pod) bool {
-	return before.Status.PodIP != after.Status.PodIP || before.Status.Phase != after.Status.Phase ||
-		incarnation(before) != incarnation(after) || (before.DeletionTimestamp == nil) != (after.DeletionTimestamp == nil) ||
-		!maps.Equal(before.Labels, after.Labels) || statusOf(before) != statusOf(after)
+	agentChanged := before.Status.PodIP != after.Status.PodIP || incarnation(before) != incarnation(after)
+	deletionChanged := (before.DeletionTimestamp == nil) != (after.DeletionTimestamp == nil)
+	stateChanged := deletionChanged || before.Status.Phase != after.Status.Phase || statusOf(before) != statusOf(after)
+	return agentChanged || stateChanged || !maps.Equal(before.Labels, after.Labels)
 }
 
 // haproxyContainer is the name of the HAProxy container in the shipped manifests.

@@ -95,7 +95,7 @@ func (c *driftCheck) sawLastApply(predicted *api.State) bool {
 }
 
 func (c *driftCheck) foundNothing() bool {
-	return c.err == nil && c.state.InvariantViolation == "" && c.state.Phase == api.PhaseConfigured && c.state.WorkerStatus == api.WorkerOwned
+	return c.err == nil && c.state.InvariantViolation == "" && ownsConfiguredWorker(c.state)
 }
 
 // takeFinishedCheck removes and returns the pod's drift check if it has finished.

@@ -43,12 +43,12 @@ func TestCanary_DoesNotStartWithoutEndpoints(t *testing.T) {
 			f.Deploy(rendered(t, 1, "one"))
 			env.advanceTime(time.Second)
 			f.Results()
-			trial := prepared(t, outputWithService(t), 2)
+			canary := prepared(t, outputWithService(t), 2)
 			if cause == "no sender" {
 				env.withoutSender.Store(true)
-				trial = rendered(t, 2, "two")
+				canary = rendered(t, 2, "two")
 			}
-			f.StartCanary(Canary{Pod: env.agent("a").pod, Output: trial})
+			f.StartCanary(Canary{Pod: env.agent("a").pod, Output: canary})
 			env.advanceTime(time.Second)
 			if r, _ := f.CanaryResult(); r.Outcome != fencing.CanaryNotStarted || !strings.Contains(r.Detail, cause) {
 				t.Errorf("result = %+v, want a canary that did not start because of %q", r, cause)

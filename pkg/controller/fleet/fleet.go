@@ -215,8 +215,8 @@ func (f *Fleet) Deploy(o *Prepared) {
 	}
 }
 
-// Withdraw stops applying the deployed output, and ends any canary. Call it when the output is about to be rolled
-// back: a pod that loaded it in the meantime would lose routes again. Deploy must precede the next canary.
+// Withdraw stops applying the deployed output, and ends any canary. Call it when the output is about to be
+// reverted: a pod that loaded it in the meantime would lose routes again. Deploy must precede the next canary.
 func (f *Fleet) Withdraw() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -307,7 +307,9 @@ func (f *Fleet) SyncMembers(ctx context.Context) (excluded []string) {
 				m.start.retryAfter = time.Time{}
 				m.wake.Raise()
 			}
-			if m.pod.Status.NotReady && !pod.Status.NotReady && m.failures > 0 && !m.responded {
+			becameReady := m.pod.Status.NotReady && !pod.Status.NotReady
+			wasUnreachable := m.failures > 0 && !m.responded
+			if becameReady && wasUnreachable {
 				// The pod receives traffic again, so it must not wait for the end of its backoff.
 				m.nextSync = time.Time{}
 				m.wake.Raise()

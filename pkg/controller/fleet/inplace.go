@@ -81,8 +81,10 @@ func (o *Prepared) operationsFrom(from *plan.Plan, proof string) ([]plan.Operati
 // runsAppliedPlan reports whether the pod's worker is known to run its applied plan, or will after
 // the pending reload. In the latter case, the agent uses the operations only if that reload has finished.
 func runsAppliedPlan(s *api.State) bool {
-	return s.AppliedPlanID != "" && s.Phase == api.PhaseConfigured && s.WorkerStatus == api.WorkerOwned &&
-		s.InvariantViolation == "" && (s.ReloadPendingAt != nil || workerRunsPlan(s, s.AppliedPlanID, s.AppliedPlanProof))
+	if s.AppliedPlanID == "" || !ownsConfiguredWorker(s) || s.InvariantViolation != "" {
+		return false
+	}
+	return s.ReloadPendingAt != nil || workerRunsPlan(s, s.AppliedPlanID, s.AppliedPlanProof)
 }
 
 // fetchPlan downloads the plan stored in a pod and verifies it against the plan proof.

@@ -73,7 +73,8 @@ func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redac
 	}
 	for _, f := range output.Plan.Files {
 		declared := api.File{Path: f.Path, Kind: f.Kind, ReloadOnChange: f.ReloadOnChange, FileState: o.identify(f.Path, before)}
-		if f.Seal == "" && declared.Digest != f.Digest || declared.Size != f.Size {
+		wrongDigest := f.Seal == "" && declared.Digest != f.Digest
+		if wrongDigest || declared.Size != f.Size {
 			return nil, fmt.Errorf("the content of %s does not match the digest or size in the plan", f.Path)
 		}
 		o.files = append(o.files, declared)
@@ -152,8 +153,13 @@ func (o *Prepared) content() api.Content {
 
 // runsOn reports whether a verified state shows that the pod runs exactly this output.
 func (o *Prepared) runsOn(s *api.State) bool {
-	return s.Verified && s.Phase == api.PhaseConfigured && s.WorkerStatus == api.WorkerOwned && s.HAProxy.HasWorker() &&
-		o.planDifference(s) == "" && o.fileDifference(s.Files) == ""
+	reliable := s.Verified && ownsConfiguredWorker(s) && s.HAProxy.HasWorker()
+	return reliable && o.planDifference(s) == "" && o.fileDifference(s.Files) == ""
+}
+
+// ownsConfiguredWorker reports whether the pod is configured, and its agent knows what the HAProxy worker runs.
+func ownsConfiguredWorker(s *api.State) bool {
+	return s.Phase == api.PhaseConfigured && s.WorkerStatus == api.WorkerOwned
 }
 
 // planDifference describes how a configured pod's plans differ from this output's plan. It returns

@@ -113,7 +113,8 @@ func (f *Fleet) stateOf(m *member) fleetstatus.PodState {
 		}
 	}
 	// A pod that fails a drift check may have lost its output.
-	if neverLoaded || len(p.unmet) == 0 && m.failures > 0 {
+	failedDriftCheck := len(p.unmet) == 0 && m.failures > 0
+	if neverLoaded || failedDriftCheck {
 		return fleetstatus.PodUnverified
 	}
 	return fleetstatus.PodCurrent

@@ -75,7 +75,8 @@ func (f *Fleet) noteResult(w *podWorker, o *Prepared, err error) {
 
 // hasRejectedOutput reports whether the pod has rejected the output of its last attempt. The caller must hold Fleet.mu.
 func (m *member) hasRejectedOutput() bool {
-	return m.output != nil && !m.confirmed && !m.scheduled && m.result.Rejected == m.output.Sequence
+	accepted := m.confirmed || m.scheduled
+	return m.output != nil && !accepted && m.result.Rejected == m.output.Sequence
 }
 
 // maxUnconfirmed bounds podWorker.unconfirmed. A few are enough, because the pod's state is read before each is added.
@@ -105,7 +106,8 @@ func (f *Fleet) noteEarlierResults(w *podWorker, next *Prepared, state *api.Stat
 	}
 	for _, o := range slices.Backward(w.unconfirmed) {
 		reloaded := state.RunningPlanID == o.Plan.ID && state.RunningPlanProof == o.planProof
-		if o != next && (reloaded || workerRunsPlan(state, o.Plan.ID, o.planProof)) && state.InvariantViolation == "" {
+		loaded := reloaded || workerRunsPlan(state, o.Plan.ID, o.planProof)
+		if o != next && loaded && state.InvariantViolation == "" {
 			f.noteResult(w, o, nil)
 			return
 		}

@@ -61,7 +61,7 @@ func TestStartCanary_IsWithdrawnIfItPredatesTheFirstReceipt(t *testing.T) {
 				if tc.reported {
 					f.Results()
 				}
-				startTrial(t, f)
+				startCanary(t, f)
 				wantCanaryOutcome(t, f, tc.want)
 				if got := f.Results()[0].Loaded; got != 1 {
 					t.Errorf("got a receipt for output %d, want 1", got)
@@ -79,12 +79,12 @@ func TestStartCanary_RunsAfterUnreportedRejection(t *testing.T) {
 		f.Deploy(rendered(t, 1, "rejected"))
 		synctest.Wait()
 		a.With(func() { a.Rejects = nil })
-		startTrial(t, f)
+		startCanary(t, f)
 		wantCanaryOutcome(t, f, fencing.CanaryPassed)
 	})
 }
 
-// A rejection makes the controller roll back. If the pod loaded the rejected output in the meantime, that rollback
+// A rejection makes the controller revert. If the pod loaded the rejected output in the meantime, that revert
 // would take it back to older routes and endpoints.
 func TestStartCanary_FailureDoesNotHastenRetryOfRejectedOutput(t *testing.T) {
 	env := newEnvWithPods(t, "a")
@@ -93,10 +93,10 @@ func TestStartCanary_FailureDoesNotHastenRetryOfRejectedOutput(t *testing.T) {
 	inTerm(t, env, func(t *testing.T, f *Fleet) {
 		f.Deploy(rendered(t, 1, "rejected"))
 		synctest.Wait()
-		startTrial(t, f)
+		startCanary(t, f)
 		advanceTime(time.Second)
 		if got := a.applyCount(); got != 2 {
-			t.Errorf("got %d applies, want one for the output and one for the trial", got)
+			t.Errorf("got %d applies, want one for the output and one for the canary", got)
 		}
 
 		a.With(func() { a.Rejects = nil })
@@ -119,7 +119,7 @@ func TestStartCanary_ContinuesIfTheFirstReceiptArrivesLater(t *testing.T) {
 			a.Rejects = nil
 			a.Delay = 2 * time.Second
 		})
-		startTrial(t, f)
+		startCanary(t, f)
 		wantCanaryOutcome(t, f, fencing.CanaryPassed)
 	})
 }
@@ -181,11 +181,11 @@ func TestWithdraw_StopsAppliesUntilTheNextOutput(t *testing.T) {
 	})
 }
 
-// startTrial starts a canary of output 2 on the first pod.
-func startTrial(t *testing.T, f *Fleet) {
+// startCanary starts a canary of output 2 on the first pod.
+func startCanary(t *testing.T, f *Fleet) {
 	t.Helper()
 	pods, _ := f.deps.Pods()
-	f.StartCanary(Canary{Pod: pods[0], Output: rendered(t, 2, "trial")})
+	f.StartCanary(Canary{Pod: pods[0], Output: rendered(t, 2, "canary")})
 }
 
 // wantCanaryOutcome gives the canary time to end, and checks its outcome.

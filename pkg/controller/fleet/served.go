@@ -14,24 +14,26 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// ServedPlan returns the plan of the configured pod with the newest applied token. A pod that runs the trial of canary,
+// ServedPlan returns the plan of the configured pod with the newest applied token. A pod that runs the output of canary,
 // which may be nil, is the last resort. Without a plan, it returns an error if a Ready pod did not report one.
-func (f *Fleet) ServedPlan(ctx context.Context, canary *fencing.Canary) (_ *plan.Plan, isTrial bool, _ error) {
+func (f *Fleet) ServedPlan(ctx context.Context, canary *fencing.Canary) (_ *plan.Plan, isCanary bool, _ error) {
 	pods := f.readPods(ctx)
-	var trusted, trials []*podReading
+	var trusted, canaries []*podReading
 	for _, r := range pods {
-		switch {
-		case r.state == nil:
-		case canary != nil && r.pod.UID == canary.PodUID && r.state.AppliedPlanID == canary.PlanID:
-			trials = append(trials, r)
-		default:
+		if r.state == nil {
+			continue
+		}
+		runsCanary := canary != nil && r.pod.UID == canary.PodUID && r.state.AppliedPlanID == canary.PlanID
+		if runsCanary {
+			canaries = append(canaries, r)
+		} else {
 			trusted = append(trusted, r)
 		}
 	}
 	if p := f.newestPlan(ctx, trusted); p != nil {
 		return p, false, nil
 	}
-	if p := f.newestPlan(ctx, trials); p != nil {
+	if p := f.newestPlan(ctx, canaries); p != nil {
 		return p, true, nil
 	}
 	for _, r := range pods {

@@ -111,7 +111,10 @@ func changedServices(changes []render.Change, routed render.ServiceBackends) (ca
 		return names
 	})
 	for _, c := range changes {
-		changed := c.New != nil && c.New.GetKind() == "Service" && (c.Old == nil || !reflect.DeepEqual(target(c.Old), target(c.New)))
+		if c.New == nil || c.New.GetKind() != "Service" {
+			continue
+		}
+		changed := c.Old == nil || !reflect.DeepEqual(target(c.Old), target(c.New))
 		if changed && isRouted()[[2]string{c.Key.Namespace, c.Key.Name}] {
 			causes = append(causes, causeOf(c))
 		}
@@ -130,7 +133,11 @@ func withServices(c *fencing.Change, services []fencing.ChangeCause) *fencing.Ch
 
 // isRoutineChange reports whether a change affects only endpoints or the status of an object.
 func isRoutineChange(c render.Change) bool {
-	return build.IsEndpointChange(c) || c.Old != nil && c.New != nil && reflect.DeepEqual(editable(c.Old), editable(c.New))
+	if build.IsEndpointChange(c) {
+		return true
+	}
+	isUpdate := c.Old != nil && c.New != nil
+	return isUpdate && reflect.DeepEqual(editable(c.Old), editable(c.New))
 }
 
 // editable returns the fields of an object that its author chooses, and its UID.

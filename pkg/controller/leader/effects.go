@@ -160,13 +160,14 @@ func (l *loop) publish(ctx context.Context, report core.Report) {
 
 	// 2. Each write of the template's status costs three requests, so it waits for a result.
 	blocked := report.Blocked
+	hasNews := cmp.Or(report.Degraded, report.TemplateFailure) != nil || report.Output != l.reporter.LastOutput()
+	awaitsResult := !isRecorded || (report.Evaluating && !hasNews)
 	switch {
 	case ctx.Err() != nil:
 		return // the term is ending
 	case report.BlockedIsOutdated:
 		return // a repaired generation must not inherit the error of the one before
-	case blocked != nil:
-	case !isRecorded, report.Evaluating && cmp.Or(report.Degraded, report.TemplateFailure) == nil && report.Output == l.reporter.LastOutput():
+	case blocked == nil && awaitsResult:
 		return
 	}
 

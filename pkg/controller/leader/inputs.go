@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"k8s.io/klog/v2"
+	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/render/httpsource"
@@ -162,10 +163,12 @@ func documentObject(d httpsource.Document) *core.Object {
 }
 
 // mayRetain reports whether the body of an HTTP resource may be stored and restored. The newest spec decides, even if
-// the resource belongs to an earlier revision of the template.
+// the resource belongs to an earlier revision of the template. For example, an edit that sets retain to false takes
+// effect although it is held for a syntax error.
 func mayRetain(newest *v1alpha1.HAProxyTemplateConfigSpec, name, url string) bool {
 	for otherName, other := range newest.HTTPResources {
-		if (otherName == name || other.URL == url) && other.Retain != nil && !*other.Retain {
+		sameResource := otherName == name || other.URL == url
+		if sameResource && !ptr.Deref(other.Retain, true) {
 			return false
 		}
 	}

@@ -63,7 +63,8 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 	newKey := !bytes.Equal(key, w.key)
 	changes := w.last.changedObjects(record.Objects)
 	services := changedServices(changes, record.Output.Services)
-	if !newOutput && !newKey && len(services) == 0 && reflect.DeepEqual(inputs, w.inputs) {
+	needsWrite := newOutput || newKey || len(services) > 0
+	if !needsWrite && reflect.DeepEqual(inputs, w.inputs) {
 		w.last = recordedFrom(record)
 		return nil
 	}

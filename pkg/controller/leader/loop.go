@@ -256,7 +256,10 @@ func (l *loop) observe(ctx, renderCtx context.Context) {
 // isSettled reports whether a source, which may be nil, is neither pending nor Undecided. Those states can end
 // without a notification.
 func isSettled(s *core.Source) bool {
-	return s == nil || !s.Pending && s.Failure.Outcome() != build.Undecided
+	if s == nil {
+		return true
+	}
+	return !s.Pending && s.Failure.Outcome() != build.Undecided
 }
 
 // retryLater schedules the next attempt after a failed API request.

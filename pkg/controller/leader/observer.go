@@ -63,7 +63,8 @@ func (o *observer) OnReport(r fleet.Report) {
 		o.rejected.Store(new(r.Output.Checksum()))
 	}
 	starting := r.Pod.Status.NotReady && r.Pod.Status.MissingImage == "" && time.Since(r.Pod.Created) < PodStartLimit
-	failing := r.Rejected || r.Failures >= failuresBeforeEvent && !starting && !r.Pod.Terminating
+	keepsFailing := r.Failures >= failuresBeforeEvent && !starting && !r.Pod.Terminating
+	failing := r.Rejected || keepsFailing
 	if failing && o.failures[r.Pod.UID] != r.Entry.LastError {
 		o.failures[r.Pod.UID] = r.Entry.LastError
 		o.Event(status.EventPodFailed, "Pod "+r.Pod.Name+" does not run plan "+r.Output.Plan.ID+": "+r.Entry.LastError)

@@ -85,7 +85,8 @@ func (r *revisions) policy() core.Policy { return core.PolicyOf(r.template) }
 // load reads the inputs of the newest and the base revision.
 func (r *revisions) load(ctx context.Context) core.Observed {
 	observed := core.Observed{Newest: r.inputs.load(ctx, r.newest), Policy: r.policy()}
-	if observed.Policy.Strict || r.base != nil && r.base.spec.Recovery.Strict {
+	baseIsStrict := r.base != nil && r.base.spec.Recovery.Strict
+	if observed.Policy.Strict || baseIsStrict {
 		observed.Reserved = ptr.Deref(r.reserved.Load(), nil)
 	}
 	if r.base != nil && r.base != r.newest {

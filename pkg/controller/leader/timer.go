@@ -63,7 +63,8 @@ func (t *timer) wakeAt(at time.Time) {
 
 func (t *timer) arm() {
 	at := t.wake
-	if at.IsZero() || !t.readAt.IsZero() && t.readAt.Before(at) {
+	readComesFirst := !t.readAt.IsZero() && t.readAt.Before(at)
+	if at.IsZero() || readComesFirst {
 		at = t.readAt
 	}
 	t.Reset(time.Until(at))

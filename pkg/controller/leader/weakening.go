@@ -34,11 +34,12 @@ func describeWeakenings(d access.Difference, changes []render.Change) (entries [
 			Name: textutil.Truncate(w.Subject().Name, maxChangeNameBytes), Before: w.Before.String(), After: w.After.String(), Reason: w.Reason,
 			FieldManager: authorOf(w, changes),
 		}
-		switch {
-		case slices.Contains(entry.Ingresses, next):
-		case len(entry.Ingresses) < fencing.MaxChangeNames:
+		if slices.Contains(entry.Ingresses, next) {
+			continue
+		}
+		if len(entry.Ingresses) < fencing.MaxChangeNames {
 			entry.Ingresses = append(entry.Ingresses, next)
-		default:
+		} else {
 			entry.Truncated = true
 		}
 	}
@@ -76,7 +77,8 @@ func authorOf(w access.Weakening, changes []render.Change) string {
 	var authors []string
 	for _, c := range changes {
 		names := func(a *access.Access) bool { return c.Key.Name == a.Ingress && c.Key.Namespace == a.Namespace }
-		if !names(w.Before) && !names(w.After) || isRoutineChange(c) {
+		involved := names(w.Before) || names(w.After)
+		if !involved || isRoutineChange(c) {
 			continue
 		}
 		if cause := causeOf(c); cause.Kind == "Ingress" {

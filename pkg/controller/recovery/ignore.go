@@ -81,11 +81,13 @@ func describeIgnored(observed []observation) (pods []string) {
 }
 
 // ignoreCanaryPod marks the canary pod as ignored if it still runs the output of the canary in the intent. That output
-// was only a trial, so the pod must not block recovery by differing from the checkpoint.
+// was never deployed, so the pod must not block recovery by differing from the checkpoint. For example, the leader
+// crashes during a canary, and its successor cannot render.
 func ignoreCanaryPod(observed []observation, templateUID string, record *fencing.Canary) {
 	for i := range observed {
 		o := &observed[i]
-		if record != nil && !o.strict && o.pod.UID == record.PodUID && o.validate(templateUID) == nil && o.state.AppliedPlanID == record.PlanID {
+		mayIgnore := record != nil && !o.strict && o.pod.UID == record.PodUID
+		if mayIgnore && o.validate(templateUID) == nil && o.state.AppliedPlanID == record.PlanID {
 			o.ignored = ignoredCanary
 		}
 	}

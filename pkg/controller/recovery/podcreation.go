@@ -150,7 +150,8 @@ const MessageStuckInPending = "it is waiting for its volumes or its network"
 
 // IsStuckInPending reports whether a pod has been Pending without an IP address for longer than a minute.
 func IsStuckInPending(pod *corev1.Pod) bool {
-	return pod.Status.Phase == corev1.PodPending && pod.Status.PodIP == "" && pod.DeletionTimestamp == nil && time.Since(pod.CreationTimestamp.Time) >= pendingGrace
+	awaitsAddress := pod.Status.Phase == corev1.PodPending && pod.Status.PodIP == ""
+	return awaitsAddress && pod.DeletionTimestamp == nil && time.Since(pod.CreationTimestamp.Time) >= pendingGrace
 }
 
 // checkPendingPods returns a refusal if a selected pod has been Pending without an IP address for
@@ -159,7 +160,8 @@ func IsStuckInPending(pod *corev1.Pod) bool {
 func (r *Recovery) checkPendingPods(ctx context.Context) (*selection.Refusal, error) {
 	selector := r.config.Selector()
 	counted, excluded := r.config.Pods()
-	if len(counted) > 0 && len(excluded) == 0 || labels.MatchesNothing(selector) {
+	allDiscovered := len(counted) > 0 && len(excluded) == 0
+	if allDiscovered || labels.MatchesNothing(selector) {
 		return nil, nil
 	}
 	pods, err := r.config.Core.CoreV1().Pods(r.config.Template.Namespace).List(ctx, metav1.ListOptions{LabelSelector: selector.String()})

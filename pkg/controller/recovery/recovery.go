@@ -279,11 +279,14 @@ func (r *Recovery) podsToStart(bootstrap []observation) (due []observation, wait
 	members := r.fleet.Members()
 	wait = idleInterval
 	for _, o := range bootstrap {
-		switch m, known := members[o.pod.UID]; {
-		case !known || !m.StartBegan.IsZero():
-		case time.Until(m.RetryAfter) > 0:
-			wait = min(wait, time.Until(m.RetryAfter))
-		default:
+		m, known := members[o.pod.UID]
+		starting := !m.StartBegan.IsZero()
+		if !known || starting {
+			continue
+		}
+		if delay := time.Until(m.RetryAfter); delay > 0 {
+			wait = min(wait, delay)
+		} else {
 			due = append(due, o)
 		}
 	}

@@ -110,7 +110,8 @@ func (r *Recovery) rehearseOnce(ctx context.Context) time.Duration {
 	observed := r.observePods(ctx, r.maxStateAge())
 	result, err := r.dryRunRecovery(ctx, observed)
 	refusal, refused := errors.AsType[*selection.Refusal](err)
-	if ctx.Err() != nil || err != nil && !refused {
+	inconclusive := err != nil && !refused
+	if ctx.Err() != nil || inconclusive {
 		return r.config.DriftInterval // a fenced term shuts itself down
 	}
 

@@ -21,7 +21,7 @@ type Served struct {
 }
 
 // Served returns the routing table of the configured pod with the newest applied token, or else that of the newest
-// verified checkpoint. A pod that runs the trial of canary, which may be nil, is the last resort. A pod's TLS names are
+// verified checkpoint. A pod that runs the output of canary, which may be nil, is the last resort. A pod's TLS names are
 // known only as far as Served.Checkpoint has the same files.
 //
 // It returns an error if the API server cannot be read, or if a Ready pod does not report its plan and nothing else is
@@ -31,7 +31,7 @@ func (r *Recovery) Served(ctx context.Context, canary *fencing.Canary) (Served, 
 	var storedErr error
 	var reads sync.WaitGroup
 	reads.Go(func() { stored, storedErr = r.readStoredOutputs(ctx) })
-	p, isTrial, podErr := r.fleet.ServedPlan(ctx, canary)
+	p, isCanary, podErr := r.fleet.ServedPlan(ctx, canary)
 	reads.Wait()
 	if storedErr != nil {
 		return Served{}, fmt.Errorf("reading the checkpoints: %w", storedErr)
@@ -40,7 +40,7 @@ func (r *Recovery) Served(ctx context.Context, canary *fencing.Canary) (Served, 
 	switch {
 	case ctx.Err() != nil:
 		return Served{}, ctx.Err()
-	case p != nil && (!isTrial || stored.newest == nil):
+	case p != nil && (!isCanary || stored.newest == nil):
 		served.Table = routing.New(p, nil, routing.Of(served.Checkpoint, nil))
 	case stored.newest != nil:
 		served.Table = routing.Of(stored.newest, nil)

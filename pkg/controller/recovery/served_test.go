@@ -38,7 +38,7 @@ func TestServed(t *testing.T) {
 		checkpoints checkpoints
 		intended    *storedCheckpoint
 		pods        pods
-		// canary makes the first pod run a trial. recreated gives the template a new UID.
+		// canary makes the first pod run a canary. recreated gives the template a new UID.
 		canary, recreated, apiDown bool
 		// extra adds a pod that "hangs", or that hangs and is "not ready".
 		extra                     string

@@ -26,7 +26,10 @@ func (w *TemplateWatch) Set(template *v1alpha1.HAProxyTemplateConfig) { w.templa
 // AffectsOutput reports whether two versions of the template differ in more than status and
 // unrelated metadata. It compares specs, because an etcd restore can reuse a generation.
 func AffectsOutput(before, after *v1alpha1.HAProxyTemplateConfig) bool {
-	return before == nil || after == nil || before.UID != after.UID || !reflect.DeepEqual(before.Spec, after.Spec) ||
+	if before == nil || after == nil || before.UID != after.UID {
+		return true
+	}
+	return !reflect.DeepEqual(before.Spec, after.Spec) ||
 		before.Annotations[v1alpha1.AnnotationOverride] != after.Annotations[v1alpha1.AnnotationOverride]
 }
 

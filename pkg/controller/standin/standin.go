@@ -140,7 +140,9 @@ func (s *standIn) waitingPods(ctx context.Context, before []string) []string {
 				PodName: pod.Name, PodUID: pod.UID, Address: pod.Address, TemplateName: s.template.Name, TemplateUID: string(s.template.UID),
 			}
 			state, err := s.replica.Agents.State(ctx, target, client.StateOptions{WithoutPlan: true})
-			if err == nil && state.IsBootstrap() || err != nil && slices.Contains(before, pod.UID) {
+			isBootstrap := err == nil && state.IsBootstrap()
+			mayBeLoading := err != nil && slices.Contains(before, pod.UID)
+			if isBootstrap || mayBeLoading {
 				waiting[i] = pod.UID
 			}
 		})

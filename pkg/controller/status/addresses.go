@@ -110,7 +110,8 @@ func (w *addressWriter) sync(ctx context.Context, name cache.ObjectName) error {
 	addresses := w.addresses
 	publishing := w.publishing
 	w.mu.Unlock()
-	if !found || t.state == stateServed && !publishing {
+	nothingToPublish := t.state == stateServed && !publishing
+	if !found || nothingToPublish {
 		return nil
 	}
 	if cached := w.config.Cached(name); cached != nil {

@@ -149,7 +149,7 @@ func (w *EventWriter) next(now time.Time) (next *waitingEvent, delay time.Durati
 	for _, e := range w.waiting {
 		if left := e.due.Sub(now); left > 0 {
 			delay = min(delay, left)
-		} else if next == nil || e.hasPriority() && !next.hasPriority() {
+		} else if next == nil || (e.hasPriority() && !next.hasPriority()) {
 			next = e
 		}
 	}

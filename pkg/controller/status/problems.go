@@ -81,13 +81,18 @@ func (o *problemReporter) update(r ingress.Report) {
 		taken[problemKey{key.uid, model.Problem{Reason: p.Reason}}] = true
 	}
 	for key, before := range o.problems {
+		now := served[key.Object]
+		wasWarned := now != nil && now.UID == key.uid && !before.sent.IsZero()
+		if !wasWarned {
+			continue
+		}
 		i, isIngress := before.object.(*networkingv1.Ingress)
-		if now := served[key.Object]; key.Host != "" && !before.sent.IsZero() && isIngress && now != nil && now.UID == i.UID && reflect.DeepEqual(now.Spec, i.Spec) &&
-			!taken[problemKey{key.uid, model.Problem{Host: key.Host}}] {
+		hostIsFree := key.Host != "" && !taken[problemKey{key.uid, model.Problem{Host: key.Host}}]
+		if hostIsFree && isIngress && reflect.DeepEqual(now.Spec, i.Spec) {
 			o.events.Event(now, corev1.EventTypeNormal, eventHostServed, "host "+key.Host+" is now served for this Ingress because no other namespace claims it")
 		}
 		reason := problemKey{key.uid, model.Problem{Reason: key.Reason}}
-		if now := served[key.Object]; key.Host == "" && !before.sent.IsZero() && now != nil && now.UID == key.uid && !taken[reason] {
+		if key.Host == "" && !taken[reason] {
 			taken[reason] = true
 			o.events.Event(now, corev1.EventTypeNormal, eventProblemResolved, "the "+string(key.Reason)+" warning no longer applies")
 		}

@@ -133,7 +133,11 @@ func (w *TemplateWriter) withoutForeignRemovals(stored *v1alpha1.HAProxyTemplate
 func (w *TemplateWriter) read(ctx context.Context) (*v1alpha1.HAProxyTemplateConfig, error) {
 	cached := w.config.Cached()
 	w.mu.Lock()
-	w.cacheBehind = cached == nil || w.cacheBehind && cached.ResourceVersion != w.latestVersion
+	if cached == nil {
+		w.cacheBehind = true
+	} else if cached.ResourceVersion == w.latestVersion {
+		w.cacheBehind = false
+	}
 	behind := w.cacheBehind
 	w.mu.Unlock()
 	if !behind {

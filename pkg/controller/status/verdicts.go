@@ -58,7 +58,8 @@ func (s *State) rendering(waited time.Duration) fleetstatus.Verdict {
 // templateFailure returns why the newest template has no output, or nil.
 func (s *State) templateFailure() *build.Failure {
 	// During a canary, the newest template has a valid output, so Blocked is about the previous one.
-	if s.TemplateFailure == nil && !s.NewestAccepted && !s.BlockedIsOutdated && s.CanaryPhase == core.CanaryNone {
+	blockedByNewest := !s.NewestAccepted && !s.BlockedIsOutdated && s.CanaryPhase == core.CanaryNone
+	if s.TemplateFailure == nil && blockedByNewest {
 		return s.Blocked
 	}
 	return s.TemplateFailure
