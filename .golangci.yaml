@@ -24,6 +24,7 @@ linters:
           list-mode: lax
           files:
           - "**/internal/stored/plan/*.go"
+          - "**/internal/stored/pack/*.go"
           - "**/internal/stored/checkpoint/*.go"
           - "**/internal/stored/fencing/*.go"
           - "**/internal/proxy/agent/api/*.go"
@@ -56,6 +57,7 @@ linters:
           list-mode: lax
           files:
           - "**/internal/stored/plan/*.go"
+          - "**/internal/stored/pack/*.go"
           - "**/internal/stored/checkpoint/*.go"
           - "!$test"
           deny:

@@ -22,9 +22,8 @@ type auxiliaryFiles struct {
 	declared, certificates map[string][]byte
 	// bytes is the total size of the contents.
 	bytes int
-	// artifacts and records describe the files in canonical order.
+	// artifacts describes the files in canonical order.
 	artifacts []checkpoint.Artifact
-	records   []plan.File
 	maps      map[string]plan.Map
 }
 
@@ -62,7 +61,7 @@ func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFile
 	return r.describeFiles(declared, r.addedCerts, secretFiles), nil
 }
 
-// describeFiles computes the artifacts and the plan records of the files.
+// describeFiles computes the artifacts and the map entries of the files.
 func (r *Renderer) describeFiles(declared, certificates, secretFiles map[string][]byte) *auxiliaryFiles {
 	output := checkpoint.Output{Artifacts: make([]checkpoint.Artifact, 0, len(declared)+len(certificates))}
 	for path, content := range declared {
@@ -82,15 +81,10 @@ func (r *Renderer) describeFiles(declared, certificates, secretFiles map[string]
 	output.SortArtifacts()
 	files := &auxiliaryFiles{
 		declared: declared, certificates: certificates, artifacts: output.Artifacts,
-		records: make([]plan.File, 0, len(output.Artifacts)), maps: map[string]plan.Map{},
+		maps: map[string]plan.Map{},
 	}
 	for _, a := range files.artifacts {
 		files.bytes += len(a.Content)
-		record := plan.File{Path: a.RuntimePath, Kind: a.Family.FileKind(), ReloadOnChange: a.ReloadOnChange, Size: int64(len(a.Content)), Seal: a.Seal}
-		if a.Seal == "" {
-			record.Digest = plan.Digest(a.Content)
-		}
-		files.records = append(files.records, record)
 		if a.Family == checkpoint.Map {
 			// Whether entry order matters depends on how the configuration uses the map. That is
 			// unknown here, so assume that it does.

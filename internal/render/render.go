@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"text/template"
 	"time"
 
@@ -120,9 +119,6 @@ func (r *renderState) buildOutput(assembled *sectionBuilder, files *auxiliaryFil
 		Backends:      make(map[string]plan.Backend, len(r.backends)),
 		Profiles:      assembled.profiles,
 		Maps:          files.maps,
-		Files: slices.Concat([]plan.File{{
-			Path: plan.ConfigPath, Kind: plan.FileConfig, Digest: plan.Digest(configuration), Size: int64(len(configuration)),
-		}}, files.records),
 	}
 	output := &checkpoint.Output{
 		ConfigurationPath: plan.ConfigPath,
@@ -131,6 +127,7 @@ func (r *renderState) buildOutput(assembled *sectionBuilder, files *auxiliaryFil
 		Backends:          make(map[string]checkpoint.BackendText, len(r.backends)),
 		Artifacts:         files.artifacts,
 	}
+	p.Files = output.PlanFiles()
 	for name, e := range r.backends {
 		p.Backends[name] = e.record
 		output.Backends[name] = e.lines

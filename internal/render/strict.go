@@ -92,3 +92,6 @@ func serversOf(answer endpoints.Answer, hasDefaultServer bool) (servers []plan.S
 	}
 	return servers
 }
+
+// IsStrict reports whether the renderer's template has spec.recovery.strict.
+func (r *Renderer) IsStrict() bool { return r.spec.Recovery.Strict }

@@ -50,7 +50,7 @@ type fakeHAProxy struct {
 
 func (h *fakeHAProxy) Check(ctx context.Context, output *checkpoint.Output, _ check.Priority) (check.Verdict, error) {
 	w := h.world
-	o := w.recordOutput(output.Plan.ID, filesOf(output))
+	o := w.recordOutput(output.PlanID(), filesOf(output))
 	w.mu.Lock()
 	duration := w.checkDuration
 	hangs := w.hangingChecks > 0 || o.contains(routeSlow)

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -61,7 +62,7 @@ func storedOutput(in *cli.Input, v *views.RetainedCheckpoint) (*checkpoint.Outpu
 			bundle.Children = append(bundle.Children, stored)
 		}
 	}
-	verdict, output := bundle.Verify()
+	verdict, output := pack.Restore(bundle)
 	if output == nil {
 		return nil, fmt.Errorf("checkpoint %s cannot be restored: %s; run the verify command for details", cli.DisplayName(v), verdict.Reason)
 	}

@@ -140,7 +140,7 @@ func (c *Checker) Check(ctx context.Context, output *checkpoint.Output, priority
 	if err := ctx.Err(); err != nil {
 		return Verdict{}, err
 	}
-	klog.FromContext(ctx).V(2).Info("Checked output", "plan", output.Plan.ID, "outcome", verdict.Outcome,
+	klog.FromContext(ctx).V(2).Info("Checked output", "plan", output.PlanID(), "outcome", verdict.Outcome,
 		"cached", verdict.Cached, "skippedCertificates", verdict.Skipped, "skippedRoutes", verdict.SkippedRoutes, "took", time.Since(started), "haproxy", verdict.Version)
 	return verdict, nil
 }

@@ -162,6 +162,3 @@ func (t *Table) Ingresses() sets.Set[model.Object] {
 	}
 	return all
 }
-
-// PlanID returns the ID of the plan that the table describes, or "" for the empty table.
-func (t *Table) PlanID() string { return t.orEmpty().plan.ID }

@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -26,6 +27,30 @@ type Output struct {
 	Backends map[string]BackendText
 	// Artifacts must be in canonical order. See SortArtifacts.
 	Artifacts []Artifact
+	// Packed is the form in which the output is stored, or nil if it is stored as it is. See package pack.
+	Packed *Output
+}
+
+// Stored returns the form in which the output is stored. Its plan ID and checksum identify the output in intents,
+// manifests, receipts and pointers.
+func (o *Output) Stored() *Output { return cmp.Or(o.Packed, o) }
+
+// PlanID returns the plan ID of the stored form. It differs from Plan.ID if the output is packed.
+func (o *Output) PlanID() string { return o.Stored().Plan.ID }
+
+// PlanFiles returns the plan's entries for the configuration and the artifacts, in that order.
+func (o *Output) PlanFiles() []plan.File {
+	files := make([]plan.File, 0, 1+len(o.Artifacts))
+	files = append(files, plan.File{Path: plan.ConfigPath, Kind: plan.FileConfig, Digest: plan.Digest(o.Configuration), Size: int64(len(o.Configuration))})
+	for i := range o.Artifacts {
+		a := &o.Artifacts[i]
+		file := plan.File{Path: a.RuntimePath, Kind: a.Family.FileKind(), ReloadOnChange: a.ReloadOnChange, Size: int64(len(a.Content)), Seal: a.Seal}
+		if a.Seal == "" {
+			file.Digest = plan.Digest(a.Content)
+		}
+		files = append(files, file)
+	}
+	return files
 }
 
 // EncodedPlan returns the canonical JSON encoding of the plan.
@@ -36,9 +61,9 @@ func (o *Output) EncodedPlan() ([]byte, error) {
 	return o.Plan.Marshal()
 }
 
-// Checksum returns the output's content checksum as 16 lowercase hex digits.
+// Checksum returns the content checksum of the stored form as 16 lowercase hex digits.
 func (o *Output) Checksum() string {
-	return ContentChecksum(o.Configuration, o.Artifacts)
+	return ContentChecksum(o.Configuration, o.Stored().Artifacts)
 }
 
 // SortArtifacts sorts the artifacts into canonical order: by family number, then bytewise by name.
@@ -64,13 +89,13 @@ type OutputID struct {
 }
 
 // ID returns the output's identity. It hashes all content.
-func (o *Output) ID() OutputID { return OutputID{PlanID: o.Plan.ID, Checksum: o.Checksum()} }
+func (o *Output) ID() OutputID { return OutputID{PlanID: o.PlanID(), Checksum: o.Checksum()} }
 
 // Digests are the hashes of one output. They are computed together and passed along, because hashing
 // a large output is expensive.
 type Digests struct {
 	ID OutputID
-	// Configuration and Plan hold the size and hashes of haproxy.cfg and of the plan's JSON.
+	// Configuration and Plan hold the size and hashes of haproxy.cfg and of the JSON of the plan that pods receive.
 	Configuration, Plan Sum
 }
 
@@ -82,5 +107,5 @@ func (o *Output) Digests() (Digests, error) {
 	}
 	hasher := newContentHasher(o.Configuration)
 	configuration := Sum{Size: int64(len(o.Configuration)), SHA256: hasher.digest(), PlanDigest: plan.Digest(o.Configuration)}
-	return Digests{ID: OutputID{PlanID: o.Plan.ID, Checksum: hasher.checksumWith(o.Artifacts)}, Configuration: configuration, Plan: NewSum(planJSON)}, nil
+	return Digests{ID: OutputID{PlanID: o.PlanID(), Checksum: hasher.checksumWith(o.Stored().Artifacts)}, Configuration: configuration, Plan: NewSum(planJSON)}, nil
 }

@@ -69,6 +69,12 @@ type Verdict struct {
 	Receipt      *PodEntry
 }
 
+// AddUnsupported records that this release cannot use the checkpoint's content. A Verified verdict becomes Unknown.
+func (v *Verdict) AddUnsupported(message string) {
+	v.Findings = append(v.Findings, Finding{State: Unknown, Cause: CauseUnsupportedSchema, Message: message})
+	v.State, v.Cause, v.Message = primaryFinding(v.Findings)
+}
+
 // ArtifactVerdict is the result of verifying one artifact.
 type ArtifactVerdict struct {
 	Descriptor

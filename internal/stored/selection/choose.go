@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -20,7 +21,7 @@ type Snapshot struct {
 	// not exist. A missing key means that it was not read.
 	Checkpoints map[string]*v1alpha1.HAProxyCfg
 	Children    []*checkpoint.StoredChild
-	// Verify replaces Bundle.Verify for the intended checkpoint, unless it is nil. It must have the same results.
+	// Verify replaces pack.Restore for the intended checkpoint, unless it is nil. It must have the same results.
 	Verify func(checkpoint.Bundle) (checkpoint.Verdict, *checkpoint.Output)
 }
 
@@ -121,7 +122,7 @@ func verify(t checkpoint.Template, s Snapshot, pointer *checkpoint.Pointer, inte
 	if s.Verify != nil {
 		return s.Verify(bundle)
 	}
-	return bundle.Verify()
+	return pack.Restore(bundle)
 }
 
 // ValidateOrdinaryOutput checks that the HAProxyCfg that holds the pointers exists, is not being

@@ -96,7 +96,7 @@ func (o *Prepared) resultFromState(pod Pod, s *api.State) (result applyResult, f
 	case o.runsOn(s):
 		result, err = o.verifyReceipt(o.podEntry(pod, s.Plans, s.HAProxy, o.applyMode(s)))
 		return result, true, err
-	case s.ReloadPendingAt != nil && s.AppliedPlanID == o.Plan.ID && s.AppliedPlanProof == o.planProof:
+	case s.ReloadPendingAt != nil && s.AppliedPlanID == o.PlanID() && s.AppliedPlanProof == o.planProof:
 		return applyResult{entry: o.podEntry(pod, s.Plans, s.HAProxy, api.OutcomeScheduled), loadsAt: *s.ReloadPendingAt}, true, nil
 	}
 	return applyResult{}, false, nil
@@ -108,7 +108,7 @@ func (o *Prepared) resultFromState(pod Pod, s *api.State) (result applyResult, f
 func (o *Prepared) rejectionFromState(s *api.State, before *api.Result) error {
 	last := s.LastApply
 	failed := last != nil && !last.OK && last.Error != nil
-	if !failed || last.PlanID != o.Plan.ID {
+	if !failed || last.PlanID != o.PlanID() {
 		return nil
 	}
 	predatesApply := before != nil && before.At.Equal(last.At)
@@ -122,7 +122,7 @@ func (o *Prepared) rejectionFromState(s *api.State, before *api.Result) error {
 // returns OutcomeNoop if the state does not show which.
 func (o *Prepared) applyMode(s *api.State) api.Outcome {
 	last := s.LastApply
-	if last == nil || !last.OK || last.PlanID != o.Plan.ID {
+	if last == nil || !last.OK || last.PlanID != o.PlanID() {
 		return api.OutcomeNoop
 	}
 	changedWorker := last.Mode == api.OutcomeReload || last.Mode == api.OutcomeRuntime
@@ -136,9 +136,9 @@ func (o *Prepared) applyMode(s *api.State) api.Outcome {
 // verifyReceipt checks that entry is a valid receipt, using the same rule as the readers of
 // checkpoints.
 func (o *Prepared) verifyReceipt(entry checkpoint.PodEntry) (applyResult, error) {
-	if !entry.Confirms(entry.Checksum, o.Plan.ID) {
+	if !entry.Confirms(entry.Checksum, o.PlanID()) {
 		return applyResult{}, fmt.Errorf("the response from pod %s does not prove that it runs plan %s: applied plan %q, running plan %q, worker %q",
-			entry.PodName, o.Plan.ID, entry.AppliedPlanID, entry.RunningPlanID, entry.PodRuntimeID)
+			entry.PodName, o.PlanID(), entry.AppliedPlanID, entry.RunningPlanID, entry.PodRuntimeID)
 	}
 	return applyResult{entry: entry}, nil
 }

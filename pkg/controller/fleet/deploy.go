@@ -457,7 +457,7 @@ func (f *Fleet) retryDelay(failures int) time.Duration {
 }
 
 func (f *Fleet) logReport(ctx context.Context, r Report) {
-	logger := klog.LoggerWithValues(klog.FromContext(ctx), "pod", r.Pod.Name, "plan", r.Output.Plan.ID)
+	logger := klog.LoggerWithValues(klog.FromContext(ctx), "pod", r.Pod.Name, "plan", r.Output.PlanID())
 	switch {
 	case r.Receipt:
 		logger.V(2).Info("Pod runs the output", "mode", r.Entry.Mode)

@@ -35,7 +35,9 @@ func (f *Fleet) cachedPlan(proof string) *plan.Plan {
 // them. Failures are only logged, because a reload is always a correct fallback. previous is the last
 // output that was sent to the pod, or nil.
 func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current *api.State, previous, o *Prepared, m *api.Manifest) {
-	if !runsAppliedPlan(current) || current.AppliedPlanProof == o.planProof || len(current.AgentOps) == 0 {
+	// If only the ID differs, as when an output is first packed, an empty list of operations avoids a reload.
+	isApplied := current.AppliedPlanProof == o.planProof && current.AppliedPlanID == o.PlanID()
+	if !runsAppliedPlan(current) || isApplied || len(current.AgentOps) == 0 {
 		return
 	}
 	from := f.cachedPlan(current.AppliedPlanProof)
@@ -57,7 +59,7 @@ func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current
 	extended.InPlaceOps = true
 	extended.Ops = ops
 	if err := extended.ValidateOps(); err != nil { // Prepare has validated the files.
-		klog.FromContext(ctx).V(2).Info("In-place operations are invalid, falling back to a reload", "plan", o.Plan.ID, "err", err)
+		klog.FromContext(ctx).V(2).Info("In-place operations are invalid, falling back to a reload", "plan", o.PlanID(), "err", err)
 		return
 	}
 	*m = extended

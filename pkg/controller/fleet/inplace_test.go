@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
@@ -32,6 +33,19 @@ func outputWithMap(t *testing.T, sequence uint64, config, rows string) *Prepared
 }
 
 // supportOps makes the agent advertise the given runtime operations.
+func packedOutput(t *testing.T, o *Prepared) *Prepared {
+	t.Helper()
+	packed, err := pack.Pack(o.Output, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	prepared, err := Prepare(packed, o.Sequence, nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return prepared
+}
+
 func (a *fakeAgent) supportOps(kinds ...plan.OperationKind) {
 	a.Lock()
 	defer a.Unlock()
@@ -63,6 +77,8 @@ func TestInPlaceOps_SentOnlyWhenSupported(t *testing.T) {
 		entry string
 	}{
 		{name: "a map row change", kinds: all, next: outputWithMap(t, 2, "one", "a c\n"), want: [][]plan.Operation{rowSet}, entry: "runtime receipt"},
+		{name: "only the stored form changes", kinds: all, next: packedOutput(t, outputWithMap(t, 2, "one", "a b\n")),
+			want: [][]plan.Operation{nil}, entry: "runtime receipt"},
 		{name: "the agent reloads anyway", kinds: all, next: outputWithMap(t, 2, "one", "a c\n"),
 			alter: func(a *fakeAgent) { a.ForceReload = true }, want: [][]plan.Operation{rowSet}, entry: "reload receipt"},
 		{name: "the agent does not support the operation", kinds: []plan.OperationKind{plan.OpMapAdd}, next: outputWithMap(t, 2, "one", "a c\n"), entry: "reload receipt"},
@@ -92,7 +108,7 @@ func TestInPlaceOps_SentOnlyWhenSupported(t *testing.T) {
 				if diff := cmp.Diff(map[string]string{"a": tc.entry}, f.entries()); diff != "" {
 					t.Errorf("reports (-want +got):\n%s", diff)
 				}
-				if entry := f.lastReport().Entry; !entry.Confirms(tc.next.Checksum(), tc.next.Plan.ID) {
+				if entry := f.lastReport().Entry; !entry.Confirms(tc.next.Checksum(), tc.next.PlanID()) {
 					t.Errorf("the entry is not a receipt: %+v", entry)
 				}
 			})

@@ -191,7 +191,7 @@ func (f *Fleet) resolveApply(ctx context.Context, s Start) (applyResult, error) 
 // It raises the term's epoch if the pod reported a floor.
 func (f *Fleet) handleStartResult(ctx context.Context, s Start, err error) *selection.Refusal {
 	pod := s.Pod
-	logger := klog.LoggerWithValues(klog.FromContext(ctx), "pod", pod.Name, "plan", s.Output.Plan.ID)
+	logger := klog.LoggerWithValues(klog.FromContext(ctx), "pod", pod.Name, "plan", s.Output.PlanID())
 	if err == nil {
 		logger.Info("Started a pod from a checkpoint", "checksum", s.Output.Checksum())
 		return nil

@@ -122,7 +122,7 @@ func (o *Prepared) newRequest(current *api.State, token api.Token) client.ApplyR
 	return client.ApplyRequest{
 		Manifest: api.Manifest{
 			IdentityVersion:       api.IdentityVersion,
-			PlanID:                o.Plan.ID,
+			PlanID:                o.PlanID(),
 			PlanProof:             o.planProof,
 			PlanSchemaVersion:     api.PlanSchemaVersion,
 			Token:                 token,
@@ -169,12 +169,12 @@ func (o *Prepared) planDifference(s *api.State) string {
 		return fmt.Sprintf("%s: expected %q, found %q", what, expected, found)
 	}
 	switch {
-	case s.AppliedPlanID != o.Plan.ID:
-		return differ("applied plan", o.Plan.ID, s.AppliedPlanID)
+	case s.AppliedPlanID != o.PlanID():
+		return differ("applied plan", o.PlanID(), s.AppliedPlanID)
 	case s.AppliedPlanProof != o.planProof:
 		return differ("proof of the applied plan", o.planProof, s.AppliedPlanProof)
-	case !workerRunsPlan(s, o.Plan.ID, o.planProof):
-		return differ("running plan", o.Plan.ID, cmp.Or(s.WorkerOpsPlanID, s.RunningPlanID))
+	case !workerRunsPlan(s, o.PlanID(), o.planProof):
+		return differ("running plan", o.PlanID(), cmp.Or(s.WorkerOpsPlanID, s.RunningPlanID))
 	}
 	return ""
 }

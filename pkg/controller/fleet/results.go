@@ -105,8 +105,8 @@ func (f *Fleet) noteEarlierResults(w *podWorker, next *Prepared, state *api.Stat
 		}
 	}
 	for _, o := range slices.Backward(w.unconfirmed) {
-		reloaded := state.RunningPlanID == o.Plan.ID && state.RunningPlanProof == o.planProof
-		loaded := reloaded || workerRunsPlan(state, o.Plan.ID, o.planProof)
+		reloaded := state.RunningPlanID == o.PlanID() && state.RunningPlanProof == o.planProof
+		loaded := reloaded || workerRunsPlan(state, o.PlanID(), o.planProof)
 		if o != next && loaded && state.InvariantViolation == "" {
 			f.noteResult(w, o, nil)
 			return

@@ -14,9 +14,16 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
+// AppliedPlan is the plan of the output that a pod has applied.
+type AppliedPlan struct {
+	// ID is the plan ID in the pod's state. It differs from Plan.ID if the output is packed.
+	ID   string
+	Plan *plan.Plan
+}
+
 // ServedPlan returns the plan of the configured pod with the newest applied token. A pod that runs the output of canary,
 // which may be nil, is the last resort. Without a plan, it returns an error if a Ready pod did not report one.
-func (f *Fleet) ServedPlan(ctx context.Context, canary *fencing.Canary) (_ *plan.Plan, isCanary bool, _ error) {
+func (f *Fleet) ServedPlan(ctx context.Context, canary *fencing.Canary) (_ *AppliedPlan, isCanary bool, _ error) {
 	pods := f.readPods(ctx)
 	var trusted, canaries []*podReading
 	for _, r := range pods {
@@ -92,7 +99,7 @@ func (f *Fleet) readPod(ctx context.Context, pod Pod) *podReading {
 
 // newestPlan returns the applied plan of the pod with the newest token that still has its plan, or nil. It stores
 // errors in the readings.
-func (f *Fleet) newestPlan(ctx context.Context, pods []*podReading) *plan.Plan {
+func (f *Fleet) newestPlan(ctx context.Context, pods []*podReading) *AppliedPlan {
 	slices.SortStableFunc(pods, func(a, b *podReading) int {
 		x := a.state.AppliedToken
 		y := b.state.AppliedToken
@@ -100,11 +107,11 @@ func (f *Fleet) newestPlan(ctx context.Context, pods []*podReading) *plan.Plan {
 	})
 	for _, r := range pods {
 		if cached := f.cachedPlan(r.state.AppliedPlanProof); cached != nil {
-			return cached
+			return &AppliedPlan{ID: r.state.AppliedPlanID, Plan: cached}
 		}
 		p, err := f.fetchPlan(ctx, r.target, r.state)
 		if err == nil {
-			return p
+			return &AppliedPlan{ID: r.state.AppliedPlanID, Plan: p}
 		}
 		r.err = err
 	}

@@ -103,7 +103,7 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 		w.fleet.Deploy(output)
 		w.current = output
 		klog.FromContext(ctx).Info("Recorded and deployed an output",
-			"plan", output.Plan.ID, "checksum", output.Checksum(), "sequence", output.Sequence, "files", len(output.Artifacts)+1)
+			"plan", output.PlanID(), "checksum", output.Checksum(), "sequence", output.Sequence, "files", len(output.Artifacts)+1)
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (w *intentWriter) inherit(intent fencing.Intent, stored *checkpoint.Output,
 // describe returns an output as the intent and its history store it.
 func (w *intentWriter) describe(output *fleet.Prepared, inputs fencing.Inputs) fencing.Output {
 	o := fencing.Output{
-		PlanID: output.Plan.ID, Checksum: output.Checksum(), Inputs: inputs,
+		PlanID: output.PlanID(), Checksum: output.Checksum(), Inputs: inputs,
 		// Record Term.Epoch, because that is the epoch that pods receive. The Lease's epoch can be higher while the
 		// epoch is being raised.
 		Position: fencing.Position{Epoch: w.term.Epoch(), Sequence: output.Sequence},

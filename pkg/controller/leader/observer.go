@@ -67,7 +67,7 @@ func (o *observer) OnReport(r fleet.Report) {
 	failing := r.Rejected || keepsFailing
 	if failing && o.failures[r.Pod.UID] != r.Entry.LastError {
 		o.failures[r.Pod.UID] = r.Entry.LastError
-		o.Event(status.EventPodFailed, "Pod "+r.Pod.Name+" does not run plan "+r.Output.Plan.ID+": "+r.Entry.LastError)
+		o.Event(status.EventPodFailed, "Pod "+r.Pod.Name+" does not run plan "+r.Output.PlanID()+": "+r.Entry.LastError)
 	}
 	o.reporter.Metrics.Failing.Set(float64(len(o.failures)))
 }

@@ -103,7 +103,7 @@ func (l *loop) podsRun(ctx context.Context, planID string, canary *fencing.Canar
 	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
 	defer cancel()
 	served, err := l.recovery.Served(ctx, canary)
-	return err == nil && served.Table.PlanID() == planID
+	return err == nil && served.PlanID == planID
 }
 
 // save stores the inputs of a Record effect, and returns the references for the intent.

@@ -180,7 +180,7 @@ func (p *Publisher) storeCheckpoint(ctx context.Context, r *checkpointPublicatio
 // existing entry that proves the output is kept, even if its pod no longer exists.
 func setReceipt(cfg *v1alpha1.HAProxyCfg, r receipt, e *encodedOutput) bool {
 	stored := convert.Checkpoint(cfg).Receipts
-	if len(stored) == 1 && stored[0].Confirms(e.checksum, e.output.Plan.ID) {
+	if len(stored) == 1 && stored[0].Confirms(e.checksum, e.output.PlanID()) {
 		return false
 	}
 	// A valid receipt has no error message, so it needs no truncation.

@@ -131,7 +131,7 @@ func (p *Publisher) EnqueueOutput(o *checkpoint.Output, key checkpoint.OutputID,
 			if last := p.accepted; last != nil && since.Sub(last.since) < receiptWait {
 				since = last.since // A burst of outputs must not extend the wait.
 			}
-			p.accepted = &acceptedOutput{output: o, key: key, sequence: sequence, since: since}
+			p.accepted = &acceptedOutput{output: o.Stored(), key: key, sequence: sequence, since: since}
 			p.receipts.intended = key
 		}
 	})
@@ -147,7 +147,7 @@ func (p *Publisher) EnqueueReceipt(o *checkpoint.Output, key checkpoint.OutputID
 		return
 	}
 	p.updateAndWake(func() {
-		dropped := p.receipts.add(receipt{output: o, key: key, sequence: sequence, entry: entry})
+		dropped := p.receipts.add(receipt{output: o.Stored(), key: key, sequence: sequence, entry: entry})
 		p.metrics.DroppedReceipts.Add(float64(dropped))
 	})
 }

@@ -16,6 +16,7 @@ const SubjectCheckpoint = "checkpoint object"
 // To save CPU time, it returns an upper estimate based on the last encoded output if that estimate is
 // at most exactAbove and well below the limit.
 func (p *Publisher) CheckSize(o *checkpoint.Output, exactAbove int) (int, error) {
+	o = o.Stored()
 	if last := p.lastEncoded.Load(); last != nil && last.output != o {
 		if estimate := last.estimateMaxSize(o); estimate <= min(exactAbove, safeObjectBytes) {
 			return estimate, checkpoint.CheckPublishable(o)

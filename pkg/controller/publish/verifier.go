@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 )
 
 // verifier remembers the last verification of a checkpoint.
@@ -15,7 +16,7 @@ type verifier struct {
 	output  *checkpoint.Output
 }
 
-// Verify returns the results of b.Verify, which must not be modified. It reuses those of the previous call if the
+// Verify returns the results of pack.Restore, which must not be modified. It reuses those of the previous call if the
 // checkpoint, its pointer and the files that it references are equal, including their content.
 func (v *verifier) Verify(b checkpoint.Bundle) (checkpoint.Verdict, *checkpoint.Output) {
 	b.Children = referencedChildren(b)
@@ -24,7 +25,7 @@ func (v *verifier) Verify(b checkpoint.Bundle) (checkpoint.Verdict, *checkpoint.
 	if !reflect.DeepEqual(b, v.bundle) {
 		v.bundle = b
 		v.output = nil // Do not hold two outputs in memory.
-		v.verdict, v.output = b.Verify()
+		v.verdict, v.output = pack.Restore(b)
 	}
 	return v.verdict, v.output
 }

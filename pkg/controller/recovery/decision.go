@@ -136,9 +136,9 @@ func (r *Recovery) confirmDecision(ctx context.Context, observed []observation, 
 	if err != nil {
 		return nil, err
 	}
-	if !intent.Matches(target.Plan.ID, target.Checksum()) {
+	if !intent.Matches(target.PlanID(), target.Checksum()) {
 		return nil, &selection.Refusal{Cause: selection.CauseIntentSuperseded, Checksum: target.Checksum(),
-			Message: fmt.Sprintf("the intent on the retained-state lease changed and no longer names plan %q", target.Plan.ID),
+			Message: fmt.Sprintf("the intent on the retained-state lease changed and no longer names plan %q", target.PlanID()),
 			Remedy:  selection.RemedyFixRendering}
 	}
 	return bootstrap, nil

@@ -10,12 +10,15 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 )
 
 // Served is what a leader can find out about the fleet before it has deployed anything.
 type Served struct {
 	// Table is nil, which is the empty table, if nothing is served.
 	Table *routing.Table
+	// PlanID identifies the output that Table describes, as an intent would.
+	PlanID string
 	// Checkpoint is the intent's checkpoint, or else the newest verified checkpoint. It is nil if there is none.
 	Checkpoint *checkpoint.Output
 }
@@ -41,9 +44,11 @@ func (r *Recovery) Served(ctx context.Context, canary *fencing.Canary) (Served, 
 	case ctx.Err() != nil:
 		return Served{}, ctx.Err()
 	case p != nil && (!isCanary || stored.newest == nil):
-		served.Table = routing.New(p, nil, routing.Of(served.Checkpoint, nil))
+		served.Table = routing.New(p.Plan, nil, routing.Of(served.Checkpoint, nil))
+		served.PlanID = p.ID
 	case stored.newest != nil:
 		served.Table = routing.Of(stored.newest, nil)
+		served.PlanID = stored.newest.PlanID()
 	default:
 		return Served{}, podErr
 	}
@@ -101,12 +106,12 @@ func (r *Recovery) readStoredOutputs(ctx context.Context) (stored storedOutputs,
 		if cfg == nil {
 			continue
 		}
-		verdict, output := checkpoint.Verify(template, convert.Checkpoint(cfg), children, &pointer)
+		verdict, output := pack.Restore(checkpoint.Bundle{Template: template, Checkpoint: convert.Checkpoint(cfg), Children: children, Pointer: &pointer})
 		if verdict.State != checkpoint.Verified || output == nil {
 			continue
 		}
 		stored.newest = cmp.Or(stored.newest, output)
-		if mayBeIntended && output.Plan.ID == want.PlanID {
+		if mayBeIntended && output.PlanID() == want.PlanID {
 			stored.intended = output
 		}
 	}

@@ -97,7 +97,7 @@ func TestServed(t *testing.T) {
 				if took := time.Since(began); (err != nil) != tc.wantErr || took > 3*time.Second {
 					t.Fatalf("Served() took %s, error = %v, want an error: %t", took, err, tc.wantErr)
 				}
-				if (served.Table == nil) != (tc.wantTable == "") || served.Table != nil && served.Table.PlanID() != fleettest.SiteOutput(t, tc.wantTable).Plan.ID {
+				if (served.Table == nil) != (tc.wantTable == "") || served.Table != nil && served.PlanID != fleettest.SiteOutput(t, tc.wantTable).Plan.ID {
 					t.Errorf("the table is not that of version %q", tc.wantTable)
 				}
 				if c := served.Checkpoint; (c == nil) != (tc.wantCheckpoint == "") || c != nil && c.ID() != fleettest.SiteOutput(t, tc.wantCheckpoint).ID() {

@@ -61,7 +61,7 @@ func (a *Agent) Deploy(output *checkpoint.Output) (reloaded bool) {
 		parts[artifact.RuntimePath] = artifact.Content
 	}
 	manifest := api.Manifest{
-		IdentityVersion: api.IdentityVersion, PlanID: output.Plan.ID, PlanProof: api.PlanProof(encoded), PlanSchemaVersion: api.PlanSchemaVersion,
+		IdentityVersion: api.IdentityVersion, PlanID: output.PlanID(), PlanProof: api.PlanProof(encoded), PlanSchemaVersion: api.PlanSchemaVersion,
 		Token: api.Token{LeaderEpoch: 1, RenderSeq: state.AppliedToken.RenderSeq + 1}, Mode: api.ModeAuto,
 		ExpectedPrevPlanID: state.AppliedPlanID, ExpectedPrevPlanProof: state.AppliedPlanProof, ExpectedPrevToken: state.AppliedToken,
 	}

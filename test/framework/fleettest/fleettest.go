@@ -82,8 +82,8 @@ func ConfiguredState(t testing.TB, o *checkpoint.Output) *api.State {
 	s.AppliedPlanStored = true
 	s.AppliedToken = api.Token{LeaderEpoch: 3, RenderSeq: 1}
 	s.Plans = api.Plans{
-		AppliedPlanID: o.Plan.ID, AppliedPlanProof: proof, RunningPlanID: o.Plan.ID, RunningPlanProof: proof,
-		LKGPlanID: o.Plan.ID, LKGPlanProof: proof,
+		AppliedPlanID: o.PlanID(), AppliedPlanProof: proof, RunningPlanID: o.PlanID(), RunningPlanProof: proof,
+		LKGPlanID: o.PlanID(), LKGPlanProof: proof,
 	}
 	s.Files = FileStates(o)
 	return s

@@ -28,7 +28,7 @@ func Store(t testing.TB, settings publish.Settings, clients publish.Clients, int
 	publisher.EnqueueOutput(output, output.ID(), 1)
 	publisher.EnqueueReceipt(output, output.ID(), 1, checkpoint.PodEntry{
 		PodName: "gone", PodUID: "gone", PodRuntimeID: "1-1", Mode: v1alpha1.ModeReload,
-		Checksum: output.Checksum(), AppliedPlanID: output.Plan.ID, RunningPlanID: output.Plan.ID,
+		Checksum: output.Checksum(), AppliedPlanID: output.PlanID(), RunningPlanID: output.PlanID(),
 	})
 	if err := publisher.Flush(ctx); err != nil {
 		t.Fatal(err)

@@ -391,8 +391,8 @@ var mutants = []mutant{
 	{"scheduled reload treated as a receipt", directed("TestDrain_WaitsForScheduledReload"), []edit{{fleetAnswer,
 		"	case response.Mode != api.OutcomeScheduled:",
 		"	case response.Mode != api.OutcomeScheduled || MUTANT:"}, {fleetAnswer,
-		"	if !entry.Confirms(entry.Checksum, o.Plan.ID) {",
-		"	if !entry.Confirms(entry.Checksum, o.Plan.ID) && !MUTANT {"}, {receipts,
+		"	if !entry.Confirms(entry.Checksum, o.PlanID()) {",
+		"	if !entry.Confirms(entry.Checksum, o.PlanID()) && !MUTANT {"}, {receipts,
 		"	if !entry.Confirms(key.Checksum, key.PlanID) {",
 		"	if !entry.Confirms(key.Checksum, key.PlanID) && !MUTANT {"}}},
 

@@ -161,6 +161,23 @@ func TestInPlace_Operations(t *testing.T) {
 }
 
 // Map keys and values with special characters must reach the worker unchanged.
+// The plan ID changes by itself when an output is first packed, and when strict mode is turned on or off.
+func TestInPlace_NewPlanIDNeedsNoReload(t *testing.T) {
+	t.Parallel()
+	p := newPod(t)
+	current := p.richOutput("same")
+	p.mustLoad(current)
+	before := p.state(false)
+	request := p.requestWithOps(current)
+	request.Manifest.PlanID = "0123456789abcdef"
+	_, err := p.client.Apply(t.Context(), p.target, p.withPatch(request))
+	must(t, err)
+	after := p.state(true)
+	if after.HAProxy != before.HAProxy || after.WorkerOpsPlanID != request.Manifest.PlanID {
+		t.Errorf("state = %+v, want the same worker with the new plan ID", after)
+	}
+}
+
 func TestInPlace_MapRowsWithSpecialCharacters(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)

@@ -1,0 +1,15 @@
+// Package pack converts an output to the light form in which it is stored, and back. It is pure.
+//
+// The packed form is itself a valid output, so package checkpoint publishes and verifies it like any other. It has the
+// same configuration and maps, and differs in two ways:
+//
+//   - Certificates with a private key are combined into packs. A pack is a secret file, so other objects have only its
+//     seal. A hash of the path selects one of 64 buckets, so renewing a certificate normally rewrites one pack.
+//   - The plan's sections, backends and profiles are in the general file RecordsPath, without their digests. That file
+//     also has the paths of the packed certificates. It does not change when a certificate is renewed.
+//
+// The packed plan has one section, whose name contains the ID of the full plan. Unpack recomputes all digests and
+// compares that ID, so it returns either the original output or an error.
+//
+// See docs/design/stored-format.md for the formats.
+package pack

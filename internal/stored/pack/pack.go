@@ -1,0 +1,110 @@
+package pack
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// sectionPrefix and the ID of the full plan form the name of the only section of a packed plan.
+const sectionPrefix = "holdfast-packed-v1:"
+
+// Pack returns a copy of a rendered output with Packed set. The result depends only on o. previous may be nil.
+// Otherwise the result shares the memory of its unchanged packs, which are not hashed again.
+//
+// An output that is already packed is returned as it is. Pack returns an error if the plan does not list the
+// configuration and then the artifacts in canonical order, or if the packed form exceeds a limit of a checkpoint.
+func Pack(o, previous *checkpoint.Output) (*checkpoint.Output, error) {
+	if o.Packed != nil {
+		return o, nil
+	}
+	if !slices.Equal(o.Plan.Files, o.PlanFiles()) {
+		return nil, errors.New("the plan does not list the output's files in canonical order")
+	}
+	packed := &checkpoint.Output{ConfigurationPath: o.ConfigurationPath, Configuration: o.Configuration, Backends: map[string]checkpoint.BackendText{}}
+	var certificates []*checkpoint.Artifact
+	for i := range o.Artifacts {
+		a := &o.Artifacts[i]
+		switch {
+		case IsInternal(a.Path):
+			return nil, fmt.Errorf("the path %s is reserved; rename the file", a.Path)
+		case isPackable(a):
+			certificates = append(certificates, a)
+		default:
+			packed.Artifacts = append(packed.Artifacts, *a)
+		}
+	}
+
+	known := internalFiles(previous)
+	records, err := encodeRecords(o, certificates, len(known[RecordsPath].Content))
+	if err != nil {
+		return nil, err
+	}
+	if bytes.Equal(records, known[RecordsPath].Content) {
+		records = known[RecordsPath].Content
+	}
+	packed.Artifacts = append(packed.Artifacts, newArtifact(checkpoint.General, RecordsPath, records))
+	packed.Artifacts = append(packed.Artifacts, encodePacks(certificates, known)...)
+	packed.SortArtifacts()
+
+	packed.Plan = packedPlan(o.Plan, packed.PlanFiles())
+	if err := checkLimits(packed.Plan.Files); err != nil {
+		return nil, err
+	}
+	packed.PlanJSON, err = packed.Plan.AssignID()
+	if err != nil {
+		return nil, fmt.Errorf("encoding the packed plan: %w", err)
+	}
+	result := *o
+	result.Packed = packed
+	return &result, nil
+}
+
+// IsInternal reports whether a path belongs to a file that exists only in the packed form: a pack or the records.
+func IsInternal(path string) bool { return path == RecordsPath || IsPack(path) }
+
+// internalFiles returns the packs and the records of an output, which may be nil, by path.
+func internalFiles(o *checkpoint.Output) map[string]checkpoint.Artifact {
+	if o == nil {
+		return nil
+	}
+	files := map[string]checkpoint.Artifact{}
+	for _, a := range o.Stored().Artifacts {
+		if IsInternal(a.Path) {
+			files[a.Path] = a
+		}
+	}
+	return files
+}
+
+func packedPlan(full *plan.Plan, files []plan.File) *plan.Plan {
+	configuration := files[0]
+	return &plan.Plan{
+		SchemaVersion: full.SchemaVersion,
+		Sections:      []plan.Section{{Kind: plan.SectionCore, Name: sectionPrefix + full.ID, TextDigest: configuration.Digest, Length: configuration.Size}},
+		Backends:      map[string]plan.Backend{},
+		Profiles:      map[string]plan.Profile{},
+		Maps:          full.Maps,
+		CRTLists:      full.CRTLists,
+		Files:         files,
+	}
+}
+
+// checkLimits applies the verifier's limits, because packing adds a file and some bytes.
+func checkLimits(files []plan.File) error {
+	if len(files) > checkpoint.MaxFiles {
+		return fmt.Errorf("the checkpoint would have %d files, but the limit is %d", len(files), checkpoint.MaxFiles)
+	}
+	var size int64
+	for _, file := range files {
+		size += file.Size
+	}
+	if size > checkpoint.MaxTotalBytes {
+		return fmt.Errorf("the checkpoint's files would have %d bytes, but the limit is %d", size, checkpoint.MaxTotalBytes)
+	}
+	return nil
+}
