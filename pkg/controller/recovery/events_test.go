@@ -88,7 +88,7 @@ func TestEmitEvent_Deduplicates(t *testing.T) {
 func TestRedact_RemovesSecretsFromHAProxyMessages(t *testing.T) {
 	one := fleettest.SiteOutput(t, "one")
 	text := "parsing [haproxy.cfg:4]: unknown keyword 'passwd' near 'hunter22'; bad PEM " + fleettest.KeyLine + " in 'ssl/site.pem'"
-	want := "[ALERT] (1) : parsing [haproxy.cfg:4]: unknown keyword 'passwd' near '[redacted]'; bad PEM [redacted] in 'ssl/site.pem'"
+	want := "parsing [haproxy.cfg:4]: unknown keyword 'passwd' near '[redacted]'; bad PEM [redacted] in 'ssl/site.pem'"
 	if got := redact.ForOutput(one).Message(text); got != want {
 		t.Errorf("Message() = %q, want %q", got, want)
 	}
