@@ -61,7 +61,7 @@ func skipToDigits(content []byte, from int) int {
 	return len(content)
 }
 
-func isHexDigit(c byte) bool { return '0' <= c && c <= '9' || 'a' <= c && c <= 'f' }
+func isHexDigit(c byte) bool { return ('0' <= c && c <= '9') || ('a' <= c && c <= 'f') }
 
 // checkBlobs records the blobs that the configuration and the artifacts refer to.
 func (v *verifier) checkBlobs() {

@@ -137,7 +137,10 @@ func EqualPayload(a, b string) bool {
 	}
 	left, leftErr := decodePayload(a)
 	right, rightErr := decodePayload(b)
-	return leftErr == nil && rightErr == nil && len(left.unknownFields)+len(right.unknownFields) == 0 &&
-		left.outer.Evidence == right.outer.Evidence &&
-		slices.Equal(left.outer.Artifacts, right.outer.Artifacts) && reflect.DeepEqual(left.inner, right.inner)
+	if leftErr != nil || rightErr != nil {
+		return false
+	}
+	fullyDecoded := len(left.unknownFields) == 0 && len(right.unknownFields) == 0
+	sameOuter := left.outer.Evidence == right.outer.Evidence && slices.Equal(left.outer.Artifacts, right.outer.Artifacts)
+	return fullyDecoded && sameOuter && reflect.DeepEqual(left.inner, right.inner)
 }

@@ -151,8 +151,9 @@ func (v *publishedVerifier) checkReferences() {
 	seen := make(map[objectName]bool, len(v.set.Lists))
 	for _, ref := range v.set.Lists {
 		v.object = objectName{ref.Kind, ref.Name}
+		inOtherNamespace := ref.Namespace != "" && ref.Namespace != v.set.namespace
 		switch {
-		case ref.Name == "" || ref.Kind != ref.List.Kind() || ref.Namespace != "" && ref.Namespace != v.set.namespace:
+		case ref.Name == "" || ref.Kind != ref.List.Kind() || inOtherNamespace:
 			v.damaged(CauseReferenceInvalid, "the reference must name a %s in namespace %s", ref.List.Kind(), v.set.namespace)
 		case seen[v.object]: // for example, as a certificate and as a CA bundle
 			v.damaged(CauseDuplicateReference, "the object is referenced twice")
@@ -200,11 +201,12 @@ func (v *publishedVerifier) checkSetID(child *PublishedChild) {
 	if v.format == FormatLegacy {
 		want = v.first.setID
 	}
-	switch {
-	case child.setID == want:
-	case v.set.replacing: // publishers of the older formats update children in place before they commit the set
+	if child.setID == want {
+		return
+	}
+	if v.set.replacing { // publishers of the older formats update children in place before they commit the set
 		v.unknown(CauseUncommitted, "the object belongs to a set that is not committed yet")
-	default:
+	} else {
 		v.damagedUnlessPending(CauseChildSetMismatch, "annotation auxiliary-set-id: expected "+quote(want)+", found "+quote(child.setID))
 	}
 }

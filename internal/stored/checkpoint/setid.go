@@ -118,7 +118,9 @@ func newFileSet(descriptors []Descriptor, checksums []string) *fileSet {
 	s.fiveLists = mustMarshal(document)
 	for _, list := range []Family{Map, Certificate, CA, General, CRTList, SecretFile, SensitiveMap} {
 		for _, i := range order {
-			if d := &descriptors[i]; d.Family == list || d.Family == GeneralCA && list == General {
+			d := &descriptors[i]
+			isListedAsGeneral := d.Family == GeneralCA && list == General
+			if d.Family == list || isListedAsGeneral {
 				s.checksums = append(s.checksums, d.IdentityChecksum(checksums[i])...)
 			}
 		}

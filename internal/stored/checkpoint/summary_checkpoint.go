@@ -84,10 +84,12 @@ func (c *CheckpointSummary) readPayload(s *StoredCheckpoint) *payload {
 	c.nameDigest = payloadDigest(s.Checksum, s.RetainedPlan)
 	const field = "spec.retainedPlan"
 	p, err := decodePayload(s.RetainedPlan)
+	if err == nil {
+		return p
+	}
 	schemaErr, otherSchema := errors.AsType[*plan.SchemaError](err)
 	limitErr, overLimit := errors.AsType[*plan.LimitError](err)
 	switch {
-	case err == nil:
 	case otherSchema:
 		c.unknown(CauseUnsupportedSchema, "%s: %v", field, schemaErr)
 	case errors.Is(err, jsontext.ErrDuplicateName):

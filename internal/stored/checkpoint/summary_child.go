@@ -49,13 +49,13 @@ func readChild(s *StoredChild, budget *Budget) (*ChildSummary, []byte) {
 	computed := sum.FileChecksum()
 	summary.checksumMatches = summary.Checksum == computed
 	summary.Checksum = reuseOrClone(summary.Checksum, computed)
+	modified := s.Checksum != computed
 	switch {
-	case s.Checksum == computed:
-	case sealed:
+	case modified && sealed:
 		// Omit the digest and size. Users who can read verdicts may lack permission to read
 		// Secrets, and could use them to guess short content.
 		found.damaged(CauseChecksumMismatch, "the content does not match data.checksum")
-	default:
+	case modified:
 		found.mismatch(CauseChecksumMismatch, "checksum", s.Checksum, computed)
 	}
 	if isSalted(s.Seal) && s.Seal != SaltedSeal(content) {

@@ -88,7 +88,11 @@ func (c *CheckpointSummary) checkPlanFiles(p *plan.Plan) {
 			c.checkPlanArtifact(file, d)
 		}
 		seen[file.Path] = true
-		if d != nil && d.Family == Map || d == nil && file.Kind == plan.FileMap {
+		isMap := file.Kind == plan.FileMap
+		if d != nil {
+			isMap = d.Family == Map // a sensitive map has the same kind, but no entries in the plan
+		}
+		if isMap {
 			mapFiles[file.Path] = true
 		}
 	}

@@ -73,6 +73,7 @@ type Verdict struct {
 func (v *Verdict) AddUnsupported(message string) {
 	v.Findings = append(v.Findings, Finding{State: Unknown, Cause: CauseUnsupportedSchema, Message: message})
 	v.State, v.Cause, v.Message = primaryFinding(v.Findings)
+	v.Reason = v.Cause.Reason()
 }
 
 // ArtifactVerdict is the result of verifying one artifact.

@@ -80,14 +80,15 @@ func (v *verifier) checkAggregates() {
 		return
 	}
 	v.Evidence = Evidence(*summary.Configuration, summary.planJSON, sums)
-	switch {
-	case v.partDamaged:
-	case summary.StoredEvidence != "" && summary.StoredEvidence != v.Evidence:
-		v.trailingFindings.mismatch(CauseEvidenceMismatch, "spec.retainedPlan: evidence", summary.StoredEvidence, v.Evidence)
-	default:
-		v.detectSetIDForm()
-		v.checkContentChecksum()
+	if v.partDamaged {
+		return
 	}
+	if summary.StoredEvidence != "" && summary.StoredEvidence != v.Evidence {
+		v.trailingFindings.mismatch(CauseEvidenceMismatch, "spec.retainedPlan: evidence", summary.StoredEvidence, v.Evidence)
+		return
+	}
+	v.detectSetIDForm()
+	v.checkContentChecksum()
 }
 
 // sums returns the sums of the artifacts in canonical order, the total size including the
@@ -104,8 +105,10 @@ func (v *verifier) sums() (sums []ArtifactSum, size int64, complete bool) {
 		if known {
 			size += row.child.Sum.Size
 		}
+		if !row.declared {
+			continue
+		}
 		switch {
-		case !row.declared:
 		case !known:
 			complete = false
 		case row.Family.IsSealed():

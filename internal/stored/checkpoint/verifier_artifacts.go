@@ -159,9 +159,11 @@ func (v *verifier) checkArtifact(row *artifactRow) {
 // has already reported the cause. The state is Unknown if the references are not committed yet, or
 // if an unknown reference list could hold the child.
 func (v *verifier) reportMissingChild(row *artifactRow) {
+	if row.ref != nil {
+		return
+	}
 	refs := v.Checkpoint.References
 	switch {
-	case row.ref != nil:
 	case refs == nil:
 		row.unknown(CauseUncommitted, "artifact %s: the references have not been committed yet", quote(row.Path))
 	case len(refs.Unsupported) > 0:
@@ -174,13 +176,18 @@ func (v *verifier) reportMissingChild(row *artifactRow) {
 
 // checkContent compares the child's content with its plan entry.
 func (row *artifactRow) checkContent(file planFile) {
-	switch child := row.child; {
-	case row.Family.IsSealed():
+	child := row.child
+	if row.Family.IsSealed() {
 		if file.size != child.Sum.Size {
 			row.damaged(CausePlanDigestMismatch, "content: size does not match the plan")
 		}
-	case !row.checkPlanFile("content", file, child.Sum):
-	case row.Family == Map && child.family() == Map && file.entries != 0 && file.entries != child.entries:
+		return
+	}
+	if !row.checkPlanFile("content", file, child.Sum) {
+		return
+	}
+	bothHaveEntries := row.Family == Map && child.family() == Map && file.entries != 0
+	if bothHaveEntries && file.entries != child.entries {
 		row.damaged(CauseMapEntriesMismatch, "content: map entries do not match the plan")
 	}
 }
@@ -188,7 +195,8 @@ func (row *artifactRow) checkContent(file planFile) {
 // hasDuplicateChild reports whether another referenced child has the same family and path.
 func (v *verifier) hasDuplicateChild(child *ChildSummary) bool {
 	return slices.ContainsFunc(v.rows, func(row artifactRow) bool {
-		return row.child != nil && row.child != child && row.child.path() == child.path() && row.child.family() == child.family()
+		isOther := row.child != nil && row.child != child
+		return isOther && row.child.path() == child.path() && row.child.family() == child.family()
 	})
 }
 
@@ -196,8 +204,10 @@ func (v *verifier) hasDuplicateChild(child *ChildSummary) bool {
 // artifact of an unknown family has the child's path.
 func (v *verifier) reportUndeclaredChild(row *artifactRow) {
 	child := row.child
+	if child == nil {
+		return
+	}
 	switch {
-	case child == nil:
 	case v.hasDuplicateChild(child):
 		row.damaged(CauseDuplicateArtifact, "path: another referenced object also stores %s", quote(child.path()))
 	case slices.ContainsFunc(v.Checkpoint.Descriptors, func(d Descriptor) bool { return !d.Family.Valid() && d.Path == child.path() }):

@@ -29,17 +29,19 @@ func (row *artifactRow) verdict() ArtifactVerdict {
 		v.Kind = row.ref.Kind
 		v.Object = row.ref.Name
 	}
-	if row.child != nil {
-		v.UID = row.child.UID
-		switch {
-		case row.child.Sum == nil:
-		case row.child.family().IsSealed():
-			v.Checksum = row.child.Checksum
-		default:
-			v.Size = new(row.child.Sum.Size)
-			v.Checksum = row.child.fileChecksum()
-		}
+	if row.child == nil {
+		return v
 	}
+	v.UID = row.child.UID
+	if row.child.Sum == nil {
+		return v
+	}
+	if row.child.family().IsSealed() {
+		v.Checksum = row.child.Checksum
+		return v
+	}
+	v.Size = new(row.child.Sum.Size)
+	v.Checksum = row.child.fileChecksum()
 	return v
 }
 
@@ -159,8 +161,9 @@ func (v *verifier) checkChildOwner(row *artifactRow) {
 		return
 	}
 	// The child is invalid. Describe the problem in terms of the kind of ownership that it
-	// resembles most.
-	row.shared = labelled || attrs.runtimeConfig != checkpointLabel && attrs.owner.Kind != KindCfg
+	// resembles most. For example, a child with the template's label but no owner is a shared child that lost its owner.
+	namesCheckpoint := attrs.runtimeConfig == checkpointLabel || attrs.owner.Kind == KindCfg
+	row.shared = labelled || !namesCheckpoint
 	switch {
 	case row.shared && templateProblem != "":
 		row.damaged(CauseOwnerMismatch, "%s", templateProblem)

@@ -59,20 +59,19 @@ func Choose(t checkpoint.Template, s Snapshot, want checkpoint.OutputID) (*Choic
 		}
 		intended := pointer.Checksum == want.Checksum
 		verdict, output := verify(t, s, pointer, intended)
-		switch {
-		case !intended && verdict.State == checkpoint.Damaged:
+		if !intended && verdict.State == checkpoint.Damaged {
 			choice.Damaged = append(choice.Damaged, fmt.Sprintf("%s (%s)", pointer.Name, verdict.Reason))
-		case !intended, choice.Output != nil:
-		case verdict.PlanID != want.PlanID && verdict.PlanID != "":
-			// Skip a checkpoint with the same content but a different plan. A checkpoint with an
-			// unreadable plan is not skipped, so that its damage is reported.
-		default:
-			if refusal := refusalFor(pointer.Name, &verdict); refusal == nil {
-				choice.Name = pointer.Name
-				choice.Output = output
-			} else if first == nil {
-				first = refusal
-			}
+		}
+		// A checkpoint with an unreadable plan is not skipped, so that its damage is reported.
+		hasOtherPlan := verdict.PlanID != want.PlanID && verdict.PlanID != ""
+		if !intended || hasOtherPlan || choice.Output != nil {
+			continue
+		}
+		if refusal := refusalFor(pointer.Name, &verdict); refusal == nil {
+			choice.Name = pointer.Name
+			choice.Output = output
+		} else if first == nil {
+			first = refusal
 		}
 	}
 	switch {
