@@ -24,6 +24,10 @@ const (
 func (s *schedule) rehearsalInputs() string {
 	intent := s.leases.intent()
 	text := fmt.Sprint(s.leases.election.Holder, intent.Claim, intent.PlanID, s.pointers.pointers, s.pointers.newestIsIntact(), s.strictAndDamaged())
+	// Checks can still hang after the faults have stopped. Each one delays the next result by checkTimeout.
+	s.mu.Lock()
+	text += fmt.Sprint(s.hangingChecks)
+	s.mu.Unlock()
 	for _, a := range s.proxies() {
 		a.mu.Lock()
 		text += fmt.Sprint(a.name, a.state.Phase, a.state.AppliedPlanID, a.state.RunningPlanID, a.rejects > 0)
