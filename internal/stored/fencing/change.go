@@ -53,6 +53,11 @@ type ChangeCause struct {
 	Deleted bool `json:"deleted,omitempty"`
 }
 
+// hasDetails reports whether c, which may be nil, lists any names.
+func (c *Change) hasDetails() bool {
+	return c != nil && len(c.BackendNames)+len(c.Certificates)+len(c.Causes) > 0
+}
+
 // withoutDetails returns a copy of c that has only its identity and counts. c may be nil.
 func (c *Change) withoutDetails() *Change {
 	if c == nil {

@@ -46,7 +46,7 @@ type ClaimStep struct {
 // ClaimRetained returns the next step for a term to claim the retained-state Lease. A claim
 // preserves the recorded output, adopts a legacy intent, and never uses an epoch below a stored
 // one. The error wraps ErrFenced, ErrForeignTemplate, ErrTerminating, ErrUnreadable or
-// ErrEpochExhausted.
+// ErrEpochExhausted, unless the intent has no room for the claim.
 //
 // The caller must read the retained-state Lease before the leader-election Lease. A successor
 // raises the epoch before it claims, so a takeover that the first read missed is visible in the
@@ -105,6 +105,9 @@ func claimWith(retained RetainedLease, election ElectionLease, t Term) (ClaimSte
 	if stored.isFor(t.TemplateUID) {
 		intent.History = stored.Intent.History
 		intent.Weakenings = stored.Intent.Weakenings
+	}
+	if err := intent.fit(maxIntentBytes); err != nil {
+		return ClaimStep{}, err
 	}
 	step := ClaimStep{Step: StepWrite, Intent: intent, Adopted: election.LegacyIntent.Text}
 	switch {

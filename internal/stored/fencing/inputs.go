@@ -9,7 +9,7 @@ type Inputs struct {
 	HTTPResources map[string]string `json:"httpResources,omitempty"`
 	// Index references the list of the pieces that have the objects and the held changes.
 	Index string `json:"index,omitempty"`
-	// Override is the ID of the last refusal that an operator overrode.
+	// Override is an opaque ID of the last override annotation that lifted a refusal.
 	Override string `json:"override,omitempty"`
 	// Release is the version of the controller that rendered the output.
 	Release string `json:"release,omitempty"`

@@ -10,10 +10,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 )
 
-// maxIntentBytes limits the size of an encoded intent. Holdfast writes less than 61 KiB, but the
-// API server allows 256 KiB of annotations.
-const maxIntentBytes = 64 << 10
-
 // Intent records the output that the fleet should run and the term that may replace it. See
 // docs/design/stored-format.md for the stored format.
 type Intent struct {
@@ -74,6 +70,8 @@ type ActiveRecovery struct {
 // HasPlan reports whether the intent records an output in addition to a claim.
 func (i Intent) HasPlan() bool { return i.PlanID != "" && i.Checksum != "" }
 
+func (i Intent) hasPartialOutput() bool { return (i.PlanID == "") != (i.Checksum == "") }
+
 // Matches reports whether the intent records exactly this output.
 func (i Intent) Matches(planID, checksum string) bool {
 	return i.HasPlan() && i.PlanID == planID && i.Checksum == checksum
@@ -112,7 +110,7 @@ func ParseIntent(text string) (intent Intent, present bool, err error) {
 	if err := json.Unmarshal([]byte(text), &intent); err != nil {
 		return Intent{}, true, fmt.Errorf("%w: intent: %s", ErrUnreadable, describeJSONError(err))
 	}
-	if (intent.PlanID == "") != (intent.Checksum == "") {
+	if intent.hasPartialOutput() {
 		return Intent{}, true, fmt.Errorf("%w: intent has only one of planID and checksum", ErrUnreadable)
 	}
 	return intent, true, nil
@@ -168,7 +166,7 @@ func (s StoredIntent) isForeign(templateUID string) bool {
 
 // Amend applies change to the stored intent and returns the result to write to the retained-state
 // Lease. write is false if the stored intent already equals the result. It returns ErrFenced if
-// the term has lost either Lease.
+// the term has lost either Lease, and another error if ParseIntent would reject the result.
 //
 // The caller must read the leader-election Lease before the write, read it again afterwards, and
 // pass the second read to HoldsEpoch. The write can succeed after a successor has raised the
@@ -184,6 +182,9 @@ func Amend(election ElectionLease, retained RetainedLease, t Term, change func(*
 	intent.Epoch = t.Epoch
 	intent.Holder = t.Holder
 	change(&intent)
+	if err := intent.fit(maxIntentBytes - claimReserveBytes); err != nil {
+		return Intent{}, false, err
+	}
 	return intent, intent.Encode() != retained.Intent.Intent.Encode(), nil
 }
 

@@ -16,7 +16,7 @@ type Inputs struct {
 	Template string
 	// Objects is nil if they are lost. Those of a predecessor can be stubs.
 	Objects render.Snapshot
-	// Override is the last value of the override annotation that was used.
+	// Override identifies the last value of the override annotation that was used.
 	Override string
 	// PlanID identifies the output. It is empty if there is none.
 	PlanID string

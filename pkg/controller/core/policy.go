@@ -59,6 +59,9 @@ func (p Policy) refusalID(lastOverride, subject string) string {
 	return fmt.Sprintf("%d-%x", p.Generation, sum[:6])
 }
 
+// overrideHash identifies the annotation in the intent, which has no room for a value of any length.
+func (p Policy) overrideHash() string { return fmt.Sprintf("%x", sha256.Sum256([]byte(p.Override))) }
+
 // overrides reports whether the annotation names all refusals of a value from refusalID or overrideFor.
 func (p Policy) overrides(value string) bool {
 	named := strings.Split(p.Override, ",")

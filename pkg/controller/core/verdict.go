@@ -86,7 +86,7 @@ func (m *Machine) merge(ev *evaluation) {
 		Template: ev.attempt.Template, Objects: ev.attempt.Objects, Override: m.base.Override, PlanID: ev.output.ID.PlanID,
 	}}
 	if ev.overridden {
-		next.Override = m.in.Policy.Override
+		next.Override = m.in.Policy.overrideHash()
 	}
 	m.base = next
 	m.fallbacks = nil

@@ -1,0 +1,57 @@
+package fencing
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+const (
+	// maxIntentBytes limits the size of an encoded intent, for readers and writers.
+	maxIntentBytes = 64 << 10
+	// claimReserveBytes stay free for the next term, whose holder and epoch may be longer.
+	claimReserveBytes = 1 << 10
+)
+
+// fit shortens an intent to at most limit bytes, or returns an error if it must not be written. No term can start
+// from an intent that ParseIntent rejects.
+func (i *Intent) fit(limit int) error {
+	if i.hasPartialOutput() {
+		return errors.New("intent would have only one of planID and checksum")
+	}
+	for {
+		size := len(i.Encode())
+		if size <= limit {
+			return nil
+		}
+		if !i.shorten() {
+			return fmt.Errorf("intent would be %d bytes, the limit is %d", size, limit)
+		}
+	}
+}
+
+// shorten drops the least important detail that only the views and the change log read. It returns false if none is
+// left. The newest change and weakening stay, because their numbers reveal the dropped entries.
+func (i *Intent) shorten() bool {
+	for at, e := range slices.Backward(i.History) {
+		if e.Change.hasDetails() {
+			i.History = slices.Clone(i.History)
+			i.History[at].Change = e.Change.withoutDetails()
+			return true
+		}
+	}
+	newestChange := slices.IndexFunc(i.History, func(e HistoryEntry) bool { return e.Change != nil })
+	switch {
+	case i.AccessTrail != "":
+		i.AccessTrail = ""
+	case len(i.History) > newestChange+1:
+		i.History = i.History[:len(i.History)-1]
+	case len(i.RejectedCanaries) > 0:
+		i.RejectedCanaries = i.RejectedCanaries[:len(i.RejectedCanaries)-1]
+	case len(i.Weakenings) > 1:
+		i.Weakenings = slices.Clone(i.Weakenings).dropOne()
+	default:
+		return false
+	}
+	return true
+}
