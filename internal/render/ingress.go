@@ -309,9 +309,6 @@ func IngressOptions(spec *v1alpha1.HAProxyTemplateConfigSpec) parse.Options {
 	return options
 }
 
-// Classes returns the Ingress classes that the template serves.
-func (r *Renderer) Classes() []string { return r.ingress.Options.Classes() }
-
 // ClassOf returns the class that an Ingress names, or "".
 func ClassOf(o *unstructured.Unstructured) string {
 	class, annotated := o.GetAnnotations()[parse.ClassAnnotation]

@@ -722,41 +722,36 @@ func TestRemovalLimit_AllowsRenamingBackendsAndKeys(t *testing.T) {
 	})
 }
 
-func TestClasses_RenameHasNoGap(t *testing.T) {
-	move := func(s *tenants, site string) {
-		s.putYAML("Ingress", site+"/web", `spec: {ingressClassName: public, rules: [`+rule(site+".example", "/", "web")+`]}`)
-	}
-	t.Run("the gate has refused the template", func(t *testing.T) {
-		runTenants(t, func(_ *testing.T, s *tenants) {
-			s.addSites("wiki")
-			s.restart()
-			s.keepUp("shop", "blog", "wiki")
-			s.setClass("holdfast", "public")
-			sameLeader.do(s)
-			s.refusal("WouldRemoveRoutes")
-			move(s, "wiki")
-			newLeader.do(s)
-			move(s, "shop")
-			move(s, "blog")
-			pass(10 * time.Second)
-			s.expectUp(0, "shop", "blog", "wiki")
-			s.expectCondition(v1alpha1.ConditionValidated, "True")
-		})
+func (s *tenants) addClassPublic() {
+	s.setClass("holdfast", "public")
+	settings := &s.spec.TemplatingSettings.ExtraContext.Raw
+	*settings = bytes.Replace(*settings, []byte(`"class":`), []byte(`"additionalClasses":["holdfast"],"class":`), 1)
+}
+
+func TestClasses_RenameInTwoSyncsHasNoGap(t *testing.T) {
+	runTenants(t, func(_ *testing.T, s *tenants) {
+		s.restart()
+		s.keepUp("shop", "blog")
+		s.addClassPublic()
+		sameLeader.do(s)
+		s.putYAML("Ingress", "shop/web", `spec: {ingressClassName: public, rules: [`+rule("shop.example", "/", "web")+`]}`)
+		pass(time.Minute)
+		s.expectUp(0, "shop", "blog")
+		s.expectCondition(v1alpha1.ConditionValidated, "True")
 	})
-	t.Run("one sync adds the class", func(t *testing.T) {
-		runTenants(t, func(_ *testing.T, s *tenants) {
-			s.restart()
-			s.keepUp("shop", "blog")
-			s.setClass("holdfast", "public")
-			settings := &s.spec.TemplatingSettings.ExtraContext.Raw
-			*settings = bytes.Replace(*settings, []byte(`"class":`), []byte(`"additionalClasses":["holdfast"],"class":`), 1)
-			s.apply()
-			pass(time.Millisecond)
-			move(s, "shop")
-			pass(time.Minute)
-			s.expectUp(0, "shop", "blog")
-			s.expectCondition(v1alpha1.ConditionValidated, "True")
-		})
+}
+
+// The earlier revision must not stay in use, because it lacks the allow list.
+func TestClasses_MovedIngressDoesNotWaitForHeldTemplate(t *testing.T) {
+	runTenants(t, func(_ *testing.T, s *tenants) {
+		s.restart()
+		s.keepUp("blog")
+		s.addClassPublic()
+		s.spec.HAProxyConfig.Template += `{{ fail "broken" }}`
+		sameLeader.do(s)
+		s.putYAML("Ingress", "shop/web", `{metadata: {annotations: {nginx.ingress.kubernetes.io/whitelist-source-range: 10.0.0.0/8}},
+			spec: {ingressClassName: public, rules: [`+rule("shop.example", "/", "web")+`]}}`)
+		s.within(promptly, "the shop has left the fleet", func(f files) bool { return !f.routes("shop.example/", "shop") })
 	})
 }
 

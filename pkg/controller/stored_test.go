@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"slices"
 	"strings"
@@ -350,5 +351,89 @@ func TestStoredInputs_SecretIsStoredOnlyWhileItsChangeIsHeld(t *testing.T) {
 		s.remove("Secret", "a/site")
 		set("faulty")
 		expect(false, false)
+	})
+}
+
+// floodWithSecrets creates unused Secrets whose names do not fit into one Secret, and share a piece with the Ingress web.
+// The names are longer than Kubernetes allows, so that fewer objects are needed.
+func (s *tenants) floodWithSecrets(namespace string) {
+	shardOf := func(name string) uint32 { return crc32.ChecksumIEEE([]byte(name)) % 16 }
+	random := make([]byte, 1000)
+	for created := 0; created < 1100; {
+		_, _ = rand.Read(random)
+		if name := hex.EncodeToString(random); shardOf(name) == shardOf("web") {
+			s.putKeyPair(namespace+"/"+name, nil, nil)
+			created++
+		}
+	}
+}
+
+func TestStoredInputs_OversizedNamespaceHarmsOnlyItself(t *testing.T) {
+	for name, edit := range map[string]struct {
+		tag   string
+		paths int
+	}{
+		"refused for capacity": {paths: 1000},
+		"named by the error":   {tag: "faulty, and long enough for the error to name it"},
+		"named by no error":    {tag: "faulty"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runTenants(t, func(t *testing.T, s *tenants) {
+				rules := rule("shop.example", "/admin", "web") + "," + rule("admin.example", "/", "web")
+				setProtected := func(tag string) {
+					s.putYAML("Ingress", "shop/web", fmt.Sprintf(`{metadata: {annotations: {tag: %q, nginx.ingress.kubernetes.io/whitelist-source-range: 10.0.0.0/8}},
+						spec: {ingressClassName: holdfast, rules: [%s]}}`, tag, rules))
+				}
+				setProtected("")
+				s.setRules("shop/public", "[]", "shop.example/")
+				s.addSites("wiki")
+				s.floodWithSecrets("shop")
+				s.restart()
+				s.setRules("blog/rival", "[]", "admin.example/")
+				s.keepUp("blog")
+				s.always("the shop keeps its host", func(f files) bool { return !f.routes("admin.example/", "blog") })
+				s.always("/admin does not fall through to /", func(f files) bool { return bytes.Contains(f["maps/prefix.map"], []byte("shop.example/admin/ ")) })
+
+				for i := range edit.paths {
+					rules += "," + rule("admin.example", fmt.Sprint("/", i), "web")
+				}
+				setProtected(edit.tag)
+				s.setTag("blog", "faulty")
+				pass(promptly)
+				s.expectCondition(v1alpha1.ConditionInputsStored, "False", "namespace shop")
+
+				s.restart(func() { s.remove("Ingress", "wiki/web") })
+				s.within(0, "the wiki is deleted", func(f files) bool { return !f.routes("wiki.example/", "wiki") })
+				s.expectCondition(v1alpha1.ConditionValidated, "True")
+				s.expectHeld("ingresses blog/web", "ingresses shop/web")
+				s.expectPrefixRows("shop.example/admin/ closed_route|shop|", 1)
+				s.expectUp(0, "shop", "blog")
+				if got := testutil.ToFloat64(s.leader.metrics.InputsNotStored); got != 1 {
+					t.Errorf("inputs_not_stored = %v, want 1", got)
+				}
+			})
+		})
+	}
+}
+
+func TestStoredInputs_LongOverrideLeavesIntentReadable(t *testing.T) {
+	runTenants(t, func(t *testing.T, s *tenants) {
+		s.restart()
+		s.setClass("holdfast", "other")
+		sameLeader.do(s)
+		client := s.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace)
+		template, err := client.Get(t.Context(), tplName, metav1.GetOptions{})
+		s.must(err)
+		metav1.SetMetaDataAnnotation(&template.ObjectMeta, v1alpha1.AnnotationOverride, template.Status.Override+","+strings.Repeat("x", 66<<10))
+		_, err = client.Update(t.Context(), template, metav1.UpdateOptions{})
+		s.must(err)
+		s.within(time.Minute, "the override has taken effect", func(f files) bool { return !f.routes("shop.example/", "shop") })
+		pass(30 * time.Second)
+		epoch := s.intent().Epoch
+		s.restart()
+		if s.intent().Epoch <= epoch {
+			t.Error("no new term has started")
+		}
+		s.expectCondition(v1alpha1.ConditionValidated, "True")
 	})
 }

@@ -226,6 +226,15 @@ spec:
         summary: '{{ $value }} {{ $labels.resource }} are held by the fleet in {{ $labels.namespace }}'
         description: 'A template or HAProxy refuses them; everything else is served. kubectl retained status -n {{ $labels.namespace }} names them, and an event ChangeHeld on each one has the cause.'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxychangesheld
+    - alert: HAProxyInputsNotStored
+      expr: max by (namespace) (holdfast_controller_inputs_not_stored) > 0
+      for: 15m
+      labels:
+        severity: warning
+      annotations:
+        summary: The leader in {{ $labels.namespace }} cannot store all inputs for its successor
+        description: After a change of leader, an invalid object can lose its routes or block all changes. The InputsStored condition of the template names the namespace or the error.
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyinputsnotstored
     - alert: HAProxyFleetNearlyFull
       expr: max by (namespace) (holdfast_controller_capacity_used_ratio) > 0.8
       for: 15m

@@ -57,6 +57,7 @@ func (m *Machine) syncChanges() {
 		return
 	}
 	if m.base.output == nil {
+		m.stubUnlisted(cluster.Objects)
 		m.base.adopt(cluster.Objects)
 	}
 	changes := map[Key]*change{}
@@ -110,17 +111,6 @@ func (m *Machine) keysWhere(matches func(*change) bool) (keys []Key) {
 	}
 	slices.SortFunc(keys, Key.Compare)
 	return keys
-}
-
-// needsTemplate reports whether a change moves an Ingress to a class that only the new template serves. It waits for
-// that template, because the base's template would drop its routes.
-func (m *Machine) needsTemplate(c *change) bool {
-	base := m.source(m.base.Template)
-	if base == nil || c.hold != nil || c.Old == nil || c.New == nil || c.New.GetKind() != "Ingress" {
-		return false
-	}
-	class := render.ClassOf(c.New)
-	return slices.Contains(m.in.Newest.Classes, class) && !slices.Contains(base.Classes, class) && class != render.ClassOf(c.Old)
 }
 
 // isBaseChecked reports whether the candidate of an empty batch has passed in this term.

@@ -38,8 +38,9 @@ type evaluation struct {
 	output  *build.Output
 	// omitted are the objects that were taken out of the candidate. They are held if it passes.
 	omitted map[Key]omission
-	// guesses counts the unverified objects that were left out although no error named them.
-	guesses int
+	// guesses are the groups of unverified objects that are left out in turn if no error names one. The first is
+	// left out now. It is nil before the first guess.
+	guesses [][]render.Change
 	// overridden means that the operator's override has lifted a refusal of the gate.
 	overridden bool
 	// inputsChanged means that newer inputs were observed during the evaluation.
@@ -165,11 +166,13 @@ func (m *Machine) render(ev *evaluation) {
 }
 
 // changesToCount returns the differences between the base and a candidate that need room. An unverified Ingress counts
-// as new. Other unverified objects do not count, so that a full fleet loses no renewed certificate.
+// as new, and so does an object that may have been refused before. Other unverified objects do not count, so that a full
+// fleet loses no renewed certificate.
 func (m *Machine) changesToCount(objects render.Snapshot) (changes []render.Change) {
 	for _, c := range objects.Diff(m.base.Objects) {
 		if IsStub(c.Old) && c.New != nil {
-			if m.changes[c.Key] == nil && c.New.GetKind() != "Ingress" {
+			mayBeRefused := m.changes[c.Key] != nil || isUnlisted(c.Old)
+			if !mayBeRefused && c.New.GetKind() != "Ingress" {
 				continue
 			}
 			c.Old = nil

@@ -24,8 +24,6 @@ type Object = unstructured.Unstructured
 type Source struct {
 	// Template is the hash of the revision.
 	Template string
-	// Classes are the Ingress classes that the revision serves.
-	Classes []string
 	// Objects may be rendered only if Pending is false and Failure is nil. Otherwise it is nil or lacks resources.
 	Objects render.Snapshot
 	// Pending means that a watch or the first fetch of an HTTP resource has not finished.

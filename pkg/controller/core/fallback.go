@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
@@ -229,23 +231,47 @@ func (m *Machine) extentOf(ev *evaluation, key Key) extent {
 	return gated
 }
 
-// omitGuess leaves out the next unverified object instead of the previous one.
+// omitGuess leaves out the next group of unverified objects instead of the previous one.
 func (m *Machine) omitGuess(ev *evaluation, failure *build.Failure) bool {
 	if ev.hasTemplate() {
 		return false
 	}
-	for ev.guesses < min(len(m.unverified), maxGuesses) {
-		if ev.guesses > 0 {
-			delete(ev.omitted, m.unverified[ev.guesses-1])
+	if len(ev.guesses) == 0 {
+		ev.guesses = m.planGuesses(ev)
+	} else {
+		for _, c := range ev.guesses[0] {
+			delete(ev.omitted, c.Key)
 		}
-		key := m.unverified[ev.guesses]
-		ev.guesses++
-		if tried := find(ev.attempt.Objects, key); tried != nil && !render.IsCritical(tried) {
-			ev.omitted[key] = omission{extent: excused, tried: tried, failure: failure}
-			return true
+		ev.guesses = ev.guesses[1:]
+	}
+	if len(ev.guesses) == 0 {
+		return false
+	}
+	for _, c := range ev.guesses[0] {
+		ev.omitted[c.Key] = omission{extent: excused, tried: c.New, failure: failure}
+	}
+	return true
+}
+
+// planGuesses gives each unverified object of the candidate a group of its own. Unlisted objects can be thousands, so
+// they share the last group. Their retries then find the one at fault.
+func (m *Machine) planGuesses(ev *evaluation) (groups [][]render.Change) {
+	unverified := sets.New(m.unverified...)
+	var unlisted []render.Change
+	for _, c := range ev.attempt.Objects.Diff(m.base.Objects) {
+		if !unverified.Has(c.Key) || c.New == nil || render.IsCritical(c.New) {
+			continue
+		}
+		if isUnlisted(c.Old) {
+			unlisted = append(unlisted, c)
+		} else if len(groups) < maxGuesses {
+			groups = append(groups, []render.Change{c})
 		}
 	}
-	return false
+	if len(unlisted) > 0 {
+		groups = append(groups, unlisted)
+	}
+	return groups
 }
 
 // gatedKeys returns the sorted keys of the omissions that the gate must judge.

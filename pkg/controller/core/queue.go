@@ -120,7 +120,7 @@ func (m *Machine) sortChanges() (main []Key) {
 	deleting := m.namespacesWithDeletions()
 	byNamespace := map[string][]Key{}
 	var noRoom []Key
-	for _, key := range m.keysWhere(func(c *change) bool { return !queued.Has(c.Key) && !m.needsTemplate(c) }) {
+	for _, key := range m.keysWhere(func(c *change) bool { return !queued.Has(c.Key) }) {
 		if m.changes[key].hold.lacksRoom() {
 			noRoom = append(noRoom, key)
 		} else {
@@ -166,15 +166,21 @@ func (m *Machine) queueRetries(held []Key) {
 	}
 }
 
-// queueTemplate queues a new template if it is due, with the held changes that it may need, and the changes that need it.
+// queueTemplate queues a new template if it is due, with the held changes that it may need. For example, the template
+// may require a ConfigMap in a format that the base's template rejects.
 func (m *Machine) queueTemplate() {
-	switch newest := &m.in.Newest; {
-	case newest.Template == m.base.Template, !newest.loaded(), m.intended() == nil, m.canaryFailure() != nil:
-	case slices.ContainsFunc(m.queue, batch.hasTemplate):
-	case m.template == nil, m.hasReached(m.template.dueAt()):
-		keys := m.keysWhere(func(c *change) bool {
-			return c.hold.isCheap() && !c.hold.lacksRoom() || m.needsTemplate(c)
-		})
-		m.queue = append(m.queue, batch{template: newest.Template, keys: keys})
+	if !m.canTryNewTemplate() || slices.ContainsFunc(m.queue, batch.hasTemplate) {
+		return
 	}
+	if m.template != nil && !m.hasReached(m.template.dueAt()) {
+		return // it is held, and its retry is not due
+	}
+	keys := m.keysWhere(func(c *change) bool { return c.hold.isCheap() && !c.hold.lacksRoom() })
+	m.queue = append(m.queue, batch{template: m.in.Newest.Template, keys: keys})
+}
+
+func (m *Machine) canTryNewTemplate() bool {
+	isNew := m.in.Newest.Template != m.base.Template
+	isUsable := m.in.Newest.loaded() && m.canaryFailure() == nil
+	return isNew && isUsable && m.intended() != nil
 }

@@ -11,12 +11,7 @@ import (
 // hint, which another tenant can influence, so they decide the order but no verdict.
 func (m *Machine) split(b batch, named []Key) []batch {
 	if b.hasTemplate() {
-		// Drop the held changes first, and then the Ingresses that move to the template's classes.
-		held, moving := partition(b.keys, func(key Key) bool { return m.needsTemplate(m.changes[key]) })
-		if len(held) == 0 {
-			moving = nil
-		}
-		return []batch{{template: b.template, keys: moving}}
+		return []batch{{template: b.template}} // without the held changes
 	}
 	var first, second []Key
 	if namespaces := sets.List(namespacesOf(b.keys)); len(namespaces) > 1 {

@@ -49,6 +49,9 @@ func recordedFrom(r core.Record) lastRecorded {
 // inheritedFrom describes a predecessor's output. stored is its checkpoint, or nil.
 func inheritedFrom(intent fencing.Intent, stored *checkpoint.Output, objects render.Snapshot) lastRecorded {
 	last := lastRecorded{id: intent.Output(), template: intent.Inputs.Template, objects: objects}
+	if _, isPartial := objects[core.UnlistedResource]; isPartial {
+		last.objects = nil // the unlisted objects would look new
+	}
 	if stored != nil {
 		last.plan = stored.Plan
 		last.table = func() *routing.Table { return routing.Of(stored, nil) }

@@ -119,7 +119,6 @@ func (in *Inputs) load(ctx context.Context, rev *revision) core.Source {
 	source := core.Source{Template: rev.hash}
 	err := rev.err
 	if err == nil {
-		source.Classes = rev.renderer.Classes()
 		source.Objects, err = in.snapshot(ctx, rev.spec)
 	}
 	if err == nil {

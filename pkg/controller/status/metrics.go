@@ -20,6 +20,7 @@ type Metrics struct {
 	Blocked, Pods, Failing         prometheus.Gauge
 	Held, Problems                 *prometheus.GaugeVec
 	Canaries                       *prometheus.CounterVec
+	InputsNotStored                prometheus.Gauge
 	CapacityUsed, OmittedEndpoints prometheus.Gauge
 }
 
@@ -45,6 +46,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Buckets: prometheus.ExponentialBuckets(0.005, 2, 13),
 		}),
 		Canaries:         counter("canaries_total", "Number of canaries of new template revisions, by outcome: passed, rejected, undecided (no result) or not_started. The last two are retried."),
+		InputsNotStored:  gauge("inputs_not_stored", "1 while a part of the inputs is not stored for the next leader, otherwise 0."),
 		CapacityUsed:     gauge("capacity_used_ratio", "Stored size of the deployed output's checkpoint as a fraction of the size limit. New routes are refused from 0.9. Only the leader reports it."),
 		OmittedEndpoints: gauge("omitted_endpoints", "Number of endpoints that get no requests because their namespace exceeds its limit. Only the leader reports it."),
 		Blocked:          gauge("render_blocked", "1 while the leader can render neither the newest nor the proven inputs, otherwise 0."),
@@ -67,6 +69,7 @@ func (m *Metrics) ObserveRender(outcome build.Outcome, took time.Duration) {
 
 func (m *Metrics) observeState(s State) {
 	m.Blocked.Set(gaugeValue(s.Blocked != nil))
+	m.InputsNotStored.Set(gaugeValue(len(s.StoreProblems) > 0))
 	m.Held.Reset()
 	for _, h := range s.HeldChanges {
 		resource, _, _ := strings.Cut(h.Input, " ")
@@ -92,6 +95,7 @@ func gaugeValue(b bool) float64 {
 func (m *Metrics) reset() {
 	m.Blocked.Set(0)
 	m.CapacityUsed.Set(0)
+	m.InputsNotStored.Set(0)
 	m.OmittedEndpoints.Set(0)
 	m.Pods.Set(0)
 	m.Failing.Set(0)

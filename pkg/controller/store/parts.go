@@ -54,7 +54,7 @@ func (p *parts) addInputs(in Inputs, held []core.Held, known *encoding) fencing.
 	refs := fencing.Inputs{Template: p.add(newPart("the template", encode(in.Spec))), HTTPResources: map[string]string{}, Override: in.Override}
 	for i, url := range slices.Sorted(maps.Keys(in.HTTPResources)) {
 		if i == maxHTTPResources {
-			p.problems = append(p.problems, fmt.Sprintf("cannot store more than %d HTTP resources", maxHTTPResources))
+			p.addProblem("cannot store more than %d HTTP resources", maxHTTPResources)
 			break
 		}
 		refs.HTTPResources[url] = p.add(newPart("an HTTP resource", []byte(in.HTTPResources[url])))
@@ -62,14 +62,24 @@ func (p *parts) addInputs(in Inputs, held []core.Held, known *encoding) fencing.
 	index := []string{}
 	for _, piece := range p.piecesOf(in.Objects, held, known) {
 		index = append(index, p.add(piece.part))
+		for _, namespace := range piece.unlisted {
+			p.addProblem("cannot store the objects of namespace %s: their names and hashes exceed %d KiB; delete its unused objects, and limit them with a ResourceQuota",
+				namespace, maxPieceBytes>>10)
+		}
 		if len(piece.unstored) > 0 {
-			p.problems = append(p.problems, fmt.Sprintf("cannot store the proven revision of %d objects with a held change, such as %s: their namespace does not fit into %d KiB",
-				len(piece.unstored), piece.unstored[0], maxPieceBytes>>10))
+			p.addProblem("cannot store the proven revision of %d objects with a held change, such as %s: their namespace does not fit into %d KiB",
+				len(piece.unstored), piece.unstored[0], maxPieceBytes>>10)
 		}
 	}
 	refs.Index = p.add(newPart("the objects", encode(index)))
 	p.indexes[refs.Index] = index
 	return refs
+}
+
+func (p *parts) addProblem(format string, args ...any) {
+	if problem := fmt.Sprintf(format, args...); !slices.Contains(p.problems, problem) {
+		p.problems = append(p.problems, problem)
+	}
 }
 
 func (p *parts) add(next part) (reference string) {

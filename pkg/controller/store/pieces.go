@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"hash/crc32"
+	"maps"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -62,6 +63,8 @@ type piece struct {
 	part
 	// unstored are the inputs with a held change whose revision in use did not fit.
 	unstored []core.Key
+	// unlisted are the namespaces of which not even the hashes fit.
+	unlisted []string
 }
 
 // revisionKey identifies a revision under one of the names by which the template watches it.
@@ -172,7 +175,8 @@ func (c *encoding) pieceOf(entries []*entry, previous *encoding) *piece {
 	return p
 }
 
-// newPiece encodes a bucket. While that is too large, the namespace with the most content loses half of it.
+// newPiece encodes sorted entries. While the result is too large, the largest namespace loses half of its content or,
+// if it has only hashes left, its entries.
 func newPiece(entries []*entry) *piece {
 	p := &piece{entries: entries, members: sets.New(entries...)}
 	stored := make([]entry, len(entries))
@@ -181,40 +185,71 @@ func newPiece(entries []*entry) *piece {
 	}
 	for {
 		p.part = newPart("the objects", encode(stored))
-		if fits(p.content) || !p.shrink(stored) {
+		if fits(p.content) {
 			return p
 		}
+		namespace := largestNamespace(stored, len(p.content) <= maxPieceJSONBytes)
+		if p.halveContent(stored, namespace) {
+			continue
+		}
+		// Cluster-scoped objects affect all namespaces, so they are never unlisted.
+		if namespace == "" || slices.Contains(p.unlisted, namespace) {
+			return p
+		}
+		stored = slices.DeleteFunc(stored, func(e entry) bool { return e.Namespace == namespace })
+		stored = append(stored, entry{Resource: core.UnlistedResource, Namespace: namespace, Hash: core.UnknownHash})
+		p.unlisted = append(p.unlisted, namespace)
 	}
 }
 
 func fits(content []byte) bool {
-	return len(content) <= maxPieceBytes || len(content) <= maxPieceJSONBytes && len(compress(content)) <= maxPieceBytes
+	if len(content) > maxPieceJSONBytes {
+		return false
+	}
+	return len(content) <= maxPieceBytes || len(compress(content)) <= maxPieceBytes
 }
 
-// shrink removes the content of the largest objects of the largest namespace. Those with a held change go last,
-// because the cluster no longer has them. It returns false if only hashes are left.
-func (p *piece) shrink(stored []entry) bool {
-	bytes := map[string]int{}
-	largest := ""
+// largestNamespace returns the namespace whose entries take the most bytes, before or after compression.
+func largestNamespace(stored []entry, compressed bool) (largest string) {
+	byNamespace := map[string][]entry{}
 	for _, e := range stored {
-		bytes[e.Namespace] += len(e.Object)
-		if bytes[e.Namespace] > bytes[largest] {
-			largest = e.Namespace
+		byNamespace[e.Namespace] = append(byNamespace[e.Namespace], e)
+	}
+	if len(byNamespace) == 1 {
+		return stored[0].Namespace
+	}
+	most := 0
+	for _, namespace := range slices.Sorted(maps.Keys(byNamespace)) {
+		content := encode(byNamespace[namespace])
+		if compressed {
+			content = compress(content)
+		}
+		if len(content) > most {
+			most = len(content)
+			largest = namespace
 		}
 	}
+	return largest
+}
+
+// halveContent reduces the largest objects of a namespace to hashes. Those with a held change go last, because the
+// cluster no longer has them. It returns false if the namespace has only hashes.
+func (p *piece) halveContent(stored []entry, namespace string) bool {
 	var own []*entry
-	for i := range stored {
-		if stored[i].Namespace == largest && stored[i].Object != "" {
+	total := 0
+	for i, e := range stored {
+		if e.Namespace == namespace && e.Object != "" {
 			own = append(own, &stored[i])
+			total += len(e.Object)
 		}
 	}
 	slices.SortStableFunc(own, func(a, b *entry) int { return cmp.Or(cmp.Compare(a.Held, b.Held), len(b.Object)-len(a.Object)) })
-	for freed := 0; 2*freed < bytes[largest]; own = own[1:] {
+	for freed := 0; 2*freed < total; own = own[1:] {
 		freed += len(own[0].Object)
 		own[0].Object = ""
 		if own[0].Held != "" {
 			p.unstored = append(p.unstored, own[0].key())
 		}
 	}
-	return bytes[largest] > 0
+	return total > 0
 }

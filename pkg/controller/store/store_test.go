@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"strings"
 	"sync"
@@ -270,4 +271,28 @@ func TestEncodeParts_ChangeInLargeNamespaceRewritesASmallPart(t *testing.T) {
 	if all != len(objects) || rewritten > all/10 {
 		t.Errorf("rewrote %d of %d entries, want at most a tenth of %d", rewritten, all, len(objects))
 	}
+}
+
+func TestStore_OversizedNamespaceCostsItsNeighborNothing(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		neighbor := "n"
+		for crc32.ChecksumIEEE([]byte(neighbor))%buckets != crc32.ChecksumIEEE([]byte("flood"))%buckets {
+			neighbor += "n"
+		}
+		// The neighbor has more bytes, but they compress.
+		objects := []*core.Object{object("Ingress", neighbor, "web", strings.Repeat("x", 3<<20))}
+		noise := make([]byte, 1100)
+		for range 1000 {
+			_, _ = rand.Read(noise)
+			objects = append(objects, object("Secret", "flood", hex.EncodeToString(noise), ""))
+		}
+		s, _ := f.start("leader", fencing.Intent{})
+		refs, problems := s.Save(t.Context(), withObjects(objects...))
+		if len(problems) != 1 || !strings.Contains(problems[0], "namespace flood") {
+			t.Errorf("problems = %q, want one that names the namespace", problems)
+		}
+		if got := f.restore(s, refs).State.Objects["all"].Objects; len(got) != 1 || !render.SameRevision(got[0], objects[0]) {
+			t.Errorf("restored %d objects, want only the neighbor's, with its content", len(got))
+		}
+	})
 }

@@ -563,6 +563,23 @@ tests:
         summary: 7 endpoints get no requests from the proxies of edge
         description: Their namespace exceeds its limit. Every backend keeps at least one endpoint. An EndpointsLimited event on each affected Ingress has the cause.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyendpointsomitted
+- name: one leader cannot store its inputs, and another one fails only briefly
+  interval: 1m
+  input_series:
+  - series: holdfast_controller_inputs_not_stored{namespace="edge",pod="c-0"}
+    values: 1x30
+  - series: holdfast_controller_inputs_not_stored{namespace="other",pod="c-0"}
+    values: 1x5 0x25
+  alert_rule_test:
+  - {eval_time: 14m, alertname: HAProxyInputsNotStored, exp_alerts: []}
+  - eval_time: 16m
+    alertname: HAProxyInputsNotStored
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: edge}
+      exp_annotations:
+        summary: The leader in edge cannot store all inputs for its successor
+        description: After a change of leader, an invalid object can lose its routes or block all changes. The InputsStored condition of the template names the namespace or the error.
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyinputsnotstored
 - name: one Ingress fails beside a busy one, a quiet one and one with a short burst of errors
   interval: 1m
   input_series:
@@ -609,6 +626,7 @@ tests:
   - {eval_time: 60m, alertname: HAProxyPodsRefuseOutput, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyRetainedCheckpointChanged, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyChangesHeld, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyInputsNotStored, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyFleetNearlyFull, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyEndpointsOmitted, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyRetainedConfigurationActive, exp_alerts: []}
