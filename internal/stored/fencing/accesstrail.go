@@ -14,7 +14,8 @@ const (
 
 // AccessTrail says whose access differs between the intended output and recent ones. It has steps that end with ";", oldest
 // first. A step is the checksum of an output, followed by the Ingresses whose access the next output changed. These are
-// written as "NAMESPACE/NAME", or as "NAMESPACE/" for all of a namespace.
+// written as "NAMESPACE/NAME", or as "NAMESPACE/" for all of a namespace. For example, "c1 shop/web;c2;" means that the
+// access of shop/web has changed since output c1, and that none has changed since c2.
 type AccessTrail string
 
 // withOutput returns the trail after o has replaced the output with the checksum previous.

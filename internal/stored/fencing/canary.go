@@ -50,7 +50,7 @@ type CanaryResult struct {
 	PodDeleted bool
 }
 
-// Canary records the trial of a new template revision on one pod. It authorizes an apply of that
+// Canary records the test of an output on one pod. It authorizes an apply of that
 // plan to that pod only. It contains names and reason codes, but never quotes an input.
 type Canary struct {
 	// Template is the hash of the revision, and Generation the template's generation at the start.
@@ -71,15 +71,15 @@ type Canary struct {
 	Refusal string `json:"refusal,omitempty"`
 	// WithoutProbes means that the pod only has to load the output.
 	WithoutProbes bool `json:"withoutProbes,omitempty"`
-	// Search marks a trial of objects on one pod, rather than of a new template.
-	Search bool `json:"search,omitempty"`
-	// Displaced is the template's canary that a search has replaced, so that a rejection stays in force.
+	// OfObjects marks a canary of changed objects, rather than of a new template.
+	OfObjects bool `json:"search,omitempty"`
+	// Displaced is the template's canary that a canary of objects has replaced, so that a rejection stays in force.
 	Displaced *Canary `json:"displaced,omitempty"`
 }
 
 // OfTemplate returns the last canary of a template revision, or nil. c may be nil.
 func (c *Canary) OfTemplate() *Canary {
-	if c != nil && c.Search {
+	if c != nil && c.OfObjects {
 		return c.Displaced
 	}
 	return c

@@ -81,7 +81,8 @@ func claimWith(retained RetainedLease, election ElectionLease, t Term) (ClaimSte
 	if t.Standalone {
 		// In standalone mode only the retained-state Lease counts terms. If it already has this
 		// term's claim, do not increment the epoch again.
-		if stored.isFor(t.TemplateUID) && stored.Intent.Claim == t.Claim && !retained.Orphaned {
+		isClaimed := stored.isFor(t.TemplateUID) && stored.Intent.Claim == t.Claim
+		if isClaimed && !retained.Orphaned {
 			return ClaimStep{Step: StepDone, Intent: stored.Intent}, nil
 		}
 		next, err := nextEpoch(stored.Intent.Epoch)
@@ -110,10 +111,11 @@ func claimWith(retained RetainedLease, election ElectionLease, t Term) (ClaimSte
 		return ClaimStep{}, err
 	}
 	step := ClaimStep{Step: StepWrite, Intent: intent, Adopted: election.LegacyIntent.Text}
+	isStored := stored.Present && stored.Intent.Encode() == intent.Encode()
 	switch {
 	case !retained.Exists:
 		step.Step = StepCreate
-	case stored.Present && stored.Intent.Encode() == step.Intent.Encode() && !retained.Orphaned:
+	case isStored && !retained.Orphaned:
 		step.Step = StepDone
 		if election.LegacyIntent.Present {
 			step.Step = StepRemoveLegacyIntent
@@ -190,7 +192,9 @@ func ClaimEpoch(l ElectionLease, t Term, existing ExistingTemplates) (uint64, er
 // retained-state Lease. Exceeding it returns ErrEpochJump. Reclaim returns ErrFenced unless the
 // leader-election Lease still has the term's holder and epoch.
 func Reclaim(l ElectionLease, t Term, floor uint64) (uint64, error) {
-	if t.FirstEpoch > 0 && floor > t.FirstEpoch && floor-t.FirstEpoch >= MaxEpochRaise {
+	hasStarted := t.FirstEpoch > 0
+	isJump := floor > t.FirstEpoch && floor-t.FirstEpoch >= MaxEpochRaise
+	if hasStarted && isJump {
 		return 0, fmt.Errorf("raising the epoch above %d in a term that started at epoch %d: %w", floor, t.FirstEpoch, ErrEpochJump)
 	}
 	if err := HoldsEpoch(l, t); err != nil {

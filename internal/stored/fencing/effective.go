@@ -35,7 +35,8 @@ type EffectiveIntent struct {
 // effective intent.
 func Effective(election ElectionLease, retained RetainedLease, templateUID string) EffectiveIntent {
 	problem := validateStoredIntent("retained-state lease", retained.Intent, templateUID)
-	if problem == nil && retained.Exists && retained.Owner.UID != templateUID {
+	hasOtherOwner := retained.Exists && retained.Owner.UID != templateUID
+	if problem == nil && hasOtherOwner {
 		problem = &ForeignError{Lease: "retained-state lease", Template: retained.Owner}
 	}
 	effective := EffectiveIntent{Problem: errors.Join(problem, validateStoredIntent("legacy intent on the leader-election lease", election.LegacyIntent, templateUID))}
@@ -43,7 +44,9 @@ func Effective(election ElectionLease, retained RetainedLease, templateUID strin
 		return effective
 	}
 	effective.Intent, effective.Source = inheritedIntent(retained.Intent, election.LegacyIntent, templateUID)
-	if recorded := effective.Intent; effective.Source == SourceElection && retained.Intent.isFor(templateUID) && !retained.Intent.Intent.Matches(recorded.PlanID, recorded.Checksum) {
+	recorded := effective.Intent
+	legacyPrevails := effective.Source == SourceElection && retained.Intent.isFor(templateUID)
+	if legacyPrevails && !retained.Intent.Intent.Matches(recorded.PlanID, recorded.Checksum) {
 		effective.Disagreement = fmt.Sprintf(
 			"the leader-election lease names plan %q with checksum %q, but the retained-state lease names plan %q with checksum %q",
 			recorded.PlanID, recorded.Checksum, retained.Intent.Intent.PlanID, retained.Intent.Intent.Checksum)
@@ -56,8 +59,9 @@ func Effective(election ElectionLease, retained RetainedLease, templateUID strin
 // deployed by that leader takes precedence. If the legacy intent is unreadable, no output is
 // inherited.
 func inheritedIntent(retained, legacy StoredIntent, templateUID string) (Intent, Source) {
-	sameTemplate := legacy.Present && legacy.Err == nil && legacy.Intent.UID == templateUID
-	claimOnly := legacy.Intent.PlanID == "" && legacy.Intent.Checksum == "" && legacy.Intent.Claim != "" && legacy.Intent.Epoch > 0
+	sameTemplate := legacy.isReadable() && legacy.Intent.UID == templateUID
+	isClaimed := legacy.Intent.Claim != "" && legacy.Intent.Epoch > 0
+	claimOnly := isClaimed && !legacy.Intent.HasPlan() // that leader has deployed nothing
 	switch {
 	case legacy.Err != nil:
 		return Intent{}, SourceNone

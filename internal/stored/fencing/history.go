@@ -136,7 +136,8 @@ func (h History) withOutput(o Output, epoch uint64) History {
 	}
 	next.Change = new(*cmp.Or(o.Change, &Change{}))
 	next.Change.Checksum = o.Checksum
-	next.Change.Incomplete = next.Change.Incomplete || newest >= 0 && !continues
+	followsGap := newest >= 0 && !continues
+	next.Change.Incomplete = next.Change.Incomplete || followsGap
 	next.Change.Number = 1
 	if newest >= 0 && earlier[newest].Change != nil {
 		next.Change.Number += earlier[newest].Change.Number
@@ -145,14 +146,19 @@ func (h History) withOutput(o Output, epoch uint64) History {
 }
 
 // addsCausesTo reports whether o has a change that left the output as it was, and that is not the recorded one.
+// For example, a new selector of a Service sends requests to other pods.
 func (o Output) addsCausesTo(recorded *Change) bool {
-	return o.Change != nil && o.Checksum == o.Previous && (recorded == nil || !slices.Equal(recorded.Causes, o.Change.Causes))
+	if o.Change == nil || o.Checksum != o.Previous {
+		return false
+	}
+	return recorded == nil || !slices.Equal(recorded.Causes, o.Change.Causes)
 }
 
 // withRecovery returns the history after the active recovery changes from previous to current. It
 // ends the entry for previous and adds one for current. Either may be nil.
 func (h History) withRecovery(previous, current *ActiveRecovery, epoch uint64, now time.Time) History {
-	if previous == current || previous != nil && current != nil && previous.Since.Equal(current.Since) {
+	continues := previous != nil && current != nil && previous.Since.Equal(current.Since)
+	if previous == current || continues {
 		return h
 	}
 	h = slices.Clone(h)
@@ -177,7 +183,9 @@ func (h History) truncate() History {
 	size := len("[]")
 	for i, e := range h {
 		raw, err := json.Marshal(e)
-		if size += len(raw) + len(","); err != nil || i == maxEntries || i > 0 && size > maxHistoryBytes {
+		size += len(raw) + len(",")
+		isTooLarge := i > 0 && size > maxHistoryBytes
+		if err != nil || i == maxEntries || isTooLarge {
 			return h[:i]
 		}
 	}

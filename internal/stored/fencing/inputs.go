@@ -13,7 +13,7 @@ type Inputs struct {
 	Override string `json:"override,omitempty"`
 	// Release is the version of the controller that rendered the output.
 	Release string `json:"release,omitempty"`
-	// Proven references the inputs to return to if the pods reject the output. It is removed after a receipt.
+	// Proven references the inputs to revert to if the pods reject the output. It is removed after a receipt.
 	Proven *Inputs `json:"proven,omitempty"`
 	// PlanID identifies the output. It is set only in Proven.
 	PlanID string `json:"planID,omitempty"`

@@ -153,15 +153,17 @@ func ReadLegacyIntent(text string, present bool) StoredIntent {
 	return ReadIntent(text)
 }
 
+func (s StoredIntent) isReadable() bool { return s.Present && s.Err == nil }
+
 // isFor reports whether the intent is readable and belongs to the template. As in earlier
 // releases, an intent without a UID belongs to the template.
 func (s StoredIntent) isFor(templateUID string) bool {
-	return s.Present && s.Err == nil && (s.Intent.UID == "" || s.Intent.UID == templateUID)
+	return s.isReadable() && (s.Intent.UID == "" || s.Intent.UID == templateUID)
 }
 
 // isForeign reports whether the intent is readable and belongs to another template.
 func (s StoredIntent) isForeign(templateUID string) bool {
-	return s.Present && s.Err == nil && s.Intent.UID != "" && s.Intent.UID != templateUID
+	return s.isReadable() && s.Intent.UID != "" && s.Intent.UID != templateUID
 }
 
 // Amend applies change to the stored intent and returns the result to write to the retained-state

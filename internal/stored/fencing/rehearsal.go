@@ -37,7 +37,10 @@ type Rehearsal struct {
 
 // Differs reports whether Answer, Reason or Pods differ from the stored rehearsal.
 func (r *Rehearsal) Differs(stored *Rehearsal) bool {
-	return stored == nil || r.Answer != stored.Answer || r.Reason != stored.Reason || !slices.Equal(r.Pods, stored.Pods)
+	if stored == nil {
+		return true
+	}
+	return r.Answer != stored.Answer || r.Reason != stored.Reason || !slices.Equal(r.Pods, stored.Pods)
 }
 
 // Supersedes reports whether r must replace the stored rehearsal at once: its result or its

@@ -64,9 +64,9 @@ func (b Builder) Table(ctx context.Context, renderer *render.Renderer, attempt A
 // Judge converts the result of `haproxy -c` for an output of an attempt. If HAProxy has rejected certificates, CAs or
 // revocation lists that the template can do without, the result is that of another Render, and may need another check.
 func (b Builder) Judge(ctx context.Context, renderer *render.Renderer, attempt Attempt, output *Output, verdict check.Verdict) Result {
-	redact := renderer.Redactor(output.Prepared.Output)
 	switch verdict.Outcome {
 	case check.Valid:
+		redact := renderer.Redactor(output.Prepared.Output)
 		checked := *output
 		checked.Check = &Check{Version: verdict.Version}
 		for _, warning := range verdict.Warnings {
@@ -74,10 +74,14 @@ func (b Builder) Judge(ctx context.Context, renderer *render.Renderer, attempt A
 		}
 		return Result{Output: &checked}
 	case check.Refused:
+		return b.judgeRefusal(ctx, renderer, attempt, output, verdict)
 	default:
 		return Result{Failure: &Failure{Undecided: true, Reason: ReasonCheckUnfinished, Message: "haproxy -c did not finish: " + verdict.Message}}
 	}
+}
 
+func (b Builder) judgeRefusal(ctx context.Context, renderer *render.Renderer, attempt Attempt, output *Output, verdict check.Verdict) Result {
+	redact := renderer.Redactor(output.Prepared.Output) // before another render
 	logUnredacted(ctx, verdict.Message)
 	if renderer.Reject(verdict.Rejected) {
 		if again := b.Render(ctx, renderer, attempt); again.Output == nil || again.Output.ID != output.ID {

@@ -20,11 +20,12 @@ const ReasonCanaryFailed = "CanaryFailed"
 // deleted. The template may be killing them.
 const maxUndecidedCanaries = 3
 
-// runOnPod starts the trial of a candidate, or merges it if it needs none.
-func (m *Machine) runOnPod(ev *evaluation) {
-	testsTemplate := ev.hasTemplate() && m.in.Policy.runsCanary() && ev.output.ID.PlanID != m.base.PlanID
+// runCanary starts the canary of a proposal, or merges it if it needs none.
+func (m *Machine) runCanary(ev *evaluation) {
+	changesOutput := ev.output.ID.PlanID != m.base.PlanID
+	testsTemplate := ev.hasTemplate() && m.in.Policy.runsCanary() && changesOutput
 	switch {
-	case !testsTemplate && !ev.onPod:
+	case !testsTemplate && !ev.needsCanary:
 		m.merge(ev)
 		return
 	case m.record == recordWhenIdle:
@@ -38,7 +39,7 @@ func (m *Machine) runOnPod(ev *evaluation) {
 	record := fencing.Canary{Template: ev.attempt.Template, Generation: m.in.Policy.Generation, Since: m.now.UTC().Truncate(time.Second)}
 	switch last := m.canaryOf(record.Template); {
 	case !testsTemplate:
-		record.Search = true
+		record.OfObjects = true
 		record.Displaced = m.canary.OfTemplate()
 	case last.IsRejected():
 		record.WithoutProbes = true // only the override gets a rejected template this far
@@ -46,14 +47,16 @@ func (m *Machine) runOnPod(ev *evaluation) {
 		record.WithoutProbes = last.WithoutProbes
 		record.Attempts = last.Attempts
 	}
-	// A template that pods have not rejected needs no trial if it is the only way to give them a configuration.
-	optional := m.intended() == nil && !slices.Contains(m.Templates(), record.Template)
+	// A template that pods have not rejected needs no canary if it is the only way to give them a configuration.
+	// For example, the stored inputs are lost and all pods are new.
+	isUntried := !slices.Contains(m.Templates(), record.Template)
+	optional := isUntried && m.intended() == nil
 	ev.pending = true
 	m.sequence += 2 // the second number is for returning the pod to the intended output
-	m.await(StartTrial{Job: ev.job, Canary: record, Output: ev.output, Sequence: m.sequence - 1, Optional: optional})
+	m.await(StartCanary{Job: ev.job, Canary: record, Output: ev.output, Sequence: m.sequence - 1, Optional: optional})
 }
 
-func (m *Machine) onTrialStarted(e TrialStarted) {
+func (m *Machine) onCanaryStarted(e CanaryStarted) {
 	m.canary = cmp.Or(e.Canary, m.canary)
 	switch ev := m.evaluation; {
 	case !ev.is(e.Job):
@@ -65,9 +68,9 @@ func (m *Machine) onTrialStarted(e TrialStarted) {
 	}
 }
 
-func (m *Machine) onTrialEnded(result fencing.CanaryResult) {
+func (m *Machine) onCanaryEnded(result fencing.CanaryResult) {
 	ev := m.evaluation
-	if !ev.isOnPod() {
+	if !ev.isCanaryRunning() {
 		return
 	}
 	m.record = recordNow
@@ -79,7 +82,7 @@ func (m *Machine) onTrialEnded(result fencing.CanaryResult) {
 		m.postpone(ev, noResult)
 	case result.Reason == fencing.CanaryLoadFailed && sameHAProxy(result.Version, ev.output):
 		m.fail(ev, loadFailure(m.canary.PodName, result.Detail))
-	case result.Reason == fencing.CanaryLoadFailed, m.canary.Search:
+	case result.Reason == fencing.CanaryLoadFailed, m.canary.OfObjects:
 		m.postpone(ev, noResult)
 	case result.Outcome == fencing.CanaryUndecided:
 		m.canary = new(*m.canary)
@@ -132,8 +135,8 @@ func (m *Machine) canaryFailure() *build.Failure {
 
 // settleCanary drops a record that is no longer needed, so that one write both accepts a revision and ends its canary.
 func (m *Machine) settleCanary() {
-	if m.evaluation.isOnPod() || m.intended() == nil {
-		return // the pod may still run the trial
+	if m.evaluation.isCanaryRunning() || m.intended() == nil {
+		return // the pod may still run the canary
 	}
 	m.canary = m.canaryOf(m.in.Newest.Template)
 	if m.in.Newest.Template == m.base.Template {

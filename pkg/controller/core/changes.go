@@ -31,7 +31,8 @@ func (c *change) edit() {
 
 // update replaces the revisions of a change.
 func (c *change) update(next render.Change) {
-	if next != c.Change && !c.isUntried() && ContentHash(next.New) != c.failed {
+	replacesFailed := next != c.Change && !c.isUntried()
+	if replacesFailed && ContentHash(next.New) != c.failed {
 		c.edit()
 	}
 	c.Change = next
@@ -68,14 +69,16 @@ func (m *Machine) syncChanges() {
 			deleted[d.Key] = earliest(m.deleted[d.Key], m.now)
 			d.Old = nil
 		}
-		if c := m.changes[d.Key]; IsStub(d.Old) && c != nil && c.hold.lacksRoom() {
+		known := m.changes[d.Key]
+		wasRefused := known != nil && known.hold.lacksRoom()
+		if wasRefused && IsStub(d.Old) {
 			d.Old = nil // as an unverified object, it would take the room that it was refused
 		}
 		switch {
 		case IsStub(d.Old):
 			m.unverified = append(m.unverified, d.Key)
 		case cmp.Or(d.Old, d.New) != nil:
-			changes[d.Key] = cmp.Or(m.changes[d.Key], &change{since: m.now})
+			changes[d.Key] = cmp.Or(known, &change{since: m.now})
 			changes[d.Key].update(d)
 		}
 	}
@@ -113,7 +116,7 @@ func (m *Machine) keysWhere(matches func(*change) bool) (keys []Key) {
 	return keys
 }
 
-// isBaseChecked reports whether the candidate of an empty batch has passed in this term.
+// isBaseChecked reports whether the proposal of an empty batch has passed in this term.
 func (m *Machine) isBaseChecked() bool { return m.base.output != nil && len(m.deleted) == 0 }
 
 // isOutputCurrent reports whether an empty batch would give the intended output again.
@@ -124,7 +127,8 @@ func (m *Machine) isOutputCurrent() bool {
 	case len(output.Services) > 0 && !maps.Equal(output.Reserved, m.in.Reserved):
 		return false
 	}
-	// Waiting and held revisions reserve hosts and close paths.
+	// Waiting and held revisions reserve hosts and close paths. For example, deleting a held Ingress changes no
+	// object of the base, but frees its host.
 	rendered := sets.New[*Object]()
 	for resource, kind := range m.base.Objects {
 		rendered.Insert(kind.Held...)

@@ -12,14 +12,14 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
-// step is the next thing that a candidate has to pass.
+// step is the next thing that a proposal has to pass.
 type step int
 
 const (
 	stepRender step = iota
 	stepCheck
 	stepGate
-	stepPod
+	stepCanary
 )
 
 // postponeBackoff paces a batch that cannot be tried, for example because no pod is available for its canary.
@@ -36,7 +36,7 @@ type evaluation struct {
 	job     JobID
 	attempt build.Attempt
 	output  *build.Output
-	// omitted are the objects that were taken out of the candidate. They are held if it passes.
+	// omitted are the objects that were taken out of the proposal. They are held if it passes.
 	omitted map[Key]omission
 	// guesses are the groups of unverified objects that are left out in turn if no error names one. The first is
 	// left out now. It is nil before the first guess.
@@ -52,8 +52,8 @@ type evaluation struct {
 
 func (ev *evaluation) is(job JobID) bool { return ev != nil && ev.job == job }
 
-// isOnPod reports whether a pod is trying the candidate. ev may be nil.
-func (ev *evaluation) isOnPod() bool { return ev != nil && ev.step == stepPod && ev.pending }
+// isCanaryRunning reports whether a pod is trying the proposal. ev may be nil.
+func (ev *evaluation) isCanaryRunning() bool { return ev != nil && ev.step == stepCanary && ev.pending }
 
 func (ev *evaluation) moveTo(next step) {
 	ev.step = next
@@ -62,10 +62,10 @@ func (ev *evaluation) moveTo(next step) {
 
 func (m *Machine) start(b batch) {
 	ev := &evaluation{batch: b, started: m.now, omitted: map[Key]omission{}}
-	ev.onPod = b.onPod || m.rejected
+	ev.needsCanary = b.needsCanary || m.rejected
 	for _, key := range b.keys {
 		if c := m.changes[key]; c != nil {
-			ev.onPod = ev.onPod || c.hold.hasReason(ReasonLoadFailed)
+			ev.needsCanary = ev.needsCanary || c.hold.hasReason(ReasonLoadFailed)
 		}
 	}
 	if b.hasTemplate() {
@@ -95,10 +95,10 @@ func (m *Machine) abandonEvaluation() {
 		return
 	case ev.step == stepCheck:
 		m.emit(CancelCheck{Job: ev.job})
-	case ev.step == stepPod:
+	case ev.step == stepCanary:
 		m.record = recordNow // releases the pod
 	}
-	if ev.onPod {
+	if ev.needsCanary {
 		m.requeue(ev)
 	}
 }
@@ -135,8 +135,8 @@ func (m *Machine) runStep(ev *evaluation) {
 		m.emit(Check{Job: ev.job, Attempt: ev.attempt, Output: ev.output})
 	case stepGate:
 		m.runGate(ev)
-	case stepPod:
-		m.runOnPod(ev)
+	case stepCanary:
+		m.runCanary(ev)
 	}
 }
 
@@ -148,7 +148,7 @@ func (m *Machine) render(ev *evaluation) {
 		m.observeAgain(0)
 		return
 	}
-	objects := m.candidate(ev, source.Objects)
+	objects := m.proposal(ev, source.Objects)
 	if m.currentlyServed() == nil && m.needsServed(objects) {
 		m.await(ReadServed{Canary: m.canary})
 		return
@@ -165,7 +165,7 @@ func (m *Machine) render(ev *evaluation) {
 	m.await(Render{Job: ev.job, Attempt: ev.attempt})
 }
 
-// changesToCount returns the differences between the base and a candidate that need room. An unverified Ingress counts
+// changesToCount returns the differences between the base and a proposal that need room. An unverified Ingress counts
 // as new, and so does an object that may have been refused before. Other unverified objects do not count, so that a full
 // fleet loses no renewed certificate.
 func (m *Machine) changesToCount(objects render.Snapshot) (changes []render.Change) {
@@ -196,7 +196,8 @@ func (m *Machine) needsServed(objects render.Snapshot) bool {
 // mustRunCheck reports whether an earlier result of `haproxy -c` may not be reused. After a timeout, only a new run
 // shows whether checks finish at all.
 func (m *Machine) mustRunCheck(ev *evaluation) bool {
-	return ev.suspect != nil && ev.suspect.failure.Undecided || m.blocked.hasReason(build.ReasonCheckUnfinished)
+	suspectTimedOut := ev.suspect != nil && ev.suspect.failure.Undecided
+	return suspectTimedOut || m.blocked.hasReason(build.ReasonCheckUnfinished)
 }
 
 func (m *Machine) changesKnownTemplate(ev *evaluation) bool {
@@ -212,36 +213,44 @@ func (m *Machine) attempt(template string, objects render.Snapshot) build.Attemp
 	return attempt
 }
 
-// candidate returns the base plus a batch. It is built by undoing all other changes in the cluster's objects, so it
+// proposal returns the base plus a batch. It is built by undoing all other changes in the cluster's objects, so it
 // never has a stub, or an Ingress or a Secret that is known to be deleted.
-func (m *Machine) candidate(ev *evaluation, cluster render.Snapshot) render.Snapshot {
+func (m *Machine) proposal(ev *evaluation, cluster render.Snapshot) render.Snapshot {
 	undone := map[Key]*Object{}
 	held := sets.KeySet(ev.omitted)
 	tried := sets.New(ev.keys...).Difference(held)
 	for key, c := range m.changes {
+		if c.hold != nil {
+			held.Insert(key)
+		}
+		if !m.canRevert(c) {
+			continue
+		}
 		switch {
-		case m.base.Objects == nil: // any object may be served
-		case c.Old == nil && render.IsCritical(c.New):
 		case !tried.Has(key):
 			undone[key] = c.Old
 		case ev.kind == removal:
 			undone[key] = nil
 		}
-		if c.hold != nil {
-			held.Insert(key)
-		}
 	}
 	for key, o := range ev.omitted {
-		if o.extent != onlyChange {
+		if o.extent != revertEdit {
 			undone[key] = nil
 		}
 	}
 	objects := cluster.With(undone)
 	for resource, kind := range objects {
-		kind.Waiting, kind.Held = partition(kind.Held, func(o *Object) bool { return held.Has(render.KeyOf(resource, o)) })
+		kind.Held, kind.Waiting = partition(kind.Held, func(o *Object) bool { return held.Has(render.KeyOf(resource, o)) })
 		objects[resource] = kind
 	}
 	return objects
+}
+
+// canRevert reports whether a proposal can do without a change. If the base is lost, any object may be served. A new
+// critical HTTP resource, such as a deny list, has no earlier revision and must not be missing.
+func (m *Machine) canRevert(c *change) bool {
+	isNewAndCritical := c.Old == nil && render.IsCritical(c.New)
+	return m.base.Objects != nil && !isNewAndCritical
 }
 
 // onBuilt handles the result of a render or of a check.

@@ -59,7 +59,7 @@ type Event interface{ event() }
 
 // Effect is work for the caller of Machine.Step.
 //
-// Render, Compare, ReadServed, StartTrial and Record are blocking: the machine returns no other
+// Render, Compare, ReadServed, StartCanary and Record are blocking: the machine returns no other
 // blocking effect until it has received the event that answers the last one.
 type Effect interface{ effect() }
 
@@ -73,6 +73,10 @@ type Observed struct {
 	Policy   Policy
 	// Reserved are the addresses that must not be listed as servers. It is nil unless the newest or the previous template is strict.
 	Reserved addresses.Reserved
+}
+
+func (o *Observed) hasEditsSince(before *Observed) bool {
+	return o.Newest.hasEditsSince(&before.Newest) || o.Previous.hasEditsSince(before.Previous)
 }
 
 // Observe asks for an Observed event, because inputs changed while a batch was tried. Quiet is how long that
@@ -109,19 +113,19 @@ type CancelCheck struct{ Job JobID }
 
 // Compare asks for the routing tables that the gate compares, all with the same current endpoints. Compared answers it.
 type Compare struct {
-	Job               JobID
-	Served, Candidate *routing.Table
+	Job              JobID
+	Served, Proposal *routing.Table
 	// Reference is to be rendered for its table only. It may be nil.
 	Reference *build.Attempt
 }
 
 // Compared answers Compare. Reference is nil if there is none, or if it cannot be rendered.
 type Compared struct {
-	Job                          JobID
-	Served, Candidate, Reference *routing.Table
+	Job                         JobID
+	Served, Proposal, Reference *routing.Table
 }
 
-// ReadServed asks what the pods and the checkpoint serve. The pod of Canary may run a trial, so it does
+// ReadServed asks what the pods and the checkpoint serve. The pod of Canary may run a proposal, so it does
 // not count. ServedRead answers it.
 type ReadServed struct{ Canary *fencing.Canary }
 
@@ -131,27 +135,27 @@ type ServedRead struct {
 	Err    error
 }
 
-// StartTrial asks to choose a pod, to record the canary in the intent, and to apply the output to that
-// pod only. TrialStarted answers it.
-type StartTrial struct {
+// StartCanary asks to choose a pod, to record the canary in the intent, and to apply the output to that
+// pod only. CanaryStarted answers it.
+type StartCanary struct {
 	Job JobID
 	// Canary lacks the pod and the plan.
 	Canary   fencing.Canary
 	Output   *build.Output
 	Sequence uint64
-	// Optional asks to skip the trial if no pod serves traffic that it could protect.
+	// Optional asks to skip the canary if no pod serves traffic that it could protect.
 	Optional bool
 }
 
-// TrialStarted answers StartTrial. If Canary is set, TrialEnded follows. If Canary and Err are nil, the trial was skipped.
-type TrialStarted struct {
+// CanaryStarted answers StartCanary. If Canary is set, CanaryEnded follows. If Canary and Err are nil, the canary was skipped.
+type CanaryStarted struct {
 	Job    JobID
 	Canary *fencing.Canary
 	Err    error
 }
 
-// TrialEnded carries the result of the last trial.
-type TrialEnded struct{ Result fencing.CanaryResult }
+// CanaryEnded carries the result of the last canary.
+type CanaryEnded struct{ Result fencing.CanaryResult }
 
 // Record asks to store the inputs, to record the intent, and to deploy. It writes nothing that is
 // already stored. Recorded answers it.
@@ -161,14 +165,14 @@ type Record struct {
 	// Sequence numbers the outputs of a term. Receipts refer to it.
 	Sequence uint64
 	Stored
-	// HoldsPod keeps the pod of the last trial on that trial's output.
+	// HoldsPod keeps the pod of the last canary on that canary's output.
 	HoldsPod bool
 }
 
 // Recorded answers Record. After an error, the caller must send Observed to retry.
 type Recorded struct{ Err error }
 
-// Withdraw asks to send the last recorded output to no more pods, because the next Record rolls it back. It needs no
+// Withdraw asks to send the last recorded output to no more pods, because the next Record reverts it. It needs no
 // answer.
 type Withdraw struct{}
 
@@ -181,15 +185,15 @@ type Decided struct {
 	Took    time.Duration
 }
 
-func (Observed) event()     {}
-func (Rendered) event()     {}
-func (Checked) event()      {}
-func (Compared) event()     {}
-func (ServedRead) event()   {}
-func (TrialStarted) event() {}
-func (TrialEnded) event()   {}
-func (Recorded) event()     {}
-func (PodsReported) event() {}
+func (Observed) event()      {}
+func (Rendered) event()      {}
+func (Checked) event()       {}
+func (Compared) event()      {}
+func (ServedRead) event()    {}
+func (CanaryStarted) event() {}
+func (CanaryEnded) event()   {}
+func (Recorded) event()      {}
+func (PodsReported) event()  {}
 
 func (Observe) effect()     {}
 func (Render) effect()      {}
@@ -197,7 +201,7 @@ func (Check) effect()       {}
 func (CancelCheck) effect() {}
 func (Compare) effect()     {}
 func (ReadServed) effect()  {}
-func (StartTrial) effect()  {}
+func (StartCanary) effect() {}
 func (Record) effect()      {}
 func (Withdraw) effect()    {}
 func (Decided) effect()     {}

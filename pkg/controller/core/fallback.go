@@ -15,25 +15,26 @@ import (
 // few fixed combinations of templates and changes instead, the fallbacks. If none passes, the leader is blocked.
 
 const (
-	// maxGated bounds the possibly served objects that one fallback leaves out. If more fail, the cause is elsewhere.
-	maxGated = 16
+	// maxDroppedIfUnserved bounds the possibly served objects that one fallback leaves out. If more fail, the cause is elsewhere.
+	maxDroppedIfUnserved = 16
 	// maxGuesses bounds the unverified objects that one fallback leaves out without a hint. Each costs a check.
 	maxGuesses = 64
 )
 
-// extent says how much of an object is taken out of a candidate. Higher values can do more harm.
+// extent says how much of an object is taken out of a proposal. Higher values can do more harm.
 type extent int
 
 const (
-	// onlyChange keeps the base's revision, if there is one.
-	onlyChange extent = iota
-	// excused leaves the object out without asking the gate, because the object's own namespace has caused the failure.
-	excused
-	// gated leaves the object out, provided that this removes nothing that is served.
-	gated
+	// revertEdit keeps the base's revision, if there is one.
+	revertEdit extent = iota
+	// dropObject leaves the object out without asking the gate, because the object's own namespace has caused the failure.
+	// For example, a tenant deletes a Secret that the template requires for that tenant's Ingress.
+	dropObject
+	// dropIfUnserved leaves the object out, provided that this removes nothing that is served.
+	dropIfUnserved
 )
 
-// omission describes an object that was taken out of a candidate. It is never modified.
+// omission describes an object that was taken out of a proposal. It is never modified.
 type omission struct {
 	extent  extent
 	tried   *Object
@@ -44,15 +45,18 @@ func (m *Machine) isBaseLost() bool { return m.base.Template == "" || m.base.Obj
 
 // mayRenderBase reports whether the base's template is known and allowed.
 func (m *Machine) mayRenderBase() bool {
-	return m.base.Template == m.in.Newest.Template || m.base.Template != "" && m.in.Policy.holdsTemplate()
+	if m.base.Template == m.in.Newest.Template {
+		return true
+	}
+	return m.base.Template != "" && m.in.Policy.holdsTemplate()
 }
 
 func (m *Machine) needsFallback() bool {
-	switch {
-	case len(m.fallbacks) > 0, m.blocked != nil, m.isBaseLost(), !m.mayRenderBase():
+	baseHasFailed := len(m.fallbacks) > 0 || m.blocked != nil
+	if baseHasFailed || m.isBaseLost() {
 		return true
 	}
-	return !m.source(m.base.Template).loaded()
+	return !m.mayRenderBase() || !m.source(m.base.Template).loaded()
 }
 
 // planFallbacks returns the attempts to make, in order, without repetitions.
@@ -70,12 +74,17 @@ func (m *Machine) planFallbacks() (fallbacks []batch) {
 		}
 	}
 	untried := m.keysWhere((*change).isUntried)
+	// 1. A waiting change may repair the base, for example an edit of the Ingress that a new HAProxy rejects.
 	add(first, untried)
+	// 2. A waiting change may itself be invalid.
 	if m.base.Objects != nil {
 		add(first, nil)
 	}
+	// 3. The newest template may be the repair, and may need held changes.
 	add(newest, m.keysWhere(func(c *change) bool { return c.isUntried() || c.hold.isCheap() }))
+	// 4. The held changes may still be invalid.
 	add(newest, untried)
+	// 5. The repair may be a change whose check has timed out.
 	add(newest, m.keysWhere(func(c *change) bool { return c.isUntried() || !c.hold.hasReason(ReasonLoadFailed) }))
 	return fallbacks
 }
@@ -87,7 +96,8 @@ func (b batch) repeats(other batch) bool {
 // startFallback starts the next fallback whose template can be rendered, unless a blocked leader has to wait.
 func (m *Machine) startFallback() {
 	if len(m.fallbacks) == 0 {
-		if m.in.Newest.Pending || m.blocked != nil && !m.hasReached(m.blocked.retryBlockedAt()) {
+		awaitsRetry := m.blocked != nil && !m.hasReached(m.blocked.retryBlockedAt())
+		if m.in.Newest.Pending || awaitsRetry {
 			return
 		}
 		m.blocked.begin()
@@ -135,7 +145,7 @@ func (m *Machine) dropFallback(b batch, failure *build.Failure) {
 	}
 }
 
-// omit takes the objects that a failure is about out of the candidate. It returns false if it may take out none.
+// omit takes the objects that a failure is about out of the proposal. It returns false if it may take out none.
 func (m *Machine) omit(ev *evaluation, failure *build.Failure) bool {
 	switch {
 	case len(failure.NoRoom) > 0:
@@ -155,21 +165,22 @@ func (m *Machine) omit(ev *evaluation, failure *build.Failure) bool {
 func (m *Machine) omitRefused(ev *evaluation, refusals map[Key]*build.Failure) bool {
 	before := len(ev.omitted)
 	for _, c := range ev.attempt.Changes {
-		o := omission{extent: onlyChange, tried: c.New, failure: refusals[c.Key]}
+		o := omission{extent: revertEdit, tried: c.New, failure: refusals[c.Key]}
 		switch {
 		case o.failure == nil:
 			continue
 		case m.base.Objects == nil:
-			o.extent = gated
+			o.extent = dropIfUnserved
 		case m.changes[c.Key] == nil:
-			o.extent = excused // it is unverified, or only the new template sees it
+			o.extent = dropObject // it is unverified, or only the new template sees it
 		}
 		ev.omitted[c.Key] = o
 	}
 	return len(ev.omitted) > before
 }
 
-// omitNamed takes out those of the named objects whose absence does the least harm.
+// omitNamed takes out those of the named objects whose absence does the least harm. For example, if an error names
+// an edited Ingress and an unchanged one, it reverts the edit and keeps both Ingresses.
 func (m *Machine) omitNamed(ev *evaluation, failure *build.Failure) bool {
 	named := ev.named(failure)
 	for allowed := range m.maxExtent(ev) + 1 {
@@ -188,14 +199,15 @@ func (m *Machine) omitNamed(ev *evaluation, failure *build.Failure) bool {
 	return false
 }
 
-// mayOmit returns false if the candidate would lack a critical HTTP resource.
+// mayOmit returns false if the proposal would lack a critical HTTP resource.
 func (m *Machine) mayOmit(key Key, o omission) bool {
-	return !render.IsCritical(o.tried) || o.extent == onlyChange && m.changes[key].Old != nil
+	keepsRevision := o.extent == revertEdit && m.changes[key].Old != nil
+	return keepsRevision || !render.IsCritical(o.tried)
 }
 
-// named returns the objects of the candidate that a failure names.
+// named returns the objects of the proposal that a failure names.
 func (ev *evaluation) named(failure *build.Failure) []Key {
-	_, named := partition(failure.Suspects, func(key Key) bool { return find(ev.attempt.Objects, key) != nil })
+	named, _ := partition(failure.Suspects, func(key Key) bool { return find(ev.attempt.Objects, key) != nil })
 	return named
 }
 
@@ -203,32 +215,34 @@ func (ev *evaluation) named(failure *build.Failure) []Key {
 func (m *Machine) maxExtent(ev *evaluation) extent {
 	switch {
 	case m.changesKnownTemplate(ev) && m.in.Policy.namesRefusal():
-		return gated
+		return dropIfUnserved
 	case m.changesKnownTemplate(ev) && m.base.Objects != nil:
-		return onlyChange // a typo must not remove every route
+		return revertEdit // a typo must not remove every route
 	}
-	invalid, _ := partition(ev.gatedKeys(), func(key Key) bool { return ev.omitted[key].failure.Reason == string(model.ReasonCapacityExceeded) })
-	if len(invalid) >= maxGated {
-		return excused
+	_, invalid := partition(ev.keysForGate(), func(key Key) bool { return ev.omitted[key].failure.Reason == string(model.ReasonCapacityExceeded) })
+	if len(invalid) >= maxDroppedIfUnserved {
+		return dropObject
 	}
-	return gated
+	return dropIfUnserved
 }
 
-// extentOf returns the next omission for an object: first its change is undone, and then the object is left out.
+// extentOf returns the next omission for an object: first its change is reverted, and then the object is left out.
 func (m *Machine) extentOf(ev *evaluation, key Key) extent {
-	_, undone := ev.omitted[key]
+	_, isReverted := ev.omitted[key]
+	isInBatch := m.changes[key] != nil && slices.Contains(ev.keys, key)
+	// Under a new release, the base may fail without the deletion too.
+	followsOwnDeletion := !m.otherRelease && m.namespacesWithDeletions().Has(key.Namespace)
 	switch {
 	case m.base.Objects == nil:
-		return gated
-	case !undone && m.changes[key] != nil && slices.Contains(ev.keys, key):
-		return onlyChange
+		return dropIfUnserved
+	case isInBatch && !isReverted:
+		return revertEdit
 	case ev.hasTemplate():
-		return gated
-	// Under a new release, the base may fail without the deletion too.
-	case slices.Contains(m.unverified, key), !m.otherRelease && m.namespacesWithDeletions().Has(key.Namespace):
-		return excused
+		return dropIfUnserved
+	case slices.Contains(m.unverified, key), followsOwnDeletion:
+		return dropObject
 	}
-	return gated
+	return dropIfUnserved
 }
 
 // omitGuess leaves out the next group of unverified objects instead of the previous one.
@@ -248,12 +262,12 @@ func (m *Machine) omitGuess(ev *evaluation, failure *build.Failure) bool {
 		return false
 	}
 	for _, c := range ev.guesses[0] {
-		ev.omitted[c.Key] = omission{extent: excused, tried: c.New, failure: failure}
+		ev.omitted[c.Key] = omission{extent: dropObject, tried: c.New, failure: failure}
 	}
 	return true
 }
 
-// planGuesses gives each unverified object of the candidate a group of its own. Unlisted objects can be thousands, so
+// planGuesses gives each unverified object of the proposal a group of its own. Unlisted objects can be thousands, so
 // they share the last group. Their retries then find the one at fault.
 func (m *Machine) planGuesses(ev *evaluation) (groups [][]render.Change) {
 	unverified := sets.New(m.unverified...)
@@ -274,7 +288,7 @@ func (m *Machine) planGuesses(ev *evaluation) (groups [][]render.Change) {
 	return groups
 }
 
-// gatedKeys returns the sorted keys of the omissions that the gate must judge.
-func (ev *evaluation) gatedKeys() []Key {
-	return slices.DeleteFunc(sortedKeys(ev.omitted), func(key Key) bool { return ev.omitted[key].extent != gated })
+// keysForGate returns the sorted keys of the omissions that the gate must judge.
+func (ev *evaluation) keysForGate() []Key {
+	return slices.DeleteFunc(sortedKeys(ev.omitted), func(key Key) bool { return ev.omitted[key].extent != dropIfUnserved })
 }

@@ -18,7 +18,7 @@ type refusal struct {
 	subject, message string
 }
 
-// limitsRemovals reports whether the candidate comes from a new template or release, which may remove only a share
+// limitsRemovals reports whether the proposal comes from a new template or release, which may remove only a percentage
 // of what is served.
 func (m *Machine) limitsRemovals(ev *evaluation) bool {
 	return m.in.Policy.limitsRemovals() && (ev.hasTemplate() || m.otherRelease)
@@ -27,19 +27,20 @@ func (m *Machine) limitsRemovals(ev *evaluation) bool {
 // runGate asks for the tables to compare, unless only valid edits and deletions can have removed something.
 func (m *Machine) runGate(ev *evaluation) {
 	omitted := map[Key]*Object{}
-	for _, key := range ev.gatedKeys() {
+	for _, key := range ev.keysForGate() {
 		omitted[key] = nil
 	}
 	served := m.currentlyServed()
 	switch {
 	case len(omitted) == 0 && !m.limitsRemovals(ev):
-		ev.moveTo(stepPod)
+		ev.moveTo(stepCanary)
 	case served == nil:
 		m.await(ReadServed{Canary: m.canary})
 	default:
-		compare := Compare{Job: ev.job, Served: served.Table, Candidate: ev.output.Table}
+		compare := Compare{Job: ev.job, Served: served.Table, Proposal: ev.output.Table}
 		if len(omitted) > 0 && m.intended() != nil {
-			// What the base keeps without these objects is lost for another reason. Without a base, every loss counts.
+			// What the base keeps without these objects is lost for another reason. For example, the batch also deletes
+			// another Ingress. Without a base, every loss counts.
 			compare.Reference = new(m.attempt(m.base.Template, m.base.Objects.With(omitted)))
 		}
 		ev.pending = true
@@ -66,19 +67,19 @@ func (m *Machine) onCompared(tables Compared) {
 		}
 		ev.overridden = true
 	}
-	ev.moveTo(stepPod)
+	ev.moveTo(stepCanary)
 }
 
 // refuseOmissions applies the rule that an object that is left out may remove nothing that is served.
 func (m *Machine) refuseOmissions(ev *evaluation, tables Compared) []refusal {
-	keys := ev.gatedKeys()
+	keys := ev.keysForGate()
 	switch {
 	case len(keys) == 0:
 		return nil
 	case m.changesKnownTemplate(ev) && m.base.Objects != nil:
 		return []refusal{refuseForTemplate(keys)}
 	}
-	loss := routing.Lost(tables.Served, tables.Candidate).Without(routing.Loss{TLSNames: ev.output.Ingresses.NamesWithoutCertificate})
+	loss := routing.Lost(tables.Served, tables.Proposal).Without(routing.Loss{TLSNames: ev.output.Ingresses.NamesWithoutCertificate})
 	if tables.Reference != nil {
 		loss = loss.Without(loss.KeptBy(tables.Reference))
 	}
@@ -93,9 +94,9 @@ func (m *Machine) refuseOmissions(ev *evaluation, tables Compared) []refusal {
 // keys. unusable are the TLS names whose Secret has no valid certificate.
 func refuseRemovals(tables Compared, unusable []string, percent int) []refusal {
 	before := tables.Served.Counts()
-	after := tables.Candidate.Counts()
-	before.BackendsWithServers -= routing.MergedBackends(tables.Served, tables.Candidate)
-	loss := routing.Lost(tables.Served, tables.Candidate)
+	after := tables.Proposal.Counts()
+	before.BackendsWithServers -= routing.MergedBackends(tables.Served, tables.Proposal)
+	loss := routing.Lost(tables.Served, tables.Proposal)
 	// A certificate that its owner has made unusable is not the template's fault.
 	after.TLSNames += len(loss.TLSNames) - len(loss.Without(routing.Loss{TLSNames: unusable}).TLSNames)
 
@@ -106,7 +107,7 @@ func refuseRemovals(tables Compared, unusable []string, percent int) []refusal {
 	tls := counted{"TLS names", before.TLSNames, after.TLSNames}
 	if !tables.Served.KnowsTLSNames() {
 		// A recreated template has no checkpoint, and pods report only the files of their certificates.
-		tls = counted{"certificates", tables.Served.CertificateFiles(), tables.Candidate.CertificateFiles() + len(unusable)}
+		tls = counted{"certificates", tables.Served.CertificateFiles(), tables.Proposal.CertificateFiles() + len(unusable)}
 	}
 	var excess []string
 	for _, count := range []counted{
@@ -115,7 +116,9 @@ func refuseRemovals(tables Compared, unusable []string, percent int) []refusal {
 		tls,
 	} {
 		removed := count.before - count.after
-		if 100*removed > percent*count.before && (removed > 1 || count.after == 0) {
+		// One removal is allowed unless it is the last. For example, two routes may become one, although that is 50%.
+		exceedsPercent := 100*removed > percent*count.before
+		if exceedsPercent && (removed > 1 || count.after == 0) {
 			excess = append(excess, fmt.Sprintf("%d of %d %s", removed, count.before, count.what))
 		}
 	}

@@ -35,7 +35,7 @@ func TestGate_TemplateMayMergeBackendsOfOneApplication(t *testing.T) {
 		{"different applications", "a@1 b@2 c@3 d@4", "a@1 a@1 a@1 d@4", false},
 		{"renaming offsets no loss", "a@1 a@1 b@2 c@3 d@4", "x@1 x@1 y@2 y@2 y@2", false},
 	} {
-		if refusals := refuseRemovals(Compared{Served: tableOf(tc.before), Candidate: tableOf(tc.after)}, nil, 30); (len(refusals) == 0) != tc.allowed {
+		if refusals := refuseRemovals(Compared{Served: tableOf(tc.before), Proposal: tableOf(tc.after)}, nil, 30); (len(refusals) == 0) != tc.allowed {
 			t.Errorf("%s: refusals = %v, want allowed = %t", tc.name, refusals, tc.allowed)
 		}
 	}

@@ -71,7 +71,7 @@ type harness struct {
 	// hint replaces the object that an error names.
 	hint func(culprit Key) []Key
 	// podVersion is the pod's HAProxy version. podBroken makes it fail every reload. podDies is the number of
-	// trials during which it is deleted.
+	// canaries during which it is deleted.
 	podVersion string
 	podBroken  bool
 	podDies    int
@@ -161,7 +161,8 @@ func (h *harness) restart() {
 		for _, o := range kind.Objects {
 			key := render.KeyOf(resource, o)
 			isHeld := slices.ContainsFunc(stored.Held, func(held Held) bool { return held.Old == o })
-			if (resource == "Secret" || resource == "EndpointSlice") && !isHeld || o.Object["value"] == "padded" {
+			isHashed := (resource == "Secret" || resource == "EndpointSlice") && !isHeld
+			if isHashed || o.Object["value"] == "padded" {
 				objects = append(objects, NewStub(key, resource, o.GetUID(), ContentHash(o)))
 			} else {
 				objects = append(objects, &Object{Object: Content(o)})
@@ -257,7 +258,7 @@ func (h *harness) run(effect Effect) {
 		h.logf("Render %s -> %s", output.describe(true), describeResult(result))
 		h.send(Rendered{Job: e.Job, Result: result})
 	case Compare:
-		answer := Compared{Job: e.Job, Served: e.Served, Candidate: e.Candidate}
+		answer := Compared{Job: e.Job, Served: e.Served, Proposal: e.Proposal}
 		if e.Reference != nil {
 			if _, result := h.build(*e.Reference); result.Output != nil {
 				answer.Reference = result.Output.Table
@@ -266,8 +267,8 @@ func (h *harness) run(effect Effect) {
 		h.send(answer)
 	case ReadServed:
 		h.send(ServedRead{Served: build.Served{Table: h.servedTable}})
-	case StartTrial:
-		h.runTrial(e)
+	case StartCanary:
+		h.runCanary(e)
 	case Record:
 		h.runRecord(e)
 	}
@@ -285,9 +286,9 @@ func describeResult(result build.Result) string {
 	return "Valid"
 }
 
-func (h *harness) runTrial(e StartTrial) {
+func (h *harness) runCanary(e StartCanary) {
 	if h.served == nil && e.Optional {
-		h.send(TrialStarted{Job: e.Job})
+		h.send(CanaryStarted{Job: e.Job})
 		return
 	}
 	output := h.outputs[e.Output.ID]
@@ -303,15 +304,15 @@ func (h *harness) runTrial(e StartTrial) {
 	case output.has("unloadable") || h.podBroken:
 		result.Reason = fencing.CanaryLoadFailed
 		result.Detail = "cannot bind socket"
-	case output.has("harmful") && !e.Canary.WithoutProbes && !e.Canary.Search:
+	case output.has("harmful") && !e.Canary.WithoutProbes && !e.Canary.OfObjects:
 		result.Reason = fencing.CanaryProbeFailed
 		result.Probe = "ready"
 	default:
 		result.Outcome = fencing.CanaryPassed
 	}
-	h.logf("StartTrial %s -> %s", output.describe(true), strings.Join(strings.Fields(fmt.Sprint(result.Outcome, " ", result.Reason, " ", result.Detail)), " "))
-	h.send(TrialStarted{Job: e.Job, Canary: &e.Canary})
-	h.send(TrialEnded{Result: result})
+	h.logf("StartCanary %s -> %s", output.describe(true), strings.Join(strings.Fields(fmt.Sprint(result.Outcome, " ", result.Reason, " ", result.Detail)), " "))
+	h.send(CanaryStarted{Job: e.Job, Canary: &e.Canary})
+	h.send(CanaryEnded{Result: result})
 }
 
 func (h *harness) runRecord(e Record) {
@@ -324,7 +325,7 @@ func (h *harness) runRecord(e Record) {
 	output := h.outputs[e.Output.ID]
 	switch {
 	case e.Sequence == h.pod.Answered:
-	case output.has("unloadable") || h.podBroken && e.Output.Table != h.servedTable:
+	case output.has("unloadable") || (h.podBroken && e.Output.Table != h.servedTable):
 		h.logf("Record %s -> the pod rejects it", output.describe(true))
 		h.pod.Rejected = e.Sequence
 		h.pod.Version = h.podVersion
@@ -417,7 +418,7 @@ func (h *harness) build(attempt build.Attempt) (modelOutput, build.Result) {
 	inherits := slices.ContainsFunc(attempt.Validated, func(other *build.Output) bool {
 		return other != nil && h.outputs[other.ID].describe(false) == output.describe(false)
 	})
-	if inherits || !output.has("slow") && !output.has("hangs") {
+	if inherits || (!output.has("slow") && !output.has("hangs")) {
 		built.Check = &build.Check{Version: "3.2.7"}
 	}
 	if failure := h.checkRoom(attempt, len(output.values)); failure != nil {
@@ -434,7 +435,7 @@ func (h *harness) checkRoom(attempt build.Attempt, objects int) *build.Failure {
 	failure := &build.Failure{Reason: string(model.ReasonCapacityExceeded), Message: "no room", NoRoom: map[Key]*build.Failure{}}
 	for _, c := range slices.Backward(attempt.Changes) {
 		isHuge := c.New != nil && c.New.Object["value"] == "huge"
-		if isHuge || h.room > 0 && c.Old == nil && objects-len(failure.NoRoom) > h.room {
+		if isHuge || (h.room > 0 && c.Old == nil && objects-len(failure.NoRoom) > h.room) {
 			failure.NoRoom[c.Key] = &build.Failure{Reason: failure.Reason, Message: failure.Message}
 		}
 	}

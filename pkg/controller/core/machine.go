@@ -1,7 +1,6 @@
 package core
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -30,7 +29,7 @@ type Stored struct {
 	Proven *Inputs
 	// Held is sorted by key. A successor gets only the fields Key, Reason and Hash.
 	Held []Held
-	// Canary is the last trial that a pod may still run or that has rejected the template, or nil.
+	// Canary is the last canary that a pod may still run or that has rejected the template, or nil.
 	Canary *fencing.Canary
 	// OtherRelease means that another release of the controller has rendered the intended output.
 	OtherRelease bool
@@ -130,7 +129,7 @@ func (m *Machine) Step(now time.Time, event Event) []Effect {
 	m.now = now
 	m.effects = nil
 	switch event.(type) {
-	case Rendered, Compared, ServedRead, TrialStarted, Recorded:
+	case Rendered, Compared, ServedRead, CanaryStarted, Recorded:
 		m.awaiting = false
 	}
 	switch e := event.(type) {
@@ -144,10 +143,10 @@ func (m *Machine) Step(now time.Time, event Event) []Effect {
 		m.onCompared(e)
 	case ServedRead:
 		m.onServedRead(e)
-	case TrialStarted:
-		m.onTrialStarted(e)
-	case TrialEnded:
-		m.onTrialEnded(e.Result)
+	case CanaryStarted:
+		m.onCanaryStarted(e)
+	case CanaryEnded:
+		m.onCanaryEnded(e.Result)
 	case Recorded:
 		m.onRecorded(e.Err)
 	case PodsReported:
@@ -196,13 +195,13 @@ func (m *Machine) onObserved(in Observed) {
 	m.in = in
 	m.observed = true
 	m.record = max(m.record, recordWhenIdle)
+	awaitsRepair := m.template != nil || m.blocked != nil
 	switch {
 	case in.Newest.Template != before.Newest.Template, in.Policy != before.Policy:
 		m.onNewGeneration()
 	case in.Newest.state() != before.Newest.state(), in.Previous.state() != before.Previous.state():
 		m.blocked.expire()
-	case cmp.Or(m.template, m.blocked) == nil:
-	case in.Newest.hasEditsSince(&before.Newest), in.Previous.hasEditsSince(before.Previous):
+	case awaitsRepair && in.hasEditsSince(&before):
 		m.template.wakeIfCheap()
 		m.blocked.wake()
 	}
@@ -263,7 +262,8 @@ func (m *Machine) onServedRead(e ServedRead) {
 		return
 	}
 	m.served = &e.Served
-	if m.base.Template == "" && e.Served.Table == nil {
+	isFirstInstallation := m.base.Template == "" && e.Served.Table == nil
+	if isFirstInstallation {
 		m.abandonEvaluation()
 		m.installing = true
 		m.blocked = nil
@@ -276,7 +276,7 @@ func (m *Machine) onServedRead(e ServedRead) {
 // Template returns the hash of the base's template, or "" if it is lost.
 func (m *Machine) Template() string { return m.base.Template }
 
-// Templates returns the hashes of all templates that the machine may return to.
+// Templates returns the hashes of all templates that the machine may revert to.
 func (m *Machine) Templates() []string {
 	templates := []string{m.proven.Template, m.base.Template}
 	for _, v := range m.unproven {
@@ -292,7 +292,7 @@ func (m *Machine) startRecord() {
 	if m.proven.PlanID != m.base.PlanID && m.proven.Objects != nil {
 		stored.Proven = new(m.proven.Inputs)
 	}
-	m.await(Record{Output: m.intended(), Sequence: m.base.sequence, Stored: stored, HoldsPod: m.evaluation.isOnPod()})
+	m.await(Record{Output: m.intended(), Sequence: m.base.sequence, Stored: stored, HoldsPod: m.evaluation.isCanaryRunning()})
 }
 
 func (m *Machine) onRecorded(err error) {

@@ -29,15 +29,15 @@ const maxAwaitedOutputs = 8
 // intend asks to record and deploy the base. before is the previous intended output, or nil.
 func (m *Machine) intend(before *build.Output) {
 	m.record = recordNow
-	switch last := len(m.unproven) - 1; {
-	case before == nil:
+	if before == nil {
 		m.unproven = nil // the pods have rejected them
-	case before.ID != m.base.output.ID:
-	case last < 0:
-		m.proven = m.base
-		return
-	default:
-		m.unproven[last] = m.base
+	} else if before.ID == m.base.output.ID {
+		// Other inputs gave the same output, for example after an edit of a label. They need no receipt of their own.
+		if len(m.unproven) == 0 {
+			m.proven = m.base
+		} else {
+			m.unproven[len(m.unproven)-1] = m.base
+		}
 		return
 	}
 	m.sequence++
@@ -70,7 +70,7 @@ func (m *Machine) onPodsReported(pods []fleet.PodResult) {
 	}
 	for len(m.unproven) > 0 && m.unproven[0].sequence <= loaded {
 		if m.intended() == nil {
-			// The term had no output to return to, so the rejected one has stayed the intent. A pod has loaded it after all.
+			// The term had no output to revert to, so the rejected one has stayed the intent. A pod has loaded it after all.
 			m.rejected = false
 			m.resetBase(m.unproven[len(m.unproven)-1])
 		}
@@ -83,7 +83,8 @@ func (m *Machine) onPodsReported(pods []fleet.PodResult) {
 		return
 	}
 
-	// 2. A rejection counts once all Ready pods have answered, because one may be loading the output.
+	// 2. A rejection counts once all Ready pods have answered, because one may be loading the output. For example,
+	// a port may be in use on only one node.
 	first := m.unproven[0].sequence
 	awaited := min(m.base.sequence, first+maxAwaitedOutputs)
 	answered := !slices.ContainsFunc(pods, func(pod fleet.PodResult) bool { return pod.Ready && pod.Answered < awaited })
@@ -93,7 +94,7 @@ func (m *Machine) onPodsReported(pods []fleet.PodResult) {
 		}
 		failure := loadFailure(pod.Name+" (HAProxy "+pod.Version+")", pod.Message)
 		if answered && sameHAProxy(pod.Version, m.base.output) {
-			m.returnToProven(failure)
+			m.revertToProven(failure)
 			return
 		}
 		failure.Undecided = true
@@ -101,9 +102,9 @@ func (m *Machine) onPodsReported(pods []fleet.PodResult) {
 	}
 }
 
-// returnToProven makes the proven inputs the base, and queues the changes that the pods have rejected.
-func (m *Machine) returnToProven(failure *build.Failure) {
-	rejected := batch{onPod: true}
+// revertToProven makes the proven inputs the base, and queues the changes that the pods have rejected.
+func (m *Machine) revertToProven(failure *build.Failure) {
+	rejected := batch{needsCanary: true}
 	for _, c := range m.base.Objects.Diff(m.proven.Objects) {
 		rejected.keys = append(rejected.keys, c.Key)
 	}

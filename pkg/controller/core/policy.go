@@ -15,8 +15,8 @@ import (
 // one by the canary.
 const maxOverrides = 3
 
-// Policy holds the operator's choices. They always come from the newest template. This file is the only place in
-// which strict mode and the override affect what is deployed.
+// Policy holds the operator's choices. They always come from the newest template. The machine asks its methods
+// about strict mode and the override. Strict mode also affects rendering and recovery, outside this package.
 type Policy struct {
 	TemplateUID string
 	Generation  int64

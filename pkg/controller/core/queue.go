@@ -18,6 +18,7 @@ const (
 	// errors name. If it still fails, the next fallback follows. See fallback.go.
 	fallback
 	// removal deletes the predecessor of a recreated object that is held. If that fails, the predecessor stays.
+	// For example, a Service is deleted, and an invalid one takes its name.
 	removal
 )
 
@@ -27,8 +28,8 @@ type batch struct {
 	keys []Key
 	// template is the revision to render. It is empty for that of the base.
 	template string
-	// onPod means that the batch goes to one pod first.
-	onPod bool
+	// needsCanary means that the batch goes to one pod first.
+	needsCanary bool
 	// waits counts how often the batch was postponed, and notBefore is the end of the last delay.
 	waits     int
 	notBefore time.Time
@@ -66,12 +67,13 @@ func (m *Machine) startNextBatch() {
 	var main []Key
 	hasMain := len(m.queue) == 0
 	if !m.installing || hasMain {
-		main = m.sortChanges()
+		main = m.scheduleChanges()
 		hasMain = len(main) > 0 || !m.isOutputCurrent()
 	}
 	next := slices.IndexFunc(m.queue, func(b batch) bool { return m.hasReached(b.notBefore) })
+	isMainsTurn := next < 0 || m.mainTurns < m.allowedMainTurns(main)
 	switch {
-	case hasMain && (next < 0 || m.mainTurns < m.allowedMainTurns(main)):
+	case hasMain && isMainsTurn:
 		m.mainTurns++
 		if len(main) == 0 {
 			m.start(batch{kind: fallback})
@@ -90,7 +92,8 @@ func (m *Machine) startNextBatch() {
 }
 
 // allowedMainTurns returns for how many main batches the queue has to wait. Deletions are in every batch, so a main
-// batch that may replace a deleted object gets a second turn.
+// batch that may replace a deleted object gets a second turn. For example, a tenant renames an Ingress, and its route
+// would otherwise be missing while another tenant's batch is searched.
 func (m *Machine) allowedMainTurns(main []Key) int {
 	if len(m.namespacesWithDeletions().Intersection(namespacesOf(main))) > 0 {
 		return 2
@@ -104,12 +107,14 @@ func (m *Machine) namespacesWithDeletions() sets.Set[string] {
 
 // enqueue ends the turn of a namespace: its batches move to the end of the queue, where they follow the given ones.
 func (m *Machine) enqueue(owner string, first ...batch) {
-	others, own := partition(m.queue, func(b batch) bool { return b.owner() == owner })
+	own, others := partition(m.queue, func(b batch) bool { return b.owner() == owner })
 	m.queue = slices.Concat(others, first, own)
 }
 
-// sortChanges returns the keys of the main batch. It queues the other new changes, and the retries that are due.
-func (m *Machine) sortChanges() (main []Key) {
+// scheduleChanges returns the keys of the main batch. It queues the other new changes, and the retries that are due.
+// A namespace with held or queued changes gets batches of its own, so that a tenant who keeps making mistakes does not
+// fail the main batch each time.
+func (m *Machine) scheduleChanges() (main []Key) {
 	queued := sets.New[Key]()
 	for _, b := range m.queue {
 		if !b.hasTemplate() {
@@ -129,9 +134,10 @@ func (m *Machine) sortChanges() (main []Key) {
 	}
 
 	for _, namespace := range slices.Sorted(maps.Keys(byNamespace)) {
-		fresh, held := partition(byNamespace[namespace], func(key Key) bool { return m.changes[key].hold != nil })
+		held, fresh := partition(byNamespace[namespace], func(key Key) bool { return m.changes[key].hold != nil })
+		isHealthy := len(held) == 0 && !busy.Has(namespace)
 		switch {
-		case deleting.Has(namespace), len(held) == 0 && !busy.Has(namespace):
+		case isHealthy, deleting.Has(namespace):
 			main = append(main, fresh...)
 		case len(fresh) > 0 && !busy.Has(namespace):
 			m.queue = append(m.queue, batch{keys: fresh})
@@ -146,13 +152,14 @@ func (m *Machine) sortChanges() (main []Key) {
 }
 
 // queueRetries queues the held changes that are due. The cheap ones go together, because they may need each other.
+// For example, a template requires two ConfigMaps to agree, and they were edited a minute apart.
 func (m *Machine) queueRetries(held []Key) {
 	if m.intended() == nil {
 		return // the term's first output must not wait for retries
 	}
 	isDue := func(key Key) bool { return m.hasReached(m.changes[key].hold.dueAt()) }
-	costly, cheap := partition(held, func(key Key) bool { return m.changes[key].hold.isCheap() })
-	unchanged, edited := partition(cheap, func(key Key) bool { return m.changes[key].isUntried() })
+	cheap, costly := partition(held, func(key Key) bool { return m.changes[key].hold.isCheap() })
+	edited, unchanged := partition(cheap, func(key Key) bool { return m.changes[key].isUntried() })
 	if slices.ContainsFunc(edited, isDue) {
 		m.queue = append(m.queue, batch{keys: edited}) // a fix must not wait for a search of the others
 	}

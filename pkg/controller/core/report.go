@@ -54,7 +54,7 @@ type Report struct {
 	// TemplateFailure is the error of the newest template. TemplateHeld means that the base's is used instead.
 	TemplateFailure *build.Failure
 	TemplateHeld    bool
-	// Blocked is set while no candidate passes. BlockedIsOutdated means that the template or the availability of its
+	// Blocked is set while no proposal passes. BlockedIsOutdated means that the template or the availability of its
 	// inputs has changed since.
 	Blocked           *build.Failure
 	BlockedIsOutdated bool
@@ -121,7 +121,7 @@ func (m *Machine) canaryPhase() CanaryPhase {
 	switch ev := m.evaluation; {
 	case m.canaryFailure() != nil:
 		return CanaryRejected
-	case ev.isOnPod() && m.canaryOf(ev.template) != nil:
+	case ev.isCanaryRunning() && m.canaryOf(ev.template) != nil:
 		return CanaryRunning
 	case slices.ContainsFunc(m.queue, waits), ev != nil && waits(ev.batch):
 		return CanaryWaiting

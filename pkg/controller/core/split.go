@@ -17,16 +17,16 @@ func (m *Machine) split(b batch, named []Key) []batch {
 	if namespaces := sets.List(namespacesOf(b.keys)); len(namespaces) > 1 {
 		_, later := halve(namespaces, namespacesOf(named).Has)
 		isLater := sets.New(later...).Has
-		first, second = partition(b.keys, func(key Key) bool { return isLater(key.Namespace) })
+		second, first = partition(b.keys, func(key Key) bool { return isLater(key.Namespace) })
 	} else {
 		first, second = halve(slices.SortedFunc(slices.Values(b.keys), m.compareChanges), sets.New(named...).Has)
 	}
-	return []batch{{keys: first, onPod: b.onPod}, {keys: second, onPod: b.onPod}}
+	return []batch{{keys: first, needsCanary: b.needsCanary}, {keys: second, needsCanary: b.needsCanary}}
 }
 
 // halve divides at least two elements into two parts that are not empty. If it can, it puts the named ones second.
 func halve[T any](all []T, isNamed func(T) bool) (first, second []T) {
-	first, second = partition(all, isNamed)
+	second, first = partition(all, isNamed)
 	if len(first) == 0 || len(second) == 0 {
 		return all[:len(all)/2], all[len(all)/2:]
 	}
@@ -34,7 +34,7 @@ func halve[T any](all []T, isNamed func(T) bool) (first, second []T) {
 }
 
 // partition keeps the order of the elements.
-func partition[T any](all []T, matches func(T) bool) (others, matching []T) {
+func partition[T any](all []T, matches func(T) bool) (matching, others []T) {
 	for _, element := range all {
 		if matches(element) {
 			matching = append(matching, element)
@@ -42,11 +42,12 @@ func partition[T any](all []T, matches func(T) bool) (others, matching []T) {
 			others = append(others, element)
 		}
 	}
-	return others, matching
+	return matching, others
 }
 
 // compareChanges orders the changes of a namespace so that an Ingress never lacks a Service or a Secret that exists
-// before or after the whole batch, and so that the newer of two conflicting objects is held.
+// before or after the whole batch, and so that the newer of two conflicting objects is held. For example, if a
+// route moves to another Service, the order is the new Service, the Ingress, and the deletion of the old Service.
 func (m *Machine) compareChanges(a, b Key) int {
 	rank := func(key Key) (stage int, created int64) {
 		o := m.changes[key].New

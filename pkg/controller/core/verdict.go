@@ -18,7 +18,7 @@ type suspect struct {
 	tried *Object
 }
 
-// fail ends an evaluation whose candidate has failed a step.
+// fail ends an evaluation whose proposal has failed a step.
 func (m *Machine) fail(ev *evaluation, failure *build.Failure) {
 	defer m.syncChanges()
 	m.endEvaluation()
@@ -28,26 +28,34 @@ func (m *Machine) fail(ev *evaluation, failure *build.Failure) {
 		return
 	}
 	m.cause = failure
-	b := batch{template: ev.template, onPod: ev.onPod}
-	_, b.keys = partition(ev.keys, func(key Key) bool { return m.changes[key] != nil })
+	b := batch{template: ev.template, needsCanary: ev.needsCanary}
+	b.keys, _ = partition(ev.keys, func(key Key) bool { return m.changes[key] != nil })
+	if ev.kind == removal || b.size() == 0 {
+		return
+	}
 	switch {
-	case ev.kind == removal, b.size() == 0:
 	case b.size() < ev.size():
 		m.enqueue(b.owner(), b) // the change at fault may have been undone
 	case b.size() > 1:
 		m.enqueue(b.owner(), m.split(b, failure.Suspects)...)
 	default:
-		s := &suspect{batch: b, failure: failure}
-		if !b.hasTemplate() {
-			s.tried = find(ev.attempt.Objects, b.keys[0])
-		}
-		if m.isBaseChecked() && !isCostly(failure) {
-			m.blame(s)
-			return
-		}
-		m.start(batch{kind: fallback, onPod: failure.Reason == ReasonLoadFailed})
-		m.evaluation.suspect = s
+		m.failSingle(ev, b, failure)
 	}
+}
+
+// failSingle holds the only change of a failed batch, or first tries the base alone if that may be at fault. For
+// example, every check times out on an overloaded node.
+func (m *Machine) failSingle(ev *evaluation, b batch, failure *build.Failure) {
+	s := &suspect{batch: b, failure: failure}
+	if !b.hasTemplate() {
+		s.tried = find(ev.attempt.Objects, b.keys[0])
+	}
+	if m.isBaseChecked() && !isCostly(failure) {
+		m.blame(s)
+		return
+	}
+	m.start(batch{kind: fallback, needsCanary: failure.Reason == ReasonLoadFailed})
+	m.evaluation.suspect = s
 }
 
 // blame holds a change that has failed on a base that works.
@@ -72,12 +80,13 @@ func (m *Machine) holdChange(key Key, tried *Object, failure *build.Failure) {
 	}
 	c.hold.begin()
 	c.hold = c.hold.after(failure, m.now)
-	if tried != nil && isGone(c.Change) {
+	isRecreated := tried != nil && isGone(c.Change)
+	if isRecreated {
 		m.enqueue(key.Namespace, batch{kind: removal, keys: []Key{key}})
 	}
 }
 
-// merge makes a candidate that has passed all steps the base.
+// merge makes a proposal that has passed all steps the base.
 func (m *Machine) merge(ev *evaluation) {
 	m.endEvaluation()
 	m.emit(Decided{Outcome: build.Valid, Took: m.now.Sub(ev.started)})
@@ -92,7 +101,7 @@ func (m *Machine) merge(ev *evaluation) {
 	m.fallbacks = nil
 	m.cause = nil
 	m.blocked = nil
-	m.rejected = m.rejected && !ev.isOnPod()
+	m.rejected = m.rejected && !ev.isCanaryRunning()
 	m.otherRelease = false
 
 	m.wakeHeld(ev)
@@ -104,12 +113,12 @@ func (m *Machine) merge(ev *evaluation) {
 	for _, key := range sortedKeys(ev.omitted) {
 		m.holdChange(key, ev.omitted[key].tried, ev.omitted[key].failure)
 	}
-	switch {
-	case ev.suspect == nil:
-	case len(ev.omitted) > 0:
-		m.requeue(ev) // the base was at fault
-	default:
-		m.blame(ev.suspect)
+	if ev.suspect != nil {
+		if len(ev.omitted) > 0 {
+			m.requeue(ev) // the base was at fault
+		} else {
+			m.blame(ev.suspect)
+		}
 	}
 	m.syncChanges()
 
@@ -137,11 +146,13 @@ func (m *Machine) wakeHeld(ev *evaluation) {
 		m.queue = slices.DeleteFunc(m.queue, batch.hasTemplate)
 	}
 	for key, c := range m.changes {
+		// Cluster-scoped objects and HTTP resources have no namespace, and can affect all.
+		mayBeFixed := edited.HasAny(key.Namespace, "")
+		mayHaveRoom := len(edited) > 0 && c.hold.lacksRoom()
 		switch {
 		case ev.hasTemplate():
 			c.edit()
-		// Cluster-scoped objects and HTTP resources have no namespace, and can affect all.
-		case edited.HasAny(key.Namespace, ""), len(edited) > 0 && c.hold.lacksRoom():
+		case mayBeFixed, mayHaveRoom:
 			c.hold.wakeIfCheap()
 		}
 	}

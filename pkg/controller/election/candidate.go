@@ -80,13 +80,15 @@ func (c *candidate) observe(lease *coordinationv1.Lease) {
 // reports the cause. Errors that may be transient are reported once they have lasted for a lease
 // duration. For example, an unreachable admission webhook fails every write with status 500.
 func (c *candidate) reportError(err error) error {
-	if err == nil || apierrors.IsNotFound(err) || apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err) {
+	isRoutine := apierrors.IsNotFound(err) || apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err)
+	if err == nil || isRoutine {
 		return err
 	}
 	if c.failingSince.IsZero() {
 		c.failingSince = time.Now()
 	}
-	if c.term == nil && (isRequestRejected(err) || time.Since(c.failingSince) > c.settings.LeaseDuration) {
+	isLasting := isRequestRejected(err) || time.Since(c.failingSince) > c.settings.LeaseDuration
+	if c.term == nil && isLasting {
 		c.reportStartFailure(fmt.Errorf("acquiring the leader-election lease: %w", err))
 	}
 	return err

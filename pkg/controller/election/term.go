@@ -170,8 +170,9 @@ func (t *Term) amendSigned(ctx context.Context, change func(*fencing.Intent)) er
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		before := i.Canary
+		wasRunning := before != nil && !before.IsRejected()
 		change(i)
-		if before != nil && !before.IsRejected() && !before.Equal(i.Canary) {
+		if wasRunning && !before.Equal(i.Canary) {
 			i.CanaryEnded = time.Now().UTC()
 		}
 	})
@@ -204,8 +205,11 @@ func (t *Term) writeIntent(ctx context.Context, change func(*fencing.Intent)) er
 		t.mu.Unlock()
 		retained := convert.RetainedLease(lease)
 		intent, write, err := fencing.Amend(election, retained, t.snapshot(), change)
-		if err != nil || !write && !unconfirmed {
+		if err != nil {
 			return err
+		}
+		if !write && !unconfirmed {
+			return nil
 		}
 		next := convert.WithIntent(lease, intent)
 		if !write {

@@ -84,12 +84,18 @@ func (s *Store) useKey(key []byte) {
 	s.key = key
 }
 
+// canHoldKeys reports whether an update can put the keys into a Secret.
+func canHoldKeys(secret *corev1.Secret) bool {
+	isOpaque := secret.Type == "" || secret.Type == corev1.SecretTypeOpaque
+	return isOpaque && !ptr.Deref(secret.Immutable, false)
+}
+
 // writeKeys replaces the content of the key's Secret. secret is its last known state, or nil.
 func (s *Store) writeKeys(ctx context.Context, secret *corev1.Secret, keys fencing.Keys) error {
 	if err := s.term.Check(ctx); err != nil {
 		return err
 	}
-	if secret != nil && (ptr.Deref(secret.Immutable, false) || secret.Type != "" && secret.Type != corev1.SecretTypeOpaque) {
+	if secret != nil && !canHoldKeys(secret) {
 		if err := s.secrets.Delete(ctx, KeySecretName, unchanged(secret)); err != nil {
 			return fmt.Errorf("deleting Secret %s, which is immutable or not of type Opaque: %w", KeySecretName, err)
 		}

@@ -36,7 +36,8 @@ func (s *Store) Load(ctx context.Context, intent fencing.Intent) (Inherited, err
 	keyCtx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	keys, err := s.ReadKeys(keyCtx)
-	if err != nil && !apierrors.IsForbidden(err) && intent.HMAC != "" {
+	isTransient := err != nil && !apierrors.IsForbidden(err)
+	if isTransient && intent.HMAC != "" {
 		return Inherited{}, err
 	}
 	l := &loader{store: s, intact: map[string][]byte{}}
@@ -108,7 +109,8 @@ func (l *loader) read(ctx context.Context, what, reference string) (content []by
 	if err == nil {
 		l.intact[reference] = content
 	}
-	if errors.Is(err, errDamaged) || apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
+	isLost := errors.Is(err, errDamaged) || apierrors.IsNotFound(err) || apierrors.IsForbidden(err)
+	if isLost {
 		l.problems = append(l.problems, fmt.Sprintf("cannot restore %s from Secret %s: %v", what, name, err))
 	} else if err != nil {
 		l.err = fmt.Errorf("reading %s from Secret %s: %w", what, name, err)

@@ -147,7 +147,9 @@ func (c *encoding) entryOf(key revisionKey, previous *encoding) *entry {
 	e := cmp.Or(c.entries[key], previous.entries[key])
 	if o := key.object; e == nil {
 		e = &entry{Resource: key.resource, Namespace: o.GetNamespace(), Name: o.GetName(), Kind: o.GetKind(), UID: o.GetUID(), Hash: core.ContentHash(o)}
-		if e.Kind != "Secret" && !core.IsStub(o) && !build.IsEndpointChange(render.Change{New: o}) {
+		// Secrets are confidential, and endpoints change too often.
+		storesContent := e.Kind != "Secret" && !build.IsEndpointChange(render.Change{New: o})
+		if storesContent && !core.IsStub(o) {
 			e.Object = rawJSON(encode(core.Content(o)))
 		}
 	}

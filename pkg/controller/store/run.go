@@ -129,7 +129,7 @@ func (s *Store) syncInputs(ctx context.Context) error {
 	var forbidden error
 	for _, p := range desired.all {
 		secret := s.listed[secretName(s.template, p.reference)]
-		if known.Has(p.reference) && (!verifies || secret != nil && s.verifyOnce(secret, p.reference)) {
+		if known.Has(p.reference) && (!verifies || s.verifyOnce(secret, p.reference)) {
 			continue
 		}
 		err := cmp.Or(forbidden, checkTerm())
@@ -167,7 +167,9 @@ func (s *Store) list(ctx context.Context) error {
 	intact := sets.New[string]()
 	for i := range list.Items {
 		now := &list.Items[i]
-		if was := s.listed[now.Name]; was != nil && s.intact.Has(now.Name) && was.UID == now.UID && was.ResourceVersion == now.ResourceVersion {
+		was := s.listed[now.Name]
+		isUnchanged := was != nil && was.UID == now.UID && was.ResourceVersion == now.ResourceVersion
+		if isUnchanged && s.intact.Has(now.Name) {
 			intact.Insert(now.Name)
 		}
 	}
@@ -180,8 +182,11 @@ func (s *Store) list(ctx context.Context) error {
 	return nil
 }
 
-// verifyOnce reports whether a listed Secret is intact. It decodes an intact version only once.
+// verifyOnce reports whether a listed Secret, which may be nil, is intact. It decodes an intact version only once.
 func (s *Store) verifyOnce(secret *corev1.Secret, reference string) bool {
+	if secret == nil {
+		return false
+	}
 	if !s.intact.Has(secret.Name) && !isIntact(secret, reference) {
 		return false
 	}
@@ -198,7 +203,8 @@ func (s *Store) write(ctx context.Context, secret *corev1.Secret, p part) (err e
 			s.listed[secret.Name] = secret
 			s.intact.Delete(secret.Name)
 		}
-		if !apierrors.IsAlreadyExists(err) && !apierrors.IsConflict(err) && !apierrors.IsNotFound(err) {
+		isOutdated := apierrors.IsAlreadyExists(err) || apierrors.IsConflict(err) || apierrors.IsNotFound(err)
+		if !isOutdated {
 			return err
 		}
 		var getErr error
@@ -214,7 +220,8 @@ func (s *Store) write(ctx context.Context, secret *corev1.Secret, p part) (err e
 
 func (s *Store) createOrClaim(ctx context.Context, existing *corev1.Secret, p part) (*corev1.Secret, error) {
 	if existing != nil && isIntact(existing, p.reference) {
-		// The new claim changes the resourceVersion, so a pending deletion fails its precondition.
+		// The new claim changes the resourceVersion, so a pending deletion fails its precondition. For example, an
+		// edit is undone while the previous leader is still deleting the Secret with the earlier content.
 		claimed := existing.DeepCopy()
 		metav1.SetMetaDataLabel(&claimed.ObjectMeta, v1alpha1.LabelInputsFor, string(s.template.UID))
 		metav1.SetMetaDataAnnotation(&claimed.ObjectMeta, v1alpha1.AnnotationAuxiliaryClaim, string(uuid.NewUUID()))

@@ -35,7 +35,8 @@ type State struct {
 // A successor that gets the older one then loses nothing.
 func (s State) DiffersOnlyInObjects(other State) bool {
 	sameHeld := slices.EqualFunc(s.Held, other.Held, func(a, b core.Held) bool {
-		return a.Key == b.Key && a.Old == b.Old && a.Hash == b.Hash && a.Reason == b.Reason
+		sameChange := a.Key == b.Key && a.Old == b.Old && a.Hash == b.Hash
+		return sameChange && a.Reason == b.Reason
 	})
 	sameOutput := s.PlanID == other.PlanID && s.Spec == other.Spec && s.Override == other.Override
 	return sameHeld && sameOutput && maps.Equal(s.HTTPResources, other.HTTPResources)
