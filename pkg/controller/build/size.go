@@ -80,15 +80,15 @@ func (b Builder) checkSize(o *checkpoint.Output) error {
 
 // Usage says how full a fleet is.
 type Usage struct {
-	// Measured is the output's share of the nearest limit, where 1 is full. Share is that or, if larger, the counted share.
-	Measured, Share float64
+	// Measured is the output's fraction of the nearest limit, where 1 is full. Fraction is that or, if larger, the counted fraction.
+	Measured, Fraction float64
 	// NearlyFull means that new routes are about to be refused.
 	NearlyFull bool
 	Message    string
 }
 
-// warningShare is a little below the share at which package admit starts to refuse routes.
-const warningShare = 0.9
+// warningFraction is a little below the fraction at which package admit starts to refuse routes.
+const warningFraction = 0.9
 
 // Usage measures an output.
 func (b Builder) Usage(output *Output) (Usage, error) {
@@ -104,16 +104,16 @@ func (b Builder) Usage(output *Output) (Usage, error) {
 	}
 	var u Usage
 	u.Measured = max(float64(stored)/float64(b.Limit), float64(len(encoded))/api.MaxPlanBytes, float64(len(o.Plan.Files))/api.MaxFiles, float64(bytes)/api.MaxApplyBytes)
-	u.Share = u.Measured
+	u.Fraction = u.Measured
 	var details string
 	if counted := &output.Ingresses.Usage; counted.Routes > 0 {
-		u.Share = max(u.Share, counted.Share(b.Limit))
+		u.Fraction = max(u.Fraction, counted.Share(b.Limit))
 		details = fmt.Sprintf("; route units: %d, certificates: %d", counted.Routes, output.Ingresses.CertificateFiles)
-		if u.Share > 0.5 {
+		if u.Fraction > 0.5 {
 			details += "; largest consumer: namespace " + counted.LargestNamespace(b.Limit)
 		}
 	}
-	u.NearlyFull = u.Share > warningShare
-	u.Message = fmt.Sprintf("%.0f%% used%s", math.Ceil(100*u.Share), details)
+	u.NearlyFull = u.Fraction > warningFraction
+	u.Message = fmt.Sprintf("%.0f%% used%s", math.Ceil(100*u.Fraction), details)
 	return u, nil
 }

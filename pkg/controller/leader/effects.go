@@ -28,8 +28,8 @@ func (l *loop) compare(ctx context.Context, e core.Compare) core.Compared {
 	if e.Reference != nil {
 		reference = l.builder.Table(ctx, l.revisions.renderer(e.Reference.Template), *e.Reference)
 	}
-	served, others := routing.WithEndpoints(l.endpoints, e.Served, e.Candidate, reference)
-	return core.Compared{Job: e.Job, Served: served, Candidate: others[0], Reference: others[1]}
+	served, others := routing.WithEndpoints(l.endpoints, e.Served, e.Proposal, reference)
+	return core.Compared{Job: e.Job, Served: served, Proposal: others[0], Reference: others[1]}
 }
 
 // readServed takes the served certificates from the checkpoint. A recreated template has none, but this process may
@@ -45,10 +45,10 @@ func (l *loop) readServed(ctx context.Context, e core.ReadServed) core.ServedRea
 	return core.ServedRead{Served: served, Err: err}
 }
 
-// startTrial records a canary in the intent and then hands it to the fleet.
-func (l *loop) startTrial(ctx, renderCtx context.Context, e core.StartTrial) core.TrialStarted {
+// startCanary records a canary in the intent and then hands it to the fleet.
+func (l *loop) startCanary(ctx, renderCtx context.Context, e core.StartCanary) core.CanaryStarted {
 	if e.Optional && l.fleet.ServesNothing(renderCtx) {
-		return core.TrialStarted{Job: e.Job}
+		return core.CanaryStarted{Job: e.Job}
 	}
 	record := e.Canary
 	pod, err := l.fleet.ChooseCanaryPod(renderCtx)
@@ -60,15 +60,15 @@ func (l *loop) startTrial(ctx, renderCtx context.Context, e core.StartTrial) cor
 	}
 	if err != nil {
 		klog.FromContext(ctx).V(2).Info("Could not start a canary, will retry", "err", err)
-		return core.TrialStarted{Job: e.Job, Err: err}
+		return core.CanaryStarted{Job: e.Job, Err: err}
 	}
-	trial := fleet.Canary{Pod: pod, Output: e.Output.Prepared.WithSequence(e.Sequence)}
-	if !record.Search && !record.WithoutProbes {
-		trial.Probes = l.pods.AppendKubeletProbes(agentProbes(l.revisions.newest.spec, l.revisions.baseSpec()))
+	canary := fleet.Canary{Pod: pod, Output: e.Output.Prepared.WithSequence(e.Sequence)}
+	if !record.OfObjects && !record.WithoutProbes {
+		canary.Probes = l.pods.AppendKubeletProbes(agentProbes(l.revisions.newest.spec, l.revisions.baseSpec()))
 	}
-	l.fleet.StartCanary(trial)
-	klog.FromContext(ctx).Info("Started a canary", "generation", record.Generation, "plan", record.PlanID, "pod", record.PodName, "search", record.Search)
-	return core.TrialStarted{Job: e.Job, Canary: &record}
+	l.fleet.StartCanary(canary)
+	klog.FromContext(ctx).Info("Started a canary", "generation", record.Generation, "plan", record.PlanID, "pod", record.PodName, "ofObjects", record.OfObjects)
+	return core.CanaryStarted{Job: e.Job, Canary: &record}
 }
 
 // agentProbes returns the probes of a new template. Those that the previous template lacks must pass even if they
@@ -84,7 +84,7 @@ func agentProbes(spec, previous *v1alpha1.HAProxyTemplateConfigSpec) []api.Probe
 	return probes
 }
 
-func (l *loop) finishTrial(ctx, renderCtx context.Context) {
+func (l *loop) finishCanary(ctx, renderCtx context.Context) {
 	result, ended := l.fleet.CanaryResult()
 	if !ended || l.machine == nil {
 		return
@@ -92,7 +92,7 @@ func (l *loop) finishTrial(ctx, renderCtx context.Context) {
 	if before := l.machine.Report(); before.CanaryPhase == core.CanaryRunning {
 		l.reporter.ReportCanaryResult(ctx, before.Canary, result)
 	}
-	l.step(renderCtx, core.TrialEnded{Result: result})
+	l.step(renderCtx, core.CanaryEnded{Result: result})
 }
 
 // record runs a Record effect. ctx is the term's context: a write that has begun is completed during a drain.

@@ -186,7 +186,7 @@ func (l *loop) receive(ctx, renderCtx context.Context) {
 			l.step(renderCtx, core.PodsReported{Pods: l.fleet.Results()})
 			return
 		case <-l.fleet.CanaryEnded:
-			l.finishTrial(ctx, renderCtx)
+			l.finishCanary(ctx, renderCtx)
 			return
 		}
 	}
@@ -225,8 +225,8 @@ func (l *loop) runEffect(ctx, renderCtx context.Context, effect core.Effect) cor
 		return l.compare(renderCtx, e)
 	case core.ReadServed:
 		return l.readServed(renderCtx, e)
-	case core.StartTrial:
-		return l.startTrial(ctx, renderCtx, e)
+	case core.StartCanary:
+		return l.startCanary(ctx, renderCtx, e)
 	case core.Record:
 		return l.record(ctx, renderCtx, e)
 	}

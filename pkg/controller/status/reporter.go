@@ -393,7 +393,7 @@ func (r *Reporter) ReportUsage(ctx context.Context, template *v1alpha1.HAProxyTe
 		klog.FromContext(ctx).Error(fmt.Errorf("measuring plan %s: %w", output.ID.PlanID, err), "Could not report the usage")
 		return time.Time{}, false
 	}
-	r.Metrics.CapacityUsed.Set(usage.Share)
+	r.Metrics.CapacityUsed.Set(usage.Fraction)
 	condition := NewCondition(v1alpha1.ConditionCapacityAvailable, true, ReasonBelowHighWaterMark, usage.Message)
 	if usage.NearlyFull {
 		condition.Status = metav1.ConditionFalse
