@@ -265,7 +265,8 @@ func (c *cluster) checkStoredOutputsLack(ctx context.Context, text string) error
 	return nil
 }
 
-// A harmless change reaches every proxy without a failed request, with and without a canary.
+// A harmless change reaches every proxy without a failed request, with and without a canary. Each change also
+// turns strict mode on or off.
 func goodTemplateChange(s *scenario) (repair func()) {
 	s.serve(s.newHTTPSSite(bystander, "shop"))
 	var tested, untested []time.Duration

@@ -78,6 +78,48 @@ func noControllerRuns(s *scenario) (repair func()) {
 	return func() {}
 }
 
+// Checkpoints keep up with a busy fleet. Both controllers die shortly after a change, and the recovery controller must
+// start a proxy that serves it.
+func controllersKilledAfterChange(s *scenario) (repair func()) {
+	const (
+		applications   = 100
+		changes        = 6
+		changeInterval = 3 * time.Second
+		killDelay      = 2 * time.Second
+	)
+	s.requireSignals()
+	var sites, added []*site
+	for i := range applications {
+		sites = append(sites, s.newHTTPSSite(bystander, fmt.Sprint("shop-", i)))
+	}
+	for i := range changes {
+		added = append(added, s.newHTTPSSite(tenant, fmt.Sprint("added-", i)))
+	}
+	s.serve(sites...)
+	s.awaitRecoverable()
+	controllers, err := s.readyPods(s.t.Context(), controllerSelector)
+	must(s.t, err)
+
+	for _, site := range added {
+		time.Sleep(changeInterval)
+		s.put(ingresses, site.manifest())
+	}
+	time.Sleep(killDelay)
+	// Freeze the controllers until the Deployment is scaled down, so that they neither drain nor get replaced.
+	for i := range controllers {
+		must(s.t, signalContainer(&controllers[i], "controller", syscall.SIGSTOP))
+	}
+	must(s.t, s.scale(s.t.Context(), controllerDeployment, 0))
+	s.awaitRolledOut(controllerDeployment)
+	s.killPods(controllerSelector)
+
+	s.restartControllers(func() {
+		s.keepServing(added...)
+		s.addProxyWithoutLeader()
+	})
+	return func() {}
+}
+
 // addProxyWithoutLeader adds a proxy, which the recovery controller must start. All proxies must then serve the newest
 // endpoints, which the checkpoint cannot know.
 func (s *scenario) addProxyWithoutLeader() {

@@ -64,6 +64,7 @@ var scenarios = []namedScenario{
 	{"ProtectionsAfterRecovery", protectionsAfterRecovery, fleetFrozen},
 	{"ControllersCrashInLoop", controllersCrashInLoop, fleetReady},
 	{"NoControllerRuns", noControllerRuns, fleetReady},
+	{"ControllersKilledAfterChange", controllersKilledAfterChange, fleetReady},
 	{"SenderKilled", senderKilled, fleetReady},
 	{"SenderFrozen", senderFrozen, fleetReady},
 	{"SenderCutOff", senderCutOff, fleetReady},

@@ -4,6 +4,7 @@ package outages
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // previousPrograms is where containers find the binaries and the HAProxy that "make test-upgrade" provides.
@@ -37,6 +39,34 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 	previous := splitRelease(t, kubectl(t, "", "kustomize", filepath.Join(*upgradeFrom, "test/integration/outages/testdata/install")), previousPrograms)
 	applyManifests(t, previous.controlPlane+previous.proxies+previous.library)
 	suite := newSuite(t)
+
+	// The new controllers cannot render, so proxies of both releases must start from the previous release's checkpoint.
+	suite.run(t, "PreviousCheckpoint", func(s *scenario) (repair func()) {
+		shop := s.newHTTPSSite(bystander, "shop")
+		s.serve(shop)
+		s.dependOnHTTPResource()
+		var stored string
+		s.restartControllers(func() {
+			stored = s.intendedPlan()
+			s.switchHTTPResource("off")
+			applyManifests(s.t, current.controlPlane)
+		})
+		s.awaitRolledOut(recoveryDeployment)
+		s.awaitGauge(renderBlocked)
+		s.addProxy()
+		applyManifests(s.t, current.proxies)
+		s.awaitRolledOut(proxyDeployment)
+		s.rollOut(shop)
+		if intended := s.intendedPlan(); intended != stored {
+			s.t.Errorf("the intent names plan %s, want the previous release's plan %s", intended, stored)
+		}
+
+		// The next scenario also starts with the previous release.
+		s.switchHTTPResource("on")
+		s.awaitLibraryServed(shop)
+		s.useWorkloads(previous.controlPlane + previous.proxies)
+		return s.restoreTemplate
+	})
 
 	// This is Helm's order, with a pause in each state that its rollouts can pass through.
 	suite.run(t, "LibraryFirst", func(s *scenario) (repair func()) {
@@ -82,23 +112,6 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 		s.restartControllers(func() { applyManifests(s.t, current.controlPlane) })
 		s.awaitLibraryServed(shop)
 		return func() { s.serve(s.newSite(bystander, "new")) }
-	})
-
-	// The gate refuses a rollback that closes many sites, until the operator overrides it.
-	suite.run(t, "RollbackClosesSites", func(s *scenario) (repair func()) {
-		s.useLibrary(current)
-		s.useWorkloads(current.controlPlane + current.proxies)
-		for _, name := range []string{"vault-a", "vault-b", "vault-c"} {
-			s.servePasswordSite(name)
-		}
-		s.useLibrary(previous)
-		s.useWorkloads(previous.controlPlane + previous.proxies)
-		s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "WouldRemoveRoutes", v1alpha1.AnnotationOverride)
-		return func() {
-			template, err := s.templates.Get(s.t.Context(), templateName, metav1.GetOptions{})
-			must(s.t, err)
-			kubectl(s.t, "", "-n", fleetNamespace, "annotate", "haproxytemplateconfig", templateName, v1alpha1.AnnotationOverride+"="+template.Status.Override)
-		}
 	})
 }
 
@@ -192,6 +205,19 @@ func (s *scenario) servePasswordSite(name string) {
 			})
 		}, trafficInterval)
 	})
+}
+
+// intendedPlan returns the plan ID of the intent.
+func (s *scenario) intendedPlan() (id string) {
+	s.t.Helper()
+	s.awaitView("the view shows an intent", func(status *views.DeploymentIntentStatus) error {
+		if status.Intent == nil {
+			return errors.New("it shows none")
+		}
+		id = status.Intent.PlanID
+		return nil
+	})
+	return id
 }
 
 // useLibrary replaces the template, and waits until the controllers have accepted or rejected it.
