@@ -237,7 +237,8 @@ bench-peers: build ## Compare Holdfast with the traefik on PATH. [APPLICATIONS=3
 	@hack/bench.sh peers -applications $(APPLICATIONS) -window $(WINDOW) $(BENCHFLAGS)
 
 .PHONY: bench-scale
-bench-scale: build ## Measure up to 50 proxies, ten fleets, and the cost of objects that a fleet does not serve.
+bench-scale: build ## Measure 3,000 ordinary applications, up to 50 proxies, ten fleets, and the cost of unserved objects.
+	@hack/bench.sh ordinary -window $(WINDOW) $(BENCHFLAGS)
 	@hack/bench.sh scale -window $(WINDOW) $(BENCHFLAGS)
 
 .PHONY: bench-requests

@@ -5,10 +5,15 @@
 #	hack/bench.sh demo                 # measures the views of 3,000 Ingresses
 #	hack/bench.sh peers -window 30s    # compares Holdfast with Traefik
 #	hack/bench.sh scale -fleets 3      # measures many proxies and many fleets
+#	hack/bench.sh ordinary -rows cpu   # measures a busy fleet of ordinary applications
+#
+# With FROM=built-checkout, the ordinary benchmark measures the binaries and manifests of that checkout.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-readonly bin=${HOLDFAST_BIN:-$PWD/bin}
+checkout=$PWD
+[[ ${1:-} != ordinary ]] || checkout=$(realpath "${FROM:-.}")
+readonly bin=${HOLDFAST_BIN:-$checkout/bin}
 readonly cluster=$bin/devcluster
 
 say() { printf 'bench: %s\n' "$*"; }
@@ -56,7 +61,7 @@ quietly() {
 # start BIN-DIRECTORY MANIFESTS starts a cluster, and applies the CRDs and the manifests.
 start() {
 	quietly "$cluster" up --bin "$1"
-	quietly "$cluster" kubectl apply --server-side -k manifests/base/crd
+	quietly "$cluster" kubectl apply --server-side -k "$checkout/manifests/base/crd"
 	quietly "$cluster" kubectl wait --for=condition=Established --timeout=60s crd --all
 	quietly "$cluster" kubectl apply --server-side -k "$2"
 }
@@ -67,6 +72,13 @@ say "starting a cluster"
 if [[ ${1:-} == demo ]]; then
 	set -- -only ingresses "${@:2}"
 	quietly hack/demo.sh up
+elif [[ ${1:-} == ordinary ]]; then
+	set -- -only "$@"
+	# The overlay refers to the manifests by a relative path.
+	mkdir -p "$work/test/bench"
+	cp -r "$checkout/manifests" "$work"
+	cp -r test/bench/ordinary-manifests "$work/test/bench"
+	start "$bin" "$work/test/bench/ordinary-manifests"
 elif [[ ${1:-} == peers || ${1:-} == scale ]]; then
 	# Report the version that the pods use.
 	PATH=$bin:$PATH

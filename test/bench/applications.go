@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -84,7 +85,7 @@ func (a *applications) grow(ctx context.Context, count int, withTLS bool) error 
 	for i := range count {
 		n := a.reserve()
 		writers.Go(func() error {
-			if err := a.createBackend(ctx, n); err != nil {
+			if err := createBackend(ctx, a.core, a.namespace, applicationName(n), n); err != nil {
 				return err
 			}
 			return a.createHost(ctx, n, n, withTLS)
@@ -97,25 +98,25 @@ func (a *applications) grow(ctx context.Context, count int, withTLS bool) error 
 }
 
 // createBackend creates the Service and the EndpointSlice of application n.
-func (a *applications) createBackend(ctx context.Context, n int) error {
+func createBackend(ctx context.Context, core kubernetes.Interface, namespace, name string, n int) error {
 	service := &corev1.Service{
-		ObjectMeta: metav1.ObjectMeta{Name: applicationName(n)},
+		ObjectMeta: metav1.ObjectMeta{Name: name},
 		Spec:       corev1.ServiceSpec{ClusterIP: corev1.ClusterIPNone, Ports: []corev1.ServicePort{{Name: "http", Port: backendPort}}},
 	}
-	if _, err := a.core.CoreV1().Services(a.namespace).Create(ctx, service, metav1.CreateOptions{}); err != nil {
+	if _, err := core.CoreV1().Services(namespace).Create(ctx, service, metav1.CreateOptions{}); err != nil {
 		return fmt.Errorf("creating a Service: %w", err)
 	}
-	if _, err := a.core.DiscoveryV1().EndpointSlices(a.namespace).Create(ctx, newSlice(n, podAddress(2*n+1)), metav1.CreateOptions{}); err != nil {
+	if _, err := core.DiscoveryV1().EndpointSlices(namespace).Create(ctx, newSlice(name, n, podAddress(2*n+1)), metav1.CreateOptions{}); err != nil {
 		return fmt.Errorf("creating an EndpointSlice: %w", err)
 	}
 	return nil
 }
 
 // newSlice returns the EndpointSlice of application n. Its first endpoint never changes.
-func newSlice(n int, second string) *discoveryv1.EndpointSlice {
+func newSlice(name string, n int, second string) *discoveryv1.EndpointSlice {
 	ready := discoveryv1.EndpointConditions{Ready: ptr.To(true), Serving: ptr.To(true)}
 	return &discoveryv1.EndpointSlice{
-		ObjectMeta:  metav1.ObjectMeta{Name: applicationName(n), Labels: map[string]string{discoveryv1.LabelServiceName: applicationName(n)}},
+		ObjectMeta:  metav1.ObjectMeta{Name: name, Labels: map[string]string{discoveryv1.LabelServiceName: name}},
 		AddressType: discoveryv1.AddressTypeIPv4,
 		Endpoints:   []discoveryv1.Endpoint{{Addresses: []string{podAddress(2 * n)}, Conditions: ready}, {Addresses: []string{second}, Conditions: ready}},
 		Ports:       []discoveryv1.EndpointPort{{Name: ptr.To("http"), Port: ptr.To[int32](backendPort)}},
@@ -131,7 +132,7 @@ func (a *applications) createHost(ctx context.Context, n, backend int, withTLS b
 	ingress.Annotations = map[string]string{"kubernetes.io/ingress.class": a.class}
 	ingress.Spec.IngressClassName = nil
 	if withTLS {
-		secret, err := newTLSSecret(n)
+		secret, err := newTLSSecret(applicationName(n), applicationHost(n))
 		if err != nil {
 			return err
 		}
@@ -146,13 +147,13 @@ func (a *applications) createHost(ctx context.Context, n, backend int, withTLS b
 	return nil
 }
 
-func newTLSSecret(n int) (*corev1.Secret, error) {
-	certificate, key, err := selfSigned(applicationHost(n))
+func newTLSSecret(name, host string) (*corev1.Secret, error) {
+	certificate, key, err := selfSigned(host)
 	if err != nil {
 		return nil, err
 	}
 	return &corev1.Secret{
-		ObjectMeta: metav1.ObjectMeta{Name: applicationName(n)},
+		ObjectMeta: metav1.ObjectMeta{Name: name},
 		Type:       corev1.SecretTypeTLS,
 		Data:       map[string][]byte{corev1.TLSCertKey: certificate, corev1.TLSPrivateKeyKey: key},
 	}, nil
@@ -160,7 +161,7 @@ func newTLSSecret(n int) (*corev1.Secret, error) {
 
 // renew replaces the certificate of application n. It returns a pool with only the new one.
 func (a *applications) renew(ctx context.Context, n int) (*x509.CertPool, error) {
-	secret, err := newTLSSecret(n)
+	secret, err := newTLSSecret(applicationName(n), applicationHost(n))
 	if err != nil {
 		return nil, err
 	}
@@ -177,7 +178,7 @@ func (a *applications) moveEndpoint(ctx context.Context, n int) (string, error) 
 	a.moves++
 	// Count down from the end of the range, away from the addresses of new applications.
 	address := podAddress(250*120 - a.moves)
-	if _, err := a.core.DiscoveryV1().EndpointSlices(a.namespace).Update(ctx, newSlice(n, address), metav1.UpdateOptions{}); err != nil {
+	if _, err := a.core.DiscoveryV1().EndpointSlices(a.namespace).Update(ctx, newSlice(applicationName(n), n, address), metav1.UpdateOptions{}); err != nil {
 		return "", fmt.Errorf("changing an endpoint: %w", err)
 	}
 	return address, nil
@@ -185,36 +186,56 @@ func (a *applications) moveEndpoint(ctx context.Context, n int) (string, error) 
 
 // expectation describes the response that shows that a change is served.
 type expectation struct {
-	// application selects the host.
+	// application selects the host, unless host is set.
 	application int
+	host        string
 	// endpoint is the address that must respond. If it is empty, any endpoint may.
 	endpoint string
 	// roots must verify the certificate. If it is nil, the certificate only has to name the host.
 	roots *x509.CertPool
 }
 
+func (e expectation) hostName() string { return cmp.Or(e.host, applicationHost(e.application)) }
+
+func (e expectation) newTransport() *http.Transport {
+	return &http.Transport{TLSClientConfig: &tls.Config{
+		ServerName: e.hostName(), RootCAs: e.roots, InsecureSkipVerify: e.roots == nil,
+		VerifyConnection: func(state tls.ConnectionState) error { return state.PeerCertificates[0].VerifyHostname(e.hostName()) },
+	}}
+}
+
+func (e expectation) check(ctx context.Context, transport *http.Transport, address string) error {
+	body, err := get(ctx, transport, "https://"+address, e.hostName())
+	if err == nil && e.endpoint != "" && body != e.endpoint {
+		return fmt.Errorf("endpoint %s responded, want %s", body, e.endpoint)
+	}
+	return err
+}
+
+// checkOnce is like await, but sends only one request.
+func (e expectation) checkOnce(ctx context.Context, address string) error {
+	ctx, cancel := context.WithTimeout(ctx, routeTimeout)
+	defer cancel()
+	transport := e.newTransport()
+	defer transport.CloseIdleConnections()
+	return e.check(ctx, transport, address)
+}
+
 // await sends HTTPS requests to the address until one meets the expectation.
 func (e expectation) await(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	host := applicationHost(e.application)
-	transport := &http.Transport{TLSClientConfig: &tls.Config{
-		ServerName: host, RootCAs: e.roots, InsecureSkipVerify: e.roots == nil,
-		VerifyConnection: func(state tls.ConnectionState) error { return state.PeerCertificates[0].VerifyHostname(host) },
-	}}
+	transport := e.newTransport()
 	defer transport.CloseIdleConnections()
 	for began := time.Now(); ; {
-		body, err := get(ctx, transport, "https://"+address, host)
-		if err == nil && e.endpoint != "" && body != e.endpoint {
-			err = fmt.Errorf("endpoint %s responded, want %s", body, e.endpoint)
-		}
+		err := e.check(ctx, transport, address)
 		if err == nil {
 			return nil
 		}
 		// Poll less often as time passes, to leave the CPU to the proxy. Two endpoints take turns, so this adds
 		// two intervals to the result at most: 1 ms or 5%.
 		if wait(ctx, max(500*time.Microsecond, time.Since(began)/40)) != nil {
-			return fmt.Errorf("waiting for %s at %s: %w", host, address, err)
+			return fmt.Errorf("waiting for %s at %s: %w", e.hostName(), address, err)
 		}
 	}
 }

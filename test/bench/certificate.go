@@ -23,8 +23,8 @@ const (
 	servingSecret = "holdfast-apiserver-serving"
 	// apiServicePath is the APIService whose caBundle the benchmark sets.
 	apiServicePath = "/apis/apiregistration.k8s.io/v1/apiservices/v1alpha1.retained.haproxy-haptic.org"
-	// certificateLifetime is much longer than any benchmark run.
-	certificateLifetime = 24 * time.Hour
+	// certificateLifetime is that of an ACME certificate, so that nothing warns of its expiry.
+	certificateLifetime = 90 * 24 * time.Hour
 )
 
 // installServingCert creates a self-signed serving certificate and sets it as the APIService's

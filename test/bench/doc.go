@@ -12,6 +12,7 @@
 // The peers benchmark is different. It compares a full installation with Traefik, and prints tables.
 // The scale benchmark adds proxies and fleets to such an installation. Both save their results as
 // JSON, from which "-only docs" generates the chart and the tables of the documentation.
+// The ordinary benchmark grows one fleet with the shipped settings, and keeps changing its applications.
 // The requests benchmark compares the processes of one proxy pod with Traefik and a minimal HAProxy.
 //
 // All results come from one run on one machine, and compared operations run alternately under the

@@ -32,23 +32,24 @@ type settings struct {
 	proxies              []int
 	manifests            string
 	results, environment string
+	ordinary             ordinarySettings
 }
 
 func main() {
 	var s settings
-	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except ingresses, requests, peers, scale and docs)")
+	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except ingresses, requests, peers, ordinary, scale and docs)")
 	flag.IntVar(&s.checkpoints, "checkpoints", 1000, "number of checkpoints to store")
 	flag.IntVar(&s.certificates, "certificates", 3000, "number of certificates of the fleet in the restart benchmark")
 	flag.IntVar(&s.rounds, "rounds", 200, "number of rounds in the tamper benchmark")
 	flag.StringVar(&s.profiles, "profiles", "", "directory to write pprof profiles to")
 	flag.DurationVar(&s.soak, "soak", 10*time.Minute, "duration of the soak benchmark")
-	flag.DurationVar(&s.window, "window", time.Minute, "duration of each measurement of CPU usage and etcd writes under churn; the requests benchmark loads each proxy for a quarter of it")
-	flag.DurationVar(&s.idle, "idle", time.Minute, "duration of the measurements of idling and of isolated changes in the peers benchmark; use a multiple of driftPreventionInterval")
+	flag.DurationVar(&s.window, "window", time.Minute, "duration of each measurement of CPU usage, recoverability and etcd writes under churn; the requests benchmark loads each proxy for a quarter of it")
+	flag.DurationVar(&s.idle, "idle", time.Minute, "duration of the measurements of idling, and of isolated changes in the peers benchmark; use a multiple of driftPreventionInterval")
 	s.applications = []int{3000}
 	flag.Func("applications", "comma-separated numbers of applications in the peers and ingresses benchmarks (default 3000)", sizesFlag(&s.applications, minApplications))
 	flag.IntVar(&s.baseline, "baseline", 300, "number of applications of each fleet in the scale benchmark")
 	flag.IntVar(&s.routes, "routes", 3000, "number of routes that the peers benchmark adds one by one")
-	flag.IntVar(&s.changes, "changes", 3, "number of changes of each kind whose median latency the peers benchmark reports")
+	flag.IntVar(&s.changes, "changes", 3, "number of changes of each kind whose median latency the peers and ordinary benchmarks report")
 	flag.BoolVar(&s.withTraefik, "traefik", true, "also measure Traefik in the peers benchmark")
 	flag.IntVar(&s.fleets, "fleets", 10, "number of fleets in the scale benchmark")
 	s.proxies = []int{1, 10, 50}
@@ -56,6 +57,7 @@ func main() {
 	flag.StringVar(&s.manifests, "manifests", "", "file with the installed manifests, from which the scale benchmark copies the fleet")
 	flag.StringVar(&s.results, "results", "_output/bench", "directory for the JSON results of the peers and scale benchmarks")
 	flag.StringVar(&s.environment, "environment", "", "description of the versions and the machine, to store with the results")
+	s.ordinary.addFlags()
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -110,6 +112,7 @@ func benchmarks() []benchmark {
 		{name: "ingresses", measure: measureIngresses, demo: true},
 		{name: "requests", measure: measureRequestCost, local: true, demo: true},
 		{name: "peers", measure: measurePeers, demo: true},
+		{name: "ordinary", measure: measureOrdinary, demo: true},
 		{name: "scale", measure: measureScale, demo: true},
 		{name: "docs", measure: generateDocs, local: true, demo: true},
 	}

@@ -172,12 +172,12 @@ func (p product) cpuDuring(work func() error) (cpuUsage, error) {
 }
 
 // settle waits until the product has finished the work for earlier changes.
-func (t *trial) settle(ctx context.Context) error {
+func (p product) settle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	var samples []time.Duration
 	for {
-		found, err := findProcesses(t.processes...)
+		found, err := findProcesses(p.processes...)
 		if err != nil {
 			return err
 		}
@@ -186,7 +186,7 @@ func (t *trial) settle(ctx context.Context) error {
 		}
 		samples = append(samples, found.cpu())
 		if err := wait(ctx, quietPeriod/quietSamples); err != nil {
-			return fmt.Errorf("waiting until %s uses less than %d%% of a core: %w", t.name, quietPercent, err)
+			return fmt.Errorf("waiting until %s uses less than %d%% of a core: %w", p.name, quietPercent, err)
 		}
 	}
 }

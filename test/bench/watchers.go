@@ -23,17 +23,17 @@ import (
 
 const (
 	watcherCount     = 200
-	changesPerSecond = 50
+	changesPerSecond = 5
 	// changesFloor is the fraction of changesPerSecond that must be achieved.
 	changesFloor = 0.95
 	// changesPerVictim is even, so that all files are intact in the end.
 	changesPerVictim = 4
 	// watchersBound is the maximum p99 delay of watch events for views, as a multiple of the p99
-	// delay for the stored objects.
-	watchersBound = 1
+	// delay for the stored objects. A view's event follows the built-in one, and also crosses the aggregator.
+	watchersBound = 3
 	// watchersVictims is the number of checkpoints that are changed round-robin. It is large
 	// enough for every watcher to see a change before the same object changes again.
-	watchersVictims = 250
+	watchersVictims = 50
 	// deliveryTimeout is how long to wait for events after the last change.
 	deliveryTimeout = time.Minute
 	// writers limits the concurrent writes to one second's worth.

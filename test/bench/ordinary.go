@@ -1,0 +1,395 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	autoscalingv1 "k8s.io/api/autoscaling/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	retained "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const (
+	shippedProxies = 2
+	// The times between two changes of the small fleet, and of the larger ones.
+	fastChangeInterval = 3 * time.Second
+	slowChangeInterval = 10 * time.Second
+	// viewInterval is the time between two reads of the Recoverable condition.
+	viewInterval = 100 * time.Millisecond
+
+	// etcd is quiet once none of the last etcdQuietSamples has more than etcdQuietBytes. Together, they last longer than
+	// configPublishInterval, after which the ordinary output is written.
+	etcdSampleInterval = 2 * time.Second
+	etcdQuietSamples   = 6
+	etcdQuietBytes     = 50e3
+)
+
+// ordinarySettings holds the flags of the ordinary benchmark.
+type ordinarySettings struct {
+	rows                       []string
+	small, medium, large       int
+	manyProxies, memoryChanges int
+	memoryInterval, cpuBefore  time.Duration
+}
+
+func (s *ordinarySettings) addFlags() {
+	var all []string
+	for _, row := range s.allRows() {
+		all = append(all, row.name)
+	}
+	s.rows = all
+	flag.Func("rows", "comma-separated rows of the ordinary benchmark (default "+strings.Join(all, ",")+")", func(list string) error {
+		s.rows = strings.Split(list, ",")
+		for _, name := range s.rows {
+			if !slices.Contains(all, name) {
+				return fmt.Errorf("unknown row %q", name)
+			}
+		}
+		return nil
+	})
+	flag.IntVar(&s.small, "small", 100, "number of ordinary applications in the row recoverable-small")
+	flag.IntVar(&s.medium, "medium", 1000, "number of ordinary applications in the row cpu")
+	flag.IntVar(&s.large, "large", 3000, "number of ordinary applications in the other rows")
+	flag.IntVar(&s.manyProxies, "many-proxies", 20, "number of proxies in the row etcd-many")
+	flag.IntVar(&s.memoryChanges, "memory-changes", 300, "number of changes in the row memory")
+	flag.DurationVar(&s.memoryInterval, "memory-interval", time.Second, "time between two changes in the row memory")
+	flag.DurationVar(&s.cpuBefore, "cpu-before", 0, "result of the row cpu for commit ff1d04a6 on this machine; the target is half of it")
+}
+
+// ordinaryRow is a measurement of a fleet with size applications.
+type ordinaryRow struct {
+	name    string
+	size    int
+	measure func(*ordinaryRun, context.Context) error
+}
+
+// allRows returns the rows in execution order. The fleet only grows, so the row that adds proxies is the last.
+func (s *ordinarySettings) allRows() []ordinaryRow {
+	return []ordinaryRow{
+		{"recoverable-small", s.small, func(r *ordinaryRun, ctx context.Context) error {
+			return r.measureRecoverable(ctx, fastChangeInterval, 85)
+		}},
+		{"cpu", s.medium, (*ordinaryRun).measureCPU},
+		{"served", s.large, (*ordinaryRun).reportServed},
+		{"view", s.large, (*ordinaryRun).measureView},
+		{"etcd", s.large, func(r *ordinaryRun, ctx context.Context) error { return r.measureEtcd(ctx, shippedProxies, 1) }},
+		{"recoverable-large", s.large, func(r *ordinaryRun, ctx context.Context) error {
+			return r.measureRecoverable(ctx, slowChangeInterval, 75)
+		}},
+		{"latency", s.large, (*ordinaryRun).measureLatency},
+		{"memory", s.large, (*ordinaryRun).measureMemory},
+		{"etcd-many", s.large, func(r *ordinaryRun, ctx context.Context) error { return r.measureEtcd(ctx, s.manyProxies, 3) }},
+	}
+}
+
+// ordinaryRun is the state of the ordinary benchmark.
+type ordinaryRun struct {
+	*cluster
+	report    *report
+	apps      ordinaryApps
+	proxyPods []corev1.Pod
+	// size is the number of applications to which the fleet has last grown. Every proxy then responded for served of them.
+	size, served int
+}
+
+// measureOrdinary measures one growing fleet of ordinary applications with the shipped settings. It continues after a
+// row fails.
+func measureOrdinary(ctx context.Context, c *cluster, s settings, results *report) error {
+	backend, err := serveBackend("")
+	if err != nil {
+		return err
+	}
+	defer backend.Close()
+	r := &ordinaryRun{cluster: c, report: results, apps: ordinaryApps{core: c.core}}
+	if err := r.scaleProxies(ctx, shippedProxies); err != nil {
+		return err
+	}
+	var failures error
+	for _, row := range s.ordinary.allRows() {
+		if !slices.Contains(s.ordinary.rows, row.name) || ctx.Err() != nil {
+			continue
+		}
+		logf("  row %s", row.name)
+		if err := errors.Join(r.growTo(ctx, row.size), row.measure(r, ctx)); err != nil {
+			logf("    FAILED: %v", err)
+			r.logConditions(ctx)
+			failures = errors.Join(failures, fmt.Errorf("row %s: %w", row.name, err))
+		}
+	}
+	return failures
+}
+
+// record prints a result at once, and adds it to the final report.
+func (r *ordinaryRun) record(t target) {
+	t.name = fmt.Sprintf("ordinary-%d-%s", r.size, t.name)
+	logf("    %s", t)
+	r.report.add(t)
+}
+
+// logConditions prints the template's conditions, which include the usage of its capacity.
+func (r *ordinaryRun) logConditions(ctx context.Context) {
+	template, err := r.stored.HapticV1alpha1().HAProxyTemplateConfigs(firstFleet).Get(ctx, firstFleet, metav1.GetOptions{})
+	if err != nil {
+		logf("    reading the template: %v", err)
+		return
+	}
+	for _, c := range template.Status.Conditions {
+		logf("    %s=%s %s: %.300s", c.Type, c.Status, c.Reason, c.Message)
+	}
+}
+
+func (r *ordinaryRun) scaleProxies(ctx context.Context, count int) (err error) {
+	scale := &autoscalingv1.Scale{ObjectMeta: metav1.ObjectMeta{Name: "proxy"}, Spec: autoscalingv1.ScaleSpec{Replicas: int32(count)}}
+	if _, err := r.core.AppsV1().Deployments(firstFleet).UpdateScale(ctx, scale.Name, scale, metav1.UpdateOptions{}); err != nil {
+		return fmt.Errorf("scaling the proxies: %w", err)
+	}
+	r.proxyPods, err = r.awaitPods(ctx, firstFleet, "holdfast-proxy", count)
+	return err
+}
+
+// growTo adds applications, counts those that are served, and waits for a checkpoint.
+func (r *ordinaryRun) growTo(ctx context.Context, size int) error {
+	if size <= r.size {
+		return nil
+	}
+	r.size = size
+	r.served = 0
+	if err := r.apps.growTo(ctx, size); err != nil {
+		return err
+	}
+	logf("    %d applications exist", r.apps.count())
+	check := expectation.await
+	for n := r.apps.oldest; n < r.apps.next; n++ {
+		if r.onEveryProxy(ctx, expectation{host: n.host()}, check) == nil {
+			r.served++
+		} else {
+			check = expectation.checkOnce // the fleet is full, so do not wait for the others
+		}
+	}
+	logf("    %d applications are served", r.served)
+	_, err := r.awaitCheckpoint(ctx, firstFleet)
+	return err
+}
+
+func (r *ordinaryRun) onEveryProxy(ctx context.Context, want expectation, check func(expectation, context.Context, string) error) error {
+	for i := range r.proxyPods {
+		if err := check(want, ctx, net.JoinHostPort(r.proxyPods[i].Status.PodIP, "8443")); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitLastChange waits until every proxy serves the latest change. A fleet that ignored changes would otherwise get good results.
+func (r *ordinaryRun) awaitLastChange(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	return r.onEveryProxy(ctx, r.apps.last, expectation.await)
+}
+
+// changeEvery makes one change at the start of each of count intervals, whether or not the earlier ones are served.
+func (r *ordinaryRun) changeEvery(ctx context.Context, interval time.Duration, count int) error {
+	for range count {
+		next := time.Now().Add(interval)
+		if err := errors.Join(r.apps.change(ctx), wait(ctx, time.Until(next))); err != nil {
+			return err
+		}
+	}
+	return r.awaitLastChange(ctx)
+}
+
+func (r *ordinaryRun) reportServed(ctx context.Context) error {
+	r.logConditions(ctx)
+	r.record(target{name: "served", value: float64(r.served), bound: float64(r.size), relation: floor})
+	return nil
+}
+
+// measureView records the size of the largest RetainedCheckpoint, as the server sends it.
+func (r *ordinaryRun) measureView(ctx context.Context) error {
+	raw, err := r.stored.RetainedV1alpha1().RESTClient().Get().Namespace(firstFleet).Resource("retainedcheckpoints").SetHeader("Accept", "application/json").DoRaw(ctx)
+	if err != nil {
+		return fmt.Errorf("listing checkpoints: %w", err)
+	}
+	var list metav1.List
+	if err := json.Unmarshal(raw, &list); err != nil {
+		return fmt.Errorf("decoding checkpoints: %w", err)
+	}
+	if len(list.Items) == 0 {
+		return errors.New("there is no checkpoint")
+	}
+	largest := 0
+	for _, item := range list.Items {
+		largest = max(largest, len(item.Raw))
+	}
+	r.record(target{name: "view-json", value: float64(largest) / 1e3, bound: 50, unit: "KB", relation: ceiling})
+	return nil
+}
+
+// measureRecoverable records the share of the window in which the DeploymentIntent is Recoverable.
+func (r *ordinaryRun) measureRecoverable(ctx context.Context, interval time.Duration, minPercent float64) error {
+	if err := r.holdfast().settle(ctx); err != nil {
+		return err
+	}
+	var changing errgroup.Group
+	changing.Go(func() error { return r.changeEvery(ctx, interval, max(1, int(r.window/interval))) })
+	spent := map[string]time.Duration{}
+	var total time.Duration
+	for total < r.window && ctx.Err() == nil {
+		began := time.Now()
+		time.Sleep(viewInterval)
+		state := r.recoverableState(ctx)
+		took := time.Since(began).Round(time.Millisecond)
+		spent[state] += took
+		total += took
+	}
+	logf("    time in each state: %v", spent)
+	if err := changing.Wait(); err != nil {
+		return err
+	}
+	percent := 100 * spent[retained.ConditionRecoverable].Seconds() / total.Seconds()
+	r.record(target{name: "recoverable-every-" + interval.String(), value: percent, bound: minPercent, unit: "%", relation: floor})
+	return nil
+}
+
+// recoverableState returns "Recoverable", or why the view does not say so.
+func (r *ordinaryRun) recoverableState(ctx context.Context) string {
+	intent, err := r.stored.RetainedV1alpha1().DeploymentIntents(firstFleet).Get(ctx, firstFleet, metav1.GetOptions{})
+	if err != nil {
+		return "RequestFailed"
+	}
+	c := meta.FindStatusCondition(intent.Status.Conditions, retained.ConditionRecoverable)
+	if c == nil {
+		return "NoCondition"
+	}
+	if c.Status != metav1.ConditionTrue {
+		return string(c.Status) + "/" + c.Reason
+	}
+	return retained.ConditionRecoverable
+}
+
+// measureCPU records the CPU time that a change adds to that of idling.
+func (r *ordinaryRun) measureCPU(ctx context.Context) error {
+	p := r.holdfast()
+	if _, err := awaitQuietEtcd(ctx); err != nil {
+		return err
+	}
+	if err := p.settle(ctx); err != nil {
+		return err
+	}
+	idle, err := p.cpuDuring(func() error { return wait(ctx, r.idle) })
+	if err != nil {
+		return err
+	}
+	count := max(1, int(r.window/slowChangeInterval))
+	busy, err := p.cpuDuring(func() error { return r.changeEvery(ctx, slowChangeInterval, count) })
+	if err != nil {
+		return err
+	}
+	perChange := func(percent float64) float64 {
+		return percent / 100 * float64(busy.elapsed.Milliseconds()) / float64(count)
+	}
+	for _, part := range parts {
+		logf("    %s: %.0f ms", part, perChange(busy.percentOf(part)-idle.percentOf(part)))
+	}
+	total := perChange(busy.percent() - idle.percent())
+	logf("    CPU time for one change: %.0f ms, plus %.0f ms of idling", total, perChange(idle.percent()))
+	if before := r.ordinary.cpuBefore; before > 0 {
+		r.record(target{name: "cpu-per-change", value: total, bound: float64(before.Milliseconds()) / 2, unit: "ms", relation: ceiling})
+	}
+	return nil
+}
+
+// measureLatency compares the times from the last write of a new application, and of a renewal, until every proxy serves it.
+func (r *ordinaryRun) measureLatency(ctx context.Context) error {
+	var renewals, additions []float64
+	for range max(1, r.changes) {
+		renewal, err := r.timeChange(ctx, r.apps.renew)
+		if err != nil {
+			return err
+		}
+		addition, err := r.timeChange(ctx, r.apps.add)
+		if err != nil {
+			return err
+		}
+		renewals = append(renewals, renewal)
+		additions = append(additions, addition)
+	}
+	logf("    renewals: %.0f ms, new applications: %.0f ms", renewals, additions)
+	r.record(target{name: "new-application-to-renewal", value: median(additions) / median(renewals), bound: 1.2, unit: "x", relation: ceiling})
+	return nil
+}
+
+func (r *ordinaryRun) timeChange(ctx context.Context, apply func(context.Context) error) (milliseconds float64, err error) {
+	if err := errors.Join(r.holdfast().settle(ctx), apply(ctx)); err != nil {
+		return 0, err
+	}
+	began := time.Now()
+	err = r.awaitLastChange(ctx)
+	return 1e3 * time.Since(began).Seconds(), err
+}
+
+// measureEtcd records what the whole cluster writes for one renewal, less its steady writes, such as those of Leases.
+func (r *ordinaryRun) measureEtcd(ctx context.Context, proxies int, maxMegabytes float64) error {
+	if err := r.scaleProxies(ctx, proxies); err != nil {
+		return err
+	}
+	before, err := awaitQuietEtcd(ctx)
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	if err := errors.Join(r.apps.renew(ctx), r.awaitLastChange(ctx)); err != nil {
+		return err
+	}
+	if _, err := r.awaitCheckpoint(ctx, firstFleet); err != nil {
+		return err
+	}
+	after, err := awaitQuietEtcd(ctx)
+	if err != nil {
+		return err
+	}
+	written := after.total - before.total
+	steady := min(before.perSecond, after.perSecond) * time.Since(began).Seconds()
+	logf("    %.0f KB in %.0f s, including %.0f KB of steady writes", written/1e3, time.Since(began).Seconds(), steady/1e3)
+	r.record(target{name: fmt.Sprintf("etcd-per-renewal-%d-proxies", proxies), value: (written - steady) / 1e6, bound: maxMegabytes, unit: "MB", relation: ceiling})
+	return nil
+}
+
+// quietEtcd has the bytes that were written to etcd so far, and their median rate while it was quiet.
+type quietEtcd struct{ total, perSecond float64 }
+
+// awaitQuietEtcd waits until the writes for earlier changes have ended.
+func awaitQuietEtcd(ctx context.Context) (quietEtcd, error) {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	var previous float64
+	var quiet []float64
+	for {
+		total, err := etcdBytesWritten(ctx)
+		if err != nil {
+			return quietEtcd{}, err
+		}
+		quiet = append(quiet, total-previous)
+		if total-previous > etcdQuietBytes {
+			quiet = nil
+		}
+		if len(quiet) == etcdQuietSamples {
+			return quietEtcd{total: total, perSecond: median(quiet) / etcdSampleInterval.Seconds()}, nil
+		}
+		previous = total
+		if err := wait(ctx, etcdSampleInterval); err != nil {
+			return quietEtcd{}, fmt.Errorf("waiting for the writes to etcd to end: %w", err)
+		}
+	}
+}
