@@ -37,6 +37,8 @@ type Input struct {
 	Waiting, Held Objects
 	// Served are the certificates that hosts keep if the content of their Secret is unusable.
 	Served certificates.Served
+	// Owners are those of the served output. They keep the hosts for which they still have a rule.
+	Owners model.Owners
 	// Rejected files count as unusable content.
 	Rejected secrets.Rejected
 	// Now affects only certificates.
@@ -75,7 +77,7 @@ func (d *Decider) Decide(in *Input) *Result {
 
 	// 2. Admit one revision of each Ingress, and one owner of each host.
 	ingresses := admit.Revisions(rendered, waiting, held, inFleet, problems)
-	hosts := admit.AssignHosts(ingresses, options, problems)
+	hosts := admit.AssignHosts(ingresses, rendered, in.Owners, options, problems)
 
 	// 3. Resolve the admitted claims into routes, and admit one route for each path. Then add canaries and standbys.
 	objects := resolve.Input{
@@ -102,6 +104,8 @@ func (d *Decider) Decide(in *Input) *Result {
 	fleet := newFleet(hosts, &resolved, &tls.Listener, options)
 	report := d.newReport(in, rendered, canaries, objects, &tls, problems)
 	fleet.Outcomes = append(canaryOutcomes(canaries, problems), outcomes(fleet, ingresses, &tls.Listener, problems)...)
+	report.Owners = hosts.Owners(ingresses)
+	report.DependsOnServed = tls.DependsOnServed || hosts.DependsOnServed(report.Owners, slices.Concat(rendered, waiting, held))
 	report.Problems = fleet.Problems()
 	return &Result{
 		Fleet: fleet, Tables: rows.Write(fleet), Listener: tls.Listener, Report: report, Defaults: fleet.Defaults,

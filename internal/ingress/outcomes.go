@@ -37,7 +37,10 @@ func outcomes(f *model.Fleet, ingresses []*admit.Ingress, tls *certificates.List
 func appendDeclared(out []model.Outcome, i *admit.Ingress, f *model.Fleet, routes map[model.Key]*model.Route, problems model.Problems) []model.Outcome {
 	isTaken := func(host string) bool {
 		site := f.Site(host)
-		return site != nil && site.Owner != "" && site.Owner != i.Namespace && !site.Shared
+		if site == nil || site.Shared {
+			return false
+		}
+		return site.Owner != "" && site.Owner != i.Namespace
 	}
 
 	for c := range i.Claims {

@@ -162,7 +162,7 @@ func TestProtect_OnlyRestricts(t *testing.T) {
 		problems := model.Problems{}
 		all := d.parseAll(in.Ingresses, nil)
 		ingresses := admit.Revisions(all[1:5], all[:1], all[5:], d.membership(in), problems)
-		hosts := admit.AssignHosts(ingresses, &options, problems)
+		hosts := admit.AssignHosts(ingresses, nil, nil, &options, problems)
 		services := resolve.NewServices(in.Services, nil, nil)
 		hosts.PlaceRoutes(resolve.Routes(resolve.Input{Ingresses: ingresses, Hosts: hosts, Services: services, Secrets: &secrets.Index{}, Options: &options}, problems).Routes, problems)
 		f := &model.Fleet{Sites: hosts.Sites()}

@@ -46,11 +46,17 @@ type Report struct {
 	Addresses []networkingv1.IngressLoadBalancerIngress
 	// ServedCertificates are the certificates of this result. Once it is served, pass them as Input.Served.
 	ServedCertificates certificates.Served `json:"-"`
+	// Owners are the owners of this result's hosts. Once it is served, pass them as Input.Owners.
+	Owners model.Owners `json:"-"`
+	// DependsOnServed means that a host may have another owner or an earlier default certificate to keep. Such a result
+	// must not be deployed unless Input.Owners and Input.Served were known.
+	DependsOnServed bool `json:"-"`
 	// KeptCertificates are the Secrets whose content is not used for some name, which keeps an earlier
 	// certificate instead. Each has a message that never quotes its data.
 	KeptCertificates map[model.Object]string `json:"-"`
 	// NamesWithoutCertificate are the TLS names whose Secret exists but is unusable for them, and that have no
-	// other certificate. Their Ingresses have a Problem.
+	// other certificate. Their Ingresses have a Problem. It also has the names whose kept default certificate
+	// is replaced by another Secret.
 	NamesWithoutCertificate []string `json:"-"`
 	// RenderAgainAt is when a kept or second certificate is due to be replaced although no object changes, because it expires
 	// or its successor becomes valid. It is zero if there is no such time.
@@ -137,7 +143,8 @@ func (r *Result) NeedsRules() (model.Object, bool) {
 		if splits := route.Action.Splits; len(splits) > 0 {
 			return splits[0].From.Object, true
 		}
-		if guard := route.Access.Guard; route.Path.Kind == model.Expression || rows.HasSettings(route) || guard != nil && !guard.Optional {
+		needsGuard := route.Access.Guard != nil && !route.Access.Guard.Optional
+		if route.Path.Kind == model.Expression || rows.HasSettings(route) || needsGuard {
 			return route.From.Object, true
 		}
 	}

@@ -23,9 +23,18 @@ const (
 	maxProblemBytes = 384 << 10
 	// maxStoredIngresses exceeds the capacity of a fleet.
 	maxStoredIngresses = 20_000
+	// maxObjects bounds the memory for hosts, paths and problems, whose encoding can be as short as "{}".
+	maxObjects = 500_000
 )
 
-// StoredTemplate is the first line of the file plan.OutcomesPath.
+// storedHeader is the first line of the file plan.OutcomesPath.
+type storedHeader struct {
+	StoredTemplate
+	// Hosts has the sorted hosts of each namespace. It is nil if the release that wrote the file recorded no owners.
+	Hosts map[string][]string
+}
+
+// StoredTemplate describes the template in the first line of the file plan.OutcomesPath.
 type StoredTemplate struct {
 	Classes []string
 	// Modified means that the rules are not those of the shipped library. Extended means that there are further snippets.
@@ -65,7 +74,9 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 		}
 	}
 	for _, o := range r.Fleet.Outcomes {
-		if d := details[o.From.Object]; d != nil && o.State <= model.Differs && (strings.Contains(o.From.Field, ".paths[") || o.From.Field == "spec.defaultBackend") {
+		isRoute := strings.Contains(o.From.Field, ".paths[") || o.From.Field == "spec.defaultBackend"
+		reachesService := isRoute && o.State <= model.Differs
+		if d := details[o.From.Object]; d != nil && reachesService {
 			d.Closed = false
 		}
 	}
@@ -85,11 +96,14 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 		}
 	}
 
-	out, _ := json.Marshal(template) // these types always encode
+	out, _ := json.Marshal(storedHeader{StoredTemplate: template, Hosts: hostsByNamespace(r.Owners)}) // these types always encode
 	out = append(slices.Grow(out, 100*len(r.rendered)), '\n')
 	for _, i := range r.rendered {
 		for c := range i.Claims {
-			if owner := owners[c.Key()]; c.Host != "" && c.Path.Kind != "" && !hasSplit[c.From] && (owner == nil || owner.From.Object != i.Object) {
+			winner := owners[c.Key()]
+			hasRow := winner != nil && winner.From.Object == i.Object
+			isValid := c.Host != "" && c.Path.Kind != ""
+			if isValid && !hasRow && !hasSplit[c.From] {
 				d := detailsOf(i.Object)
 				d.Unserved = append(d.Unserved, model.Key{Host: c.Host, Kind: c.Path.Kind, Value: c.Path.Value})
 			}
@@ -141,8 +155,6 @@ func (r *Result) storedProblems() map[model.Object]*StoredIngress {
 
 // DecodeOutcomes reads a result of EncodeOutcomes. The result shares memory with text, and its strings are not validated.
 func DecodeOutcomes(text string) (template StoredTemplate, all []StoredIngress, _ error) {
-	// maxObjects bounds the memory for paths and problems, whose encoding can be as short as "{}".
-	const maxObjects = 500_000
 	header, rest, _ := strings.Cut(text, "\n")
 	items := countSeparators(header)
 	if strings.Count(rest, "\n") > maxStoredIngresses || items > maxObjects || json.Unmarshal([]byte(header), &template) != nil {

@@ -92,6 +92,7 @@ func (r *Renderer) decideRoutes(s Snapshot, options Options) (*ingress.Result, e
 		return nil, err
 	}
 	in.Served = options.Certificates
+	in.Owners = options.Owners
 	in.Rejected = r.rejected
 	in.Now = time.Now()
 	return r.ingress.Decide(in), nil

@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -35,6 +36,8 @@ type Options struct {
 	// Certificates are the served certificates, from Report.ServedCertificates or CertificatesOf. A TLS
 	// name keeps its certificate if the new content of its Secret is unusable for it.
 	Certificates certificates.Served
+	// Owners are the owners of the served hosts, from Report.Owners or ingress.OwnersOf.
+	Owners model.Owners
 }
 
 // Render renders a snapshot. Equal arguments produce equal outputs, regardless of the order of

@@ -23,8 +23,8 @@ import (
 // become the leader, for example because it cannot write a Lease.
 const reasonTermRefused = string(fleetstatus.ReasonNoLeader)
 
-// headStart is how long a replica that remembers no certificates leaves the election of a recreated template to the
-// others. The previous leader remembers the served certificates, whose checkpoints are deleted with the template.
+// headStart is how long a replica that remembers no output leaves the election of a recreated template to the
+// others. The previous leader remembers the served certificates and host owners, whose checkpoints are deleted with the template.
 const headStart = 3 * time.Second
 
 // candidate takes part in leader election for as long as the template's UID and settings
@@ -61,7 +61,7 @@ func (c *Controller) runElections(ctx context.Context) error {
 			return err
 		}
 		c.replica.Health.Started()
-		if previous != nil && previous.UID != template.UID && c.rendering.Certificates.Load() == nil {
+		if previous != nil && previous.UID != template.UID && c.rendering.Served.IsEmpty() {
 			select {
 			case <-ctx.Done():
 				return nil

@@ -16,14 +16,15 @@ import (
 const DefaultStoredBytes = 1_286_480
 
 // A mark is the fraction of the fleet's capacity up to which a kind of change is admitted. More urgent kinds have higher
-// marks, so that new routes cannot block edits, and edits cannot block certificate renewals.
+// marks, so that new routes cannot block edits, and edits cannot block certificate renewals. For example, a fleet that is
+// 96% full refuses a new Ingress, but admits an ACME challenge.
 const (
 	// routeMark is for new routes, and editMark for edits that add none. Both are lower by largeMargin for a
-	// namespace that has more than largeShare of the fleet.
+	// namespace that has more than largeQuota of the fleet.
 	routeMark   = 0.95
 	editMark    = 0.97
 	largeMargin = 0.015
-	largeShare  = 0.05
+	largeQuota  = 0.05
 	// challengeMark is for ACME challenges. The first challenge of each namespace may fill the fleet completely.
 	challengeMark = 0.985
 	// maxChallenges is how many challenges a namespace may have beyond its limit and its mark.
@@ -36,22 +37,23 @@ type Usage struct {
 	Namespaces map[string]parse.Size
 }
 
-// Share returns how full the fleet is by its nearest limit, where 1 is full. storedLimit is in bytes. The result
+// QuotaUsed returns how full the fleet is by its nearest limit, where 1 is full. storedLimit is in bytes. The result
 // includes the template, and a reserve for the hosts and closed paths of pending revisions.
-func (u *Usage) Share(storedLimit int) float64 {
+func (u *Usage) QuotaUsed(storedLimit int) float64 {
 	// The library alone takes 31 KiB, and can compress less well beside routes.
 	const templateBytes, pendingFraction = 40 << 10, 20
-	return shareOf(u.Plus(1, parse.Size{StoredBytes: templateBytes + storedLimit/pendingFraction, PlanBytes: 512 << 10, Files: 64}), storedLimit)
+	return quotaOf(u.Plus(1, parse.Size{StoredBytes: templateBytes + storedLimit/pendingFraction, PlanBytes: 512 << 10, Files: 64}), storedLimit)
 }
 
-func shareOf(s parse.Size, storedLimit int) float64 {
+// quotaOf returns the fraction of the fleet's nearest limit that a size takes.
+func quotaOf(s parse.Size, storedLimit int) float64 {
 	return max(float64(s.StoredBytes)/float64(storedLimit), float64(s.PlanBytes)/api.MaxPlanBytes, float64(s.Files)/api.MaxFiles)
 }
 
 // LargestNamespace returns the namespace that takes the most room, or "".
 func (u *Usage) LargestNamespace(storedLimit int) (largest string) {
 	for _, namespace := range slices.Sorted(maps.Keys(u.Namespaces)) {
-		if shareOf(u.Namespaces[namespace], storedLimit) > shareOf(u.Namespaces[largest], storedLimit) {
+		if quotaOf(u.Namespaces[namespace], storedLimit) > quotaOf(u.Namespaces[largest], storedLimit) {
 			largest = namespace
 		}
 	}
@@ -172,9 +174,10 @@ func (l *Ledger) AdmitIngress(before, after *parse.Ingress, room Room) (err erro
 	switch {
 	case lasting.Routes > 0, growth.Routes > 0 && !l.isRenewal(after):
 		err = l.checkGrowth(after.Object, after.Cost.Routes, room)
-	case shareOf(lasting, room.StoredBytes) > 0:
+	case quotaOf(lasting, room.StoredBytes) > 0:
 		err = l.checkMark(after.Object, "edits", editMark, room)
-	case shareOf(growth, room.StoredBytes) <= 0:
+	case quotaOf(growth, room.StoredBytes) <= 0:
+		return nil
 	case l.challenges[after.Namespace] > 1:
 		err = l.checkMark(after.Object, "further ACME challenges", challengeMark, room)
 	default:
@@ -236,10 +239,10 @@ func (l *Ledger) checkGrowth(o model.Object, routes int, room Room) error {
 }
 
 func (l *Ledger) checkMark(o model.Object, what string, mark float64, room Room) error {
-	if mark <= editMark && shareOf(l.Namespaces[o.Namespace], room.StoredBytes) > largeShare {
+	if mark <= editMark && quotaOf(l.Namespaces[o.Namespace], room.StoredBytes) > largeQuota {
 		mark -= largeMargin
 	}
-	if l.Share(room.StoredBytes) <= mark {
+	if l.QuotaUsed(room.StoredBytes) <= mark {
 		return nil
 	}
 	return fmt.Errorf("the fleet is full: %s of namespace %s may fill it to %.3g%%; delete unused routes, or ask the operator for the class of another fleet", what, o.Namespace, 100*mark)

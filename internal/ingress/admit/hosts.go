@@ -13,10 +13,12 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
-// Hosts records the owner of each host: the namespace of the oldest Ingress that has a rule for it. A host without a rule
-// belongs to the owner of its wildcard. Options.HostOwners overrides both.
+// Hosts records the owner of each host. Options.HostOwners decides first, then the served output, and then the oldest
+// Ingress that has a rule for the host. A host without a rule belongs to the owner of its wildcard.
 type Hosts struct {
 	options *parse.Options
+	// kept has the served owners that still claim their hosts. For such a host, oldest has only an Ingress of that owner.
+	kept    model.Owners
 	oldest  map[string]*Ingress
 	sites   map[string]*model.Site
 	ordered []*model.Site
@@ -28,12 +30,15 @@ type Hosts struct {
 	reserved sets.Set[model.NamespaceHost]
 }
 
-// AssignHosts gives each host an owner, and sets the admitted claims of each served Ingress.
-func AssignHosts(ingresses []*Ingress, options *parse.Options, problems model.Problems) *Hosts {
+// AssignHosts gives each host an owner, and sets the admitted claims of each served Ingress. Unlike ingresses, rendered
+// includes the canary Ingresses. served has the owners of the served output, and may be nil.
+func AssignHosts(ingresses []*Ingress, rendered []*parse.Ingress, served model.Owners, options *parse.Options, problems model.Problems) *Hosts {
 	h := &Hosts{
 		options: options, oldest: make(map[string]*Ingress, len(ingresses)), sites: make(map[string]*model.Site, len(ingresses)),
 		below: map[string][]string{}, owned: map[string]map[string][]string{}, reserved: reserveHosts(ingresses),
+		kept: make(model.Owners, len(served)),
 	}
+	h.keepOwners(rendered, served)
 
 	h.addSite(model.AnyHost)
 	for _, host := range slices.Sorted(maps.Keys(options.HostOwners)) {
@@ -64,20 +69,32 @@ func (h *Hosts) claim(i *Ingress, revision *parse.Ingress) {
 		if isPending && at == maxPendingRules {
 			return
 		}
-		if rule.Host == "" || rule.Host == model.AnyHost {
+		if !isNamed(rule.Host) {
 			continue
 		}
-		if isPending && i.Served && h.OwnerOf(rule.Host) != "" && !(revision.Protects() && h.MayUse(i.Namespace, rule.Host)) {
-			continue // a wildcard keeps serving the host
+		isPendingEdit := isPending && i.Served
+		if isPendingEdit && !h.editMayClaim(revision, rule.Host) {
+			continue
 		}
 
-		if h.oldest[rule.Host] == nil {
+		isKeptByOther := h.kept[rule.Host] != "" && h.kept[rule.Host] != i.Namespace
+		if h.oldest[rule.Host] == nil && !isKeptByOther {
 			h.oldest[rule.Host] = i
 		}
-		if h.sites[rule.Host] == nil && h.MayUse(i.Namespace, rule.Host) && (!isPending || h.reserved.Has(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host})) {
+		hasRoom := !isPending || h.reserved.Has(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host})
+		if hasRoom && h.MayUse(i.Namespace, rule.Host) {
 			h.addSite(rule.Host)
 		}
 	}
+}
+
+// editMayClaim reports whether a pending edit may reserve a host. For example, *.example.org keeps serving
+// a.example.org while an edit that adds this host waits, unless the edit also protects it.
+func (h *Hosts) editMayClaim(edit *parse.Ingress, host string) bool {
+	if h.OwnerOf(host) == "" || h.kept[host] == edit.Namespace {
+		return true
+	}
+	return edit.Protects() && h.MayUse(edit.Namespace, host)
 }
 
 func (h *Hosts) addSite(host string) *model.Site {
@@ -97,8 +114,11 @@ func (h *Hosts) addSite(host string) *model.Site {
 
 func (h *Hosts) admitClaims(i *Ingress, problems model.Problems) {
 	for _, rule := range i.Rules {
+		isEmpty := rule.Implicit && len(rule.Claims) == 0
+		if rule.Host == "" || isEmpty {
+			continue
+		}
 		switch {
-		case rule.Host == "", rule.Implicit && len(rule.Claims) == 0:
 		case h.MayUse(i.Namespace, rule.Host):
 			i.HasHost = true
 			for at := range rule.Claims {
@@ -141,17 +161,26 @@ func (h *Hosts) OwnerOf(host string) string {
 	if site := h.sites[host]; site != nil {
 		return site.Owner
 	}
-	if i := h.oldest[host]; i != nil && len(h.options.HostOwners) == 0 { // fast path
+	if owner := cmp.Or(h.assignedOwner(host), h.claimant(host)); owner != "" {
+		return owner
+	}
+	return h.claimant(model.WildcardOf(host))
+}
+
+// assignedOwner returns the namespace to which the operator has assigned a host or its wildcard, or "".
+func (h *Hosts) assignedOwner(host string) string {
+	if len(h.options.HostOwners) == 0 {
+		return "" // avoids building the wildcard
+	}
+	return cmp.Or(h.options.HostOwners[host], h.options.HostOwners[model.WildcardOf(host)])
+}
+
+// claimant returns the namespace that wins among those with a rule for exactly this host, or "".
+func (h *Hosts) claimant(host string) string {
+	if i := h.oldest[host]; i != nil {
 		return i.Namespace
 	}
-	wildcard := model.WildcardOf(host)
-	if pinned := cmp.Or(h.options.HostOwners[host], h.options.HostOwners[wildcard]); pinned != "" {
-		return pinned
-	}
-	if i := cmp.Or(h.oldest[host], h.oldest[wildcard]); i != nil {
-		return i.Namespace
-	}
-	return ""
+	return h.kept[host]
 }
 
 // MayUse reports whether a namespace may have paths on a host.

@@ -1,5 +1,6 @@
 // Package admit decides between competitors: which revision of an Ingress counts, which namespace owns a host,
-// which Ingress gets a path, and which changes there is room for. The older Ingress wins.
+// which Ingress gets a path, and which changes there is room for. A served host keeps its owner. Otherwise the older
+// Ingress wins.
 package admit
 
 import (
@@ -22,6 +23,7 @@ type Ingress struct {
 	Pending *parse.Ingress
 	Held    bool
 	// Withdrawn closes the served revision, because a held edit removes a path, changes a protection or leaves the fleet.
+	// For example, an edit that adds an allow list and a typo must not leave the site public.
 	Withdrawn bool
 	// Rank is the index among all Ingresses, oldest first.
 	Rank int
@@ -68,7 +70,9 @@ func Revisions(rendered, waiting, held []*parse.Ingress, inFleet func(*networkin
 			i.Pending = newest
 		}
 		i.Held = isHeld
-		i.Withdrawn = isHeld && (!stays || removesPath(i.Ingress, newest) || changesProtection(i.Ingress, newest))
+		if isHeld {
+			i.Withdrawn = !stays || removesPath(i.Ingress, newest) || changesProtection(i.Ingress, newest)
+		}
 		if i.Withdrawn {
 			problems.Report(i.Origin, model.ReasonAccessRuleRejected,
 				"requests get 403 because the newest revision is held, and removes a path or adds or changes an access rule; see the ChangeHeld event")
@@ -103,15 +107,21 @@ func removesPath(before, after *parse.Ingress) bool {
 // changesProtection is false for an edit that only lifts protections, because the served revision is then stricter.
 func changesProtection(before, after *parse.Ingress) bool {
 	// With "satisfy: any", the allow list and authentication are alternatives, so removing one locks clients out.
-	hadAlternatives := before.Auth != nil && before.Auth.Policy.Any && before.Sources != nil && len(before.Sources.Allow) > 0
-	if hadAlternatives && (after.Auth == nil) != (after.Sources == nil) {
+	hadAllowList := before.Sources != nil && len(before.Sources.Allow) > 0
+	hadAlternatives := hadAllowList && before.Auth != nil && before.Auth.Policy.Any
+	keepsOnlyOne := (after.Auth == nil) != (after.Sources == nil)
+	if hadAlternatives && keepsOnlyOne {
 		return true
 	}
-	if before.Inherited.Overridden.Has(after.Inherited.Kinds) || before.Inherited.Kinds != 0 && before.Inherited.Satisfy != after.Inherited.Satisfy {
+	restoresDefault := before.Inherited.Overridden.Has(after.Inherited.Kinds)
+	changesSatisfy := before.Inherited.Kinds != 0 && before.Inherited.Satisfy != after.Inherited.Satisfy
+	if after.Closed || restoresDefault || changesSatisfy {
 		return true
 	}
-	return after.Closed || differs(before.Sources, after.Sources) || differs(before.Limits, after.Limits) ||
-		differs(before.Auth, after.Auth) || differs(before.Client, after.Client) || after.Refusals != "" && after.Refusals != before.Refusals
+	changesAddressRules := differs(before.Sources, after.Sources) || differs(before.Limits, after.Limits)
+	changesAuthentication := differs(before.Auth, after.Auth) || differs(before.Client, after.Client)
+	changesRefusals := after.Refusals != "" && after.Refusals != before.Refusals
+	return changesAddressRules || changesAuthentication || changesRefusals
 }
 
 func differs[T any](before, after *T) bool { return after != nil && !reflect.DeepEqual(before, after) }

@@ -18,6 +18,7 @@ const (
 
 // reserveHosts returns the hosts for which pending revisions may add a site. Protected hosts go first if a wildcard or
 // a hostless rule of their namespace would have to be closed otherwise. Namespaces get equal room.
+// For example, without a site of its own, a held admin.example.org with a password would be served by *.example.org.
 func reserveHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {
 	if !slices.ContainsFunc(ingresses, func(i *Ingress) bool { return i.Pending != nil }) {
 		return nil
@@ -67,11 +68,13 @@ func pendingHosts(ingresses []*Ingress, served sets.Set[model.NamespaceHost]) [2
 		}
 		own := func(host string) model.NamespaceHost { return model.NamespaceHost{Namespace: i.Namespace, Host: host} }
 		for _, rule := range i.Pending.Rules[:min(len(i.Pending.Rules), maxPendingRules)] {
-			switch {
-			case served.Has(own(rule.Host)):
-			case i.Pending.Protects() && served.HasAny(own(model.WildcardOf(rule.Host)), own(model.AnyHost)):
+			if served.Has(own(rule.Host)) {
+				continue
+			}
+			fallsThrough := served.HasAny(own(model.WildcardOf(rule.Host)), own(model.AnyHost))
+			if fallsThrough && i.Pending.Protects() {
 				first = append(first, own(rule.Host))
-			default:
+			} else {
 				others = append(others, own(rule.Host))
 			}
 		}

@@ -31,7 +31,8 @@ func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 		}
 		first := placed[r.Key()]
 		isForeignFallback := r.Path.Kind == model.Fallback && r.Host != model.AnyHost && site.Owner != r.From.Namespace
-		if isForeignFallback || first != nil && conflict(first, r) {
+		isTaken := first != nil && conflict(first, r)
+		if isForeignFallback || isTaken {
 			problems.Add(PathTaken(r, first))
 			continue
 		}
@@ -71,10 +72,18 @@ func PathTaken(loser, winner *model.Route) model.Problem {
 
 // conflict reports whether two routes with the same key may treat requests differently.
 func conflict(a, b *model.Route) bool {
-	return rows.BackendOf(a) != rows.BackendOf(b) || a.From.Object != b.From.Object && (a.IsClosed() || a.HasSnippets || b.HasSnippets || rows.HasSettings(a) || rows.HasSettings(b))
+	if rows.BackendOf(a) != rows.BackendOf(b) {
+		return true
+	}
+	if a.From.Object == b.From.Object {
+		return false
+	}
+	hasRules := func(r *model.Route) bool { return r.HasSnippets || rows.HasSettings(r) }
+	return a.IsClosed() || hasRules(a) || hasRules(b)
 }
 
-// widen lets paths match as string prefixes, unless they could take requests from another namespace.
+// widen lets paths match as string prefixes, unless they could take requests from another namespace. For example, on a
+// shared host, /app must not get the requests for another tenant's /apple.
 func widen(site *model.Site) {
 	if site.Shared || site.Host == model.AnyHost {
 		return
@@ -99,11 +108,13 @@ func (h *Hosts) AddAliases(ingresses []*Ingress, problems model.Problems) {
 		from := i.At(parse.AnnotationsField)
 		for _, rule := range i.Rules {
 			alias := wwwAliasOf(rule.Host)
+			if alias == "" || h.OwnerOf(rule.Host) != i.Namespace {
+				continue
+			}
 			switch owner := h.OwnerOf(alias); {
-			case alias == "" || h.OwnerOf(rule.Host) != i.Namespace:
 			case owner != "" && owner != i.Namespace:
 				problems.Report(from, model.ReasonAnnotationNotApplied, "from-to-www-redirect has no effect for %s, which belongs to namespace %s", alias, owner)
-			case h.oldest[alias] == nil || h.oldest[alias].Namespace != i.Namespace && !h.options.IsShared(alias):
+			case h.isFreeForAlias(i.Namespace, alias):
 				i.Aliases[rule.Host] = alias
 				h.oldest[alias] = i
 				site := h.addSite(alias)
@@ -114,6 +125,16 @@ func (h *Hosts) AddAliases(ingresses []*Ingress, problems model.Problems) {
 			}
 		}
 	}
+}
+
+// isFreeForAlias reports whether no rule is served for a host. For example, another namespace's rule is ignored if
+// hostOwners assigns the host to this one.
+func (h *Hosts) isFreeForAlias(namespace, host string) bool {
+	first := h.oldest[host]
+	if first == nil {
+		return true
+	}
+	return first.Namespace != namespace && !h.options.IsShared(host)
 }
 
 // wwwAliasOf returns host with "www." added or removed, or "" if that is not a name that an Ingress could have.

@@ -49,6 +49,7 @@ type Result struct {
 	KeptCertificates        map[model.Object]string
 	NamesWithoutCertificate []string
 	RenderAgainAt           time.Time
+	DependsOnServed         bool
 }
 
 type chooser struct {
@@ -60,7 +61,7 @@ type chooser struct {
 	// best has the preferred certificate of each host, and runnersUp its other usable ones.
 	best      map[string]candidate
 	runnersUp map[string][]candidate
-	// unusable has the hosts for which an existing Secret provides no certificate.
+	// unusable has the hosts for which an existing Secret provides no certificate, or no longer a kept one.
 	secure, unusable sets.Set[string]
 }
 
@@ -78,6 +79,7 @@ func Choose(in Input, problems model.Problems) Result {
 	for _, i := range in.Ingresses {
 		d.addOffers(i)
 	}
+	d.keepDefault()
 	d.fillGaps()
 
 	d.result.Secure = sets.List(d.secure)
@@ -142,7 +144,8 @@ func (d *chooser) offer(name parse.TLSName, secret *secrets.Secret) {
 	own := d.candidateFor(secret, host, false)
 	switch before := d.best[host]; {
 	case own.pair == nil:
-		if secret != nil || d.fallback.secret != nil && d.fallback.pair == nil {
+		isDefaultUnusable := d.fallback.secret != nil && d.fallback.pair == nil
+		if secret != nil || isDefaultUnusable {
 			d.unusable.Insert(host)
 		}
 		if before.pair == nil && d.fallback.pair != nil {
@@ -164,16 +167,57 @@ func (d *chooser) offer(name parse.TLSName, secret *secrets.Secret) {
 	}
 }
 
+// keepDefault lets the routed hosts without a certificate of their own keep the earlier default certificate. For example,
+// shop.example.org has no spec.tls, and the Secret with *.example.org is overwritten with *.example.net.
+func (d *chooser) keepDefault() {
+	if d.fallback.pair == nil {
+		return
+	}
+	var others []string
+	for _, site := range d.Hosts.Sites() {
+		host := site.Host
+		if host == model.AnyHost {
+			continue
+		}
+		best := d.best[host]
+		hasOwn := best.pair != nil && !best.isDefault && d.isValidNow(best.pair)
+		if !hasOwn && !d.fallback.pair.Covers(host) {
+			d.result.DependsOnServed = true
+		}
+		if best.pair != nil {
+			continue
+		}
+		if c := d.defaultFor(host, d.fallback); c != d.fallback {
+			d.best[host] = c
+		} else {
+			others = append(others, host)
+		}
+	}
+
+	for _, host := range others {
+		isBelowKeptWildcard := d.best[model.WildcardOf(host)].isDefault && d.best[model.WildcardOf(host)] != d.fallback
+		if isBelowKeptWildcard && d.fallback.pair.Covers(host) {
+			d.best[host] = d.fallback
+		}
+		if d.Served.hasDefaultOfOtherSecret(host, d.fallback.secret) {
+			d.unusable.Insert(host) // the operator has named another Secret, so the gate must not count this name as lost
+		}
+	}
+}
+
 // fillGaps uses the default certificate where a host has no valid one, and the generated one if there is no default.
 func (d *chooser) fillGaps() {
 	for host, first := range d.best {
 		for _, other := range d.runnersUp[host] {
 			d.scheduleSwitch(first.pair, other.pair)
 		}
-		if !first.isDefault && d.fallback.pair != nil && d.fallback.pair.Covers(host) {
-			d.scheduleSwitch(first.pair, d.fallback.pair)
-			if !d.isValidNow(first.pair) && d.isValidNow(d.fallback.pair) {
-				d.best[host] = d.fallback
+		if first.isDefault {
+			continue
+		}
+		if fallback := d.defaultFor(host, d.fallback); fallback.pair != nil && fallback.pair.Covers(host) {
+			d.scheduleSwitch(first.pair, fallback.pair)
+			if !d.isValidNow(first.pair) && d.isValidNow(fallback.pair) {
+				d.best[host] = fallback
 			}
 		}
 	}
@@ -256,9 +300,11 @@ func (d *chooser) addSecondCertificates() map[string][]candidate {
 	for host, first := range d.best {
 		var second candidate
 		for _, c := range d.runnersUp[host] {
-			switch {
-			case c.pair.Algorithm != otherAlgorithm[first.pair.Algorithm] || c.pair.SelfSigned != first.pair.SelfSigned:
-			case d.isValidNow(c.pair) && (second.pair == nil || d.isBetter(c.pair, second.pair)):
+			complements := c.pair.Algorithm == otherAlgorithm[first.pair.Algorithm] && c.pair.SelfSigned == first.pair.SelfSigned
+			if !complements || !d.isValidNow(c.pair) {
+				continue
+			}
+			if second.pair == nil || d.isBetter(c.pair, second.pair) {
 				second = c
 			}
 		}

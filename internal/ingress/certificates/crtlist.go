@@ -127,9 +127,9 @@ func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback can
 		// Without a filter, HAProxy would serve the default certificate for every name that the certificate contains.
 		add(fallback, "", defaultFilter)
 	}
-	// Secure and ClientCAs together cover all keys of chosen. Secure is sorted, which makes the sort below cheap.
+	// Secure has most keys of chosen and is sorted, which makes the sort below cheap.
 	hosts := slices.Clone(d.result.Secure)
-	for host := range d.ClientCAs {
+	for host := range chosen {
 		if !d.secure.Has(host) {
 			hosts = append(hosts, host)
 		}

@@ -31,16 +31,15 @@ func (d *chooser) candidateFor(secret *secrets.Secret, host string, isDefault bo
 	if matches && d.isValidNow(secret.Pair) {
 		return current
 	}
-	served := d.Served.orEmpty()
-	files := served.byHost[host]
-	if host == "" && served.fallback != nil {
-		files = []*certificateFile{served.fallback}
-	}
+	files := d.Served.filesFor(host, isDefault)
 	at := slices.IndexFunc(files, func(f *certificateFile) bool {
 		return f.isDefault == isDefault && f.pair() != nil && f.pair().SecretID == secret.ID
 	})
-	if at < 0 || matches && !d.isValidNow(files[at].pair()) {
+	if at < 0 {
 		return current
+	}
+	if matches && !d.isValidNow(files[at].pair()) {
+		return current // for example, both have expired, so the earlier one is no better
 	}
 	return candidate{secret: secret, pair: files[at].pair(), isDefault: isDefault, kept: files[at]}
 }
@@ -81,6 +80,12 @@ func (d *chooser) reportHeldRenewals(chosen map[string][]candidate) {
 	if c := d.fallback; c.pair != nil && c.isOutdated(d.Secrets.Held) {
 		d.reportHeldRenewal(model.Origin{Object: c.secret.Object}, c.secret.String(), c.pair)
 	}
+	for _, site := range d.Hosts.Sites() {
+		// No entry of spec.tls names such a host, so the operator gets the report.
+		if c := d.best[site.Host]; c.kept != nil && !d.secure.Has(site.Host) {
+			d.reportHeldRenewal(model.Origin{Object: c.secret.Object}, c.secret.String(), c.pair)
+		}
+	}
 	for _, i := range d.Ingresses {
 		names := d.unlistedNames(i)
 		for _, entry := range i.TLS {
@@ -88,11 +93,12 @@ func (d *chooser) reportHeldRenewals(chosen map[string][]candidate) {
 		}
 		for _, name := range names {
 			for _, c := range chosen[name.Host] {
-				switch {
-				case !c.isOutdated(d.Secrets.Held) || !c.pair.Covers(name.Host):
-				case c.isDefault:
+				if !c.isOutdated(d.Secrets.Held) || !c.pair.Covers(name.Host) {
+					continue
+				}
+				if c.isDefault {
 					d.reportHeldRenewal(name.From, "the default certificate", c.pair)
-				default:
+				} else {
 					d.reportHeldRenewal(name.From, c.secret.String(), c.pair)
 				}
 			}

@@ -69,6 +69,27 @@ func Of(o *checkpoint.Output) Served {
 	return Served{served}
 }
 
+// filesFor returns the files that a host may keep. HAProxy presents the default certificate without a crt-list line, so
+// withDefault adds it for each host that it covers, and for the empty host.
+func (s Served) filesFor(host string, withDefault bool) []*certificateFile {
+	served := s.orEmpty()
+	files := served.byHost[host]
+	if !withDefault || !served.fallback.hasPair() {
+		return files
+	}
+	if host == "" || served.fallback.pair().Covers(host) {
+		return append(slices.Clip(files), served.fallback)
+	}
+	return files
+}
+
+// hasDefaultOfOtherSecret reports whether a host has a crt-list line for a default certificate that is not from secret.
+func (s Served) hasDefaultOfOtherSecret(host string, secret *secrets.Secret) bool {
+	return slices.ContainsFunc(s.orEmpty().byHost[host], func(f *certificateFile) bool {
+		return f.isDefault && f.hasPair() && f.pair().SecretID != secret.ID
+	})
+}
+
 // fileSuffix distinguishes the files of a Secret while several of its certificates are served.
 func fileSuffix(content []byte) string { return "_" + model.Digest(string(content)) + ".pem" }
 
@@ -90,8 +111,10 @@ func (s Served) orEmpty() servedCertificates {
 	return *s.servedCertificates
 }
 
+func (f *certificateFile) hasPair() bool { return f != nil && f.pair() != nil }
+
 func (f *certificateFile) equal(other *certificateFile) bool {
-	if f == nil || other == nil || f.pair() == nil || other.pair() == nil {
+	if !f.hasPair() || !other.hasPair() {
 		return f == other
 	}
 	return f.isDefault == other.isDefault && f.suffixed() == other.suffixed() && bytes.Equal(f.pair().PEM, other.pair().PEM)

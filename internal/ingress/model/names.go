@@ -45,6 +45,9 @@ func (o Origin) MarshalText() ([]byte, error) {
 // NamespaceHost identifies the routes of one namespace on one host.
 type NamespaceHost struct{ Namespace, Host string }
 
+// Owners maps hosts to the namespaces that own them. A wildcard stands only for itself.
+type Owners map[string]string
+
 // WildcardOf returns the wildcard that matches host, such as *.example.org for a.example.org. A
 // wildcard or a single label is returned unchanged.
 func WildcardOf(host string) string {

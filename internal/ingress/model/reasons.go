@@ -61,7 +61,7 @@ const (
 
 // generalFixes are for the problems that have no specific fix.
 var generalFixes = map[Reason]string{
-	ReasonHostTaken:            "add the host to sharedHosts, and use hostOwners to choose the namespace that provides its certificate",
+	ReasonHostTaken:            "ask the operator to assign the host with hostOwners, or to add it to sharedHosts",
 	ReasonHostMissing:          "add a rule for the host",
 	ReasonHostInvalid:          "correct the host",
 	ReasonPathTaken:            "remove the path from one of the Ingresses, or correct the other Ingress",

@@ -46,8 +46,7 @@ Outcomes:
   State: Closed
 - From: Ingress b/b spec.rules[0]
   Problems:
-  - Fix: add the host to sharedHosts, and use hostOwners to choose the namespace that
-      provides its certificate
+  - Fix: ask the operator to assign the host with hostOwners, or to add it to sharedHosts
     Message: host x.example belongs to namespace a, so this Ingress is ignored for
       that host
     Reason: HostTaken

@@ -35,8 +35,9 @@ func (b Builder) Render(ctx context.Context, renderer *render.Renderer, attempt 
 	if output == nil {
 		return result
 	}
-	if attempt.Served == nil && slices.ContainsFunc(output.Ingresses.Problems, isCertificateProblem) {
-		return Result{NeedsServed: true} // the checkpoint may have a certificate to keep
+	dependsOnServed := output.Ingresses.DependsOnServed || slices.ContainsFunc(output.Ingresses.Problems, isCertificateProblem)
+	if attempt.Served == nil && dependsOnServed {
+		return Result{NeedsServed: true} // the checkpoint may have an owner or a certificate to keep
 	}
 	for _, base := range slices.Compact(slices.Clone(attempt.Validated)) {
 		if base != nil && plan.InheritsValidation(base.Prepared.Plan, base.Prepared.Configuration, output.Prepared.Plan, output.Prepared.Configuration) {
@@ -112,7 +113,11 @@ func (b Builder) judgeRefusal(ctx context.Context, renderer *render.Renderer, at
 }
 
 func (a Attempt) options() render.Options {
-	return render.Options{Reserved: a.Reserved, Certificates: a.Certificates}
+	options := render.Options{Reserved: a.Reserved, Certificates: a.Certificates}
+	if a.Served != nil {
+		options.Owners = a.Served.Owners
+	}
+	return options
 }
 
 // servedTable returns nil if the served table is not known.

@@ -245,8 +245,8 @@ func FuzzCapacity(f *testing.F) {
 		}
 		output, usage := newFiller(t, limit, defaults).fill(hostileApplications(seed))
 		counted := output.Ingresses.Usage
-		if usage.Measured > counted.Share(limit) {
-			t.Errorf("the output takes %.2f of the fleet, but %.2f was counted", usage.Measured, counted.Share(limit))
+		if usage.Measured > counted.QuotaUsed(limit) {
+			t.Errorf("the output takes %.2f of the fleet, but %.2f was counted", usage.Measured, counted.QuotaUsed(limit))
 		}
 		for namespace, size := range counted.Namespaces {
 			// The name of a namespace is counted only once, as less than 300 bytes.
@@ -288,7 +288,7 @@ func TestCapacity_WorstOutcomesFit(t *testing.T) {
 			}
 			_, all, err := ingress.DecodeOutcomes(string(text))
 			t.Logf("%d Ingresses have %d bytes of outcomes: %+v", len(all), len(text), usage)
-			if err != nil || len(text) > api.MaxPlanBytes || usage.Measured > output.Ingresses.Usage.Share(publish.MaxCheckpointBytes) {
+			if err != nil || len(text) > api.MaxPlanBytes || usage.Measured > output.Ingresses.Usage.QuotaUsed(publish.MaxCheckpointBytes) {
 				t.Errorf("the outcomes exceed the count, or cannot be read: %v", err)
 			}
 		})

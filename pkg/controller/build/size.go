@@ -107,7 +107,7 @@ func (b Builder) Usage(output *Output) (Usage, error) {
 	u.Fraction = u.Measured
 	var details string
 	if counted := &output.Ingresses.Usage; counted.Routes > 0 {
-		u.Fraction = max(u.Fraction, counted.Share(b.Limit))
+		u.Fraction = max(u.Fraction, counted.QuotaUsed(b.Limit))
 		details = fmt.Sprintf("; route units: %d, certificates: %d", counted.Routes, output.Ingresses.CertificateFiles)
 		if u.Fraction > 0.5 {
 			details += "; largest consumer: namespace " + counted.LargestNamespace(b.Limit)

@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -90,6 +91,7 @@ type Attempt struct {
 type Served struct {
 	Table        *routing.Table
 	Certificates certificates.Served
+	Owners       model.Owners
 }
 
 // Output is a rendered output that fits into the fleet. It is never modified.

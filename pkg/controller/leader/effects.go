@@ -14,7 +14,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
@@ -32,17 +31,17 @@ func (l *loop) compare(ctx context.Context, e core.Compare) core.Compared {
 	return core.Compared{Job: e.Job, Served: served, Proposal: others[0], Reference: others[1]}
 }
 
-// readServed takes the served certificates from the checkpoint. A recreated template has none, but this process may
+// readServed takes the served certificates and host owners from the checkpoint. A recreated template has none, but this process may
 // remember them.
 func (l *loop) readServed(ctx context.Context, e core.ReadServed) core.ServedRead {
 	found, err := l.recovery.Served(ctx, e.Canary)
-	served := build.Served{Table: found.Table}
-	if found.Checkpoint != nil {
-		served.Certificates = render.CertificatesOf(found.Checkpoint)
-	} else if remembered := l.certificates.Load(); remembered != nil {
-		served.Certificates = *remembered
+	if err != nil {
+		return core.ServedRead{Err: err}
 	}
-	return core.ServedRead{Served: served, Err: err}
+	l.rememberCheckpoint(found.Checkpoint)
+	served := l.served.load()
+	served.Table = found.Table
+	return core.ServedRead{Served: served}
 }
 
 // startCanary records a canary in the intent and then hands it to the fleet.
@@ -134,7 +133,8 @@ func (l *loop) deploy(ctx, renderCtx context.Context, e core.Record) error {
 		return fmt.Errorf("recording the intent for plan %s: %w", e.Output.ID.PlanID, err)
 	}
 	l.store.Recorded()
-	l.certificates.Store(new(e.Output.Ingresses.ServedCertificates))
+	l.served.storeReport(&e.Output.Ingresses)
+	l.knowsServed = true
 	return nil
 }
 

@@ -10,7 +10,6 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
-	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
@@ -34,8 +33,7 @@ type Rendering struct {
 	InputsChanged wakeup.Signal
 	// Reserved are the administrative ports of the fleet's pods, which are an input of rendering in strict mode.
 	Reserved atomic.Pointer[addresses.Reserved]
-	// Certificates are those of the last output that this process deployed or inherited, or nil.
-	Certificates atomic.Pointer[certificates.Served]
+	Served   ServedMemory
 	// SizeLimit is the size limit of a checkpoint in bytes.
 	SizeLimit int
 }

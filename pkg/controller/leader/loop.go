@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"context"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 
 	hapticv1alpha1 "github.com/holdfast-project/holdfast/generated/clientset/versioned/typed/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
-	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
 	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
@@ -49,13 +47,14 @@ type loop struct {
 	publisher      *publish.Publisher
 	reporter       *status.Reporter
 	fleetReporter  *status.FleetReporter
-	// certificates are those of the last output that this process deployed or inherited. They outlive the template.
-	certificates *atomic.Pointer[certificates.Served]
+	served         *ServedMemory
 	// changed is raised when the next render might differ.
 	changed wakeup.Signal
 
 	// machine is nil until the predecessor's state has been restored.
 	machine *core.Machine
+	// knowsServed means that this term has read the served checkpoint or deployed an output.
+	knowsServed bool
 	// blocking is the effect whose answer the machine waits for, or nil.
 	blocking core.Effect
 	checks   checks
@@ -74,7 +73,7 @@ func newLoop(t *Term, r *replica.Replica, rendering *Rendering, template types.U
 		templateClient: r.TemplateClient, checker: r.Checker, pods: r.Pods, endpoints: r.Sender.Lookup,
 		store: t.store, intent: t.intent, fleet: t.fleet, recovery: t.recovery, publisher: t.publisher,
 		reporter: t.reporter, fleetReporter: t.fleetReporter,
-		certificates: &rendering.Certificates, changed: rendering.InputsChanged, started: time.Now(),
+		served: &rendering.Served, changed: rendering.InputsChanged, started: time.Now(),
 		revisions: &revisions{uid: template, templates: r.Templates, inputs: rendering.Inputs, reserved: &rendering.Reserved, byHash: map[string]*revision{}},
 		builder:   build.Builder{Limit: rendering.SizeLimit, StoredSize: t.publisher.CheckSize},
 	}
@@ -243,6 +242,7 @@ func (l *loop) observe(ctx, renderCtx context.Context) {
 	if l.machine == nil && !l.restore(renderCtx) {
 		return
 	}
+	l.inheritServed(renderCtx)
 	l.revisions.follow(ctx, l.machine)
 	l.revisions.inputs.watches.SetAccepted(l.machine.Superseded())
 	observed := l.revisions.load(renderCtx)

@@ -49,7 +49,9 @@ func (l *loop) restore(ctx context.Context) bool {
 		OtherRelease: intent.Inputs.Release != release.Get().GitVersion,
 	}
 	acknowledged := l.loadCheckpoint(ctx, intent)
-	l.rememberCertificates(ctx, acknowledged)
+	if acknowledged != nil {
+		l.rememberCheckpoint(acknowledged)
+	}
 	if state.Proven != nil && acknowledged == nil && l.podsRun(ctx, state.Proven.PlanID, intent.Canary) {
 		stored.Proven = new(l.restoreInputs(ctx, *state.Proven, intent.Inputs.Proven.Template))
 	}
@@ -59,22 +61,6 @@ func (l *loop) restore(ctx context.Context) bool {
 	l.state.StoreProblems = inherited.Problems
 	l.reporter.ReportRestoreProblems(inherited.Problems)
 	return true
-}
-
-// rememberCertificates keeps the served certificates in memory, because the template and its checkpoints may be deleted
-// before this leader deploys anything. output is the intent's checkpoint. If it is nil, another checkpoint is used.
-func (l *loop) rememberCertificates(ctx context.Context, output *checkpoint.Output) {
-	if output == nil {
-		ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
-		defer cancel()
-		var err error
-		if output, err = l.recovery.ServedCheckpoint(ctx); err != nil {
-			klog.FromContext(ctx).Info("Could not read the served certificates from a checkpoint", "err", err)
-		}
-	}
-	if output != nil {
-		l.certificates.Store(new(render.CertificatesOf(output)))
-	}
 }
 
 // restoreInputs compiles a stored template, and hands the stored HTTP resources to their fetchers.
@@ -103,7 +89,11 @@ func (l *loop) podsRun(ctx context.Context, planID string, canary *fencing.Canar
 	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
 	defer cancel()
 	served, err := l.recovery.Served(ctx, canary)
-	return err == nil && served.PlanID == planID
+	if err != nil {
+		return false
+	}
+	l.rememberCheckpoint(served.Checkpoint) // saves inheritServed a second read
+	return served.PlanID == planID
 }
 
 // save stores the inputs of a Record effect, and returns the references for the intent.

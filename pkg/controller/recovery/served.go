@@ -39,7 +39,7 @@ func (r *Recovery) Served(ctx context.Context, canary *fencing.Canary) (Served, 
 	if storedErr != nil {
 		return Served{}, fmt.Errorf("reading the checkpoints: %w", storedErr)
 	}
-	served := Served{Checkpoint: cmp.Or(stored.intended, stored.newest)}
+	served := Served{Checkpoint: stored.served()}
 	switch {
 	case ctx.Err() != nil:
 		return Served{}, ctx.Err()
@@ -62,12 +62,14 @@ func (r *Recovery) ServedCheckpoint(ctx context.Context) (*checkpoint.Output, er
 	if err != nil {
 		return nil, err
 	}
-	return cmp.Or(stored.intended, stored.newest), nil
+	return stored.served(), nil
 }
 
 // storedOutputs holds the newest checkpoint that passes verification, and the one that the intent can be recovered
 // from. Either may be nil.
 type storedOutputs struct{ newest, intended *checkpoint.Output }
+
+func (s storedOutputs) served() *checkpoint.Output { return cmp.Or(s.intended, s.newest) }
 
 // readStoredOutputs also considers the checkpoints of a deleted template with the same name, as long as they have
 // not been garbage collected. It skips damaged checkpoints.

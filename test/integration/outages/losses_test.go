@@ -166,7 +166,7 @@ func unusableRenewals(s *scenario) (repair func()) {
 		s.putSecret(tenant, unseen.secret, certificate, key)
 	})
 	s.rollOut(unseen)
-	// Live endpoints do not show that the new leader has read the checkpoint, which is deleted with the template.
+	// Wait until the new leader has read the checkpoint, which is deleted with the template.
 	s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, foreign.secret, expired.secret, unseen.secret)
 	s.recreateTemplate()
 	s.rollOut(unseen)

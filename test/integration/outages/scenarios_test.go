@@ -78,6 +78,8 @@ var scenarios = []namedScenario{
 	{"PortInUse", portInUse, fleetReady},
 	{"CheckHangs", checkHangs, fleetFrozen},
 	{"UnusableRenewals", unusableRenewals, fleetReady},
+	{"HostClaimedByOlderIngress", hostClaimedByOlderIngress, fleetReady},
+	{"DefaultCertificateOfOtherDomain", defaultCertificateOfOtherDomain, fleetReady},
 	{"TypoForLargeBackends", typoForLargeBackends, notRendering},
 	{"ClassTypo", classTypo, templateRejected},
 	{"DormantIngressesActivated", dormantIngressesActivated, fleetReady},
@@ -155,18 +157,24 @@ func templateErrorAndRollout(s *scenario) (repair func()) {
 	return s.restoreTemplate
 }
 
-// Only the hosts that use the default certificate are affected (kubernetes/ingress-nginx#2204).
-func defaultCertificateDeleted(s *scenario) (repair func()) {
-	user := s.newSite(tenant, "user")
-	user.https = true
-	certificate, key := s.authority.Issue(user.host(), nil)
-	s.putSecret(tenant, "default", certificate, key)
+// useDefaultCertificate makes the tenant's Secret "default" the default certificate.
+func (s *scenario) useDefaultCertificate() {
+	s.t.Helper()
 	s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
 		var values map[string]any
 		must(s.t, json.Unmarshal(spec.TemplatingSettings.ExtraContext.Raw, &values))
 		must(s.t, unstructured.SetNestedStringMap(values, map[string]string{"namespace": tenant, "name": "default"}, "ingress", "defaultCertificate"))
 		spec.TemplatingSettings.ExtraContext.Raw = []byte(object(values).String())
 	})
+}
+
+// Only the hosts that use the default certificate are affected (kubernetes/ingress-nginx#2204).
+func defaultCertificateDeleted(s *scenario) (repair func()) {
+	user := s.newSite(tenant, "user")
+	user.https = true
+	certificate, key := s.authority.Issue(user.host(), nil)
+	s.putSecret(tenant, "default", certificate, key)
+	s.useDefaultCertificate()
 	s.put(ingresses, user.manifest())
 	mill := s.newSite(bystander, "mill")
 	s.serve(mill, s.newHTTPSSite(bystander, "vault"))

@@ -1,5 +1,6 @@
 // Package tenants is a randomized test of tenant isolation. A well-behaved tenant, the victim,
-// owns its hosts by age or through hostOwners. Each seed generates a set of hostile tenants whose
+// owns its hosts by age, through hostOwners, or because it served them before older Ingresses named them.
+// Each seed generates a set of hostile tenants whose
 // Ingresses, Services, EndpointSlices and Secrets contain common mistakes and deliberate attacks,
 // including values that the API server rejects today. They use every implemented annotation, wildcards,
 // regular expressions and long TLS lists, and some of their Ingresses are dormant or held.

@@ -47,6 +47,9 @@ func hostileObjects(seed uint64, against *victim) (out []*unstructured.Unstructu
 		if h.IntN(4) == 0 {
 			out = append(out, h.revisions(h.crowd())...)
 		}
+		if against.servedFirst {
+			out = append(out, h.revisions(h.rival())...)
+		}
 		for at, o := range slices.Concat(against.objects, out) {
 			if o.GetKind() == "Ingress" && slices.Contains([]string{victimNamespace, h.namespace}, o.GetNamespace()) && h.IntN(5) == 0 {
 				out = append(out, toUnstructured(h.canary(fmt.Sprint("canary", at), must(render.ToTyped(o)).(*networkingv1.Ingress))))
@@ -170,7 +173,7 @@ func (h hostile) ingress(name string) *networkingv1.Ingress {
 	mayBeOlder := true
 	if h.IntN(3) > 0 {
 		host = func() string { return h.oneOf([]string{h.unrelatedHost(), h.contestedHost(), h.contestedHost()}) }
-		mayBeOlder = h.victim.pinned
+		mayBeOlder = h.victim.pinned || h.victim.servedFirst
 	}
 	i := &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Namespace: h.namespace, Name: name, CreationTimestamp: h.created(mayBeOlder)}}
 	for range h.IntN(4) {
@@ -214,6 +217,16 @@ func (h hostile) site(name string) *networkingv1.Ingress {
 	return i
 }
 
+// rival returns a valid Ingress that is older than the victim's, and claims one of its hosts and that host's certificate.
+func (h hostile) rival() *networkingv1.Ingress {
+	i := h.site("rival")
+	i.CreationTimestamp = metav1.NewTime(victimCreated.AddDate(0, 0, -1))
+	host := h.oneOf(victimHosts)
+	i.Spec.Rules = append(i.Spec.Rules, rule(host, path(h.oneOf([]string{"/", "/api", "/.well-known/acme-challenge/token"}), networkingv1.PathTypePrefix, "web")))
+	i.Spec.TLS = append(i.Spec.TLS, networkingv1.IngressTLS{Hosts: []string{host}, SecretName: "tls0"})
+	return i
+}
+
 // crowd returns an Ingress with a wildcard and a long TLS list, and sometimes with a rule for each of its names. Tenants
 // compete for the same domains, so most such Ingresses are dormant.
 func (h hostile) crowd() *networkingv1.Ingress {
@@ -248,8 +261,8 @@ func (h hostile) revisions(i *networkingv1.Ingress) (out []*unstructured.Unstruc
 		if h.IntN(2) == 0 {
 			accepted.Annotations = other.Annotations
 		}
-		// The earlier revision stays whole, so it must be too young to own the victim's hosts.
-		accepted.CreationTimestamp = h.created(false)
+		// The earlier revision stays whole, so its age must not give it the victim's hosts.
+		accepted.CreationTimestamp = h.created(h.victim.servedFirst)
 		i.CreationTimestamp = accepted.CreationTimestamp
 		out = append(out, toUnstructured(accepted))
 		i.Labels = map[string]string{stateLabel: h.oneOf([]string{"waiting", "held"})}

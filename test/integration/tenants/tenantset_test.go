@@ -72,7 +72,7 @@ func forEachParallel(sets []*tenantSet, do func(s *tenantSet)) {
 
 func (s *tenantSet) render(t *testing.T) {
 	var err error
-	s.output, err = s.victim.renderer.Render(t.Context(), s.inputs, render.Options{})
+	s.output, err = s.victim.renderer.Render(t.Context(), s.inputs, s.victim.served)
 	if err != nil {
 		s.failure = "render failed: " + err.Error()
 	}

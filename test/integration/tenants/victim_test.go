@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -34,6 +35,8 @@ type victimOptions struct {
 	fallback bool
 	// pinned assigns the hosts to the victim through hostOwners, regardless of age.
 	pinned bool
+	// servedFirst means that the victim was served alone before the others appeared, so it keeps its hosts regardless of age.
+	servedFirst bool
 	// defaultCertificate sets the operator's default certificate.
 	defaultCertificate bool
 }
@@ -50,6 +53,8 @@ type victim struct {
 	// responses and backends are the expected results, recorded without other tenants.
 	responses map[string]string
 	backends  map[string]checkpoint.BackendText
+	// served describes the output without other tenants, if servedFirst is set.
+	served render.Options
 }
 
 var (
@@ -124,6 +129,13 @@ func newVictims(t *testing.T) []*victim {
 		}
 		victims[i].responses = s.responses
 		victims[i].backends = s.output.Backends
+		if !s.victim.pinned {
+			incumbent := *s.victim
+			incumbent.servedFirst = true
+			incumbent.renderer = compileLibrary(t, incumbent.victimOptions)
+			incumbent.served = render.Options{Owners: ingress.OwnersOf(s.output.Output), Certificates: render.CertificatesOf(s.output.Output)}
+			victims = append(victims, &incumbent)
+		}
 	}
 	return victims
 }

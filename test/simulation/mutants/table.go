@@ -269,8 +269,8 @@ var mutants = []mutant{
 		"if attempt.Served != nil",
 		"if attempt.Served != nil && (!MUTANT || m.intended() == nil)"}}},
 	{"certificates: not kept from the checkpoint", directed("TestRenewal_UnusableCertificateKeepsServedOne"), []edit{{effects,
-		"\tif found.Checkpoint != nil {",
-		"\tif found.Checkpoint != nil && !MUTANT {"}}},
+		"served := l.served.load()",
+		"served := l.served.load()\n\tif found.Checkpoint != nil && MUTANT {\n\t\tserved = new(ServedMemory).load()\n\t}"}}},
 	// The three outcomes.
 	{"Valid: inputs proven without a receipt", directed("TestIsolation_NoNamespaceDelaysAnother"), []edit{{corePods,
 		"m.unproven[0].sequence <= loaded {",

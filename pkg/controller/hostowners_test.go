@@ -1,0 +1,89 @@
+package controller
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
+)
+
+// contestShop starts a controller, and then adds shop.example to the Ingress of blog, which wins by age.
+func (s *tenants) contestShop() (isOwnedByShop func(files) bool) {
+	certificate := s.enableTLS("shop")
+	s.restart()
+	s.putYAML("Ingress", "blog/web", fmt.Sprintf(`spec: {ingressClassName: holdfast, rules: [%s, %s]}`,
+		rule("blog.example", "/", "web"), rule("shop.example", "/", "web")))
+	pass(time.Minute)
+	return func(f files) bool {
+		return f.routes("shop.example/", "shop") && presents("shop.example", certificate)(f)
+	}
+}
+
+func TestServedHost_KeepsOwnerUntilReleased(t *testing.T) {
+	runTenants(t, func(_ *testing.T, s *tenants) {
+		isOwnedByShop := s.contestShop()
+		for _, d := range []disruption{sameLeader, newLeader, crashedLeader, lostInputs, recreatedTemplate, lostLeases} {
+			d.do(s)
+			s.within(0, "shop has its host after: "+d.name, isOwnedByShop)
+			pass(2 * throttle)
+		}
+		s.remove("Ingress", "shop/web")
+		s.within(promptly, "blog has the released host", func(f files) bool { return f.routes("shop.example/", "blog") })
+	})
+}
+
+func TestServedHost_FailedReadOfCheckpointIsRetried(t *testing.T) {
+	for name, mistake := range map[string]string{"working template": "", "broken template": "{{ if }}"} {
+		t.Run(name, func(t *testing.T) {
+			runTenants(t, func(_ *testing.T, s *tenants) {
+				s.always("shop has its host", s.contestShop())
+				working := s.spec.HAProxyConfig.Template
+				s.spec.HAProxyConfig.Template += mistake
+				s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
+					if c.Verb == "get" && c.Resource == "haproxycfgs" {
+						return errors.New("unavailable")
+					}
+					return nil
+				}})
+				lostInputs.do(s)
+				s.server.Hooks(fakeapi.Hooks{})
+				pass(2 * time.Minute)
+
+				s.spec.HAProxyConfig.Template = working
+				recreatedTemplate.do(s)
+				s.addSites("wiki")
+				s.expectUp(promptly, "wiki")
+			})
+		})
+	}
+}
+
+func TestServedHost_KeepsDefaultCertificate(t *testing.T) {
+	runTenants(t, func(_ *testing.T, s *tenants) {
+		issue := func(secret, name string) string {
+			return s.issue(secret, func(c *x509.Certificate) { c.DNSNames = []string{name} })
+		}
+		first := issue("edge/default", "*.example")
+		s.restart()
+		issue("edge/default", "*.other.test")
+		for _, d := range []disruption{sameLeader, newLeader, crashedLeader, lostInputs, recreatedTemplate, lostLeases} {
+			d.do(s)
+			s.within(0, "the certificate is kept after: "+d.name, presents("shop.example", first))
+			s.expectOnlyHeld("edge/default")
+			pass(2 * throttle)
+		}
+
+		second := issue("edge/second", "*.other.test")
+		settings := &s.spec.TemplatingSettings.ExtraContext.Raw
+		*settings = []byte(strings.Replace(string(*settings), `"name":"default"`, `"name":"second"`, 1))
+		s.apply()
+		s.within(time.Minute, "another Secret replaces the certificate", func(f files) bool {
+			return f.certificateOf("shop.example") == "" && presents("default_certificate.invalid", second)(f)
+		})
+	})
+}

@@ -1,0 +1,68 @@
+package leader
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+)
+
+// ServedMemory holds the certificates and host owners of the last output that this process deployed or inherited. It
+// outlives the template, whose checkpoints are deleted with it. It is safe for concurrent use.
+type ServedMemory struct {
+	// get is a function, so that an inherited output is parsed only if a render needs it.
+	get atomic.Pointer[func() build.Served]
+}
+
+// IsEmpty reports whether the process has neither deployed nor inherited an output.
+func (m *ServedMemory) IsEmpty() bool { return m.get.Load() == nil }
+
+// load returns a value without a routing table.
+func (m *ServedMemory) load() build.Served {
+	if get := m.get.Load(); get != nil {
+		return (*get)()
+	}
+	return build.Served{}
+}
+
+func (m *ServedMemory) storeReport(r *ingress.Report) {
+	served := build.Served{Certificates: r.ServedCertificates, Owners: r.Owners}
+	m.get.Store(new(func() build.Served { return served }))
+}
+
+func (m *ServedMemory) storeCheckpoint(o *checkpoint.Output) {
+	m.get.Store(new(sync.OnceValue(func() build.Served {
+		return build.Served{Certificates: render.CertificatesOf(o), Owners: ingress.OwnersOf(o)}
+	})))
+}
+
+// inheritServed reads the served checkpoint, unless this term already knows what is served. It does not wait for a render
+// to ask, because an operator may recreate a broken template before this leader renders anything.
+func (l *loop) inheritServed(ctx context.Context) {
+	if l.knowsServed {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
+	defer cancel()
+	output, err := l.recovery.ServedCheckpoint(ctx)
+	if err != nil {
+		klog.FromContext(ctx).Info("Could not read the served certificates and host owners from a checkpoint, will retry", "err", err)
+		l.retryLater()
+		return
+	}
+	l.rememberCheckpoint(output)
+}
+
+// rememberCheckpoint takes the result of a successful read. output is nil if there is no verified checkpoint.
+func (l *loop) rememberCheckpoint(output *checkpoint.Output) {
+	l.knowsServed = true
+	if output != nil {
+		l.served.storeCheckpoint(output)
+	}
+}
