@@ -19,9 +19,9 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 )
 
-// reasonTermRefused means that LeaderElected is False: a controller is running but cannot
+// reasonNoLeader means that LeaderElected is False: a controller is running but cannot
 // become the leader, for example because it cannot write a Lease.
-const reasonTermRefused = string(fleetstatus.ReasonNoLeader)
+const reasonNoLeader = string(fleetstatus.ReasonNoLeader)
 
 // headStart is how long a replica that remembers no output leaves the election of a recreated template to the
 // others. The previous leader remembers the served certificates and host owners, whose checkpoints are deleted with the template.
@@ -116,7 +116,7 @@ func (cand *candidate) reportStartFailure(cause error) {
 	text := ""
 	if cause != nil {
 		text = "No term can begin: " + cause.Error()
-		condition = status.NewCondition(condition.Type, false, reasonTermRefused, textutil.Truncate(text, status.MaxMessageBytes))
+		condition = status.NewCondition(condition.Type, false, reasonNoLeader, textutil.Truncate(text, status.MaxMessageBytes))
 		condition.ObservedGeneration = cand.template.Generation
 	}
 	cand.controller.replica.Health.Set(health.ComponentElection, text)
@@ -126,7 +126,7 @@ func (cand *candidate) reportStartFailure(cause error) {
 	cand.startFailure = text
 	cand.status.Set(condition)
 	if text != "" {
-		cand.controller.replica.Events.Event(cand.template, corev1.EventTypeWarning, reasonTermRefused, text)
+		cand.controller.replica.Events.Event(cand.template, corev1.EventTypeWarning, reasonNoLeader, text)
 	}
 }
 

@@ -55,7 +55,7 @@ func TestCandidate_ReportsUnparsableIntent(t *testing.T) {
 		if got := leader.problem(health.ComponentElection); !strings.HasPrefix(got, want) {
 			t.Errorf("election health = %q, want %q", got, want)
 		}
-		if got := in.warnings(reasonTermRefused); len(got) != 1 || !strings.HasPrefix(got[0], want) {
+		if got := in.warnings(reasonNoLeader); len(got) != 1 || !strings.HasPrefix(got[0], want) {
 			t.Errorf("events %q, want one: %q", got, want)
 		}
 		lease = in.lease(retainedName)
@@ -120,7 +120,7 @@ func TestCandidate_ReportsWhyLeaseCannotBeAcquired(t *testing.T) {
 				if got := p.problem(health.ComponentElection); !strings.Contains(got, tc.want) {
 					t.Errorf("election health = %q, want %q", got, tc.want)
 				}
-				if got := in.warnings(reasonTermRefused); len(got) != 1 || !strings.Contains(got[0], tc.want) {
+				if got := in.warnings(reasonNoLeader); len(got) != 1 || !strings.Contains(got[0], tc.want) {
 					t.Errorf("events %q, want one with %q", got, tc.want)
 				}
 				if got := in.condition(v1alpha1.ConditionLeaderElected); len(got) == 0 || got[0] != "False" {

@@ -93,7 +93,7 @@ func (s *scenario) fill() {
 func TestCapacity_FullFleetKeepsUpdatingAdmittedRoutes(t *testing.T) {
 	runSmallFleet(t, func(t *testing.T, s *scenario) {
 		s.restart()
-		s.expectCondition(v1alpha1.ConditionCapacityAvailable, "True BelowHighWaterMark", "route units: 1, certificates: 1")
+		s.expectCondition(v1alpha1.ConditionCapacityAvailable, "True AsExpected", "route units: 1, certificates: 1")
 		// Deleting this Ingress later makes room for the oldest refused one, whatever the size of the library.
 		s.setIngress("other/large", noise("other", 3000))
 		pass(time.Second)

@@ -25,8 +25,6 @@ const (
 	// reasonHAPTICInstalled means that ConflictFree is False, because HAPTIC's CRDs or a HAPTIC
 	// controller were found.
 	reasonHAPTICInstalled = "HAPTICInstalled"
-	// reasonNoConflict means that ConflictFree is True: the leader has found no part of HAPTIC.
-	reasonNoConflict = "NoConflict"
 	// conflictInterval is how often the leader looks for a conflict. Each check reads the OpenAPI
 	// index, which is small. The controller has no permission to watch CRDs.
 	conflictInterval = 15 * time.Second
@@ -115,7 +113,7 @@ func (m *conflictMonitor) checkCRDs(ctx context.Context) error {
 
 // report sets the condition. conflict may be nil.
 func (m *conflictMonitor) report(ctx context.Context, conflict *RefusalError) {
-	condition := status.NewCondition(v1alpha1.ConditionConflictFree, true, reasonNoConflict, "")
+	condition := status.NewCondition(v1alpha1.ConditionConflictFree, true, status.ReasonAsExpected, "")
 	if conflict != nil {
 		message := "HAPTIC was installed after Holdfast: " + conflict.Found + ". Holdfast keeps managing this fleet, but refuses to start for a new one. " +
 			"Remove HAPTIC and apply Holdfast's CRDs again (docs/troubleshooting/controllers.md)."

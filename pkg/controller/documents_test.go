@@ -78,7 +78,7 @@ func TestHTTPResource_CriticalIsNeverOmitted(t *testing.T) {
 		s.publish("a", "")
 		s.expectHistory("a1 again b1")
 		s.expectCondition(v1alpha1.ConditionHTTPResources,
-			`False NotCurrent httpResource "a" (http://host): fetch failed: connection refused; using the previously fetched content`)
+			`False HTTPResourcesNotCurrent httpResource "a" (http://host): fetch failed: connection refused; using the previously fetched content`)
 	})
 }
 
@@ -87,7 +87,7 @@ func TestHTTPResource_NonCriticalBlocksNothing(t *testing.T) {
 		s.useDocuments(false, "", "b1")
 		s.restart()
 		s.expectHistory(" b1")
-		s.expectCondition(v1alpha1.ConditionHTTPResources, `False NotCurrent httpResource "a" (http://host): fetch failed: connection refused; using empty content`)
+		s.expectCondition(v1alpha1.ConditionHTTPResources, `False HTTPResourcesNotCurrent httpResource "a" (http://host): fetch failed: connection refused; using empty content`)
 		s.publish("a", "faulty")
 		s.expectHistory(" b1")
 		s.expectHeld("httpResource a")

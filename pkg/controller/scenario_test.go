@@ -255,7 +255,7 @@ func (s *scenario) expectHeld(names ...string) {
 		s.expectCondition(v1alpha1.ConditionInputsAccepted, "True")
 		return
 	}
-	s.expectCondition(v1alpha1.ConditionInputsAccepted, "False Held Held: "+strings.Join(names, "; ")+". ")
+	s.expectCondition(v1alpha1.ConditionInputsAccepted, "False ChangesHeld Held: "+strings.Join(names, "; ")+". ")
 }
 
 // scriptedChecker rejects configurations that contain "faulty" or "sever ", or both of the

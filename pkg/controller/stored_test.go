@@ -167,7 +167,7 @@ func TestStoredInputs_LostSecretRemovesNoRoute(t *testing.T) {
 				}
 
 				s.restart(lose)
-				s.expectCondition(v1alpha1.ConditionInputsStored, "False "+status.ReasonInputsNotRestored, "cannot restore the template from Secret holdfast-inputs-")
+				s.expectCondition(v1alpha1.ConditionInputsStored, "False "+status.ReasonInputsNotStored, "cannot restore the template from Secret holdfast-inputs-")
 				s.expectHistory("a1 b1")
 				s.repairTemplate()
 				pass(time.Minute)

@@ -57,7 +57,7 @@ func (s *scenario) expectVerdicts(want string) {
 	}
 }
 
-const healthyVerdicts = "Rendering AsExpected Ready"
+const healthyVerdicts = "AsExpected AsExpected Ready"
 
 func kstatusOf(t testing.TB, tree map[string]any) kstatus.Status {
 	t.Helper()

@@ -43,7 +43,7 @@ func TestWebhook_FiveSecondTimeoutStopsNothing(t *testing.T) {
 		s.restart(func() { s.setEndpoint("10.0.0.3") })
 		pass(time.Minute)
 		s.expectServed("10.0.0.3")
-		if got := s.warnings(reasonTermRefused); len(got) > 0 {
+		if got := s.warnings(reasonNoLeader); len(got) > 0 {
 			t.Errorf("events %q, want none", got)
 		}
 
@@ -73,7 +73,7 @@ func TestWebhook_LongTimeoutIsNamedAsCause(t *testing.T) {
 					s.expectCondition(v1alpha1.ConditionLeaderElected, "False", "admission webhook")
 					pass(20 * time.Second)
 				}
-				if got := s.warnings(reasonTermRefused); len(got) == 0 || len(got) > 4 || !strings.Contains(got[0], "admission webhook") {
+				if got := s.warnings(reasonNoLeader); len(got) == 0 || len(got) > 4 || !strings.Contains(got[0], "admission webhook") {
 					t.Errorf("events %q, want a few that name the cause", got)
 				}
 				s.server.Hooks(fakeapi.Hooks{})

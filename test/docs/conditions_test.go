@@ -28,6 +28,7 @@ var conditionParts = []conditionPart{
 	{name: "Ingress conditions", column: "Condition", constants: `^pkg/apis/retained/.*/servedingress_types.go Condition`},
 	{name: "intent conditions", column: "Condition", constants: `^pkg/apis/retained/.* Condition`},
 	{name: "Ingress events", column: "Reason", constants: `^internal/ingress/|^pkg/controller/status/problems.go`},
+	{name: "ServedIngress reasons", column: "Reason", constants: `^internal/views/served/`},
 	{name: "events", column: "Reason", constants: ` [eE]vent`},
 	{name: "template reasons", column: "Reason", constants: `^internal/render/|^pkg/controller/`},
 	{name: "canary reasons", column: "Reason", constants: `^internal/stored/fencing/canary.go`},

@@ -284,7 +284,7 @@ func TestFeed_ClaimsNothingWithoutVerifiedCheckpoint(t *testing.T) {
 				fault(w, &o)
 				w.observe("edge", o)
 				time.Sleep(2 * readTimeout)
-				w.expect("", "pay edge Unknown Unknown CheckpointUnverified")
+				w.expect("", "pay edge Unknown Unknown NotVerified")
 
 				w.stale.Store(false)
 				w.observe("edge", w.store("edge", "2", pay))

@@ -76,7 +76,7 @@ func (fl *fleet) currentLive() served.Live {
 	}
 	isIntended := func(d inventory.Damage) bool { return checkpoint.ViewName(d.Within) == o.Status.Checkpoint }
 	if v := fl.checkpointToLoad(); fl.stale || v == nil || v.Status.StoredName == fl.failed || slices.ContainsFunc(o.Damage, isIntended) {
-		live.UnverifiedReason = "CheckpointUnverified"
+		live.UnverifiedReason = "NotVerified"
 	}
 	return live
 }

@@ -158,7 +158,7 @@ func (f *Feed) view(viewKey key) *views.ServedIngress {
 	}
 	if unread && status.Access != views.AccessPublic {
 		status.Access = views.AccessUnknown
-		status.Reason = cmp.Or(status.Reason, "FleetUnknown")
+		status.Reason = cmp.Or(status.Reason, served.ReasonFleetUnknown)
 		status.Message = cmp.Or(status.Message, "another fleet may serve this Ingress too, but has no readable checkpoint")
 	}
 	return &views.ServedIngress{Status: status, ObjectMeta: metav1.ObjectMeta{
@@ -195,7 +195,7 @@ func (f *Feed) explainMissingFleet(ingress *object, classes sets.Set[string]) vi
 		}
 		if !class.isForeign {
 			return views.IngressSummary{
-				State: views.IngressUnknown, Access: views.AccessUnknown, Reason: "FleetUnknown",
+				State: views.IngressUnknown, Access: views.AccessUnknown, Reason: served.ReasonFleetUnknown,
 				Message: "no fleet of this class has a readable checkpoint and may report on this namespace; ask the operator to check the fleet and --ingress-fleets",
 			}
 		}
@@ -210,7 +210,7 @@ func (f *Feed) explainMissingFleet(ingress *object, classes sets.Set[string]) vi
 	}
 	// A controller needs no IngressClass to serve an Ingress, so its access is not None.
 	return views.IngressSummary{
-		State: views.IngressClosed, Access: views.AccessUnknown, Reason: "ClassNotFound", Message: cause + "; set spec.ingressClassName to an existing class",
+		State: views.IngressClosed, Access: views.AccessUnknown, Reason: served.ReasonClassNotFound, Message: cause + "; set spec.ingressClassName to an existing class",
 	}
 }
 
@@ -224,7 +224,7 @@ func (fl *fleet) markWaiting(k key, status views.IngressFleet, state views.Ingre
 	why := fl.live.WhyPending(k.Namespace, k.Name)
 	wasServed := status.State == views.IngressServed || status.State == views.IngressDegraded
 	// If the intent is ahead of the checkpoint, the proxies may have the change already.
-	if why.Reason == served.FleetBlocked && wasServed && fl.loaded.Status.Checksum == fl.live.Intent.Checksum {
+	if why.Reason == served.ReasonFleetBlocked && wasServed && fl.loaded.Status.Checksum == fl.live.Intent.Checksum {
 		why.Message += ", and still serves the earlier revision of this Ingress"
 	}
 	status.State = state
@@ -236,10 +236,10 @@ func (fl *fleet) markWaiting(k key, status views.IngressFleet, state views.Ingre
 // setConditions derives the conditions from the state. watched is false while Ingresses cannot be watched.
 func setConditions(s *views.ServedIngressStatus, watched bool) {
 	isServed := metav1.Condition{Status: metav1.ConditionFalse, Reason: cmp.Or(s.Reason, string(s.State)), Message: s.Message}
-	pending := metav1.Condition{Status: metav1.ConditionFalse, Reason: "Current"}
+	pending := metav1.Condition{Status: metav1.ConditionFalse, Reason: "AsExpected"}
 	switch lag := findProxyLag(s.Fleets); {
 	case !watched:
-		pending = metav1.Condition{Status: metav1.ConditionUnknown, Reason: "IngressUnreadable", Message: "holdfast-apiserver cannot watch Ingresses"}
+		pending = metav1.Condition{Status: metav1.ConditionUnknown, Reason: "WatchesFailing", Message: "holdfast-apiserver cannot watch Ingresses"}
 		isServed = pending
 	case isWaiting(s.State):
 		pending = metav1.Condition{Status: metav1.ConditionTrue, Reason: isServed.Reason}
@@ -261,7 +261,7 @@ func setConditions(s *views.ServedIngressStatus, watched bool) {
 func findProxyLag(fleets []views.IngressFleet) *views.IngressProblem {
 	for _, f := range fleets {
 		for _, p := range f.Problems {
-			if p.Reason == "AccessChanging" || p.Reason == "ProxiesUnverified" {
+			if p.Reason == served.ReasonAccessChanging || p.Reason == "ProxiesUnverified" {
 				return &p
 			}
 		}

@@ -23,43 +23,37 @@ const (
 	// reasonContentAdded means that the content of the current output was recorded later than its deployment.
 	reasonContentAdded = "ContentAdded"
 	// reasonDrift means that the controller reported that a pod differed from its output.
-	reasonDrift = "Drift"
+	reasonDrift = "DriftDetected"
 	// reasonReplaced means that no promoted checkpoint uses a damaged version of the object anymore.
 	reasonReplaced = "Replaced"
 	// reasonTemplateDeleted means that the template was deleted.
 	reasonTemplateDeleted = "TemplateDeleted"
-	// reasonRecorderStarted means that the API server restarted or failed over.
-	reasonRecorderStarted = "RecorderStarted"
-	// reasonHistoryIncomplete means that the controller's history skips a change, or was lost or rewritten.
-	reasonHistoryIncomplete = "HistoryIncomplete"
-	// reasonWatchFailed means that a watch on the stored objects failed.
-	reasonWatchFailed = "WatchFailed"
-	// reasonCheckpointUnread means that a new checkpoint could not be read, so it may hold a change that has no record.
-	reasonCheckpointUnread = "CheckpointUnread"
-	// reasonWriteFailed means that the log could not be written.
-	reasonWriteFailed = "WriteFailed"
-	// reasonOverloaded means that the recorder had to skip states of the fleet.
-	reasonOverloaded = "Overloaded"
-	// reasonTooMuchDrift means that more than 200 drifts were reported in a day. Further ones have no record, and this
-	// Gap is repeated every hour.
-	reasonTooMuchDrift = "TooMuchDrift"
+	// reasonNotRecorded means that changes in the period of a Gap may have no record. The summary has the cause, such as
+	// a restart, a failed watch or write, or more than 200 drifts in a day.
+	reasonNotRecorded = "NotRecorded"
 )
 
 var summaries = map[string]string{
-	reasonNotReported:       "new checkpoint",
-	reasonContentAdded:      "content of the current output was recorded",
-	reasonTemplateDeleted:   "the template was deleted",
-	reasonRecorderStarted:   "the recorder restarted and may have missed changes",
-	reasonHistoryIncomplete: "the controller's history does not continue the log",
-	reasonWatchFailed:       "the fleet could not be watched",
-	reasonCheckpointUnread:  "a new checkpoint could not be read",
-	reasonWriteFailed:       "the log could not be written",
-	reasonOverloaded:        "the recorder could not keep up",
-	reasonTooMuchDrift:      "further drift is not recorded",
-
-	changelog.ReasonAccessNotCompared: "access could not be compared with the previous output",
-	changelog.ReasonWeakeningsDropped: "some losses of protection have no record",
+	reasonNotReported:     "new checkpoint",
+	reasonContentAdded:    "content of the current output was recorded",
+	reasonTemplateDeleted: "the template was deleted",
 }
+
+// gapCause is the reason and the summary of a Gap record.
+type gapCause struct{ reason, summary string }
+
+var (
+	gapRecorderStarted   = gapCause{reasonNotRecorded, "the recorder restarted and may have missed changes"}
+	gapHistoryIncomplete = gapCause{reasonNotRecorded, "the controller's history does not continue the log"}
+	gapWatchFailed       = gapCause{reasonNotRecorded, "the fleet could not be watched"}
+	gapCheckpointUnread  = gapCause{reasonNotRecorded, "a new checkpoint could not be read"}
+	gapWriteFailed       = gapCause{reasonNotRecorded, "the log could not be written"}
+	gapOverloaded        = gapCause{reasonNotRecorded, "the recorder could not keep up"}
+	gapTooMuchDrift      = gapCause{reasonNotRecorded, "further drift is not recorded"}
+
+	gapAccessNotCompared = gapCause{changelog.ReasonAccessNotCompared, "access could not be compared with the previous output"}
+	gapWeakeningsDropped = gapCause{changelog.ReasonWeakeningsDropped, "some losses of protection have no record"}
+)
 
 // maxTextBytes bounds each text in a record.
 const maxTextBytes = 512
@@ -82,11 +76,11 @@ func newChange(kind views.ChangeType, at time.Time, reason, summary string) view
 }
 
 // newGap returns a Gap record. Its period is widened to whole seconds.
-func newGap(reason string, from, to time.Time) views.Change {
+func newGap(cause gapCause, from, to time.Time) views.Change {
 	if from.After(to) {
 		from = to // the clocks of two replicas differ
 	}
-	c := newChange(views.ChangeGap, to, reason, summaries[reason])
+	c := newChange(views.ChangeGap, to, cause.reason, cause.summary)
 	c.Gap = &views.Period{From: reportedTime(from), To: reportedTime(to.Add(time.Second - 1))}
 	return c
 }

@@ -99,7 +99,7 @@ func (d *deployments) observe(now time.Time, o *inventory.Observation) (gaps []v
 	}
 	for _, e := range o.Changes[firstNew:] {
 		if last := d.current; last != nil && e.Change.Number != last.change.Reported.Number+1 && gaps == nil {
-			gaps = append(gaps, newGap(reasonHistoryIncomplete, last.change.Time.Time, now))
+			gaps = append(gaps, newGap(gapHistoryIncomplete, last.change.Time.Time, now))
 		}
 		d.setCurrent(&output{change: reportedChange(now, &e)})
 		d.current.add(e.Checksum)

@@ -200,10 +200,24 @@ func (w *world) records() (records []*views.ChangeRecord) {
 	return records
 }
 
+// gapNames distinguishes the gaps that share a reason.
+var gapNames = map[gapCause]string{
+	gapRecorderStarted:   "RecorderStarted",
+	gapHistoryIncomplete: "HistoryIncomplete",
+	gapWatchFailed:       "WatchFailed",
+	gapCheckpointUnread:  "CheckpointUnread",
+	gapWriteFailed:       "WriteFailed",
+	gapOverloaded:        "Overloaded",
+	gapTooMuchDrift:      "TooMuchDrift",
+}
+
 // describe returns a record's type, reason and field manager, and the backend in its recorded map.
 func (w *world) describe(record *views.ChangeRecord) string {
 	s := &record.Status
 	text := string(s.Type) + " " + s.Reason
+	if name, found := gapNames[gapCause{s.Reason, s.Summary}]; found {
+		text = string(s.Type) + " " + name
+	}
 	if s.Object != nil {
 		text += " " + s.Object.FieldManager
 	} else if s.Reported != nil && s.Link.Chain == views.ChainAccess {

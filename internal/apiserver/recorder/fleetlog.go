@@ -77,7 +77,7 @@ func (l *fleetLog) sync(ctx context.Context) {
 	queued, now := l.inbox.take()
 	for _, q := range queued {
 		if !q.skippedSince.IsZero() {
-			l.add(newGap(reasonOverloaded, q.skippedSince, q.at))
+			l.add(newGap(gapOverloaded, q.skippedSince, q.at))
 		}
 		l.decide(ctx, q.at, q.Observation)
 	}
@@ -125,7 +125,7 @@ func (l *fleetLog) start(ctx context.Context) error {
 		from = in.created
 	}
 	if !lastRecord.IsZero() || since.Sub(in.created) > newTemplateAge {
-		l.add(newGap(reasonRecorderStarted, from, since))
+		l.add(newGap(gapRecorderStarted, from, since))
 	}
 	return nil
 }
@@ -268,7 +268,7 @@ func (l *fleetLog) checkWatches(now time.Time) {
 		l.watchFailedAt = since
 	case since.IsZero():
 		if now.Sub(l.watchFailedAt) >= minGap {
-			l.add(newGap(reasonWatchFailed, l.watchFailedAt, now))
+			l.add(newGap(gapWatchFailed, l.watchFailedAt, now))
 		}
 		l.watchFailedAt = time.Time{}
 	}
@@ -292,7 +292,7 @@ func (l *fleetLog) write(ctx context.Context) error {
 		l.batch = nil
 		failedForLong := !l.writeFailedAt.IsZero() && time.Since(l.writeFailedAt) >= minGap
 		if l.dropped || failedForLong {
-			l.add(newGap(reasonWriteFailed, l.writeFailedAt, time.Now()))
+			l.add(newGap(gapWriteFailed, l.writeFailedAt, time.Now()))
 		}
 		l.dropped = false
 		l.writeFailedAt = time.Time{}

@@ -167,7 +167,7 @@ func (g *integrity) observeDrift(now time.Time, reported []fleetstatus.Drift) (c
 		if i < 0 && len(g.findings) == maxFindings && now.Sub(g.findings[0].recordedAt) < findingsPeriod {
 			if now.Sub(g.skippedAt) >= skipNoticeInterval {
 				g.skippedAt = now
-				changes = append(changes, newGap(reasonTooMuchDrift, now, now))
+				changes = append(changes, newGap(gapTooMuchDrift, now, now))
 			}
 			continue
 		}

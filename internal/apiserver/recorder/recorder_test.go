@@ -271,7 +271,7 @@ func TestRecorder_RestartBridgesChangesAndRepeatsNothing(t *testing.T) {
 		w.state.Drift = []fleetstatus.Drift{drift}
 		w.status.Conditions = []metav1.Condition{{Type: views.ConditionServing, Status: metav1.ConditionFalse, Reason: "NoPods"}}
 		w.setDamage(checkpoint.ReasonContentModified)
-		w.want("Deployed to-a [a]", "Tampered ContentModified kubectl", "Tampered Drift", "Health NoPods")
+		w.want("Deployed to-a [a]", "Tampered ContentModified kubectl", "Tampered DriftDetected", "Health NoPods")
 		w.after(10 * time.Minute)
 
 		w.stop()
@@ -288,7 +288,7 @@ func TestRecorder_RestartBridgesChangesAndRepeatsNothing(t *testing.T) {
 		drift.Repaired = time.Now()
 		w.state.Drift = []fleetstatus.Drift{drift}
 		w.setDamage("")
-		w.want("Repaired Verified", "Repaired Drift")
+		w.want("Repaired Verified", "Repaired DriftDetected")
 		w.stop()
 		w.start()
 		w.want("Gap RecorderStarted")

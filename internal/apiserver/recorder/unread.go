@@ -33,5 +33,5 @@ func (u *unread) takeDue(now time.Time) []views.Change {
 		return nil
 	}
 	u.checkpoint = ""
-	return []views.Change{newGap(reasonCheckpointUnread, u.since, now)}
+	return []views.Change{newGap(gapCheckpointUnread, u.since, now)}
 }

@@ -120,7 +120,7 @@ func (w *weakenings) hold(now time.Time, t *tenant, e *fencing.Weakening) {
 
 	*t.held = newChange(views.ChangeWeakened, now, "", fmt.Sprintf("access was weakened in namespace %s", r.Namespace))
 	if r.Namespace == "" || len(r.Weakened) == 0 {
-		*t.held = newGap(changelog.ReasonAccessNotCompared, r.Time.Time, now)
+		*t.held = newGap(gapAccessNotCompared, r.Time.Time, now)
 	}
 	t.held.Checksum = t.checksum
 	t.held.Reported = r
@@ -131,7 +131,7 @@ func (w *weakenings) noteDropped(from, now time.Time) {
 	if t.held != nil && t.held.Gap.From.Time.Before(from) {
 		from = t.held.Gap.From.Time
 	}
-	t.held = new(newGap(changelog.ReasonWeakeningsDropped, from, now))
+	t.held = new(newGap(gapWeakeningsDropped, from, now))
 }
 
 func (t *tenant) takeDue(now time.Time) []views.Change {

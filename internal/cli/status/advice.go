@@ -39,11 +39,11 @@ var remedies = map[checkpoint.Reason]string{
 	"LoadFailed":        "Fix the cause that the pod reports.",
 
 	// Reasons of warnings.
-	"HAPTICInstalled":     "Remove HAPTIC and apply Holdfast's CRDs again.",
-	"CheckpointNotStored": "Fix the cause. Then restart the leader, or wait 10 minutes for it to retry.",
-	"InputsNotStored":     "Fix the cause. Until then, a new leader may be unable to keep the proven revision of a held change.",
-	"NotCurrent":          "Make the URLs reachable again. Until then, a restarted controller may be unable to render.",
-	"AboveHighWaterMark":  remedyFull,
+	"HAPTICInstalled":         "Remove HAPTIC and apply Holdfast's CRDs again.",
+	"CheckpointNotStored":     "Fix the cause. Then restart the leader, or wait 10 minutes for it to retry.",
+	"InputsNotStored":         "Fix the cause. Until then, a new leader may be unable to keep the proven revision of a held change.",
+	"HTTPResourcesNotCurrent": "Make the URLs reachable again. Until then, a restarted controller may be unable to render.",
+	"AboveHighWaterMark":      remedyFull,
 
 	// HAPTIC's reasons.
 	fleetstatus.ReasonConfigInvalid:           "Fix the template. Until then, a controller that restarts may be unable to load it.",

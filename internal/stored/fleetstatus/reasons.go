@@ -4,7 +4,7 @@ import "github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 
 // Reasons that need no action.
 const (
-	// ReasonAsExpected means that the condition is True, and no action is needed.
+	// ReasonAsExpected means that the condition has its normal status.
 	ReasonAsExpected checkpoint.Reason = "AsExpected"
 	// ReasonReady means that Rendering and Serving are True, and that the template's current generation is in use.
 	ReasonReady checkpoint.Reason = "Ready"
@@ -31,7 +31,7 @@ const (
 	// ReasonIntentNotRecorded means that the leader has been unable to write the retained-state Lease for more than 30
 	// seconds, so it cannot deploy.
 	ReasonIntentNotRecorded checkpoint.Reason = "IntentNotRecorded"
-	// ReasonWatchesFailing means that the leader cannot list or watch a resource, so it does not see its changes.
+	// ReasonWatchesFailing means that the leader or the API server cannot list or watch a resource, so it does not see its changes.
 	ReasonWatchesFailing checkpoint.Reason = "WatchesFailing"
 	// ReasonReportMissing means that the leader has not written its report in the last 45 seconds.
 	ReasonReportMissing checkpoint.Reason = "ReportMissing"

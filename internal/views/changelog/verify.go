@@ -12,14 +12,11 @@ import (
 
 // Reasons of a Problem.
 const (
-	// ReasonInvalid means that a record is not what a trusted key signed for its place.
+	// ReasonInvalid means that a record is not what a trusted key signed for its place, does not continue the
+	// record before it, or is signed with a key that its chain had already replaced.
 	ReasonInvalid = "RecordInvalid"
 	// ReasonMissing means that records are absent although they were not pruned.
 	ReasonMissing = "RecordsMissing"
-	// ReasonBrokenLink means that a record does not continue the record before it.
-	ReasonBrokenLink = "LinkBroken"
-	// ReasonRetiredKey means that a record is signed with a key that its chain had already replaced.
-	ReasonRetiredKey = "KeyRetired"
 	// ReasonRolledBack means that the log no longer has a head that it had earlier.
 	ReasonRolledBack = "LogRolledBack"
 )
@@ -159,11 +156,11 @@ func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, 
 		valid := r.Status.Problem == ""
 		switch {
 		case link.Sequence == previous.Sequence:
-			report(link.Sequence, ReasonBrokenLink, "the sequence number is used twice")
+			report(link.Sequence, ReasonInvalid, "the sequence number is used twice")
 		case link.Sequence > previous.Sequence+1:
 			report(previous.Sequence+1, ReasonMissing, "records %d to %d were removed", previous.Sequence+1, link.Sequence-1)
 		case valid && previous.Digest != "" && link.Previous != previous.Digest:
-			report(link.Sequence, ReasonBrokenLink, "it was written after another record %d than the stored one", previous.Sequence)
+			report(link.Sequence, ReasonInvalid, "it was written after another record %d than the stored one", previous.Sequence)
 		}
 		if !valid {
 			previous = Position{Sequence: link.Sequence}
@@ -173,7 +170,7 @@ func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, 
 		if i := slices.Index(keyIDs, id); i < 0 {
 			keyIDs = append(keyIDs, id)
 		} else if i < len(keyIDs)-1 {
-			report(link.Sequence, ReasonRetiredKey, "key %s had already been replaced", id)
+			report(link.Sequence, ReasonInvalid, "key %s had already been replaced", id)
 		}
 		previous = PositionOf(r)
 		if link.Sequence == last.Sequence {

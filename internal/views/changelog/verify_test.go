@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -76,13 +77,13 @@ func TestVerify_NamesTheCause(t *testing.T) {
 		{"last removed", log[:3], log[3], ReasonRolledBack},
 		{"all removed", nil, log[0], ReasonRolledBack},
 		{"restored and continued", extended(log[:2], oldKey, "xyz"), log[3], ReasonRolledBack},
-		{"record of a fork", append(extended(log[:1], oldKey, "x"), log[2:]...), nil, ReasonBrokenLink},
-		{"duplicate", records{log[0], log[0]}, nil, ReasonBrokenLink},
+		{"record of a fork", append(extended(log[:1], oldKey, "x"), log[2:]...), nil, ReasonInvalid + ": written after another record"},
+		{"duplicate", records{log[0], log[0]}, nil, ReasonInvalid + ": used twice"},
 		{"false summary", edited(func(r *views.ChangeRecord) { r.Status.Summary = "x" }), nil, ReasonInvalid},
 		{"false name", edited(func(r *views.ChangeRecord) { r.Name = "x" }), nil, ReasonInvalid},
 		{"false pruning", edited(func(r *views.ChangeRecord) { r.Status.Link.Pruned = 1 })[1:], nil, ReasonInvalid + " " + ReasonMissing},
 		{"rotated key", extended(log, newKey, "e"), log[3], ""},
-		{"retired key", extended(extended(log, newKey, "e"), oldKey, "f"), nil, ReasonRetiredKey},
+		{"retired key", extended(extended(log, newKey, "e"), oldKey, "f"), nil, ReasonInvalid + ": already been replaced"},
 		{"unknown key", extended(log, NewSigner([32]byte{3}), "e"), nil, ReasonInvalid},
 		{"pruned up to the head", pruned[2:], log[1], ""},
 		{"pruned up to another head", pruned[2:], extended(log[:1], oldKey, "x")[1], ReasonRolledBack},
@@ -104,10 +105,27 @@ func TestVerify_NamesTheCause(t *testing.T) {
 			for _, p := range result.Problems {
 				got = append(got, p.Reason)
 			}
-			if strings.Join(got, " ") != tc.want {
+			reasons, detail, _ := strings.Cut(tc.want, ": ")
+			if strings.Join(got, " ") != reasons || !strings.Contains(fmt.Sprint(result.Problems), detail) {
 				t.Errorf("got %v %v, want %q", result.Problems, result.Unchecked, tc.want)
 			}
 		})
+	}
+}
+
+func TestVerify_AcceptsFormerReasons(t *testing.T) {
+	for reason, kind := range map[string]views.ChangeType{
+		"ChecksumMismatch": views.ChangeTampered, "Drift": views.ChangeRepaired,
+		"RecorderStarted": views.ChangeGap, "IntentOutranCheckpoint": views.ChangeHealth,
+	} {
+		c := change("written by an earlier release")
+		c.Type = kind
+		c.Reason = reason
+		log := records{must(oldKey.Sign(c, NextLink(edge, ChainOf(&c), nil)))}
+		result := Verify(oldKey.Keys(), log, nil)
+		if len(result.Problems) > 0 || len(result.Records) != 1 || result.Records[0].Status.Reason != reason {
+			t.Errorf("%s: got records %v and problems %v, want the unchanged record", reason, result.Records, result.Problems)
+		}
 	}
 }
 

@@ -79,7 +79,7 @@ func TestIntentView_Verdicts(t *testing.T) {
 		recovering  = func(f *testFleet) { f.RecoveryEvent = &recoveryEvent{reason: selection.EventActive} }
 	)
 	held := func(f *testFleet) {
-		f.Template.Conditions = []metav1.Condition{{Type: "InputsAccepted", Status: metav1.ConditionFalse, Reason: "Held"}}
+		f.Template.Conditions = []metav1.Condition{{Type: "InputsAccepted", Status: metav1.ConditionFalse, Reason: "ChangesHeld"}}
 	}
 	endpoints := func(s fleetstatus.EndpointState) change { return func(f *testFleet) { f.report.Pods[0].Endpoints = s } }
 	after := func(d time.Duration) change { return func(f *testFleet) { f.now = recorded.Add(d) } }
@@ -96,7 +96,7 @@ func TestIntentView_Verdicts(t *testing.T) {
 		want string
 	}{
 		"healthy":                      {nil, "True True True Recoverable"},
-		"an object is held":            {[]change{held}, "True True True Recoverable Held"},
+		"an object is held":            {[]change{held}, "True True True Recoverable ChangesHeld"},
 		"blocked beside a held change": {[]change{blocked, held}, "False False True Recoverable InputUnavailable"},
 		"the template is rejected":     {[]change{rejected}, "False True True Recoverable CheckFailed"},
 		"the template was just fixed":  {[]change{rejected, edited}, "Unknown True True Recoverable Progressing"},

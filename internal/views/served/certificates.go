@@ -18,7 +18,7 @@ const (
 
 // CertificateUnread is the problem of an Ingress with a served certificate whose Secret could not be read.
 var CertificateUnread = views.IngressProblem{
-	Reason: "CertificateUnread", Message: "the expiry of a certificate is unknown, because the fleet's copy of its Secret was not read",
+	Reason: ReasonCertificateUnread, Message: "the expiry of a certificate is unknown, because the fleet's copy of its Secret was not read",
 }
 
 // unreadCertificate is the placeholder for a certificate whose Secret could not be read.

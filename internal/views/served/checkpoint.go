@@ -190,7 +190,7 @@ func (l *loader) loadEntry(i *ingress.StoredIngress, paths []rows.Row) loadedEnt
 		s.Access = routes[0].Access
 	}
 	if s.Access == views.AccessUnknown {
-		prependProblem(s, views.IngressProblem{Reason: "AccessNotComputed", Message: "the routes of this namespace take too long to evaluate", Fix: "use fewer regular expressions"})
+		prependProblem(s, views.IngressProblem{Reason: ReasonAccessNotComputed, Message: "the routes of this namespace take too long to evaluate", Fix: "use fewer regular expressions"})
 	}
 	s.Routes = slices.Clone(routes[:min(len(routes), maxRoutes, l.routesLeft)])
 	s.OmittedRoutes = int32(len(routes) - len(s.Routes))

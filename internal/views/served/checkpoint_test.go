@@ -84,7 +84,7 @@ func TestSameEntries_IgnoresOnlyIrrelevantChanges(t *testing.T) {
 		"empty backend": {func(l *Live) { l.Report.EmptyBackends = []string{"shop"} }, false},
 		"drift":         {func(l *Live) { l.Report.Drift = []fleetstatus.Drift{{}} }, false},
 		"no report":     {func(l *Live) { l.Report = nil }, false},
-		"unverified":    {func(l *Live) { l.UnverifiedReason = "CheckpointUnverified" }, false},
+		"unverified":    {func(l *Live) { l.UnverifiedReason = "NotVerified" }, false},
 	} {
 		before := Live{Report: &fleetstatus.Report{}}
 		before.Intent.Checksum = c.checksum

@@ -13,9 +13,6 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// FleetBlocked is the reason of a change that waits because the fleet deploys no changes at all.
-const FleetBlocked = "FleetBlocked"
-
 const askOperator = "if this lasts, ask the fleet's operator to run kubectl retained status"
 
 // maxHistory and maxOutputs bound the history entries and the outputs that are read, because anyone who may write the
@@ -49,7 +46,7 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 		if at := slices.IndexFunc(e.forwards, func(f forward) bool { return empty.Has(f.backend) }); at >= 0 && s.State != views.IngressClosed && s.Reason != string(model.ReasonServiceNotFound) {
 			s.State = views.IngressDegraded
 			prependProblem(s, views.IngressProblem{
-				Reason: "NoEndpoints", Message: "Service " + e.forwards[at].service + " has no ready endpoints, so requests get 503 unless a canary or default-backend takes them",
+				Reason: ReasonNoEndpoints, Message: "Service " + e.forwards[at].service + " has no ready endpoints, so requests get 503 unless a canary or default-backend takes them",
 				Fix: "check the Service's selector and the readiness of its pods",
 			})
 		}
@@ -86,11 +83,11 @@ func (l Live) emptyBackends() sets.Set[string] {
 	return sets.New(l.Report.EmptyBackends...)
 }
 
-var accessChanging = views.IngressProblem{Reason: "AccessChanging", Message: "a change of access is not yet verified for all proxies", Fix: askOperator}
+var accessChanging = views.IngressProblem{Reason: ReasonAccessChanging, Message: "a change of access is not yet verified for all proxies", Fix: askOperator}
 
 // dependenciesFrozen applies to every Ingress of a blocked fleet, because the views cannot see changes of tenants' Secrets.
 var dependenciesFrozen = views.IngressProblem{
-	Reason: FleetBlocked, Message: "the fleet does not deploy changes, so it may still use Secrets that were edited or deleted", Fix: askOperator,
+	Reason: ReasonFleetBlocked, Message: "the fleet does not deploy changes, so it may still use Secrets that were edited or deleted", Fix: askOperator,
 }
 
 func isProtected(r views.IngressRoute) bool {
@@ -121,7 +118,7 @@ func (c *Checkpoint) unverifiedAccess(live *Live) (changed sets.Set[string], rea
 	case live.UnverifiedReason != "":
 		return nil, live.UnverifiedReason, "the fleet's checkpoint is not verified"
 	case c.libraryModified:
-		return nil, "LibraryModified", "the fleet's rules differ from the Ingress library of its controller"
+		return nil, ReasonLibraryModified, "the fleet's rules differ from the Ingress library of its controller"
 	case !known:
 		return nil, accessChanging.Reason, "too much has changed since the fleet's last checkpoint"
 	case canary != nil && !canary.IsRejected(), isAfterEvidence(evidence, live.Intent.CanaryEnded):
@@ -222,7 +219,7 @@ func (l Live) WhyPending(namespace, name string) views.IngressProblem {
 		case at >= 0:
 			return views.IngressProblem{Reason: "ChangeHeld", Message: "this revision is held with the reason " + l.Report.Held[at].Reason, Fix: "see the ChangeHeld event of the Ingress"}
 		case l.isBlocked():
-			return views.IngressProblem{Reason: FleetBlocked, Message: "the fleet does not deploy changes", Fix: askOperator}
+			return views.IngressProblem{Reason: ReasonFleetBlocked, Message: "the fleet does not deploy changes", Fix: askOperator}
 		}
 	}
 	return views.IngressProblem{Reason: "Progressing", Message: "no verified checkpoint has this change yet", Fix: "if this lasts, see the events of the Ingress"}

@@ -41,7 +41,7 @@ const (
 	EventDocuments = "HTTPResourcesNotCurrent"
 	// EventWatches means that a watched resource cannot be listed or watched, so it is rendered
 	// from cached objects.
-	EventWatches = "WatchesNotCurrent"
+	EventWatches = string(fleetstatus.ReasonWatchesFailing)
 	// EventDamaged means that the leader found a checkpoint modified or deleted. It is also emitted
 	// on the RetainedCheckpoint.
 	EventDamaged = "CheckpointDamaged"
@@ -68,35 +68,21 @@ const (
 	// ReasonAccepted means that Validated or InputsAccepted is True. The message of Validated
 	// includes HAProxy's warnings.
 	ReasonAccepted = "Accepted"
-	// ReasonElected means that LeaderElected is True.
-	ReasonElected = "Elected"
-	// ReasonCurrent means that HTTPResourcesCurrent is True: the newest content is in use.
-	ReasonCurrent = "Current"
+	// ReasonAsExpected means that the condition is True, and no action is needed.
+	ReasonAsExpected = string(fleetstatus.ReasonAsExpected)
 	// ReasonNotCurrent means that HTTPResourcesCurrent is False, because an HTTP resource cannot be
 	// fetched and its cached content is used.
-	ReasonNotCurrent = "NotCurrent"
+	ReasonNotCurrent = "HTTPResourcesNotCurrent"
 	// ReasonHeld means that InputsAccepted is False, because the changes in the message are held.
-	ReasonHeld = "Held"
-	// ReasonRetained means that Retained is True: the last acknowledged output is stored and
-	// verified.
-	ReasonRetained = "CheckpointStored"
+	ReasonHeld = "ChangesHeld"
 	// ReasonNotRetained means that Retained is False, because the checkpoint could not be stored.
 	// The message has the cause.
 	ReasonNotRetained = "CheckpointNotStored"
 
-	// ReasonInputsStored means that InputsStored is True: a new leader can restore the
-	// proven inputs.
-	ReasonInputsStored = "InputsStored"
 	// ReasonInputsNotStored means that InputsStored is False, because a Secret with
-	// proven inputs cannot be written.
+	// proven inputs cannot be written, or because a new leader found one missing or damaged.
 	ReasonInputsNotStored = "InputsNotStored"
-	// ReasonInputsNotRestored means that InputsStored is False, because a new leader found a
-	// Secret with proven inputs missing or damaged.
-	ReasonInputsNotRestored = "InputsNotRestored"
 
-	// ReasonBelowHighWaterMark means that CapacityAvailable is True: the fleet has room for new
-	// routes.
-	ReasonBelowHighWaterMark = "BelowHighWaterMark"
 	// ReasonAboveHighWaterMark means that CapacityAvailable is False, because the output is so close
 	// to its size limit that new routes may be refused.
 	ReasonAboveHighWaterMark = "AboveHighWaterMark"
@@ -202,7 +188,7 @@ func (r *Reporter) Report(ctx context.Context, s State) {
 		r.documentsCondition(s),
 		r.heldCondition(s.Held),
 		r.storeCondition(s),
-		NewCondition(v1alpha1.ConditionLeaderElected, true, ReasonElected, ""),
+		NewCondition(v1alpha1.ConditionLeaderElected, true, ReasonAsExpected, ""),
 	}
 	// Leave the Validated condition unchanged until the newest template has been accepted or has failed.
 	if failure := cmp.Or(s.TemplateFailure, s.Blocked, s.Degraded); failure != nil || s.NewestAccepted {
@@ -293,7 +279,7 @@ func (r *Reporter) documentsCondition(s State) metav1.Condition {
 	case len(s.Template.Spec.HTTPResources) == 0:
 		return metav1.Condition{Type: conditionType}
 	}
-	return NewCondition(conditionType, true, ReasonCurrent, "")
+	return NewCondition(conditionType, true, ReasonAsExpected, "")
 }
 
 // describeEarlierRevisions returns the message of the ChangesHeld event, or "" if no earlier revision is in use.
@@ -366,13 +352,13 @@ func (r *Reporter) storeCondition(s State) metav1.Condition {
 	case s.Output == nil && text == "":
 		return metav1.Condition{Type: conditionType}
 	case s.Output == nil:
-		return NewCondition(conditionType, false, ReasonInputsNotRestored, text)
+		return NewCondition(conditionType, false, ReasonInputsNotStored, text)
 	}
 	if r.isNew(conditionType, text) && text != "" {
 		r.Event(corev1.EventTypeWarning, ReasonInputsNotStored, text)
 	}
 	if text == "" {
-		return NewCondition(conditionType, true, ReasonInputsStored, "")
+		return NewCondition(conditionType, true, ReasonAsExpected, "")
 	}
 	return NewCondition(conditionType, false, ReasonInputsNotStored, text)
 }
@@ -394,7 +380,7 @@ func (r *Reporter) ReportUsage(ctx context.Context, template *v1alpha1.HAProxyTe
 		return time.Time{}, false
 	}
 	r.Metrics.CapacityUsed.Set(usage.Fraction)
-	condition := NewCondition(v1alpha1.ConditionCapacityAvailable, true, ReasonBelowHighWaterMark, usage.Message)
+	condition := NewCondition(v1alpha1.ConditionCapacityAvailable, true, ReasonAsExpected, usage.Message)
 	if usage.NearlyFull {
 		condition.Status = metav1.ConditionFalse
 		condition.Reason = ReasonAboveHighWaterMark
@@ -417,7 +403,7 @@ func (r *Reporter) ReportCanaryResult(ctx context.Context, record *fencing.Canar
 // shows them only until the leader has rewritten the Secrets.
 func (r *Reporter) ReportRestoreProblems(problems []string) {
 	if len(problems) > 0 {
-		r.Event(corev1.EventTypeWarning, ReasonInputsNotRestored, strings.Join(problems, "; "))
+		r.Event(corev1.EventTypeWarning, ReasonInputsNotStored, strings.Join(problems, "; "))
 	}
 }
 
@@ -428,7 +414,7 @@ func (r *Reporter) ReportRetention(problem string) {
 	defer r.retentionMu.Unlock()
 	r.Health.Set(health.ComponentRetention, problem)
 	eventType := corev1.EventTypeNormal
-	reason := ReasonRetained
+	reason := ReasonAsExpected
 	message := messageRetained
 	if problem != "" {
 		eventType = corev1.EventTypeWarning

@@ -148,7 +148,7 @@ func TestReporter_ReportsHTTPResourceProblems(t *testing.T) {
 		if s.writes != writes {
 			t.Error("the same problems were written twice")
 		}
-		if diff := cmp.Diff([]metav1.Condition{{Status: metav1.ConditionTrue, Reason: ReasonCurrent}}, report()); diff != "" {
+		if diff := cmp.Diff([]metav1.Condition{{Status: metav1.ConditionTrue, Reason: ReasonAsExpected}}, report()); diff != "" {
 			t.Errorf("condition without problems (-want +got):\n%s", diff)
 		}
 		s.object.Spec.HTTPResources = nil

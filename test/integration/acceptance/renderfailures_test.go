@@ -165,7 +165,7 @@ func (s *scenario) awaitHeld(failure renderFailure) {
 		}
 		substrings := append([]string{s.namespace + "/" + name}, failure.names...)
 		return errors.Join(err, s.wantCondition(ctx, v1alpha1.ConditionValidated, metav1.ConditionTrue, "Accepted"),
-			s.wantCondition(ctx, v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, "Held", substrings...))
+			s.wantCondition(ctx, v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, "ChangesHeld", substrings...))
 	})
 }
 

@@ -1,0 +1,21 @@
+package served
+
+// Reasons that only a ServedIngress has.
+const (
+	// ReasonFleetBlocked means that the fleet deploys no changes at all, so edits and deletions wait.
+	ReasonFleetBlocked = "FleetBlocked"
+	// ReasonFleetUnknown means that a fleet that may serve the Ingress has no readable checkpoint, or may not report on its namespace.
+	ReasonFleetUnknown = "FleetUnknown"
+	// ReasonClassNotFound means that the Ingress has no existing IngressClass.
+	ReasonClassNotFound = "ClassNotFound"
+	// ReasonNoEndpoints means that a Service of the Ingress has no ready endpoints.
+	ReasonNoEndpoints = "NoEndpoints"
+	// ReasonCertificateUnread means that the expiry of a certificate is unknown, because its Secret was not read.
+	ReasonCertificateUnread = "CertificateUnread"
+	// ReasonAccessChanging means that a change of access is not yet verified for all proxies.
+	ReasonAccessChanging = "AccessChanging"
+	// ReasonAccessNotComputed means that the routes of the namespace take too long to evaluate.
+	ReasonAccessNotComputed = "AccessNotComputed"
+	// ReasonLibraryModified means that access is unknown, because the fleet's rules differ from the Ingress library.
+	ReasonLibraryModified = "LibraryModified"
+)
