@@ -33,7 +33,8 @@ func MayBeServer(address netip.Addr) bool {
 	if address.Zone() != "" || slices.ContainsFunc(MetadataNetworks, func(n netip.Prefix) bool { return n.Contains(address.Unmap()) }) {
 		return false
 	}
-	return address.Unmap().IsGlobalUnicast() || address.IsLoopback() && !address.Is4In6()
+	isPlainLoopback := address.IsLoopback() && !address.Is4In6()
+	return address.Unmap().IsGlobalUnicast() || isPlainLoopback
 }
 
 // Reserved holds the administrative ports of a fleet's pods. They never become servers, because their metrics name all

@@ -2,7 +2,6 @@ package resolve
 
 import (
 	"errors"
-	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/admit"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
@@ -54,8 +53,8 @@ func (r *resolver) authentication(i *admit.Ingress) (_ *authentication, err erro
 
 // applyAuthentication exempts a declared ACME challenge, which cert-manager can add to any Ingress. ingress-nginx does too.
 func (r *resolver) applyAuthentication(route *model.Route, a *authentication) {
-	token, isChallenge := strings.CutPrefix(route.Path.Value, urlpath.ACME+"/")
-	if a == nil || isChallenge && token != "" && route.Path.Kind != model.Expression {
+	isChallenge := route.ServesChallenges() && route.Path.Value != urlpath.ACME+"/"
+	if a == nil || isChallenge {
 		return
 	}
 	route.Access.Authentication = &a.Authentication

@@ -57,7 +57,10 @@ func (f *targetFinder) entriesForRoute(host string) []string {
 			continue
 		}
 		to, isRoot := cmp.Or(f.declaredPathsOf(other.Namespace)[host], &declaredPaths{}).match(f.url)
-		if isRoot || to.Claim == nil || to.closed || to.Indirect || !to.ValidNames || f.Services.Get(to.Target()) == nil {
+		if isRoot || !to.isDirect() {
+			continue
+		}
+		if !to.ValidNames || f.Services.Get(to.Target()) == nil {
 			continue
 		}
 		if port := findPort(f.Services.Get(to.Target()), to.To.Port); port != nil {
@@ -131,10 +134,15 @@ func (f *targetFinder) byName(u *parse.AuthURL) (policy.Target, error) {
 	return policy.Target{}, errAuthURLForbidden
 }
 
+// namesOtherPort reports whether the URL has a port on which the fleet does not serve its host.
+func (f *targetFinder) namesOtherPort() bool {
+	return f.url.Host != "" && f.url.Port != 80 && f.url.Port != 443
+}
+
 // trustedRoute looks for a Service in Options.AuthURLs whose own namespace routes the URL's path to it on host. It returns
 // the URL for that Service, or nil. It ignores the routes of other namespaces, so that they cannot capture the requests.
 func (f *targetFinder) trustedRoute(host string) *parse.AuthURL {
-	if f.ingress.Auth.SetsHost || f.url.Port != 80 && f.url.Port != 443 && f.url.Host != "" {
+	if f.ingress.Auth.SetsHost || f.namesOtherPort() {
 		return nil
 	}
 	for _, u := range f.Options.TrustedForms(f.url) {
@@ -144,7 +152,10 @@ func (f *targetFinder) trustedRoute(host string) *parse.AuthURL {
 			continue
 		}
 		to, isRoot := cmp.Or(f.declaredPathsOf(name.Namespace)[host], &declaredPaths{}).match(f.url)
-		if isRoot || !to.served || to.closed || to.Indirect || to.Action.Location != nil || to.Target() != name {
+		if isRoot || !to.served || !to.isDirect() {
+			continue
+		}
+		if to.Action.Location != nil || to.Target() != name {
 			continue
 		}
 		if port := findPort(service, to.To.Port); port != nil && int(port.Port) == u.Port {
@@ -190,12 +201,14 @@ func (f *targetFinder) byRoute(host string) (policy.Target, error) {
 			return f.byName(u)
 		}
 	}
-	switch {
 	// The prefix "/" is certain to lead to the authentication server only if that server has the host to itself.
-	case to.Claim == nil, isRoot && (paths.hasPatterns || i.Names(host) || f.Options.IsShared(host) || f.Hosts.OwnerOf(host) != i.Namespace):
+	ownsHost := !f.Options.IsShared(host) && f.Hosts.OwnerOf(host) == i.Namespace
+	hasHostToItself := ownsHost && !paths.hasPatterns && !i.Names(host)
+	switch {
+	case to.Claim == nil, isRoot && !hasHostToItself:
 		return policy.Target{}, errors.New("no Ingress of this namespace has a literal path for it; add an Ingress for a path such as /oauth2, name the Service or, " +
 			"if another namespace routes that path, ask the operator to add http://SERVICE.NAMESPACE.svc:PORT/PATH to the template's ingress.authURLs")
-	case f.url.Port != 80 && f.url.Port != 443 && f.url.Host != "":
+	case f.namesOtherPort():
 		return policy.Target{}, errAuthURLForbidden // Another server may listen on that port.
 	case !to.served:
 		return policy.Target{}, fmt.Errorf("it leads to %s, which is not served; see its events", to.From.Object)
@@ -243,12 +256,23 @@ func (p declaredPaths) match(u *parse.AuthURL) (found declaredPath, isRoot bool)
 		if end == len(path) || path[end] == '/' {
 			return declared, false
 		}
-		if mode := declared.Literal.Widening; mode == model.WidenAlways || mode == model.WidenBesideExpressions && (p.hasPatterns || p.hasExpressions) {
+		if p.widens(declared.Literal.Widening) {
 			return declaredPath{}, false
 		}
 	}
 	return p.literal[model.Key{Kind: model.Segments, Value: "/"}], true
 }
+
+// widens reports whether a prefix such as /auth also matches /authorize on this host.
+func (p *declaredPaths) widens(mode model.Widening) bool {
+	if mode == model.WidenBesideExpressions {
+		return p.hasPatterns || p.hasExpressions
+	}
+	return mode == model.WidenAlways
+}
+
+// isDirect reports whether the path exists and is open, and neither rewrites nor authenticates its requests.
+func (p declaredPath) isDirect() bool { return p.Claim != nil && !p.closed && !p.Indirect }
 
 // declaredPathsOf returns the paths of a namespace by host. Those of pending revisions are included, so that a shorter
 // path is not mistaken for an authentication server that is not served yet.

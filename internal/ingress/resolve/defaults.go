@@ -66,7 +66,10 @@ func (r *resolver) applyDefaults(route *model.Route, in parse.Inheritance) error
 	const methods = parse.BasicAuth | parse.ExternalAuth
 	own := ptr.Deref(access.Sources, model.Sources{})
 	// The default "satisfy: any" chooses only among the defaults.
-	anyDefault := d.Auth != nil && d.Auth.Policy.Any && in.Satisfy != "all" && access.Authentication == nil && len(own.Allow) == 0
+	// For example, a client on the default allow list still needs the password that an Ingress adds.
+	inheritsAny := d.Auth != nil && d.Auth.Policy.Any && in.Satisfy != "all"
+	hasOwnChecks := access.Authentication != nil || len(own.Allow) > 0
+	anyDefault := inheritsAny && !hasOwnChecks
 	if in.Kinds.Has(methods) {
 		if r.defaultsErr != nil {
 			return r.defaultsErr
@@ -80,13 +83,15 @@ func (r *resolver) applyDefaults(route *model.Route, in parse.Inheritance) error
 			merged.Policy.External = base.Policy.External
 			merged.AlwaysSetCookie = base.AlwaysSetCookie
 		}
-		merged.Policy.Any = anyDefault || in.Satisfy == "any" && !d.Locks(methods)
+		anyOwn := in.Satisfy == "any" && !d.Locks(methods)
+		merged.Policy.Any = anyDefault || anyOwn
 		access.Authentication = &merged
 		access.Defaults.AuthFirst = d.Locks(methods | parse.AllowList)
 	}
 
 	hasAlternative := access.Authentication != nil && access.Authentication.Policy.Any && len(own.Allow) == 0
-	if access.Defaults.Allow && hasAlternative && (anyDefault || !d.Locks(parse.AllowList)) {
+	mayBypassList := anyDefault || !d.Locks(parse.AllowList)
+	if access.Defaults.Allow && hasAlternative && mayBypassList {
 		own.Allow = d.Parsed.Route.Access.Sources.Allow
 		access.Sources = &own
 		access.Defaults.Allow = false

@@ -133,7 +133,9 @@ func (r *resolver) addRoutes(i *admit.Ingress, clientErr error) {
 		r.setAction(route, claim.To, claim.ValidNames)
 		err = cmp.Or(err, rows.Validate(route))
 		r.reportClosed(route.From, err)
-		if closed || err != nil || route.Action.Kind == "" && i.Protects() {
+		// If a protected /admin had no route, an open / would get its requests.
+		protectedWithoutBackend := route.Action.Kind == "" && i.Protects()
+		if closed || err != nil || protectedWithoutBackend {
 			route.Action = model.Action{Kind: model.Close}
 		}
 		r.out.Routes = append(r.out.Routes, route)

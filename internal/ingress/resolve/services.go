@@ -61,20 +61,30 @@ func (x *Services) Protects(name model.Object) bool { return x.closing[name] }
 // setAction completes the action of a route. Action.Kind stays empty if the backend is not a valid reference to a Service.
 func (r *resolver) setAction(route *model.Route, to *networkingv1.IngressServiceBackend, validNames bool) {
 	route.Traffic.Host = r.hostHeader(route, to)
+	if route.IsClosed() {
+		return
+	}
 	switch {
-	case route.IsClosed():
 	case route.Action.Location != nil, route.Action.AppRoot != nil:
 		route.Action.Kind = model.Redirect
 		route.Action.Backend = rows.RedirectBackend(route.From.Namespace)
-	case to == nil && (route.Path.Snippet != nil || route.Path.Kind == model.Fallback && route.From.Field != "spec.defaultBackend"):
-		// This is a redirect of a closed Ingress.
 	case to == nil:
-		r.problems.Report(route.From, model.ReasonBackendUnsupported, "resource backends are not supported; use a Service")
+		if declaresBackend(route) {
+			r.problems.Report(route.From, model.ReasonBackendUnsupported, "resource backends are not supported; use a Service")
+		}
 	case !validNames:
 		r.problems.Report(route.From, model.ReasonBackendUnsupported, "invalid Service name %s or port %s", model.Quote(to.Name), model.Quote(parse.PortName(to.Port)))
 	default:
 		r.forward(route, to)
 	}
+}
+
+// declaresBackend is false for a route that an annotation adds, such as the redirect of a closed Ingress.
+func declaresBackend(route *model.Route) bool {
+	if route.Path.Snippet != nil {
+		return false
+	}
+	return route.Path.Kind != model.Fallback || route.From.Field == "spec.defaultBackend"
 }
 
 // forward leads a route to a Service of its own namespace. The backend of a missing Service names no Service port, so

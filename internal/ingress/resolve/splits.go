@@ -114,9 +114,12 @@ func (r *resolver) addSplit(route *model.Route, split model.Split, to *networkin
 	service := r.Services.Get(name)
 	refuse := func(why string) { r.problems.Add(split.Ignored(fmt.Sprint(name, " ", why))) }
 	own := route.Action.Backend.Reference
-	switch {
-	case name == route.Service() && (!own.NamesPort() || own.Key.Port == parse.PortName(to.Port)):
+	samePort := !own.NamesPort() || own.Key.Port == parse.PortName(to.Port)
+	if name == route.Service() && samePort {
 		// Argo Rollouts and Flagger also copy the paths of other Services, which may have canaries of their own.
+		return
+	}
+	switch {
 	case split.Selector != nil && slices.ContainsFunc(route.Action.Splits, func(s model.Split) bool { return s.Selector != nil }):
 		r.problems.Add(split.Ignored("the path has an older canary; delete one of them"))
 	case service == nil:

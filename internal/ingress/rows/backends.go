@@ -59,8 +59,9 @@ func RedirectBackend(namespace string) *model.Backend {
 
 // RespondsItself reports whether the backend with a name needs no servers.
 func RespondsItself(backend string) bool {
-	namespace, redirects := strings.CutSuffix(backend, redirectSuffix)
-	return backend == ClosedBackend || redirects && !strings.Contains(namespace, "_")
+	namespace, hasSuffix := strings.CutSuffix(backend, redirectSuffix)
+	redirects := hasSuffix && !strings.Contains(namespace, "_")
+	return backend == ClosedBackend || redirects
 }
 
 // ServiceBackend returns the backend that runs the rules for a route's settings. HAProxy cannot change the profile or

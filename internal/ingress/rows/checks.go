@@ -78,7 +78,8 @@ func (r *CheckReader) Read(host string, route Route) Checks {
 	c := Checks{Closed: route.Backend == ClosedBackend, HasAllow: has("allowlist") && !(redirects && has("auth-any"))}
 	c.DefaultAllow = has("default-allow")
 	c.DefaultDeny = has("default-deny")
-	if c.HasAllow || has("denylist") || c.DefaultAllow || c.DefaultDeny {
+	hasDefaultList := c.DefaultAllow || c.DefaultDeny
+	if c.HasAllow || has("denylist") || hasDefaultList {
 		c.Allow = r.networks(route.ownerOf("allow"), "allow|", "pass")
 		c.Proxies = r.networks("", "", "proxy")
 	}

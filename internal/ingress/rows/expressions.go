@@ -95,7 +95,8 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 
 	for _, r := range routes {
 		flags := ignoreCase
-		if g := r.Access.Guard; g != nil && g.MatchCase || !ignoresCase[r.From.Namespace] {
+		guardMatchesCase := r.Access.Guard != nil && r.Access.Guard.MatchCase
+		if guardMatchesCase || !ignoresCase[r.From.Namespace] {
 			flags = ""
 		}
 		switch e := r.Path.Expression; {

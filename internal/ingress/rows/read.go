@@ -55,5 +55,8 @@ func IsSetting(file, key string) bool {
 
 // BelongsTo reports whether the row with a key was written for a route, or for the settings of its Ingress.
 func BelongsTo(key string, r *model.Route) bool {
-	return Key(r) == ReadKey(key) || strings.HasPrefix(ReadID(key)+"/", sourceID(r.From.Object)+"/") && HasSettings(r)
+	if Key(r) == ReadKey(key) {
+		return true
+	}
+	return strings.HasPrefix(ReadID(key)+"/", sourceID(r.From.Object)+"/") && HasSettings(r)
 }

@@ -58,14 +58,19 @@ func HasSettings(r *model.Route) bool { return !r.IsClosed() && len(settingsOf(r
 // Validate returns an error if a setting of a route cannot be written. Such a route must be closed.
 func Validate(r *model.Route) error {
 	for _, row := range settingsOf(r).rows {
-		// The renderer rejects a whole output that contains the text that templates print for nil.
-		if v := row.Value; v == "" || len(v) > MaxSettingBytes || v != strings.TrimSpace(v) || !utf8.ValidString(v) ||
-			strings.ContainsFunc(v, unicode.IsControl) || strings.Contains(v, "<no value>") {
+		if !isValidSetting(row.Value) {
 			return fmt.Errorf("the setting %s must be one line of text with 1 to %d bytes", row.Key, MaxSettingBytes)
 		}
 	}
 
 	return nil
+}
+
+func isValidSetting(value string) bool {
+	fits := value != "" && len(value) <= MaxSettingBytes
+	isOneLine := value == strings.TrimSpace(value) && utf8.ValidString(value) && !strings.ContainsFunc(value, unicode.IsControl)
+	// The renderer rejects a whole output that contains the text that templates print for nil.
+	return fits && isOneLine && !strings.Contains(value, "<no value>")
 }
 
 // sourceID returns the ID of an Ingress. It survives edits, so a route's row and its settings can be updated separately.

@@ -196,13 +196,17 @@ func (m Maps) Sites(wanted func(host string) bool) map[string]*Site {
 		for _, row := range m[file].Entries {
 			host, path := splitKey(row.Key)
 			value := strings.TrimPrefix(row.Value, copiedRoute)
-			switch site := sites[host]; {
-			case site == nil && file == hostsMap && wanted(host):
+			site := sites[host]
+			if site == nil && file == hostsMap && wanted(host) {
 				sites[host] = &Site{Host: host, Fallback: value, Exact: map[string]string{}, Prefixes: map[string]string{}}
-			case site == nil, file == hostsMap, value == pathTooLong:
-			case file == exactMap:
+			}
+			if site == nil || file == hostsMap || value == pathTooLong {
+				continue
+			}
+			switch file {
+			case exactMap:
 				setFirst(site.Exact, path, value)
-			case file == prefixMap:
+			case prefixMap:
 				setFirst(site.Prefixes, path, value)
 			default:
 				site.Scan = append(site.Scan, readScanRow(row.Key, path, row.Value))
@@ -238,7 +242,10 @@ func ChangedHosts(before, after Maps) map[string]bool {
 			continue
 		}
 		for _, row := range after[file].Entries {
-			if host, _ := splitKey(row.Key); all || ids[host] || ids[ReadRoute(row.Value).ID] || ids[ReadRoute(row.Value).PathID] {
+			host, _ := splitKey(row.Key)
+			route := ReadRoute(row.Value)
+			settingsChanged := ids[host] || ids[route.ID] || ids[route.PathID]
+			if all || settingsChanged {
 				hosts[host] = true
 			}
 		}

@@ -174,17 +174,19 @@ func (w *writer) addRoute(r *model.Route) {
 	key := Key(r)
 	value := valueOf(r, &s)
 	w.values[r] = value
-	switch kind := r.Path.Kind; {
-	case kind == model.Expression, kind == model.Fallback, r.Path.Shadow:
-	case kind == model.Exact:
+	isLiteral := r.Path.Kind != model.Expression && r.Path.Kind != model.Fallback
+	if !isLiteral || r.Path.Shadow {
+		return
+	}
+	if r.Path.Kind == model.Exact {
 		w.Exact = append(w.Exact, Path{key, BackendOf(r), r.From.Object})
 		w.add("exact", key, value)
-	default:
-		w.Prefixes = append(w.Prefixes, Path{key, BackendOf(r), r.From.Object})
-		w.add("string-prefix", key, value)
-		if r.Path.Widened {
-			w.add("string-prefix", strings.TrimSuffix(key, "/"), copiedRoute+value)
-		}
+		return
+	}
+	w.Prefixes = append(w.Prefixes, Path{key, BackendOf(r), r.From.Object})
+	w.add("string-prefix", key, value)
+	if r.Path.Widened {
+		w.add("string-prefix", strings.TrimSuffix(key, "/"), copiedRoute+value)
 	}
 }
 
