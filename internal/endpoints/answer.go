@@ -30,6 +30,8 @@ type Answer struct {
 	Ready []netip.AddrPort `json:"ready,omitempty"`
 	// Terminating addresses still serve. They keep their sessions and get no new ones.
 	Terminating []netip.AddrPort `json:"terminating,omitempty"`
+	// NoneReady means that the addresses in Ready are terminating, and get new sessions only because no pod is ready.
+	NoneReady bool `json:"none_ready,omitempty"`
 	// Omitted counts the addresses that are left out because of a limit.
 	Omitted int `json:"omitted,omitempty"`
 }
@@ -39,7 +41,10 @@ func (a Answer) Len() int { return len(a.Ready) + len(a.Terminating) }
 
 // Equal reports whether two answers are the same.
 func (a Answer) Equal(b Answer) bool {
-	return a.State == b.State && a.Omitted == b.Omitted && slices.Equal(a.Ready, b.Ready) && slices.Equal(a.Terminating, b.Terminating)
+	if a.State != b.State || a.NoneReady != b.NoneReady || a.Omitted != b.Omitted {
+		return false
+	}
+	return slices.Equal(a.Ready, b.Ready) && slices.Equal(a.Terminating, b.Terminating)
 }
 
 // Truncate returns the answer with at most count addresses. It omits terminating addresses first.
@@ -49,10 +54,17 @@ func (a Answer) Truncate(count int) Answer {
 	}
 	ready := min(count, len(a.Ready))
 	return Answer{
-		State: a.State, Omitted: a.Omitted + a.Len() - count,
+		State: a.State, NoneReady: a.NoneReady, Omitted: a.Omitted + a.Len() - count,
 		Ready: slices.Clone(a.Ready[:ready]), Terminating: slices.Clone(a.Terminating[:count-ready]),
 	}
 }
+
+// NoneReadyServer names a server that a backend has while its answer is NoneReady. HAProxy's rules can test for it, and
+// prefer another backend. It has the weight 0, so it gets no requests.
+const NoneReadyServer = "srv-none-ready"
+
+// NoneReadyAddress is the address of NoneReadyServer. No endpoint has it, because the API server rejects loopback addresses.
+var NoneReadyAddress = netip.MustParseAddrPort("127.0.0.1:1")
 
 // dashes makes an IP address usable in a server name. Names stay unique because they always end with the port.
 var dashes = strings.NewReplacer(".", "-", ":", "-")

@@ -89,6 +89,7 @@ func (d *Decider) Decide(in *Input) *Result {
 	resolved := resolve.Routes(objects, problems)
 	hosts.PlaceRoutes(resolved.Routes, problems)
 	canaries := resolve.Splits(objects, rendered, problems)
+	resolve.SeparateCookies(objects)
 
 	// 4. Protect the routes against detours. Aliases then get the hosts that are still free.
 	protect.Apply(ingresses, hosts, objects.Services.Protects, problems)

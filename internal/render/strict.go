@@ -90,6 +90,10 @@ func serversOf(answer endpoints.Answer, hasDefaultServer bool) (servers []plan.S
 		}
 		servers = append(servers, server)
 	}
+	if answer.NoneReady {
+		at := endpoints.NoneReadyAddress
+		servers = append(servers, plan.Server{Name: endpoints.NoneReadyServer, Address: at.Addr().String(), Port: int64(at.Port()), Weight: new(int64(0))})
+	}
 	return servers
 }
 

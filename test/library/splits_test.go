@@ -53,8 +53,9 @@ func TestIngressLibrary_Splits(t *testing.T) {
 		"anchor":  {pair(unprotected, byHeader, "canary-by-header-pattern: '^(a|b)$'"), "X-Try: b", "200 next", "X-Try: ab", "200 web"},
 
 		"sticky-main":   {pair(sticky, all), mainCookie, "200 web /app false", "", "200 next /app true"},
-		"sticky-canary": {pair(sticky, byHeader), canaryCookie, "200 next"},
-		"legacy":        {pair(sticky, byHeader, "affinity-canary-behavior: legacy"), canaryCookie, "200 web"},
+		"sticky-canary": {pair(sticky, byHeader, "canary-weight: '1'"), canaryCookie + "\r\nX-Try: never", "200 next"},
+		"forged":        {pair(sticky, byHeader), canaryCookie, "200 web /app false"},
+		"legacy":        {pair(sticky, byHeader, all, "affinity-canary-behavior: legacy"), canaryCookie + "\r\nX-Try: never", "200 web"},
 		"rolled-back":   {pair(sticky, "canary-weight: '0'"), canaryCookie, "200 web /app false"},
 
 		"protected":      {pair(onlyOthers, all, "allowlist-source-range: 0.0.0.0/0"), "", "403"},

@@ -169,14 +169,21 @@ spec:
         # Clients do not know the UID, so they cannot compute the address of a pod from its cookie.
         dynamic-cookie-key {{ sha256sum .template.uid }}
         http-request set-var(txn.cookie_name) {{ include "setting" "cookie-name" }}
+        # A path has a name of its own if the cookies of two Services would collide.
+        http-request set-var(txn.cookie_name) {{ include "pathSetting" "cookie-name" }}
         http-request set-var(txn.cookie_attributes) {{ include "pathSetting" "cookie-attributes" }}
         acl arrived_over_tls ssl_fc
         acl arrived_over_tls dst_port {{ .httpsPort }}
         http-request set-var-fmt(txn.cookie_attributes) "%[var(txn.cookie_attributes)]; Secure" if arrived_over_tls !{ var(txn.cookie_attributes) -m sub "; Secure" }
         http-request set-var(txn.cookie_domain) {{ include "setting" "cookie-domain" }}
         http-request set-var-fmt(txn.cookie) %[var(txn.cookie_name)];%[req.fhdr(Cookie)]
-        http-request set-var(txn.cookie) 'var(txn.cookie),regsub("^([^;]++).*?; ?\1=([0-9a-f]{16}).*",=\2)'
-        http-request add-header Cookie holdfast-affinity%[var(txn.cookie)] if { var(txn.cookie) -m beg = }
+        http-request set-var(txn.cookie) 'var(txn.cookie),regsub("^([^;]++).*?; ?\1=([0-9a-f]{16}(?:[.]canary)?).*",=\2)'
+        http-request add-header Cookie holdfast-affinity%[var(txn.cookie),field(1,.)] if { var(txn.cookie) -m beg = }
+        # HAProxy sets a cookie only if the pod changes. After a promotion, the same pod serves the other side of a traffic split.
+        http-response set-var(txn.moved_cookie) var(txn.cookie),field(1,.) if { var(txn.cookie) -m beg = } !{ var(txn.cookie),field(1,.),concat(,txn.cookie_suffix),strcmp(txn.cookie) eq 0 }
+        acl has_new_cookie res.fhdr(Set-Cookie) -m beg holdfast-affinity=
+        http-after-response add-header Cache-Control private if { var(txn.moved_cookie) -m found } !has_new_cookie
+        http-after-response add-header Set-Cookie holdfast-affinity%[var(txn.moved_cookie)] if { var(txn.moved_cookie) -m found } !has_new_cookie
         http-after-response replace-header Set-Cookie '^holdfast-affinity=([^;]*)' '%[var(txn.cookie_name)]=\1%[var(txn.cookie_suffix)]; %[var(txn.cookie_attributes),concat(,txn.cookie_domain)]'
     # The ACL ambiguous_path matches paths that common servers read differently than the router does. The
     # examples are routed to an open Ingress, and could reach a protected /admin of the same Service.
@@ -407,8 +414,12 @@ spec:
     # upstream-hash-by
     hash:
       template: |
-        balance hash var(txn.hash),sha1
+        # Each retry hashes the previous hash. Otherwise it would alternate between two neighbors, which may both be gone.
+        balance hash var(txn.hash),sha1,set-var(txn.hash)
         hash-type consistent
+        # A retry can return to a pod that has already failed, so it takes more attempts than retryUnanswered allows.
+        retry-on conn-failure
+        retries 10
         http-request set-var(txn.hash) str(key)
         {{- range $part, $value := dict "host" "var(txn.host)" "path" "var(txn.path)" "query" "query" "client" "req.fhdr(X-Real-IP)" }}
         http-request set-var(txn.hash) {{ $value }},concat(|,txn.hash) if {{ include "has" (print "hash-" $part) }}
@@ -560,7 +571,7 @@ spec:
         {{ include "matchClient" (dict "list" . "flag" (print . "list")) }}
         http-request set-var(txn.denied) bool(true) if {{ include "has" (print . "list") }} !{ var(txn.listed) -m str pass }{{ if eq . "allow" }} !{{ include "has" "auth-any" }}{{ end }}
         {{- end }}
-    # Canaries and default-backend. These rules change only the backend, so a request keeps the protections and settings
+    # Canary Ingresses and default-backend. These rules change only the backend, so a request keeps the protections and settings
     # of its route. internal/ingress/rows/splits.go describes the fields of txn.canary.
     splits:
       template: |
@@ -573,21 +584,35 @@ spec:
         http-request set-var(req.cookies) req.fhdr(Cookie)
         http-request set-var(req.headers) req.hdrs if { var(txn.canary),field(8,|) -m reg . }
         http-request set-var(req.header) 'var(txn.canary),field(8,|),{{ $header }}' if { var(req.headers) -m found }
-        http-request set-var(req.affinity) '{{ include "setting" "cookie-name" }},{{ $cookie }}' if {{ include "has" "affinity" }}
+        {{- range list "setting" "pathSetting" }}
+        http-request set-var(req.cookie_name) {{ include . "cookie-name" }} if {{ include "has" "affinity" }}
+        {{- end }}
+        http-request set-var(req.affinity) 'var(req.cookie_name),{{ $cookie }}'
         http-request set-var(req.total) var(txn.canary),field(6,|)
         http-request set-var(req.weight) var(txn.canary),field(5,|)
-        # The first rule that chooses "always" or "never" decides.
+        # The first rule that chooses "always" or "never" decides. With the weight 0, the affinity cookie chooses neither.
         acl chosen var(req.choice) -m str always never
-        http-request set-var(req.choice) str(never) if { var(req.affinity) -m reg '^[0-9a-f]{16}$' }
+        http-request set-var(req.choice) str(never) if { var(req.affinity) -m reg '^[0-9a-f]{16}$' } { var(req.weight) -m int gt 0 }
         http-request set-var(req.choice) str(always) if { var(req.affinity) -m end .canary } { var(txn.canary),field(7,|) -m str true }
         http-request set-var(req.choice) var(req.header) if !chosen { var(txn.canary) -m end || }
         http-request set-var(req.choice) str(always) if !chosen { var(req.header),sha2,hex,set-var(req.digest) -m found } { var(txn.canary),field(10,|),strcmp(req.digest) eq 0 }
         http-request set-var(req.choice) var(txn.canary),field(11,|),concat(,req.header),map_reg({{ mapPath "subjects.map" }}) if !chosen !{ var(txn.canary) -m end | } { var(req.header),length 1:512 }
         http-request set-var(req.choice) 'var(txn.canary),field(9,|),{{ $cookie }}' if !chosen
         http-request set-var(req.choice) str(always) if !chosen { rand,mod(req.total),sub(req.weight) lt 0 }
-        http-request set-var(txn.split) var(txn.canary),field(1,|,4) if { var(req.choice) -m str always } { var(txn.canary),field(1,|),nbsrv gt 0 }
-        http-request set-var(txn.cookie_suffix) str(.canary) if { var(txn.split) -m found }
-        http-request set-var(txn.split,ifnotset) {{ include "pathSetting" "standby" }} if { var(txn.backend),nbsrv eq 0 } { {{ include "pathSetting" "standby" }},field(1,|),nbsrv gt 0 }
+        # The first backend with ready pods gets the request, or else the first with terminating ones. The order is: the canary
+        # Ingress if it was chosen, the main Service, the canary Ingress if it has the full weight, and default-backend.
+        http-request set-var(req.chosen) var(txn.canary),field(1,|,4) if { var(req.choice) -m str always }
+        http-request set-var(req.full) var(txn.canary),field(1,|,4) if { var(req.total),sub(req.weight) -m int eq 0 }
+        http-request set-var(req.standby) {{ include "pathSetting" "standby" }}
+        {{- range $needsReady := list true false }}
+        {{- range list "req.chosen" "txn.backend" "req.full" "req.standby" }}
+        http-request set-var(req.target) var({{ . }}) if !{ var(req.target) -m found } { var({{ . }}),field(1,|),nbsrv gt 0 }
+        {{- if $needsReady }} !{ var({{ . }}),field(1,|),concat(/srv-none-ready),srv_is_up -m bool }{{ end }}
+        {{- end }}
+        {{- end }}
+        # Only the row of a traffic split has several fields.
+        http-request set-var(txn.split) var(req.target) if { var(req.target) -m sub | }
+        http-request set-var(txn.cookie_suffix) str(.canary) if { var(txn.canary),field(1,|,4),strcmp(txn.split) eq 0 }
         http-request set-var(txn.backend) var(txn.split),field(1,|)
     # proxy-read-timeout and proxy-send-timeout. The frontend sets the timeout for the client.
     timeouts:
@@ -942,6 +967,16 @@ spec:
           # requests for a backend that already has half of them.
           http-request track-sc0 var(txn.backend) table requests
           http-request return status 503 hdr Connection close content-type text/plain string "too many requests wait for this service\n" if { sc1_conn_cur(requests) gt {{ div (mul $clients 7) 8 }} } { sc0_conn_cur(requests) gt {{ div $clients 2 }} }
+          # ACME challenges are exempt from protections, so their directory accepts only GET and HEAD, without
+          # an upgrade or a body. Over HTTP/2, a body needs no header that announces it.
+          acl in_acme_directory var(txn.path) -i -m beg /.well-known/acme-challenge/
+          acl in_acme_directory var(txn.path) -i -m str /.well-known/acme-challenge
+          acl exceeds_challenge req.fhdr(Upgrade) -m found
+          acl exceeds_challenge req.fhdr(Transfer-Encoding) -m found
+          acl exceeds_challenge req.fhdr(Content-Length) -m reg [1-9]
+          acl exceeds_challenge req.body_len gt 0
+          http-request wait-for-body time 1s at-least 1 if in_acme_directory METH_GET !exceeds_challenge
+          http-request deny if in_acme_directory exceeds_challenge || !METH_GET in_acme_directory
           # The remaining request rules concern only routes that have flags or are guarded.
           http-request allow unless { var(txn.route) -m sub |, ||| }
           {{- include "ambiguousPath" . | trim | nindent 4 }}

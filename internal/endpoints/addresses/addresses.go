@@ -85,7 +85,7 @@ func isInTransition(service *corev1.Service, portName string, from []*discoveryv
 
 func newAnswer(ready, serving []netip.AddrPort) endpoints.Answer {
 	if len(ready) == 0 {
-		return endpoints.Answer{State: endpoints.Known, Ready: serving}
+		return endpoints.Answer{State: endpoints.Known, Ready: serving, NoneReady: len(serving) > 0}
 	}
 	// An endpoint is listed twice while it moves between slices.
 	serving = slices.DeleteFunc(serving, func(at netip.AddrPort) bool {
@@ -115,7 +115,8 @@ func FindPort(service *corev1.Service, nameOrNumber string) *corev1.ServicePort 
 			return p
 		}
 	}
-	if isNumber && number > 0 && service.Spec.ClusterIP == corev1.ClusterIPNone && len(service.Spec.Ports) == 0 {
+	acceptsAnyPort := service.Spec.ClusterIP == corev1.ClusterIPNone && len(service.Spec.Ports) == 0
+	if acceptsAnyPort && isNumber && number > 0 {
 		return &corev1.ServicePort{Port: int32(number)}
 	}
 	return nil

@@ -1,12 +1,12 @@
 package model
 
-// Split is another Service that gets some of a route's requests while it has endpoints. It has no access or traffic
+// Split is a traffic split: another Service that gets some of a route's requests. It has no access or traffic
 // settings of its own, because the requests pass all rules of the route.
 type Split struct {
 	From    Origin
 	Backend *Backend
-	// Selector selects the requests for a canary. If it is nil, the split is a standby, which gets the requests while the
-	// route's Service has no endpoints.
+	// Selector selects the requests for a canary Ingress. If it is nil, the split is a standby, which gets the requests while the
+	// route's Service has no ready pods.
 	Selector *Selector `json:",omitempty"`
 }
 

@@ -66,4 +66,6 @@ type Affinity struct {
 	Name, Path, Domain, SameSite string `json:",omitempty"`
 	MaxAgeSeconds                uint64 `json:",omitempty"`
 	Secure                       bool   `json:",omitempty"`
+	// NameSuffix follows Name if the cookie would otherwise collide with that of another Service port.
+	NameSuffix string `json:",omitempty"`
 }

@@ -23,7 +23,8 @@ var affinityAnnotations = []annotation[affinity]{
 	},
 	{
 		keys: keys(ingressNginx, "session-cookie-name"), parse: parseCookieName,
-		description: "Up to 64 letters, digits and `_.-`. The default is `INGRESSCOOKIE`.",
+		description: "Up to 64 letters, digits and `_.-`. The default is `INGRESSCOOKIE`. If the cookies of several Services have the same name and path on one host, " +
+			"or in one namespace and `session-cookie-domain`, only the shortest path of the oldest Ingress keeps the name. The other Services get a suffix.",
 	},
 	{
 		keys: keys(ingressNginx, "session-cookie-path"), parse: parseCookiePath,

@@ -40,7 +40,7 @@ var splitAnnotations = []annotation[string]{
 	},
 	{
 		keys: keys(ingressNginx, "default-backend"),
-		description: "A Service in the same namespace. Its first port gets the requests for a path whose own Service is missing or has no endpoints, " +
+		description: "A Service in the same namespace. Its first port gets the requests for a path whose own Service is missing or has no ready pods, " +
 			"with that path's protections and settings. It has [the limits of a canary's Service](#canary-ingresses).",
 		parse: func(standby *string, value string) error {
 			*standby = value
@@ -82,8 +82,8 @@ func parseSelector(value func(name string) string) (*model.Selector, error) {
 	}
 	s.Total = max(numbers[1], minWeightTotal)
 	s.Weight = min(numbers[0], s.Total)
-	// A rollback must also take back the clients that the canary already has.
-	s.Sticky = value("affinity-canary-behavior") != "legacy" && (s.Weight > 0 || s.Header != "" || s.Cookie != "")
+	// Anyone can forge the affinity cookie, so it must not lead to a canary Ingress with the weight 0.
+	s.Sticky = value("affinity-canary-behavior") != "legacy" && s.Weight > 0
 
 	for _, name := range []string{"canary-by-header", "canary-by-cookie"} {
 		if value(name) != "" && !cookieNamePattern.MatchString(value(name)) {

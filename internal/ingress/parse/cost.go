@@ -281,6 +281,7 @@ func (m *meter) addClaim(c *Claim, protected bool) {
 	if a := c.Traffic.Affinity; a != nil {
 		m.addRows(digestRows, 0)
 		m.addRows(1, m.valueBytes+len(a.Path))
+		m.addRows(1, m.valueBytes+len(a.Name)) // another Ingress can make the name collide
 	}
 
 	if host := c.Traffic.Host; host != "" {

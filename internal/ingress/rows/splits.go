@@ -12,7 +12,7 @@ import (
 // For a canary, it continues with weight|total|sticky|header|cookie|digest of the header's value|ID of its pattern.
 func (s *settings) addSplits(a *model.Action) {
 	// The backend of a split always has a profile, which names the split in logs and metrics. The route needs none, so
-	// it keeps its backend and its connections.
+	// it keeps its backend and its connections. Stored outputs and installed templates know the flag as "share".
 	s.flagIf(a.IsSplit, "share")
 	if len(a.Splits) > 0 {
 		s.flags = append(s.flags, "share")

@@ -147,6 +147,9 @@ func (s *settings) addAffinity(a *model.Affinity) {
 	s.profile = affinityProfile
 	s.flag("affinity")
 	s.set("cookie-name", a.Name)
+	if a.NameSuffix != "" {
+		s.setForPath("cookie-name", a.Name+a.NameSuffix)
+	}
 	s.setForPath("cookie-attributes", attributes)
 }
 

@@ -105,17 +105,26 @@ func (t *Table) servers(backend string) int {
 	key, streamed := t.services[backend]
 	switch {
 	case !streamed:
-		return len(t.plan.Backends[backend].Servers)
+		return len(t.listedServers(backend))
 	case t.answers[key].State == endpoints.Unknown:
 		return 1
 	}
 	return t.answers[key].Len()
 }
 
+// listedServers returns the servers in a backend's configuration, without endpoints.NoneReadyServer, which comes last.
+func (t *Table) listedServers(backend string) []plan.Server {
+	servers := t.plan.Backends[backend].Servers
+	if last := len(servers) - 1; last >= 0 && servers[last].Name == endpoints.NoneReadyServer {
+		return servers[:last]
+	}
+	return servers
+}
+
 // targets returns the address and port of each server of a backend, or its Service port if they are unknown.
 func (t *Table) targets(backend string) sets.Set[string] {
 	targets := sets.New[string]()
-	for _, s := range t.plan.Backends[backend].Servers {
+	for _, s := range t.listedServers(backend) {
 		targets.Insert(fmt.Sprint(s.Address, " ", s.Port))
 	}
 	key := t.services[backend]

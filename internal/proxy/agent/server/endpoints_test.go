@@ -284,6 +284,25 @@ func TestEndpoints_TerminatingPodKeepsItsSessions(t *testing.T) {
 	eventually(t, "the move of the session", func() bool { return p.servedTo(browser) == "new" })
 }
 
+func TestEndpoints_RulesSeeThatNoPodIsReady(t *testing.T) {
+	t.Parallel()
+	p, sender, o := newStreamedPod(t)
+	const rule = "http-request return status 200 content-type text/plain string other if { str(b/" + endpoints.NoneReadyServer + "),srv_is_up -m bool }"
+	answer := readyAt(startApp(t, "last"))
+	answer.NoneReady = true
+	sender.set("shop", answer)
+	p.awaitServing("last")
+	p.mustReach("last") // An output without the rule still uses the terminating pod.
+
+	p.mustLoad(o.edit(t, api.ConfigPath, "use_backend", rule+"\n    use_backend"))
+	p.waitForHandover()
+	p.awaitServing("other")
+	sender.set("shop", readyAt(answer.Ready...))
+	p.awaitServing("last")
+	sender.set("shop", answer)
+	p.awaitServing("other")
+}
+
 func TestEndpoints_DriftIsCorrectedAndReported(t *testing.T) {
 	t.Parallel()
 	p, _, _ := newStreamedPod(t)

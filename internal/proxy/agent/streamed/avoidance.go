@@ -73,7 +73,7 @@ func (a *avoidance) apply(answer endpoints.Answer) endpoints.Answer {
 	if len(a.until) == 0 {
 		return answer
 	}
-	result := endpoints.Answer{State: answer.State, Terminating: slices.Clone(answer.Terminating)}
+	result := endpoints.Answer{State: answer.State, NoneReady: answer.NoneReady, Terminating: slices.Clone(answer.Terminating)}
 	allowed := (len(answer.Ready) + 1) / 2
 	for _, at := range answer.Ready {
 		if _, avoided := a.until[at]; avoided && allowed > 0 {

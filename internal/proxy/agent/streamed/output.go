@@ -57,7 +57,7 @@ func (o *Output) Has(backend string) bool {
 // Owns reports whether the Updater manages a server while a worker runs this output.
 func (o *Output) Owns(backend, server string) bool { return o.Has(backend) && IsServerName(server) }
 
-// IsServerName reports whether a name can be a result of endpoints.ServerName. Other servers are configuration.
+// IsServerName reports whether a name can be that of a streamed server. Other servers are configuration.
 func IsServerName(name string) bool { return strings.HasPrefix(name, "srv-") }
 
 // serverLines is the text for one backend. Formatting it is most of the cost of a fill, so it is cached.
@@ -110,11 +110,16 @@ func parseFilled(filled []byte) map[string]endpoints.Answer {
 		if len(words) < 5 || words[0] != "server" {
 			continue
 		}
+		answer := found[backend]
+		if words[1] == endpoints.NoneReadyServer {
+			answer.NoneReady = true
+			found[backend] = answer
+			continue
+		}
 		at, err := netip.ParseAddrPort(words[2])
 		if err != nil || at.Addr().Zone() != "" || words[1] != endpoints.ServerName(at) {
 			continue
 		}
-		answer := found[backend]
 		if words[4] == "0" {
 			answer.Terminating = append(answer.Terminating, at)
 		} else {
@@ -152,5 +157,8 @@ func servers(answer endpoints.Answer) []server {
 	}
 	add(answer.Ready, 1)
 	add(answer.Terminating, 0)
+	if answer.NoneReady {
+		list = append(list, server{name: endpoints.NoneReadyServer, address: endpoints.NoneReadyAddress})
+	}
 	return list
 }

@@ -89,6 +89,18 @@ func TestAvoidance_KeepsHalfOfTheServers(t *testing.T) {
 	}
 }
 
+func TestDerives_AcceptsNoneReadyServer(t *testing.T) {
+	o, err := ParseOutput([]byte("backend b\n    # holdfast:service web/shop:80 limit=0\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	answer := endpoints.Answer{Ready: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.1:80")}, NoneReady: true}
+	filled := o.fill(func(string) endpoints.Answer { return answer }, map[string]serverLines{})
+	if !o.Derives(filled) || !parseFilled(filled)["b"].Equal(answer) {
+		t.Errorf("a restarted agent misreads:\n%s", filled)
+	}
+}
+
 func FuzzDerives(f *testing.F) {
 	const config = "backend b\n    # holdfast:service web/shop:80 limit=0 proto h2\n"
 	f.Add(config + "    server srv-192-0-2-1-80 192.0.2.1:80 weight 0 proto h2\n")
@@ -97,7 +109,7 @@ func FuzzDerives(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	allowed := regexp.MustCompile(`^` + config + `(    server srv-[-0-9a-f]+ [\[\]0-9a-f.:]+ weight [01] proto h2\n)*$`)
+	allowed := regexp.MustCompile(`^` + config + `(    server srv-([-0-9a-f]+|none-ready) [\[\]0-9a-f.:]+ weight [01] proto h2\n)*$`)
 	f.Fuzz(func(t *testing.T, filled string) {
 		if o.Derives([]byte(filled)) && !allowed.MatchString(filled) {
 			t.Errorf("accepted %q", filled)
