@@ -74,22 +74,22 @@ func ServerName(at netip.AddrPort) string {
 	return "srv-" + dashes.Replace(at.Addr().String()) + "-" + strconv.Itoa(int(at.Port()))
 }
 
-// Limit truncates the answers for the backends of one namespace to their Shares.
+// Limit truncates the answers for the backends of one namespace to their Quotas.
 func Limit(answers []Answer, limit int) []Answer {
 	demands := make([]int, len(answers))
 	for i, a := range answers {
 		demands[i] = a.Len()
 	}
 	limited := make([]Answer, len(answers))
-	for i, share := range Shares(demands, limit) {
-		limited[i] = answers[i].Truncate(share)
+	for i, quota := range Quotas(demands, limit) {
+		limited[i] = answers[i].Truncate(quota)
 	}
 	return limited
 }
 
-// Shares divides a namespace's limit among its backends, and reduces the largest demands first (max-min fairness).
+// Quotas divides a namespace's limit among its backends, and reduces the largest demands first (max-min fairness).
 // Every backend keeps one server, even if that exceeds the limit. A limit of zero means no limit.
-func Shares(demands []int, limit int) []int {
+func Quotas(demands []int, limit int) []int {
 	sumUpTo := func(level int) (sum int) {
 		for _, demand := range demands {
 			sum += min(demand, level)
@@ -101,13 +101,13 @@ func Shares(demands []int, limit int) []int {
 	}
 	level := max(1, sort.Search(limit, func(level int) bool { return sumUpTo(level+1) > limit }))
 	spare := limit - sumUpTo(level)
-	shares := make([]int, len(demands))
+	quotas := make([]int, len(demands))
 	for i, demand := range demands {
-		shares[i] = min(demand, level)
+		quotas[i] = min(demand, level)
 		if demand > level && spare > 0 {
-			shares[i]++
+			quotas[i]++
 			spare--
 		}
 	}
-	return shares
+	return quotas
 }

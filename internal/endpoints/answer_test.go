@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestShares(t *testing.T) {
+func TestQuotas(t *testing.T) {
 	for _, tc := range []struct {
 		name          string
 		limit         int
@@ -17,8 +17,8 @@ func TestShares(t *testing.T) {
 		{"the largest lose first", 9, []int{9, 2, 9}, []int{4, 2, 3}},
 		{"every backend keeps one", 2, []int{3, 0, 3, 3}, []int{1, 0, 1, 1}},
 	} {
-		if got := Shares(tc.demands, tc.limit); !slices.Equal(got, tc.want) {
-			t.Errorf("%s: Shares() = %v, want %v", tc.name, got, tc.want)
+		if got := Quotas(tc.demands, tc.limit); !slices.Equal(got, tc.want) {
+			t.Errorf("%s: Quotas() = %v, want %v", tc.name, got, tc.want)
 		}
 	}
 }

@@ -135,13 +135,13 @@ func (o *outbox) applyLimit(n *tenant, sending map[*topic]endpoints.Answer) {
 	for i, t := range n.topics {
 		demands[i] = t.demand
 	}
-	for i, share := range endpoints.Shares(demands, n.limit) {
+	for i, quota := range endpoints.Quotas(demands, n.limit) {
 		t := n.topics[i]
-		if t.sent == share {
+		if t.sent == quota {
 			continue
 		}
 		if _, ok := sending[t]; ok {
-			t.sent = share
+			t.sent = quota
 		} else {
 			o.markDirty(t)
 		}

@@ -109,9 +109,9 @@ func divideLimit(backends []*backend) (changed []*backend) {
 		demands[i] = b.answer.Len()
 		limit = endpoints.HigherLimit(limit, b.reference.Limit)
 	}
-	for i, share := range endpoints.Shares(demands, limit) {
+	for i, quota := range endpoints.Quotas(demands, limit) {
 		b := backends[i]
-		if want := b.answer.Truncate(share); !want.Equal(b.want) {
+		if want := b.answer.Truncate(quota); !want.Equal(b.want) {
 			b.want = want
 			changed = append(changed, b)
 		}

@@ -89,10 +89,10 @@ func (w *worker) limitDraining() {
 			demands = append(demands, len(list))
 		}
 	}
-	for i, share := range endpoints.Shares(demands, w.config.MaxDraining) {
+	for i, quota := range endpoints.Quotas(demands, w.config.MaxDraining) {
 		slices.SortFunc(lists[i], func(a, b *drainingServer) int { return b.since.Compare(a.since) })
 		for rank, s := range lists[i] {
-			s.excess = rank >= share
+			s.excess = rank >= quota
 			if s.excess {
 				s.nextAttempt = time.Time{}
 			}
