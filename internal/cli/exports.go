@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -111,9 +113,45 @@ func (in *Input) VerifiedFiles(c *Checkpoint, secrets bool) (files []VerifiedFil
 		if a.Family.IsSealed() {
 			a.Checksum = stored.Checksum // for this family the verdict holds a seal instead of a checksum
 		}
-		files = append(files, VerifiedFile{a.Path, a.Checksum, stored.Text, stored.Compressed})
+		files = append(files, unpackFile(VerifiedFile{a.Path, a.Checksum, stored.Text, stored.Compressed})...)
 	}
-	return files, left
+	return files, append(left, in.omittedCertificates(c, files, secrets)...)
+}
+
+// unpackFile returns the files that proxies have in place of a stored file. A pack that cannot be decoded is returned as it is.
+func unpackFile(stored VerifiedFile) (files []VerifiedFile) {
+	if stored.Path == pack.RecordsPath {
+		return nil
+	}
+	if !pack.IsPack(stored.Path) {
+		return []VerifiedFile{stored}
+	}
+	content, decodeErr := checkpoint.DecodeContent(stored.Text, stored.Compressed, checkpoint.NewBudgetWithLimit(pack.MaxBytes))
+	certificates, unpackErr := pack.Certificates(content)
+	if cmp.Or(decodeErr, unpackErr) != nil {
+		return []VerifiedFile{stored}
+	}
+	for _, c := range certificates {
+		files = append(files, VerifiedFile{Path: c.Path, Checksum: checkpoint.FileChecksum(c.Content), Text: string(c.Content)})
+	}
+	return files
+}
+
+// omittedCertificates lists the packed certificates that are not among the files of an export.
+func (in *Input) omittedCertificates(c *Checkpoint, files []VerifiedFile, secrets bool) (left []LeftOut) {
+	records, _ := in.ReadRecords(c.View) // an unverified records file is itself listed as omitted
+	omitted := sets.New(pack.CertificatePaths(records)...)
+	for _, f := range files {
+		omitted.Delete(f.Path)
+	}
+	why := WithoutSecrets
+	if secrets {
+		why = "its pack cannot be read"
+	}
+	for _, name := range sets.List(omitted) {
+		left = append(left, LeftOut{checkpoint.Certificate.String() + " " + name, why})
+	}
+	return left
 }
 
 // ExportPath maps a stored file path to its path inside an export. Stored paths are untrusted, so

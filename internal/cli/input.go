@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -320,6 +321,17 @@ func (in *Input) Raw(id ObjectKey) json.RawMessage {
 func (in *Input) ReadFile(id ObjectKey, budget *checkpoint.Budget) ([]byte, error) {
 	_, stored := inventory.Child(in.objects[id].object)
 	return checkpoint.DecodeContent(stored.Text, stored.Compressed, budget)
+}
+
+// ReadRecords returns the verified records file of a checkpoint, or nil if the checkpoint is not packed.
+func (in *Input) ReadRecords(v *views.RetainedCheckpoint) ([]byte, error) {
+	return inventory.ReadRecords(v, func(object inventory.File, size int64) ([]byte, error) {
+		id := ObjectKey{object.Kind, v.Namespace, object.Name}
+		if in.objects[id] == nil {
+			return nil, errors.New(in.MissingReason(id))
+		}
+		return in.ReadFile(id, checkpoint.NewBudgetWithLimit(size))
+	})
 }
 
 // TimeOf returns the time as of which a namespace is judged. For files, that is the newest timestamp in

@@ -228,6 +228,6 @@ func readCheckpoint(ctx context.Context, store Store, v *views.RetainedCheckpoin
 		files[file.Path] = text
 		byChecksum[file.Checksum] = text
 	}
-	content, err := served.Load(v.Status.Checksum, files, ptr.Deref(v.Status.Certificates, views.Certificates{}).ExpiringFirst)
+	content, err := served.Load(v.Status.Checksum, files, inventory.CertificatesOf(v))
 	return content, byChecksum, err
 }

@@ -36,7 +36,8 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 	}
 
 	// 1. The configuration decides whether the files are needed. The outcomes count only if it names them.
-	files := slices.DeleteFunc(slices.Clone(status.StoredFiles), func(f views.ArtifactStatus) bool { return f.Path == plan.OutcomesPath })
+	all := inventory.UnpackedFiles(r.checkpoint)
+	files := slices.DeleteFunc(slices.Clone(all), func(f views.ArtifactStatus) bool { return f.Path == plan.OutcomesPath })
 	content := &changelog.Content{Checksum: status.Checksum, Shape: shapeOf("", files)}
 	size := status.Configuration.Size
 	if size > maxContentBytes {
@@ -47,7 +48,7 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 		return nil, err
 	}
 	if bytes.Contains(configuration, []byte(plan.OutcomesPath)) {
-		files = status.StoredFiles
+		files = all
 	}
 	content.Shape = shapeOf(string(configuration), files)
 	content.Versions = map[string]string{}
@@ -57,7 +58,7 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 			viewable = append(viewable, f)
 			size += ptr.Deref(f.Size, 0)
 		} else {
-			content.Versions[f.Path] = changelog.Digest([]byte(versionOf(&f)))[:16]
+			content.Versions[f.Path] = changelog.Digest([]byte(inventory.VersionOf(&f)))[:16]
 		}
 	}
 	if content.Shape == r.knownShape || size > maxContentBytes {
@@ -77,7 +78,7 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 		content.Files[f.Path] = text
 	}
 	content.Files[plan.ConfigPath] = configuration
-	content.Certificates = feed.Fingerprints(r.checkpoint)
+	content.Certificates = inventory.Fingerprints(r.checkpoint)
 	content.Routes, err = feed.Routes(ctx, r.checkpoint)
 	return content, err
 }
@@ -96,17 +97,9 @@ func shapeOf(configuration string, files []views.ArtifactStatus) string {
 		clear(settings)
 	}
 	for i := range files {
-		fmt.Fprintf(hash, "%q %q\n", files[i].Path, versionOf(&files[i]))
+		fmt.Fprintf(hash, "%q %q\n", files[i].Path, inventory.VersionOf(&files[i]))
 	}
 	return hex.EncodeToString(hash.Sum(nil))
-}
-
-// versionOf returns a value that changes with a file's content, and reveals no more than the view.
-func versionOf(f *views.ArtifactStatus) string {
-	if f.Checksum == "" && f.Object != nil {
-		return f.Object.Name // the Secret cannot be read, but its name depends on its content
-	}
-	return f.Checksum
 }
 
 // fixedSettings returns the arguments of a server line that an endpoint change does not affect.

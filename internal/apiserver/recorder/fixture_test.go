@@ -259,8 +259,6 @@ func (w *world) want(want ...string) (added []*views.ChangeRecordStatus) {
 
 func (w *world) FailingSince(string) time.Time { return *w.failingSince.Load() }
 
-func (w *world) Fingerprints(*views.RetainedCheckpoint) map[string]string { return nil }
-
 // Content also returns the text of Secrets, so that the tests do not rely on the feed's refusal.
 func (w *world) Content(_ context.Context, _, _, object string, _ int64) ([]byte, error) {
 	text, _ := w.objects.Load(object)

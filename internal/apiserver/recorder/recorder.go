@@ -44,7 +44,6 @@ type Feed interface {
 	// Content fetches the content that an object stores, up to size bytes.
 	Content(ctx context.Context, namespace, kind, object string, size int64) ([]byte, error)
 	Routes(ctx context.Context, v *views.RetainedCheckpoint) ([]routing.Route, error)
-	Fingerprints(v *views.RetainedCheckpoint) map[string]string
 }
 
 // Config configures a Recorder.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -465,6 +466,33 @@ func TestContent_HasAVersionOfEachSecretFile(t *testing.T) {
 		w.state.Checkpoints[0].Status.StoredFiles[2].Checksum = "other users"
 		if after := read(); len(after) != 3 || after["users"] == before["users"] || after["site.pem"] != before["site.pem"] {
 			w.Errorf("the versions changed from %v to %v", before, after)
+		}
+	})
+}
+
+func TestContent_DoesNotDependOnPacking(t *testing.T) {
+	inWorld(t, func(w *world) {
+		read := func() *changelog.Content {
+			content, err := readContent(w.Context(), w, &contentRequest{checkpoint: w.state.Checkpoints[0]}, func() *changelog.Content { return nil })
+			if err != nil {
+				w.Fatal(err)
+			}
+			return content
+		}
+		w.promote("a", 0)
+		s := &w.state.Checkpoints[0].Status
+		site := views.Certificate{Path: "site.pem", Names: []string{"pay.example"}, Fingerprint: "leaf", Checksum: s.StoredFiles[1].Checksum}
+		s.Certificates = &views.Certificates{Count: 1, ExpiringFirst: []views.Certificate{site}}
+		unpacked := read()
+
+		s.StoredFiles[1] = views.ArtifactStatus{Family: checkpoint.SecretFile.String(), Path: pack.BucketPrefix(site.Path) + "0", Checksum: "seal"}
+		s.StoredFiles = append(s.StoredFiles, views.ArtifactStatus{Family: checkpoint.General.String(), Path: pack.RecordsPath})
+		if diff := cmp.Diff(unpacked, read()); diff != "" {
+			w.Errorf("content (-unpacked +packed):\n%s", diff)
+		}
+		s.Certificates.ExpiringFirst[0].Checksum = "another chain"
+		if after := read(); after.Shape == unpacked.Shape || after.Versions[site.Path] == unpacked.Versions[site.Path] {
+			w.Error("the change of a packed certificate was lost")
 		}
 	})
 }

@@ -41,18 +41,17 @@ func (f *Feed) Routes(ctx context.Context, v *views.RetainedCheckpoint) ([]routi
 	if checkpoint.CheckpointName(v.Status.Template.Name, v.Status.Checksum, cfg.Spec.RetainedPlan) != cfg.Name {
 		return nil, inventory.ErrChanged
 	}
+	records, err := inventory.ReadRecords(v, func(object inventory.File, size int64) ([]byte, error) {
+		return f.Content(ctx, v.Namespace, object.Kind, object.Name, size)
+	})
+	if err != nil {
+		return nil, err
+	}
 	decodeMu.Lock()
 	defer decodeMu.Unlock()
-	p, err := checkpoint.DecodePlan(cfg.Spec.RetainedPlan)
+	p, _, err := inventory.UnpackedPlan(cfg, records)
 	if err != nil {
 		return nil, fmt.Errorf("decoding the plan of checkpoint %s: %w", v.Name, err)
 	}
 	return routing.Diff(nil, routing.New(p, nil, nil)).Routes.Added, nil
-}
-
-// Fingerprints returns inventory.Namespace.Fingerprints for a checkpoint. It makes no request.
-func (f *Feed) Fingerprints(v *views.RetainedCheckpoint) map[string]string {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.inventoryFor(v.Namespace).Fingerprints(v)
 }

@@ -7,8 +7,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
 
 func TestObserve_NamesDamagedObjectsAndTheirWriters(t *testing.T) {
@@ -51,4 +54,35 @@ func TestObserve_NamesDamagedObjectsAndTheirWriters(t *testing.T) {
 			check(inventory.Damage{Object: self, Deleted: true})
 		})
 	}
+}
+
+func TestFeed_PackedCheckpointHasRoutesAndCertificates(t *testing.T) {
+	files := clitest.Certificates(t, 80)
+	stored := clitest.Of(t, clitest.Unpacked(t, "a.example", files), clitest.Packed(t, "a.example", files))
+	stored.Template = nil
+	stored.Others = nil
+	withFeed(t, func(c *fakeCluster, _ *fixture, _ *Config) {
+		for _, o := range stored.Stored() {
+			c.putAll([]object{o.(object)})
+		}
+	}, func(p *pipeline) {
+		viewOf := func(cfg *v1alpha1.HAProxyCfg) *views.RetainedCheckpoint {
+			return p.views.Checkpoints.Get(namespace, checkpoint.ViewName(cfg.Name))
+		}
+		for _, cfg := range []*v1alpha1.HAProxyCfg{stored.Predecessor, stored.Newest} {
+			v := viewOf(cfg)
+			if routes, err := p.feed.Routes(p.Context(), v); len(routes) != 1 || err != nil {
+				p.Errorf("Routes() = %v, %v, want one route", routes, err)
+			}
+			if count := len(inventory.Fingerprints(v)); count != len(files) || inventory.StateOf(v) != checkpoint.Verified {
+				p.Errorf("the checkpoint is %s with %d fingerprints", inventory.StateOf(v), count)
+			}
+		}
+		lastPack := stored.Secrets[len(stored.Secrets)-1].DeepCopy()
+		lastPack.Data[v1alpha1.SecretKeyFile][40]++
+		p.put(lastPack)
+		if state := inventory.StateOf(viewOf(stored.Newest)); state != checkpoint.Damaged {
+			p.Errorf("the checkpoint with a modified pack is %s", state)
+		}
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -89,11 +90,15 @@ func outputWithoutSecrets(in *cli.Input, c *cli.Checkpoint) (output *checkpoint.
 	if err != nil {
 		return nil, nil, fmt.Errorf("decoding the configuration of checkpoint %s: %w", cli.DisplayName(c.View), err)
 	}
-	output.Plan, err = checkpoint.DecodePlan(cfg.Spec.RetainedPlan)
+	var packed []plan.File
+	output.Plan, packed, err = unpackedPlan(in, c.View)
 	if err != nil {
 		return nil, nil, fmt.Errorf("decoding the plan of checkpoint %s: %w", cli.DisplayName(c.View), err)
 	}
 	for _, a := range c.Verdict.Artifacts {
+		if pack.IsInternal(a.Path) {
+			continue
+		}
 		content := []byte(a.Object) // the object name changes whenever the content does
 		if a.State != checkpoint.Verified {
 			unread = append(unread, a.Path)
@@ -105,6 +110,11 @@ func outputWithoutSecrets(in *cli.Input, c *cli.Checkpoint) (output *checkpoint.
 		}
 		output.Artifacts = append(output.Artifacts, checkpoint.Artifact{Descriptor: a.Descriptor, Content: content})
 	}
+	for _, f := range packed {
+		unread = append(unread, f.Path)
+		output.Artifacts = append(output.Artifacts, placeholderFor(f))
+	}
+	output.SortArtifacts()
 	return output, unread, nil
 }
 
@@ -151,11 +161,15 @@ func IsSensitive(a *checkpoint.Artifact) bool {
 
 // fetchFile fetches a checkpoint's file from the config subresource of the aggregated API.
 func fetchFile(ctx context.Context, c *cli.Cluster, v *views.RetainedCheckpoint, path string) ([]byte, error) {
-	for _, a := range v.Status.StoredFiles {
+	for _, a := range inventory.UnpackedFiles(v) {
 		if a.Path == path && !checkpoint.IsContentViewable(a.Family) {
 			return nil, sensitiveFileError(path, cli.DisplayName(v), a.Family)
 		}
 	}
+	return fetchViewable(ctx, c, v, path)
+}
+
+func fetchViewable(ctx context.Context, c *cli.Cluster, v *views.RetainedCheckpoint, path string) ([]byte, error) {
 	request := c.Subresource(v.Namespace, cli.CheckpointViews, v.Name, "config")
 	if path != "" && (v.Status.Configuration == nil || path != v.Status.Configuration.Path) {
 		request = request.Param("path", path)
@@ -167,7 +181,7 @@ func fetchFile(ctx context.Context, c *cli.Cluster, v *views.RetainedCheckpoint,
 // fetchOutput fetches a checkpoint's content from the aggregated API. Certificates and CA bundles are
 // not served, so they get a placeholder that is only useful for comparison.
 func fetchOutput(ctx context.Context, c *cli.Cluster, v *views.RetainedCheckpoint) (*checkpoint.Output, error) {
-	text, err := fetchFile(ctx, c, v, "")
+	text, err := fetchViewable(ctx, c, v, "")
 	if err != nil {
 		return nil, err
 	}
@@ -175,12 +189,12 @@ func fetchOutput(ctx context.Context, c *cli.Cluster, v *views.RetainedCheckpoin
 	if v.Status.Configuration != nil {
 		output.ConfigurationPath = v.Status.Configuration.Path
 	}
-	for _, a := range v.Status.StoredFiles {
+	for _, a := range inventory.UnpackedFiles(v) {
 		artifact := checkpoint.Artifact{Descriptor: checkpoint.Descriptor{Family: checkpoint.ParseFamily(a.Family), Name: a.Name, Path: a.Path}}
 		if checkpoint.IsContentViewable(a.Family) {
-			artifact.Content, err = fetchFile(ctx, c, v, a.Path)
-		} else if a.Object != nil {
-			artifact.Content = []byte(a.Object.Name) // the object name changes whenever the content does
+			artifact.Content, err = fetchViewable(ctx, c, v, a.Path)
+		} else {
+			artifact.Content = []byte(inventory.VersionOf(&a))
 		}
 		if err != nil {
 			return nil, err

@@ -43,10 +43,18 @@ func Checkpoints(from, to *content.Restored) string {
 		case !exists:
 			fmt.Fprintf(&out, "%s %s: removed\n", was.Family, path)
 		case !bytes.Equal(was.Content, is.Content):
-			fmt.Fprintf(&out, "%s %s: changed\n", is.Family, path)
+			fmt.Fprintf(&out, "%s %s: %s\n", is.Family, path, describeChange(string(was.Content), string(is.Content)))
 		}
 	}
 	return out.String() + patch.String()
+}
+
+// describeChange describes a part with two different versions.
+func describeChange(before, after string) string {
+	if content.IsInexact(before) || content.IsInexact(after) {
+		return "may have changed (its pack was not read)"
+	}
+	return "changed"
 }
 
 func artifactsOf(r *content.Restored) map[string]checkpoint.Artifact {
@@ -96,7 +104,7 @@ func Plans(from, to *plan.Plan) []Change {
 		case !exists:
 			found = append(found, Change{part, "removed"})
 		case before != after:
-			found = append(found, Change{part, "changed" + rowChanges(from.Maps[part], to.Maps[part])})
+			found = append(found, Change{part, describeChange(before, after) + rowChanges(from.Maps[part], to.Maps[part])})
 		}
 	}
 	return found

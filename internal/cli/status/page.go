@@ -3,7 +3,6 @@ package status
 import (
 	"cmp"
 	_ "embed"
-	"errors"
 	"fmt"
 	"html/template"
 	"io"
@@ -16,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/content"
 	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/cli/ingresses"
@@ -106,8 +106,6 @@ func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
 	return parsed.Execute(out, p)
 }
 
-var errOnlyViews = errors.New("comparing checkpoints requires permission to read the stored objects")
-
 // newPageCheckpoint returns the page data for a checkpoint, including its changes from the next older
 // one.
 func newPageCheckpoint(in *cli.Input, v *views.RetainedCheckpoint, older []*views.RetainedCheckpoint) pageCheckpoint {
@@ -116,15 +114,9 @@ func newPageCheckpoint(in *cli.Input, v *views.RetainedCheckpoint, older []*view
 		return shown
 	}
 	shown.Before = older[0].Status.Checksum
-	was := in.CheckpointIn(v.Namespace, older[0].Status.StoredName)
-	is := in.CheckpointIn(v.Namespace, v.Status.StoredName)
-	if was == nil || is == nil {
-		shown.Unknown = errOnlyViews
-		return shown
-	}
-	from, fromErr := checkpoint.DecodePlan(was.Spec.RetainedPlan)
-	to, err := checkpoint.DecodePlan(is.Spec.RetainedPlan)
-	shown.Unknown = errors.Join(fromErr, err)
+	from, fromErr := content.Plan(in, older[0])
+	to, err := content.Plan(in, v)
+	shown.Unknown = cmp.Or(fromErr, err)
 	if shown.Unknown == nil {
 		shown.Changes = diff.Plans(from, to)
 	}

@@ -31,6 +31,13 @@ const (
 // IsPack reports whether a path belongs to a pack.
 func IsPack(path string) bool { return strings.HasPrefix(path, packPrefix) }
 
+// BucketPrefix returns the beginning of the paths of the packs that may have a certificate.
+func BucketPrefix(certificatePath string) string {
+	return fmt.Sprintf("%s%02d-", packPrefix, bucketOf(certificatePath))
+}
+
+func bucketOf(path string) uint64 { return xxhash.Sum64String(path) % Buckets }
+
 // isPackable reports whether a file goes into a pack. It must have a private key, which keeps readers of the pack's
 // seal from guessing the content. A pack stores only the path, so the rest of the descriptor must follow from that.
 func isPackable(a *checkpoint.Artifact) bool {
@@ -58,7 +65,7 @@ func newArtifact(family checkpoint.Family, file string, content []byte) checkpoi
 func encodePacks(certificates []*checkpoint.Artifact, known map[string]checkpoint.Artifact) []checkpoint.Artifact {
 	var buckets [Buckets][]*checkpoint.Artifact
 	for _, a := range certificates {
-		i := xxhash.Sum64String(a.Path) % Buckets
+		i := bucketOf(a.Path)
 		buckets[i] = append(buckets[i], a)
 	}
 	var packs []checkpoint.Artifact

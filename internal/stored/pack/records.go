@@ -77,6 +77,23 @@ func checkRecordsSize(text []byte) error {
 	return nil
 }
 
+// CertificatePaths returns up to checkpoint.MaxFiles paths of packed certificates from an untrusted records file. It
+// does not decode or validate the other records.
+func CertificatePaths(records []byte) (paths []string) {
+	if checkRecordsSize(records) != nil {
+		return nil
+	}
+	for line := range bytes.Lines(records) {
+		if len(paths) == checkpoint.MaxFiles || !bytes.HasPrefix(line, []byte(`{"certificate":`)) {
+			continue
+		}
+		if r, _, err := plan.ReadJSON[record](line); err == nil && isValidPath(r.Certificate) {
+			paths = append(paths, r.Certificate)
+		}
+	}
+	return paths
+}
+
 // decodeRecords adds the sections, backends and profiles of a records file to o, which must have its configuration. It
 // returns the paths of the packed certificates.
 func decodeRecords(text []byte, o *checkpoint.Output) (certificates []string, err error) {

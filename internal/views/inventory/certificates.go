@@ -8,14 +8,16 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 const (
-	// maxListedCertificates bounds the size of a DeploymentIntent. A checkpoint lists all, as it does its files.
+	// maxListedCertificates bounds the size of a served view.
 	maxListedCertificates = 10
 	// maxCertificateNames bounds the memory that the inventory keeps for each certificate.
 	maxCertificateNames = 5
@@ -27,22 +29,63 @@ const (
 	maxExpiry = 253402300799
 )
 
-// readCertificate returns the public properties of a certificate file, without its path. It returns nil for
-// other files, and if no certificate can be parsed. The result does not refer to the file's content.
-func readCertificate(stored *checkpoint.StoredChild, summary *checkpoint.ChildSummary) *views.Certificate {
-	if stored.Family != checkpoint.Certificate || summary.Sum == nil || summary.Sum.Size > maxCertificateFileBytes {
+// fileCertificates is what one stored file says about certificates. All checkpoints that reference the file share it.
+type fileCertificates struct {
+	// count is the number of certificate files that the file holds or, if it is a records file, lists.
+	count int
+	// parsed has those that could be parsed.
+	parsed []views.Certificate
+}
+
+// readCertificates returns the public properties of the certificates in a stored file. It returns nil for other files,
+// and if the file cannot be decoded. The result does not refer to the file's content.
+func readCertificates(stored *checkpoint.StoredChild, summary *checkpoint.ChildSummary) *fileCertificates {
+	if summary.Sum == nil {
+		return nil
+	}
+	isRecords := stored.Path == pack.RecordsPath
+	isParsable := holdsCertificates(stored.Family, stored.Path) && summary.Sum.Size <= maxCertificateFileBytes
+	if !isRecords && !isParsable {
 		return nil
 	}
 	content, err := checkpoint.DecodeContent(stored.Text, stored.Compressed, nil)
 	if err != nil {
 		return nil
 	}
+	if isRecords {
+		return &fileCertificates{count: len(pack.CertificatePaths(content))}
+	}
+	files := []checkpoint.Artifact{{Descriptor: checkpoint.Descriptor{Path: stored.Path}, Content: content}}
+	if stored.Family != checkpoint.Certificate {
+		files, err = pack.Certificates(content)
+		if err != nil {
+			return nil
+		}
+	}
+	found := &fileCertificates{count: len(files)}
+	for _, file := range files {
+		if c := parseCertificate(file.Path, file.Content); c != nil {
+			found.parsed = append(found.parsed, *c)
+		}
+	}
+	return found
+}
+
+func holdsCertificates(family checkpoint.Family, path string) bool {
+	isPack := family == checkpoint.SecretFile && pack.IsPack(path)
+	return isPack || family == checkpoint.Certificate
+}
+
+// parseCertificate returns nil if a file has no certificate that can be parsed.
+func parseCertificate(path string, content []byte) *views.Certificate {
 	leaf, names, ok := routing.ParseCertificate(content)
 	if !ok {
 		return nil
 	}
 	expiry := min(max(leaf.NotAfter.Unix(), 0), maxExpiry)
-	c := &views.Certificate{NotAfter: metav1.NewTime(time.Unix(expiry, 0).UTC()), Fingerprint: leaf.Fingerprint}
+	c := &views.Certificate{
+		Path: path, NotAfter: metav1.NewTime(time.Unix(expiry, 0).UTC()), Fingerprint: leaf.Fingerprint, Checksum: checkpoint.FileChecksum(content),
+	}
 	for _, name := range names {
 		if len(c.Names) < maxCertificateNames && isPrintableName(name) {
 			c.Names = append(c.Names, name)
@@ -63,24 +106,34 @@ func (n *Namespace) checkpointCertificates(verdict *checkpoint.Verdict) *views.C
 	if verdict.PlanID == "" {
 		return nil
 	}
-	summary := &views.Certificates{}
+	var single, packed, recorded int
+	var lists [][]views.Certificate
 	for i := range verdict.Artifacts {
 		a := &verdict.Artifacts[i]
-		if a.Family != checkpoint.Certificate {
-			continue
+		found := n.verifiedCertificates(a)
+		lists = append(lists, found.parsed)
+		switch {
+		case a.Path == pack.RecordsPath:
+			recorded = found.count
+		case a.Family == checkpoint.Certificate:
+			single++
+		case holdsCertificates(a.Family, a.Path):
+			packed += max(found.count, 1) // an unreadable pack has at least one
 		}
-		summary.Count++
-		key := File{a.Kind, a.Object}
-		if a.State != checkpoint.Verified || !n.IsKnown(key) || n.files[key].child.certificate == nil {
-			summary.Unreadable++
-			continue
-		}
-		c := *n.files[key].child.certificate
-		c.Path = a.Path
-		summary.ExpiringFirst = append(summary.ExpiringFirst, c)
 	}
-	slices.SortFunc(summary.ExpiringFirst, compareExpiry)
-	return summary
+	parsed := slices.Concat(lists...)
+	slices.SortFunc(parsed, compareExpiry)
+	count := single + max(packed, recorded)
+	return &views.Certificates{Count: int32(count), ExpiringFirst: parsed, Unreadable: int32(count - len(parsed))}
+}
+
+// verifiedCertificates returns the zero value unless the file is verified.
+func (n *Namespace) verifiedCertificates(a *checkpoint.ArtifactVerdict) fileCertificates {
+	key := File{a.Kind, a.Object}
+	if a.State != checkpoint.Verified || !n.IsKnown(key) {
+		return fileCertificates{}
+	}
+	return ptr.Deref(n.files[key].child.certificates, fileCertificates{})
 }
 
 // firstCertificates limits a checkpoint's list to maxListedCertificates.
@@ -122,23 +175,21 @@ func fleetCertificates(checkpoints []*views.RetainedCheckpoint, intended string)
 
 // Fingerprints maps the first names of each certificate of a checkpoint to its fingerprint. If certificates share a
 // name, the later ones have their path appended to it.
-func (n *Namespace) Fingerprints(v *views.RetainedCheckpoint) map[string]string {
+func Fingerprints(v *views.RetainedCheckpoint) map[string]string {
 	byName := map[string]string{}
-	for i := range v.Status.StoredFiles {
-		f := &v.Status.StoredFiles[i]
-		if f.Object == nil || !n.IsKnown(File{f.Object.Kind, f.Object.Name}) {
-			continue
-		}
-		child := n.files[File{f.Object.Kind, f.Object.Name}].child
-		if child.certificate == nil || child.Sum.FileChecksum() != f.Checksum {
-			continue
-		}
-		for _, name := range child.certificate.Names {
+	comparePaths := func(a, b views.Certificate) int { return cmp.Compare(a.Path, b.Path) }
+	for _, c := range slices.SortedFunc(slices.Values(CertificatesOf(v)), comparePaths) {
+		for _, name := range c.Names {
 			if byName[name] != "" {
-				name += " (" + f.Path + ")"
+				name += " (" + c.Path + ")"
 			}
-			byName[name] = child.certificate.Fingerprint
+			byName[name] = c.Fingerprint
 		}
 	}
 	return byName
+}
+
+// CertificatesOf returns the certificates that a view lists. The caller must not modify them.
+func CertificatesOf(v *views.RetainedCheckpoint) []views.Certificate {
+	return ptr.Deref(v.Status.Certificates, views.Certificates{}).ExpiringFirst
 }

@@ -21,7 +21,11 @@ import (
 
 func certificateIn(family checkpoint.Family, content []byte) *views.Certificate {
 	stored := &checkpoint.StoredChild{Family: family, Text: string(content)}
-	return readCertificate(stored, checkpoint.SummarizeChild(stored))
+	found := readCertificates(stored, checkpoint.SummarizeChild(stored))
+	if found == nil || len(found.parsed) == 0 {
+		return nil
+	}
+	return &found.parsed[0]
 }
 
 func TestReadCertificate_KeepsBoundedPublicFacts(t *testing.T) {
@@ -32,6 +36,7 @@ func TestReadCertificate_KeepsBoundedPublicFacts(t *testing.T) {
 	block, _ := pem.Decode(certificate)
 	want := &views.Certificate{
 		Names: []string{"b", "a", "c", "d", "e"}, OmittedNames: 3, NotAfter: metav1.NewTime(created), Fingerprint: fmt.Sprintf("%x", sha256.Sum256(block.Bytes)),
+		Checksum: checkpoint.FileChecksum(slices.Concat(key, certificate)),
 	}
 	if diff := cmp.Diff(want, certificateIn(checkpoint.Certificate, slices.Concat(key, certificate))); diff != "" {
 		t.Errorf("certificate (-want +got):\n%s", diff)
@@ -59,7 +64,12 @@ func TestCheckpointCertificates_ListsThoseThatExpireFirst(t *testing.T) {
 	n := New("edge", nil)
 	verdict := &checkpoint.Verdict{PlanID: planID}
 	add := func(name string, family checkpoint.Family, state checkpoint.State, c *views.Certificate) {
-		n.ensureFile(File{checkpoint.KindSecret, name}).child = &storedFile{certificate: c}
+		found := &fileCertificates{count: 1}
+		if c != nil {
+			c.Path = name
+			found.parsed = []views.Certificate{*c}
+		}
+		n.ensureFile(File{checkpoint.KindSecret, name}).child = &storedFile{certificates: found}
 		verdict.Artifacts = append(verdict.Artifacts, checkpoint.ArtifactVerdict{
 			Descriptor: checkpoint.Descriptor{Family: family, Path: name}, Kind: checkpoint.KindSecret, Object: name, State: state,
 		})

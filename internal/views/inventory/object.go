@@ -22,7 +22,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/intern"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // Built-in kinds from which views are computed. Package v1alpha1 defines the other stored kinds.
@@ -135,8 +134,8 @@ type storedFile struct {
 	size int
 	// retained is true if the object has the label of files that checkpoints share.
 	retained bool
-	// certificate is nil unless the file is a certificate that can be parsed.
-	certificate *views.Certificate
+	// certificates is nil unless the file is a certificate, a pack or the records of a packed output.
+	certificates *fileCertificates
 }
 
 // Read runs the checks that need only this object, and returns its metadata and digests. Templates
@@ -184,7 +183,7 @@ func ReadUpdate(obj any, previous Previous) (*Object, error) {
 		Kind: stored.Kind, Namespace: meta.Namespace, Name: meta.Name,
 		fact: &storedFile{
 			ChildSummary: *summary, modified: convert.ModifiedAt(meta, false), published: checkpoint.SummarizePublishedChild(stored, summary),
-			size: storedSize(obj, meta, stored), retained: stored.RetainedFor != "", certificate: readCertificate(stored, summary),
+			size: storedSize(obj, meta, stored), retained: stored.RetainedFor != "", certificates: readCertificates(stored, summary),
 			writers: writersOf(meta),
 		},
 	}, nil

@@ -48,6 +48,8 @@ func equalCertificates(a, b *views.Certificates) bool {
 }
 
 func equalCertificate(a, b views.Certificate) bool {
-	return a.Path == b.Path && a.Fingerprint == b.Fingerprint && a.NotAfter.Equal(&b.NotAfter) &&
-		a.OmittedNames == b.OmittedNames && slices.Equal(a.Names, b.Names)
+	sameFile := a.Path == b.Path && a.Checksum == b.Checksum
+	sameNames := a.OmittedNames == b.OmittedNames && slices.Equal(a.Names, b.Names)
+	sameLeaf := a.Fingerprint == b.Fingerprint && a.NotAfter.Equal(&b.NotAfter)
+	return sameFile && sameNames && sameLeaf
 }

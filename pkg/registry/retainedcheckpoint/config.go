@@ -20,6 +20,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/registry"
@@ -92,6 +93,9 @@ func (s *ConfigStorage) Get(ctx context.Context, name string, options runtime.Ob
 	path := options.(*views.RetainedCheckpointConfigOptions).Path
 	if i := slices.IndexFunc(view.Status.StoredFiles, func(a views.ArtifactStatus) bool { return a.Path == path }); i >= 0 && path != "" {
 		return s.file(view, &view.Status.StoredFiles[i])
+	}
+	if slices.ContainsFunc(inventory.CertificatesOf(view), func(c views.Certificate) bool { return c.Path == path }) {
+		return s.file(view, &views.ArtifactStatus{Family: checkpoint.Certificate.String(), Path: path})
 	}
 	isPathOnDisk := view.Status.Configuration != nil && path == view.Status.Configuration.Path
 	if path == "" || path == plan.ConfigPath || isPathOnDisk {

@@ -131,12 +131,16 @@ func Artifact(family checkpoint.Family, path, content string) checkpoint.Artifac
 // New stores two outputs in the same way as the controller's publisher.
 func New(t testing.TB, extra ...checkpoint.Artifact) *Fixture {
 	t.Helper()
+	return Of(t, output(t, "old.example app\n"), output(t, "shop.example app\n", extra...))
+}
+
+// Of is like New, for the given stored forms.
+func Of(t testing.TB, older, newer *checkpoint.Output) *Fixture {
+	t.Helper()
 	e := &Fixture{}
 	e.Template = &v1alpha1.HAProxyTemplateConfig{ObjectMeta: e.Meta(TemplateName, TemplateUID)}
 	e.Template.Spec.PodSelector.MatchLabels = map[string]string{"app": "proxy"}
 	e.Template.Spec.HAProxyConfig.Template = "global\n"
-	older := output(t, "old.example app\n")
-	newer := output(t, "shop.example app\n", extra...)
 	e.Predecessor = e.store(t, older, "10000000-0000-4000-8000-00000000000a")
 	e.Newest = e.store(t, newer, "10000000-0000-4000-8000-00000000000b")
 
@@ -226,6 +230,7 @@ func (e *Fixture) storeChild(a *checkpoint.Artifact, refs *v1alpha1.AuxiliaryFil
 	list := map[checkpoint.Family]*[]v1alpha1.FileReference{
 		checkpoint.Map: &refs.MapFiles, checkpoint.General: &refs.GeneralFiles, checkpoint.GeneralCA: &refs.GeneralFiles,
 		checkpoint.Certificate: &refs.SSLCertificates, checkpoint.CA: &refs.SSLCaFiles, checkpoint.CRTList: &refs.CRTListFiles,
+		checkpoint.SecretFile: &refs.SecretFiles,
 	}[a.Family]
 	*list = append(*list, ref)
 	for _, there := range e.Stored() {
@@ -263,15 +268,19 @@ func SecretOf(m metav1.ObjectMeta, a *checkpoint.Artifact, text, sum string, com
 		role = v1alpha1.SecretTypeCA
 		key = v1alpha1.SecretKeyCA
 	}
+	data := map[string][]byte{v1alpha1.SecretKeyPath: []byte(a.Path)}
+	if a.Family == checkpoint.SecretFile {
+		role = v1alpha1.SecretTypeFile
+		key = v1alpha1.SecretKeyFile
+		data[v1alpha1.SecretKeyChecksum] = []byte(sum)
+	}
+	data[key] = []byte(text)
 	m.Labels = map[string]string{v1alpha1.LabelType: role, v1alpha1.LabelRetainedFor: TemplateUID}
 	m.Annotations = map[string]string{
-		v1alpha1.AnnotationAuxiliaryPath: a.Path, v1alpha1.AnnotationChecksum: sum,
+		v1alpha1.AnnotationAuxiliaryPath: a.Path, v1alpha1.AnnotationChecksum: a.IdentityChecksum(sum),
 		v1alpha1.AnnotationCompressed: fmt.Sprint(compressed),
 	}
-	return &corev1.Secret{
-		ObjectMeta: m, Type: corev1.SecretTypeOpaque,
-		Data: map[string][]byte{key: []byte(text), v1alpha1.SecretKeyPath: []byte(a.Path)},
-	}
+	return &corev1.Secret{ObjectMeta: m, Type: corev1.SecretTypeOpaque, Data: data}
 }
 
 // Stored returns all objects with apiVersion and kind set.

@@ -8,7 +8,7 @@ import (
 type Certificates struct {
 	// count is the number of certificate files: those listed, those omitted and those unreadable.
 	Count int32 `json:"count"`
-	// expiringFirst lists the certificates by expiry, including expired ones. An intent lists up to 10.
+	// expiringFirst lists the certificates by expiry, including expired ones. It has up to 10 entries, except in a checkpoint's files subresource.
 	// +optional
 	// +listType=atomic
 	ExpiringFirst []Certificate `json:"expiringFirst,omitempty"`
@@ -23,7 +23,7 @@ type Certificates struct {
 
 // Certificate describes the first certificate of a file, and not the rest of its chain.
 type Certificate struct {
-	// path is the path of the file, as in the checkpoint's storedFiles.
+	// path is the path of the file on the proxies.
 	Path string `json:"path"`
 	// names lists up to 5 of the certificate's DNS names, or its common name if it has none.
 	// +optional
@@ -37,4 +37,7 @@ type Certificate struct {
 	NotAfter metav1.Time `json:"notAfter"`
 	// fingerprint is the SHA-256 digest of the DER-encoded certificate, as 64 hex digits.
 	Fingerprint string `json:"fingerprint"`
+	// checksum is the SHA-256 digest of the whole file, so it also changes with the rest of the chain.
+	// +optional
+	Checksum string `json:"checksum,omitempty"`
 }

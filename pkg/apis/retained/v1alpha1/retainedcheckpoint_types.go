@@ -125,10 +125,16 @@ type RetainedCheckpointStatus struct {
 	// "conditions" and "state".
 
 	// storedFiles are the auxiliary files, such as maps and certificates, in the order in which the
-	// checkpoint lists them.
+	// checkpoint lists them. A long list is cut, and the files subresource has all entries.
 	// +optional
 	// +listType=atomic
 	StoredFiles []ArtifactStatus `json:"storedFiles,omitempty"`
+	// storedFilesOmitted is the number of files that storedFiles does not list.
+	// +optional
+	StoredFilesOmitted int32 `json:"storedFilesOmitted,omitempty"`
+	// storedFilesOmittedUnverified is how many of those are Damaged or Unknown.
+	// +optional
+	StoredFilesOmittedUnverified int32 `json:"storedFilesOmittedUnverified,omitempty"`
 	// receipt is the stored proof that a pod's HAProxy worker ran the output. The pod may no
 	// longer exist.
 	// +optional

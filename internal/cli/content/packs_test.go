@@ -1,0 +1,166 @@
+package content_test
+
+import (
+	"crypto/tls"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/content"
+	"github.com/holdfast-project/holdfast/internal/cli/diff"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/clitest"
+)
+
+// certificateCount exceeds the number of buckets, so some packs have several certificates.
+const certificateCount = 80
+
+// renewal returns two packed checkpoints that differ in one route and in ssl/site-0.pem.
+func renewal(t *testing.T) *clitest.Fixture {
+	before := clitest.Certificates(t, certificateCount)
+	after := append(clitest.Certificates(t, 1), before[1:]...)
+	return clitest.Of(t, clitest.Packed(t, "old.example", before), clitest.Packed(t, "shop.example", after))
+}
+
+func contentsAs(t *testing.T, s *clitest.Server, denied []string) *cli.Report {
+	t.Helper()
+	report, err := clitest.ClusterAs(t, s, clitest.Namespace, denied, nil).Contents(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return report
+}
+
+func find(t *testing.T, report *cli.Report, cfg *v1alpha1.HAProxyCfg) *cli.Checkpoint {
+	t.Helper()
+	c, err := report.Find(cfg.Name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func planChanges(t *testing.T, e *clitest.Fixture, report *cli.Report) []diff.Change {
+	t.Helper()
+	from, fromErr := content.Plan(report.Input, find(t, report, e.Predecessor).View)
+	to, err := content.Plan(report.Input, find(t, report, e.Newest).View)
+	if fromErr != nil || err != nil {
+		t.Fatal(fromErr, err)
+	}
+	return diff.Plans(from, to)
+}
+
+func TestPacks_PackingIsNoChange(t *testing.T) {
+	files := clitest.Certificates(t, certificateCount)
+	e := clitest.Of(t, clitest.Unpacked(t, "shop.example", files), clitest.Packed(t, "shop.example", files))
+	for _, denied := range [][]string{nil, clitest.DeniedToViewer} {
+		report := contentsAs(t, e.WithAPI(t), denied)
+		if patch := diff.Checkpoints(restored(t, report, e.Predecessor.Name), restored(t, report, e.Newest.Name)); patch != "" {
+			t.Errorf("without %v, the diff is:\n%s", denied, patch)
+		}
+	}
+	report := e.Report(t)
+	clitest.WantHealthy(t, report)
+	if changes := planChanges(t, e, report); changes != nil {
+		t.Errorf("the plans differ: %v", changes)
+	}
+	describe := func(c *cli.Checkpoint) map[string]any {
+		exported, _ := report.Input.VerifiedFiles(c, true)
+		checksums := map[string]string{}
+		for _, f := range exported {
+			checksums[f.Path] = f.Checksum
+		}
+		return map[string]any{"certificates": c.View.Status.Certificates, "files": inventory.UnpackedFiles(c.View), "export": checksums}
+	}
+	ignoreStorage := cmpopts.IgnoreFields(views.ArtifactStatus{}, "Size", "Object", "Shared", "Reason", "Message")
+	if patch := cmp.Diff(describe(find(t, report, e.Predecessor)), describe(find(t, report, e.Newest)), ignoreStorage); patch != "" {
+		t.Errorf("checkpoint (-unpacked +packed):\n%s", patch)
+	}
+}
+
+func TestPacks_DiffNamesTheRenewedCertificate(t *testing.T) {
+	e := renewal(t)
+	for name, tc := range map[string]struct {
+		denied  []string
+		apiCode int
+		want    []string
+	}{
+		"administrator":       {nil, 0, []string{"ssl/site-0.pem: changed", "route shop.example"}},
+		"viewer":              {clitest.DeniedToViewer, 0, []string{"ssl/site-0.pem: changed"}},
+		"auditor without API": {clitest.DeniedToAuditor, http.StatusNotFound, []string{"ssl/site-0.pem: may have changed", "route shop.example"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := e.WithAPI(t)
+			s.APICode = tc.apiCode
+			report := contentsAs(t, s, tc.denied)
+			patch := diff.Checkpoints(restored(t, report, e.Predecessor.Name), restored(t, report, e.Newest.Name))
+			clitest.WantText(t, patch, tc.want...)
+			for _, unwanted := range []string{"holdfast", "site-1.pem", clitest.KeyBytes} {
+				if strings.Contains(patch, unwanted) {
+					t.Errorf("the diff contains %q:\n%s", unwanted, patch)
+				}
+			}
+			if _, err := content.File(t.Context(), report, e.Newest.Name, "ssl/site-79.pem"); err == nil || !strings.Contains(err.Error(), "never served") {
+				t.Errorf("File() for a packed certificate: error = %v", err)
+			}
+		})
+	}
+	want := []diff.Change{
+		{Part: "backend app", How: "changed"}, {Part: "maps/hosts.map", How: "changed, rows added: 1, removed: 1"}, {Part: "ssl/site-0.pem", How: "changed"},
+	}
+	if patch := cmp.Diff(want, planChanges(t, e, e.Report(t))); patch != "" {
+		t.Errorf("changes (-want +got):\n%s", patch)
+	}
+}
+
+func TestPacks_UnreadCertificatesAreCountedAndGetStandIns(t *testing.T) {
+	e := renewal(t)
+	report := contentsAs(t, e.WithoutAPI(t), clitest.DeniedToAuditor)
+	view := find(t, report, e.Newest).View
+	if patch := cmp.Diff(&views.Certificates{Count: certificateCount, Unreadable: certificateCount}, view.Status.Certificates); patch != "" {
+		t.Errorf("certificates (-want +got):\n%s", patch)
+	}
+	if !slices.ContainsFunc(inventory.UnpackedFiles(view), func(f views.ArtifactStatus) bool { return pack.IsPack(f.Path) }) {
+		t.Error("unread packs are not listed, so a renewal would go unnoticed")
+	}
+	r := restored(t, report, e.Newest.Name)
+	if _, err := r.SubstituteCertificates(); err != nil {
+		t.Fatal(err)
+	}
+	valid := 0
+	for _, a := range r.Output.Artifacts {
+		if _, err := tls.X509KeyPair(a.Content, a.Content); err == nil {
+			valid++
+		}
+	}
+	if valid != certificateCount {
+		t.Errorf("%d valid stand-ins, want %d", valid, certificateCount)
+	}
+}
+
+func TestPacks_DamageIsFoundAndRevealsNoKey(t *testing.T) {
+	e := renewal(t)
+	i := slices.IndexFunc(e.Secrets, func(s *corev1.Secret) bool { return s.Name == e.Newest.Status.AuxiliaryFiles.SecretFiles[0].Name })
+	e.Secrets[i].Data[v1alpha1.SecretKeyFile][40]++
+	report := e.Report(t)
+	c := find(t, report, e.Newest)
+	if got := c.View.Status.Certificates; c.Verdict.State != checkpoint.Damaged || got.Count != certificateCount || got.Unreadable == 0 {
+		t.Errorf("state %s with %d certificates, of which %d are unreadable", c.Verdict.State, got.Count, got.Unreadable)
+	}
+	files, left := report.Input.VerifiedFiles(c, false)
+	text := string(clitest.MarshalJSON(t, []any{c.View, files, left}))
+	clitest.WantText(t, text, "Certificate ssl/site-0.pem")
+	if strings.Contains(text, clitest.KeyBytes) {
+		t.Error("the view or the export contains a key")
+	}
+}

@@ -1,0 +1,78 @@
+package content
+
+import (
+	"errors"
+	"path"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// inexactPrefix starts the version of a packed certificate that was not read.
+const inexactPrefix = "packs:"
+
+// IsInexact reports whether the digest or placeholder of a certificate identifies only its packs. It then also changes
+// with the other certificates in them.
+func IsInexact(version string) bool { return strings.HasPrefix(version, inexactPrefix) }
+
+var errOnlyViews = errors.New("comparing checkpoints requires permission to read the stored objects")
+
+// Plan returns the plan of a checkpoint with all its backends and files, without reading Secrets. The digests of its
+// certificates are only useful for comparison with another result of Plan.
+func Plan(in *cli.Input, v *views.RetainedCheckpoint) (*plan.Plan, error) {
+	p, _, err := unpackedPlan(in, v)
+	return p, err
+}
+
+// unpackedPlan is like Plan, and also returns the entries of the packed certificates.
+func unpackedPlan(in *cli.Input, v *views.RetainedCheckpoint) (p *plan.Plan, packed []plan.File, err error) {
+	cfg := in.CheckpointIn(v.Namespace, v.Status.StoredName)
+	if cfg == nil {
+		return nil, nil, errOnlyViews
+	}
+	records, err := in.ReadRecords(v)
+	if err != nil {
+		return nil, nil, err
+	}
+	p, certificates, err := inventory.UnpackedPlan(cfg, records)
+	if err != nil {
+		return nil, nil, err
+	}
+	stored := len(p.Files)
+	for _, name := range certificates {
+		p.Files = append(p.Files, plan.File{Path: name, Kind: plan.FileCert, Digest: inexactVersion(v, name)})
+	}
+	checksums := map[string]string{}
+	for _, c := range inventory.CertificatesOf(v) {
+		checksums[c.Path] = c.Checksum
+	}
+	for i := range p.Files {
+		if checksum := checksums[p.Files[i].Path]; checksum != "" {
+			p.Files[i].Digest = checksum
+		}
+	}
+	return p, p.Files[stored:], nil
+}
+
+// inexactVersion returns a value that changes whenever a pack of a certificate's bucket does.
+func inexactVersion(v *views.RetainedCheckpoint, certificate string) string {
+	bucket := pack.BucketPrefix(certificate)
+	var objects []string
+	for i := range v.Status.StoredFiles {
+		if f := &v.Status.StoredFiles[i]; f.Object != nil && strings.HasPrefix(f.Path, bucket) {
+			objects = append(objects, f.Object.Name)
+		}
+	}
+	return inexactPrefix + plan.LinesDigest(objects)
+}
+
+// placeholderFor returns a packed certificate that has its digest in place of its content.
+func placeholderFor(f plan.File) checkpoint.Artifact {
+	d := checkpoint.Descriptor{Family: checkpoint.Certificate, Name: path.Base(f.Path), Path: f.Path, RuntimePath: f.Path}
+	return checkpoint.Artifact{Descriptor: d, Content: []byte(f.Digest)}
+}

@@ -1,0 +1,103 @@
+package inventory
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// RecordsFile returns the records file of a complete view, or nil if the checkpoint is not packed.
+func RecordsFile(v *views.RetainedCheckpoint) *views.ArtifactStatus {
+	i := slices.IndexFunc(v.Status.StoredFiles, func(f views.ArtifactStatus) bool { return f.Path == pack.RecordsPath })
+	if i < 0 {
+		return nil
+	}
+	return &v.Status.StoredFiles[i]
+}
+
+// UnpackedFiles returns the files of a complete view as pods have them, in canonical order. A packed certificate has no
+// object or size. If a certificate is unreadable, the packs are listed too, so that a comparison misses no change. The
+// caller must not modify the result.
+func UnpackedFiles(v *views.RetainedCheckpoint) []views.ArtifactStatus {
+	if RecordsFile(v) == nil {
+		return v.Status.StoredFiles
+	}
+	allReadable := v.Status.Certificates != nil && v.Status.Certificates.Unreadable == 0
+	files := make([]views.ArtifactStatus, 0, len(v.Status.StoredFiles)+len(CertificatesOf(v)))
+	stored := sets.New[string]()
+	for _, f := range v.Status.StoredFiles {
+		stored.Insert(f.Path)
+		isUnpacked := allReadable && pack.IsPack(f.Path)
+		if !isUnpacked && f.Path != pack.RecordsPath {
+			files = append(files, f)
+		}
+	}
+	for _, c := range CertificatesOf(v) {
+		if !stored.Has(c.Path) {
+			files = append(files, views.ArtifactStatus{
+				Family: checkpoint.Certificate.String(), Name: path.Base(c.Path), Path: c.Path, Checksum: c.Checksum, Verdict: string(checkpoint.Verified),
+			})
+		}
+	}
+	slices.SortFunc(files, func(a, b views.ArtifactStatus) int {
+		byFamily := cmp.Compare(checkpoint.ParseFamily(a.Family), checkpoint.ParseFamily(b.Family))
+		return cmp.Or(byFamily, cmp.Compare(a.Name, b.Name), cmp.Compare(a.Path, b.Path))
+	})
+	return files
+}
+
+// VersionOf returns a value that changes with a file's content, and reveals no more than the view.
+func VersionOf(f *views.ArtifactStatus) string {
+	if f.Checksum == "" && f.Object != nil {
+		return f.Object.Name // the Secret cannot be read, but its name depends on its content
+	}
+	return f.Checksum
+}
+
+// ReadRecords returns the verified records file of a complete view, or nil if the checkpoint is not packed. It calls
+// read at most once, with the file's size in bytes.
+func ReadRecords(v *views.RetainedCheckpoint, read func(object File, size int64) ([]byte, error)) ([]byte, error) {
+	f := RecordsFile(v)
+	if f == nil {
+		return nil, nil
+	}
+	if f.Verdict != string(checkpoint.Verified) || f.Object == nil || f.Size == nil {
+		return nil, fmt.Errorf("file %s is not verified: %s", f.Path, f.Reason)
+	}
+	records, err := read(File{f.Object.Kind, f.Object.Name}, *f.Size)
+	if err == nil && checkpoint.FileChecksum(records) != f.Checksum {
+		err = ErrChanged
+	}
+	if err != nil {
+		return nil, fmt.Errorf("reading file %s: %w", f.Path, err)
+	}
+	return records, nil
+}
+
+// UnpackedPlan returns the plan of a checkpoint with its backends. records is the result of ReadRecords. The plan lacks
+// the packed certificates, whose paths are returned instead.
+func UnpackedPlan(cfg *v1alpha1.HAProxyCfg, records []byte) (p *plan.Plan, certificates []string, err error) {
+	p, err = checkpoint.DecodePlan(cfg.Spec.RetainedPlan)
+	if err != nil || records == nil {
+		return p, nil, err
+	}
+	configuration, err := checkpoint.DecodeContent(cfg.Spec.Content, cfg.Spec.Compressed, nil)
+	if err != nil {
+		return nil, nil, fmt.Errorf("decoding the configuration: %w", err)
+	}
+	file := checkpoint.Artifact{Descriptor: checkpoint.Descriptor{Path: pack.RecordsPath}, Content: records}
+	output, certificates, err := pack.UnpackRecords(&checkpoint.Output{Configuration: configuration, Plan: p, Artifacts: []checkpoint.Artifact{file}})
+	if err != nil {
+		return nil, nil, err
+	}
+	return output.Plan, certificates, nil
+}
