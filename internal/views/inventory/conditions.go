@@ -74,13 +74,13 @@ func keepTransitionTimes(conditions, before []metav1.Condition, now time.Time) {
 		c := &conditions[i]
 		previous := FindCondition(before, c.Type)
 		at := c.LastTransitionTime.Time
-		switch {
-		case previous.Type == "":
-		case previous.Status == c.Status:
+		existed := previous.Type != ""
+		// When a verification ends, the stored objects have not changed. They have only been read.
+		wasVerifying := previous.Reason == string(checkpoint.ReasonVerifying)
+		lacksTimestamp := !now.IsZero() && now.Sub(at).Abs() > maxWatchDelay
+		if existed && previous.Status == c.Status {
 			at = previous.LastTransitionTime.Time
-		case previous.Reason == string(checkpoint.ReasonVerifying):
-			// The stored objects have not changed. They have only been read.
-		case !now.IsZero() && now.Sub(at).Abs() > maxWatchDelay:
+		} else if existed && !wasVerifying && lacksTimestamp {
 			at = now
 		}
 		c.LastTransitionTime = transitionTime(latest(at, previous.LastTransitionTime.Time))

@@ -38,11 +38,12 @@ func (n *Namespace) proxiesOf(in *leadership, output *Output) *proxies {
 	report := in.freshReport()
 	var pods []fleetstatus.Pod
 	for _, stored := range n.pods {
-		switch {
-		case !in.Template.selects(stored):
-		case in.controller() == views.ControllerHAPTIC:
+		if !in.Template.selects(stored) {
+			continue
+		}
+		if in.controller() == views.ControllerHAPTIC {
 			pods = append(pods, withHAPTICProgress(stored.Pod, output, &in.Intent.Intent))
-		default:
+		} else {
 			pods = append(pods, withReportedProgress(stored.Pod, report))
 		}
 	}
@@ -208,18 +209,23 @@ func (in *leadership) startObstacle() (_ fleetstatus.Verdict, found bool) {
 	return fleetstatus.Verdict{}, false
 }
 
+// leaderName returns the identity of the leader, or "" if no controller leads.
+func (in *leadership) leaderName() string {
+	if in.leaderless() {
+		return ""
+	}
+	if in.Template.Standalone {
+		return in.Intent.Intent.Holder
+	}
+	return in.Leases.Election.Holder
+}
+
 // describeFleet fills in the facts about the controller and the proxies.
 func (in *leadership) describeFleet(status *views.DeploymentIntentStatus) {
 	status.Controller = in.controller()
 	status.Proxies = in.Proxies.view()
 	status.Override = in.Template.Override
-	switch {
-	case in.leaderless():
-	case in.Template.Standalone:
-		status.Leader = in.Intent.Intent.Holder
-	default:
-		status.Leader = in.Leases.Election.Holder
-	}
+	status.Leader = in.leaderName()
 	report := in.Leases.Report
 	if report == nil || status.Controller == views.ControllerHAPTIC {
 		status.ObservedGeneration = in.Template.validated().ObservedGeneration
@@ -257,7 +263,8 @@ func (in *leadership) startFrom(recoverable fleetstatus.Verdict) fleetstatus.Sou
 	preventsEveryStart := slices.Contains([]checkpoint.Reason{
 		fleetstatus.ReasonLoadFailed, fleetstatus.ReasonPodsCannotStart, fleetstatus.ReasonEndpointsUnavailable,
 	}, recoverable.Reason)
-	if in.leaderless() || preventsEveryStart || source == fleetstatus.SourceCheckpoint && !recoverable.IsTrue() {
+	lacksCheckpoint := source == fleetstatus.SourceCheckpoint && !recoverable.IsTrue()
+	if in.leaderless() || preventsEveryStart || lacksCheckpoint {
 		return ""
 	}
 	return source

@@ -60,7 +60,8 @@ type recoveryEvent struct {
 // readEvent returns nil for an event that is not about a recovery.
 func readEvent(e *corev1.Event) *recoveryEvent {
 	about := &e.InvolvedObject
-	if about.Kind != v1alpha1.KindTemplateConfig || e.Reason != selection.EventActive && e.Reason != selection.EventUnavailable {
+	isAboutRecovery := e.Reason == selection.EventActive || e.Reason == selection.EventUnavailable
+	if about.Kind != v1alpha1.KindTemplateConfig || !isAboutRecovery {
 		return nil
 	}
 	// The two Event APIs use different fields.
@@ -75,7 +76,8 @@ func readEvent(e *corev1.Event) *recoveryEvent {
 // rendering works again, so an event is current until a newer checkpoint is promoted. output may be nil.
 func (n *Namespace) currentRecoveryEvent(t *Template, output *Output) (newest *recoveryEvent) {
 	for _, e := range n.events {
-		if e.template != t.Name || e.templateUID != "" && e.templateUID != t.UID {
+		hasOtherUID := e.templateUID != "" && e.templateUID != t.UID
+		if e.template != t.Name || hasOtherUID {
 			continue
 		}
 		if newest == nil || cmp.Or(e.lastSeen.Compare(newest.lastSeen), cmp.Compare(e.reason, newest.reason)) > 0 {
@@ -92,6 +94,9 @@ func (n *Namespace) currentRecoveryEvent(t *Template, output *Output) (newest *r
 
 // withHAPTICProgress adds what the pod's entry in the ordinary HAProxyCfg says. output may be nil.
 func withHAPTICProgress(pod fleetstatus.Pod, output *Output, intent *fencing.Intent) fleetstatus.Pod {
+	if !pod.Ready {
+		return pod
+	}
 	var entry checkpoint.PodEntry
 	if output != nil {
 		if i := slices.IndexFunc(output.Pods, func(e checkpoint.PodEntry) bool { return e.PodUID == pod.UID }); i >= 0 {
@@ -99,7 +104,6 @@ func withHAPTICProgress(pod fleetstatus.Pod, output *Output, intent *fencing.Int
 		}
 	}
 	switch {
-	case !pod.Ready:
 	case entry.LastError != "":
 		pod.State = fleetstatus.PodOverdue
 		pod.Error = "an apply failed, see status.deployedToPods of the HAProxyCfg"

@@ -127,11 +127,19 @@ func (in *intentInput) intendedCheckpoint() *views.RetainedCheckpoint {
 		if !in.Intent.Intent.Matches(v.Status.PlanID, v.Status.Checksum) {
 			continue
 		}
-		if best == nil || recoveryRank(v) > recoveryRank(best) || recoveryRank(v) == recoveryRank(best) && v.Status.StoredName < best.Status.StoredName {
+		if best == nil || isPreferred(v, best) {
 			best = v
 		}
 	}
 	return best
+}
+
+// isPreferred reports whether a ranks above b. The stored name breaks ties.
+func isPreferred(a, b *views.RetainedCheckpoint) bool {
+	if recoveryRank(a) != recoveryRank(b) {
+		return recoveryRank(a) > recoveryRank(b)
+	}
+	return a.Status.StoredName < b.Status.StoredName
 }
 
 // recoveryRank orders checkpoints by how likely recovery is to use them. A checkpoint that is still

@@ -142,7 +142,8 @@ func (in *leadership) leaderHasClaimed() bool {
 	intent := &in.Intent.Intent
 	leads := l.Holder != "" && !in.lastLedByRecovery() && in.Leases.Expired.IsZero() && l.EpochErr == nil
 	sameTerm := l.Epoch == intent.Epoch && (intent.Holder == "" || intent.Holder == l.Holder)
-	return in.Intent.Source != fencing.SourceNone && (in.Template.Standalone || leads && sameTerm)
+	claimedByElected := leads && sameTerm
+	return in.Intent.Source != fencing.SourceNone && (in.Template.Standalone || claimedByElected)
 }
 
 // termRefusal reports whether no controller can start a term, and the reason from the template's
@@ -176,7 +177,9 @@ func (in *leadership) leaderless() bool {
 		return true
 	}
 	_, refused := in.termRefusal()
-	return refused || in.lastLedByRecovery() || !in.Leases.Expired.IsZero() || !in.Template.Standalone && in.Leases.Election.Holder == ""
+	released := !in.Template.Standalone && in.Leases.Election.Holder == ""
+	vacant := released || !in.Leases.Expired.IsZero()
+	return refused || vacant || in.lastLedByRecovery()
 }
 
 // lastLedByRecovery reports whether the recovery controller holds the leader-election Lease, or was the last to release it.
@@ -188,7 +191,10 @@ func (in *leadership) lastLedByRecovery() bool {
 // nil otherwise. A success only applies to the checkpoint that it tested.
 func (in *leadership) recoveryRehearsal() *fencing.Rehearsal {
 	r := in.Leases.Recovery
-	if r == nil || !in.leaderless() || r.Answer == fencing.RehearsalTrue && r.Checksum != in.Intent.Intent.Checksum {
+	if r == nil || !in.leaderless() {
+		return nil
+	}
+	if r.Answer == fencing.RehearsalTrue && r.Checksum != in.Intent.Intent.Checksum {
 		return nil
 	}
 	return r

@@ -25,7 +25,8 @@ type verdictSummary struct {
 
 // rejectedByHAPTIC reports whether every HAPTIC release rejects the checkpoint.
 func (p verdictSummary) rejectedByHAPTIC() bool {
-	return p.state == checkpoint.Damaged || p.state == checkpoint.Verified && !p.acknowledged
+	lacksReceipt := p.state == checkpoint.Verified && !p.acknowledged
+	return p.state == checkpoint.Damaged || lacksReceipt
 }
 
 // loadInput holds the data that decides whether the running HAPTIC release would load a

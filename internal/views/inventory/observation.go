@@ -152,7 +152,8 @@ func (n *Namespace) observeOrdinary(o *Observation, name string, output *Output)
 // isIntact reports whether a verification has found no damage in everything that it is permitted to read.
 func isIntact(c metav1.Condition) bool {
 	forbidden, _ := checkpoint.Forbidden.Reason()
-	return c.Status == metav1.ConditionTrue || c.Status == metav1.ConditionUnknown && c.Reason == string(forbidden)
+	lacksOnlyPermission := c.Status == metav1.ConditionUnknown && c.Reason == string(forbidden)
+	return c.Status == metav1.ConditionTrue || lacksOnlyPermission
 }
 
 func (n *Namespace) damage(object File, within, reason, message string) Damage {

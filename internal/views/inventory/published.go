@@ -157,8 +157,10 @@ func (c *publishedChildren) Child(kind, name string) *checkpoint.PublishedChild 
 // Absence implements checkpoint.ChildReader.
 func (c *publishedChildren) Absence(kind, name string) checkpoint.Presence {
 	presence := c.inventory.absence(kind, name, nil)
+	if presence != checkpoint.Pending {
+		return presence
+	}
 	switch key := (File{kind, name}); {
-	case presence != checkpoint.Pending:
 	case key == c.wasOverdue:
 		c.overdue = key
 		return checkpoint.Missing

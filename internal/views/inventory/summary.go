@@ -28,7 +28,8 @@ const (
 
 // state summarizes whether the fleet can be recovered.
 func (in *intentInput) state(recoverable fleetstatus.Verdict) views.IntentState {
-	recovering := in.Intent.Intent.Active != nil || in.RecoveryEvent != nil && in.RecoveryEvent.reason == selection.EventActive
+	reportedByEvent := in.RecoveryEvent != nil && in.RecoveryEvent.reason == selection.EventActive
+	recovering := in.Intent.Intent.Active != nil || reportedByEvent
 	switch {
 	case recoverable.IsFalse() && in.awaitsCheckpoint(recoverable):
 		return views.IntentPending
