@@ -24,6 +24,18 @@ DeploymentIntent, `status.checksum` selects by `status.intent.checksum`. On a Se
 
 The aggregated API server responds with 400 Bad Request to a value that can never match, such as a misspelled state.
 
+## The files subresource
+
+A RetainedCheckpoint lists the ten certificates that expire first. If its stored files exceed 24 KiB of JSON, it lists only the damaged ones and then those
+that `config` returns, up to that size, and counts the rest. The `files` subresource returns the same object with complete lists, always as JSON.
+The `retained-viewer` role grants it.
+
+```text
+GET /apis/retained.haproxy-haptic.org/v1alpha1/namespaces/NAMESPACE/retainedcheckpoints/NAME/files
+```
+
+`status.storedFiles` shows what is stored, so outside strict mode it has packs of certificates. `status.certificates` has each certificate in every mode.
+
 ## The config subresource
 
 The `config` subresource of a RetainedCheckpoint returns one file as plain text. It has its own RBAC resource,

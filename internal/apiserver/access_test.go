@@ -141,6 +141,7 @@ func TestAPI_IsReadOnly(t *testing.T) {
 	want := map[string]string{
 		"retainedcheckpoints":        `RetainedCheckpoint "retainedcheckpoint" [rckpt] [get list watch] [] true`,
 		"retainedcheckpoints/config": `RetainedCheckpoint "" [] [get] [] true`,
+		"retainedcheckpoints/files":  `RetainedCheckpoint "" [] [get] [] true`,
 		"deploymentintents":          `DeploymentIntent "deploymentintent" [dintent] [get list watch] [] true`,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -50,6 +50,8 @@ type feed interface {
 	// OmitUnavailable returns the namespaces for which CheckFresh fails, and omits their views from
 	// requests across all namespaces.
 	OmitUnavailable() []string
+	// CompleteView returns a checkpoint with complete lists, or nil if it does not exist.
+	CompleteView(namespace, name string) *views.RetainedCheckpoint
 	recorder.Feed
 }
 
@@ -83,17 +85,19 @@ func (s *server) install() (*genericapiserver.GenericAPIServer, error) {
 	}
 	coverage := registry.Coverage{Namespaces: s.namespaces, CheckFresh: s.feed.CheckFresh, OmitUnavailable: s.feed.OmitUnavailable, CheckVerified: s.feed.CheckVerified}
 	checkpoints := retainedcheckpoint.NewStorage(s.views.Checkpoints, coverage)
+	complete := retainedcheckpoint.NewCompleteGetter(checkpoints, s.feed.CompleteView)
 	group := genericapiserver.NewDefaultAPIGroupInfo(views.GroupName, viewScheme, runtime.NewParameterCodec(viewScheme), viewCodecs)
 	// NewDefaultAPIGroupInfo builds its own codec factory, so wrap the serializer
 	// afterwards.
 	group.NegotiatedSerializer = withoutProtobuf{group.NegotiatedSerializer}
 	resources := map[string]rest.Storage{
 		"retainedcheckpoints":        checkpoints,
-		"retainedcheckpoints/config": retainedcheckpoint.NewConfigStorage(checkpoints, s.feed.Content),
+		"retainedcheckpoints/config": retainedcheckpoint.NewConfigStorage(complete, s.feed.Content),
+		"retainedcheckpoints/files":  retainedcheckpoint.NewFilesStorage(complete),
 		"deploymentintents":          deploymentintent.NewStorage(s.views.Intents, coverage),
 	}
 	if s.recorder != nil {
-		maps.Copy(resources, changerecord.NewStorage(s.views.Records, s.namespaces, s.recorder).Resources(checkpoints))
+		maps.Copy(resources, changerecord.NewStorage(s.views.Records, s.namespaces, s.recorder).Resources(complete))
 	}
 	if s.ingresses != nil {
 		resources["servedingresses"] = s.ingressStorage()

@@ -41,6 +41,12 @@ type testFeed struct {
 	texts     map[string]string
 	// contentErrors holds the errors that Content returns, by kind and name.
 	contentErrors map[string]error
+	// complete holds the results of CompleteView by name.
+	complete map[string]*views.RetainedCheckpoint
+}
+
+func (f *testFeed) CompleteView(_, name string) *views.RetainedCheckpoint {
+	return f.complete[name].DeepCopy()
 }
 
 func (f *testFeed) Run(ctx context.Context) { <-ctx.Done() }

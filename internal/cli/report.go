@@ -31,6 +31,8 @@ type Report struct {
 	// file content is fetched from the aggregated API.
 	Input      *Input
 	ViewSource *Cluster
+	// CertificateSource may know the checksums of packed certificates that the user cannot read. It may be nil.
+	CertificateSource *Cluster
 	// TemplatesUnknown is true if templates may exist that the report does not include.
 	TemplatesUnknown bool
 	// Ingresses and IngressesError are from the aggregated API. Without it, Leases has what the Leases say about each intent.

@@ -120,6 +120,9 @@ func (c *Cluster) Contents(ctx context.Context) (*Report, error) {
 	}
 	isLacking := func(o omission) bool { return o.kind != v1alpha1.KindSecret && stored.Input.isUnreadable(o.kind) }
 	if err == nil && !slices.ContainsFunc(storedOmissions, isLacking) {
+		if slices.ContainsFunc(stored.Checkpoints, func(each Checkpoint) bool { return inventory.RecordsFile(each.View) != nil }) {
+			stored.CertificateSource = c
+		}
 		return stored, nil
 	}
 	served, apiErr := c.readViews(ctx)
@@ -160,8 +163,8 @@ func (c *Cluster) Fleets(ctx context.Context, acceptable func(*Report) bool) (*R
 	return nil, bothFailed(apiErr, err)
 }
 
-// AddDetails adds the change log, the Ingresses, the Events and the plans to a report from the aggregated API, if the
-// user has permission. They do not affect the verdicts.
+// AddDetails adds the change log, the Ingresses, the Events, the plans and the complete lists of files to a report from
+// the aggregated API, if the user has permission. They do not affect the verdicts.
 func (c *Cluster) AddDetails(ctx context.Context, report *Report) (err error) {
 	for _, kind := range []string{v1alpha1.KindCfg, v1alpha1.KindGeneralFile, inventory.KindEvent} {
 		err := c.readAll(ctx, report.Input, ResourceOf(kind))
@@ -170,6 +173,12 @@ func (c *Cluster) AddDetails(ctx context.Context, report *Report) (err error) {
 		}
 		report.Input.forbiddenKinds[kind] = apierrors.IsForbidden(err)
 	}
+	for i := range report.Checkpoints {
+		each := &report.Checkpoints[i]
+		if err := c.Complete(ctx, each); err != nil {
+			report.AddNotice(each.View.Namespace, checkpoint.Note, checkpoint.ReasonNotGiven, "some files are not shown: %v", err)
+		}
+	}
 	report.Ingresses, report.IngressesError = listViews[views.ServedIngress](ctx, &Cluster{client: c.client}, IngressViews) // in all namespaces
 	report.Input.Records, err = c.Records(ctx, "")
 	if err != nil {
@@ -177,6 +186,34 @@ func (c *Cluster) AddDetails(ctx context.Context, report *Report) (err error) {
 	}
 	report.noteUnreadable(statusOmissions)
 	return nil
+}
+
+// Complete replaces a view whose lists are cut with the complete one.
+func (c *Cluster) Complete(ctx context.Context, found *Checkpoint) error {
+	if inventory.IsComplete(found.View) {
+		return nil
+	}
+	complete, err := c.FetchComplete(ctx, found.View)
+	if err == nil {
+		found.View = complete
+	}
+	return err
+}
+
+// FetchComplete reads the files subresource of a checkpoint.
+func (c *Cluster) FetchComplete(ctx context.Context, v *views.RetainedCheckpoint) (*views.RetainedCheckpoint, error) {
+	raw, err := BodyOf(c.Subresource(v.Namespace, CheckpointViews, v.Name, "files").Do(ctx))
+	if err != nil {
+		return nil, fmt.Errorf("listing the files of checkpoint %s: %w", DisplayName(v), err)
+	}
+	complete := &views.RetainedCheckpoint{}
+	if err := json.Unmarshal(raw, complete); err != nil {
+		return nil, fmt.Errorf("decoding the files of checkpoint %s: %w", DisplayName(v), rawinput.DecodeError(err))
+	}
+	if complete.Status.StoredName != v.Status.StoredName {
+		return nil, fmt.Errorf("checkpoint %s was replaced while it was read", DisplayName(v))
+	}
+	return complete, nil
 }
 
 // readViews returns a report with the checkpoints and intents of the aggregated API.

@@ -35,7 +35,7 @@ type resourceInfo struct {
 func TestReference_Resources(t *testing.T) {
 	const page = "../../docs/reference/api.md"
 	resources := append([]resourceInfo{
-		viewInfo(t, retainedcheckpoint.NewStorage(nil, registry.Coverage{}), "config", "attestation"),
+		viewInfo(t, retainedcheckpoint.NewStorage(nil, registry.Coverage{}), "config", "files", "attestation"),
 		viewInfo(t, deploymentintent.NewStorage(nil, registry.Coverage{}), "publickey"),
 		viewInfo(t, servedingress.NewStorage(nil, registry.Coverage{}, nil)),
 		viewInfo(t, changerecord.NewStorage(nil, nil, nil), "config", "content"),

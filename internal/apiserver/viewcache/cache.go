@@ -19,7 +19,7 @@ import (
 const (
 	// defaultHistoryLimit and maxHistoryBytes bound the history, and thus how far a watcher may lag
 	// and how old a resumed resource version may be. A count alone is not enough, because the view
-	// of a large fleet's checkpoint takes more than a megabyte.
+	// of a large fleet's checkpoint takes tens of kilobytes.
 	defaultHistoryLimit = 4096
 	maxHistoryBytes     = 16 << 20
 	// bookmarkInterval matches the interval of kube-apiserver.

@@ -67,7 +67,12 @@ func TestFeed_PackedCheckpointHasRoutesAndCertificates(t *testing.T) {
 		}
 	}, func(p *pipeline) {
 		viewOf := func(cfg *v1alpha1.HAProxyCfg) *views.RetainedCheckpoint {
-			return p.views.Checkpoints.Get(namespace, checkpoint.ViewName(cfg.Name))
+			short := p.views.Checkpoints.Get(namespace, checkpoint.ViewName(cfg.Name))
+			complete := p.feed.CompleteView(namespace, short.Name)
+			if diff := cmp.Diff(inventory.Shorten(complete), short); diff != "" {
+				p.Errorf("served view (-want +got):\n%s", diff)
+			}
+			return complete
 		}
 		for _, cfg := range []*v1alpha1.HAProxyCfg{stored.Predecessor, stored.Newest} {
 			v := viewOf(cfg)

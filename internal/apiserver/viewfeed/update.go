@@ -197,9 +197,29 @@ func (f *Feed) setCheckpoint(namespace string, result *inventory.Evaluation) *vi
 	if result.PendingChecksum != nil {
 		f.enqueueChecksum(namespace, result.Name)
 	}
-	served.Set(result.View)
+	served.Set(result.ShortView)
+	if !inventory.IsComplete(result.ShortView) {
+		return result.View
+	}
 	// Return the cached view, so that the inventory does not keep a second copy.
 	return served.Peek(namespace, name)
+}
+
+// CompleteView returns a shallow copy of the current view with the given name, with complete lists. It returns nil if
+// there is none.
+func (f *Feed) CompleteView(namespace, name string) *views.RetainedCheckpoint {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	v := f.config.Views.Checkpoints.Get(namespace, name)
+	if v == nil {
+		return nil
+	}
+	complete := f.inventoryFor(namespace).CompleteView(v.Status.StoredName)
+	if complete == nil {
+		return nil
+	}
+	v.Status = complete.Status
+	return v
 }
 
 // setIntent stores a DeploymentIntent in the cache, or deletes it if v is nil.

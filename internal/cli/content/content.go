@@ -2,6 +2,7 @@
 package content
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -34,7 +35,7 @@ type Restored struct {
 // Restore returns the content of the checkpoint with the given name or checksum prefix. It returns
 // an error for a damaged checkpoint, whose content differs from what was published.
 func Restore(ctx context.Context, r *cli.Report, ref string) (*Restored, error) {
-	c, err := r.Find(ref)
+	c, err := findComplete(ctx, r, ref)
 	if err != nil {
 		return nil, err
 	}
@@ -43,11 +44,38 @@ func Restore(ctx context.Context, r *cli.Report, ref string) (*Restored, error) 
 	case r.ViewSource != nil:
 		restored.Output, err = fetchOutput(ctx, r.ViewSource, c.View)
 	case lacksOnlySecrets(c.View):
-		restored.Output, restored.unread, err = outputWithoutSecrets(r.Input, c)
+		restored.Output, restored.unread, err = outputWithoutSecrets(r.Input, withServedCertificates(ctx, r.CertificateSource, c))
 	default:
 		restored.Output, err = storedOutput(r.Input, c.View)
 	}
 	return restored, err
+}
+
+// findComplete is like r.Find, but the result lists all files.
+func findComplete(ctx context.Context, r *cli.Report, ref string) (*cli.Checkpoint, error) {
+	c, err := r.Find(ref)
+	if err != nil || r.ViewSource == nil {
+		return c, err
+	}
+	return c, r.ViewSource.Complete(ctx, c)
+}
+
+// withServedCertificates returns a copy of c with the certificates that the aggregated API has read. It returns c if
+// source is nil or the request fails, which only makes comparisons less precise.
+func withServedCertificates(ctx context.Context, source *cli.Cluster, c *cli.Checkpoint) *cli.Checkpoint {
+	if source == nil {
+		return c
+	}
+	ctx, cancel := context.WithTimeout(ctx, cli.ProbeTimeout)
+	defer cancel()
+	served, err := source.FetchComplete(ctx, c.View)
+	if err != nil {
+		return c
+	}
+	copied := *c
+	copied.View = new(*c.View)
+	copied.View.Status.Certificates = served.Status.Certificates
+	return &copied
 }
 
 // storedOutput verifies a checkpoint and assembles its content from the stored objects.
@@ -95,11 +123,12 @@ func outputWithoutSecrets(in *cli.Input, c *cli.Checkpoint) (output *checkpoint.
 	if err != nil {
 		return nil, nil, fmt.Errorf("decoding the plan of checkpoint %s: %w", cli.DisplayName(c.View), err)
 	}
+	checksums := certificateChecksums(c.View)
 	for _, a := range c.Verdict.Artifacts {
 		if pack.IsInternal(a.Path) {
 			continue
 		}
-		content := []byte(a.Object) // the object name changes whenever the content does
+		content := []byte(cmp.Or(checksums[a.Path], a.Object)) // the object name changes whenever the content does
 		if a.State != checkpoint.Verified {
 			unread = append(unread, a.Path)
 		} else {
@@ -122,7 +151,7 @@ func outputWithoutSecrets(in *cli.Input, c *cli.Checkpoint) (output *checkpoint.
 // returns an error for certificates and CA bundles.
 func File(ctx context.Context, r *cli.Report, ref, path string) ([]byte, error) {
 	if r.ViewSource != nil {
-		c, err := r.Find(ref)
+		c, err := findComplete(ctx, r, ref)
 		if err != nil {
 			return nil, err
 		}

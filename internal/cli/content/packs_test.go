@@ -63,7 +63,7 @@ func planChanges(t *testing.T, e *clitest.Fixture, report *cli.Report) []diff.Ch
 func TestPacks_PackingIsNoChange(t *testing.T) {
 	files := clitest.Certificates(t, certificateCount)
 	e := clitest.Of(t, clitest.Unpacked(t, "shop.example", files), clitest.Packed(t, "shop.example", files))
-	for _, denied := range [][]string{nil, clitest.DeniedToViewer} {
+	for _, denied := range [][]string{nil, clitest.DeniedToAuditor, clitest.DeniedToViewer} {
 		report := contentsAs(t, e.WithAPI(t), denied)
 		if patch := diff.Checkpoints(restored(t, report, e.Predecessor.Name), restored(t, report, e.Newest.Name)); patch != "" {
 			t.Errorf("without %v, the diff is:\n%s", denied, patch)
@@ -97,6 +97,7 @@ func TestPacks_DiffNamesTheRenewedCertificate(t *testing.T) {
 	}{
 		"administrator":       {nil, 0, []string{"ssl/site-0.pem: changed", "route shop.example"}},
 		"viewer":              {clitest.DeniedToViewer, 0, []string{"ssl/site-0.pem: changed"}},
+		"auditor":             {clitest.DeniedToAuditor, 0, []string{"ssl/site-0.pem: changed", "route shop.example"}},
 		"auditor without API": {clitest.DeniedToAuditor, http.StatusNotFound, []string{"ssl/site-0.pem: may have changed", "route shop.example"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -118,8 +119,18 @@ func TestPacks_DiffNamesTheRenewedCertificate(t *testing.T) {
 	want := []diff.Change{
 		{Part: "backend app", How: "changed"}, {Part: "maps/hosts.map", How: "changed, rows added: 1, removed: 1"}, {Part: "ssl/site-0.pem", How: "changed"},
 	}
-	if patch := cmp.Diff(want, planChanges(t, e, e.Report(t))); patch != "" {
-		t.Errorf("changes (-want +got):\n%s", patch)
+	auditor := clitest.ClusterAs(t, e.WithAPI(t), clitest.Namespace, clitest.DeniedToAuditor, nil)
+	served, err := auditor.List(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := auditor.AddDetails(t.Context(), served); err != nil {
+		t.Fatal(err)
+	}
+	for _, report := range []*cli.Report{e.Report(t), served} {
+		if patch := cmp.Diff(want, planChanges(t, e, report)); patch != "" {
+			t.Errorf("changes (-want +got):\n%s", patch)
+		}
 	}
 }
 

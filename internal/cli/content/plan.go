@@ -16,11 +16,18 @@ import (
 // inexactPrefix starts the version of a packed certificate that was not read.
 const inexactPrefix = "packs:"
 
-// IsInexact reports whether the digest or placeholder of a certificate identifies only its packs. It then also changes
-// with the other certificates in them.
-func IsInexact(version string) bool { return strings.HasPrefix(version, inexactPrefix) }
+// ProvesChange reports whether two different digests or placeholders prove that a file has changed. They do not if one
+// identifies only a certificate's packs, or if only one is a checksum.
+func ProvesChange(before, after string) bool {
+	const checksumPrefix = "sha256:"
+	isInexact := strings.HasPrefix(before, inexactPrefix) || strings.HasPrefix(after, inexactPrefix)
+	return !isInexact && strings.HasPrefix(before, checksumPrefix) == strings.HasPrefix(after, checksumPrefix)
+}
 
-var errOnlyViews = errors.New("comparing checkpoints requires permission to read the stored objects")
+var (
+	errOnlyViews  = errors.New("comparing checkpoints requires permission to read the stored objects")
+	errIncomplete = errors.New("the complete list of files could not be read")
+)
 
 // Plan returns the plan of a checkpoint with all its backends and files, without reading Secrets. The digests of its
 // certificates are only useful for comparison with another result of Plan.
@@ -35,6 +42,9 @@ func unpackedPlan(in *cli.Input, v *views.RetainedCheckpoint) (p *plan.Plan, pac
 	if cfg == nil {
 		return nil, nil, errOnlyViews
 	}
+	if !inventory.IsComplete(v) {
+		return nil, nil, errIncomplete
+	}
 	records, err := in.ReadRecords(v)
 	if err != nil {
 		return nil, nil, err
@@ -47,16 +57,22 @@ func unpackedPlan(in *cli.Input, v *views.RetainedCheckpoint) (p *plan.Plan, pac
 	for _, name := range certificates {
 		p.Files = append(p.Files, plan.File{Path: name, Kind: plan.FileCert, Digest: inexactVersion(v, name)})
 	}
-	checksums := map[string]string{}
-	for _, c := range inventory.CertificatesOf(v) {
-		checksums[c.Path] = c.Checksum
-	}
+	checksums := certificateChecksums(v)
 	for i := range p.Files {
 		if checksum := checksums[p.Files[i].Path]; checksum != "" {
 			p.Files[i].Digest = checksum
 		}
 	}
 	return p, p.Files[stored:], nil
+}
+
+// certificateChecksums returns the checksums of the readable certificates by path.
+func certificateChecksums(v *views.RetainedCheckpoint) map[string]string {
+	checksums := map[string]string{}
+	for _, c := range inventory.CertificatesOf(v) {
+		checksums[c.Path] = c.Checksum
+	}
+	return checksums
 }
 
 // inexactVersion returns a value that changes whenever a pack of a certificate's bucket does.

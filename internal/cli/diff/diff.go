@@ -51,8 +51,8 @@ func Checkpoints(from, to *content.Restored) string {
 
 // describeChange describes a part with two different versions.
 func describeChange(before, after string) string {
-	if content.IsInexact(before) || content.IsInexact(after) {
-		return "may have changed (its pack was not read)"
+	if !content.ProvesChange(before, after) {
+		return "may have changed (its Secret was not read)"
 	}
 	return "changed"
 }

@@ -57,6 +57,7 @@ type pageTemplate struct {
 type pageCheckpoint struct {
 	View       *views.RetainedCheckpoint
 	State      checkpoint.State
+	Files      int
 	Unverified int
 	// Before is the checksum of the older checkpoint that Changes is relative to, if any.
 	Before  string
@@ -109,7 +110,7 @@ func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
 // newPageCheckpoint returns the page data for a checkpoint, including its changes from the next older
 // one.
 func newPageCheckpoint(in *cli.Input, v *views.RetainedCheckpoint, older []*views.RetainedCheckpoint) pageCheckpoint {
-	shown := pageCheckpoint{View: v, State: inventory.StateOf(v), Unverified: inventory.CountUnverified(v)}
+	shown := pageCheckpoint{View: v, State: inventory.StateOf(v), Files: inventory.CountFiles(v), Unverified: inventory.CountUnverified(v)}
 	if len(older) == 0 {
 		return shown
 	}

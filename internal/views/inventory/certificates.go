@@ -138,7 +138,7 @@ func (n *Namespace) verifiedCertificates(a *checkpoint.ArtifactVerdict) fileCert
 
 // firstCertificates limits a checkpoint's list to maxListedCertificates.
 func firstCertificates(all *views.Certificates) *views.Certificates {
-	if len(all.ExpiringFirst) <= maxListedCertificates {
+	if all == nil || len(all.ExpiringFirst) <= maxListedCertificates {
 		return all
 	}
 	first := *all

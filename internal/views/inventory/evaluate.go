@@ -24,8 +24,10 @@ type Evaluation struct {
 	// Name is the name of the stored checkpoint, not of its view.
 	Name string
 	// View is nil if the checkpoint was removed. In that case only Name is set.
-	View    *views.RetainedCheckpoint
-	Verdict checkpoint.Verdict
+	View *views.RetainedCheckpoint
+	// ShortView is the result of Shorten for View.
+	ShortView *views.RetainedCheckpoint
+	Verdict   checkpoint.Verdict
 	// UnreadFiles are referenced files that the inventory has not seen. The caller should fetch
 	// each one and then call PutFetched or Remove.
 	UnreadFiles []File
@@ -39,8 +41,8 @@ type Evaluation struct {
 // a checkpoint written by HAPTIC changes, the template's other checkpoints are evaluated again,
 // because HAPTIC loads either all of them or none.
 //
-// setCheckpoint returns the view that the inventory should keep. setIntent receives a nil view if
-// the template does not exist.
+// setCheckpoint returns the complete view that the inventory should keep. setIntent receives a nil
+// view if the template does not exist.
 func (n *Namespace) Update(setCheckpoint func(*Evaluation) *views.RetainedCheckpoint, setIntent func(template string, view *views.DeploymentIntent)) {
 	for len(n.staleCheckpoints) > 0 {
 		stale := n.staleCheckpoints
@@ -99,6 +101,10 @@ func (n *Namespace) evaluate(r *checkpointEntry) *Evaluation {
 	// Keep only the copies that the views share.
 	v.storedFiles = result.View.Status.StoredFiles
 	v.certificates = result.View.Status.Certificates
+	if v.short == nil {
+		v.short = newShortLists(&result.View.Status)
+	}
+	result.ShortView = v.short.apply(result.View)
 	return result
 }
 
@@ -114,6 +120,7 @@ type verification struct {
 	verdict      checkpoint.Verdict
 	storedFiles  []views.ArtifactStatus
 	certificates *views.Certificates
+	short        *shortLists
 	// modified is when the checkpoint or one of its files was last written.
 	modified time.Time
 }
@@ -153,8 +160,10 @@ func (n *Namespace) verify(r *checkpointEntry, template checkpoint.Template, poi
 	v.certificates = n.checkpointCertificates(&v.verdict)
 	r.pendingChecksum = nil
 	r.verification = nil
+	if len(result.UnreadFiles) > 0 {
+		return v
+	}
 	switch {
-	case len(result.UnreadFiles) > 0:
 	case pendingEvidence != "":
 		r.pendingChecksum = &ChecksumRequest{facts: r.CheckpointSummary, artifacts: v.verdict.Artifacts, evidence: pendingEvidence}
 	case pointer != nil:

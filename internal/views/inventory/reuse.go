@@ -22,12 +22,17 @@ func reuseUnchanged(v, before *views.RetainedCheckpoint) {
 	if equalCertificates(v.Status.Certificates, before.Status.Certificates) {
 		v.Status.Certificates = before.Status.Certificates
 	}
-	if slices.EqualFunc(v.Status.StoredFiles, before.Status.StoredFiles, equalArtifact) {
+	if equalArtifacts(v.Status.StoredFiles, before.Status.StoredFiles) {
 		v.Status.StoredFiles = before.Status.StoredFiles
 	}
 	if equality.Semantic.DeepEqual(v.Status.Conditions, before.Status.Conditions) {
 		v.Status.Conditions = before.Status.Conditions
 	}
+}
+
+func equalArtifacts(a, b []views.ArtifactStatus) bool {
+	isShared := len(a) == len(b) && len(a) > 0 && &a[0] == &b[0]
+	return isShared || slices.EqualFunc(a, b, equalArtifact)
 }
 
 func equalArtifact(a, b views.ArtifactStatus) bool {

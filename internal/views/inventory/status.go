@@ -81,11 +81,20 @@ func StateOf(v *views.RetainedCheckpoint) checkpoint.State {
 
 // CountUnverified returns the number of files in a checkpoint that are damaged or could not be
 // verified.
-func CountUnverified(v *views.RetainedCheckpoint) (count int) {
-	for i := range v.Status.StoredFiles {
-		if v.Status.StoredFiles[i].Verdict != string(checkpoint.Verified) {
+func CountUnverified(v *views.RetainedCheckpoint) int {
+	return countUnverified(v.Status.StoredFiles) + int(v.Status.StoredFilesOmittedUnverified)
+}
+
+func countUnverified(files []views.ArtifactStatus) (count int) {
+	for i := range files {
+		if files[i].Verdict != string(checkpoint.Verified) {
 			count++
 		}
 	}
 	return count
+}
+
+// CountFiles returns the number of stored files of a checkpoint, including those that the view omits.
+func CountFiles(v *views.RetainedCheckpoint) int {
+	return len(v.Status.StoredFiles) + int(v.Status.StoredFilesOmitted)
 }

@@ -11,7 +11,7 @@ rules:
   resources: [retainedcheckpoints, deploymentintents, servedingresses, changerecords]
   verbs: [get, list, watch]
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints/attestation, deploymentintents/publickey]
+  resources: [retainedcheckpoints/files, retainedcheckpoints/attestation, deploymentintents/publickey]
   verbs: [get]
 ---
 # Also allows reading the configuration text and auxiliary files that are not secret. It is not
@@ -25,7 +25,7 @@ rules:
   resources: [retainedcheckpoints, deploymentintents, servedingresses, changerecords]
   verbs: [get, list, watch]
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints/attestation, deploymentintents/publickey]
+  resources: [retainedcheckpoints/files, retainedcheckpoints/attestation, deploymentintents/publickey]
   verbs: [get]
 - apiGroups: [retained.haproxy-haptic.org]
   resources: [retainedcheckpoints/config, changerecords/config, changerecords/content]
@@ -42,7 +42,7 @@ rules:
   resources: [retainedcheckpoints, deploymentintents, servedingresses, changerecords]
   verbs: [get, list, watch]
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints/attestation, deploymentintents/publickey]
+  resources: [retainedcheckpoints/files, retainedcheckpoints/attestation, deploymentintents/publickey]
   verbs: [get]
 - apiGroups: [retained.haproxy-haptic.org]
   resources: [retainedcheckpoints/config, changerecords/config, changerecords/content]

@@ -48,7 +48,7 @@ const (
 // ConfigStorage serves the config subresource, which returns the text of the configuration or of a
 // non-secret auxiliary file.
 type ConfigStorage struct {
-	checkpoints *Storage
+	checkpoints *CompleteGetter
 	content     ContentFunc
 	memory      *semaphore.Weighted
 }
@@ -59,7 +59,7 @@ var (
 )
 
 // NewConfigStorage returns the storage for retainedcheckpoints/config.
-func NewConfigStorage(checkpoints *Storage, content ContentFunc) *ConfigStorage {
+func NewConfigStorage(checkpoints *CompleteGetter, content ContentFunc) *ConfigStorage {
 	return &ConfigStorage{checkpoints: checkpoints, content: content, memory: semaphore.NewWeighted(maxBufferedBytes)}
 }
 

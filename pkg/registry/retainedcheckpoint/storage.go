@@ -1,5 +1,5 @@
 // Package retainedcheckpoint provides the REST storage for RetainedCheckpoints and
-// their config subresource.
+// their config and files subresources.
 package retainedcheckpoint
 
 import (

@@ -104,10 +104,25 @@ func (s *Server) serveViews(w http.ResponseWriter, r *http.Request) {
 	case resource == "deploymentintents":
 		s.write(w, http.StatusOK, &views.DeploymentIntentList{Items: s.Intents})
 	case resource == "retainedcheckpoints":
-		s.write(w, http.StatusOK, &views.RetainedCheckpointList{Items: s.Checkpoints})
+		list := &views.RetainedCheckpointList{}
+		for i := range s.Checkpoints {
+			list.Items = append(list.Items, *inventory.Shorten(&s.Checkpoints[i]))
+		}
+		s.write(w, http.StatusOK, list)
+	case resource == "files":
+		s.serveFiles(w, path.Base(path.Dir(r.URL.Path)))
 	default:
 		s.write(w, http.StatusOK, &metav1.List{})
 	}
+}
+
+func (s *Server) serveFiles(w http.ResponseWriter, name string) {
+	i := slices.IndexFunc(s.Checkpoints, func(v views.RetainedCheckpoint) bool { return v.Name == name })
+	if i < 0 {
+		s.status(w, http.StatusNotFound)
+		return
+	}
+	s.write(w, http.StatusOK, &s.Checkpoints[i])
 }
 
 func (s *Server) review(w http.ResponseWriter, r *http.Request) {

@@ -19,6 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
@@ -117,7 +118,9 @@ func TestExport_ReportsTamperedFile(t *testing.T) {
 	}{
 		{family: "Map", change: func(object map[string]any) error { return setIn(object, "tampered 1\n", "spec", "entries") }},
 		{family: "General", change: func(object map[string]any) error { return setIn(object, "tampered", "spec", "content") }},
-		{family: "Certificate", change: func(object map[string]any) error { return setIn(object, "dGFtcGVyZWQ=", "data", "certificate") }},
+		{family: "Secret", change: func(object map[string]any) error {
+			return setIn(object, "dGFtcGVyZWQ=", "data", v1alpha1.SecretKeyFile)
+		}},
 	}
 	for _, tc := range tests {
 		t.Run(tc.family, func(t *testing.T) {

@@ -23,6 +23,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	stored "github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
@@ -137,7 +138,7 @@ func roleCommands(t *testing.T) []roleCommand {
 	rckpt := "rckpt/" + view.Name
 	sum := view.Status.Checksum
 	hpmap := "hpmap/" + artifactOf(t, view, "Map").Object.Name
-	certificate := artifactOf(t, view, "Certificate")
+	certificate, itsPack := demoCertificate(t, view)
 	manifest := filepath.Join(t.TempDir(), "map.yaml")
 	text := "{apiVersion: haproxy-haptic.org/v1alpha1, kind: HAProxyMapFile, metadata: {name: it-roles, resourceVersion: '1'}}"
 	if err := os.WriteFile(manifest, []byte(text), 0o600); err != nil {
@@ -155,11 +156,12 @@ func roleCommands(t *testing.T) []roleCommand {
 		{"describe rckpt,dintent", viewerRole, 0, sum},
 		{"wait --for=condition=Verified " + rckpt, viewerRole, 0, "condition met"},
 		{"get --raw /apis/" + views.SchemeGroupVersion.String() + "/namespaces/NAMESPACE/retainedcheckpoints/" + view.Name + "/config", configReaderRole, 0, "frontend"},
+		{"get --raw /apis/" + views.SchemeGroupVersion.String() + "/namespaces/NAMESPACE/retainedcheckpoints/" + view.Name + "/files", viewerRole, 0, certificate.Path},
 		{"get htplcfg,hpcfg,hpmap,hpgf,hpcl,leases,events -o yaml --show-managed-fields", auditorRole, 0, sum},
 		{"events", auditorRole, 0, "REASON"},
 
 		{command: "get secrets -o yaml", needs: noRole},
-		{command: "get secret holdfast-fleet-ca holdfast-controller-identity web-tls " + certificate.Object.Name + " -o yaml", needs: noRole},
+		{command: "get secret holdfast-fleet-ca holdfast-controller-identity web-tls " + itsPack.Object.Name + " -o yaml", needs: noRole},
 		{command: "logs deployment/proxy", needs: noRole},
 		{command: "exec deployment/proxy -- true", needs: noRole},
 		{command: "port-forward deployment/proxy 8443", needs: noRole},
@@ -185,6 +187,7 @@ func roleCommands(t *testing.T) []roleCommand {
 		{"retained config " + sum, configReaderRole, 0, "frontend"},
 		{"retained diff " + sum + " " + sum, configReaderRole, 0, ""},
 		{"retained config " + sum + " --path " + certificate.Path, viewerRole, 3, "never served"},
+		{"get --raw /apis/" + views.SchemeGroupVersion.String() + "/namespaces/NAMESPACE/retainedcheckpoints/" + view.Name + "/config?path=" + pack.RecordsPath, configReaderRole, 0, certificate.Path},
 		{"retained verify", auditorRole, 2, "no permission to read secrets"},
 		{"retained drill", auditorRole, 2, "HAProxy accepts the configuration"},
 		{"retained export " + sum + " -o OUT --with-log", auditorRole, 0, "frontend"},

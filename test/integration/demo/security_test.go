@@ -62,14 +62,14 @@ func TestAuthentication_IgnoresForgedIdentityHeaders(t *testing.T) {
 }
 
 func TestViewsEventsAndLogs_ContainNoPrivateKeys(t *testing.T) {
-	certificate := artifactOf(t, mustNewest(t), "Certificate")
+	_, itsPack := demoCertificate(t, mustNewest(t))
 	key := kube(t, "-n", web, "get", "secret", "web-tls", "-o", `go-template={{index .data "tls.key" | base64decode}}`)
 	body := strings.Join(strings.Split(key, "\n")[1:3], "")
 	if len(body) < 60 {
 		t.Fatalf("the demo's key is too short to search for: %d characters", len(body))
 	}
 	slice := body[10:50]
-	stored := kube(t, "-n", fleet, "get", "secret", certificate.Object.Name, "-o", `go-template={{index .data "certificate" | base64decode}}`)
+	stored := kube(t, "-n", fleet, "get", "secret", itsPack.Object.Name, "-o", `go-template={{index .data "file" | base64decode}}`)
 	if !strings.Contains(strings.ReplaceAll(stored, "\n", ""), slice) {
 		t.Fatal("the stored certificate does not contain the key that this test searches for")
 	}

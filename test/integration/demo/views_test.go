@@ -13,6 +13,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
@@ -99,6 +100,20 @@ func artifactOf(t *testing.T, c *views.RetainedCheckpoint, family string) views.
 	}
 	t.Fatalf("checkpoint %s has no stored artifact of family %s", c.Name, family)
 	return views.ArtifactStatus{}
+}
+
+// demoCertificate returns the certificate from the Secret web-tls, and the pack that stores it.
+func demoCertificate(t *testing.T, c *views.RetainedCheckpoint) (views.Certificate, views.ArtifactStatus) {
+	t.Helper()
+	for _, certificate := range c.Status.Certificates.ExpiringFirst {
+		for _, a := range c.Status.StoredFiles {
+			if strings.Contains(certificate.Path, "web-tls") && strings.HasPrefix(a.Path, pack.BucketPrefix(certificate.Path)) {
+				return certificate, a
+			}
+		}
+	}
+	t.Fatalf("checkpoint %s has no pack with the certificate web-tls", c.Name)
+	return views.Certificate{}, views.ArtifactStatus{}
 }
 
 // patchEntries overwrites the entries of a map file and returns the time at which kubectl

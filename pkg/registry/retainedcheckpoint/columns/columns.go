@@ -32,7 +32,7 @@ var Definitions = []metav1.TableColumnDefinition{
 // Cells returns a table row in the order of Definitions.
 func Cells(v *views.RetainedCheckpoint, age string) []any {
 	s := &v.Status
-	files := fmt.Sprintf("%d/%d", len(s.StoredFiles)-inventory.CountUnverified(v), len(s.StoredFiles))
+	files := fmt.Sprintf("%d/%d", inventory.CountFiles(v)-inventory.CountUnverified(v), inventory.CountFiles(v))
 	return []any{
 		v.Name, string(s.State), s.Checksum, files, s.Reason, age,
 		s.Template.Name, string(s.Position), s.PlanID, s.StoredName,
