@@ -104,13 +104,13 @@ func (c *retentionChecker) onChange(change fakeapi.Change) {
 	}
 	intended := c.leases.intent().Checksum
 	for i, pointer := range before {
-		if slices.Contains(now, pointer) {
+		if slices.ContainsFunc(now, pointer.SameTarget) {
 			continue
 		}
 		if pointer.Checksum == intended {
 			c.w.violate(invariantRetention, "%s dropped the pointer %s, which the intent names", change.Client, pointer.Name)
 		}
-		if i == 0 && now[0] != pointer {
+		if i == 0 {
 			c.w.violate(invariantRetention, "%s dropped the pointer %s, which was the newest before this promotion", change.Client, pointer.Name)
 		}
 	}

@@ -104,7 +104,7 @@ func (p *pointerChecker) changedOutput(c fakeapi.Change) {
 		p.pointers, _ = convert.PointersAndPods(cfg)
 	}
 	for _, pointer := range p.pointers {
-		if !slices.Contains(before, pointer) {
+		if !slices.ContainsFunc(before, pointer.SameTarget) {
 			p.checkPointer(pointer, promotionBy+c.Client)
 		}
 	}
@@ -237,7 +237,7 @@ func references(cfg *v1alpha1.HAProxyCfg, key childKey) bool {
 		return false
 	}
 	for _, list := range [][]v1alpha1.FileReference{
-		refs.MapFiles, refs.SSLCertificates, refs.SSLCaFiles, refs.GeneralFiles, refs.CRTListFiles,
+		refs.MapFiles, refs.SSLCertificates, refs.SSLCaFiles, refs.GeneralFiles, refs.CRTListFiles, refs.SecretFiles,
 	} {
 		for _, ref := range list {
 			if ref.Kind == key.kind && ref.Name == key.name {

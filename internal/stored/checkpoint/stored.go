@@ -135,6 +135,14 @@ func (e PodEntry) whyNotReceipt(checksum, planID string) string {
 // HAProxyCfg. A checkpoint that has a pointer is called promoted.
 type Pointer struct {
 	Name, UID, Checksum string
+	// ReplacedAt is when the pointer left the first place of the list, in UTC and whole seconds. It is zero for the
+	// first pointer, and if the time was not recorded.
+	ReplacedAt time.Time
+}
+
+// SameTarget reports whether two pointers name the same checkpoint. Unlike ==, it ignores ReplacedAt.
+func (p Pointer) SameTarget(other Pointer) bool {
+	return p.Name == other.Name && p.UID == other.UID && p.Checksum == other.Checksum
 }
 
 // expectedOwner identifies the owner that an object must have. The object must be in the same

@@ -151,16 +151,19 @@ func checkUnchanged(before, after *v1alpha1.HAProxyCfg) *Refusal {
 		return &Refusal{Cause: CauseSnapshotChanged, Message: object + ": " + what + " changed while the checkpoints were being read",
 			Remedy: "Recovery is retried automatically"}
 	}
-	switch {
-	case after == nil:
+	if after == nil {
 		return changed("existence")
+	}
+	pointersBefore, _ := convert.PointersAndPods(before)
+	pointersAfter, _ := convert.PointersAndPods(after)
+	switch {
 	case after.UID != before.UID:
 		return changed("UID")
 	case (after.DeletionTimestamp == nil) != (before.DeletionTimestamp == nil):
 		return changed("deletionTimestamp")
 	case convert.ControllerOwner(&after.ObjectMeta) != convert.ControllerOwner(&before.ObjectMeta):
 		return changed("owner")
-	case !slices.Equal(after.Status.RetainedConfigs, before.Status.RetainedConfigs):
+	case !slices.Equal(pointersAfter, pointersBefore):
 		return changed("status.retainedConfigs")
 	}
 	return nil

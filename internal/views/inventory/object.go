@@ -336,7 +336,7 @@ func (o *Output) pointerTo(name, uid, checksum string) *checkpoint.Pointer {
 	if o == nil {
 		return nil
 	}
-	i := slices.Index(o.Pointers, checkpoint.Pointer{Name: name, UID: uid, Checksum: checksum})
+	i := slices.IndexFunc(o.Pointers, checkpoint.Pointer{Name: name, UID: uid, Checksum: checksum}.SameTarget)
 	if i < 0 {
 		i = slices.IndexFunc(o.Pointers, func(p checkpoint.Pointer) bool { return p.Name == name })
 	}

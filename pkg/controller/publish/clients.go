@@ -34,6 +34,9 @@ type Clients struct {
 	*verifier
 	// Strict reports whether every list must read the content of all Secrets. It is false by default.
 	Strict func() bool
+	// Pinned reports whether the cached template pins a checkpoint, which every promotion outside strict mode then
+	// keeps. It is false by default, and must not block.
+	Pinned func(checkpoint.Pointer) bool
 
 	outputs *kindClient
 	// decoded maps the bodies of recent responses to their HAProxyCfg.
@@ -51,6 +54,7 @@ func NewClients(haptic versioned.Interface, core kubernetes.Interface, namespace
 		verifier: &verifier{},
 		decoded:  lru.New(2), // The ordinary output and the newest checkpoint.
 		Strict:   func() bool { return false },
+		Pinned:   func(checkpoint.Pointer) bool { return false },
 		outputs:  &kindClient{v1alpha1.KindCfg, "haproxycfgs", namespace, client, &v1alpha1.HAProxyCfg{}, &v1alpha1.HAProxyCfgList{}, nil},
 		files: []*kindClient{
 			{v1alpha1.KindMapFile, "haproxymapfiles", namespace, client, &v1alpha1.HAProxyMapFile{}, &v1alpha1.HAProxyMapFileList{}, nil},

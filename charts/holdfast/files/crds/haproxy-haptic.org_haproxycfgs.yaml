@@ -387,6 +387,12 @@ spec:
                     name:
                       description: name is the name of the checkpoint's HAProxyCfg.
                       type: string
+                    replacedAt:
+                      description: |-
+                        replacedAt is when the checkpoint stopped being the newest one.
+                        It is not recorded in strict mode.
+                      format: date-time
+                      type: string
                     uid:
                       description: uid is the UID of the checkpoint's HAProxyCfg.
                       type: string

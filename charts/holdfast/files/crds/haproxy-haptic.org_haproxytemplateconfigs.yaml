@@ -73,6 +73,19 @@ spec:
                         format: int64
                         minimum: 0
                         type: integer
+                      earlierCheckpoints:
+                        description: |-
+                          earlierCheckpoints is how many replaced checkpoints are kept for rollbacks, in addition to
+                          the previous one and those in use. 0 keeps none, as does strict mode. Defaults to 10.
+                        format: int32
+                        maximum: 16
+                        minimum: 0
+                        type: integer
+                      earlierCheckpointsMaxAge:
+                        description: |-
+                          earlierCheckpointsMaxAge is how long such a checkpoint, including its private keys, is kept
+                          after it was replaced. 0s keeps none. Defaults to 24h.
+                        type: string
                     type: object
                   leaderElection:
                     description: leaderElection configures leader election among the
@@ -111,7 +124,8 @@ spec:
                   configPublishInterval:
                     description: |-
                       configPublishInterval is the minimum time between two writes of the output to its
-                      HAProxyCfg. Defaults to 10s.
+                      HAProxyCfg. It is also the longest wait between two checkpoints, and in strict mode the fixed
+                      wait. Defaults to 10s.
                     type: string
                   deploymentTimeout:
                     description: deploymentTimeout is the time limit for one deployment

@@ -93,6 +93,10 @@ type RetainedConfigReference struct {
 	UID types.UID `json:"uid"`
 	// checksum is the expected spec.checksum of the checkpoint.
 	Checksum string `json:"checksum"`
+	// replacedAt is when the checkpoint stopped being the newest one.
+	// It is not recorded in strict mode.
+	// +optional
+	ReplacedAt *metav1.Time `json:"replacedAt,omitempty"`
 }
 
 // AuxiliaryFileReferences references the committed set of auxiliary files of an HAProxyCfg. Each

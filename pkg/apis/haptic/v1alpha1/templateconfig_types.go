@@ -362,6 +362,16 @@ type ConfigPublishingSettings struct {
 	// +kubebuilder:validation:Minimum=0
 	// +optional
 	CompressionThreshold *int64 `json:"compressionThreshold,omitempty"`
+	// earlierCheckpoints is how many replaced checkpoints are kept for rollbacks, in addition to
+	// the previous one and those in use. 0 keeps none, as does strict mode. Defaults to 10.
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=16
+	// +optional
+	EarlierCheckpoints *int32 `json:"earlierCheckpoints,omitempty"`
+	// earlierCheckpointsMaxAge is how long such a checkpoint, including its private keys, is kept
+	// after it was replaced. 0s keeps none. Defaults to 24h.
+	// +optional
+	EarlierCheckpointsMaxAge *metav1.Duration `json:"earlierCheckpointsMaxAge,omitempty"`
 }
 
 // DataplaneSettings configures how outputs are deployed to the HAProxy pods.
@@ -378,7 +388,8 @@ type DataplaneSettings struct {
 	// +optional
 	DeploymentTimeout *metav1.Duration `json:"deploymentTimeout,omitempty"`
 	// configPublishInterval is the minimum time between two writes of the output to its
-	// HAProxyCfg. Defaults to 10s.
+	// HAProxyCfg. It is also the longest wait between two checkpoints, and in strict mode the fixed
+	// wait. Defaults to 10s.
 	// +optional
 	ConfigPublishInterval *metav1.Duration `json:"configPublishInterval,omitempty"`
 }
