@@ -41,6 +41,9 @@ type ChangeCounts struct {
 	Changed int32 `json:"changed,omitempty"`
 }
 
+// KindPinned is the kind of the ChangeCause that names the checkpoint of a rollback. The template is its other cause.
+const KindPinned = "RetainedCheckpoint"
+
 // ChangeCause identifies the revision of an input.
 type ChangeCause struct {
 	Kind            string `json:"kind"`

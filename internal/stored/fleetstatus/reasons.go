@@ -37,6 +37,12 @@ const (
 	ReasonReportMissing checkpoint.Reason = "ReportMissing"
 	// ReasonCanaryFailed means that the newest template revision is rejected.
 	ReasonCanaryFailed checkpoint.Reason = "CanaryFailed"
+	// ReasonPinned means that the template has a pin, so nothing is rendered. Rendering is False. Ready is True
+	// while the proxies run the pinned checkpoint, although the template is untested.
+	ReasonPinned checkpoint.Reason = "Pinned"
+	// ReasonPinUnusable means that the pinned checkpoint is missing or damaged, or that HAProxy rejects it. The
+	// proxies keep their output. In strict mode, an event with this reason says that the pin is ignored.
+	ReasonPinUnusable checkpoint.Reason = "PinUnusable"
 	// ReasonNoReadyProxy means that no proxy pod is Ready, so no request is served.
 	ReasonNoReadyProxy checkpoint.Reason = "NoReadyProxy"
 	// ReasonProxiesOverdue means that a Ready proxy has not loaded an output that was recorded more than 30 seconds

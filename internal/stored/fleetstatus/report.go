@@ -47,6 +47,8 @@ type Report struct {
 	InUse     Verdict `json:"inUse"`
 	// Source is where a new pod would get its output now. It is empty while the leader is starting.
 	Source Source `json:"source,omitempty"`
+	// Pin is zero unless the writer acts on a pin.
+	Pin Pin `json:"pin,omitzero"`
 
 	// Pods has the order of SortPods. The counts include the pods that the list omits.
 	Pods        []Pod `json:"pods,omitempty"`
@@ -201,6 +203,7 @@ func (r *Report) Supersedes(stored *Report) bool {
 		return true
 	}
 	sameVerdicts := slices.EqualFunc(r.verdicts(), stored.verdicts(), func(a, b *Verdict) bool { return a.Status == b.Status && a.Reason == b.Reason })
+	sameVerdicts = sameVerdicts && r.Pin == stored.Pin
 	sameInputs := slices.EqualFunc(r.Held, stored.Held, func(a, b HeldChange) bool { return a.Input == b.Input && a.Reason == b.Reason })
 	sameInputs = sameInputs && slices.Equal(r.Waiting, stored.Waiting)
 	sameFleet := r.Holder == stored.Holder && r.Generation == stored.Generation && r.Source == stored.Source && r.UnlabeledPods == stored.UnlabeledPods
@@ -227,6 +230,10 @@ func (r *Report) bound() {
 	for i, name := range r.Waiting {
 		r.Waiting[i] = textutil.Truncate(name, maxDetailBytes)
 	}
+	for _, text := range []*string{&r.Pin.Value, (*string)(&r.Pin.State), &r.Pin.Checkpoint, &r.Pin.Checksum} {
+		*text = textutil.Truncate(*text, maxDetailBytes)
+	}
+	r.Pin.Message = textutil.Truncate(r.Pin.Message, maxMessageBytes)
 	r.EmptyBackends = firstBackends(r.EmptyBackends)
 	r.UnknownNamespaces = firstNamespaces(r.UnknownNamespaces)
 	r.LimitedNamespaces = firstNamespaces(r.LimitedNamespaces)

@@ -49,14 +49,18 @@ func (v Verdict) At(since time.Time) Verdict {
 }
 
 // Ready is True if all three verdicts are True. Otherwise it returns the most severe False verdict, or else the Unknown
-// one that explains the others.
+// one that explains the others. A pin stops rendering on purpose, so that does not count as a failure.
 func Ready(rendering, serving, inUse Verdict) Verdict {
+	ready := True(ReasonReady, "the proxies run the current template, and changes are deployed")
+	if rendering.Reason == ReasonPinned {
+		rendering.Status = metav1.ConditionTrue
+		ready = True(ReasonPinned, "%s", inUse.Message)
+	}
 	for _, v := range []Verdict{serving, rendering, inUse} {
 		if v.IsFalse() {
 			return v
 		}
 	}
-	ready := True(ReasonReady, "the proxies run the current template, and changes are deployed")
 	for _, v := range []Verdict{rendering, serving, inUse} {
 		if !v.IsTrue() {
 			return v

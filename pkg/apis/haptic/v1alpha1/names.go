@@ -58,6 +58,23 @@ func OverrideCommand(template metav1.Object, value string) string {
 		template.GetNamespace(), template.GetName(), AnnotationOverride, value)
 }
 
+// AnnotationPin is the operator's pin on a template. While it is set, the fleet runs the checkpoint
+// that it names, and nothing is rendered. Its value is the name of a RetainedCheckpoint, the name of
+// that checkpoint's HAProxyCfg, or PinCurrent.
+const AnnotationPin = "haproxy-haptic.org/pin"
+
+// PinCurrent is the value of AnnotationPin that pauses a fleet at its intended output.
+const PinCurrent = "current"
+
+// Pin returns the pin that is in force, or "" if there is none. Strict mode ignores AnnotationPin.
+// t may be nil.
+func (t *HAProxyTemplateConfig) Pin() string {
+	if t == nil || t.Spec.Recovery.Strict {
+		return ""
+	}
+	return t.Annotations[AnnotationPin]
+}
+
 // Annotations on stored objects and Leases.
 const (
 	// AnnotationAuxiliarySetID is set on every HAProxyCfg. It identifies the set of auxiliary

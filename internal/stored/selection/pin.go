@@ -1,0 +1,33 @@
+package selection
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// ResolvePin returns the pointer that a pin names. pin is the name of a RetainedCheckpoint, the name of its HAProxyCfg,
+// or v1alpha1.PinCurrent.
+//
+// PinCurrent names the intent's checkpoint only if its pointer is first. A pause is therefore never a rollback, even
+// if it races with a change or someone has written an earlier output into the intent. A pointer has no plan ID, so
+// a caller that deploys must also compare that with the intent.
+func ResolvePin(pin string, pointers []checkpoint.Pointer, intendedChecksum string) (checkpoint.Pointer, error) {
+	if pin == v1alpha1.PinCurrent {
+		if len(pointers) == 0 || pointers[0].Checksum != intendedChecksum {
+			return checkpoint.Pointer{}, ErrNotCurrent
+		}
+		return pointers[0], nil
+	}
+	for _, pointer := range pointers {
+		if pin == pointer.Name || pin == checkpoint.ViewName(pointer.Name) {
+			return pointer, nil
+		}
+	}
+	return checkpoint.Pointer{}, fmt.Errorf("the template has no checkpoint named %.253q", pin)
+}
+
+// ErrNotCurrent means that v1alpha1.PinCurrent names no checkpoint.
+var ErrNotCurrent = errors.New("the newest checkpoint does not hold the intended output")
