@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 )
@@ -47,15 +48,30 @@ func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Rend
 	var table sync.WaitGroup
 	table.Go(func() { output.Table = routing.Of(rendered.Output, attempt.servedTable()) })
 	defer table.Wait()
-	output.Prepared, err = fleet.Prepare(rendered.Output, 0, previous, renderer.Redactor(rendered.Output))
+	output.Prepared, err = prepare(renderer, rendered.Output, previous)
 	if err == nil {
-		err = b.checkSize(rendered.Output)
+		err = b.checkSize(output.Prepared.Output)
 	}
 	if err != nil {
 		return Result{Failure: &Failure{Reason: string(render.ReasonTooLarge), Message: err.Error()}}
 	}
 	output.ID = output.Prepared.OutputID()
 	return Result{Output: output}
+}
+
+// prepare packs a rendered output, except in strict mode, and encodes it for the agents. previous may be nil.
+func prepare(renderer *render.Renderer, output *checkpoint.Output, previous *fleet.Prepared) (_ *fleet.Prepared, err error) {
+	var previousOutput *checkpoint.Output
+	if previous != nil {
+		previousOutput = previous.Output
+	}
+	if !renderer.IsStrict() {
+		output, err = pack.Pack(output, previousOutput)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return fleet.Prepare(output, 0, previous, renderer.Redactor(output))
 }
 
 // noRoom returns one failure for all refused objects.
