@@ -55,6 +55,8 @@ var eventBackoff = backoff.Exponential{Initial: 2 * time.Second, Max: time.Minut
 type EventWriter struct {
 	client typedcorev1.EventsGetter
 	wake   wakeup.Signal
+	// dropLog keeps a flood of events from becoming a flood of log lines.
+	dropLog rate.Sometimes
 
 	mu       sync.Mutex
 	limiters *lru.Cache
@@ -79,7 +81,7 @@ type waitingEvent struct {
 
 // NewEventWriter returns a writer that only queues events until Run is called.
 func NewEventWriter(client typedcorev1.EventsGetter) *EventWriter {
-	return &EventWriter{client: client, wake: wakeup.New(), limiters: lru.New(maxLimiters)}
+	return &EventWriter{client: client, wake: wakeup.New(), dropLog: rate.Sometimes{Interval: time.Minute}, limiters: lru.New(maxLimiters)}
 }
 
 // Event queues an event without blocking.
@@ -104,7 +106,9 @@ func (w *EventWriter) Event(object runtime.Object, kind, reason, message string)
 		return
 	}
 	if len(w.waiting) >= MaxWaitingEvents && !e.hasPriority() {
-		klog.Background().Info("Dropped an event because too many are waiting", "event", reason, "object", klog.KRef(about.Namespace, about.Name))
+		w.dropLog.Do(func() {
+			klog.Background().Info("Dropping events because too many are waiting", "event", reason, "object", klog.KRef(about.Namespace, about.Name))
+		})
 		return
 	}
 	limiter, known := w.limiters.Get(e.key)
