@@ -50,6 +50,10 @@ ingress:
   additionalClassNames: []
   # Make the first fleet's class the cluster's default IngressClass.
   defaultClass: false
+  # How many earlier checkpoints to keep for rollbacks, from 0 to 16. Null means 10.
+  earlierCheckpoints: null
+  # How long to keep an earlier checkpoint, with its private keys, after it was replaced. Null means `24h`.
+  earlierCheckpointsMaxAge: null
   # Settings that are merged into the template's `extraContext`, such as `trustedProxies`,
   # `ingress.defaults` or `ingress.defaultCertificate`. See `files/ingress.yaml`. Unknown settings are
   # errors, so put values for your own snippets under `custom`.

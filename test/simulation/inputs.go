@@ -155,6 +155,7 @@ func (i inputs) spec(p profile, strict bool) v1alpha1.HAProxyTemplateConfigSpec 
 	}
 	spec.SSLCertificates = map[string]v1alpha1.Template{"site.pem": template("certificate %d\n", i.version%2)}
 	spec.Dataplane.ConfigPublishInterval = &metav1.Duration{Duration: p.publishInterval}
+	spec.Controller.ConfigPublishing.EarlierCheckpoints = new(p.earlierCheckpoints)
 	switch {
 	case i.state == inputsBroken && i.version%2 == 0:
 		spec.HAProxyConfig = template(`{{ fail "broken" }}`)

@@ -450,6 +450,10 @@ func targetOf(request *http.Request) string {
 	if verb == "get" && name == "" {
 		verb = readVerb(request)
 	}
+	if _, isFile := childResources[resource]; isFile && verb == "list" {
+		// Reading one file by name tells a process nothing about the others.
+		_, name, _ = strings.Cut(request.URL.Query().Get("fieldSelector"), "metadata.name=")
+	}
 	return verb + " " + resource + " " + name
 }
 

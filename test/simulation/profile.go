@@ -25,6 +25,8 @@ type profile struct {
 	stuck, stuckSteps int
 	versions          int
 	publishInterval   time.Duration
+	// earlierCheckpoints is small, so that the few versions still cause garbage collection.
+	earlierCheckpoints int32
 	// checkDuration is how long HAProxy takes to check an output.
 	checkDuration time.Duration
 	// tenants makes the template watch one ConfigMap per tenant, and an EndpointSlice.
@@ -56,6 +58,9 @@ func newProfile(rng *rand.Rand) profile {
 		publishInterval: time.Duration(among(0, 2, 5)) * time.Second,
 		reloadInterval:  time.Duration(among(0, 0, 3)) * time.Second,
 		tenants:         rng.IntN(4) == 0,
+	}
+	if p.publishInterval > 0 {
+		p.earlierCheckpoints = int32(p.versions / 3)
 	}
 	p.certificates = p.tenants && rng.IntN(4) == 0
 	for _, f := range faults() {

@@ -55,3 +55,11 @@ func TestChart_AcceptsAllLibrarySettings(t *testing.T) {
 		}
 	}
 }
+
+func TestChart_SetsRetention(t *testing.T) {
+	spec := render(t, "ingress: {earlierCheckpoints: 0, earlierCheckpointsMaxAge: 1h}")[template]["spec"].(map[string]any)
+	got, err := yaml.Marshal(spec["controller"].(map[string]any)["configPublishing"])
+	if want := "earlierCheckpoints: 0\nearlierCheckpointsMaxAge: 1h\n"; err != nil || string(got) != want {
+		t.Errorf("configPublishing = %q, %v, want %q", got, err, want)
+	}
+}

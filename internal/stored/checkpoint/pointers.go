@@ -1,11 +1,29 @@
 package checkpoint
 
-// MaxPointers limits the length of the pointer list. HAPTIC has no such limit, so stale pod
-// entries make its list grow.
-const MaxPointers = 16
+import (
+	"math"
+	"slices"
+	"time"
+)
 
-// minKept is the number of pointers that are kept by default: the newest and its predecessor.
-const minKept = 2
+const (
+	// maxRequired limits the pointers that are kept regardless of History. HAPTIC has no such limit, so stale pod
+	// entries make its list grow.
+	maxRequired = 16
+	// maxEarlier is the upper bound of History.Limit.
+	maxEarlier = 16
+	// MaxPointers limits the length of the pointer list.
+	MaxPointers = maxRequired + maxEarlier
+	// minKept is the number of pointers that are kept by default: the newest and its predecessor.
+	minKept = 2
+)
+
+// History selects the earlier checkpoints that are kept only for rollbacks. If either field is zero, it selects none.
+type History struct {
+	Limit int
+	// MaxAge is measured from Pointer.ReplacedAt.
+	MaxAge time.Duration
+}
 
 // RetentionPolicy selects the pointers to keep in addition to the newest two.
 type RetentionPolicy struct {
@@ -14,46 +32,93 @@ type RetentionPolicy struct {
 	// Reported holds the checksums that pods report in the status of the template's ordinary
 	// (non-checkpoint) HAProxyCfg.
 	Reported map[string]bool
+	// Pinned reports whether the template pins a checkpoint. It may be nil.
+	Pinned func(Pointer) bool
 	// DropPredecessor keeps the second pointer only if another field selects it.
 	DropPredecessor bool
+	// History is applied as of Now.
+	History History
+	Now     time.Time
 }
 
-// NextPointers returns the pointer list after newest is promoted. kept starts with newest,
+// NextPointers returns the pointer list after newest is promoted. kept starts with newest, without its ReplacedAt,
 // followed in their existing order by its predecessor and the pointers that the policy selects.
 //
-// dropped holds the pointers that the policy selects but that exceed MaxPointers. The oldest are
-// dropped first, and those with the intended checksum last. Pointers that the policy does not
-// select are in neither list.
+// dropped holds the required pointers for which there is no room. The oldest are dropped first, and intended or
+// pinned ones last. Other pointers that are not kept are in neither list.
 //
 // If an older output is checkpointed late, the caller must insert its pointer into previous,
 // because only the caller knows the render order. The usual rules then decide whether it is kept.
 func NextPointers(newest Pointer, previous []Pointer, policy RetentionPolicy) (kept, dropped []Pointer) {
-	kept = []Pointer{newest}
-	for _, p := range previous {
-		if p.Name != newest.Name && (len(kept) < minKept && !policy.DropPredecessor || policy.Reported[p.Checksum] || policy.intends(p)) {
-			kept = append(kept, p)
+	newest.ReplacedAt = time.Time{}
+	previous = slices.DeleteFunc(slices.Clone(previous), func(p Pointer) bool { return p.Name == newest.Name })
+	required := []Pointer{newest}
+	var earlier []Pointer
+	for i, p := range previous {
+		keptAsPredecessor := i == 0 && (!policy.DropPredecessor || policy.isRecent(p))
+		if keptAsPredecessor || policy.Reported[p.Checksum] || policy.protects(p) {
+			required = append(required, p)
+		} else if policy.isRecent(p) {
+			earlier = append(earlier, p)
 		}
 	}
-	for len(kept) > MaxPointers {
-		i := policy.oldest(kept)
-		dropped = append(dropped, kept[i])
-		kept = append(kept[:i:i], kept[i+1:]...)
+	for len(required) > maxRequired {
+		i := policy.oldest(required)
+		dropped = append(dropped, required[i])
+		required = slices.Delete(required, i, i+1)
+	}
+	selected := slices.Concat(required, thin(earlier, min(policy.History.Limit, maxEarlier), policy.Now))
+	kept = []Pointer{newest}
+	for _, p := range previous {
+		if slices.Contains(selected, p) && !slices.Contains(kept, p) {
+			kept = append(kept, p)
+		}
 	}
 	return kept, dropped
 }
 
-func (k RetentionPolicy) intends(p Pointer) bool {
+// protects reports whether a pointer is pinned or may be the intended one. Pointers have no plan ID, so that is any
+// pointer with the intended checksum.
+func (k RetentionPolicy) protects(p Pointer) bool {
+	if k.Pinned != nil && k.Pinned(p) {
+		return true
+	}
 	return k.IntendedChecksum != "" && p.Checksum == k.IntendedChecksum
 }
 
-// oldest returns the index of the next pointer to drop. Pointers have no plan ID, so any pointer
-// with the intended checksum could be the intended one. Such a pointer is only dropped if no other
-// candidate remains.
+// isRecent reports whether History may keep a pointer. A time far in the future does not count as recent, so that a
+// leader with a wrong clock cannot keep a private key for years.
+func (k RetentionPolicy) isRecent(p Pointer) bool {
+	return k.History.Limit > 0 && !p.ReplacedAt.IsZero() && k.Now.Sub(p.ReplacedAt).Abs() < k.History.MaxAge
+}
+
+// oldest returns the index of the next pointer to drop. A protected pointer is only dropped if no other remains.
 func (k RetentionPolicy) oldest(kept []Pointer) int {
 	for i := len(kept) - 1; i >= minKept; i-- {
-		if !k.intends(kept[i]) {
+		if !k.protects(kept[i]) {
 			return i
 		}
 	}
 	return len(kept) - 1
+}
+
+// thin reduces pointers, which are sorted newest first, to limit. It repeatedly drops the pointer that stands for the
+// shortest time in relation to its age, but never the oldest. For example, a checkpoint that was served for an hour
+// outlasts those of a later burst of changes, each of which was served for seconds.
+func thin(pointers []Pointer, limit int, now time.Time) []Pointer {
+	pointers = slices.Clone(pointers)
+	for len(pointers) > max(limit, 0) {
+		drop := 0
+		smallest := math.Inf(1)
+		for i, p := range pointers[:len(pointers)-1] {
+			span := p.ReplacedAt.Sub(pointers[i+1].ReplacedAt)
+			age := max(now.Sub(p.ReplacedAt), time.Second)
+			if ratio := span.Seconds() / age.Seconds(); ratio < smallest {
+				drop = i
+				smallest = ratio
+			}
+		}
+		pointers = slices.Delete(pointers, drop, drop+1)
+	}
+	return pointers
 }

@@ -2,8 +2,11 @@ package checkpoint
 
 import (
 	"fmt"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -108,6 +111,67 @@ func TestNextPointers(t *testing.T) {
 				t.Errorf("the previous list was changed (-want +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestNextPointers_History(t *testing.T) {
+	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	hour := History{Limit: 2, MaxAge: time.Hour}
+	// Each pointer is named after the time since it was replaced.
+	tests := []struct {
+		name, previous, kept string
+		policy               RetentionPolicy
+	}{
+		{"within the limit", "1m 2m 3m", "1m 2m 3m", RetentionPolicy{History: hour}},
+		{"the shortest-lived is dropped", "1m 2m 30m 31m", "1m 2m 31m", RetentionPolicy{History: hour}},
+		{"expired, undated and misdated", "1m never -9h 59m 60m", "1m 59m", RetentionPolicy{History: hour}},
+		{"a recent predecessor stays", "1m 2m 3m", "1m 2m 3m", RetentionPolicy{History: hour, DropPredecessor: true}},
+		{"an expired predecessor leaves", "2h", "", RetentionPolicy{History: hour, DropPredecessor: true}},
+		{"a limit of zero", "0s 2m", "", RetentionPolicy{History: History{MaxAge: time.Hour}, DropPredecessor: true}},
+		{"an age of zero", "0s 2m", "", RetentionPolicy{History: History{Limit: 2}, DropPredecessor: true}},
+		{"pinned", "1m 2m 3m 8h 9h", "1m 2m 3m 9h", RetentionPolicy{History: hour, Pinned: func(p Pointer) bool { return p.Name == "9h" }}},
+	}
+	dated := func(text string) []Pointer {
+		list := pointerList(text)
+		for i := range list {
+			if age, err := time.ParseDuration(list[i].Name); err == nil {
+				list[i].ReplacedAt = now.Add(-age)
+			}
+		}
+		return list
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			tc.policy.Now = now
+			kept, _ := NextPointers(Pointer{Name: "new", UID: "uid-new", ReplacedAt: now}, dated(tc.previous), tc.policy)
+			if diff := cmp.Diff(dated("new "+tc.kept), kept); diff != "" {
+				t.Errorf("kept (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+// A fleet changes about twice an hour for two days, is quiet for half an hour, and then changes every few seconds for
+// five minutes.
+func TestNextPointers_CheckpointFromBeforeABurstSurvives(t *testing.T) {
+	for seed := range uint64(20) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		policy := RetentionPolicy{History: History{Limit: 10, MaxAge: 24 * time.Hour}, Now: time.Unix(0, 0)}
+		list := pointerList("first")
+		change := func(period time.Duration, maxSeconds int) {
+			for end := policy.Now.Add(period); policy.Now.Before(end); {
+				policy.Now = policy.Now.Add(time.Duration(1+random.IntN(maxSeconds)) * time.Second)
+				list[0].ReplacedAt = policy.Now
+				list, _ = NextPointers(Pointer{Name: policy.Now.String()}, list, policy)
+			}
+		}
+		change(48*time.Hour, 3600)
+		good := list[0]
+		policy.Now = policy.Now.Add(30 * time.Minute)
+		change(5*time.Minute, 5)
+		if len(list) != 12 || !slices.ContainsFunc(list, good.SameTarget) {
+			t.Errorf("seed %d: pointers = %v, want 12 including %s", seed, list, good.Name)
+		}
 	}
 }
 

@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -31,6 +33,8 @@ type testServer struct {
 	// web is the template under test. other is an unrelated template.
 	web, other checkpoint.Template
 	cache      decodeCache
+	// strict is the mode of all publishers of this server.
+	strict atomic.Bool
 }
 
 // request is a simplified API call. A status update has the verb "status".
@@ -55,11 +59,18 @@ var resources = map[string]schema.GroupVersionResource{
 func newAPI(t testing.TB) *testServer {
 	t.Helper()
 	a := &testServer{Server: fakeapi.New(fakeapi.Options{AutoGC: true}), t: t}
+	a.strict.Store(strings.HasPrefix(t.Name(), "TestStrictMode/"))
 	var err error
 	a.admin, err = dynamic.NewForConfig(a.Config(fakeapi.Admin))
 	must(t, err)
 	a.web = a.makeTemplate("web")
 	a.other = a.makeTemplate("other")
+	return a
+}
+
+func newStrictAPI(t testing.TB) *testServer {
+	a := newAPI(t)
+	a.strict.Store(true)
 	return a
 }
 
@@ -84,7 +95,9 @@ func (a *testServer) clients(name string) Clients {
 	must(a.t, err)
 	core, err := kubernetes.NewForConfig(a.Config(name))
 	must(a.t, err)
-	return NewClients(haptic, core, namespace)
+	clients := NewClients(haptic, core, namespace)
+	clients.Strict = a.strict.Load
+	return clients
 }
 
 func requestOf(c fakeapi.Call) request {

@@ -33,6 +33,19 @@ type checkpointPublication struct {
 	damagedObject metav1.Object
 }
 
+// neededFiles returns the objects whose content is needed to store and verify the checkpoint.
+func (r *checkpointPublication) neededFiles() map[objectKey]bool {
+	needed := map[objectKey]bool{}
+	if r.checkpoint != nil {
+		needed = referencedObjects(r.checkpoint)
+	}
+	for i := range r.encoded.files {
+		f := &r.encoded.files[i]
+		needed[objectKey{kind: f.Family.Kind(), name: f.sharedName()}] = true
+	}
+	return needed
+}
+
 // publishCheckpoint stores an acknowledged output with all its files, reads it back, verifies it,
 // and only then adds it to the pointer list. If it is interrupted at any point, the existing
 // pointers remain usable.
@@ -70,7 +83,7 @@ func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *e
 		if r.detectLostPromotion(want.Name) {
 			p.reportDamage(ctx, r)
 		}
-		r.files, err = p.clients.listFiles(ctx, "")
+		r.files, err = p.clients.listFiles(ctx, "", r.neededFiles())
 		if err != nil {
 			return false, err
 		}
@@ -192,8 +205,9 @@ func isPromoted(pointers []checkpoint.Pointer, cfg *v1alpha1.HAProxyCfg) bool {
 	return slices.ContainsFunc(pointers, func(p checkpoint.Pointer) bool { return p.Name == cfg.Name && p.UID == string(cfg.UID) })
 }
 
+// listCheckpoints returns the labeled checkpoints. They may lack their configuration and payload, and must not be modified.
 func (p *Publisher) listCheckpoints(ctx context.Context) ([]*v1alpha1.HAProxyCfg, error) {
-	found, err := p.clients.outputs.list(ctx, sharedLabels(p.settings.Template).String())
+	found, err := p.clients.outputs.listCached(ctx, sharedLabels(p.settings.Template).String(), nil, p.clients.Strict())
 	if err != nil {
 		return nil, fmt.Errorf("list checkpoints: %w", err)
 	}
@@ -207,7 +221,7 @@ func (p *Publisher) listCheckpoints(ctx context.Context) ([]*v1alpha1.HAProxyCfg
 // verify lists the files from the API server and checks the checkpoint as a reader would after its
 // promotion. It returns errNotVerified unless the checkpoint is complete, intact and acknowledged.
 func (p *Publisher) verify(ctx context.Context, r *checkpointPublication) (err error) {
-	r.files, err = p.clients.listFiles(ctx, "")
+	r.files, err = p.clients.listFiles(ctx, "", r.neededFiles())
 	if err != nil {
 		return err
 	}

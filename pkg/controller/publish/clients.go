@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"sync/atomic"
 	"unique"
 
 	"golang.org/x/sync/errgroup"
@@ -19,7 +21,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
-	"k8s.io/utils/lru"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned/scheme"
@@ -32,15 +33,13 @@ import (
 // namespace. Its copies share the objects that were read and the last verification.
 type Clients struct {
 	*verifier
-	// Strict reports whether every list must read the content of all Secrets. It is false by default.
+	// Strict reports whether the newest template is in strict mode, which can change during a term. It is false by default.
 	Strict func() bool
 	// Pinned reports whether the cached template pins a checkpoint, which every promotion outside strict mode then
 	// keeps. It is false by default, and must not block.
 	Pinned func(checkpoint.Pointer) bool
 
 	outputs *kindClient
-	// decoded maps the bodies of recent responses to their HAProxyCfg.
-	decoded *lru.Cache
 	// files has one client per kind of file, in the order in which the kinds are listed and
 	// written.
 	files []*kindClient
@@ -50,20 +49,23 @@ type Clients struct {
 func NewClients(haptic versioned.Interface, core kubernetes.Interface, namespace string) Clients {
 	client := haptic.HapticV1alpha1().RESTClient()
 	secrets := core.CoreV1().RESTClient()
+	written := new(atomic.Int64)
 	return Clients{
 		verifier: &verifier{},
-		decoded:  lru.New(2), // The ordinary output and the newest checkpoint.
 		Strict:   func() bool { return false },
 		Pinned:   func(checkpoint.Pointer) bool { return false },
-		outputs:  &kindClient{v1alpha1.KindCfg, "haproxycfgs", namespace, client, &v1alpha1.HAProxyCfg{}, &v1alpha1.HAProxyCfgList{}, nil},
+		outputs:  &kindClient{v1alpha1.KindCfg, "haproxycfgs", namespace, client, &v1alpha1.HAProxyCfg{}, &v1alpha1.HAProxyCfgList{}, newObjectCache(0), written},
 		files: []*kindClient{
-			{v1alpha1.KindMapFile, "haproxymapfiles", namespace, client, &v1alpha1.HAProxyMapFile{}, &v1alpha1.HAProxyMapFileList{}, nil},
-			{v1alpha1.KindGeneralFile, "haproxygeneralfiles", namespace, client, &v1alpha1.HAProxyGeneralFile{}, &v1alpha1.HAProxyGeneralFileList{}, nil},
-			{v1alpha1.KindCRTListFile, "haproxycrtlistfiles", namespace, client, &v1alpha1.HAProxyCRTListFile{}, &v1alpha1.HAProxyCRTListFileList{}, nil},
-			{v1alpha1.KindSecret, "secrets", namespace, secrets, &corev1.Secret{}, &corev1.SecretList{}, &secretCache{byName: map[string]*storedObject{}}},
+			{v1alpha1.KindMapFile, "haproxymapfiles", namespace, client, &v1alpha1.HAProxyMapFile{}, &v1alpha1.HAProxyMapFileList{}, newObjectCache(customFileMaxAge), written},
+			{v1alpha1.KindGeneralFile, "haproxygeneralfiles", namespace, client, &v1alpha1.HAProxyGeneralFile{}, &v1alpha1.HAProxyGeneralFileList{}, newObjectCache(customFileMaxAge), written},
+			{v1alpha1.KindCRTListFile, "haproxycrtlistfiles", namespace, client, &v1alpha1.HAProxyCRTListFile{}, &v1alpha1.HAProxyCRTListFileList{}, newObjectCache(customFileMaxAge), written},
+			{v1alpha1.KindSecret, "secrets", namespace, secrets, &corev1.Secret{}, &corev1.SecretList{}, newObjectCache(0), written},
 		},
 	}
 }
+
+// writtenBytes returns the total size of the objects that were created or updated, as the API server returned them.
+func (c *Clients) writtenBytes() int64 { return c.outputs.written.Load() }
 
 // forKey returns the client for the kind in key.
 func (c *Clients) forKey(key objectKey) *kindClient {
@@ -73,40 +75,32 @@ func (c *Clients) forKey(key objectKey) *kindClient {
 	return c.outputs
 }
 
-// GetOutput reads a HAProxyCfg from the API server, and decodes it unless the response is the same as before. It
-// returns nil if the object does not exist.
+// GetOutput reads a HAProxyCfg from the API server. It returns nil if the object does not exist.
 func (c *Clients) GetOutput(ctx context.Context, name string) (*v1alpha1.HAProxyCfg, error) {
-	result := c.outputs.do(ctx, c.outputs.client.Get().Name(name))
-	raw, err := result.Raw()
-	body := string(raw)
-	if known, ok := c.decoded.Get(body); ok && err == nil {
-		return known.(*v1alpha1.HAProxyCfg).DeepCopy(), nil
-	}
 	cfg := &v1alpha1.HAProxyCfg{}
-	err = c.outputs.decode(result, cfg)
+	err := c.outputs.do(ctx, c.outputs.client.Get().Name(name)).Into(cfg)
 	if apierrors.IsNotFound(err) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read output %s: %w", name, err)
 	}
-	c.decoded.Add(body, cfg)
-	return cfg.DeepCopy(), nil
+	return cfg, nil
 }
 
 // listFiles lists file objects from the API server, with concurrent requests for the kinds. Checkpoint files that
 // HAPTIC 0.5 wrote have no label in common, so checkpoints use an empty selector, which lists every file in the namespace.
-func (c *Clients) listFiles(ctx context.Context, selector string) ([]*storedObject, error) {
+// See listCached for needed.
+func (c *Clients) listFiles(ctx context.Context, selector string, needed map[objectKey]bool) ([]*storedObject, error) {
 	lists := make([][]*storedObject, len(c.files))
 	var group errgroup.Group
 	for i, k := range c.files {
 		group.Go(func() (err error) {
-			if k.cache != nil {
-				// Every Secret that stores a file has the type label.
-				lists[i], err = k.cache.list(ctx, k, cmp.Or(selector, v1alpha1.LabelType), c.Strict())
-			} else {
-				lists[i], err = k.list(ctx, selector)
+			selector := selector
+			if k.name == v1alpha1.KindSecret {
+				selector = cmp.Or(selector, v1alpha1.LabelType) // Every Secret that stores a file has the type label.
 			}
+			lists[i], err = k.listCached(ctx, selector, needed, c.Strict())
 			if err != nil {
 				return fmt.Errorf("list %s objects: %w", k.name, err)
 			}
@@ -119,16 +113,21 @@ func (c *Clients) listFiles(ctx context.Context, selector string) ([]*storedObje
 	return slices.Concat(lists...), nil
 }
 
-// ListChildren returns all files in the namespace as they are stored now. They must not be modified.
-func (c *Clients) ListChildren(ctx context.Context) ([]*checkpoint.StoredChild, error) {
-	found, err := c.listFiles(ctx, "")
+// ListChildren returns at least the files that the checkpoints reference. They must not be modified.
+func (c *Clients) ListChildren(ctx context.Context, checkpoints ...*v1alpha1.HAProxyCfg) ([]*checkpoint.StoredChild, error) {
+	needed := map[objectKey]bool{}
+	for _, cfg := range checkpoints {
+		maps.Copy(needed, referencedObjects(cfg))
+	}
+	found, err := c.listFiles(ctx, "", needed)
 	return filesOf(found), err
 }
 
-func filesOf(objects []*storedObject) []*checkpoint.StoredChild {
-	files := make([]*checkpoint.StoredChild, len(objects))
-	for i, c := range objects {
-		files[i] = c.file
+func filesOf(objects []*storedObject) (files []*checkpoint.StoredChild) {
+	for _, c := range objects {
+		if c.file != nil {
+			files = append(files, c.file)
+		}
 	}
 	return files
 }
@@ -139,18 +138,27 @@ type kindClient struct {
 	client                    rest.Interface
 	// emptyObject and emptyList are copied to decode responses.
 	emptyObject, emptyList runtime.Object
-	// cache is nil except for Secrets.
-	cache *secretCache
+	cache                  *objectCache
+	// written is shared by the clients of all kinds.
+	written *atomic.Int64
 }
 
 func (k *kindClient) do(ctx context.Context, request *rest.Request) rest.Result {
 	return request.UseProtobufAsDefaultIfPreferred(k.name == v1alpha1.KindSecret).Namespace(k.namespace).Resource(k.resource).Do(ctx)
 }
 
-// doObject sends a request and decodes the object in the response.
-func (k *kindClient) doObject(ctx context.Context, request *rest.Request) (*storedObject, error) {
+// write sends a request that stores an object, and counts the size of that object.
+func (k *kindClient) write(ctx context.Context, request *rest.Request) (*storedObject, error) {
+	result := k.do(ctx, request)
+	if raw, err := result.Raw(); err == nil {
+		k.written.Add(int64(len(raw)))
+	}
+	return k.decodeObject(result)
+}
+
+func (k *kindClient) decodeObject(result rest.Result) (*storedObject, error) {
 	object := k.emptyObject.DeepCopyObject()
-	if err := k.decode(k.do(ctx, request), object); err != nil {
+	if err := result.Into(object); err != nil {
 		return nil, err
 	}
 	return k.wrap(object), nil
@@ -159,14 +167,15 @@ func (k *kindClient) doObject(ctx context.Context, request *rest.Request) (*stor
 // pageSize limits the objects in one response, and with them the memory for decoding it.
 const pageSize = 500
 
-func (k *kindClient) list(ctx context.Context, selector string) (found []*storedObject, err error) {
-	options := metav1.ListOptions{LabelSelector: selector, Limit: pageSize}
+func (k *kindClient) list(ctx context.Context, options metav1.ListOptions) (found []*storedObject, err error) {
+	options.Limit = pageSize
 	for {
 		list := k.emptyList.DeepCopyObject()
-		if err := k.decode(k.do(ctx, k.client.Get().VersionedParams(&options, scheme.ParameterCodec)), list); err != nil {
+		if err := k.do(ctx, k.client.Get().VersionedParams(&options, scheme.ParameterCodec)).Into(list); err != nil {
 			return nil, err
 		}
-		err = meta.EachListItem(list, func(object runtime.Object) error {
+		// Copy the items, so that a cached one does not keep the whole list in memory.
+		err = meta.EachListItemWithAlloc(list, func(object runtime.Object) error {
 			found = append(found, k.wrap(object))
 			return nil
 		})
@@ -207,23 +216,23 @@ func (k *kindClient) listMetadata(ctx context.Context, selector string, visit fu
 }
 
 func (k *kindClient) get(ctx context.Context, name string) (*storedObject, error) {
-	return k.doObject(ctx, k.client.Get().Name(name))
+	return k.decodeObject(k.do(ctx, k.client.Get().Name(name)))
 }
 
 func (k *kindClient) create(ctx context.Context, object metav1.Object) (*storedObject, error) {
-	return k.doObject(ctx, k.client.Post().Body(object))
+	return k.write(ctx, k.client.Post().Body(object))
 }
 
 // updateStatus updates the status subresource, with the object's resourceVersion as precondition.
 func (k *kindClient) updateStatus(ctx context.Context, object metav1.Object) (*storedObject, error) {
-	return k.doObject(ctx, k.client.Put().Name(object.GetName()).SubResource("status").Body(object))
+	return k.write(ctx, k.client.Put().Name(object.GetName()).SubResource("status").Body(object))
 }
 
 // storedObject is an object of any supported kind, as the API server returned it.
 type storedObject struct {
 	metav1.Object
 	kind *kindClient
-	// file is the file that the object stores. It is nil for a HAProxyCfg.
+	// file is the file that the object stores. It is nil for a HAProxyCfg, and if only metadata was read.
 	file *checkpoint.StoredChild
 	// entries points to the object's status.deployedToPods. It is nil for a Secret.
 	entries *[]v1alpha1.PodDeploymentStatus
@@ -231,7 +240,7 @@ type storedObject struct {
 	text unique.Handle[string]
 }
 
-// wrap converts a response of the API server. It reduces a Secret to its metadata and its file, and caches it.
+// wrap converts a response of the API server, and caches it. It reduces a Secret to its metadata and its file.
 func (k *kindClient) wrap(object runtime.Object) *storedObject {
 	c := &storedObject{Object: object.(metav1.Object), kind: k}
 	switch o := object.(type) {
@@ -254,8 +263,8 @@ func (k *kindClient) wrap(object runtime.Object) *storedObject {
 			o.ManagedFields[i].FieldsV1 = nil // lastWriterSuffix needs only the manager and the time.
 		}
 		c.Object = new(o.ObjectMeta)
-		k.cache.add(c)
 	}
+	k.cache.add(*c)
 	return c
 }
 
@@ -278,7 +287,7 @@ func (c *storedObject) update(ctx context.Context, want metav1.Object) (*storedO
 	changed.SetFinalizers(c.GetFinalizers())
 	changed.SetLabels(labels.Merge(c.GetLabels(), want.GetLabels()))
 	changed.SetAnnotations(labels.Merge(c.GetAnnotations(), want.GetAnnotations()))
-	return c.kind.doObject(ctx, c.kind.client.Put().Name(c.GetName()).Body(changed))
+	return c.kind.write(ctx, c.kind.client.Put().Name(c.GetName()).Body(changed))
 }
 
 func (c *storedObject) setEntries(ctx context.Context, entries []v1alpha1.PodDeploymentStatus) (*storedObject, error) {
@@ -288,7 +297,7 @@ func (c *storedObject) setEntries(ctx context.Context, entries []v1alpha1.PodDep
 }
 
 func (c *storedObject) apply(ctx context.Context, patch []byte, manager string) (*storedObject, error) {
-	return c.kind.doObject(ctx, c.kind.client.Patch(types.ApplyPatchType).Name(c.GetName()).SubResource("status").
+	return c.kind.write(ctx, c.kind.client.Patch(types.ApplyPatchType).Name(c.GetName()).SubResource("status").
 		Param("fieldManager", manager).Param("force", "true").Body(patch))
 }
 

@@ -21,8 +21,9 @@
 // preconditions. An object that the API server rejects permanently is not sent again. CheckSize
 // detects oversized outputs before they become the intent.
 //
-// Outside strict mode, the content of a Secret is not read again while its UID and resourceVersion
-// are unchanged. An unchanged checkpoint is verified once. Rehearsals share both through Clients.
+// Outside strict mode, lists read metadata, and then only the content that is needed and has a new
+// UID or resourceVersion. Files in custom resources are also read again after 30 seconds. An
+// unchanged checkpoint is verified once. Rehearsals share both through Clients.
 //
 // # Receipts
 //
@@ -31,12 +32,17 @@
 // The current output and checkpoint are verified every minute, and repaired if another client has
 // modified them. A shorter driftPreventionInterval also applies to the ordinary output.
 //
+// # Pacing and retention
+//
+// Outside strict mode, the wait after a checkpoint depends on the bytes that it wrote, and earlier
+// checkpoints are kept for rollbacks. See checkpoint.NextPointers.
+//
 // # Pod entries
 //
 // A pod entry is an item of status.deployedToPods that shows what one pod runs. Entries are
-// applied to the ordinary output as pods report them. Files get their entries in a resync that
-// runs every minute, so the number of writes per reload depends on the number of pods, not of
-// files. If an object cannot be read, its entries are applied without comparing them first. Entry
+// collected for a second, and written to the ordinary output in one update. In strict mode, each
+// is applied separately, and files get their entries in a resync that runs every minute.
+// If an object cannot be read, its entries are applied without comparing them first. Entry
 // writes pause during a drain.
 //
 // # Concurrency and limitations

@@ -141,7 +141,7 @@ func sampleOutput(t testing.TB, version string) *checkpoint.Output {
 func entryFor(o *checkpoint.Output, pod string) checkpoint.PodEntry {
 	return checkpoint.PodEntry{
 		PodName: pod, PodUID: pod + "-uid", PodRuntimeID: "1-1", Checksum: o.Checksum(),
-		AppliedPlanID: o.Plan.ID, RunningPlanID: o.Plan.ID, Mode: v1alpha1.ModeReload,
+		AppliedPlanID: o.PlanID(), RunningPlanID: o.PlanID(), Mode: v1alpha1.ModeReload,
 	}
 }
 

@@ -83,7 +83,7 @@ func TestPodStatus_WritesPerReloadDoNotScaleWithFiles(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const pods, maxWrites, maxReads = 10, 16, 13
-		api := newAPI(t)
+		api := newStrictAPI(t)
 		f := newLeaseFence(t, api)
 		r := startPublisher(t, api, f)
 		defer r.stop()
@@ -143,7 +143,7 @@ func TestFlush_InterruptsPodStatusWrites(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const pods, reserve = 60, 4 * time.Second
-		api := newAPI(t)
+		api := newStrictAPI(t)
 		r := startPublisher(t, api, newLeaseFence(t, api))
 		defer r.stop()
 		names, living := manyPods(pods)

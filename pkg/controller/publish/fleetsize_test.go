@@ -53,7 +53,7 @@ func TestPodStatus_ThreeHundredPodsFitInObjects(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const pods, served = 300, 8
-		api := newAPI(t)
+		api := newStrictAPI(t)
 		r := startPublisher(t, api, &fakeFence{})
 		defer r.stop()
 		o := newOutput(t, "global\n"+randomText(64<<10), map[string]string{"maps/hosts.map": randomText(64 << 10)})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
@@ -101,7 +102,7 @@ func storedContent(t *testing.T, api *testServer) map[string]string {
 		content[c.Kind+" "+c.Name] = fmt.Sprintf("%s %s %s %v %v", c.Path, c.Text, c.Checksum, c.Owners, c.Problems)
 	}
 	for _, k := range api.clients(fakeapi.Admin).files {
-		found, err := k.list(t.Context(), "")
+		found, err := k.list(t.Context(), metav1.ListOptions{})
 		must(t, err)
 		for _, c := range found {
 			content["labels of "+c.GetName()] = fmt.Sprint(c.GetLabels())

@@ -91,7 +91,7 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 	if current != nil {
 		before = referencedObjects(current)
 	}
-	found, err := p.clients.listFiles(ctx, ordinaryLabels(want.Name).String())
+	found, err := p.clients.listFiles(ctx, ordinaryLabels(want.Name).String(), nil)
 	if err != nil {
 		return false, err
 	}
@@ -108,9 +108,11 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 		return true, err
 	}
 	refs := e.references(cfg.Namespace, name)
-	// If only the spec changed, the references are already correct and the status update is
-	// skipped. The promotion or the next periodic verification sets observedGeneration.
-	if changed = changed || wrote; !wrote || !reflect.DeepEqual(cfg.Status.AuxiliaryFiles, refs) {
+	changed = changed || wrote
+	// If only the spec changed, the references are already correct. In strict mode, the status update is then skipped,
+	// and the promotion that follows or the next periodic verification sets observedGeneration.
+	onlySpecChanged := wrote && reflect.DeepEqual(cfg.Status.AuxiliaryFiles, refs)
+	if !onlySpecChanged || !p.clients.Strict() {
 		cfg, wrote, err = p.updateStatus(ctx, cfg, func(c *v1alpha1.HAProxyCfg) bool {
 			return setReferences(c, refs)
 		})

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/klog/v2"
@@ -59,7 +60,7 @@ func (p *Publisher) syncPodStatuses(ctx context.Context) time.Duration {
 	if s.pending() && !wasPending && p.statusThrottle.next.Before(now.Add(entryBatchDelay)) {
 		p.statusThrottle.next = now.Add(entryBatchDelay)
 	}
-	resync := s.fleetChanged || len(s.entries) > 0 && now.Sub(s.lastResync) >= verifyInterval
+	resync := s.fleetChanged || s.untilResync(now) == 0
 	switch wait := p.statusThrottle.next.Sub(now); {
 	case flushing > 0:
 		return verifyInterval // Flush wakes the publisher when it is done.
@@ -78,11 +79,11 @@ func (p *Publisher) syncPodStatuses(ctx context.Context) time.Duration {
 		p.lastLeaseCheck = time.Time{}
 		return entryBatchDelay
 	case err != nil:
-		p.statusThrottle.record(time.Now(), err, 0)
+		p.statusThrottle.record(time.Now(), err)
 		p.recordResult(ctx, whatStatus, false, err)
 		return time.Until(p.statusThrottle.next)
 	}
-	p.statusThrottle.record(time.Now(), nil, 0)
+	p.statusThrottle.record(time.Now(), nil)
 	if resync {
 		s.lastResync = time.Now()
 		s.fleetChanged = false
@@ -95,8 +96,8 @@ func (p *Publisher) syncPodStatuses(ctx context.Context) time.Duration {
 // every entry that is missing from the output or its files. It returns errApplyLimit if entries
 // remain after maxAppliesPerStep writes.
 //
-// Files are updated only in a resync, so that the number of writes per reload does not depend on
-// the number of changed files.
+// Files get entries only in strict mode, and only in a resync, so that the number of writes per
+// reload does not depend on the number of changed files.
 func (p *Publisher) applyEntries(ctx context.Context, resync bool) error {
 	ordinary, err := p.readEntryOutput(ctx)
 	if err != nil {
@@ -112,6 +113,20 @@ func (p *Publisher) applyEntries(ctx context.Context, resync bool) error {
 	}
 	visible := p.statuses.visiblePods()
 	p.metrics.HiddenPods.Set(float64(len(p.statuses.entries) - len(visible)))
+	if !p.clients.Strict() {
+		targets = targets[:1]
+		// Each write stores the whole object again, so one update carries all entries. If that is impossible, they
+		// are applied one by one, so that an invalid entry does not hide the others.
+		if !targets[0].isUnread() {
+			err := p.updateEntries(ctx, targets[0], visible)
+			if err == nil {
+				clear(p.statuses.dirty)
+			}
+			if !errors.Is(err, errRejected) {
+				return err
+			}
+		}
+	}
 	remaining := maxAppliesPerStep
 	for _, target := range targets {
 		for _, pod := range visible {
@@ -132,6 +147,19 @@ func (p *Publisher) applyEntries(ctx context.Context, resync bool) error {
 	}
 	clear(p.statuses.dirty) // The remaining entries were rejected or do not fit.
 	return nil
+}
+
+// updateEntries makes the ordinary output show the newest entries of the given pods, with at most one write.
+func (p *Publisher) updateEntries(ctx context.Context, ordinary *storedObject, pods []string) error {
+	updated, _, err := p.updateStatus(ctx, ordinary.haproxyCfg(), func(cfg *v1alpha1.HAProxyCfg) bool {
+		stored := cfg.Status.DeployedToPods
+		cfg.Status.DeployedToPods = p.statuses.mergedInto(stored, pods)
+		return !equality.Semantic.DeepEqual(stored, cfg.Status.DeployedToPods)
+	})
+	if err == nil {
+		ordinary.Object = updated
+	}
+	return err
 }
 
 // readEntryOutput returns the ordinary output. If the read fails, it returns an unread placeholder
@@ -159,7 +187,7 @@ func (p *Publisher) readEntryFiles(ctx context.Context, ordinary *v1alpha1.HAPro
 		if kind.name == v1alpha1.KindSecret {
 			continue
 		}
-		listed, err := kind.list(ctx, ordinaryLabels(ordinary.Name).String())
+		listed, err := kind.list(ctx, metav1.ListOptions{LabelSelector: ordinaryLabels(ordinary.Name).String()})
 		if err != nil {
 			p.recordResult(ctx, whatStatus, false, fmt.Errorf("list %s objects: %w", kind.name, err))
 			files = append(files, p.statuses.unreadFiles(kind)...)
@@ -170,18 +198,26 @@ func (p *Publisher) readEntryFiles(ctx context.Context, ordinary *v1alpha1.HAPro
 	return files
 }
 
-// removeEntries removes the entries of deleted pods, and those that no longer fit, from targets.
-// It does nothing until the set of pods is known. Checkpoints are never targets, because a receipt
+// removeEntries removes the entries of deleted pods, and those that no longer fit, from targets. Outside strict mode,
+// it removes all entries from files. It does nothing until the set of pods is known.
+//
+// Checkpoints are never targets, because a receipt
 // must outlive its pod.
 func (p *Publisher) removeEntries(ctx context.Context, targets []*storedObject) error {
 	if p.statuses.pods == nil {
 		return nil
 	}
 	unwanted := p.statuses.removalFilter()
-	targets = slices.DeleteFunc(slices.Clone(targets), func(c *storedObject) bool { return !slices.ContainsFunc(*c.entries, unwanted) })
+	remaining := func(c *storedObject) []v1alpha1.PodDeploymentStatus {
+		if c.kind != p.clients.outputs && !p.clients.Strict() {
+			return nil
+		}
+		return slices.DeleteFunc(slices.Clone(*c.entries), unwanted)
+	}
+	targets = slices.DeleteFunc(slices.Clone(targets), func(c *storedObject) bool { return len(remaining(c)) == len(*c.entries) })
 	return p.writeInBatches(ctx, len(targets), func(i int) error {
 		c := targets[i]
-		written, err := c.setEntries(ctx, slices.DeleteFunc(slices.Clone(*c.entries), unwanted))
+		written, err := c.setEntries(ctx, remaining(c))
 		if err != nil {
 			return wrapWriteError(err, "remove entries from %s %s", c.kind.name, c.GetName())
 		}
@@ -217,6 +253,12 @@ func (p *Publisher) applyEntry(ctx context.Context, target *storedObject, entry 
 		klog.FromContext(ctx).Error(err, "API server rejected a pod status entry, will not retry")
 		known.rejected = true
 	} else {
+		if target.kind == p.clients.outputs {
+			// An apply cannot remove a field that an update wrote, such as an error from before strict mode was turned on.
+			if err := p.updateEntries(ctx, updated, []string{entry.PodName}); err != nil {
+				return err
+			}
+		}
 		known.managed = managedBy(updated, manager)
 		if !target.isUnread() {
 			target.Object = updated.Object

@@ -36,10 +36,10 @@ func podUIDs(pods ...string) map[string]string {
 	return living
 }
 
-// startWithPods starts a publisher whose pods have all reported output "a".
+// startWithPods starts a publisher in strict mode whose pods have all reported output "a".
 func startWithPods(t *testing.T, pods ...string) (*runningPublisher, *checkpoint.Output) {
 	t.Helper()
-	r := startPublisher(t, newAPI(t), &fakeFence{})
+	r := startPublisher(t, newStrictAPI(t), &fakeFence{})
 	a := sampleOutput(t, "a")
 	r.SetPods(podUIDs(pods...))
 	r.deploy(a, 1)

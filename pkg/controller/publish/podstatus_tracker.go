@@ -127,6 +127,19 @@ func (s *podStatusTracker) pruneApplied(targets []*storedObject) {
 	maps.DeleteFunc(s.applied, func(key appliedKey, _ appliedEntry) bool { return !current[key.object] })
 }
 
+// mergedInto returns a copy of stored that has the newest entries of the given pods.
+func (s *podStatusTracker) mergedInto(stored []v1alpha1.PodDeploymentStatus, pods []string) []v1alpha1.PodDeploymentStatus {
+	merged := slices.Clone(stored)
+	for _, pod := range pods {
+		if i := slices.IndexFunc(merged, func(e v1alpha1.PodDeploymentStatus) bool { return e.PodName == pod }); i >= 0 {
+			merged[i] = s.entries[pod]
+		} else {
+			merged = append(merged, s.entries[pod])
+		}
+	}
+	return merged
+}
+
 // entryToApply returns the pod's entry for target and whether it must be applied. That is the case
 // if target does not show exactly what was last applied. For the ordinary output, it is also the
 // case whenever the pod has reported again. An unread target gets each entry once per resync.
@@ -149,7 +162,8 @@ func (s *podStatusTracker) entryToApply(target *storedObject, pod, outputChecksu
 		return entry, true
 	}
 	if target.isUnread() {
-		return entry, !was.rejected && (due || resync && was.resync != s.resyncs)
+		firstInResync := resync && was.resync != s.resyncs
+		return entry, !was.rejected && (due || firstInResync)
 	}
 	return entry, !was.rejected && (due || !was.presentIn(target))
 }
@@ -182,7 +196,8 @@ func (s *podStatusTracker) removalFilter() func(v1alpha1.PodDeploymentStatus) bo
 	return func(entry v1alpha1.PodDeploymentStatus) bool {
 		_, known := s.entries[entry.PodName]
 		_, fits := slices.BinarySearch(shown, entry.PodName)
-		return isGone(entry, s.pods) || known && !fits
+		hidden := known && !fits
+		return hidden || isGone(entry, s.pods)
 	}
 }
 
@@ -190,7 +205,8 @@ func (s *podStatusTracker) removalFilter() func(v1alpha1.PodDeploymentStatus) bo
 // set.
 func isGone(entry v1alpha1.PodDeploymentStatus, pods map[string]string) bool {
 	uid, ok := pods[entry.PodName]
-	return !ok || uid != "" && entry.PodUID != "" && uid != entry.PodUID
+	recreated := uid != "" && entry.PodUID != "" && uid != entry.PodUID
+	return !ok || recreated
 }
 
 func managedBy(object metav1.Object, manager string) []metav1.ManagedFieldsEntry {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/klog/v2"
 
@@ -17,6 +18,8 @@ import (
 
 // promote inserts a verified checkpoint into the pointer list in render order, with one status
 // update of the ordinary output. It then garbage collects unreferenced checkpoints and files.
+//
+// The periodic verification also calls it, so earlier checkpoints expire without new outputs.
 func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (changed bool, err error) {
 	cfg := pub.checkpoint
 	// Intent also checks the Leases, which the status update below requires.
@@ -27,7 +30,19 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	previous, entries := convert.PointersAndPods(pub.ordinary)
 	keep := checkpoint.RetentionPolicy{IntendedChecksum: intent.Checksum, Reported: p.reportedChecksums(entries)}
 	pointer := checkpoint.Pointer{Name: cfg.Name, UID: string(cfg.UID), Checksum: cfg.Spec.Checksum}
-	others := slices.DeleteFunc(slices.Clone(previous), func(other checkpoint.Pointer) bool { return other.Name == pointer.Name })
+	dated := slices.Clone(previous)
+	if !p.clients.Strict() {
+		keep.Pinned = p.clients.Pinned
+		keep.History = p.settings.History
+		keep.Now = time.Now().UTC().Truncate(time.Second)
+		if len(dated) > 0 {
+			dated[0].ReplacedAt = keep.Now // NextPointers clears it if the pointer stays first.
+		}
+	}
+	if i := slices.IndexFunc(dated, pointer.SameTarget); i >= 0 {
+		pointer = dated[i]
+	}
+	others := slices.DeleteFunc(dated, func(other checkpoint.Pointer) bool { return other.Name == pointer.Name })
 	p.mu.Lock()
 	all := slices.Insert(others, p.receipts.position(others, pub.receipt.sequence), pointer)
 	settled := all[0] == pointer && p.receipts.newest == pub.receipt.key && time.Since(p.promotedAt) >= retiredSecretGrace
@@ -45,7 +60,7 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	}
 	p.metrics.Pointers.Set(float64(len(kept)))
 	p.mu.Lock()
-	if kept[0] == pointer && p.receipts.newest != pub.receipt.key {
+	if kept[0].SameTarget(pointer) && p.receipts.newest != pub.receipt.key {
 		p.promotedAt = time.Now()
 	}
 	p.receipts.markPromoted(pub.receipt, cfg.Name, kept)
@@ -96,9 +111,11 @@ func (p *Publisher) writePointers(ctx context.Context, ordinary *v1alpha1.HAProx
 	changed := ordinary.DeepCopy()
 	changed.Status.RetainedConfigs = make([]v1alpha1.RetainedConfigReference, 0, len(kept))
 	for _, pointer := range kept {
-		changed.Status.RetainedConfigs = append(changed.Status.RetainedConfigs, v1alpha1.RetainedConfigReference{
-			Name: pointer.Name, UID: types.UID(pointer.UID), Checksum: pointer.Checksum,
-		})
+		reference := v1alpha1.RetainedConfigReference{Name: pointer.Name, UID: types.UID(pointer.UID), Checksum: pointer.Checksum}
+		if !pointer.ReplacedAt.IsZero() {
+			reference.ReplacedAt = &metav1.Time{Time: pointer.ReplacedAt}
+		}
+		changed.Status.RetainedConfigs = append(changed.Status.RetainedConfigs, reference)
 	}
 	if isCommitted(changed) {
 		changed.Status.ObservedGeneration = changed.Generation
@@ -107,7 +124,9 @@ func (p *Publisher) writePointers(ctx context.Context, ordinary *v1alpha1.HAProx
 	if err != nil {
 		return wrapWriteError(err, "write the pointers of output %s", ordinary.Name)
 	}
-	if !slices.Equal(c.haproxyCfg().Status.RetainedConfigs, changed.Status.RetainedConfigs) {
+	// An outdated CRD prunes replacedAt. That only costs the earlier checkpoints, so it is not an error.
+	stored, _ := convert.PointersAndPods(c.haproxyCfg())
+	if !slices.EqualFunc(stored, kept, checkpoint.Pointer.SameTarget) {
 		return fmt.Errorf("%w: HAProxyCfg/%s: the API server did not store status.retainedConfigs as written; check that the HAProxyCfg CRD has this field", errNotVerified, ordinary.Name)
 	}
 	return nil

@@ -66,6 +66,8 @@ type Publisher struct {
 	// The remaining fields are guarded by busy.
 	statuses                                           *podStatusTracker
 	outputThrottle, checkpointThrottle, statusThrottle throttle
+	// checkpointWrites is the number of bytes that the last attempt to store checkpoints wrote.
+	checkpointWrites int64
 	// publishedOutput is the output that was last published successfully. rejectedOutput is the
 	// last output that was rejected permanently.
 	publishedOutput *acceptedOutput
@@ -247,9 +249,11 @@ func (p *Publisher) Run(ctx context.Context) {
 	}
 }
 
-// Defaults for Settings.Interval and Settings.CompressionThreshold.
+// Defaults for Settings.
 const (
-	defaultInterval = 10 * time.Second
+	defaultHistoryLimit  = 10
+	defaultHistoryMaxAge = 24 * time.Hour
+	defaultInterval      = 10 * time.Second
 	// Every status update stores the whole object again, so content is compressed unless it is small. Compressing
 	// small files would save little, and uncompressed they stay readable with kubectl.
 	defaultThreshold = 4 << 10
@@ -274,8 +278,11 @@ type Settings struct {
 	// CompressionThreshold is the size in bytes above which content is stored compressed. 0
 	// disables compression.
 	CompressionThreshold int64
-	// Interval is the minimum time between two publications.
+	// Interval is the minimum time between two publications of the ordinary output. Outside strict mode, checkpoints
+	// can follow each other sooner.
 	Interval time.Duration
+	// History is ignored in strict mode.
+	History checkpoint.History
 	// DriftInterval is the template's driftPreventionInterval, or 0 if it has none.
 	DriftInterval time.Duration
 }
@@ -290,10 +297,15 @@ func (s Settings) refreshInterval() time.Duration {
 
 // SettingsFor returns the template's publication settings with defaults applied.
 func SettingsFor(template *v1alpha1.HAProxyTemplateConfig) Settings {
+	publishing := template.Spec.Controller.ConfigPublishing
 	return Settings{
 		Template:             checkpoint.Template{Namespace: template.Namespace, Name: template.Name, UID: string(template.UID)},
-		CompressionThreshold: ptr.Deref(template.Spec.Controller.ConfigPublishing.CompressionThreshold, defaultThreshold),
+		CompressionThreshold: ptr.Deref(publishing.CompressionThreshold, defaultThreshold),
 		Interval:             ptr.Deref(template.Spec.Dataplane.ConfigPublishInterval, metav1.Duration{Duration: defaultInterval}).Duration,
 		DriftInterval:        ptr.Deref(template.Spec.Dataplane.DriftPreventionInterval, metav1.Duration{}).Duration,
+		History: checkpoint.History{
+			Limit:  int(ptr.Deref(publishing.EarlierCheckpoints, defaultHistoryLimit)),
+			MaxAge: ptr.Deref(publishing.EarlierCheckpointsMaxAge, metav1.Duration{Duration: defaultHistoryMaxAge}).Duration,
+		},
 	}
 }

@@ -23,10 +23,13 @@ type runningPublisher struct {
 	stop func()
 }
 
-func startPublisher(t *testing.T, api *testServer, f Fence) *runningPublisher {
+func startPublisher(t *testing.T, api *testServer, f Fence, options ...func(*Publisher)) *runningPublisher {
 	t.Helper()
 	ctx, cancel := context.WithCancel(quietContext())
 	p := newPublisher(api, f)
+	for _, option := range options {
+		option(p)
+	}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -51,7 +54,7 @@ func (r *runningPublisher) ordinary() string {
 func TestPublisher_ThrottlesAfterFirstPublication(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		r := startPublisher(t, newAPI(t), &fakeFence{})
+		r := startPublisher(t, newStrictAPI(t), &fakeFence{})
 		defer r.stop()
 		r.deploy(sampleOutput(t, "a"), 1)
 		synctest.Wait()
@@ -188,7 +191,7 @@ func TestFlush_BypassesThrottle(t *testing.T) {
 		r := startPublisher(t, api, &fakeFence{})
 		defer r.stop()
 		r.deploy(sampleOutput(t, "a"), 1)
-		time.Sleep(time.Second)
+		time.Sleep(MinCheckpointInterval / 2)
 		r.deploy(sampleOutput(t, "b"), 2)
 		synctest.Wait()
 		failures := 0
@@ -240,7 +243,7 @@ func TestDrainPublishesNothingAfterAnotherReplicaTookTheLease(t *testing.T) {
 		r := startPublisher(t, api, f)
 		defer r.stop()
 		r.deploy(sampleOutput(t, "a"), 1)
-		time.Sleep(time.Second)
+		time.Sleep(MinCheckpointInterval / 2)
 		r.deploy(sampleOutput(t, "b"), 2)
 		synctest.Wait()
 		f.set(func(f *fakeFence) { f.endAt = 1 })

@@ -98,7 +98,7 @@ func outputWithManyFiles(t testing.TB, version string, changed int) *checkpoint.
 // kind. No file is read individually, and only garbage is deleted.
 func TestCheckpoint_StaysWithinRequestBudget(t *testing.T) {
 	t.Parallel()
-	api := newAPI(t)
+	api := newStrictAPI(t)
 	p := newPublisher(api, newLeaseFence(t, api))
 	const all, some = 50, 15
 	steps := []struct {

@@ -26,9 +26,12 @@ import (
 func secretRequests(api *testServer) map[string]int {
 	counts := map[string]int{}
 	for _, r := range api.takeRequests() {
+		if r.Kind != v1alpha1.KindSecret {
+			continue
+		}
 		if r.MetadataOnly {
 			counts["list metadata"]++
-		} else if r.Kind == v1alpha1.KindSecret {
+		} else {
 			counts[r.Verb]++
 		}
 	}
@@ -73,15 +76,16 @@ func TestSecrets_OnlyStrictModeReadsUnchangedContent(t *testing.T) {
 	}
 }
 
-func TestListChildren_ReadsModifiedSecretsAndForgetsDeletedOnes(t *testing.T) {
+func TestListFiles_ReadsModifiedSecretsAndForgetsDeletedOnes(t *testing.T) {
 	t.Parallel()
 	api := newAPI(t)
 	p := newPublisher(api, &fakeFence{})
-	must(t, p.checkpointNow(t, outputWithManyFiles(t, "a", 0)))
+	must(t, p.checkpointNow(t, outputWithKeys(t, maxSingleReads/2+4, "a")))
 	for modified, want := range map[int]map[string]int{
-		0:                 {"list metadata": 1},
-		1:                 {"list metadata": 1, "get": 1},
-		maxSecretGets + 1: {"list metadata": 1, "list": 1},
+		0:                  {"list metadata": 1},
+		1:                  {"list metadata": 1, "list": 1},
+		2:                  {"list metadata": 1, "list": 2},
+		maxSingleReads + 1: {"list metadata": 1, "list": 1},
 	} {
 		names := api.names(v1alpha1.KindSecret)
 		api.remove(objectKey{v1alpha1.KindSecret, names[modified]})
@@ -89,13 +93,13 @@ func TestListChildren_ReadsModifiedSecretsAndForgetsDeletedOnes(t *testing.T) {
 			edit(api, objectKey{v1alpha1.KindSecret, name}, func(o *corev1.Secret) { o.Data[v1alpha1.SecretKeyCA] = make([]byte, modified) })
 		}
 		api.takeRequests()
-		got, err := p.clients.ListChildren(t.Context())
+		got, err := p.clients.listFiles(t.Context(), "", nil)
 		must(t, err)
 		if diff := cmp.Diff(want, secretRequests(api)); diff != "" {
 			t.Errorf("%d modified: requests (-want +got):\n%s", modified, diff)
 		}
 		byName := cmpopts.SortSlices(func(a, b *checkpoint.StoredChild) bool { return a.Name < b.Name })
-		if diff := cmp.Diff(api.children(), got, byName); diff != "" {
+		if diff := cmp.Diff(api.children(), filesOf(got), byName); diff != "" {
 			t.Errorf("%d modified: files (-stored +listed):\n%s", modified, diff)
 		}
 		if cached := len(p.clients.forKey(objectKey{kind: v1alpha1.KindSecret}).cache.byName); cached != len(names)-1 {
@@ -137,7 +141,7 @@ func TestList_ReadsAllPages(t *testing.T) {
 	k := clients.forKey(objectKey{kind: v1alpha1.KindSecret})
 	k.client = kubernetes.NewForConfigOrDie(&rest.Config{Host: server.URL}).CoreV1().RESTClient()
 	for _, readAll := range []bool{true, false} {
-		if found, err := k.cache.list(t.Context(), k, "", readAll); err != nil || len(found) != 2 {
+		if found, err := k.listCached(t.Context(), "", nil, readAll); err != nil || len(found) != 2 {
 			t.Errorf("list(readAll=%t) = %d Secrets, %v, want 2", readAll, len(found), err)
 		}
 	}
@@ -186,7 +190,7 @@ func TestListMetadata_DecodesProtobuf(t *testing.T) {
 
 func TestSecretCache_RequiresUIDAndResourceVersion(t *testing.T) {
 	t.Parallel()
-	cache := secretCache{byName: map[string]*storedObject{"s": {Object: &metav1.ObjectMeta{UID: "u", ResourceVersion: "1"}}}}
+	cache := objectCache{byName: map[string]*storedObject{"s": {Object: &metav1.ObjectMeta{UID: "u", ResourceVersion: "1"}}}}
 	for listed, want := range map[*metav1.ObjectMeta]bool{
 		{Name: "s", UID: "u", ResourceVersion: "1"}:     true,
 		{Name: "s", UID: "u", ResourceVersion: "2"}:     false,

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,7 +26,13 @@ var (
 	verifyBackoff = backoff.Exponential{Initial: time.Minute, Max: 10 * time.Minute}
 )
 
+// MinCheckpointInterval is the shortest wait after storing a checkpoint, unless Settings.Interval is shorter. Tests raise
+// it to observe a pending receipt.
+var MinCheckpointInterval = time.Second
+
 const (
+	// checkpointBytesPerSecond is the rate at which checkpoints may write to etcd outside strict mode.
+	checkpointBytesPerSecond = 150_000
 	// failureGracePeriod is how long checkpoint publication may keep failing before the failure is
 	// reported to the Sink.
 	failureGracePeriod = time.Minute
@@ -42,22 +49,30 @@ const (
 
 // throttle schedules the attempts of one kind of publication.
 type throttle struct {
-	// next is the earliest time of the next attempt.
-	next     time.Time
-	failures int
+	// last is when the last attempt ended. next is the earliest time of the next attempt, regardless of any interval.
+	last, next time.Time
+	failures   int
 	// failingSince is the time of the first of the consecutive failures.
 	failingSince time.Time
 }
 
-// record schedules the next attempt: after interval if this attempt succeeded, and with
-// exponential backoff if it failed.
-func (s *throttle) record(now time.Time, err error, interval time.Duration) {
+// due returns the earliest time of an attempt that must follow the last one by at least interval.
+func (s *throttle) due(interval time.Duration) time.Time {
+	if paced := s.last.Add(interval); paced.After(s.next) {
+		return paced
+	}
+	return s.next
+}
+
+// record notes the end of an attempt. After a failure, it delays the next one with exponential backoff.
+func (s *throttle) record(now time.Time, err error) {
 	if errors.Is(err, errBlocked) {
 		return
 	}
+	s.last = now
 	if err == nil {
 		s.failures = 0
-		s.next = now.Add(interval)
+		s.next = now
 		return
 	}
 	delay := retryBackoff.Delay(s.failures + 1)
@@ -69,58 +84,91 @@ func (s *throttle) record(now time.Time, err error, interval time.Duration) {
 		delay = verifyBackoff.Delay(2*s.failures - 1)
 	}
 	s.failures++
-	s.next = now.Add(max(delay, interval))
+	s.next = now.Add(delay)
 }
 
 // step runs the publications that are due and returns the delay until the next step.
 func (p *Publisher) step(ctx context.Context) time.Duration {
-	now := time.Now()
 	p.mu.Lock()
-	accepted := p.accepted
 	blocked := p.blocked
-	receipts := p.receipts.latest() != nil
-	fresh := p.receipts.hasUnstored()
-	wait := time.Duration(0)
-	if accepted != nil && p.receipts.index(accepted.key) < 0 {
-		wait = accepted.since.Add(receiptWait).Sub(now)
-	}
+	unstored := p.receipts.hasUnstored()
 	p.mu.Unlock()
+	publications := []func(context.Context) time.Duration{p.syncOutputIfDue, p.syncCheckpointsIfDue}
+	if unstored && p.publishedOutput != nil && !p.clients.Strict() {
+		// The fleet is not recoverable until the checkpoint is stored. That only requires that some ordinary output
+		// exists, to hold the pointer.
+		slices.Reverse(publications)
+	}
 	delay := verifyInterval
 	if !blocked {
-		if wait > 0 {
-			delay = wait
-		} else if accepted != nil && accepted.key != p.rejectedOutput {
-			delay = min(delay, p.runIfDue(now, &p.outputThrottle, accepted != p.publishedOutput, p.settings.refreshInterval(), func() error {
-				return p.syncOutput(ctx, accepted)
-			}))
-		}
-		if receipts {
-			delay = min(delay, p.runIfDue(now, &p.checkpointThrottle, fresh, verifyInterval, func() error {
-				err := p.syncCheckpoints(ctx)
-				p.reportCheckpointResult(ctx, now, err)
-				return err
-			}))
+		for _, publish := range publications {
+			delay = min(delay, publish(ctx))
 		}
 	}
 	return min(delay, p.syncPodStatuses(ctx))
 }
 
-// runIfDue calls the function do if it is due, and returns the delay until the next call. New work
-// is due when the throttle allows it. Without new work, the function only verifies the stored
-// objects, which is due after verifyAfter.
-func (p *Publisher) runIfDue(now time.Time, s *throttle, fresh bool, verifyAfter time.Duration, do func() error) time.Duration {
-	due := s.next
-	if !fresh {
-		due = due.Add(verifyAfter - min(p.settings.Interval, verifyAfter))
+func (p *Publisher) syncOutputIfDue(ctx context.Context) time.Duration {
+	p.mu.Lock()
+	accepted := p.accepted
+	acknowledged := accepted != nil && p.receipts.index(accepted.key) >= 0
+	p.mu.Unlock()
+	if accepted == nil || accepted.key == p.rejectedOutput {
+		return verifyInterval
 	}
-	if now.Before(due) {
-		return due.Sub(now)
+	if wait := time.Until(accepted.since.Add(receiptWait)); wait > 0 && !acknowledged {
+		return wait
+	}
+	return p.outputThrottle.runIfDue(accepted != p.publishedOutput, p.settings.Interval, p.settings.refreshInterval(), func() error {
+		return p.syncOutput(ctx, accepted)
+	})
+}
+
+func (p *Publisher) syncCheckpointsIfDue(ctx context.Context) time.Duration {
+	p.mu.Lock()
+	hasReceipts := p.receipts.latest() != nil
+	unstored := p.receipts.hasUnstored()
+	p.mu.Unlock()
+	if !hasReceipts {
+		return verifyInterval
+	}
+	interval := p.settings.Interval
+	if !p.clients.Strict() {
+		interval = min(interval, checkpointInterval(p.checkpointWrites))
+	}
+	return p.checkpointThrottle.runIfDue(unstored, interval, verifyInterval, func() error {
+		began := time.Now()
+		before := p.clients.writtenBytes()
+		err := p.syncCheckpoints(ctx)
+		p.checkpointWrites = p.clients.writtenBytes() - before
+		p.reportCheckpointResult(ctx, began, err)
+		return err
+	})
+}
+
+// checkpointInterval returns the wait after an attempt that wrote this many bytes. A mere verification delays nothing.
+func checkpointInterval(written int64) time.Duration {
+	if written == 0 {
+		return 0
+	}
+	return max(MinCheckpointInterval, time.Duration(written)*time.Second/checkpointBytesPerSecond)
+}
+
+// runIfDue calls the function do if it is due, and returns the delay until the next call. New work
+// is due after interval. Without new work, the function only verifies the stored objects, which is
+// due after verifyAfter.
+func (s *throttle) runIfDue(fresh bool, interval, verifyAfter time.Duration, do func() error) time.Duration {
+	if !fresh {
+		interval = max(interval, verifyAfter)
+	}
+	if wait := time.Until(s.due(interval)); wait > 0 {
+		return wait
 	}
 	err := do()
 	if errors.Is(err, errRejected) {
 		err = nil // The publication will not be retried, so no backoff is needed.
 	}
-	s.record(time.Now(), err, p.settings.Interval)
+	s.record(time.Now(), err)
 	if err == nil {
 		return verifyAfter
 	}
@@ -134,9 +182,14 @@ func (p *Publisher) reportCheckpointResult(ctx context.Context, now time.Time, e
 	p.mu.Lock()
 	newestRejected := p.receipts.newestRejected()
 	p.mu.Unlock()
-	switch {
-	case ctx.Err() != nil, errors.Is(err, errBlocked), errors.Is(err, fencing.ErrFenced), err == nil && newestRejected:
-	case err == nil, errors.Is(err, errRejected), p.checkpointThrottle.failures > 0 && now.Sub(p.checkpointThrottle.failingSince) >= failureGracePeriod:
+	if ctx.Err() != nil || errors.Is(err, errBlocked) || errors.Is(err, fencing.ErrFenced) {
+		return
+	}
+	if err == nil && newestRejected {
+		return
+	}
+	persists := p.checkpointThrottle.failures > 0 && now.Sub(p.checkpointThrottle.failingSince) >= failureGracePeriod
+	if err == nil || errors.Is(err, errRejected) || persists {
 		p.sink.OnCheckpointResult(err)
 	}
 }
@@ -215,12 +268,13 @@ func (p *Publisher) attempt(ctx context.Context, what string, o *checkpoint.Outp
 
 func (p *Publisher) recordResult(ctx context.Context, what string, changed bool, err error) {
 	logger := klog.FromContext(ctx)
-	outcome := "unchanged"
+	var outcome string
 	switch {
 	case err == nil && changed:
 		outcome = "stored"
 		logger.V(2).Info("Publication succeeded", "what", what)
 	case err == nil:
+		outcome = "unchanged"
 	case errors.Is(err, errBlocked):
 		outcome = "blocked"
 	case errors.Is(err, fencing.ErrFenced):

@@ -11,6 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
@@ -31,6 +33,8 @@ const (
 	// maxCheckpoints limits how many checkpoints are read in addition to those that match the
 	// intent. Holdfast keeps at most this many, but HAPTIC's pointer list is unbounded.
 	maxCheckpoints = checkpoint.MaxPointers
+	// maxNamedSecrets is the number of Secrets up to which each is read by name. It exceeds the packs of two checkpoints.
+	maxNamedSecrets = 256
 	// secretsPerPage limits one response, and with it the memory for decoding it.
 	secretsPerPage = 500
 )
@@ -233,10 +237,8 @@ func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, othe
 	ctx, cancel := context.WithTimeout(ctx, 3*callTimeout)
 	defer cancel()
 	getOutput := r.getHAProxyCfg
-	listChildren := r.listChildren
 	if cache != nil {
 		getOutput = cache.GetOutput
-		listChildren = cache.ListChildren
 		s.Verify = cache.Verify
 	}
 	s.Before, err = getOutput(ctx, ordinary)
@@ -245,23 +247,39 @@ func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, othe
 	}
 	pointers, _ := convert.PointersAndPods(s.Before)
 	s.Checkpoints = map[string]*v1alpha1.HAProxyCfg{}
+	var read []*v1alpha1.HAProxyCfg
 	for i, pointer := range pointers {
-		if i >= others && pointer.Checksum != intent.Checksum {
+		skipped := i >= others || r.isEarlier(pointers, i)
+		if skipped && pointer.Checksum != intent.Checksum {
 			continue
 		}
 		s.Checkpoints[pointer.Name], err = getOutput(ctx, pointer.Name)
 		if err != nil {
 			return s, err
 		}
+		if cfg := s.Checkpoints[pointer.Name]; cfg != nil {
+			read = append(read, cfg)
+		}
 	}
-	if len(s.Checkpoints) > 0 {
-		s.Children, err = listChildren(ctx)
+	if len(read) > 0 {
+		if cache != nil {
+			s.Children, err = cache.ListChildren(ctx, read...)
+		} else {
+			s.Children, err = r.readChildren(ctx, pointers, read...)
+		}
 		if err != nil {
 			return s, err
 		}
 	}
 	s.After, err = getOutput(ctx, ordinary)
 	return s, err
+}
+
+// isEarlier reports whether the pointer at index i names a checkpoint that is kept for rollbacks. Such a checkpoint is
+// read only when it is to be used.
+func (r *Recovery) isEarlier(pointers []checkpoint.Pointer, i int) bool {
+	const predecessor = 1
+	return i > predecessor && !pointers[i].ReplacedAt.IsZero() && !r.config.Strict()
 }
 
 // authenticCanary returns the intent's canary. It returns nil in strict mode, and if the signature cannot be verified.
@@ -305,12 +323,62 @@ func (r *Recovery) getHAProxyCfg(ctx context.Context, name string) (*v1alpha1.HA
 	return cfg, nil
 }
 
+// readChildren returns at least the files that the checkpoints reference. If pointers includes earlier checkpoints,
+// it reads Secrets by name, because a list could return every private key a dozen times.
+func (r *Recovery) readChildren(ctx context.Context, pointers []checkpoint.Pointer, checkpoints ...*v1alpha1.HAProxyCfg) ([]*checkpoint.StoredChild, error) {
+	hasEarlier := false
+	for i := range pointers {
+		hasEarlier = hasEarlier || r.isEarlier(pointers, i)
+	}
+	names := referencedSecrets(checkpoints)
+	if !hasEarlier || len(names) > maxNamedSecrets {
+		return r.listChildren(ctx)
+	}
+	children, err := r.listCustomFiles(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		// The recovery controller has the permission to list Secrets, but not to get them.
+		children, err = r.appendSecrets(ctx, children, fields.OneTermEqualSelector(metav1.ObjectNameField, name))
+		if err != nil {
+			return nil, err
+		}
+	}
+	return children, nil
+}
+
+// referencedSecrets returns the sorted names of the Secrets that the checkpoints reference.
+func referencedSecrets(checkpoints []*v1alpha1.HAProxyCfg) []string {
+	names := sets.New[string]()
+	for _, cfg := range checkpoints {
+		references := convert.Checkpoint(cfg).References
+		if references == nil {
+			continue
+		}
+		for _, reference := range references.Lists {
+			if reference.Kind == v1alpha1.KindSecret {
+				names.Insert(reference.Name)
+			}
+		}
+	}
+	return sets.List(names)
+}
+
 // listChildren returns all stored auxiliary files in the namespace, using one list per kind.
 //
 // The custom resources are listed without a selector, because they only ever hold auxiliary files
 // and no label is common to all releases. Secrets are selected by their type label, which every
 // release sets.
 func (r *Recovery) listChildren(ctx context.Context) ([]*checkpoint.StoredChild, error) {
+	children, err := r.listCustomFiles(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return r.appendSecrets(ctx, children, fields.Everything())
+}
+
+func (r *Recovery) listCustomFiles(ctx context.Context) ([]*checkpoint.StoredChild, error) {
 	stored := r.config.Haptic.HapticV1alpha1()
 	namespace := r.config.Template.Namespace
 	mapFiles, err := stored.HAProxyMapFiles(namespace).List(ctx, metav1.ListOptions{})
@@ -329,9 +397,13 @@ func (r *Recovery) listChildren(ctx context.Context) ([]*checkpoint.StoredChild,
 	children = appendConverted(children, mapFiles.Items, convert.MapFile)
 	children = appendConverted(children, files.Items, convert.GeneralFile)
 	children = appendConverted(children, lists.Items, convert.CRTListFile)
-	options := metav1.ListOptions{LabelSelector: v1alpha1.LabelType, Limit: secretsPerPage}
+	return children, nil
+}
+
+func (r *Recovery) appendSecrets(ctx context.Context, children []*checkpoint.StoredChild, selector fields.Selector) ([]*checkpoint.StoredChild, error) {
+	options := metav1.ListOptions{LabelSelector: v1alpha1.LabelType, FieldSelector: selector.String(), Limit: secretsPerPage}
 	for {
-		secrets, err := r.config.Core.CoreV1().Secrets(namespace).List(ctx, options)
+		secrets, err := r.config.Core.CoreV1().Secrets(r.config.Template.Namespace).List(ctx, options)
 		if err != nil {
 			return nil, fmt.Errorf("listing %s: %w", v1alpha1.KindSecret, err)
 		}

@@ -66,11 +66,11 @@ type Sink interface {
 	OnRehearsal(result fencing.Rehearsal)
 }
 
-// Cache reads and verifies stored objects without repeating that for unchanged ones. Its results are never stale.
+// Cache reads and verifies stored objects without repeating that for unchanged ones.
 // It is implemented by publish.Clients.
 type Cache interface {
 	GetOutput(ctx context.Context, name string) (*v1alpha1.HAProxyCfg, error)
-	ListChildren(ctx context.Context) ([]*checkpoint.StoredChild, error)
+	ListChildren(ctx context.Context, checkpoints ...*v1alpha1.HAProxyCfg) ([]*checkpoint.StoredChild, error)
 	Verify(checkpoint.Bundle) (checkpoint.Verdict, *checkpoint.Output)
 }
 
@@ -79,7 +79,7 @@ type Config struct {
 	Template checkpoint.Template
 	// DriftInterval is that of the Fleet, and also the time between rehearsals.
 	DriftInterval time.Duration
-	// PublishInterval is the minimum time between two checkpoints.
+	// PublishInterval is the longest wait between two checkpoints.
 	PublishInterval time.Duration
 	Term            Term
 	Sink            Sink

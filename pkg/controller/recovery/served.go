@@ -92,10 +92,6 @@ func (r *Recovery) readStoredOutputs(ctx context.Context) (stored storedOutputs,
 		return stored, err
 	}
 	want := intent.Output()
-	children, err := r.listChildren(ctx)
-	if err != nil {
-		return stored, err
-	}
 	for i, pointer := range pointers {
 		mayBeIntended := stored.intended == nil && pointer.Checksum == want.Checksum
 		if !mayBeIntended && (stored.newest != nil || i >= maxCheckpoints) {
@@ -107,6 +103,10 @@ func (r *Recovery) readStoredOutputs(ctx context.Context) (stored storedOutputs,
 		}
 		if cfg == nil {
 			continue
+		}
+		children, err := r.readChildren(ctx, pointers, cfg)
+		if err != nil {
+			return stored, err
 		}
 		verdict, output := pack.Restore(checkpoint.Bundle{Template: template, Checkpoint: convert.Checkpoint(cfg), Children: children, Pointer: &pointer})
 		if verdict.State != checkpoint.Verified || output == nil {

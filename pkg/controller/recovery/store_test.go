@@ -84,3 +84,34 @@ func TestGetHAProxyCfg_NotFoundIsNotAnError(t *testing.T) {
 		t.Errorf("getHAProxyCfg() = %v, %v, want nil, nil", cfg, err)
 	}
 }
+
+func TestReadSnapshot_SkipsEarlierCheckpoints(t *testing.T) {
+	newest := publish(t, fleettest.SiteOutput(t, "three"))
+	earlier := publish(t, fleettest.SiteOutput(t, "one"))
+	all := []*storedCheckpoint{newest, publish(t, fleettest.SiteOutput(t, "two")), earlier}
+	for _, strict := range []bool{false, true} {
+		env := newTestEnv(t, all...)
+		dated := ordinary(all...)
+		dated.Status.RetainedConfigs[2].ReplacedAt = new(metav1.Unix(1, 0))
+		if err := replaceOrdinary(env, dated); err != nil {
+			t.Fatal(err)
+		}
+		r := newReadOnlyRecovery(env.store.haptic, env.store.core)
+		r.config.Strict = func() bool { return strict }
+		snapshot, err := r.readSnapshot(t.Context(), env.intent, maxCheckpoints, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, read := snapshot.Checkpoints[earlier.checkpoint.Name]; read != strict {
+			t.Errorf("strict = %t, but the earlier checkpoint was read = %t", strict, read)
+		}
+		for _, action := range env.store.core.Actions() {
+			if selector := action.(clienttesting.ListAction).GetListRestrictions().Fields; selector.Empty() != strict {
+				t.Errorf("strict = %t, but Secrets were listed with the field selector %q", strict, selector)
+			}
+		}
+		if _, err := r.LoadCheckpoint(t.Context(), intentFor(earlier.output)); err != nil {
+			t.Errorf("strict = %t: loading the earlier checkpoint: %v", strict, err)
+		}
+	}
+}

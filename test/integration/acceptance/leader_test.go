@@ -14,8 +14,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// slowPublishing sets a publish interval longer than the test, so a throttled receipt is only
-// stored when the leader drains.
+// slowPublishing sets a publish interval longer than the test, so in strict mode a receipt is only
+// stored when the leader drains. In the default mode, it may be stored before that.
 const slowPublishing = `[{"op": "replace", "path": "/spec/dataplane/configPublishInterval", "value": "5m"}]`
 
 func TestRetainedConfigurationAfterRecentDeployment(t *testing.T) {
@@ -37,7 +37,7 @@ func TestRetainedConfigurationAfterRecentDeployment(t *testing.T) {
 	if intent.Checksum == first.Spec.Checksum {
 		t.Fatal("the intent still names the first release")
 	}
-	if _, err := s.intendedCheckpoint(t.Context()); err == nil {
+	if _, err := s.intendedCheckpoint(t.Context()); err == nil && s.template.Spec.Recovery.Strict {
 		t.Fatal("the receipt is already stored; the publish throttle should have delayed it")
 	}
 	deleted := time.Now()

@@ -57,7 +57,7 @@ const (
 	promote        = "pkg/controller/publish/promote.go"
 	receipts       = "pkg/controller/publish/publisher.go"
 	retain         = "pkg/controller/publish/checkpoint.go"
-	secretCache    = "pkg/controller/publish/secrets.go"
+	secretCache    = "pkg/controller/publish/cache.go"
 	verifier       = "pkg/controller/publish/verifier.go"
 	publishStep    = "pkg/controller/publish/step.go"
 	leaderTerm     = "pkg/controller/leader/leaderterm.go"
