@@ -151,8 +151,10 @@ func (e *encodedOutput) estimateMaxSize(o *checkpoint.Output) int {
 		} else {
 			size += referenceBytes + (len(a.Name)+len(a.Path)+len(a.RuntimePath)+digestBytesPerLine)*growthPerByte
 		}
+		if bytes.Equal(before, a.Content) {
+			continue // The common case. Unchanged files usually share their bytes.
+		}
 		switch {
-		case bytes.Equal(before, a.Content): // The common case. Unchanged files usually share their bytes.
 		case !a.Family.IsSecret():
 			size += estimateGrowth(before, a.Content)
 		case len(a.Content)+len(a.Path) > maxSecretBytes:
