@@ -50,7 +50,7 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	sizes := secretSizes(in.Secrets)
 	maps.DeleteFunc(sizes, func(o model.Object, _ int) bool { return changes.Changed.Has(o) })
 	maps.Copy(sizes, secretSizes(changes.Before.Secrets))
-	ledger := admit.NewLedger(base, sizes)
+	ledger := admit.NewLedger(base, sizes, d.Strict)
 
 	roomFor := func(o model.Object) admit.Room {
 		return admit.Room{Routes: d.Options.LimitsOf(o.Namespace).Routes, StoredBytes: storedLimit}

@@ -129,7 +129,7 @@ func TestAdmit_OneNamespaceCannotTakeTheRoomOfOthers(t *testing.T) {
 	}{
 		{"many routes", many, "", true},
 		{"a route of another namespace", "2 shop/web shop.example/", "", false},
-		{"many edits", many, "proxy-read-timeout=60", true},
+		{"many edits", many, "x-forwarded-prefix=/" + strings.Repeat("p", 30), true},
 		{"an edit of another namespace", "2 shop/web shop.example/", "allowlist-source-range=10.0.0.0/8", false},
 		{"a challenge of the full namespace", "3 evil/first h0.example" + challenge, "", false},
 		{"an edit beside a challenge", "1 evil/i1 h1.example/ h1.example" + challenge, "x-forwarded-prefix=/" + strings.Repeat("p", 60), true},

@@ -50,6 +50,8 @@ type Input struct {
 type Decider struct {
 	// Options must have been passed through Complete and must not change afterwards.
 	Options parse.Options
+	// Strict selects the capacity of strict mode, whose checkpoints are not packed.
+	Strict bool
 	// parsed caches the revisions that have been used since Decide last started. decisions counts the calls of Decide.
 	parsed    map[*networkingv1.Ingress]*revision
 	decisions int

@@ -91,7 +91,7 @@ func (d *Decider) newReport(in *Input, rendered []*parse.Ingress, canaries []res
 	r := Report{
 		ServedCertificates: tls.ServedCertificates, KeptCertificates: tls.KeptCertificates, NamesWithoutCertificate: tls.NamesWithoutCertificate,
 		RenderAgainAt: tls.RenderAgainAt, CertificateFiles: len(tls.Certificates),
-		Usage: admit.NewLedger(rendered, secretSizes(in.Secrets)).Usage, Addresses: d.addresses(objects.Services, problems),
+		Usage: admit.NewLedger(rendered, secretSizes(in.Secrets), d.Strict).Usage, Addresses: d.addresses(objects.Services, problems),
 	}
 
 	hasHost := make(map[model.Object]bool, len(rendered))

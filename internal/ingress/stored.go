@@ -18,8 +18,7 @@ const (
 	// MaxStoredProblems bounds the problems of one Ingress.
 	MaxStoredProblems = 10
 	// maxProblemBytes is divided among the namespaces with problems. Once a namespace has used its part, each of its Ingresses
-	// stores only one reason. The rest of a line is smaller than the Ingress's parse.Cost, so the file fits whenever the
-	// checkpoint does.
+	// stores only one reason. The rest of a line is part of the Ingress's parse.Cost.
 	maxProblemBytes = 384 << 10
 	// maxStoredIngresses exceeds the capacity of a fleet.
 	maxStoredIngresses = 20_000

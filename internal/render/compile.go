@@ -76,6 +76,7 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 	if err != nil {
 		return nil, templateInvalid("", "templatingSettings.extraContext.ingress: %w", err)
 	}
+	r.ingress.Strict = spec.Recovery.Strict
 	r.stored.Classes = r.ingress.Options.Classes()
 	r.stored.Modified, r.stored.Extended = library.Compare(spec)
 	r.indexPaths, err = parseResources(spec.WatchedResources)

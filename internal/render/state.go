@@ -17,7 +17,7 @@ const (
 	maxIncludeDepth = 64
 	// maxFileBytes limits one rendered file, so that a runaway template cannot exhaust memory. The
 	// limit for storing a file is lower and is enforced later.
-	maxFileBytes = 16 << 20
+	maxFileBytes = 20 << 20
 
 	// Names of the template functions whose calls instrumentTree inserts.
 	enterFunction   = "holdfastEnter"

@@ -174,3 +174,34 @@ func TestCapacity_NamespaceLimits(t *testing.T) {
 		s.expectServed("two.a.example/x/")
 	})
 }
+
+func TestCapacity_FleetTooLargeForStrictModeKeepsItsRoutes(t *testing.T) {
+	runSmallFleet(t, func(t *testing.T, s *scenario) {
+		const applications = 600
+		s.sizeLimit = 192 << 10
+		for i := range applications {
+			secret := noise(fmt.Sprint(i), 60)
+			s.setCertificate("shop/"+secret, true)
+			s.putYAML("Ingress", fmt.Sprint("shop/a", i), fmt.Sprintf(`spec: {ingressClassName: holdfast, tls: [{secretName: "%s", hosts: [a%[2]d.many]}],
+				rules: [{host: a%[2]d.many, http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]}`, secret, i))
+		}
+		s.restart()
+		s.expectPrefixRows(".many/ ", applications)
+
+		s.spec.Recovery.Strict = true
+		for _, step := range []func(){s.apply, func() { s.restart() }} {
+			step()
+			pass(10 * time.Second)
+			s.expectPrefixRows(".many/ ", applications)
+			s.expectCondition(v1alpha1.ConditionValidated, "False TooLarge", "unset spec.recovery.strict")
+		}
+
+		s.spec.Recovery.Strict = false
+		s.apply()
+		s.setIngress("shop/new", "")
+		pass(10 * time.Second)
+		s.expectPrefixRows(".many/ ", applications)
+		s.expectServed("new.shop.example/ ")
+		s.expectHeld()
+	})
+}

@@ -10,10 +10,18 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 )
 
 // DefaultStoredBytes is the size limit of a checkpoint, for callers that cannot ask package publish.
 const DefaultStoredBytes = 1_286_480
+
+// Strict mode counts against the limits of HAPTIC.
+const (
+	strictPlanBytes = 8 << 20
+	strictFiles     = 4096
+)
 
 // A mark is the fraction of the fleet's capacity up to which a kind of change is admitted. More urgent kinds have higher
 // marks, so that new routes cannot block edits, and edits cannot block certificate renewals. For example, a fleet that is
@@ -35,6 +43,8 @@ const (
 type Usage struct {
 	parse.Size
 	Namespaces map[string]parse.Size
+	// strict means that checkpoints are not packed.
+	strict bool
 }
 
 // QuotaUsed returns how full the fleet is by its nearest limit, where 1 is full. storedLimit is in bytes. The result
@@ -42,18 +52,26 @@ type Usage struct {
 func (u *Usage) QuotaUsed(storedLimit int) float64 {
 	// The library alone takes 31 KiB, and can compress less well beside routes.
 	const templateBytes, pendingFraction = 40 << 10, 20
-	return quotaOf(u.Plus(1, parse.Size{StoredBytes: templateBytes + storedLimit/pendingFraction, PlanBytes: 512 << 10, Files: 64}), storedLimit)
+	reserve := parse.Size{StoredBytes: templateBytes + storedLimit/pendingFraction, PlanBytes: 512 << 10, SecretBytes: 64 * parse.FileBytes, Files: 64}
+	// Each of the first certificates can start a pack.
+	reserve.PackedBytes = reserve.StoredBytes + min(u.Files, pack.Buckets)*parse.PackReferenceBytes
+	return u.quotaOf(u.Plus(1, reserve), storedLimit)
 }
 
 // quotaOf returns the fraction of the fleet's nearest limit that a size takes.
-func quotaOf(s parse.Size, storedLimit int) float64 {
-	return max(float64(s.StoredBytes)/float64(storedLimit), float64(s.PlanBytes)/api.MaxPlanBytes, float64(s.Files)/api.MaxFiles)
+func (u *Usage) quotaOf(s parse.Size, storedLimit int) float64 {
+	if u.strict {
+		return max(float64(s.StoredBytes)/float64(storedLimit), float64(s.PlanBytes)/strictPlanBytes, float64(s.Files)/strictFiles)
+	}
+	// The plan describes the files that are not from Secrets, so its count stands in for their size.
+	total := float64(s.SecretBytes+s.PlanBytes) / checkpoint.MaxTotalBytes
+	return max(float64(s.PackedBytes)/float64(storedLimit), float64(s.PlanBytes)/api.MaxPlanBytes, float64(s.Files)/api.MaxFiles, total)
 }
 
 // LargestNamespace returns the namespace that takes the most room, or "".
 func (u *Usage) LargestNamespace(storedLimit int) (largest string) {
 	for _, namespace := range slices.Sorted(maps.Keys(u.Namespaces)) {
-		if quotaOf(u.Namespaces[namespace], storedLimit) > quotaOf(u.Namespaces[largest], storedLimit) {
+		if u.quotaOf(u.Namespaces[namespace], storedLimit) > u.quotaOf(u.Namespaces[largest], storedLimit) {
 			largest = namespace
 		}
 	}
@@ -78,10 +96,10 @@ type fileUse struct {
 }
 
 // NewLedger counts the Ingresses of the base, even if they exceed a limit. secretBytes has the data size of each Secret, and
-// may omit Secrets below parse.FileBytes. The Ledger keeps and modifies that map.
-func NewLedger(base []*parse.Ingress, secretBytes map[model.Object]int) *Ledger {
+// may omit Secrets below parse.FileBytes. The Ledger keeps and modifies that map. strict selects the count of strict mode.
+func NewLedger(base []*parse.Ingress, secretBytes map[model.Object]int, strict bool) *Ledger {
 	l := &Ledger{
-		Usage: Usage{Namespaces: map[string]parse.Size{}}, secretBytes: secretBytes,
+		Usage: Usage{Namespaces: map[string]parse.Size{}, strict: strict}, secretBytes: secretBytes,
 		uses: make(map[fileUse]int, len(base)), challenges: map[string]int{}, ingresses: map[string][]*parse.Ingress{},
 	}
 
@@ -113,7 +131,9 @@ func (l *Ledger) count(i *parse.Ingress, sign int) {
 	size := i.Cost.Size
 	if len(l.ingresses[i.Namespace]) == 0 {
 		// The name is stored in the plan, in the configuration and in the list of files. Its repetitions compress.
-		size.StoredBytes += 44 + 4*len(i.Namespace)
+		nameBytes := 44 + 4*len(i.Namespace)
+		size.StoredBytes += nameBytes
+		size.PackedBytes += nameBytes
 	}
 	if len(i.Cost.Challenges) > 0 {
 		l.challenges[i.Namespace] += sign * len(i.Cost.Challenges)
@@ -174,9 +194,9 @@ func (l *Ledger) AdmitIngress(before, after *parse.Ingress, room Room) (err erro
 	switch {
 	case lasting.Routes > 0, growth.Routes > 0 && !l.isRenewal(after):
 		err = l.checkGrowth(after.Object, after.Cost.Routes, room)
-	case quotaOf(lasting, room.StoredBytes) > 0:
+	case l.quotaOf(lasting, room.StoredBytes) > 0:
 		err = l.checkMark(after.Object, "edits", editMark, room)
-	case quotaOf(growth, room.StoredBytes) <= 0:
+	case l.quotaOf(growth, room.StoredBytes) <= 0:
 		return nil
 	case l.challenges[after.Namespace] > 1:
 		err = l.checkMark(after.Object, "further ACME challenges", challengeMark, room)
@@ -194,7 +214,13 @@ func (l *Ledger) AdmitIngress(before, after *parse.Ingress, room Room) (err erro
 // which may have been lowered, but the Ingress alone may not.
 func (l *Ledger) AdmitServed(i *parse.Ingress, room Room) error {
 	l.replace(nil, i)
-	err := l.checkMark(i.Object, "served routes", 1, room)
+	// The routes may have been admitted before strict mode was turned on.
+	packed := l.Usage
+	packed.strict = false
+	var err error
+	if packed.QuotaUsed(room.StoredBytes) > 1 {
+		err = l.checkMark(i.Object, "served routes", 1, room)
+	}
 	if room.Routes > 0 && i.Cost.Lasting.Routes > room.Routes {
 		err = l.checkGrowth(i.Object, i.Cost.Routes, room)
 	}
@@ -239,7 +265,7 @@ func (l *Ledger) checkGrowth(o model.Object, routes int, room Room) error {
 }
 
 func (l *Ledger) checkMark(o model.Object, what string, mark float64, room Room) error {
-	if mark <= editMark && quotaOf(l.Namespaces[o.Namespace], room.StoredBytes) > largeQuota {
+	if mark <= editMark && l.quotaOf(l.Namespaces[o.Namespace], room.StoredBytes) > largeQuota {
 		mark -= largeMargin
 	}
 	if l.QuotaUsed(room.StoredBytes) <= mark {

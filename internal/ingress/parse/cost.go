@@ -28,15 +28,26 @@ type Cost struct {
 type Size struct {
 	// Routes is the unit of Limits.Routes. It usually equals the number of paths.
 	Routes int
-	// StoredBytes is space in the checkpoint, and PlanBytes in the uncompressed plan.
+	// StoredBytes is space in the unpacked checkpoint of strict mode, and PlanBytes in the uncompressed plan.
 	StoredBytes, PlanBytes int
+	// PackedBytes is space in any one object of a packed checkpoint.
+	PackedBytes int
+	// SecretBytes is the size to which the files from Secrets can grow without being admitted again.
+	SecretBytes int
 	// Files counts a large file once for each FileBytes.
 	Files int
 }
 
 // Plus returns s + times * other.
 func (s Size) Plus(times int, other Size) Size {
-	return Size{s.Routes + times*other.Routes, s.StoredBytes + times*other.StoredBytes, s.PlanBytes + times*other.PlanBytes, s.Files + times*other.Files}
+	return Size{
+		Routes:      s.Routes + times*other.Routes,
+		StoredBytes: s.StoredBytes + times*other.StoredBytes,
+		PlanBytes:   s.PlanBytes + times*other.PlanBytes,
+		PackedBytes: s.PackedBytes + times*other.PackedBytes,
+		SecretBytes: s.SecretBytes + times*other.SecretBytes,
+		Files:       s.Files + times*other.Files,
+	}
 }
 
 // SecretUse is one file that is made from a Secret. Form distinguishes the files of one Secret.
@@ -64,15 +75,23 @@ var (
 	backendSize = Size{StoredBytes: 67, PlanBytes: 800}
 	fileSize    = Size{StoredBytes: 107, PlanBytes: 330, Files: 1}
 	// copySize is a certificate for a client CA. Any Secret can provide it, so this includes the longest name.
-	copySize = Size{StoredBytes: 600, PlanBytes: 400, Files: 1}
+	copySize = Size{StoredBytes: 600, PlanBytes: 400, SecretBytes: certificateBytes, Files: 1}
 )
 
 // Size returns the size of the file for a Secret with the given amount of data.
 func (u SecretUse) Size(bytes int) Size {
 	// A checkpoint lists the names of its files without compression.
 	size := fileSize.Plus(1, Size{Routes: bytes / FileBytes, Files: bytes / FileBytes, StoredBytes: 3*len(u.Namespace) + 5*len(u.Name)})
-	if u.Form != "" {
-		size.StoredBytes += 4 * 33 // the ID of a CA
+	size.SecretBytes = size.Files * FileBytes
+	switch {
+	case u.Form != "":
+		size.StoredBytes += 4 * 33          // the ID of a CA
+		size.PackedBytes = size.StoredBytes // only certificates are packed
+	case bytes < FileBytes:
+		size.SecretBytes = certificateBytes
+		size.PackedBytes = PackReferenceBytes / certificatesPerPack
+	default:
+		size.PackedBytes = size.StoredBytes + PackReferenceBytes // it can start a pack, or be stored by itself
 	}
 	return size
 }
@@ -190,12 +209,15 @@ func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse, options *Options) Siz
 		}
 	}
 
+	m.PackedBytes = max(m.StoredBytes-recordBytes(i, backends), outcomeBytes(i, rules), listBytes(i, backends))
+
+	// Route units are the same in both modes.
 	annotated, tls := SecretNames(i.Source)
 	total := m.Size
 	for _, use := range secrets {
 		total = total.Plus(1, use.Size(0))
 	}
-	m.Routes = max(m.items, sets.New(annotated...).Insert(tls...).Len(), 1+total.StoredBytes/routeStoredBytes, 1+total.PlanBytes/routePlanBytes)
+	m.Routes = max(m.items, sets.New(annotated...).Insert(tls...).Len(), 1+max(total.StoredBytes, total.PackedBytes)/routeStoredBytes, 1+total.PlanBytes/routePlanBytes)
 	return m.Size
 }
 

@@ -24,7 +24,7 @@ const (
 	// accepts.
 	maxStringBytes = 255
 	// MaxFiles limits the number of artifacts, of references and of plan files.
-	MaxFiles = 4096
+	MaxFiles = 8192
 	// maxWindow limits the zstd window size that a frame may request, in bytes.
 	maxWindow = 64 << 20
 )

@@ -74,7 +74,7 @@
 // # Limits
 //
 // A single decoded value, and all values of a checkpoint together, may have 64 MiB. A checkpoint
-// may have 4,096 files and 65,536 sections. Exceeding one of these limits is reported with its own
+// may have 8,192 files and 65,536 sections. Exceeding one of these limits is reported with its own
 // reason and allocates no more memory than the limit. At most 256 findings are reported per
 // object.
 package checkpoint

@@ -182,7 +182,7 @@ func planFaults() []fault {
 			Damaged, CauseMapsMismatch, CauseReceiptMissing),
 		rebuilt("too many sections", withPlan(replaceIn(`"sections":[`, `"sections":[`+strings.Repeat("{},", 65536))),
 			Damaged, CauseTooManySections, CauseReceiptMissing),
-		rebuilt("too many plan files", withPlan(replaceIn(`"files":[`, `"files":[`+strings.Repeat("{},", 4096))),
+		rebuilt("too many plan files", withPlan(replaceIn(`"files":[`, `"files":[`+strings.Repeat("{},", MaxFiles))),
 			Damaged, CauseTooManyFiles, CauseReceiptMissing),
 		rebuilt("a plan file has a different path", withPlan(replaceIn(`{"path":"`+generalRow, `{"path":"general/other.http`)),
 			Damaged, CausePlanFilesMismatch, CausePlanFilesMismatch, CauseReceiptMissing),

@@ -183,7 +183,7 @@ func TestDecode_RejectsInvalidInput(t *testing.T) {
 		},
 		{
 			name: "a huge field name",
-			raw:  strings.Replace(minimal, `"backends":null`, `"backends":{"`+strings.Repeat("x", maxAgentPlanBytes)+`":{"y":1}}`, 1),
+			raw:  strings.Replace(minimal, `"backends":null`, `"backends":{"`+strings.Repeat("x", maxHAPTICPlanBytes)+`":{"y":1}}`, 1),
 			want: &LimitError{What: "bytes in a field name", Limit: maxFieldNameBytes},
 		},
 		{

@@ -7,16 +7,16 @@ const (
 	// MaxSections is the maximum number of sections that an agent accepts.
 	MaxSections = 65536
 	// MaxFiles is the maximum number of files that an agent accepts.
-	MaxFiles = 4096
+	MaxFiles = 8192
 	// MaxJSON is the maximum size of plan JSON in bytes.
 	MaxJSON = 64 << 20
 	// MaxValues limits the number of values in a JSON document, counting each object as three.
-	// Short JSON can decode into large structs, so a size limit alone does not bound memory. Any
-	// plan that an agent accepts has fewer values.
+	// Short JSON can decode into large structs, so a size limit alone does not bound memory. The
+	// controller deploys no plan that has more values.
 	MaxValues = 1_300_000
-	// maxAgentPlanBytes is the size of the largest plan that an agent accepts.
-	maxAgentPlanBytes = 8 << 20
-	// maxFieldNameBytes limits the length of field names in documents larger than maxAgentPlanBytes. It also limits
+	// maxHAPTICPlanBytes is the size of the largest plan that HAPTIC deploys.
+	maxHAPTICPlanBytes = 8 << 20
+	// maxFieldNameBytes limits the length of field names in documents larger than maxHAPTICPlanBytes. It also limits
 	// the reported path of an unknown field.
 	maxFieldNameBytes = 256
 	// maxDepth is the maximum nesting depth of JSON.

@@ -50,7 +50,7 @@ func CheckSize(text []byte) (objects int, err error) {
 	if 2*objects+bytes.Count(text, []byte(",")) > MaxValues {
 		return 0, &LimitError{What: "values", Limit: MaxValues}
 	}
-	if len(text) > maxAgentPlanBytes {
+	if len(text) > maxHAPTICPlanBytes {
 		return objects, checkNames(text)
 	}
 	return objects, nil

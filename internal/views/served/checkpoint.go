@@ -25,8 +25,8 @@ import (
 
 const (
 	// MaxBytes and maxItems bound the input of Load. An item is a line, or a word of the crt-list.
-	// The size limit of a plan, 8 MiB, keeps a real fleet below both.
-	MaxBytes = 16 << 20
+	// The size limit of a plan, 20 MiB, keeps a real fleet below both.
+	MaxBytes = 28 << 20
 	maxItems = 1 << 20
 	// maxRoutes bounds the listed routes of an Ingress, and maxAllRoutes those of a fleet.
 	maxRoutes, maxAllRoutes = 50, 50_000

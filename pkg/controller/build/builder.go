@@ -22,7 +22,7 @@ import (
 type Builder struct {
 	// Limit is the size limit of a checkpoint.
 	Limit int
-	// StoredSize returns the size of an output's checkpoint in bytes, or an error if the output
+	// StoredSize returns the size of the largest object of an output's checkpoint in bytes, or an error if the output
 	// cannot be stored. A result below exactAbove may be an upper bound.
 	StoredSize func(output *checkpoint.Output, exactAbove int) (int, error)
 }

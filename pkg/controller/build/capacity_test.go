@@ -2,6 +2,7 @@ package build
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"crypto/x509"
 	"encoding/base64"
 	"flag"
@@ -22,6 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/admit"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
@@ -35,6 +37,7 @@ type fields = map[string]any
 // filler fills a fleet that uses the Ingress library, and has no limits for namespaces.
 type filler struct {
 	testing.TB
+	template  *v1alpha1.HAProxyTemplateConfig
 	builder   Builder
 	renderer  *render.Renderer
 	attempt   Attempt
@@ -50,11 +53,18 @@ func newFiller(t testing.TB, limit int, options ...string) *filler {
 	template.Spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(4 << 10))
 	values := &template.Spec.TemplatingSettings.ExtraContext.Raw
 	*values = bytes.Replace(*values, []byte(`"class":`), []byte(`"namespaceLimits":{"*":{}},`+strings.Join(options, "")+`"class":`), 1)
-	f.renderer, err = render.Compile(template)
-	f.must(err)
+	f.template = template
+	f.setStrict(false)
 	publisher := publish.New(publish.SettingsFor(template), publish.Clients{}, nil, nil, publish.NewMetrics(prometheus.NewRegistry()))
 	f.builder = Builder{Limit: limit, StoredSize: publisher.CheckSize}
 	return f
+}
+
+func (f *filler) setStrict(strict bool) {
+	f.template.Spec.Recovery.Strict = strict
+	renderer, err := render.Compile(f.template)
+	f.must(err)
+	f.renderer = renderer
 }
 
 func (f *filler) must(err error) {
@@ -230,9 +240,10 @@ func hostileApplications(seed uint64) func(int) application {
 // FuzzCapacity checks that whatever the count admits fits into a checkpoint and into the agent's limits.
 func FuzzCapacity(f *testing.F) {
 	for _, seed := range []uint64{1, 2, 3, 4, 7, 9, 12, 19, 23, 26, 28, 30, 36, 39, 43, 46, 50, 55, 56, 57, 77, 170, 187, 1680} {
-		f.Add(seed)
+		f.Add(seed, false)
+		f.Add(seed, true)
 	}
-	f.Fuzz(func(t *testing.T, seed uint64) {
+	f.Fuzz(func(t *testing.T, seed uint64, strict bool) {
 		// The digests of certificates change how well a checkpoint compresses, so the seed must decide them too.
 		cryptotest.SetGlobalRandom(t, seed)
 		limit := 128 << 10
@@ -243,14 +254,16 @@ func FuzzCapacity(f *testing.F) {
 		if seed%10 == 3 {
 			defaults = `"defaults":{"annotations":{"denylist-source-range":"::1","auth-url":"https://login.example/","limit-rps":1,"enable-cors":true,"affinity":"cookie"}},`
 		}
-		output, usage := newFiller(t, limit, defaults).fill(hostileApplications(seed))
+		fleet := newFiller(t, limit, defaults)
+		fleet.setStrict(strict)
+		output, usage := fleet.fill(hostileApplications(seed))
 		counted := output.Ingresses.Usage
 		if usage.Measured > counted.QuotaUsed(limit) {
 			t.Errorf("the output takes %.2f of the fleet, but %.2f was counted", usage.Measured, counted.QuotaUsed(limit))
 		}
 		for namespace, size := range counted.Namespaces {
 			// The name of a namespace is counted only once, as less than 300 bytes.
-			if thousand := 1000 * (size.StoredBytes - 300) / size.Routes; thousand > publish.MaxCheckpointBytes/2 {
+			if thousand := 1000 * (max(size.StoredBytes, size.PackedBytes) - 300) / size.Routes; thousand > publish.MaxCheckpointBytes/2 {
 				t.Fatalf("1,000 routes like those of namespace %s count as %d bytes, which is more than half of a fleet", namespace, thousand)
 			}
 		}
@@ -262,7 +275,7 @@ func FuzzCapacity(f *testing.F) {
 	})
 }
 
-// The outcomes have no charge of their own. They are largest if all Ingresses lose their paths to an older one.
+// The outcomes are largest if all Ingresses lose their paths to an older one.
 func TestCapacity_WorstOutcomesFit(t *testing.T) {
 	for name, shape := range map[string]struct{ hostLabels, paths, pathBytes int }{"many Ingresses": {0, 1, 1}, "long paths": {0, 10, 300}, "long host": {4, 50, 2}} {
 		t.Run(name, func(t *testing.T) {
@@ -297,7 +310,7 @@ func TestCapacity_WorstOutcomesFit(t *testing.T) {
 
 func TestRender_OnlyANewLeaderTakesAnIngressAsServed(t *testing.T) {
 	f := newFiller(t, 64<<10)
-	output, _ := f.fill(ordinaryApplications("app-", 1, false))
+	output, _ := f.fill(numberedApplications("app-", 1, false))
 	f.builder.Limit -= 2 << 10
 	f.attempt.Served.Table = output.Table
 	for _, intended := range []*Output{nil, output} {
@@ -308,8 +321,8 @@ func TestRender_OnlyANewLeaderTakesAnIngressAsServed(t *testing.T) {
 	}
 }
 
-// ordinaryApplications have their own host and Service. Ten share a namespace.
-func ordinaryApplications(prefix string, paths int, tls bool) func(int) application {
+// numberedApplications have their own host and Service. Ten share a namespace.
+func numberedApplications(prefix string, paths int, tls bool) func(int) application {
 	return func(n int) application {
 		name := fmt.Sprint(prefix, n)
 		a := application{namespace: fmt.Sprint("team-", n/10), name: name, hosts: []string{name + ".example.org"}, services: []string{name}, paths: []string{"/"}}
@@ -323,35 +336,96 @@ func ordinaryApplications(prefix string, paths int, tls bool) func(int) applicat
 	}
 }
 
-func TestCapacity_HoldsThreeThousandTLSApplications(t *testing.T) {
+// ordinaryApplication returns an application such as team-catalog-123/checkout-identity-web-1234. It has a host of about
+// 48 characters, its own certificate, two paths and two annotations.
+func ordinaryApplication(n int) application {
+	words := strings.Fields("catalog checkout identity payments shipping inventory search billing accounts analytics messaging")
+	word := func(n int) string { return words[n%len(words)] }
+	name := fmt.Sprintf("%s-%s-web-%d", word(n), word(n/7), n)
+	return application{
+		namespace: fmt.Sprintf("team-%s-%d", word(n/10), n/10), name: name, secret: name + "-tls", portName: "http",
+		hosts: []string{name + "." + word(n/10) + ".prod.example"}, paths: []string{"/", "/api/v1"}, services: []string{name},
+		annotations: map[string]string{"proxy-body-size": "8m", "proxy-read-timeout": "120"},
+		uid:         types.UID(fmt.Sprintf("%.18x", sha256.Sum256([]byte(name)))),
+	}
+}
+
+func TestCapacity_HoldsThreeThousandOrdinaryApplications(t *testing.T) {
 	if admit.DefaultStoredBytes != publish.MaxCheckpointBytes {
 		t.Errorf("admit.DefaultStoredBytes must be %d", publish.MaxCheckpointBytes)
 	}
-	// These are the names of the benchmark, which adds 20 more applications while it runs.
-	output, usage := newFiller(t, publish.MaxCheckpointBytes).fill(func(n int) application {
-		a := ordinaryApplications("app-", 1, true)(n)
-		a.namespace = "bench-apps"
-		a.name += ".example"
-		a.hosts = []string{a.name}
-		a.portName = "http"
-		return a
-	})
-	t.Logf("%d applications: %+v", len(output.Ingresses.Served), usage)
-	if got := len(output.Ingresses.Served); got < 3075 {
-		t.Errorf("%d applications fit, want at least 3075", got)
+	for strict, want := range map[bool]int{false: 3000, true: 1500} {
+		f := newFiller(t, publish.MaxCheckpointBytes)
+		f.setStrict(strict)
+		output, usage := f.fill(ordinaryApplication)
+		got := len(output.Ingresses.Served)
+		t.Logf("strict = %t: %d applications: %+v, counted as %+v", strict, got, usage, output.Ingresses.Usage.Size)
+		if got < want {
+			t.Errorf("strict = %t: %d applications fit, want at least %d", strict, got, want)
+		}
+	}
+}
+
+// In a fleet of the real size, the copies of a name are far apart, so compression finds fewer of them than in FuzzCapacity.
+func TestCapacity_RandomNamesFit(t *testing.T) {
+	for name, shape := range map[string]struct{ services, serviceBytes, hostLabels, secretBytes int }{
+		"many Services": {20, 4, 0, 0}, "long Services": {10, 63, 0, 0}, "long hosts": {1, 4, 4, 4}, "long Secrets": {1, 4, 0, 90},
+	} {
+		t.Run(name, func(t *testing.T) {
+			random := rand.New(rand.NewPCG(1, 1))
+			text := func(length int) string {
+				const letters, digits = "abcdefghijklmnopqrstuvwxyz", "0123456789"
+				out := make([]byte, length)
+				alphabet := letters
+				for at := range out {
+					out[at] = alphabet[random.IntN(len(alphabet))]
+					alphabet = letters + digits
+				}
+				return string(out)
+			}
+			output, usage := newFiller(t, publish.MaxCheckpointBytes).fill(func(int) application {
+				a := application{namespace: "a", name: text(6), secret: text(shape.secretBytes), hosts: []string{text(6)}}
+				for range shape.hostLabels {
+					a.hosts[0] += "." + text(60)
+				}
+				for range shape.services {
+					a.services = append(a.services, text(shape.serviceBytes))
+					a.paths = append(a.paths, "/"+text(2))
+				}
+				return a
+			})
+			t.Logf("%+v", usage)
+			if counted := output.Ingresses.Usage.QuotaUsed(publish.MaxCheckpointBytes); usage.Measured > counted {
+				t.Errorf("the output takes %.2f of the fleet, but %.2f was counted", usage.Measured, counted)
+			}
+		})
+	}
+}
+
+// A renewal needs no room, so the files must fit even if every certificate grows to its size limit.
+func TestCapacity_LargestCertificatesFit(t *testing.T) {
+	output, _ := newFiller(t, publish.MaxCheckpointBytes).fill(numberedApplications("a", 1, true))
+	total := int64(output.Ingresses.CertificateFiles) * 12 << 10
+	for _, file := range output.Prepared.Output.Stored().Plan.Files {
+		if file.Seal == "" {
+			total += file.Size
+		}
+	}
+	if total > checkpoint.MaxTotalBytes {
+		t.Errorf("the files can grow to %d bytes, but the limit is %d", total, checkpoint.MaxTotalBytes)
 	}
 }
 
 // BenchmarkCapacity measures the figures in docs/tasks/capacity.md. Run it with -benchtime=1x.
 func BenchmarkCapacity(b *testing.B) {
 	for name, next := range map[string]func(int) application{
-		"TLS": ordinaryApplications("app-", 1, true), "LongNames": ordinaryApplications("customer-portal-frontend-", 1, true),
+		"TLS": numberedApplications("app-", 1, true), "LongNames": numberedApplications("customer-portal-frontend-", 1, true),
 		"Annotated": func(n int) application {
-			a := ordinaryApplications("app-", 1, true)(n)
+			a := numberedApplications("app-", 1, true)(n)
 			a.annotations = map[string]string{"allowlist-source-range": "10.0.0.0/8", "proxy-body-size": "8m", "proxy-read-timeout": "120", "ssl-redirect": "true"}
 			return a
 		},
-		"Plain": ordinaryApplications("app-", 1, false), "TenPaths": ordinaryApplications("app-", 10, false),
+		"Plain": numberedApplications("app-", 1, false), "TenPaths": numberedApplications("app-", 10, false),
 	} {
 		b.Run(name, func(b *testing.B) {
 			output, usage := newFiller(b, publish.MaxCheckpointBytes).fill(next)

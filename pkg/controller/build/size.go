@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 )
@@ -53,7 +54,7 @@ func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Rend
 		err = b.checkSize(output.Prepared.Output)
 	}
 	if err != nil {
-		return Result{Failure: &Failure{Reason: string(render.ReasonTooLarge), Message: err.Error()}}
+		return Result{Failure: tooLarge(err, renderer.IsStrict())}
 	}
 	output.ID = output.Prepared.OutputID()
 	return Result{Output: output}
@@ -85,8 +86,21 @@ func noRoom(refused map[render.ObjectKey]string) *Failure {
 	return failure
 }
 
+// tooLarge returns the failure for an output that cannot be deployed or stored.
+func tooLarge(err error, strict bool) *Failure {
+	failure := &Failure{Reason: string(render.ReasonTooLarge), Message: err.Error()}
+	if size, ok := errors.AsType[*publish.SizeError](err); ok && strict && size.Subject == publish.SubjectCheckpoint {
+		failure.Message += "; strict mode holds fewer routes, so delete some, or unset spec.recovery.strict"
+	}
+	return failure
+}
+
 // checkSize catches what is not counted, such as listed servers and the output of custom templates.
 func (b Builder) checkSize(o *checkpoint.Output) error {
+	encoded, _ := o.EncodedPlan() // fleet.Prepare has checked it
+	if _, err := plan.CheckSize(encoded); err != nil {
+		return fmt.Errorf("the plan has %w", err)
+	}
 	stored, err := b.StoredSize(o, b.Limit)
 	if stored > b.Limit {
 		return &publish.SizeError{File: o.ConfigurationPath, Subject: publish.SubjectCheckpoint, Bytes: stored, Limit: b.Limit}
@@ -115,11 +129,11 @@ func (b Builder) Usage(output *Output) (Usage, error) {
 	}
 	encoded, _ := o.EncodedPlan() // fleet.Prepare has checked it
 	var bytes int64
-	for _, file := range o.Plan.Files {
+	for _, file := range o.Stored().Plan.Files {
 		bytes += file.Size
 	}
 	var u Usage
-	u.Measured = max(float64(stored)/float64(b.Limit), float64(len(encoded))/api.MaxPlanBytes, float64(len(o.Plan.Files))/api.MaxFiles, float64(bytes)/api.MaxApplyBytes)
+	u.Measured = max(float64(stored)/float64(b.Limit), float64(len(encoded))/api.MaxPlanBytes, float64(len(o.Plan.Files))/api.MaxFiles, float64(bytes)/checkpoint.MaxTotalBytes)
 	u.Fraction = u.Measured
 	var details string
 	if counted := &output.Ingresses.Usage; counted.Routes > 0 {

@@ -30,6 +30,8 @@ type encodedOutput struct {
 	largestObjectBytes, podEntryBudget int
 	// checkpointBytes is the stored size of the checkpoint's HAProxyCfg.
 	checkpointBytes int
+	// capacityBytes is the stored size of the largest object that is not a Secret. A full pack does not limit a fleet.
+	capacityBytes int
 }
 
 // encodedFile is one file of an output in its stored form.
@@ -143,11 +145,14 @@ const (
 // o. It adds the possible growth from new files and lines to the measured size of e.
 func (e *encodedOutput) estimateMaxSize(o *checkpoint.Output) int {
 	size := e.largestObjectBytes + estimateGrowth(e.output.Configuration, o.Configuration)
+	largestGeneralFile := 0
 	for i := range o.Artifacts {
 		a := &o.Artifacts[i]
 		var before []byte
+		isCompressed := false
 		if known := e.file(a.Descriptor); known != nil {
 			before = known.content
+			isCompressed = known.compressed
 		} else {
 			size += referenceBytes + (len(a.Name)+len(a.Path)+len(a.RuntimePath)+digestBytesPerLine)*growthPerByte
 		}
@@ -155,6 +160,10 @@ func (e *encodedOutput) estimateMaxSize(o *checkpoint.Output) int {
 			continue // The common case. Unchanged files usually share their bytes.
 		}
 		switch {
+		case a.Family == checkpoint.General && isCompressed && maxCompressedSize(a) <= safeObjectBytes:
+			// The plan does not repeat this file. Counting its lines could overestimate: one line of the outcomes has all hosts.
+			largestGeneralFile = max(largestGeneralFile, maxCompressedSize(a))
+			size += digestBytesPerLine * growthPerByte
 		case !a.Family.IsSecret():
 			size += estimateGrowth(before, a.Content)
 		case len(a.Content)+len(a.Path) > maxSecretBytes:
@@ -163,7 +172,13 @@ func (e *encodedOutput) estimateMaxSize(o *checkpoint.Output) int {
 			size += digestBytesPerLine * growthPerByte // Other objects have only the digest of a Secret.
 		}
 	}
-	return size
+	return max(size, largestGeneralFile)
+}
+
+// maxCompressedSize returns the size of a file's object if compression saves nothing, and base64 adds a third.
+func maxCompressedSize(a *checkpoint.Artifact) int {
+	const frameBytes = 1 << 10
+	return len(a.Content)*4/3 + frameBytes + 2*jsonSize(a.Path) + objectOverhead
 }
 
 // estimateGrowth returns an upper estimate of how much an object grows if its text changes. A line
@@ -250,6 +265,7 @@ func (e *encodedOutput) measure(namespace string) error {
 	e.podEntryBudget = maxStoredBytes - max(fullest, size)
 	size += len(e.payload)
 	e.checkpointBytes = size
+	e.capacityBytes = max(fullest, size)
 	e.largestObjectBytes = max(e.largestObjectBytes, size)
 	if size > maxObjectBytes {
 		return &SizeError{File: e.largestContributor(), Subject: SubjectCheckpoint, Bytes: size, Limit: maxObjectBytes}

@@ -2,14 +2,14 @@ package publish
 
 import "github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 
-// MaxCheckpointBytes is the size limit of a checkpoint's HAProxyCfg. That object grows with every
-// route, server and certificate, so it determines the capacity of a fleet.
+// MaxCheckpointBytes is the size limit of a checkpoint's HAProxyCfg, and of each file that is not in a Secret.
+// These objects grow with the routes, so it determines the capacity of a fleet.
 const MaxCheckpointBytes = maxObjectBytes
 
 // SubjectCheckpoint is SizeError.Subject for an output that exceeds MaxCheckpointBytes.
 const SubjectCheckpoint = "checkpoint object"
 
-// CheckSize returns the stored size of the HAProxyCfg of an output's checkpoint in bytes, or an error
+// CheckSize returns the stored size of a checkpoint's largest object in bytes, not counting Secrets, or an error
 // if the output cannot be stored. Call it before the output becomes the intent. The error is a
 // *SizeError, or explains why the output could not be restored from its stored form.
 //
@@ -26,5 +26,5 @@ func (p *Publisher) CheckSize(o *checkpoint.Output, exactAbove int) (int, error)
 	if err != nil {
 		return 0, err
 	}
-	return e.checkpointBytes, nil
+	return e.capacityBytes, nil
 }

@@ -88,11 +88,11 @@ const (
 	MaxApplyBytes = 64 << 20
 	// MaxManifestBytes limits the manifest part. It has room for MaxFiles entries and
 	// plan.MaxOperations operations with the longest names.
-	MaxManifestBytes = 16 << 20
+	MaxManifestBytes = 20 << 20
 	// MaxPlanBytes limits the encoded plan.
-	MaxPlanBytes = 8 << 20
+	MaxPlanBytes = 20 << 20
 	// MaxFiles limits the number of files in an output.
-	MaxFiles = 4096
+	MaxFiles = 8192
 	// MaxPathBytes limits the length of a file path.
 	MaxPathBytes = 255
 	// MaxTemplateNameBytes limits HeaderTemplateName. It is the Kubernetes limit for object names.
@@ -101,7 +101,7 @@ const (
 	MaxEpochBytes = 4 << 10
 	// MaxResponseBytes limits the response that a client reads. It fits a State with a
 	// base64-encoded plan and MaxFiles entries.
-	MaxResponseBytes = 24 << 20
+	MaxResponseBytes = 48 << 20
 	// MaxMessageBytes limits error messages, including HAProxy's. Longer messages are truncated.
 	MaxMessageBytes = 8 << 10
 	// MaxEpochJump is how far an epoch may exceed a pod's nonzero epoch floor. Without this limit,
