@@ -2,6 +2,7 @@ package controller
 
 import (
 	"crypto/sha256"
+	"encoding/base64"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
+	"github.com/holdfast-project/holdfast/test/framework/certificates"
 )
 
 // runSmallFleet serves shop.example from the Ingress library, with a size limit that a few dozen
@@ -177,11 +179,14 @@ func TestCapacity_NamespaceLimits(t *testing.T) {
 
 func TestCapacity_FleetTooLargeForStrictModeKeepsItsRoutes(t *testing.T) {
 	runSmallFleet(t, func(t *testing.T, s *scenario) {
-		const applications = 600
-		s.sizeLimit = 192 << 10
+		const applications = 450
+		s.sizeLimit = 160 << 10
+		authority := certificates.NewAuthority(t, "authority")
+		encode := base64.StdEncoding.EncodeToString
 		for i := range applications {
 			secret := noise(fmt.Sprint(i), 60)
-			s.setCertificate("shop/"+secret, true)
+			certificate, key := authority.Issue(fmt.Sprintf("a%d.many", i), nil)
+			s.put("Secret", "shop/"+secret, map[string]any{"type": "kubernetes.io/tls", "data": map[string]any{"tls.crt": encode(certificate), "tls.key": encode(key)}})
 			s.putYAML("Ingress", fmt.Sprint("shop/a", i), fmt.Sprintf(`spec: {ingressClassName: holdfast, tls: [{secretName: "%s", hosts: [a%[2]d.many]}],
 				rules: [{host: a%[2]d.many, http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]}`, secret, i))
 		}
