@@ -229,7 +229,7 @@ linters:
         # What the terms share depends on no kind of term.
         controller-shared:
           list-mode: lax
-          files: ["**/pkg/controller/replica/*.go", "**/pkg/controller/status/*.go", "!$test"]
+          files: ["**/pkg/controller/replica/*.go", "**/pkg/controller/status/*.go", "**/pkg/controller/pin/*.go", "**/pkg/controller/describe/*.go", "!$test"]
           deny:
           - {pkg: github.com/holdfast-project/holdfast/pkg/controller/leader, desc: pass it in from the term}
           - {pkg: github.com/holdfast-project/holdfast/pkg/controller/standin, desc: pass it in from the term}

@@ -27,7 +27,7 @@ const reasonNoLeader = string(fleetstatus.ReasonNoLeader)
 // others. The previous leader remembers the served certificates and host owners, whose checkpoints are deleted with the template.
 const headStart = 3 * time.Second
 
-// candidate takes part in leader election for as long as the template's UID and settings
+// candidate takes part in leader election for as long as the template's UID, pin and settings
 // stay the same. It keeps no state from one term to the next.
 type candidate struct {
 	controller *Controller
@@ -95,7 +95,7 @@ func (cand *candidate) run(ctx context.Context) error {
 			case <-c.replica.Templates.Changed:
 			}
 		}
-		klog.FromContext(ctx).Info("Restarting leader election because the template was replaced or its settings changed")
+		klog.FromContext(ctx).Info("Restarting leader election because the template was replaced or its pin or settings changed")
 	})
 	settings := election.SettingsFor(cand.template, c.replica.Identity)
 	settings.OnStartFailure = cand.reportStartFailure

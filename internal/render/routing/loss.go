@@ -76,6 +76,31 @@ func closedBackends(before, after *Table, changed []Route) sets.Set[string] {
 	return closed
 }
 
+// RenamedBackends returns the backends that are gone, although each of their routes still leads to the same Service port
+// or to one of the same servers.
+func RenamedBackends(before, after *Table) []string {
+	before = before.orEmpty()
+	after = after.orEmpty()
+	renamed := sets.New[string]()
+	diverted := sets.New[string]()
+	for path, m := range before.maps {
+		for key, from := range m.backends {
+			if after.hasBackend(from) || rows.IsSnippet(key) {
+				continue
+			}
+			to := after.backendOf(path, key)
+			service, namesService := before.services[from]
+			sameService := namesService && service != unidentified && service == after.services[to]
+			if sameService || before.targets(from).Intersection(after.targets(to)).Len() > 0 {
+				renamed.Insert(from)
+			} else {
+				diverted.Insert(from)
+			}
+		}
+	}
+	return sets.List(renamed.Difference(diverted))
+}
+
 // MergedBackends counts the backends that disappear without a loss: those that merge with a backend that has one of their
 // servers, and those of ended canaries and standbys.
 func MergedBackends(before, after *Table) int {

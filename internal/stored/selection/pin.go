@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -31,3 +32,35 @@ func ResolvePin(pin string, pointers []checkpoint.Pointer, intendedChecksum stri
 
 // ErrNotCurrent means that v1alpha1.PinCurrent names no checkpoint.
 var ErrNotCurrent = errors.New("the newest checkpoint does not hold the intended output")
+
+// PinnedPointer resolves a pin against the pointers of the template's ordinary HAProxyCfg, which may be nil.
+func PinnedPointer(t checkpoint.Template, ordinary *v1alpha1.HAProxyCfg, pin string, intended checkpoint.OutputID) (checkpoint.Pointer, *Refusal) {
+	if refusal := ValidateOrdinaryOutput(t, ordinary); refusal != nil {
+		return checkpoint.Pointer{}, refusal
+	}
+	pointers, _ := convert.PointersAndPods(ordinary)
+	pointer, err := ResolvePin(pin, pointers, intended.Checksum)
+	if err != nil {
+		return checkpoint.Pointer{}, &Refusal{Cause: CauseNoCheckpoint, Message: err.Error()}
+	}
+	return pointer, nil
+}
+
+// ChoosePinned is like Choose, for the checkpoint that a pin names.
+func ChoosePinned(t checkpoint.Template, s Snapshot, pin string, intended checkpoint.OutputID) (*Choice, *Refusal) {
+	pointer, refusal := PinnedPointer(t, s.Before, pin, intended)
+	if refusal != nil {
+		return nil, refusal
+	}
+	if refusal := checkUnchanged(s.Before, s.After); refusal != nil {
+		return nil, refusal
+	}
+	verdict, output := verify(t, s, &pointer, true)
+	if refusal := refusalFor(pointer.Name, &verdict); refusal != nil {
+		return nil, refusal
+	}
+	if pin == v1alpha1.PinCurrent && verdict.PlanID != intended.PlanID {
+		return nil, &Refusal{Cause: CauseIntentOutranCheckpoint, Message: ErrNotCurrent.Error()}
+	}
+	return &Choice{Name: pointer.Name, Output: output}, nil
+}

@@ -40,7 +40,7 @@ func (m *Machine) runGate(ev *evaluation) {
 		compare := Compare{Job: ev.job, Served: served.Table, Proposal: ev.output.Table}
 		if len(omitted) > 0 && m.intended() != nil {
 			// What the base keeps without these objects is lost for another reason. For example, the batch also deletes
-			// another Ingress. Without a base, every loss counts.
+			// another Ingress. Without a base, every loss counts, except that of a renamed backend.
 			compare.Reference = new(m.attempt(m.base.Template, m.base.Objects.With(omitted)))
 		}
 		ev.pending = true
@@ -82,6 +82,8 @@ func (m *Machine) refuseOmissions(ev *evaluation, tables Compared) []refusal {
 	loss := routing.Lost(tables.Served, tables.Proposal).Without(routing.Loss{TLSNames: ev.output.Ingresses.NamesWithoutCertificate})
 	if tables.Reference != nil {
 		loss = loss.Without(loss.KeptBy(tables.Reference))
+	} else {
+		loss = loss.Without(routing.Loss{Backends: routing.RenamedBackends(tables.Served, tables.Proposal)})
 	}
 	if loss.IsEmpty() {
 		return nil

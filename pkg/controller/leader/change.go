@@ -1,29 +1,24 @@
 package leader
 
 import (
-	"cmp"
-	"maps"
 	"reflect"
 	"slices"
 	"sync"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/holdfast-project/holdfast/internal/ingress/access"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/render/routing"
-	"github.com/holdfast-project/holdfast/internal/render/watches"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
-	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/describe"
 )
-
-// maxChangeNameBytes bounds each name in a fencing.Change. A custom template can choose longer backend names.
-const maxChangeNameBytes = 253
 
 // lastRecorded is the output of the last confirmed intent, with which the next one is compared for the change log.
 type lastRecorded struct {
@@ -68,9 +63,9 @@ func (last lastRecorded) changeTo(next core.Record, changes []render.Change, tem
 	c := &fencing.Change{}
 	switch {
 	case last.id.Checksum == "":
-		c = describeDifference(routing.Diff(nil, next.Output.Table))
+		c = describe.Difference(routing.Diff(nil, next.Output.Table))
 	case last.table != nil:
-		c = describeDifference(routing.Diff(last.table(), next.Output.Table))
+		c = describe.Difference(routing.Diff(last.table(), next.Output.Table))
 	}
 	c.Incomplete = last.id.Checksum != "" && (last.objects == nil || last.table == nil)
 
@@ -78,15 +73,23 @@ func (last lastRecorded) changeTo(next core.Record, changes []render.Change, tem
 		c.Causes = append(c.Causes, template)
 	}
 	// Endpoints and statuses change all the time, so they are causes only if nothing else has changed.
-	if edits := slices.DeleteFunc(slices.Clone(changes), isRoutineChange); len(edits)+len(c.Causes) > 0 {
+	if edits := slices.DeleteFunc(slices.Clone(changes), describe.IsRoutine); len(edits)+len(c.Causes) > 0 {
 		changes = edits
 	}
 	listed := min(len(changes), fencing.MaxChangeNames-len(c.Causes))
 	for _, change := range changes[:listed] {
-		c.Causes = append(c.Causes, causeOf(change))
+		c.Causes = append(c.Causes, describe.Cause(change))
 	}
 	c.OmittedCauses = len(changes) - listed
 	return c
+}
+
+// accessTo compares the access of the last output with that of the next one.
+func (last lastRecorded) accessTo(next rows.Maps, removed []access.Removed) access.Difference {
+	if last.plan == nil {
+		return access.Difference{Incomplete: last.id.Checksum != "" && next.AreOfLibrary()}
+	}
+	return access.Compare(last.plan.Maps, next, removed)
 }
 
 func (last lastRecorded) changedObjects(objects render.Snapshot) []render.Change {
@@ -119,7 +122,7 @@ func changedServices(changes []render.Change, routed render.ServiceBackends) (ca
 		}
 		changed := c.Old == nil || !reflect.DeepEqual(target(c.Old), target(c.New))
 		if changed && isRouted()[[2]string{c.Key.Namespace, c.Key.Name}] {
-			causes = append(causes, causeOf(c))
+			causes = append(causes, describe.Cause(c))
 		}
 	}
 	return causes
@@ -134,58 +137,6 @@ func withServices(c *fencing.Change, services []fencing.ChangeCause) *fencing.Ch
 	return &fencing.Change{Causes: services[:listed], OmittedCauses: len(services) - listed}
 }
 
-// isRoutineChange reports whether a change affects only endpoints or the status of an object.
-func isRoutineChange(c render.Change) bool {
-	if build.IsEndpointChange(c) {
-		return true
-	}
-	isUpdate := c.Old != nil && c.New != nil
-	return isUpdate && reflect.DeepEqual(editable(c.Old), editable(c.New))
-}
-
-// editable returns the fields of an object that its author chooses, and its UID.
-func editable(o *unstructured.Unstructured) map[string]any {
-	fields := maps.Clone(o.Object)
-	metadata, _ := fields["metadata"].(map[string]any)
-	fields["metadata"] = map[string]any{"uid": metadata["uid"], "labels": metadata["labels"], "annotations": metadata["annotations"]}
-	delete(fields, "status")
-	return fields
-}
-
-// setsFields reports whether an edit has added or changed a value. Kubernetes records no field manager for a removal.
-func setsFields(before, after any) bool {
-	switch after := after.(type) {
-	case map[string]any:
-		fields, _ := before.(map[string]any)
-		for name, value := range after {
-			if setsFields(fields[name], value) {
-				return true
-			}
-		}
-		return false
-	case []any:
-		items, _ := before.([]any)
-		for _, item := range items {
-			if len(after) > 0 && !setsFields(item, after[0]) {
-				after = after[1:]
-			}
-		}
-		return len(after) > 0
-	}
-	return after != nil && !reflect.DeepEqual(before, after)
-}
-
-func causeOf(c render.Change) fencing.ChangeCause {
-	cause := fencing.ChangeCause{Kind: cmp.Or(c.New, c.Old).GetKind(), Namespace: c.Key.Namespace, Name: c.Key.Name, Deleted: c.New == nil}
-	if c.New != nil && c.Key.Resource != render.DocumentResource {
-		cause.ResourceVersion = c.New.GetResourceVersion()
-		if c.Old == nil || setsFields(editable(c.Old), editable(c.New)) {
-			cause.FieldManager = watches.FieldManagerOf(c.New)
-		}
-	}
-	return cause
-}
-
 // causeOf identifies a revision of the template. The writer is known only for the newest one.
 func (r *revisions) causeOf(hash string) fencing.ChangeCause {
 	cause := fencing.ChangeCause{Kind: v1alpha1.KindTemplateConfig, Namespace: r.template.Namespace, Name: r.template.Name}
@@ -194,31 +145,4 @@ func (r *revisions) causeOf(hash string) fencing.ChangeCause {
 		cause.FieldManager = convert.LastWriters(r.template.ManagedFields)
 	}
 	return cause
-}
-
-func describeDifference(d routing.Difference) *fencing.Change {
-	var backends []string
-	for _, route := range slices.Concat(d.Routes.Changed, d.Routes.Added, d.Routes.Removed) {
-		backends = append(backends, route.Backend)
-	}
-	d.Backends.Changed = nil // only their servers have changed
-	return &fencing.Change{
-		Routes: countChanges(d.Routes), Backends: countChanges(d.Backends), TLSNames: countChanges(d.TLSNames),
-		BackendNames: firstNames(backends), Certificates: firstNames(slices.Concat(d.TLSNames.Changed, d.TLSNames.Added, d.TLSNames.Removed)),
-	}
-}
-
-func countChanges[T any](c routing.Changes[T]) fencing.ChangeCounts {
-	return fencing.ChangeCounts{Added: int32(len(c.Added)), Removed: int32(len(c.Removed)), Changed: int32(len(c.Changed))}
-}
-
-// firstNames returns as many distinct names as a fencing.Change can list.
-func firstNames(all []string) (names []string) {
-	for _, name := range all {
-		name = textutil.Truncate(name, maxChangeNameBytes)
-		if len(names) < fencing.MaxChangeNames && !slices.Contains(names, name) {
-			names = append(names, name)
-		}
-	}
-	return names
 }

@@ -11,5 +11,7 @@
 // continue. If the leader is blocked, the proxies keep their configuration, and a leader without an output of its own
 // starts new pods from the checkpoint. Conditions, events, metrics and /healthz report both.
 //
+// If the template has a pin, the term runs package pin instead of the loop.
+//
 // The tests in package controller run this package as part of whole controllers.
 package leader

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/describe"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
@@ -81,7 +82,7 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 		difference = w.last.accessTo(output.Plan.Maps, w.removed)
 	}
 	described.Change = withServices(described.Change, services)
-	described.Weakenings = describeWeakenings(difference, changes)
+	described.Weakenings = describe.Weakenings(difference, changes)
 	if w.last.template == record.Template { // other rules can give the same rows another meaning
 		described.AccessChanged = difference.Changed
 	}

@@ -62,7 +62,7 @@ type Term struct {
 	driverDone chan struct{}
 }
 
-// NewTerm returns a term that renders. ctx is the term's context.
+// NewTerm returns a term that renders, or that applies the template's pin. ctx is the term's context.
 func NewTerm(ctx context.Context, r *replica.Replica, rendering *Rendering, template *v1alpha1.HAProxyTemplateConfig, term *election.Term) *Term {
 	t := &Term{driverDone: make(chan struct{})}
 	t.driverCtx, t.stopDriver = context.WithCancel(ctx)
@@ -90,7 +90,11 @@ func NewTerm(ctx context.Context, r *replica.Replica, rendering *Rendering, temp
 	}, cmp.Or(r.Templates.Current(), template).Generation)
 	observer.fleetReporter = t.fleetReporter
 
-	t.driver = newLoop(t, r, rendering, template.UID)
+	if template.Pin() == "" {
+		t.driver = newLoop(t, r, rendering, template.UID)
+	} else {
+		t.driver = newPinnedDriver(t, r, rendering, template, term)
+	}
 	return t
 }
 

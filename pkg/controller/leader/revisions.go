@@ -32,10 +32,10 @@ type revisions struct {
 	byHash map[string]*revision
 }
 
-// refresh compiles the newest template if it has changed. It returns false if the term's template is gone.
+// refresh compiles the newest template if it has changed. It returns false if the term's template is gone or pinned.
 func (r *revisions) refresh() bool {
 	template := r.templates.Current()
-	if template == nil || template.UID != r.uid {
+	if template == nil || template.UID != r.uid || template.Pin() != "" {
 		return false
 	}
 	if template != r.template {

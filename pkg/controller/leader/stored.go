@@ -134,7 +134,7 @@ func (l *loop) loadInherited(ctx context.Context) (store.Inherited, error) {
 }
 
 // checkTemplateIsCurrent returns an error if the watch has not delivered the newest template yet. The previous
-// leader may already have deployed it.
+// leader may already have deployed it, or applied its pin.
 func (l *loop) checkTemplateIsCurrent(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, SyncGrace)
 	defer cancel()

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/pkg/controller/describe"
 )
 
 func TestWeakenings_LeaderWithoutCheckpointReportsAGap(t *testing.T) {
@@ -20,7 +21,7 @@ func TestWeakenings_LeaderWithoutCheckpointReportsAGap(t *testing.T) {
 		next[path] = plan.Map{Path: path}
 	}
 	last := inheritedFrom(fencing.Intent{PlanID: "plan", Checksum: "sum"}, nil, nil)
-	if diff := cmp.Diff([]fencing.Weakening{{}}, describeWeakenings(last.accessTo(next, nil), nil)); diff != "" {
+	if diff := cmp.Diff([]fencing.Weakening{{}}, describe.Weakenings(last.accessTo(next, nil), nil)); diff != "" {
 		t.Errorf("weakenings (-want +got):\n%s", diff)
 	}
 }
@@ -33,7 +34,7 @@ func TestWeakenings_DefaultsHaveOneEntryAndHideNoEdit(t *testing.T) {
 	}
 	edited := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": map[string]any{"namespace": "team-7", "name": "web"}}}
 	var got []string
-	for _, entry := range describeWeakenings(d, []render.Change{{Key: render.KeyOf("ingresses", edited), New: edited}}) {
+	for _, entry := range describe.Weakenings(d, []render.Change{{Key: render.KeyOf("ingresses", edited), New: edited}}) {
 		for _, i := range entry.Ingresses {
 			got = append(got, entry.Namespace+"/"+i.Name)
 		}

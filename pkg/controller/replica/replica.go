@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints/sender"
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -67,6 +68,11 @@ func (r *Replica) Announce(ctx context.Context, template *v1alpha1.HAProxyTempla
 func (r *Replica) NewPublishClients(template *v1alpha1.HAProxyTemplateConfig) publish.Clients {
 	clients := publish.NewClients(r.Haptic, r.Kubernetes, template.Namespace)
 	clients.Strict = func() bool { return cmp.Or(r.Templates.Current(), template).Spec.Recovery.Strict }
+	clients.Pinned = func(pointer checkpoint.Pointer) bool {
+		// No intent is needed, because a promotion keeps the intent's checkpoint anyway.
+		_, err := selection.ResolvePin(r.Templates.Current().Pin(), []checkpoint.Pointer{pointer}, "")
+		return err == nil
+	}
 	return clients
 }
 

@@ -13,7 +13,7 @@ import (
 // TemplateWatch holds the newest version of the controller's template.
 type TemplateWatch struct {
 	template atomic.Pointer[v1alpha1.HAProxyTemplateConfig]
-	// Changed is raised when the template is created or deleted, or its spec changes.
+	// Changed is raised when the template is created or deleted, or its spec or its pin changes.
 	Changed wakeup.Signal
 }
 
@@ -30,13 +30,14 @@ func AffectsOutput(before, after *v1alpha1.HAProxyTemplateConfig) bool {
 		return true
 	}
 	return !reflect.DeepEqual(before.Spec, after.Spec) ||
+		before.Annotations[v1alpha1.AnnotationPin] != after.Annotations[v1alpha1.AnnotationPin] ||
 		before.Annotations[v1alpha1.AnnotationOverride] != after.Annotations[v1alpha1.AnnotationOverride]
 }
 
 // HasSameSettings reports whether an election that started with one version of the template can continue with the
 // current one, which may be nil.
 func HasSameSettings(started, current *v1alpha1.HAProxyTemplateConfig) bool {
-	if current == nil || current.UID != started.UID {
+	if current == nil || current.UID != started.UID || current.Pin() != started.Pin() {
 		return false
 	}
 	return equality.Semantic.DeepEqual(current.Spec.Controller, started.Spec.Controller) &&

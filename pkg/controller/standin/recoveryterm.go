@@ -17,19 +17,26 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
+	"github.com/holdfast-project/holdfast/pkg/controller/pin"
 	"github.com/holdfast-project/holdfast/pkg/controller/replica"
+	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
 
-// recoveryTerm is a term of the recovery controller. It only starts pods from the checkpoint: it renders nothing,
-// records no output and publishes nothing. It implements election.Leader and recovery.Sink.
+// recoveryTerm is a term of the recovery controller. It starts pods from the checkpoint, or applies the pin. It renders
+// and publishes nothing. It implements election.Leader, recovery.Sink and pin.Sink.
 type recoveryTerm struct {
 	discardSink
 	replica  *replica.Replica
 	template *v1alpha1.HAProxyTemplateConfig
-	// end drains the term and releases the Lease.
-	end context.CancelFunc
+	pin      *pinWatch
+	// end cancels active, which drains the term and releases the Lease.
+	active context.Context
+	end    context.CancelFunc
 	// fleet is nil until the term has started.
 	fleet atomic.Pointer[fleet.Fleet]
+	// applierDone is closed when the term will deploy nothing more. pinBlocked is that field of the last pin.Result.
+	applierDone chan struct{}
+	pinBlocked  atomic.Bool
 }
 
 // Announce implements election.Leader.
@@ -37,24 +44,62 @@ func (r *recoveryTerm) Announce(ctx context.Context, term *election.Term) (floor
 	return r.replica.Announce(ctx, r.template, term)
 }
 
-// Lead configures waiting pods from the checkpoint. It makes the same checks as a leader that cannot render.
+// Lead applies the pin, or else configures waiting pods from the checkpoint. It makes the same checks as a leader that cannot render.
 func (r *recoveryTerm) Lead(ctx context.Context, term *election.Term) {
 	defer r.end()
 	f, recoverer := r.replica.NewFleet(r.template, term, r, r.replica.NewPublishClients(r.template), nil)
 	r.fleet.Store(f)
-	recoverer.SetRenderError(string(fleetstatus.ReasonNoLeader), "no controller leads")
 	var background sync.WaitGroup
 	defer background.Wait()
+	if r.template.Pin() == "" {
+		recoverer.SetRenderError(string(fleetstatus.ReasonNoLeader), "no controller leads")
+		close(r.applierDone)
+	} else {
+		applier := &pin.Applier{
+			Replica: r.replica, Template: r.template, Term: term, Fleet: f, Recovery: recoverer, Sink: r,
+			Store: store.New(r.replica.Kubernetes.CoreV1().Secrets(r.template.Namespace), r.template, term),
+		}
+		background.Go(func() { r.applyPin(ctx, applier) })
+	}
 	// The pod informer wakes only the fleets of ordinary terms.
 	background.Go(func() { wait.Until(f.Wake, recoveryPollInterval, ctx.Done()) })
 	recoverer.Run(ctx)
 }
 
-// Drain waits for the pods that are being started.
+// applyPin runs the applier until the term is drained or lost.
+func (r *recoveryTerm) applyPin(ctx context.Context, applier *pin.Applier) {
+	defer close(r.applierDone)
+	driverCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stop := context.AfterFunc(r.active, cancel)
+	defer stop()
+	applier.Run(ctx, driverCtx)
+}
+
+// isApplyingPin reports whether the term is needed even if no bootstrap pod waits.
+func (r *recoveryTerm) isApplyingPin() bool { return r.template.Pin() != "" && !r.pinBlocked.Load() }
+
+// OnPinRecorded does nothing. The next controller moves the checkpoint's pointer.
+func (r *recoveryTerm) OnPinRecorded(*fleet.Prepared) {}
+
+// OnPinResult ends the term when all pods have answered.
+func (r *recoveryTerm) OnPinResult(result pin.Result) {
+	r.pin.setResult(result)
+	r.pinBlocked.Store(result.Blocked)
+	if result.Settled {
+		r.end()
+	}
+}
+
+// Drain waits for a write of the intent that has begun, and for the pods that are loading a checkpoint.
 func (r *recoveryTerm) Drain(ctx context.Context, _ *election.Term) {
 	f := r.fleet.Load()
 	if f == nil {
 		return
+	}
+	select {
+	case <-r.applierDone:
+	case <-ctx.Done():
 	}
 	if err := f.Drain(ctx); err != nil {
 		klog.FromContext(ctx).Info("Stopped waiting for pods to load the checkpoint", "err", err)

@@ -14,15 +14,18 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
 	"github.com/holdfast-project/holdfast/pkg/controller/replica"
 )
 
@@ -42,10 +45,14 @@ type standIn struct {
 	template *v1alpha1.HAProxyTemplateConfig
 	leases   election.LeaseClient
 	intent   storedIntent
+	// fleet and recovery only read.
+	fleet    *fleet.Fleet
+	recovery *recovery.Recovery
+	pin      pinWatch
 
-	// rehearsal is the latest result, or nil. rehearsed is raised when it is set.
-	rehearsal atomic.Pointer[fencing.Rehearsal]
-	rehearsed wakeup.Signal
+	// rehearsal is the latest result, or nil. reportChanged is raised when it is set, and when the status of the pin changes.
+	rehearsal     atomic.Pointer[fencing.Rehearsal]
+	reportChanged wakeup.Signal
 
 	cancel  context.CancelFunc
 	workers sync.WaitGroup
@@ -56,10 +63,15 @@ func startStandIn(ctx context.Context, process *replica.Replica, template *v1alp
 	klog.FromContext(ctx).Info("No controller leads, so new pods will be started from the checkpoint")
 	s := &standIn{
 		replica: process, template: template, leases: leases,
-		intent: storedIntent{leases: leases, template: template}, rehearsed: wakeup.New(),
+		intent: storedIntent{leases: leases, template: template}, reportChanged: wakeup.New(),
 	}
+	s.fleet, s.recovery = process.NewFleet(template, s.intent, s, process.NewPublishClients(template), nil)
+	s.pin.standIn = s
 	ctx, s.cancel = context.WithCancel(ctx)
-	s.workers.Go(func() { s.startPods(ctx) })
+	if template.Pin() != "" {
+		s.workers.Go(func() { s.pin.run(ctx) })
+	}
+	s.workers.Go(func() { s.leadTerms(ctx) })
 	s.workers.Go(func() { s.rehearse(ctx) })
 	s.workers.Go(func() { s.report(ctx) })
 	return s
@@ -71,22 +83,39 @@ func (s *standIn) stop() {
 	s.workers.Wait()
 }
 
-// startPods leads a term whenever bootstrap pods wait, until ctx ends. After each term it leaves the Lease free for long
-// enough that a controller can acquire it.
-func (s *standIn) startPods(ctx context.Context) {
+// leadTerms leads a term whenever bootstrap pods wait or the fleet differs from its pin, until ctx ends. After each term
+// it leaves the Lease free for long enough that a controller can acquire it.
+func (s *standIn) leadTerms(ctx context.Context) {
 	settings := election.SettingsFor(s.template, s.replica.Identity)
 	minDelay := max(leaderlessDelay, 3*settings.RetryPeriod) // with jitter, a candidate waits for up to 2.2 retry periods
 	delay := minDelay
+	// The pin has its own backoff, so that an unusable one does not delay new pods.
+	pinBackoff := backoff.Exponential{Initial: minDelay, Max: maxRecoveryBackoff * minDelay}
+	pinAttempts := 0
+	var pinDue time.Time
 	for ctx.Err() == nil {
 		waiting := s.waitingPods(ctx, nil)
-		if len(waiting) == 0 || !s.hasIntent(ctx) {
+		startsPods := len(waiting) > 0 && s.hasIntent(ctx)
+		pinDiffers := s.pin.needsTerm()
+		if !pinDiffers {
+			pinAttempts = 0
+		}
+		appliesPin := pinDiffers && !time.Now().Before(pinDue)
+		if !startsPods && !appliesPin {
 			delay = minDelay
 			wakeup.Sleep(ctx, recoveryPollInterval, nil)
 			continue
 		}
-		klog.FromContext(ctx).Info("Joining the leader election to start waiting pods", "pods", len(waiting))
+		klog.FromContext(ctx).Info("Joining the leader election", "waitingPods", len(waiting), "appliesPin", appliesPin)
 		if err := s.leadOneTerm(ctx, settings, waiting); err != nil {
-			klog.FromContext(ctx).Error(err, "Could not start the waiting pods")
+			klog.FromContext(ctx).Error(err, "Could not lead a term")
+		}
+		if appliesPin {
+			pinAttempts++
+			pinDue = time.Now().Add(pinBackoff.Delay(pinAttempts))
+		}
+		if s.template.Pin() != "" {
+			s.fleet.PodsChanged.Raise() // the last rehearsal may be about the replaced intent
 		}
 		if len(s.waitingPods(ctx, nil)) == 0 {
 			delay = minDelay
@@ -103,21 +132,21 @@ func (s *standIn) hasIntent(ctx context.Context) bool {
 }
 
 // leadOneTerm takes part in the ordinary leader election. It releases the Lease and returns when no pod waits any
-// longer, when the recovery is refused, or at the timeout.
+// longer, when the pods have answered for the pin, when the recovery is refused, or at the timeout.
 func (s *standIn) leadOneTerm(ctx context.Context, settings election.Settings, waiting []string) error {
 	var background sync.WaitGroup
 	defer background.Wait()
 	ctx, cancel := context.WithTimeout(ctx, settings.LeaseDuration+recoveryTermTimeout)
 	defer cancel()
+	term := &recoveryTerm{replica: s.replica, template: s.template, pin: &s.pin, active: ctx, end: cancel, applierDone: make(chan struct{})}
 	background.Go(func() {
 		wait.UntilWithContext(ctx, func(ctx context.Context) {
 			waiting = s.waitingPods(ctx, waiting)
-			if len(waiting) == 0 {
+			if len(waiting) == 0 && !term.isApplyingPin() {
 				cancel()
 			}
 		}, recoveryPollInterval)
 	})
-	term := &recoveryTerm{replica: s.replica, template: s.template, end: cancel}
 	e, err := election.New(settings, s.leases, s.replica.TemplateClient, term, s.replica.ElectionMetrics)
 	if err != nil {
 		return err
@@ -127,12 +156,25 @@ func (s *standIn) leadOneTerm(ctx context.Context, settings election.Settings, w
 
 // waitingPods returns the UIDs of the bootstrap pods. A pod in before keeps waiting while its agent does not respond,
 // as is the case while it loads the checkpoint.
-func (s *standIn) waitingPods(ctx context.Context, before []string) []string {
+func (s *standIn) waitingPods(ctx context.Context, before []string) (waiting []string) {
+	pods, states := s.readPods(ctx)
+	for i, pod := range pods {
+		isBootstrap := states[i] != nil && states[i].IsBootstrap()
+		mayBeLoading := states[i] == nil && slices.Contains(before, pod.UID)
+		if isBootstrap || mayBeLoading {
+			waiting = append(waiting, pod.UID)
+		}
+	}
+	return waiting
+}
+
+// readPods returns the pods that are not terminating, and the state of each. A state is nil if the agent does not respond.
+func (s *standIn) readPods(ctx context.Context) ([]fleet.Pod, []*api.State) {
 	ctx, cancel := context.WithTimeout(ctx, recoveryRequestTimeout)
 	defer cancel()
 	pods, _ := s.replica.Pods.Pods()
 	pods = slices.DeleteFunc(pods, func(pod fleet.Pod) bool { return pod.Terminating })
-	waiting := make([]string, len(pods))
+	states := make([]*api.State, len(pods))
 	var requests sync.WaitGroup
 	for i, pod := range pods {
 		requests.Go(func() {
@@ -140,64 +182,61 @@ func (s *standIn) waitingPods(ctx context.Context, before []string) []string {
 				PodName: pod.Name, PodUID: pod.UID, Address: pod.Address, TemplateName: s.template.Name, TemplateUID: string(s.template.UID),
 			}
 			state, err := s.replica.Agents.State(ctx, target, client.StateOptions{WithoutPlan: true})
-			isBootstrap := err == nil && state.IsBootstrap()
-			mayBeLoading := err != nil && slices.Contains(before, pod.UID)
-			if isBootstrap || mayBeLoading {
-				waiting[i] = pod.UID
+			if err == nil {
+				states[i] = state
 			}
 		})
 	}
 	requests.Wait()
-	return slices.DeleteFunc(waiting, func(uid string) bool { return uid == "" })
+	return pods, states
 }
 
 // rehearse runs dry runs of recovery until ctx ends. No other sender may be left, so a problem of this process's
 // sender counts as an obstacle.
 func (s *standIn) rehearse(ctx context.Context) {
-	_, r := s.replica.NewFleet(s.template, s.intent, s, s.replica.NewPublishClients(s.template), nil)
-	checkSender := func() { r.SetEndpointsProblem(s.replica.Sender.Problem()) }
+	checkSender := func() { s.recovery.SetEndpointsProblem(s.replica.Sender.Problem()) }
 	checkSender()
 	s.workers.Go(func() { wait.Until(checkSender, recoveryPollInterval, ctx.Done()) })
-	r.Observe(ctx)
+	s.recovery.Observe(ctx)
 }
 
 // OnRehearsal implements recovery.Sink.
 func (s *standIn) OnRehearsal(result fencing.Rehearsal) {
 	s.rehearsal.Store(result.WithSinceFrom(s.rehearsal.Load()))
-	s.rehearsed.Raise()
+	s.reportChanged.Raise()
 }
 
-// report keeps the latest rehearsal in the recovery Lease until ctx ends, and then withdraws it.
+// report keeps the latest rehearsal and the pin's status in the recovery Lease until ctx ends, and then withdraws it.
 func (s *standIn) report(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 		return
-	case <-s.rehearsed:
+	case <-s.reportChanged:
 	}
 	for ctx.Err() == nil {
-		if err := s.writeReport(ctx, s.rehearsal.Load()); err != nil {
+		if err := s.writeReport(ctx, s.rehearsal.Load(), s.pin.status()); err != nil {
 			klog.FromContext(ctx).Info("Could not write the report, will retry", "err", err)
 		}
-		wakeup.Sleep(ctx, fleetstatus.Interval, s.rehearsed)
+		wakeup.Sleep(ctx, fleetstatus.Interval, s.reportChanged)
 	}
-	if err := s.writeReport(context.WithoutCancel(ctx), nil); err != nil {
+	if err := s.writeReport(context.WithoutCancel(ctx), nil, fleetstatus.Pin{}); err != nil {
 		klog.FromContext(ctx).Info("Could not withdraw the report, leaving it to expire", "err", err)
 	}
 }
 
-// writeReport stores a rehearsal, or removes it if rehearsal is nil.
-func (s *standIn) writeReport(ctx context.Context, rehearsal *fencing.Rehearsal) error {
+// writeReport stores a rehearsal and the status of the pin. Zero values remove them.
+func (s *standIn) writeReport(ctx context.Context, rehearsal *fencing.Rehearsal, pin fleetstatus.Pin) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryRequestTimeout)
 	defer cancel()
 	unknown := fleetstatus.Unknown(fleetstatus.ReasonNoLeader, "")
 	report := &fleetstatus.Report{
 		TemplateUID: string(s.template.UID), Holder: s.replica.Identity,
-		Rendering: unknown, Serving: unknown, InUse: unknown, Rehearsal: rehearsal,
+		Rendering: unknown, Serving: unknown, InUse: unknown, Rehearsal: rehearsal, Pin: pin,
 	}
 	name := checkpoint.RecoveryLeaseName(s.template.Name)
 	lease, err := s.leases.Get(ctx, name, metav1.GetOptions{})
 	switch {
-	case apierrors.IsNotFound(err) && rehearsal == nil:
+	case apierrors.IsNotFound(err) && rehearsal == nil && pin.Value == "":
 		return nil
 	case apierrors.IsNotFound(err):
 		lease = &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: s.template.Namespace, Name: name}}

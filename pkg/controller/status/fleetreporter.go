@@ -235,5 +235,9 @@ func (r *FleetReporter) compose() (fleetstatus.Report, State) {
 	}
 	report.SetPods(pods)
 	report.InUse = state.inUse(loaded)
+	if state.isPinned() {
+		report.Pin = state.Pin
+		report.Rendering, report.InUse = state.Pin.Verdicts()
+	}
 	return report, state
 }

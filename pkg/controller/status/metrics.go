@@ -20,7 +20,7 @@ type Metrics struct {
 	Blocked, Pods, Failing         prometheus.Gauge
 	Held, Problems                 *prometheus.GaugeVec
 	Canaries                       *prometheus.CounterVec
-	InputsNotStored                prometheus.Gauge
+	InputsNotStored, Pinned        prometheus.Gauge
 	CapacityUsed, OmittedEndpoints prometheus.Gauge
 }
 
@@ -49,7 +49,8 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		InputsNotStored:  gauge("inputs_not_stored", "1 while a part of the inputs is not stored for the next leader, otherwise 0."),
 		CapacityUsed:     gauge("capacity_used_ratio", "Stored size of the deployed output's checkpoint as a fraction of the size limit. New routes are refused from 0.9. Only the leader reports it."),
 		OmittedEndpoints: gauge("omitted_endpoints", "Number of endpoints that get no requests because their namespace exceeds its limit. Only the leader reports it."),
-		Blocked:          gauge("render_blocked", "1 while the leader can render neither the newest nor the proven inputs, otherwise 0."),
+		Blocked:          gauge("render_blocked", "1 while the leader can render neither the newest nor the proven inputs, or has an unusable pin, otherwise 0."),
+		Pinned:           gauge("pinned", "1 while the template has a pin, even an unusable one, otherwise 0. The leader reports it, or else the recovery controller."),
 		Pods:             gauge("proxy_pods", "Number of discovered proxy pods. Only the leader reports it."),
 		Failing:          gauge("failing_pods", "Number of proxy pods that rejected the newest output or failed three consecutive applies. Only the leader reports it."),
 		Held:             gauges("held_changes", "resource", "Number of held changes, by the name of the watched resource, template or httpResource."),
@@ -97,6 +98,7 @@ func (m *Metrics) reset() {
 	m.CapacityUsed.Set(0)
 	m.InputsNotStored.Set(0)
 	m.OmittedEndpoints.Set(0)
+	m.Pinned.Set(0)
 	m.Pods.Set(0)
 	m.Failing.Set(0)
 	m.Held.Reset()

@@ -56,7 +56,7 @@ func (r readiness) ready() fleetstatus.Verdict {
 	if r.awaitsCanaryPod {
 		inUse = idle
 	}
-	if ready := fleetstatus.Ready(r.report.Rendering, idle, inUse); !ready.IsTrue() {
+	if ready := fleetstatus.Ready(r.report.Rendering, idle, inUse); ready.Reason != fleetstatus.ReasonReady {
 		return ready
 	}
 	return idle

@@ -173,6 +173,7 @@ func (r *Reporter) Report(ctx context.Context, s State) {
 	if s.Output != nil {
 		r.reportIngresses(s.Output)
 	}
+	r.reportIgnoredPin(s.Template)
 	if text := s.WatchError; r.isNew(EventWatches, text) && text != "" {
 		r.Event(corev1.EventTypeWarning, EventWatches, text)
 	}
@@ -199,6 +200,43 @@ func (r *Reporter) Report(ctx context.Context, s State) {
 		conditions[i].ObservedGeneration = s.Template.Generation
 	}
 	r.Status.Set(conditions...)
+}
+
+// reportIgnoredPin emits one event for each pin in strict mode.
+func (r *Reporter) reportIgnoredPin(template *v1alpha1.HAProxyTemplateConfig) {
+	pin := template.Annotations[v1alpha1.AnnotationPin]
+	if r.isNew(v1alpha1.AnnotationPin, pin) && pin != template.Pin() {
+		r.EventWithViews(nil, corev1.EventTypeWarning, string(fleetstatus.ReasonPinUnusable),
+			"The annotation "+v1alpha1.AnnotationPin+" is ignored, because spec.recovery.strict is true. Remove it, or it takes effect when strict mode is turned off")
+	}
+}
+
+// ReportPinned replaces Report in a pinned term. It removes the conditions about inputs, which such a term does not
+// read, and leaves the status of Ingresses alone.
+func (r *Reporter) ReportPinned(s State) {
+	unusable := s.Pin.State == fleetstatus.PinUnusable
+	r.blocked.Store(unusable)
+	r.Metrics.Pinned.Set(1)
+	r.Metrics.Blocked.Set(gaugeValue(unusable))
+	problem := ""
+	if unusable {
+		problem = s.Pin.Message
+	}
+	r.Health.Set(health.ComponentDeploy, problem)
+
+	elected := NewCondition(v1alpha1.ConditionLeaderElected, true, ReasonAsExpected, "")
+	elected.ObservedGeneration = s.Generation
+	r.Status.Set(
+		elected,
+		metav1.Condition{
+			Type: v1alpha1.ConditionValidated, Status: metav1.ConditionUnknown, ObservedGeneration: s.Generation,
+			Reason: string(fleetstatus.ReasonPinned), Message: "The template is not rendered while the fleet is pinned.",
+		},
+		metav1.Condition{Type: v1alpha1.ConditionInputsAccepted},
+		metav1.Condition{Type: v1alpha1.ConditionInputsStored},
+		metav1.Condition{Type: v1alpha1.ConditionHTTPResources},
+		metav1.Condition{Type: v1alpha1.ConditionCapacityAvailable},
+	)
 }
 
 // minRecountInterval keeps the many steps of one change from each resolving the endpoints of all Services.

@@ -16,6 +16,8 @@ import (
 // State is what a term last said about its work. All verdicts, conditions, events and metrics are derived from it.
 type State struct {
 	core.Report
+	// Pin is zero unless the term is pinned. Such a term sets only Generation, Recorded and Deployed besides it.
+	Pin fleetstatus.Pin
 	// Template is the revision that Report is about. Its generation is also known before the loop's first report.
 	Template   *v1alpha1.HAProxyTemplateConfig
 	Generation int64
@@ -33,6 +35,8 @@ type State struct {
 	// StoreProblems are the parts of the inputs that could not be restored or stored.
 	StoreProblems []string
 }
+
+func (s *State) isPinned() bool { return s.Pin.Value != "" }
 
 // rendering says whether changes are deployed. waited is the age of the oldest change that the loop works on.
 func (s *State) rendering(waited time.Duration) fleetstatus.Verdict {
@@ -87,6 +91,8 @@ func (s *State) inUse(loaded uint64) fleetstatus.Verdict {
 // source returns where a new pod would get its output now.
 func (s *State) source() fleetstatus.Source {
 	switch {
+	case s.isPinned():
+		return fleetstatus.SourceCheckpoint
 	case s.Deployed == nil && cmp.Or(s.Blocked, s.Searching) != nil:
 		return fleetstatus.SourceCheckpoint
 	case s.Deployed == nil:

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
@@ -32,12 +33,9 @@ type Inherited struct {
 // that the API server did not respond, and that Load should be retried. It must not be called again
 // after it has succeeded.
 func (s *Store) Load(ctx context.Context, intent fencing.Intent) (Inherited, error) {
-	// 1. Authenticate the intent. A key that cannot be read matters only if the intent is signed.
-	keyCtx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	keys, err := s.ReadKeys(keyCtx)
-	isTransient := err != nil && !apierrors.IsForbidden(err)
-	if isTransient && intent.HMAC != "" {
+	// 1. Authenticate the intent.
+	keys, err := s.keysFor(ctx, intent)
+	if err != nil {
 		return Inherited{}, err
 	}
 	l := &loader{store: s, intact: map[string][]byte{}}
@@ -54,14 +52,45 @@ func (s *Store) Load(ctx context.Context, intent fencing.Intent) (Inherited, err
 	}
 
 	// 3. Start Run.
+	s.update(func() { s.stored = sets.KeySet(l.intact) })
+	s.start(intent, keys)
+	return Inherited{Intent: intent, State: state, Problems: l.problems}, nil
+}
+
+// LoadKey replaces Load in a term that needs no inputs. It returns the authentic part of the intent.
+func (s *Store) LoadKey(ctx context.Context, intent fencing.Intent) (fencing.Intent, error) {
+	keys, err := s.keysFor(ctx, intent)
+	if err != nil {
+		return fencing.Intent{}, err
+	}
+	authentic, err := intent.Authenticate(keys)
+	if err != nil {
+		klog.FromContext(ctx).Info("Ignoring the stored inputs and the canary", "err", err)
+	}
+	s.start(authentic, keys)
+	return authentic, nil
+}
+
+// keysFor reads the keys. A key that cannot be read matters only if the intent is signed.
+func (s *Store) keysFor(ctx context.Context, intent fencing.Intent) (fencing.Keys, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	keys, err := s.ReadKeys(ctx)
+	isTransient := err != nil && !apierrors.IsForbidden(err)
+	if isTransient && intent.HMAC != "" {
+		return fencing.Keys{}, err
+	}
+	return keys, nil
+}
+
+// start hands an authentic intent and the key to the term, and lets Run begin.
+func (s *Store) start(intent fencing.Intent, keys fencing.Keys) {
 	s.term.Trust(intent)
 	s.useKey(keys.Current)
 	if keys.Previous == nil {
 		s.signedWith = keys.Current
 	}
-	s.update(func() { s.stored = sets.KeySet(l.intact) })
 	close(s.loaded)
-	return Inherited{Intent: intent, State: state, Problems: l.problems}, nil
 }
 
 // loader collects the results of one Load.

@@ -1,26 +1,17 @@
-package leader
+package describe
 
 import (
 	"slices"
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/access"
-	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
-// accessTo compares the access of the last output with that of the next one.
-func (last lastRecorded) accessTo(next rows.Maps, removed []access.Removed) access.Difference {
-	if last.plan == nil {
-		return access.Difference{Incomplete: last.id.Checksum != "" && next.AreOfLibrary()}
-	}
-	return access.Compare(last.plan.Maps, next, removed)
-}
-
-// describeWeakenings returns one entry for each namespace, and one for the defaults. changes are the inputs that changed with the output.
-func describeWeakenings(d access.Difference, changes []render.Change) (entries []fencing.Weakening) {
+// Weakenings returns one entry for each namespace, and one for the defaults. changes are the inputs that changed with the output.
+func Weakenings(d access.Difference, changes []render.Change) (entries []fencing.Weakening) {
 	for _, w := range attributeEdits(d.Weakened, changes) {
 		namespace := textutil.Truncate(w.Subject().Namespace, maxChangeNameBytes)
 		if len(entries) == 0 || entries[len(entries)-1].Namespace != namespace {
@@ -60,7 +51,7 @@ func attributeEdits(all []access.Weakening, changes []render.Change) []access.We
 	}
 	edited := map[[2]string]bool{}
 	for _, c := range changes {
-		if c.New != nil && c.New.GetKind() == "Ingress" && !isRoutineChange(c) {
+		if c.New != nil && c.New.GetKind() == "Ingress" && !IsRoutine(c) {
 			edited[[2]string{c.Key.Namespace, c.Key.Name}] = true
 		}
 	}
@@ -78,10 +69,10 @@ func authorOf(w access.Weakening, changes []render.Change) string {
 	for _, c := range changes {
 		names := func(a *access.Access) bool { return c.Key.Name == a.Ingress && c.Key.Namespace == a.Namespace }
 		involved := names(w.Before) || names(w.After)
-		if !involved || isRoutineChange(c) {
+		if !involved || IsRoutine(c) {
 			continue
 		}
-		if cause := causeOf(c); cause.Kind == "Ingress" {
+		if cause := Cause(c); cause.Kind == "Ingress" {
 			authors = append(authors, cause.FieldManager)
 		}
 	}

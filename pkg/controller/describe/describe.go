@@ -1,0 +1,103 @@
+// Package describe turns the differences between two outputs and their inputs into the entries that the intent
+// carries for the change log.
+package describe
+
+import (
+	"cmp"
+	"maps"
+	"reflect"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/internal/render/watches"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+)
+
+// maxChangeNameBytes bounds each name in a fencing.Change. A custom template can choose longer backend names.
+const maxChangeNameBytes = 253
+
+// IsRoutine reports whether a change affects only endpoints or the status of an object.
+func IsRoutine(c render.Change) bool {
+	if build.IsEndpointChange(c) {
+		return true
+	}
+	isUpdate := c.Old != nil && c.New != nil
+	return isUpdate && reflect.DeepEqual(editable(c.Old), editable(c.New))
+}
+
+// editable returns the fields of an object that its author chooses, and its UID.
+func editable(o *unstructured.Unstructured) map[string]any {
+	fields := maps.Clone(o.Object)
+	metadata, _ := fields["metadata"].(map[string]any)
+	fields["metadata"] = map[string]any{"uid": metadata["uid"], "labels": metadata["labels"], "annotations": metadata["annotations"]}
+	delete(fields, "status")
+	return fields
+}
+
+// setsFields reports whether an edit has added or changed a value. Kubernetes records no field manager for a removal.
+func setsFields(before, after any) bool {
+	switch after := after.(type) {
+	case map[string]any:
+		fields, _ := before.(map[string]any)
+		for name, value := range after {
+			if setsFields(fields[name], value) {
+				return true
+			}
+		}
+		return false
+	case []any:
+		items, _ := before.([]any)
+		for _, item := range items {
+			if len(after) > 0 && !setsFields(item, after[0]) {
+				after = after[1:]
+			}
+		}
+		return len(after) > 0
+	}
+	return after != nil && !reflect.DeepEqual(before, after)
+}
+
+// Cause identifies the revision of a changed input.
+func Cause(c render.Change) fencing.ChangeCause {
+	cause := fencing.ChangeCause{Kind: cmp.Or(c.New, c.Old).GetKind(), Namespace: c.Key.Namespace, Name: c.Key.Name, Deleted: c.New == nil}
+	if c.New != nil && c.Key.Resource != render.DocumentResource {
+		cause.ResourceVersion = c.New.GetResourceVersion()
+		if c.Old == nil || setsFields(editable(c.Old), editable(c.New)) {
+			cause.FieldManager = watches.FieldManagerOf(c.New)
+		}
+	}
+	return cause
+}
+
+// Difference returns a change without causes.
+func Difference(d routing.Difference) *fencing.Change {
+	var backends []string
+	for _, route := range slices.Concat(d.Routes.Changed, d.Routes.Added, d.Routes.Removed) {
+		backends = append(backends, route.Backend)
+	}
+	d.Backends.Changed = nil // only their servers have changed
+	return &fencing.Change{
+		Routes: countChanges(d.Routes), Backends: countChanges(d.Backends), TLSNames: countChanges(d.TLSNames),
+		BackendNames: firstNames(backends), Certificates: firstNames(slices.Concat(d.TLSNames.Changed, d.TLSNames.Added, d.TLSNames.Removed)),
+	}
+}
+
+func countChanges[T any](c routing.Changes[T]) fencing.ChangeCounts {
+	return fencing.ChangeCounts{Added: int32(len(c.Added)), Removed: int32(len(c.Removed)), Changed: int32(len(c.Changed))}
+}
+
+// firstNames returns as many distinct names as a fencing.Change can list.
+func firstNames(all []string) (names []string) {
+	for _, name := range all {
+		name = textutil.Truncate(name, maxChangeNameBytes)
+		if len(names) < fencing.MaxChangeNames && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,59 @@
+package leader
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/election"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/pin"
+	"github.com/holdfast-project/holdfast/pkg/controller/replica"
+	"github.com/holdfast-project/holdfast/pkg/controller/status"
+)
+
+// pinnedDriver is the driver of a term whose template has a pin. It renders nothing. It implements pin.Sink.
+type pinnedDriver struct {
+	*observer
+	applier *pin.Applier
+	served  *ServedMemory
+	// deployed is nil until the intent names the pinned checkpoint.
+	deployed *build.Output
+	// result and generation are what was last reported.
+	result     pin.Result
+	generation int64
+}
+
+func newPinnedDriver(t *Term, r *replica.Replica, rendering *Rendering, template *v1alpha1.HAProxyTemplateConfig, term *election.Term) *pinnedDriver {
+	d := &pinnedDriver{observer: t.intent.observer, served: &rendering.Served}
+	d.applier = &pin.Applier{
+		Replica: r, Template: template, Term: term, Fleet: t.fleet, Recovery: t.recovery, Store: t.store,
+		Sink: d, Wake: rendering.InputsChanged,
+	}
+	d.OnPinResult(pin.Result{Pin: pin.Starting(template.Pin())})
+	return d
+}
+
+func (d *pinnedDriver) run(ctx, driverCtx context.Context) { d.applier.Run(ctx, driverCtx) }
+
+// OnPinRecorded tells the publisher about the output, so that the first receipt moves its pointer to the first place.
+func (d *pinnedDriver) OnPinRecorded(output *fleet.Prepared) {
+	d.publisher.EnqueueOutput(output.Output, output.OutputID(), output.Sequence)
+	d.served.storeCheckpoint(output.Output)
+	d.deployed = &build.Output{ID: output.OutputID(), Prepared: output, Table: routing.Of(output.Output, nil)}
+}
+
+// OnPinResult reports the result for the newest generation, because Helm waits for that while it repairs the template.
+func (d *pinnedDriver) OnPinResult(result pin.Result) {
+	generation := cmp.Or(d.applier.Replica.Templates.Current(), d.applier.Template).Generation
+	if result == d.result && generation == d.generation {
+		return
+	}
+	d.result = result
+	d.generation = generation
+	state := status.State{Pin: result.Pin, Generation: generation, Recorded: result.Intended, Deployed: d.deployed}
+	d.fleetReporter.SetState(state)
+	d.reporter.ReportPinned(state)
+}

@@ -1,0 +1,42 @@
+package pin
+
+import (
+	"github.com/holdfast-project/holdfast/internal/ingress/access"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/describe"
+	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
+)
+
+// describeRollback returns the pinned checkpoint as the intent stores it. replaced is the intent's checkpoint, or nil.
+//
+// The result has no stored inputs, so a leader that resumes cannot return to the replaced output. It also ends the
+// access trail, because the two outputs may come from different templates.
+func describeRollback(template *v1alpha1.HAProxyTemplateConfig, intent fencing.Intent, replaced *checkpoint.Output, pinned *recovery.Pinned) *fencing.Output {
+	o := &fencing.Output{
+		PlanID: pinned.PlanID(), Checksum: pinned.Checksum(), Previous: intent.Checksum,
+		// A used override stays used. Otherwise it would allow the loss again that the rollback undoes.
+		Inputs: fencing.Inputs{Override: intent.Inputs.Override},
+	}
+	if replaced == nil {
+		o.Change = &fencing.Change{Incomplete: true}
+		o.Weakenings = describe.Weakenings(access.Difference{Incomplete: rows.Maps(pinned.Plan.Maps).AreOfLibrary()}, nil)
+	} else {
+		before := routing.Of(replaced, nil)
+		o.Change = describe.Difference(routing.Diff(before, routing.Of(pinned.Output, before)))
+		o.Weakenings = describe.Weakenings(access.Compare(replaced.Plan.Maps, pinned.Plan.Maps, nil), nil)
+		o.Outcomes = map[string]fencing.DeploymentOutcome{intent.Checksum: fencing.OutcomeRetained}
+	}
+	o.Change.Causes = []fencing.ChangeCause{
+		{Kind: fencing.KindPinned, Namespace: template.Namespace, Name: pinned.Name},
+		{
+			Kind: v1alpha1.KindTemplateConfig, Namespace: template.Namespace, Name: template.Name,
+			ResourceVersion: template.ResourceVersion, FieldManager: convert.LastWriters(template.ManagedFields),
+		},
+	}
+	return o
+}
