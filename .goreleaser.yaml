@@ -47,8 +47,8 @@ krews:
     Lists and verifies the checkpoints (retained configurations) of an HAProxy fleet,
     and shows whether replacement pods would start while no new configuration can be
     rendered. Works with a live cluster, even while Holdfast's aggregated API is
-    down, and with files written by kubectl or a backup tool. It never modifies the
-    cluster.
+    down, and with files written by kubectl or a backup tool. Only pause, rollback
+    and resume modify the cluster.
   caveats: |
     Most commands need permission to list the haproxy-haptic.org resources and Leases,
     and to get the Secrets that hold certificates. "kubectl retained list" only needs

@@ -66,6 +66,9 @@ func TestDocumentedCommands_Run(t *testing.T) {
 				if !slices.Contains(args, "-f") && args[1] != "completion" {
 					args = append(args, "--server", server)
 				}
+				if slices.Contains([]string{"pause", "rollback", "resume"}, args[1]) {
+					args = append(args, "--dry-run")
+				}
 				run[args[1]] = true
 				stdin := healthy
 				if args[1] == "preview" {

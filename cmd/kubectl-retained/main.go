@@ -59,20 +59,24 @@ func newCommand(name string, streams genericiooptions.IOStreams, code *int) *cob
 	cmd := &cobra.Command{
 		Use:           "kubectl-retained",
 		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: name},
-		Short:         "Inspect and verify the checkpoints of an HAProxy fleet",
+		Short:         "Inspect, verify and roll back an HAProxy fleet",
 		Version:       version.Get().GitVersion,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
 	cmd.SetUsageTemplate(strings.ReplaceAll(cmd.UsageTemplate(), ".FlagUsages", ".FlagUsagesWrapped 80"))
-	for _, create := range []func(*options) *cobra.Command{
-		newCheckCommand, newStatusCommand, newListCommand, newIngressesCommand, newVerifyCommand, newDrillCommand,
-		newDiffCommand, newConfigCommand, newExportCommand, newHistoryCommand, newReportCommand, newPreviewCommand,
-		newPublicKeyCommand,
-	} {
-		c := create(newOptions(streams, code))
-		c.Example = fmt.Sprintf(c.Example, name)
-		cmd.AddCommand(c)
+	addGroup := func(title string, constructors ...func(*options) *cobra.Command) {
+		cmd.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+		for _, create := range constructors {
+			c := create(newOptions(streams, code))
+			c.Example = fmt.Sprintf(c.Example, name)
+			c.GroupID = title
+			cmd.AddCommand(c)
+		}
 	}
+	addGroup("Inspect a fleet", newStatusCommand, newListCommand, newIngressesCommand, newHistoryCommand, newConfigCommand, newCheckCommand)
+	addGroup("Stop or undo a change", newPauseCommand, newRollbackCommand, newResumeCommand)
+	addGroup("Check a change", newDiffCommand, newPreviewCommand, newDrillCommand)
+	addGroup("Audit a fleet", newVerifyCommand, newExportCommand, newReportCommand, newPublicKeyCommand)
 	return cmd
 }

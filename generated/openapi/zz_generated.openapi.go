@@ -47,6 +47,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.LeaseReference{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_LeaseReference(ref),
 		v1alpha1.ObjectReference{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_ObjectReference(ref),
 		v1alpha1.Period{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Period(ref),
+		v1alpha1.Pin{}.OpenAPIModelName():                             schema_pkg_apis_retained_v1alpha1_Pin(ref),
 		v1alpha1.PodReport{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_PodReport(ref),
 		v1alpha1.Proxies{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Proxies(ref),
 		v1alpha1.Proxy{}.OpenAPIModelName():                           schema_pkg_apis_retained_v1alpha1_Proxy(ref),
@@ -319,7 +320,7 @@ func schema_pkg_apis_retained_v1alpha1_Certificate(ref common.ReferenceCallback)
 				Properties: map[string]spec.Schema{
 					"path": {
 						SchemaProps: spec.SchemaProps{
-							Description: "path is the path of the file, as in the checkpoint's storedFiles.",
+							Description: "path is the path of the file on the proxies.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -365,6 +366,13 @@ func schema_pkg_apis_retained_v1alpha1_Certificate(ref common.ReferenceCallback)
 							Format:      "",
 						},
 					},
+					"checksum": {
+						SchemaProps: spec.SchemaProps{
+							Description: "checksum is the SHA-256 digest of the whole file, so it also changes with the rest of the chain.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 				},
 				Required: []string{"path", "notAfter", "fingerprint"},
 			},
@@ -396,7 +404,7 @@ func schema_pkg_apis_retained_v1alpha1_Certificates(ref common.ReferenceCallback
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "expiringFirst lists the certificates by expiry, including expired ones. An intent lists up to 10.",
+							Description: "expiringFirst lists the certificates by expiry, including expired ones. It has up to 10 entries, except in a checkpoint's files subresource.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -1249,6 +1257,12 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 							Format:      "",
 						},
 					},
+					"pin": {
+						SchemaProps: spec.SchemaProps{
+							Description: "pin describes the operator's pause or rollback. While it is present, no change is deployed.",
+							Ref:         ref(v1alpha1.Pin{}.OpenAPIModelName()),
+						},
+					},
 					"template": {
 						SchemaProps: spec.SchemaProps{
 							Description: "template is the HAProxyTemplateConfig the intent belongs to.",
@@ -1362,7 +1376,7 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.ActiveRecovery{}.OpenAPIModelName(), v1alpha1.Canary{}.OpenAPIModelName(), v1alpha1.Certificates{}.OpenAPIModelName(), v1alpha1.HeldChange{}.OpenAPIModelName(), v1alpha1.Intent{}.OpenAPIModelName(), v1alpha1.LeaseReference{}.OpenAPIModelName(), v1alpha1.Proxies{}.OpenAPIModelName(), v1alpha1.PublishedSet{}.OpenAPIModelName(), v1alpha1.Routing{}.OpenAPIModelName(), v1alpha1.TemplateReference{}.OpenAPIModelName(), v1alpha1.Warning{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			v1alpha1.ActiveRecovery{}.OpenAPIModelName(), v1alpha1.Canary{}.OpenAPIModelName(), v1alpha1.Certificates{}.OpenAPIModelName(), v1alpha1.HeldChange{}.OpenAPIModelName(), v1alpha1.Intent{}.OpenAPIModelName(), v1alpha1.LeaseReference{}.OpenAPIModelName(), v1alpha1.Pin{}.OpenAPIModelName(), v1alpha1.Proxies{}.OpenAPIModelName(), v1alpha1.PublishedSet{}.OpenAPIModelName(), v1alpha1.Routing{}.OpenAPIModelName(), v1alpha1.TemplateReference{}.OpenAPIModelName(), v1alpha1.Warning{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
 	}
 }
 
@@ -2013,6 +2027,43 @@ func schema_pkg_apis_retained_v1alpha1_Period(ref common.ReferenceCallback) comm
 	}
 }
 
+func schema_pkg_apis_retained_v1alpha1_Pin(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Pin describes the pin annotation of a template.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"value": {
+						SchemaProps: spec.SchemaProps{
+							Description: "value is the name of a checkpoint, or \"current\" for a pause.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"state": {
+						SchemaProps: spec.SchemaProps{
+							Description: "state is Pending, Applied or Unusable. Applied means that every Ready proxy runs the checkpoint.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "message says what a pending pin waits for, or why the pin is unusable.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"value", "state"},
+			},
+		},
+	}
+}
+
 func schema_pkg_apis_retained_v1alpha1_PodReport(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -2636,6 +2687,26 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 							Enum:        []interface{}{"Newest", "Predecessor", "Retained", "Unpromoted"},
 						},
 					},
+					"replacedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "replacedAt is when another checkpoint became the newest. It is absent for the newest one, and if the controller does not record the time.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"pinned": {
+						SchemaProps: spec.SchemaProps{
+							Description: "pinned is true if the template's pin names this checkpoint.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"routes": {
+						SchemaProps: spec.SchemaProps{
+							Description: "routes is the number of map rows that refer to a backend, including a handwritten one.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
 					"configuration": {
 						SchemaProps: spec.SchemaProps{
 							Description: "configuration describes the main configuration file.",
@@ -2655,7 +2726,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "storedFiles are the auxiliary files, such as maps and certificates, in the order in which the checkpoint lists them.",
+							Description: "storedFiles are the auxiliary files, such as maps and certificates, in the order in which the checkpoint lists them. A long list is cut, and the files subresource has all entries.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -2664,6 +2735,20 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 									},
 								},
 							},
+						},
+					},
+					"storedFilesOmitted": {
+						SchemaProps: spec.SchemaProps{
+							Description: "storedFilesOmitted is the number of files that storedFiles does not list.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"storedFilesOmittedUnverified": {
+						SchemaProps: spec.SchemaProps{
+							Description: "storedFilesOmittedUnverified is how many of those are Damaged or Unknown.",
+							Type:        []string{"integer"},
+							Format:      "int32",
 						},
 					},
 					"receipt": {
@@ -2716,7 +2801,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.ArtifactStatus{}.OpenAPIModelName(), v1alpha1.Certificates{}.OpenAPIModelName(), v1alpha1.ConfigurationSummary{}.OpenAPIModelName(), v1alpha1.PodReport{}.OpenAPIModelName(), v1alpha1.Receipt{}.OpenAPIModelName(), v1alpha1.TemplateReference{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			v1alpha1.ArtifactStatus{}.OpenAPIModelName(), v1alpha1.Certificates{}.OpenAPIModelName(), v1alpha1.ConfigurationSummary{}.OpenAPIModelName(), v1alpha1.PodReport{}.OpenAPIModelName(), v1alpha1.Receipt{}.OpenAPIModelName(), v1alpha1.TemplateReference{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 

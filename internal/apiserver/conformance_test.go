@@ -120,7 +120,12 @@ func TestTable_ColumnsAndCells(t *testing.T) {
 	_, _, empty := s.get("tester", checkpointsPath, table)
 	mustContain(t, empty, `"kind":"Table"`, `"columnDefinitions":[{"name":"Name"`, `"resourceVersion":"1`, `"rows":[]`)
 
-	s.views.Checkpoints.Set(newCheckpoint("x", metav1.ConditionTrue))
+	v := newCheckpoint("x", metav1.ConditionTrue)
+	v.Status.Configuration = &views.ConfigurationSummary{}
+	v.Status.Routes = 14
+	v.Status.ReplacedAt = new(metav1.NewTime(time.Now().Add(-5 * time.Hour)))
+	v.Status.Pinned = true
+	s.views.Checkpoints.Set(v)
 	_, _, list := s.get("tester", checkpointsPath, table)
 	var parsed metav1.Table
 	if err := json.Unmarshal([]byte(list), &parsed); err != nil {
@@ -131,18 +136,18 @@ func TestTable_ColumnsAndCells(t *testing.T) {
 		columns = append(columns, fmt.Sprintf("%s/%d", column.Name, column.Priority))
 	}
 	want := []string{
-		"Name/0", "State/0", "Checksum/0", "Files/0", "Reason/0", "Age/0",
-		"Template/1", "Position/1", "Plan/1", "Stored Name/1",
+		"Name/0", "State/0", "Checksum/0", "Routes/0", "Replaced/0", "Pinned/0", "Reason/0", "Age/0",
+		"Files/1", "Template/1", "Position/1", "Plan/1", "Stored Name/1",
 	}
 	if diff := cmp.Diff(want, columns); diff != "" {
 		t.Errorf("columns (-want +got):\n%s", diff)
 	}
 	cells := parsed.Rows[0].Cells
-	if age := cells[5]; age == "<unknown>" || age == "" {
+	if age := cells[7]; age == "<unknown>" || age == "" {
 		t.Errorf("age = %v", age)
 	}
-	cells[5] = "AGE"
-	wantCells := []any{"x", "Recoverable", "0123456789abcdef", "2/3", "", "AGE", "web", "Newest", "fedcba9876543210", "stored-x"}
+	cells[7] = "AGE"
+	wantCells := []any{"x", "Recoverable", "0123456789abcdef", "14", "5h", "True", "", "AGE", "2/3", "web", "Newest", "fedcba9876543210", "stored-x"}
 	if diff := cmp.Diff(wantCells, cells); diff != "" {
 		t.Errorf("cells (-want +got):\n%s", diff)
 	}

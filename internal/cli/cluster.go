@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
 
@@ -119,6 +120,33 @@ func (c *Cluster) verifyWithRetry(ctx context.Context, acceptable func(*Report) 
 	}
 	report.noteUnreadable(storedOmissions)
 	return report, nil
+}
+
+// Progress reads only the templates, Leases and pods, so it can be polled. The intents of its report say nothing valid
+// about checkpoints or recovery.
+func (c *Cluster) Progress(ctx context.Context) (*Report, error) {
+	in := NewInput(true)
+	for _, kind := range []string{v1alpha1.KindTemplateConfig, inventory.KindLease, inventory.KindPod} {
+		err := c.readAll(ctx, in, ResourceOf(kind))
+		switch {
+		case apierrors.IsForbidden(err) && kind == inventory.KindPod:
+			in.forbiddenKinds[kind] = true
+		case apierrors.IsForbidden(err):
+			return nil, fmt.Errorf("listing %s (requires the retained-auditor role): %w", ResourceOf(kind).Resource, err)
+		case err != nil:
+			return nil, fmt.Errorf("listing %s: %w", ResourceOf(kind).Resource, err)
+		}
+	}
+	if now := c.now.Load(); now != nil {
+		in.now = *now
+	}
+	return Verify(in)
+}
+
+// PatchTemplate builds a request for a JSON merge patch of a template. It is the plugin's only write.
+func (c *Cluster) PatchTemplate(name string, patch []byte) *rest.Request {
+	return c.client.Patch(types.MergePatchType).AbsPath("/apis/" + v1alpha1.SchemeGroupVersion.String()).
+		Namespace(c.Namespace).Resource(ResourceOf(v1alpha1.KindTemplateConfig).Resource).Name(name).Body(patch)
 }
 
 // TemplatesInAllNamespaces describes the templates of all namespaces, as a hint for a user who

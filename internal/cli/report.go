@@ -17,6 +17,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/views/served"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+
+	"k8s.io/utils/ptr"
 )
 
 // Report holds verification results, sorted by namespace and name.
@@ -208,6 +210,7 @@ func (r *Report) CheckpointsOf(intent *views.DeploymentIntent) []*views.Retained
 	}
 	slices.SortStableFunc(found, func(a, b *views.RetainedCheckpoint) int {
 		return cmp.Or(cmp.Compare(slices.Index(positions, a.Status.Position), slices.Index(positions, b.Status.Position)),
+			ptr.Deref(b.Status.ReplacedAt, metav1.Time{}).Compare(ptr.Deref(a.Status.ReplacedAt, metav1.Time{}).Time),
 			b.CreationTimestamp.Compare(a.CreationTimestamp.Time))
 	})
 	return found

@@ -451,3 +451,42 @@ func TestFeed_FetchesOnlyChangedFiles(t *testing.T) {
 		w.expect("", want)
 	})
 }
+
+func TestFeed_NeverClaimsProtectionThatRollbackRemoved(t *testing.T) {
+	for name, tc := range map[string]struct {
+		reordered, unreadable bool
+		trail                 fencing.AccessTrail
+		// reported is the output that the pods run according to the last leader.
+		reported, want string
+	}{
+		"applied by a controller":            {reordered: true, reported: "1", want: "Public"},
+		"the pointers are not reordered yet": {trail: "2 web/pay;", reported: "2", want: "Public"},
+		"applied by the recovery controller": {reported: "2", want: "Unknown"},
+		"the checkpoint cannot be read":      {unreadable: true, reported: "2", want: "Unknown"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, "", func(w *world) {
+				pinned := w.store("edge", "1", w.apply("web/pay", "edge", ""))
+				protected := w.store("edge", "2", w.apply("web/pay", "edge", office))
+				w.observe("edge", protected)
+				version := w.expect("", "pay edge Served Restricted")
+
+				pinned.Status.Pin = &views.Pin{Value: pinned.Status.Checkpoint}
+				pinned.Intent.AccessTrail = tc.trail
+				pinned.Report.Evidence.Checksums = []string{tc.reported}
+				pinned.Intact["2"] = true
+				pinned.Checkpoints = append(pinned.Checkpoints, protected.Checkpoints...)
+				if tc.reordered {
+					slices.Reverse(pinned.Checkpoints)
+				}
+				events := []string{"MODIFIED pay edge Served Unknown AccessChanging", "MODIFIED pay edge Pending " + tc.want + " Pinned"}
+				if tc.unreadable {
+					w.files.Clear()
+					events = events[:1]
+				}
+				w.observe("edge", pinned)
+				w.expectEvents(version, events...)
+			})
+		})
+	}
+}

@@ -223,8 +223,9 @@ func isWaiting(state views.IngressState) bool {
 func (fl *fleet) markWaiting(k key, status views.IngressFleet, state views.IngressState) views.IngressFleet {
 	why := fl.live.WhyPending(k.Namespace, k.Name)
 	wasServed := status.State == views.IngressServed || status.State == views.IngressDegraded
+	isFrozen := why.Reason == served.ReasonFleetBlocked || why.Reason == served.ReasonPinned
 	// If the intent is ahead of the checkpoint, the proxies may have the change already.
-	if why.Reason == served.ReasonFleetBlocked && wasServed && fl.loaded.Status.Checksum == fl.live.Intent.Checksum {
+	if isFrozen && wasServed && fl.loaded.Status.Checksum == fl.live.Intent.Checksum {
 		why.Message += ", and still serves the earlier revision of this Ingress"
 	}
 	status.State = state

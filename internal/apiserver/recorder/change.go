@@ -112,7 +112,14 @@ func reportedChange(now time.Time, e *fencing.HistoryEntry) views.Change {
 			ResourceVersion: clean(cause.ResourceVersion), FieldManager: clean(cause.FieldManager), Deleted: cause.Deleted,
 		})
 	}
+	if isRollback(c.Reported) {
+		c.Summary = "rollback: " + c.Summary
+	}
 	return c
+}
+
+func isRollback(r *views.ReportedChange) bool {
+	return slices.ContainsFunc(r.Causes, func(cause views.ChangedObject) bool { return cause.Kind == fencing.KindPinned })
 }
 
 func listed[T any](all []T) []T { return all[:min(len(all), fencing.MaxChangeNames)] }

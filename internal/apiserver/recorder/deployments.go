@@ -198,6 +198,9 @@ func (d *deployments) isSuperseded(now time.Time, c *views.RetainedCheckpoint) b
 	switch {
 	case d.current == nil || d.current.has(c.Status.Checksum):
 		return false
+	case isRollback(d.current.change.Reported) && !c.CreationTimestamp.After(d.current.change.Time.Time):
+		// The recovery controller does not reorder the pointers, so the checkpoint that it has replaced stays the newest.
+		return true
 	case d.examined == nil && !d.current.captured:
 		// A recorder that has just started does not know all checksums of the earlier outputs.
 		return c.CreationTimestamp.Sub(d.current.change.Time.Time) < publishLag

@@ -18,6 +18,8 @@ const (
 	// conditionFallback exists only in the log. It is True while the fleet runs on a checkpoint or on the
 	// proven template.
 	conditionFallback = "Fallback"
+	// conditionPinned also exists only in the log. It is True while the template has a pin.
+	conditionPinned = "Pinned"
 )
 
 // health decides the Health records of one template. It is keyed by the type of the condition.
@@ -36,6 +38,7 @@ func newHealth() health {
 		views.ConditionServing:     {recorded: metav1.ConditionTrue},
 		views.ConditionRecoverable: {recorded: metav1.ConditionTrue},
 		conditionFallback:          {recorded: metav1.ConditionFalse},
+		conditionPinned:            {recorded: metav1.ConditionFalse},
 	}
 }
 
@@ -49,6 +52,7 @@ func (h health) resume(c *views.Change) {
 // observe returns the records that are due. They omit the messages of conditions, which can quote a template and could
 // never be purged.
 func (h health) observe(now time.Time, o *inventory.Observation) (changes []views.Change) {
+	changes = h.observePin(now, o.Status.Pin)
 	for _, c := range append([]metav1.Condition{fallbackOf(o.Status)}, o.Status.Conditions...) {
 		state := h[c.Type]
 		if state == nil {
@@ -74,6 +78,22 @@ func (h health) observe(now time.Time, o *inventory.Observation) (changes []view
 		}
 	}
 	return changes
+}
+
+// observePin returns a record if a pin was set or removed. Even a brief pin gets one.
+func (h health) observePin(now time.Time, pin *views.Pin) []views.Change {
+	status := metav1.ConditionFalse
+	change := newChange(views.ChangeHealth, now, string(fleetstatus.ReasonAsExpected), "the pin was removed")
+	if pin != nil {
+		status = metav1.ConditionTrue
+		change = newChange(views.ChangeHealth, now, string(fleetstatus.ReasonPinned), "the pin was set to "+pin.Value)
+	}
+	if h[conditionPinned].recorded == status {
+		return nil
+	}
+	h[conditionPinned].recorded = status
+	change.Condition = &views.ChangedCondition{Type: conditionPinned, Status: status}
+	return []views.Change{change}
 }
 
 // fallbackOf returns the Fallback condition, or the zero value if it is not known.

@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
@@ -510,4 +511,32 @@ func TestShape_IgnoresOnlyEndpoints(t *testing.T) {
 			t.Errorf("%q has the same shape: %t, want %t", lines, got, same)
 		}
 	}
+}
+
+func TestRollback_IsRecordedWithoutReorderedPointers(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.deploy("a")
+		earlier := w.state.Checkpoints[0].DeepCopy()
+		earlier.Status.Position = views.PositionPredecessor
+		w.deploy("b")
+		w.want("Deployed to-a [a]", "Deployed to-b [b]")
+
+		w.status.Pin = &views.Pin{Value: earlier.Name}
+		w.want("Health Pinned")
+		w.state.Checkpoints = []*views.RetainedCheckpoint{earlier, w.state.Checkpoints[len(w.state.Checkpoints)-1]}
+		w.status.Checkpoint = earlier.Name
+		change := &fencing.Change{Number: 3, Checksum: earlier.Status.Checksum, Causes: []fencing.ChangeCause{{Kind: fencing.KindPinned, FieldManager: "to-a"}}}
+		w.state.Changes = append(slices.Clone(w.state.Changes), fencing.HistoryEntry{Checksum: change.Checksum, First: time.Now(), Change: change})
+		if got := w.want("Deployed to-a [a]")[0].Summary; !strings.HasPrefix(got, "rollback: ") {
+			w.Errorf("the summary is %q", got)
+		}
+
+		// A new recorder must not take the first pointer for a deployment.
+		w.after(2 * publishLag)
+		w.stop()
+		w.start()
+		w.want("Gap RecorderStarted")
+		w.status.Pin = nil
+		w.want("Health AsExpected")
+	})
 }

@@ -63,8 +63,8 @@ func TestPrintList_Formats(t *testing.T) {
 		format          string
 		wantText, lacks []string
 	}{
-		{"table", []string{"NAMESPACE   NAME ", newest, "Recoverable", "Superseded", "7/7"}, []string{"STORED NAME"}},
-		{"wide", []string{"NAMESPACE   NAME ", newest, "POSITION", "STORED NAME"}, nil},
+		{"table", []string{"NAMESPACE   NAME ", newest, "Recoverable", "Superseded", "ROUTES   REPLACED   PINNED"}, []string{"STORED NAME"}},
+		{"wide", []string{"7/7", "NAMESPACE   NAME ", newest, "POSITION", "STORED NAME"}, nil},
 		{"name", []string{"retainedcheckpoint.retained.haproxy-haptic.org/" + newest + "\n"}, []string{"deploymentintent"}},
 		{"json", []string{`"kind": "RetainedCheckpoint"`}, []string{"DeploymentIntent"}},
 		{"yaml", []string{"kind: RetainedCheckpoint"}, []string{"DeploymentIntent"}},

@@ -20,6 +20,7 @@ var remedies = map[checkpoint.Reason]string{
 	fleetstatus.ReasonIntentNotRecorded: "Find out what rejects updates of the Lease: an admission policy, RBAC, or a full etcd.",
 	fleetstatus.ReasonWatchesFailing:    "Grant the controller the RBAC verbs list and watch, or install the CRD. This error is shown until the watches have worked for a minute.",
 	fleetstatus.ReasonAuthRestarted:     "Read the events of the pod, and run kubectl logs --previous -c auth for it.",
+	fleetstatus.ReasonPinUnusable:       "Roll back to another checkpoint, or resume.",
 	fleetstatus.ReasonMostBackendsEmpty: "Check that the pods of the applications are Ready.",
 
 	fleetstatus.ReasonEndpointsStale:       "Pause rollouts of the applications. Check that a controller can read Services and EndpointSlices, and read the agents' logs.",
@@ -104,8 +105,20 @@ func overrideCommand(intent *views.DeploymentIntent) cli.Command {
 	return cli.Command{
 		Line:    v1alpha1.OverrideCommand(intent, intent.Status.Override),
 		Purpose: "set the template's override annotation to " + intent.Status.Override,
-		Needs:   cli.Permission{Verb: "patch", Group: v1alpha1.GroupName, Resource: "haproxytemplateconfigs", Namespace: intent.Namespace, Name: intent.Name},
+		Needs:   patchTemplate(intent),
 	}
+}
+
+func pinCommand(intent *views.DeploymentIntent, verb, purpose string) cli.Command {
+	return cli.Command{
+		Line:    fmt.Sprintf("kubectl retained %s -n %s --template %s", verb, intent.Namespace, intent.Name),
+		Purpose: purpose,
+		Needs:   patchTemplate(intent),
+	}
+}
+
+func patchTemplate(intent *views.DeploymentIntent) cli.Permission {
+	return cli.Permission{Verb: "patch", Group: v1alpha1.GroupName, Resource: "haproxytemplateconfigs", Namespace: intent.Namespace, Name: intent.Name}
 }
 
 // heldEventsCommand covers all namespaces, because the objects are in those of their owners.

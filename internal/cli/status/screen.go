@@ -55,6 +55,8 @@ func newScreen(status *Status, intent *views.DeploymentIntent) *screen {
 	for _, conditionType := range shownConditions {
 		s.addCondition(intentCondition(intent, conditionType))
 	}
+	s.addPin()
+	s.addRollbackAdvice(r.CheckpointsOf(intent))
 	s.addCanary()
 	for _, w := range intent.Status.Warnings {
 		s.addProblem("warning", w.Reason, w.Message)
@@ -111,6 +113,8 @@ func (s *screen) addCondition(c metav1.Condition) {
 		return
 	}
 	switch {
+	case c.Reason == string(fleetstatus.ReasonPinned): // addPin explains it
+		verdict.Detail = s.lasting(c.LastTransitionTime) + " (" + c.Reason + ")"
 	case isNotReported(c):
 		verdict.Detail = " (" + c.Reason + ")"
 	case isPending(s.intent, c):
@@ -148,6 +152,30 @@ func (s *screen) hasShown(message string) bool {
 
 // quotes reports whether message contains another, non-empty message.
 func quotes(message, other string) bool { return other != "" && strings.Contains(message, other) }
+
+func (s *screen) addPin() {
+	pin := s.intent.Status.Pin
+	if pin == nil {
+		return
+	}
+	s.add("pinned", "to %s (%s). Changes, revocations and renewals wait until the fleet is resumed.", pin.Value, pin.State)
+	if pin.Message != "" && !s.hasShown(pin.Message) {
+		s.add("why", "%s", pin.Message)
+	}
+	s.suggest(pinCommand(s.intent, "resume", "resume the fleet once the cause is repaired"))
+}
+
+// addRollbackAdvice suggests a rollback if new pods can get an output neither from a render nor from the intent's checkpoint.
+func (s *screen) addRollbackAdvice(checkpoints []*views.RetainedCheckpoint) {
+	isTarget := func(c *views.RetainedCheckpoint) bool {
+		return c != nil && c.Status.Position != views.PositionUnpromoted && c.Status.State != views.CheckpointDamaged
+	}
+	isStuck := !isTarget(s.checkpoint) && intentCondition(s.intent, views.ConditionRendering).Status == metav1.ConditionFalse
+	if isStuck && s.intent.Status.Controller == views.ControllerHoldfast && slices.ContainsFunc(checkpoints, isTarget) {
+		s.add("rollback", "Outside strict mode, returning to an earlier checkpoint lets new proxies start.")
+		s.suggest(pinCommand(s.intent, "rollback", "roll the fleet back"))
+	}
+}
 
 // addCanary adds the canary of the newest template, and the override of a refusal by the canary or the gate.
 func (s *screen) addCanary() {

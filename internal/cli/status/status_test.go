@@ -308,6 +308,16 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 			e.deployAt(fleetTime.Add(-time.Minute))
 			e.Template.Spec.Dataplane.ConfigPublishInterval = &metav1.Duration{Duration: 2 * time.Minute}
 		}, HealthUnknown, []string{"Recoverable Pending"}},
+		{"only a rollback can start pods", func(e *fleet) {
+			e.deployAt(fleetTime)
+			e.freeze("no input")
+		}, Unhealthy, []string{"can roll the fleet back"}},
+		{"the fleet is pinned", func(e *fleet) {
+			e.Template.Annotations = map[string]string{v1alpha1.AnnotationPin: "current"}
+			r := e.LeaderReport
+			r.Pin = fleetstatus.Pin{Value: "current", State: fleetstatus.PinApplied, Checksum: e.Newest.Spec.Checksum}
+			r.Rendering, r.InUse = r.Pin.Verdicts()
+		}, Healthy, []string{"Ready True", "pinned to current (Applied)", "can resume", "!why", "!rollback"}},
 		{"the checkpoint is overdue", func(e *fleet) { e.deployAt(fleetTime.Add(-time.Minute)) }, Unhealthy, []string{"NoCheckpoint"}},
 		{"no checkpoint follows outputs that keep changing", func(e *fleet) {
 			e.deployAt(fleetTime)

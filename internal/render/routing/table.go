@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"bytes"
 	"slices"
 	"sync"
 
@@ -130,6 +131,25 @@ func (t *Table) backendOf(path, key string) string {
 
 // Counts returns the size of the table. Unknown TLS names are not counted.
 func (t *Table) Counts() Counts { return t.orEmpty().counts }
+
+// CountRoutes counts the routes of a stored plan, which may be nil. A packed plan has no backends, so their names are taken
+// from the configuration.
+func CountRoutes(p *plan.Plan, configuration []byte) (count int) {
+	if p == nil {
+		return 0
+	}
+	t := &Table{plan: &plan.Plan{Backends: map[string]plan.Backend{}}}
+	for line := range bytes.Lines(configuration) {
+		if rest, found := bytes.CutPrefix(line, []byte("backend ")); found && len(t.plan.Backends) < plan.MaxSections {
+			name, _, _ := bytes.Cut(bytes.TrimSpace(rest), []byte(" "))
+			t.plan.Backends[string(name)] = plan.Backend{}
+		}
+	}
+	for path, m := range p.Maps {
+		count += len(t.newRouteMap(path, m.Entries).backends)
+	}
+	return count
+}
 
 // ForwardingBackends counts the backends that pass requests on, and names those of them that have no servers and therefore
 // respond with 503. Closed routes, redirects and idle splits need no servers, so their backends are in neither result.

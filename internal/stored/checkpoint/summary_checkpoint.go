@@ -19,6 +19,16 @@ func SummarizeCheckpoint(s *StoredCheckpoint) *CheckpointSummary {
 	return summary
 }
 
+// InspectCheckpoint is like SummarizeCheckpoint, and also returns the unverified plan and configuration. Each is nil if it
+// cannot be decoded. The caller must not modify them.
+func InspectCheckpoint(s *StoredCheckpoint) (*CheckpointSummary, *plan.Plan, []byte) {
+	summary, p := readCheckpoint(s, nil)
+	if p.decoded == nil {
+		return summary, nil, p.configuration
+	}
+	return summary, p.decoded.Plan, p.configuration
+}
+
 // WithStatusOf returns SummarizeCheckpoint(s) without decoding anything. s must have the name and the spec of the
 // object that c summarizes.
 func (c *CheckpointSummary) WithStatusOf(s *StoredCheckpoint) *CheckpointSummary {

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -57,6 +58,9 @@ func (in *checkpointInput) view() *views.RetainedCheckpoint {
 			Evidence:    in.Verdict.Evidence,
 			Blobs:       in.Verdict.Blobs,
 			Position:    in.position(),
+			ReplacedAt:  in.replacedAt(),
+			Pinned:      in.isPinned(),
+			Routes:      int32(in.routes),
 			StoredFiles: in.StoredFiles,
 			Pods:        in.pods(),
 		},
@@ -160,6 +164,23 @@ func (in *checkpointInput) position() views.Position {
 		return views.PositionPredecessor
 	}
 	return views.PositionRetained
+}
+
+func (in *checkpointInput) replacedAt() *metav1.Time {
+	pointer := in.Output.pointerTo(in.Meta.Name, in.Meta.UID, in.Verdict.Checksum)
+	// Clients could not decode a list that has a time after maxExpiry.
+	if pointer == nil || pointer.ReplacedAt.Unix() <= 0 || pointer.ReplacedAt.Unix() > maxExpiry {
+		return nil
+	}
+	return new(metav1.NewTime(pointer.ReplacedAt))
+}
+
+func (in *checkpointInput) isPinned() bool {
+	if in.pin() == "" || in.Output == nil {
+		return false
+	}
+	pointer, err := selection.ResolvePin(in.pin(), in.Output.Pointers, in.Intent.Intent.Checksum)
+	return err == nil && pointer.Name == in.Meta.Name
 }
 
 // pods returns the pods that report this checkpoint's checksum in the status of the ordinary

@@ -179,6 +179,8 @@ func (in *leadership) inUse() fleetstatus.Verdict {
 		return in.unreported()
 	case report.Generation < in.Template.Generation:
 		return conditionUnknown(fleetstatus.ReasonProgressing, fmt.Sprintf("the leader has not reported on generation %d yet", in.Template.Generation), report.InUse.Since)
+	case report.Pin.Value != in.pin():
+		return conditionUnknown(fleetstatus.ReasonProgressing, "the leader has not reported on the change of the pin yet", report.InUse.Since)
 	default:
 		return in.Template.withError(report.InUse)
 	}
@@ -226,13 +228,18 @@ func (in *leadership) describeFleet(status *views.DeploymentIntentStatus) {
 	status.Proxies = in.Proxies.view()
 	status.Override = in.Template.Override
 	status.Leader = in.leaderName()
+	status.Pin = in.pinView()
 	report := in.Leases.Report
 	if report == nil || status.Controller == views.ControllerHAPTIC {
 		status.ObservedGeneration = in.Template.validated().ObservedGeneration
 		return
 	}
-	// These facts describe the intended output, which the proxies keep when the report expires.
 	status.ObservedGeneration = report.Generation
+	pinnedByRecovery := status.Pin != nil && in.lastLedByRecovery() && report.Pin.Checksum != in.Intent.Intent.Checksum
+	if pinnedByRecovery {
+		return // the report may describe the output that the pin has replaced
+	}
+	// These facts describe the intended output, which the proxies keep when the report expires.
 	status.Routing = (*views.Routing)(report.Routing)
 	status.Waiting = report.Waiting
 	status.OmittedWaiting = int32(report.OmittedWaiting)

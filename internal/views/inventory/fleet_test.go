@@ -181,3 +181,32 @@ func TestTransitionTime_ChangesOnlyWithStatusAndNeverGoesBack(t *testing.T) {
 		}
 	}
 }
+
+func TestIntentView_Pin(t *testing.T) {
+	applied := fleetstatus.Pin{Value: "current", State: fleetstatus.PinApplied, Checksum: checksum}
+	for name, tc := range map[string]struct {
+		leader, recovery fleetstatus.Pin
+		leaderless       bool
+		want             fleetstatus.PinState
+	}{
+		"not reported":                 {want: fleetstatus.PinPending},
+		"applied":                      {leader: applied, want: fleetstatus.PinApplied},
+		"result of another pin":        {leader: fleetstatus.Pin{Value: "typo", State: fleetstatus.PinUnusable}, want: fleetstatus.PinPending},
+		"result of an earlier pause":   {leader: fleetstatus.Pin{Value: "current", State: fleetstatus.PinApplied, Checksum: "old"}, want: fleetstatus.PinPending},
+		"only the recovery controller": {recovery: applied, leaderless: true, want: fleetstatus.PinApplied},
+		"the leader is gone":           {leader: applied, leaderless: true, want: fleetstatus.PinPending},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newTestFleet()
+			f.Template.Pin = "current"
+			f.report.Pin = tc.leader
+			f.Leases.RecoveryPin = tc.recovery
+			if tc.leaderless {
+				f.Leases.Expired = recorded
+			}
+			if got := f.status().Pin; got.State != string(tc.want) {
+				t.Errorf("got %+v, want the state %s", got, tc.want)
+			}
+		})
+	}
+}

@@ -49,6 +49,8 @@ type Leases struct {
 	ReportExpired time.Time
 	// Recovery is the rehearsal in the recovery controller's report. It is nil if that report is missing or too old.
 	Recovery *fencing.Rehearsal
+	// RecoveryPin is the result of the pin in the same report.
+	RecoveryPin fleetstatus.Pin
 }
 
 // electionNames returns the possible names of the template's leader-election Lease. If the
@@ -74,6 +76,7 @@ func leasesOf(t *Template, stored map[string]*Lease) Leases {
 	}
 	if r := stored[checkpoint.RecoveryLeaseName(t.Name)]; r != nil && r.Report != nil && r.Report.TemplateUID == t.UID && r.Expired.IsZero() {
 		leases.Recovery = r.Report.Rehearsal
+		leases.RecoveryPin = r.Report.Pin
 	}
 	candidates := t.electionNames()
 	leases.ElectionName = candidates[0]

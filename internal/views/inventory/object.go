@@ -105,6 +105,7 @@ func (o *Object) Expired() *Object {
 type storedCheckpoint struct {
 	*checkpoint.CheckpointSummary
 	spec   specHash
+	routes int
 	labels map[string]string
 	// templateName and templateUID identify the template that the checkpoint claims to belong to.
 	templateName, templateUID string
@@ -235,6 +236,7 @@ func readTemplate(o *unstructured.Unstructured) *Template {
 		Created: o.GetCreationTimestamp().Time, Labels: ViewLabels(o.GetLabels()),
 		Standalone: err == nil && stated && !enabled, ElectionName: leaseName,
 		Generation: o.GetGeneration(), PodSelector: selector, PublishInterval: interval, Override: override, Conditions: StoredConditions(o),
+		Pin: readPin(o),
 	}
 }
 
@@ -252,8 +254,10 @@ func readCfg(o *v1alpha1.HAProxyCfg, previous Previous) any {
 			setID: o.Annotations[v1alpha1.AnnotationAuxiliarySetID], written: convert.ModifiedAt(&o.ObjectMeta, false),
 		}
 	}
+	summary, routes := previous.reuseOrSummarize(o, spec)
 	fact := &storedCheckpoint{
-		CheckpointSummary: previous.reuseOrSummarize(o, spec),
+		CheckpointSummary: summary,
+		routes:            routes,
 		spec:              spec,
 		labels:            ViewLabels(o.Labels),
 		modified:          convert.ModifiedAt(&o.ObjectMeta, true),
@@ -293,6 +297,8 @@ type Template struct {
 	PodSelector  map[string]string
 	// PublishInterval is spec.dataplane.configPublishInterval, or zero if that is not set.
 	PublishInterval time.Duration
+	// Pin is the pin annotation, or empty in strict mode.
+	Pin string
 	// Override and Conditions are from the template's status.
 	Override   string
 	Conditions []metav1.Condition

@@ -6,6 +6,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -52,11 +53,12 @@ func hashSpec(o *v1alpha1.HAProxyCfg) specHash {
 	return specHash(hash.Sum(nil))
 }
 
-func (p Previous) reuseOrSummarize(o *v1alpha1.HAProxyCfg, spec specHash) *checkpoint.CheckpointSummary {
+func (p Previous) reuseOrSummarize(o *v1alpha1.HAProxyCfg, spec specHash) (summary *checkpoint.CheckpointSummary, routes int) {
 	if before, ok := p.fact.(*storedCheckpoint); ok && before.spec == spec {
-		return before.WithStatusOf(convert.Checkpoint(o))
+		return before.WithStatusOf(convert.Checkpoint(o)), before.routes
 	}
-	return checkpoint.SummarizeCheckpoint(convert.Checkpoint(o))
+	summary, storedPlan, configuration := checkpoint.InspectCheckpoint(convert.Checkpoint(o))
+	return summary, routing.CountRoutes(storedPlan, configuration)
 }
 
 func (p Previous) reuseOrReadContent(o *v1alpha1.HAProxyCfg, spec specHash) ordinaryContent {

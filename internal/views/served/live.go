@@ -13,7 +13,10 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-const askOperator = "if this lasts, ask the fleet's operator to run kubectl retained status"
+const (
+	askOperator = "if this lasts, ask the fleet's operator to run kubectl retained status"
+	askToResume = "ask the fleet's operator to run kubectl retained resume"
+)
 
 // maxHistory and maxOutputs bound the history entries and the outputs that are read, because anyone who may write the
 // Lease can add some.
@@ -26,6 +29,8 @@ type Live struct {
 	Report *fleetstatus.Report
 	// Proxies has the pods as they are now. It may be nil.
 	Proxies *views.Proxies
+	// Pinned is true while the template has a pin.
+	Pinned bool
 	// UnverifiedReason is a reason code if the caller cannot verify the checkpoint, and otherwise empty.
 	UnverifiedReason string
 }
@@ -60,7 +65,9 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 			}
 			withdrawProtections(s, views.AccessPublic)
 		}
-		if live.isBlocked() {
+		if live.Pinned {
+			appendProblem(s, dependenciesPinned)
+		} else if live.isBlocked() {
 			appendProblem(s, dependenciesFrozen)
 		}
 	}
@@ -71,7 +78,8 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 func (c *Checkpoint) SameEntries(a, b Live) bool {
 	changedA, reasonA, causeA := c.unverifiedAccess(&a)
 	changedB, reasonB, causeB := c.unverifiedAccess(&b)
-	return reasonA == reasonB && causeA == causeB && changedA.Equal(changedB) && a.emptyBackends().Equal(b.emptyBackends()) && a.isBlocked() == b.isBlocked()
+	sameWait := a.isBlocked() == b.isBlocked() && a.Pinned == b.Pinned
+	return reasonA == reasonB && causeA == causeB && changedA.Equal(changedB) && a.emptyBackends().Equal(b.emptyBackends()) && sameWait
 }
 
 func (l Live) isBlocked() bool { return l.Report != nil && l.Report.Rendering.IsFalse() }
@@ -88,6 +96,11 @@ var accessChanging = views.IngressProblem{Reason: ReasonAccessChanging, Message:
 // dependenciesFrozen applies to every Ingress of a blocked fleet, because the views cannot see changes of tenants' Secrets.
 var dependenciesFrozen = views.IngressProblem{
 	Reason: ReasonFleetBlocked, Message: "the fleet does not deploy changes, so it may still use Secrets that were edited or deleted", Fix: askOperator,
+}
+
+// dependenciesPinned replaces dependenciesFrozen while the fleet is pinned.
+var dependenciesPinned = views.IngressProblem{
+	Reason: ReasonPinned, Message: "the fleet is pinned to a checkpoint, so it may still use Secrets that were edited or deleted", Fix: askToResume,
 }
 
 func isProtected(r views.IngressRoute) bool {
@@ -208,6 +221,9 @@ func isAfterEvidence(evidence fleetstatus.Evidence, t time.Time) bool {
 // WhyPending says why the newest revision of an Ingress is not served. It quotes no error, because a rendering error may
 // name other tenants.
 func (l Live) WhyPending(namespace, name string) views.IngressProblem {
+	if l.Pinned {
+		return views.IngressProblem{Reason: ReasonPinned, Message: "the fleet is pinned to a checkpoint", Fix: askToResume}
+	}
 	if l.Report != nil {
 		input := "ingresses " + namespace + "/" + name
 		at := slices.IndexFunc(l.Report.Held, func(h fleetstatus.HeldChange) bool { return h.Input == input })

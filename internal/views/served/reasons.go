@@ -4,6 +4,8 @@ package served
 const (
 	// ReasonFleetBlocked means that the fleet deploys no changes at all, so edits and deletions wait.
 	ReasonFleetBlocked = "FleetBlocked"
+	// ReasonPinned means that the operator has paused or rolled back the fleet, so edits and deletions wait.
+	ReasonPinned = "Pinned"
 	// ReasonFleetUnknown means that a fleet that may serve the Ingress has no readable checkpoint, or may not report on its namespace.
 	ReasonFleetUnknown = "FleetUnknown"
 	// ReasonClassNotFound means that the Ingress has no existing IngressClass.

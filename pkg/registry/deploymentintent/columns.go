@@ -3,6 +3,7 @@ package deploymentintent
 import (
 	"fmt"
 	"strconv"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -20,7 +21,7 @@ var columns = []metav1.TableColumnDefinition{
 	{Name: "Ready", Type: "string", Description: "Whether the proxies run the current template and changes are deployed: True, False or Unknown."},
 	{Name: "Proxies", Type: "string", Description: "Number of Ready proxy pods, and of all proxy pods that are not terminating."},
 	{Name: "Recovery", Type: "string", Description: "Recoverable, Recovering, Pending, Unrecoverable or Unknown."},
-	{Name: "Reason", Type: "string", Description: "Reason of the worst problem."},
+	{Name: "Reason", Type: "string", Description: "Reason of the worst problem, followed by Pinned if the fleet is paused or rolled back."},
 	{Name: "Age", Type: "string", Description: "Time since the template was created."},
 	{Name: "Routes", Type: "string", Priority: wide, Description: "Number of routes."},
 	{Name: "Backends", Type: "string", Priority: wide, Description: "Number of backends that have endpoints, and of all backends."},
@@ -47,8 +48,12 @@ func cells(v *views.DeploymentIntent, age string) []any {
 		routes = strconv.Itoa(int(r.Routes))
 		backends = fmt.Sprintf("%d/%d", r.Backends-r.BackendsWithoutEndpoints, r.Backends)
 	}
+	reason := s.Reason
+	if s.Pin != nil {
+		reason = strings.TrimPrefix(reason+",Pinned", ",")
+	}
 	return []any{
-		v.Name, string(ready.Status), proxies, string(s.State), s.Reason, age,
+		v.Name, string(ready.Status), proxies, string(s.State), reason, age,
 		routes, backends, ptr.Deref(s.Intent, views.Intent{}).Checksum, s.Checkpoint, s.Leader, string(ptr.Deref(s.Canary, views.Canary{}).State),
 	}
 }

@@ -25,7 +25,8 @@ type DeploymentIntent struct {
 // Condition types of a DeploymentIntent. It also uses ConditionRecoverable.
 const (
 	// ConditionReady is True if Rendering and Serving are True, and the proxies run the template's
-	// current generation. Held objects do not make it False.
+	// current generation. Held objects do not make it False. It is also True while the proxies run
+	// a pinned checkpoint.
 	ConditionReady = "Ready"
 	// ConditionRendering is True if the leader turns changes into deployments, and no change has
 	// waited for more than 30 seconds. A held change does not wait.
@@ -115,6 +116,9 @@ type DeploymentIntentStatus struct {
 	// by the gate or the canary. It is empty if there is no such refusal.
 	// +optional
 	Override string `json:"override,omitempty"`
+	// pin describes the operator's pause or rollback. While it is present, no change is deployed.
+	// +optional
+	Pin *Pin `json:"pin,omitempty"`
 	// template is the HAProxyTemplateConfig the intent belongs to.
 	Template TemplateReference `json:"template"`
 	// intent is the output that the fleet should run. It is absent if nothing has been deployed
@@ -168,6 +172,17 @@ const (
 	ControllerHoldfast = "Holdfast"
 	ControllerHAPTIC   = "HAPTIC"
 )
+
+// Pin describes the pin annotation of a template.
+type Pin struct {
+	// value is the name of a checkpoint, or "current" for a pause.
+	Value string `json:"value"`
+	// state is Pending, Applied or Unusable. Applied means that every Ready proxy runs the checkpoint.
+	State string `json:"state"`
+	// message says what a pending pin waits for, or why the pin is unusable.
+	// +optional
+	Message string `json:"message,omitempty"`
+}
 
 // Proxies describes the pods that a template selects.
 type Proxies struct {

@@ -113,6 +113,16 @@ type RetainedCheckpointStatus struct {
 	// position is the place of the checkpoint in the template's list of checkpoint pointers:
 	// Newest, Predecessor, Retained or Unpromoted.
 	Position Position `json:"position"`
+	// replacedAt is when another checkpoint became the newest. It is absent for the newest one, and
+	// if the controller does not record the time.
+	// +optional
+	ReplacedAt *metav1.Time `json:"replacedAt,omitempty"`
+	// pinned is true if the template's pin names this checkpoint.
+	// +optional
+	Pinned bool `json:"pinned,omitempty"`
+	// routes is the number of map rows that refer to a backend, including a handwritten one.
+	// +optional
+	Routes int32 `json:"routes,omitempty"`
 	// configuration describes the main configuration file.
 	// +optional
 	Configuration *ConfigurationSummary `json:"configuration,omitempty"`

@@ -153,6 +153,11 @@ func (in Period) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Pin) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.Pin"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in PodReport) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.PodReport"
 }

@@ -1,0 +1,139 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holdfast-project/holdfast/internal/cli/pin"
+)
+
+const pinHelp = `
+
+Requires the retained-auditor role and permission to patch the template, but not
+the aggregated API. Without a terminal, pass --yes. Strict mode has no pins.
+
+Exit codes:
+  0  done, or there was nothing to do
+  1  the template was updated, but the fleet reports a failure
+  2  the template was updated, but there was no result in time
+  3  invalid usage, no confirmation or permission, or an unusable checkpoint`
+
+const pauseHelp = `Pin a fleet to its current checkpoint, unless it already has a pin. Until you
+resume, all changes wait, including revocations and certificate renewals.
+Streamed endpoints stay current, and new proxies start.` + pinHelp
+
+const rollbackHelp = `Return a fleet to an earlier checkpoint, and pin it there until you resume.
+Without CHECKPOINT, list the checkpoints and when each was replaced.
+
+Specify a checkpoint by its name or a prefix of its checksum. The command shows
+what would change, beginning with reopened paths, returning passwords, expired
+certificates and old listed servers. It then asks, and waits for the proxies.
+It also works if only the recovery controller runs.
+
+A rollback restores the proxies' configuration, not the cluster's objects.` + pinHelp
+
+const resumeHelp = `Remove the pin of a pause or a rollback, and wait until the fleet is Ready.
+The controller deploys the cluster as it is now, so repair the cause first.
+Before it asks, the command shows which routes would be added or removed.` + pinHelp
+
+const pauseExamples = `  # Stop deploying changes
+  %[1]s pause -n edge`
+
+const rollbackExamples = `  # List the checkpoints
+  %[1]s rollback -n edge
+
+  # Show everything that a rollback would change
+  %[1]s rollback -n edge 4e61de13 --dry-run
+
+  # Roll back without a question
+  %[1]s rollback -n edge 4e61de13 --yes`
+
+const resumeExamples = `  # Deploy changes again
+  %[1]s resume -n edge`
+
+func newPauseCommand(o *options) *cobra.Command {
+	cmd := &cobra.Command{Use: "pause", Short: "Stop deploying changes to a fleet", Long: pauseHelp, Example: pauseExamples, Args: cobra.NoArgs}
+	return withPinFlags(cmd, o, func(ctx context.Context, c *pin.Command, _ []string) error { return c.Pause(ctx) })
+}
+
+func newRollbackCommand(o *options) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "rollback [CHECKPOINT]", Short: "Return a fleet to an earlier checkpoint", Long: rollbackHelp, Example: rollbackExamples,
+		Args: cobra.MaximumNArgs(1), ValidArgsFunction: o.completeCheckpoints(1),
+	}
+	return withPinFlags(cmd, o, func(ctx context.Context, c *pin.Command, args []string) error {
+		if len(args) > 0 {
+			return c.Rollback(ctx, args[0])
+		}
+		if c.Confirm == nil { // an unset variable in a script must not look like a successful rollback
+			return errors.New("--yes requires the name of a checkpoint")
+		}
+		return c.List(ctx)
+	})
+}
+
+func newResumeCommand(o *options) *cobra.Command {
+	cmd := &cobra.Command{Use: "resume", Short: "Deploy changes again after a pause or a rollback", Long: resumeHelp, Example: resumeExamples, Args: cobra.NoArgs}
+	return withPinFlags(cmd, o, func(ctx context.Context, c *pin.Command, _ []string) error {
+		return c.Resume(ctx, func(context.Context, string) error { return errors.ErrUnsupported })
+	})
+}
+
+// withPinFlags gives a command the flags and exit codes that pause, rollback and resume share.
+func withPinFlags(cmd *cobra.Command, o *options, run func(context.Context, *pin.Command, []string) error) *cobra.Command {
+	c := &pin.Command{Out: o.Out}
+	var yes bool
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Do not ask for confirmation.")
+	cmd.Flags().BoolVar(&c.DryRun, "dry-run", false, "Show the effects and check the permissions, but change nothing.")
+	cmd.Flags().DurationVar(&c.Timeout, "timeout", 3*time.Minute, "How long to wait for the result. 0 means not to wait.")
+	cmd.Flags().StringVar(&c.Template, "template", "", "Name of the template, if the namespace has several.")
+	registerCompletion(cmd, "template", func(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+		return o.completeTemplates()(cmd, nil, typed)
+	})
+	o.addClusterFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if err := o.validate(cmd.Context()); err != nil {
+			return err
+		}
+		c.Cluster, err = o.cluster()
+		if err != nil {
+			return err
+		}
+		if !yes {
+			c.Confirm = o.confirm
+		}
+		// Signals keep their default handler, because reading the confirmation cannot be canceled.
+		err = run(cmd.Context(), c, args)
+		switch {
+		case errors.Is(err, pin.ErrFailed):
+			*o.exitCode = 1
+		case errors.Is(err, pin.ErrUnconfirmed):
+			*o.exitCode = 2
+		default:
+			return err
+		}
+		fmt.Fprintf(o.ErrOut, "error: %v\n", err)
+		return nil
+	}
+	return cmd
+}
+
+// confirm asks a question on the terminal, and returns an error unless the user agrees.
+func (o *options) confirm(question string) error {
+	if !isTerminal(o.In) {
+		return errors.New("nothing was changed, because standard input is not a terminal; pass --yes to confirm")
+	}
+	fmt.Fprintf(o.ErrOut, "%s [y/N] ", question)
+	line, err := bufio.NewReader(o.In).ReadString('\n')
+	if err != nil || !slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(line))) {
+		return errors.New("canceled; nothing was changed")
+	}
+	return nil
+}

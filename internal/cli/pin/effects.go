@@ -1,0 +1,209 @@
+package pin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/content"
+	"github.com/holdfast-project/holdfast/internal/cli/diff"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/ingress/access"
+	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// section is a list of effects of one kind. It may be empty.
+type section struct {
+	title string
+	lines []string
+}
+
+// effects describes a rollback.
+type effects struct {
+	// target is the name of the RetainedCheckpoint.
+	target         string
+	risks, changes []section
+}
+
+// notChecked is the title of the risks that could not be assessed.
+const notChecked = "WARNING: not checked"
+
+// addsRiskTo reports whether e has a known risk that shown lacks.
+func (e *effects) addsRiskTo(shown *effects) bool {
+	var known []string
+	for _, s := range shown.risks {
+		known = append(known, s.lines...)
+	}
+	isNew := func(line string) bool { return !slices.Contains(known, line) }
+	return slices.ContainsFunc(e.risks, func(s section) bool { return s.title != notChecked && slices.ContainsFunc(s.lines, isNew) })
+}
+
+// planRollback finds a usable checkpoint, and compares it with the one that the fleet runs.
+func (c *Command) planRollback(ctx context.Context, ref string) (*fleet, *effects, error) {
+	f, err := c.readWithCheckpoints(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	found, err := f.report.Find(ref)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%w; omit the name to list the checkpoints", err)
+	}
+	target := found.View
+	if target.Status.Template.UID != f.template.GetUID() || found.Terminating {
+		return nil, nil, fmt.Errorf("checkpoint %s does not belong to %s, or is being deleted", target.Name, f)
+	}
+	if err := checkUsable(target); err != nil {
+		return nil, nil, err
+	}
+	served := c.withSecretsVerified(ctx, target)
+	if inventory.StateOf(served) == checkpoint.Damaged {
+		return nil, nil, checkUsable(served)
+	}
+	to, err := content.Plan(f.report.Input, target)
+	if err != nil {
+		return nil, nil, fmt.Errorf("reading checkpoint %s: %w", target.Name, err)
+	}
+	from, gaps := runningPlan(f)
+	if certificates := served.Status.Certificates; certificates != nil && certificates.Unreadable > 0 {
+		gaps = append(gaps, fmt.Sprintf("the expiry of %d certificates that could not be read", certificates.Unreadable))
+	}
+	weakened, accessGaps := weakenedAccess(from, to)
+	return f, &effects{target: target.Name, changes: changesBetween(from, to), risks: []section{
+		{"WARNING: paths that reopen or lose protection", weakened},
+		{"WARNING: earlier passwords and CA bundles that return", returningCredentials(from, to)},
+		{"WARNING: expired certificates", expiredCertificates(inventory.CertificatesOf(served), f.now())},
+		{"WARNING: listed servers that return, whose addresses may have new owners", returningServers(from, to)},
+		{notChecked, append(gaps, accessGaps...)},
+	}}, nil
+}
+
+// withSecretsVerified returns the aggregated API's view of a checkpoint whose Secrets the user may not read. It returns v if
+// that API is unavailable.
+func (c *Command) withSecretsVerified(ctx context.Context, v *views.RetainedCheckpoint) *views.RetainedCheckpoint {
+	if inventory.StateOf(v) == checkpoint.Verified {
+		return v
+	}
+	ctx, cancel := context.WithTimeout(ctx, cli.ProbeTimeout)
+	defer cancel()
+	if served, err := c.Cluster.FetchComplete(ctx, v); err == nil {
+		return served
+	}
+	return v
+}
+
+// runningPlan returns the plan of the intended checkpoint, or else the newest readable one. A rollback is the way out of
+// a missing or damaged checkpoint, so that is a gap in the comparison and not an error.
+func runningPlan(f *fleet) (p *plan.Plan, gaps []string) {
+	all := f.promoted()
+	if i := slices.IndexFunc(all, f.isIntended); i > 0 {
+		all = slices.Insert(all, 0, all[i])
+	}
+	for _, v := range all {
+		p, err := content.Plan(f.report.Input, v)
+		if err != nil || checkUsable(v) != nil {
+			continue
+		}
+		if !f.isIntended(v) {
+			gaps = append(gaps, fmt.Sprintf("the changes since %s, which have no usable checkpoint; any protection that they added is lost", v.Name))
+		}
+		return p, gaps
+	}
+	return &plan.Plan{}, []string{"the current configuration, which has no usable checkpoint"}
+}
+
+func weakenedAccess(from, to *plan.Plan) (lines, gaps []string) {
+	d := access.Compare(from.Maps, to.Maps, nil)
+	for _, w := range d.Weakened {
+		lines = append(lines, fmt.Sprintf("Ingress %s/%s: %s -> %s: %s", w.Before.Namespace, w.Before.Ingress, w.Before, w.After, w.Reason))
+	}
+	for _, namespace := range d.Skipped {
+		gaps = append(gaps, fmt.Sprintf("access in namespace %s, whose routes take too long to compare", namespace))
+	}
+	if d.Changed == nil {
+		gaps = append(gaps, "access, because the checkpoint is not from the Ingress library")
+	} else if !slices.Equal(coreDigests(from), coreDigests(to)) {
+		gaps = append(gaps, "access rules in the global settings and frontends, which differ")
+	}
+	slices.Sort(lines)
+	return slices.Compact(lines), gaps
+}
+
+func coreDigests(p *plan.Plan) (digests []string) {
+	for _, s := range p.Sections {
+		if s.Kind == plan.SectionCore {
+			digests = append(digests, s.TextDigest)
+		}
+	}
+	return digests
+}
+
+// returningCredentials compares seals and digests, so it needs no Secrets.
+func returningCredentials(from, to *plan.Plan) (paths []string) {
+	current := map[string]string{}
+	for _, f := range from.Files {
+		current[f.Path] = f.Digest + f.Seal
+	}
+	for _, f := range to.Files {
+		admitsClients := f.Seal != "" || f.Kind == plan.FileCA
+		if admitsClients && !pack.IsInternal(f.Path) && current[f.Path] != f.Digest+f.Seal {
+			paths = append(paths, f.Path)
+		}
+	}
+	return paths
+}
+
+func expiredCertificates(all []views.Certificate, now time.Time) (lines []string) {
+	for _, c := range all {
+		if now.After(c.NotAfter.Time) {
+			lines = append(lines, fmt.Sprintf("%s: expired at %s", cmp.Or(strings.Join(c.Names, ", "), c.Path), display.FormatTime(c.NotAfter.Time)))
+		}
+	}
+	return lines
+}
+
+func returningServers(from, to *plan.Plan) (lines []string) {
+	for _, name := range slices.Sorted(maps.Keys(to.Backends)) {
+		for _, s := range to.Backends[name].Servers {
+			isSame := func(other plan.Server) bool {
+				return !other.Disabled && other.Address == s.Address && other.Port == s.Port
+			}
+			if !s.Disabled && !slices.ContainsFunc(from.Backends[name].Servers, isSame) {
+				lines = append(lines, fmt.Sprintf("backend %s: %s port %d", name, s.Address, s.Port))
+			}
+		}
+	}
+	return lines
+}
+
+func changesBetween(from, to *plan.Plan) []section {
+	describe := func(routes []routing.Route) (lines []string) {
+		for _, r := range routes {
+			lines = append(lines, fmt.Sprintf("%s -> %s (%s)", r.Key, r.Backend, path.Base(r.Map)))
+		}
+		return lines
+	}
+	var parts []string
+	for _, change := range diff.Plans(from, to) {
+		if change.Part != plan.OutcomesPath {
+			parts = append(parts, change.Part+": "+change.How)
+		}
+	}
+	routes := routing.Diff(routing.New(from, nil, nil), routing.New(to, nil, nil)).Routes
+	return []section{
+		{"Routes that return, even if they were deleted on purpose", describe(routes.Added)},
+		{"Routes that are removed", describe(routes.Removed)},
+		{"Routes that change", describe(routes.Changed)},
+		{"Sections and files that differ", parts},
+	}
+}

@@ -1,0 +1,114 @@
+package pin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// fleet is the state of one template at one moment.
+type fleet struct {
+	report   *cli.Report
+	intent   *views.DeploymentIntent
+	template *unstructured.Unstructured
+}
+
+// read returns the fleet without its checkpoints.
+func (c *Command) read(ctx context.Context) (*fleet, error) {
+	report, err := c.Cluster.Progress(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return c.selectFleet(ctx, report)
+}
+
+func (c *Command) readWithCheckpoints(ctx context.Context) (*fleet, error) {
+	// Verify tolerates a missing permission for templates and Leases, but these commands need them.
+	if _, err := c.read(ctx); err != nil {
+		return nil, err
+	}
+	report, err := c.Cluster.Verify(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return c.selectFleet(ctx, report)
+}
+
+// selectFleet returns the fleet that the user means, or an error if it cannot have a pin.
+func (c *Command) selectFleet(ctx context.Context, report *cli.Report) (*fleet, error) {
+	var f *fleet
+	var names []string
+	for _, intent := range report.Intents {
+		if c.Template == "" || c.Template == intent.Name {
+			f = &fleet{report: report, intent: intent, template: report.Input.TemplateIn(intent.Namespace, intent.Name)}
+			names = append(names, intent.Name)
+		}
+	}
+	switch {
+	case f == nil:
+		others := cmp.Or(textutil.List(c.Cluster.TemplatesInAllNamespaces(ctx), maxLines), "none")
+		return nil, fmt.Errorf("namespace %s has no matching HAProxyTemplateConfig; check -n and --template (visible templates: %s)", c.Cluster.Namespace, others)
+	case len(names) > 1:
+		return nil, fmt.Errorf("namespace %s has several templates; choose one with --template: %s", c.Cluster.Namespace, strings.Join(names, ", "))
+	case inventory.IsStrict(f.template):
+		return nil, fmt.Errorf("%s sets spec.recovery.strict, and strict mode ignores pins; undo the change in the cluster instead", f)
+	case f.intent.Status.Controller == views.ControllerHAPTIC:
+		return nil, fmt.Errorf("%s is managed by HAPTIC, which ignores pins; undo the change in the cluster instead", f)
+	}
+	return f, nil
+}
+
+func (f *fleet) String() string { return f.intent.Namespace + "/" + f.intent.Name }
+
+func (f *fleet) pin() string { return f.template.GetAnnotations()[v1alpha1.AnnotationPin] }
+
+// now returns the time of kube-apiserver.
+func (f *fleet) now() time.Time { return f.report.Input.TimeOf(f.intent.Namespace) }
+
+// promoted returns the checkpoints that have a pointer, newest first.
+func (f *fleet) promoted() []*views.RetainedCheckpoint {
+	return slices.DeleteFunc(f.report.CheckpointsOf(f.intent), func(v *views.RetainedCheckpoint) bool { return v.Status.Position == views.PositionUnpromoted })
+}
+
+func (f *fleet) isIntended(v *views.RetainedCheckpoint) bool {
+	return v.Name == f.intent.Status.Checkpoint
+}
+
+// checkPausable returns an error if v1alpha1.PinCurrent would be unusable.
+func (f *fleet) checkPausable() error {
+	if f.intent.Status.State == views.IntentPending {
+		return nil // the leader is storing the checkpoint
+	}
+	all := f.promoted()
+	if len(all) == 0 || !f.isIntended(all[0]) {
+		return errors.New("the newest checkpoint does not hold the intended output")
+	}
+	return checkUsable(all[0])
+}
+
+// checkUsable returns an error if a controller would refuse the checkpoint. Files that the user may not read are no
+// obstacle, because the controller verifies them.
+func checkUsable(v *views.RetainedCheckpoint) error {
+	for _, conditionType := range []string{views.ConditionPromoted, views.ConditionVerified, views.ConditionAcknowledged} {
+		c := cli.ConditionOf(v, conditionType)
+		if c.Status != metav1.ConditionTrue && c.Reason != string(checkpoint.ReasonNotPermitted) {
+			return fmt.Errorf("checkpoint %s is unusable: %s: %s", v.Name, c.Reason, display.Printable(c.Message))
+		}
+	}
+	return nil
+}

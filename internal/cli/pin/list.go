@@ -1,0 +1,80 @@
+package pin
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/duration"
+
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// List prints the checkpoints to which the fleet can return, newest first.
+func (c *Command) List(ctx context.Context) error {
+	f, err := c.readWithCheckpoints(ctx)
+	if err != nil {
+		return err
+	}
+	all := f.promoted()
+	if len(all) == 0 {
+		c.printf("%s has no checkpoints.", f)
+		return nil
+	}
+	table := tabwriter.NewWriter(c.Out, 0, 0, 3, ' ', 0)
+	fmt.Fprintln(table, "NAME\tCHECKSUM\tROUTES\tSTATE\tREPLACED\tNEXT CHANGE")
+	for _, v := range all {
+		replaced := "-"
+		if at := v.Status.ReplacedAt; at != nil {
+			replaced = fmt.Sprintf("%sZ (%s ago)", at.UTC().Format(time.TimeOnly), duration.HumanDuration(max(0, f.now().Sub(at.Time))))
+		}
+		next := describeCauses(changeAfter(f.report.Leases[f.intent].Intent.History, v.Status.Checksum))
+		fmt.Fprintf(table, "%s\t%.8s\t%d\t%s\t%s\t%s\n", v.Name, display.Printable(v.Status.Checksum), v.Status.Routes, stateOf(f, v), replaced, display.Printable(next))
+	}
+	fmt.Fprintf(table, "\nChoose the checkpoint that was replaced when the problem began, and add its name to this command.\n")
+	return table.Flush()
+}
+
+func stateOf(f *fleet, v *views.RetainedCheckpoint) string {
+	switch {
+	case checkUsable(v) != nil:
+		return "Unusable"
+	case v.Status.Pinned:
+		return "Pinned"
+	case f.isIntended(v):
+		return "Current"
+	}
+	return "Earlier"
+}
+
+// changeAfter returns the change that last replaced an output, or nil if the history does not have it.
+func changeAfter(history fencing.History, checksum string) (next *fencing.Change) {
+	for _, e := range history {
+		if e.Outcome == fencing.OutcomeRecovery {
+			continue
+		}
+		if e.Checksum == checksum {
+			return next
+		}
+		next = e.Change
+	}
+	return nil
+}
+
+func describeCauses(change *fencing.Change) string {
+	if change == nil || len(change.Causes) == 0 {
+		return ""
+	}
+	first := change.Causes[0]
+	text := strings.ToLower(first.Kind) + " " + path.Join(first.Namespace, first.Name)
+	if first.Deleted {
+		text += " (deleted)"
+	}
+	return textutil.PartialList([]string{text}, 1, len(change.Causes)+change.OmittedCauses)
+}

@@ -1,0 +1,81 @@
+package pin
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+const pollInterval = 500 * time.Millisecond
+
+// awaitResult polls until the fleet has a result for the pin, which is empty after resuming. It prints each new obstacle.
+func (c *Command) awaitResult(ctx context.Context, value string) error {
+	var last fleetstatus.Verdict
+	err := wait.PollUntilContextTimeout(ctx, pollInterval, c.Timeout, true, func(ctx context.Context) (bool, error) {
+		next := c.readResult(ctx, value)
+		isFinal := next.IsTrue() || next.IsFalse()
+		if !isFinal && next.Message != last.Message && ctx.Err() == nil {
+			c.printf("  ... %s", next.Message)
+		}
+		last = next
+		return isFinal, nil
+	})
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w; the request stays in force, and the status command shows its progress", ErrUnconfirmed)
+	case last.IsFalse():
+		return fmt.Errorf("%w: %s", ErrFailed, display.Printable(last.Message))
+	}
+	c.printf("Done: %s.", last.Message)
+	return nil
+}
+
+// readResult returns Unknown while there is a reason to wait.
+func (c *Command) readResult(ctx context.Context, value string) fleetstatus.Verdict {
+	f, err := c.read(ctx)
+	switch {
+	case err != nil:
+		return fleetstatus.Unknown("", "%v", err)
+	case f.pin() != value:
+		return fleetstatus.False("", "someone else has changed the pin to %.253q", f.pin())
+	case value == "":
+		return resumeResult(f.intent.Status.Conditions)
+	}
+	return pinResult(f.intent.Status.Pin)
+}
+
+func pinResult(p *views.Pin) fleetstatus.Verdict {
+	switch fleetstatus.PinState(p.State) {
+	case fleetstatus.PinApplied:
+		return fleetstatus.True("", "all Ready proxies run the pinned checkpoint")
+	case fleetstatus.PinUnusable:
+		return fleetstatus.False("", "%s", p.Message)
+	}
+	return fleetstatus.Unknown("", "%s", p.Message)
+}
+
+func resumeResult(conditions []metav1.Condition) fleetstatus.Verdict {
+	switch checkpoint.Reason(inventory.FindCondition(conditions, views.ConditionRendering).Reason) {
+	case fleetstatus.ReasonPinned, fleetstatus.ReasonPinUnusable, fleetstatus.ReasonNoLeader:
+		return fleetstatus.Unknown("", "waiting for a controller to start rendering")
+	}
+	ready := inventory.FindCondition(conditions, views.ConditionReady)
+	// Proxies that are not serving may only be waiting for the new output.
+	proxiesLag := inventory.FindCondition(conditions, views.ConditionServing).Status == metav1.ConditionFalse
+	switch {
+	case ready.Status == metav1.ConditionTrue:
+		return fleetstatus.True("", "%s", ready.Message)
+	case ready.Status == metav1.ConditionFalse && !proxiesLag:
+		return fleetstatus.False("", "%s: %s", ready.Reason, ready.Message)
+	}
+	return fleetstatus.Unknown("", "%s", ready.Message)
+}

@@ -1,0 +1,52 @@
+package inventory
+
+import (
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// IsStrict reports whether a template is in strict mode.
+func IsStrict(template *unstructured.Unstructured) bool {
+	strict, _, _ := unstructured.NestedBool(template.Object, "spec", "recovery", "strict")
+	return strict
+}
+
+func readPin(template *unstructured.Unstructured) string {
+	if IsStrict(template) {
+		return ""
+	}
+	return textutil.Truncate(template.GetAnnotations()[v1alpha1.AnnotationPin], maxMessageBytes)
+}
+
+// pin returns the pin that is in force, or "". HAPTIC ignores the annotation.
+func (in *leadership) pin() string {
+	if in.Template == nil || in.controller() == views.ControllerHAPTIC {
+		return ""
+	}
+	return in.Template.Pin
+}
+
+// pinView returns the pin with the result that the responsible controller has reported, or nil if there is no pin.
+func (in *leadership) pinView() *views.Pin {
+	if in.pin() == "" {
+		return nil
+	}
+	v := &views.Pin{Value: in.pin(), State: string(fleetstatus.PinPending), Message: "the leader has not reported on the pin yet"}
+	var result fleetstatus.Pin
+	if in.leaderless() {
+		result = in.Leases.RecoveryPin
+		v.Message = "waiting for a controller or the recovery controller to lead"
+	} else if report := in.freshReport(); report != nil {
+		result = report.Pin
+	}
+	outdated := result.State == fleetstatus.PinApplied && result.Checksum != in.Intent.Intent.Checksum
+	if result.Value == v.Value && !outdated {
+		v.State = string(result.State)
+		v.Message = result.Message
+	}
+	return v
+}
