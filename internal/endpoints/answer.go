@@ -90,6 +90,7 @@ func Limit(answers []Answer, limit int) []Answer {
 // Quotas divides a namespace's limit among its backends, and reduces the largest demands first (max-min fairness).
 // Every backend keeps one server, even if that exceeds the limit. A limit of zero means no limit.
 func Quotas(demands []int, limit int) []int {
+	// sumUpTo returns the total if no backend gets more than level servers.
 	sumUpTo := func(level int) (sum int) {
 		for _, demand := range demands {
 			sum += min(demand, level)
@@ -99,6 +100,7 @@ func Quotas(demands []int, limit int) []int {
 	if limit == 0 || sumUpTo(MaxAddresses) <= limit {
 		return demands
 	}
+	// Find the highest level that fits. The remainder goes to the first backends that want more, one server each.
 	level := max(1, sort.Search(limit, func(level int) bool { return sumUpTo(level+1) > limit }))
 	spare := limit - sumUpTo(level)
 	quotas := make([]int, len(demands))

@@ -34,6 +34,7 @@ func outcomes(f *model.Fleet, ingresses []*admit.Ingress, tls *certificates.List
 	return out
 }
 
+// appendDeclared appends the outcomes for the paths and TLS names of one Ingress. routes has the winner of each path.
 func appendDeclared(out []model.Outcome, i *admit.Ingress, f *model.Fleet, routes map[model.Key]*model.Route, problems model.Problems) []model.Outcome {
 	isTaken := func(host string) bool {
 		site := f.Site(host)
@@ -48,6 +49,7 @@ func appendDeclared(out []model.Outcome, i *admit.Ingress, f *model.Fleet, route
 		switch r := routes[c.Key()]; {
 		case c.Err != nil:
 			state = model.Closed
+			// Another namespace has the host, or another Ingress has the path.
 		case r == nil && isTaken(c.Host), r != nil && r.Rank != i.Rank:
 			state = model.Taken
 		case r == nil, r.IsClosed():

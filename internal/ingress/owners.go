@@ -77,7 +77,8 @@ func ownersOfRoutes(routeMaps rows.Maps) model.Owners {
 				namespaces.Insert(route.Namespace)
 			}
 		}
-		// A shared host closes the ACME directory if a guest's route would serve it.
+		// A guest is a namespace with routes on a shared host that it does not own. Package protect closes the ACME
+		// directory if a guest's route would serve it, so the only namespace here need not be the owner.
 		hasGuest := rows.ReadRoute(site.Prefixes[urlpath.ACME+"/"]).Backend == rows.ClosedBackend
 		if len(namespaces) == 1 && !hasGuest {
 			owners[host], _ = namespaces.PopAny()

@@ -24,6 +24,10 @@ const (
 	maxStoredIngresses = 20_000
 	// maxObjects bounds the memory for hosts, paths and problems, whose encoding can be as short as "{}".
 	maxObjects = 500_000
+	// requiredFields is the number of fields of a StoredIngress line before the optional JSON.
+	requiredFields = 5
+	// createdBits caps a creation time in Unix seconds at the year 4147, so that it can always be printed as RFC 3339.
+	createdBits = 36
 )
 
 // storedHeader is the first line of the file plan.OutcomesPath.
@@ -40,7 +44,9 @@ type StoredTemplate struct {
 	Modified, Extended bool `json:",omitempty"`
 }
 
-// StoredIngress is any other line of that file. It has no annotation's value, and no name from another namespace.
+// StoredIngress is one line after the header of the file plan.OutcomesPath: "NAMESPACE NAME UID DIGEST CREATED",
+// followed by the other fields as JSON if the Ingress has any. Views show it to tenants, so it contains neither the values of
+// annotations nor names from other namespaces.
 type StoredIngress struct {
 	// Digest is the parse.Digest of the served revision. It is empty if the Ingress only closes paths.
 	Namespace, Name, UID, Digest string    `json:"-"`
@@ -61,6 +67,8 @@ type StoredProblem struct {
 
 // EncodeOutcomes returns the file plan.OutcomesPath. docs/design/stored-format.md describes it.
 func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
+	// 1. An Ingress differs if any of its outcomes is not Served. It also counts as closed, until a route that works is
+	// found below.
 	details := r.storedProblems()
 	detailsOf := func(o model.Object) *StoredIngress {
 		details[o] = cmp.Or(details[o], &StoredIngress{})
@@ -79,6 +87,7 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 			d.Closed = false
 		}
 	}
+	// 2. Find out which Ingress has the map row of each path.
 	owners := make(map[model.Key]*model.Route, len(r.rendered))
 	hasRows := make(map[model.Object]bool, len(r.rendered))
 	hasSplit := map[model.Origin]bool{}
@@ -95,6 +104,7 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 		}
 	}
 
+	// 3. Write the header, the rendered Ingresses, and then the unserved Ingresses that only close paths.
 	out, _ := json.Marshal(storedHeader{StoredTemplate: template, Hosts: hostsByNamespace(r.Owners)}) // these types always encode
 	out = append(slices.Grow(out, 100*len(r.rendered)), '\n')
 	for _, i := range r.rendered {
@@ -129,6 +139,7 @@ func appendLine(out []byte, i *parse.Ingress, digest string, details *StoredIngr
 	return append(out, '\n')
 }
 
+// storedProblems groups the problems by Ingress, worst first, within MaxStoredProblems and maxProblemBytes.
 func (r *Result) storedProblems() map[model.Object]*StoredIngress {
 	spent := map[string]int{}
 	for _, p := range r.Problems {
@@ -161,14 +172,17 @@ func DecodeOutcomes(text string) (template StoredTemplate, all []StoredIngress, 
 	}
 	for line := range strings.Lines(rest) {
 		var i StoredIngress
-		fields := append(strings.SplitN(strings.TrimSuffix(line, "\n"), " ", 6), "{}")
-		if len(fields) >= 6 {
-			items += countSeparators(fields[5])
+		fields := strings.SplitN(strings.TrimSuffix(line, "\n"), " ", requiredFields+1)
+		details := "{}"
+		if len(fields) > requiredFields {
+			details = fields[requiredFields]
 		}
-		if len(fields) < 6 || items > maxObjects || json.Unmarshal([]byte(fields[5]), &i) != nil {
+		items += countSeparators(details)
+		if len(fields) < requiredFields || items > maxObjects || json.Unmarshal([]byte(details), &i) != nil {
 			return template, nil, fmt.Errorf("line %d of the outcomes is malformed or too large", len(all)+2)
 		}
-		created, _ := strconv.ParseUint(fields[4], 10, 36) // a malformed time precedes every namespace
+		// A time that is not a number becomes 1970, so readers treat the Ingress as one of an earlier, deleted namespace.
+		created, _ := strconv.ParseUint(fields[4], 10, createdBits)
 		i.Namespace = fields[0]
 		i.Name = fields[1]
 		i.UID = fields[2]

@@ -126,7 +126,7 @@ func (r *Renderer) Admit(s Snapshot, changes []Change, served *routing.Table, st
 		name := ObjectRef{Kind: c.New.GetKind(), Namespace: c.Key.Namespace, Name: c.Key.Name}
 		keys[name] = append(keys[name], c.Key)
 		if c.Old != nil {
-			before, _ := ToTyped(c.Old) // it has been rendered
+			before, _ := ToTyped(c.Old) // cannot fail, because an earlier render has converted it
 			addObjects(&counted.Before, before)
 		}
 	}
@@ -195,6 +195,7 @@ func convertKind(kind Kind, previous *typedKind) (*typedKind, error) {
 		values[i] = value
 		byObject[o] = value
 	}
+	// values has the same order as all: rendered, waiting, held.
 	pending := values[len(kind.Objects):]
 	return &typedKind{
 		source: kind, byObject: byObject,

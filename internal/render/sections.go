@@ -118,54 +118,55 @@ func (t *sectionBuilder) addBackend(b *backendSection) error {
 	return nil
 }
 
-// addText appends the text between two backends. A named defaults section becomes a profile
-// section, and everything else becomes core sections. after names the preceding backend.
-// Directives that HAProxy would attach to that backend are rejected, because its plan record would
-// lack them.
-func (t *sectionBuilder) addText(text []byte, after string) error {
+// addText appends the text between two backends. A named defaults section becomes a profile section, and everything
+// else becomes core sections. openBackend names the preceding backend, if any. Directives that HAProxy would attach
+// to that backend are rejected, because its plan record would lack them.
+func (t *sectionBuilder) addText(text []byte, openBackend string) error {
+	// text[start:offset] is the plan section that is being collected. profile is its name, or "" for a core section.
 	start := 0
-	at := 0
-	name := ""
+	offset := 0
+	profile := ""
 	var defaults *balancing // nil outside of a defaults section
-	end := func() {
-		if name == "" {
-			t.addSection(plan.SectionCore, "", text[start:at])
+	flush := func() {
+		if profile == "" {
+			t.addSection(plan.SectionCore, "", text[start:offset])
 			return
 		}
-		_, body, _ := bytes.Cut(text[start:at], []byte("\n"))
-		t.profiles[name] = plan.Profile{Name: name, BodyDigest: plan.Digest(body), HasRules: ruleLine.Match(body)}
-		t.addSection(plan.SectionProfile, name, text[start:at])
+		_, body, _ := bytes.Cut(text[start:offset], []byte("\n"))
+		t.profiles[profile] = plan.Profile{Name: profile, BodyDigest: plan.Digest(body), HasRules: ruleLine.Match(body)}
+		t.addSection(plan.SectionProfile, profile, text[start:offset])
 	}
 	for line := range bytes.Lines(text) {
 		words := syntax.Fields(string(line))
-		starts := len(words) > 0 && syntax.StartsSection(words[0])
-		isDirective := len(words) > 0 && !starts
-		if after != "" && isDirective {
-			return templateInvalid(configTemplate, "the line %q after backend %q does not start a new section; pass it in the backend's options instead", bytes.TrimSpace(line), after)
+		startsSection := len(words) > 0 && syntax.StartsSection(words[0])
+		isDirective := len(words) > 0 && !startsSection
+		if openBackend != "" && isDirective {
+			return templateInvalid(configTemplate, "the line %q after backend %q does not start a new section; pass it in the backend's options instead", bytes.TrimSpace(line), openBackend)
 		}
-		if starts {
-			after = ""
+		if startsSection {
+			openBackend = ""
 			defaults = nil
-			next := ""
+			nextProfile := ""
 			if words[0] == "defaults" {
 				isNamed := len(words) > 1 && api.NamePattern.MatchString(words[1]) && words[1] != "from"
-				if isNamed && t.profiles[words[1]].Name == "" && words[1] != name {
-					next = words[1]
+				// Only the first defaults section with a given name becomes a profile.
+				if isNamed && t.profiles[words[1]].Name == "" && words[1] != profile {
+					nextProfile = words[1]
 				}
-				t.profile = next
-				defaults = t.startDefaults(next, words)
+				t.profile = nextProfile
+				defaults = t.startDefaults(nextProfile, words)
 			}
-			if next != name {
-				end()
-				start = at
-				name = next
+			if nextProfile != profile {
+				flush()
+				start = offset
+				profile = nextProfile
 			}
 		} else if defaults != nil {
 			defaults.read(words)
 		}
-		at += len(line)
+		offset += len(line)
 	}
-	end()
+	flush()
 	return nil
 }
 
@@ -183,36 +184,36 @@ func (r *renderState) assembleSections(text []byte) (*sectionBuilder, error) {
 		return nil, err
 	}
 	t := &sectionBuilder{profiles: map[string]plan.Profile{}, defaults: map[string]*balancing{}, sections: make([]plan.Section, 0, len(r.backends)+8)}
-	missing := maps.Clone(r.backends)
-	from := 0
+	unprinted := maps.Clone(r.backends)
+	textStart := 0
 	at := 0
-	after := ""
+	previousBackend := ""
 	for line := range bytes.Lines(text) {
-		begin := at
+		lineStart := at
 		at += len(line)
 		name := placeholderName(line)
 		if name == "" {
 			continue
 		}
-		b := missing[name]
+		b := unprinted[name]
 		if b == nil {
 			return nil, templateInvalid(configTemplate, "backend %q is printed twice", name)
 		}
-		delete(missing, name)
-		if err := t.addText(text[from:begin], after); err != nil {
+		delete(unprinted, name)
+		if err := t.addText(text[textStart:lineStart], previousBackend); err != nil {
 			return nil, err
 		}
 		if err := t.addBackend(b); err != nil {
 			return nil, err
 		}
-		from = at
-		after = name
+		textStart = at
+		previousBackend = name
 	}
-	if err := t.addText(text[from:], after); err != nil {
+	if err := t.addText(text[textStart:], previousBackend); err != nil {
 		return nil, err
 	}
-	if len(missing) > 0 {
-		return nil, templateInvalid(configTemplate, "backend %q is not printed on a line of its own", slices.Sorted(maps.Keys(missing))[0])
+	if len(unprinted) > 0 {
+		return nil, templateInvalid(configTemplate, "backend %q is not printed on a line of its own", slices.Sorted(maps.Keys(unprinted))[0])
 	}
 	return t, nil
 }

@@ -54,7 +54,7 @@ func (b *balancing) read(words []string) {
 	}
 }
 
-// hashAlgorithms are static unless the hash type is consistent.
+// hashAlgorithms are the balance algorithms that accept servers at runtime only with "hash-type consistent".
 var hashAlgorithms = []string{"hash", "hdr", "rdp-cookie", "source", "uri", "url_param"}
 
 // validateStreamable returns an error unless the runtime API can add servers with all their settings to a backend.

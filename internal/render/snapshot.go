@@ -146,7 +146,7 @@ func (s Snapshot) With(revisions map[ObjectKey]*unstructured.Unstructured) Snaps
 		objects := make([]*unstructured.Unstructured, 0, len(kind.Objects))
 		held := slices.Clone(kind.Held)
 		for _, o := range kind.Objects {
-			if revision, other := revisions[KeyOf(resource, o)]; !other {
+			if revision, isReplaced := revisions[KeyOf(resource, o)]; !isReplaced {
 				objects = append(objects, o)
 			} else if revision != o {
 				held = append(held, o)

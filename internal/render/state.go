@@ -113,7 +113,7 @@ func (r *renderState) include(name string, data ...any) (string, error) {
 	defer r.ascend()
 	before := r.lastRead
 	r.lastRead = ObjectRef{}
-	raw, err := r.execute(name, append(data, nil)[0])
+	raw, err := r.execute(name, append(data, nil)[0]) // the optional argument, or nil
 	if r.lastRead == (ObjectRef{}) {
 		r.lastRead = before
 	}

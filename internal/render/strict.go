@@ -17,7 +17,7 @@ import (
 
 // In strict mode, endpoints are inputs like any other, and the output lists them as servers.
 
-// endpointsSuffix follows the name of watched Services in the name of their EndpointSlices.
+// endpointsSuffix names the watches of EndpointWatches. For example, "services" gets "services.endpoints".
 const endpointsSuffix = ".endpoints"
 
 func watchesServices(r v1alpha1.WatchedResource) bool {
@@ -76,8 +76,9 @@ func (r *renderState) expandServices() error {
 	return nil
 }
 
-// serversOf returns servers in the order of their addresses. Terminating ones have the weight 0. Beside a default-server
-// line all have a weight, because removing a weight would need a reload there.
+// serversOf returns servers in the order of their addresses. Terminating ones have the weight 0. If the backend has a
+// default-server line, the others get an explicit weight of 1, because going from 0 back to no weight would need a
+// reload.
 func serversOf(answer endpoints.Answer, hasDefaultServer bool) (servers []plan.Server) {
 	all := slices.Concat(answer.Ready, answer.Terminating)
 	slices.SortFunc(all, netip.AddrPort.Compare)

@@ -115,6 +115,7 @@ func (s Snapshot) likelySources(text string) []ObjectRef {
 		for _, other := range others {
 			index.markMatches(other, found)
 		}
+		// Each match covers minMatchBytes from its offset. Bytes in overlapping matches count once.
 		end := 0
 		for at := range found {
 			if found[at] {
@@ -139,6 +140,7 @@ func (s Snapshot) likelySources(text string) []ObjectRef {
 			}
 		}
 	}
+	// Keep the inputs with the highest count. Starting at 1 drops those without any match.
 	most := 1
 	for _, length := range lengths {
 		most = max(most, length)

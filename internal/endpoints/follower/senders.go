@@ -17,7 +17,8 @@ type sender struct {
 	progress stream.Progress
 	// relist is the value for Subscription.Relist. It is zero if the sender must list again before it is followed.
 	relist uint64
-	// lead is the earliest progress of this sender that the followed one has not reached, and leadSince is its time.
+	// lead is the progress that this sender had at leadSince. It is not updated while the followed sender is behind it,
+	// so leadSince tells for how long that sender has lagged.
 	lead      stream.Progress
 	leadSince time.Time
 	// outdated has a value if the sender needs a new subscription.
@@ -37,6 +38,7 @@ type senders struct {
 
 // choose returns the sender to follow. It is nil only if none is connected.
 func (c *senders) choose(now time.Time) *sender {
+	// Without a followed sender that can read anything, switch at once to the most advanced one.
 	if c.followed == nil || len(c.followed.progress) == 0 {
 		best := c.followed
 		for _, s := range c.all {
@@ -46,6 +48,7 @@ func (c *senders) choose(now time.Time) *sender {
 		}
 		return best
 	}
+	// Otherwise switch only to a sender that has been ahead for maxLag.
 	for _, s := range c.all {
 		if !c.followed.progress.Behind(s.lead) || !c.followed.progress.Behind(s.progress) {
 			s.lead = s.progress

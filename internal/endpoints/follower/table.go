@@ -19,7 +19,7 @@ type entry struct {
 	answer endpoints.Answer
 	// answered is true if any sender has answered, and current if the followed sender has.
 	answered, current bool
-	// unknown is true if the last answer was Unknown, so that answer is an earlier one.
+	// unknown is true if the last answer was Unknown. The field answer then keeps its earlier value.
 	unknown bool
 }
 
@@ -48,7 +48,7 @@ func newTable(stored map[endpoints.Key]endpoints.Answer, now time.Time) *table {
 	return t
 }
 
-// subscribe reports whether the keys or the limits have changed.
+// subscribe replaces the subscribed keys, and reports whether they or their limits have changed.
 func (t *table) subscribe(references []endpoints.Reference) bool {
 	entries := make(map[endpoints.Key]entry, len(references))
 	limits := map[string]int{}
@@ -59,7 +59,8 @@ func (t *table) subscribe(references []endpoints.Reference) bool {
 		}
 		limits[r.Namespace] = r.Limit
 	}
-	same := maps.Equal(limits, t.limits) && maps.EqualFunc(entries, t.entries, func(_, _ entry) bool { return true })
+	sameKeys := maps.EqualFunc(entries, t.entries, func(_, _ entry) bool { return true })
+	same := sameKeys && maps.Equal(limits, t.limits)
 	t.entries = entries
 	t.limits = limits
 	maps.DeleteFunc(t.graceEnds, func(key endpoints.Key, _ time.Time) bool { return !entries[key].answered })

@@ -93,6 +93,7 @@ func (c *catalog) progress() stream.Progress {
 	return progress
 }
 
+// problem returns the first error if every scope has one, and nil if any scope works.
 func (c *catalog) problem() (first error) {
 	for _, namespace := range sets.List(sets.KeySet(c.scopes)) {
 		s := c.scopes[namespace]

@@ -31,6 +31,7 @@ type tenant struct {
 	topics []*topic
 }
 
+// topic is one subscribed Service port.
 type topic struct {
 	key endpoints.Key
 	// demand is the number of addresses at the last lookup, and sent the number that the limit allowed.
@@ -128,8 +129,8 @@ func (o *outbox) take(lookup func(endpoints.Key) (endpoints.Answer, bool)) map[e
 	return answers
 }
 
-// applyLimit divides a tenant's limit. It grants the topics that are being sent their shares, and marks the other
-// topics whose shares have changed.
+// applyLimit divides a tenant's limit among its topics. A topic in sending gets its new quota now. Any other topic
+// whose quota has changed is marked dirty, so that it is sent again.
 func (o *outbox) applyLimit(n *tenant, sending map[*topic]endpoints.Answer) {
 	demands := make([]int, len(n.topics))
 	for i, t := range n.topics {

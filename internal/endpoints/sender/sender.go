@@ -75,7 +75,7 @@ func (s *Sender) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		pods, reserved := s.config.Pods()
 		s.catalog.setReserved(reserved)
-		gone := served
+		gone := served // the loop below removes the pods that still exist
 		served = make(map[Pod]context.CancelFunc, len(pods))
 		for _, pod := range pods {
 			served[pod] = gone[pod]
@@ -139,7 +139,8 @@ func (s *Sender) serve(ctx context.Context, pod Pod) {
 		if err == nil {
 			err = newSession(s.config.Name, s.catalog, limits).run(ctx, conn, func(status endpoints.Status) { s.recordStatus(pod, status) })
 		}
-		if time.Since(began) > 2*stream.Timeout {
+		wasStable := time.Since(began) > 2*stream.Timeout // it outlasted the timeouts of the dial and of the first message
+		if wasStable {
 			failures = 1
 		}
 		if failures%logEvery == 0 {

@@ -18,7 +18,8 @@ import (
 // agentLimits bound the work that one agent can cause in the sender and in kube-apiserver.
 type agentLimits struct{ requests, relists *rate.Limiter }
 
-// readiness says how a session answers for a scope.
+// readiness says how a session answers for a scope. The order matters: a scope has two watchers, and the lower of
+// their values applies.
 type readiness int
 
 const (
@@ -36,9 +37,11 @@ type session struct {
 	limits  agentLimits
 	wake    wakeup.Signal
 
-	// These fields belong to the goroutine that sends.
+	// The fields in this group belong to the goroutine that runs sendUpdates. serial and relist are the last values of
+	// Subscription.Serial and Subscription.Relist.
 	serial, relist uint64
-	// requiredLists has the number of each watcher's first list that may be used for answers.
+	// requiredLists keeps the session from sending older data than the agent has. A watcher numbers its list requests
+	// from 1, and its cache may be used once the list with this number, or a later one, has filled it.
 	requiredLists map[*watcher]uint64
 	readiness     map[scope]readiness
 	outbox        *outbox
@@ -95,12 +98,12 @@ func (s *session) sendUpdates(ctx context.Context, conn stream.SenderEnd, subscr
 	heartbeat := time.NewTimer(0)
 	defer heartbeat.Stop()
 	for {
-		due := false
+		heartbeatDue := false
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-heartbeat.C:
-			due = true
+			heartbeatDue = true
 		case <-s.wake:
 		case subscription := <-subscriptions:
 			s.subscribe(subscription)
@@ -113,7 +116,7 @@ func (s *session) sendUpdates(ctx context.Context, conn stream.SenderEnd, subscr
 		if !s.outbox.isEmpty() {
 			s.wake.Raise()
 		}
-		if len(answers) == 0 && !due && !readinessChanged {
+		if len(answers) == 0 && !heartbeatDue && !readinessChanged {
 			continue
 		}
 		if err := conn.Send(ctx, stream.Update{Sender: s.name, Serial: s.serial, Progress: s.catalog.progress(), Answers: answers}); err != nil {
@@ -141,9 +144,9 @@ func (s *session) subscribe(subscription *stream.Subscription) {
 // updateReadiness marks all keys of the scopes whose readiness has changed, and reports whether there were any.
 func (s *session) updateReadiness() (changed bool) {
 	for namespace, sc := range s.catalog.scopes {
-		now := min(s.readinessOf(sc.services), s.readinessOf(sc.slices))
-		if now != s.readiness[sc] {
-			s.readiness[sc] = now
+		current := min(s.readinessOf(sc.services), s.readinessOf(sc.slices))
+		if current != s.readiness[sc] {
+			s.readiness[sc] = current
 			s.outbox.markNamespace(namespace)
 			changed = true
 		}

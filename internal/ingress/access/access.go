@@ -67,6 +67,7 @@ func (a *Access) String() string {
 	return fmt.Sprintf("%s (%s)", a.Level, strings.Join(a.Kinds, ", "))
 }
 
+// newAccess combines a route's checks with the fleet's default source lists.
 func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *Access {
 	a := &Access{Namespace: strings.Clone(route.Namespace), Ingress: strings.Clone(route.Ingress), Level: None, listed: len(c.Allow) + len(c.Deny)}
 	listed := clients{allow: everyone, deny: union(c.Deny)}
@@ -86,6 +87,7 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 	switch {
 	case c.Policy == nil:
 		a.exempt = listed
+		// With "satisfy: any", the allow list only says who skips authentication. Other clients may still log in.
 	case c.Policy.Any && c.HasAllow:
 		a.exempt = listed
 		a.admitted.allow = limit
@@ -156,6 +158,7 @@ func (a *Access) weakenedBy(next *Access) string {
 	case a.Level == None:
 		return "Opened"
 	case next.clientMode < a.clientMode, len(next.methods) == 0 && !a.exempt.containsAll(a.admitted) && !a.exempt.containsAll(next.exempt):
+		// Client certificates are checked less strictly, or a required login is gone and more clients get in without one.
 		return "AuthenticationRemoved"
 	case !a.admitted.containsAll(next.admitted), !a.exempt.containsAll(next.exempt):
 		return "SourcesWidened"
@@ -163,6 +166,7 @@ func (a *Access) weakenedBy(next *Access) string {
 		return "TrustedProxiesWidened"
 	case a.clientCA != "" && a.clientCA != next.clientCA, a.clientSubject != "" && a.clientSubject != next.clientSubject,
 		!a.exempt.containsAll(next.admitted) && !a.acceptsUsersOf(next):
+		// Other client certificates may pass, or other credentials of a client that has to log in.
 		return "AuthenticationChanged"
 	}
 	return ""
@@ -174,14 +178,14 @@ func (a *Access) dependsOnSource() bool {
 	return admitsOnlySome || exemptsOnlySome
 }
 
-// acceptsUsersOf reports whether every request that passes the methods of next passes those of a.
+// acceptsUsersOf reports whether every request that passes the authentication of next also passes that of a.
 func (a *Access) acceptsUsersOf(next *Access) bool {
-	kept := len(slices.DeleteFunc(slices.Clone(a.methods), func(m string) bool { return !slices.Contains(next.methods, m) }))
+	sharedMethods := len(slices.DeleteFunc(slices.Clone(a.methods), func(m string) bool { return !slices.Contains(next.methods, m) }))
 	switch {
 	case next.either:
-		return a.either && kept == len(next.methods)
+		return a.either && sharedMethods == len(next.methods)
 	case a.either:
-		return kept > 0
+		return sharedMethods > 0
 	}
-	return kept == len(a.methods)
+	return sharedMethods == len(a.methods)
 }

@@ -125,6 +125,7 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 
 // noteCanaries notes the canaries that have joined or left a route, because they have the access of their routes.
 func (c *comparison) noteCanaries(before, after map[string][]rows.Split) {
+	// Look in both directions, for a canary that pair[0] has and pair[1] lacks.
 	for _, pair := range [][2]map[string][]rows.Split{{before, after}, {after, before}} {
 		for _, id := range slices.Sorted(maps.Keys(pair[0])) {
 			for _, split := range pair[0][id] {
@@ -136,7 +137,7 @@ func (c *comparison) noteCanaries(before, after map[string][]rows.Split) {
 	}
 }
 
-// ownerOf returns the namespace of a site's routes, or the last in order if there are several.
+// ownerOf returns the namespace of a site's routes. If there are several, it returns the alphabetically last.
 func ownerOf(s *rows.Site) (owner string) {
 	for _, values := range []map[string]string{s.Exact, s.Prefixes} {
 		for _, value := range values {
@@ -149,7 +150,10 @@ func ownerOf(s *rows.Site) (owner string) {
 	return cmp.Or(owner, rows.ReadRoute(s.Fallback).Namespace)
 }
 
+// compareWithinBudget compares a host, and charges the work to the namespace owner. It returns false if the budget
+// ran out.
 func (c *comparison) compareWithinBudget(owner, host string) bool {
+	// compareHost stops at maxSteps, so start counting where exactly the remaining budget is left.
 	start := maxSteps - c.budget.remaining(owner)
 	c.steps = start
 	complete := start <= maxSteps && c.compareHost(host)

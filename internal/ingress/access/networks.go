@@ -6,7 +6,9 @@ import (
 	"strings"
 )
 
-// networks is a set of addresses in the notation of rows.Checks. It is sorted, and as short as possible.
+// networks is a set of addresses. Each element is an address family and the leading bits of a network, such as
+// "4:00001010" for 10.0.0.0/8, so a network contains another if it is a string prefix of it. The list is sorted, and
+// as short as possible.
 type networks []string
 
 var everyone = networks{"4:", "6:"}
@@ -27,6 +29,7 @@ func union(lists ...[]string) (set networks) {
 		if len(set) > 0 && strings.HasPrefix(next, set[len(set)-1]) {
 			continue
 		}
+		// Merge the two halves of a network: "4:10" and "4:11" become "4:1".
 		for len(set) > 0 && strings.HasSuffix(next, "1") && set[len(set)-1] == next[:len(next)-1]+"0" {
 			set = set[:len(set)-1]
 			next = next[:len(next)-1]
@@ -51,6 +54,7 @@ type clients struct{ allow, deny networks }
 
 func (c clients) isEmpty() bool { return c.deny.containsAll(c.allow) }
 
+// containsAll reports whether c admits every client of other: each of them is in c.allow, and none is in c.deny.
 func (c clients) containsAll(other clients) bool {
 	return union(c.allow, other.deny).containsAll(other.allow) && other.deny.containsAll(intersection(c.deny, other.allow))
 }
@@ -70,6 +74,7 @@ func (c clients) arePublic() bool {
 	return slices.ContainsFunc(everyone, func(family string) bool { return c.allow.share(family)-denied.share(family) > publicShare })
 }
 
+// share returns the fraction of an address family that the set covers, from 0 to 1.
 func (n networks) share(family string) (sum float64) {
 	for _, network := range n {
 		if bits, ok := strings.CutPrefix(network, family); ok {

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
-// budget has the steps that were spent on each namespace.
+// budget limits the work that the routes of one namespace can cause. It counts steps; see maxSteps.
 type budget struct {
 	spent map[string]int
 	total int
@@ -51,7 +51,7 @@ func (t *Table) Rows(yield func(rows.Row) bool) {
 // the path is not served. For a literal path, routes with longer paths are ignored. It returns nil if the namespace has used
 // up its budget.
 func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []*Access) {
-	// Each prefix of the path is hashed.
+	// candidates looks up each prefix of the path in a map, which takes quadratic time. The shift scales that to steps.
 	t.budget.spend(namespace, min(maxSteps+1, len(row.Value)*len(row.Value)>>12))
 	if t.budget.remaining(namespace) < 0 {
 		return nil, nil
@@ -90,6 +90,8 @@ func (c *comparison) noteRows(host string, all bool) {
 		model.Key
 		namespace, ingress, access string
 	}
+	// sides has one bit for each table that has the row.
+	const inBoth = 0b11
 	sides := map[judged]int{}
 	for side, t := range []*Table{c.before, c.after} {
 		s := cmp.Or(t.sites[host], noSite)
@@ -103,7 +105,7 @@ func (c *comparison) noteRows(host string, all bool) {
 		}
 	}
 	for row, found := range sides {
-		if found != 0b11 {
+		if found != inBoth {
 			c.noteChanged(row.namespace, row.ingress)
 		}
 	}

@@ -48,6 +48,8 @@ func newTable(maps rows.Maps, wanted func(host string) bool) *Table {
 // routes that could match, with the kinds that all of them have.
 func (t *Table) Lookup(host, path string) *Access { return mostOpen(t.candidates(t.site(host), path)) }
 
+// mostOpen returns the access of the most open route, with only those kinds of protection that all reachable routes
+// have.
 func mostOpen(routes []candidate) *Access {
 	open := *slices.MinFunc(routes, func(a, b candidate) int { return cmp.Compare(a.Level, b.Level) }).Access
 	open.Kinds = slices.DeleteFunc(slices.Clone(open.Kinds), func(kind string) bool {
@@ -63,6 +65,7 @@ func (t *Table) site(host string) *rows.Site {
 // candidates returns at least one route. The first that matches takes the request, and the last one is certain to match.
 // After maxSteps, a public route stands for the remaining ones.
 func (t *Table) candidates(s *rows.Site, path string) (found []candidate) {
+	// The ordinary route applies if no expression matches: the exact path, or the longest prefix, or the fallback.
 	ordinary := s.Exact[path]
 	for prefix := path + "/"; ordinary == "" && prefix != ""; prefix = prefix[:len(prefix)-1] {
 		ordinary = s.Prefixes[prefix]
@@ -89,6 +92,7 @@ func (t *Table) access(s *rows.Site, value string) *Access {
 	key := hostRoute{s.Host, rows.ReadRoute(value)}
 	key.route.PathID = ""
 	if t.cache[key] == nil {
+		// newAccess goes through the default lists. Four of their networks count as one step.
 		t.checks.Steps += (len(t.defaults.allow) + len(t.defaults.deny)) / 4
 		t.cache[key] = newAccess(s.Host, key.route, t.checks.Read(s.Host, key.route), t.defaults)
 	}

@@ -17,8 +17,9 @@ import (
 // Ingress that has a rule for the host. A host without a rule belongs to the owner of its wildcard.
 type Hosts struct {
 	options *parse.Options
-	// kept has the served owners that still claim their hosts. For such a host, oldest has only an Ingress of that owner.
-	kept    model.Owners
+	// kept has the hosts that stay with their owner in the served output, because it still has a rule for them.
+	kept model.Owners
+	// oldest has the oldest Ingress with a rule for each host. For a kept host, only the owner's Ingresses count.
 	oldest  map[string]*Ingress
 	sites   map[string]*model.Site
 	ordered []*model.Site
@@ -26,7 +27,7 @@ type Hosts struct {
 	below map[string][]string
 	// owned divides the entries of below by owner. OwnedBelow fills it on demand.
 	owned map[string]map[string][]string
-	// reserved is the result of reserveHosts.
+	// reserved has the hosts that waiting and held revisions may reserve. See reserveHosts.
 	reserved sets.Set[model.NamespaceHost]
 }
 
@@ -63,6 +64,7 @@ func AssignHosts(ingresses []*Ingress, rendered []*parse.Ingress, served model.O
 	return h
 }
 
+// claim records the hosts of one revision of an Ingress, and adds a site for each host that it may use.
 func (h *Hosts) claim(i *Ingress, revision *parse.Ingress) {
 	isPending := revision == i.Pending
 	for at, rule := range revision.Rules {

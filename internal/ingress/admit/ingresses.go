@@ -124,4 +124,5 @@ func changesProtection(before, after *parse.Ingress) bool {
 	return changesAddressRules || changesAuthentication || changesRefusals
 }
 
+// differs reports whether a protection was added or changed. Its removal does not count.
 func differs[T any](before, after *T) bool { return after != nil && !reflect.DeepEqual(before, after) }

@@ -28,8 +28,9 @@ func (h *Hosts) keepOwners(rendered []*parse.Ingress, served model.Owners) {
 	}
 }
 
-// Owners returns the owners that the next decision keeps, once this one is served. A pending revision, a canary Ingress or
-// a redirect from "www." does not acquire a host in this way.
+// Owners returns the owner of each host, to be stored with the output and passed to the next decision. A namespace
+// becomes an owner only through a served rule: not through a pending revision, a canary Ingress or a redirect from
+// "www.".
 func (h *Hosts) Owners(ingresses []*Ingress) model.Owners {
 	owners := make(model.Owners, len(h.sites))
 	maps.Copy(owners, h.kept)
@@ -46,8 +47,8 @@ func (h *Hosts) Owners(ingresses []*Ingress) model.Owners {
 	return owners
 }
 
-// DependsOnServed reports whether other served owners could change the result of Owners. That needs a rule in one of the
-// revisions whose namespace did not get the host.
+// DependsOnServed reports whether the owners in the served output can affect this decision. They can only if a
+// namespace has a rule for a host that it did not get, and that the operator has not assigned.
 func (h *Hosts) DependsOnServed(owners model.Owners, revisions []*parse.Ingress) bool {
 	for _, i := range revisions {
 		for _, rule := range i.Rules {

@@ -61,7 +61,8 @@ type chooser struct {
 	// best has the preferred certificate of each host, and runnersUp its other usable ones.
 	best      map[string]candidate
 	runnersUp map[string][]candidate
-	// unusable has the hosts for which an existing Secret provides no certificate, or no longer a kept one.
+	// secure has the hosts that ask for TLS. unusable has those whose Secret exists but has no certificate for them, and
+	// those that lose a default certificate that they had kept.
 	secure, unusable sets.Set[string]
 }
 
@@ -102,6 +103,7 @@ func (d *chooser) report(from model.Origin, reason model.Reason, format string, 
 	d.problems.Add(model.NewProblem(from, reason, format, args...).AsDifference())
 }
 
+// addOffers considers each Secret in the spec.tls of an Ingress for the names that its namespace owns.
 func (d *chooser) addOffers(i *admit.Ingress) {
 	unlisted := d.unlistedNames(i)
 	for _, name := range unlisted {
@@ -257,6 +259,7 @@ func (d *chooser) ownedNames(entry parse.TLSEntry) (out []parse.TLSName) {
 	return out
 }
 
+// unlistedNames returns the owned hosts of an Ingress that get TLS only because of the option tlsForUnlistedHosts.
 func (d *chooser) unlistedNames(i *admit.Ingress) (out []parse.TLSName) {
 	for _, host := range i.UnlistedHosts {
 		if d.Hosts.OwnerOf(host) == i.Namespace {

@@ -66,6 +66,8 @@ func (d *chooser) sniFilter(host string, c candidate, chosen map[string][]candid
 	if len(d.Hosts.Below(host)) == 0 {
 		return host
 	}
+	// urgent hosts would get the wildcard's certificate instead of their own, or would get its client CA. foreign hosts
+	// only belong to another namespace.
 	var urgent, foreign []string
 	for _, below := range d.Hosts.Below(host) {
 		// HAProxy looks for each key type separately, so a wildcard's ECDSA certificate beats an exact RSA one.
@@ -166,6 +168,7 @@ func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback can
 		}
 	}
 	d.result.ServedCertificates = Served{served}
+	// The default file gets the empty key, so it sorts first.
 	sortKey := func(c *Certificate) string { return strings.TrimPrefix(c.File, defaultFile) }
 	slices.SortFunc(all, func(a, b *Certificate) int { return strings.Compare(sortKey(a), sortKey(b)) })
 	d.result.Certificates = make([]Certificate, len(all))

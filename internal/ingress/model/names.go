@@ -63,8 +63,12 @@ func Digest(lines ...string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// shortenedPrefixBytes is how much of a long name Shorten keeps.
-const shortenedPrefixBytes = 60
+const (
+	// shortenedPrefixBytes is how much of a long name Shorten keeps.
+	shortenedPrefixBytes = 60
+	// shortenedBytes is the length of a shortened name: that prefix, "__" and 31 digits of a hash.
+	shortenedBytes = 93
+)
 
 // Shorten limits a name to 100 bytes, so that it is a valid HAProxy and file name and stays
 // readable. A shortened name contains "__", so it cannot collide with a name built from Kubernetes
@@ -73,7 +77,7 @@ func Shorten(name string) string {
 	if len(name) <= 100 {
 		return name
 	}
-	return fmt.Sprintf("%s__%x", name[:shortenedPrefixBytes], sha256.Sum256([]byte(name)))[:93]
+	return fmt.Sprintf("%s__%x", name[:shortenedPrefixBytes], sha256.Sum256([]byte(name)))[:shortenedBytes]
 }
 
 // Quote quotes at most 80 bytes of a string for use in a message.

@@ -118,15 +118,16 @@ func withoutOthers(text, namespace string) string {
 		return text
 	}
 	return mention.ReplaceAllStringFunc(text, func(match string) string {
+		const objectNamespace, hostClause, preposition, namedNamespace = 1, 2, 3, 4 // the groups of mention
 		switch found := mention.FindStringSubmatch(match); {
-		case found[1]+found[4] == namespace:
+		case found[objectNamespace]+found[namedNamespace] == namespace: // only one of them is set
 			return match
-		case found[1] != "":
+		case found[objectNamespace] != "":
 			return "another namespace's " + strings.Fields(match)[0]
-		case found[2] != "":
+		case found[hostClause] != "":
 			return "requests for a host of another namespace"
 		default:
-			return found[3] + " another namespace"
+			return found[preposition] + " another namespace"
 		}
 	})
 }

@@ -21,6 +21,7 @@ type Route struct {
 	// HasSnippets is true if a snippet's directives apply to the path. It is also set for an ACME challenge, which skips them.
 	HasSnippets bool `json:"-"`
 	// Rank is the position of the route's Ingress among all Ingresses, oldest first. Sequence orders the routes of one Ingress.
+	// Rank is -1 for a route without an Ingress, such as the operator's default backend.
 	Rank, Sequence int `json:"-"`
 }
 
@@ -103,10 +104,11 @@ type Path struct {
 	// Widening says when Segments such as /app/ are meant to match /apple too. Widened is true if they do.
 	Widening Widening `json:"-"`
 	Widened  bool     `json:",omitempty"`
-	// Unscanned marks a closed path that has no row among the expressions. Those match decoded paths, so another encoding
-	// of a protected path needs none.
+	// Unscanned marks a closed path that is left out of the map of regular expressions, which HAProxy scans row by row.
+	// That map sees decoded paths, so it needs no row for /%40 as another spelling of a protected /@.
 	Unscanned bool `json:",omitempty"`
-	// Shadow marks a closed path that has a row only among the expressions.
+	// Shadow marks a closed path that is only in the map of regular expressions. It stands in for a protected expression
+	// that is not served.
 	Shadow bool `json:",omitempty"`
 	// Snippet is set for an expression that stands for a directive. It does not change how the site's paths are matched.
 	Snippet *Snippet `json:",omitempty"`

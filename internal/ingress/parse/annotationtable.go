@@ -50,6 +50,7 @@ var vendors = []vendor{
 }
 
 func hasVendorPrefix(key string) bool {
+	// With the dots, a prefix matches only at the start of a DNS label.
 	key = "." + strings.ToLower(key)
 	return slices.ContainsFunc(vendors, func(v vendor) bool {
 		return slices.ContainsFunc(v.prefixes, func(prefix string) bool { return strings.Contains(key, "."+prefix) })
@@ -181,6 +182,7 @@ func usesPublicEntryPoints(value string, i *networkingv1.Ingress) bool {
 	return plain || hasTLSForAllHosts(i)
 }
 
+// rewritesNothing reports whether every path of the Ingress equals the target. An empty path counts as "/".
 func rewritesNothing(target string, i *networkingv1.Ingress) bool {
 	return i != nil && !slices.ContainsFunc(i.Spec.Rules, func(r networkingv1.IngressRule) bool {
 		return r.HTTP != nil && slices.ContainsFunc(r.HTTP.Paths, func(p networkingv1.HTTPIngressPath) bool {

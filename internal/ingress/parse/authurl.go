@@ -30,6 +30,8 @@ type AuthURL struct {
 }
 
 var (
+	// The groups of authURLPattern are: 1 scheme, 2 host and port, 3 name or IPv4 address, 4 IPv6 address, 5 port, 6
+	// path, 7 query. Groups 3 and 4 are empty if the host is a variable.
 	authURLPattern = regexp.MustCompile(`^(https?|\$scheme)://((?:([A-Za-z0-9](?:[A-Za-z0-9.-]*[A-Za-z0-9])?)\.?|(\[[0-9A-Fa-f:]+\])|` +
 		`\$(?:host|\{host\}|http_host|best_http_host|server_name))(?::(\d{1,5}))?)((?:/|\$request_uri)[!$->@-~]*)?(?:\?([!$-~]*))?$`)
 	clusterName = regexp.MustCompile(`^([^.]+)\.([^.]+)\.svc(?:\.cluster\.local)?$`)
@@ -87,7 +89,7 @@ func (o *Options) AllowsAuthURL(u *AuthURL) bool {
 	})
 }
 
-// TrustedForms returns the path of a URL on each server for which AuthURLs allows that path.
+// TrustedForms returns a URL with u's path for each server in AuthURLs on which that path is allowed.
 func (o *Options) TrustedForms(u *AuthURL) (out []*AuthURL) {
 	for _, entry := range o.authURLs {
 		form := new(*entry)

@@ -30,6 +30,8 @@ func parseBodySize(s *bodySize, value string) error {
 	value = strings.ToLower(value)
 	digits := strings.TrimRight(value, "bkmg")
 	number, err := strconv.ParseInt(digits, 10, 64)
-	s.bytes = number << map[string]int{"k": 10, "m": 20, "g": 30}[value[len(digits):]]
+	unit := value[len(digits):]
+	shift := map[string]int{"k": 10, "m": 20, "g": 30}[unit] // 0 for bytes
+	s.bytes = number << shift
 	return err
 }

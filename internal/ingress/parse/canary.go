@@ -74,7 +74,7 @@ func parseSelector(value func(name string) string) (*model.Selector, error) {
 	s := &model.Selector{Header: strings.ReplaceAll(value("canary-by-header"), "_", "-"), HeaderValue: value("canary-by-header-value"), Cookie: value("canary-by-cookie")}
 	var numbers [2]int
 	for at, name := range []string{"canary-weight", "canary-weight-total"} {
-		number, err := strconv.ParseUint(value(name), 10, 31)
+		number, err := strconv.ParseUint(value(name), 10, 31) // fits into a signed 32-bit integer
 		if err != nil && value(name) != "" {
 			return nil, fmt.Errorf("%s is invalid; use a whole number that is not negative", name)
 		}
@@ -99,7 +99,8 @@ func parseSelector(value func(name string) string) (*model.Selector, error) {
 	return s, nil
 }
 
-// headerPattern is subjectPattern for the value of a header. It returns "" for an unsupported expression.
+// headerPattern translates canary-by-header-pattern to PCRE, with the limits of subjectPattern. It returns "" for an
+// unsupported expression.
 func headerPattern(value string) string {
 	parsed := parseASCIIPattern(value)
 	if parsed == nil {
@@ -128,27 +129,27 @@ func (i *Ingress) Overridden(main *Ingress) string {
 func (m *meter) addSplits(i *Ingress, rules []Rule) {
 	// Each row of a route gains two IDs, which can be those of another Ingress. A split's row has a digest as its key.
 	const routeRows, idBytes, storedBytes, splitBytes, longestCanaryBytes = 5, 64, 60, 120, 512
-	add := func(routes, text int) {
+	add := func(routes, textBytes int) {
 		m.StoredBytes += routes * storedBytes
-		m.addRows(routes, m.valueBytes+splitBytes+text+routeRows*2*(len(i.Namespace)+idBytes))
+		m.addRows(routes, m.valueBytes+splitBytes+textBytes+routeRows*2*(len(i.Namespace)+idBytes))
 	}
-	var claims, derived int
+	var claims, snippetRoutes int
 	for _, rule := range rules {
 		claims += len(rule.Claims)
 		for at := range rule.Snippets {
 			if rule.Snippets[at].To != nil {
-				derived++
+				snippetRoutes++
 			}
 		}
 	}
-	add(derived, longestCanaryBytes)
+	add(snippetRoutes, longestCanaryBytes)
 	if s := i.Selector; s != nil {
 		add(claims, len(s.Header)+len(s.Cookie))
 		m.StoredBytes += splitBytes + 2*(len(s.Header)+len(s.Cookie)+len(s.HeaderPattern))
 		m.addRows(1, idBytes+2*len(s.HeaderPattern))
 	}
 	if i.Standby != "" {
-		add(claims+derived, 2*len(i.Standby))
+		add(claims+snippetRoutes, 2*len(i.Standby))
 		m.Size = m.Plus(1, backendSize)
 	}
 }

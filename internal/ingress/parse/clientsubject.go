@@ -51,7 +51,9 @@ func searchPattern(parsed *syntax.Regexp) (string, error) {
 	return ".*?" + pattern, nil
 }
 
-// printSubject prints an expression and counts its choices. They exceed maxSubjectChoices if it is not supported.
+// printSubject prints an expression for PCRE. choices is the number of ways in which PCRE can try it at one position:
+// alternatives add up, and the parts of a sequence multiply. It exceeds maxSubjectChoices for an unsupported
+// expression.
 func printSubject(re *syntax.Regexp) (pattern string, choices int) {
 	const unsupported = maxSubjectChoices + 1
 	var parts []string
@@ -76,10 +78,11 @@ func printSubject(re *syntax.Regexp) (pattern string, choices int) {
 		for i := 0; i < len(re.Rune); i += 2 {
 			parts = append(parts, printSubjectByte(re.Rune[i])+"-"+printSubjectByte(re.Rune[i+1]))
 		}
-		return `[\xff` + strings.Join(parts, "") + "]", 1 // the class may be empty
+		return `[\xff` + strings.Join(parts, "") + "]", 1 // \xff keeps an empty class valid
 	case syntax.OpAnyChar, syntax.OpAnyCharNotNL:
 		return ".", 1
 	case syntax.OpBeginText:
+		// The subject starts after the policy's ID.
 		return fmt.Sprintf("(?<=^.{%d})", subjectIDBytes), 1
 	case syntax.OpEndText:
 		return "$", 1

@@ -33,7 +33,8 @@ type Defaults struct {
 	Parsed model.Defaults `json:"-"`
 	Auth   *Auth          `json:"-"`
 
-	client      *ClientAuth
+	client *ClientAuth
+	// set has the protections with a default, and locked those of them that no Ingress can override.
 	set, locked Kinds
 }
 
@@ -41,6 +42,7 @@ type Defaults struct {
 type scalar string
 
 func (s *scalar) UnmarshalJSON(raw []byte) error {
+	// A string or null decodes as usual, and an array or an object gets the usual error.
 	if strings.ContainsAny(string(raw[:1]), `"[{n`) {
 		return json.Unmarshal(raw, (*string)(s))
 	}

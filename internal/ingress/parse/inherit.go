@@ -48,7 +48,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Option
 	merged := *source
 	merged.Annotations = map[string]string{}
 	maps.Copy(merged.Annotations, source.Annotations)
-	isSolver := hasOnlyChallenges(source)
+	isACMESolver := hasOnlyChallenges(source)
 	var overruled []string
 	for _, locked := range d.Locked {
 		if name := outrankedBy[locked]; own[name] != "" && own[name] != string(d.Annotations[name]) {
@@ -61,7 +61,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Option
 		key := ingressNginx + name
 		given, isOwn := own[name]
 		overridesDefault := isOwn && !slices.Contains(d.Locked, name)
-		if isSolver || overridesDefault || !trafficDefault.MatchString(name) {
+		if isACMESolver || overridesDefault || !trafficDefault.MatchString(name) {
 			continue
 		}
 		if isOwn && given != string(value) {
@@ -88,7 +88,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Option
 	}
 	p.out.Protections = p.protections(source)
 	p.out.Inherited = d.ForOperator()
-	if !isSolver {
+	if !isACMESolver {
 		p.inheritProtections(d, own)
 	}
 }
@@ -108,6 +108,8 @@ func (p *parser) enforceLockedTimeouts(d *Defaults) {
 	}
 }
 
+// inheritProtections decides which default protections apply to the Ingress. own has its annotations, without their
+// prefix.
 func (p *parser) inheritProtections(d *Defaults, own map[string]string) {
 	var replaced Kinds
 	for _, name := range []string{"allowlist-source-range", "whitelist-source-range", "denylist-source-range", "auth-secret", "auth-url", "auth-tls-secret"} {
@@ -171,6 +173,7 @@ func (d *Defaults) limitsFor(own map[string]string) *model.RateLimits {
 		l.Exempt = base.Exempt
 	}
 	if d.Locks(RateLimits) {
+		// Zero means unset, so lower returns the other value then.
 		lower := func(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 		l.PerSecond = lower(l.PerSecond, base.PerSecond)
 		l.PerMinute = lower(l.PerMinute, base.PerMinute)

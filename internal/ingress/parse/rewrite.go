@@ -103,6 +103,7 @@ func parseReplacement(value string, code int) (t target, err error) {
 	origin := targetOrigin.FindString(value)
 	parts := targetPattern.FindStringSubmatch(bracedGroupReference.ReplaceAllString(value[len(origin):], "$$$1"))
 	url, dropsQuery := strings.CutSuffix(value, "?")
+	// A URL without groups needs no rewrite, so it may use all that a plain redirect can.
 	if parts == nil && origin != "" && !hasGroup(value) {
 		setsQuery := strings.Contains(url, "request_uri") || strings.ContainsAny(url, "?#") || strings.Contains(url, "$args")
 		if !dropsQuery && !setsQuery {
@@ -171,6 +172,8 @@ func (t target) apply(c *Claim, forwardedPrefix string) {
 		return
 	}
 
+	// Find out how the rewritten path can start: with the text before the first $N, followed by a start of group N. For
+	// example, the target /v1/$1 of the path /(a|b) gives /v1/a and /v1/b.
 	fixed, rest, _ := strings.Cut(t.rewrite.Path+"/", "$")
 	starts := []string{""}
 	if rest != "" && int(rest[0]-'1') < e.Groups() {

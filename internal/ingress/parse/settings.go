@@ -63,6 +63,7 @@ func into[T any](all []annotation[T], field func(*settings) *T) (out []annotatio
 	return out
 }
 
+// restricting marks rows of annotationTable as able to deny requests.
 func restricting(groups []annotationGroup) []annotationGroup {
 	for i := range groups {
 		groups[i].restrictsAccess = true

@@ -38,7 +38,8 @@ type block struct {
 	rules, locations []snippetRule
 	// returned is the first return, after which nginx runs no further return or rewrite.
 	returned *snippetRule
-	// hasIdleAllow is true if a location admits some clients, although it forwards no request.
+	// hasIdleAllow is true if a location with allow or deny admits some clients. That has no effect, because a location
+	// forwards no request, so the owner gets a warning.
 	hasIdleAllow bool
 }
 
@@ -150,6 +151,7 @@ func (b *block) addRewrite(source, replacement, flag string) error {
 func (b *block) addLocation(args []string, directives []directive) (err error) {
 	path := args[len(args)-1]
 	place := model.Snippet{Declared: strings.Join(args, " "), Literal: true}
+	// An exact location comes first, then the regular expressions in their order, and then the longest prefix.
 	precedence := len(path)
 	var inner block
 	switch modifier := strings.Join(args[:len(args)-1], ""); {
@@ -210,7 +212,8 @@ func (b *block) refuses() bool {
 
 // accessList has allow and deny directives, of which the first match wins.
 type accessList struct {
-	allow, deny       []netip.Prefix
+	allow, deny []netip.Prefix
+	// ended is true after "allow all" or "deny all", and deniesRest after the latter.
 	ended, deniesRest bool
 }
 

@@ -126,7 +126,8 @@ func (l *headerList) addLines(lines []string, withoutValues bool) error {
 	return nil
 }
 
-// directiveName matches the names of common nginx directives. Another word may be a misplaced credential.
+// directiveName matches the names of common nginx directives. Errors quote only these, because any other word may be
+// a misplaced credential.
 var directiveName = regexp.MustCompile(`^(allow|deny|return|rewrite|set|expires|internal|include|satisfy|gzip|root|alias|if|location|map|break|charset|etag|index|resolver|mirror|modsecurity|` +
 	`brotli|types|autoindex|sendfile|http2|` +
 	`(add|more|proxy|grpc|auth|ssl|limit|client|gzip|sub|error|access|try|real|set|keepalive|large|rewrite|content|header|body|log|default|server|send|chunked|fastcgi|modsecurity|` +

@@ -34,13 +34,13 @@ func parseNetworks(entries []string) ([]netip.Prefix, error) {
 		}
 		if err != nil {
 			err = fmt.Errorf("entry %d is not an IP address or a CIDR such as 192.0.2.0/24", i+1)
-			if strings.ContainsAny(entry, ".:") { // another word may be part of misplaced text
+			if strings.ContainsAny(entry, ".:") { // quote only what resembles an address, since other text may be confidential
 				err = withValue(entry, err)
 			}
 			return nil, err
 		}
 		if network = network.Masked(); network.Addr().Is4In6() {
-			network = netip.PrefixFrom(network.Addr().Unmap(), network.Bits()-96)
+			network = netip.PrefixFrom(network.Addr().Unmap(), network.Bits()-mappedNetwork.Bits())
 		}
 		out = append(out, network)
 	}

@@ -80,7 +80,7 @@ func trustsProxies(o *parse.Options) bool {
 
 func hasAnnotation(i *networkingv1.Ingress, name string) bool { return annotation(i, name) != "" }
 
-// keysIn returns the keys that have a value that matters.
+// keysIn returns the keys of the setting whose value in the ConfigMap is neither empty nor harmless.
 func (s *globalSetting) keysIn(c *corev1.ConfigMap) []string {
 	return slices.DeleteFunc(strings.Fields(s.keys), func(key string) bool {
 		value := strings.ToLower(strings.TrimSpace(c.Data[key]))
@@ -98,7 +98,7 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 		}
 	}
 
-	// In this order, global-auth-url precedes the keys that are invalid without it.
+	// In reverse alphabetical order, global-auth-url precedes the keys that are invalid without it.
 	for _, key := range slices.Backward(slices.Sorted(maps.Keys(c.Data))) {
 		s := globalSetting{keys: key}
 		if at := slices.IndexFunc(globalSettings, func(s globalSetting) bool { return slices.Contains(strings.Fields(s.keys), key) }); at >= 0 {

@@ -124,7 +124,8 @@ func (p *preview) compareRegexPaths(host string, locations []location) {
 	}
 }
 
-// regexPathDifference says how Holdfast matches a path differently on such a host. The message is empty if it does not.
+// regexPathDifference says how Holdfast matches a path differently on a host with regular expressions.
+// The message is empty if it does not.
 func (p *preview) regexPathDifference(host string, l location) (message, fix string) {
 	if strings.HasPrefix(l.Path, acmePrefix) {
 		return "", ""

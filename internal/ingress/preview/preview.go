@@ -151,6 +151,7 @@ func (in *Input) classesFor(r *Request) []*networkingv1.IngressClass {
 	return []*networkingv1.IngressClass{{ObjectMeta: metav1.ObjectMeta{Name: r.Class, Annotations: map[string]string{networkingv1.AnnotationIsDefaultIngressClass: "true"}}}}
 }
 
+// shows reports whether the report covers a namespace.
 func (p *preview) shows(namespace string) bool { return p.Namespace == "" || p.Namespace == namespace }
 
 func objectOf(i *networkingv1.Ingress) model.Object {

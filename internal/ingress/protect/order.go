@@ -147,6 +147,7 @@ func (r *contender) outranks(other *contender) bool {
 func raiseProtected(all []contender) {
 	for i := range all {
 		raised := all[i]
+		// The paths below the raised one move with it, and so do the expressions that must stay before it.
 		rises := func(r *contender) bool { return strings.HasPrefix(r.prefix, raised.prefix) || r.outranks(&raised) }
 		for first := 0; raised.protected && first < i; first++ {
 			if all[first].encloses(&raised) && !rises(&all[first]) {

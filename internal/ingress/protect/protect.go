@@ -29,6 +29,7 @@ type protector struct {
 	spent, room map[account]int
 	// isDryRun is true if the rows are only counted, and no route changes.
 	isDryRun bool
+	// sequence numbers the added routes. It starts high, so that they sort after the declared routes of their Ingress.
 	sequence int
 }
 
@@ -40,7 +41,8 @@ type site struct {
 	wasEmpty bool
 	// prefixes has the oldest Ingress that protects each lower-case prefix.
 	prefixes map[string]model.Object
-	// targets matter only for the Services that get rewritten requests.
+	// targets has the protected paths of each Service, with the Ingress that protects them; see model.ProtectedTarget.
+	// They are recorded only for the Services in rewritten, which get rewritten requests.
 	targets   map[target]model.Object
 	rewritten map[model.Object]bool
 	// patterns has, by Service, the Ingresses that protect an expression with variable text before its end.

@@ -8,8 +8,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 )
 
-// These limits bound the rows for pending revisions, in bytes. Such revisions may have been refused for their size, so
-// their rows must fit into the reserve of package admit.
+// A pending revision, which is waiting or held, serves nothing, but needs map rows that close its protected paths. It may
+// have been refused for its size, so these limits keep those rows within the capacity that package admit reserves.
 const (
 	maxPendingBytes = 32 << 10
 	// rowBytes is added to the names in each row.
@@ -34,6 +34,7 @@ func (p *protector) divideRoom() map[account]int {
 		}
 	}
 
+	// room starts as each account's need. The smallest needs are met first, each up to an equal part of what is left.
 	room := dryRun.spent
 	byNeed := slices.SortedFunc(maps.Keys(room), func(a, b account) int { return cmp.Or(room[a]-room[b], cmp.Compare(a.namespace, b.namespace)) })
 	left := maxPendingBytes

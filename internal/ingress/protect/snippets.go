@@ -130,6 +130,9 @@ func (p *protector) orderSnippets(s *site) {
 		return true
 	}
 
+	// placeForHost places the remaining server-snippet routes, except for prefix locations that are shorter than length.
+	// hostFits turns false once one of them finds no room. The later routes are then closed, because they would get its
+	// requests.
 	hostFits := true
 	placeForHost := func(length int) {
 		forHost = slices.DeleteFunc(forHost, func(r *model.Route) bool {

@@ -9,12 +9,12 @@ import (
 // protectSplits guards or removes the canaries and standbys that lead around a protection. Guards are keyed by a route's
 // main Service, so they would miss a protected Service that is also reached through a split.
 func (p *protector) protectSplits() {
-	// behind maps each Service to the main Services of the protected routes that lead to it. Two are enough to find one that
+	// mainServices maps each Service to the main Services of the protected routes that lead to it. Two are enough to find one that
 	// differs from any given Service.
-	behind := map[model.Object][]model.Object{}
+	mainServices := map[model.Object][]model.Object{}
 	add := func(service, own model.Object) {
-		if len(behind[service]) < 2 && !slices.Contains(behind[service], own) {
-			behind[service] = append(behind[service], own)
+		if len(mainServices[service]) < 2 && !slices.Contains(mainServices[service], own) {
+			mainServices[service] = append(mainServices[service], own)
 		}
 	}
 	for service := range p.services {
@@ -33,7 +33,7 @@ func (p *protector) protectSplits() {
 	for _, each := range fleet.Sites {
 		for _, r := range each.WithSnippets() {
 			r.Action.Splits = slices.DeleteFunc(r.Action.Splits, func(split model.Split) bool {
-				crosses := slices.ContainsFunc(behind[split.Backend.Service], func(own model.Object) bool { return own != r.Service() })
+				crosses := slices.ContainsFunc(mainServices[split.Backend.Service], func(own model.Object) bool { return own != r.Service() })
 				if p.opensDetour(each, r, split.Backend.Service, crosses) {
 					p.problems.Add(split.Ignored("a rewrite or a regular expression could lead around a protection of its Service; give it a Service of its own"))
 					return true

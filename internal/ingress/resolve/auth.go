@@ -59,7 +59,7 @@ func (r *resolver) applyAuthentication(route *model.Route, a *authentication) {
 	}
 	route.Access.Authentication = &a.Authentication
 	r.out.AuthBackends = append(r.out.AuthBackends, a.backends...)
-	a.backends = nil
+	a.backends = nil // the other routes of the Ingress need not add them again
 }
 
 func (r *resolver) passwordFile(i *admit.Ingress) (string, error) {

@@ -113,6 +113,8 @@ func (f *targetFinder) targets() (map[string]policy.Target, error) {
 	return targets, nil
 }
 
+// byName returns the target for a URL with a fixed host. It tries a Service, an entry of authURLs, a route of the
+// same namespace, and a trusted route, in that order.
 func (f *targetFinder) byName(u *parse.AuthURL) (policy.Target, error) {
 	if service, ok := u.Service(f.ingress.Namespace, f.Options); ok {
 		from := f.ingress.At(parse.AnnotationsField)

@@ -22,6 +22,7 @@ func (r *resolver) resolveDefaults() error {
 	if d.Auth == nil {
 		return nil
 	}
+	// Resolve it like the authentication of an Ingress in the namespace of the default password Secret.
 	owner := &parse.Ingress{Origin: model.Origin{Object: d.Auth.Passwords}, Protections: parse.Protections{Auth: d.Auth}}
 	a, err := r.authentication(&admit.Ingress{Ingress: owner})
 	if err == nil {
@@ -89,6 +90,8 @@ func (r *resolver) applyDefaults(route *model.Route, in parse.Inheritance) error
 		access.Defaults.AuthFirst = d.Locks(methods | parse.AllowList)
 	}
 
+	// With "satisfy: any", the default allow list becomes the route's own, so that it is an alternative to authentication
+	// instead of an additional check.
 	hasAlternative := access.Authentication != nil && access.Authentication.Policy.Any && len(own.Allow) == 0
 	mayBypassList := anyDefault || !d.Locks(parse.AllowList)
 	if access.Defaults.Allow && hasAlternative && mayBypassList {
@@ -96,5 +99,5 @@ func (r *resolver) applyDefaults(route *model.Route, in parse.Inheritance) error
 		access.Sources = &own
 		access.Defaults.Allow = false
 	}
-	return r.reserveNetworks(route.From.Namespace, 0)
+	return r.reserveNetworks(route.From.Namespace, 0) // reserves nothing, but fails if trustedProxies is invalid
 }

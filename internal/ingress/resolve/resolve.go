@@ -62,7 +62,8 @@ type resolver struct {
 	secretCache   cache[model.Object, *secrets.Secret]
 	passwordCache cache[passwordKey, secrets.Passwords]
 	caCache       cache[caKey, *secrets.ClientCA]
-	declared      map[string]map[string]*declaredPaths
+	// declared caches the results of declaredPathsOf, by namespace.
+	declared map[string]map[string]*declaredPaths
 }
 
 type usage struct{ networks, secrets, secretBytes int }

@@ -26,7 +26,7 @@ type Services struct {
 	rendered map[model.Object]*corev1.Service
 	// annotations covers the rendered and the held revision.
 	annotations map[model.Object]parse.Service
-	// closing has the Services with any revision that closes routes.
+	// closing is true for a Service if the annotations of any revision close the routes to it.
 	closing map[model.Object]bool
 }
 

@@ -53,7 +53,8 @@ func bucket(l *model.RateLimits, limit int64, period time.Duration) string {
 	return fmt.Sprintf("%d:%d:%d", cost, limit, burst*cost)
 }
 
-// policyID starts the keys of a policy's rows. It survives edits.
+// policyID starts the keys of a client policy's rows. It depends only on the name of the Ingress, so edits do not
+// change it.
 func policyID(p *model.ClientPolicy) string { return model.Digest(p.From.String()) }
 
 // addClientPolicy puts all that decides about a client into one row, so that an update is atomic.

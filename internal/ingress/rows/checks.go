@@ -24,10 +24,13 @@ type Checks struct {
 	ClientMode, ClientCA, ClientSubject string
 }
 
+// itemsPerStep is how many scanned rows, or bytes of a setting, count as one of CheckReader.Steps.
+const itemsPerStep = 16
+
 // CheckReader reads the checks of routes. It is not safe for concurrent use.
 type CheckReader struct {
 	Maps Maps
-	// Steps measures the work so far. A step is about the cost of one network.
+	// Steps estimates the work so far, so that callers can limit it. Reading one network of a source list is one step.
 	Steps int
 	// byID has the settings and networks. The trusted proxies have the empty ID.
 	byID map[string][]plan.MapEntry
@@ -46,14 +49,14 @@ func (r *CheckReader) rowsOf(id string) []plan.MapEntry {
 			}
 		}
 	}
-	r.Steps += len(r.byID[id]) / 16
+	r.Steps += len(r.byID[id]) / itemsPerStep
 	return r.byID[id]
 }
 
 func (r *CheckReader) setting(id, name string) string {
 	for _, row := range r.rowsOf(id) {
 		if row.Key == name {
-			r.Steps += len(row.Value) / 16
+			r.Steps += len(row.Value) / itemsPerStep
 			return row.Value
 		}
 	}
@@ -96,6 +99,7 @@ func (r *CheckReader) Read(host string, route Route) Checks {
 	if !has("client-cert") || has("client-cert-acme") {
 		return c
 	}
+	// The row is "CA|POLICY ID|,MODE,OPTION,...,".
 	ca, rest, found := strings.Cut(r.setting(host, "client-cert"), "|")
 	id, options, _ := strings.Cut(rest, "|,")
 	c.Closed = c.Closed || !found

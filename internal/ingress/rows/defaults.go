@@ -82,6 +82,7 @@ func (r Route) IsExempt() bool { return strings.Contains(r.flags, ",exempt,") }
 
 // Revision identifies the protections that the route's Ingress declares. It is empty if there are none.
 func (r Route) Revision() string {
+	// The ID is "namespace/name" or "namespace/name/revision". The added slashes guarantee a third part.
 	parts := strings.SplitN(strings.TrimSuffix(r.ID, exemptSuffix)+"//", "/", 4)
 	return parts[2]
 }

@@ -68,6 +68,7 @@ func (w *writer) addExpressions(sites []*model.Site) {
 	}
 }
 
+// addScan writes the rows of one site to a map of expressions. The first row that matches a request decides.
 func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 	printed := map[string]bool{}
 	add := func(flags, pattern, value string) {
@@ -114,7 +115,7 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 		}
 	}
 
-	add("", "", keepRoute)
+	add("", "", keepRoute) // matches every path of the site, which ends the scan
 }
 
 // challengePattern returns the pattern for the requests that no expression may take from a path below urlpath.ACME, or "".

@@ -12,7 +12,8 @@ const (
 	SourcesMap  = "maps/sources.map"
 )
 
-// Route is the value of a route's row. Fields that the value lacks are empty.
+// Route is the value of a route's row: "backend|namespace|ingress|service|ID|flags|path ID". Missing fields are
+// empty.
 type Route struct {
 	Backend, Namespace, Ingress, Service string
 	// ID starts the keys of the settings of the Ingress, and PathID those of this route alone.
@@ -39,7 +40,8 @@ func (r Route) ServicePort() string {
 	return r.Service
 }
 
-// ReadKey returns the result of Key for a row. Other Ingresses decide whether the row ignores case, so that is dropped.
+// ReadKey returns a row's key without the flag that ignores case, which is the form that Key returns. The flag
+// depends on other Ingresses of the host, so it does not identify the route.
 func ReadKey(key string) string { return strings.TrimPrefix(key, ignoreCase) }
 
 // ReadID returns the ID with which the key of a setting starts.

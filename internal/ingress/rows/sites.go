@@ -58,6 +58,7 @@ func (s *Site) Rows() (all []Row) {
 		add(model.Exact, path, value)
 	}
 	for path, value := range s.Prefixes {
+		// A widened path has two rows with the same value, /app/ and /app. List only the second.
 		if wider, isSegments := strings.CutSuffix(path, "/"); !isSegments || s.Prefixes[wider] != value {
 			add(model.Prefix(path).Kind, path, value)
 		}
@@ -116,6 +117,7 @@ func (r *ScanRow) matchOwn(path string) (possible, certain bool) {
 	if start != r.Start && !(r.ignoresCase && strings.EqualFold(start, r.Start)) {
 		return false, false
 	}
+	// For these few endings of a pattern, the result is certain without evaluating a regular expression.
 	switch rest := path[len(start):]; r.rest {
 	case "", ")", ".*", "(.*)":
 		return true, true

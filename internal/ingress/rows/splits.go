@@ -62,9 +62,10 @@ func ReadSplit(key, value string) (s Split, ok bool) {
 	if name != "canary" && name != "standby" {
 		return s, false
 	}
+	// See addSplits for the fields. f[6], sticky, is not needed.
 	var f [9]string
 	copy(f[:], strings.SplitN(value, "|", len(f)+1))
-	return Split{Route{Backend: f[0], Namespace: f[1], Ingress: f[2], Service: f[3], PathID: id}, f[4], f[5], f[7], f[8]}, true
+	return Split{Route: Route{Backend: f[0], Namespace: f[1], Ingress: f[2], Service: f[3], PathID: id}, Weight: f[4], Total: f[5], Header: f[7], Cookie: f[8]}, true
 }
 
 // IsCanary is false for a standby.

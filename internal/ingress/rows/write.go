@@ -190,7 +190,8 @@ func (w *writer) addRoute(r *model.Route) {
 	}
 }
 
-// valueOf returns the text that ReadRoute reads.
+// valueOf returns the text that ReadRoute reads. A guarded route has one more field: its number of literal segments,
+// after a "+" if separators must be literal too.
 func valueOf(r *model.Route, s *settings) string {
 	name := r.From.Name
 	if r.From.Kind == "Service" {

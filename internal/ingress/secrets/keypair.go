@@ -135,7 +135,8 @@ const maxKeyBytes = 5 << 10
 
 var errCostlyKey = errors.New("the private key has more than 8,192 bits, or is an RSA key without CRT values")
 
-// isCostlyKey reports whether parsing a private key could take long. Go computes missing CRT values in cubic time,
+// isCostlyKey reports whether parsing a private key could take long. An RSA key normally has precomputed
+// Chinese remainder theorem (CRT) values. Go computes missing ones in cubic time,
 // which takes seconds for a key of a few kilobytes.
 func isCostlyKey(der []byte) bool {
 	if len(der) > maxKeyBytes {

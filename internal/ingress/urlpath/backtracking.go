@@ -7,6 +7,9 @@ import (
 	"unicode"
 )
 
+// This file estimates the worst-case work of a backtracking matcher such as PCRE. It walks an expression from its end to
+// its start, because the cost of a repetition depends on what follows it.
+
 // remainder describes the part of an expression from some point to its end.
 type remainder struct {
 	// steps bounds the work of one attempt to match it. It saturates at maxExpressionSteps.
@@ -60,6 +63,8 @@ func backtracking(re *syntax.Regexp, rest remainder, length int) remainder {
 	return rest
 }
 
+// either returns the remainder for a choice between a and b. If they start with different characters, one fails at
+// once.
 func either(a, b remainder) remainder {
 	out := remainder{steps: a.steps + b.steps, rejectSteps: a.rejectSteps + b.rejectSteps, first: a.first.union(b.first), certain: a.certain || b.certain}
 	if !a.first.overlaps(b.first) {
@@ -92,7 +97,7 @@ func repeated(re *syntax.Regexp, rest remainder, length int) remainder {
 	return out
 }
 
-// characters is a set of lower-case ASCII characters. The last one also stands for all other bytes.
+// characters is a bit set of lower-case ASCII characters. Bit 127 also stands for all bytes that are not ASCII.
 type characters [2]uint64
 
 func (c characters) union(other characters) characters {

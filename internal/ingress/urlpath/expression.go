@@ -69,6 +69,8 @@ func ParseExpression(source string, exact bool) (*Expression, error) {
 	}
 	e.Starts, _ = startsOf(tree)
 	e.Prefix = CleanPrefix(CommonPrefix(e.Starts))
+	// If the work is the same for an empty and a long path, paths need no limit. Otherwise take the highest limit that
+	// fits.
 	if steps := backtracking(tree, matched, 0).steps; steps < maxExpressionSteps && steps == backtracking(tree, matched, pathLimits[0]).steps {
 		e.Steps = steps
 		return e, nil
@@ -190,6 +192,7 @@ func (p *expressionPrinter) printClass(ranges []rune) {
 	p.WriteString("[")
 	if len(ranges) > 0 && ranges[len(ranges)-1] == unicode.MaxRune {
 		p.WriteString("^")
+		// Turn the ranges into the gaps between them.
 		ranges = slices.Concat([]rune{-1}, ranges[:len(ranges)-1])
 		for i := 0; i < len(ranges); i += 2 {
 			ranges[i]++

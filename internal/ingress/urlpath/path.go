@@ -102,7 +102,7 @@ func Respellings(path string) (out []string) {
 		other, _ := url.PathUnescape(spelling) // the pattern matches only valid escapes
 		switch {
 		case len(out) == maxRespellings-1:
-			other = ""
+			other = "" // the last prefix ends before the character, so it covers all further spellings
 		case other == spelling:
 			other = fmt.Sprintf("%%%02X", spelling[0])
 		}
@@ -115,6 +115,7 @@ func Respellings(path string) (out []string) {
 // does not end with a slash if the expression can continue its last segment.
 func LiteralPrefix(expression string) string {
 	expression = strings.TrimPrefix(expression, "^")
+	// An alternative outside of all groups, as in /a|/b, can start with anything.
 	depth := 0
 	for i := 0; i < len(expression); i++ {
 		switch expression[i] {

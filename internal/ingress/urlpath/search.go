@@ -30,7 +30,8 @@ func ParseSearch(source string, ignoreCase bool) (*Expression, error) {
 }
 
 var (
-	captureStart  = regexp.MustCompile(`\(\??`)
+	captureStart = regexp.MustCompile(`\(\??`)
+	// needsNoSearch matches an expression that starts with ^ or .*, and so needs no leading .*? to match anywhere.
 	needsNoSearch = regexp.MustCompile(`^\^|^(\.\*|\(\.\*\))[^|]*$`)
 	// segmentStart matches (^|/) before a required character. A path starts with a slash, so the ^ never applies.
 	segmentStart = regexp.MustCompile(`^(\((?:\?:)?)(?:\^\|/|/\|\^)(\)(?:\\\.|\w)(?:[^?*{]|$))`)
@@ -39,6 +40,7 @@ var (
 // Within returns an expression for the paths that match both e and outer. It has only the groups of e.
 func (e *Expression) Within(outer *Expression) *Expression {
 	both := *e
+	// outer becomes a lookahead whose groups do not capture.
 	both.Pattern = "(?=" + captureStart.ReplaceAllStringFunc(outer.Pattern, func(start string) string {
 		if start == "(" {
 			return "(?:"
@@ -46,6 +48,7 @@ func (e *Expression) Within(outer *Expression) *Expression {
 		return start
 	}) + ")" + e.Pattern
 	both.Steps += outer.Steps
+	// Take the lower limit, where 0 means none.
 	both.MaxPathBytes = cmp.Or(min(e.MaxPathBytes, outer.MaxPathBytes), e.MaxPathBytes, outer.MaxPathBytes)
 	// The limit applies below Prefix, and outer is evaluated first.
 	if outer.MaxPathBytes > 0 || !strings.HasPrefix(e.Prefix, outer.Prefix) {

@@ -41,7 +41,8 @@ type fetchState struct {
 	validators validators
 	// attempted is true once a fetch has finished, successfully or not.
 	attempted bool
-	// fetched is true once a fetch of this URL has succeeded. Until then, latest comes from elsewhere.
+	// fetched is true once a fetch of this URL has succeeded. Until then, latest can only come from
+	// the previous leader or from the resource's previous URL.
 	fetched bool
 	latest  *Content // the last valid content; nil if there is none
 	// acceptedSize is the size in bytes of the last accepted content, possibly from an earlier

@@ -79,6 +79,7 @@ func diffBackends(before, after *Table) (c Changes[string]) {
 			c.Changed = append(c.Changed, name)
 		}
 	}
+	// The counts show whether any backend was removed, which usually saves the search.
 	if before.counts.Backends+len(c.Added) > after.counts.Backends {
 		for name := range before.plan.Backends {
 			if !after.hasBackend(name) {

@@ -35,7 +35,8 @@ func servicesOf(p *plan.Plan, config []byte, other *Table) map[string]endpoints.
 	return services
 }
 
-// identify completes the services of p from the backends of other that have the same comments.
+// identify fills in the unidentified entries of services. A backend's Service port is in its comments, so a backend
+// of other with the same name and the same digest of comments has the same port, or likewise none.
 func identify(services map[string]endpoints.Key, p *plan.Plan, other *Table) {
 	for name, key := range services {
 		if key != unidentified || p.Backends[name].CommentsDigest != other.plan.Backends[name].CommentsDigest {

@@ -46,7 +46,8 @@ func hasID(value string, ids sets.Set[string]) bool {
 	return route.ID != "" && ids.HasAny(route.ID, route.PathID)
 }
 
-// changedSettings returns the IDs whose rows differ.
+// changedSettings returns the IDs whose rows in the settings and sources maps differ. An ID links a route to its
+// settings; see rows.Route.
 func changedSettings(before, after *Table) sets.Set[string] {
 	ids := sets.New[string]()
 	for _, path := range []string{rows.SettingsMap, rows.SourcesMap} {

@@ -6,8 +6,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 )
 
-// spareBackends returns the backends of before that only splits use, and whose routes all have servers of their own in
-// after. No request fails if such a backend is empty or gone.
+// spareBackends returns the backends of before that can be empty or gone without failing a request. Only traffic
+// splits (see model.Split) use such a backend, and in after, each of their routes has servers of its own or is
+// closed.
 func spareBackends(before, after *Table) sets.Set[string] {
 	splits := rows.Maps(before.plan.Maps).Splits()
 	if len(splits) == 0 {

@@ -94,7 +94,8 @@ type referenceWatch struct {
 type referrer struct {
 	object *unstructured.Unstructured
 	// header has only the metadata and the class.
-	header         *networkingv1.Ingress
+	header *networkingv1.Ingress
+	// annotated and tls are the names of the Secrets in its annotations and in spec.tls.
 	annotated, tls []string
 }
 
@@ -185,7 +186,7 @@ func (r *referenceWatch) reconcile(now time.Time) {
 	ctx, cancel := context.WithTimeout(r.ctx, firstReadWait)
 	defer cancel()
 	cache.WaitFor(ctx, "", started...)
-	r.waiting = served
+	r.waiting = served // addTo then removes those that need not wait
 }
 
 // readSources returns the Ingresses whose references are followed, and the Secrets that other watches provide.

@@ -9,8 +9,8 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
-// HAProxy's check accepts outputs that pods cannot load, and templates that break traffic. A new template, and a
-// batch that descends from one that pods rejected, therefore go to one pod first. See docs/concepts/canary.md.
+// HAProxy's check accepts outputs that pods cannot load, and templates that break traffic. A new template, and any
+// part of a batch that pods rejected, therefore go to one pod first. See docs/concepts/canary.md.
 
 // ReasonCanaryFailed means that Ready and Validated are False, because the newest template revision failed
 // on the canary pod.
@@ -85,6 +85,7 @@ func (m *Machine) onCanaryEnded(result fencing.CanaryResult) {
 	case result.Reason == fencing.CanaryLoadFailed, m.canary.OfObjects:
 		m.postpone(ev, noResult)
 	case result.Outcome == fencing.CanaryUndecided:
+		// Count on a copy, because earlier effects and reports share the record.
 		m.canary = new(*m.canary)
 		m.canary.Attempts++
 		if m.canary.Attempts < maxUndecidedCanaries {
@@ -133,7 +134,8 @@ func (m *Machine) canaryFailure() *build.Failure {
 	return failure
 }
 
-// settleCanary drops a record that is no longer needed, so that one write both accepts a revision and ends its canary.
+// settleCanary drops m.canary unless it is running or concerns the newest template, which is not yet accepted. It
+// runs before each Record, so that one write of the intent both accepts a template and ends its canary.
 func (m *Machine) settleCanary() {
 	if m.evaluation.isCanaryRunning() || m.intended() == nil {
 		return // the pod may still run the canary

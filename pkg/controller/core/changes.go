@@ -41,14 +41,14 @@ func (c *change) update(next render.Change) {
 // cluster returns the objects to compare the base with, or nil if they are not known yet. They are those that the
 // base's template watches, unless only the newest template can be loaded.
 func (m *Machine) cluster() *Source {
-	own := m.source(cmp.Or(m.base.Template, m.in.Newest.Template))
+	ofBase := m.source(cmp.Or(m.base.Template, m.in.Newest.Template))
 	switch {
-	case own == nil, own.Pending:
+	case ofBase == nil, ofBase.Pending:
 		return nil
-	case own.Failure != nil && m.in.Newest.loaded():
+	case ofBase.Failure != nil && m.in.Newest.loaded():
 		return &m.in.Newest
 	}
-	return own
+	return ofBase
 }
 
 // syncChanges compares the base with the cluster. It must be called when either has changed.
@@ -72,7 +72,7 @@ func (m *Machine) syncChanges() {
 		known := m.changes[d.Key]
 		wasRefused := known != nil && known.hold.lacksRoom()
 		if wasRefused && IsStub(d.Old) {
-			d.Old = nil // as an unverified object, it would take the room that it was refused
+			d.Old = nil // treat it as new, because an unverified object is in every proposal and would escape its hold
 		}
 		switch {
 		case IsStub(d.Old):
@@ -91,7 +91,7 @@ func (m *Machine) syncChanges() {
 	m.queue = slices.DeleteFunc(m.queue, func(b batch) bool { return b.size() == 0 })
 }
 
-// adopt replaces the revisions that were restored from a predecessor by the cluster's, if their content is equal.
+// adopt replaces the revisions that were restored from the previous leader by the cluster's, if their content is equal.
 func (v *version) adopt(cluster render.Snapshot) {
 	equal := map[Key]*Object{}
 	for _, d := range cluster.Diff(v.Objects) {
@@ -101,6 +101,7 @@ func (v *version) adopt(cluster render.Snapshot) {
 	}
 	v.Objects = v.Objects.With(equal)
 	for resource, kind := range v.Objects {
+		// With lists the replaced revisions as held, but these are not.
 		v.Objects[resource] = render.Kind{Objects: kind.Objects}
 	}
 }
@@ -116,7 +117,8 @@ func (m *Machine) keysWhere(matches func(*change) bool) (keys []Key) {
 	return keys
 }
 
-// isBaseChecked reports whether the proposal of an empty batch has passed in this term.
+// isBaseChecked reports whether the base alone is known to work: it has passed in this term, and no deletion is
+// pending.
 func (m *Machine) isBaseChecked() bool { return m.base.output != nil && len(m.deleted) == 0 }
 
 // isOutputCurrent reports whether an empty batch would give the intended output again.

@@ -38,8 +38,9 @@ type evaluation struct {
 	output  *build.Output
 	// omitted are the objects that were taken out of the proposal. They are held if it passes.
 	omitted map[Key]omission
-	// guesses are the groups of unverified objects that are left out in turn if no error names one. The first is
-	// left out now. It is nil before the first guess.
+	// guesses drives a search by trial and error, for a failure that names no object to leave out. Each element is a
+	// group of suspected objects. The current render omits guesses[0], and the other groups wait for their turn. See
+	// omitGuess.
 	guesses [][]render.Change
 	// overridden means that the operator's override has lifted a refusal of the gate.
 	overridden bool
@@ -165,11 +166,12 @@ func (m *Machine) render(ev *evaluation) {
 	m.await(Render{Job: ev.job, Attempt: ev.attempt})
 }
 
-// changesToCount returns the differences between the base and a proposal that need room. An unverified Ingress counts
-// as new, and so does an object that may have been refused before. Other unverified objects do not count, so that a full
-// fleet loses no renewed certificate.
+// changesToCount returns the differences between the base and a proposal that the capacity check may refuse.
 func (m *Machine) changesToCount(objects render.Snapshot) (changes []render.Change) {
 	for _, c := range objects.Diff(m.base.Objects) {
+		// The base has only a hash of the old revision, so the growth is unknown. An Ingress then counts as new, and so does
+		// an object that may have been refused before. Others are exempt, so that a full fleet still accepts a renewed
+		// certificate.
 		if IsStub(c.Old) && c.New != nil {
 			mayBeRefused := m.changes[c.Key] != nil || isUnlisted(c.Old)
 			if !mayBeRefused && c.New.GetKind() != "Ingress" {
@@ -200,6 +202,7 @@ func (m *Machine) mustRunCheck(ev *evaluation) bool {
 	return suspectTimedOut || m.blocked.hasReason(build.ReasonCheckUnfinished)
 }
 
+// changesKnownTemplate reports whether the batch replaces the base's template, and that template is not lost.
 func (m *Machine) changesKnownTemplate(ev *evaluation) bool {
 	return ev.hasTemplate() && m.base.Template != ""
 }
@@ -216,6 +219,7 @@ func (m *Machine) attempt(template string, objects render.Snapshot) build.Attemp
 // proposal returns the base plus a batch. It is built by undoing all other changes in the cluster's objects, so it
 // never has a stub, or an Ingress or a Secret that is known to be deleted.
 func (m *Machine) proposal(ev *evaluation, cluster render.Snapshot) render.Snapshot {
+	// undone has the revision to render instead of the cluster's. A nil value leaves the object out.
 	undone := map[Key]*Object{}
 	held := sets.KeySet(ev.omitted)
 	tried := sets.New(ev.keys...).Difference(held)
@@ -240,6 +244,7 @@ func (m *Machine) proposal(ev *evaluation, cluster render.Snapshot) render.Snaps
 	}
 	objects := cluster.With(undone)
 	for resource, kind := range objects {
+		// With has put all replaced revisions into Held. Those that have not failed are only waiting.
 		kind.Held, kind.Waiting = partition(kind.Held, func(o *Object) bool { return held.Has(render.KeyOf(resource, o)) })
 		objects[resource] = kind
 	}
@@ -260,7 +265,7 @@ func (m *Machine) onBuilt(job JobID, result build.Result) {
 		return
 	}
 	ev.output = result.Output
-	ev.moveTo(stepRender)
+	ev.moveTo(stepRender) // render again, unless a case below advances or ends the evaluation
 	switch {
 	case result.NeedsServed:
 		m.await(ReadServed{Canary: m.canary})
@@ -268,6 +273,7 @@ func (m *Machine) onBuilt(job JobID, result build.Result) {
 		if !m.omit(ev, result.Failure) {
 			m.fail(ev, m.offerOverride(ev, result.Failure))
 		}
+		// The output has rendered, but `haproxy -c` has not seen it yet.
 	case ev.output.Check == nil:
 		ev.moveTo(stepCheck)
 	default:

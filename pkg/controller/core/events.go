@@ -79,8 +79,8 @@ func (o *Observed) hasEditsSince(before *Observed) bool {
 	return o.Newest.hasEditsSince(&before.Newest) || o.Previous.hasEditsSince(before.Previous)
 }
 
-// Observe asks for an Observed event, because inputs changed while a batch was tried. Quiet is how long that
-// took. Waiting as long for more changes keeps a burst from using more than half of a core.
+// Observe asks for an Observed event, because inputs changed while a batch was tried. Quiet is how long that batch
+// took. The caller first waits about as long for more changes, so that a burst does not keep a CPU busy all the time.
 type Observe struct{ Quiet time.Duration }
 
 // Render asks for build.Builder.Render. Rendered answers it.
@@ -115,7 +115,8 @@ type CancelCheck struct{ Job JobID }
 type Compare struct {
 	Job              JobID
 	Served, Proposal *routing.Table
-	// Reference is to be rendered for its table only. It may be nil.
+	// Reference is the base without the objects that the proposal leaves out. Only its routing table is needed. It may be
+	// nil.
 	Reference *build.Attempt
 }
 

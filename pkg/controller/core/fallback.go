@@ -61,12 +61,13 @@ func (m *Machine) needsFallback() bool {
 
 // planFallbacks returns the attempts to make, in order, without repetitions.
 func (m *Machine) planFallbacks() (fallbacks []batch) {
-	var first, newest string
+	// Both are values for batch.template, so "" stands for the base's template.
+	var preferred, newest string
 	if m.in.Newest.Template != m.base.Template {
 		newest = m.in.Newest.Template
 	}
 	if !m.mayRenderBase() {
-		first = newest
+		preferred = newest
 	}
 	add := func(template string, keys []Key) {
 		if b := (batch{kind: fallback, template: template, keys: keys}); !slices.ContainsFunc(fallbacks, b.repeats) {
@@ -75,10 +76,10 @@ func (m *Machine) planFallbacks() (fallbacks []batch) {
 	}
 	untried := m.keysWhere((*change).isUntried)
 	// 1. A waiting change may repair the base, for example an edit of the Ingress that a new HAProxy rejects.
-	add(first, untried)
+	add(preferred, untried)
 	// 2. A waiting change may itself be invalid.
 	if m.base.Objects != nil {
-		add(first, nil)
+		add(preferred, nil)
 	}
 	// 3. The newest template may be the repair, and may need held changes.
 	add(newest, m.keysWhere(func(c *change) bool { return c.isUntried() || c.hold.isCheap() }))
@@ -161,7 +162,7 @@ func (m *Machine) omit(ev *evaluation, failure *build.Failure) bool {
 	return false
 }
 
-// omitRefused takes out all changes for which there is no room.
+// omitRefused takes out all changes that the capacity check has refused. It reports whether any of them was still in.
 func (m *Machine) omitRefused(ev *evaluation, refusals map[Key]*build.Failure) bool {
 	before := len(ev.omitted)
 	for _, c := range ev.attempt.Changes {
@@ -245,7 +246,8 @@ func (m *Machine) extentOf(ev *evaluation, key Key) extent {
 	return dropIfUnserved
 }
 
-// omitGuess leaves out the next group of unverified objects instead of the previous one.
+// omitGuess looks for a faulty object by trial and error. It puts the previous group of ev.guesses back into the
+// proposal, and leaves out the next. It returns false if no group is left.
 func (m *Machine) omitGuess(ev *evaluation, failure *build.Failure) bool {
 	if ev.hasTemplate() {
 		return false

@@ -13,7 +13,8 @@ var (
 	quickBackoff  = backoff.Exponential{Initial: time.Second, Max: 5 * time.Second}
 	mediumBackoff = backoff.Exponential{Initial: 5 * time.Second, Max: time.Minute}
 	slowBackoff   = backoff.Exponential{Initial: 5 * time.Second, Max: 5 * time.Minute}
-	// timeoutBackoff starts at the timeout of a check, for which such a retry can delay everyone.
+	// timeoutBackoff paces the retries after a check has timed out. Such a retry can block the queue for the whole
+	// timeout again, so the first delay is as long as that timeout.
 	timeoutBackoff = backoff.Exponential{Initial: 30 * time.Second, Max: 5 * time.Minute}
 )
 
@@ -42,7 +43,7 @@ func (h *hold) after(failure *build.Failure, now time.Time) *hold {
 }
 
 // isCostly reports whether finding a failure takes a timeout or a failed reload. Such a failure can also be the fault
-// of the machine that HAProxy runs on.
+// of the node that HAProxy runs on.
 func isCostly(f *build.Failure) bool { return f.Undecided || f.Reason == ReasonLoadFailed }
 
 // isCheap reports whether something has failed, and a retry harms nobody.
@@ -50,6 +51,7 @@ func (h *hold) isCheap() bool { return h != nil && !isCostly(h.failure) }
 
 func (h *hold) hasReason(reason string) bool { return h != nil && h.failure.Reason == reason }
 
+// lacksRoom reports whether the capacity check has refused the change.
 func (h *hold) lacksRoom() bool { return h.hasReason(string(model.ReasonCapacityExceeded)) }
 
 func (h *hold) wake() {
@@ -78,6 +80,9 @@ func (h *hold) expire() {
 	}
 }
 
+// isExpired reports whether no attempt has failed since the last call of expire.
+func (h *hold) isExpired() bool { return h != nil && h.failures == 0 }
+
 // dueAt returns the time at which a held change is tried again.
 func (h *hold) dueAt() time.Time {
 	pace := slowBackoff
@@ -86,7 +91,7 @@ func (h *hold) dueAt() time.Time {
 		return never
 	case h.woken && h.isCheap():
 		pace = quickBackoff
-	case h.woken, h.hasReason(ReasonWouldRemoveRoutes): // the gate also depends on endpoints, which wake nothing
+	case h.woken, h.hasReason(ReasonWouldRemoveRoutes): // the gate also depends on endpoints, whose changes do not set woken
 		pace = mediumBackoff
 	case h.failure.Undecided:
 		pace = timeoutBackoff

@@ -13,7 +13,7 @@ import (
 type Inputs struct {
 	// Template is the hash of the template's revision. It is empty if that revision is lost.
 	Template string
-	// Objects is nil if they are lost. Those of a predecessor can be stubs.
+	// Objects is nil if they are lost. Those that the previous leader stored can be stubs; see NewStub.
 	Objects render.Snapshot
 	// Override identifies the last value of the override annotation that was used.
 	Override string
@@ -61,7 +61,8 @@ type Machine struct {
 	installing bool
 
 	// changes, deleted and unverified are the differences between the base and the cluster. deleted has the deletions
-	// that are in every batch, and when each was seen. unverified are the objects whose base revision is unavailable.
+	// that cannot be held, and when each was seen. unverified are the edited objects of which the base has only a hash.
+	// Neither can be reverted, so both are in every proposal.
 	changes    map[Key]*change
 	deleted    map[Key]time.Time
 	unverified []Key
@@ -69,7 +70,7 @@ type Machine struct {
 	template *hold
 
 	queue []batch
-	// mainTurns counts the main batches for which the queue has waited.
+	// mainTurns counts the main batches that have run since a queued batch had its turn. See startNextBatch.
 	mainTurns int
 	// evaluation is nil unless a batch is being tried. checked is the last output that passed `haproxy -c`.
 	evaluation *evaluation
@@ -109,7 +110,7 @@ const (
 	recordNow
 )
 
-// New returns a machine that continues from a predecessor's state. Pass the zero value if there is none.
+// New returns a machine that continues from the previous leader's state. Pass the zero value if there is none.
 func New(stored Stored) *Machine {
 	m := &Machine{base: &version{Inputs: stored.Inputs}, changes: map[Key]*change{}, canary: stored.Canary, otherRelease: stored.OtherRelease}
 	m.proven = m.base

@@ -26,7 +26,7 @@ const (
 // would postpone the verdict forever.
 const maxAwaitedOutputs = 8
 
-// intend asks to record and deploy the base. before is the previous intended output, or nil.
+// intend makes the base's output the intended one, to be recorded and deployed. before is the previous one, or nil.
 func (m *Machine) intend(before *build.Output) {
 	m.record = recordNow
 	if before == nil {
@@ -43,7 +43,7 @@ func (m *Machine) intend(before *build.Output) {
 	m.sequence++
 	m.base.sequence = m.sequence
 	m.unproven = append(m.unproven, m.base)
-	// The oldest stays besides the newest, so that steady changes cannot outrun the answers of slow pods.
+	// Drop the second oldest. Slow pods may still be loading the oldest, and their receipts must find it here.
 	for len(m.unproven) > 2 && m.exceedsUnprovenLimits() {
 		m.unproven = slices.Delete(m.unproven, 1, 2)
 	}

@@ -15,6 +15,9 @@ import (
 // one by the canary.
 const maxOverrides = 3
 
+// refusalHashBytes is the length of the hash in a refusal ID, before hexadecimal encoding.
+const refusalHashBytes = 6
+
 // Policy holds the operator's choices. They always come from the newest template. The machine asks its methods
 // about strict mode and the override. Strict mode also affects rendering and recovery, outside this package.
 type Policy struct {
@@ -56,13 +59,13 @@ func (p Policy) PublishesWhileBlocked() bool { return !p.Strict }
 // so an annotation that stays in place does not lift the same refusal a second time.
 func (p Policy) refusalID(lastOverride, subject string) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %q %q", p.TemplateUID, p.Generation, lastOverride, subject))
-	return fmt.Sprintf("%d-%x", p.Generation, sum[:6])
+	return fmt.Sprintf("%d-%x", p.Generation, sum[:refusalHashBytes])
 }
 
 // overrideHash identifies the annotation in the intent, which has no room for a value of any length.
 func (p Policy) overrideHash() string { return fmt.Sprintf("%x", sha256.Sum256([]byte(p.Override))) }
 
-// overrides reports whether the annotation names all refusals of a value from refusalID or overrideFor.
+// overrides reports whether the annotation lists every ID in value, which is a result of refusalID or overrideFor.
 func (p Policy) overrides(value string) bool {
 	named := strings.Split(p.Override, ",")
 	return value != "" && !slices.ContainsFunc(strings.Split(value, ","), func(id string) bool { return !slices.Contains(named, id) })
@@ -83,7 +86,7 @@ func (p Policy) overrideFor(id string) string {
 func (p Policy) namedRefusals() (ids []string) {
 	for id := range strings.SplitSeq(p.Override, ",") {
 		hash, current := strings.CutPrefix(id, fmt.Sprint(p.Generation, "-"))
-		if current && len(hash) == 12 && strings.Trim(hash, "0123456789abcdef") == "" {
+		if current && len(hash) == 2*refusalHashBytes && strings.Trim(hash, "0123456789abcdef") == "" {
 			ids = append(ids, id)
 		}
 	}

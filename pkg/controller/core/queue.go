@@ -17,8 +17,8 @@ const (
 	// fallback is not split, because it has no changes or the base may be at fault. It leaves out the objects that
 	// errors name. If it still fails, the next fallback follows. See fallback.go.
 	fallback
-	// removal deletes the predecessor of a recreated object that is held. If that fails, the predecessor stays.
-	// For example, a Service is deleted, and an invalid one takes its name.
+	// removal deletes the old object after a new one with the same name was held. If that fails, the old one stays. For
+	// example, a Service is deleted, and an invalid one takes its name.
 	removal
 )
 
@@ -54,6 +54,8 @@ func (b batch) owner() string {
 }
 
 // startNextBatch sets m.evaluation, unless there is nothing to try now.
+// It alternates between the main batch, which has the new changes of all namespaces without failures, and m.queue,
+// which has the retries, the halves of failed batches and a new template.
 func (m *Machine) startNextBatch() {
 	if !m.observed || m.cluster() == nil {
 		return
@@ -76,7 +78,7 @@ func (m *Machine) startNextBatch() {
 	case hasMain && isMainsTurn:
 		m.mainTurns++
 		if len(main) == 0 {
-			m.start(batch{kind: fallback})
+			m.start(batch{kind: fallback}) // the base alone, with any deletions
 			return
 		}
 		m.start(batch{keys: main})
@@ -84,7 +86,7 @@ func (m *Machine) startNextBatch() {
 		m.mainTurns = 0
 		b := m.queue[next]
 		m.queue = slices.Delete(m.queue, next, next+1)
-		m.enqueue(b.owner())
+		m.enqueue(b.owner()) // adds nothing, but moves the namespace's other batches to the end
 		m.start(b)
 	default:
 		m.mainTurns = 0

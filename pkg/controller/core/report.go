@@ -20,7 +20,7 @@ type Held struct {
 	render.Change
 	// Hash is the ContentHash of the revision that has failed. It is empty if a newer one waits for its retry.
 	Hash string
-	// Message is empty if only a predecessor has tried the change.
+	// Message is empty if only the previous leader has tried the change.
 	Reason, Message string
 	// Suspects are the inputs that Message names.
 	Suspects []Key
@@ -88,7 +88,7 @@ func (m *Machine) Report() Report {
 	}
 	if m.blocked != nil {
 		r.Blocked = new(*m.blocked.failure)
-		r.BlockedIsOutdated = m.blocked.failures == 0
+		r.BlockedIsOutdated = m.blocked.isExpired()
 		if len(m.deleted) > 0 {
 			r.Blocked.Message += "; the deletion of " + listKeys(sortedKeys(m.deleted)) + " has not taken effect"
 		}
@@ -104,7 +104,8 @@ func (m *Machine) Report() Report {
 	return r
 }
 
-// degradation returns nil if the owner of the input can fix it.
+// degradation returns the value for Report.Degraded if the input's owner cannot fix the held change, and nil
+// otherwise.
 func (h Held) degradation() *build.Failure {
 	message := cmp.Or(h.Message, h.Reason)
 	switch {
@@ -117,13 +118,13 @@ func (h Held) degradation() *build.Failure {
 }
 
 func (m *Machine) canaryPhase() CanaryPhase {
-	waits := func(b batch) bool { return b.hasTemplate() && b.waits > 0 }
+	isPostponedTemplate := func(b batch) bool { return b.hasTemplate() && b.waits > 0 }
 	switch ev := m.evaluation; {
 	case m.canaryFailure() != nil:
 		return CanaryRejected
 	case ev.isCanaryRunning() && m.canaryOf(ev.template) != nil:
 		return CanaryRunning
-	case slices.ContainsFunc(m.queue, waits), ev != nil && waits(ev.batch):
+	case slices.ContainsFunc(m.queue, isPostponedTemplate), ev != nil && isPostponedTemplate(ev.batch):
 		return CanaryWaiting
 	}
 	return CanaryNone
@@ -139,6 +140,7 @@ func (m *Machine) heldChanges() (held []Held) {
 	return held
 }
 
+// waitingChanges returns the value for Report.Waiting.
 func (m *Machine) waitingChanges() (names []string) {
 	if m.base.Objects == nil {
 		return nil
@@ -152,14 +154,16 @@ func (m *Machine) waitingChanges() (names []string) {
 			names = append(names, key.String())
 		case c.New == nil:
 			names = append(names, key.String()+" (deleted)")
-		case m.blocked == nil, ContentHash(c.Old) != ContentHash(c.New): // a blocked leader collects updates of the status
+		case m.blocked == nil, ContentHash(c.Old) != ContentHash(c.New):
+			// A blocked leader merges nothing, so even updates of an Ingress's status pile up. Those are not listed.
 			names = append(names, key.String())
 		}
 	}
 	return names
 }
 
-// keptCertificates returns the Secrets whose new content the output does not use. For their owners, they are held.
+// keptCertificates returns the TLS Secrets whose new content is unusable, so that the output keeps the certificate
+// that was served before. They are reported as held, because their edit has not taken effect.
 func (m *Machine) keptCertificates() (held []Held) {
 	if m.base.output == nil {
 		return nil

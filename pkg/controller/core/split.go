@@ -49,15 +49,16 @@ func partition[T any](all []T, matches func(T) bool) (matching, others []T) {
 // before or after the whole batch, and so that the newer of two conflicting objects is held. For example, if a
 // route moves to another Service, the order is the new Service, the Ingress, and the deletion of the old Service.
 func (m *Machine) compareChanges(a, b Key) int {
+	const dependencies, ingresses, deletions = 0, 1, 2
 	rank := func(key Key) (stage int, created int64) {
 		o := m.changes[key].New
 		switch {
 		case o == nil:
-			return 2, 0
+			return deletions, 0
 		case o.GetKind() == "Ingress":
-			stage = 1
+			return ingresses, o.GetCreationTimestamp().Unix()
 		}
-		return stage, o.GetCreationTimestamp().Unix()
+		return dependencies, o.GetCreationTimestamp().Unix()
 	}
 	aStage, aCreated := rank(a)
 	bStage, bCreated := rank(b)

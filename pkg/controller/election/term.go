@@ -164,7 +164,8 @@ func (t *Term) trackWriteResult(err error) {
 	t.writeUnconfirmed = err != nil && !apierrors.IsConflict(err)
 }
 
-// amendSigned is like amend, for a change that uses t.signer. It also dates the end of a canary.
+// amendSigned is like amend, for a change that uses t.signer. If the change ends a running canary, it also
+// sets Intent.CanaryEnded.
 func (t *Term) amendSigned(ctx context.Context, change func(*fencing.Intent)) error {
 	return t.amend(ctx, func(i *fencing.Intent) {
 		t.mu.Lock()

@@ -88,7 +88,7 @@ func (f *Fleet) rankCanaryPods() (pods []Pod, deployed bool) {
 	defer f.mu.Unlock()
 	deployed = f.deployed != nil
 	var ranked []rankedPod
-	awaited := false
+	awaitsReadyPod := false
 	for _, pod := range pods {
 		if pod.Terminating {
 			continue // HAProxy will close its listeners, which would fail the probes
@@ -101,7 +101,7 @@ func (f *Fleet) rankCanaryPods() (pods []Pod, deployed bool) {
 		untried := !m.responded && m.failures == 0
 		switch {
 		case deployed && untried && ready:
-			awaited = true
+			awaitsReadyPod = true
 		case deployed && m.responded, !deployed && ready:
 			ranked = append(ranked, rankedPod{pod, m.failures > 0 || m.lastGood == nil, m.inconclusiveCanaries})
 		}
@@ -111,7 +111,7 @@ func (f *Fleet) rankCanaryPods() (pods []Pod, deployed bool) {
 	for _, c := range ranked {
 		// Skip pods that are not Ready while a Ready pod has yet to respond to the deployed output. On a pod that is
 		// not Ready, most probes already fail before the canary and are ignored, so the canary would prove little.
-		if !c.pod.Status.NotReady || !awaited {
+		if !c.pod.Status.NotReady || !awaitsReadyPod {
 			pods = append(pods, c.pod)
 		}
 	}
@@ -261,7 +261,7 @@ func (f *Fleet) runCanary(ctx context.Context, w *podWorker, pod Pod, run *canar
 	defer f.mu.Unlock()
 	result.Version = w.version
 	result.PodDeleted = ctx.Err() != nil || w.member.pod.Terminating
-	// A pod that cannot load the output that it should be running is itself at fault.
+	// A canary of the deployed output is a control experiment. If the pod rejects it, the pod itself is at fault.
 	failedControl := result.Outcome == fencing.CanaryRejected && f.deployed != nil && f.deployed.OutputID() == run.Output.OutputID()
 	if result.Outcome == fencing.CanaryNotStarted || result.Outcome == fencing.CanaryUndecided || failedControl {
 		w.member.inconclusiveCanaries++

@@ -256,6 +256,7 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 		case violated && w.repairAttempted:
 			return applyResult{}, fmt.Errorf("%w %q", errInvariantViolated, state.InvariantViolation)
 		case previous == o && wasScheduled, lastErr != nil:
+			// The output was sent before, and HAProxy may have rejected it since.
 			if refusal := o.rejectionFromState(state, before); refusal != nil {
 				return applyResult{}, refusal
 			}

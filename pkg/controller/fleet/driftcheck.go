@@ -7,7 +7,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 )
 
-// driftCheck is a verified read of a pod that runs beside the pod's worker, so that it delays no apply.
+// driftCheck asks an agent to verify that its files and HAProxy still match the output. It has its own goroutine, so
+// that it delays no apply.
 type driftCheck struct {
 	cancel context.CancelFunc
 	// overlapped is true if an apply was sent during the check. Only the pod's worker accesses it.
@@ -94,6 +95,7 @@ func (c *driftCheck) sawLastApply(predicted *api.State) bool {
 	return c.err == nil && predicted != nil && !c.state.AppliedToken.Before(predicted.AppliedToken)
 }
 
+// foundNothing reports whether the check succeeded and found no drift.
 func (c *driftCheck) foundNothing() bool {
 	return c.err == nil && c.state.InvariantViolation == "" && ownsConfiguredWorker(c.state)
 }

@@ -38,7 +38,8 @@ func lacksEndpoints(err error) bool {
 	return ok && refused.Detail.Stage == api.StageEndpoints
 }
 
-// postponeCanary reports why a canary's pod gets no endpoints. No verdict shows that if the pod's own output needs none.
+// postponeCanary returns the result for a canary whose pod gets no endpoints. It also emits an event, because the pod
+// looks healthy in the fleet's status if its current output needs no endpoints.
 func (f *Fleet) postponeCanary(pod Pod, err error) fencing.CanaryResult {
 	result := notStarted(err)
 	f.deps.Sink.Event(eventCanaryPostponed, "The canary cannot start on pod "+pod.Name+": "+result.Detail)

@@ -12,7 +12,7 @@ const eventOldWorkerClosed = "OldWorkerClosed"
 
 // noteOldWorkers reports the last old worker that a pod's agent has closed. The caller must hold f.mu.
 func (f *Fleet) noteOldWorkers(m *member, state *api.State) {
-	// An earlier leader has reported what happened more than one drift check before this term.
+	// Skip an eviction that is known, or so old that a drift check of the previous leader has found it.
 	last := state.LastEviction
 	if last == nil || !last.At.After(m.evictedAt) || m.discoveredAt.Sub(last.At) > f.settings.DriftInterval {
 		return
@@ -22,6 +22,8 @@ func (f *Fleet) noteOldWorkers(m *member, state *api.State) {
 		"reload less often, or raise the agent's --max-old-workers", last.At.UTC().Format(time.RFC3339), m.pod.Name, last.Sessions))
 }
 
+// areMany reports whether a pod has reached half of its limit on old workers, which finish their connections after a
+// reload.
 func areMany(old *api.OldWorkers) bool { return old != nil && 2*old.Count >= old.Limit }
 
 // predictOldWorker adds the worker that a reload has replaced to the pod's predicted state. That worker may

@@ -27,14 +27,14 @@ type Prepared struct {
 
 	digests   checkpoint.Digests
 	redact    func(string) string
-	blob      []byte
+	blob      []byte // the encoded plan
 	planProof string
 	files     []api.File
 	states    map[string]api.FileState
-	parts     map[string][]byte
+	parts     map[string][]byte // the content of each file, by path
 	// namesServices means that some backends get their servers from endpoint streams.
 	namesServices bool
-	// operations and patches lead to this output from others.
+	// operations and patches cache the runtime operations and the file differences from earlier plans to this output.
 	operations *perBase[operations]
 	patches    *perBase[*api.Patch]
 }

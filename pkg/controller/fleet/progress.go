@@ -55,7 +55,8 @@ func (p *progress) meet(o *Prepared) {
 	p.unmet = slices.DeleteFunc(p.unmet, func(d unmetDeployment) bool { return d.sequence <= o.Sequence })
 }
 
-// behind returns the value of fleetstatus.Pod.Behind.
+// behind returns since when the pod has not run the deployed output: the time of its oldest unmet deployment or of
+// its canary, whichever is earlier. It is zero if there is neither.
 func (p *progress) behind() time.Time {
 	if len(p.unmet) > 0 && (p.testedAt.IsZero() || p.unmet[0].at.Before(p.testedAt)) {
 		return p.unmet[0].at
@@ -75,7 +76,7 @@ type PodProgress struct {
 }
 
 // Progress returns the progress of each discovered pod, by UID. Until the term has deployed, the pods are compared
-// with inherited, the output that the predecessor recorded.
+// with inherited, the output that the previous leader recorded.
 func (f *Fleet) Progress(inherited checkpoint.OutputID) map[string]PodProgress {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -172,7 +173,7 @@ func (f *Fleet) noteObserved(uid string, state *api.State) {
 	f.noteOldWorkers(m, state)
 	if state.RunningPlanID != "" {
 		m.progress.observedPlan = cmp.Or(state.WorkerOpsPlanID, state.RunningPlanID)
-		m.progress.recovered = state.AppliedToken.RenderSeq == 0
+		m.progress.recovered = state.AppliedToken.RenderSeq == 0 // renders are numbered from 1
 		m.progress.namesServices = state.Endpoints != nil && state.Endpoints.Subscribed > 0
 	}
 }

@@ -35,7 +35,7 @@ func (f *Fleet) Results() []PodResult {
 		results = append(results, result)
 	}
 	slices.SortFunc(results, func(a, b PodResult) int { return cmp.Compare(a.Name, b.Name) })
-	// A receipt stays valid after its pod is gone.
+	// A receipt stays valid after its pod is gone, so a last entry without a name carries the newest one.
 	return append(results, PodResult{Loaded: f.lastLoaded})
 }
 

@@ -19,9 +19,9 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 )
 
-// Inherited is what a term takes over from its predecessor.
+// Inherited is what a term takes over from the previous leader.
 type Inherited struct {
-	// Intent is the predecessor's intent. If it is not authentic, it has no input references and no canary.
+	// Intent is that leader's intent. If it is not authentic, it has no input references and no canary.
 	Intent fencing.Intent
 	// State lacks the parts that are missing or damaged. If a piece is among them, its Objects are nil.
 	State State
@@ -124,6 +124,8 @@ func (l *loader) state(ctx context.Context, refs fencing.Inputs) State {
 	return state
 }
 
+// read returns the verified content of a part. what names it in messages. A lost part is added to l.problems. Any
+// other error is stored in l.err, and stops further requests.
 func (l *loader) read(ctx context.Context, what, reference string) (content []byte, ok bool) {
 	if content, ok = l.intact[reference]; ok || l.err != nil {
 		return content, ok
@@ -180,7 +182,7 @@ func (l *loader) objects(ctx context.Context, index string) (_ render.Snapshot, 
 			}
 			o := &core.Object{}
 			switch {
-			case e.Hash == "":
+			case e.Hash == "": // the entry only records a hold
 				continue
 			case e.Object == "":
 				o = core.NewStub(e.key(), e.Kind, e.UID, e.Hash)

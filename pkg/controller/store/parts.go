@@ -31,7 +31,8 @@ func newPart(what string, content []byte) part {
 type parts struct {
 	encoding
 	all []part
-	// refs is what the intent records if all parts are stored. indexes has the content of each index.
+	// refs is what the intent records if all parts are stored. A reference is the SHA-256 of a part's content. indexes
+	// maps the reference of each index to those of the pieces that it lists.
 	refs    fencing.Inputs
 	indexes map[string][]string
 	// problems describes the content that exceeds a limit and is left out.

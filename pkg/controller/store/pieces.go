@@ -132,7 +132,7 @@ func shard(bucket []*entry) [][]*entry {
 		size += len(e.Object)
 	}
 	if size > maxPieceJSONBytes {
-		return [][]*entry{bucket} // shards must not multiply this limit
+		return [][]*entry{bucket} // the limit applies to each piece, so shards would let the bucket store many times as much
 	}
 	return byShard
 }
@@ -143,6 +143,7 @@ func withHold(e entry, h core.Held) *entry {
 	return &e
 }
 
+// entryOf returns the entry for a revision, from the cache if possible.
 func (c *encoding) entryOf(key revisionKey, previous *encoding) *entry {
 	e := cmp.Or(c.entries[key], previous.entries[key])
 	if o := key.object; e == nil {
@@ -157,6 +158,8 @@ func (c *encoding) entryOf(key revisionKey, previous *encoding) *entry {
 	return e
 }
 
+// pieceOf returns the piece for a set of entries. It reuses a known piece with the same pointers or with equal
+// values.
 func (c *encoding) pieceOf(entries []*entry, previous *encoding) *piece {
 	known := slices.Concat(c.pieces, previous.pieces)
 	// Most buckets are unchanged, and need no sorting.
@@ -237,7 +240,7 @@ func largestNamespace(stored []entry, compressed bool) (largest string) {
 // halveContent reduces the largest objects of a namespace to hashes. Those with a held change go last, because the
 // cluster no longer has them. It returns false if the namespace has only hashes.
 func (p *piece) halveContent(stored []entry, namespace string) bool {
-	var own []*entry
+	var own []*entry // the namespace's entries that still have content
 	total := 0
 	for i, e := range stored {
 		if e.Namespace == namespace && e.Object != "" {

@@ -166,11 +166,11 @@ func (s *Store) list(ctx context.Context) error {
 	}
 	intact := sets.New[string]()
 	for i := range list.Items {
-		now := &list.Items[i]
-		was := s.listed[now.Name]
-		isUnchanged := was != nil && was.UID == now.UID && was.ResourceVersion == now.ResourceVersion
-		if isUnchanged && s.intact.Has(now.Name) {
-			intact.Insert(now.Name)
+		current := &list.Items[i]
+		previous := s.listed[current.Name]
+		isUnchanged := previous != nil && previous.UID == current.UID && previous.ResourceVersion == current.ResourceVersion
+		if isUnchanged && s.intact.Has(current.Name) {
+			intact.Insert(current.Name)
 		}
 	}
 	s.intact = intact
@@ -218,6 +218,8 @@ func (s *Store) write(ctx context.Context, secret *corev1.Secret, p part) (err e
 	return err
 }
 
+// createOrClaim claims an intact Secret by giving it a new random annotation. It replaces a damaged one, and creates
+// a missing one.
 func (s *Store) createOrClaim(ctx context.Context, existing *corev1.Secret, p part) (*corev1.Secret, error) {
 	if existing != nil && isIntact(existing, p.reference) {
 		// The new claim changes the resourceVersion, so a pending deletion fails its precondition. For example, an

@@ -32,7 +32,7 @@ type State struct {
 }
 
 // DiffersOnlyInObjects reports whether two states have the same output, template, HTTP resources and held changes.
-// A successor that gets the older one then loses nothing.
+// The newer one then need not be stored at once, because the next leader renders the same output from either.
 func (s State) DiffersOnlyInObjects(other State) bool {
 	sameHeld := slices.EqualFunc(s.Held, other.Held, func(a, b core.Held) bool {
 		sameChange := a.Key == b.Key && a.Old == b.Old && a.Hash == b.Hash
