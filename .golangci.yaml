@@ -176,6 +176,8 @@ linters:
           - github.com/holdfast-project/holdfast/internal/endpoints$
           - github.com/holdfast-project/holdfast/internal/haproxy/
           - github.com/holdfast-project/holdfast/internal/ingress
+          - github.com/holdfast-project/holdfast/internal/render$
+          - github.com/holdfast-project/holdfast/internal/render/httpsource
           - github.com/holdfast-project/holdfast/internal/render/routing
           - github.com/holdfast-project/holdfast/internal/stored/
           - github.com/holdfast-project/holdfast/internal/util/
@@ -200,6 +202,13 @@ linters:
           - github.com/holdfast-project/holdfast/internal/util/
           deny:
           - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/util/doc.go}
+        # One package of the plugin runs templates.
+        cli-renderer:
+          list-mode: lax
+          files: ["**/internal/cli/**", "**/cmd/kubectl-retained/**", "!**/internal/cli/dryrun/**", "!$test", "!**/hack/**"]
+          allow: [github.com/holdfast-project/holdfast/internal/render/routing]
+          deny:
+          - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: only internal/cli/dryrun may render}
         # The code that the plugin's commands share imports none of them.
         cli-shared:
           list-mode: lax

@@ -14,9 +14,20 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 )
 
-const diffHelp = `Compare two moments in the change log, or two checkpoints. The output begins
-with the routes and certificates that changed, followed by a unified diff of the
-configuration and files. Certificates and CA bundles are never printed.
+const diffHelp = `Show what manifests would change, or compare two moments or checkpoints.
+
+Without FROM and TO, -f names manifests: Ingresses, Services, a template, or the
+output of helm template. The command renders the inputs of the fleet in the
+namespace with and without them. It prints the routes that differ, weakened
+access, new problems, refusals, and what it could not check. It writes nothing,
+reads no Secret and fetches no URL. It runs haproxy -c if HAProxy is installed.
+It needs the retained-auditor role, and permission to list what the installed
+template watches, except Secrets. With --local, it needs no cluster.
+
+With FROM and TO, it compares two moments in the change log, or two checkpoints,
+and -f names a backup to read them from. The output begins with the routes and
+certificates that changed, followed by a unified diff of the configuration and
+files. Certificates and CA bundles are never printed.
 
 Specify a moment by a time or by the name of a ChangeRecord.
 ` + timeHelp + `
@@ -31,15 +42,26 @@ a pager. Redirected output is a plain patch.
 Exit codes:
   0  there is no difference
   1  there are differences
-  3  invalid usage, or the content is missing or cannot be verified`
+  2  the manifests could not be checked completely
+  3  invalid usage, or the content is missing or cannot be verified
+  4  the manifests would be refused, or an Ingress would not be served`
 
-const diffExamples = `  # Show what changed in the last hour
+const diffExamples = `  # Show what applying a file would change
+  %[1]s diff -n edge -f ingresses.yaml
+
+  # Check a pull request, including the objects that it deletes
+  %[1]s diff -n edge -f proposed/ --base main/ -o json
+
+  # Test a template without a cluster
+  %[1]s diff --local -f template.yaml -f ingresses.yaml
+
+  # Show what changed in the last hour
   %[1]s diff -n edge 1h now
 
   # Compare two checkpoints by checksum prefix
   %[1]s diff -n edge 4e61de13 c37ac098
 
-  # Read from a file and show the colored diff in a pager
+  # Read from a backup and show the colored diff in a pager
   %[1]s diff -f edge.yaml 4e61de13 c37ac098 --color=always | less -R`
 
 const configHelp = `Verify a checkpoint and print its HAProxy configuration, or the file selected
@@ -72,15 +94,19 @@ var errNeedsMoment = errors.New("--key and --template apply to the change log, n
 
 func newDiffCommand(o *options) *cobra.Command {
 	var log revisionOptions
+	var manifests manifestOptions
 	cmd := &cobra.Command{
-		Use:     "diff FROM TO [-f FILE|DIR|-]...",
-		Short:   "Show the differences between two moments or checkpoints",
+		Use:     "diff [FROM TO] [-f FILE|DIR|-]...",
+		Short:   "Show what manifests would change, or compare two checkpoints",
 		Long:    diffHelp,
 		Example: diffExamples,
-		Args:    cobra.ExactArgs(2),
+		Args:    validateDiffArgs,
 
 		ValidArgsFunction: o.completeCheckpoints(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return manifests.run(cmd.Context(), o, log.template)
+			}
 			text, err := readDiff(cmd.Context(), o, log, args[0], args[1])
 			if err != nil {
 				return err
@@ -94,7 +120,11 @@ func newDiffCommand(o *options) *cobra.Command {
 	}
 	log.addFlags(cmd)
 	o.color.addFlag(cmd)
-	o.addFlags(cmd, "Search")
+	o.addFlags(cmd, "Search", "table", "json")
+	manifests.addFlags(cmd)
+	cmd.Flag("template").Usage = "Use this template, or its change log. Required if there are several."
+	cmd.Flag("all-namespaces").Usage = "Search all namespaces for FROM and TO. With -f, this is the default unless -n is set."
+	cmd.PreRunE = rejectEmpty("key", "haproxy", "default-namespace")
 	return cmd
 }
 

@@ -44,6 +44,7 @@ func TestDocumentedCommands_Run(t *testing.T) {
 		texts["help of "+cmd.Name()] = cmd.Example
 	}
 	healthy := read(t, testdataDir+"healthy.yaml")
+	library := libraryTemplate(t)
 	names := checkpointNames(t)
 	// Drop --wait, because the fake cluster has no aggregated API to wait for.
 	known := strings.NewReplacer("4e61de13", names[1], "c37ac098", names[0], " --wait=1m", "", " --wait", "",
@@ -59,11 +60,15 @@ func TestDocumentedCommands_Run(t *testing.T) {
 				t.Fatal(err)
 			}
 			write(t, "ingresses/shop.yaml", plainIngress)
+			write(t, "main/shop.yaml", plainIngress)
+			write(t, "proposed/shop.yaml", tlsIngress)
+			write(t, "template.yaml", library)
 			write(t, "holdfast.pub", read(t, log.keyFile))
 			log.save("records")
 			for _, command := range pluginCommands(text) {
 				args := append([]string{"kubectl-retained"}, strings.Fields(exampleTime.ReplaceAllString(known.Replace(command), "now"))...)
-				if !slices.Contains(args, "-f") && args[1] != "completion" {
+				readsCluster := !slices.Contains(args, "-f") || args[1] == "diff"
+				if readsCluster && args[1] != "completion" {
 					args = append(args, "--server", server)
 				}
 				if slices.Contains([]string{"pause", "rollback", "resume"}, args[1]) {

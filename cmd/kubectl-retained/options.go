@@ -41,7 +41,7 @@ type options struct {
 
 func newOptions(streams genericiooptions.IOStreams, code *int) *options {
 	o := &options{IOStreams: streams, exitCode: code, color: "auto", config: genericclioptions.NewConfigFlags(true)}
-	// Omit the --cache-dir flag. Only discovery uses the cache, and the plugin does no discovery.
+	// Omit the --cache-dir flag. The plugin caches nothing.
 	o.config.CacheDir = nil
 	return o
 }

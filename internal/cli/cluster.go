@@ -52,6 +52,8 @@ type Cluster struct {
 	Namespace string
 
 	client rest.Interface
+	// skipped are the kinds that are treated as forbidden without a request.
+	skipped []string
 	// now is the API server's time at its most recent response. Lease expiry is evaluated against
 	// it, because the local clock may be skewed.
 	now atomic.Pointer[time.Time]
@@ -99,6 +101,12 @@ func NewCluster(config *rest.Config, namespace string) (*Cluster, error) {
 // each kind that the user has no permission to read.
 func (c *Cluster) Verify(ctx context.Context) (*Report, error) {
 	return c.verifyWithRetry(ctx, func(r *Report) bool { return r.Result() != ResultDamaged })
+}
+
+// VerifyWithoutSecrets is like Verify for one namespace, but requests no Secrets, pods or events even if the user may.
+func (c *Cluster) VerifyWithoutSecrets(ctx context.Context, namespace string) (*Report, error) {
+	scope := &Cluster{client: c.client, Namespace: namespace, skipped: []string{v1alpha1.KindSecret, inventory.KindPod, inventory.KindEvent}}
+	return scope.Verify(ctx)
 }
 
 // verifyWithRetry reads and verifies the stored objects, and retries once if the report is not
@@ -169,6 +177,10 @@ func (c *Cluster) read(ctx context.Context) (*Input, error) {
 	in := NewInput(true)
 	for i := range inventory.Resources {
 		resource := &inventory.Resources[i]
+		if slices.Contains(c.skipped, resource.Kind) {
+			in.forbiddenKinds[resource.Kind] = true
+			continue
+		}
 		err := c.readAll(ctx, in, resource)
 		// NotFound means that the CRD is not installed, so there are no objects.
 		if err == nil || apierrors.IsNotFound(err) {
@@ -211,8 +223,32 @@ func (c *Cluster) GetRaw(ctx context.Context, version schema.GroupVersion, names
 
 // ListRaw returns the objects of a namespace as JSON. An empty namespace means all namespaces.
 func (c *Cluster) ListRaw(ctx context.Context, version schema.GroupVersion, namespace, resource string) ([]json.RawMessage, error) {
+	return c.ListSelected(ctx, version, namespace, resource, metav1.ListOptions{})
+}
+
+// ListSelected is like ListRaw, with the selectors of options.
+func (c *Cluster) ListSelected(ctx context.Context, version schema.GroupVersion, namespace, resource string, options metav1.ListOptions) ([]json.RawMessage, error) {
 	scope := &Cluster{client: c.client, Namespace: namespace}
-	return scope.list(ctx, version, resource, metav1.ListOptions{Limit: pageSize})
+	options.Limit = pageSize
+	return scope.list(ctx, version, resource, options)
+}
+
+// Discover returns the API server's description of a resource.
+func (c *Cluster) Discover(ctx context.Context, resource schema.GroupVersionResource) (metav1.APIResource, error) {
+	raw, err := BodyOf(c.request(resource.GroupVersion(), "", "").Do(ctx))
+	if err != nil {
+		return metav1.APIResource{}, err
+	}
+	var list metav1.APIResourceList
+	if err := json.Unmarshal(raw, &list); err != nil {
+		return metav1.APIResource{}, rawinput.DecodeError(err)
+	}
+	for _, found := range list.APIResources {
+		if found.Name == resource.Resource {
+			return found, nil
+		}
+	}
+	return metav1.APIResource{}, apierrors.NewNotFound(resource.GroupResource(), resource.Version)
 }
 
 // list returns all items of a resource, following pagination.
@@ -282,7 +318,8 @@ func (c *Cluster) readReferenced(ctx context.Context, in *Input) error {
 		}
 		for _, id := range ReferencesOf(cfg) {
 			scope := ObjectKey{Kind: id.Kind, Namespace: id.Namespace}
-			if denied[scope] && in.objects[id] == nil {
+			isDenied := denied[scope] || slices.Contains(c.skipped, id.Kind)
+			if isDenied && in.objects[id] == nil {
 				in.forbiddenObjects[id] = true
 			}
 			if err := c.readFile(ctx, in, id); err != nil {

@@ -17,6 +17,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
 	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
 	sigsyaml "sigs.k8s.io/yaml"
 
@@ -34,16 +35,64 @@ type manifestReader struct {
 	namespace string
 	budget    rawinput.Budget
 	seen      map[model.Object][]byte
+	// add receives each object. relevant matches the invalid documents that are worth reporting.
+	add      func(o *unstructured.Unstructured, version, kind, where string) error
+	relevant *regexp.Regexp
 }
 
 // ReadFiles reads the objects that a preview needs. Documents that it must skip are listed in Input.Unread.
 func ReadFiles(f *cli.Files) (*preview.Input, error) {
 	r := &manifestReader{namespace: cmp.Or(f.Namespace, metav1.NamespaceDefault), budget: rawinput.NewBudget(), seen: map[model.Object][]byte{}}
 	r.in.IsUnknown = func(model.Object) bool { return true }
+	r.add = r.readObject
+	r.relevant = mentionsPreviewedKind
+	if err := r.readPaths(f); err != nil {
+		return nil, err
+	}
+	return &r.in, nil
+}
+
+// Manifests are the objects of some files, in their order.
+type Manifests struct {
+	Objects []*unstructured.Unstructured
+	// Unread describes the documents that had to be skipped.
+	Unread []string
+}
+
+// ReadManifests reads objects of all kinds. It sets no default namespace, and keeps only the names of Secrets.
+func ReadManifests(f *cli.Files) (Manifests, error) {
+	var objects []*unstructured.Unstructured
+	r := &manifestReader{budget: rawinput.NewBudget(), relevant: mentionsKind}
+	r.add = func(o *unstructured.Unstructured, version, kind, _ string) error {
+		if kind == "" || o.Object == nil {
+			return nil
+		}
+		if kind == "Secret" {
+			o.Object = map[string]any{"metadata": map[string]any{"namespace": o.GetNamespace(), "name": o.GetName()}}
+		}
+		o.SetAPIVersion(version)
+		o.SetKind(kind)
+		raw, err := json.Marshal(o.Object)
+		if err := errors.Join(err, r.budget.Consume(len(raw))); err != nil {
+			return err
+		}
+		// Decode again, so that integers have the same type as in objects from a cluster.
+		decoded := &unstructured.Unstructured{}
+		if err := utiljson.Unmarshal(raw, &decoded.Object); err != nil {
+			return rawinput.DecodeError(err)
+		}
+		objects = append(objects, decoded)
+		return nil
+	}
+	err := r.readPaths(f)
+	return Manifests{Objects: objects, Unread: r.in.Unread}, err
+}
+
+func (r *manifestReader) readPaths(f *cli.Files) error {
 	for _, name := range f.Paths {
 		tree, err := rawinput.OpenTree(name, f.Stdin, &r.budget)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		for _, file := range tree.Names() {
 			if !tree.Single && !rawinput.HasExtension(file, rawinput.Extensions) {
@@ -54,12 +103,14 @@ func ReadFiles(f *cli.Files) (*preview.Input, error) {
 				err = r.readFile(content, path.Join(tree.Name, file), tree.Single)
 			}
 			if err != nil {
-				return nil, err
+				return err
 			}
 		}
 	}
-	return &r.in, nil
+	return nil
 }
+
+var mentionsKind = regexp.MustCompile(`kind["']?\s*:`)
 
 var mentionsPreviewedKind = regexp.MustCompile(`kind["']?\s*:\s*["']?(Ingress|IngressClass|Service|ConfigMap)(List)?\b`)
 
@@ -84,7 +135,7 @@ func (r *manifestReader) readFile(content []byte, source string, isNamed bool) e
 		switch {
 		case isNamed || errors.Is(err, rawinput.ErrTooLarge):
 			return fmt.Errorf("%s %w", where, err)
-		case mentionsPreviewedKind.Match(document):
+		case r.relevant.Match(document):
 			r.in.Unread = append(r.in.Unread, fmt.Sprintf("%s, which %v", where, err))
 		}
 	}
@@ -154,7 +205,7 @@ func (r *manifestReader) readValue(value map[string]any, implied metav1.TypeMeta
 	version := cmp.Or(o.GetAPIVersion(), implied.APIVersion)
 	kind, isList := strings.CutSuffix(cmp.Or(o.GetKind(), implied.Kind), "List")
 	if !isList {
-		return r.readObject(o, version, kind, where)
+		return r.add(o, version, kind, where)
 	}
 	if depth >= rawinput.MaxLists {
 		return fmt.Errorf("has Lists that are nested more than %d deep", rawinput.MaxLists)

@@ -52,7 +52,7 @@ func (c *Checker) run(ctx context.Context, output *checkpoint.Output, parser *lo
 		return Verdict{Outcome: Refused, Message: err.Error(), File: plan.ConfigPath}, nil
 	}
 	if !c.AllowUnsafe {
-		if refusal, found := findUnsafe(output); found {
+		if refusal, found := FindUnsafe(output); found {
 			return refusal, nil
 		}
 	}

@@ -35,10 +35,10 @@ var (
 	unquote = strings.NewReplacer(`"`, "", `'`, "", `\`, "")
 )
 
-// findUnsafe returns a Refused verdict for the first line with which "haproxy -c" would run code
+// FindUnsafe returns a Refused verdict for the first line with which "haproxy -c" would run code
 // or access a file outside the output. It ignores conditional blocks, so it may reject a line that
 // HAProxy would skip.
-func findUnsafe(output *checkpoint.Output) (verdict Verdict, found bool) {
+func FindUnsafe(output *checkpoint.Output) (verdict Verdict, found bool) {
 	// included holds the keyword and base name of the crt-lists and SPOE files, which can name further files.
 	included := map[string]bool{}
 	scan := func(file string, content []byte, problemOf func(line string) string) bool {

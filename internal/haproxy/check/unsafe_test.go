@@ -48,8 +48,8 @@ func TestFindUnsafe_RejectsCodeAndOutsideFiles(t *testing.T) {
 		`default-path origin /etc`, `default-path parent`, `server-state-file /x`, `backing-file /x`,
 		`use_backend %[path,map_beg(/etc/passwd)]`, `use_backend "%[path,map('/etc/passwd',x)]"`, `acl a path,map(\'a)/../../x\') x`, `acl a var(x),jwt_verify(txn.alg,/k) 1`,
 	} {
-		if got, found := findUnsafe(output("global\n  " + line + "\n")); !found || got.Line != 2 || got.Outcome != Refused {
-			t.Errorf("findUnsafe(%q) = %+v, %t; want a refusal of line 2", line, got, found)
+		if got, found := FindUnsafe(output("global\n  " + line + "\n")); !found || got.Line != 2 || got.Outcome != Refused {
+			t.Errorf("FindUnsafe(%q) = %+v, %t; want a refusal of line 2", line, got, found)
 		}
 	}
 }
@@ -60,8 +60,8 @@ func TestFindUnsafe_FollowsIncludedFiles(t *testing.T) {
 		{"bind :1 ssl crt-list ./files//x", "ssl/a.pem [alpn a#b ca-file /etc/passwd] a.example"},
 		{"filter spoe engine e config files/x", "acl a src -f /etc/passwd"},
 	} {
-		if got, found := findUnsafe(output(tc.line+"\n", file("files/x", tc.content))); !found || got.File != "files/x" || got.Line != 1 {
-			t.Errorf("%s with %q: findUnsafe() = %+v, %t; want a refusal of the file", tc.line, tc.content, got, found)
+		if got, found := FindUnsafe(output(tc.line+"\n", file("files/x", tc.content))); !found || got.File != "files/x" || got.Line != 1 {
+			t.Errorf("%s with %q: FindUnsafe() = %+v, %t; want a refusal of the file", tc.line, tc.content, got, found)
 		}
 	}
 }
@@ -73,8 +73,8 @@ func TestFindUnsafe_AcceptsOrdinaryLines(t *testing.T) {
 		`server s a:1 ssl ca-file @system-ca`, `server s a:1 ssl ca-file /etc/ssl/certs/ca-certificates.crt`, `backend lua-load`,
 		`bind "${POD_IP}:80"`, `log-format "$HAPROXY_HTTP_LOG_FMT %ID"`, `acl a path_reg ^/a\.b$ '$x' "\$"`, `tcp-check send a\x00b`,
 	} {
-		if got, found := findUnsafe(output(line+"\n", file("files/page", "lua-load /x"))); found {
-			t.Errorf("findUnsafe(%q) = %+v", line, got)
+		if got, found := FindUnsafe(output(line+"\n", file("files/page", "lua-load /x"))); found {
+			t.Errorf("FindUnsafe(%q) = %+v", line, got)
 		}
 	}
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 )
 
-// standInClusterIP replaces the address that the API server would assign.
-const standInClusterIP = "192.0.2.1"
+// StandInClusterIP replaces the address that the API server would assign.
+const StandInClusterIP = "192.0.2.1"
 
 // withStandIns returns the input of the decision. Each Service and Secret that may exist but is not available gets a
 // valid stand-in, so that its absence hides no other finding.
@@ -29,7 +29,7 @@ func (p *preview) withStandIns() (*ingress.Input, error) {
 	for i, s := range p.in.Services {
 		if s.Spec.ClusterIP == "" && s.Spec.Type != corev1.ServiceTypeExternalName {
 			out.Services[i] = s.DeepCopy()
-			out.Services[i].Spec.ClusterIP = standInClusterIP
+			out.Services[i].Spec.ClusterIP = StandInClusterIP
 		}
 		given.Insert(model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name})
 	}
@@ -60,12 +60,11 @@ func (p *preview) withStandIns() (*ingress.Input, error) {
 		p.notChecked("the certificates and passwords of the Secrets that are not in the input (%d); they are assumed to be valid", count)
 	}
 	for name, uses := range needed {
-		meta := metav1.ObjectMeta{Namespace: name.Namespace, Name: name.Name}
 		if name.Kind == "Service" {
-			out.Services = append(out.Services, standInService(meta, uses))
+			out.Services = append(out.Services, StandInService(uses))
 			continue
 		}
-		secret, err := p.standInSecret(meta, uses)
+		secret, err := StandInSecret(uses, p.Now)
 		if err != nil {
 			return nil, fmt.Errorf("creating a stand-in for %s: %w", name, err)
 		}
@@ -74,16 +73,20 @@ func (p *preview) withStandIns() (*ingress.Input, error) {
 	return out, nil
 }
 
-func standInService(meta metav1.ObjectMeta, uses []ingress.Dependency) *corev1.Service {
-	s := &corev1.Service{ObjectMeta: meta, Spec: corev1.ServiceSpec{ClusterIP: standInClusterIP, Selector: map[string]string{"app": meta.Name}}}
+// StandInService returns a Service with the ports of its uses, of which there must be at least one.
+func StandInService(uses []ingress.Dependency) *corev1.Service {
+	meta := metav1.ObjectMeta{Namespace: uses[0].Namespace, Name: uses[0].Name}
+	s := &corev1.Service{ObjectMeta: meta, Spec: corev1.ServiceSpec{ClusterIP: StandInClusterIP, Selector: map[string]string{"app": meta.Name}}}
 	for _, use := range uses {
 		s.Spec.Ports = append(s.Spec.Ports, corev1.ServicePort{Name: use.Port.Name, Port: use.Port.Number})
 	}
 	return s
 }
 
-// standInSecret returns a password file, or a certificate for the hosts that use it, which is also a CA.
-func (p *preview) standInSecret(meta metav1.ObjectMeta, uses []ingress.Dependency) (*corev1.Secret, error) {
+// StandInSecret returns a password file, or a certificate for the hosts that use it, which is also a CA.
+// There must be at least one use.
+func StandInSecret(uses []ingress.Dependency, now time.Time) (*corev1.Secret, error) {
+	meta := metav1.ObjectMeta{Namespace: uses[0].Namespace, Name: uses[0].Name}
 	const hash = "$apr1$stand.in$AAAAAAAAAAAAAAAAAAAAA."
 	switch uses[0].PasswordFormat {
 	case "auth-file":
@@ -96,7 +99,7 @@ func (p *preview) standInSecret(meta metav1.ObjectMeta, uses []ingress.Dependenc
 		hosts.Insert(use.Hosts...)
 	}
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), DNSNames: sets.List(hosts.Delete("", model.AnyHost)), NotBefore: p.Now.Add(-time.Hour), NotAfter: p.Now.Add(time.Hour),
+		SerialNumber: big.NewInt(1), DNSNames: sets.List(hosts.Delete("", model.AnyHost)), NotBefore: now.Add(-time.Hour), NotAfter: now.Add(time.Hour),
 		IsCA: true, BasicConstraintsValid: true,
 	}
 	// Ed25519 needs no randomness. The key is never served.

@@ -2,7 +2,6 @@ package core
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
@@ -92,46 +91,13 @@ func (m *Machine) refuseOmissions(ev *evaluation, tables Compared) []refusal {
 	return []refusal{{loss.Digest(), message}}
 }
 
-// refuseRemovals applies maxRemovedPercent. It compares counts, so that a template may rename its backends and map
-// keys. unusable are the TLS names whose Secret has no valid certificate.
+// refuseRemovals applies maxRemovedPercent. unusable are the TLS names whose Secret has no valid certificate.
 func refuseRemovals(tables Compared, unusable []string, percent int) []refusal {
-	before := tables.Served.Counts()
-	after := tables.Proposal.Counts()
-	before.BackendsWithServers -= routing.MergedBackends(tables.Served, tables.Proposal)
-	loss := routing.Lost(tables.Served, tables.Proposal)
-	// A certificate that its owner has made unusable is not the template's fault.
-	after.TLSNames += len(loss.TLSNames) - len(loss.Without(routing.Loss{TLSNames: unusable}).TLSNames)
-
-	type counted struct {
-		what          string
-		before, after int
-	}
-	tls := counted{"TLS names", before.TLSNames, after.TLSNames}
-	if !tables.Served.KnowsTLSNames() {
-		// A recreated template has no checkpoint, and pods report only the files of their certificates.
-		tls = counted{"certificates", tables.Served.CertificateFiles(), tables.Proposal.CertificateFiles() + len(unusable)}
-	}
-	var excess []string
-	for _, count := range []counted{
-		{"routes", before.Routes, after.Routes},
-		{"backends with servers", before.BackendsWithServers, after.BackendsWithServers},
-		tls,
-	} {
-		removed := count.before - count.after
-		// One removal is allowed unless it is the last. For example, two routes may become one, although that is 50%.
-		exceedsPercent := 100*removed > percent*count.before
-		if exceedsPercent && (removed > 1 || count.after == 0) {
-			excess = append(excess, fmt.Sprintf("%d of %d %s", removed, count.before, count.what))
-		}
-	}
-	if len(excess) == 0 {
+	excess := routing.ExcessRemovals(tables.Served, tables.Proposal, unusable, percent)
+	if excess == nil {
 		return nil
 	}
-	message := fmt.Sprintf("the template would remove %s, but spec.rollout.maxRemovedPercent is %d", strings.Join(excess, ", "), percent)
-	if loss.IsEmpty() {
-		return []refusal{{message, message}}
-	}
-	return []refusal{{loss.Digest(), message + ". It would remove " + loss.String()}}
+	return []refusal{{excess.Subject, excess.Message}}
 }
 
 // refuseForTemplate returns the refusal of a new template that fails on objects.

@@ -70,6 +70,7 @@ const (
 	coreCanary     = "pkg/controller/core/canary.go"
 	coreChanges    = "pkg/controller/core/changes.go"
 	coreGate       = "pkg/controller/core/gate.go"
+	routingExcess  = "internal/render/routing/excess.go"
 	coreMachine    = "pkg/controller/core/machine.go"
 	coreEvaluation = "pkg/controller/core/evaluation.go"
 	corePods       = "pkg/controller/core/pods.go"
@@ -243,13 +244,13 @@ var mutants = []mutant{
 	{"gate: omission removes routes", directed("TestSecretDeletion_IsReportedWhileBlocked"), []edit{{coreGate,
 		"loss.IsEmpty() {\n\t\treturn nil",
 		"MUTANT || loss.IsEmpty() {\n\t\treturn nil"}}},
-	{"gate: template removes any number", directed("TestWrongClass_RemovesNoRoute"), []edit{{coreGate,
+	{"gate: template removes any number", directed("TestWrongClass_RemovesNoRoute"), []edit{{routingExcess,
 		"\tif len(excess) == 0 {",
 		"\tif len(excess) == 0 || MUTANT {"}}},
-	{"gate: one removal refused", directed("TestNarrowTemplate_MayRemoveOneRoute"), []edit{{coreGate,
+	{"gate: one removal refused", directed("TestNarrowTemplate_MayRemoveOneRoute"), []edit{{routingExcess,
 		"(removed > 1 || ",
 		"(MUTANT || removed > 1 || "}}},
-	{"gate: last removal allowed", unit(corePackage, "TestGate_LastRouteIsRemovedOnlyInStrictMode"), []edit{{coreGate,
+	{"gate: last removal allowed", unit(corePackage, "TestGate_LastRouteIsRemovedOnlyInStrictMode"), []edit{{routingExcess,
 		"count.after == 0)",
 		"count.after == 0 && !MUTANT)"}}},
 	{"gate: unknown template not charged", directed("TestWrongClass_RemovesNoRoute"), []edit{{coreGate,

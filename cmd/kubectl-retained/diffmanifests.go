@@ -1,0 +1,106 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
+	"github.com/holdfast-project/holdfast/internal/cli/previewio"
+	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
+)
+
+// diffExitCodes maps the result for manifests to an exit code. Keep it in sync with diffHelp.
+var diffExitCodes = map[dryrun.Result]int{dryrun.NoChange: 0, dryrun.Changes: 1, dryrun.NotChecked: 2, dryrun.WouldFail: 4}
+
+// manifestOptions holds the flags of the diff command that apply only to manifests.
+type manifestOptions struct {
+	base                      []string
+	local                     bool
+	haproxy, defaultNamespace string
+}
+
+func (m *manifestOptions) addFlags(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringSliceVar(&m.base, "base", nil, "The manifests before the change. Objects that are here but not in -f count as deleted. Can be repeated.")
+	flags.BoolVar(&m.local, "local", false, "Use no cluster, and compare with --base instead. -f must contain a template.")
+	flags.StringVar(&m.haproxy, "haproxy", "", "Require validation with this HAProxy binary. By default, haproxy is used if it is on PATH.")
+	flags.StringVar(&m.defaultNamespace, "default-namespace", "", "The namespace of manifests that have none. The default is that of -n.")
+}
+
+// validateDiffArgs rejects a mix of the command's two forms.
+func validateDiffArgs(cmd *cobra.Command, args []string) error {
+	reject := func(form string, names ...string) error {
+		if at := slices.IndexFunc(names, cmd.Flags().Changed); at >= 0 {
+			return fmt.Errorf("--%s cannot be used %s FROM and TO", names[at], form)
+		}
+		return nil
+	}
+	switch {
+	case len(args) == 2:
+		return reject("with", "base", "local", "haproxy", "default-namespace", "output")
+	case len(args) != 0 || !cmd.Flags().Changed("filename"):
+		return errors.New("specify FROM and TO, or manifests with one -f for each file or directory")
+	}
+	if base, _ := cmd.Flags().GetStringSlice("base"); cmd.Flags().Changed("base") && len(base) == 0 {
+		return errors.New("--base must not be empty")
+	}
+	return reject("without", "key", "all-namespaces")
+}
+
+func (m *manifestOptions) run(ctx context.Context, o *options, template string) error {
+	if err := o.validate(ctx); err != nil {
+		return err
+	}
+	request, err := m.request(o, template)
+	if err != nil {
+		return err
+	}
+	ctx, stop := signalContext(ctx)
+	defer stop()
+	report, err := dryrun.Run(ctx, request)
+	if err != nil {
+		return err
+	}
+	*o.exitCode = diffExitCodes[report.Result]
+	if o.output == "json" {
+		return display.PrintJSON(o.Out, report)
+	}
+	return report.Print(o.Out)
+}
+
+func (m *manifestOptions) request(o *options, template string) (r dryrun.Request, err error) {
+	if slices.Contains(o.files, rawinput.StandardInput) && slices.Contains(m.base, rawinput.StandardInput) {
+		return r, errors.New("standard input can be read only once")
+	}
+	r = dryrun.Request{Namespace: *o.config.Namespace, Template: template, HAProxy: m.haproxy, Now: time.Now()}
+	if path, err := exec.LookPath(cmp.Or(m.haproxy, "haproxy")); err == nil {
+		r.HAProxy, _ = filepath.Abs(path) // HAProxy runs in another directory
+	}
+	r.Files, err = previewio.ReadManifests(&cli.Files{Paths: o.files, Stdin: o.In})
+	if err != nil {
+		return r, err
+	}
+	r.Base, err = previewio.ReadManifests(&cli.Files{Paths: m.base, Stdin: o.In})
+	if err != nil {
+		return r, err
+	}
+	if !m.local {
+		r.Cluster, err = o.cluster()
+		if err != nil {
+			return r, err
+		}
+		r.Namespace = r.Cluster.Namespace
+	}
+	r.DefaultNamespace = m.defaultNamespace
+	return r, nil
+}

@@ -1,0 +1,131 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/holdfast-project/holdfast/test/framework/requires"
+)
+
+// libraryTemplate returns the Ingress library for the class nginx.
+func libraryTemplate(t *testing.T) string {
+	t.Helper()
+	return "---\n" + strings.Replace(read(t, "../../manifests/examples/ingress.yaml"), "class: holdfast", "class: nginx", 1)
+}
+
+// customTemplate returns a template with further fields in its spec, and further lines in its frontend.
+func customTemplate(fields, lines string) string {
+	config := "global\n  default-path config\nfrontend web\n  mode http\n  bind :8080\n  " + lines + "\n"
+	return fmt.Sprintf("---\n{apiVersion: haproxy-haptic.org/v1alpha1, kind: HAProxyTemplateConfig, metadata: {name: edge}, spec: {%s haproxyConfig: {template: %q}}}\n", fields, config)
+}
+
+func expectLocalDiff(t *testing.T, base, files string, wantCode int, wantText string, flags ...string) {
+	t.Helper()
+	basePath := filepath.Join(t.TempDir(), "base.yaml")
+	write(t, basePath, base)
+	code, out, errOut := runPlugin(t, files, append([]string{"kubectl-retained", "diff", "--local", "-f", "-", "--base", basePath}, flags...)...)
+	text := out + errOut
+	if code != wantCode || !strings.Contains(text, wantText) {
+		t.Errorf("exit code %d, want %d, and %q in:\n%s", code, wantCode, wantText, text)
+	}
+	if strings.Contains(text, "hunter2") || strings.Contains(text, "\x1b") {
+		t.Errorf("the output has a secret or an escape sequence:\n%q", text)
+	}
+}
+
+func TestDiffManifests_Results(t *testing.T) {
+	library := libraryTemplate(t)
+	protected := nginxIngress("a/a", "x.example/", "auth-type: basic", "auth-secret: users")
+	const secret = "---\n{apiVersion: v1, kind: Secret, metadata: {namespace: a, name: users}}\n"
+	backdated := strings.NewReplacer("name: a,", `name: 0-old, creationTimestamp: "2001-01-01T00:00:00Z",`, "name: web", "name: other").Replace(plainIngress)
+	mutualTLS := strings.Replace(tlsIngress, "team: x", "nginx.ingress.kubernetes.io/auth-tls-secret: a/ca", 1)
+	for _, tc := range []struct {
+		name, base, files string
+		code              int
+		text              string
+	}{
+		{"no change", library + tlsIngress, library + tlsIngress, 0, "NoChange"},
+		{"no change with passwords", protected, library + protected, 0, "Secrets with certificates and passwords"},
+		{"no base", "", library + mutualTLS, 1, "added   x.example/ (prefix) -> a_web_80"},
+		{"deleted Ingress", plainIngress, library, 1, "removed x.example/"},
+		{"deleted namespace", plainIngress + "---\n{apiVersion: v1, kind: Namespace, metadata: {name: a}}", library + plainIngress, 1, "removed x.example/"},
+		{"deleted Service", plainIngress + webService("ports: [{port: 80}]"), library + plainIngress, 4, "ServiceNotFound"},
+		{"deleted Secret", protected + secret, library + protected, 4, "Ingress a/a would not be served"},
+		{"removed TLS", tlsIngress, library + plainIngress, 1, "TLS names:\n  * removed x.example"},
+		{"removed password", protected, library + plainIngress, 1, "Weakened access:\n  * Ingress a/a"},
+		{"taken host", plainIngress, library + plainIngress + nginxIngress("b/b", "x.example/b"), 4, "HostTaken"},
+		{"forged age", plainIngress, library + plainIngress + backdated, 4, "Ingress a/0-old: PathTaken"},
+		{"other class", library, library + strings.Replace(plainIngress, "Name: nginx", "Name: typo", 1), 0, "not meant for this fleet: Ingress a/a"},
+		{"gate", library + plainIngress, strings.Replace(library, "class: nginx", "class: typo", 1) + plainIngress, 4, "the gate would refuse"},
+		{"gate allows deletions", library + plainIngress, strings.Replace(library, "maxConnections: 5000", "maxConnections: 4000", 1), 1, "haproxy.cfg"},
+		{"syntax error", "", customTemplate("", "{{ if }}"), 4, "line 6"},
+		{"rejected by HAProxy", "", customTemplate("", "timeout sever 1s"), 4, "rejects the configuration"},
+		{"old apiVersion", "", library + strings.Replace(plainIngress, "io/v1", "io/v1beta1", 1), 2, "its apiVersion is not"},
+		{"no template", "", plainIngress, exitError, "no matching HAProxyTemplateConfig"},
+		{"no objects", "", "", exitError, "no Kubernetes objects"},
+		{"backup", "", read(t, testdataDir+"healthy.yaml"), exitError, "specify FROM and TO"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			expectLocalDiff(t, tc.base, tc.files, tc.code, tc.text, "--haproxy", requires.HAProxy(t))
+		})
+	}
+}
+
+func TestDiffManifests_Flags(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	template := customTemplate("", "")
+	expectLocalDiff(t, "", template, 1, "Install it to run haproxy -c")
+	expectLocalDiff(t, "", template, 2, "haproxy -c did not finish", "--haproxy", "missing")
+	expectLocalDiff(t, "", template, 1, `"weakened": []`, "-o", "json")
+	expectLocalDiff(t, "", template, 1, "Result for shop/edge", "--default-namespace", "shop")
+	expectLocalDiff(t, "", template, exitError, "--haproxy must not be empty", "--haproxy=")
+	expectLocalDiff(t, "", template, exitError, "--base cannot be used with FROM and TO", "1h", "now")
+	expectLocalDiff(t, "", template, exitError, "--key cannot be used without FROM and TO", "--key", "x")
+	expectLocalDiff(t, "", template, exitError, "one -f for each file", "other.yaml")
+}
+
+func TestDiffManifests_HAProxyReadsNoLocalFile(t *testing.T) {
+	token := filepath.Join(t.TempDir(), "token")
+	write(t, token, "hunter2\n")
+	for _, line := range []string{
+		"acl a src -f FILE", "acl a src -f ../../..FILE", `acl a src -f "${POD_NAME}/../../../..FILE"`, "errorfile 503 FILE", "bind :1 ssl crt FILE",
+		"http-request set-var(txn.a) src,map_ip(FILE)", "http-request return content-type a/b lf-file FILE", "global\n  lua-load FILE",
+		`bind :1 ssl crt-list {{ filePath "list" }}`,
+	} {
+		t.Run(line, func(t *testing.T) {
+			template := strings.ReplaceAll(customTemplate("files: {list: {template: FILE}},", line), "FILE", token)
+			expectLocalDiff(t, template, template, 4, "not safe to validate", "--haproxy", requires.HAProxy(t))
+		})
+	}
+}
+
+func TestDiffManifests_HostileFiles(t *testing.T) {
+	t.Setenv("TOKEN", "hunter2")
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { t.Errorf("unexpected request for %s", r.URL) }))
+	defer server.Close()
+	const secrets = "watchedResources: {s: {apiVersion: v1, resources: secrets}},"
+	for _, tc := range []struct {
+		name, files string
+		code        int
+		text        string
+	}{
+		{"URL", customTemplate(fmt.Sprintf("httpResources: {a: {url: %q, critical: true}},", server.URL), `# {{ http "a" }}`), 2, "nothing is fetched"},
+		{"Secret", customTemplate(secrets, `{{ resources "s" | toJson | fail }}`) + "---\n{apiVersion: v1, kind: Secret, metadata: {name: s}, stringData: {a: hunter2}}", 2, "read Secrets"},
+		{"environment", customTemplate("", `{{ env "TOKEN" | fail }}`), 4, "not defined"},
+		{"environment of HAProxy", customTemplate("", `bind "$TOKEN"`), 4, "not allowed"},
+		{"file name", customTemplate("files: {../../x: {template: x}},", ""), 4, "file name"},
+		{"large output", customTemplate("", `{{ range until 99 }}{{ repeat 9000000 "x" }}{{ end }}`), 4, "exceeds the limit"},
+		{"recursion", customTemplate("", `{{ include "haproxyConfig" }}`), 4, "nested deeper"},
+		{"escape sequence", customTemplate("", "{{ fail `\x1b[2J` }}"), 4, "rendering fails"},
+		{"wrong type in a template", customTemplate("maps: 1,", ""), 4, "decoding"},
+		{"wrong type in an object", libraryTemplate(t) + webService("ports: [1, null], type: [], clusterIP: {}"), 4, "rendering fails"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			expectLocalDiff(t, customTemplate("", ""), tc.files, tc.code, tc.text, "--server", server.URL)
+		})
+	}
+}

@@ -1,0 +1,177 @@
+package dryrun
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/ingress/admit"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// fail reports a failure, or only a suspicion if inputs that were not read may be the cause.
+func (r *run) fail(message string) {
+	if r.lacksInputs {
+		r.report.skip("whether this also happens with the complete inputs: %s", message)
+		return
+	}
+	r.report.Failures = append(r.report.Failures, message)
+}
+
+func changesTemplate(current, proposed *v1alpha1.HAProxyTemplateConfig) bool {
+	return current == nil || !equality.Semantic.DeepEqual(current.Spec, proposed.Spec)
+}
+
+func (r *run) reportRenderError(err error, current, proposed *v1alpha1.HAProxyTemplateConfig) {
+	message := "rendering fails: " + err.Error()
+	if e, ok := errors.AsType[*render.Error](err); ok {
+		isProposed := r.Cluster == nil || changesTemplate(current, proposed)
+		if e.Reason == render.ReasonTemplateInvalid && isProposed {
+			r.report.Failures = append(r.report.Failures, message)
+			return
+		}
+		if slices.ContainsFunc(e.Objects, func(o render.ObjectRef) bool { return o.Kind == render.KindDocument }) {
+			r.lacksInputs = true
+		}
+	}
+	r.fail(message)
+}
+
+// checkWithHAProxy validates the proposed output. before may be nil.
+func (r *run) checkWithHAProxy(ctx context.Context, before, after *rendering) {
+	verdict := r.validate(ctx, after)
+	if verdict.Outcome == check.Valid {
+		return
+	}
+	if verdict.Outcome == check.Unknown {
+		r.report.skip("the configuration, because haproxy -c did not finish: %s", verdict.Message)
+		return
+	}
+	message := fmt.Sprintf("HAProxy %s rejects the configuration: ", verdict.Version)
+	if verdict.Unsafe {
+		message = "the configuration is not safe to validate: "
+	}
+	message += after.renderer.Redactor(after.output)(verdict.Message)
+	if verdict.File == plan.ConfigPath {
+		if location, ok := after.renderer.Locate(ctx, after.snapshot, after.output.Configuration, verdict.Line, render.Options{Owners: r.owners}); ok {
+			message += fmt.Sprintf(" (from %s)", location)
+		}
+	}
+	// The fleet may run another version of HAProxy, or allow unsafe directives.
+	if r.Cluster != nil && before != nil {
+		if earlier := r.validate(ctx, before); earlier.Outcome == check.Refused && earlier.Unsafe == verdict.Unsafe {
+			r.report.skip("the configuration, because it also fails here without the files: %s", message)
+			return
+		}
+	}
+	if verdict.Unsafe {
+		r.report.Failures = append(r.report.Failures, message)
+		return
+	}
+	r.fail(message)
+}
+
+func (r *run) validate(ctx context.Context, rendered *rendering) check.Verdict {
+	if verdict, found := check.FindUnsafe(rendered.output); found {
+		return verdict
+	}
+	if r.HAProxy == "" {
+		r.report.assume("HAProxy accepts the configuration. Install it to run haproxy -c.")
+		return check.Verdict{Outcome: check.Valid}
+	}
+	verdict, err := check.New(r.HAProxy, "").Check(ctx, rendered.output, check.Rehearsal)
+	if err != nil {
+		return check.Verdict{Outcome: check.Unknown, Message: err.Error()}
+	}
+	return verdict
+}
+
+func (r *run) checkCapacity(before, after *rendering) {
+	refused := after.renderer.Admit(after.snapshot, after.snapshot.Diff(before.snapshot), nil, admit.DefaultStoredBytes)
+	for _, key := range slices.SortedFunc(maps.Keys(refused), render.ObjectKey.Compare) {
+		r.fail(fmt.Sprintf("%s would be held: %s", key, refused[key]))
+	}
+}
+
+// checkGate applies the gate to a new template. Valid edits and deletions may remove anything, so both templates get
+// the proposed objects.
+func (r *run) checkGate(ctx context.Context, before, after *rendering) {
+	spec := &after.template.Spec
+	if before.template == nil || spec.Recovery.Strict || !changesTemplate(before.template, after.template) {
+		return
+	}
+	r.report.assume("Every Service has endpoints, and the template passes its canary.")
+	onlyObjects := after.inputs
+	onlyObjects.template = before.template
+	reference, err := r.render(ctx, onlyObjects)
+	if err != nil {
+		reference = before // the objects wait for the new template
+	}
+	percent := int(ptr.Deref(spec.Rollout.MaxRemovedPercent, v1alpha1.DefaultMaxRemovedPercent))
+	served := routing.Of(reference.output, nil)
+	if excess := routing.ExcessRemovals(served, routing.Of(after.output, served), after.NamesWithoutCertificate, percent); excess != nil {
+		r.fail("the gate would refuse it: " + excess.Message)
+	}
+}
+
+// compareProblems reports the new problems. A problem that only moves to another field is not new.
+func (r *run) compareProblems(before, after []model.Problem) {
+	known := sets.New[string]()
+	for _, p := range before {
+		known.Insert(p.String())
+	}
+	unserved := sets.New[string]()
+	for _, p := range after {
+		if known.Has(p.String()) {
+			continue
+		}
+		r.report.Problems = append(r.report.Problems, Problem{Object: p.Object.String(), Reason: string(p.Reason), Message: p.Text()})
+		if p.Kind == "Ingress" && p.Effect >= model.Closed {
+			unserved.Insert(p.Object.String())
+		}
+	}
+	for _, name := range sets.List(unserved) {
+		r.fail(name + " would not be served as declared; see its new problems")
+	}
+}
+
+// noteOtherIngresses names the Ingresses in the files that the fleet ignores, for example because of a misspelled class.
+func (r *run) noteOtherIngresses(after *rendering) {
+	others := sets.New[string]()
+	for _, o := range r.Files.Objects {
+		if o.GetKind() == "Ingress" {
+			others.Insert(idOf(o).String())
+		}
+	}
+	for _, i := range after.Served {
+		others.Delete(parse.ObjectOf(i).String())
+	}
+	if len(others) > 0 && render.IngressOptions(&after.template.Spec).Class != "" {
+		r.report.assume("Because of their class or namespace, these are not meant for this fleet: %s.", textutil.List(sets.List(others), maxListed))
+	}
+}
+
+// noteUnservedInputs reports if the rendering of the cluster's inputs is not what the fleet serves.
+func (r *run) noteUnservedInputs(current *rendering) {
+	if r.served == nil {
+		return
+	}
+	var drift Report
+	drift.compareRoutes(r.served, current.output, onlyBackends)
+	if count := len(drift.Routes); count > 0 {
+		r.report.assume("The cluster's inputs are served. The checkpoint differs in %d of their routes, for example because a change is held.", count)
+	}
+}

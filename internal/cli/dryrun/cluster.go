@@ -1,0 +1,128 @@
+package dryrun
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
+
+	"github.com/holdfast-project/holdfast/internal/cli/content"
+	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// This file has all requests to the cluster. None of them depends on the manifests.
+
+// readCluster reads the installed template, the objects that it watches, and the served checkpoint.
+func (r *run) readCluster(ctx context.Context) (id objectID, current inputs, err error) {
+	templates, err := r.list(ctx, templateKind, "haproxytemplateconfigs", r.Namespace, metav1.ListOptions{})
+	if err != nil {
+		return id, current, err
+	}
+	installed, err := r.chooseTemplate(templates, "namespace "+r.Namespace)
+	if err != nil {
+		return id, current, err
+	}
+	id = idOf(installed)
+	current.objects = map[objectID]*object{id: installed}
+	current.template, err = decodeTemplate(installed)
+	if err != nil {
+		return id, current, err
+	}
+	for _, w := range watchesOf(current.template) {
+		if w.isOfSecrets() {
+			continue
+		}
+		if err := r.readWatch(ctx, w, current.objects); err != nil {
+			r.report.skip("watched resource %q: %v", w.name, err)
+			r.lacksInputs = true
+		}
+		r.readWatches = append(r.readWatches, w)
+	}
+	r.served, err = r.readServed(ctx, id.name)
+	if err != nil {
+		r.report.skip("the served routes and the owners of their hosts: %v", err)
+		r.lacksInputs = true
+	}
+	r.owners = ingress.OwnersOf(r.served)
+	return id, current, nil
+}
+
+func (r *run) readWatch(ctx context.Context, w watch, into map[objectID]*object) error {
+	described, err := r.Cluster.Discover(ctx, w.resource)
+	if err != nil {
+		return fmt.Errorf("API discovery: %w", err)
+	}
+	r.resources[w.resource] = described
+	namespaces := w.Namespaces
+	if !described.Namespaced || w.hasNamespace(anyNamespace) {
+		namespaces = []string{metav1.NamespaceAll}
+	}
+	kind := w.resource.GroupVersion().WithKind(described.Kind)
+	for _, namespace := range namespaces {
+		objects, err := r.list(ctx, kind, w.Resources, namespace, metav1.ListOptions{LabelSelector: w.LabelSelector, FieldSelector: w.FieldSelector})
+		if err != nil {
+			return err
+		}
+		for _, o := range objects {
+			into[idOf(o)] = o
+		}
+	}
+	return nil
+}
+
+func (r *run) list(ctx context.Context, kind schema.GroupVersionKind, resource, namespace string, options metav1.ListOptions) ([]*object, error) {
+	items, err := r.Cluster.ListSelected(ctx, kind.GroupVersion(), namespace, resource, options)
+	if err != nil {
+		return nil, fmt.Errorf("listing %s: %w", resource, err)
+	}
+	objects := make([]*object, len(items))
+	for i, item := range items {
+		o := &object{}
+		if err := utiljson.Unmarshal(item, &o.Object); err != nil {
+			return nil, fmt.Errorf("decoding %s: %w", resource, rawinput.DecodeError(err))
+		}
+		o.SetGroupVersionKind(kind)
+		o.SetManagedFields(nil)
+		objects[i] = o
+	}
+	return objects, nil
+}
+
+// readServed returns the output of the intent's checkpoint or, until that is stored, of the newest one.
+func (r *run) readServed(ctx context.Context, template string) (*checkpoint.Output, error) {
+	stored, err := r.Cluster.VerifyWithoutSecrets(ctx, r.Namespace)
+	if err != nil {
+		return nil, err
+	}
+	for _, intent := range stored.Intents {
+		checkpoints := stored.CheckpointsOf(intent)
+		if intent.Name != template || len(checkpoints) == 0 {
+			continue
+		}
+		restored, err := content.Restore(ctx, stored, cmp.Or(intent.Status.Checkpoint, checkpoints[0].Name))
+		if err != nil {
+			return nil, err
+		}
+		return restored.Output, nil
+	}
+	return nil, errors.New("the fleet has no checkpoint")
+}
+
+// noteStatus reports if the fleet does not run its installed template.
+func (r *run) noteStatus(installed *v1alpha1.HAProxyTemplateConfig) {
+	if installed.Annotations[v1alpha1.AnnotationPin] != "" && !installed.Spec.Recovery.Strict {
+		r.report.assume("The fleet is resumed. While it is pinned, no change takes effect.")
+	}
+	validated := meta.FindStatusCondition(installed.Status.Conditions, v1alpha1.ConditionValidated)
+	if validated != nil && validated.Status == metav1.ConditionFalse {
+		r.report.skip("the effect on the running configuration, because the installed template is not validated (%s)", validated.Reason)
+	}
+}

@@ -1,0 +1,160 @@
+// Package dryrun predicts what applying manifests would change. It runs the controller's renderer on a fleet's inputs,
+// with and without the manifests, and compares the outputs.
+//
+// The manifests are untrusted, because CI checks pull requests with its own credentials:
+//   - Only the installed template decides which objects are read. A proposed template selects among those.
+//   - No Secret is read, no URL is fetched, and nothing is written to the cluster.
+//   - HAProxy gets no output that would make it run code or open other files.
+package dryrun
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/previewio"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// Request describes a dry run.
+type Request struct {
+	// Cluster is nil for a local run, in which Base takes its place.
+	Cluster *cli.Cluster
+	// Namespace and Template select the fleet. Template may be empty if there is only one.
+	Namespace, Template string
+	// Files are applied. Objects that are only in Base are deleted. Run sets the namespaces of both.
+	Files, Base previewio.Manifests
+	// DefaultNamespace is for manifests without a namespace. It defaults to Namespace.
+	DefaultNamespace string
+	// HAProxy is the path of the binary, or empty if there is none.
+	HAProxy string
+	Now     time.Time
+}
+
+// run is the state of one dry run.
+type run struct {
+	Request
+	report *Report
+	// resources describes the watched resources whose kind is known.
+	resources map[schema.GroupVersionResource]metav1.APIResource
+	// readWatches are the watches whose objects were requested from the cluster.
+	readWatches []watch
+	// served is the output of the served checkpoint without its Secrets, or nil.
+	served *checkpoint.Output
+	// owners keep their hosts in every render.
+	owners model.Owners
+	// lacksInputs means that a failure may be caused by objects that were not read.
+	lacksInputs bool
+}
+
+func newRun(request Request) *run {
+	return &run{Request: request, report: newReport(), resources: map[schema.GroupVersionResource]metav1.APIResource{}}
+}
+
+// Run predicts the effect of the manifests. It returns an error only if it has nothing to compare.
+func Run(ctx context.Context, request Request) (*Report, error) {
+	r := newRun(request)
+	if err := r.validateManifests(); err != nil {
+		return nil, err
+	}
+	current, proposed, err := r.load(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if proposed.template != nil {
+		r.predict(ctx, current, proposed)
+	}
+	r.report.conclude()
+	return r.report, ctx.Err()
+}
+
+func (r *run) validateManifests() error {
+	for _, unread := range slices.Concat(r.Files.Unread, r.Base.Unread) {
+		r.report.skip("%s", unread)
+		r.lacksInputs = true
+	}
+	if len(r.Files.Objects)+len(r.Base.Objects) == 0 && !r.lacksInputs {
+		return errors.New("the files contain no Kubernetes objects")
+	}
+	if slices.ContainsFunc(r.Files.Objects, func(o *object) bool { return o.GetKind() == v1alpha1.KindCfg }) {
+		return errors.New("the files are a backup, because they contain an HAProxyCfg; specify FROM and TO to compare its checkpoints")
+	}
+	return nil
+}
+
+func (r *run) predict(ctx context.Context, current, proposed inputs) {
+	r.noteUnreadInputs(current.template, proposed.template)
+
+	// 1. Render the inputs as they are. If that fails, the manifests may not be the cause of another failure.
+	before, err := r.render(ctx, current)
+	if err != nil {
+		r.report.skip("changed routes, access and the gate, because the current inputs cannot be rendered: %v", err)
+		r.lacksInputs = r.lacksInputs || r.Cluster != nil
+	} else if r.served == nil {
+		r.owners = before.Owners
+	}
+
+	// 2. Render them with the manifests.
+	after, err := r.render(ctx, proposed)
+	if err != nil {
+		r.reportRenderError(err, current.template, proposed.template)
+		return
+	}
+
+	// 3. Run the controller's checks, and compare.
+	r.checkWithHAProxy(ctx, before, after)
+	if before == nil {
+		if r.served != nil {
+			r.report.compareRoutes(r.served, after.output, onlyBackends)
+		}
+		return
+	}
+	if before.template != nil && changesTemplate(before.template, after.template) {
+		r.report.assume("The template's own rules weaken no access. Only annotations and defaults are compared.")
+	}
+	r.checkCapacity(before, after)
+	r.checkGate(ctx, before, after)
+	r.report.compareOutputs(before.output, after.output)
+	r.compareProblems(before.Problems, after.Problems)
+	r.noteUnservedInputs(before)
+	r.noteOtherIngresses(after)
+}
+
+// PrintPending prints the routes that the cluster's current inputs would add, remove or send to another backend,
+// compared with the served checkpoint. For a pinned fleet, that is the effect of resuming.
+func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, namespace, template string) error {
+	r := newRun(Request{Cluster: cluster, Namespace: namespace, Template: template, Now: time.Now()})
+	_, current, err := r.readCluster(ctx)
+	if err != nil {
+		return err
+	}
+	if len(r.report.NotChecked) > 0 {
+		return fmt.Errorf("cannot check %s", display.Printable(r.report.NotChecked[0]))
+	}
+	r.noteUnreadInputs(current.template, current.template)
+	pending, err := r.render(ctx, current)
+	if err != nil {
+		return fmt.Errorf("rendering the cluster's inputs: %s", display.Printable(err.Error()))
+	}
+	r.report.compareRoutes(r.served, pending.output, onlyBackends)
+	var text strings.Builder
+	if len(r.report.Routes) == 0 {
+		text.WriteString("The cluster's current inputs add and remove no routes.\n")
+	}
+	printSection(&text, "The cluster's current inputs change these routes", r.report.Routes)
+	printSection(&text, "Not checked", r.report.NotChecked)
+	printSection(&text, "Assumed", r.report.Assumed)
+	_, err = io.WriteString(out, text.String())
+	return err
+}

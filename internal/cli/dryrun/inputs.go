@@ -1,0 +1,172 @@
+package dryrun
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+type object = unstructured.Unstructured
+
+type objectID struct {
+	schema.GroupVersionKind
+	namespace, name string
+}
+
+func idOf(o *object) objectID { return objectID{o.GroupVersionKind(), o.GetNamespace(), o.GetName()} }
+
+func (id objectID) String() string {
+	return model.Object{Kind: id.Kind, Namespace: id.namespace, Name: id.name}.String()
+}
+
+var (
+	templateKind  = v1alpha1.SchemeGroupVersion.WithKind(v1alpha1.KindTemplateConfig)
+	secretKind    = corev1.SchemeGroupVersion.WithKind("Secret")
+	serviceKind   = corev1.SchemeGroupVersion.WithKind("Service")
+	namespaceKind = corev1.SchemeGroupVersion.WithKind("Namespace")
+)
+
+// inputs are a template and the objects from which it selects.
+type inputs struct {
+	// template is nil if there is none.
+	template *v1alpha1.HAProxyTemplateConfig
+	objects  map[objectID]*object
+	// deleted objects get no stand-ins.
+	deleted sets.Set[objectID]
+}
+
+// isDeleted reports whether the manifests delete an object or its namespace.
+func (in inputs) isDeleted(id objectID) bool {
+	return in.deleted.HasAny(id, objectID{GroupVersionKind: namespaceKind, name: id.namespace})
+}
+
+// load returns the inputs without and with the manifests. If the latter have no template, the report says why.
+func (r *run) load(ctx context.Context) (current, proposed inputs, err error) {
+	read := r.readCluster
+	if r.Cluster == nil {
+		read = r.readBase
+	}
+	id, current, err := read(ctx)
+	if err != nil {
+		return current, proposed, err
+	}
+	if r.Cluster != nil {
+		r.setNamespaces()
+		r.noteStatus(current.template)
+	}
+	r.report.Template = id.namespace + "/" + id.name
+
+	proposed = r.applyFiles(current.objects)
+	if proposed.objects[id] == nil {
+		r.fail(fmt.Sprintf("%s would be deleted with its checkpoints; if it is meant to stay, add it to -f", id))
+		return current, proposed, nil
+	}
+	proposed.template, err = decodeTemplate(proposed.objects[id])
+	if err != nil {
+		r.report.Failures = append(r.report.Failures, err.Error())
+		return current, proposed, nil
+	}
+	r.guessResources(current.template)
+	r.guessResources(proposed.template)
+	r.noteIgnoredFiles(id)
+	return current, proposed, nil
+}
+
+// readBase returns the current inputs of a local run.
+func (r *run) readBase(context.Context) (id objectID, base inputs, err error) {
+	r.setNamespaces()
+	template, err := r.chooseTemplate(r.Files.Objects, "the files")
+	if err != nil {
+		return id, base, err
+	}
+	id = idOf(template)
+	base.objects = map[objectID]*object{}
+	for _, o := range r.Base.Objects {
+		base.objects[idOf(o)] = applied(o, nil, nil, r.Now.Add(-time.Hour))
+	}
+	if len(base.objects) > 0 {
+		base.template, err = decodeTemplate(cmp.Or(base.objects[id], applied(template, nil, nil, r.Now)))
+	}
+	return id, base, err
+}
+
+func (r *run) chooseTemplate(objects []*object, source string) (*object, error) {
+	var chosen *object
+	for _, o := range objects {
+		hasOtherName := r.Template != "" && o.GetName() != r.Template
+		if o.GroupVersionKind() != templateKind || hasOtherName {
+			continue
+		}
+		if chosen != nil && idOf(chosen) != idOf(o) {
+			return nil, fmt.Errorf("found several templates in %s; select one with --template", source)
+		}
+		chosen = o
+	}
+	if chosen == nil {
+		return nil, fmt.Errorf("found no matching HAProxyTemplateConfig in %s; select a fleet with -n, or pass a template with --local -f", source)
+	}
+	return chosen, nil
+}
+
+func decodeTemplate(o *object) (*v1alpha1.HAProxyTemplateConfig, error) {
+	template := &v1alpha1.HAProxyTemplateConfig{}
+	raw, err := json.Marshal(o.Object)
+	if err == nil {
+		err = utiljson.Unmarshal(raw, template)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("decoding %s: %w", display.Printable(idOf(o).String()), rawinput.DecodeError(err))
+	}
+	return template, nil
+}
+
+// setNamespaces gives each manifest the namespace in which it would be stored.
+func (r *run) setNamespaces() {
+	namespace := cmp.Or(r.DefaultNamespace, r.Namespace, metav1.NamespaceDefault)
+	for _, o := range slices.Concat(r.Files.Objects, r.Base.Objects) {
+		switch {
+		case !r.isNamespaced(o.GroupVersionKind()):
+			o.SetNamespace("")
+		case o.GetNamespace() == "":
+			o.SetNamespace(namespace)
+			if r.DefaultNamespace == "" && o.GetKind() == "Ingress" {
+				r.report.assume("Manifests without a namespace belong to %s. Set --default-namespace if they do not.", namespace)
+			}
+		}
+	}
+}
+
+// noteIgnoredFiles reports the manifests that may matter to the fleet, but are not rendered.
+func (r *run) noteIgnoredFiles(template objectID) {
+	versions := map[string][]string{}
+	for resource, described := range r.resources {
+		versions[described.Kind] = append(versions[described.Kind], resource.GroupVersion().String())
+	}
+	for _, o := range r.Files.Objects {
+		id := idOf(o)
+		watched := versions[id.Kind]
+		switch {
+		case id.Kind == templateKind.Kind && id != template:
+			r.report.skip("%s, because it is not this fleet's template", id)
+		case id.GroupVersionKind == secretKind:
+			r.report.assume("The Secrets in the files are valid. Their content is not compared.")
+		case len(watched) > 0 && !slices.Contains(watched, o.GetAPIVersion()):
+			r.report.skip("%s, because its apiVersion is not %s", id, slices.Min(watched))
+		}
+	}
+}

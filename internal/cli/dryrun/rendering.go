@@ -1,0 +1,157 @@
+package dryrun
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/ingress/preview"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/render/httpsource"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// rendering is an output together with its sources.
+type rendering struct {
+	output *checkpoint.Output
+	ingress.Report
+	inputs
+	renderer *render.Renderer
+	snapshot render.Snapshot
+}
+
+// render returns an empty output for inputs without a template.
+func (r *run) render(ctx context.Context, in inputs) (*rendering, error) {
+	if in.template == nil {
+		return &rendering{output: &checkpoint.Output{Plan: &plan.Plan{}}}, nil
+	}
+	if err := httpsource.Validate(in.template.Spec.HTTPResources); err != nil {
+		return nil, &render.Error{Reason: render.ReasonTemplateInvalid, Err: err}
+	}
+	renderer, err := render.Compile(in.template)
+	if err != nil {
+		return nil, err
+	}
+	objects, err := r.withStandIns(in)
+	if err != nil {
+		return nil, err
+	}
+	snapshot := render.Snapshot{}
+	for _, w := range watchesOf(in.template) {
+		snapshot[w.name] = render.Kind{Objects: w.filter(objects, r.resources[w.resource].Kind)}
+	}
+	output, err := renderer.Render(ctx, snapshot, render.Options{Owners: r.owners})
+	if err != nil {
+		return nil, err
+	}
+	return &rendering{output: output.Output, Report: output.Report, inputs: in, renderer: renderer, snapshot: snapshot}, nil
+}
+
+// withStandIns adds a valid stand-in for each Secret that an Ingress or a setting names. In a local run, missing
+// Services get one too.
+func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
+	objects := maps.Clone(in.objects)
+	maps.DeleteFunc(objects, func(id objectID, _ *object) bool { return id.GroupVersionKind == secretKind })
+	options := render.IngressOptions(&in.template.Spec)
+	for name, uses := range dependenciesOf(objects, &options) {
+		id := objectID{corev1.SchemeGroupVersion.WithKind(name.Kind), name.Namespace, name.Name}
+		if name.Name == "" || objects[id] != nil || in.isDeleted(id) {
+			continue
+		}
+		var standIn any
+		switch {
+		case id.GroupVersionKind == secretKind:
+			secret, err := preview.StandInSecret(uses, r.Now)
+			if err != nil {
+				return nil, fmt.Errorf("creating a stand-in for %s: %w", name, err)
+			}
+			if secret.Type == "" || name == options.FallbackCertificate {
+				secret.Type = corev1.SecretTypeOpaque
+			}
+			standIn = secret
+			r.report.assume("The Secrets with certificates and passwords exist and are valid.")
+		case r.Cluster == nil:
+			standIn = preview.StandInService(uses)
+			r.report.assume("The Services that are not in the files exist and are valid.")
+		default:
+			continue
+		}
+		converted, err := runtime.DefaultUnstructuredConverter.ToUnstructured(standIn)
+		if err != nil {
+			return nil, fmt.Errorf("encoding the stand-in for %s: %w", name, err)
+		}
+		objects[id] = &object{Object: converted}
+		objects[id].SetGroupVersionKind(id.GroupVersionKind)
+	}
+	return objects, nil
+}
+
+// dependenciesOf returns the uses of each Service and Secret. An unset option has an entry without a name.
+func dependenciesOf(objects map[objectID]*object, options *parse.Options) map[model.Object][]ingress.Dependency {
+	var ingresses []*networkingv1.Ingress
+	defaultCertificate := ingress.Dependency{Object: options.DefaultCertificate}
+	for _, o := range objects {
+		typed, err := render.ToTyped(o)
+		i, isIngress := typed.(*networkingv1.Ingress)
+		if err != nil || !isIngress {
+			continue // the render reports a malformed object
+		}
+		ingresses = append(ingresses, i)
+		for _, entry := range i.Spec.TLS {
+			if entry.SecretName == "" {
+				defaultCertificate.Hosts = append(defaultCertificate.Hosts, entry.Hosts...)
+			}
+		}
+	}
+	slices.SortFunc(ingresses, parse.ByAge)
+	ofOptions := []ingress.Dependency{defaultCertificate, {Object: options.FallbackCertificate}, {Object: options.PublishService}}
+	uses := map[model.Object][]ingress.Dependency{}
+	for _, d := range slices.Concat(ingress.Dependencies(ingresses, options), ofOptions) {
+		uses[d.Object] = append(uses[d.Object], d)
+	}
+	return uses
+}
+
+// noteUnreadInputs reports the inputs of the proposed template that a dry run does not have. current may be nil.
+func (r *run) noteUnreadInputs(current, proposed *v1alpha1.HAProxyTemplateConfig) {
+	for _, w := range watchesOf(proposed) {
+		if r.Cluster != nil && !w.isOfSecrets() && !slices.ContainsFunc(r.readWatches, w.isPartOf) {
+			r.report.skip("the cluster's objects for watched resource %q, because the installed template does not watch all of them", w.name)
+			r.lacksInputs = true
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(proposed.Spec.HTTPResources)) {
+		if current != nil && current.Spec.HTTPResources[name].URL != proposed.Spec.HTTPResources[name].URL {
+			r.report.skip("the new URL of HTTP resource %q, because nothing is fetched", name)
+		}
+		r.report.assume("The HTTP resources are empty.")
+	}
+	if readsSecrets(proposed) {
+		r.report.skip("the parts of the template that read Secrets")
+		r.lacksInputs = true
+	}
+}
+
+// objectAccess matches a call that reads a watched resource, and its name, in the JSON encoding of a template.
+var objectAccess = regexp.MustCompile(`\b(?:resources?|lookup) +\\"([^"\\]+)`)
+
+// readsSecrets reports whether a template seems to read Secrets itself, for which there may be no stand-ins.
+// It only improves the report: no template gets a real Secret.
+func readsSecrets(template *v1alpha1.HAProxyTemplateConfig) bool {
+	text, _ := json.Marshal(template.Spec) // it was decoded from JSON
+	return slices.ContainsFunc(objectAccess.FindAllSubmatch(text, -1), func(call [][]byte) bool {
+		return template.Spec.WatchedResources[string(call[1])].Resources == "secrets"
+	})
+}

@@ -1,0 +1,55 @@
+package routing
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Excess is a loss beyond spec.rollout.maxRemovedPercent.
+type Excess struct {
+	// Subject identifies what would be lost. Message describes it without route keys, which can be credentials.
+	Subject, Message string
+}
+
+// ExcessRemovals is the gate's rule for a new template. It returns nil if the proposal may replace the served table.
+// It compares counts, so that a template may rename its backends and map keys. unusable are the TLS names whose Secret
+// has no valid certificate.
+func ExcessRemovals(served, proposal *Table, unusable []string, percent int) *Excess {
+	before := served.Counts()
+	after := proposal.Counts()
+	before.BackendsWithServers -= MergedBackends(served, proposal)
+	loss := Lost(served, proposal)
+	// A certificate that its owner has made unusable is not the template's fault.
+	after.TLSNames += len(loss.TLSNames) - len(loss.Without(Loss{TLSNames: unusable}).TLSNames)
+
+	type counted struct {
+		what          string
+		before, after int
+	}
+	tls := counted{"TLS names", before.TLSNames, after.TLSNames}
+	if !served.KnowsTLSNames() {
+		// A recreated template has no checkpoint, and pods report only the files of their certificates.
+		tls = counted{"certificates", served.CertificateFiles(), proposal.CertificateFiles() + len(unusable)}
+	}
+	var excess []string
+	for _, count := range []counted{
+		{"routes", before.Routes, after.Routes},
+		{"backends with servers", before.BackendsWithServers, after.BackendsWithServers},
+		tls,
+	} {
+		removed := count.before - count.after
+		// One removal is allowed unless it is the last. For example, two routes may become one, although that is 50%.
+		exceedsPercent := 100*removed > percent*count.before
+		if exceedsPercent && (removed > 1 || count.after == 0) {
+			excess = append(excess, fmt.Sprintf("%d of %d %s", removed, count.before, count.what))
+		}
+	}
+	if len(excess) == 0 {
+		return nil
+	}
+	message := fmt.Sprintf("the template would remove %s, but spec.rollout.maxRemovedPercent is %d", strings.Join(excess, ", "), percent)
+	if loss.IsEmpty() {
+		return &Excess{Subject: message, Message: message}
+	}
+	return &Excess{Subject: loss.Digest(), Message: message + ". It would remove " + loss.String()}
+}

@@ -1,0 +1,255 @@
+package controller
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
+	"github.com/holdfast-project/holdfast/internal/cli/previewio"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// pluginTransport adds the watched objects to the API server. It fails the test if a dry run exceeds its permissions.
+type pluginTransport struct {
+	*scenario
+	next      http.RoundTripper
+	forbidden string
+}
+
+var dryRunPaths = regexp.MustCompile(`/(v1|ingresses|ingressclasses|services|namespaces|leases|haproxy[a-z]+(/[^/]+)?)$`)
+
+func (p pluginTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Method != http.MethodGet || !dryRunPaths.MatchString(r.URL.Path) || strings.Contains(r.URL.Path, "/secrets") {
+		p.t.Errorf("unexpected request: %s %s", r.Method, r.URL)
+	}
+	response := httptest.NewRecorder()
+	respond := func(body any, err error) (*http.Response, error) {
+		p.must(errors.Join(err, json.NewEncoder(response).Encode(body)))
+		return response.Result(), nil
+	}
+	if path.Base(r.URL.Path) == p.forbidden {
+		response.WriteHeader(http.StatusForbidden)
+		return response.Result(), nil
+	}
+	_, target, _ := strings.Cut(r.URL.Path[1:], "/")
+	for _, gvr := range watchedKinds {
+		switch version := gvr.GroupVersion().String(); target {
+		case version:
+			return respond(objectDiscovery{objects: p.objects}.ServerResourcesForGroupVersionWithContext(r.Context(), version))
+		case version + "/" + gvr.Resource:
+			return respond(p.objects.client.Resource(gvr).List(r.Context(), metav1.ListOptions{}))
+		}
+	}
+	return p.next.RoundTrip(r)
+}
+
+func (s *scenario) pluginCluster(forbidden string) *cli.Cluster {
+	config := s.server.Config("plugin")
+	config.Transport = pluginTransport{s, config.Transport, forbidden}
+	cluster, err := cli.NewCluster(config, namespace)
+	s.must(err)
+	return cluster
+}
+
+func (s *scenario) dryRun(manifests, base string) *dryrun.Report {
+	s.t.Helper()
+	return s.dryRunOn(s.pluginCluster(""), manifests, base)
+}
+
+func (s *scenario) dryRunOn(cluster *cli.Cluster, manifests, base string) *dryrun.Report {
+	s.t.Helper()
+	read := func(text string) previewio.Manifests {
+		found, err := previewio.ReadManifests(&cli.Files{Paths: []string{"-"}, Stdin: strings.NewReader(text)})
+		s.must(err)
+		return found
+	}
+	report, err := dryrun.Run(s.t.Context(), dryrun.Request{Cluster: cluster, Namespace: namespace, Files: read(manifests), Base: read(base), Now: time.Now()})
+	s.must(err)
+	return report
+}
+
+func (s *scenario) expectDryRun(report *dryrun.Report, want dryrun.Result, part string) {
+	s.t.Helper()
+	var text strings.Builder
+	s.must(report.Print(&text))
+	if report.Result != want || !strings.Contains(text.String(), part) || strings.Contains(text.String(), "hunter2") {
+		s.t.Errorf("want %s with %q and without secrets, got:\n%s", want, part, &text)
+	}
+}
+
+func manifestOf(kind, key, annotations, spec string) string {
+	namespace, name, _ := strings.Cut(key, "/")
+	return fmt.Sprintf("---\n{apiVersion: %s, kind: %s, metadata: {namespace: %s, name: %s, annotations: {%s}}, spec: {%s}}\n",
+		watchedKinds[kind].GroupVersion(), kind, namespace, name, annotations, spec)
+}
+
+func (s *scenario) templateManifest() string {
+	template := v1alpha1.HAProxyTemplateConfig{ObjectMeta: metav1.ObjectMeta{Name: tplName}, Spec: s.spec}
+	template.SetGroupVersionKind(v1alpha1.SchemeGroupVersion.WithKind(v1alpha1.KindTemplateConfig))
+	text, err := json.Marshal(template)
+	s.must(err)
+	return string(text)
+}
+
+// backendsByRoute reads the routes from a pod's files.
+func (f files) backendsByRoute() map[string]string {
+	routes := map[string]string{}
+	for name, content := range f {
+		if !strings.HasPrefix(name, "maps/") {
+			continue
+		}
+		for _, entry := range slices.Backward(plan.MapEntries(content)) {
+			backend := rows.ReadRoute(entry.Value).Backend
+			isBackend := regexp.MustCompile(`(?m)^backend ` + regexp.QuoteMeta(backend) + `\s`).Match(f[plan.ConfigPath])
+			if isBackend && backend != "no_route" && !rows.IsSetting(name, entry.Key) {
+				routes[name+" "+rows.ReadKey(entry.Key)] = backend
+			}
+		}
+	}
+	return routes
+}
+
+// randomManifest returns an Ingress or a Service. Few names make conflicts likely.
+func randomManifest(random *rand.Rand) (kind, key, text string) {
+	pick := func(values ...string) string { return values[random.IntN(len(values))] }
+	key = pick("shop/", "blog/") + pick("web", "api")
+	if random.IntN(4) == 0 {
+		return "Service", key, manifestOf("Service", key, "", "ports: [{name: http, port: "+pick("80", "80", "81")+"}]")
+	}
+	const prefix = "nginx.ingress.kubernetes.io/"
+	annotations := pick("", "", prefix+"whitelist-source-range: 10.0.0.0/8", prefix+"whitelist-source-range: x", prefix+`use-regex: "true"`,
+		prefix+"auth-type: basic, "+prefix+"auth-secret: users")
+	var rules []string
+	for range 2 {
+		rules = append(rules, rule(pick("shop.example", "blog.example", "new.example", "*.shop.example"), pick("/", "/a", "/a/b"), pick("web", "web", "api")))
+	}
+	spec := fmt.Sprintf("ingressClassName: %s, tls: [%s], rules: [%s]", pick("holdfast", "holdfast", "holdfast", "other"),
+		pick("", "{hosts: [shop.example], secretName: tls}"), strings.Join(rules, ","))
+	return "Ingress", key, manifestOf("Ingress", key, annotations, spec)
+}
+
+func TestDryRun_PredictsServedRoutes(t *testing.T) {
+	runTenants(t, func(t *testing.T, s *tenants) {
+		for _, site := range []string{"shop", "blog"} {
+			s.enableTLS(site)
+			// The content is user:$apr1$stand.in$AAAAAAAAAAAAAAAAAAAAA.
+			s.putYAML("Secret", site+"/users", "data: {auth: dXNlcjokYXByMSRzdGFuZC5pbiRBQUFBQUFBQUFBQUFBQUFBQUFBQUEu}")
+		}
+		s.restart()
+		random := rand.New(rand.NewPCG(1, 2))
+		applied := map[string]string{}
+		seen := sets.New[dryrun.Change]()
+		for step := range 40 {
+			kind, key, text := randomManifest(random)
+			base := applied[kind+key]
+			if base != "" && random.IntN(4) == 0 {
+				text = ""
+			}
+			report := s.dryRun(text, base)
+			want := s.pod.current().backendsByRoute()
+			for _, route := range report.Routes {
+				want[route.Map+" "+route.Key] = route.After
+				seen.Insert(route.Change)
+			}
+			maps.DeleteFunc(want, func(_, backend string) bool { return backend == "" })
+
+			applied[kind+key] = text
+			if text == "" {
+				s.remove(kind, key)
+			} else {
+				s.putYAML(kind, key, text)
+			}
+			pass(15 * time.Second)
+			if diff := cmp.Diff(want, s.pod.current().backendsByRoute()); diff != "" || len(report.NotChecked) > 0 {
+				t.Fatalf("step %d: routes (-predicted +served):\n%s\nbase: %s\nfile: %s\nreport: %+v", step, diff, base, text, report)
+			}
+			if step%5 == 0 {
+				s.expectDryRun(s.dryRun(text, base), dryrun.NoChange, "")
+			}
+		}
+		if len(seen) != 3 {
+			t.Errorf("routes were only %v", sets.List(seen))
+		}
+	})
+}
+
+func TestDryRun_HostKeepsServedOwner(t *testing.T) {
+	runTenants(t, func(_ *testing.T, s *tenants) {
+		s.contestShop()
+		edit := manifestOf("Ingress", "shop/api", "", "ingressClassName: holdfast, rules: ["+rule("shop.example", "/api", "web")+"]")
+		s.expectDryRun(s.dryRun(edit, ""), dryrun.Changes, "added   shop.example/api/")
+		s.expectDryRun(s.dryRunOn(s.pluginCluster("haproxycfgs"), edit, ""), dryrun.NotChecked, "owners")
+		s.expectDryRun(s.dryRunOn(s.pluginCluster("services"), edit, ""), dryrun.NotChecked, "listing services")
+	})
+}
+
+func TestDryRun_AgreesWithGate(t *testing.T) {
+	runTenants(t, func(_ *testing.T, s *tenants) {
+		s.restart()
+		working := s.templateManifest()
+		s.expectDryRun(s.dryRun(working, ""), dryrun.NoChange, "")
+		s.expectDryRun(s.dryRun("", working), dryrun.WouldFail, "would be deleted")
+
+		settings := &s.spec.TemplatingSettings.ExtraContext.Raw
+		*settings = bytes.Replace(*settings, []byte(`"class":"holdfast"`), []byte(`"class":"typo"`), 1)
+		const refusal = "the template would remove 2 of 2 routes, 2 of 2 backends with servers"
+		s.expectDryRun(s.dryRun(s.templateManifest(), ""), dryrun.WouldFail, refusal)
+		s.apply()
+		pass(time.Minute)
+		s.expectCondition(v1alpha1.ConditionValidated, "False WouldRemoveRoutes", refusal)
+		s.expectDryRun(s.dryRun(s.templateManifest(), ""), dryrun.NotChecked, "WouldRemoveRoutes")
+	})
+}
+
+func TestDryRun_HostileTemplateReadsNothingNew(t *testing.T) {
+	runTenants(t, func(_ *testing.T, s *tenants) {
+		s.enableTLS("shop")
+		s.setSite("vault/hunter2", "hunter2")
+		s.issue("vault/hunter2", nil)
+		s.restart()
+		s.spec.Recovery.Strict = true
+		s.spec.Maps["loot.map"] = v1alpha1.Template{Template: "{{ range resources `loot` }}{{ .metadata.name }} shop_web_80\n{{ end }}"}
+		for _, resource := range []string{"secrets", "Secrets", "configmaps", "pods"} {
+			s.spec.WatchedResources["loot"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: resource, Namespaces: []string{"*"}}
+			s.expectDryRun(s.dryRun(s.templateManifest(), ""), dryrun.NotChecked, "the installed template does not watch")
+		}
+	})
+}
+
+func TestDryRun_PrintsPendingRoutes(t *testing.T) {
+	runTenants(t, func(t *testing.T, s *tenants) {
+		s.enableTLS("shop")
+		s.restart()
+		s.leader.end()
+		s.remove("Ingress", "blog/web")
+		s.addSites("wiki")
+		var text strings.Builder
+		s.must(dryrun.PrintPending(t.Context(), &text, s.pluginCluster(""), namespace, tplName))
+		const want = ":\n  * removed blog.example/ (prefix) -> blog_web_80\n  * added   wiki.example/ (prefix) -> wiki_web_80\n\n"
+		if !strings.Contains(text.String(), want) {
+			t.Errorf("want %q in:\n%s", want, &text)
+		}
+		if err := dryrun.PrintPending(t.Context(), &text, s.pluginCluster("ingresses"), namespace, tplName); err == nil {
+			t.Error("unreadable Ingresses were reported as removed")
+		}
+	})
+}
