@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
 	"github.com/holdfast-project/holdfast/internal/cli/pin"
 )
 
@@ -82,7 +83,9 @@ func newRollbackCommand(o *options) *cobra.Command {
 func newResumeCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{Use: "resume", Short: "Deploy changes again after a pause or a rollback", Long: resumeHelp, Example: resumeExamples, Args: cobra.NoArgs}
 	return withPinFlags(cmd, o, func(ctx context.Context, c *pin.Command, _ []string) error {
-		return c.Resume(ctx, func(context.Context, string) error { return errors.ErrUnsupported })
+		return c.Resume(ctx, func(ctx context.Context, template string) error {
+			return dryrun.PrintPending(ctx, o.Out, c.Cluster, c.Cluster.Namespace, template)
+		})
 	})
 }
 

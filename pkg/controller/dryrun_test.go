@@ -18,6 +18,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
@@ -239,9 +240,13 @@ func TestDryRun_PrintsPendingRoutes(t *testing.T) {
 	runTenants(t, func(t *testing.T, s *tenants) {
 		s.enableTLS("shop")
 		s.restart()
-		s.leader.end()
+		pause := fmt.Appendf(nil, `{"metadata": {"annotations": {%q: "current"}}}`, v1alpha1.AnnotationPin)
+		_, err := s.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Patch(t.Context(), tplName, types.MergePatchType, pause, metav1.PatchOptions{})
+		s.must(err)
+		pass(time.Minute)
 		s.remove("Ingress", "blog/web")
 		s.addSites("wiki")
+		pass(time.Minute)
 		var text strings.Builder
 		s.must(dryrun.PrintPending(t.Context(), &text, s.pluginCluster(""), namespace, tplName))
 		const want = ":\n  * removed blog.example/ (prefix) -> blog_web_80\n  * added   wiki.example/ (prefix) -> wiki_web_80\n\n"
