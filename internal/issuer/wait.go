@@ -90,7 +90,7 @@ func waitForTemplate(ctx context.Context, client dynamic.Interface, name cache.O
 	return err
 }
 
-// checkTemplate returns nil if the template is Ready.
+// checkTemplate returns nil if the template is Ready. That includes a pinned fleet, because Helm may be repairing it.
 //
 // Its conditions alone are not enough. The template is applied before the controllers are replaced, so
 // they may be those of the previous release. A condition counts only if the report of an updated
@@ -118,6 +118,9 @@ func checkTemplate(ctx context.Context, client dynamic.Interface, name cache.Obj
 		return nil // the generation is not in use until its canary has a pod
 	case !report.InUse.IsTrue():
 		return fmt.Errorf("%s: %s", report.InUse.Reason, report.InUse.Message)
+	}
+	if report.InUse.Reason == fleetstatus.ReasonPinned {
+		klog.FromContext(ctx).Info("Fleet is pinned, so the template is untested until you run kubectl retained resume", "template", name)
 	}
 	return nil
 }

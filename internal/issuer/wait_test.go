@@ -82,6 +82,26 @@ func TestWait_ReturnsTheVerdict(t *testing.T) {
 	}
 }
 
+func TestWait_AcceptsOnlyAnAppliedPin(t *testing.T) {
+	for state, want := range map[fleetstatus.PinState]error{
+		fleetstatus.PinApplied:  nil,
+		fleetstatus.PinPending:  context.DeadlineExceeded,
+		fleetstatus.PinUnusable: context.DeadlineExceeded,
+	} {
+		t.Run(string(state), func(t *testing.T) {
+			f := newAwaitedFleet(false)
+			f.report.Pin = fleetstatus.Pin{Value: v1alpha1.PinCurrent, State: state}
+			f.report.Rendering, f.report.InUse = f.report.Pin.Verdicts()
+			ready := fleetstatus.Ready(f.report.Rendering, f.report.Serving, f.report.InUse)
+			f.template.Status.Conditions[0].Status = ready.Status
+			f.template.Status.Conditions[0].Reason = string(ready.Reason)
+			if err := f.wait(t); !errors.Is(err, want) {
+				t.Errorf("error = %v, want %v", err, want)
+			}
+		})
+	}
+}
+
 func TestWait_IgnoresOutdatedVerdicts(t *testing.T) {
 	for name, edit := range map[string]func(*awaitedFleet){
 		"the rollout has not begun":     func(f *awaitedFleet) { f.controllers.Generation++ },
