@@ -41,9 +41,10 @@ spec:
         description: 'These proxies serve outdated routes or endpoints. For the cause, run: kubectl retained status -n {{ $labels.template_namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynotserving
     # Suppressed while Holdfast's or HAPTIC's alert reports that the namespace has no leader.
+    # HAProxyFleetPinned covers a fleet that was stopped on purpose.
     - alert: HAProxyNotRendering
       expr: |-
-        max by (template_namespace, template) (max_over_time(holdfast_apiserver_intent_condition{condition="Rendering", status="False"}[2m]))
+        max by (template_namespace, template) (max_over_time(holdfast_apiserver_intent_condition{condition="Rendering", status="False", reason!="Pinned"}[2m]))
         unless on (template_namespace) label_replace(ALERTS{alertname=~"HAProxyControllerWithoutLeader|HAProxyControllerNoLeader", alertstate="firing"},
           "template_namespace", "$1", "namespace", "(.+)")
       for: 5m
@@ -126,6 +127,15 @@ spec:
         summary: The proxies in {{ $labels.namespace }} use the proven {{ $labels.resource }}
         description: 'The newest revision is invalid or unavailable. Routes and endpoints are still updated. For the cause, run: kubectl retained status -n {{ $labels.namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxytemplateheld
+    - alert: HAProxyFleetPinned
+      expr: max by (namespace) (max_over_time(holdfast_controller_pinned[3m])) > 0
+      for: 1h
+      labels:
+        severity: warning
+      annotations:
+        summary: The fleet in {{ $labels.namespace }} has been pinned for an hour
+        description: 'No change is deployed, including certificate renewals and revoked access. Repair the cause, and run: kubectl retained resume -n {{ $labels.namespace }}'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyfleetpinned
     # HAPTIC exports the same metric and has its own alert. The second condition limits this one
     # to Holdfast's controllers. There is no max_over_time, because a brief recovery would then
     # fire the alert.

@@ -608,6 +608,46 @@ tests:
         description: 25% of its requests through the fleet in edge fail.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyingressfailing
   - {eval_time: 21m, alertname: HAProxyIngressFailing, exp_alerts: []}
+- name: a fleet is pinned across a change of leader, or only briefly
+  interval: 1m
+  input_series:
+  - series: holdfast_controller_pinned{namespace="edge",pod="c-0"}
+    values: 1x30 stale
+  - series: holdfast_controller_pinned{namespace="edge",pod="c-1"}
+    values: 0x31 1x38 0x10
+  - series: holdfast_controller_pinned{namespace="brief",pod="c-0"}
+    values: 1x45 0x35
+  - series: holdfast_controller_leading{namespace="edge",pod="c-1"}
+    values: 0x31 1x38
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Rendering",status="False",reason="Pinned"}
+    values: 1x70 stale
+  alert_rule_test:
+  - {eval_time: 59m, alertname: HAProxyFleetPinned, exp_alerts: []}
+  - eval_time: 60m
+    alertname: HAProxyFleetPinned
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: edge}
+      exp_annotations:
+        summary: The fleet in edge has been pinned for an hour
+        description: 'No change is deployed, including certificate renewals and revoked access. Repair the cause, and run: kubectl retained resume -n edge'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyfleetpinned
+  - {eval_time: 60m, alertname: HAProxyNotRendering, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyFleetNotMonitored, exp_alerts: []}
+  - {eval_time: 75m, alertname: HAProxyFleetPinned, exp_alerts: []}
+- name: a pin is unusable
+  interval: 1m
+  input_series:
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="web",condition="Rendering",status="False",reason="PinUnusable"}
+    values: 1x10
+  alert_rule_test:
+  - eval_time: 5m
+    alertname: HAProxyNotRendering
+    exp_alerts:
+    - exp_labels: {severity: critical, template_namespace: edge, template: web}
+      exp_annotations:
+        summary: Changes do not reach the proxies of edge/web
+        description: 'The proxies keep serving, but some or all configuration changes are not deployed. For the cause, run: kubectl retained status -n edge'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynotrendering
 - name: no series exist
   interval: 1m
   input_series: []
@@ -622,6 +662,7 @@ tests:
   - {eval_time: 60m, alertname: HAProxySiteCertificateExpires, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyServingStaleEndpoints, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyEndpointsUnreadable, exp_alerts: []}
+  - {eval_time: 60m, alertname: HAProxyFleetPinned, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyTemplateHeld, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyPodsRefuseOutput, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyRetainedCheckpointChanged, exp_alerts: []}
