@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Causes two outages in the running demo, and repairs each of them.
+# Causes three outages in the running demo, and repairs each of them.
 #
 # Act 1: the template has a typo and both controllers die. The new leader renders with the last
 # known good template, so an application rollout and a new proxy both work.
@@ -7,6 +7,9 @@
 # Act 2: the block list, which the demo does not retain, is unreachable and both controllers die.
 # The new leader cannot render anything, but an application rollout still works, and a new proxy
 # starts from the checkpoint.
+#
+# Act 3: an Ingress is deleted by mistake. That is a valid change, so the site goes down. A rollback
+# serves it again until the Ingress is restored.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -19,7 +22,7 @@ readonly correct='timeout server 60s' typo='timeout sever 60s'
 # about 20 s.
 readonly limit=90
 readonly began=${EPOCHREALTIME/[.,]/}
-killed_at=0 new_proxy='' needs_repair=''
+killed_at=0 new_proxy='' needs_repair='' deleted_ingress=''
 
 now() { echo "${EPOCHREALTIME/[.,]/}"; }
 # elapsed prints the seconds since the given result of now.
@@ -34,12 +37,17 @@ die() {
 }
 kube() { "$cluster" kubectl "$@"; }
 
+# retained shows and runs a command of the plugin.
+retained() {
+	printf '\n$ kubectl retained %s -n %s\n' "$*" "$fleet"
+	PATH=$PWD/bin:$PATH kube retained "$@" -n "$fleet"
+}
+
 # show_status ignores the plugin's exit code, which is not 0 during an outage.
 show_status() {
 	printf '\n$ kubectl get deploymentintents -n %s\n' "$fleet"
 	kube get deploymentintents -n "$fleet"
-	printf '\n$ kubectl retained status -n %s\n' "$fleet"
-	PATH=$PWD/bin:$PATH kube retained status -n "$fleet" || true
+	retained status || true
 	echo
 }
 
@@ -116,6 +124,15 @@ served_without() {
 	done
 }
 
+# responds_with STATUS succeeds if every proxy responds with that status, with any certificate.
+responds_with() {
+	local proxy ip
+	for proxy in $(pods "$proxies"); do
+		ip=$(field pod "$proxy" '{.status.podIP}')
+		[[ $("$cluster" exec -- curl -sk -o /dev/null -w '%{http_code}' --max-time 5 --resolve "$host:8443:$ip" "https://$host:8443/") == "$1" ]] || return 1
+	done
+}
+
 is_healthy() {
 	two_are_ready proxy "$proxies" && two_are_ready holdfast-controller "$controllers" &&
 		condition_is Validated True && gauge_is 0 && intent_is Ready True && state_is Recoverable
@@ -126,10 +143,15 @@ edit_template() {
 	kube -n "$fleet" get haproxytemplateconfig "$template" -o json | sed "s/$1/$2/" | kube replace -f - >/dev/null 2>&1
 }
 scale() { kube -n "$1" scale "deployment/$2" --replicas="$3" >/dev/null; }
+restore_ingress() { kube create -f - <<<"$deleted_ingress" >/dev/null; }
 
 repair_on_exit() {
 	[[ -n $needs_repair ]] || return 0
-	say "stopped early; restoring the template, the block list and the number of proxies"
+	say "stopped early; restoring the demo"
+	if [[ -n $deleted_ingress ]]; then
+		restore_ingress 2>/dev/null || true
+		kube -n "$fleet" annotate haproxytemplateconfig "$template" haproxy-haptic.org/pin- >/dev/null || true
+	fi
 	scale "$web" blocklist 1 || true
 	scale "$fleet" proxy 2 || true
 	await "the template to be restored" edit_template "$typo" "$correct"
@@ -252,6 +274,34 @@ act_two() {
 	finish_act
 }
 
+act_three() {
+	local checkpoint rollback_at
+	printf '\nAct 3: a change that is valid, but wrong\n\n'
+	checkpoint=$(field deploymentintent "$template" '{.status.checkpoint}')
+	deleted_ingress=$(kube -n "$web" get ingress shop -o json --show-managed-fields)
+	say "deleting the Ingress of $host"
+	kube -n "$web" delete ingress shop >/dev/null
+	await "the site to go down" responds_with 404
+	say "https://$host/ responds with 404"
+	await "the deletion to have a checkpoint" state_is Recoverable
+	retained rollback
+	rollback_at=$(now)
+	retained rollback "$checkpoint" --yes
+	echo
+	await "the site to be served" responds_with 200
+	say "the site is back, $(elapsed "$rollback_at") s after the command"
+	show_traffic
+	await "the pinned fleet to be Ready" intent_is Ready True
+	show_status
+
+	say "restoring the Ingress"
+	restore_ingress
+	retained resume --yes
+	echo
+	await "the demo to be healthy" is_healthy
+	show_traffic
+}
+
 "$cluster" status >/dev/null 2>&1 || die "the demo is not running: run make demo"
 [[ $(kube -n "$web" get deployment blocklist -o 'jsonpath={.status.readyReplicas}' 2>/dev/null) == 1 ]] ||
 	die "the block list's server is not running: run make demo"
@@ -263,5 +313,6 @@ trap 'exit 143' TERM
 needs_repair=yes
 act_one
 act_two
+act_three
 needs_repair=''
 say "done; the demo is healthy again"

@@ -62,6 +62,15 @@ var outageOutput = []string{
 	`https://shop\.example/ through \S+: shop says hello`,
 	`NAME +READY +PROXIES +RECOVERY +REASON +AGE\nedge +False +3/3 +Recovering +InputUnavailable`,
 	`back to normal, \d+\.\d s after the repair`,
+
+	`Act 3: `,
+	`https://shop\.example/ responds with 404`,
+	`\$ kubectl retained rollback \S+ --yes`,
+	`the site is back, \d+\.\d s after the command`,
+	`https://shop\.example/ through \S+: shop says hello`,
+	`edge +True +2/2 .*Pinned`,
+	`\$ kubectl retained resume --yes`,
+	`https://shop\.example/ through \S+: shop says hello`,
 	`done; the demo is healthy again`,
 }
 
