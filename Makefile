@@ -33,7 +33,7 @@ demo: $(if $(CONTEXT),,build) ## Start a local cluster with a fleet, and show a 
 	@VERSION=$(VERSION) hack/demo.sh up
 
 .PHONY: demo-outage
-demo-outage: ## Cause two outages in the running demo, show that it keeps serving, and repair it.
+demo-outage: ## Cause three outages in the running demo. It serves through two, and a rollback ends the third.
 	@hack/demo-outage.sh
 
 .PHONY: demo-env
@@ -97,6 +97,10 @@ definitions: # Third-party CRDs, for testing the manifests that use them.
 etcd-tools: # etcdctl and etcdutl, for the restore tests.
 	@cd hack/devcluster && $(GO) build -p $(JOBS) -ldflags='-s -w' -o $(BIN)/ go.etcd.io/etcd/etcdctl/v3 go.etcd.io/etcd/etcdutl/v3
 
+.PHONY: kubectl-retained
+kubectl-retained: # Only the plugin, for the tests that do not use the development cluster.
+	@$(GO) build -p $(JOBS) -ldflags='$(LDFLAGS)' -o $(BIN)/ ./cmd/kubectl-retained
+
 ##@ Test
 
 .PHONY: test-unit
@@ -141,7 +145,7 @@ QUICK_OUTAGES := TypoAndRestarts|BadObjectsAmongMany|RejectedRenewal|HTTPResourc
 OUTAGES = cd test/integration/outages && HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -timeout 90m -v
 
 .PHONY: outages
-outages: $(if $(CONTEXT),,build $(if $(QUICK),,etcd-tools)) ## Cause outages under traffic and print one row for each. [CONTEXT=name]
+outages: $(if $(CONTEXT),kubectl-retained,build $(if $(QUICK),,etcd-tools)) ## Cause outages under traffic and print one row for each. [CONTEXT=name]
 	$(OUTAGES) -run '^TestOutages_/($(if $(QUICK),$(QUICK_OUTAGES),$(RUN)))' -context='$(CONTEXT)'
 
 # TestAllAcceptanceParallel repeats the tests that ADR-0033 names, on one cluster.
@@ -170,7 +174,7 @@ test-integration: build $(if $(QUICK),,definitions etcd-tools) ## Run the integr
 
 # Without CONTEXT, e2e creates its own nodes, of Kubernetes version K8S. With QUICK=1, it is skipped if it cannot.
 .PHONY: e2e
-e2e: check-push helm ## Test the chart and the images under real kubelets. [K8S=1.34.3] [CONTEXT=name REGISTRY=host/path]
+e2e: check-push helm kubectl-retained ## Test the chart and the images under real kubelets. [K8S=1.34.3] [CONTEXT=name REGISTRY=host/path]
 	@hack/e2e.sh $(if $(QUICK),--if-possible 'Installation|HelmUpgrade|WrongImageTag|RenderBlockedAfterCrash','$(RUN)')
 
 ##@ Search for faults

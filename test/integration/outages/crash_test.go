@@ -105,6 +105,18 @@ func controllersKilledAfterChange(s *scenario) (repair func()) {
 		s.put(ingresses, site.manifest())
 	}
 	time.Sleep(killDelay)
+	s.killWithoutReplacement(controllers)
+
+	s.restartControllers(func() {
+		s.keepServing(added...)
+		s.addProxyWithoutLeader()
+	})
+	return func() {}
+}
+
+// killWithoutReplacement kills the controllers, and leaves their Deployment at zero replicas.
+func (s *scenario) killWithoutReplacement(controllers []corev1.Pod) {
+	s.t.Helper()
 	// Freeze the controllers until the Deployment is scaled down, so that they neither drain nor get replaced.
 	for i := range controllers {
 		must(s.t, signalContainer(&controllers[i], "controller", syscall.SIGSTOP))
@@ -112,12 +124,6 @@ func controllersKilledAfterChange(s *scenario) (repair func()) {
 	must(s.t, s.scale(s.t.Context(), controllerDeployment, 0))
 	s.awaitRolledOut(controllerDeployment)
 	s.killPods(controllerSelector)
-
-	s.restartControllers(func() {
-		s.keepServing(added...)
-		s.addProxyWithoutLeader()
-	})
-	return func() {}
 }
 
 // addProxyWithoutLeader adds a proxy, which the recovery controller must start. All proxies must then serve the newest

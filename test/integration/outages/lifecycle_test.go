@@ -16,6 +16,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
@@ -88,6 +89,30 @@ func (h helmClient) upgradeAndRollBack(s *scenario) (repair func()) {
 		}
 	}
 	return s.restoreTemplate
+}
+
+// An upgrade and a rollback of the release both succeed on a pinned fleet. They change the template and replace the
+// controllers, but keep the pin, so the template's new rule denies no request.
+func helmKeepsPin(s *scenario) (repair func()) {
+	shop := s.newHTTPSSite(bystander, "shop")
+	s.serve(shop)
+	s.pause()
+	for _, args := range [][]string{
+		{
+			"upgrade", "holdfast", *chart, "--reuse-values", "--set-string=controller.podAnnotations.outages=pinned",
+			"--set-string=ingress.spec.templateSnippets.requestRules.template=http-request deny",
+		},
+		{"rollback", "holdfast"},
+	} {
+		builtHelm().run(s.t, args...)
+		s.expectPin(v1alpha1.PinCurrent)
+		s.awaitPinned()
+		s.rollOut(shop)
+	}
+	return func() {
+		s.restoreTemplate()
+		s.resume()
+	}
 }
 
 // awaitImagesOf waits until every container of the release has an image that was built together

@@ -67,13 +67,18 @@ func (s *scenario) restoreProxies() {
 // denyLeaseUpdates returns an admission policy that denies updates of the fleet's Leases, unless their
 // name satisfies a CEL comparison.
 func denyLeaseUpdates(unlessName string) string {
+	return admissionPolicy("{apiGroups: [coordination.k8s.io], apiVersions: [v1], operations: [UPDATE], resources: [leases]}", "object.metadata.name "+unlessName)
+}
+
+// admissionPolicy returns manifests that deny the matching requests in the fleet's namespace unless the expression is true.
+func admissionPolicy(resourceRule, expression string) string {
 	return fmt.Sprintf(`apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata: {name: outages}
 spec:
   matchConstraints:
-    resourceRules: [{apiGroups: [coordination.k8s.io], apiVersions: [v1], operations: [UPDATE], resources: [leases]}]
-  validations: [{expression: "object.metadata.name %s"}]
+    resourceRules: [%s]
+  validations: [{expression: %q}]
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -82,15 +87,16 @@ spec:
   policyName: outages
   validationActions: [Deny]
   matchResources: {namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: %s}}}
-`, unlessName, fleetNamespace)
+`, resourceRule, expression, fleetNamespace)
+}
+
+func (s *scenario) removeAdmissionPolicy() {
+	kubectl(s.t, "", "delete", "--ignore-not-found", "validatingadmissionpolicybinding/outages", "validatingadmissionpolicy/outages")
 }
 
 // The leader keeps its election Lease, but cannot record intents, and later not even report that.
 func leaseUpdatesDenied(s *scenario) (repair func()) {
-	allow := func() {
-		kubectl(s.t, "", "delete", "--ignore-not-found", "validatingadmissionpolicybinding/outages", "validatingadmissionpolicy/outages")
-	}
-	s.t.Cleanup(allow)
+	s.t.Cleanup(s.removeAdmissionPolicy)
 	awaitReady := func(want string) {
 		took := owncluster.Eventually(s.t, "Ready is "+want, withheldLimit, func(ctx context.Context) error {
 			return s.checkView(ctx, verdict{views.ConditionReady: want, views.ConditionRendering: want}.check)
@@ -121,7 +127,7 @@ func leaseUpdatesDenied(s *scenario) (repair func()) {
 	s.awaitFaultCompared()
 	return func() {
 		s.withheld.Store(nil)
-		allow()
+		s.removeAdmissionPolicy()
 		s.keepServing(added)
 	}
 }

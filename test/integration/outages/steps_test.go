@@ -51,6 +51,7 @@ const (
 	renderBlocked    = "holdfast_controller_render_blocked"
 	heldChanges      = "holdfast_controller_held_changes"
 	checkpointActive = "haptic_retained_config_active"
+	pinned           = "holdfast_controller_pinned"
 	recoveryReady    = "holdfast_recovery_ready"
 )
 
@@ -61,6 +62,7 @@ var normalMetrics = map[string]float64{
 	"holdfast_controller_stale_inputs": 0,
 	checkpointActive:                   0,
 	renderBlocked:                      0,
+	pinned:                             0,
 	heldChanges:                        0,
 }
 
@@ -150,17 +152,22 @@ func (s *scenario) awaitNormal(what string) bool {
 		if err := s.checkReady(ctx, template); err != nil {
 			return err
 		}
-		metrics, err := s.controllerMetrics(ctx)
-		if err != nil {
-			return err
-		}
-		for name, want := range normalMetrics {
-			if metrics[name] != want {
-				return fmt.Errorf("%s is %v, want %v", name, metrics[name], want)
-			}
-		}
-		return nil
+		return s.checkMetrics(ctx, normalMetrics)
 	})
+}
+
+// checkMetrics returns an error unless the metrics, summed over the controllers, have the given values.
+func (c *cluster) checkMetrics(ctx context.Context, values map[string]float64) error {
+	metrics, err := c.controllerMetrics(ctx)
+	if err != nil {
+		return err
+	}
+	for name, want := range values {
+		if metrics[name] != want {
+			return fmt.Errorf("%s is %v, want %v", name, metrics[name], want)
+		}
+	}
+	return nil
 }
 
 func currentCondition(template *v1alpha1.HAProxyTemplateConfig, kind string) (*metav1.Condition, error) {

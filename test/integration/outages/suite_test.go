@@ -211,6 +211,7 @@ func (s *suite) reset(t *testing.T) {
 		s.logControllers(t)
 	}
 	must(t, s.setTemplate(ctx, s.baseline))
+	must(t, s.setPin(ctx, nil))
 	must(t, s.scale(ctx, proxyDeployment, proxyReplicas))
 	for _, resource := range []schema.GroupVersionResource{ingresses, services, endpointSlices, secrets, configMaps} {
 		for _, namespace := range []string{tenant, bystander} {

@@ -42,6 +42,8 @@ var (
 	notRendering  = verdict{views.ConditionReady: "False", views.ConditionRendering: "False"}
 	noReadyProxy  = verdict{views.ConditionReady: "False/NoReadyProxy", views.ConditionRendering: "True", views.ConditionServing: "False/NoReadyProxy"}
 	reportMissing = verdict{views.ConditionReady: "Unknown/ReportMissing", views.ConditionRendering: "Unknown", views.ConditionServing: "Unknown"}
+	fleetPinned   = verdict{views.ConditionReady: "True/Pinned", views.ConditionRendering: "False/Pinned", views.ConditionServing: "True", views.ConditionRecoverable: "True"}
+	pinUnusable   = verdict{views.ConditionReady: "False/PinUnusable", views.ConditionServing: "True", views.ConditionRecoverable: "True"}
 	// noView means that there is no DeploymentIntent.
 	noView verdict
 )
