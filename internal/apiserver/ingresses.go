@@ -30,7 +30,8 @@ func (o *Options) newIngressFeed(cluster *restclient.Config, caches *viewfeed.Vi
 	return ingressfeed.New(client, grants, caches.Ingresses), nil
 }
 
-// ingressStorage returns the storage of ServedIngresses. Their namespaces are the tenants', and depend on all fleets.
+// ingressStorage returns the storage of ServedIngresses. A view is in a tenant's namespace, but any fleet may
+// contribute to it, so the checks ignore the requested namespace.
 func (s *server) ingressStorage() *servedingress.Storage {
 	return servedingress.NewStorage(s.views.Ingresses, registry.Coverage{
 		CheckFresh:      func(string) error { return cmp.Or(s.feed.CheckFresh(""), s.ingresses.Check()) },

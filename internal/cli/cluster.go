@@ -57,9 +57,9 @@ type Cluster struct {
 	// now is the API server's time at its most recent response. Lease expiry is evaluated against
 	// it, because the local clock may be skewed.
 	now atomic.Pointer[time.Time]
-	// coverage is the aggregated API's warning that a list omits the namespaces it does not serve.
+	// partialListWarning is the aggregated API's warning that a list omits namespaces that it does not serve or cannot read.
 	// It is nil if there was no such warning.
-	coverage atomic.Pointer[string]
+	partialListWarning atomic.Pointer[string]
 	// verifying is set when the aggregated API warns that its initial verification is unfinished.
 	verifying atomic.Bool
 }
@@ -296,7 +296,7 @@ func (c *Cluster) listPage(ctx context.Context, version schema.GroupVersion, res
 		case strings.Contains(warning.Text, notServedWarning):
 			return nil, fmt.Errorf("%w %s", ErrNotServed, c.Namespace)
 		case strings.HasPrefix(warning.Text, coverageWarning), strings.HasPrefix(warning.Text, omittedWarning):
-			c.coverage.Store(&warning.Text)
+			c.partialListWarning.Store(&warning.Text)
 		case strings.HasPrefix(warning.Text, verifyingWarning):
 			c.verifying.Store(true)
 		}
@@ -333,7 +333,9 @@ func (c *Cluster) readReferenced(ctx context.Context, in *Input) error {
 
 func (c *Cluster) readFile(ctx context.Context, in *Input, id ObjectKey) error {
 	resource := ResourceOf(id.Kind)
-	if resource == nil || !resource.StoresFiles() || in.objects[id] != nil || in.forbiddenObjects[id] || !isSafeName(id.Name) {
+	isValid := resource != nil && resource.StoresFiles() && isSafeName(id.Name)
+	alreadyTried := in.objects[id] != nil || in.forbiddenObjects[id]
+	if !isValid || alreadyTried {
 		return nil // an invalid reference is reported later, by verification
 	}
 	raw, err := c.GetRaw(ctx, resource.GroupVersion(), id.Namespace, resource.Resource, id.Name)

@@ -39,7 +39,8 @@ func (in *Input) readObjects(stream io.Reader, source string) error {
 		} else {
 			err = in.readJSON(raw, where)
 		}
-		if err != nil && in.lenient && !errors.Is(err, rawinput.ErrTooLarge) && rawinput.IsUnrelated(document) {
+		malformed := err != nil && !errors.Is(err, rawinput.ErrTooLarge)
+		if malformed && in.lenient && rawinput.IsUnrelated(document) {
 			in.Ignored++ // for example a Helm template, a CI pipeline, or another application's encrypted Secret
 			return nil
 		}
@@ -213,6 +214,7 @@ func (in *Input) decode(raw json.RawMessage, known *inventory.Resource, where st
 // isSafeName reports whether a name can be printed without escaping. It accepts more than
 // Kubernetes does, so that verification can report invalid names.
 func isSafeName(name string) bool {
+	// The limit that Kubernetes sets on object names.
 	const longest = 253
 	isUnsafe := func(c rune) bool { return c <= ' ' || c > '~' || c == '/' }
 	return name != "" && len(name) <= longest && !strings.ContainsFunc(name, isUnsafe)
@@ -238,7 +240,7 @@ func (in *Input) readRecord(raw json.RawMessage, where string) error {
 
 // addStoredRecords adds the records from one of the log's Secrets to the input.
 func (in *Input) addStoredRecords(records []*views.ChangeRecord) error {
-	const emptyRecordBytes = 1 << 10
+	const emptyRecordBytes = 1 << 10 // estimated memory of a record without its payload
 	for _, r := range records {
 		if in.namespace != "" && r.Namespace != in.namespace {
 			continue

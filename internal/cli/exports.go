@@ -111,14 +111,15 @@ func (in *Input) VerifiedFiles(c *Checkpoint, secrets bool) (files []VerifiedFil
 		}
 		_, stored := inventory.Child(in.objects[ObjectKey{a.Kind, cfg.Namespace, a.Object}].object)
 		if a.Family.IsSealed() {
-			a.Checksum = stored.Checksum // for this family the verdict holds a seal instead of a checksum
+			a.Checksum = stored.Checksum // for this family the verdict holds a keyed digest (a seal) instead of a checksum
 		}
 		files = append(files, unpackFile(VerifiedFile{a.Path, a.Checksum, stored.Text, stored.Compressed})...)
 	}
 	return files, append(left, in.omittedCertificates(c, files, secrets)...)
 }
 
-// unpackFile returns the files that proxies have in place of a stored file. A pack that cannot be decoded is returned as it is.
+// unpackFile returns the files that proxies have in place of a stored file: the certificates of a pack, nothing for
+// the records file, and otherwise the file itself. A pack that cannot be decoded is returned as it is.
 func unpackFile(stored VerifiedFile) (files []VerifiedFile) {
 	if stored.Path == pack.RecordsPath {
 		return nil
@@ -159,7 +160,8 @@ func (in *Input) omittedCertificates(c *Checkpoint, files []VerifiedFile, secret
 func ExportPath(stored string) string {
 	relative := strings.TrimPrefix(stored, "/")
 	isUnsafe := func(r rune) bool { return r < ' ' || r == 0x7f || r == '\\' || r == ':' }
-	if relative == "" || relative == "." || path.Clean(relative) != relative || !filepath.IsLocal(relative) || strings.ContainsFunc(relative, isUnsafe) {
+	isClean := relative != "" && relative != "." && path.Clean(relative) == relative
+	if !isClean || !filepath.IsLocal(relative) || strings.ContainsFunc(relative, isUnsafe) {
 		return ""
 	}
 	return ExportDirectory + "/" + relative

@@ -124,14 +124,14 @@ func mergeCopies(a, b json.RawMessage) json.RawMessage {
 }
 
 func mergeValues(a, b any) (all any, ok bool) {
-	left, isObject := a.(map[string]any)
-	right, both := b.(map[string]any)
+	left, leftIsObject := a.(map[string]any)
+	right, rightIsObject := b.(map[string]any)
 	switch {
 	case a == nil:
 		return b, true
 	case b == nil:
 		return a, true
-	case !isObject || !both:
+	case !leftIsObject || !rightIsObject:
 		return a, reflect.DeepEqual(a, b)
 	}
 	for name, value := range right {
@@ -197,9 +197,10 @@ func isRedacted(data map[string][]byte) bool {
 	path := data[v1alpha1.SecretKeyPath]
 	for _, value := range data {
 		if !bytes.Equal(value, path) {
-			return bytes.HasSuffix(path, []byte(" bytes long"))
+			return bytes.HasSuffix(path, []byte(" bytes long")) // as in "42 bytes long"
 		}
 	}
+	// The Secret is empty, or all its values are equal. Equality means nothing if there is only one value.
 	return len(data) != 1
 }
 
@@ -218,6 +219,7 @@ func (in *Input) absence(namespace string) inventory.AbsenceFunc {
 			return checkpoint.Missing
 		}
 	}
+	// A backup can show that an object is missing only if it has other, unstripped objects of that kind.
 	hasKind := map[string]bool{}
 	for _, id := range in.keysIn(namespace) {
 		hasKind[id.Kind] = hasKind[id.Kind] || !isStripped(in.objects[id].object)
@@ -230,10 +232,12 @@ func (in *Input) absence(namespace string) inventory.AbsenceFunc {
 		missing = checkpoint.InconsistentInput
 	}
 	return func(kind, name string, referencedBy *checkpoint.Meta) checkpoint.Presence {
+		wasStripped := in.objects[ObjectKey{kind, namespace, name}] != nil // in the input, but not in the inventory
+		isExpected := kind == inventory.KindLease || referencedBy != nil
 		switch {
 		case hasKind[kind] && (kind == inventory.KindPod || kind == inventory.KindEvent):
 			return checkpoint.Missing
-		case !hasKind[kind], in.objects[ObjectKey{kind, namespace, name}] != nil, kind != inventory.KindLease && referencedBy == nil:
+		case !hasKind[kind], wasStripped, !isExpected:
 			return checkpoint.NotInInput
 		case kind == inventory.KindLease:
 			return checkpoint.Missing

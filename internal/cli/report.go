@@ -37,7 +37,8 @@ type Report struct {
 	CertificateSource *Cluster
 	// TemplatesUnknown is true if templates may exist that the report does not include.
 	TemplatesUnknown bool
-	// Ingresses and IngressesError are from the aggregated API. Without it, Leases has what the Leases say about each intent.
+	// Ingresses and IngressesError are from the aggregated API. If the stored objects were read instead, Leases
+	// holds the current state of each fleet, from which package ingresses computes the Ingresses.
 	Ingresses      []*views.ServedIngress
 	IngressesError error
 	Leases         map[*views.DeploymentIntent]served.Live
@@ -245,7 +246,12 @@ func (r *Report) Shorten(digest string, ambiguous func(string) string) func(stri
 	for i := range r.Checkpoints {
 		v := r.Checkpoints[i].View
 		checksum := fmt.Sprintf("%.8s", v.Status.Checksum)
-		names = append(names, v1alpha1.KindCfg+"/"+v.Status.StoredName, "checkpoint "+checksum, v.Status.StoredName, checksum, v.Name, checksum, cmp.Or(v.Status.Checksum, v.Name), checksum)
+		// Each pair is a long name and its replacement.
+		names = append(names,
+			v1alpha1.KindCfg+"/"+v.Status.StoredName, "checkpoint "+checksum,
+			v.Status.StoredName, checksum,
+			v.Name, checksum,
+			cmp.Or(v.Status.Checksum, v.Name), checksum)
 		for _, file := range v.Status.StoredFiles {
 			if file.Object != nil {
 				object := file.Object.Kind + "/" + file.Object.Name

@@ -39,13 +39,18 @@ func Verify(in *Input) (*Report, error) {
 	if in.withoutUID > 0 {
 		r.AddNotice("", checkpoint.Unknown, checkpoint.ReasonNotGiven, "%d objects were not verified because they have no metadata.uid, which is typical of manifests and sanitized backups", in.withoutUID)
 	}
-	if len(ObjectsOf[*v1alpha1.HAProxyCfg](in, "")) == 0 && (len(r.Intents) == 0 || !in.Live) && r.Result() == ResultVerified {
+	hasOutputs := len(ObjectsOf[*v1alpha1.HAProxyCfg](in, "")) > 0
+	// A template without an output is normal in a cluster. In a backup, the output may have been omitted.
+	hasLiveTemplate := in.Live && len(r.Intents) > 0
+	if !hasOutputs && !hasLiveTemplate && r.Result() == ResultVerified {
 		r.AddNotice("", checkpoint.Unknown, checkpoint.ReasonNothingFound, "no HAProxyCfg was found, so nothing was verified")
 	}
 	return r, nil
 }
 
+// verifyNamespace adds the checkpoints and intents of one namespace to the report.
 func (r *Report) verifyNamespace(namespace string) error {
+	// 1. Fill an inventory. Objects whose content was stripped from a backup count as absent, not as damaged.
 	inv := inventory.New(namespace, r.Input.absence(namespace))
 	now := r.Input.TimeOf(namespace)
 	inv.SetTime(now)
@@ -58,15 +63,19 @@ func (r *Report) verifyNamespace(namespace string) error {
 			if lease, ok := entry.object.(*coordinationv1.Lease); ok && !object.Renewed.IsZero() {
 				object.Renewed = convert.RenewedAt(lease)
 			}
-			if !now.IsZero() && !object.Renewed.IsZero() && now.Sub(object.Renewed) > object.Duration {
+			timesKnown := !now.IsZero() && !object.Renewed.IsZero()
+			if timesKnown && now.Sub(object.Renewed) > object.Duration {
 				object = object.Expired()
 			}
 			if cfg, ok := entry.object.(*v1alpha1.HAProxyCfg); ok && cfg.Spec.Content == "" && len(r.Input.Exports) > 0 {
-				object.OmitContent()
+				object.OmitContent() // an export omits the configuration of the ordinary HAProxyCfg
 			}
 			inv.Put(object)
 		}
 	}
+
+	// 2. Evaluate twice. The inventory keeps no file content, so the first Update requests the content checksums
+	// that it needs. The second Update uses them to complete the verdicts.
 	checkpoints := map[string]*inventory.Evaluation{}
 	intents := map[string]*views.DeploymentIntent{}
 	setCheckpoint := func(e *inventory.Evaluation) *views.RetainedCheckpoint {
@@ -89,6 +98,8 @@ func (r *Report) verifyNamespace(namespace string) error {
 		inv.SetContentChecksum(name, result.PendingChecksum, checksum)
 	}
 	inv.Update(setCheckpoint, setIntent)
+
+	// 3. Add the results to the report.
 	byViewName := func(a, b *inventory.Evaluation) int {
 		return cmp.Or(cmp.Compare(a.View.Name, b.View.Name), cmp.Compare(a.Name, b.Name))
 	}
@@ -108,18 +119,19 @@ func (r *Report) verifyNamespace(namespace string) error {
 // namespace.
 func (r *Report) checkMissingObjects(namespace string) {
 	absence := r.Input.absence(namespace)
-	templates := map[string]bool{}
+	absentTemplates := map[string]bool{}
 	outputs := ObjectsOf[*v1alpha1.HAProxyCfg](r.Input, namespace)
-	if !r.Input.Live && len(outputs) == 0 && slices.ContainsFunc(r.Input.keysIn(namespace), func(id ObjectKey) bool { return ResourceOf(id.Kind).StoresFiles() }) {
+	storesFile := func(id ObjectKey) bool { return ResourceOf(id.Kind).StoresFiles() }
+	if !r.Input.Live && len(outputs) == 0 && slices.ContainsFunc(r.Input.keysIn(namespace), storesFile) {
 		r.AddNotice(namespace, checkpoint.Unknown, checkpoint.ReasonNotGiven, "the input contains stored files but no HAProxyCfg that references them")
 	}
 	for _, cfg := range outputs {
 		r.checkPointers(cfg, absence)
 		if name, _ := convert.TemplateOf(cfg); convert.IsCheckpoint(cfg) && r.Input.TemplateIn(namespace, name) == nil {
-			templates[name] = true
+			absentTemplates[name] = true
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(templates)) {
+	for _, name := range slices.Sorted(maps.Keys(absentTemplates)) {
 		if presence := absence(v1alpha1.KindTemplateConfig, name, nil); presence != checkpoint.Missing {
 			reason, message := presence.Reason()
 			r.AddNotice(namespace, checkpoint.Unknown, reason, "%s/%s: %s; its checkpoints are verified against the template UID recorded in them", v1alpha1.KindTemplateConfig, name, message)
@@ -153,17 +165,18 @@ func (r *Report) checkPointers(cfg *v1alpha1.HAProxyCfg, absence inventory.Absen
 			r.AddNotice(cfg.Namespace, checkpoint.Damaged, checkpoint.ReasonMetadataModified, "%s: %s", object, problem)
 		}
 	}
-	others := slices.ContainsFunc(ObjectsOf[*v1alpha1.HAProxyCfg](r.Input, cfg.Namespace), convert.IsCheckpoint)
+	hasCheckpoints := slices.ContainsFunc(ObjectsOf[*v1alpha1.HAProxyCfg](r.Input, cfg.Namespace), convert.IsCheckpoint)
 	for _, p := range pointers {
 		if r.Input.CheckpointIn(cfg.Namespace, p.Name) != nil {
 			continue
 		}
+		// The empty Meta marks the checkpoint as referenced. Otherwise it could never count as missing from a backup.
 		presence := absence(v1alpha1.KindCfg, p.Name, &checkpoint.Meta{})
 		switch {
 		case r.Input.onlyFromExports(cfg.Namespace):
 			r.AddNotice(cfg.Namespace, checkpoint.Note, checkpoint.ReasonNotGiven,
 				"%s: status.retainedConfigs: checkpoint %s is not in the export, which contains only one checkpoint", object, display.Quoted(p.Name))
-		case !others && !r.Input.Live:
+		case !hasCheckpoints && !r.Input.Live:
 			r.AddNotice(cfg.Namespace, checkpoint.Unknown, checkpoint.ReasonNotGiven,
 				"%s: status.retainedConfigs: checkpoint %s is not in the input, which contains no checkpoints", object, display.Quoted(p.Name))
 		case !r.Input.Live && presence != checkpoint.Missing:

@@ -79,8 +79,8 @@ func (c *Cluster) Ingresses(ctx context.Context) (*Report, error) {
 	found, err := listViews[views.ServedIngress](ctx, c, IngressViews)
 	report := c.reportFromViews(nil, nil)
 	report.Ingresses = found
-	if coverage := c.coverage.Load(); coverage != nil && strings.HasPrefix(*coverage, omittedWarning) {
-		report.IngressesError = errors.New(display.Printable(*coverage))
+	if warning := c.partialListWarning.Load(); warning != nil && strings.HasPrefix(*warning, omittedWarning) {
+		report.IngressesError = errors.New(display.Printable(*warning))
 	}
 	return c.fallBackToStored(ctx, report, err)
 }
@@ -119,8 +119,11 @@ func (c *Cluster) Contents(ctx context.Context) (*Report, error) {
 		return nil, err
 	}
 	isLacking := func(o omission) bool { return o.kind != v1alpha1.KindSecret && stored.Input.isUnreadable(o.kind) }
-	if err == nil && !slices.ContainsFunc(storedOmissions, isLacking) {
-		if slices.ContainsFunc(stored.Checkpoints, func(each Checkpoint) bool { return inventory.RecordsFile(each.View) != nil }) {
+	canUseStored := err == nil && !slices.ContainsFunc(storedOmissions, isLacking)
+	if canUseStored {
+		// The checksums of packed certificates are known only from their Secrets, which the user may be unable to read.
+		isPacked := func(each Checkpoint) bool { return inventory.RecordsFile(each.View) != nil }
+		if slices.ContainsFunc(stored.Checkpoints, isPacked) {
 			stored.CertificateSource = c
 		}
 		return stored, nil
@@ -135,9 +138,9 @@ func (c *Cluster) Contents(ctx context.Context) (*Report, error) {
 	return nil, bothFailed(apiErr, err)
 }
 
-// Fleets returns a report with the intents and the checkpoints. It has the views of the aggregated API, so the verdicts
-// do not depend on the user's role. If that API cannot be used, it computes the views from the stored objects and sets
-// Report.APIError. It reads them a second time if the result is not acceptable.
+// Fleets returns a report with the intents and the checkpoints. It prefers the aggregated API, whose verdicts
+// do not depend on the user's role. If that API cannot be used, Fleets verifies the stored objects instead and sets
+// Report.APIError. If acceptable rejects that report, it reads the objects once more (see verifyWithRetry).
 func (c *Cluster) Fleets(ctx context.Context, acceptable func(*Report) bool) (*Report, error) {
 	report, apiErr := c.readViews(ctx)
 	if apiErr == nil || ctx.Err() != nil {
@@ -188,7 +191,7 @@ func (c *Cluster) AddDetails(ctx context.Context, report *Report) (err error) {
 	return nil
 }
 
-// Complete replaces a view whose lists are cut with the complete one.
+// Complete replaces found.View with the complete view if the API server has truncated its list of files or certificates.
 func (c *Cluster) Complete(ctx context.Context, found *Checkpoint) error {
 	if inventory.IsComplete(found.View) {
 		return nil
@@ -227,13 +230,13 @@ func (c *Cluster) readViews(ctx context.Context) (*Report, error) {
 		return nil, err
 	}
 	report := c.reportFromViews(checkpoints, intents)
-	if coverage := c.coverage.Load(); coverage != nil {
+	if warning := c.partialListWarning.Load(); warning != nil {
 		report.TemplatesUnknown = true
 		state := checkpoint.Note
-		if strings.HasPrefix(*coverage, omittedWarning) {
-			state = checkpoint.Unknown // a fleet that should be visible is not
+		if strings.HasPrefix(*warning, omittedWarning) {
+			state = checkpoint.Unknown // the API server should serve these namespaces, so a fleet may be missing
 		}
-		report.AddNotice("", state, ReasonNotServed, "%s", display.Printable(*coverage))
+		report.AddNotice("", state, ReasonNotServed, "%s", display.Printable(*warning))
 	}
 	return report, nil
 }
@@ -333,7 +336,7 @@ func (c *Cluster) Records(ctx context.Context, template string) ([]*views.Change
 		options.FieldSelector = fields.OneTermEqualSelector(views.FieldTemplateName, template).String()
 	}
 	records, err := selectViews[views.ChangeRecord](ctx, c, RecordViews, options)
-	// The log of another namespace has valid signatures too.
+	// Drop the records of other namespaces here. Their signatures are valid too, so verification would accept them.
 	return slices.DeleteFunc(records, func(r *views.ChangeRecord) bool {
 		if r == nil {
 			return true

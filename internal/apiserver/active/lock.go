@@ -89,7 +89,12 @@ func (l *lock) read(ctx context.Context) (*coordinationv1.Lease, error) {
 // replica may do so, which lets it keep its resource versions. After that, only a replica that is
 // not leading may.
 func (l *lock) Create(ctx context.Context, next resourcelock.LeaderElectionRecord) error {
-	if valid := time.Since(l.confirmed) < leaseDuration; valid != l.leading {
+	expired := time.Since(l.confirmed) >= leaseDuration
+	hasPriority := l.leading
+	if expired {
+		hasPriority = !l.leading
+	}
+	if !hasPriority {
 		return errors.New("the Lease was deleted, and another replica has priority to recreate it")
 	}
 	lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: l.Namespace, Name: l.Lease}}

@@ -11,8 +11,8 @@ import (
 
 // These timings keep a takeover after a crash under six seconds. A standby sees the last renewal
 // within one jittered retry period, waits for the Lease to expire, and acquires it within another
-// period: 3s + 2 * 2.2 * 0.4s, about 4.8s. The rest is left for the aggregator to pick up the new
-// endpoint.
+// period: 3s + 2 * 2.2 * 0.4s, about 4.8s, where 2.2 is client-go's maximum jitter.
+// The rest is left for the aggregator to pick up the new endpoint.
 const (
 	leaseDuration = 3 * time.Second
 	// RenewDeadline is how long the leader retries a renewal. Use it as the timeout of the Lease

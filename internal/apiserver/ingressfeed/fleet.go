@@ -75,7 +75,9 @@ func (fl *fleet) currentLive() served.Live {
 		live.Report.Rendering.Status = inventory.FindCondition(o.Status.Conditions, views.ConditionRendering).Status
 	}
 	isIntended := func(d inventory.Damage) bool { return checkpoint.ViewName(d.Within) == o.Status.Checkpoint }
-	if v := fl.checkpointToLoad(); fl.stale || v == nil || v.Status.StoredName == fl.failed || slices.ContainsFunc(o.Damage, isIntended) {
+	v := fl.checkpointToLoad()
+	unreadable := v == nil || v.Status.StoredName == fl.failed
+	if fl.stale || unreadable || slices.ContainsFunc(o.Damage, isIntended) {
 		live.UnverifiedReason = "NotVerified"
 	}
 	return live
@@ -142,7 +144,7 @@ func (f *Feed) refresh(fl *fleet, newContent bool) {
 		}
 	}
 	for k := range f.viewKeys {
-		// The reason why a change waits depends on the report.
+		// Update a waiting view even if its entry is unchanged, because its reason comes from the leader's report.
 		if isWaiting(f.cache.Peek(k.Namespace, k.Name).Status.State) || !reflect.DeepEqual(fl.entries[k], before.entries[k]) {
 			f.sync(k)
 		}

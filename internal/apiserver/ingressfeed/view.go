@@ -129,7 +129,7 @@ func (f *Feed) view(viewKey key) *views.ServedIngress {
 			status.Access = views.AccessUnknown // it may be served before a checkpoint shows that
 			status = fl.markWaiting(k, status, views.IngressPending)
 		case f.ingresses.err != nil && !forDeletedNamespace, sameUID && e.Digest == ingress.digest:
-			status = e.Status
+			status = e.Status // the served revision is current, or a failing watch prevents the comparison
 		case ingress == nil:
 			status = fl.markWaiting(k, e.Status, views.IngressRemoving)
 		default:
@@ -187,7 +187,7 @@ func (f *Feed) classesOf(ingress *object) sets.Set[string] {
 // explainMissingFleet describes an Ingress on which no fleet reports. The result is empty if the Ingress may
 // belong to another controller.
 func (f *Feed) explainMissingFleet(ingress *object, classes sets.Set[string]) views.IngressSummary {
-	foreign := f.classes.objects == nil
+	foreign := f.classes.objects == nil // IngressClasses are unreadable, so the class may be another controller's
 	for name := range classes {
 		class := f.classes.objects[key{Name: name}]
 		if class == nil {

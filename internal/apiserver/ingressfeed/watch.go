@@ -84,7 +84,8 @@ type listWatcher[L runtime.Object] interface {
 	Watch(context.Context, metav1.ListOptions) (watch.Interface, error)
 }
 
-// runWatch fills w until ctx is done. It logs only the first of consecutive failures, because the permission may be withheld.
+// runWatch fills w until ctx is done. It logs only the first of consecutive failures, because they never end
+// if the administrator has chosen not to grant the permission.
 func runWatch[L runtime.Object](ctx context.Context, w *watchStore, resource string, client listWatcher[L]) {
 	lw := cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, opts metav1.ListOptions) (runtime.Object, error) {

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// maxFleetsPerNamespace bounds what cannot be pruned, because each chain keeps its newest segment.
+	// maxFleetsPerNamespace bounds the space that a namespace can occupy despite pruning, which keeps the newest
+	// segment of each chain.
 	maxFleetsPerNamespace = 64
 	// retryWindow is how many records of other writers may lie between a write and its retry.
 	retryWindow = 200
@@ -50,11 +51,11 @@ func (s *Store) Append(ctx context.Context, f changelog.Fleet, entries ...Entry)
 }
 
 func (s *Store) appendEntries(ctx context.Context, f changelog.Fleet, entries []Entry) error {
-	neighbors := slices.DeleteFunc(s.Fleets(), func(other changelog.Fleet) bool { return other.NamespaceUID != f.NamespaceUID })
-	if len(neighbors) >= maxFleetsPerNamespace && !slices.Contains(neighbors, f) {
-		return fmt.Errorf("namespace %s already has logs of %d templates", f.Namespace, len(neighbors))
+	sameNamespace := slices.DeleteFunc(s.Fleets(), func(other changelog.Fleet) bool { return other.NamespaceUID != f.NamespaceUID })
+	if len(sameNamespace) >= maxFleetsPerNamespace && !slices.Contains(sameNamespace, f) {
+		return fmt.Errorf("namespace %s already has logs of %d templates", f.Namespace, len(sameNamespace))
 	}
-	// Events go first, so that content cannot take the last of a quota from them.
+	// Write the deployments chain last. Its content could otherwise exhaust a ResourceQuota and block the other chains.
 	var errs []error
 	for _, name := range slices.Backward(changelog.Chains) {
 		errs = append(errs, s.appendToChain(ctx, chainID{f, name}, entries))
@@ -79,7 +80,8 @@ func (s *Store) appendToChain(ctx context.Context, id chainID, entries []Entry) 
 	return s.extend(ctx, id, changelog.Cut{}, changes...)
 }
 
-// extend signs a pending Gap record, a change of key and the changes, and stores them with one write per segment.
+// extend signs the changes and appends them to a chain, with one write per segment. If the chain has lost records or
+// the signing key has changed, it records that first.
 func (s *Store) extend(ctx context.Context, id chainID, cut changelog.Cut, changes ...views.Change) error {
 	c := s.chains[id]
 	cut = cut.Max(c.cut())
@@ -88,12 +90,12 @@ func (s *Store) extend(ctx context.Context, id chainID, cut changelog.Cut, chang
 		changes = append([]views.Change{*c.rollback}, changes...)
 	}
 	c.rollback = nil
-	others := s.Head(id.fleet)
-	delete(others, id.name)
+	otherHeads := s.Head(id.fleet)
+	delete(otherHeads, id.name)
 	for len(changes) > 0 {
 		// 1. Continue the newest segment, or begin one.
 		link := changelog.NextLink(id.fleet, id.name, c.newest())
-		link.Heads = others.String()
+		link.Heads = otherHeads.String()
 		link.Pruned = cut.Records
 		link.PrunedContent = cut.Content
 		next := segment{first: link.Sequence}

@@ -57,7 +57,7 @@ func (c chain) head() changelog.Position {
 	return changelog.Position{}
 }
 
-// cut returns the pruning that has been signed.
+// cut returns the sequence numbers up to which the chain is pruned, according to its newest authentic record.
 func (c chain) cut() changelog.Cut {
 	if r := c.newest(views.ChangeUnverified); r != nil {
 		return changelog.Cut{Records: r.Status.Link.Pruned, Content: r.Status.Link.PrunedContent}

@@ -19,17 +19,17 @@ import (
 )
 
 const (
-	// groupVersions and groupBytes close a group. They bound the cost of reading one version, and
-	// what is pruned at once.
+	// groupVersions and groupBytes are the limits at which a new group begins. They bound the cost of reading one
+	// version, and the amount that is pruned at once.
 	groupVersions = 100
 	groupBytes    = 8 << 20
 	// chunkBytes keeps a Secret below the limit of 1 MiB.
 	chunkBytes = 768 << 10
-	// rewriteBytes is the size up to which a chunk grows by updates.
+	// rewriteBytes is the size up to which frames are appended to an existing Secret. Each append rewrites all of it.
 	rewriteBytes = 32 << 10
 	// maxFrameBytes is the compressed size above which content is not recorded.
 	maxFrameBytes = 8 << 20
-	// maxChunks is the number of Secrets that a group cannot exceed.
+	// maxChunks is the maximum number of Secrets in a group.
 	maxChunks = groupVersions + (groupBytes+maxFrameBytes)/chunkBytes
 )
 
@@ -55,7 +55,8 @@ func chunkOf(m *metav1.ObjectMeta) chunk {
 	return chunk{revision: revisionOf(m), group: group, bytes: size, created: m.CreationTimestamp.Time}
 }
 
-// group is a series of versions that is being written. Its ID is random, and only the process that
+// group holds consecutive versions of a fleet's content, each stored as a frame: its compressed difference from the
+// previous version. Its ID is random, and only the process that
 // began it adds to it, so writers never compete for content.
 type group struct {
 	id       string
@@ -106,7 +107,8 @@ func (s *Store) attachContent(ctx context.Context, f changelog.Fleet, change *vi
 	}
 	if err := s.writeFrame(ctx, f, g, frame); err != nil {
 		delete(s.groups, f) // it may end in a partial frame
-		if !apierrors.IsForbidden(err) && !apierrors.IsInvalid(err) && !apierrors.IsBadRequest(err) && !apierrors.IsRequestEntityTooLargeError(err) {
+		refused := apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsRequestEntityTooLargeError(err)
+		if !refused {
 			return err
 		}
 		change.NoContent = "a quota or a policy of the log's namespace refused the content"

@@ -27,7 +27,8 @@ const (
 	keyName    = "signing-key"
 	keyPart    = "part"
 	publicKeys = "public.pem"
-	// ownUID shows that the Secret was updated, because its creator cannot know its UID.
+	// ownUID is the data key in which the Secret repeats its own UID. A UID is assigned at creation, so someone who
+	// may only create Secrets cannot forge it.
 	ownUID = "uid"
 )
 
@@ -40,8 +41,8 @@ func deriveKey(secretPart []byte, templatePart string) *changelog.Signer {
 	return changelog.NewSigner([32]byte(mac.Sum(nil)))
 }
 
-// loadKey returns the signing key and all public keys. Without a key file, it replaces both parts
-// unless they give the PodTemplate's newest public key, so a writer of Secrets cannot choose a key.
+// loadKey returns the signing key and all public keys. Without a key file, the key that the two parts yield must
+// match the PodTemplate's newest public key. Otherwise both are regenerated, so a writer of Secrets cannot choose a key.
 func (s *Store) loadKey(ctx context.Context) (*changelog.Signer, changelog.Keys, error) {
 	// 1. Read both objects. The Secret's public keys count only if the PodTemplate has lost them.
 	secret, err := s.opts.Secrets.Get(ctx, keyName, metav1.GetOptions{})
@@ -82,7 +83,7 @@ func (s *Store) loadKey(ctx context.Context) (*changelog.Signer, changelog.Keys,
 		return nil, nil, err
 	}
 
-	// 3. List it in both objects before it signs anything.
+	// 3. Store the public key in both objects before the key signs anything.
 	keys = signer.Keys().With(keys)
 	if indexOf(listed, signer) != 0 {
 		template.Template.Annotations = map[string]string{keyPart: part, publicKeys: string(keys.PEM())}
@@ -94,6 +95,7 @@ func (s *Store) loadKey(ctx context.Context) (*changelog.Signer, changelog.Keys,
 	return signer, keys, err
 }
 
+// indexOf returns 0 if the signer has the newest of the keys, a higher index if it has an older one, and otherwise -1.
 func indexOf(keys changelog.Keys, signer *changelog.Signer) int {
 	return slices.Index(keys.IDs(), signer.Keys().IDs()[0])
 }

@@ -88,7 +88,8 @@ func (s *Store) usage(id chainID) changelog.Usage {
 	return u
 }
 
-// pruneChain signs a cut, and then deletes the segments that a signed cut covers.
+// pruneChain appends a Pruned record for the cut, and then deletes the segments up to it. If expired is set, it deletes
+// the whole chain without a record.
 func (s *Store) pruneChain(ctx context.Context, id chainID, cut changelog.Cut, expired bool) error {
 	signed := s.chains[id].cut()
 	cut = cut.Max(signed)

@@ -40,7 +40,7 @@ func (id chainID) segmentName(first int64) string {
 
 // parseSegment returns the chain and first sequence number of a Secret, if its metadata is consistent.
 func parseSegment(m *metav1.ObjectMeta) (id chainID, first int64, ok bool) {
-	words := strings.Split(m.Name, "-")
+	words := strings.Split(m.Name, "-") // records-FLEET-CHAIN-FIRST, see segmentName
 	if len(words) != 4 {
 		return chainID{}, 0, false
 	}
@@ -137,6 +137,10 @@ func (s *segment) span() changelog.Span {
 // never rewritten.
 func (s *segment) closed() bool {
 	span := s.span()
-	return span.Records >= segmentRecords || span.Bytes >= segmentBytes || span.Newest.Sub(s.records[0].Status.Time.Time) >= segmentPeriod ||
-		slices.ContainsFunc(s.records, func(r *views.ChangeRecord) bool { return r.Status.Problem != "" })
+	if span.Records >= segmentRecords || span.Bytes >= segmentBytes {
+		return true
+	}
+	period := span.Newest.Sub(s.records[0].Status.Time.Time)
+	isDamaged := func(r *views.ChangeRecord) bool { return r.Status.Problem != "" }
+	return period >= segmentPeriod || slices.ContainsFunc(s.records, isDamaged)
 }

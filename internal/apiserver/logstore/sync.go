@@ -18,7 +18,7 @@ import (
 )
 
 // Sync loads the key and the segments that changed, and verifies them. If a chain has lost its newest
-// records that the store or another chain knows, Sync appends a Gap record that says so. Problems reports
+// records, as the store's memory or another chain shows, Sync appends a Gap record. Problems reports
 // the loss until that has succeeded. Sync also records a change of key in every chain.
 func (s *Store) Sync(ctx context.Context) error {
 	s.writing.Lock()
@@ -80,7 +80,7 @@ func (s *Store) load(ctx context.Context) error {
 				return fmt.Errorf("reading Secret %s: %w", m.Name, err)
 			}
 			if revisionOf(secret) != revisionOf(m) {
-				// It may sign a head that is newer than the list.
+				// Its records may refer to records of other chains that the list lacks, which would look like a loss.
 				return fmt.Errorf("reading Secret %s: it changed while the log was being loaded", m.Name)
 			}
 			segment = decodeSegment(secret, id, first, keys)
@@ -110,7 +110,7 @@ func (s *Store) load(ctx context.Context) error {
 	return nil
 }
 
-// compareChains prepares a Gap record for each chain that lacks a head that another one signs.
+// compareChains prepares a Gap record for each chain that has lost its newest records. See changelog.LostHead.
 func (s *Store) compareChains(f changelog.Fleet) {
 	records := map[views.Chain][]*views.ChangeRecord{}
 	for _, name := range changelog.Chains {
@@ -165,7 +165,7 @@ func (s *Store) replaceSegments(id chainID, segments []*segment) {
 	delete(s.unconfirmed, id)
 }
 
-// rollbackGap returns the record for the period since the newest record that both chains have.
+// rollbackGap returns the Gap record for lost records. It begins at the newest record that before and after share.
 func (s *Store) rollbackGap(id chainID, lost changelog.Position, before, after chain) *views.Change {
 	now := s.opts.Now()
 	gap := &views.Period{To: metav1.NewTime(now)}

@@ -35,7 +35,8 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 		return text, err
 	}
 
-	// 1. The configuration decides whether the files are needed. The outcomes count only if it names them.
+	// 1. Compute the shape (see shapeOf). If it is already recorded, the files need not be read. The outcomes file only
+	// describes Ingresses, so it is ignored unless the configuration refers to it.
 	all := inventory.UnpackedFiles(r.checkpoint)
 	files := slices.DeleteFunc(slices.Clone(all), func(f views.ArtifactStatus) bool { return f.Path == plan.OutcomesPath })
 	content := &changelog.Content{Checksum: status.Checksum, Shape: shapeOf("", files)}
@@ -87,7 +88,8 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 // because a plan is the controller's own description.
 func shapeOf(configuration string, files []views.ArtifactStatus) string {
 	hash := sha256.New()
-	settings := sets.New[string]() // of consecutive servers
+	settings := sets.New[string]() // the distinct settings of the current run of server lines
+	// The added empty line ends a run of server lines at the end of the text.
 	for line := range strings.Lines(configuration + "\n\n") {
 		if rest, isServer := strings.CutPrefix(strings.TrimSpace(line), "server "); isServer {
 			settings.Insert(fixedSettings(rest))
@@ -107,13 +109,14 @@ func fixedSettings(arguments string) string {
 	var kept []string
 	words := strings.Fields(arguments)
 	quoted := strings.ContainsAny(arguments, "\"'\\") // then "#" may not start a comment
+	// Word 0 is the server's name, and word 1 is its address.
 	for i := 1; i < len(words) && (quoted || !strings.HasPrefix(words[i], "#")); i++ {
 		switch word := words[i]; {
 		case word == "weight" || word == "guid":
-			i++
+			i++ // skip the value too
 		case word == "disabled" || word == "enabled":
 			continue // the state follows the endpoint's readiness
-		case i == 1:
+		case i == 1: // keep a host name, but not an IP address
 			host := word[:max(0, strings.LastIndexByte(word, ':'))]
 			if _, err := netip.ParseAddr(strings.Trim(host, "[]")); err != nil {
 				kept = append(kept, word)

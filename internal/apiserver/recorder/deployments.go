@@ -25,10 +25,12 @@ const (
 	maxChecksums = 256
 )
 
-// output is a series of outputs that differ only in their servers. It gets one Deployed record.
+// output stands for one deployed change, together with the later outputs that differ from it only in their servers.
+// They have the same shape (see shapeOf), and share one Deployed record.
 type output struct {
 	// change has no Reported if the recorder knows the output only from a checkpoint.
-	change     views.Change
+	change views.Change
+	// checksums identifies those later outputs.
 	checksums  []string
 	replacedAt time.Time
 	// captured is true once a checkpoint was read. content is held until the record is written.
@@ -145,8 +147,8 @@ func (d *deployments) nextRequest(o *inventory.Observation) *contentRequest {
 	intended := newest.Name == o.Status.Checkpoint
 	if last := d.examined; last != nil {
 		// Removing a pointer makes an older checkpoint the newest one, but does not deploy it.
-		exposed := newest.CreationTimestamp.Before(&last.CreationTimestamp) && !intended
-		if last.Name == newest.Name || exposed {
+		olderAndNotIntended := newest.CreationTimestamp.Before(&last.CreationTimestamp) && !intended
+		if last.Name == newest.Name || olderAndNotIntended {
 			return nil
 		}
 	}
@@ -238,7 +240,7 @@ func (d *deployments) takeDue(now time.Time) (due []logstore.Entry) {
 	return due
 }
 
-// trim forgets the written outputs that the Lease cannot have.
+// trim forgets the written outputs that cannot appear in the Lease's history: unreported ones, and those beyond maxOutputs.
 func (d *deployments) trim() {
 	d.outputs = slices.DeleteFunc(d.outputs, func(out *output) bool { return out.written && out.change.Reported == nil })
 	for len(d.outputs) > maxOutputs && d.outputs[0].written {
@@ -246,6 +248,7 @@ func (d *deployments) trim() {
 	}
 }
 
+// isWaiting reports whether the record should wait for its checkpoint, or for the history entry that explains it.
 func (out *output) isWaiting(now time.Time) bool {
 	age := now.Sub(out.change.Time.Time)
 	switch {

@@ -42,7 +42,7 @@ type fleetLog struct {
 	integrity   integrity
 	health      health
 	unread      unread
-	// last is the newest observation that was decided, or nil.
+	// last is the newest observation that was passed to decide, or nil.
 	last *inventory.Observation
 	// closed is true once the template is gone.
 	closed bool
@@ -53,7 +53,8 @@ type fleetLog struct {
 
 	// batch is being appended, and must be retried unchanged. waiting holds the later records.
 	batch, waiting []logstore.Entry
-	dropped        bool
+	// dropped is true if records were discarded because of maxUnwritten, and no Gap record says so yet.
+	dropped bool
 
 	// unreadable names the checkpoint that is not read again before readAfter.
 	unreadable                   string
@@ -61,7 +62,7 @@ type fleetLog struct {
 	watchFailedAt, writeFailedAt time.Time
 }
 
-// sync decides the queued observations and appends the records that are due.
+// sync turns the queued observations into records, and appends those that are due.
 func (l *fleetLog) sync(ctx context.Context) {
 	// 1. Find out where the log ends.
 	if l.id.NamespaceUID == "" {
@@ -130,7 +131,7 @@ func (l *fleetLog) start(ctx context.Context) error {
 	return nil
 }
 
-// resume resets the decisions to the stored records. It returns the time of the template's newest record.
+// resume rebuilds the in-memory state from the stored records. It returns the time of the template's newest record.
 func (l *fleetLog) resume(ctx context.Context) (newest time.Time) {
 	l.deployments = deployments{}
 	l.weakenings = weakenings{tenants: map[string]*tenant{}, seenAt: l.inbox.created}
@@ -183,6 +184,7 @@ func (l *fleetLog) lastContent(ctx context.Context) *changelog.Content {
 func (l *fleetLog) decide(ctx context.Context, at time.Time, o *inventory.Observation) {
 	if o == nil {
 		l.closed = true
+		// No observation will follow. Pass times in the future, so that the delayed records become due now.
 		l.addDeployed(ctx, at.Add(contentTimeout))
 		l.add(l.weakenings.observe(at.Add(weakenedBurst*weakenedInterval), nil)...)
 		l.add(newChange(views.ChangeHealth, at, reasonTemplateDeleted, summaries[reasonTemplateDeleted]))
@@ -307,8 +309,12 @@ func (l *fleetLog) resolveConflict() {
 		return slices.ContainsFunc(stored, func(record *views.ChangeRecord) bool {
 			a := &e.Change
 			b := &record.Status.Change
-			return a.Type == views.ChangeDeployed && a.Reported != nil && b.Reported != nil && a.Template == b.Template &&
-				a.Reported.Number == b.Reported.Number && a.Checksum == b.Checksum && (e.Content == nil || b.Content != nil)
+			if a.Type != views.ChangeDeployed || a.Reported == nil || b.Reported == nil {
+				return false
+			}
+			sameChange := a.Template == b.Template && a.Reported.Number == b.Reported.Number && a.Checksum == b.Checksum
+			addsContent := e.Content != nil && b.Content == nil
+			return sameChange && !addsContent
 		})
 	})
 }

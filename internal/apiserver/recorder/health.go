@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// settleTime is how long a condition must differ from its last record. An ordinary change of leaders is shorter.
+	// settleTime is how long a condition must differ from its last record before it is recorded again.
+	// A normal change of leaders takes less time, and so causes no record.
 	settleTime = 15 * time.Second
 	// conditionFallback exists only in the log. It is True while the fleet runs on a checkpoint or on the
 	// proven template.
@@ -58,7 +59,7 @@ func (h health) observe(now time.Time, o *inventory.Observation) (changes []view
 		if state == nil {
 			continue
 		}
-		// Every deployment waits for its checkpoint.
+		// Recoverable is briefly False after every deployment, until the checkpoint is stored. Do not record that.
 		pending := c.Type == views.ConditionRecoverable && o.Status.State == views.IntentPending
 		if pending && state.recorded != metav1.ConditionTrue {
 			continue
@@ -98,7 +99,7 @@ func (h health) observePin(now time.Time, pin *views.Pin) []views.Change {
 
 // fallbackOf returns the Fallback condition, or the zero value if it is not known.
 func fallbackOf(s *views.DeploymentIntentStatus) metav1.Condition {
-	// A held object does not count. Otherwise a tenant could displace other records.
+	// Only a held template counts. Otherwise a tenant could flood the log with held objects, and get other records pruned.
 	isTemplate := func(held views.HeldChange) bool { return held.Input == "template" }
 	switch source := fleetstatus.Source(s.StartFrom); {
 	case s.Active != nil || s.State == views.IntentRecovering:

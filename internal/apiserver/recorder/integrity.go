@@ -84,7 +84,7 @@ func (g *integrity) observe(now time.Time, o *inventory.Observation) []views.Cha
 
 func (g *integrity) observeDamage(now time.Time, o *inventory.Observation) (changes []views.Change) {
 	if g.ordinary == (ordinary{}) && slices.ContainsFunc(g.open, func(d *openDamage) bool { return d.Reason == reasonNotIntended }) {
-		g.ordinary = ordinary{suspect: o.Ordinary, foundAt: now.Add(-streamLag)} // a restart repairs nothing
+		g.ordinary = ordinary{suspect: o.Ordinary, foundAt: now.Add(-streamLag)} // keep the recorded damage open after a restart
 	}
 	damaged := map[inventory.File]bool{}
 	for _, found := range slices.Concat(o.Damage, g.ordinary.observe(now, o)) {
@@ -103,6 +103,7 @@ func (g *integrity) observeDamage(now time.Time, o *inventory.Observation) (chan
 	var remaining []*openDamage
 	for _, d := range g.open {
 		intact, inUse := o.Intact[d.Within]
+		// The HAProxyCfg with the damage is no longer in use. If its name is unknown, all HAProxyCfgs must be intact.
 		retired := !inUse && (d.Within != "" || allIntact)
 		ended := !damaged[d.Object] && (intact || retired)
 		// Garbage collection deletes a file after its pointer, but the watches can deliver the two in any order.
@@ -164,7 +165,8 @@ func (g *integrity) observeDrift(now time.Time, reported []fleetstatus.Drift) (c
 		}
 		found := reportedTime(drift.Found).Unix()
 		i := slices.IndexFunc(g.findings, func(f finding) bool { return f.pod == pod.UID && f.found == found })
-		if i < 0 && len(g.findings) == maxFindings && now.Sub(g.findings[0].recordedAt) < findingsPeriod {
+		atLimit := len(g.findings) == maxFindings && now.Sub(g.findings[0].recordedAt) < findingsPeriod
+		if i < 0 && atLimit {
 			if now.Sub(g.skippedAt) >= skipNoticeInterval {
 				g.skippedAt = now
 				changes = append(changes, newGap(gapTooMuchDrift, now, now))

@@ -12,11 +12,12 @@ import (
 // reasonNotIntended means that the ordinary output got a checksum that no intent had.
 const reasonNotIntended = "NotIntended"
 
-// ordinary finds an ordinary output that was modified together with its checksum.
+// ordinary detects tampering with the ordinary (non-checkpoint) HAProxyCfg that also changed spec.checksum.
+// Verification misses that, so each new checksum is compared with the history of intents.
 type ordinary struct {
 	// accepted is the last version that needed no record. The first one cannot be judged, because its age is unknown.
 	accepted *inventory.Ordinary
-	// suspect has waited for its intent since foundAt, or is nil.
+	// suspect is a version whose checksum has matched no intent since foundAt, or nil. The Lease's watch may be lagging.
 	suspect *inventory.Ordinary
 	foundAt time.Time
 }
@@ -48,8 +49,9 @@ func (d *ordinary) observe(now time.Time, o *inventory.Observation) []inventory.
 	return []inventory.Damage{damage}
 }
 
-// mayBeIntended reports whether the history has a checksum, or omits outputs that could have been published at that
-// time: those within a series, and those before its oldest entry. HAPTIC keeps no history.
+// mayBeIntended reports whether an intent may have had the checksum at the given time. It also returns true if the
+// history is incomplete around that time: an entry that merges a series of outputs has only the first and the last
+// checksum, old entries are dropped, and HAPTIC keeps no history at all.
 func mayBeIntended(checksum string, at time.Time, o *inventory.Observation) bool {
 	for i, e := range o.Changes {
 		if e.Checksum == checksum || e.Change.Checksum == checksum {

@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	// tick is how often a fleet without new observations is decided again.
+	// tick is how often a fleet without new observations is checked for records that have become due.
 	tick = time.Second
 	// activePoll is how often the recorder checks whether its replica is active.
 	activePoll = 200 * time.Millisecond

@@ -12,7 +12,8 @@ type unread struct {
 	// checkpoint is empty unless a record is pending.
 	checkpoint string
 	since      time.Time
-	failing    bool
+	// failing stays true until a read succeeds, and prevents further records.
+	failing bool
 }
 
 // observe takes the result of a read.

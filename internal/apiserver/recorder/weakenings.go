@@ -16,11 +16,12 @@ const (
 	// weeks to displace the records of others.
 	weakenedBurst    = 10
 	weakenedInterval = 15 * time.Minute
-	// droppedKey is the tenant of the Gap records for dropped entries. No result of clean equals it.
+	// droppedKey is the key in tenants that rate-limits the Gap records for dropped entries. It cannot collide with a
+	// namespace, because clean returns no control characters.
 	droppedKey = "\x00"
 )
 
-// weakenings decides the records of the access chain.
+// weakenings decides the records of the access chain. A weakening is a change with which a route loses a protection.
 type weakenings struct {
 	// tenants is keyed by namespace. Outputs that were not compared have the empty key.
 	tenants map[string]*tenant
@@ -29,15 +30,17 @@ type weakenings struct {
 	seenAt time.Time
 }
 
+// tenant holds the rate limit and the pending record of one namespace.
 type tenant struct {
 	// number and checksum identify the tenant's newest known entry.
 	number   uint64
 	checksum string
-	// restoredAt is when the tenant has its whole burst again. held waits for its turn, and may be nil.
+	// restoredAt is when the tenant has its whole burst again. held is the record that the rate limit delays, or nil.
 	restoredAt time.Time
 	held       *views.Change
 }
 
+// charge counts one record against the rate limit.
 func (t *tenant) charge(now time.Time) {
 	t.restoredAt = now.Add(max(0, t.restoredAt.Sub(now)) + weakenedInterval)
 }
@@ -64,7 +67,8 @@ func (w *weakenings) resume(c *views.Change) {
 
 // observe takes the new entries of the Lease, and returns the records that are due.
 func (w *weakenings) observe(now time.Time, entries []fencing.Weakening) (due []views.Change) {
-	// A namespace loses its oldest entries first, so all are new unless the newest known one is among them.
+	// The new entries of a namespace follow its newest known one. If that one is gone, all are new, because the Lease
+	// drops a namespace's oldest entries first.
 	firstNew := map[string]int{}
 	for i, e := range entries {
 		if t := w.tenant(clean(e.Namespace)); t.number == e.Number && t.checksum == clean(e.Checksum) {
@@ -81,7 +85,7 @@ func (w *weakenings) observe(now time.Time, entries []fencing.Weakening) (due []
 
 	for _, key := range slices.Sorted(maps.Keys(w.tenants)) {
 		due = append(due, w.tenants[key].takeDue(now)...)
-		// An empty list may only mean that the Lease has not been read.
+		// Forget an idle tenant that has no entries, unless the whole list is empty. That may only mean that the Lease has not been read.
 		if len(entries) > 0 && firstNew[key] == 0 && w.tenants[key].restoredAt.Before(now) {
 			delete(w.tenants, key)
 		}

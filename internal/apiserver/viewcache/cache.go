@@ -95,7 +95,8 @@ func (k key) compare(other key) int {
 type change[V any, P View[V]] struct {
 	version       uint64
 	before, after P
-	// bytes is the memory that before adds. after is either a current view or the before of a later change.
+	// bytes is the memory that before does not share with after. after is not counted, because it is either a current
+	// view or is counted by a later change.
 	bytes int
 	// omitted is true if the view's namespace was omitted at the time.
 	omitted bool

@@ -71,7 +71,8 @@ func (c *Cache[V, P]) List(namespace string, opts *metainternalversion.ListOptio
 
 	meta := metav1.ListMeta{ResourceVersion: formatVersion(start.Version)}
 	anyVersion := opts.ResourceVersion == "0" && opts.Continue == ""
-	if remaining := int64(len(found)) - opts.Limit; opts.Limit > 0 && remaining > 0 && !anyVersion && !c.opts.Versions.standby {
+	canPaginate := opts.Limit > 0 && !anyVersion && !c.opts.Versions.standby
+	if remaining := int64(len(found)) - opts.Limit; canPaginate && remaining > 0 {
 		found = found[:opts.Limit]
 		last := found[len(found)-1]
 		meta.Continue = position{Version: start.Version, Namespace: last.GetNamespace(), Name: last.GetName()}.token()

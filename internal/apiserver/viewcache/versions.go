@@ -65,6 +65,7 @@ func formatVersion(version uint64) string {
 // positive decimal number without a sign or leading zeros. Numbers that exceed 64 bits are
 // well-formed too, and are returned as the maximum uint64.
 func parseVersion(text string) (uint64, error) {
+	// Comparing the version with itself only checks its syntax.
 	if _, err := resourceversion.CompareResourceVersion(text, text); err != nil {
 		return 0, fmt.Errorf("invalid resource version %q", text)
 	}

@@ -60,7 +60,9 @@ func planLists(stored *inventory.Namespace, files []inventory.File) []fileList {
 			}
 		}
 		limit := pageLimit(sizes)
-		if wanted.Len()*min(limit, itemsPerGet) <= len(sizes) {
+		// Compare the costs in list items. A GET request never costs more than a whole page.
+		costOfGets := wanted.Len() * min(limit, itemsPerGet)
+		if costOfGets <= len(sizes) {
 			continue
 		}
 		options := resource.AddSelectors("", metav1.ListOptions{Limit: int64(limit)})

@@ -192,8 +192,8 @@ func (f *Feed) readChild(ctx context.Context, t task) error {
 	return nil
 }
 
-// needsRead reports in wanted whether a file is referenced but not in its stream. It reports in
-// again whether the file must also be polled, because its changes may never reach the stream. That
+// needsRead returns wanted=true if a file is referenced but not in its stream. It returns
+// again=true if the file must also be polled, because its changes may never reach the stream. That
 // applies to a file known only from a live read, and to a missing Secret, which may be recreated
 // without the watched label.
 func (f *Feed) needsRead(t task) (wanted, again bool) {

@@ -53,5 +53,6 @@ func (f *Feed) Routes(ctx context.Context, v *views.RetainedCheckpoint) ([]routi
 	if err != nil {
 		return nil, fmt.Errorf("decoding the plan of checkpoint %s: %w", v.Name, err)
 	}
+	// Compared with nothing, all routes count as added.
 	return routing.Diff(nil, routing.New(p, nil, nil)).Routes.Added, nil
 }

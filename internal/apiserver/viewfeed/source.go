@@ -150,7 +150,7 @@ func (s *source) run(ctx context.Context) {
 			logger.V(2).Info("Listing stored objects failed, will retry", "err", err)
 		}
 		if woken := s.wait(ctx, delay); woken {
-			denied = 0 // someone has seen the error, and may be about to fix it
+			denied = 0 // reset the backoff: a user has seen the error, and may be about to grant the permission
 		}
 	}
 }
@@ -170,7 +170,7 @@ func (s *source) absentBackoff() backoff.Exponential {
 func (s *source) wait(ctx context.Context, delay time.Duration) (woken bool) {
 	elapsed := time.After(delay)
 	wakeable := time.After(minWakeupDelay)
-	var signal wakeup.Signal
+	var signal wakeup.Signal // nil, and so never ready, until minWakeupDelay has passed
 	for {
 		select {
 		case <-ctx.Done():
@@ -235,7 +235,7 @@ func (s *source) runReflector(ctx context.Context) (watched bool, err error) {
 	return watched, context.Cause(ctx)
 }
 
-// read is ingest for an object of the stream. Objects outside the served namespaces are not decoded.
+// read reduces an object of the stream with ingest. Objects outside the served namespaces are not decoded.
 func (s *source) read(obj any) (*inventory.Object, error) {
 	var previous inventory.Previous
 	if o, ok := obj.(metav1.Object); ok {

@@ -18,7 +18,8 @@ const (
 	maxVerificationWait = 2 * time.Minute
 )
 
-// initialSync stands for the sync of a namespace among its initial reads. It is never enqueued.
+// initialSync is a placeholder in Feed.initialReads. It keeps the initial verification of a namespace unfinished while
+// its sources wait for their first list. It is never enqueued.
 var initialSync task
 
 // runStartupTimers advances the startup when each of its time limits has passed.

@@ -51,7 +51,7 @@ func (f *Feed) previous(kind string, o metav1.Object) inventory.Previous {
 	return inventory.Previous{}
 }
 
-// applyEvent is withInventory for a watch event, which may also change the sources that the
+// applyEvent applies a watch event like withInventory, and then starts or stops the sources that the
 // namespace needs.
 func (f *Feed) applyEvent(src *source, namespace string, do func(stored *inventory.Namespace)) {
 	if !f.serves(namespace) {
@@ -240,7 +240,7 @@ func (f *Feed) setIntent(namespace, template string, v *views.DeploymentIntent) 
 // kindIntent is the kind of the task that evaluates a DeploymentIntent again at its deadline.
 const kindIntent = "DeploymentIntent"
 
-// trackDeadline schedules that task if the template's view has a deadline. The caller must hold f.mu.
+// trackDeadline schedules a kindIntent task if the template's view has a deadline. The caller must hold f.mu.
 func (f *Feed) trackDeadline(namespace, template string) {
 	if deadline, found := f.inventories[namespace].Deadline(template); found {
 		f.tasks.AddAfter(task{namespace, inventory.File{Kind: kindIntent, Name: template}}, time.Until(deadline))

@@ -101,11 +101,14 @@ func storedOutput(in *cli.Input, v *views.RetainedCheckpoint) (*checkpoint.Outpu
 // lacksOnlySecrets reports whether a checkpoint has no damage, and the only files that were not
 // verified are in Secrets that could not be read for lack of permission.
 func lacksOnlySecrets(v *views.RetainedCheckpoint) bool {
-	return inventory.StateOf(v) == checkpoint.Unknown && v.Status.Configuration != nil &&
-		cli.ConditionOf(v, views.ConditionVerified).Reason == string(checkpoint.ReasonNotPermitted) &&
-		!slices.ContainsFunc(v.Status.StoredFiles, func(a views.ArtifactStatus) bool {
-			return a.Verdict != string(checkpoint.Verified) && !checkpoint.ParseFamily(a.Family).IsSecret()
-		})
+	if inventory.StateOf(v) != checkpoint.Unknown || v.Status.Configuration == nil {
+		return false
+	}
+	lacksPermission := cli.ConditionOf(v, views.ConditionVerified).Reason == string(checkpoint.ReasonNotPermitted)
+	isUnverifiedNonSecret := func(a views.ArtifactStatus) bool {
+		return a.Verdict != string(checkpoint.Verified) && !checkpoint.ParseFamily(a.Family).IsSecret()
+	}
+	return lacksPermission && !slices.ContainsFunc(v.Status.StoredFiles, isUnverifiedNonSecret)
 }
 
 // outputWithoutSecrets assembles the content of a checkpoint for which lacksOnlySecrets is true.

@@ -13,11 +13,12 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// inexactPrefix starts the version of a packed certificate that was not read.
+// inexactPrefix marks a placeholder digest for a certificate whose pack could not be read. A pack is a Secret that
+// stores several certificates, so the placeholder also changes when one of the others does.
 const inexactPrefix = "packs:"
 
-// ProvesChange reports whether two different digests or placeholders prove that a file has changed. They do not if one
-// identifies only a certificate's packs, or if only one is a checksum.
+// ProvesChange reports whether two different digests or placeholders prove that a file has changed. They prove nothing
+// if either has inexactPrefix, or if a checksum is compared with a placeholder.
 func ProvesChange(before, after string) bool {
 	const checksumPrefix = "sha256:"
 	isInexact := strings.HasPrefix(before, inexactPrefix) || strings.HasPrefix(after, inexactPrefix)
@@ -53,7 +54,7 @@ func unpackedPlan(in *cli.Input, v *views.RetainedCheckpoint) (p *plan.Plan, pac
 	if err != nil {
 		return nil, nil, err
 	}
-	stored := len(p.Files)
+	firstPacked := len(p.Files)
 	for _, name := range certificates {
 		p.Files = append(p.Files, plan.File{Path: name, Kind: plan.FileCert, Digest: inexactVersion(v, name)})
 	}
@@ -63,7 +64,7 @@ func unpackedPlan(in *cli.Input, v *views.RetainedCheckpoint) (p *plan.Plan, pac
 			p.Files[i].Digest = checksum
 		}
 	}
-	return p, p.Files[stored:], nil
+	return p, p.Files[firstPacked:], nil
 }
 
 // certificateChecksums returns the checksums of the readable certificates by path.
@@ -75,7 +76,8 @@ func certificateChecksums(v *views.RetainedCheckpoint) map[string]string {
 	return checksums
 }
 
-// inexactVersion returns a value that changes whenever a pack of a certificate's bucket does.
+// inexactVersion returns the placeholder digest of a certificate. It hashes the object names of all packs that may
+// hold the certificate, because those names change with the content.
 func inexactVersion(v *views.RetainedCheckpoint, certificate string) string {
 	bucket := pack.BucketPrefix(certificate)
 	var objects []string

@@ -23,21 +23,24 @@ import (
 func Checkpoints(from, to *content.Restored) string {
 	var out, patch strings.Builder
 	if from.Output.Plan != nil && to.Output.Plan != nil {
+		// Compared with nothing, all routes of a plan count as added.
 		routes := func(p *plan.Plan) []routing.Route { return routing.Diff(nil, routing.New(p, nil, nil)).Routes.Added }
 		Routes(&out, routes(from.Output.Plan), routes(to.Output.Plan))
 	}
-	text := func(path string, was, is []byte) {
+	addPatch := func(path string, was, is []byte) {
 		patch.WriteString(udiff.Unified(from.ShortChecksum+":"+path, to.ShortChecksum+":"+path, string(was), string(is)))
 	}
-	text(from.Output.ConfigurationPath, from.Output.Configuration, to.Output.Configuration)
+	addPatch(from.Output.ConfigurationPath, from.Output.Configuration, to.Output.Configuration)
 	before := artifactsOf(from)
 	after := artifactsOf(to)
 	for _, path := range cli.KeysOf(before, after) {
 		was, existed := before[path]
 		is, exists := after[path]
+		wasSensitive := existed && content.IsSensitive(&was)
+		isSensitive := exists && content.IsSensitive(&is)
 		switch {
-		case (!existed || !content.IsSensitive(&was)) && (!exists || !content.IsSensitive(&is)):
-			text(path, was.Content, is.Content)
+		case !wasSensitive && !isSensitive:
+			addPatch(path, was.Content, is.Content)
 		case !existed:
 			fmt.Fprintf(&out, "%s %s: added\n", is.Family, path)
 		case !exists:
@@ -49,7 +52,7 @@ func Checkpoints(from, to *content.Restored) string {
 	return out.String() + patch.String()
 }
 
-// describeChange describes a part with two different versions.
+// describeChange returns the text for two different digests, either of which may be a placeholder.
 func describeChange(before, after string) string {
 	if !content.ProvesChange(before, after) {
 		return "may have changed (its Secret was not read)"

@@ -56,8 +56,8 @@ func PrintJSON(out io.Writer, value any) error {
 func escapeControls(raw []byte) []byte {
 	var out bytes.Buffer
 	for _, r := range string(raw) {
-		isControl := r >= 0x7f && r < 0xa0
-		isReserved := r == 0xfeff || r == 0xfffe || r == 0xffff
+		isControl := r >= 0x7f && r < 0xa0                      // DEL and the C1 control characters
+		isReserved := r == 0xfeff || r == 0xfffe || r == 0xffff // the byte order mark and two noncharacters
 		if isControl || isReserved {
 			fmt.Fprintf(&out, "\\u%04x", r)
 			continue

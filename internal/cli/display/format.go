@@ -38,7 +38,7 @@ func WrapAt(out *strings.Builder, indent int, label, text string) {
 	out.WriteByte('\n')
 }
 
-// LongDigest matches a file digest, including one that is part of an object name.
+// LongDigest matches a file digest, including one that is part of an object name. Group 2 is its first eight digits.
 var LongDigest = regexp.MustCompile(`"?([a-z0-9-]+:)?([0-9a-fA-F]{8})[0-9a-fA-F]{24,}"?`)
 
 // FormatTime formats a time in UTC, with whole seconds.

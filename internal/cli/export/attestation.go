@@ -75,7 +75,7 @@ func (x *Export) Attest(ctx context.Context, c *cli.Cluster) error {
 	}
 	x.contents[exportSums] = sums
 	x.contents[exportAttestation] = canonical
-	if x.state == x.checkpoint.Verdict.State { // otherwise a file could not be exported
+	if x.state == x.checkpoint.Verdict.State { // they differ if a file was omitted for an unsafe path, which must stay Unknown
 		x.state = attestedState(x.checkpoint, a)
 	}
 	return nil
@@ -95,12 +95,14 @@ func openAttestation(raw []byte, keys changelog.Keys) (*changelog.Attestation, [
 	return a, canonical, err
 }
 
-// compareAttested returns an error unless the API server saw the same checkpoint. It signs any digest of an
-// export, so this check is what stops the author of an export from modifying it beforehand.
+// compareAttested returns an error unless the API server saw the same checkpoint. The server signs whatever
+// export digest the client sends, so only this check detects content that was modified before it was attested.
 func compareAttested(c *cli.Checkpoint, a *changelog.Attestation) error {
 	v := c.View
-	if a.Namespace != v.Namespace || a.StoredName != v.Status.StoredName || a.UID != v.UID || !a.Created.Equal(v.CreationTimestamp.Time) ||
-		a.Checksum != v.Status.Checksum || a.PlanID != v.Status.PlanID {
+	sameName := a.Namespace == v.Namespace && a.StoredName == v.Status.StoredName
+	sameObject := a.UID == v.UID && a.Created.Equal(v.CreationTimestamp.Time)
+	sameOutput := a.Checksum == v.Status.Checksum && a.PlanID == v.Status.PlanID
+	if !sameName || !sameObject || !sameOutput {
 		return errors.New("the identity or creation time of the checkpoint differs from the attestation")
 	}
 	if a.Verified != metav1.ConditionTrue {
@@ -116,8 +118,9 @@ func compareAttested(c *cli.Checkpoint, a *changelog.Attestation) error {
 	}
 	for _, f := range c.Verdict.Artifacts {
 		found[f.Path] = f.Checksum
-		if !checkpoint.IsContentViewable(f.Family.String()) && (f.Checksum == "" || attested[f.Path] == "") {
-			found[f.Path] = attested[f.Path] // the plan identifies the file
+		lacksDigest := f.Checksum == "" || attested[f.Path] == ""
+		if lacksDigest && !checkpoint.IsContentViewable(f.Family.String()) {
+			found[f.Path] = attested[f.Path] // count it as equal: the plan ID, compared above, covers this secret file
 		}
 	}
 	for _, name := range cli.KeysOf(attested, found) {

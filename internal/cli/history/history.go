@@ -28,14 +28,14 @@ type Options struct {
 	Since, Until time.Time
 	// Patch adds a diff to each record that has content.
 	Patch bool
-	// Weakened selects the access chain, and all gaps.
+	// Weakened selects only the records about lost protections (the access chain), and the Gap records of all chains.
 	Weakened bool
 	// Format is "table" or "json".
 	Format string
 }
 
-// includes reports whether a record concerns the selected period. A gap is recorded after its end,
-// and the time of an unverified record is unknown.
+// includes reports whether a record concerns the selected period. A record that was written after the period
+// counts if its gap or change began by Until. An unverified record matches any period, because its time is unknown.
 func (o *Options) includes(r *views.ChangeRecord) bool {
 	if o.Weakened && r.Status.Link.Chain != views.ChainAccess && r.Status.Type != views.ChangeGap {
 		return false
@@ -188,9 +188,9 @@ func verifyLog(l *Log, text *strings.Builder, keys changelog.Keys, last changelo
 		display.Wrap(text, "unknown", display.Printable(message))
 		result = cli.ResultUnknown
 	}
-	// The head is still printed, so that the next audit can begin after the loss.
+	// Report the losses of records since the last audit. Print the head anyway, so that the next audit can begin after them.
 	for _, r := range checked.Records {
-		if link := r.Status.Link; isRollback(r) && link.Sequence > last[link.Chain].Sequence {
+		if link := r.Status.Link; reportsLostRecords(r) && link.Sequence > last[link.Chain].Sequence {
 			display.Wrap(text, "damaged", display.Printable(fmt.Sprintf("records were removed from the %s chain before %s", link.Chain, display.FormatTime(r.Status.Time.Time))))
 			result = cli.ResultDamaged
 		}

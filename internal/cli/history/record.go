@@ -14,7 +14,8 @@ import (
 
 const (
 	unknownAuthor = "author unknown"
-	// reportingDelay is how long a report normally takes at most. Its time has only whole seconds.
+	// reportingDelay is the normal maximum between the controller's time for a change and the API server's.
+	// It allows for the controller's time being rounded to whole seconds.
 	reportingDelay = 3 * time.Second
 )
 

@@ -54,6 +54,7 @@ func isAfter(r *views.ChangeRecord, t time.Time) bool {
 	return r.Status.Time.After(t)
 }
 
+// recordName matches the end of a record's name: the date, the time, the chain's initial and the sequence number.
 var recordName = regexp.MustCompile(`-\d{8}-\d{6}-[a-z]\d{1,12}$`)
 
 // IsRevision reports whether ref is a time or the name of a record, as opposed to a checkpoint.
@@ -102,6 +103,7 @@ func findRevision(l *Log, ref string, now time.Time) (*Revision, error) {
 				outcome, display.FormatTime(next.Status.Time.Time)))
 		}
 	case next.Status.Reported != nil && at.Sub(next.Status.Reported.Time.Time) > time.Second:
+		// The next change was recorded after the requested time, but the controller made it earlier.
 		reported := next.Status.Reported.Time.Time
 		text := fmt.Sprintf("the controller reports that the next change, %s, had already happened at %s", display.Printable(next.Name), display.FormatTime(reported))
 		if isInGap(l, at) {
@@ -109,23 +111,29 @@ func findRevision(l *Log, ref string, now time.Time) (*Revision, error) {
 		}
 		found.Warnings = append(found.Warnings, text)
 	}
+	// Warn about each gap that overlaps the period from the current record to the requested time.
 	for _, r := range l.Records {
-		if gap := r.Status.Gap; gap != nil && r.Status.Link.Chain != views.ChainAccess && !gap.From.After(at) && !isAfter(current, gap.To.Time) {
+		if gap := r.Status.Gap; mayHideDeployments(r) && !gap.From.After(at) && !isAfter(current, gap.To.Time) {
 			found.Warnings = append(found.Warnings, "changes may be missing "+describeGap(gap))
 		}
 	}
 	return found, nil
 }
 
+// mayHideDeployments reports whether r records a gap outside the access chain, whose gaps concern only lost protections.
+func mayHideDeployments(r *views.ChangeRecord) bool {
+	return r.Status.Gap != nil && r.Status.Link.Chain != views.ChainAccess
+}
+
 func isInGap(l *Log, at time.Time) bool {
 	return slices.ContainsFunc(l.Records, func(r *views.ChangeRecord) bool {
 		gap := r.Status.Gap
-		return gap != nil && r.Status.Link.Chain != views.ChainAccess && !gap.From.After(at) && !at.After(gap.To.Time)
+		return mayHideDeployments(r) && !gap.From.After(at) && !at.After(gap.To.Time)
 	})
 }
 
-// isRollback reports whether a record states that the records before it were lost.
-func isRollback(r *views.ChangeRecord) bool {
+// reportsLostRecords reports whether a record states that the records before it were lost.
+func reportsLostRecords(r *views.ChangeRecord) bool {
 	return r.Status.Type == views.ChangeGap && r.Status.Reason == changelog.ReasonRolledBack
 }
 
@@ -134,10 +142,10 @@ func isRollback(r *views.ChangeRecord) bool {
 func deploymentsAround(l *Log, at time.Time) (current, next *views.ChangeRecord, err error) {
 	chain := slices.DeleteFunc(slices.Clone(l.Records), func(r *views.ChangeRecord) bool { return r.Status.Link.Chain != views.ChainDeployments })
 	slices.SortFunc(chain, compareLinks)
-	broken := false
+	broken := false // whether the chain is damaged after current
 	for i, r := range chain {
 		followsMissing := i > 0 && r.Status.Link.Sequence != chain[i-1].Status.Link.Sequence+1
-		breaksChain := isRollback(r) || r.Status.Type == views.ChangeUnverified || followsMissing
+		breaksChain := reportsLostRecords(r) || r.Status.Type == views.ChangeUnverified || followsMissing
 		broken = broken || breaksChain
 		if r.Status.Type != views.ChangeDeployed {
 			continue

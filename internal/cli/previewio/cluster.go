@@ -31,6 +31,7 @@ func ReadCluster(ctx context.Context, c *cli.Cluster, request *preview.Request) 
 	}
 	in := &preview.Input{}
 	const everywhere = metav1.NamespaceAll
+	// optional turns a Forbidden error into an entry of in.Unread.
 	optional := func(err error, subject string) error {
 		if apierrors.IsForbidden(err) {
 			in.Unread = append(in.Unread, subject+", because reading them is forbidden")
@@ -72,19 +73,19 @@ func ReadCluster(ctx context.Context, c *cli.Cluster, request *preview.Request) 
 		return nil, err
 	}
 
-	// 3. Read the referenced Secrets. One denial per namespace is enough for the audit log.
-	tried := sets.New[model.Object]()
+	// 3. Read the referenced Secrets. Skip a namespace after one denial, to avoid filling the audit log.
+	lookedUp := sets.New[model.Object]()
 	denied := sets.New[string]()
 	for _, d := range ingress.Dependencies(in.Select(request), &options) {
-		isHidden := request.Namespace != "" && d.Ingress.Name != "" && d.Ingress.Namespace != request.Namespace
-		if d.Kind != "Secret" || isHidden || tried.Has(d.Object) || denied.Has(d.Namespace) {
+		forOtherNamespace := request.Namespace != "" && d.Ingress.Name != "" && d.Ingress.Namespace != request.Namespace
+		if d.Kind != "Secret" || forOtherNamespace || lookedUp.Has(d.Object) || denied.Has(d.Namespace) {
 			continue
 		}
 		err := getInto(ctx, c, "secrets", d.Object, &in.Secrets)
 		if apierrors.IsForbidden(err) {
 			denied.Insert(d.Namespace)
 		} else {
-			tried.Insert(d.Object)
+			lookedUp.Insert(d.Object)
 		}
 		if err := optional(err, "the Secrets of namespace "+d.Namespace); err != nil {
 			return nil, err
@@ -92,7 +93,7 @@ func ReadCluster(ctx context.Context, c *cli.Cluster, request *preview.Request) 
 	}
 	in.IsUnknown = func(o model.Object) bool {
 		if o.Kind == "Secret" {
-			return !tried.Has(o)
+			return !lookedUp.Has(o)
 		}
 		outOfScope := scope != "" && o.Namespace != scope
 		return servicesErr != nil || outOfScope

@@ -170,7 +170,7 @@ func decodeManifest(document []byte, budget *rawinput.Budget) (values []map[stri
 	if err := yaml.Unmarshal(document, &root); err != nil {
 		return nil, rawinput.YAMLError(err)
 	}
-	// Aliases may multiply the size of a document only by a small factor.
+	// Aliases may multiply the size of a document only by a small factor, plus 64 KiB for short documents.
 	const maxExpansion = 8
 	if err := chargeExpanded(&root, &rawinput.Allowance{Limit: maxExpansion*int64(len(document)) + 1<<16, Unit: "bytes after expanding YAML aliases"}, 0); err != nil {
 		return nil, err
@@ -182,6 +182,7 @@ func decodeManifest(document []byte, budget *rawinput.Budget) (values []map[stri
 	return []map[string]any{value}, nil
 }
 
+// chargeExpanded charges the size that a node would have with its aliases expanded, without expanding them.
 func chargeExpanded(n *yaml.Node, size *rawinput.Allowance, depth int) error {
 	if depth > rawinput.MaxNesting {
 		return fmt.Errorf("has values that are nested more than %d deep", rawinput.MaxNesting)
@@ -239,7 +240,8 @@ func (r *manifestReader) readObject(o *unstructured.Unstructured, version, kind,
 	if err := errors.Join(err, r.budget.Consume(len(raw))); err != nil {
 		return err
 	}
-	if first, seen := r.seen[id]; seen && version != "apps/v1" {
+	isWorkload := version == "apps/v1"
+	if first, seen := r.seen[id]; seen && !isWorkload {
 		if bytes.Equal(first, raw) {
 			return nil
 		}

@@ -34,7 +34,7 @@ func EachDocument(r io.Reader, handle func(number int, document []byte) error) e
 	lines.Buffer(nil, maxDocument)
 	var document []byte
 	number := 0
-	item := -1
+	item := -1 // the offset in document of the current List item, or -1 outside an item
 	endItem := func() {
 		if item >= 0 && isUnrelatedSecret(document[item:]) {
 			document = document[:item]
@@ -58,6 +58,7 @@ func EachDocument(r io.Reader, handle func(number int, document []byte) error) e
 			}
 			line = rest
 		}
+		// An unindented line ends the item. If it begins with a dash, it also starts the next one.
 		if len(line) > 0 && line[0] != ' ' && line[0] != '\t' {
 			endItem()
 			if line[0] == '-' {
@@ -117,7 +118,7 @@ func ToJSON(document []byte, budget *Budget) ([]byte, error) {
 		// PowerShell's output redirection writes UTF-16.
 		return nil, errors.New("is encoded as UTF-16; only UTF-8 is supported")
 	}
-	document = bytes.TrimPrefix(document, []byte("\xef\xbb\xbf"))
+	document = bytes.TrimPrefix(document, []byte("\xef\xbb\xbf")) // the byte order mark of UTF-8
 	if trimmed := bytes.TrimLeft(document, " \t\r\n"); len(trimmed) > 0 && trimmed[0] == '{' {
 		return document, nil
 	}
@@ -194,7 +195,7 @@ func writeNode(out *jsontext.Encoder, n *yaml.Node, depth int) error {
 		return err
 	}
 	for i, item := range n.Content {
-		if n.Kind == yaml.MappingNode && i%2 == 0 {
+		if n.Kind == yaml.MappingNode && i%2 == 0 { // keys and values alternate
 			if item.Kind != yaml.ScalarNode {
 				return fmt.Errorf("line %d: a mapping key is not a string", item.Line)
 			}

@@ -97,8 +97,8 @@ func (t *Tree) addDirectory(top, prefix string, seen map[string]bool) error {
 		if err != nil {
 			return err
 		}
-		below := path.Join(prefix, filepath.ToSlash(relative))
-		if strings.Count(below, "/") >= maxDirectories {
+		treePath := path.Join(prefix, filepath.ToSlash(relative))
+		if strings.Count(treePath, "/") >= maxDirectories {
 			return fmt.Errorf("%w: directories are nested more than %d deep: %s", ErrTooLarge, maxDirectories, name)
 		}
 		// Follow symlinks, because a mounted ConfigMap consists of them. Skip special files such
@@ -106,13 +106,13 @@ func (t *Tree) addDirectory(top, prefix string, seen map[string]bool) error {
 		info, err := os.Stat(name)
 		switch {
 		case err != nil && !HasExtension(name, Extensions) && !HasExtension(name, Archives):
-			t.Skipped = below
+			t.Skipped = treePath
 		case err != nil:
 			return err
 		case isMacOSMetadata(name):
 			return nil
 		case info.Mode().IsRegular():
-			t.Files[below] = func() (io.ReadCloser, error) {
+			t.Files[treePath] = func() (io.ReadCloser, error) {
 				file, err := os.Open(name)
 				if err != nil {
 					return nil, err
@@ -120,11 +120,11 @@ func (t *Tree) addDirectory(top, prefix string, seen map[string]bool) error {
 				return decompress(name, file, t.budget)
 			}
 		case !info.IsDir():
-			t.Skipped = below
+			t.Skipped = treePath
 		case entry.Type()&fs.ModeSymlink != 0:
-			return t.addDirectory(name, below, seen)
+			return t.addDirectory(name, treePath, seen)
 		case seen[name]:
-			t.Skipped = below
+			t.Skipped = treePath
 			return fs.SkipDir
 		default:
 			seen[name] = true
@@ -176,7 +176,7 @@ func (t *Tree) addMember(header *tar.Header, content io.Reader) error {
 		t.Skipped = header.Name
 		return nil
 	}
-	// The name can be a slice of a much larger PAX header.
+	// Copy the name, which could otherwise keep a much larger PAX header in memory.
 	name := strings.Clone(path.Clean(header.Name))
 	t.Files[name] = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(raw)), nil }
 	return t.budget.ArchiveBytes.Charge(int64(len(name)))
@@ -209,13 +209,14 @@ var unsupportedFormats = map[string]string{"zip": "PK\x03\x04", "zstd": "\x28\xb
 // file on error.
 func decompress(name string, file io.ReadCloser, budget *Budget) (*decompressedFile, error) {
 	content := bufio.NewReader(namedReader{file, name})
-	start, _ := content.Peek(6)
+	start, _ := content.Peek(6) // enough for the magic bytes of every format
 	for format, magic := range unsupportedFormats {
 		if bytes.HasPrefix(start, []byte(magic)) {
 			return nil, errors.Join(fmt.Errorf("%s is compressed with %s, but only gzip is supported: decompress it first", name, format), file.Close())
 		}
 	}
-	if !bytes.HasPrefix(start, []byte("\x1f\x8b")) {
+	const gzipMagic = "\x1f\x8b"
+	if !bytes.HasPrefix(start, []byte(gzipMagic)) {
 		return &decompressedFile{content, file}, nil
 	}
 	gz, err := gzip.NewReader(content)

@@ -54,6 +54,7 @@ var remedies = map[checkpoint.Reason]string{
 
 var (
 	// quotedCommand matches a command at the end of a clause in a controller's message.
+	// Its groups are the verb, the kind, the name and the force flags. They are empty for "annotate".
 	quotedCommand = regexp.MustCompile(`(?:\. For details, run)?: kubectl (?:` +
 		`(delete|describe) (pod|daemonset) -n [a-z0-9-]+ ([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)( --force --grace-period=0)?|` +
 		`-n \S+ annotate --overwrite haproxytemplateconfig \S+ \S+=[0-9a-f,-]+)`)
@@ -63,7 +64,7 @@ var (
 	safeArgument = regexp.MustCompile(`^[a-z0-9][a-z0-9.,-]*$`)
 )
 
-// withoutCommands removes the commands from a controller's message, which was written for any reader.
+// withoutCommands removes the commands from a controller's message, because this user may lack permission to run them.
 func withoutCommands(message string) string { return quotedCommand.ReplaceAllString(message, "") }
 
 // podCommandsIn returns the commands about pods that a controller's message suggests.

@@ -83,7 +83,7 @@ func (s *screen) add(label, format string, args ...any) {
 	}
 }
 
-// suggest adds commands. It only describes those that the user is not known to have permission for.
+// suggest adds each command that the user may run. For the others, it says what to ask an administrator for.
 func (s *screen) suggest(commands ...cli.Command) {
 	for _, c := range commands {
 		if !isSafe(c) {
@@ -325,7 +325,7 @@ func (s *screen) addProxies() {
 // firstWithEachError returns up to maxListedNames pods that have different errors.
 func firstWithEachError(pods []views.Proxy, errorOf func(views.Proxy) string) []views.Proxy {
 	var found []views.Proxy
-	seen := map[string]bool{"": true}
+	seen := map[string]bool{"": true} // skips the pods without an error
 	for _, p := range pods {
 		if !seen[errorOf(p)] && !p.Terminating && len(found) < maxListedNames {
 			seen[errorOf(p)] = true

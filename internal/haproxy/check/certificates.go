@@ -82,7 +82,8 @@ func parseCRTLists(output *checkpoint.Output, known map[entryKey]crtListEntry) (
 	files := make(map[string][]byte, len(output.Artifacts))
 	for _, a := range output.Artifacts {
 		// An SPOE file can load a certificate that the configuration does not name.
-		if a.Family == checkpoint.General && a.RuntimePath != plan.OutcomesPath && !listPaths[a.RuntimePath] && bytes.Contains(a.Content, []byte(".pem")) {
+		mayBeSPOE := a.Family == checkpoint.General && a.RuntimePath != plan.OutcomesPath && !listPaths[a.RuntimePath]
+		if mayBeSPOE && bytes.Contains(a.Content, []byte(".pem")) {
 			return nil, false
 		}
 		files[a.RuntimePath] = a.Content
@@ -189,7 +190,8 @@ func scanConfiguration(configuration []byte, settings hash.Hash) (listPaths, nam
 				listPaths[words[i]] = true
 				continue
 			}
-			if strings.Contains(words[i], certificateDir) && path.Base(path.Clean(words[i])) == certificateDir && fileKeyword.MatchString(words[i-1]) {
+			isCertificateDir := strings.Contains(words[i], certificateDir) && path.Base(path.Clean(words[i])) == certificateDir
+			if isCertificateDir && fileKeyword.MatchString(words[i-1]) {
 				return nil, nil, false // HAProxy loads all files in the directory
 			}
 			for name := range strings.FieldsFuncSeq(words[i], endsFileName) {
@@ -234,7 +236,7 @@ func (l *crtLists) without(accepted func(crtListEntry) bool) (reduced *checkpoin
 	return reduced, skipped
 }
 
-// withoutRoutes returns a copy of a result of without that has empty maps, and lacks the HTTP rules of profiles and
+// withoutRoutes reduces the result of l.without further. Its copy has empty maps, and lacks the HTTP rules of profiles and
 // the ordinary backends that nothing refers to. None of them can affect a certificate. Line numbers do not change.
 // The plan's sections must cover the configuration.
 func (l *crtLists) withoutRoutes(reduced *checkpoint.Output) *checkpoint.Output {

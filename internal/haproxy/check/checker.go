@@ -187,7 +187,8 @@ func (c *Checker) checkDifference(ctx context.Context, version string, base acce
 	accepted := lists.sharedWith(base.crtLists)
 	reduced, skipped := lists.without(accepted)
 
-	// 1. If only the new lines can be invalid, HAProxy needs no routes. A new warning may be caused by their absence.
+	// 1. If only the new crt-list lines can be invalid, check without the routes. Omitting them can itself cause a
+	// warning, so any new warning leads to step 2.
 	if plan.InheritsValidation(&base.rest, base.output.Configuration, &lists.rest, lists.output.Configuration) {
 		verdict, err := c.runCached(ctx, version, lists.withoutRoutes(reduced))
 		isNew := func(warning string) bool { return !slices.Contains(base.verdict.Warnings, warning) }
@@ -200,7 +201,7 @@ func (c *Checker) checkDifference(ctx context.Context, version string, base acce
 		}
 	}
 
-	// 2. Otherwise it gets the whole configuration and all maps.
+	// 2. Otherwise check with the whole configuration and all maps.
 	verdict, err := c.runCached(ctx, version, reduced)
 	verdict.Skipped = skipped
 	if err == nil && verdict.Outcome == Refused {

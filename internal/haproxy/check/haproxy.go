@@ -40,7 +40,7 @@ func (c *Checker) version(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("%s -v did not print an HAProxy version", c.binary)
 	}
 	c.lastBinary = file
-	c.lastVersion = fields[2]
+	c.lastVersion = fields[2] // as in "HAProxy version 3.4.0"
 	return c.lastVersion, nil
 }
 

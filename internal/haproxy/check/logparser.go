@@ -142,6 +142,7 @@ var fileReference = regexp.MustCompile(`line (\d+) (?:of|in) file '([^']+)'|\[([
 func errorLocation(alerts []string, isFile func(path string) bool) (file string, line int) {
 	for _, alert := range alerts {
 		for _, found := range fileReference.FindAllStringSubmatch(alert, -1) {
+			// Only one alternative of the pattern has matched, so the groups of the others are empty.
 			path := found[2] + found[3] + found[5] + found[6]
 			if certificate := strings.TrimSuffix(path, ".key"); isFile(certificate) {
 				path = certificate // HAProxy tries <certificate>.key if the certificate file contains no key

@@ -51,6 +51,7 @@ func (c *Checker) findRejected(ctx context.Context, lists *crtLists, failedFile 
 				break
 			}
 			last := noteRejections(parser.everyAlert, tried, reasons)
+			// If HAProxy stopped at its limit on errors, resume after the last rejected line. Otherwise the batch is done.
 			if last < 0 || len(parser.everyAlert) < maxFatalErrors {
 				last = len(tried) - 1
 			}

@@ -171,7 +171,9 @@ func expand(text string) (value string, length int) {
 		return "", 0
 	}
 	name := found[1] + found[2]
-	if strings.HasPrefix(name, "HAPROXY_") && (!strings.HasSuffix(name, "_LOG_FMT") || found[3] != "") {
+	defaultValue := found[3]
+	isBuiltinLogFormat := strings.HasSuffix(name, "_LOG_FMT") && defaultValue == ""
+	if strings.HasPrefix(name, "HAPROXY_") && !isBuiltinLogFormat {
 		return "", 0
 	}
 	for _, entry := range Environment {
@@ -179,5 +181,5 @@ func expand(text string) (value string, length int) {
 			return value, len(found[0])
 		}
 	}
-	return found[3], len(found[0])
+	return defaultValue, len(found[0])
 }

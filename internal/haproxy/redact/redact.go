@@ -126,7 +126,9 @@ func (f *Filter) Message(text string) string {
 		end := at[1]
 		var keep bool
 		if strings.ContainsAny(text[start:start+1], "'\"`<") {
-			if start++; end > start && strings.ContainsAny(text[end-1:end], "'\"`>") {
+			// Exclude the quotation marks. Truncation may have removed the closing one.
+			start++
+			if end > start && strings.ContainsAny(text[end-1:end], "'\"`>") {
 				end--
 			}
 			keep = f.keepsQuotation(text[start:end])

@@ -58,6 +58,7 @@ func unescape(text string, inDoubleQuotes bool) (value byte, length int) {
 		}
 	}
 	if len(text) >= 2 && (text[1] != '$' || inDoubleQuotes) {
+		// The second string has the value of each escape character at the same index.
 		if at := strings.IndexByte(` #\'"$rnt`, text[1]); at >= 0 {
 			return " #\\'\"$\r\n\t"[at], 2
 		}

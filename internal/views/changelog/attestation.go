@@ -37,13 +37,13 @@ type Attestation struct {
 	Subject string `json:"subject,omitempty"`
 }
 
-// AttestedFile is one file of a checkpoint. Digest is empty if the plan only seals the file.
+// AttestedFile is one file of a checkpoint. Digest is empty for a secret file, of which the plan has only a keyed digest.
 type AttestedFile struct {
 	Path   string `json:"path"`
 	Digest string `json:"digest,omitempty"`
 }
 
-// AttestationOf returns the statement about a view, without a head.
+// AttestationOf returns the attestation for a view. It leaves Head empty.
 func AttestationOf(v *views.RetainedCheckpoint, subject string, now time.Time) *Attestation {
 	s := &v.Status
 	a := &Attestation{

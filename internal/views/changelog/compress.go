@@ -39,8 +39,8 @@ func Unpack(packed []byte, limit int) ([]byte, error) {
 	return data, nil
 }
 
-// Compress returns the frame that adds the version next to a group. previous is the group's newest
-// version, or nil. A group is the concatenation of its frames.
+// Compress encodes next as a frame to append to a group. A group stores consecutive versions of a fleet's content
+// as concatenated frames. previous is the group's newest version, or nil for a new group.
 //
 // A frame is a packed result of bytediff.Diff, preceded by its length.
 func Compress(previous, next []byte) []byte {

@@ -24,7 +24,7 @@ var (
 type Content struct {
 	// Checksum identifies the checkpoint that the content was taken from.
 	Checksum string
-	// Shape is equal for outputs that differ only in servers.
+	// Shape is a digest that is equal for outputs that differ only in servers.
 	Shape string
 	// Files is keyed by path. It must not have a file that is stored in a Secret.
 	Files map[string][]byte
@@ -32,7 +32,7 @@ type Content struct {
 	Routes []routing.Route
 	// Certificates maps each TLS name to the fingerprint of its certificate.
 	Certificates map[string]string
-	// Versions maps the path of each file that Files must not have to a value that changes with the file.
+	// Versions maps the path of each file that is excluded from Files, such as a certificate, to a value that changes with the file.
 	Versions map[string]string
 }
 

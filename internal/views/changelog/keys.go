@@ -74,7 +74,8 @@ func (k Keys) With(older Keys) Keys {
 	return k
 }
 
-// verify is stricter than DSSE requires, so that no field of an envelope can change unnoticed.
+// verify checks the signature of a DSSE (Dead Simple Signing Envelope). Unlike that standard, it requires exactly
+// one signature with a matching key ID, so that no field of an envelope can change unnoticed.
 func (k Keys) verify(e views.Envelope, payloadType string) error {
 	if e.PayloadType != payloadType || len(e.Signatures) != 1 {
 		return fmt.Errorf("not an envelope of type %s with one signature", payloadType)

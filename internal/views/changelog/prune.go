@@ -23,7 +23,7 @@ func DefaultLimits() Limits {
 	return Limits{MaxAge: 90 * 24 * time.Hour, MaxRecords: 10000, MaxBytes: 64 << 20}
 }
 
-// Span is a unit of pruning: a segment of records, or a group of content.
+// Span is a unit of pruning: a segment (consecutive records that are stored together), or a group of content (see Compress).
 type Span struct {
 	// Last is the highest sequence number in the span.
 	Last  int64
@@ -77,7 +77,8 @@ func (p *pruning) dropGroup() {
 	p.Groups = p.Groups[1:]
 }
 
-// expendability orders what a namespace loses: content, then deployments, then the larger of the other chains.
+// expendability ranks the chains of a namespace, and the highest is pruned first. Content goes before records, and
+// the records of deployments go before other records.
 func (p *pruning) expendability() int {
 	switch {
 	case len(p.Groups) > 0:

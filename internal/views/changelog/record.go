@@ -84,10 +84,12 @@ func statement(c views.Change) string {
 	c.Content = nil
 	c.NoContent = ""
 	raw, _ := json.Marshal(&c) // no field can fail to encode
-	// Decoding a record turns the escape for invalid UTF-8 into the character.
+	// Marshal writes invalid UTF-8 as an escaped U+FFFD, but writes that character unescaped once the record has been
+	// decoded. Use one form, so that a change equals its decoded record.
 	return strings.ReplaceAll(string(raw), "\\ufffd", "\ufffd")
 }
 
+// bounded returns c, without its details if it exceeds maxChangeBytes.
 func bounded(c views.Change) views.Change {
 	if len(statement(c)) <= maxChangeBytes {
 		return c
@@ -117,7 +119,7 @@ func (k Keys) Open(e views.Envelope) (*views.ChangeRecord, error) {
 }
 
 // OpenAt is like Open, but also requires that the record was signed for the place where it was
-// found. If it fails, the result is an Unverified record with the time stored.
+// found. If it fails, the result is an Unverified record, which is dated with the argument stored.
 func (k Keys) OpenAt(e views.Envelope, f Fleet, chain views.Chain, sequence int64, stored time.Time) *views.ChangeRecord {
 	r, err := k.Open(e)
 	status := views.ChangeRecordStatus{Link: NextLink(f, chain, nil), Envelope: e}

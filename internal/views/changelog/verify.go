@@ -83,9 +83,12 @@ func Verify(keys Keys, records []*views.ChangeRecord, last Head) Result {
 	return result
 }
 
-// LostHead returns a head of chain that another chain signs and that chain no longer has, or zero.
-// chains holds a fleet's results of OpenAt by sequence number. It skips the records that the writer
-// of chain's newest record had seen, because a writer records such a loss before anything else.
+// LostHead detects that the newest records of a chain were removed or replaced. Each record signs the heads of the
+// fleet's other chains, and LostHead returns such a head if the given chain no longer has it, or else zero.
+// chains holds a fleet's results of OpenAt, sorted by sequence number.
+//
+// It checks only the records that were written after the given chain's newest one. An earlier loss is already in the
+// log, because a writer records a loss before anything else.
 func LostHead(chains map[views.Chain][]*views.ChangeRecord, chain views.Chain) Position {
 	own := chains[chain]
 	var seen Head
@@ -146,8 +149,8 @@ func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, 
 
 	// 2. Follow the links. previous has no digest if that record is pruned or invalid.
 	previous := Position{Sequence: pruned}
-	var keyIDs []string
-	var atLast string
+	var keyIDs []string     // in the order of their first use
+	var digestAtLast string // the digest that the chain now has at last.Sequence
 	for _, r := range records {
 		link := r.Status.Link
 		if link.Sequence <= pruned {
@@ -174,9 +177,9 @@ func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, 
 		}
 		previous = PositionOf(r)
 		if link.Sequence == last.Sequence {
-			atLast = previous.Digest
-		} else if link.Sequence == last.Sequence+1 && atLast == "" {
-			atLast = link.Previous
+			digestAtLast = previous.Digest
+		} else if link.Sequence == last.Sequence+1 && digestAtLast == "" {
+			digestAtLast = link.Previous
 		}
 		result.Head[chain] = previous
 		result.Records = append(result.Records, r)
@@ -191,7 +194,7 @@ func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, 
 		report(last.Sequence, ReasonRolledBack, "the chain now ends at record %d; it was truncated or restored from a backup", previous.Sequence)
 	case last.Sequence < pruned:
 		result.Unchecked = append(result.Unchecked, fmt.Sprintf("record %d of chain %s cannot be compared, because the records up to %d were pruned", last.Sequence, chain, pruned))
-	case atLast != "" && atLast != last.Digest:
+	case digestAtLast != "" && digestAtLast != last.Digest:
 		report(last.Sequence, ReasonRolledBack, "it differs from the earlier head; the chain was rewritten or restored from a backup")
 	}
 	return result

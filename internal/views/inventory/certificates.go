@@ -33,7 +33,7 @@ const (
 type fileCertificates struct {
 	// count is the number of certificate files that the file holds or, if it is a records file, lists.
 	count int
-	// parsed has those that could be parsed.
+	// parsed holds the certificates that could be parsed.
 	parsed []views.Certificate
 }
 
@@ -106,6 +106,8 @@ func (n *Namespace) checkpointCertificates(verdict *checkpoint.Verdict) *views.C
 	if verdict.PlanID == "" {
 		return nil
 	}
+	// A certificate is stored either in its own Secret or in a pack, a Secret that holds several. The records file lists
+	// the packed certificates, and is not a Secret.
 	var single, packed, recorded int
 	var lists [][]views.Certificate
 	for i := range verdict.Artifacts {
@@ -123,6 +125,7 @@ func (n *Namespace) checkpointCertificates(verdict *checkpoint.Verdict) *views.C
 	}
 	parsed := slices.Concat(lists...)
 	slices.SortFunc(parsed, compareExpiry)
+	// packed and recorded count the same certificates. Either is too low if its files are unreadable, so use the larger.
 	count := single + max(packed, recorded)
 	return &views.Certificates{Count: int32(count), ExpiringFirst: parsed, Unreadable: int32(count - len(parsed))}
 }
@@ -151,16 +154,16 @@ func compareExpiry(a, b views.Certificate) int {
 	return cmp.Or(a.NotAfter.Compare(b.NotAfter.Time), cmp.Compare(a.Path, b.Path))
 }
 
-// fleetCertificates returns the certificates of the checkpoint with the name intended. Until that checkpoint is
+// fleetCertificates returns the certificates of the checkpoint that intendedName names. Until that checkpoint is
 // stored and its files have been read, it returns those of the newest promoted one, so that a deployment does
 // not interrupt the metric and reset its alert.
-func fleetCertificates(checkpoints []*views.RetainedCheckpoint, intended string) *views.Certificates {
-	at := func(position views.Position) int {
+func fleetCertificates(checkpoints []*views.RetainedCheckpoint, intendedName string) *views.Certificates {
+	indexOf := func(position views.Position) int {
 		return slices.IndexFunc(checkpoints, func(v *views.RetainedCheckpoint) bool { return v.Status.Position == position })
 	}
-	exact := slices.IndexFunc(checkpoints, func(v *views.RetainedCheckpoint) bool { return v.Name == intended })
+	intended := slices.IndexFunc(checkpoints, func(v *views.RetainedCheckpoint) bool { return v.Name == intendedName })
 	var incomplete *views.Certificates
-	for _, i := range []int{exact, at(views.PositionNewest), at(views.PositionPredecessor)} {
+	for _, i := range []int{intended, indexOf(views.PositionNewest), indexOf(views.PositionPredecessor)} {
 		if i < 0 || checkpoints[i].Status.Certificates == nil {
 			continue
 		}
@@ -173,8 +176,8 @@ func fleetCertificates(checkpoints []*views.RetainedCheckpoint, intended string)
 	return incomplete
 }
 
-// Fingerprints maps the first names of each certificate of a checkpoint to its fingerprint. If certificates share a
-// name, the later ones have their path appended to it.
+// Fingerprints maps the TLS names of a checkpoint's certificates to their fingerprints. It covers at most
+// maxCertificateNames names per certificate. If certificates share a name, all but the first get the key "NAME (PATH)".
 func Fingerprints(v *views.RetainedCheckpoint) map[string]string {
 	byName := map[string]string{}
 	comparePaths := func(a, b views.Certificate) int { return cmp.Compare(a.Path, b.Path) }

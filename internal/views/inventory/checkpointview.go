@@ -244,7 +244,7 @@ func verdictMessage(verdict *checkpoint.Verdict) string {
 			break
 		}
 	}
-	more := -1
+	more := -1 // the message already describes one finding
 	for _, f := range verdict.Findings {
 		if f.State == verdict.State {
 			more++

@@ -65,7 +65,7 @@ func transitionTime(t time.Time) metav1.Time { return metav1.NewTime(t.UTC().Tru
 const maxWatchDelay = 3 * time.Second
 
 // keepTransitionTimes corrects the transition times that were derived from stored objects, using the conditions
-// of the previous view. A time changes only with its status, and never goes back.
+// of the previous view. A transition time changes only when the condition's status does, and never decreases.
 //
 // A recent derived time is kept, because other replicas and a restarted server derive it too. An older one
 // means that the cause has no timestamp, like a deletion, so the transition gets the time now.

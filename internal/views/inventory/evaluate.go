@@ -59,7 +59,7 @@ func (n *Namespace) Update(setCheckpoint func(*Evaluation) *views.RetainedCheckp
 			v := &result.Verdict
 			if summary := (verdictSummary{v.State, v.SetIDForm, v.SetIDs, v.Acknowledged}); !reflect.DeepEqual(summary, r.summary) {
 				r.summary = summary
-				if r.StoredEvidence == "" {
+				if writtenByHAPTIC := r.StoredEvidence == ""; writtenByHAPTIC {
 					maps.Copy(n.staleCheckpoints, n.checkpointsByTemplate[r.templateName])
 				}
 			}
@@ -98,7 +98,7 @@ func (n *Namespace) evaluate(r *checkpointEntry) *Evaluation {
 		keepTransitionTimes(result.View.Status.Conditions, r.view.Status.Conditions, n.now)
 	}
 	reuseUnchanged(result.View, r.view)
-	// Keep only the copies that the views share.
+	// reuseUnchanged may have substituted the previous view's lists. Cache those, so that the duplicates can be freed.
 	v.storedFiles = result.View.Status.StoredFiles
 	v.certificates = result.View.Status.Certificates
 	if v.short == nil {
@@ -127,7 +127,7 @@ type verification struct {
 
 // verify verifies a checkpoint, and lists in result the data that the caller must still supply.
 //
-// Every report writes a Lease, and a checkpoint can have thousands of files. A complete
+// Every write of a Lease evaluates the checkpoints again, and a checkpoint can have thousands of files. A complete
 // verification is therefore kept until one of its inputs changes. To bound the memory, this applies
 // to unpromoted checkpoints only while the template has few checkpoints.
 func (n *Namespace) verify(r *checkpointEntry, template checkpoint.Template, pointer *checkpoint.Pointer, result *Evaluation) *verification {

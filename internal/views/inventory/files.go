@@ -23,7 +23,7 @@ func (f *file) listed() bool { return f != nil && f.child != nil && !f.fetched }
 
 func (n *Namespace) putChild(fact *storedFile, fetched bool) {
 	f := n.ensureFile(File{fact.Kind(), fact.Name})
-	fact.Name = f.Name
+	fact.Name = f.Name // an equal string, shared to save memory
 	n.markPublishers(f.File, f.child, fact)
 	f.child = fact
 	f.fetched = fetched

@@ -104,21 +104,25 @@ func (in *leadership) freshReport() *fleetstatus.Report {
 // controller returns the product that manages the fleet, or "" if no controller has stored anything.
 func (in *leadership) controller() string {
 	intent := &in.Intent.Intent
+	election := &in.Leases.Election
+	// Only Holdfast writes a report, names the template in the election Lease, and records the inputs of an intent.
+	hasHoldfastData := in.Leases.Report != nil || election.Template.UID == in.Template.UID || intent.Inputs.Template != ""
+	hasStandaloneHolder := in.Template.Standalone && intent.Holder != ""
+	heldByHAPTIC := election.Holder != "" && election.Template.UID == ""
 	switch {
 	case in.freshReport() != nil:
 		return views.ControllerHoldfast
 	case in.Template.wasValidatedByHAPTIC():
 		return views.ControllerHAPTIC
-	case in.Leases.Report != nil, in.Leases.Election.Template.UID == in.Template.UID, intent.Inputs.Template != "",
-		in.Template.Standalone && intent.Holder != "":
+	case hasHoldfastData, hasStandaloneHolder:
 		return views.ControllerHoldfast
-	case in.Intent.Source != fencing.SourceNone, in.Leases.Election.Holder != "" && in.Leases.Election.Template.UID == "":
+	case in.Intent.Source != fencing.SourceNone, heldByHAPTIC:
 		return views.ControllerHAPTIC
 	}
 	return ""
 }
 
-// unreported is the verdict about everything that only a fresh report could show.
+// unreported returns the Unknown verdict for a condition that needs a fresh report from the leader, when there is none.
 func (in *leadership) unreported() fleetstatus.Verdict {
 	l := &in.Leases
 	switch {
@@ -186,8 +190,8 @@ func (in *leadership) inUse() fleetstatus.Verdict {
 	}
 }
 
-// withError returns a verdict about the template with the message of the template's own condition, if that has the
-// same reason. The report omits the error of a rejected template.
+// withError replaces the message of v with that of the template's own condition, if both have the same reason.
+// Only that condition has the error of a rejected template, because the leader's report omits it.
 func (t *Template) withError(v fleetstatus.Verdict) fleetstatus.Verdict {
 	for _, conditionType := range []string{v1alpha1.ConditionReady, v1alpha1.ConditionStalled} {
 		if c := FindCondition(t.Conditions, conditionType); c.Reason == string(v.Reason) && c.ObservedGeneration == t.Generation {
@@ -250,7 +254,8 @@ func (in *leadership) describeFleet(status *views.DeploymentIntentStatus) {
 		})
 	}
 	r := report.Rehearsal
-	if r == nil || in.freshReport() == nil || in.leaderless() || r.Epoch < in.Intent.Intent.Epoch {
+	leaderReports := in.freshReport() != nil && !in.leaderless()
+	if r == nil || !leaderReports || r.Epoch < in.Intent.Intent.Epoch {
 		return
 	}
 	status.IgnoredPods = r.Ignored

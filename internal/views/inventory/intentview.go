@@ -24,7 +24,7 @@ type intentInput struct {
 	// whether they are missing or unavailable.
 	Checkpoints []*views.RetainedCheckpoint
 	Absence     checkpoint.Presence
-	// Published is the verdict about the files of that HAProxyCfg.
+	// Published is the verdict about the files of the template's ordinary (non-checkpoint) HAProxyCfg.
 	Published fleetstatus.Verdict
 	// Now is the time of the evaluation. It is zero if that is not known.
 	Now time.Time

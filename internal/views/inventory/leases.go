@@ -121,6 +121,7 @@ type leadership struct {
 // Leases are also written when the intent has not changed.
 func (in *leadership) recordedAt() time.Time {
 	intent := &in.Intent.Intent
+	// The history is newest first. Only its first entry that is not a recovery can describe the intent.
 	for _, e := range intent.History {
 		if e.Outcome != fencing.OutcomeRecovery {
 			if e.PlanID == intent.PlanID && e.Checksum == intent.Checksum {

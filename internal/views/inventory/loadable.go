@@ -57,10 +57,10 @@ func (in *loadInput) loadable(since time.Time) fleetstatus.Verdict {
 		return conditionTrue(fleetstatus.ReasonAsExpected, "Holdfast wrote the checkpoint and accepts every set ID format", since)
 	}
 	var forms []checkpoint.SetIDForm
-	running := checkpoint.SetIDForm(0)
-	early := slices.ContainsFunc(in.pointers, func(p verdictSummary) bool { return p.form == checkpoint.SevenListsEarly })
+	running := checkpoint.SetIDForm(0) // the format of the running release, or zero if it is unknown
+	hasEarlyForm := slices.ContainsFunc(in.pointers, func(p verdictSummary) bool { return p.form == checkpoint.SevenListsEarly })
 	for _, p := range in.pointers {
-		if early && p.form == checkpoint.SevenLists && !slices.Contains(slices.Collect(maps.Values(p.setIDs)), checkpoint.SevenListsEarly) {
+		if hasEarlyForm && p.form == checkpoint.SevenLists && !slices.Contains(slices.Collect(maps.Values(p.setIDs)), checkpoint.SevenListsEarly) {
 			p.form = checkpoint.SevenListsEarly // the two formats are identical when there are no secret files
 		}
 		if p.rejectedByHAPTIC() {
@@ -73,14 +73,16 @@ func (in *loadInput) loadable(since time.Time) fleetstatus.Verdict {
 		}
 		running = cmp.Or(p.setIDs[in.setID], running)
 	}
+	hasOneKnownForm := len(forms) == 1 && forms[0] != 0
+	isUncertain := func(p verdictSummary) bool { return p.form == 0 || p.state != checkpoint.Verified }
 	switch {
 	case len(forms) > 1:
 		return conditionFalse(fleetstatus.ReasonNotLoadable, fmt.Sprintf("the promoted checkpoints were written by HAPTIC %s and HAPTIC %s, and no release loads both"+resolutionHint,
 			forms[0].Releases(), forms[1].Releases()), since)
-	case running != 0 && len(forms) == 1 && forms[0] != 0 && forms[0] != running:
+	case running != 0 && hasOneKnownForm && forms[0] != running:
 		return conditionFalse(fleetstatus.ReasonNotLoadable, fmt.Sprintf("the checkpoint was written by HAPTIC %s, and the running HAPTIC %s rejects it"+resolutionHint,
 			forms[0].Releases(), running.Releases()), since)
-	case running != 0 && in.setIDFromLeader && !slices.ContainsFunc(in.pointers, func(p verdictSummary) bool { return p.form == 0 || p.state != checkpoint.Verified }):
+	case running != 0 && in.setIDFromLeader && !slices.ContainsFunc(in.pointers, isUncertain):
 		return conditionTrue(fleetstatus.ReasonAsExpected, fmt.Sprintf("the running HAPTIC uses the same set ID format (%s)", running.Releases()), since)
 	}
 	message := "the current HAPTIC leader has not written an output yet, so its release is unknown"

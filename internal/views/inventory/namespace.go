@@ -267,7 +267,7 @@ func (n *Namespace) putCheckpoint(name string, fact *storedCheckpoint) {
 	n.checkpoints[name] = r
 	for i, ref := range fact.references() {
 		f := n.ensureFile(File{ref.Kind, ref.Name})
-		fact.References.Lists[i].Name = f.Name
+		fact.References.Lists[i].Name = f.Name // an equal string, shared to save memory
 		if !slices.Contains(f.referencedBy, name) {
 			f.referencedBy = append(f.referencedBy, name)
 		}
@@ -294,7 +294,7 @@ func (n *Namespace) deduplicate(fact *storedCheckpoint) {
 		if slices.Equal(other.Descriptors, fact.Descriptors) {
 			fact.Descriptors = other.Descriptors
 		}
-		return
+		return // compare with only one checkpoint
 	}
 }
 

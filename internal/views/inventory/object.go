@@ -326,7 +326,7 @@ type Output struct {
 	written time.Time
 	// writers names the last field managers.
 	writers string
-	// set is the committed set, or nil. files holds the objects that it references.
+	// set is the list of files in status.auxiliaryFiles, or nil. files holds the objects that it references.
 	set     *checkpoint.PublishedSet
 	files   sets.Set[File]
 	content ordinaryContent

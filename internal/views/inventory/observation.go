@@ -134,7 +134,7 @@ func (n *Namespace) observeOrdinary(o *Observation, name string, output *Output)
 	published := FindCondition(o.Status.Conditions, views.ConditionPublished)
 	o.Intact[name] = isIntact(published)
 	object := File{v1alpha1.KindCfg, name}
-	if output == n.outputs[name] {
+	if output == n.outputs[name] { // false for the empty placeholder that Observe passes
 		o.Ordinary = &Ordinary{Object: object, Checksum: output.content.checksum, Writers: output.writers}
 	}
 	if published.Status != metav1.ConditionFalse {

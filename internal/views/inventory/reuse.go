@@ -39,6 +39,7 @@ func equalArtifact(a, b views.ArtifactStatus) bool {
 	if !ptr.Equal(a.Size, b.Size) || !ptr.Equal(a.Object, b.Object) {
 		return false
 	}
+	// The pointers have equal targets. Make them identical, so that == compares the other fields.
 	a.Size = b.Size
 	a.Object = b.Object
 	return a == b

@@ -48,7 +48,8 @@ func (in *intentInput) awaitsCheckpoint(recoverable fleetstatus.Verdict) bool {
 	missing := recoverable.Reason == fleetstatus.ReasonNoCheckpoint || recoverable.Reason == fleetstatus.ReasonNotPromoted
 	storeFails := FindCondition(in.Template.Conditions, v1alpha1.ConditionRetained).Status == metav1.ConditionFalse
 	working := !in.leaderless() && !in.rendering().IsFalse() && !in.serving().IsFalse() && !storeFails
-	return missing && working && in.Intent.Intent.HasPlan() && !in.Now.IsZero() && in.Now.Before(in.checkpointDueAt())
+	expectsCheckpoint := missing && working && in.Intent.Intent.HasPlan()
+	return expectsCheckpoint && !in.Now.IsZero() && in.Now.Before(in.checkpointDueAt())
 }
 
 // checkpointDueAt returns the time by which the intended output should have a checkpoint.

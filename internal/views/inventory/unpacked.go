@@ -16,6 +16,7 @@ import (
 )
 
 // RecordsFile returns the records file of a complete view, or nil if the checkpoint is not packed.
+// That file holds the backends of the plan and the paths of the packed certificates. See package pack.
 func RecordsFile(v *views.RetainedCheckpoint) *views.ArtifactStatus {
 	i := slices.IndexFunc(v.Status.StoredFiles, func(f views.ArtifactStatus) bool { return f.Path == pack.RecordsPath })
 	if i < 0 {

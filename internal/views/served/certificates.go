@@ -24,7 +24,7 @@ var CertificateUnread = views.IngressProblem{
 // unreadCertificate is the placeholder for a certificate whose Secret could not be read.
 var unreadCertificate = &views.IngressCertificate{}
 
-// certificateIndex has the certificate that expires first for each SNI filter, including the negative ones.
+// certificateIndex has the certificate that expires first for each SNI filter, including exclusions ("!HOST").
 type certificateIndex map[string]*views.IngressCertificate
 
 func newCertificateIndex(files map[string][]byte, all []views.Certificate) certificateIndex {
@@ -45,6 +45,7 @@ func newCertificateIndex(files map[string][]byte, all []views.Certificate) certi
 			}
 		}
 	}
+	// A TLS host without a certificate of its own gets the default certificate.
 	for row := range plan.MapLines(string(files[tlsMapPath])) {
 		if index.lookup(row.Key) == nil {
 			index[row.Key] = fallback

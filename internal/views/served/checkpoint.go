@@ -53,7 +53,8 @@ type Entry struct {
 // loadedEntry is an Entry as the checkpoint alone describes it, with the data that Entries needs to adjust it.
 type loadedEntry struct {
 	Entry
-	// dependencies are the other Ingresses that can take requests for the paths. If dependsOnAll is set, any can.
+	// dependencies are the other Ingresses that can receive requests for this one's paths, and so affect its access.
+	// If dependsOnAll is set, the list is incomplete, and every Ingress counts as a dependency.
 	dependencies []string
 	dependsOnAll bool
 	forwards     []forward
@@ -86,7 +87,7 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 	for path, content := range files {
 		size += len(content)
 		items += bytes.Count(content, []byte("\n"))
-		if path == crtListPath { // the other files are not split at every space, and have text from tenants
+		if path == crtListPath { // only this file is split into words; spaces in the others may come from tenants
 			items += bytes.Count(content, []byte(" ")) + bytes.Count(content, []byte("\t"))
 		}
 		if size > MaxBytes || items > maxItems {
@@ -123,7 +124,8 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 	}
 	slices.SortStableFunc(stored, byName)
 	for _, i := range slices.CompactFunc(stored, func(a, b ingress.StoredIngress) bool { return byName(a, b) == 0 }) {
-		if len(validation.IsDNS1123Label(i.Namespace))+len(validation.IsDNS1123Subdomain(i.Name)) == 0 {
+		hasValidName := len(validation.IsDNS1123Label(i.Namespace)) == 0 && len(validation.IsDNS1123Subdomain(i.Name)) == 0
+		if hasValidName {
 			e := l.loadEntry(&i, paths[types.NamespacedName{Namespace: i.Namespace, Name: i.Name}])
 			e.Status.Snippets = template.Extended
 			c.entries = append(c.entries, e)
@@ -228,11 +230,11 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) views.IngressRoute 
 		r.Certificate = l.certificates.lookup(row.Host)
 	}
 
-	open, deciding := l.table.Judge(e.Namespace, row)
-	if open != nil {
-		r.Access = views.Access(open.Level.String())
-		r.Protections = open.Kinds
-		if open.AllowListSkipsAuth && open.Namespace == e.Namespace {
+	mostOpen, deciding := l.table.Judge(e.Namespace, row)
+	if mostOpen != nil {
+		r.Access = views.Access(mostOpen.Level.String())
+		r.Protections = mostOpen.Kinds
+		if mostOpen.AllowListSkipsAuth && mostOpen.Namespace == e.Namespace {
 			r.AccessNote = "clients on the allow list skip basic and external authentication, because satisfy is any"
 		}
 	}
@@ -294,7 +296,8 @@ func clean(text string, limit int) string {
 
 // cleanReason returns a reason that is valid in a condition.
 func cleanReason(reason string) string {
-	if reason == "" || len(reason) > 64 || strings.ContainsFunc(reason, func(r rune) bool { return r > unicode.MaxASCII || !unicode.IsLetter(r) }) {
+	const maxReasonBytes = 64
+	if reason == "" || len(reason) > maxReasonBytes || strings.ContainsFunc(reason, func(r rune) bool { return r > unicode.MaxASCII || !unicode.IsLetter(r) }) {
 		return "Unknown"
 	}
 	return reason

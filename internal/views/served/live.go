@@ -41,6 +41,9 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 	changed, reason, cause := c.unverifiedAccess(&live)
 	// changed has names of the form "NAMESPACE/NAME", and "NAMESPACE/" for a whole namespace.
 	hasChanged := func(name string) bool { return changed.Has(name) || changed.Has(name[:strings.IndexByte(name, '/')+1]) }
+	isAffected := func(e *loadedEntry) bool {
+		return e.dependsOnAll || hasChanged(e.Namespace+"/"+e.Name) || slices.ContainsFunc(e.dependencies, hasChanged)
+	}
 	empty := live.emptyBackends()
 
 	entries := make([]Entry, len(c.entries))
@@ -48,7 +51,9 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 		e := &c.entries[i]
 		entries[i] = e.Entry
 		s := &entries[i].Status
-		if at := slices.IndexFunc(e.forwards, func(f forward) bool { return empty.Has(f.backend) }); at >= 0 && s.State != views.IngressClosed && s.Reason != string(model.ReasonServiceNotFound) {
+		at := slices.IndexFunc(e.forwards, func(f forward) bool { return empty.Has(f.backend) })
+		hasWorseProblem := s.State == views.IngressClosed || s.Reason == string(model.ReasonServiceNotFound)
+		if at >= 0 && !hasWorseProblem {
 			s.State = views.IngressDegraded
 			prependProblem(s, views.IngressProblem{
 				Reason: ReasonNoEndpoints, Message: "Service " + e.forwards[at].service + " has no ready endpoints, so requests get 503 unless a canary or default-backend takes them",
@@ -59,8 +64,9 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 		case reason != "":
 			withdrawProtections(s, views.AccessUnknown)
 			prependProblem(s, views.IngressProblem{Reason: reason, Message: "access is unknown because " + cause, Fix: askOperator})
-		case len(changed) > 0 && (e.dependsOnAll || hasChanged(e.Namespace+"/"+e.Name) || slices.ContainsFunc(e.dependencies, hasChanged)):
-			if s.Access != views.AccessPublic || s.OmittedRoutes > 0 || slices.ContainsFunc(s.Routes, isProtected) {
+		case len(changed) > 0 && isAffected(e):
+			mayBeProtected := s.Access != views.AccessPublic || s.OmittedRoutes > 0 || slices.ContainsFunc(s.Routes, isProtected)
+			if mayBeProtected {
 				appendProblem(s, accessChanging)
 			}
 			withdrawProtections(s, views.AccessPublic)
@@ -179,7 +185,8 @@ func (l Live) mayBeReady(pod string) bool {
 // runningOutputs returns the checksums of the outputs that Ready pods may run. "" stands for an unknown output.
 func (l Live) runningOutputs(evidence fleetstatus.Evidence) sets.Set[string] {
 	outputs := sets.New(evidence.Checksums...)
-	// A pod may have stopped at any output since the evidence, even if the intent has returned to the reported one.
+	// A pod may run any output that was intended after the pod was last observed. For example, if the intent went from
+	// A to B and back to A, a pod that reported A may be stuck at B.
 	truncated := false
 	for _, e := range l.Intent.History[:min(len(l.Intent.History), maxHistory)] {
 		if e.Outcome == fencing.OutcomeRecovery {
@@ -189,7 +196,7 @@ func (l Live) runningOutputs(evidence fleetstatus.Evidence) sets.Set[string] {
 		if !isAfterEvidence(evidence, e.First.Add(time.Second)) { // the history rounds times down
 			return outputs
 		}
-		truncated = e.Change == nil || e.Change.Number > 1
+		truncated = e.Change == nil || e.Change.Number > 1 // only change 1 is known to have no predecessor
 	}
 	if !truncated {
 		return outputs

@@ -37,8 +37,8 @@ type FileEdits struct {
 	Proof string `json:"proof"`
 }
 
-// FileEdit keeps the next files of the base, skips those that follow, and inserts others. The files after the last
-// edit are kept.
+// FileEdit is one step through the base's list: copy Keep files, drop Skip files, and then add Insert. The files after
+// the last edit are kept.
 type FileEdit struct {
 	Keep   int    `json:"keep,omitempty"`
 	Skip   int    `json:"skip,omitempty"`

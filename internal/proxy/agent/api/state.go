@@ -26,6 +26,7 @@ type WorkerStatus string
 
 const (
 	// WorkerOwned means that the worker reports the nonce of the committed set.
+	// A nonce is a random ID that the agent adds to a set's configuration.
 	WorkerOwned WorkerStatus = "owned"
 	// WorkerForeign means that the worker responds but is not known to run the committed set,
 	// usually because it reports another nonce or none.

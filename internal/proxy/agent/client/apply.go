@@ -139,7 +139,7 @@ type compressionCache struct {
 	entries map[string]func() []byte
 }
 
-// retain drops the entries other than files when it sees a new plan.
+// retain keeps only the entries for the given files. It does nothing if the plan is that of the previous call.
 func (p *compressionCache) retain(planProof string, files []api.File) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -53,7 +53,7 @@ func (l Layout) AgentSocket() string     { return filepath.Join(l.Run(), "agent.
 func (l Layout) ForwardLink() string { return filepath.Join(l.Dir, "current.forward") }
 func (l Layout) RestoreLink() string { return filepath.Join(l.Dir, "current.back") }
 
-// OpsMarker is a symlink to the ID of the set that runtime operations are being applied for. It
+// OpsMarker is a symlink whose target is the ID of the set to which runtime operations update the worker. It
 // exists from before the first operation until the journal records the result.
 func (l Layout) OpsMarker() string { return filepath.Join(l.Dir, "operating") }
 

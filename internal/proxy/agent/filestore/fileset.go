@@ -105,7 +105,7 @@ func (s *Set) IsOutput() bool { return s.PlanID != "" }
 // SameFiles reports whether files declares the same files as the set, in any order.
 func (s *Set) SameFiles(files []api.File) bool { return maps.Equal(s.Index, ByPath(files)) }
 
-// Changes yields the set's and the new declaration of each file that differs. A zero api.File
+// Changes yields the old and the new declaration of each file that differs. A zero api.File
 // stands for the missing side of an added or removed file.
 func (s *Set) Changes(files []api.File) iter.Seq2[api.File, api.File] {
 	return func(yield func(was, now api.File) bool) {
@@ -330,7 +330,8 @@ func VerifySetLayout(l Layout, s *Set) error {
 	if len(missing) > 0 {
 		return fmt.Errorf("%d files are missing: %q", len(missing), slices.Sorted(maps.Keys(missing)))
 	}
-	nonce, err := bounded.ReadFile(filepath.Join(l.Set(s.ID), NonceFile), 1<<12)
+	const maxNonceFileBytes = 4 << 10
+	nonce, err := bounded.ReadFile(filepath.Join(l.Set(s.ID), NonceFile), maxNonceFileBytes)
 	if err != nil {
 		return err
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/bounded"
 )
 
-// A set is filled if its haproxy.cfg has streamed servers. The declared content is then in api.UnfilledConfigPath, and
-// everything that hashes, shares or patches the configuration uses that file.
+// A set is "filled" if the agent has inserted the servers from the endpoint stream into its haproxy.cfg. The original,
+// which the manifest declares, is then in api.UnfilledConfigPath. Hashing, sharing and patching use that original.
 
 const (
 	// fillingFile is the temporary name of a filled configuration. It is outside FilesDir, which allows no other files.
@@ -76,12 +76,12 @@ func (d *Disk) WriteFilled(l Layout, id string, content []byte) error {
 	return nil
 }
 
-// unfill reverts WriteFilled in a set that is not current.
-func (d *Disk) unfill(root *os.Root) error {
+// restoreDeclaredConfig undoes WriteFilled, so that haproxy.cfg has no streamed servers. The set must not be current.
+func (d *Disk) restoreDeclaredConfig(root *os.Root) error {
 	if _, err := root.Lstat(api.UnfilledConfigPath); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	// A rename between two links to one file would keep both.
+	// Unlink first. After a failed WriteFilled, both names can be links to one file, and a rename would then do nothing.
 	if err := d.unlink(root, api.ConfigPath); err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ type SlotPool struct {
 	mu     sync.Mutex
 	staged map[string]bool // being written and not yet in the journal
 	kept   map[string]bool // referenced by the journal
-	// files holds the contents of the slots that this process has filled. Any other slot is emptied
+	// files holds the contents of the slots that this process has written. Any other slot is emptied
 	// before it is reused.
 	files map[string]map[string]api.File
 }
@@ -87,7 +87,7 @@ func (s *SlotPool) record(set *Set) {
 	s.files[SlotOf(set.ID)] = ByPath(set.Files)
 }
 
-// MaxLinksPerUpdate is the number of files that a slot may lack and still count as a spare.
+// MaxLinksPerUpdate is how many files of the committed set a slot may lack before PrepareSpares considers it unprepared.
 const MaxLinksPerUpdate = 32
 
 // PrepareSpares links the files of the committed set into free slots, until all slots that updates rotate
@@ -233,7 +233,7 @@ func (s *SlotPool) prune(slot string, keep map[string]api.File) error {
 		return err
 	}
 	defer root.Close()
-	if err := s.disk.unfill(root); err != nil {
+	if err := s.disk.restoreDeclaredConfig(root); err != nil {
 		return err
 	}
 	return s.disk.prune(root, s.files[slot], keep)

@@ -27,8 +27,8 @@ func fileMode(kind string) fs.FileMode {
 	return 0o640
 }
 
-// Staging is a file set that is being written. Nothing refers to its directory before the switch,
-// so it can be discarded at any time.
+// Staging is a file set that is being written. It can be discarded at any time, because nothing refers to its
+// directory until the agent points the "current" symlink to it.
 type Staging struct {
 	*SlotPool
 	ID   string
@@ -42,7 +42,7 @@ type Staging struct {
 	written []string
 }
 
-// NewStaging claims a free slot for a new set.
+// NewStaging claims a free slot (a reusable directory, see SlotPool) for a new set.
 func NewStaging(s *SlotPool) (*Staging, error) {
 	id, leftovers, err := s.claim()
 	if err != nil {
@@ -156,11 +156,12 @@ func (st *Staging) VerifyLeftovers() error {
 	if len(st.Leftovers) == 0 {
 		return nil
 	}
-	if err := st.disk.unfill(st.Root); err != nil {
+	// If streamed servers were inserted into haproxy.cfg, put the original back. Only that matches its declared hash.
+	if err := st.disk.restoreDeclaredConfig(st.Root); err != nil {
 		return err
 	}
 	intact := make(map[string]api.File, len(st.Leftovers))
-	var foreign []string
+	var unwanted []string
 	err := fs.WalkDir(st.Root.FS(), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() || st.Have[name] {
 			return err
@@ -169,15 +170,15 @@ func (st *Staging) VerifyLeftovers() error {
 		if got, mode, err := hashFile(st.Root, name); err == nil && got == want.FileState && mode == fileMode(want.Kind) {
 			intact[name] = want
 		} else {
-			foreign = append(foreign, name)
+			unwanted = append(unwanted, name)
 		}
 		return nil
 	})
-	for _, name := range foreign {
+	for _, name := range unwanted {
 		err = cmp.Or(err, st.disk.unlink(st.Root, name))
 	}
 	if len(intact) < len(st.Leftovers) {
-		st.Distrust()
+		st.Distrust() // other slots may have hard links to the modified files
 	}
 	st.Leftovers = intact
 	return err

@@ -126,10 +126,9 @@ type ReloadResult struct {
 
 // Reload makes the master load the files on disk and determines the result by observing HAProxy.
 //
-// A reload has succeeded if a worker started by this reload reports the nonce. The nonce alone is
-// not enough: HAProxy opens its files one by one, so a master that started during the switch may
-// combine the new nonce with files from the old set. The master's counters show whether it has
-// executed the reload.
+// A reload has succeeded if a worker started by this reload reports the nonce, which identifies the file set.
+// The nonce alone is not enough: HAProxy opens its files one by one, so a master that started during the switch may
+// combine the new nonce with files from the old set. The master's counters show whether it has executed the reload.
 func (c *Client) Reload(ctx context.Context, nonce string) (o ReloadResult) {
 	ctx, cancel := context.WithTimeout(ctx, c.ReloadTimeout)
 	defer cancel()
@@ -147,6 +146,7 @@ func (c *Client) Reload(ctx context.Context, nonce string) (o ReloadResult) {
 // It reports whether the result is known.
 func (o *ReloadResult) step(ctx context.Context, c *Client, nonce string) bool {
 	seen, err := c.Observe(ctx)
+	hasNewWorker := seen.Reloads > o.Before.Reloads && seen.WorkerID() != o.Before.WorkerID()
 	switch {
 	case seen.MasterPID == 0:
 		// The master re-executes itself during a reload and may refuse or reset connections. That
@@ -158,7 +158,7 @@ func (o *ReloadResult) step(ctx context.Context, c *Client, nonce string) bool {
 		// at any time. In a container every master has the same PID, so the reload counter is
 		// checked too.
 		o.Before = seen
-	case err == nil && seen.Info.Description == nonce && seen.Reloads > o.Before.Reloads && seen.WorkerID() != o.Before.WorkerID():
+	case err == nil && seen.Info.Description == nonce && hasNewWorker:
 		o.After = seen
 		o.Err = nil
 		o.Result = api.OutcomeReload

@@ -46,22 +46,22 @@ func parseProcesses(response string) (ProcessTable, error) {
 	}
 	var p ProcessTable
 	section := ""
-	reloads := 0
+	reloadsColumn := 0
 	for line := range strings.SplitSeq(response, "\n") {
 		fields := strings.Fields(line)
 		switch {
 		case len(fields) == 0:
 			continue
 		case strings.HasPrefix(line, "#<PID>"):
-			reloads = slices.Index(fields, "<reloads>")
+			reloadsColumn = slices.Index(fields, "<reloads>")
 			continue
 		case fields[0] == "#":
 			section = strings.Join(fields[1:], " ")
 			continue
-		case reloads < 2 || len(fields) <= reloads:
-			return ProcessTable{}, fmt.Errorf("process table has a row with %d columns, but the reloads column has index %d", len(fields), reloads)
+		case reloadsColumn < 2 || len(fields) <= reloadsColumn: // columns 0 and 1 are the PID and the type
+			return ProcessTable{}, fmt.Errorf("process table has a row with %d columns, but the reloads column has index %d", len(fields), reloadsColumn)
 		}
-		if err := p.parseRow(section, fields, reloads); err != nil {
+		if err := p.parseRow(section, fields, reloadsColumn); err != nil {
 			return ProcessTable{}, err
 		}
 	}

@@ -33,7 +33,7 @@ type Conn struct {
 func (c *Client) Connect(ctx context.Context) (*Conn, error) {
 	conn, err := connect(ctx, c.WorkerSocket, "")
 	if err != nil {
-		return connect(ctx, c.MasterSocket, "@@1 ")
+		return connect(ctx, c.MasterSocket, "@@1 ") // the prefix makes the master connect the session to the current worker
 	}
 	return conn, nil
 }

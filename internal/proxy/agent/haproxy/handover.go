@@ -77,7 +77,7 @@ func (c *Client) AwaitHandover(ctx context.Context, pid int64, timeout time.Dura
 		}
 		stopping = true
 		if info.Listeners <= info.UnstoppableJobs {
-			break
+			break // only the listeners for the master remain
 		}
 	}
 	return stopping

@@ -132,7 +132,7 @@ const (
 // FailedAttempts returns how often each server of an existing backend could not be connected to, or caused a retry for
 // another reason. The result is keyed by server name.
 func (c *Conn) FailedAttempts(backend string) (map[string]int, error) {
-	const allServers = " 4 -1"
+	const allServers = " 4 -1" // object type 4 (servers), with any ID
 	responses, err := c.Run("show stat " + backend + allServers)
 	if err != nil {
 		return nil, err

@@ -49,9 +49,9 @@ type announcements struct {
 	replaced map[int64]bool
 }
 
-// announceTermination updates the workers' variables. A stopping worker closes its listeners, so
-// the old workers must serve their last requests themselves from then on. They are not told earlier,
-// because their servers and access rules are out of date.
+// announceTermination updates the workers' variables. Old workers pass their requests on to the current worker,
+// because their own servers and access rules are out of date. Once the current worker stops and closes its listeners,
+// ReplacedVariable is cleared, so that they serve their last requests themselves.
 func (c *Client) announceTermination(ctx context.Context, seen Observation, told *announcements) {
 	set := func(pid int64, name string, value bool) bool {
 		return c.setVariable(ctx, c.MasterSocket, fmt.Sprintf("@!%d ", pid), name, value)

@@ -25,6 +25,13 @@ const (
 	CAFile   = "ca.crt"
 )
 
+// Indexes of those files in Files.raw.
+const (
+	certIndex = iota
+	keyIndex
+	caIndex
+)
+
 // recheckInterval is the minimum time between reads of the files. Without it, unauthenticated
 // clients could cause a read with every handshake.
 const recheckInterval = time.Second
@@ -111,19 +118,19 @@ func (f *Files) reload() error {
 	if err != nil {
 		return err
 	}
-	if f.raw[0] != nil && slices.EqualFunc(raw[:], f.raw[:], bytes.Equal) {
+	if f.raw[certIndex] != nil && slices.EqualFunc(raw[:], f.raw[:], bytes.Equal) {
 		return nil
 	}
-	certificate, err := tls.X509KeyPair(raw[0], raw[1])
+	certificate, err := tls.X509KeyPair(raw[certIndex], raw[keyIndex])
 	if err != nil {
 		// This error never quotes the key.
 		return fmt.Errorf("%s and %s: %w", CertFile, KeyFile, err)
 	}
-	if !x509.NewCertPool().AppendCertsFromPEM(raw[2]) {
+	if !x509.NewCertPool().AppendCertsFromPEM(raw[caIndex]) {
 		return fmt.Errorf("%s contains no certificate", CAFile)
 	}
-	if f.raw[2] != nil && f.gracePeriod > 0 && !bytes.Equal(raw[2], f.raw[2]) {
-		f.retireCA(raw[2])
+	if f.raw[caIndex] != nil && f.gracePeriod > 0 && !bytes.Equal(raw[caIndex], f.raw[caIndex]) {
+		f.retireCA(raw[caIndex])
 	}
 	f.raw = raw
 	f.current.certificate = certificate
@@ -150,9 +157,9 @@ func (f *Files) read() (raw [3][]byte, err error) {
 // previous bundle, it is removed from that list. The deadlines of other bundles do not change.
 func (f *Files) retireCA(next []byte) {
 	f.previous = slices.DeleteFunc(f.previous, func(r previousCA) bool {
-		return bytes.Equal(r.pem, next) || bytes.Equal(r.pem, f.raw[2])
+		return bytes.Equal(r.pem, next) || bytes.Equal(r.pem, f.raw[caIndex])
 	})
-	f.previous = append(f.previous, previousCA{pem: f.raw[2], until: time.Now().Add(f.gracePeriod)})
+	f.previous = append(f.previous, previousCA{pem: f.raw[caIndex], until: time.Now().Add(f.gracePeriod)})
 	if len(f.previous) > maxPreviousCAs {
 		f.previous = f.previous[1:]
 	}
@@ -163,7 +170,7 @@ func (f *Files) retireCA(next []byte) {
 func (f *Files) trustedCAs() *x509.CertPool {
 	f.previous = slices.DeleteFunc(f.previous, func(r previousCA) bool { return !time.Now().Before(r.until) })
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(f.raw[2])
+	roots.AppendCertsFromPEM(f.raw[caIndex])
 	for _, r := range f.previous {
 		roots.AppendCertsFromPEM(r.pem)
 	}

@@ -42,7 +42,7 @@ func (c *Client) addCAFile(ctx context.Context, file string) error {
 		return opError("CA file is not canonical PEM")
 	}
 	object := " ssl " + store + " " + file
-	if err := c.exec(ctx, "new"+object, "New C"); err != nil {
+	if err := c.exec(ctx, "new"+object, "New C"); err != nil { // matches "New CA file" and "New CRL file"
 		return err
 	}
 	err = c.exec(ctx, "set"+object+" <<\n"+payloads[0], "transaction created")

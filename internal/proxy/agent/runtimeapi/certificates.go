@@ -71,7 +71,8 @@ func (c *Client) CompareFingerprints(ctx context.Context, paths []string, compar
 			if compare(path, descriptions[path]) == nil {
 				continue
 			}
-			// HAProxy prints names without escaping them, so one certificate can imitate the description of another.
+			// HAProxy prints names without escaping them, so one certificate can imitate the description of another
+			// in a batch. Query this one alone before reporting a difference.
 			shown, err := c.queryWithRetry(ctx, "show ssl cert "+path)
 			if err != nil {
 				return err
@@ -110,7 +111,8 @@ func describesCertificate(shown string, content []byte) bool {
 	if der == nil || strings.Contains(shown, fmt.Sprintf("%s%X", label, sha1.Sum(der))) { //nolint:gosec // HAProxy reports SHA-1 fingerprints
 		return true
 	}
-	// HAProxy ends the description at a field that it cannot print, such as an Ed25519 key. The serial number comes first.
+	// HAProxy ends the description at a field that it cannot print, such as an Ed25519 key. The fingerprint is then missing,
+	// so compare the serial number, which is printed before that field.
 	leaf, err := x509.ParseCertificate(der)
 	if err != nil {
 		return !strings.Contains(shown, label)
@@ -217,7 +219,7 @@ func (c *Client) checkCertificate(ctx context.Context, file string) ([]string, e
 		if err != nil {
 			return nil, err
 		}
-		if strings.Contains("\n"+response, "\n*") {
+		if strings.Contains("\n"+response, "\n*") { // an asterisk marks an uncommitted certificate
 			return nil, opError("another transaction is open")
 		}
 		c.loadedCerts = strings.Split(response, "\n")

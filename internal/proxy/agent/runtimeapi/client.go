@@ -293,7 +293,11 @@ func (c *Client) awaitRouting(ctx context.Context, limit time.Duration) {
 			}
 		}
 		waiting = left
-		if err != nil || len(waiting) == 0 || backoff.Sleep(ctx, min(retryBackoff.Delay(attempt), time.Until(deadline))) != nil || time.Now().After(deadline) {
+		if err != nil || len(waiting) == 0 {
+			return
+		}
+		delay := min(retryBackoff.Delay(attempt), time.Until(deadline))
+		if backoff.Sleep(ctx, delay) != nil || time.Now().After(deadline) {
 			return
 		}
 	}

@@ -45,7 +45,7 @@ func (c *Client) Compare(ctx context.Context, justLoaded bool) error {
 		c.CompareServers,
 	}
 	if justLoaded {
-		checks = checks[:2]
+		checks = checks[:2] // maps and ACLs
 	}
 	// Run the checks in parallel, because each one mostly waits for a large response.
 	found := make([]error, len(checks))
@@ -133,8 +133,9 @@ func (c *Client) CompareServers(ctx context.Context) error {
 		total += len(servers)
 	}
 	backends := sets.List(c.ChangedBackends)
-	if c.ChangedBackends == nil || total <= (len(backends)+1)*ServersPerQuery ||
-		slices.ContainsFunc(backends, func(name string) bool { return !api.NamePattern.MatchString(name) }) {
+	allIsAsFast := total <= (len(backends)+1)*ServersPerQuery
+	isUnsafeName := func(name string) bool { return !api.NamePattern.MatchString(name) }
+	if c.ChangedBackends == nil || allIsAsFast || slices.ContainsFunc(backends, isUnsafeName) {
 		return check("show servers state", sets.KeySet(want.servers))
 	}
 	for _, name := range backends {

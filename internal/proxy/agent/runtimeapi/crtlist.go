@@ -63,9 +63,10 @@ func parseCRTList(content string, files map[string]api.File) []crtListLine {
 		}
 		line := crtListLine(strings.Join(words, " "))
 		_, filters := line.split()
-		if len(text) >= api.MaxLineBytes || files[words[0]].Kind != plan.FileCert || !isPlainPath(words[0]) ||
-			slices.ContainsFunc(filters, func(filter string) bool { return !isSNIFilter(filter) }) ||
-			!slices.ContainsFunc(filters, func(filter string) bool { return filter[0] != '!' }) {
+		namesCertificate := files[words[0]].Kind == plan.FileCert && isPlainPath(words[0])
+		validFilters := !slices.ContainsFunc(filters, func(filter string) bool { return !isSNIFilter(filter) })
+		selectsHost := validFilters && slices.ContainsFunc(filters, func(filter string) bool { return filter[0] != '!' })
+		if len(text) >= api.MaxLineBytes || !namesCertificate || !selectsHost {
 			return nil
 		}
 		lines = append(lines, line)

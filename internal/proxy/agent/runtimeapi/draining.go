@@ -26,7 +26,7 @@ const (
 // DrainingObject is a removed server or backend that still has requests.
 type DrainingObject struct {
 	Since time.Time `json:"since"`
-	// Settings is the result of backendConfig.settings for a backend. It must match for a reuse.
+	// Settings is the result of backendConfig.settings for a backend. A returning backend reuses this one only if they match.
 	Settings string `json:"settings,omitempty"`
 
 	nextAttempt time.Time
@@ -34,8 +34,8 @@ type DrainingObject struct {
 	busy bool
 }
 
-// Sweep deletes the objects whose requests have ended from the worker and from objects. It closes the connections of
-// the busy servers beyond limit.
+// Sweep deletes each draining object whose requests have ended, both from the worker and from the map. If more than
+// limit servers are still in use, it closes the connections of the excess ones.
 func Sweep(ctx context.Context, cli *haproxy.CLI, socket string, objects map[string]DrainingObject, limit int) (anyDeleted bool) {
 	began := time.Now()
 	c := &Client{cli: cli, socket: socket, Draining: objects}
@@ -134,7 +134,7 @@ func (c *Client) removeBackend(ctx context.Context, backend string) error {
 	return err
 }
 
-// deleteWithinBudget is tryDelete until the update has used up deleteBudget.
+// deleteWithinBudget calls tryDelete, or leaves the object to Sweep if the update has used up deleteBudget.
 func (c *Client) deleteWithinBudget(ctx context.Context, name string) (bool, error) {
 	if c.timeDeleting > deleteBudget && len(c.Draining) < maxDeferred {
 		return false, nil
@@ -145,7 +145,7 @@ func (c *Client) deleteWithinBudget(ctx context.Context, name string) (bool, err
 	return deleted, err
 }
 
-// reclaim ends the draining of a server or backend whose name has returned, and reports whether it
+// reclaim ends the draining of a server or backend that is being added again, and reports whether it
 // was draining. The worker may still lack it, if an agent crashed right after deleting it.
 func (c *Client) reclaim(name string) bool {
 	_, draining := c.Draining[name]

@@ -275,7 +275,7 @@ func (c *Client) fillMap(ctx context.Context, content []byte, command string) er
 		}
 		key, value := row.cut()
 		// Every row includes the space. Without it, HAProxy would treat an empty value as missing.
-		if payload.Len()+len(key)+len(value)+2 > api.MaxLineBytes {
+		if payload.Len()+len(key)+len(value)+len(" \n") > api.MaxLineBytes {
 			if err := flush(); err != nil {
 				return err
 			}

@@ -156,6 +156,7 @@ func (c *Client) TakeOverServers(ctx context.Context, backends []string, ops []p
 			}
 		}
 	}
+	// A backend can be deleted only after its servers.
 	at := slices.IndexFunc(ops, func(op plan.Operation) bool { return op.Kind == plan.OpBackendDelete })
 	if at < 0 {
 		at = len(ops)

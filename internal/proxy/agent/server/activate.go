@@ -64,7 +64,8 @@ func (a *agent) activate(ctx context.Context, act *activation) (*api.Result, err
 	return result, nil
 }
 
-// prepareSpareSlots must follow a verification of all committed files. A failure only slows the next updates down.
+// prepareSpareSlots links the committed files into free slots. The caller must have verified all of them.
+// A failure only slows the next updates down.
 func (a *agent) prepareSpareSlots(ctx context.Context) {
 	if a.phase() != api.PhaseConfigured {
 		return
@@ -150,8 +151,8 @@ func (a *agent) switchToSet(ctx context.Context, act *activation) error {
 	return a.executeSwitch()
 }
 
-// prepareSwitch fills the set and records the upcoming switch in the journal. It first creates the symlinks for both
-// the switch and the restore, so that a full disk cannot block the restore.
+// prepareSwitch inserts the streamed servers into the set, and records the upcoming switch in the journal. It first creates
+// the symlinks for both the switch and the restore, so that a full disk cannot block the restore.
 //
 // workerModified means that runtime operations have changed the worker. Such a worker may hold a
 // mix of both sets, so a restore must replace it.

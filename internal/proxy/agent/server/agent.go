@@ -196,7 +196,7 @@ func (a *agent) recordObservation(ctx context.Context, seen haproxy.Observation,
 	}
 	old := len(seen.Old)
 	if seen.MasterPID == 0 {
-		old = -1
+		old = -1 // unknown
 	}
 	a.metrics.oldWorkers.Set(float64(old))
 	switch {
@@ -219,10 +219,12 @@ func (a *agent) nonce() string {
 }
 
 func (a *agent) workerStatus() api.WorkerStatus {
+	// After a restore, the nonce is not enough. See journal.RestoreWorker.
+	awaitsRepair := a.journal.RestoreWorker != nil && a.observed.WorkerID() != *a.journal.RestoreWorker
 	switch {
 	case a.observeErr != nil || a.observed.Info.PID == 0:
 		return api.WorkerAbsent
-	case a.observed.Info.Description != a.nonce(), a.journal.RestoreWorker != nil && a.observed.WorkerID() != *a.journal.RestoreWorker:
+	case a.observed.Info.Description != a.nonce(), awaitsRepair:
 		return api.WorkerForeign
 	}
 	return api.WorkerOwned

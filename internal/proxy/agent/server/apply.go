@@ -60,7 +60,8 @@ func (a *agent) apply(ctx context.Context, up *upload) (*api.Result, error) {
 	defer a.lock.Release(1)
 	defer a.publishState()
 	result, err := a.applyLocked(ctx, up)
-	if !errors.Is(err, errNoEndpoints) { // Otherwise the answers can arrive before the retry.
+	// If endpoints are missing, stay subscribed to them, so that they can arrive before the controller retries.
+	if !errors.Is(err, errNoEndpoints) {
 		a.setIncoming(ctx, nil)
 	}
 	if err == nil {
@@ -168,7 +169,7 @@ func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*a
 	}
 	if err := a.completeSet(up, staged); err != nil {
 		if len(act.ops) > 0 {
-			a.journal.RestoreWorker = &haproxy.WorkerID{}
+			a.journal.RestoreWorker = &haproxy.WorkerID{} // No worker has the zero ID, so repairWorker reloads.
 			a.dirty = true
 		}
 		return nil, err

@@ -112,7 +112,7 @@ func (a *agent) probeBaseline(ctx context.Context, p probeClient, probes []api.P
 	if a.workerStatus() == api.WorkerAbsent {
 		return nil, errCanaryNotStarted("no HAProxy worker is responding")
 	}
-	if u := a.journal.RestoreWorker; u != nil && a.observed.WorkerID() != *u {
+	if trusted := a.journal.RestoreWorker; trusted != nil && a.observed.WorkerID() != *trusted {
 		// The current worker may still run the output of a rejected canary. Probes that this output breaks would fail
 		// in the baseline and be ignored, so a second canary of the same output would pass.
 		return nil, errCanaryNotStarted("HAProxy has not loaded the restored configuration yet")
@@ -133,7 +133,7 @@ func (a *agent) probeBaseline(ctx context.Context, p probeClient, probes []api.P
 		return nil, errCanaryNotStarted("the HAProxy worker stopped while it was probed")
 	}
 	// Give the handover the time that the baseline did not use, so that one canary waits for at most five probe
-	// timeouts in total.
+	// timeouts in total: three for the baseline and the handover, and two for the probes after the reload.
 	c := &canary{client: p, handoverTimeout: max(3*p.timeout-time.Since(began), p.timeout/2)}
 	for i, probe := range probes {
 		if errs[i] != nil && !probe.Required {

@@ -41,7 +41,9 @@ func (a *agent) recordDraining(objects map[string]runtimeapi.DrainingObject) {
 // sweepDraining deletes the draining objects whose requests have ended, and enforces maxDraining.
 func (a *agent) sweepDraining(ctx context.Context) {
 	began := time.Now()
-	if len(a.journal.Draining.Objects) == 0 || a.observeErr != nil || a.isStopping() || began.Sub(a.lastSweep) < watchInterval/2 {
+	workerRuns := a.observeErr == nil && !a.isStopping()
+	sweptRecently := began.Sub(a.lastSweep) < watchInterval/2
+	if len(a.journal.Draining.Objects) == 0 || !workerRuns || sweptRecently {
 		return
 	}
 	a.lastSweep = began

@@ -50,7 +50,8 @@ func (a *agent) compareCurrent(ctx context.Context, justLoaded bool) error {
 		a.metrics.violations.WithLabelValues(drift.Invariant).Inc()
 		klog.FromContext(ctx).Error(drift, "Worker state does not match its files", "invariant", drift.Invariant, "worker", a.observed.Info.PID)
 	}
-	if drift != nil && !justLoaded && (a.drift == nil || *a.drift != *drift) {
+	isNewDrift := drift != nil && (a.drift == nil || *a.drift != *drift)
+	if isNewDrift && !justLoaded {
 		a.noteDrift(drift)
 	}
 	a.drift = drift

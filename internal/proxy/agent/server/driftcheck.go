@@ -51,7 +51,8 @@ type driftStep func(context.Context, *runtimeapi.Client) error
 // run returns the pod's verified state. If a step fails, agent.verifiedState decides whether that is drift.
 func (d *driftCheck) run(ctx context.Context) (*snapshot, error) {
 	a := d.agent
-	// An unresponsive worker must be observed only once, or the request would time out.
+	// Reuse a recent verification. Skip this for an unresponsive worker, because verifiedState would wait for it a
+	// second time, and the request would time out.
 	if d.maxAge > 0 && a.published.Load().state.WorkerStatus == api.WorkerOwned {
 		recent := false
 		state, err := a.refreshedState(ctx, func() { recent = a.isIntact() && time.Since(a.verifiedAt) <= d.maxAge })

@@ -18,12 +18,13 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/streamed"
 )
 
-// serverReloadInterval is the minimum time after a reload before servers that HAProxy rejects at runtime cause another.
+// serverReloadInterval limits how soon after a reload the agent reloads again because HAProxy rejects a server at runtime.
 const serverReloadInterval = 10 * time.Second
 
 func configProof(s *filestore.Set) string { return s.Index[api.ConfigPath].Proof }
 
-// outputOf returns the references of a set that has passed parseOutput. It returns nil for a nil set.
+// outputOf returns a set's references: the comments with which its backends name Service ports. It returns nil if
+// the set is nil, has no references, or has not passed parseOutput.
 func (a *agent) outputOf(s *filestore.Set) *streamed.Output {
 	if s == nil {
 		return nil
@@ -61,11 +62,14 @@ func (a *agent) trackOutputs(ctx context.Context) {
 			continue
 		}
 		if _, parsed := a.outputs[configProof(s)]; !parsed {
-			continue // Unreadable references are not the same as none: the repair needs the stored answers.
+			// Tracking an unreadable set as one without references would discard the stored endpoints, which a repair needs.
+			continue
 		}
 		proofs[configProof(s)] = true
 		tracked[s.Nonce()] = a.outputOf(s)
-		tracked[s.ID] = a.outputOf(s) // No worker reports this key. It keeps the subscription for a restore.
+		// An incoming set with the same nonce overwrites that entry. A second one, under a key that no worker reports,
+		// keeps this set's subscriptions in case it is restored.
+		tracked[s.ID] = a.outputOf(s)
 	}
 	if maps.Equal(tracked, a.tracked) {
 		return

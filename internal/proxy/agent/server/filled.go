@@ -12,6 +12,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 )
 
+// To fill a configuration is to insert the servers from the endpoint stream into it, so that a new worker starts with them.
+
 // fillInterval is the minimum time between two writes of the filled configuration for endpoint changes alone.
 const fillInterval = 2 * time.Second
 
@@ -60,8 +62,8 @@ func (a *agent) refill(ctx context.Context) {
 	}
 }
 
-// verifyFilled checks that the configuration that HAProxy loads is derived from the set's own. The servers with which
-// a previous agent process filled it are unknown, so any are accepted until the next fill.
+// verifyFilled checks that the configuration that HAProxy loads is the declared one plus streamed servers. If a previous
+// agent process inserted them, they are unknown, so any servers are accepted until the next fill.
 func (a *agent) verifyFilled(s *filestore.Set) error {
 	content, err := filestore.ReadFilled(a.layout, s.ID)
 	if err != nil {

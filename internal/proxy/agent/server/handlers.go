@@ -255,7 +255,7 @@ func millisecondsParam(r *http.Request, name string, defaultValue, limit time.Du
 	if len(values) == 0 {
 		return defaultValue, nil
 	}
-	millis, err := strconv.ParseUint(values[0], 10, 31)
+	millis, err := strconv.ParseUint(values[0], 10, 31) // 31 bits cannot overflow a Duration.
 	if err != nil || len(values) > 1 {
 		return 0, badRequest(api.StageRequest, "query parameter %s must be a number of milliseconds and appear only once", name)
 	}

@@ -94,12 +94,12 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 		updateErr = worker.VerifyUpdate(opsCtx)
 	}
 	if err := saving.Wait(); err != nil {
-		a.journal.RestoreWorker = &haproxy.WorkerID{}
+		a.journal.RestoreWorker = &haproxy.WorkerID{} // No worker has the zero ID, so repairWorker reloads.
 		a.dirty = true
 		return nil, err
 	}
 	if drift, ok := errors.AsType[*runtimeapi.DriftError](updateErr); ok && drift.Invariant == runtimeapi.ViolationMaps {
-		a.noteDrift(drift) // all operations succeeded, so another row differs
+		a.noteDrift(drift) // all operations succeeded, so someone else has changed the map
 	}
 	if updateErr != nil {
 		klog.FromContext(ctx).Info("In-place update failed, falling back to a reload", "plan", staged.PlanID, "operations", len(up.manifest.Ops), "reason", updateErr)
@@ -157,9 +157,9 @@ func (a *agent) opsCoverChanges(m *api.Manifest) bool {
 			return true // The operation fails unless the worker uses the file only as a crt-list.
 		case was.ReloadOnChange || now.ReloadOnChange:
 			return false
-		case was.Kind == "":
+		case was.Kind == "": // added
 			return has(plan.OpCertAdd, now.Path) || has(plan.OpCAAdd, now.Path)
-		case now.Kind == "":
+		case now.Kind == "": // removed
 			deletesCertificate := was.Kind == plan.FileCert && has(plan.OpCertDelete, was.Path)
 			deletesCA := was.Kind == plan.FileCA && has(plan.OpCADelete, was.Path)
 			return deletesCertificate || deletesCA

@@ -12,8 +12,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// runOps runs the operations of an in-place update in Envoy's order: backends, endpoints, routes, removals. The
-// operations do not mention streamed servers, and there may be none if only a reference changes.
+// runOps runs the operations of an in-place update in an order in which no route leads to an unprepared backend:
+// backends, endpoints, routes, removals. The operations do not mention streamed servers, so ops may be empty if a
+// backend only names another Service port.
 func (a *agent) runOps(ctx context.Context, worker *runtimeapi.Client, staged *filestore.Set, ops []plan.Operation) ([]api.OpResult, error) {
 	before := a.outputOf(a.current)
 	after := a.outputOf(staged)
@@ -28,7 +29,8 @@ func (a *agent) runOps(ctx context.Context, worker *runtimeapi.Client, staged *f
 		return results, err
 	}
 
-	// 2. Give the backends their endpoints. This adopts the servers that they listed or drained until now.
+	// 2. Give the backends their endpoints. Package streamed manages their servers from now on, so drop the operations
+	// and draining entries for those servers.
 	rest = slices.DeleteFunc(rest, func(op plan.Operation) bool { return after.Owns(op.Backend, op.Server) })
 	maps.DeleteFunc(worker.Draining, func(name string, _ runtimeapi.DrainingObject) bool {
 		backend, server, _ := strings.Cut(name, "/")

@@ -75,17 +75,17 @@ func parseListeners(config, podIP string) []listener {
 	var listeners []listener
 	expand := strings.NewReplacer("${POD_IP}", podIP, "$POD_IP", podIP)
 	number := 0
-	conditions := 0
+	ifDepth := 0
 	for line := range strings.Lines(config) {
 		number++
 		keyword := syntax.Keyword(line)
 		switch keyword {
 		case ".if":
-			conditions++
+			ifDepth++
 		case ".endif":
-			conditions--
+			ifDepth--
 		}
-		if conditions > 0 || keyword != "bind" {
+		if ifDepth > 0 || keyword != "bind" {
 			continue
 		}
 		words := syntax.Words(line)

@@ -74,7 +74,7 @@ func (a *agent) stopOldWorker(ctx context.Context, old []haproxy.OldWorker) {
 // The worker with the least weight is chosen, and among equals the oldest. A worker whose sessions are
 // unknown comes last, because it would not respond to the commands that close them either.
 func leastNeededWorker(old []haproxy.OldWorker, sessions map[int64][]haproxy.Session) int64 {
-	const ownerWeight = 1 << 40
+	const ownerWeight = 1 << 40 // large, so that the integer division below loses little
 	totals := map[string]int64{}
 	for _, list := range sessions {
 		for _, s := range list {

@@ -119,7 +119,7 @@ func (a *agent) cancelFencedReload(ctx context.Context) bool {
 func (a *agent) cancelScheduledReload(ctx context.Context, detail *api.ErrorDetail) {
 	plan := a.journal.Scheduled.Plan.ID
 	if a.journal.workerModified() {
-		a.journal.RestoreWorker = &haproxy.WorkerID{}
+		a.journal.RestoreWorker = &haproxy.WorkerID{} // No worker has the zero ID, so repairWorker reloads.
 	}
 	a.journal.Scheduled = nil
 	a.scheduled = nil

@@ -74,7 +74,9 @@ func (a *agent) restoreState(ctx context.Context) {
 		}
 	}
 	a.journal = j
-	if opsSetID, err := os.Readlink(a.layout.OpsMarker()); err == nil && opsSetID != j.Current && j.Pending == nil && !j.Disowned {
+	opsSetID, markerErr := os.Readlink(a.layout.OpsMarker())
+	opsInterrupted := markerErr == nil && opsSetID != j.Current
+	if opsInterrupted && j.Pending == nil && !j.Disowned {
 		j.RestoreWorker = &haproxy.WorkerID{} // The previous process may have run runtime operations.
 	}
 	a.current, err = filestore.LoadSet(a.layout, j.Current)
@@ -107,7 +109,9 @@ func (a *agent) resolvePending(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	adopted, loadErr := filestore.LoadSet(a.layout, interrupted.Set)
-	if err == nil && loadErr == nil && seen.Info.Description == adopted.Nonce() && (adopted.UpdatedWorker == nil || adopted.UpdatedWorker.Is(seen)) {
+	reportsNonce := err == nil && loadErr == nil && seen.Info.Description == adopted.Nonce()
+	// A set from an in-place update shares the previous set's nonce, so the worker must also be the updated one.
+	if reportsNonce && (adopted.UpdatedWorker == nil || adopted.UpdatedWorker.Is(seen)) {
 		err := a.verifySet(adopted)
 		if target, _ := os.Readlink(a.layout.Current()); err == nil && target == filestore.CurrentTarget(interrupted.Set) {
 			logger.Info("Adopting an interrupted apply that HAProxy already loaded", "plan", adopted.PlanID)
@@ -149,11 +153,11 @@ func (a *agent) adopt(ctx context.Context, adopted *filestore.Set, p *pendingApp
 // and the restore. HAProxy opens its files one by one, so such a worker may run all of the
 // rejected set, or parts of it under the committed set's nonce.
 func (a *agent) repairWorker(ctx context.Context) {
-	u := a.journal.RestoreWorker
-	if u == nil || a.observeErr != nil || a.isStopping() {
+	trusted := a.journal.RestoreWorker
+	if trusted == nil || a.observeErr != nil || a.isStopping() {
 		return
 	}
-	if a.observed.WorkerID() != *u {
+	if a.observed.WorkerID() != *trusted {
 		if time.Since(a.lastRepair) < watchInterval {
 			return // Rate-limit retries after a failed reload.
 		}

@@ -17,7 +17,8 @@ import (
 // reauthorizeInterval limits how long a stream outlives its certificate, or the trust in that certificate's CA.
 const reauthorizeInterval = 5 * time.Second
 
-// streamEndpoints serves one sender. A sender only relays the state of Kubernetes, so it is not fenced.
+// streamEndpoints receives endpoints from one controller replica. The replica only relays the state of Kubernetes, so
+// it need not be the leader.
 func (s *Server) streamEndpoints(w http.ResponseWriter, r *http.Request) {
 	if requested, actual := r.Header.Values(api.HeaderPodUID), s.agent.config.PodUID; !slices.Equal(requested, []string{actual}) {
 		writeJSON(w, http.StatusConflict, newConflict(api.ReasonWrongPod, "this pod has UID %s, but the request is for %q", actual, requested))

@@ -192,7 +192,7 @@ func (up *upload) planContent(part *multipart.Part) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Growing the buffer would cost more than decompressing the plan.
+	// Allocate an eighth more than the previous plan needed. Growing the buffer would cost more than decompressing.
 	return bounded.ReadInto(make([]byte, 0, len(up.base.Plan)*9/8), content, api.MaxPlanBytes)
 }
 

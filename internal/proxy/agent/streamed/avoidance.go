@@ -32,12 +32,13 @@ type avoidance struct {
 	// suspected means that the next turn reads the counters.
 	suspected bool
 	countedAt time.Time
-	// counted has the failures that have already led to an avoidance, and until has the ends of the current ones.
+	// counted has each server's total failures when it was last avoided. until says when each avoided server returns.
 	counted map[netip.AddrPort]int
 	until   map[netip.AddrPort]time.Time
 }
 
-// count takes the total failures by server name, and reports whether any server has reached maxFailures.
+// count starts avoiding each server that has maxFailures new failures, and reports whether there was one. failures has
+// HAProxy's running totals by server name.
 func (a *avoidance) count(ready []netip.AddrPort, failures map[string]int, now time.Time) (reached bool) {
 	counted := make(map[netip.AddrPort]int, len(ready))
 	until := map[netip.AddrPort]time.Time{}

@@ -13,7 +13,7 @@ import (
 type backend struct {
 	name      string
 	reference endpoints.Reference
-	// answer is the endpoint state of the reference, and want is its part within the namespace's limit.
+	// answer has all endpoints of the Service port, and want has those that fit into the namespace's limit.
 	answer, want endpoints.Answer
 	// exists is true once the worker has had the backend. It never has one that an ".if" block disables.
 	exists bool
@@ -25,11 +25,11 @@ type backend struct {
 }
 
 // commands returns the runtime commands that turn the worker's servers into the wanted ones, and the names of the
-// servers that only remain to be deleted. Removals follow one turn's additions, so that capacity does not drop, and
-// endpoints that keep changing cannot postpone them.
+// servers that only remain to be deleted. Removals come after additions, so that capacity does not drop. They still
+// begin within the first turn, so that endpoints that keep changing cannot postpone them.
 func (b *backend) commands(actual []haproxy.Server) (commands, removed []string) {
 	if b.want.State == endpoints.Unknown && b.want.Len() > 0 {
-		return nil, nil // See Updater.Inherit.
+		return nil, nil // These addresses are from an old file, and the worker's may be newer. See Updater.Inherit.
 	}
 	extra := make(map[string]haproxy.Server, len(actual))
 	for _, s := range actual {

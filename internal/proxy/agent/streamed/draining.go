@@ -15,7 +15,7 @@ import (
 
 const (
 	// maxDeletions limits the deletions of one turn, because each briefly stops all of HAProxy's threads. A turn that
-	// adds more servers may delete as many, so that they cannot accumulate.
+	// adds more servers than this may delete as many as it adds, so that removed servers cannot accumulate.
 	maxDeletions = 16
 	// maxDeleteDelay is the longest time between attempts to delete one server. The delay grows with its age.
 	maxDeleteDelay = time.Minute

@@ -113,7 +113,7 @@ func (u *Updater) runTurn(ctx context.Context, conn *haproxy.Conn) (idle bool, _
 	w := u.worker
 	b := w.queue.pop()
 	if b == nil || w.byName[b.name] != b {
-		return b == nil, nil
+		return b == nil, nil // The queue is empty, or the backend was removed or replaced after it was queued.
 	}
 	err := w.reconcile(ctx, conn, b)
 	if err != nil {

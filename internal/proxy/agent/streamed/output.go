@@ -12,7 +12,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 )
 
-// Output is an unfilled configuration and its references. It is immutable. A nil Output has no references.
+// Output is a configuration without streamed servers, and its references: the comments with which backends name Service
+// ports. It is immutable. A nil Output has no references.
 type Output struct {
 	config     []byte
 	references map[string]endpoints.Reference
@@ -107,6 +108,7 @@ func parseFilled(filled []byte) map[string]endpoints.Answer {
 		if len(words) > 1 && words[0] == "backend" {
 			backend = words[1]
 		}
+		// A streamed server has the form "server NAME ADDRESS weight WEIGHT ...".
 		if len(words) < 5 || words[0] != "server" {
 			continue
 		}

@@ -5,6 +5,7 @@
 // and a manual change are therefore all corrected in the same way.
 //
 // A turn is a bounded amount of work on one backend. A batch is a series of turns that share a connection.
+// An answer is the list of addresses that a sender, a controller replica, reports for one Service port.
 package streamed
 
 import (
@@ -51,7 +52,7 @@ type Updater struct {
 	fillMu sync.Mutex
 	lines  map[string]serverLines
 
-	// mu is also held during a turn, so no command for a backend follows the Track that releases it.
+	// mu is also held during a turn, so a backend gets no more commands once Track has dropped it.
 	mu sync.Mutex
 	// outputs is keyed by nonce.
 	outputs map[string]*Output
@@ -107,9 +108,9 @@ func (u *Updater) unappliedFor() time.Duration {
 	return 0
 }
 
-// Inherit keeps the servers of a filled configuration for the Service ports whose stored answer is lost. Until a sender
-// knows such a port, Fill repeats these servers. The worker keeps its own, which may be newer, and holdfast-auth gets
-// none. Inherit must precede the first Track.
+// Inherit recovers addresses from the configuration that a previous agent process filled, for the Service ports whose
+// stored answer is lost. Only Fill uses them, until a sender answers. They are not applied to the worker, whose servers
+// may be newer, and are not stored for holdfast-auth. Inherit must precede the first Track.
 func (u *Updater) Inherit(o *Output, filled []byte) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -14,7 +14,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 )
 
-// The limits of one turn. Adding a server takes two commands, and removing one takes a third.
+// The limits of one turn (see reconcile). Replacing a server takes three commands: two to add the new one, and one to
+// disable the old one.
 const (
 	maxReplacements = 42
 	maxCommands     = 3 * maxReplacements

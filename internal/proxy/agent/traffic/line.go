@@ -13,8 +13,9 @@ import (
 // maxLineBytes exceeds the length of any line whose names are valid in Kubernetes.
 const maxLineBytes = 1024
 
-// The ring's lines start with their syslog level, and datagrams do not. A stopping worker uses the level
-// notice. It sends such lines as datagrams, so their copies in the ring must not be counted.
+// HAProxy normally sends lines through a ring buffer, which prefixes them with their syslog level. A stopping worker
+// logs at the level notice, and also sends those lines as datagrams, which have no prefix. Their copies in the ring
+// are ignored, so that no response is counted twice.
 const (
 	levelInfo   = "<6>"
 	levelNotice = "<5>"

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// Limits on the number of owners, each of which has up to 19 series.
+// Limits on the number of owners (combinations of namespace, Ingress and Service), each of which has up to 19 series.
 const (
 	// maxPerNamespace keeps one namespace from using up maxNamed.
 	maxPerNamespace = 500

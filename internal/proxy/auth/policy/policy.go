@@ -10,7 +10,8 @@ import (
 
 // Policy has at least one method of authentication. It contains no credentials.
 type Policy struct {
-	// Namespace is charged for the work. It is empty in the fleet's default, which charges the namespace of each route.
+	// Namespace is the namespace against whose limits the requests count. It is empty in the fleet's default policy,
+	// where each request counts against the namespace of its route.
 	Namespace string    `json:"namespace"`
 	Basic     *Basic    `json:"basic,omitempty"`
 	External  *External `json:"external,omitempty"`

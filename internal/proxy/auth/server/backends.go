@@ -50,6 +50,7 @@ func (b *backends) serversOf(backend string) ([]string, error) {
 		return listed, nil
 	}
 	// A deleted Service keeps its addresses for a few seconds, during which another pod can get one of them.
+	// Use only a Known answer, so that such a pod cannot act as the authentication server.
 	answer, err := b.answers.Read(endpointfiles.In(filepath.Dir(b.dir)), reference.Key)
 	if err != nil || answer.State != endpoints.Known {
 		return nil, err
@@ -61,7 +62,7 @@ func (b *backends) serversOf(backend string) ([]string, error) {
 	return addresses, nil
 }
 
-// load reads the configuration if it has changed. It prefers the unfilled one, which does not change with the endpoints.
+// load reads the configuration if it has changed. It prefers the copy without streamed servers, which changes less often.
 func (b *backends) load() error {
 	file, err := os.Open(filepath.Join(b.dir, api.UnfilledConfigPath))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -75,7 +76,8 @@ func (b *backends) load() error {
 	if err != nil {
 		return err
 	}
-	if b.loaded != nil && os.SameFile(info, b.loaded) && info.ModTime().Equal(b.loaded.ModTime()) && info.Size() == b.loaded.Size() {
+	sameFile := b.loaded != nil && os.SameFile(info, b.loaded)
+	if sameFile && info.ModTime().Equal(b.loaded.ModTime()) && info.Size() == b.loaded.Size() {
 		return nil
 	}
 	config, err := io.ReadAll(io.LimitReader(file, api.MaxApplyBytes))

@@ -69,7 +69,7 @@ func (b *basicAuth) check(ctx context.Context, p *policy.Policy, r *request) ver
 		return accepted
 	}
 
-	// 3. Wait for the turn of the client, the host and the namespace, and then for the core.
+	// 3. Acquire the semaphores of the client, the host and the namespace, and then the one that all requests share.
 	groups := groupsOf(p.Namespace, r)
 	turns, ok := b.admission.enter(groups)
 	if !ok {

@@ -116,7 +116,8 @@ func newSubrequest(p *policy.External, r *request) (subrequest *http.Request, ok
 		uri = path + "?" + query
 	}
 	target, err := url.ParseRequestURI(uri)
-	if !hostOK || !pathOK || !queryOK || err != nil || policy.HasParentSegment(path) || strings.ContainsAny(uri, " #") {
+	expanded := hostOK && pathOK && queryOK
+	if !expanded || err != nil || policy.HasParentSegment(path) || strings.ContainsAny(uri, " #") {
 		return nil, false
 	}
 
@@ -127,7 +128,8 @@ func newSubrequest(p *policy.External, r *request) (subrequest *http.Request, ok
 			header[name] = values
 		}
 	}
-	// Servers decide by these headers, and a trusted load balancer passes on those that a client has sent.
+	// Always overwrite these headers. Authentication servers trust them, and a client can forge them even behind a
+	// trusted load balancer.
 	header.Set("X-Original-URL", r.Scheme+"://"+r.Header.Get("Host")+r.URI)
 	header.Set("X-Original-URI", r.URI)
 	header.Set("X-Original-Method", r.Method)
@@ -171,6 +173,7 @@ func (e *externalAuth) send(ctx context.Context, target policy.Target, subreques
 	}
 	first := rand.IntN(len(addresses))
 	sends := 0
+	// The extra attempt allows a retry even if there is only one address.
 	for i := 0; i < min(len(addresses)+1, maxAttempts) && sends < maxSends && ctx.Err() == nil; i++ {
 		attempt := subrequest.Clone(ctx)
 		attempt.URL.Host = addresses[(first+i)%len(addresses)]

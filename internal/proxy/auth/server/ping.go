@@ -7,7 +7,7 @@ import (
 	"net"
 )
 
-// pingHello is the payload of a greeting with the key max-frame-size, and 1 as a 32-bit value.
+// pingHello is the payload of a minimal SPOP hello frame: the key's length (14), the key, the type uint32 (3), and the value 1.
 const pingHello = "\x0emax-frame-size\x03\x01"
 
 // Ping greets the server at a Unix socket as HAProxy does, and returns an error unless it responds before ctx ends.

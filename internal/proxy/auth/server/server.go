@@ -1,7 +1,9 @@
 // Package server implements holdfast-auth, which authenticates requests for the HAProxy in its pod.
 //
-// HAProxy sends each protected request, with its policy, over SPOE. The server responds with variables, on which the
-// Ingress library's rules act. It reads password files and the addresses of pods from the agent's directory, and
+// HAProxy sends each protected request, with its policy, over SPOE (its Stream Processing Offload Engine). The server
+// responds with variables, on which the Ingress library's rules act.
+//
+// The server reads password files and the addresses of pods from the agent's directory, and
 // so needs neither a running agent nor the Kubernetes API.
 package server
 
@@ -132,7 +134,7 @@ func (s *Server) authenticate(ctx context.Context, r *request) verdict {
 	defer cancel()
 	v := s.applyMethods(ctx, p, r)
 	if p.External != nil {
-		// This applies to every verdict, because a source list can admit a request that no method accepts.
+		// This applies to every verdict, because an IP allow list can admit a request that no method accepts.
 		v.spoofed = spellingsOf(p.External.IdentityHeaders, r)
 	}
 	return v

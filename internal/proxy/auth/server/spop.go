@@ -17,7 +17,9 @@ import (
 	"github.com/dropmorepackets/haproxy-go/spop"
 )
 
-// The library decodes messages and encodes responses. Its spop.Agent is not used, because it runs all handlers on one
+// This file implements SPOP, the protocol with which HAProxy's SPOE filter calls this server.
+//
+// The SPOP library decodes messages and encodes responses. Its spop.Agent is not used, because it runs all handlers on one
 // worker per CPU, which a few requests to a slow authentication server would occupy.
 
 const (
@@ -123,7 +125,7 @@ func answerHello(out io.Writer, f *frame) (frameLimit int, err error) {
 
 // answerNotify always sends a frame that HAProxy accepts. Otherwise the request would wait for "timeout processing".
 func (s *Server) answerNotify(ctx context.Context, out io.Writer, f *frame, frameLimit int) error {
-	// Without variables, the request gets 503, even if a source list would admit it.
+	// Without variables, the request gets 503, even if an IP allow list would admit it.
 	ack := frame{kind: frameAck, stream: f.stream, id: f.id}
 	r, err := decodeRequest(f.payload)
 	if err != nil {
