@@ -62,6 +62,8 @@ type registrar struct {
 	namespace   string
 	// wasAvailable is true if the API server was available at the last successful sync.
 	wasAvailable bool
+	// isServing is true if the APIService existed and was Available when it was last read.
+	isServing bool
 	// ownerUID is the UID of the APIService's owner when it was last read.
 	ownerUID types.UID
 	// injectFrom is the value of injectAnnotation, if cert-manager maintains the caBundle.
@@ -102,8 +104,10 @@ func (r *registrar) sync(ctx context.Context, bundle []byte) error {
 	}
 	retryDue := !r.retryAt.IsZero() && !time.Now().Before(r.retryAt)
 	existing, err := r.apiServices.Get(ctx, apiServiceName, metav1.GetOptions{})
+	r.isServing = false
 	switch {
 	case err == nil:
+		r.isServing, _ = availability(existing)
 		err = r.syncExisting(ctx, existing, bundle)
 	case !apierrors.IsNotFound(err):
 		err = fmt.Errorf("reading the APIService: %w", err)

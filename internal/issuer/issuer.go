@@ -21,9 +21,11 @@ import (
 )
 
 const (
-	// syncInterval is the polling interval. It bounds the delay until the APIService is created or
-	// an emptied Secret is filled.
+	// syncInterval is the polling interval until all has been well for settleTime.
 	syncInterval = 3 * time.Second
+	settleTime   = time.Minute
+	// idleInterval is the polling interval after that. It bounds the delay until an emptied Secret is filled.
+	idleInterval = 30 * time.Second
 	// syncTimeout limits one reconcile.
 	syncTimeout = 30 * time.Second
 )
@@ -49,8 +51,34 @@ func Run(ctx context.Context, options Options, registry *prometheus.Registry) er
 	if err != nil {
 		return err
 	}
-	wait.UntilWithContext(ctx, k.reconcileAndReport, syncInterval)
+	k.run(ctx)
 	return stopped()
+}
+
+// run reconciles until ctx is done.
+func (r *reconciler) run(ctx context.Context) {
+	var lastSync time.Time
+	wellSince := time.Now()
+	wait.UntilWithContext(ctx, func(ctx context.Context) {
+		isIdle := time.Since(wellSince) >= settleTime && time.Since(lastSync) < idleInterval
+		if isIdle && !r.mustUnregister(ctx) {
+			return
+		}
+		lastSync = time.Now()
+		r.reconcileAndReport(ctx)
+		awaitsAPIService := r.registrar != nil && !r.registrar.isServing
+		if awaitsAPIService || r.metrics.problem.Load() != "" {
+			wellSince = time.Now()
+		}
+	}, syncInterval)
+}
+
+// mustUnregister reports whether the APIService has to be deleted. Even an idle issuer asks at every syncInterval,
+// because it is deleted soon after its namespace.
+func (r *reconciler) mustUnregister(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
+	defer cancel()
+	return r.registrar != nil && r.registrar.isNamespaceTerminating(ctx)
 }
 
 // reconcileAndReport reconciles once and updates readiness. Consecutive identical errors are

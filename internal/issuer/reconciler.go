@@ -34,7 +34,7 @@ type reconciler struct {
 // reconcile syncs the CA, every certificate and the APIService. An error for one certificate does
 // not stop the others from being renewed.
 func (r *reconciler) reconcile(ctx context.Context) error {
-	if r.registrar != nil && r.registrar.isNamespaceTerminating(ctx) {
+	if r.mustUnregister(ctx) {
 		return r.registrar.delete(ctx)
 	}
 	signer, err := r.ensureCA(ctx)
