@@ -843,12 +843,15 @@ spec:
           http-after-response do-log
           # The line at the end of the request must not take a socket's turn.
           http-after-response set-log-level info if { stopping } !{ var(txn.handover) -m found }
+      {{- $httpsAddresses := "" }}
       {{- range .listenAddresses }}
           bind "{{ . }}:{{ $.httpPort }}" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }}
-      {{- if (ingress).Certificates }}
-          {{- /* The snippet clientCertificates rejects invalid client certificates, so the handshake does not. */}}
-          bind "{{ . }}:{{ $.httpsPort }}" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }} ssl crt-list {{ filePath "certificates.txt" }} ca-ignore-err all crt-ignore-err all alpn h2,http/1.1{{ if not (ingress).HasDefaultCertificate }} strict-sni{{ end }}
+          {{- $httpsAddresses = print $httpsAddresses "," . ":" $.httpsPort }}
       {{- end }}
+      {{- if and $httpsAddresses (ingress).Certificates }}
+          {{- /* HAProxy loads the certificates once for each bind line, so one line has all addresses. */}}
+          {{- /* The snippet clientCertificates rejects invalid client certificates, so the handshake does not. */}}
+          bind "{{ trimPrefix "," $httpsAddresses }}" v6only{{ if $.proxyProtocol }} accept-proxy{{ end }} ssl crt-list {{ filePath "certificates.txt" }} ca-ignore-err all crt-ignore-err all alpn h2,http/1.1{{ if not (ingress).HasDefaultCertificate }} strict-sni{{ end }}
       {{- end }}
           # This socket trusts the client address that it is told. Only the pod's user can open its
           # directory. With hostNetwork, the whole node could reach an abstract or loopback socket.

@@ -37,7 +37,7 @@ func TestIngressLibrary_IdleConnectionsOfOldWorkerUseCurrentConfiguration(t *tes
 				securePort := fmt.Sprint(freePort(t))
 				oldSecurePort = cmp.Or(oldSecurePort, securePort)
 				configuration := strings.NewReplacer(
-					handoverSocket, "unix@"+filepath.Join(dir, "h"), `"0.0.0.0:8443" v6only`, "127.0.0.1:"+securePort, "dst_port 8443", "dst_port "+oldSecurePort,
+					handoverSocket, "unix@"+filepath.Join(dir, "h"), `"0.0.0.0:8443,:::8443" v6only`, "127.0.0.1:"+securePort, "dst_port 8443", "dst_port "+oldSecurePort,
 					"proc.replaced bool(false)", fmt.Sprintf("proc.replaced bool(%t)", replaced),
 				).Replace(onPort(string(out.Configuration), webPort))
 				return startProxy(t, out.Output, configuration), fmt.Sprint("127.0.0.1:", webPort), "127.0.0.1:" + securePort

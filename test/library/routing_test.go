@@ -45,7 +45,7 @@ func startProxy(t *testing.T, out *checkpoint.Output, configuration string) ingr
 	binary := requires.HAProxy(t)
 	dir := rendertest.WriteOutput(t, out)
 	p := ingressProxy{web: filepath.Join(dir, "8080.sock"), tls: filepath.Join(dir, "8443.sock")}
-	configuration = regexp.MustCompile(`bind "0.0.0.0:(\d+)" v6only`).ReplaceAllString(configuration, "bind unix@"+dir+"/$1.sock")
+	configuration = regexp.MustCompile(`bind "0.0.0.0:(\d+)(?:,:::\d+)?" v6only`).ReplaceAllString(configuration, "bind unix@"+dir+"/$1.sock")
 	configuration = regexp.MustCompile(`(?m)^ *bind ":::.*\n`).ReplaceAllString(configuration, "")
 	configuration = strings.ReplaceAll(configuration, handoverSocket, "unix@"+dir+"/h")
 	// Without this, loading the system CAs takes most of the startup time.

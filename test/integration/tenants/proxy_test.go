@@ -31,7 +31,7 @@ type proxy struct {
 
 var (
 	serviceBackend = regexp.MustCompile(`(?m)^backend [a-z]-(tenant|victim)_.*$`)
-	bindLine       = regexp.MustCompile(`(?m)^ *bind "0.0.0.0:(\d+)" v6only`)
+	bindLine       = regexp.MustCompile(`(?m)^ *bind "0.0.0.0:(\d+)(?:,:::\d+)?" v6only`)
 	otherBind      = regexp.MustCompile(`(?m)^ *bind ":::.*\n`)
 )
 
