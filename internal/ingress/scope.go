@@ -7,6 +7,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 )
 
@@ -18,6 +19,8 @@ const maxScopeSize = 100_000
 type Scope struct {
 	options    *parse.Options
 	namespaces sets.Set[string]
+	// referenced has the Services and Secrets that the options or an Ingress have named.
+	referenced sets.Set[model.Object]
 }
 
 // NewScope returns the scope of the objects that the options name. They must have been passed through Complete.
@@ -25,10 +28,15 @@ func NewScope(options *parse.Options) *Scope {
 	s := &Scope{
 		options:    options,
 		namespaces: sets.New(options.DefaultCertificate.Namespace, options.FallbackCertificate.Namespace, options.PublishService.Namespace),
+		referenced: sets.New(options.FallbackCertificate, options.PublishService),
+	}
+	for _, d := range Dependencies(nil, options) {
+		s.reference(d.Object)
 	}
 	s.namespaces.Insert(options.DefaultBackend.Namespace, options.Defaults.AuthService().Namespace)
 	for _, shared := range options.NamedSecrets() {
-		namespace, _, _ := strings.Cut(shared, "/")
+		namespace, name, _ := strings.Cut(shared, "/")
+		s.reference(model.Object{Kind: "Secret", Namespace: namespace, Name: name})
 		s.namespaces.Insert(namespace)
 	}
 	return s
@@ -40,11 +48,30 @@ func (s *Scope) Add(i *networkingv1.Ingress) {
 		return
 	}
 	s.namespaces.Insert(i.Namespace)
+	annotated, tls := parse.SecretNames(i)
+	for _, name := range slices.Concat(annotated, tls) {
+		s.reference(model.Object{Kind: "Secret", Namespace: i.Namespace, Name: name})
+	}
+	for _, name := range parse.ServiceNames(i) {
+		s.reference(model.Object{Kind: "Service", Namespace: i.Namespace, Name: name})
+	}
 	if u := parse.AuthURLOf(i); u != nil {
 		if service, ok := u.Service(i.Namespace, s.options); ok {
 			s.namespaces.Insert(service.Namespace)
+			s.reference(service)
 		}
 	}
+}
+
+func (s *Scope) reference(o model.Object) {
+	if len(s.referenced) < maxScopeSize && parse.IsValidName(o) {
+		s.referenced.Insert(o)
+	}
+}
+
+// MayBeReferenced returns false for a Service or Secret that neither the options nor an Ingress have named.
+func (s *Scope) MayBeReferenced(o model.Object) bool {
+	return s.isFull() || len(s.referenced) >= maxScopeSize || s.referenced.Has(o)
 }
 
 func (s *Scope) isFull() bool { return len(s.namespaces) >= maxScopeSize }

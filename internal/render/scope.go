@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"text/template/parse"
+	"time"
 
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -12,6 +13,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
+
+// unreferencedDelay is how long a new Service or Secret waits for an Ingress that names it, so that a new application is
+// rendered once. It is then rendered anyway, so that it has been accepted when an Ingress switches to it later.
+const unreferencedDelay = time.Second
 
 // ChangeFilter postpones the changes of objects that a template does not serve, so that they cause no render.
 //
@@ -26,6 +31,8 @@ type ChangeFilter struct {
 	// ingresses are the Ingresses of the last call of Apply, and previous is its result.
 	ingresses []*unstructured.Unstructured
 	previous  Snapshot
+	// dueAt is the end of unreferencedDelay, or zero if no object waits for it.
+	dueAt time.Time
 }
 
 // NewChangeFilter returns a filter for the snapshots that r renders.
@@ -38,20 +45,44 @@ func (r *Renderer) NewChangeFilter() *ChangeFilter {
 
 // Apply returns a snapshot that renders the same output as newest. accepted are the revisions that stand in for
 // held Ingresses.
-func (f *ChangeFilter) Apply(newest Snapshot, accepted []*unstructured.Unstructured) Snapshot {
+func (f *ChangeFilter) Apply(newest Snapshot, accepted []*unstructured.Unstructured, now time.Time) Snapshot {
 	if f.scope == nil {
 		return newest
 	}
 	f.extendScope(append(newest.ObjectsOfKinds("Ingress"), accepted...))
 	out := maps.Clone(newest)
+	dueAt := f.dueAt
+	if dueAt.IsZero() {
+		dueAt = now.Add(unreferencedDelay)
+	}
+	f.dueAt = time.Time{}
 	for name, previous := range f.previous {
 		removed, added := sliceutil.Diff(previous.Objects, newest[name].Objects)
-		if !slices.ContainsFunc(added, f.isInScope) && !slices.ContainsFunc(removed, f.isInScope) {
+		if slices.ContainsFunc(added, f.isNeeded) || slices.ContainsFunc(removed, f.isInScope) {
+			continue
+		}
+		if !slices.ContainsFunc(added, f.isInScope) {
 			out[name] = previous
+		} else if now.Before(dueAt) {
+			out[name] = previous
+			f.dueAt = dueAt
 		}
 	}
 	f.previous = out
 	return out
+}
+
+// DueAt returns when Apply must be called again, even if nothing changes. It is zero if there is no need.
+func (f *ChangeFilter) DueAt() time.Time { return f.dueAt }
+
+// isNeeded reports whether a new object must be rendered at once.
+func (f *ChangeFilter) isNeeded(o *unstructured.Unstructured) bool {
+	if !f.isInScope(o) {
+		return false
+	}
+	name := ObjectRef{Kind: o.GetKind(), Namespace: o.GetNamespace(), Name: o.GetName()}
+	needsReference := name.Kind == "Service" || name.Kind == "Secret"
+	return f.strict || !needsReference || f.scope.MayBeReferenced(name)
 }
 
 func (f *ChangeFilter) extendScope(ingresses []*unstructured.Unstructured) {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"time"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
@@ -14,7 +15,7 @@ import (
 func TestChangeFilter_PostponesOnlyUnservedObjects(t *testing.T) {
 	ingress := func(namespace, class, annotations string) *unstructured.Unstructured {
 		return object(t, fmt.Sprintf(`{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: %s, name: web, annotations: {%s}},
-  spec: {ingressClassName: %q, defaultBackend: {service: {name: default}}, rules: [{http: {paths: [{backend: {service: {name: web}}}]}}]}}`, namespace, annotations, class))
+  spec: {ingressClassName: %q, tls: [{secretName: web}], defaultBackend: {service: {name: default}}, rules: [{http: {paths: [{backend: {service: {name: web}}}]}}]}}`, namespace, annotations, class))
 	}
 	named := func(kind, namespace, name string) *unstructured.Unstructured {
 		return object(t, fmt.Sprintf(`{apiVersion: v1, kind: %s, metadata: {namespace: %s, name: %s, labels: {kubernetes.io/service-name: %[3]s}}}`, kind, namespace, name))
@@ -33,6 +34,7 @@ func TestChangeFilter_PostponesOnlyUnservedObjects(t *testing.T) {
 	custom := mustCompile(t, template)
 	base := with(Snapshot{"Service": {}, "Secret": {}, "EndpointSlice": {}, "IngressClass": {}},
 		ingress("shop", "holdfast", `nginx.ingress.kubernetes.io/auth-url: "http://login.sso.svc/check"`), ingress("other", "other", ""))
+	now := time.Unix(1, 0)
 	accepted := []*unstructured.Unstructured{ingress("held", "holdfast", "")}
 
 	for name, tc := range map[string]struct {
@@ -58,9 +60,9 @@ func TestChangeFilter_PostponesOnlyUnservedObjects(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			expect := func(what string, r *Renderer, from, to Snapshot, want int) {
 				f := r.NewChangeFilter()
-				f.Apply(with(from, ingress("earlier", "holdfast", "")), accepted)
-				before := f.Apply(from, accepted)
-				if got := len(f.Apply(to, accepted).Diff(before)); got != want {
+				f.Apply(with(from, ingress("earlier", "holdfast", "")), accepted, now)
+				before := f.Apply(from, accepted, now)
+				if got := len(f.Apply(to, accepted, now).Diff(before)); got != want {
 					t.Errorf("%s: got %d changes, want %d", what, got, want)
 				}
 			}
@@ -70,13 +72,28 @@ func TestChangeFilter_PostponesOnlyUnservedObjects(t *testing.T) {
 		})
 	}
 
+	t.Run("an unreferenced object waits only briefly", func(t *testing.T) {
+		f := library.NewChangeFilter()
+		f.Apply(base, nil, now)
+		s := with(base, named("Service", "shop", "unused"), named("Secret", "shop", "unused"))
+		dueAt := now.Add(unreferencedDelay)
+		for _, at := range []time.Time{now, dueAt.Add(-1)} {
+			if missing := s.Diff(f.Apply(s, nil, at)); len(missing) != 2 || !f.DueAt().Equal(dueAt) {
+				t.Errorf("%d objects are postponed until %v, want 2 until %v", len(missing), f.DueAt(), dueAt)
+			}
+		}
+		if missing := s.Diff(f.Apply(s, nil, dueAt)); len(missing) > 0 || !f.DueAt().IsZero() {
+			t.Errorf("still postponed until %v: %v", f.DueAt(), missing)
+		}
+	})
+
 	t.Run("postponed objects appear with their Ingress", func(t *testing.T) {
 		f := library.NewChangeFilter()
-		f.Apply(base, nil)
+		f.Apply(base, nil, now)
 		s := with(base, named("Service", "new", "web"), named("Secret", "new", "web"))
-		f.Apply(s, nil)
+		f.Apply(s, nil, now)
 		s = with(s, ingress("new", "holdfast", ""))
-		if missing := s.Diff(f.Apply(s, nil)); len(missing) > 0 {
+		if missing := s.Diff(f.Apply(s, nil, now)); len(missing) > 0 {
 			t.Errorf("still postponed: %v", missing)
 		}
 	})

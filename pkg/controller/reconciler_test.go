@@ -481,3 +481,31 @@ func TestQueue_FlappingObjectsDoNotStarveValidRoute(t *testing.T) {
 		s.expectTags("second")
 	})
 }
+
+func TestReconciler_NewApplicationIsRenderedOnce(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		const gap = 200 * time.Millisecond
+		s.useIngressLibrary("{}", "[]")
+		s.restart()
+		before := s.renders()
+		expectRenders := func(after string, want int) {
+			t.Helper()
+			if got := s.renders() - before; got != want {
+				t.Errorf("%d renders after %s, want %d", got, after, want)
+			}
+		}
+
+		certificate := s.setCertificate("shop/new", true)
+		pass(gap)
+		s.putYAML("Service", "shop/new", `spec: {ports: [{port: 80}]}`)
+		pass(gap)
+		expectRenders("the Secret and the Service", 0)
+		s.putYAML("Ingress", "shop/new", `spec: {ingressClassName: holdfast, tls: [{secretName: new}], rules: [{host: shop.example, http: {paths: [
+			{path: /new, pathType: Prefix, backend: {service: {name: new, port: {number: 80}}}}]}}]}`)
+		pass(gap)
+		expectRenders("the Ingress", 1)
+		pass(10 * time.Second)
+		expectRenders("a pause", 1)
+		s.expectServed(certificate, "shop_new_80")
+	})
+}

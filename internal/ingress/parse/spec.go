@@ -153,6 +153,22 @@ func PortName(port networkingv1.ServiceBackendPort) string {
 	return cmp.Or(port.Name, strconv.Itoa(int(port.Number)))
 }
 
+// ServiceNames returns the Services to which an Ingress sends requests. The names may be repeated, empty or invalid.
+func ServiceNames(i *networkingv1.Ingress) []string {
+	names := []string{strings.TrimSpace(i.Annotations[ingressNginx+"default-backend"])}
+	if b := i.Spec.DefaultBackend; b != nil && b.Service != nil {
+		names = append(names, b.Service.Name)
+	}
+	for at := range i.Spec.Rules {
+		for _, path := range pathsOf(&i.Spec.Rules[at]) {
+			if path.Backend.Service != nil {
+				names = append(names, path.Backend.Service.Name)
+			}
+		}
+	}
+	return names
+}
+
 // SecretNames returns the Secrets of its own namespace that an Ingress names in annotations and in spec.tls.
 func SecretNames(i *networkingv1.Ingress) (annotated, tls []string) {
 	for _, key := range []string{ingressNginx + "auth-secret", ingressNginx + "auth-tls-secret"} {

@@ -184,9 +184,7 @@ func (l *loop) publish(ctx context.Context, report core.Report) {
 		state.Output = nil
 	}
 	l.reporter.Report(ctx, state)
-	if at, due := l.reporter.ReportUsage(ctx, l.revisions.template, l.builder, state.Output); due {
-		l.timer.wakeAt(at)
-	}
+	l.usage.Set(state.Output, l.revisions.template.Generation)
 }
 
 func (l *loop) updateState(report core.Report, isRecorded bool) {

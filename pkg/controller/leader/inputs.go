@@ -122,7 +122,7 @@ func (in *Inputs) load(ctx context.Context, rev *revision) core.Source {
 		source.Objects, err = in.snapshot(ctx, rev.spec)
 	}
 	if err == nil {
-		source.Objects = rev.filter.Apply(source.Objects, in.watches.Accepted())
+		source.Objects = rev.filter.Apply(source.Objects, in.watches.Accepted(), time.Now())
 	}
 	syncing := errors.Is(err, watches.ErrNotSynced) || errors.Is(err, httpsource.ErrPending)
 	source.Pending = syncing && time.Since(rev.firstSeen) < SyncGrace
@@ -199,4 +199,12 @@ func documentsToStore(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, objects 
 		}
 	}
 	return bodies
+}
+
+// postponedUntil returns when the filter releases the new objects that it has postponed, or zero. rev may be nil.
+func (rev *revision) postponedUntil() time.Time {
+	if rev == nil || rev.filter == nil {
+		return time.Time{}
+	}
+	return rev.filter.DueAt()
 }

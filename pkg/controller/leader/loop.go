@@ -47,6 +47,7 @@ type loop struct {
 	publisher      *publish.Publisher
 	reporter       *status.Reporter
 	fleetReporter  *status.FleetReporter
+	usage          *status.UsageReporter
 	served         *ServedMemory
 	// changed is raised when the next render might differ.
 	changed wakeup.Signal
@@ -77,6 +78,7 @@ func newLoop(t *Term, r *replica.Replica, rendering *Rendering, template types.U
 		revisions: &revisions{uid: template, templates: r.Templates, inputs: rendering.Inputs, reserved: &rendering.Reserved, byHash: map[string]*revision{}},
 		builder:   build.Builder{Limit: rendering.SizeLimit, StoredSize: t.publisher.CheckSize},
 	}
+	l.usage = status.NewUsageReporter(l.builder, t.reporter.Status, t.reporter.Metrics)
 	l.intent.templateCause = l.revisions.causeOf
 	return l
 }
@@ -97,6 +99,11 @@ type checkResult struct {
 func (l *loop) run(ctx, renderCtx context.Context) {
 	l.checks = checks{cancel: map[core.JobID]context.CancelFunc{}, done: make(chan checkResult)}
 	defer l.checks.running.Wait()
+	var usage sync.WaitGroup
+	defer usage.Wait()
+	usageCtx, stopUsage := context.WithCancel(renderCtx)
+	defer stopUsage() // a panic must not wait for renderCtx
+	usage.Go(func() { l.usage.Run(usageCtx) })
 	l.timer = newTimer()
 	defer l.timer.Stop()
 	defer l.revisions.stop(ctx)
@@ -245,7 +252,14 @@ func (l *loop) observe(ctx, renderCtx context.Context) {
 	l.inheritServed(renderCtx)
 	l.revisions.follow(ctx, l.machine)
 	l.revisions.inputs.watches.SetAccepted(l.machine.Superseded())
+	loadStarted := time.Now()
 	observed := l.revisions.load(renderCtx)
+	for _, rev := range []*revision{l.revisions.newest, l.revisions.base} {
+		// A revision whose inputs could not be loaded may have an earlier time.
+		if at := rev.postponedUntil(); at.After(loadStarted) {
+			l.timer.wakeAt(at)
+		}
+	}
 	l.timer.wakeAt(time.Now().Add(resyncInterval))
 	if !isSettled(&observed.Newest) || !isSettled(observed.Previous) {
 		l.timer.wakeAt(time.Now().Add(RetryBackoff.Initial))

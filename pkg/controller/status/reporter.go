@@ -91,9 +91,6 @@ const (
 const (
 	// MaxListedInputs bounds the names in the InputsAccepted condition.
 	MaxListedInputs = 50
-	// UsageInterval is the minimum time between two reports of the usage. Each needs the exact size of
-	// an output, and may write the template's status.
-	UsageInterval = 15 * time.Second
 )
 
 // ReporterConfig says where a Reporter reports. The caller runs the two writers.
@@ -119,9 +116,6 @@ type Reporter struct {
 	// limited are the last reported problems about omitted endpoints, which were counted at limitedAt.
 	limited   []model.Problem
 	limitedAt time.Time
-	// usageOutput is the output whose usage was reported at usageAt.
-	usageOutput *build.Output
-	usageAt     time.Time
 
 	// blocked is true while the last reported state has no usable output.
 	blocked atomic.Bool
@@ -166,7 +160,7 @@ func (r *Reporter) isNew(subject, text string) bool {
 	return changed
 }
 
-// Report reports a state. It must not be called concurrently with itself or with ReportUsage.
+// Report reports a state. It must not be called concurrently.
 func (r *Reporter) Report(ctx context.Context, s State) {
 	r.Metrics.observeState(s)
 	r.blocked.Store(s.Blocked != nil)
@@ -399,33 +393,6 @@ func (r *Reporter) storeCondition(s State) metav1.Condition {
 		return NewCondition(conditionType, true, ReasonAsExpected, "")
 	}
 	return NewCondition(conditionType, false, ReasonInputsNotStored, text)
-}
-
-// ReportUsage reports how full an output is, which may be nil. If a report has to wait, it returns the time at which
-// that is due.
-func (r *Reporter) ReportUsage(ctx context.Context, template *v1alpha1.HAProxyTemplateConfig, builder build.Builder, output *build.Output) (at time.Time, due bool) {
-	if output == nil || output == r.usageOutput {
-		return time.Time{}, false
-	}
-	if at := r.usageAt.Add(UsageInterval); at.After(time.Now()) {
-		return at, true
-	}
-	r.usageOutput = output
-	r.usageAt = time.Now()
-	usage, err := builder.Usage(output)
-	if err != nil {
-		klog.FromContext(ctx).Error(fmt.Errorf("measuring plan %s: %w", output.ID.PlanID, err), "Could not report the usage")
-		return time.Time{}, false
-	}
-	r.Metrics.CapacityUsed.Set(usage.Fraction)
-	condition := NewCondition(v1alpha1.ConditionCapacityAvailable, true, ReasonAsExpected, usage.Message)
-	if usage.NearlyFull {
-		condition.Status = metav1.ConditionFalse
-		condition.Reason = ReasonAboveHighWaterMark
-	}
-	condition.ObservedGeneration = template.Generation
-	r.Status.Set(condition)
-	return time.Time{}, false
 }
 
 // ReportCanaryResult counts the result of a template's canary.
