@@ -29,6 +29,9 @@ func testedElsewhere(c docs.Command) bool {
 	return inTutorial(c) // TestTutorials_DocumentedCommandsWork
 }
 
+// changesPin matches the commands that ask for confirmation. The outage tests run them without --dry-run.
+var changesPin = regexp.MustCompile(` retained (pause|rollback|resume)`)
+
 // mayFailAtFirst matches the commands that the test retries. The status command may not know yet
 // about a pod that just became ready, kube-apiserver lists a group in discovery shortly after it
 // becomes available, and a new RoleBinding takes a moment to apply.
@@ -45,6 +48,7 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 	run := func(commands []docs.Command) {
 		for _, c := range commands {
 			ran[c.Line] = true
+			c.Line = changesPin.ReplaceAllString(c.Line, "$0 --dry-run")
 			if mayFailAtFirst.MatchString(c.Line) {
 				eventually(t, c.Line, func(ctx context.Context) error { return tryDocumented(ctx, dir, examples.Replace(c.Line)) })
 				continue
