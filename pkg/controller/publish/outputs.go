@@ -109,10 +109,10 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 	}
 	refs := e.references(cfg.Namespace, name)
 	changed = changed || wrote
-	// If only the spec changed, the references are already correct. In strict mode, the status update is then skipped,
-	// and the promotion that follows or the next periodic verification sets observedGeneration.
+	// If only the spec changed, the references are already correct and the status update is skipped. The next
+	// promotion, update of pod entries or periodic verification sets observedGeneration.
 	onlySpecChanged := wrote && reflect.DeepEqual(cfg.Status.AuxiliaryFiles, refs)
-	if !onlySpecChanged || !p.clients.Strict() {
+	if !onlySpecChanged {
 		cfg, wrote, err = p.updateStatus(ctx, cfg, func(c *v1alpha1.HAProxyCfg) bool {
 			return setReferences(c, refs)
 		})

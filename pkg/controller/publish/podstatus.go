@@ -152,6 +152,9 @@ func (p *Publisher) applyEntries(ctx context.Context, resync bool) error {
 // updateEntries makes the ordinary output show the newest entries of the given pods, with at most one write.
 func (p *Publisher) updateEntries(ctx context.Context, ordinary *storedObject, pods []string) error {
 	updated, _, err := p.updateStatus(ctx, ordinary.haproxyCfg(), func(cfg *v1alpha1.HAProxyCfg) bool {
+		if isCommitted(cfg) {
+			cfg.Status.ObservedGeneration = cfg.Generation // This can save publishOrdinary a write.
+		}
 		stored := cfg.Status.DeployedToPods
 		cfg.Status.DeployedToPods = p.statuses.mergedInto(stored, pods)
 		return !equality.Semantic.DeepEqual(stored, cfg.Status.DeployedToPods)
