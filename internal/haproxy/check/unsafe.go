@@ -119,6 +119,10 @@ func wordsProblem(words []string) string {
 			continue
 		}
 		for _, found := range fileConverter.FindAllStringSubmatch(unquote.Replace(word), -1) {
+			// In a log format, plain text can look like a converter and enclose a real one: map(a,%[src,map(/file)].
+			if fileConverter.MatchString(found[2]) {
+				return fmt.Sprintf(outside, found[1])
+			}
 			arguments := strings.Split(found[2], ",")
 			if strings.HasPrefix(found[1], "map") {
 				arguments = arguments[:1] // the second argument is a default value

@@ -45,6 +45,7 @@ func TestFindUnsafe_RejectsCodeAndOutsideFiles(t *testing.T) {
 		`acl a str(\#) -f /etc/passwd`, `acl a src -f "${UNSET-/etc/passwd}"`,
 		`errorfile 503 /etc/passwd`, `http-request return lf-file /etc/passwd`, `bind :1 ssl crt /etc/holdfast/tls`,
 		`server s a:1 ca-file /etc/ssl/certs/../../passwd`, `server s a:1 ca-file /etc/ssl/certs2`, `crt-base /etc`, `load crt a key /k`,
+		`log-format map(a,%[src,map_ip(/etc/passwd)]`, `log-format jwt_verify(%[src,map_ip(/etc/passwd)]`,
 		`default-path origin /etc`, `default-path parent`, `server-state-file /x`, `backing-file /x`,
 		`use_backend %[path,map_beg(/etc/passwd)]`, `use_backend "%[path,map('/etc/passwd',x)]"`, `acl a path,map(\'a)/../../x\') x`, `acl a var(x),jwt_verify(txn.alg,/k) 1`,
 	} {
