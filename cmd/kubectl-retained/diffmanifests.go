@@ -5,9 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -57,7 +60,22 @@ func validateDiffArgs(cmd *cobra.Command, args []string) error {
 	return reject("without", "key", "all-namespaces")
 }
 
+// ciCommand matches the start of the commands that CI systems accept anywhere in a line, such as ##vso[task.uploadfile].
+var ciCommand = regexp.MustCompile(`##(\w*\[)`)
+
+func withoutCICommands(text string) string { return ciCommand.ReplaceAllString(text, "#?$1") }
+
+// run prints the report. Errors are untrusted too, because they contain file names.
 func (m *manifestOptions) run(ctx context.Context, o *options, template string) error {
+	var report strings.Builder
+	if err := m.writeReport(ctx, o, template, &report); err != nil {
+		return errors.New(withoutCICommands(display.Printable(err.Error())))
+	}
+	_, err := io.WriteString(o.Out, withoutCICommands(report.String()))
+	return err
+}
+
+func (m *manifestOptions) writeReport(ctx context.Context, o *options, template string, out io.Writer) error {
 	if err := o.validate(ctx); err != nil {
 		return err
 	}
@@ -73,9 +91,9 @@ func (m *manifestOptions) run(ctx context.Context, o *options, template string) 
 	}
 	*o.exitCode = diffExitCodes[report.Result]
 	if o.output == "json" {
-		return display.PrintJSON(o.Out, report)
+		return display.PrintJSON(out, report)
 	}
-	return report.Print(o.Out)
+	return report.Print(out)
 }
 
 func (m *manifestOptions) request(o *options, template string) (r dryrun.Request, err error) {

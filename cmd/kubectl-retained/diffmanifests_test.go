@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -65,12 +66,51 @@ func TestDiffManifests_Results(t *testing.T) {
 		{"syntax error", "", customTemplate("", "{{ if }}"), 4, "line 6"},
 		{"rejected by HAProxy", "", customTemplate("", "timeout sever 1s"), 4, "rejects the configuration"},
 		{"old apiVersion", "", library + strings.Replace(plainIngress, "io/v1", "io/v1beta1", 1), 2, "its apiVersion is not"},
+		{"conflicting manifests", protected, library + plainIngress + protected, 2, "an earlier manifest of Ingress a/a"},
+		{"equal manifests", protected, library + protected + protected, 0, "NoChange"},
+		{"items of another kind", library, library + "---\n{apiVersion: v1, kind: ConfigMap, items: [" + hiddenIngress + "]}", 1, "added   hidden.example"},
+		{"carriage return in a comment", library, library + "---\n#\r" + hiddenIngress, 1, "added   hidden.example"},
+		{"pin", customTemplate("", ""), strings.Replace(customTemplate("", ""), "edge", "edge, annotations: {haproxy-haptic.org/pin: old}", 1), 2, "would pause or roll back"},
+		{"other pods", customTemplate("", ""), customTemplate("podSelector: {matchLabels: {a: b}},", ""), 2, "spec.podSelector"},
 		{"no template", "", plainIngress, exitError, "no matching HAProxyTemplateConfig"},
 		{"no objects", "", "", exitError, "no Kubernetes objects"},
 		{"backup", "", read(t, testdataDir+"healthy.yaml"), exitError, "specify FROM and TO"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			expectLocalDiff(t, tc.base, tc.files, tc.code, tc.text, "--haproxy", requires.HAProxy(t))
+		})
+	}
+}
+
+const hiddenIngress = `{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: a, name: hidden}, spec: {ingressClassName: nginx, ` +
+	`rules: [{host: hidden.example, http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]}}`
+
+func TestDiffManifests_HostileCheckout(t *testing.T) {
+	library := libraryTemplate(t)
+	outside := filepath.Join(t.TempDir(), "a.yaml")
+	write(t, outside, strings.ReplaceAll(hiddenIngress, "hidden", "hunter2"))
+	for _, tc := range []struct {
+		name, file, content, target, path string
+		code                              int
+		text                              string
+	}{
+		{name: "link to a file", file: "a.yaml", target: outside, path: ".", code: exitError, text: "through a symlink"},
+		{name: "link to a directory", file: "a", target: filepath.Dir(outside), path: ".", code: exitError, text: "through a symlink"},
+		{name: "link in the named path", file: "a", target: filepath.Dir(outside), path: "a/a.yaml", code: exitError, text: "through a symlink"},
+		{name: "link that stays inside", file: "a", target: ".", path: ".", text: "NoChange"},
+		{name: "escape sequence", file: "\x1b\n::error::.yaml", target: "missing", path: ".", code: exitError, text: "??::error::"},
+		{name: "macOS name", file: "._a.yaml", content: hiddenIngress, path: ".", code: 1, text: "hidden.example"},
+		{name: "UTF-16", file: "a.yaml", content: "\xff\xfek\x00i\x00n\x00d\x00:\x00", path: ".", code: 2, text: "not UTF-8"},
+		{name: "escaped key", file: "a.json", content: `{"\u006bind": "Ingress"} x`, path: ".", code: 2, text: "not valid JSON"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			if tc.target == "" {
+				write(t, tc.file, tc.content)
+			} else if err := os.Symlink(tc.target, tc.file); err != nil {
+				t.Fatal(err)
+			}
+			expectLocalDiff(t, library, library, tc.code, tc.text, "-f", tc.path)
 		})
 	}
 }
@@ -94,6 +134,7 @@ func TestDiffManifests_HAProxyReadsNoLocalFile(t *testing.T) {
 	for _, line := range []string{
 		"acl a src -f FILE", "acl a src -f ../../..FILE", `acl a src -f "${POD_NAME}/../../../..FILE"`, "errorfile 503 FILE", "bind :1 ssl crt FILE",
 		"http-request set-var(txn.a) src,map_ip(FILE)", "http-request return content-type a/b lf-file FILE", "global\n  lua-load FILE",
+		"http-request set-header a map(a,%[src,map_ip(FILE)]",
 		`bind :1 ssl crt-list {{ filePath "list" }}`,
 	} {
 		t.Run(line, func(t *testing.T) {
@@ -121,6 +162,8 @@ func TestDiffManifests_HostileFiles(t *testing.T) {
 		{"large output", customTemplate("", `{{ range until 99 }}{{ repeat 9000000 "x" }}{{ end }}`), 4, "exceeds the limit"},
 		{"recursion", customTemplate("", `{{ include "haproxyConfig" }}`), 4, "nested deeper"},
 		{"escape sequence", customTemplate("", "{{ fail `\x1b[2J` }}"), 4, "rendering fails"},
+		{"CI command", customTemplate("", "{{ fail `##vso[task.uploadfile]` }}"), 4, "#?vso["},
+		{"kubeconfig", customTemplate("watchedResources: {c: {apiVersion: v1, resources: configs}},", `# read{{ if resources "c" }}{{ fail "found" }}{{ end }}`) + "---\n{apiVersion: v1, kind: Config, users: [hunter2]}", 1, "haproxy.cfg"},
 		{"wrong type in a template", customTemplate("maps: 1,", ""), 4, "decoding"},
 		{"wrong type in an object", libraryTemplate(t) + webService("ports: [1, null], type: [], clusterIP: {}"), 4, "rendering fails"},
 	} {

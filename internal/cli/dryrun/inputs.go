@@ -9,6 +9,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -84,6 +85,8 @@ func (r *run) load(ctx context.Context) (current, proposed inputs, err error) {
 	r.guessResources(current.template)
 	r.guessResources(proposed.template)
 	r.noteIgnoredFiles(id)
+	r.noteConflictingFiles()
+	r.noteUnrenderedSettings(current.template, proposed.template)
 	return current, proposed, nil
 }
 
@@ -148,6 +151,33 @@ func (r *run) setNamespaces() {
 				r.report.assume("Manifests without a namespace belong to %s. Set --default-namespace if they do not.", namespace)
 			}
 		}
+	}
+}
+
+// noteConflictingFiles reports the objects that have different manifests. The last one is rendered, but another may be applied.
+func (r *run) noteConflictingFiles() {
+	relevant := sets.New(templateKind.Kind)
+	for _, described := range r.resources {
+		relevant.Insert(described.Kind)
+	}
+	seen := map[objectID]*object{}
+	for _, o := range r.Files.Objects {
+		id := idOf(o)
+		if earlier := seen[id]; earlier != nil && relevant.Has(id.Kind) && !equality.Semantic.DeepEqual(earlier, o) {
+			r.report.skip("an earlier manifest of %s, because a later one differs; pass only one", id)
+		}
+		seen[id] = o
+	}
+}
+
+// noteUnrenderedSettings reports the edits of a template that change what is served, but not what is rendered.
+// current may be nil.
+func (r *run) noteUnrenderedSettings(current, proposed *v1alpha1.HAProxyTemplateConfig) {
+	if pin := proposed.Pin(); pin != "" && pin != current.Pin() {
+		r.report.skip("the annotation %s, which would pause or roll back the fleet; use the pause or rollback command instead", v1alpha1.AnnotationPin)
+	}
+	if current != nil && !equality.Semantic.DeepEqual(current.Spec.PodSelector, proposed.Spec.PodSelector) {
+		r.report.skip("the new spec.podSelector, which decides which pods get the configuration and its keys")
 	}
 }
 

@@ -46,7 +46,7 @@ func ReadFiles(f *cli.Files) (*preview.Input, error) {
 	r.in.IsUnknown = func(model.Object) bool { return true }
 	r.add = r.readObject
 	r.relevant = mentionsPreviewedKind
-	if err := r.readPaths(f); err != nil {
+	if err := r.readPaths(f, rawinput.OpenTree); err != nil {
 		return nil, err
 	}
 	return &r.in, nil
@@ -62,10 +62,10 @@ type Manifests struct {
 // ReadManifests reads objects of all kinds. It sets no default namespace, and keeps only the names of Secrets.
 func ReadManifests(f *cli.Files) (Manifests, error) {
 	var objects []*unstructured.Unstructured
-	r := &manifestReader{budget: rawinput.NewBudget(), relevant: mentionsKind}
+	r := &manifestReader{budget: rawinput.NewBudget(), relevant: mayMentionKind}
 	r.add = func(o *unstructured.Unstructured, version, kind, _ string) error {
-		if kind == "" || o.Object == nil {
-			return nil
+		if kind == "" || o.Object["metadata"] == nil {
+			return nil // for example a kubeconfig, which no template may read
 		}
 		if kind == "Secret" {
 			o.Object = map[string]any{"metadata": map[string]any{"namespace": o.GetNamespace(), "name": o.GetName()}}
@@ -84,13 +84,13 @@ func ReadManifests(f *cli.Files) (Manifests, error) {
 		objects = append(objects, decoded)
 		return nil
 	}
-	err := r.readPaths(f)
+	err := r.readPaths(f, rawinput.OpenCheckout)
 	return Manifests{Objects: objects, Unread: r.in.Unread}, err
 }
 
-func (r *manifestReader) readPaths(f *cli.Files) error {
+func (r *manifestReader) readPaths(f *cli.Files, open func(string, io.Reader, *rawinput.Budget) (*rawinput.Tree, error)) error {
 	for _, name := range f.Paths {
-		tree, err := rawinput.OpenTree(name, f.Stdin, &r.budget)
+		tree, err := open(name, f.Stdin, &r.budget)
 		if err != nil {
 			return err
 		}
@@ -110,7 +110,8 @@ func (r *manifestReader) readPaths(f *cli.Files) error {
 	return nil
 }
 
-var mentionsKind = regexp.MustCompile(`kind["']?\s*:`)
+// mayMentionKind also matches the other ways to spell a key: escape sequences, the binary tag and UTF-16.
+var mayMentionKind = regexp.MustCompile(`\bkind\b|\\[xuU\r\n]|!\S|\x00`)
 
 var mentionsPreviewedKind = regexp.MustCompile(`kind["']?\s*:\s*["']?(Ingress|IngressClass|Service|ConfigMap)(List)?\b`)
 
@@ -153,6 +154,9 @@ func (r *manifestReader) readDocument(document []byte, where string) error {
 func decodeManifest(document []byte, budget *rawinput.Budget) (values []map[string]any, err error) {
 	if err := rawinput.ChargeYAMLIndicators(document, budget); err != nil {
 		return nil, err
+	}
+	if bytes.IndexByte(document, 0) >= 0 {
+		return nil, errors.New("is not UTF-8 text") // the document separators of UTF-16 would go unnoticed
 	}
 	for decoder := json.NewDecoder(bytes.NewReader(document)); err == nil; {
 		var value map[string]any
@@ -204,10 +208,18 @@ func (r *manifestReader) readValue(value map[string]any, implied metav1.TypeMeta
 	}
 	o := &unstructured.Unstructured{Object: value}
 	version := cmp.Or(o.GetAPIVersion(), implied.APIVersion)
-	kind, isList := strings.CutSuffix(cmp.Or(o.GetKind(), implied.Kind), "List")
-	if !isList {
+	kind := cmp.Or(o.GetKind(), implied.Kind)
+	// As in kubectl, the field decides and not the kind. A ConfigMap with items is a List, and an AllowList is none.
+	if _, isList := value["items"]; !isList {
 		return r.add(o, version, kind, where)
 	}
+	// kubectl may apply a nested value itself instead of its items, so read both.
+	if depth > 0 && !strings.HasSuffix(kind, "List") {
+		if err := r.add(o, version, kind, where); err != nil {
+			return err
+		}
+	}
+	kind = strings.TrimSuffix(kind, "List")
 	if depth >= rawinput.MaxLists {
 		return fmt.Errorf("has Lists that are nested more than %d deep", rawinput.MaxLists)
 	}

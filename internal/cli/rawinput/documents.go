@@ -102,7 +102,9 @@ func cutDocumentMarker(line []byte) (rest []byte, found bool) {
 
 // IsBlank reports whether a document contains only comments, directives and white space.
 func IsBlank(document []byte) bool {
-	for line := range bytes.Lines(document) {
+	// In YAML 1.1, each of these characters ends a comment.
+	isLineBreak := func(r rune) bool { return r == '\n' || r == '\r' || r == 0x85 || r == 0x2028 || r == 0x2029 }
+	for line := range bytes.FieldsFuncSeq(document, isLineBreak) {
 		line = bytes.TrimSpace(line)
 		if len(line) > 0 && line[0] != '#' && line[0] != '%' {
 			return false

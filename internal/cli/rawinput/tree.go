@@ -40,6 +40,8 @@ type Tree struct {
 	Depth  int
 	budget *Budget
 	Files  map[string]func() (io.ReadCloser, error)
+	// isCheckout applies the rules of OpenCheckout.
+	isCheckout bool
 }
 
 // OpenTree returns the file tree for a path. The path can be a pipe.
@@ -104,12 +106,18 @@ func (t *Tree) addDirectory(top, prefix string, seen map[string]bool) error {
 		// Follow symlinks, because a mounted ConfigMap consists of them. Skip special files such
 		// as pipes, which could block.
 		info, err := os.Stat(name)
+		isRead := err == nil && (info.IsDir() || HasExtension(name, Extensions))
+		if t.isCheckout && isRead {
+			if err := checkStaysWithin(t.Name, name); err != nil {
+				return err
+			}
+		}
 		switch {
 		case err != nil && !HasExtension(name, Extensions) && !HasExtension(name, Archives):
 			t.Skipped = treePath
 		case err != nil:
 			return err
-		case isMacOSMetadata(name):
+		case isMacOSMetadata(name) && !t.isCheckout:
 			return nil
 		case info.Mode().IsRegular():
 			t.Files[treePath] = func() (io.ReadCloser, error) {
