@@ -103,7 +103,7 @@ func cutDocumentMarker(line []byte) (rest []byte, found bool) {
 // IsBlank reports whether a document contains only comments, directives and white space.
 func IsBlank(document []byte) bool {
 	// In YAML 1.1, each of these characters ends a comment.
-	isLineBreak := func(r rune) bool { return r == '\n' || r == '\r' || r == 0x85 || r == 0x2028 || r == 0x2029 }
+	isLineBreak := func(r rune) bool { return bytes.ContainsRune([]byte("\n\r\u0085\u2028\u2029"), r) }
 	for line := range bytes.FieldsFuncSeq(document, isLineBreak) {
 		line = bytes.TrimSpace(line)
 		if len(line) > 0 && line[0] != '#' && line[0] != '%' {
