@@ -145,6 +145,7 @@ func TestIngress_ReferencedSecretsSurviveARestartAndLeaveWhenDeleted(t *testing.
 		// The fake ignores field selectors, so these would provide every Secret.
 		delete(s.spec.WatchedResources, "certificates")
 		delete(s.spec.WatchedResources, "fallback")
+		s.spec.Recovery.EarlierCheckpoints = new(int32(0))
 		certificate := s.setCertificate("shop/tls", true)
 		s.putYAML("Secret", "shop/ca", "data: {ca.crt: "+base64.StdEncoding.EncodeToString(certificates.NewAuthority(t, "clients").PEM)+"}")
 		s.putYAML("Ingress", "shop/clients", `{metadata: {annotations: {nginx.ingress.kubernetes.io/auth-tls-secret: ca}},
@@ -157,7 +158,8 @@ func TestIngress_ReferencedSecretsSurviveARestartAndLeaveWhenDeleted(t *testing.
 			t.Error("the new leader has deployed another output")
 		}
 		s.expectServed(certificate, "ca-file ca/shop_ca_")
-		isStored := func() bool { return strings.Contains(fmt.Sprint(s.server.Objects("secrets")), "ssl/shop_tls") }
+		// The fleet has one certificate, so a pack exists only as long as its key is stored.
+		isStored := func() bool { return strings.Contains(fmt.Sprint(s.server.Objects("secrets")), "holdfast-pack-") }
 		if !isStored() {
 			t.Error("the key is not stored")
 		}
