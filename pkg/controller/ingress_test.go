@@ -145,7 +145,7 @@ func TestIngress_ReferencedSecretsSurviveARestartAndLeaveWhenDeleted(t *testing.
 		// The fake ignores field selectors, so these would provide every Secret.
 		delete(s.spec.WatchedResources, "certificates")
 		delete(s.spec.WatchedResources, "fallback")
-		s.spec.Recovery.EarlierCheckpoints = new(int32(0))
+		s.spec.Controller.ConfigPublishing.EarlierCheckpoints = new(int32(0))
 		certificate := s.setCertificate("shop/tls", true)
 		s.putYAML("Secret", "shop/ca", "data: {ca.crt: "+base64.StdEncoding.EncodeToString(certificates.NewAuthority(t, "clients").PEM)+"}")
 		s.putYAML("Ingress", "shop/clients", `{metadata: {annotations: {nginx.ingress.kubernetes.io/auth-tls-secret: ca}},
