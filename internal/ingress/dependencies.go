@@ -7,9 +7,9 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/ingress/lookup"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
-	"github.com/holdfast-project/holdfast/internal/ingress/resolve"
 )
 
 // MissingEntries returns, by the name of a list in the options, the entries that the operator would have to add for the
@@ -43,7 +43,7 @@ func (r *Result) MissingEntries(namespace string) map[string][]string {
 		if a := i.Auth; a != nil {
 			addIf(a.Passwords.Name != "" && !options.MayUsePasswords(i.Namespace, a.Passwords), "sharedAuthSecrets", a.Passwords.Namespace+"/"+a.Passwords.Name)
 		}
-		for _, entry := range resolve.MissingAuthURLs(r.objects, i) {
+		for _, entry := range lookup.MissingAuthURLs(r.objects, i) {
 			addIf(true, "authURLs", entry)
 		}
 	}

@@ -10,10 +10,10 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/ingress/admit"
 	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
+	"github.com/holdfast-project/holdfast/internal/ingress/lookup"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 	"github.com/holdfast-project/holdfast/internal/ingress/protect"
-	"github.com/holdfast-project/holdfast/internal/ingress/resolve"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 )
@@ -82,16 +82,16 @@ func (d *Decider) Decide(in *Input) *Result {
 	hosts := admit.AssignHosts(ingresses, rendered, in.Owners, options, problems)
 
 	// 3. Resolve the admitted claims into routes, and admit one route for each path. Then add canaries and standbys.
-	objects := resolve.Input{
+	objects := lookup.Input{
 		Ingresses: ingresses, Hosts: hosts, Options: options,
-		Services: resolve.NewServices(in.Services, in.Waiting.Services, in.Held.Services),
+		Services: lookup.NewServices(in.Services, in.Waiting.Services, in.Held.Services),
 		Secrets:  secrets.NewIndex(in.Secrets, in.Waiting.Secrets, in.Held.Secrets, in.Rejected, options),
 	}
 
-	resolved := resolve.Routes(objects, problems)
+	resolved := lookup.Routes(objects, problems)
 	hosts.PlaceRoutes(resolved.Routes, problems)
-	canaries := resolve.Splits(objects, rendered, problems)
-	resolve.SeparateCookies(objects)
+	canaries := lookup.Splits(objects, rendered, problems)
+	lookup.SeparateCookies(objects)
 
 	// 4. Protect the routes against detours. Aliases then get the hosts that are still free.
 	protect.Apply(ingresses, hosts, objects.Services.Protects, problems)

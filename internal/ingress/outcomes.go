@@ -6,8 +6,8 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/ingress/admit"
 	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
+	"github.com/holdfast-project/holdfast/internal/ingress/lookup"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/ingress/resolve"
 )
 
 // outcomes returns an outcome for each path and TLS name of the served Ingresses, and for each other field with problems.
@@ -78,7 +78,7 @@ func appendDeclared(out []model.Outcome, i *admit.Ingress, f *model.Fleet, route
 }
 
 // canaryOutcomes returns an outcome for each path of a canary.
-func canaryOutcomes(paths []resolve.CanaryPath, problems model.Problems) (out []model.Outcome) {
+func canaryOutcomes(paths []lookup.CanaryPath, problems model.Problems) (out []model.Outcome) {
 	for _, c := range paths {
 		state := model.Closed
 		if slices.ContainsFunc(c.Main, func(r *model.Route) bool { return !r.IsClosed() }) {

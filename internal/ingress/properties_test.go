@@ -15,10 +15,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/admit"
+	"github.com/holdfast-project/holdfast/internal/ingress/lookup"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 	"github.com/holdfast-project/holdfast/internal/ingress/protect"
-	"github.com/holdfast-project/holdfast/internal/ingress/resolve"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 )
@@ -163,8 +163,8 @@ func TestProtect_OnlyRestricts(t *testing.T) {
 		all := d.parseAll(in.Ingresses, nil)
 		ingresses := admit.Revisions(all[1:5], all[:1], all[5:], d.membership(in), problems)
 		hosts := admit.AssignHosts(ingresses, nil, nil, &options, problems)
-		services := resolve.NewServices(in.Services, nil, nil)
-		hosts.PlaceRoutes(resolve.Routes(resolve.Input{Ingresses: ingresses, Hosts: hosts, Services: services, Secrets: &secrets.Index{}, Options: &options}, problems).Routes, problems)
+		services := lookup.NewServices(in.Services, nil, nil)
+		hosts.PlaceRoutes(lookup.Routes(lookup.Input{Ingresses: ingresses, Hosts: hosts, Services: services, Secrets: &secrets.Index{}, Options: &options}, problems).Routes, problems)
 		f := &model.Fleet{Sites: hosts.Sites()}
 		before := map[model.Key]model.Route{}
 		for r := range f.Routes {

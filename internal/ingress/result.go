@@ -9,9 +9,9 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/ingress/admit"
 	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
+	"github.com/holdfast-project/holdfast/internal/ingress/lookup"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
-	"github.com/holdfast-project/holdfast/internal/ingress/resolve"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 )
 
@@ -28,7 +28,7 @@ type Result struct {
 	// Fleet is the model from which the tables were written. It is not part of the API.
 	Fleet *model.Fleet `json:"-"`
 
-	objects  resolve.Input
+	objects  lookup.Input
 	rendered []*parse.Ingress
 }
 
@@ -66,10 +66,10 @@ type Report struct {
 	Usage            admit.Usage `json:"-"`
 }
 
-func newFleet(hosts *admit.Hosts, resolved *resolve.Result, tls *certificates.Listener, options *parse.Options) *model.Fleet {
+func newFleet(hosts *admit.Hosts, resolved *lookup.Result, tls *certificates.Listener, options *parse.Options) *model.Fleet {
 	f := &model.Fleet{Sites: slices.Clone(hosts.Sites()), AuthBackends: resolved.AuthBackends, ClientPolicies: resolved.ClientPolicies, Defaults: resolved.Defaults}
 	slices.SortFunc(f.Sites, func(a, b *model.Site) int { return strings.Compare(a.Host, b.Host) })
-	f.TrustedProxies, _ = options.TrustedProxies() // package resolve reports the error
+	f.TrustedProxies, _ = options.TrustedProxies() // package lookup reports the error
 	for _, host := range tls.Secure {
 		if site := hosts.SiteFor(host); site.Host == host {
 			site.TLS = &model.TLS{}
@@ -87,7 +87,7 @@ func newFleet(hosts *admit.Hosts, resolved *resolve.Result, tls *certificates.Li
 	return f
 }
 
-func (d *Decider) newReport(in *Input, rendered []*parse.Ingress, canaries []resolve.CanaryPath, objects resolve.Input, tls *certificates.Result, problems model.Problems) Report {
+func (d *Decider) newReport(in *Input, rendered []*parse.Ingress, canaries []lookup.CanaryPath, objects lookup.Input, tls *certificates.Result, problems model.Problems) Report {
 	r := Report{
 		ServedCertificates: tls.ServedCertificates, KeptCertificates: tls.KeptCertificates, NamesWithoutCertificate: tls.NamesWithoutCertificate,
 		RenderAgainAt: tls.RenderAgainAt, CertificateFiles: len(tls.Certificates),
@@ -117,7 +117,7 @@ func (d *Decider) newReport(in *Input, rendered []*parse.Ingress, canaries []res
 // addresses returns the addresses for the Ingresses' status: publishAddresses if set, otherwise
 // those of publishService. Cluster IPs are never published: clients cannot reach them, but tools
 // such as external-dns would put them into DNS.
-func (d *Decider) addresses(services *resolve.Services, problems model.Problems) (out []networkingv1.IngressLoadBalancerIngress) {
+func (d *Decider) addresses(services *lookup.Services, problems model.Problems) (out []networkingv1.IngressLoadBalancerIngress) {
 	found := d.Options.PublishAddresses
 	if name := d.Options.PublishService; name.Name != "" && len(found) == 0 {
 		service := services.Get(name)

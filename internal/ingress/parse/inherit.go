@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
-// Inheritance says how the fleet's default protections apply to an Ingress. Package resolve adds them to each of its routes.
+// Inheritance says how the fleet's default protections apply to an Ingress. Package lookup adds them to each of its routes.
 type Inheritance struct {
 	// Kinds are the default protections that apply. Overridden are the ones that the Ingress replaces or turns off.
 	Kinds, Overridden Kinds

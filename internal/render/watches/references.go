@@ -17,8 +17,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/tools/cache"
 
+	"github.com/holdfast-project/holdfast/internal/ingress/lookup"
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
-	"github.com/holdfast-project/holdfast/internal/ingress/resolve"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -226,7 +226,7 @@ func (r *referenceWatch) readSources() (served []*referrer, present sets.Set[cac
 	return served, present
 }
 
-// wantedSecrets returns up to resolve.MaxSecrets names per namespace. Annotations go before spec.tls, and
+// wantedSecrets returns up to lookup.MaxSecrets names per namespace. Annotations go before spec.tls, and
 // older Ingresses before newer ones.
 func wantedSecrets(served []*referrer, present sets.Set[cache.ObjectName]) sets.Set[cache.ObjectName] {
 	slices.SortFunc(served, func(a, b *referrer) int {
@@ -238,7 +238,7 @@ func wantedSecrets(served []*referrer, present sets.Set[cache.ObjectName]) sets.
 	add := func(namespace string, names []string) {
 		for _, name := range names {
 			key := cache.NewObjectName(namespace, name)
-			if counts[namespace] < resolve.MaxSecrets && !present.Has(key) && !wanted.Has(key) {
+			if counts[namespace] < lookup.MaxSecrets && !present.Has(key) && !wanted.Has(key) {
 				wanted.Insert(key)
 				counts[namespace]++
 			}
@@ -291,7 +291,7 @@ func (r *referenceWatch) stopUnused(now time.Time) {
 	counts := map[string]int{}
 	for _, name := range unused {
 		counts[name.Namespace]++
-		if counts[name.Namespace] > resolve.MaxSecrets || now.Sub(r.secrets[name].unusedSince) >= referenceLinger {
+		if counts[name.Namespace] > lookup.MaxSecrets || now.Sub(r.secrets[name].unusedSince) >= referenceLinger {
 			r.stop(name)
 		}
 	}

@@ -1,6 +1,6 @@
-// Package resolve turns admitted claims into routes. It looks up their Services, Secrets and authentication
+// Package lookup turns admitted claims into routes. It looks up their Services, Secrets and authentication
 // servers. A protection that cannot be enforced closes its routes.
-package resolve
+package lookup
 
 import (
 	"cmp"
