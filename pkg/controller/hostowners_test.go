@@ -37,6 +37,29 @@ func TestServedHost_KeepsOwnerUntilReleased(t *testing.T) {
 	})
 }
 
+func TestServedHost_KeepsOwnerAfterRollbacks(t *testing.T) {
+	runTenants(t, func(_ *testing.T, s *tenants) {
+		s.restart()
+		first := s.firstCheckpoint()
+		s.addSites("news")
+		pass(time.Minute)
+		second := s.firstCheckpoint()
+		s.addSites("wiki")
+		pass(time.Minute)
+		s.putYAML("Ingress", "blog/web", fmt.Sprintf(`spec: {ingressClassName: holdfast, rules: [%s, %s]}`,
+			rule("blog.example", "/", "web"), rule("wiki.example", "/", "web")))
+		pass(time.Minute)
+
+		s.setPin(second)
+		pass(10 * time.Second)
+		s.setPin(first)
+		pass(time.Minute)
+		s.within(0, "the host is rolled back", func(f files) bool { return !f.routes("wiki.example/", "wiki") })
+		s.restart(func() { s.setPin("") })
+		s.within(promptly, "wiki has its host", func(f files) bool { return f.routes("wiki.example/", "wiki") })
+	})
+}
+
 func TestServedHost_FailedReadOfCheckpointIsRetried(t *testing.T) {
 	for name, mistake := range map[string]string{"working template": "", "broken template": "{{ if }}"} {
 		t.Run(name, func(t *testing.T) {

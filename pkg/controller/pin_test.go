@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
@@ -127,6 +128,31 @@ func TestPin_RestoresDeletedIngressesAfterBurst(t *testing.T) {
 		if got := s.report().Rehearsal; got.Answer != fencing.RehearsalTrue || got.Checksum != good.Checksum {
 			t.Errorf("rehearsal = %+v, want True for %s", got, good.Checksum)
 		}
+	})
+}
+
+func TestPin_ReadsManyPacksFromSlowAPIServer(t *testing.T) {
+	runTenants(t, func(_ *testing.T, s *tenants) {
+		for i := range 40 {
+			site := fmt.Sprint("t", i)
+			s.addSites(site)
+			s.enableTLS(site)
+		}
+		s.restart()
+		name := s.firstCheckpoint()
+		for _, site := range []string{"news", "wiki"} {
+			s.addSites(site)
+			pass(20 * time.Second)
+		}
+		s.server.Hooks(fakeapi.Hooks{Before: func(ctx context.Context, c fakeapi.Call) error {
+			if c.Verb == "list" && c.Resource == "secrets" {
+				wakeup.Sleep(ctx, 2*time.Second, nil)
+			}
+			return ctx.Err()
+		}})
+		s.setPin(name)
+		pass(20 * time.Second)
+		s.expectPin(s.leader, fleetstatus.PinApplied)
 	})
 }
 

@@ -61,10 +61,19 @@ func (c *Change) hasDetails() bool {
 	return c != nil && len(c.BackendNames)+len(c.Certificates)+len(c.Causes) > 0
 }
 
-// withoutDetails returns a copy of c that has only its identity and counts. c may be nil.
+// isRollback reports whether a pin caused the change. c may be nil.
+func (c *Change) isRollback() bool {
+	return c != nil && len(c.Causes) > 0 && c.Causes[0].Kind == KindPinned
+}
+
+// withoutDetails returns a copy of c that has only its identity, its counts and the checkpoint of a rollback. c may be nil.
 func (c *Change) withoutDetails() *Change {
 	if c == nil {
 		return nil
 	}
-	return &Change{Number: c.Number, Checksum: c.Checksum, Incomplete: true, Routes: c.Routes, Backends: c.Backends, TLSNames: c.TLSNames}
+	short := &Change{Number: c.Number, Checksum: c.Checksum, Incomplete: true, Routes: c.Routes, Backends: c.Backends, TLSNames: c.TLSNames}
+	if c.isRollback() {
+		short.Causes = []ChangeCause{c.Causes[0]}
+	}
+	return short
 }

@@ -105,6 +105,26 @@ func (h *History) UnmarshalJSON(raw []byte) error {
 	return nil
 }
 
+// Undone returns the rendered outputs that a rollback has undone, newest first. It returns nil unless a rollback
+// recorded the intent. The history is not signed, so use the result only to choose among verified checkpoints.
+func (i Intent) Undone() (undone History) {
+	outputs := slices.DeleteFunc(slices.Clone(i.History), func(e HistoryEntry) bool { return e.Outcome == OutcomeRecovery })
+	wasRendered := i.Inputs.Release != ""
+	if wasRendered || len(outputs) == 0 || !outputs[0].Change.isRollback() {
+		return nil
+	}
+	for _, e := range outputs {
+		if e.Change.isRollback() {
+			continue
+		}
+		if e.Checksum == i.Checksum {
+			break
+		}
+		undone = append(undone, e)
+	}
+	return undone
+}
+
 // withOutput returns the history after recording o in the given epoch. It does not modify h.
 func (h History) withOutput(o Output, epoch uint64) History {
 	same := len(h) > 0 && h[0].PlanID == o.PlanID && h[0].Checksum == o.Checksum

@@ -186,3 +186,28 @@ func TestHistory_SurvivesClaimsAndEpochChanges(t *testing.T) {
 		})
 	}
 }
+
+func TestIntent_UndoneSkipsEarlierRollbacks(t *testing.T) {
+	var intent Intent
+	now := time.Unix(0, 0)
+	record := func(checksum, cause string) (undone string) {
+		now = now.Add(2 * changeDetailsFor)
+		intent.Record(Output{PlanID: checksum, Checksum: checksum, Time: now, Change: &Change{Causes: []ChangeCause{{Kind: cause}}}})
+		for _, e := range intent.Undone() {
+			undone += e.Checksum
+		}
+		return undone
+	}
+	for _, step := range []struct{ checksum, cause, want string }{
+		{"a", "Ingress", ""},
+		{"b", "Ingress", ""},
+		{"c", "Ingress", ""},
+		{"b", KindPinned, "c"},
+		{"a", KindPinned, "cb"},
+		{"d", "Ingress", ""},
+	} {
+		if got := record(step.checksum, step.cause); got != step.want {
+			t.Errorf("after %+v, the undone outputs are %q", step, got)
+		}
+	}
+}

@@ -41,6 +41,10 @@ func (l *loop) readServed(ctx context.Context, e core.ReadServed) core.ServedRea
 	l.rememberCheckpoint(found.Checkpoint)
 	served := l.served.load()
 	served.Table = found.Table
+	served.Owners, err = l.withUndoneOwners(ctx, served.Owners)
+	if err != nil {
+		return core.ServedRead{Err: err}
+	}
 	return core.ServedRead{Served: served}
 }
 

@@ -11,6 +11,7 @@ import (
 	hapticv1alpha1 "github.com/holdfast-project/holdfast/generated/clientset/versioned/typed/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
@@ -56,6 +57,8 @@ type loop struct {
 	machine *core.Machine
 	// knowsServed means that this term has read the served checkpoint or deployed an output.
 	knowsServed bool
+	// undone is empty unless this term resumes after a rollback.
+	undone fencing.History
 	// blocking is the effect whose answer the machine waits for, or nil.
 	blocking core.Effect
 	checks   checks

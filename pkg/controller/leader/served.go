@@ -2,14 +2,20 @@ package leader
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"maps"
 	"sync"
 	"sync/atomic"
 
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
@@ -65,4 +71,23 @@ func (l *loop) rememberCheckpoint(output *checkpoint.Output) {
 	if output != nil {
 		l.served.storeCheckpoint(output)
 	}
+}
+
+// withUndoneOwners adds the owners of the hosts that a rollback has removed. Otherwise an older Ingress of another
+// namespace would get such a host on resuming. It reads the newest undone output that has a checkpoint.
+func (l *loop) withUndoneOwners(ctx context.Context, served model.Owners) (model.Owners, error) {
+	for _, entry := range l.undone {
+		output, err := l.recovery.LoadCheckpoint(ctx, fencing.Intent{PlanID: entry.PlanID, Checksum: entry.Checksum})
+		if refusal, ok := errors.AsType[*selection.Refusal](err); ok && refusal.Cause != selection.CauseSnapshotChanged {
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("reading the checkpoint from before the rollback: %w", err)
+		}
+		owners := model.Owners{}
+		maps.Copy(owners, ingress.OwnersOf(output))
+		maps.Copy(owners, served)
+		return owners, nil
+	}
+	return served, nil
 }

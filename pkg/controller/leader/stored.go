@@ -55,6 +55,7 @@ func (l *loop) restore(ctx context.Context) bool {
 	if state.Proven != nil && acknowledged == nil && l.podsRun(ctx, state.Proven.PlanID, intent.Canary) {
 		stored.Proven = new(l.restoreInputs(ctx, *state.Proven, intent.Inputs.Proven.Template))
 	}
+	l.undone = intent.Undone()
 	l.machine = core.New(stored)
 	l.intent.inherit(intent, acknowledged, stored.Objects)
 	l.failures = 0

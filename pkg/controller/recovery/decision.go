@@ -35,6 +35,8 @@ const (
 	maxCheckpoints = checkpoint.MaxPointers
 	// maxNamedSecrets is the number of Secrets up to which each is read by name. It exceeds the packs of two checkpoints.
 	maxNamedSecrets = 256
+	// maxSecretReads limits the concurrent reads by name. One after another, they would time out on a slow API server.
+	maxSecretReads = 32
 	// secretsPerPage limits one response, and with it the memory for decoding it.
 	secretsPerPage = 500
 )
@@ -338,14 +340,20 @@ func (r *Recovery) readChildren(ctx context.Context, pointers []checkpoint.Point
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range names {
-		// The recovery controller has the permission to list Secrets, but not to get them.
-		children, err = r.appendSecrets(ctx, children, fields.OneTermEqualSelector(metav1.ObjectNameField, name))
-		if err != nil {
-			return nil, err
-		}
+	secrets := make([][]*checkpoint.StoredChild, len(names))
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(maxSecretReads)
+	for i, name := range names {
+		group.Go(func() (err error) {
+			// The recovery controller has the permission to list Secrets, but not to get them.
+			secrets[i], err = r.appendSecrets(ctx, nil, fields.OneTermEqualSelector(metav1.ObjectNameField, name))
+			return err
+		})
 	}
-	return children, nil
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	return append(children, slices.Concat(secrets...)...), nil
 }
 
 // referencedSecrets returns the sorted names of the Secrets that the checkpoints reference.
