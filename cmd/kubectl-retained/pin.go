@@ -73,7 +73,7 @@ func newRollbackCommand(o *options) *cobra.Command {
 		if len(args) > 0 {
 			return c.Rollback(ctx, args[0])
 		}
-		if c.Confirm == nil { // an unset variable in a script must not look like a successful rollback
+		if c.Confirm == nil { // --yes was passed; an unset variable in a script must not look like a successful rollback
 			return errors.New("--yes requires the name of a checkpoint")
 		}
 		return c.List(ctx)

@@ -107,7 +107,8 @@ func newStatusCommand(o *options) *cobra.Command {
 					text = statusHighlighter.Replace(text)
 				}
 				if watch && isTerminal(o.Out) {
-					text = "\x1b[H\x1b[2J" + text
+					const clearScreen = "\x1b[H\x1b[2J"
+					text = clearScreen + text
 				}
 				if _, err := io.WriteString(o.Out, text); err != nil || !watch || !waitForNextPoll(ctx) {
 					return err

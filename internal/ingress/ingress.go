@@ -30,14 +30,15 @@ type Objects struct {
 
 // Input is everything that a decision depends on. It is not modified.
 type Input struct {
-	// Objects are rendered.
+	// Objects are the revisions from which the output is built.
 	Objects
-	// Waiting and Held are the newest revisions that are not rendered. Objects may have earlier revisions of them. Both reserve
-	// hosts and close their unserved protected paths. Only a held edit closes the served revision.
+	// Waiting and Held are revisions that the queue has not merged: it has yet to decide on them, or holds them. Objects may
+	// have earlier revisions of the same objects. A waiting or held Ingress already reserves its hosts, and its protected
+	// paths respond with 403 if they are not served yet. Only a held edit can also close paths of the served revision.
 	Waiting, Held Objects
 	// Served are the certificates that hosts keep if the content of their Secret is unusable.
 	Served certificates.Served
-	// Owners are those of the served output. They keep the hosts for which they still have a rule.
+	// Owners are the host owners of the served output. They keep the hosts for which they still have a rule.
 	Owners model.Owners
 	// Rejected files count as unusable content.
 	Rejected secrets.Rejected

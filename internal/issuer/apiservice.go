@@ -150,7 +150,8 @@ func (r *registrar) syncExisting(ctx context.Context, existing *unstructured.Uns
 	// Restoring from a backup drops owner references.
 	hasOwner := slices.ContainsFunc(existing.GetOwnerReferences(), func(o metav1.OwnerReference) bool { return o.UID == r.ownerUID })
 	injected := r.injectFrom == "" || existing.GetAnnotations()[injectAnnotation] == r.injectFrom
-	if marked != unconfirmed || !hasOwner || !injected || !reflect.DeepEqual(existing.Object["spec"], desired.Object["spec"]) {
+	becameAvailable := marked && available
+	if becameAvailable || !hasOwner || !injected || !reflect.DeepEqual(existing.Object["spec"], desired.Object["spec"]) {
 		return r.apply(ctx, existing.GetUID(), bundle, unconfirmed)
 	}
 	if !unconfirmed {

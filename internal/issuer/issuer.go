@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// syncInterval is the polling interval until all has been well for settleTime.
+	// syncInterval is the polling interval until the issuer has been healthy for settleTime.
 	syncInterval = 3 * time.Second
 	settleTime   = time.Minute
 	// idleInterval is the polling interval after that. It bounds the delay until an emptied Secret is filled.
@@ -58,9 +58,9 @@ func Run(ctx context.Context, options Options, registry *prometheus.Registry) er
 // run reconciles until ctx is done.
 func (r *reconciler) run(ctx context.Context) {
 	var lastSync time.Time
-	wellSince := time.Now()
+	healthySince := time.Now()
 	wait.UntilWithContext(ctx, func(ctx context.Context) {
-		isIdle := time.Since(wellSince) >= settleTime && time.Since(lastSync) < idleInterval
+		isIdle := time.Since(healthySince) >= settleTime && time.Since(lastSync) < idleInterval
 		if isIdle && !r.mustUnregister(ctx) {
 			return
 		}
@@ -68,13 +68,13 @@ func (r *reconciler) run(ctx context.Context) {
 		r.reconcileAndReport(ctx)
 		awaitsAPIService := r.registrar != nil && !r.registrar.isServing
 		if awaitsAPIService || r.metrics.problem.Load() != "" {
-			wellSince = time.Now()
+			healthySince = time.Now()
 		}
 	}, syncInterval)
 }
 
 // mustUnregister reports whether the APIService has to be deleted. Even an idle issuer asks at every syncInterval,
-// because it is deleted soon after its namespace.
+// because its own pod is deleted soon after the namespace starts terminating.
 func (r *reconciler) mustUnregister(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()

@@ -61,7 +61,8 @@ func (c *Controller) runElections(ctx context.Context) error {
 			return err
 		}
 		c.replica.Health.Started()
-		if previous != nil && previous.UID != template.UID && c.rendering.Served.IsEmpty() {
+		wasRecreated := previous != nil && previous.UID != template.UID
+		if wasRecreated && c.rendering.Served.IsEmpty() {
 			select {
 			case <-ctx.Done():
 				return nil

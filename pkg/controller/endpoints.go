@@ -57,7 +57,7 @@ type streamTargets struct {
 }
 
 // update returns the proxies among the pods of the fleet's namespace, and the administrative ports of the fleet's pods.
-// If selector matches no pod, the label of the shipped proxies takes its place.
+// If selector matches no pod, it also returns the pods whose fleetstatus.ProxyLabel marks them as proxies.
 func (t *streamTargets) update(all []*corev1.Pod, selector labels.Selector) ([]sender.Pod, addresses.Reserved) {
 	chosen := sets.New[types.UID]()
 	selectsNothing := true

@@ -86,10 +86,10 @@ func (s *Store) extend(ctx context.Context, id chainID, cut changelog.Cut, chang
 	c := s.chains[id]
 	cut = cut.Max(c.cut())
 	changes = append(s.keyChange(id), changes...)
-	if c.rollback != nil && !c.has(*c.rollback, retryWindow) {
-		changes = append([]views.Change{*c.rollback}, changes...)
+	if c.pendingGap != nil && !c.has(*c.pendingGap, retryWindow) {
+		changes = append([]views.Change{*c.pendingGap}, changes...)
 	}
-	c.rollback = nil
+	c.pendingGap = nil
 	otherHeads := s.Head(id.fleet)
 	delete(otherHeads, id.name)
 	for len(changes) > 0 {

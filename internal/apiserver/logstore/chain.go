@@ -15,8 +15,8 @@ type chain struct {
 	// segments is sorted by sequence number.
 	segments []*segment
 	problems []changelog.Problem
-	// rollback is the Gap record that must be written before any other record, or nil.
-	rollback *views.Change
+	// pendingGap is the Gap record for lost records, or nil. It must be written before any other record.
+	pendingGap *views.Change
 }
 
 func (c chain) records() []*views.ChangeRecord {

@@ -173,7 +173,7 @@ func TestStore_RestoreIsDetected(t *testing.T) {
 	}
 }
 
-func TestSync_ReportsARollbackUntilItIsRecorded(t *testing.T) {
+func TestSync_ReportsLostRecordsUntilTheGapIsRecorded(t *testing.T) {
 	c := newCluster(t)
 	r := c.start()
 	r.add("abcd")

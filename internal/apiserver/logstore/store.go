@@ -108,7 +108,7 @@ func (s *Store) Problems() []changelog.Problem {
 	for _, id := range s.chainIDs() {
 		c := s.chain(id)
 		problems = append(problems, c.problems...)
-		if gap := c.rollback; gap != nil {
+		if gap := c.pendingGap; gap != nil {
 			problems = append(problems, changelog.Problem{Fleet: id.fleet, Reason: gap.Reason, Message: gap.Message})
 		}
 	}
@@ -135,7 +135,7 @@ func (s *Store) chainIDs() []chainID {
 func (s *Store) setChain(id chainID, c chain) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(c.segments) == 0 && c.rollback == nil {
+	if len(c.segments) == 0 && c.pendingGap == nil {
 		delete(s.chains, id)
 		return
 	}

@@ -120,8 +120,8 @@ func (s *Store) compareChains(f changelog.Fleet) {
 		id := chainID{f, name}
 		c := s.chains[id]
 		expired := len(c.segments) == 0 && s.isIdle(f)
-		if lost := changelog.LostHead(records, name); lost.Sequence > 0 && c.rollback == nil && !expired {
-			c.rollback = s.rollbackGap(id, lost, c, c)
+		if lost := changelog.LostHead(records, name); lost.Sequence > 0 && c.pendingGap == nil && !expired {
+			c.pendingGap = s.gapForLostRecords(id, lost, c, c)
 			s.setChain(id, c)
 		}
 	}
@@ -130,14 +130,14 @@ func (s *Store) compareChains(f changelog.Fleet) {
 // replaceSegments verifies a chain that changed in the cluster, and reports the difference.
 func (s *Store) replaceSegments(id chainID, segments []*segment) {
 	before := s.chains[id]
-	after := chain{segments: segments, rollback: before.rollback}
+	after := chain{segments: segments, pendingGap: before.pendingGap}
 	// Any replica's Prune may remove an idle chain as a whole.
 	expired := len(segments) == 0 && before.idleSince(s.opts.Now().Add(-s.opts.Limits.MaxAge))
 	for _, p := range changelog.VerifyChain(id.fleet, id.name, after.records(), before.head()).Problems {
 		if p.Reason != changelog.ReasonRolledBack {
 			after.problems = append(after.problems, p)
 		} else if !expired {
-			after.rollback = s.rollbackGap(id, before.head(), before, after)
+			after.pendingGap = s.gapForLostRecords(id, before.head(), before, after)
 		}
 	}
 	if before.head() != after.head() {
@@ -165,8 +165,8 @@ func (s *Store) replaceSegments(id chainID, segments []*segment) {
 	delete(s.unconfirmed, id)
 }
 
-// rollbackGap returns the Gap record for lost records. It begins at the newest record that before and after share.
-func (s *Store) rollbackGap(id chainID, lost changelog.Position, before, after chain) *views.Change {
+// gapForLostRecords returns the Gap record for lost records. It begins at the newest record that before and after share.
+func (s *Store) gapForLostRecords(id chainID, lost changelog.Position, before, after chain) *views.Change {
 	now := s.opts.Now()
 	gap := &views.Period{To: metav1.NewTime(now)}
 	remaining := byName(after)

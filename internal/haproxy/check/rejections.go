@@ -103,15 +103,17 @@ func noteRejections(alerts []string, entries []crtListEntry, reasons map[string]
 func (l *crtLists) separately(list string, entries []crtListEntry) *checkpoint.Output {
 	out := &checkpoint.Output{Plan: l.output.Plan}
 	needed := map[string]bool{}
+	bindCopied := false
 	for line := range strings.Lines(string(l.output.Configuration)) {
 		words, _ := splitWords(line) // scanConfiguration has accepted the line
 		if !slices.Contains(words, "crt-list") || words[0] != "bind" {
 			out.Configuration = append(out.Configuration, line...)
 			continue
 		}
-		if len(needed) > 0 || !slices.Contains(words, list) {
+		if bindCopied || !slices.Contains(words, list) {
 			continue
 		}
+		bindCopied = true
 		for i, e := range entries {
 			path := fmt.Sprintf("%s.line%d", list, i)
 			needed[e.certificate] = true

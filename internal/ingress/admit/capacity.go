@@ -28,11 +28,11 @@ const (
 // 96% full refuses a new Ingress, but admits an ACME challenge.
 const (
 	// routeMark is for new routes, and editMark for edits that add none. Both are lower by largeMargin for a
-	// namespace that has more than largeQuota of the fleet.
-	routeMark   = 0.95
-	editMark    = 0.97
-	largeMargin = 0.015
-	largeQuota  = 0.05
+	// namespace that has more than largeFraction of the fleet.
+	routeMark     = 0.95
+	editMark      = 0.97
+	largeMargin   = 0.015
+	largeFraction = 0.05
 	// challengeMark is for ACME challenges. The first challenge of each namespace may fill the fleet completely.
 	challengeMark = 0.985
 	// maxChallenges is how many challenges a namespace may have beyond its limit and its mark.
@@ -47,19 +47,20 @@ type Usage struct {
 	strict bool
 }
 
-// QuotaUsed returns how full the fleet is by its nearest limit, where 1 is full. storedLimit is in bytes. The result
+// Fullness returns how full the fleet is by its nearest limit, where 1 is full. storedLimit is in bytes. The result
 // includes the template, and a reserve for the hosts and closed paths of pending revisions.
-func (u *Usage) QuotaUsed(storedLimit int) float64 {
+func (u *Usage) Fullness(storedLimit int) float64 {
 	// The library alone takes 31 KiB, and can compress less well beside routes.
-	const templateBytes, pendingFraction = 40 << 10, 20
-	reserve := parse.Size{StoredBytes: templateBytes + storedLimit/pendingFraction, PlanBytes: 512 << 10, SecretBytes: 64 * parse.FileBytes, Files: 64}
+	const templateBytes = 40 << 10
+	pendingBytes := storedLimit / 20 // 5% of the limit
+	reserve := parse.Size{StoredBytes: templateBytes + pendingBytes, PlanBytes: 512 << 10, SecretBytes: 64 * parse.FileBytes, Files: 64}
 	// Each of the first certificates can start a pack.
 	reserve.PackedBytes = reserve.StoredBytes + min(u.Files, pack.Buckets)*parse.PackReferenceBytes
-	return u.quotaOf(u.Plus(1, reserve), storedLimit)
+	return u.fractionOf(u.Add(reserve), storedLimit)
 }
 
-// quotaOf returns the fraction of the fleet's nearest limit that a size takes.
-func (u *Usage) quotaOf(s parse.Size, storedLimit int) float64 {
+// fractionOf returns the fraction of the fleet's nearest limit that a size takes.
+func (u *Usage) fractionOf(s parse.Size, storedLimit int) float64 {
 	if u.strict {
 		return max(float64(s.StoredBytes)/float64(storedLimit), float64(s.PlanBytes)/strictPlanBytes, float64(s.Files)/strictFiles)
 	}
@@ -71,7 +72,7 @@ func (u *Usage) quotaOf(s parse.Size, storedLimit int) float64 {
 // LargestNamespace returns the namespace that takes the most room, or "".
 func (u *Usage) LargestNamespace(storedLimit int) (largest string) {
 	for _, namespace := range slices.Sorted(maps.Keys(u.Namespaces)) {
-		if u.quotaOf(u.Namespaces[namespace], storedLimit) > u.quotaOf(u.Namespaces[largest], storedLimit) {
+		if u.fractionOf(u.Namespaces[namespace], storedLimit) > u.fractionOf(u.Namespaces[largest], storedLimit) {
 			largest = namespace
 		}
 	}
@@ -127,6 +128,7 @@ func (l *Ledger) replace(before, after *parse.Ingress) {
 	}
 }
 
+// count adds an Ingress to the usage if sign is 1, and removes it if sign is -1. l.ingresses must not contain it.
 func (l *Ledger) count(i *parse.Ingress, sign int) {
 	size := i.Cost.Size
 	if len(l.ingresses[i.Namespace]) == 0 {
@@ -142,8 +144,9 @@ func (l *Ledger) count(i *parse.Ingress, sign int) {
 		use := fileUse{i.Namespace, secret}
 		users := l.uses[use]
 		l.uses[use] = users + sign
-		if users == 0 || users+sign == 0 {
-			size = size.Plus(1, secret.Size(l.secretBytes[secret.Object]))
+		isFirstOrLastUser := users == 0 || users+sign == 0
+		if isFirstOrLastUser {
+			size = size.Add(secret.Size(l.secretBytes[secret.Object]))
 		}
 	}
 	l.charge(i.Namespace, sign, size)
@@ -157,7 +160,7 @@ func (l *Ledger) resize(secret model.Object, bytes int) {
 	}
 	for use, users := range l.uses {
 		if use.Object == secret && users > 0 {
-			l.charge(use.namespace, 1, use.Size(bytes).Plus(-1, use.Size(before)))
+			l.charge(use.namespace, 1, use.Size(bytes).Sub(use.Size(before)))
 		}
 	}
 }
@@ -188,15 +191,16 @@ func (l *Ledger) AdmitIngress(before, after *parse.Ingress, room Room) (err erro
 	}
 	size := l.Size
 	l.replace(before, after)
-	growth := l.Plus(-1, size)
-	// lasting includes the Secrets, but not the challenges.
-	lasting := growth.Plus(-1, after.Cost.Plus(-1, after.Cost.Lasting)).Plus(1, earlier.Plus(-1, earlier.Lasting))
+	growth := l.Sub(size)
+	challengeGrowth := after.Cost.ChallengeSize().Sub(earlier.ChallengeSize())
+	// lasting is the growth that remains when the ACME challenges are over. It includes the Secrets.
+	lasting := growth.Sub(challengeGrowth)
 	switch {
 	case lasting.Routes > 0, growth.Routes > 0 && !l.isRenewal(after):
 		err = l.checkGrowth(after.Object, after.Cost.Routes, room)
-	case l.quotaOf(lasting, room.StoredBytes) > 0:
+	case l.fractionOf(lasting, room.StoredBytes) > 0:
 		err = l.checkMark(after.Object, "edits", editMark, room)
-	case l.quotaOf(growth, room.StoredBytes) <= 0:
+	case l.fractionOf(growth, room.StoredBytes) <= 0:
 		return nil
 	case l.challenges[after.Namespace] > 1:
 		err = l.checkMark(after.Object, "further ACME challenges", challengeMark, room)
@@ -218,7 +222,7 @@ func (l *Ledger) AdmitServed(i *parse.Ingress, room Room) error {
 	packed := l.Usage
 	packed.strict = false
 	var err error
-	if packed.QuotaUsed(room.StoredBytes) > 1 {
+	if packed.Fullness(room.StoredBytes) > 1 {
 		err = l.checkMark(i.Object, "served routes", 1, room)
 	}
 	if room.Routes > 0 && i.Cost.Lasting.Routes > room.Routes {
@@ -265,10 +269,10 @@ func (l *Ledger) checkGrowth(o model.Object, routes int, room Room) error {
 }
 
 func (l *Ledger) checkMark(o model.Object, what string, mark float64, room Room) error {
-	if mark <= editMark && l.quotaOf(l.Namespaces[o.Namespace], room.StoredBytes) > largeQuota {
+	if mark <= editMark && l.fractionOf(l.Namespaces[o.Namespace], room.StoredBytes) > largeFraction {
 		mark -= largeMargin
 	}
-	if l.QuotaUsed(room.StoredBytes) <= mark {
+	if l.Fullness(room.StoredBytes) <= mark {
 		return nil
 	}
 	return fmt.Errorf("the fleet is full: %s of namespace %s may fill it to %.3g%%; delete unused routes, or ask the operator for the class of another fleet", what, o.Namespace, 100*mark)

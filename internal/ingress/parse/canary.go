@@ -150,6 +150,6 @@ func (m *meter) addSplits(i *Ingress, rules []Rule) {
 	}
 	if i.Standby != "" {
 		add(claims+snippetRoutes, 2*len(i.Standby))
-		m.Size = m.Plus(1, backendSize)
+		m.Size = m.Add(backendSize)
 	}
 }

@@ -24,6 +24,9 @@ type Cost struct {
 	Lasting    Size
 }
 
+// ChallengeSize returns the part of Size that the ACME challenges take.
+func (c Cost) ChallengeSize() Size { return c.Sub(c.Lasting) }
+
 // Size is an amount of capacity, in each of the units that limit a fleet.
 type Size struct {
 	// Routes is the unit of Limits.Routes. It usually equals the number of paths.
@@ -37,6 +40,12 @@ type Size struct {
 	// Files counts a large file once for each FileBytes.
 	Files int
 }
+
+// Add returns s + other.
+func (s Size) Add(other Size) Size { return s.Plus(1, other) }
+
+// Sub returns s - other.
+func (s Size) Sub(other Size) Size { return s.Plus(-1, other) }
 
 // Plus returns s + times * other.
 func (s Size) Plus(times int, other Size) Size {
@@ -81,7 +90,7 @@ var (
 // Size returns the size of the file for a Secret with the given amount of data.
 func (u SecretUse) Size(bytes int) Size {
 	// A checkpoint lists the names of its files without compression.
-	size := fileSize.Plus(1, Size{Routes: bytes / FileBytes, Files: bytes / FileBytes, StoredBytes: 3*len(u.Namespace) + 5*len(u.Name)})
+	size := fileSize.Add(Size{Routes: bytes / FileBytes, Files: bytes / FileBytes, StoredBytes: 3*len(u.Namespace) + 5*len(u.Name)})
 	size.SecretBytes = size.Files * FileBytes
 	switch {
 	case u.Form != "":
@@ -148,6 +157,9 @@ func secretUses(i *Ingress) []SecretUse {
 }
 
 // meter adds up the size of one Ingress.
+//
+// An output repeats names, so their lengths are multiplied. For example, 3 * len(host) allows for a host that is in three
+// maps. The factors are estimates. FuzzCapacity in package build checks that real outputs do not exceed the sum.
 type meter struct {
 	Size
 	// items counts paths, and hosts without a path.
@@ -187,7 +199,7 @@ func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse, options *Options) Siz
 
 	m.addSplits(i, rules)
 	for b := range backends {
-		m.Size = m.Plus(1, backendSize)
+		m.Size = m.Add(backendSize)
 		// The usual name of a port compresses as well as a number.
 		m.StoredBytes += 3 * (len(b.Name) + len(strings.TrimPrefix(b.Port.Name, "http")))
 		m.PlanBytes += 4 * (len(i.Namespace) + len(b.Name) + len(b.Port.Name))
@@ -215,7 +227,7 @@ func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse, options *Options) Siz
 	annotated, tls := SecretNames(i.Source)
 	total := m.Size
 	for _, use := range secrets {
-		total = total.Plus(1, use.Size(0))
+		total = total.Add(use.Size(0))
 	}
 	m.Routes = max(m.items, sets.New(annotated...).Insert(tls...).Len(), 1+max(total.StoredBytes, total.PackedBytes)/routeStoredBytes, 1+total.PlanBytes/routePlanBytes)
 	return m.Size
@@ -260,7 +272,7 @@ func (m *meter) addHost(i *Ingress, host string) {
 	}
 
 	if i.Auth != nil && i.Auth.URL != nil {
-		m.Size = m.Plus(1, backendSize)
+		m.Size = m.Add(backendSize)
 	}
 }
 

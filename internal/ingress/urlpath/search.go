@@ -10,6 +10,7 @@ import (
 // pattern starts with (?i) or (?-i), which no other pattern contains.
 func ParseSearch(source string, ignoreCase bool) (*Expression, error) {
 	source, hasFlag := strings.CutPrefix(source, "(?i)")
+	// For example, (^|/)\.git becomes (/)\.git.
 	source = segmentStart.ReplaceAllString(source, "${1}/${2}")
 	if strings.HasSuffix(source, "(.*)$") {
 		source = strings.TrimSuffix(source, "$") // it has no effect, except on the estimate of the steps
@@ -50,7 +51,8 @@ func (e *Expression) Within(outer *Expression) *Expression {
 	both.Steps += outer.Steps
 	// Take the lower limit, where 0 means none.
 	both.MaxPathBytes = cmp.Or(min(e.MaxPathBytes, outer.MaxPathBytes), e.MaxPathBytes, outer.MaxPathBytes)
-	// The limit applies below Prefix, and outer is evaluated first.
+	// MaxPathBytes applies only to paths that start with Prefix. The lookahead runs first, so a limit of outer must cover
+	// all of outer's paths. For example, if outer has a limit and the prefix /api/, and e has /api/v1/, the result has /api/.
 	if outer.MaxPathBytes > 0 || !strings.HasPrefix(e.Prefix, outer.Prefix) {
 		both.Prefix = outer.Prefix
 	}

@@ -101,8 +101,11 @@ func RenamedBackends(before, after *Table) []string {
 	return sets.List(renamed.Difference(diverted))
 }
 
-// MergedBackends counts the backends that disappear without a loss: those that merge with a backend that has one of their
-// servers, and those of ended canaries and standbys.
+// MergedBackends counts the backends that disappear without a loss. There are two kinds:
+//
+//   - Backends whose routes move to a backend with one of the same servers. For example, if three backends of one Service
+//     become one, that counts as two.
+//   - Backends of traffic splits that have ended.
 func MergedBackends(before, after *Table) int {
 	before = before.orEmpty()
 	after = after.orEmpty()
@@ -121,11 +124,14 @@ func MergedBackends(before, after *Table) int {
 			targets.Insert(m.to)
 		}
 	}
-	// Splits are counted on both sides, because a renamed backend has not ended.
+	merged := max(0, len(sources)-len(targets))
+
+	// Compare the numbers of split backends and not their names, so that a renamed one does not count as ended.
 	withServers := func(t *Table) int {
 		return len(filter(spareBackends(t, after).UnsortedList(), func(name string) bool { return t.servers(name) > 0 }))
 	}
-	return max(0, len(sources)-len(targets)) + max(0, withServers(before)-withServers(after))
+	endedSplits := max(0, withServers(before)-withServers(after))
+	return merged + endedSplits
 }
 
 // filter returns a new list of the items to keep, or nil if there are none.

@@ -51,6 +51,7 @@ func skipToDigits(content []byte, from int) int {
 	for ; len(rest) > stride; rest = rest[stride:] {
 		a := binary.LittleEndian.Uint64(rest)
 		b := binary.LittleEndian.Uint64(rest[8:])
+		// The shift moves bit 0x10 of each byte to 0x40, so the XOR sets 0x40 if exactly one of the two is set.
 		if (a^a<<2)&(b^b<<2)&bits == bits && isHexDigit(byte(a)) {
 			break
 		}

@@ -63,7 +63,7 @@ func NextPointers(newest Pointer, previous []Pointer, policy RetentionPolicy) (k
 		}
 	}
 	for len(required) > maxRequired {
-		i := policy.oldest(required)
+		i := policy.nextToDrop(required)
 		dropped = append(dropped, required[i])
 		required = slices.Delete(required, i, i+1)
 	}
@@ -92,8 +92,8 @@ func (k RetentionPolicy) isRecent(p Pointer) bool {
 	return k.History.Limit > 0 && !p.ReplacedAt.IsZero() && k.Now.Sub(p.ReplacedAt).Abs() < k.History.MaxAge
 }
 
-// oldest returns the index of the next pointer to drop. A protected pointer is only dropped if no other remains.
-func (k RetentionPolicy) oldest(kept []Pointer) int {
+// nextToDrop returns the index of the next pointer to drop. A protected pointer is only dropped if no other remains.
+func (k RetentionPolicy) nextToDrop(kept []Pointer) int {
 	for i := len(kept) - 1; i >= minKept; i-- {
 		if !k.protects(kept[i]) {
 			return i
@@ -102,8 +102,8 @@ func (k RetentionPolicy) oldest(kept []Pointer) int {
 	return len(kept) - 1
 }
 
-// thin reduces pointers, which are sorted newest first, to limit. It repeatedly drops the pointer that stands for the
-// shortest time in relation to its age, but never the oldest. For example, a checkpoint that was served for an hour
+// thin reduces pointers, which are sorted newest first, to limit. It repeatedly drops the pointer whose distance in time to the
+// next older one is smallest in relation to its age, but never the oldest. For example, a checkpoint that was served for an hour
 // outlasts those of a later burst of changes, each of which was served for seconds.
 func thin(pointers []Pointer, limit int, now time.Time) []Pointer {
 	pointers = slices.Clone(pointers)

@@ -178,7 +178,7 @@ func (r *References) clone(namespace, setID string) *References {
 	if r == nil {
 		return nil
 	}
-	lists := r.Lists[:min(len(r.Lists), MaxFiles+1)]
+	lists := r.Lists[:min(len(r.Lists), MaxFiles+1)] // one extra, so that verification sees the excess
 	kept := &References{SetID: reuseOrClone(r.SetID, setID), Lists: make([]Reference, 0, len(lists))}
 	for _, ref := range lists {
 		ref.Kind = intern.String(ref.Kind)

@@ -65,7 +65,8 @@ type Pod struct {
 	Progress
 }
 
-// Evidence limits what some pods may run: one of Checksums, or any output that was intended or tested at or after Since.
+// Evidence summarizes which outputs a group of pods could be running: one of Checksums, or any output
+// that was intended or tested at or after Since.
 type Evidence struct {
 	Since time.Time `json:"since"`
 	// Checksums has at most MaxListed entries. "" stands for any output.
@@ -81,7 +82,7 @@ func (e Evidence) With(p *Pod) Evidence {
 	case p.State != PodCurrent && p.State != "", len(e.Checksums) >= MaxListed-1:
 		checksum = ""
 	case checksum == "" && !p.Ready && !p.Created.IsZero():
-		return e.from(p.Created) // no leader sends an output that has been replaced
+		return e.from(p.Created) // a new pod cannot get an output that was replaced before its creation
 	}
 	if !slices.Contains(e.Checksums, checksum) {
 		e.Checksums = append(slices.Clip(e.Checksums), checksum)
@@ -89,6 +90,7 @@ func (e Evidence) With(p *Pod) Evidence {
 	return e.from(p.Behind)
 }
 
+// from moves Since back to t, unless t is zero or later.
 func (e Evidence) from(t time.Time) Evidence {
 	if !t.IsZero() && t.Before(e.Since) {
 		e.Since = t
@@ -194,6 +196,7 @@ func StartFailure(pods []Pod) (_ Verdict, found bool) {
 		}
 	}
 	for _, stuck := range filter(pods, isStuck) {
+		// A stuck pod does not count if a Ready pod shows that a replacement would start.
 		disproved := slices.ContainsFunc(pods, func(p Pod) bool {
 			if p.Revision != stuck.Revision {
 				return p.Ready && revisions[p.Revision].After(revisions[stuck.Revision])
@@ -228,6 +231,7 @@ func SortPods(pods []Pod) {
 	rank := func(p Pod) int {
 		outdated := p.State == PodOverdue || p.Endpoints.IsStale()
 		unverified := p.State == PodUnverified || p.Endpoints == EndpointsUnverified
+		// The rank is the position of the first condition that holds.
 		return slices.Index([]bool{p.Ready && outdated, p.Ready && unverified, isStuck(p), !p.Terminating, true}, true)
 	}
 	slices.SortFunc(pods, func(a, b Pod) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Name, b.Name)) })

@@ -61,7 +61,8 @@ func sameExceptForServers(a, b Backend) bool {
 }
 
 // hasCounterparts reports whether, for each of servers, others contains a server with the same fixedSettings. If
-// others has a server of the same name, only that server is considered.
+// others has a server of the same name, only that server is considered. Otherwise a server without fixed settings
+// needs no counterpart.
 func hasCounterparts(servers, others []Server) bool {
 	named := byName(others)
 	for _, s := range servers {

@@ -126,7 +126,7 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 		}
 	}
 	if streamed {
-		// The check gives such a backend a placeholder, whose keywords are those of the default-server line.
+		// For haproxy -c, such a backend gets a placeholder server, whose keywords are those of the default-server line.
 		b.servers = append(b.servers, parsedServer{name: ServiceMarker})
 	}
 	b.settings = settings.String()

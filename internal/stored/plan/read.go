@@ -64,7 +64,9 @@ func checkNames(text []byte) error {
 		if _, err := d.ReadToken(); err != nil {
 			return nil // end of input, or a syntax error that decoding will report
 		}
-		if in, tokens := d.StackIndex(d.StackDepth()); in == '{' && tokens%2 == 1 && d.InputOffset()-start > maxFieldNameBytes {
+		container, tokens := d.StackIndex(d.StackDepth())
+		isFieldName := container == '{' && tokens%2 == 1 // names and values alternate
+		if isFieldName && d.InputOffset()-start > maxFieldNameBytes {
 			return &LimitError{What: "bytes in a field name", Limit: maxFieldNameBytes}
 		}
 	}

@@ -258,8 +258,8 @@ func FuzzCapacity(f *testing.F) {
 		fleet.setStrict(strict)
 		output, usage := fleet.fill(hostileApplications(seed))
 		counted := output.Ingresses.Usage
-		if usage.Measured > counted.QuotaUsed(limit) {
-			t.Errorf("the output takes %.2f of the fleet, but %.2f was counted", usage.Measured, counted.QuotaUsed(limit))
+		if usage.Measured > counted.Fullness(limit) {
+			t.Errorf("the output takes %.2f of the fleet, but %.2f was counted", usage.Measured, counted.Fullness(limit))
 		}
 		for namespace, size := range counted.Namespaces {
 			// The name of a namespace is counted only once, as less than 300 bytes.
@@ -301,7 +301,7 @@ func TestCapacity_WorstOutcomesFit(t *testing.T) {
 			}
 			_, all, err := ingress.DecodeOutcomes(string(text))
 			t.Logf("%d Ingresses have %d bytes of outcomes: %+v", len(all), len(text), usage)
-			if err != nil || len(text) > api.MaxPlanBytes || usage.Measured > output.Ingresses.Usage.QuotaUsed(publish.MaxCheckpointBytes) {
+			if err != nil || len(text) > api.MaxPlanBytes || usage.Measured > output.Ingresses.Usage.Fullness(publish.MaxCheckpointBytes) {
 				t.Errorf("the outcomes exceed the count, or cannot be read: %v", err)
 			}
 		})
@@ -395,7 +395,7 @@ func TestCapacity_RandomNamesFit(t *testing.T) {
 				return a
 			})
 			t.Logf("%+v", usage)
-			if counted := output.Ingresses.Usage.QuotaUsed(publish.MaxCheckpointBytes); usage.Measured > counted {
+			if counted := output.Ingresses.Usage.Fullness(publish.MaxCheckpointBytes); usage.Measured > counted {
 				t.Errorf("the output takes %.2f of the fleet, but %.2f was counted", usage.Measured, counted)
 			}
 		})

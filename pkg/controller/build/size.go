@@ -45,7 +45,7 @@ func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Rend
 		previous = attempt.Intended.Prepared
 	}
 	output := &Output{Ingresses: rendered.Report, Services: rendered.Services, Reserved: attempt.Reserved}
-	// The table takes about as long as hashing the output.
+	// Build the routing table concurrently, because that takes about as long as hashing the output.
 	var table sync.WaitGroup
 	table.Go(func() { output.Table = routing.Of(rendered.Output, attempt.servedTable()) })
 	defer table.Wait()
@@ -95,7 +95,8 @@ func tooLarge(err error, strict bool) *Failure {
 	return failure
 }
 
-// checkSize catches what is not counted, such as listed servers and the output of custom templates.
+// checkSize measures the rendered output. It catches growth that package admit does not count,
+// such as listed servers and the output of custom templates.
 func (b Builder) checkSize(o *checkpoint.Output) error {
 	encoded, _ := o.EncodedPlan() // fleet.Prepare has checked it
 	if _, err := plan.CheckSize(encoded); err != nil {
@@ -110,7 +111,8 @@ func (b Builder) checkSize(o *checkpoint.Output) error {
 
 // Usage says how full a fleet is.
 type Usage struct {
-	// Measured is the output's fraction of the nearest limit, where 1 is full. Fraction is that or, if larger, the counted fraction.
+	// Measured is the output's fraction of the nearest limit, where 1 is full.
+	// Fraction is the larger of Measured and the estimate by which package admit refuses changes.
 	Measured, Fraction float64
 	// NearlyFull means that new routes are about to be refused.
 	NearlyFull bool
@@ -137,7 +139,7 @@ func (b Builder) Usage(output *Output) (Usage, error) {
 	u.Fraction = u.Measured
 	var details string
 	if counted := &output.Ingresses.Usage; counted.Routes > 0 {
-		u.Fraction = max(u.Fraction, counted.QuotaUsed(b.Limit))
+		u.Fraction = max(u.Fraction, counted.Fullness(b.Limit))
 		details = fmt.Sprintf("; route units: %d, certificates: %d", counted.Routes, output.Ingresses.CertificateFiles)
 		if u.Fraction > 0.5 {
 			details += "; largest consumer: namespace " + counted.LargestNamespace(b.Limit)

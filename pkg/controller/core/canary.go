@@ -23,7 +23,7 @@ const maxUndecidedCanaries = 3
 // runCanary starts the canary of a proposal, or merges it if it needs none.
 func (m *Machine) runCanary(ev *evaluation) {
 	changesOutput := ev.output.ID.PlanID != m.base.PlanID
-	testsTemplate := ev.hasTemplate() && m.in.Policy.runsCanary() && changesOutput
+	testsTemplate := ev.hasTemplate() && m.latest.Policy.runsCanary() && changesOutput
 	switch {
 	case !testsTemplate && !ev.needsCanary:
 		m.merge(ev)
@@ -36,7 +36,7 @@ func (m *Machine) runCanary(ev *evaluation) {
 		return
 	}
 
-	record := fencing.Canary{Template: ev.attempt.Template, Generation: m.in.Policy.Generation, Since: m.now.UTC().Truncate(time.Second)}
+	record := fencing.Canary{Template: ev.attempt.Template, Generation: m.latest.Policy.Generation, Since: m.now.UTC().Truncate(time.Second)}
 	switch last := m.canaryOf(record.Template); {
 	case !testsTemplate:
 		record.OfObjects = true
@@ -106,7 +106,7 @@ func (m *Machine) rejectCanary(result fencing.CanaryResult) {
 	record.Reason = result.Reason
 	record.Probe = result.Probe
 	if !record.WithoutProbes {
-		policy := m.in.Policy
+		policy := m.latest.Policy
 		record.Refusal = policy.overrideFor(policy.refusalID(m.base.Override, "canary "+record.Template+" "+string(record.Reason)+" "+record.Probe))
 	}
 	m.canary = &record
@@ -123,8 +123,8 @@ func (m *Machine) canaryOf(template string) *fencing.Canary {
 
 // canaryFailure returns the rejection of the newest template by its canary, or nil if none is in force.
 func (m *Machine) canaryFailure() *build.Failure {
-	record := m.canaryOf(m.in.Newest.Template)
-	if !record.IsRejected() || m.in.Policy.overrides(record.Refusal) {
+	record := m.canaryOf(m.latest.Newest.Template)
+	if !record.IsRejected() || m.latest.Policy.overrides(record.Refusal) {
 		return nil
 	}
 	failure := &build.Failure{Reason: ReasonCanaryFailed, Message: record.Describe(), Override: record.Refusal}
@@ -140,8 +140,8 @@ func (m *Machine) settleCanary() {
 	if m.evaluation.isCanaryRunning() || m.intended() == nil {
 		return // the pod may still run the canary
 	}
-	m.canary = m.canaryOf(m.in.Newest.Template)
-	if m.in.Newest.Template == m.base.Template {
+	m.canary = m.canaryOf(m.latest.Newest.Template)
+	if m.latest.Newest.Template == m.base.Template {
 		m.canary = nil
 	}
 }

@@ -17,22 +17,22 @@ type change struct {
 	since time.Time
 	// hold is nil while the change waits.
 	hold *hold
-	// failed is the ContentHash of the revision that has failed. It is empty if the newest revision is untried.
-	failed string
+	// failedHash is the ContentHash of the revision that has failed. It is empty if the newest revision is untried.
+	failedHash string
 }
 
-func (c *change) isUntried() bool { return c.failed == "" }
+func (c *change) isUntried() bool { return c.failedHash == "" }
 
 // edit notes that a held change deserves another attempt.
 func (c *change) edit() {
-	c.failed = ""
+	c.failedHash = ""
 	c.hold.wake()
 }
 
 // update replaces the revisions of a change.
 func (c *change) update(next render.Change) {
 	replacesFailed := next != c.Change && !c.isUntried()
-	if replacesFailed && ContentHash(next.New) != c.failed {
+	if replacesFailed && ContentHash(next.New) != c.failedHash {
 		c.edit()
 	}
 	c.Change = next
@@ -41,12 +41,12 @@ func (c *change) update(next render.Change) {
 // cluster returns the objects to compare the base with, or nil if they are not known yet. They are those that the
 // base's template watches, unless only the newest template can be loaded.
 func (m *Machine) cluster() *Source {
-	ofBase := m.source(cmp.Or(m.base.Template, m.in.Newest.Template))
+	ofBase := m.source(cmp.Or(m.base.Template, m.latest.Newest.Template))
 	switch {
 	case ofBase == nil, ofBase.Pending:
 		return nil
-	case ofBase.Failure != nil && m.in.Newest.loaded():
-		return &m.in.Newest
+	case ofBase.Failure != nil && m.latest.Newest.loaded():
+		return &m.latest.Newest
 	}
 	return ofBase
 }
@@ -126,7 +126,7 @@ func (m *Machine) isOutputCurrent() bool {
 	switch output := m.intended(); {
 	case output == nil, len(m.deleted) > 0, m.hasReached(m.renderAgainAt()):
 		return false
-	case len(output.Services) > 0 && !maps.Equal(output.Reserved, m.in.Reserved):
+	case len(output.Services) > 0 && !maps.Equal(output.Reserved, m.latest.Reserved):
 		return false
 	}
 	// Waiting and held revisions reserve hosts and close paths. For example, deleting a held Ingress changes no

@@ -70,7 +70,7 @@ func (m *Machine) start(b batch) {
 		}
 	}
 	if b.hasTemplate() {
-		m.template.begin()
+		m.templateHold.begin()
 	}
 	m.evaluation = ev
 }
@@ -209,7 +209,7 @@ func (m *Machine) changesKnownTemplate(ev *evaluation) bool {
 
 // attempt adds what the machine knows about the fleet to a set of inputs.
 func (m *Machine) attempt(template string, objects render.Snapshot) build.Attempt {
-	attempt := build.Attempt{Template: template, Objects: objects, Intended: m.intended(), Served: m.currentlyServed(), Reserved: m.in.Reserved}
+	attempt := build.Attempt{Template: template, Objects: objects, Intended: m.intended(), Served: m.currentlyServed(), Reserved: m.latest.Reserved}
 	if attempt.Served != nil {
 		attempt.Certificates = attempt.Served.Certificates
 	}

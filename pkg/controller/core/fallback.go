@@ -45,10 +45,10 @@ func (m *Machine) isBaseLost() bool { return m.base.Template == "" || m.base.Obj
 
 // mayRenderBase reports whether the base's template is known and allowed.
 func (m *Machine) mayRenderBase() bool {
-	if m.base.Template == m.in.Newest.Template {
+	if m.base.Template == m.latest.Newest.Template {
 		return true
 	}
-	return m.base.Template != "" && m.in.Policy.holdsTemplate()
+	return m.base.Template != "" && m.latest.Policy.holdsTemplate()
 }
 
 func (m *Machine) needsFallback() bool {
@@ -63,8 +63,8 @@ func (m *Machine) needsFallback() bool {
 func (m *Machine) planFallbacks() (fallbacks []batch) {
 	// Both are values for batch.template, so "" stands for the base's template.
 	var preferred, newest string
-	if m.in.Newest.Template != m.base.Template {
-		newest = m.in.Newest.Template
+	if m.latest.Newest.Template != m.base.Template {
+		newest = m.latest.Newest.Template
 	}
 	if !m.mayRenderBase() {
 		preferred = newest
@@ -98,7 +98,7 @@ func (b batch) repeats(other batch) bool {
 func (m *Machine) startFallback() {
 	if len(m.fallbacks) == 0 {
 		awaitsRetry := m.blocked != nil && !m.hasReached(m.blocked.retryBlockedAt())
-		if m.in.Newest.Pending || awaitsRetry {
+		if m.latest.Newest.Pending || awaitsRetry {
 			return
 		}
 		m.blocked.begin()
@@ -132,7 +132,7 @@ func (m *Machine) failFallback(ev *evaluation, failure *build.Failure) {
 		m.fallbacks = m.planFallbacks()
 	}
 	if ev.hasTemplate() && !isCostly(failure) {
-		m.template = m.template.after(failure, m.now)
+		m.templateHold = m.templateHold.after(failure, m.now)
 	}
 	m.dropFallback(ev.batch, failure)
 }
@@ -156,7 +156,7 @@ func (m *Machine) omit(ev *evaluation, failure *build.Failure) bool {
 		return false
 	case ev.kind == fallback:
 		return m.omitNamed(ev, failure) || m.omitGuess(ev, failure)
-	case ev.hasTemplate() && m.in.Policy.namesRefusal():
+	case ev.hasTemplate() && m.latest.Policy.namesRefusal():
 		return m.omitNamed(ev, failure)
 	}
 	return false
@@ -215,7 +215,7 @@ func (ev *evaluation) named(failure *build.Failure) []Key {
 // maxExtent returns how far the next omission may go.
 func (m *Machine) maxExtent(ev *evaluation) extent {
 	switch {
-	case m.changesKnownTemplate(ev) && m.in.Policy.namesRefusal():
+	case m.changesKnownTemplate(ev) && m.latest.Policy.namesRefusal():
 		return dropIfUnserved
 	case m.changesKnownTemplate(ev) && m.base.Objects != nil:
 		return revertEdit // a typo must not remove every route

@@ -20,7 +20,7 @@ type refusal struct {
 // limitsRemovals reports whether the proposal comes from a new template or release, which may remove only a percentage
 // of what is served.
 func (m *Machine) limitsRemovals(ev *evaluation) bool {
-	return m.in.Policy.limitsRemovals() && (ev.hasTemplate() || m.otherRelease)
+	return m.latest.Policy.limitsRemovals() && (ev.hasTemplate() || m.otherRelease)
 }
 
 // runGate asks for the tables to compare, unless only valid edits and deletions can have removed something.
@@ -38,8 +38,9 @@ func (m *Machine) runGate(ev *evaluation) {
 	default:
 		compare := Compare{Job: ev.job, Served: served.Table, Proposal: ev.output.Table}
 		if len(omitted) > 0 && m.intended() != nil {
-			// What the base keeps without these objects is lost for another reason. For example, the batch also deletes
-			// another Ingress. Without a base, every loss counts, except that of a renamed backend.
+			// The reference is the base without the omitted objects. If it still has a route that the proposal lacks,
+			// the omission did not cause that loss. For example, the batch also deletes another Ingress.
+			// Without a reference, every loss counts, except that of a renamed backend.
 			compare.Reference = new(m.attempt(m.base.Template, m.base.Objects.With(omitted)))
 		}
 		ev.pending = true
@@ -52,7 +53,7 @@ func (m *Machine) onCompared(tables Compared) {
 	if !ev.is(tables.Job) {
 		return
 	}
-	policy := m.in.Policy
+	policy := m.latest.Policy
 	refusals := m.refuseOmissions(ev, tables)
 	// A refusal of omissions names every loss, unless it is about a new template.
 	if m.limitsRemovals(ev) && (len(refusals) == 0 || m.changesKnownTemplate(ev)) {
@@ -108,7 +109,7 @@ func refuseForTemplate(keys []Key) refusal {
 // offerOverride adds the override to the error of a new template that names objects. The search for all such objects
 // starts only once the operator uses it, because that can take long.
 func (m *Machine) offerOverride(ev *evaluation, failure *build.Failure) *build.Failure {
-	policy := m.in.Policy
+	policy := m.latest.Policy
 	if !m.changesKnownTemplate(ev) || policy.namesRefusal() {
 		return failure
 	}

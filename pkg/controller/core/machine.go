@@ -46,10 +46,11 @@ type version struct {
 
 // Machine holds the state of one leadership term. It is not safe for concurrent use.
 type Machine struct {
-	// now and effects belong to the current call of Step. in is the last Observed event.
+	// now and effects belong to the current call of Step.
 	now     time.Time
 	effects []Effect
-	in      Observed
+	// latest is the last Observed event.
+	latest Observed
 
 	// proven and base are never nil. unproven are the versions that were recorded after proven, oldest first.
 	proven, base *version
@@ -66,8 +67,8 @@ type Machine struct {
 	changes    map[Key]*change
 	deleted    map[Key]time.Time
 	unverified []Key
-	// template is set while the newest template is held because an attempt has failed.
-	template *hold
+	// templateHold is set while the newest template is held because an attempt has failed.
+	templateHold *hold
 
 	queue []batch
 	// mainTurns counts the main batches that have run since a queued batch had its turn. See startNextBatch.
@@ -90,12 +91,14 @@ type Machine struct {
 	canary       *fencing.Canary
 	canaryDetail string
 
-	// jobs and sequence are the sources of job IDs and of the outputs' sequence numbers.
+	// jobs and sequence are counters, from which jobs get their IDs and outputs their sequence numbers.
 	jobs     JobID
 	sequence uint64
-	// awaiting means that a blocking effect has not been answered. observed is false while in is out of date.
-	awaiting, observed bool
-	record             recordState
+	// awaiting means that the machine waits for the result of a blocking effect, such as Render.
+	awaiting bool
+	// observed is false while latest is out of date. No batch starts until the next Observed event.
+	observed bool
+	record   recordState
 	// unrecordedSince is when work began on the oldest output that is not recorded, or zero.
 	unrecordedSince time.Time
 }
@@ -118,9 +121,10 @@ func New(stored Stored) *Machine {
 		m.proven = &version{Inputs: *stored.Proven}
 	}
 	for _, h := range stored.Held {
-		// The error is not stored. Without a time of failure, the retry that finds it again is due at once.
+		// The previous leader stored the reason, but not the error message. hold.at stays zero, so a retry is due
+		// at once, and reproduces the message. An empty hash means that the newest revision is untried.
 		failure := &build.Failure{Reason: h.Reason, Undecided: h.Reason == build.ReasonCheckUnfinished}
-		m.changes[h.Key] = &change{hold: &hold{failure: failure, woken: h.Hash == ""}, failed: h.Hash}
+		m.changes[h.Key] = &change{hold: &hold{failure: failure, woken: h.Hash == ""}, failedHash: h.Hash}
 	}
 	return m
 }
@@ -192,18 +196,18 @@ func (m *Machine) observeAgain(quiet time.Duration) {
 }
 
 func (m *Machine) onObserved(in Observed) {
-	before := m.in
-	m.in = in
+	before := m.latest
+	m.latest = in
 	m.observed = true
 	m.record = max(m.record, recordWhenIdle)
-	awaitsRepair := m.template != nil || m.blocked != nil
+	awaitsRepair := m.templateHold != nil || m.blocked != nil
 	switch {
 	case in.Newest.Template != before.Newest.Template, in.Policy != before.Policy:
 		m.onNewGeneration()
 	case in.Newest.state() != before.Newest.state(), in.Previous.state() != before.Previous.state():
 		m.blocked.expire()
 	case awaitsRepair && in.hasEditsSince(&before):
-		m.template.wakeIfCheap()
+		m.templateHold.wakeIfCheap()
 		m.blocked.wake()
 	}
 	if m.evaluation != nil {
@@ -217,7 +221,7 @@ func (m *Machine) onNewGeneration() {
 	m.abandonEvaluation()
 	m.queue = slices.DeleteFunc(m.queue, batch.hasTemplate)
 	m.mainTurns = 0
-	m.template = nil
+	m.templateHold = nil
 	m.blocked.expire()
 	if m.installing {
 		m.installing = false
@@ -231,7 +235,7 @@ func (m *Machine) onNewGeneration() {
 
 // source returns the newest objects for a template revision, or nil if they have not been observed.
 func (m *Machine) source(template string) *Source {
-	for _, s := range []*Source{&m.in.Newest, m.in.Previous} {
+	for _, s := range []*Source{&m.latest.Newest, m.latest.Previous} {
 		if s != nil && s.Template == template {
 			return s
 		}
@@ -268,7 +272,7 @@ func (m *Machine) onServedRead(e ServedRead) {
 		m.abandonEvaluation()
 		m.installing = true
 		m.blocked = nil
-		m.base = &version{Inputs: Inputs{Template: m.in.Newest.Template, Objects: render.Snapshot{}}}
+		m.base = &version{Inputs: Inputs{Template: m.latest.Newest.Template, Objects: render.Snapshot{}}}
 		m.proven = m.base
 		m.syncChanges()
 	}
@@ -308,7 +312,7 @@ func (m *Machine) onRecorded(err error) {
 // NextWake returns the next time at which the machine needs an Observed event even if no input changes. ok is
 // false if there is none.
 func (m *Machine) NextWake() (next time.Time, ok bool) {
-	times := []time.Time{m.template.dueAt(), m.blocked.retryBlockedAt(), m.pendingRejection.reportAt(), m.renderAgainAt()}
+	times := []time.Time{m.templateHold.dueAt(), m.blocked.retryBlockedAt(), m.pendingRejection.reportAt(), m.renderAgainAt()}
 	for _, c := range m.changes {
 		times = append(times, c.hold.dueAt())
 	}

@@ -181,15 +181,15 @@ func (m *Machine) queueTemplate() {
 	if !m.canTryNewTemplate() || slices.ContainsFunc(m.queue, batch.hasTemplate) {
 		return
 	}
-	if m.template != nil && !m.hasReached(m.template.dueAt()) {
+	if m.templateHold != nil && !m.hasReached(m.templateHold.dueAt()) {
 		return // it is held, and its retry is not due
 	}
 	keys := m.keysWhere(func(c *change) bool { return c.hold.isCheap() && !c.hold.lacksRoom() })
-	m.queue = append(m.queue, batch{template: m.in.Newest.Template, keys: keys})
+	m.queue = append(m.queue, batch{template: m.latest.Newest.Template, keys: keys})
 }
 
 func (m *Machine) canTryNewTemplate() bool {
-	isNew := m.in.Newest.Template != m.base.Template
-	isUsable := m.in.Newest.loaded() && m.canaryFailure() == nil
+	isNew := m.latest.Newest.Template != m.base.Template
+	isUsable := m.latest.Newest.loaded() && m.canaryFailure() == nil
 	return isNew && isUsable && m.intended() != nil
 }

@@ -73,13 +73,13 @@ type Report struct {
 // Report returns the current state.
 func (m *Machine) Report() Report {
 	r := Report{Output: m.intended(), Evaluating: m.evaluation != nil, Canary: m.canary.OfTemplate(), Held: m.heldChanges(), Waiting: m.waitingChanges()}
-	if m.base.Template == m.in.Newest.Template {
+	if m.base.Template == m.latest.Newest.Template {
 		r.NewestAccepted = r.Output != nil
 	} else {
 		r.CanaryPhase = m.canaryPhase()
-		r.TemplateFailure = cmp.Or(m.in.Newest.Failure, m.canaryFailure())
-		if m.template != nil && r.CanaryPhase == CanaryNone {
-			r.TemplateFailure = cmp.Or(r.TemplateFailure, m.template.failure)
+		r.TemplateFailure = cmp.Or(m.latest.Newest.Failure, m.canaryFailure())
+		if m.templateHold != nil && r.CanaryPhase == CanaryNone {
+			r.TemplateFailure = cmp.Or(r.TemplateFailure, m.templateHold.failure)
 		}
 		r.TemplateHeld = r.TemplateFailure != nil && m.mayRenderBase()
 	}
@@ -133,7 +133,7 @@ func (m *Machine) canaryPhase() CanaryPhase {
 func (m *Machine) heldChanges() (held []Held) {
 	for _, key := range m.keysWhere(func(c *change) bool { return c.hold != nil }) {
 		c := m.changes[key]
-		h := Held{Change: c.Change, Hash: c.failed, Reason: c.hold.failure.Reason, Message: c.hold.failure.Message, Suspects: c.hold.failure.Suspects}
+		h := Held{Change: c.Change, Hash: c.failedHash, Reason: c.hold.failure.Reason, Message: c.hold.failure.Message, Suspects: c.hold.failure.Suspects}
 		h.Key = key
 		held = append(held, h)
 	}

@@ -66,7 +66,7 @@ func (m *Machine) blame(s *suspect) {
 	case s.failure.Reason == ReasonLoadFailed && m.canaryOf(s.template) != nil:
 		m.rejectCanary(fencing.CanaryResult{Reason: fencing.CanaryLoadFailed, Detail: s.failure.Message})
 	default:
-		m.template = m.template.after(s.failure, m.now)
+		m.templateHold = m.templateHold.after(s.failure, m.now)
 	}
 }
 
@@ -76,7 +76,7 @@ func (m *Machine) holdChange(key Key, tried *Object, failure *build.Failure) {
 	m.changes[key] = c
 	if c.New != tried || c.isUntried() { // avoids hashing thousands of unchanged refusals again
 		c.New = tried
-		c.failed = ContentHash(tried)
+		c.failedHash = ContentHash(tried)
 	}
 	c.hold.begin()
 	c.hold = c.hold.after(failure, m.now)
@@ -95,7 +95,7 @@ func (m *Machine) merge(ev *evaluation) {
 		Template: ev.attempt.Template, Objects: ev.attempt.Objects, Override: m.base.Override, PlanID: ev.output.ID.PlanID,
 	}}
 	if ev.overridden {
-		next.Override = m.in.Policy.overrideHash()
+		next.Override = m.latest.Policy.overrideHash()
 	}
 	m.base = next
 	m.fallbacks = nil
@@ -138,11 +138,11 @@ func (m *Machine) wakeHeld(ev *evaluation) {
 	for _, c := range ev.attempt.Changes {
 		if isEdit(c) {
 			edited.Insert(c.Key.Namespace)
-			m.template.wakeIfCheap()
+			m.templateHold.wakeIfCheap()
 		}
 	}
 	if ev.hasTemplate() {
-		m.template = nil
+		m.templateHold = nil
 		m.queue = slices.DeleteFunc(m.queue, batch.hasTemplate)
 	}
 	for key, c := range m.changes {

@@ -98,7 +98,12 @@ func (last lastRecorded) changedObjects(objects render.Snapshot) []render.Change
 	}
 	// A predecessor's revisions lack their resourceVersions, and some lack their content.
 	return slices.DeleteFunc(objects.Diff(last.objects), func(c render.Change) bool {
-		return c.Old != nil && c.Old.GetResourceVersion() == "" && slices.Contains([]string{"", core.ContentHash(c.New)}, core.ContentHash(c.Old))
+		isInherited := c.Old != nil && c.Old.GetResourceVersion() == ""
+		if !isInherited {
+			return false
+		}
+		oldHash := core.ContentHash(c.Old)
+		return oldHash == "" || oldHash == core.ContentHash(c.New)
 	})
 }
 

@@ -142,8 +142,8 @@ func (l *loop) deploy(ctx, renderCtx context.Context, e core.Record) error {
 	return nil
 }
 
-// recoverWhileSearching starts new pods from the checkpoint while a leader that has not deployed yet finishes its
-// search.
+// recoverWhileSearching starts new pods from the checkpoint while a leader that has not deployed yet searches for
+// the inputs that cause a failure.
 func (l *loop) recoverWhileSearching() {
 	if l.intent.current != nil {
 		return

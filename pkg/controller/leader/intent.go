@@ -83,7 +83,7 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 	}
 	described.Change = withServices(described.Change, services)
 	described.Weakenings = describe.Weakenings(difference, changes)
-	if w.last.template == record.Template { // other rules can give the same rows another meaning
+	if w.last.template == record.Template { // another template can give the same map rows another meaning
 		described.AccessChanged = difference.Changed
 	}
 	err := w.term.Record(ctx, described)

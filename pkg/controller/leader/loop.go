@@ -57,7 +57,7 @@ type loop struct {
 	machine *core.Machine
 	// knowsServed means that this term has read the served checkpoint or deployed an output.
 	knowsServed bool
-	// undone is empty unless this term resumes after a rollback.
+	// undone lists the outputs that a rollback has undone. It is empty unless this term resumes after a rollback.
 	undone fencing.History
 	// blocking is the effect whose answer the machine waits for, or nil.
 	blocking core.Effect
@@ -153,7 +153,7 @@ func (l *loop) waitingSince() time.Time {
 	return l.machine.WaitingSince()
 }
 
-// noteBusy precedes a call that can block. All changes wait until it returns.
+// noteBusy tells the reporter that changes are waiting. Call it before a call that can block, so that a hang is reported.
 func (l *loop) noteBusy() { l.fleetReporter.SetWaitingSince(cmp.Or(l.waitingSince(), time.Now())) }
 
 // poll reads the results of pods, and the inputs if that is due. It does not wait.

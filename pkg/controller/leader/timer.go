@@ -33,7 +33,8 @@ func newTimer() timer { return timer{Timer: time.NewTimer(0)} }
 func (t *timer) inputsChanged() {
 	if t.changedSince.IsZero() {
 		t.quiet = MinQuiet
-		if time.Since(t.idleSince) < MinQuiet {
+		arrivedDuringWork := time.Since(t.idleSince) < MinQuiet
+		if arrivedDuringWork {
 			t.quiet = t.took
 		}
 	}

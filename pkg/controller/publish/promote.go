@@ -28,15 +28,15 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 		return false, fmt.Errorf("promote checkpoint %s: read the intent: %w", cfg.Name, err)
 	}
 	previous, entries := convert.PointersAndPods(pub.ordinary)
-	keep := checkpoint.RetentionPolicy{IntendedChecksum: intent.Checksum, Reported: p.reportedChecksums(entries)}
+	policy := checkpoint.RetentionPolicy{IntendedChecksum: intent.Checksum, Reported: p.reportedChecksums(entries)}
 	pointer := checkpoint.Pointer{Name: cfg.Name, UID: string(cfg.UID), Checksum: cfg.Spec.Checksum}
 	dated := slices.Clone(previous)
 	if !p.clients.Strict() {
-		keep.Pinned = p.clients.Pinned
-		keep.History = p.settings.History
-		keep.Now = time.Now().UTC().Truncate(time.Second)
+		policy.Pinned = p.clients.Pinned
+		policy.History = p.settings.History
+		policy.Now = time.Now().UTC().Truncate(time.Second)
 		if len(dated) > 0 {
-			dated[0].ReplacedAt = keep.Now // NextPointers clears it if the pointer stays first.
+			dated[0].ReplacedAt = policy.Now // NextPointers clears it if the pointer stays first.
 		}
 	}
 	if i := slices.IndexFunc(dated, pointer.SameTarget); i >= 0 {
@@ -45,10 +45,11 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	others := slices.DeleteFunc(dated, func(other checkpoint.Pointer) bool { return other.Name == pointer.Name })
 	p.mu.Lock()
 	all := slices.Insert(others, p.receipts.position(others, pub.receipt.sequence), pointer)
+	// settled means that this checkpoint has been the newest one for retiredSecretGrace.
 	settled := all[0] == pointer && p.receipts.newest == pub.receipt.key && time.Since(p.promotedAt) >= retiredSecretGrace
 	p.mu.Unlock()
-	keep.DropPredecessor = settled && p.hasRetiredSecrets(pub)
-	kept, dropped := checkpoint.NextPointers(all[0], all[1:], keep)
+	policy.DropPredecessor = settled && p.hasRetiredSecrets(pub)
+	kept, dropped := checkpoint.NextPointers(all[0], all[1:], policy)
 	if changed = !slices.Equal(kept, previous); changed {
 		if err := p.writePointers(ctx, pub.ordinary, kept); err != nil {
 			return false, fmt.Errorf("promote checkpoint %s: %w", cfg.Name, err)
@@ -77,7 +78,7 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	return changed, nil
 }
 
-// retiredSecretGrace is how long the predecessor stays although it has a key that is no longer served. Readers such
+// retiredSecretGrace is how long the predecessor stays although it has a private key that is no longer served. Readers such
 // as the change log need some time to compare it with the newest checkpoint.
 const retiredSecretGrace = verifyInterval / 2
 
@@ -152,7 +153,8 @@ func (p *Publisher) collectGarbage(ctx context.Context, pointers []checkpoint.Po
 	named := map[objectKey]bool{}
 	committed := true
 	for _, cfg := range stored {
-		if !isPromoted(pointers, cfg) && !(cfg.Spec.Checksum == intended && isCommitted(cfg)) {
+		holdsIntended := cfg.Spec.Checksum == intended && isCommitted(cfg)
+		if !isPromoted(pointers, cfg) && !holdsIntended {
 			if err := p.fence.Check(ctx); err != nil {
 				return err
 			}

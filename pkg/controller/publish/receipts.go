@@ -67,7 +67,8 @@ func (q *receiptQueue) add(r receipt) (dropped int) {
 	}
 	oldest := -1
 	for i := range q.queue {
-		if key := q.queue[i].key; key != q.intended && key != q.newest && (oldest < 0 || q.queue[i].sequence < q.queue[oldest].sequence) {
+		mayDrop := q.queue[i].key != q.intended && q.queue[i].key != q.newest
+		if mayDrop && (oldest < 0 || q.queue[i].sequence < q.queue[oldest].sequence) {
 			oldest = i
 		}
 	}

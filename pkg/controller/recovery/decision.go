@@ -77,13 +77,14 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 	// 2. Read the checkpoint, and verify all of its content.
 	others := maxCheckpoints
 	var cache Cache
-	prepare := new(rehearsed).prepare // reuses nothing
+	prepare := func(output *checkpoint.Output) (*fleet.Prepared, error) { return prepareCheckpoint(output, nil) }
 	validate := r.config.Check
 	if priority == check.Rehearsal && !r.config.Strict() {
+		// Rehearsals repeat, so they reuse earlier results. A real recovery reads and checks everything again.
 		cache = r.config.Cache
 		prepare = r.rehearsed.prepare
 		validate = r.checkAtBoundedRate
-		others = 0 // they cannot change the decision, and only a recovery reports their damage
+		others = 0 // other checkpoints cannot change the decision, and only a recovery reports their damage
 	}
 	snapshot, err := r.readSnapshot(ctx, intent, others, cache)
 	if err != nil {
@@ -251,8 +252,9 @@ func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, othe
 	s.Checkpoints = map[string]*v1alpha1.HAProxyCfg{}
 	var read []*v1alpha1.HAProxyCfg
 	for i, pointer := range pointers {
-		skipped := i >= others || r.isEarlier(pointers, i)
-		if skipped && pointer.Checksum != intent.Checksum {
+		mayBeIntended := pointer.Checksum == intent.Checksum
+		checkForDamage := i < others && !r.isKeptForRollback(pointers, i)
+		if !mayBeIntended && !checkForDamage {
 			continue
 		}
 		s.Checkpoints[pointer.Name], err = getOutput(ctx, pointer.Name)
@@ -277,10 +279,10 @@ func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, othe
 	return s, err
 }
 
-// isEarlier reports whether the pointer at index i names a checkpoint that is kept for rollbacks. Such a checkpoint is
+// isKeptForRollback reports whether the pointer at index i names a checkpoint that is kept for rollbacks. Such a checkpoint is
 // read only when it is to be used.
-func (r *Recovery) isEarlier(pointers []checkpoint.Pointer, i int) bool {
-	const predecessor = 1
+func (r *Recovery) isKeptForRollback(pointers []checkpoint.Pointer, i int) bool {
+	const predecessor = 1 // index 0 is the newest checkpoint
 	return i > predecessor && !pointers[i].ReplacedAt.IsZero() && !r.config.Strict()
 }
 
@@ -325,15 +327,15 @@ func (r *Recovery) getHAProxyCfg(ctx context.Context, name string) (*v1alpha1.HA
 	return cfg, nil
 }
 
-// readChildren returns at least the files that the checkpoints reference. If pointers includes earlier checkpoints,
+// readChildren returns at least the files that the checkpoints reference. If pointers includes checkpoints for rollbacks,
 // it reads Secrets by name, because a list could return every private key a dozen times.
 func (r *Recovery) readChildren(ctx context.Context, pointers []checkpoint.Pointer, checkpoints ...*v1alpha1.HAProxyCfg) ([]*checkpoint.StoredChild, error) {
-	hasEarlier := false
+	hasRollbackTargets := false
 	for i := range pointers {
-		hasEarlier = hasEarlier || r.isEarlier(pointers, i)
+		hasRollbackTargets = hasRollbackTargets || r.isKeptForRollback(pointers, i)
 	}
 	names := referencedSecrets(checkpoints)
-	if !hasEarlier || len(names) > maxNamedSecrets {
+	if !hasRollbackTargets || len(names) > maxNamedSecrets {
 		return r.listChildren(ctx)
 	}
 	children, err := r.listCustomFiles(ctx)

@@ -200,6 +200,7 @@ func quotaApplies(quota *corev1.ResourceQuota, pod *corev1.Pod) bool {
 	if quota.Spec.ScopeSelector != nil {
 		all = append(all, quota.Spec.ScopeSelector.MatchExpressions...)
 	}
+	// The callback returns true for a scope that excludes the pod.
 	return !slices.ContainsFunc(all, func(r corev1.ScopedResourceSelectorRequirement) bool {
 		switch r.ScopeName {
 		case corev1.ResourceQuotaScopeTerminating:

@@ -128,8 +128,8 @@ type Recovery struct {
 	// reported holds the time at which each event was last sent, by reason and deduplication key.
 	reported map[[2]string]time.Time
 
-	// Only Rehearse accesses these. They are zero, or the times since which all rehearsals have been refused, and have
-	// seen a DaemonSet without a pod for one of its nodes.
+	// Only Rehearse accesses these. refusedSince is the time of the first of the consecutive refusals.
+	// podsMissingSince is when a DaemonSet was first seen to lack a pod. Each is zero without that problem.
 	refusedSince, podsMissingSince time.Time
 	// rehearsed is also accessed only by Rehearse.
 	rehearsed rehearsed

@@ -34,7 +34,7 @@ type recoveryTerm struct {
 	end    context.CancelFunc
 	// fleet is nil until the term has started.
 	fleet atomic.Pointer[fleet.Fleet]
-	// applierDone is closed when the term will deploy nothing more. pinBlocked is that field of the last pin.Result.
+	// applierDone is closed when the term will deploy nothing more. pinBlocked is the last value of pin.Result.Blocked.
 	applierDone chan struct{}
 	pinBlocked  atomic.Bool
 }

@@ -125,6 +125,7 @@ func (r *FleetReporter) Run(ctx context.Context) {
 		} else if ctx.Err() == nil {
 			klog.FromContext(ctx).Info("Could not write the report, will retry", "err", err)
 		}
+		// Sleep for wait in total, but at least for MinVerdictInterval. A change can shorten only the second part.
 		wakeup.Sleep(ctx, MinVerdictInterval-settleDelay, nil)
 		wakeup.Sleep(ctx, wait-MinVerdictInterval, r.changed)
 		wakeup.Sleep(ctx, settleDelay, nil)

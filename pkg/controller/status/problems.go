@@ -63,7 +63,8 @@ func (o *problemReporter) update(r ingress.Report) {
 		served[model.Object{Kind: "Ingress", Namespace: i.Namespace, Name: i.Name}] = i
 	}
 	problems := make(map[problemKey]*problemState, len(r.Problems))
-	taken := map[problemKey]bool{}
+	// stillPresent has two partial keys for each current problem of an object: one with its host, one with its reason.
+	stillPresent := map[problemKey]bool{}
 	for _, p := range r.Problems {
 		// Report a problem on its Ingress. Any other problem concerns an object that the template refers to, such as
 		// the default certificate, so report it on the template.
@@ -77,8 +78,8 @@ func (o *problemReporter) update(r ingress.Report) {
 			state = known
 		}
 		problems[key] = state
-		taken[problemKey{key.uid, model.Problem{Host: p.Host}}] = true
-		taken[problemKey{key.uid, model.Problem{Reason: p.Reason}}] = true
+		stillPresent[problemKey{key.uid, model.Problem{Host: p.Host}}] = true
+		stillPresent[problemKey{key.uid, model.Problem{Reason: p.Reason}}] = true
 	}
 	for key, before := range o.problems {
 		now := served[key.Object]
@@ -87,13 +88,13 @@ func (o *problemReporter) update(r ingress.Report) {
 			continue
 		}
 		i, isIngress := before.object.(*networkingv1.Ingress)
-		hostIsFree := key.Host != "" && !taken[problemKey{key.uid, model.Problem{Host: key.Host}}]
+		hostIsFree := key.Host != "" && !stillPresent[problemKey{key.uid, model.Problem{Host: key.Host}}]
 		if hostIsFree && isIngress && reflect.DeepEqual(now.Spec, i.Spec) {
 			o.events.Event(now, corev1.EventTypeNormal, eventHostServed, "host "+key.Host+" is now served for this Ingress because no other namespace claims it")
 		}
 		reason := problemKey{key.uid, model.Problem{Reason: key.Reason}}
-		if key.Host == "" && !taken[reason] {
-			taken[reason] = true
+		if key.Host == "" && !stillPresent[reason] {
+			stillPresent[reason] = true // emit only one event for each reason
 			o.events.Event(now, corev1.EventTypeNormal, eventProblemResolved, "the "+string(key.Reason)+" warning no longer applies")
 		}
 	}

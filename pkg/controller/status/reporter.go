@@ -153,7 +153,7 @@ func (r *Reporter) EventWithViews(stored *v1alpha1.HAProxyCfg, eventType, reason
 	}
 }
 
-// isNew reports whether text differs from the last one about the same subject.
+// isNew reports whether text differs from the last one about the same subject, and remembers it.
 func (r *Reporter) isNew(subject, text string) bool {
 	changed := text != r.lastEvent[subject]
 	r.lastEvent[subject] = text
@@ -199,7 +199,8 @@ func (r *Reporter) Report(ctx context.Context, s State) {
 // reportIgnoredPin emits one event for each pin in strict mode.
 func (r *Reporter) reportIgnoredPin(template *v1alpha1.HAProxyTemplateConfig) {
 	pin := template.Annotations[v1alpha1.AnnotationPin]
-	if r.isNew(v1alpha1.AnnotationPin, pin) && pin != template.Pin() {
+	isIgnored := pin != template.Pin() // Pin returns "" in strict mode
+	if r.isNew(v1alpha1.AnnotationPin, pin) && isIgnored {
 		r.EventWithViews(nil, corev1.EventTypeWarning, string(fleetstatus.ReasonPinUnusable),
 			"The annotation "+v1alpha1.AnnotationPin+" is ignored, because spec.recovery.strict is true. Remove it, or it takes effect when strict mode is turned off")
 	}

@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	// maxDownloads and maxStatements limit the responses that are held in memory. Viewers may request only statements,
-	// so they cannot block downloads.
+	// maxDownloads and maxStatements limit the responses that are held in memory. A statement is an attestation or
+	// a public key. Viewers may request only statements, so they cannot block downloads.
 	maxDownloads, maxStatements = 3, 16
 	retryAfterSeconds           = 2
 	plainText                   = "text/plain; charset=utf-8"

@@ -40,7 +40,8 @@ func NewStorage(cache *viewcache.Cache[views.ServedIngress, *views.ServedIngress
 	}, cache, coverage)}
 }
 
-// Get implements rest.Getter. "kubectl wait" begins with a get, so it cannot succeed on the revision before an edit.
+// Get implements rest.Getter. It first waits until the view reflects the current Ingress. Otherwise "kubectl wait",
+// which begins with a get, could succeed on the revision before an edit.
 func (s *Storage) Get(ctx context.Context, name string, opts *metav1.GetOptions) (runtime.Object, error) {
 	if err := s.catchUp(ctx, genericapirequest.NamespaceValue(ctx), name); err != nil {
 		return nil, registry.NewUnavailable(resource, name, "waiting for the current revision of the Ingress: "+err.Error())

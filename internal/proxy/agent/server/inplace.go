@@ -88,7 +88,8 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 		if err := up.staging.Sync(staged); err != nil {
 			return err
 		}
-		return a.prepareSwitch(ctx, act, true)
+		const workerModified = true
+		return a.prepareSwitch(ctx, act, workerModified)
 	})
 	if updateErr == nil {
 		updateErr = worker.VerifyUpdate(opsCtx)
@@ -113,9 +114,9 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 	if err := a.executeSwitch(); err != nil {
 		return nil, err
 	}
-	// A worker that started in the meantime could have loaded either set, and both sets have the
-	// same nonce. The worker socket always leads to the newest worker, so if that is still the
-	// same one, no other worker was changed or compared.
+	// Check that HAProxy did not start a new worker during the update. It could have loaded the old or the new
+	// set, and its nonce would not tell which, because the new set inherits the old one's. The worker socket always
+	// leads to the newest worker. If that is unchanged, it received all operations and the comparison.
 	if err := a.verifySameWorker(ctx, staged.UpdatedWorker); err != nil {
 		klog.FromContext(ctx).Info("Worker was replaced during the in-place update, falling back to a reload", "plan", staged.PlanID, "reason", err)
 		a.slots.MarkStaged(staged.ID)
