@@ -71,7 +71,7 @@ type Verdict struct {
 
 // AddUnsupported records that this release cannot use the checkpoint's content. A Verified verdict becomes Unknown.
 func (v *Verdict) AddUnsupported(message string) {
-	v.Findings = append(v.Findings, Finding{State: Unknown, Cause: CauseUnsupportedSchema, Message: message})
+	v.Findings = append(v.Findings, NewFinding(Unknown, CauseUnsupportedSchema, message))
 	v.State, v.Cause, v.Message = primaryFinding(v.Findings)
 	v.Reason = v.Cause.Reason()
 }
