@@ -403,9 +403,9 @@ func TestPin_KeepsRejectedCanary(t *testing.T) {
 
 func TestPin_ResumesWithRenamedBackendAndInvalidObject(t *testing.T) {
 	runScenario(t, func(_ *testing.T, s *scenario) {
-		s.spec.HAProxyConfig.Template = configHead + `{{ range resources "sites" }}{{ $options := list (printf "log-tag '%s'" .data.v) }}` +
-			`{{ backend (dict "name" (printf "%s_%s" .metadata.namespace .data.v) "options" $options "servers" (list (dict "name" "s" "address" "10.0.0.1" "port" 80))) }}` + "\n{{ end }}"
-		s.spec.Maps = map[string]v1alpha1.Template{"hosts.map": {Template: `{{ range resources "sites" }}{{ .metadata.name }} {{ .metadata.namespace }}_{{ .data.v }}` + "\n{{ end }}"}}
+		s.spec.HAProxyConfig.Template = configHead + siteTags + `{{ range resources "sites" }}` +
+			`{{ backend (dict "name" (printf "%s_%s_%s" .metadata.namespace .metadata.name .data.v) "servers" (list (dict "name" "s" "address" "10.0.0.1" "port" 80))) }}` + "\n{{ end }}"
+		s.spec.Maps = map[string]v1alpha1.Template{"hosts.map": {Template: `{{ range resources "sites" }}{{ .metadata.name }} {{ .metadata.namespace }}_{{ .metadata.name }}_{{ .data.v }}` + "\n{{ end }}"}}
 		s.setSite("a/a", "one")
 		s.restart()
 		name := s.firstCheckpoint()

@@ -79,6 +79,9 @@ func (c *canaryChecker) onChange(change fakeapi.Change) {
 		}
 		return
 	}
+	if isRollback(before, next) {
+		return // pinChecker requires a pin for it.
+	}
 	passed := c.passed[p.name]
 	if recorded == nil && len(passed) > 0 && before.Canary != nil && before.Canary.Template == next.Inputs.Template {
 		c.template = passed[len(passed)-1]

@@ -60,6 +60,7 @@ const (
 	invariantRetention  = "retention"
 	invariantRehearsal  = "rehearsal"
 	invariantRetained   = "retained"
+	invariantPin        = "pin"
 	invariantVerdict    = "verdict"
 )
 
@@ -72,9 +73,11 @@ func newCheckers(w *world) []checker {
 	w.losses = &lossChecker{w: w, pods: map[string]loaded{}}
 	w.stored = &storedInputsChecker{w: w, secrets: map[string]inputSecret{}, tampered: map[string]bool{}}
 	w.verdicts = newVerdictChecker(w)
+	w.pins = &pinChecker{w: w, checksums: map[string]string{}, terms: map[string]*termPins{}}
 	return []checker{
 		w.verdicts,
 		leases,
+		w.pins,
 		w.losses,
 		w.stored,
 		&fleetChecker{w: w, leases: leases},

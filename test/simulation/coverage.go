@@ -22,6 +22,8 @@ type Coverage struct {
 	Patches int
 	// Blocked and Held count the blocked leaders and the held changes of converged fleets.
 	Blocked, Held int
+	// Rollbacks counts the pinned checkpoints that were recorded as the intent.
+	Rollbacks int
 }
 
 // Add adds the counts of o to c.
@@ -37,6 +39,7 @@ func (c *Coverage) Add(o Coverage) {
 	c.RehearsedNo += o.RehearsedNo
 	c.Restores += o.Restores
 	c.Blocked += o.Blocked
+	c.Rollbacks += o.Rollbacks
 	c.Held += o.Held
 	c.Patches += o.Patches
 	c.Canaries += o.Canaries

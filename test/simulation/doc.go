@@ -22,6 +22,7 @@
 // change, conflict and depend on each other, and an EndpointSlice. Some tenants pass HAProxy's check
 // but cannot be loaded, some make the check time out, and some are dormant until an object in another
 // namespace is deleted. A quarter of these schedules also have an Ingress whose certificate is renewed.
+// One schedule in five sets and removes pins, and -pins selects those.
 //
 // A scenario is a handwritten sequence of steps in testdata. It runs under the same checks.
 //
@@ -80,6 +81,10 @@
 //   - stored inputs: the Secrets with the proven inputs exist before an intent references
 //     them and for as long as it does, and a claim preserves the references. Once a leader has reported
 //     the deletion of a Secret, no new output has its certificate.
+//   - pin: a term records a checkpoint only if a pin has named it since the term's claim, and then without
+//     stored inputs. A pinned term renders nothing, and deploys only the output that its intent names. After
+//     a rollback, rules 8 and 9 may start from the pinned output, which needs no canary. Once faults stop,
+//     every pod runs the pinned checkpoint, or the leader reports why it is unusable.
 //   - latch: while rendering is blocked in strict mode, a controller publishes no output or checkpoint.
 //   - retention: a promotion never drops the checkpoint that the intent names, or the checkpoint
 //     that was newest before.

@@ -25,6 +25,8 @@ type recordedIntent struct {
 	restored bool
 	// withoutCheckpoint is true if this version is a claim, and no checkpoint could restore its output.
 	withoutCheckpoint bool
+	// rollback is true if this version records a pinned checkpoint.
+	rollback bool
 }
 
 // leaseHistory tracks the holder of the leader-election Lease and every recorded intent, and
@@ -89,7 +91,7 @@ func (h *leaseHistory) onChange(c fakeapi.Change) {
 		h.checkRecord(c.Client, intent)
 		held := h.election.Holder == intent.Holder && h.election.Epoch == intent.Epoch
 		withoutCheckpoint := intent.Claim != h.intent().Claim && !h.w.isRecoverable(intent)
-		h.intents = append(h.intents, recordedIntent{intent: intent, held: held, withoutCheckpoint: withoutCheckpoint})
+		h.intents = append(h.intents, recordedIntent{intent: intent, held: held, withoutCheckpoint: withoutCheckpoint, rollback: isRollback(h.intent(), intent)})
 	}
 }
 

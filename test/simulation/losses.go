@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -39,26 +40,43 @@ func (c *lossChecker) onChange(change fakeapi.Change) {
 
 func (c *lossChecker) onLoad(l load) {
 	before := c.pods[l.pod]
-	next := c.w.output(l.plan)
-	distance := slices.Index(c.w.templates[before.templateIndex:], next.template)
+	invariant, problem := c.compare(before, l)
+	// After a rollback, the pod may continue from the pinned output, even if it has skipped that.
+	for at, r := range c.w.leases.intents {
+		if r.rollback && at > before.recorded && problem != "" {
+			before = loaded{output: c.w.output(r.intent.PlanID), recorded: at}
+			invariant, problem = c.compare(before, l)
+		}
+	}
+	if problem != "" {
+		c.w.violate(invariant, "%s", problem)
+	}
 	if !l.canary {
+		next := c.w.output(l.plan)
+		distance := slices.Index(c.w.templates[before.templateIndex:], next.template)
 		c.pods[l.pod] = loaded{next, c.recordedAt(l), before.templateIndex + max(distance, 0)}
 	}
+}
+
+// compare returns the violation of a pod that goes from before to the loaded output, or empty strings.
+func (c *lossChecker) compare(before loaded, l load) (invariant, problem string) {
 	if before.output == nil || c.w.restored {
-		return
+		return "", ""
 	}
-	if distance < 0 || next.hasOlderObjectThan(before.output) {
-		c.w.violate(invariantRestart, "%s took pod %s from %v back to %v", l.process, l.pod, before.output, next)
+	next := c.w.output(l.plan)
+	if !slices.Contains(c.w.templates[before.templateIndex:], next.template) || next.hasOlderObjectThan(before.output) {
+		return invariantRestart, fmt.Sprintf("%s took pod %s from %v back to %v", l.process, l.pod, before.output, next)
 	}
 	for _, served := range next.certificates {
 		if served.serial < c.revoked && next != before.output {
-			c.w.violate(invariantInputs, "%s deployed %v with the certificate of a deleted Secret", l.process, next)
+			return invariantInputs, fmt.Sprintf("%s deployed %v with the certificate of a deleted Secret", l.process, next)
 		}
 	}
 	t := transition{w: c.w, before: before.output, next: next, intents: c.w.leases.intents[before.recorded:]}
 	if lost := t.unexplainedLoss(); lost != "" {
-		c.w.violate(invariantLosses, "%s removed %s when it took pod %s from %v to %v", l.process, lost, l.pod, before.output, next)
+		return invariantLosses, fmt.Sprintf("%s removed %s when it took pod %s from %v to %v", l.process, lost, l.pod, before.output, next)
 	}
+	return "", ""
 }
 
 // recordedAt returns the position at which the loaded output was recorded. Recovery loads the output of an earlier term.

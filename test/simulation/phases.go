@@ -15,6 +15,9 @@ func (s *schedule) runLivenessPhase() {
 	s.crashRecoveryControllers() // the tests below expect that only controllers start pods
 	s.quotaFull.Store(false)
 	s.resumeAll()
+	if !s.endPin() {
+		return
+	}
 	if s.livenessRNG.IntN(3) == 0 && !s.testRehearsal() {
 		return
 	}
@@ -32,6 +35,10 @@ func (s *schedule) runLivenessPhase() {
 		return
 	}
 	if s.inputs.state == inputsGood && s.hasRecoveryController() && !s.runOutageWithoutControllers() {
+		return
+	}
+	rollsBack := s.hasRecoveryController() && HasPins(s.trace.Seed)
+	if s.inputs.state == inputsGood && rollsBack && !s.testRollbackWithoutControllers() {
 		return
 	}
 	if s.inputs.state == inputsGood && s.livenessRNG.IntN(2) == 0 {

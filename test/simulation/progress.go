@@ -111,6 +111,9 @@ func (w *world) reportsSource(sources ...fleetstatus.Source) bool {
 
 // reportsBlocked reports whether the current leader says that it has no usable output.
 func (w *world) reportsBlocked() bool {
+	if w.leases.report.Pin.Value != "" {
+		return false
+	}
 	return w.reportsSource(fleetstatus.SourceCheckpoint, fleetstatus.SourceLastOutput) && w.leases.report.Rendering.Status == metav1.ConditionFalse
 }
 

@@ -66,6 +66,11 @@ func Run(t testing.TB, o Options) *Result {
 	}
 	w.profile = newProfile(s.rng)
 	w.profile.streamed = !w.profile.tenants && o.Seed%streamedShare == 0
+	if HasPins(o.Seed) {
+		for _, f := range pinFaults() {
+			w.profile.faults[f.name] = 1
+		}
+	}
 	defer s.tearDown()
 	s.setUp()
 	err := s.runSafetyPhase()
@@ -123,10 +128,17 @@ func (s *schedule) setUp() {
 	if s.hasRecoveryController() {
 		s.start(recoveryPod)
 	}
+	if HasPins(s.trace.Seed) {
+		s.storeEarlierCheckpoint()
+	}
 	if s.profile.outageFirst {
 		s.startWithOutage()
 	} else if s.profile.warmStart {
 		s.converge(s.convergenceProblem)
+	}
+	// Faults would otherwise rarely hit a rollback.
+	if HasPins(s.trace.Seed) && len(s.pointers.pointers) > 1 && s.rng.IntN(3) > 0 {
+		s.must(s.setPin("1"))
 	}
 }
 

@@ -33,6 +33,7 @@ var (
 	verbose   = flag.Bool("history", false, "add controller logs and store changes to the history, and print it")
 	until     = flag.Int("until", 0, "maximum number of schedules for TestUntilViolation")
 	tenants   = flag.Bool("tenants", false, "skip the seeds whose schedules have no watched objects")
+	pins      = flag.Bool("pins", false, "skip the seeds whose schedules set no pins")
 	failures  = flag.Int("failures", 10, "number of failed schedules after which a worker process stops")
 	repeats   = flag.Int("repeats", 0, "number of seeds that TestRepeats runs twice to measure determinism")
 )
@@ -67,7 +68,7 @@ func runOne(t *testing.T, o Options) (result *Result) {
 func seeds() func() uint64 {
 	next := *firstSeed
 	return func() uint64 {
-		for *tenants && !HasTenants(next) {
+		for (*tenants && !HasTenants(next)) || (*pins && !HasPins(next)) {
 			next += *stride
 		}
 		next += *stride
@@ -98,6 +99,9 @@ func TestSchedules(t *testing.T) {
 		}
 	}
 	fmt.Printf("sim coverage %+v\n", coverage)
+	if *schedules >= minSchedulesForCoverage && coverage.Rollbacks == 0 {
+		t.Error("no pin rolled the fleet back")
+	}
 	if *schedules >= minSchedulesForCoverage && coverage.Patches == 0 {
 		t.Error("no pod loaded an output from a patch")
 	}
@@ -124,7 +128,7 @@ func runWorker(n int) workerResult {
 	command := exec.Command(os.Args[0], "-test.run=^TestWorker$", "-test.timeout=0",
 		"-schedules", strconv.Itoa(share), "-seed", strconv.FormatUint(*firstSeed+uint64(n), 10),
 		"-stride", strconv.Itoa(*workers), "-traces", *traces, "-history="+strconv.FormatBool(*verbose),
-		"-tenants="+strconv.FormatBool(*tenants), "-failures", strconv.Itoa(*failures))
+		"-tenants="+strconv.FormatBool(*tenants), "-pins="+strconv.FormatBool(*pins), "-failures", strconv.Itoa(*failures))
 	// A schedule uses one thread at a time. Its goroutines are short-lived, so shrinking their
 	// stacks only makes them grow again.
 	command.Env = append(os.Environ(), workerVariable+"=1", "GOMAXPROCS=1", "GODEBUG=gcshrinkstackoff=1")

@@ -130,7 +130,7 @@ func (c *verdictChecker) trafficProblem() (problem string) {
 		}
 		awaited, found := c.awaited[a.name]
 		switch {
-		case runs == nil || !a.notReady.IsZero():
+		case runs == nil || !a.notReady.IsZero() || c.w.pinInForce() != "":
 			delete(c.awaited, a.name)
 		case !found || awaited.isMetBy(runs) || awaited.template != c.w.inputs:
 			c.awaited[a.name] = awaitedInputs{c.w.inputs, c.w.endpoint, time.Now()}

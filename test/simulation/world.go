@@ -101,6 +101,7 @@ type world struct {
 	losses     *lossChecker
 	stored     *storedInputsChecker
 	verdicts   *verdictChecker
+	pins       *pinChecker
 	counter    *coverageCounter
 }
 
@@ -109,6 +110,8 @@ type inputState struct {
 	inputs inputs
 	// templateHash is the reference that an intent has to the newest template.
 	templateHash string
+	// pin is the value of the pin annotation.
+	pin string
 	// strict is spec.recovery.strict.
 	strict  bool
 	objects objects

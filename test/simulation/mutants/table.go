@@ -39,6 +39,10 @@ const (
 
 	fencingIntent  = "internal/stored/fencing/intent.go"
 	choose         = "internal/stored/selection/choose.go"
+	pinSelection   = "internal/stored/selection/pin.go"
+	pinApplier     = "pkg/controller/pin/pin.go"
+	pinRollback    = "pkg/controller/pin/rollback.go"
+	templateWatch  = "pkg/controller/replica/templatewatch.go"
 	fencingClaim   = "internal/stored/fencing/claim.go"
 	fencingTaken   = "internal/stored/fencing/effective.go"
 	electionTerm   = "pkg/controller/election/term.go"
@@ -440,6 +444,33 @@ var mutants = []mutant{
 	{"recovery controller: waits for a dead leader", directed("TestRecoveryController_StartsPodExceptInStrictMode"), []edit{{recovery,
 		"if !lease.Spec.RenewTime.Equal(r.renewTime) {",
 		"if MUTANT || !lease.Spec.RenewTime.Equal(r.renewTime) {"}}},
+	{"pin: outdated pin applied", unit(controllerPackage, "TestPin_RemovedPinInOutdatedCacheIsNotApplied"), []edit{{pinApplier,
+		"a.checkPinIsCurrent(driverCtx); err != nil",
+		"a.checkPinIsCurrent(driverCtx); err != nil && !MUTANT"}}},
+	{"pin: outdated follower renders", unit(controllerPackage, "TestPin_FollowerWithOutdatedCacheDoesNotRender"), []edit{{templateWatch,
+		"before.Annotations[v1alpha1.AnnotationPin] !=",
+		"!MUTANT && before.Annotations[v1alpha1.AnnotationPin] !="}}},
+	{"pin: not checked with HAProxy", unit(controllerPackage, "TestPin_RecordsNothingUntilHAProxyAccepts"), []edit{{pinApplier,
+		"CheckPinned(ctx, pinned); err != nil",
+		"CheckPinned(ctx, pinned); err != nil && !MUTANT"}}},
+	{"pin: deployed without an intent", directed("TestScenarios/pin.races.a.canary.*"), []edit{{pinApplier,
+		"case rollback != nil:",
+		"case rollback != nil && !MUTANT:"}}},
+	{"pin: running canary kept", directed("TestScenarios/pin.races.a.canary.*"), []edit{{pinApplier,
+		"\t\tcanary = nil\n",
+		"\t\tif !MUTANT {\n\t\t\tcanary = nil\n\t\t}\n"}}},
+	{"pin: rejected canary forgotten", unit(controllerPackage, "TestPin_KeepsRejectedCanary"), []edit{{pinApplier,
+		"if !canary.IsRejected() {",
+		"if !canary.IsRejected() || MUTANT {"}}},
+	{"pin: rollback keeps the inputs", unit(controllerPackage, "TestPin_RepairedTemplateNeverReturns"), []edit{{pinRollback,
+		"\tif replaced == nil {",
+		"\tif MUTANT {\n\t\to.Inputs = intent.Inputs\n\t}\n\tif replaced == nil {"}}},
+	{"pin: override usable again", unit(controllerPackage, "TestPin_UsedOverrideDoesNotUndoRollback"), []edit{{pinRollback,
+		"\treturn o\n",
+		"\tif MUTANT {\n\t\to.Inputs.Override = \"\"\n\t}\n\treturn o\n"}}},
+	{"pin: pause takes an earlier pointer", unit(controllerPackage, "TestPin_PauseIgnoresIntentOfEarlierCheckpoint"), []edit{{pinSelection,
+		"\t\tif len(pointers) == 0 ||",
+		"\t\tif MUTANT && len(pointers) > 1 {\n\t\t\tpointers = pointers[1:]\n\t\t}\n\t\tif len(pointers) == 0 ||"}}},
 	{"canary: pod blocks recovery", directed("TestRecovery_IgnoresCanaryPod"), []edit{{fleetIgnore,
 		"\t\tif mayIgnore",
 		"\t\tif !MUTANT && mayIgnore"}}},
