@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -301,22 +302,28 @@ func TestPin_ReportsRejectionByPod(t *testing.T) {
 	})
 }
 
-// freezeTemplateWatches keeps all running processes from seeing further changes of the template.
-func (s *scenario) freezeTemplateWatches() {
+// startWithFreezableWatch starts a process that sees no change of the template once freeze has been called.
+func (s *scenario) startWithFreezableWatch(name string, edits ...func(*Options)) (freeze func()) {
+	var frozen atomic.Bool
 	s.server.Hooks(fakeapi.Hooks{Event: func(ctx context.Context, c fakeapi.Call, _, _ string) error {
-		if c.Resource == "haproxytemplateconfigs" {
+		if frozen.Load() && c.Resource == "haproxytemplateconfigs" {
 			<-ctx.Done()
 		}
 		return ctx.Err()
 	}})
+	s.start(name, edits...)
+	pass(15 * time.Second)
+	return func() { frozen.Store(true) }
 }
 
 func TestPin_RemovedPinInOutdatedCacheIsNotApplied(t *testing.T) {
-	withEitherController(t, func(_ *testing.T, s *recoveryScenario, _ *process, earlier string) {
+	withEitherController(t, func(_ *testing.T, s *recoveryScenario, p *process, earlier string) {
+		p.end()
+		freeze := s.startWithFreezableWatch("outdated", func(o *Options) { o.RecoveryOnly = p == s.recovery })
 		s.haproxy.setDelay(5 * time.Second)
 		s.setPin(earlier)
 		pass(3 * time.Second)
-		s.freezeTemplateWatches()
+		freeze()
 		s.setPin("")
 		pass(time.Minute)
 		s.expectHistory("one", "two")
@@ -325,9 +332,8 @@ func TestPin_RemovedPinInOutdatedCacheIsNotApplied(t *testing.T) {
 
 func TestPin_FollowerWithOutdatedCacheDoesNotRender(t *testing.T) {
 	runRecoveryScenario(t, func(_ *testing.T, s *recoveryScenario) {
-		s.start("follower")
-		pass(5 * time.Second)
-		s.freezeTemplateWatches()
+		freeze := s.startWithFreezableWatch("follower")
+		freeze()
 		s.setPin(v1alpha1.PinCurrent)
 		s.stopLeader()
 		s.setSite("a/a", "two")
@@ -410,7 +416,7 @@ func TestPin_ResumesWithRenamedBackendAndInvalidObject(t *testing.T) {
 		s.restart()
 		name := s.firstCheckpoint()
 		s.setSite("a/a", "two")
-		s.setSite("b/b", "faulty")
+		s.setSite("b/b", "faulty-and-long-enough-to-be-traced")
 		pass(20 * time.Second)
 		s.setPin(name)
 		pass(20 * time.Second)
