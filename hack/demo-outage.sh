@@ -124,12 +124,20 @@ served_without() {
 	done
 }
 
-# responds_with STATUS succeeds if every proxy responds with that status, with any certificate.
-responds_with() {
+# route_is_gone succeeds if every proxy responds with 404. It uses HTTP, because a host without an
+# Ingress has no certificate.
+route_is_gone() {
 	local proxy ip
 	for proxy in $(pods "$proxies"); do
 		ip=$(field pod "$proxy" '{.status.podIP}')
-		[[ $("$cluster" exec -- curl -sk -o /dev/null -w '%{http_code}' --max-time 5 --resolve "$host:8443:$ip" "https://$host:8443/") == "$1" ]] || return 1
+		[[ $("$cluster" exec -- curl -s -o /dev/null -w '%{http_code}' --max-time 5 -H "Host: $host" "http://$ip:8080/") == 404 ]] || return 1
+	done
+}
+
+site_is_served() {
+	local proxy
+	for proxy in $(pods "$proxies"); do
+		request "$proxy" &>/dev/null || return 1
 	done
 }
 
@@ -281,14 +289,14 @@ act_three() {
 	deleted_ingress=$(kube -n "$web" get ingress shop -o json --show-managed-fields)
 	say "deleting the Ingress of $host"
 	kube -n "$web" delete ingress shop >/dev/null
-	await "the site to go down" responds_with 404
-	say "https://$host/ responds with 404"
+	await "the site to go down" route_is_gone
+	say "http://$host/ responds with 404"
 	await "the deletion to have a checkpoint" state_is Recoverable
 	retained rollback
 	rollback_at=$(now)
 	retained rollback "$checkpoint" --yes
 	echo
-	await "the site to be served" responds_with 200
+	await "the site to be served" site_is_served
 	say "the site is back, $(elapsed "$rollback_at") s after the command"
 	show_traffic
 	await "the pinned fleet to be Ready" intent_is Ready True

@@ -64,7 +64,7 @@ var outageOutput = []string{
 	`back to normal, \d+\.\d s after the repair`,
 
 	`Act 3: `,
-	`https://shop\.example/ responds with 404`,
+	`http://shop\.example/ responds with 404`,
 	`\$ kubectl retained rollback \S+ --yes`,
 	`the site is back, \d+\.\d s after the command`,
 	`https://shop\.example/ through \S+: shop says hello`,
