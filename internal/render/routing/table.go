@@ -145,6 +145,7 @@ func CountRoutes(p *plan.Plan, configuration []byte) (count int) {
 			t.plan.Backends[string(name)] = plan.Backend{}
 		}
 	}
+	delete(t.plan.Backends, rows.NoRoute) // its rows mark the absence of a route
 	for path, m := range p.Maps {
 		count += len(t.newRouteMap(path, m.Entries).backends)
 	}

@@ -266,3 +266,13 @@ func TestTable_ForwardingBackendsExcludeRedirectsAndClosedRoutes(t *testing.T) {
 		t.Errorf("ForwardingBackends() = %d, %q, want 3, 1", total, empty)
 	}
 }
+
+func TestCountRoutes_IgnoresHostsWithoutDefaultBackend(t *testing.T) {
+	p := &plan.Plan{Maps: map[string]plan.Map{
+		"maps/prefix.map": {Entries: []plan.MapEntry{{Key: "shop.example/", Value: "shop"}}},
+		"maps/hosts.map":  {Entries: []plan.MapEntry{{Key: "shop.example", Value: rows.NoRoute}}},
+	}}
+	if got := CountRoutes(p, []byte("backend shop\nbackend "+rows.NoRoute+"\n")); got != 1 {
+		t.Errorf("CountRoutes() = %d, want 1", got)
+	}
+}
