@@ -103,6 +103,9 @@ func (in *leadership) freshReport() *fleetstatus.Report {
 
 // controller returns the product that manages the fleet, or "" if no controller has stored anything.
 func (in *leadership) controller() string {
+	if in.freshReport() != nil {
+		return views.ControllerHoldfast
+	}
 	intent := &in.Intent.Intent
 	election := &in.Leases.Election
 	// Only Holdfast writes a report, names the template in the election Lease, and records the inputs of an intent.
@@ -110,8 +113,6 @@ func (in *leadership) controller() string {
 	hasStandaloneHolder := in.Template.Standalone && intent.Holder != ""
 	heldByHAPTIC := election.Holder != "" && election.Template.UID == ""
 	switch {
-	case in.freshReport() != nil:
-		return views.ControllerHoldfast
 	case in.Template.wasValidatedByHAPTIC():
 		return views.ControllerHAPTIC
 	case hasHoldfastData, hasStandaloneHolder:

@@ -196,7 +196,8 @@ func checkWatchOutput(t *testing.T, name, file string) {
 	tamper(t, file, "tampered 1\n")
 	awaitLast("ContentModified")
 	lines := strings.Split(strings.TrimSpace(printed.String()), "\n")
-	columns := len(strings.Fields(strings.Replace(lines[0], "STORED NAME", "STORED-NAME", 1)))
+	const emptyCells = 2 // The checkpoint is neither replaced nor pinned.
+	columns := len(strings.Fields(strings.Replace(lines[0], "STORED NAME", "STORED-NAME", 1))) - emptyCells
 	for i, line := range lines {
 		if i > 0 && len(strings.Fields(line)) != columns || (i == 0) != strings.HasPrefix(line, "NAME ") {
 			t.Errorf("line %d breaks the layout of one header followed by rows with the same columns:\n%s", i, printed)
