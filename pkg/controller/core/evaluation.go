@@ -254,8 +254,11 @@ func (m *Machine) proposal(ev *evaluation, cluster render.Snapshot) render.Snaps
 // canRevert reports whether a proposal can do without a change. If the base is lost, any object may be served. A new
 // critical HTTP resource, such as a deny list, has no earlier revision and must not be missing.
 func (m *Machine) canRevert(c *change) bool {
+	if m.base.Objects == nil {
+		return false
+	}
 	isNewAndCritical := c.Old == nil && render.IsCritical(c.New)
-	return m.base.Objects != nil && !isNewAndCritical
+	return !isNewAndCritical
 }
 
 // onBuilt handles the result of a render or of a check.

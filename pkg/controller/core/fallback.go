@@ -232,7 +232,7 @@ func (m *Machine) extentOf(ev *evaluation, key Key) extent {
 	_, isReverted := ev.omitted[key]
 	isInBatch := m.changes[key] != nil && slices.Contains(ev.keys, key)
 	// Under a new release, the base may fail without the deletion too.
-	followsOwnDeletion := !m.otherRelease && m.namespacesWithDeletions().Has(key.Namespace)
+	followsOwnDeletion := func() bool { return !m.otherRelease && m.namespacesWithDeletions().Has(key.Namespace) }
 	switch {
 	case m.base.Objects == nil:
 		return dropIfUnserved
@@ -240,7 +240,7 @@ func (m *Machine) extentOf(ev *evaluation, key Key) extent {
 		return revertEdit
 	case ev.hasTemplate():
 		return dropIfUnserved
-	case slices.Contains(m.unverified, key), followsOwnDeletion:
+	case slices.Contains(m.unverified, key), followsOwnDeletion():
 		return dropObject
 	}
 	return dropIfUnserved
