@@ -257,7 +257,9 @@ linters:
         recovery:
           list-mode: lax
           files: ["**/pkg/controller/recovery/*.go", "!$test"]
-          allow: [github.com/holdfast-project/holdfast/pkg/controller/fleet]
+          allow:
+          - github.com/holdfast-project/holdfast/pkg/controller/fleet
+          - github.com/holdfast-project/holdfast/internal/render/routing
           deny:
           - {pkg: github.com/holdfast-project/holdfast/pkg/controller, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: recovery must work while rendering fails}
