@@ -179,7 +179,9 @@ func TestIngressLibrary_EndpointEdgeCases(t *testing.T) {
 	}
 	want := map[string]string{
 		"shop_hostnet_http": "192.0.2.10:8080 192.0.2.10:8081 ", "shop_quic_443": "192.0.2.20:8443 ",
-		"shop_last_80": "192.0.2.30:8000 ", "shop_six_80": "2001:db8::1:8000 ",
+		"shop_six_80": "2001:db8::1:8000 ",
+		// Its only pod is terminating, so it also has endpoints.NoneReadyServer.
+		"shop_last_80": "192.0.2.30:8000 127.0.0.1:1 ",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("servers (-want +got):\n%s", diff)
