@@ -47,8 +47,10 @@ func TestRequests_ReloadScalesWithPods(t *testing.T) {
 			return writes, reads, what
 		}
 		periodic, idle, _ := countRequests()
-		// The third output is the first that causes a checkpoint to be deleted.
 		for v := 2; v <= 4; v++ {
+			// A change restarts the timers of periodic work. If the next change came exactly two minutes later, it would
+			// race with that work, whose requests could then be counted as the change's.
+			pass(7 * time.Second)
 			in.set(spec(v))
 			if writes, reads, what := countRequests(); writes-periodic > most || reads-idle > most {
 				t.Errorf("change %d: %d writes and %d reads of Leases, want at most %d:\n%s",
