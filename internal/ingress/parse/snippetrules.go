@@ -52,9 +52,12 @@ var (
 )
 
 func (b *block) parse(text string, inServer bool) error {
+	directives, err := parseDirectives(text)
+	if errors.Is(err, errNoSemicolon) {
+		return err
+	}
 	b.text = text
 	b.inServer = inServer
-	directives, err := parseDirectives(text)
 	if err == nil {
 		err = b.addAll(directives)
 	}

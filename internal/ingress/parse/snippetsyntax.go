@@ -16,6 +16,22 @@ var snippetWord = regexp.MustCompile(`^(?s:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|(
 
 var snippetEscapes = strings.NewReplacer(`\"`, `"`, `\'`, `'`, `\\`, `\`, `\t`, "\t", `\r`, "\r", `\n`, "\n")
 
+// maxArguments has the limits of nginx. A directive that exceeds its limit has run into the next one.
+var maxArguments = map[string]int{
+	"allow": 1, "deny": 1, "return": 2, "rewrite": 3, "add_header": 3,
+	"proxy_set_header": 2, "grpc_set_header": 2, "proxy_hide_header": 1, "grpc_hide_header": 1,
+}
+
+var errNoSemicolon = errors.New("does not end with a semicolon; add one, and quote any value that has spaces")
+
+func hasTooManyArguments(words []string) bool {
+	if len(words) == 0 {
+		return false
+	}
+	limit, known := maxArguments[words[0]]
+	return known && len(words)-1 > limit
+}
+
 // directive has unquoted words. Only a location has a block.
 type directive struct {
 	words []string
@@ -35,11 +51,14 @@ func parseDirectives(text string) (directives []directive, err error) {
 		text = strings.TrimLeft(text, space)
 		inLocation := list != &directives
 		mayOpenBlock := words != nil && words[0] == "location" && !inLocation
+		atEnd := text == "" || text[0] == '}'
 		switch {
+		case hasTooManyArguments(words), atEnd && words != nil:
+			return nil, fmt.Errorf("directive %d%s %w", len(*list)+1, directiveLabel(words[0]), errNoSemicolon)
 		case text == "" && words == nil && !inLocation:
 			return directives, nil
 		case text == "":
-			return nil, errors.New("the last directive does not end with a semicolon or a brace")
+			return nil, errors.New("the last location does not end with a brace")
 		case text[0] == '#':
 			_, text, _ = strings.Cut(text, "\n")
 		case text[0] == ';' && words != nil, text[0] == '{' && mayOpenBlock:

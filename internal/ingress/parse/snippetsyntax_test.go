@@ -21,3 +21,18 @@ func TestParseDirectives_RejectsOtherSyntax(t *testing.T) {
 		}
 	}
 }
+
+func TestBlock_NamesMissingSemicolon(t *testing.T) {
+	for text, directive := range map[string]string{
+		"allow 10.0.0.0/8\ndeny all;":        "1 (allow)",
+		"allow 10.0.0.0/8; deny all":         "2 (deny)",
+		"location /a { deny all }":           "1 (deny)",
+		"deny ::1 location /a { deny all; }": "1 (deny)",
+		"add_header A b\nadd_header C d;":    "1 (add_header)",
+	} {
+		want := "directive " + directive + " " + errNoSemicolon.Error()
+		if err := new(block).parse(text, false); err == nil || err.Error() != want {
+			t.Errorf("parse(%q) = %v, want %s", text, err, want)
+		}
+	}
+}
