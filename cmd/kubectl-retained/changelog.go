@@ -31,7 +31,9 @@ func (o *options) readLogs(ctx context.Context, template string) ([]*history.Log
 	if err != nil {
 		return nil, err
 	}
-	return history.ReadLogs(ctx, cluster, template)
+	logs, err := history.ReadLogs(ctx, cluster, template)
+	o.warnIfIncomplete(cluster.Omitted())
+	return logs, err
 }
 
 // readKeys returns the public keys in a file, or those of the cluster if the name is empty.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os/exec"
@@ -36,7 +37,7 @@ Exit codes:
   0  HAProxy accepts the checkpoint
   1  HAProxy rejects the checkpoint
   2  unknown: the HAProxy binary did not produce a result, or it accepts the
-     checkpoint with stand-in certificates
+     checkpoint with stand-in certificates, or a template has no checkpoint
   3  invalid usage, or a checkpoint cannot be read or verified`
 
 const drillExamples = `  # Validate with the haproxy on PATH, for example inside a new image
@@ -72,7 +73,9 @@ func newDrillCommand(o *options) *cobra.Command {
 			// always removed.
 			ctx, stop := signalContext(cmd.Context())
 			defer stop()
+			var skipped error
 			if len(args) == 0 {
+				skipped = withoutCheckpoint(report)
 				if args, err = report.IntendedCheckpoints(); err != nil {
 					return err
 				}
@@ -118,6 +121,7 @@ func newDrillCommand(o *options) *cobra.Command {
 					return err
 				}
 			}
+			o.warnIfIncomplete(skipped)
 			return nil
 		},
 	}
@@ -125,6 +129,16 @@ func newDrillCommand(o *options) *cobra.Command {
 	cmd.Flags().BoolVar(&allowUnsafe, check.AllowUnsafeFlag, false, "Validate a checkpoint even if it runs code or opens other files on this machine.")
 	o.addFlags(cmd, "Check")
 	return cmd
+}
+
+// withoutCheckpoint names the templates that have no intended checkpoint to validate. It returns nil if there are none.
+func withoutCheckpoint(report *cli.Report) (err error) {
+	for _, intent := range report.Intents {
+		if intent.Status.Checkpoint == "" {
+			err = errors.Join(err, fmt.Errorf("template %q was not validated, because its intent has no checkpoint", intent.Namespace+"/"+intent.Name))
+		}
+	}
+	return err
 }
 
 // redactVerdict removes the checkpoint's content from HAProxy's messages, because drills often run in CI jobs.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
 )
@@ -29,7 +30,7 @@ were removed or that an older log was restored.
 Exit codes:
   0  the history was printed, or it is verified
   1  --verify found a modified, missing or replaced record
-  2  --verify found no records, or the given head has been pruned
+  2  there is no log, a namespace is omitted, or the given head has been pruned
   3  invalid usage, or the input cannot be read`
 
 const historyExamples = `  # Show what happened in the last day
@@ -100,6 +101,9 @@ func (h *historyOptions) runPrint(ctx context.Context, template string) error {
 	if template != "" && len(logs) == 0 {
 		return fmt.Errorf("template %q has no change records", template)
 	}
+	if len(logs) == 0 {
+		h.warnIfIncomplete(errors.New("there is no change log; check that -n names the fleet's namespace"))
+	}
 	var text strings.Builder
 	if err := history.Print(ctx, &text, logs, history.Options{Since: since, Until: until, Patch: h.patch, Weakened: h.weakened, Format: h.output}); err != nil {
 		return err
@@ -137,6 +141,8 @@ func (h *historyOptions) runVerify(ctx context.Context, template string) (err er
 		return err
 	}
 	result, err := history.VerifyLogs(h.Out, logs, keys, last)
-	*h.exitCode = int(result)
+	if result != cli.ResultVerified { // readLogs may have set the exit code
+		*h.exitCode = int(result)
+	}
 	return err
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -16,49 +17,67 @@ import (
 const ingressesHelp = `List what is served for each Ingress, who can reach it, and when its first
 certificate expires.
 
-The command reads the ServedIngresses of the aggregated API. If that is
-unavailable, or with -f for a backup or an export, it computes them from the
-checkpoints. Then -n selects the namespace of the fleet, and no edit is shown as
-Pending.
+With the namespace of a fleet, the command lists all Ingresses of that fleet.
+This requires the retained-auditor role there, or the retained-viewer role in
+all namespaces. With any other namespace, it lists the Ingresses in it.
+
+The command reads the ServedIngresses of the aggregated API. If it cannot, or
+with -f for a backup or an export, it computes them from the checkpoints. Then
+an edit is shown as Pending only if the leader reports it as held or waiting.
 
 Exit codes:
-  0  the list was printed
-  2  the list omits a fleet whose checkpoint cannot be read or verified
+  0  the list is complete
+  2  the list may be incomplete, and a warning says why
   3  invalid usage, or the input cannot be read`
 
 const ingressesExamples = `  # List the Ingresses whose certificates expire within 30 days
-  %[1]s ingresses -A --expires-within 720h
+  %[1]s ingresses -n edge --expires-within 720h
+
+  # List what may be public in all fleets
+  %[1]s ingresses -A --public
 
   # Show the routes and problems that a backup contains
   %[1]s ingresses -f edge.yaml -o yaml`
 
 func newIngressesCommand(o *options) *cobra.Command {
 	var within time.Duration
+	var public bool
 	cmd := &cobra.Command{
-		Use:     "ingresses [-f FILE|DIR|-]...",
+		Use:     "ingresses [NAME] [-f FILE|DIR|-]...",
 		Short:   "List the state, access and certificate of each Ingress",
 		Long:    ingressesHelp,
 		Example: ingressesExamples,
-		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
 			report, err := o.readViews(cmd.Context(), (*cli.Cluster).Ingresses)
 			if err != nil {
 				return err
 			}
 			all, omitted := ingresses.Of(report)
+			if len(args) > 0 {
+				all = slices.DeleteFunc(all, func(v *views.ServedIngress) bool { return v.Name != args[0] })
+				if len(all) == 0 {
+					omitted = cmp.Or(omitted, fmt.Errorf("no fleet reports an Ingress named %q; check its class, and run the status command to see whether changes wait", args[0]))
+				}
+			}
+			if public {
+				all = slices.DeleteFunc(all, func(v *views.ServedIngress) bool { return !ingresses.MayBePublic(v) })
+			}
 			now := time.Now()
 			if cmd.Flag("expires-within").Changed {
 				all = slices.DeleteFunc(all, func(v *views.ServedIngress) bool { return !ingresses.MayExpireBy(v, now.Add(within)) })
 			}
-			err = ingresses.Print(o.Out, all, o.output, now)
-			if err == nil && omitted != nil {
-				*o.exitCode = int(cli.ResultUnknown)
-				_, err = fmt.Fprintf(o.ErrOut, "Warning: the list is incomplete: %v\n", omitted)
+			if len(all) == 0 && omitted != nil && display.IsTable(o.output) {
+				_, err = fmt.Fprintln(o.Out, "The result is UNKNOWN.")
+			} else {
+				err = ingresses.Print(o.Out, all, o.output, now)
 			}
+			o.warnIfIncomplete(omitted)
 			return err
 		},
 	}
 	cmd.Flags().DurationVar(&within, "expires-within", 0, "List only Ingresses with a certificate that expires within this time, or whose expiry is unknown.")
+	cmd.Flags().BoolVar(&public, "public", false, "List only Ingresses whose access is Public or Unknown.")
 	o.addFlags(cmd, "List", display.TableFormats...)
 	return cmd
 }

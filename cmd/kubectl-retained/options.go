@@ -152,6 +152,17 @@ func (o *options) warnOfFallback(apiErr error) error {
 	return err
 }
 
+// warnIfIncomplete prints why a result is incomplete, and keeps the command from exiting with 0. why may be nil.
+func (o *options) warnIfIncomplete(why error) {
+	if why == nil {
+		return
+	}
+	fmt.Fprintf(o.ErrOut, "Warning: the result is incomplete: %v\n", why)
+	if *o.exitCode == 0 {
+		*o.exitCode = int(cli.ResultUnknown)
+	}
+}
+
 // readContents is like read, for commands that show the content of checkpoints. It says what could
 // not be read.
 func (o *options) readContents(ctx context.Context) (*cli.Report, error) {

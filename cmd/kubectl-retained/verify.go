@@ -87,6 +87,7 @@ kubectl, a backup tool or the export command.
 
 Exit codes:
   0  the list was printed, even if checkpoints are damaged
+  2  the list omits a namespace that the aggregated API cannot read
   3  invalid usage, or the input cannot be read`
 
 const listExamples = `  # List the checkpoints in a namespace
@@ -110,6 +111,9 @@ func newListCommand(o *options) *cobra.Command {
 			report, err := o.readViews(cmd.Context(), (*cli.Cluster).List)
 			if err != nil {
 				return err
+			}
+			if report.ViewSource != nil {
+				o.warnIfIncomplete(report.ViewSource.Omitted())
 			}
 			return list.Print(o.Out, o.ErrOut, report, o.output, o.allNamespaces || o.fromFiles())
 		},

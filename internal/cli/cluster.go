@@ -54,6 +54,8 @@ type Cluster struct {
 	client rest.Interface
 	// skipped are the kinds that are treated as forbidden without a request.
 	skipped []string
+	// hidesWarnings keeps the Warning headers of lists from being printed.
+	hidesWarnings bool
 	// now is the API server's time at its most recent response. Lease expiry is evaluated against
 	// it, because the local clock may be skewed.
 	now atomic.Pointer[time.Time]
@@ -290,12 +292,17 @@ func (c *Cluster) listPage(ctx context.Context, version schema.GroupVersion, res
 	if version == views.SchemeGroupVersion {
 		request.MaxRetries(AggregatedRetries)
 	}
+	if c.hidesWarnings {
+		request.WarningHandler(rest.NoWarnings{})
+	}
 	result := request.Do(ctx)
 	for _, warning := range result.Warnings() {
 		switch {
 		case strings.Contains(warning.Text, notServedWarning):
 			return nil, fmt.Errorf("%w %s", ErrNotServed, c.Namespace)
-		case strings.HasPrefix(warning.Text, coverageWarning), strings.HasPrefix(warning.Text, omittedWarning):
+		case strings.HasPrefix(warning.Text, coverageWarning):
+			c.partialListWarning.CompareAndSwap(nil, &warning.Text) // the other warning matters more
+		case strings.HasPrefix(warning.Text, omittedWarning):
 			c.partialListWarning.Store(&warning.Text)
 		case strings.HasPrefix(warning.Text, verifyingWarning):
 			c.verifying.Store(true)

@@ -42,6 +42,8 @@ type Report struct {
 	Ingresses      []*views.ServedIngress
 	IngressesError error
 	Leases         map[*views.DeploymentIntent]served.Live
+	// IngressSource, if set, has stored objects that replace an incomplete list in Ingresses.
+	IngressSource *Report
 }
 
 // Checkpoint is the verification result for one stored checkpoint.
@@ -215,6 +217,15 @@ func (r *Report) CheckpointsOf(intent *views.DeploymentIntent) []*views.Retained
 			b.CreationTimestamp.Compare(a.CreationTimestamp.Time))
 	})
 	return found
+}
+
+// CurrentCheckpoint returns the intended checkpoint, or else the newest one, or nil.
+func (r *Report) CurrentCheckpoint(intent *views.DeploymentIntent) *views.RetainedCheckpoint {
+	all := r.CheckpointsOf(intent)
+	if len(all) == 0 {
+		return nil
+	}
+	return all[max(0, slices.IndexFunc(all, func(v *views.RetainedCheckpoint) bool { return v.Name == intent.Status.Checkpoint }))]
 }
 
 // AddNotice adds a notice. The namespace is empty if it concerns the whole input.

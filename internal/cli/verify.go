@@ -109,7 +109,7 @@ func (r *Report) verifyNamespace(namespace string) error {
 	for _, template := range ObjectsOf[*unstructured.Unstructured](r.Input, namespace) {
 		r.Intents = append(r.Intents, intents[template.GetName()])
 		if o := inv.Observe(intents[template.GetName()]); o != nil {
-			r.Leases[intents[template.GetName()]] = served.Live{Intent: o.Intent, Report: o.Report, Proxies: o.Status.Proxies, Pinned: o.Status.Pin != nil}
+			r.Leases[intents[template.GetName()]] = served.LiveOf(o)
 		}
 	}
 	return nil

@@ -74,15 +74,13 @@ func (c *Cluster) Intents(ctx context.Context) (*Report, error) {
 	return c.fallBackToStored(ctx, c.reportFromViews(nil, intents), err)
 }
 
-// Ingresses returns a report with only the ServedIngresses of the aggregated API. It has the same fallback as List.
-func (c *Cluster) Ingresses(ctx context.Context) (*Report, error) {
-	found, err := listViews[views.ServedIngress](ctx, c, IngressViews)
-	report := c.reportFromViews(nil, nil)
-	report.Ingresses = found
-	if warning := c.partialListWarning.Load(); warning != nil && strings.HasPrefix(*warning, omittedWarning) {
-		report.IngressesError = errors.New(display.Printable(*warning))
+// Omitted returns an error if a list has omitted namespaces that the aggregated API should serve, but cannot read.
+func (c *Cluster) Omitted() error {
+	warning := c.partialListWarning.Load()
+	if warning == nil || !strings.HasPrefix(*warning, omittedWarning) {
+		return nil
 	}
-	return c.fallBackToStored(ctx, report, err)
+	return errors.New(display.Printable(*warning))
 }
 
 // fallBackToStored returns the result of an aggregated API request. If that API is not installed
@@ -182,7 +180,7 @@ func (c *Cluster) AddDetails(ctx context.Context, report *Report) (err error) {
 			report.AddNotice(each.View.Namespace, checkpoint.Note, checkpoint.ReasonNotGiven, "some files are not shown: %v", err)
 		}
 	}
-	report.Ingresses, report.IngressesError = listViews[views.ServedIngress](ctx, &Cluster{client: c.client}, IngressViews) // in all namespaces
+	c.addFleetIngresses(ctx, report)
 	report.Input.Records, err = c.Records(ctx, "")
 	if err != nil {
 		report.AddNotice("", checkpoint.Note, checkpoint.ReasonNotGiven, "the change log is not shown: %v", err)
@@ -233,7 +231,7 @@ func (c *Cluster) readViews(ctx context.Context) (*Report, error) {
 	if warning := c.partialListWarning.Load(); warning != nil {
 		report.TemplatesUnknown = true
 		state := checkpoint.Note
-		if strings.HasPrefix(*warning, omittedWarning) {
+		if c.Omitted() != nil {
 			state = checkpoint.Unknown // the API server should serve these namespaces, so a fleet may be missing
 		}
 		report.AddNotice("", state, ReasonNotServed, "%s", display.Printable(*warning))
@@ -297,7 +295,7 @@ func selectViews[T any](ctx context.Context, c *Cluster, resource string, option
 		items, err = c.list(ctx, views.SchemeGroupVersion, resource, options)
 		return err
 	})
-	if apierrors.IsForbidden(err) && resource != IngressViews {
+	if apierrors.IsForbidden(err) {
 		return nil, fmt.Errorf("listing %s (requires the retained-viewer role): %w", resource, err)
 	}
 	if err != nil {

@@ -68,12 +68,7 @@ func (fl *fleet) checkpointToLoad() (newest *views.RetainedCheckpoint) {
 // currentLive returns the state of the fleet apart from its checkpoint's content.
 func (fl *fleet) currentLive() served.Live {
 	o := fl.observed
-	live := served.Live{Intent: o.Intent, Report: o.Report, Proxies: o.Status.Proxies, Pinned: o.Status.Pin != nil}
-	if o.Report != nil {
-		// Prefer the DeploymentIntent's condition, which also turns False when the leader is gone.
-		live.Report = new(*o.Report)
-		live.Report.Rendering.Status = inventory.FindCondition(o.Status.Conditions, views.ConditionRendering).Status
-	}
+	live := served.LiveOf(o)
 	isIntended := func(d inventory.Damage) bool { return checkpoint.ViewName(d.Within) == o.Status.Checkpoint }
 	v := fl.checkpointToLoad()
 	unreadable := v == nil || v.Status.StoredName == fl.failed

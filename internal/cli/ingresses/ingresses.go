@@ -25,8 +25,12 @@ import (
 )
 
 // Of returns the ServedIngresses of a report, sorted by namespace and name. Unless the report is from the aggregated API, they
-// are computed from one checkpoint of each fleet, and are never Pending. The error names the fleets that the result omits.
+// are computed from one checkpoint of each fleet. The error says why the result may be incomplete.
 func Of(r *cli.Report) (all []*views.ServedIngress, omitted error) {
+	if r.IngressSource != nil {
+		all, omitted = Of(r.IngressSource)
+		return all, errors.Join(omitted, r.IngressesError)
+	}
 	if r.ViewSource != nil {
 		return r.Ingresses, r.IngressesError
 	}
@@ -36,7 +40,7 @@ func Of(r *cli.Report) (all []*views.ServedIngress, omitted error) {
 	byName := map[string]*views.ServedIngress{}
 	for _, intent := range r.Intents {
 		entries, err := entriesOf(r, intent)
-		if err != nil && !errors.Is(err, served.ErrNoIngresses) {
+		if err != nil {
 			omitted = errors.Join(omitted, fmt.Errorf("fleet %s/%s: %w", display.Printable(intent.Namespace), display.Printable(intent.Name), err))
 		}
 		for _, e := range entries {
@@ -54,13 +58,12 @@ func Of(r *cli.Report) (all []*views.ServedIngress, omitted error) {
 	return all, omitted
 }
 
-// entriesOf evaluates the intended checkpoint, or else the newest one. Missing Leases are assumed to agree with it.
+// entriesOf evaluates a fleet's current checkpoint. It returns both entries and an error if that checkpoint is out of date.
 func entriesOf(r *cli.Report, intent *views.DeploymentIntent) ([]served.Entry, error) {
-	all := r.CheckpointsOf(intent)
-	if len(all) == 0 {
+	v := r.CurrentCheckpoint(intent)
+	if v == nil {
 		return nil, errors.New("there is no checkpoint")
 	}
-	v := all[max(0, slices.IndexFunc(all, func(v *views.RetainedCheckpoint) bool { return v.Name == intent.Status.Checkpoint }))]
 	c := r.StoredAs(cli.ObjectKey{Kind: checkpoint.KindCfg, Namespace: v.Namespace, Name: v.Status.StoredName})
 	unverified := fmt.Errorf("checkpoint %.8s is not verified; run the verify command for details", display.Printable(v.Status.Checksum))
 	if c.Verdict.State == checkpoint.Damaged || c.Verdict.PlanID == "" {
@@ -86,13 +89,27 @@ func entriesOf(r *cli.Report, intent *views.DeploymentIntent) ([]served.Entry, e
 		return nil, err
 	}
 	live := r.Leases[intent]
-	live.Intent.Checksum = cmp.Or(live.Intent.Checksum, v.Status.Checksum)
-	live.Report = cmp.Or(live.Report, &fleetstatus.Report{})
-	return loaded.Entries(live), nil
+	if !r.Input.Live { // a backup without Leases is assumed to agree with its checkpoint
+		live.Intent.Checksum = cmp.Or(live.Intent.Checksum, v.Status.Checksum)
+		live.Report = cmp.Or(live.Report, &fleetstatus.Report{})
+	}
+	entries := live.MarkPending(loaded.Entries(live))
+	if changed, known := live.Intent.AccessChangedSince(v.Status.Checksum); !known || len(changed) > 0 {
+		return entries, errors.New("the proxies may serve Ingresses that no checkpoint has yet; if this lasts, run the status command")
+	}
+	return entries, nil
+}
+
+// MayBePublic reports whether the access of an Ingress is Public or Unknown.
+func MayBePublic(v *views.ServedIngress) bool {
+	return v.Status.Access == views.AccessPublic || v.Status.Access == views.AccessUnknown
 }
 
 // MayExpireBy reports whether an Ingress has a certificate that expires by a time, or whose expiry is unknown.
 func MayExpireBy(v *views.ServedIngress, t time.Time) bool {
+	if v.Status.State == views.IngressUnknown {
+		return true
+	}
 	if expiry := v.Status.CertificateNotAfter; expiry != nil && !expiry.After(t) {
 		return true
 	}

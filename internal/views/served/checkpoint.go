@@ -124,14 +124,17 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 	}
 	slices.SortStableFunc(stored, byName)
 	for _, i := range slices.CompactFunc(stored, func(a, b ingress.StoredIngress) bool { return byName(a, b) == 0 }) {
-		hasValidName := len(validation.IsDNS1123Label(i.Namespace)) == 0 && len(validation.IsDNS1123Subdomain(i.Name)) == 0
-		if hasValidName {
+		if isValidName(i.Namespace, i.Name) {
 			e := l.loadEntry(&i, paths[types.NamespacedName{Namespace: i.Namespace, Name: i.Name}])
 			e.Status.Snippets = template.Extended
 			c.entries = append(c.entries, e)
 		}
 	}
 	return c, nil
+}
+
+func isValidName(namespace, name string) bool {
+	return len(validation.IsDNS1123Label(namespace)) == 0 && len(validation.IsDNS1123Subdomain(name)) == 0
 }
 
 // loader holds the indexes that Load builds once for all Ingresses.

@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -33,6 +34,17 @@ type Live struct {
 	Pinned bool
 	// UnverifiedReason is a reason code if the caller cannot verify the checkpoint, and otherwise empty.
 	UnverifiedReason string
+}
+
+// LiveOf returns the state of an observed fleet.
+func LiveOf(o *inventory.Observation) Live {
+	live := Live{Intent: o.Intent, Proxies: o.Status.Proxies, Pinned: o.Status.Pin != nil}
+	if o.Report != nil {
+		// Prefer the DeploymentIntent's condition, which also turns False when the leader is gone.
+		live.Report = new(*o.Report)
+		live.Report.Rendering.Status = inventory.FindCondition(o.Status.Conditions, views.ConditionRendering).Status
+	}
+	return live
 }
 
 // Entries returns the Ingresses, sorted by namespace and name. They claim only the protections that the checkpoint, the
@@ -225,6 +237,37 @@ func isAfterEvidence(evidence fleetstatus.Evidence, t time.Time) bool {
 	return !evidence.Since.IsZero() && t.After(evidence.Since)
 }
 
+// heldIngressPrefix precedes NAMESPACE/NAME in the input of a held or waiting change.
+const heldIngressPrefix = "ingresses "
+
+// MarkPending marks the Ingresses that the leader reports as held or waiting, and adds those without an entry. It is
+// for callers that cannot read the Ingresses themselves.
+func (l Live) MarkPending(entries []Entry) []Entry {
+	if l.Report == nil {
+		return entries
+	}
+	inputs := sets.New(l.Report.Waiting...)
+	for _, held := range l.Report.Held {
+		inputs.Insert(held.Input)
+	}
+	for _, input := range sets.List(inputs) {
+		key, isIngress := strings.CutPrefix(input, heldIngressPrefix)
+		namespace, name, _ := strings.Cut(key, "/")
+		if !isIngress || !isValidName(namespace, name) {
+			continue
+		}
+		at := slices.IndexFunc(entries, func(e Entry) bool { return e.Namespace == namespace && e.Name == name })
+		if at < 0 {
+			at = len(entries)
+			entries = append(entries, Entry{Namespace: namespace, Name: name})
+			entries[at].Status.Access = views.AccessUnknown
+		}
+		entries[at].Status.State = views.IngressPending
+		prependProblem(&entries[at].Status, l.WhyPending(namespace, name))
+	}
+	return entries
+}
+
 // WhyPending says why the newest revision of an Ingress is not served. It quotes no error, because a rendering error may
 // name other tenants.
 func (l Live) WhyPending(namespace, name string) views.IngressProblem {
@@ -232,7 +275,7 @@ func (l Live) WhyPending(namespace, name string) views.IngressProblem {
 		return views.IngressProblem{Reason: ReasonPinned, Message: "the fleet is pinned to a checkpoint", Fix: askToResume}
 	}
 	if l.Report != nil {
-		input := "ingresses " + namespace + "/" + name
+		input := heldIngressPrefix + namespace + "/" + name
 		at := slices.IndexFunc(l.Report.Held, func(h fleetstatus.HeldChange) bool { return h.Input == input })
 		switch {
 		case at >= 0 && l.Report.Held[at].Reason == string(model.ReasonCapacityExceeded):
@@ -240,7 +283,7 @@ func (l Live) WhyPending(namespace, name string) views.IngressProblem {
 				Reason: l.Report.Held[at].Reason, Message: "the namespace or the fleet has no room for this revision", Fix: "remove routes, or ask the fleet's operator for more",
 			}
 		case at >= 0:
-			return views.IngressProblem{Reason: "ChangeHeld", Message: "this revision is held with the reason " + l.Report.Held[at].Reason, Fix: "see the ChangeHeld event of the Ingress"}
+			return views.IngressProblem{Reason: "ChangeHeld", Message: "this revision is held with the reason " + cleanReason(l.Report.Held[at].Reason), Fix: "see the ChangeHeld event of the Ingress"}
 		case l.isBlocked():
 			return views.IngressProblem{Reason: ReasonFleetBlocked, Message: "the fleet does not deploy changes", Fix: askOperator}
 		}

@@ -107,6 +107,7 @@ func TestChangeLog_AnswersAnAuditor(t *testing.T) {
 	if got := a.run("kubectl retained config -n edge --key holdfast.pub --path maps/prefix.map --at " + moment); got != wantMap {
 		t.Errorf("the recorded map is %q, want %q", got, wantMap)
 	}
+	wantIn(t, output["What is public?"], "pay.example")
 	wantIn(t, output["Who made a change?"], "\tmallory\tpatch\tIngress web/pay")
 	wantIn(t, output["Was anything tampered with?"], a.proxy.Name, "kubectl-patch")
 	wantIn(t, output["Verify a record without the plugin"], "Signature Verified Successfully", changelog.Digest(redirection.Status.Envelope.Payload))

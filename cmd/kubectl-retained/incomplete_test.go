@@ -1,0 +1,126 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/clitest"
+)
+
+// ingressFleet serves the restricted Ingress shop/admin, whose certificate has three days left, and the public
+// Ingress shop/blog. It holds the new Ingress shop/big.
+func ingressFleet(t *testing.T) *clitest.Server {
+	e := clitest.New(t,
+		clitest.Artifact(checkpoint.General, plan.OutcomesPath, "{}\nshop admin uid digest 1\nshop blog uid2 digest 1\n"),
+		clitest.Artifact(checkpoint.General, "files/certificates.txt", "ssl/shop_example.pem shop.example\n"),
+		clitest.Artifact(checkpoint.Map, "maps/prefix.map", "shop.example/ shop_web_80|shop|admin|web|id|,allowlist,\nblog.example/ shop_web_80|shop|blog|web\n"),
+		clitest.Artifact(checkpoint.Map, "maps/sources.map", "id|allow|4:00001010 pass\n"),
+		clitest.Artifact(checkpoint.Map, "maps/exact.map", ""), clitest.Artifact(checkpoint.Map, "maps/settings.map", ""))
+	e.LeaderReport = &fleetstatus.Report{TemplateUID: clitest.TemplateUID, Holder: "controller-1"}
+	e.LeaderReport.Held = []fleetstatus.HeldChange{{Input: "ingresses shop/big", Reason: "CapacityExceeded"}}
+	e.Reported = time.Now()
+	s := e.WithAPI(t)
+	for i := range s.Checkpoints {
+		s.Checkpoints[i].Status.Certificates.ExpiringFirst = []views.Certificate{{Path: "ssl/shop_example.pem", NotAfter: metav1.NewTime(time.Now().Add(72*time.Hour + time.Minute))}}
+	}
+	return s
+}
+
+// boundInNamespace denies some resources, and all lists across namespaces.
+func boundInNamespace(next http.Handler, denied []string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		isDenied := func(resource string) bool { return strings.Contains(r.URL.Path, "/"+resource) }
+		if !strings.Contains(r.URL.Path, "/namespaces/") || slices.ContainsFunc(denied, isDenied) {
+			w.WriteHeader(http.StatusForbidden)
+			return
+		}
+		next.ServeHTTP(w, r)
+	}
+}
+
+// withIngressViews serves one ServedIngress of the fleet edge and one of another fleet, both in the namespace shop.
+func withIngressViews(next http.Handler) http.HandlerFunc {
+	var list views.ServedIngressList
+	for _, fleet := range []string{"edge", "other"} {
+		v := views.ServedIngress{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "of-" + fleet}}
+		v.Status.Fleets = []views.IngressFleet{{Namespace: fleet, Name: "web"}}
+		list.Items = append(list.Items, v)
+	}
+	return func(w http.ResponseWriter, r *http.Request) {
+		if path.Base(r.URL.Path) == "servedingresses" && !strings.Contains(r.URL.Path, "/edge/") {
+			_ = json.NewEncoder(w).Encode(list)
+			return
+		}
+		next.ServeHTTP(w, r)
+	}
+}
+
+// withWarning adds a Warning header to the responses for some resources.
+func withWarning(next http.Handler, text string, resources ...string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if slices.Contains(resources, path.Base(r.URL.Path)) {
+			w.Header().Set("Warning", fmt.Sprintf("299 - %q", text))
+		}
+		next.ServeHTTP(w, r)
+	}
+}
+
+func TestCommands_AnswerCompletelyOrSaySo(t *testing.T) {
+	fleet := ingressFleet(t)
+	auditor := boundInNamespace(fleet, clitest.DeniedToAuditor)
+	viewer := boundInNamespace(fleet, clitest.DeniedToViewer)
+	tenant := withWarning(viewer, `namespace "shop" is not served by holdfast-apiserver`, "deploymentintents")
+	log := newFakeLog(t)
+	withLog := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { log.serve(w, r, fleet) })
+	partial := withWarning(withLog, "holdfast-apiserver cannot read these namespaces: other", "servedingresses", "retainedcheckpoints", "changerecords")
+	const none = "No Ingresses found"
+	for _, tc := range []struct {
+		name           string
+		server         http.Handler
+		command        string
+		code           int
+		want, unwanted string
+	}{
+		{"auditor sees what expires", auditor, "ingresses -n edge --expires-within 720h", 0, "admin edge/web Served Restricted 3d", "blog"},
+		{"nothing expires", auditor, "ingresses -n edge --expires-within 24h", 0, none, "admin"},
+		{"auditor sees what is public", auditor, "ingresses -n edge --public", 0, "blog edge/web Served Public", "admin"},
+		{"held Ingress", auditor, "ingresses big -n edge", 0, "Pending Unknown CapacityExceeded", "blog"},
+		{"unknown Ingress", auditor, "ingresses typo -n edge", 2, "check its class", none},
+		{"auditor's report", auditor, "report -n edge -o -", 0, "shop/admin", "CertificateUnread"},
+		{"auditor of one namespace", auditor, "ingresses -A", exitError, "pass -n", none},
+		{"viewer", viewer, "ingresses -n edge", 2, "retained-auditor", none},
+		{"viewer of all namespaces", withIngressViews(viewer), "ingresses -n edge", 0, "of-edge", "of-other"},
+		{"tenant", withIngressViews(tenant), "ingresses -n shop", 0, "of-other", "Warning"},
+		{"wrong namespace", tenant, "ingresses -n shop", 2, "pass -n", none},
+		{"template without the library", clitest.New(t).WithAPI(t), "ingresses -n edge", 2, "does not describe Ingresses", none},
+		{"omitted Ingresses", partial, "ingresses -A", 2, "incomplete", none},
+		{"omitted checkpoints", partial, "list -A", 2, "incomplete", ""},
+		{"omitted records", partial, "history -A --weakened", 2, "incomplete", ""},
+		{"omitted logs", partial, "history -A --verify", 2, "incomplete", ""},
+		{"no log", auditor, "history -n edge --weakened", 2, "no change log", ""},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			server := httptest.NewServer(tc.server)
+			defer server.Close()
+			code, out, errOut := runPlugin(t, "", strings.Fields("kubectl-retained "+tc.command+" --server "+server.URL)...)
+			text := strings.Join(strings.Fields(out+errOut), " ")
+			hasUnwanted := tc.unwanted != "" && strings.Contains(text, tc.unwanted)
+			if code != tc.code || !strings.Contains(text, tc.want) || hasUnwanted {
+				t.Errorf("exit code %d, want %d, with %q and without %q:\n%.1000s", code, tc.code, tc.want, tc.unwanted, text)
+			}
+		})
+	}
+}

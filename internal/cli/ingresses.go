@@ -1,0 +1,116 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// Ingresses returns a report for package ingresses. In the namespace of a fleet, it covers all Ingresses that the fleet
+// serves. In any other namespace, it covers the Ingresses of that namespace. It has the same fallback as List.
+func (c *Cluster) Ingresses(ctx context.Context) (*Report, error) {
+	report := c.reportFromViews(nil, nil)
+	hasFleet, err := c.hasFleet(ctx)
+	if err != nil {
+		return c.fallBackToStored(ctx, nil, err)
+	}
+	if hasFleet {
+		c.addFleetIngresses(ctx, report)
+		return report, nil
+	}
+
+	report.Ingresses, err = listViews[views.ServedIngress](ctx, c, IngressViews)
+	if apierrors.IsForbidden(err) {
+		return nil, fmt.Errorf("%w; with the retained-auditor role, pass -n with the fleet's namespace instead", err)
+	}
+	report.IngressesError = c.Omitted()
+	if c.Namespace != "" && len(report.Ingresses) == 0 {
+		report.IngressesError = fmt.Errorf("namespace %s has no ServedIngresses, and no fleet that you can see; pass -n with the fleet's namespace", c.Namespace)
+	}
+	return c.fallBackToStored(ctx, report, err)
+}
+
+// hasFleet reports whether one namespace is selected, and the user can see a template in it.
+func (c *Cluster) hasFleet(ctx context.Context) (bool, error) {
+	if c.Namespace == "" {
+		return false, nil
+	}
+	// The aggregated API serves no intents in a tenant's namespace, and its warning about that would confuse the tenant.
+	quiet := &Cluster{client: c.client, Namespace: c.Namespace, hidesWarnings: true}
+	intents, err := listViews[views.DeploymentIntent](ctx, quiet, IntentViews)
+	if !errors.Is(err, ErrNotServed) && !apierrors.IsForbidden(err) {
+		return len(intents) > 0, err
+	}
+	templates, err := c.ListRaw(ctx, v1alpha1.SchemeGroupVersion, c.Namespace, ResourceOf(v1alpha1.KindTemplateConfig).Resource)
+	if apierrors.IsForbidden(err) {
+		return false, nil
+	}
+	return len(templates) > 0, err
+}
+
+// addFleetIngresses adds the Ingresses of the selected fleets to a report. Their views are in the tenants' namespaces,
+// which a fleet's auditor cannot read. Unless the list of views is complete, it reads the fleets' checkpoints instead.
+func (c *Cluster) addFleetIngresses(ctx context.Context, report *Report) {
+	found, viewErr := c.listFleetIngresses(ctx)
+	report.Ingresses = found
+	if viewErr == nil {
+		return
+	}
+	stored, err := c.VerifyWithoutSecrets(ctx, c.Namespace)
+	if apierrors.IsForbidden(viewErr) && apierrors.IsForbidden(err) {
+		report.IngressesError = fmt.Errorf("a fleet's Ingresses require the retained-auditor role in its namespace, or the retained-viewer role in all namespaces: %w", errors.Unwrap(viewErr))
+		return
+	}
+	if err != nil {
+		report.IngressesError = bothFailed(viewErr, err)
+		return
+	}
+	report.IngressSource = stored
+	report.IngressesError = c.addServedCertificates(ctx, stored)
+}
+
+// listFleetIngresses returns the ServedIngresses of the selected fleets. The error says why some may be missing.
+func (c *Cluster) listFleetIngresses(ctx context.Context) (found []*views.ServedIngress, err error) {
+	everywhere := &Cluster{client: c.client}
+	all, err := listViews[views.ServedIngress](ctx, everywhere, IngressViews)
+	isSelected := func(f views.IngressFleet) bool { return c.Namespace == "" || f.Namespace == c.Namespace }
+	for _, v := range all {
+		if slices.ContainsFunc(v.Status.Fleets, isSelected) {
+			found = append(found, v)
+		}
+		if len(v.Status.Fleets) == 0 && v.Status.State == views.IngressUnknown {
+			err = errors.New("the aggregated API does not know the fleet of some Ingresses; check its flag --ingress-fleets")
+		}
+	}
+	if err == nil && len(found) == 0 {
+		err = errors.New("no ServedIngress names the fleet, which either has no Ingresses or does not report them")
+	}
+	return found, cmp.Or(everywhere.Omitted(), err)
+}
+
+// addServedCertificates copies the certificates' expiry from the aggregated API to a report that was read without Secrets.
+func (c *Cluster) addServedCertificates(ctx context.Context, stored *Report) error {
+	ctx, cancel := context.WithTimeout(ctx, AggregatedTimeout)
+	defer cancel()
+	var failures []error
+	for _, intent := range stored.Intents {
+		v := stored.CurrentCheckpoint(intent)
+		if v == nil {
+			continue
+		}
+		served, err := c.FetchComplete(ctx, v)
+		if err != nil {
+			failures = append(failures, fmt.Errorf("the expiry of certificates is unknown: %w", err))
+			continue
+		}
+		v.Status.Certificates = served.Status.Certificates
+	}
+	return errors.Join(failures...)
+}
