@@ -134,7 +134,7 @@ func TestConfigAt_RefusesAnOutputThatWasReplacedDuringAGap(t *testing.T) {
 
 func TestConfigAt_RefusesAPeriodWhoseRecordsWereLost(t *testing.T) {
 	l := newFakeLog(t)
-	gap := l.append(55, views.Change{Type: views.ChangeGap, Reason: changelog.ReasonRolledBack})
+	gap := l.append(55, views.Change{Type: views.ChangeGap, Reason: changelog.ReasonRecordsLost})
 	gap.Status.Link = changelog.NextLink(changelog.FleetOf(gap), views.ChainDeployments, l.records[7])
 	l.expect("config --at now", exitError, "is damaged")
 	l.expect("config --at 2025-03-01T12:15:00Z", 0, "backend blog")
@@ -142,13 +142,15 @@ func TestConfigAt_RefusesAPeriodWhoseRecordsWereLost(t *testing.T) {
 	l.expect("config --at now", 0, "backend next")
 }
 
-func TestHistory_VerifyFailsForARollbackSinceTheLastAudit(t *testing.T) {
-	l := newFakeLog(t)
-	before := l.head()
-	l.append(55, views.Change{Type: views.ChangeGap, Reason: changelog.ReasonRolledBack, Gap: &views.Period{To: metav1.NewTime(minute(55))}})
-	l.expect("history --verify --key KEY", 1, "head "+l.head())
-	l.expect("history --verify --key KEY --head "+before, 1, "records were removed")
-	l.expect("history --verify --key KEY --head "+l.head(), 0, "LogRolledBack")
+func TestHistory_VerifyFailsForRecordsLostSinceTheLastAudit(t *testing.T) {
+	for _, reason := range []string{changelog.ReasonRecordsLost, "LogRolledBack"} { // older records have the second name
+		l := newFakeLog(t)
+		before := l.head()
+		l.append(55, views.Change{Type: views.ChangeGap, Reason: reason, Gap: &views.Period{To: metav1.NewTime(minute(55))}})
+		l.expect("history --verify --key KEY", 1, "head "+l.head())
+		l.expect("history --verify --key KEY --head "+before, 1, "records were removed")
+		l.expect("history --verify --key KEY --head "+l.head(), 0, reason)
+	}
 }
 
 func TestConfigAt_WarnsIfNoProxyRanTheOutputYet(t *testing.T) {

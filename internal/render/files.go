@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 
@@ -65,7 +64,7 @@ func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFile
 func (r *Renderer) describeFiles(declared, certificates, secretFiles map[string][]byte) *auxiliaryFiles {
 	output := checkpoint.Output{Artifacts: make([]checkpoint.Artifact, 0, len(declared)+len(certificates))}
 	for path, content := range declared {
-		output.Artifacts = append(output.Artifacts, newArtifact(path, cmp.Or(r.files[path], checkpoint.General), content))
+		output.Artifacts = append(output.Artifacts, describeFile(path, cmp.Or(r.files[path], checkpoint.General), content))
 	}
 	// Sorting the paths is much cheaper than moving thousands of artifacts in SortArtifacts.
 	for _, path := range slices.Sorted(maps.Keys(certificates)) {
@@ -73,10 +72,10 @@ func (r *Renderer) describeFiles(declared, certificates, secretFiles map[string]
 		if strings.HasPrefix(path, secrets.CADir) {
 			family = checkpoint.CA
 		}
-		output.Artifacts = append(output.Artifacts, newArtifact(path, family, certificates[path]))
+		output.Artifacts = append(output.Artifacts, describeFile(path, family, certificates[path]))
 	}
 	for path, content := range secretFiles {
-		output.Artifacts = append(output.Artifacts, newArtifact(path, checkpoint.SecretFile, content))
+		output.Artifacts = append(output.Artifacts, describeFile(path, checkpoint.SecretFile, content))
 	}
 	output.SortArtifacts()
 	files := &auxiliaryFiles{
@@ -94,18 +93,12 @@ func (r *Renderer) describeFiles(declared, certificates, secretFiles map[string]
 	return files
 }
 
-// newArtifact describes an auxiliary file. All paths are relative to the configuration file, so an
-// output has the same bytes wherever a pod stores it.
-func newArtifact(file string, family checkpoint.Family, content []byte) checkpoint.Artifact {
-	d := checkpoint.Descriptor{
-		Family: family, Path: file, RuntimePath: file, Name: path.Base(file),
-		ReloadOnChange: family == checkpoint.General && file != plan.OutcomesPath, // HAProxy reads general files only at startup
-	}
-	if family == checkpoint.Map {
-		d.Name = file
-	}
+// describeFile returns the artifact of a rendered file, with its seal and its need for a reload.
+func describeFile(path string, family checkpoint.Family, content []byte) checkpoint.Artifact {
+	a := checkpoint.NewArtifact(family, path, content)
+	a.ReloadOnChange = family == checkpoint.General && path != plan.OutcomesPath // HAProxy reads general files only at startup
 	if family.IsSealed() {
-		d.Seal = checkpoint.SaltedSeal(content)
+		a.Seal = checkpoint.SaltedSeal(content)
 	}
-	return checkpoint.Artifact{Descriptor: d, Content: content}
+	return a
 }

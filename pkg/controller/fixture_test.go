@@ -61,8 +61,10 @@ type installation struct {
 	pruned *atomic.Pointer[string]
 	// sizeLimit, if set, lowers the size limit of a checkpoint.
 	sizeLimit int
-	pods      int
-	ended     []func()
+	// realPacing stores checkpoints as soon as in production, instead of after the publish interval.
+	realPacing bool
+	pods       int
+	ended      []func()
 }
 
 // install runs a test under synctest and then stops all controllers.
@@ -109,6 +111,9 @@ func (in *installation) start(name string, edits ...func(*Options)) *process {
 	c, err := Assemble(options,
 		Parts{Config: in.config(name), Agents: in.fleet, Checker: in.checker, Documents: in.documents}, prometheus.NewRegistry())
 	in.must(err)
+	if !in.realPacing {
+		c.rendering.MinCheckpointInterval = throttle
+	}
 	if in.sizeLimit > 0 {
 		c.rendering.SizeLimit = in.sizeLimit
 	}
@@ -243,12 +248,12 @@ func (in *installation) newest() checkpoint.Pointer {
 			continue
 		}
 		template := checkpoint.Template{Namespace: namespace, Name: name, UID: uid}
-		verdict, _ := checkpoint.Verify(template, convert.Checkpoint(cfg), in.children(), &pointer)
+		verdict, _ := checkpoint.Bundle{Template: template, Checkpoint: convert.Checkpoint(cfg), Children: in.children(), Pointer: &pointer}.Verify()
 		if verdict.State != checkpoint.Verified || !verdict.Acknowledged {
 			in.t.Errorf("pointer %s: %s %s %s", pointer.Name, verdict.State, verdict.Reason, verdict.Message)
 		}
 		in.withoutEvidence(cfg, &pointer)
-		verdict, _ = checkpoint.Verify(template, convert.Checkpoint(cfg), in.children(), &pointer)
+		verdict, _ = checkpoint.Bundle{Template: template, Checkpoint: convert.Checkpoint(cfg), Children: in.children(), Pointer: &pointer}.Verify()
 		if verdict.State != checkpoint.Verified || verdict.SetIDForm != checkpoint.SixLists {
 			in.t.Errorf("HAPTIC would refuse pointer %s: %s %s %s", pointer.Name, verdict.State, verdict.Reason, verdict.Message)
 		}

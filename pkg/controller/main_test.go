@@ -8,7 +8,6 @@ import (
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 )
 
 // TestMain initializes the compressor outside of any synctest bubble, because its channels cannot
@@ -21,6 +20,5 @@ func TestMain(m *testing.M) {
 	// Disable client-go's error handlers. One of them sleeps based on the time of the last error
 	// in the process, which goes wrong because synctest restarts the clock for every test.
 	utilruntime.ErrorHandlers = nil
-	publish.MinCheckpointInterval = throttle
 	os.Exit(m.Run())
 }

@@ -123,3 +123,21 @@ func TestRetention_ReportsUnstorableCheckpoint(t *testing.T) {
 		})
 	}
 }
+
+func TestRetention_CheckpointsKeepUpWithFrequentEdits(t *testing.T) {
+	runTenants(t, func(t *testing.T, s *tenants) {
+		s.realPacing = true
+		s.spec.Dataplane.ConfigPublishInterval = &metav1.Duration{Duration: throttle}
+		s.restart()
+		pass(2 * throttle)
+		for _, site := range []string{"news", "wiki", "mail", "chat"} {
+			before := s.intent().Checksum
+			s.addSites(site)
+			pass(3 * time.Second)
+			intended := s.intent().Checksum
+			if stored := s.newest().Checksum; intended == before || stored != intended {
+				t.Errorf("adding %s changed the intent from %s to %s, and the newest checkpoint is %s", site, before, intended, stored)
+			}
+		}
+	})
+}

@@ -157,7 +157,7 @@ func (p *pointerChecker) verify(cfg *v1alpha1.HAProxyCfg, pointer checkpoint.Poi
 	for _, child := range p.children {
 		children = append(children, child)
 	}
-	verdict, _ := checkpoint.Verify(p.template, convert.Checkpoint(cfg), children, &pointer)
+	verdict, _ := checkpoint.Bundle{Template: p.template, Checkpoint: convert.Checkpoint(cfg), Children: children, Pointer: &pointer}.Verify()
 	return verdict
 }
 

@@ -164,7 +164,7 @@ func TestStore_RestoreIsDetected(t *testing.T) {
 				for _, letters := range []string{"", "uvwxyz"} {
 					r.add(letters)
 					r.expect(want + letters)
-					if p := r.audit(head).Problems; len(p) != 1 || p[0].Reason != changelog.ReasonRolledBack {
+					if p := r.audit(head).Problems; len(p) != 1 || p[0].Reason != changelog.ReasonRecordsLost {
 						t.Errorf("after adding %q, the auditor found %v", letters, p)
 					}
 				}
@@ -180,7 +180,7 @@ func TestSync_ReportsLostRecordsUntilTheGapIsRecorded(t *testing.T) {
 	c.remove(c.names(partRecords)[1])
 	c.onWrite(func(string, string, func() error) error { return errors.New("unavailable") })
 	c.check(r.Sync(t.Context()))
-	if p := r.Problems(); len(p) != 1 || p[0].Reason != changelog.ReasonRolledBack {
+	if p := r.Problems(); len(p) != 1 || p[0].Reason != changelog.ReasonRecordsLost {
 		t.Errorf("got %v", p)
 	}
 	c.secrets.Intercept = nil
@@ -209,8 +209,8 @@ func TestStore_AnotherChainRevealsALossAfterARestart(t *testing.T) {
 			}
 			c.remove(c.names(partRecords)[tc.segment])
 			c.onWrite(func(string, string, func() error) error { return errors.New("unavailable") })
-			if p := c.start().audit(nil).Problems; len(p) != 1 || p[0].Reason != changelog.ReasonRolledBack {
-				t.Errorf("the auditor found %v, want a rollback", p)
+			if p := c.start().audit(nil).Problems; len(p) != 1 || p[0].Reason != changelog.ReasonRecordsLost {
+				t.Errorf("the auditor found %v, want lost records", p)
 			}
 			c.secrets.Intercept = nil
 			for range 2 {

@@ -30,7 +30,7 @@ func (s *Store) Sync(ctx context.Context) error {
 	for _, id := range s.chainIDs() {
 		// One chain that cannot be written must not make the others unreadable.
 		if err := s.extend(ctx, id, changelog.Cut{}); err != nil {
-			klog.FromContext(ctx).Error(err, "Recording a rollback or a new key of the change log failed, will retry", "template", klog.KRef(id.fleet.Namespace, id.fleet.Template))
+			klog.FromContext(ctx).Error(err, "Recording a loss of records or a new key of the change log failed, will retry", "template", klog.KRef(id.fleet.Namespace, id.fleet.Template))
 		}
 	}
 	return nil
@@ -134,7 +134,7 @@ func (s *Store) replaceSegments(id chainID, segments []*segment) {
 	// Any replica's Prune may remove an idle chain as a whole.
 	expired := len(segments) == 0 && before.idleSince(s.opts.Now().Add(-s.opts.Limits.MaxAge))
 	for _, p := range changelog.VerifyChain(id.fleet, id.name, after.records(), before.head()).Problems {
-		if p.Reason != changelog.ReasonRolledBack {
+		if p.Reason != changelog.ReasonRecordsLost {
 			after.problems = append(after.problems, p)
 		} else if !expired {
 			after.pendingGap = s.gapForLostRecords(id, before.head(), before, after)
@@ -178,7 +178,7 @@ func (s *Store) gapForLostRecords(id chainID, lost changelog.Position, before, a
 	}
 	return &views.Change{
 		Type: views.ChangeGap, Time: metav1.NewMicroTime(now), Template: views.TemplateReference{Name: id.fleet.Template},
-		Gap: gap, Reason: changelog.ReasonRolledBack, Summary: "the log was truncated or restored from a backup",
+		Gap: gap, Reason: changelog.ReasonRecordsLost, Summary: "the log was truncated or restored from a backup",
 		Message: fmt.Sprintf("the chain no longer has its head %s", changelog.Head{id.name: lost}),
 	}
 }

@@ -173,7 +173,7 @@ func (d *Defaults) limitsFor(own map[string]string) *model.RateLimits {
 		l.Exempt = base.Exempt
 	}
 	if d.Locks(RateLimits) {
-		// Zero means unset, so lower returns the other value then.
+		// lower returns the stricter of two limits. Zero means no limit, so lower(0, 5) is 5.
 		lower := func(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 		l.PerSecond = lower(l.PerSecond, base.PerSecond)
 		l.PerMinute = lower(l.PerMinute, base.PerMinute)

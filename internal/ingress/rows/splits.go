@@ -49,8 +49,10 @@ func (w *writer) addPatterns(splits []model.Split) {
 	}
 }
 
-// Split is a canary or a standby. Its PathID is that of its route, and its ID is empty.
+// Split is a second backend of a route: either that of a canary Ingress, which gets some of the requests, or a standby,
+// which gets them while the route's own backend has no servers.
 type Split struct {
+	// Route describes the second backend. PathID identifies the route that is split, and ID is empty.
 	Route
 	// Weight and Total are decimal numbers. All four fields are empty for a standby.
 	Weight, Total, Header, Cookie string

@@ -26,7 +26,7 @@
 // Verification has two steps. SummarizeCheckpoint and SummarizeChild reduce each object to a
 // summary of digests and names, which takes a few KiB regardless of the content size.
 // VerifySummary then computes a verdict from the summaries. A server can therefore cache all
-// summaries and verify again when one object changes. Verify does both steps at once and also
+// summaries and verify again when one object changes. Bundle.Verify does both steps at once and also
 // restores the output. Both paths run the same checks and report all findings, not only the first.
 //
 // Only the content checksum cannot be computed from summaries, because it hashes all bytes of an

@@ -177,7 +177,7 @@ func (f *fixture) rename() {
 }
 
 func (f *fixture) verify() (Verdict, *Output) {
-	return Verify(f.template, f.checkpoint, f.children, f.pointer)
+	return Bundle{Template: f.template, Checkpoint: f.checkpoint, Children: f.children, Pointer: f.pointer}.Verify()
 }
 
 // verifySummary verifies the fixture from summaries only.

@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"cmp"
+	"path"
 	"slices"
 
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -29,6 +30,16 @@ type Output struct {
 	Artifacts []Artifact
 	// Packed is the form in which the output is stored, or nil if it is stored as it is. See package pack.
 	Packed *Output
+}
+
+// NewArtifact returns an unsealed artifact whose changes need no reload. file is relative to the configuration, so an
+// output has the same bytes wherever a pod stores it.
+func NewArtifact(family Family, file string, content []byte) Artifact {
+	d := Descriptor{Family: family, Name: path.Base(file), Path: file, RuntimePath: file}
+	if family == Map {
+		d.Name = file
+	}
+	return Artifact{Descriptor: d, Content: content}
 }
 
 // Stored returns the form in which the output is stored. Its plan ID and checksum identify the output in intents,

@@ -186,7 +186,7 @@ func TestEncodePayload_RoundTripsThroughVerify(t *testing.T) {
 	}
 	c.References.SetID = SetID(o.Descriptors(), checksums)
 	c.SetIDAnnotation = c.References.SetID
-	v, restored := Verify(template, c, children, &Pointer{Name: c.Name, UID: "cu", Checksum: checksum})
+	v, restored := Bundle{Template: template, Checkpoint: c, Children: children, Pointer: &Pointer{Name: c.Name, UID: "cu", Checksum: checksum}}.Verify()
 	if v.State != Verified || len(v.Findings) > 0 || !v.Acknowledged {
 		t.Fatalf("verdict %s, acknowledged %t: %+v", v.State, v.Acknowledged, v.Findings)
 	}

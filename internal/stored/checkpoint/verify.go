@@ -12,12 +12,6 @@ type Bundle struct {
 	Pointer *Pointer
 }
 
-// Verify verifies a checkpoint and restores its output. The output is nil if the verdict is
-// Damaged or if some content could not be read.
-func Verify(t Template, c *StoredCheckpoint, children []*StoredChild, pointer *Pointer) (Verdict, *Output) {
-	return Bundle{Template: t, Checkpoint: c, Children: children, Pointer: pointer}.Verify()
-}
-
 // loadedChild is a child that is decoded on first use.
 type loadedChild struct {
 	stored  *StoredChild
@@ -34,7 +28,8 @@ type bundleVerification struct {
 	*payload
 }
 
-// Verify is the method form of the package-level Verify function.
+// Verify verifies the checkpoint and restores its output. The output is nil if the verdict is
+// Damaged or if some content could not be read.
 func (b Bundle) Verify() (Verdict, *Output) {
 	v := b.read()
 	if v.State == Damaged || v.Evidence == "" {

@@ -95,13 +95,13 @@ func verifyDocumented(t *testing.T, o *Output, retainedPlan string) {
 	}
 	refs.SetID = SetID([]Descriptor{o.Artifacts[0].Descriptor, o.Artifacts[1].Descriptor}, sums)
 	checksum := ContentChecksum(o.Configuration, o.Artifacts)
-	verdict, restored := Verify(exampleTemplate, &StoredCheckpoint{
+	verdict, restored := Bundle{Template: exampleTemplate, Checkpoint: &StoredCheckpoint{
 		Meta: Meta{Namespace: exampleTemplate.Namespace, UID: "c", Owners: owners,
 			Name: CheckpointName(exampleTemplate.Name, checksum, retainedPlan)},
 		TemplateLabel: exampleTemplate.Name, RetainedFor: exampleTemplate.UID,
 		Path: o.ConfigurationPath, Content: string(o.Configuration), Checksum: checksum,
 		RetainedPlan: retainedPlan, SetIDAnnotation: refs.SetID, References: refs,
-	}, children, nil)
+	}, Children: children}.Verify()
 	if verdict.State != Verified {
 		t.Errorf("the documented checkpoint is %s, %s: %s", verdict.State, verdict.Cause, verdict.Message)
 	}

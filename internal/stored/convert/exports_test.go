@@ -91,7 +91,7 @@ func (in *installation) verifyAll(visit func(checkpoint.Verdict, *checkpoint.Out
 	pointers, _ := PointersAndPods(ordinary)
 	for i := range pointers {
 		if cfg := in.outputs[pointers[i].Name]; cfg != nil {
-			visit(checkpoint.Verify(in.template, Checkpoint(cfg), in.children, &pointers[i]))
+			visit(checkpoint.Bundle{Template: in.template, Checkpoint: Checkpoint(cfg), Children: in.children, Pointer: &pointers[i]}.Verify())
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 const (
@@ -22,8 +22,6 @@ const (
 
 	// packPrefix starts the path of a pack. Templates can declare files only in directories.
 	packPrefix = "holdfast-pack-"
-	// maxPathBytes is the length of the longest path that an agent accepts.
-	maxPathBytes = 255
 	// maxHeaderBytes is the length of the line that precedes a file in a pack, without the path.
 	maxHeaderBytes = len("524288 \n")
 )
@@ -41,25 +39,20 @@ func bucketOf(path string) uint64 { return xxhash.Sum64String(path) % Buckets }
 // isPackable reports whether a file goes into a pack. It must have a private key, which keeps readers of the pack's
 // seal from guessing the content. A pack stores only the path, so the rest of the descriptor must follow from that.
 func isPackable(a *checkpoint.Artifact) bool {
-	if a.Descriptor != newArtifact(checkpoint.Certificate, a.Path, nil).Descriptor || !isValidPath(a.Path) {
+	if a.Descriptor != checkpoint.NewArtifact(checkpoint.Certificate, a.Path, nil).Descriptor || !isValidPath(a.Path) {
 		return false
 	}
 	return entryBytes(a) <= MaxBytes && bytes.Contains(a.Content, []byte("PRIVATE KEY-----"))
 }
 
 func isValidPath(path string) bool {
-	return path != "" && len(path) <= maxPathBytes && !strings.ContainsFunc(path, isSpaceOrUnprintable)
+	return path != "" && len(path) <= plan.MaxPathBytes && !strings.ContainsFunc(path, isSpaceOrUnprintable)
 }
 
 func isSpaceOrUnprintable(r rune) bool { return r <= ' ' || r > '~' }
 
 // entryBytes returns an upper bound for the size of a file in a pack.
 func entryBytes(a *checkpoint.Artifact) int { return maxHeaderBytes + len(a.Path) + len(a.Content) }
-
-func newArtifact(family checkpoint.Family, file string, content []byte) checkpoint.Artifact {
-	d := checkpoint.Descriptor{Family: family, Name: path.Base(file), Path: file, RuntimePath: file}
-	return checkpoint.Artifact{Descriptor: d, Content: content}
-}
 
 // encodePacks returns the packs of packable certificates. It reuses the packs in known that have not changed.
 func encodePacks(certificates []*checkpoint.Artifact, known map[string]checkpoint.Artifact) []checkpoint.Artifact {
@@ -77,7 +70,7 @@ func encodePacks(certificates []*checkpoint.Artifact, known map[string]checkpoin
 			path := fmt.Sprintf("%s%02d-%d", packPrefix, bucket, part)
 			pack := known[path]
 			if !bytes.Equal(pack.Content, content) {
-				pack = newArtifact(checkpoint.SecretFile, path, bytes.Clone(content))
+				pack = checkpoint.NewArtifact(checkpoint.SecretFile, path, bytes.Clone(content))
 				pack.Seal = checkpoint.SaltedSeal(content)
 			}
 			packs = append(packs, pack)
@@ -135,5 +128,5 @@ func cutFile(pack []byte) (file checkpoint.Artifact, rest []byte, err error) {
 	if size <= 0 || size > len(rest) {
 		return file, nil, errors.New("the size is out of range")
 	}
-	return newArtifact(checkpoint.Certificate, path, rest[:size:size]), rest[size:], nil
+	return checkpoint.NewArtifact(checkpoint.Certificate, path, rest[:size:size]), rest[size:], nil
 }

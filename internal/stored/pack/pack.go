@@ -47,7 +47,7 @@ func Pack(o, previous *checkpoint.Output) (*checkpoint.Output, error) {
 	if bytes.Equal(records, known[RecordsPath].Content) {
 		records = known[RecordsPath].Content
 	}
-	packed.Artifacts = append(packed.Artifacts, newArtifact(checkpoint.General, RecordsPath, records))
+	packed.Artifacts = append(packed.Artifacts, checkpoint.NewArtifact(checkpoint.General, RecordsPath, records))
 	packed.Artifacts = append(packed.Artifacts, encodePacks(certificates, known)...)
 	packed.SortArtifacts()
 

@@ -16,7 +16,7 @@ import (
 const key = "-----BEGIN PRIVATE KEY-----\nMIIEvQIBADANBg\n"
 
 func certificate(name, content string) checkpoint.Artifact {
-	return newArtifact(checkpoint.Certificate, "ssl/"+name+".pem", []byte(content))
+	return checkpoint.NewArtifact(checkpoint.Certificate, "ssl/"+name+".pem", []byte(content))
 }
 
 func manyCertificates(count, padding int) (all []checkpoint.Artifact) {
@@ -29,7 +29,7 @@ func manyCertificates(count, padding int) (all []checkpoint.Artifact) {
 // newOutput returns an output with the given files, a map, a profile, and a backend with one line in its body.
 func newOutput(t testing.TB, line string, files ...checkpoint.Artifact) *checkpoint.Output {
 	t.Helper()
-	hosts := newArtifact(checkpoint.Map, "maps/hosts.map", []byte("shop.example web\n"))
+	hosts := checkpoint.NewArtifact(checkpoint.Map, "maps/hosts.map", []byte("shop.example web\n"))
 	hosts.Name = hosts.Path
 	text := checkpoint.BackendText{Body: []string{line}, Comments: []string{}}
 	o := &checkpoint.Output{

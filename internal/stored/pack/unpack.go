@@ -42,7 +42,7 @@ func Unpack(stored *checkpoint.Output) (*checkpoint.Output, error) {
 		if contents[path] == nil {
 			return nil, fmt.Errorf("no pack has the certificate %s", path)
 		}
-		o.Artifacts = append(o.Artifacts, newArtifact(checkpoint.Certificate, path, contents[path]))
+		o.Artifacts = append(o.Artifacts, checkpoint.NewArtifact(checkpoint.Certificate, path, contents[path]))
 	}
 	o.SortArtifacts()
 	o.Plan.Files = o.PlanFiles()

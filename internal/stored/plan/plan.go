@@ -4,6 +4,9 @@ package plan
 // version are rejected, never partially decoded.
 const SchemaVersion = 1
 
+// MaxPathBytes limits the length of a runtime path.
+const MaxPathBytes = 255
+
 // ConfigPath is the runtime path of the configuration in every plan.
 const ConfigPath = "haproxy.cfg"
 

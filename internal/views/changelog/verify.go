@@ -17,8 +17,8 @@ const (
 	ReasonInvalid = "RecordInvalid"
 	// ReasonMissing means that records are absent although they were not pruned.
 	ReasonMissing = "RecordsMissing"
-	// ReasonRolledBack means that the log no longer has a head that it had earlier.
-	ReasonRolledBack = "LogRolledBack"
+	// ReasonRecordsLost means that the log no longer has a head that it had earlier.
+	ReasonRecordsLost = "LogRecordsLost"
 )
 
 // Problem is one reason why a log fails verification.
@@ -77,7 +77,7 @@ func Verify(keys Keys, records []*views.ChangeRecord, last Head) Result {
 			result.Head[chain] = head
 		}
 		if lost := LostHead(chains, chain); lost.Sequence > 0 && len(part.Problems) == 0 {
-			result.Problems = append(result.Problems, Problem{fleet, chain, lost.Sequence, ReasonRolledBack, "another chain signs this record, but it was removed or replaced"})
+			result.Problems = append(result.Problems, Problem{fleet, chain, lost.Sequence, ReasonRecordsLost, "another chain signs this record, but it was removed or replaced"})
 		}
 	}
 	return result
@@ -191,11 +191,11 @@ func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, 
 	}
 	switch {
 	case last.Sequence > previous.Sequence:
-		report(last.Sequence, ReasonRolledBack, "the chain now ends at record %d; it was truncated or restored from a backup", previous.Sequence)
+		report(last.Sequence, ReasonRecordsLost, "the chain now ends at record %d; it was truncated or restored from a backup", previous.Sequence)
 	case last.Sequence < pruned:
 		result.Unchecked = append(result.Unchecked, fmt.Sprintf("record %d of chain %s cannot be compared, because the records up to %d were pruned", last.Sequence, chain, pruned))
 	case digestAtLast != "" && digestAtLast != last.Digest:
-		report(last.Sequence, ReasonRolledBack, "it differs from the earlier head; the chain was rewritten or restored from a backup")
+		report(last.Sequence, ReasonRecordsLost, "it differs from the earlier head; the chain was rewritten or restored from a backup")
 	}
 	return result
 }

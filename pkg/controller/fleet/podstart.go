@@ -244,7 +244,7 @@ func (p Pod) NewRefusal(cause selection.Cause, remedy, format string, args ...an
 
 // CheckMatches returns a refusal unless the configured pod runs exactly this output.
 func (o *Prepared) CheckMatches(pod Pod, s *api.State) *selection.Refusal {
-	if diff := o.planDifference(s); diff != "" {
+	if diff := o.PlanIdentity().difference(s); diff != "" {
 		return pod.NewRefusal(selection.CausePodOnAnotherPlan,
 			fmt.Sprintf("Fix rendering. Delete pod %s only if you know that its configuration is wrong", pod.Name), "%s", diff)
 	}

@@ -154,7 +154,7 @@ func (o *Prepared) content() api.Content {
 // runsOn reports whether a verified state shows that the pod runs exactly this output.
 func (o *Prepared) runsOn(s *api.State) bool {
 	reliable := s.Verified && ownsConfiguredWorker(s) && s.HAProxy.HasWorker()
-	return reliable && o.planDifference(s) == "" && o.fileDifference(s.Files) == ""
+	return reliable && o.PlanIdentity().RunsOn(s) && o.fileDifference(s.Files) == ""
 }
 
 // ownsConfiguredWorker reports whether the pod is configured, and its agent knows what the HAProxy worker runs.
@@ -162,19 +162,30 @@ func ownsConfiguredWorker(s *api.State) bool {
 	return s.Phase == api.PhaseConfigured && s.WorkerStatus == api.WorkerOwned
 }
 
-// planDifference describes how a configured pod's plans differ from this output's plan. It returns
+// PlanIdentity recognizes an output's plan in the state of a pod, without keeping the output in memory.
+type PlanIdentity struct{ id, proof string }
+
+// PlanIdentity returns the identity of the output's plan.
+func (o *Prepared) PlanIdentity() PlanIdentity {
+	return PlanIdentity{id: o.PlanID(), proof: o.planProof}
+}
+
+// RunsOn reports whether a pod has applied the plan, and its HAProxy worker runs it.
+func (p PlanIdentity) RunsOn(s *api.State) bool { return p.difference(s) == "" }
+
+// difference describes how a configured pod's plans differ from this plan. It returns
 // "" if they match.
-func (o *Prepared) planDifference(s *api.State) string {
+func (p PlanIdentity) difference(s *api.State) string {
 	differ := func(what, expected, found string) string {
 		return fmt.Sprintf("%s: expected %q, found %q", what, expected, found)
 	}
 	switch {
-	case s.AppliedPlanID != o.PlanID():
-		return differ("applied plan", o.PlanID(), s.AppliedPlanID)
-	case s.AppliedPlanProof != o.planProof:
-		return differ("proof of the applied plan", o.planProof, s.AppliedPlanProof)
-	case !workerRunsPlan(s, o.PlanID(), o.planProof):
-		return differ("running plan", o.PlanID(), cmp.Or(s.WorkerOpsPlanID, s.RunningPlanID))
+	case s.AppliedPlanID != p.id:
+		return differ("applied plan", p.id, s.AppliedPlanID)
+	case s.AppliedPlanProof != p.proof:
+		return differ("proof of the applied plan", p.proof, s.AppliedPlanProof)
+	case !workerRunsPlan(s, p.id, p.proof):
+		return differ("running plan", p.id, cmp.Or(s.WorkerOpsPlanID, s.RunningPlanID))
 	}
 	return ""
 }

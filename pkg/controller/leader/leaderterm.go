@@ -36,6 +36,8 @@ type Rendering struct {
 	Served   ServedMemory
 	// SizeLimit is the size limit of a checkpoint in bytes.
 	SizeLimit int
+	// MinCheckpointInterval is passed to publish.Settings.
+	MinCheckpointInterval time.Duration
 }
 
 // driver chooses the outputs of a Term, and passes a status.State to its reporters.
@@ -76,7 +78,9 @@ func NewTerm(ctx context.Context, r *replica.Replica, rendering *Rendering, temp
 
 	observer := newObserver(t.reporter)
 	clients := r.NewPublishClients(template)
-	t.publisher = publish.New(publish.SettingsFor(template), clients, term, observer, r.PublishMetrics)
+	settings := publish.SettingsFor(template)
+	settings.MinCheckpointInterval = rendering.MinCheckpointInterval
+	t.publisher = publish.New(settings, clients, term, observer, r.PublishMetrics)
 	observer.publisher = t.publisher
 
 	t.store = store.New(r.Kubernetes.CoreV1().Secrets(template.Namespace), template, term)

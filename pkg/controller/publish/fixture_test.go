@@ -252,7 +252,7 @@ func verifiedPointers(t testing.TB, a *testServer) []string {
 			t.Errorf("pointer %s names a checkpoint that does not exist", pointer.Name)
 			continue
 		}
-		verdict, _ := checkpoint.Verify(a.web, convert.Checkpoint(cfg), children, &pointer)
+		verdict, _ := checkpoint.Bundle{Template: a.web, Checkpoint: convert.Checkpoint(cfg), Children: children, Pointer: &pointer}.Verify()
 		if verdict.State != checkpoint.Verified || !verdict.Acknowledged {
 			t.Errorf("pointer %s: %s %s %s, acknowledged %v", pointer.Name, verdict.State, verdict.Reason, verdict.Message, verdict.Acknowledged)
 		}

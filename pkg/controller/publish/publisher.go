@@ -281,6 +281,8 @@ type Settings struct {
 	// Interval is the minimum time between two publications of the ordinary output. Outside strict mode, checkpoints
 	// can follow each other sooner.
 	Interval time.Duration
+	// MinCheckpointInterval is the shortest wait after storing a checkpoint, unless Interval is shorter. 0 means one second.
+	MinCheckpointInterval time.Duration
 	// History is ignored in strict mode.
 	History checkpoint.History
 	// DriftInterval is the template's driftPreventionInterval, or 0 if it has none.

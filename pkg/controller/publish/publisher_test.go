@@ -191,7 +191,7 @@ func TestFlush_BypassesThrottle(t *testing.T) {
 		r := startPublisher(t, api, &fakeFence{})
 		defer r.stop()
 		r.deploy(sampleOutput(t, "a"), 1)
-		time.Sleep(MinCheckpointInterval / 2)
+		time.Sleep(defaultMinCheckpointInterval / 2)
 		r.deploy(sampleOutput(t, "b"), 2)
 		synctest.Wait()
 		failures := 0
@@ -243,7 +243,7 @@ func TestDrainPublishesNothingAfterAnotherReplicaTookTheLease(t *testing.T) {
 		r := startPublisher(t, api, f)
 		defer r.stop()
 		r.deploy(sampleOutput(t, "a"), 1)
-		time.Sleep(MinCheckpointInterval / 2)
+		time.Sleep(defaultMinCheckpointInterval / 2)
 		r.deploy(sampleOutput(t, "b"), 2)
 		synctest.Wait()
 		f.set(func(f *fakeFence) { f.endAt = 1 })

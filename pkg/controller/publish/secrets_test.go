@@ -221,7 +221,8 @@ func TestSecrets_SecretFileIsStoredInSecretsAndVerified(t *testing.T) {
 	}
 	stored, err := newPublisher(api, &fakeFence{}).listCheckpoints(quietContext())
 	must(t, err)
-	if verdict, _ := checkpoint.Verify(api.web, convert.Checkpoint(stored[0]), forged, nil); verdict.Cause != checkpoint.CauseSealMismatch {
+	bundle := checkpoint.Bundle{Template: api.web, Checkpoint: convert.Checkpoint(stored[0]), Children: forged}
+	if verdict := bundle.VerifyOnly(); verdict.Cause != checkpoint.CauseSealMismatch {
 		t.Errorf("verdict on a forged file = %s %s, want SealMismatch", verdict.State, verdict.Cause)
 	}
 }

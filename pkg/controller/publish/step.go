@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,11 +27,8 @@ var (
 	verifyBackoff = backoff.Exponential{Initial: time.Minute, Max: 10 * time.Minute}
 )
 
-// MinCheckpointInterval is the shortest wait after storing a checkpoint, unless Settings.Interval is shorter. Tests raise
-// it to observe a pending receipt.
-var MinCheckpointInterval = time.Second
-
 const (
+	defaultMinCheckpointInterval = time.Second
 	// checkpointBytesPerSecond is the rate at which checkpoints may write to etcd outside strict mode.
 	checkpointBytesPerSecond = 150_000
 	// failureGracePeriod is how long checkpoint publication may keep failing before the failure is
@@ -134,7 +132,7 @@ func (p *Publisher) syncCheckpointsIfDue(ctx context.Context) time.Duration {
 	}
 	interval := p.settings.Interval
 	if !p.clients.Strict() {
-		interval = min(interval, checkpointInterval(p.checkpointWrites))
+		interval = min(interval, p.settings.checkpointInterval(p.checkpointWrites))
 	}
 	return p.checkpointThrottle.runIfDue(unstored, interval, verifyInterval, func() error {
 		began := time.Now()
@@ -147,11 +145,11 @@ func (p *Publisher) syncCheckpointsIfDue(ctx context.Context) time.Duration {
 }
 
 // checkpointInterval returns the wait after an attempt that wrote this many bytes. A mere verification delays nothing.
-func checkpointInterval(written int64) time.Duration {
+func (s Settings) checkpointInterval(written int64) time.Duration {
 	if written == 0 {
 		return 0
 	}
-	return max(MinCheckpointInterval, time.Duration(written)*time.Second/checkpointBytesPerSecond)
+	return max(cmp.Or(s.MinCheckpointInterval, defaultMinCheckpointInterval), time.Duration(written)*time.Second/checkpointBytesPerSecond)
 }
 
 // runIfDue calls the function do if it is due, and returns the delay until the next call. New work

@@ -5,7 +5,6 @@ import (
 	"context"
 	"sync"
 
-	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
@@ -27,30 +26,37 @@ type pinWatch struct {
 	failure fleetstatus.Pin
 }
 
+// pinTarget identifies the pinned checkpoint.
+type pinTarget struct {
+	name   string
+	output checkpoint.OutputID
+	plan   fleet.PlanIdentity
+}
+
 // run works until ctx ends.
 func (w *pinWatch) run(ctx context.Context) {
 	s := w.standIn
 	s.replica.Metrics.Pinned.Set(1)
 	defer s.replica.Metrics.Pinned.Set(0)
 	w.setObserved(pin.Starting(s.template.Pin()), false)
-	name, output := w.identify(ctx)
+	target := w.identify(ctx)
 	for ctx.Err() == nil {
-		w.setObserved(w.compare(ctx, name, output))
+		w.setObserved(w.compare(ctx, target))
 		wakeup.Sleep(ctx, recoveryPollInterval, nil)
 	}
 }
 
-// identify returns the name and the output of the pinned checkpoint. It retries until ctx ends.
-func (w *pinWatch) identify(ctx context.Context) (name string, output checkpoint.OutputID) {
+// identify reads the pinned checkpoint. It retries until ctx ends.
+func (w *pinWatch) identify(ctx context.Context) pinTarget {
 	for failures := 1; ctx.Err() == nil; failures++ {
 		pinned, err := w.load(ctx)
 		if err == nil {
-			return pinned.Name, pinned.OutputID()
+			return pinTarget{name: pinned.Name, output: pinned.OutputID(), plan: pinned.PlanIdentity()}
 		}
 		w.setObserved(pin.Failed(w.standIn.template.Pin(), err), false)
 		wakeup.Sleep(ctx, pin.RetryBackoff.Delay(failures), nil)
 	}
-	return "", checkpoint.OutputID{}
+	return pinTarget{}
 }
 
 func (w *pinWatch) load(ctx context.Context) (*recovery.Pinned, error) {
@@ -63,29 +69,25 @@ func (w *pinWatch) load(ctx context.Context) (*recovery.Pinned, error) {
 }
 
 // compare reports whether the intent or a reachable pod differs from the pinned output.
-func (w *pinWatch) compare(ctx context.Context, name string, output checkpoint.OutputID) (_ fleetstatus.Pin, differs bool) {
+func (w *pinWatch) compare(ctx context.Context, target pinTarget) (_ fleetstatus.Pin, differs bool) {
 	s := w.standIn
 	intent, err := s.intent.Intent(ctx)
 	if err != nil {
 		return pin.Failed(s.template.Pin(), err), false
 	}
-	if intent.Output() != output {
+	if intent.Output() != target.output {
 		return pin.Starting(s.template.Pin()), true
 	}
 	pods, states := s.readPods(ctx)
 	runsPinned := map[string]bool{}
 	for i, state := range states {
 		if state != nil {
-			runsPinned[pods[i].UID] = runsPlan(state, output.PlanID)
+			runsPinned[pods[i].UID] = target.plan.RunsOn(state)
 			differs = differs || !runsPinned[pods[i].UID]
 		}
 	}
-	identity := fleetstatus.Pin{Value: s.template.Pin(), Checkpoint: name, Checksum: output.Checksum}
+	identity := fleetstatus.Pin{Value: s.template.Pin(), Checkpoint: target.name, Checksum: target.output.Checksum}
 	return pin.WithProgress(identity, pods, func(pod fleet.Pod) bool { return runsPinned[pod.UID] }), differs
-}
-
-func runsPlan(state *api.State, planID string) bool {
-	return state.AppliedPlanID == planID && cmp.Or(state.WorkerOpsPlanID, state.RunningPlanID) == planID
 }
 
 func (w *pinWatch) setObserved(observed fleetstatus.Pin, differs bool) {

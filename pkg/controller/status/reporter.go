@@ -59,7 +59,8 @@ const (
 	// EventCanaryPassed means that a new template revision passed its probes on the canary pod.
 	EventCanaryPassed = "CanaryPassed"
 	// EventChangeHeld means that the newest revision of an input has failed and is held.
-	// It is emitted on that object. The template gets the errors of HTTP resources, and those that involve another namespace.
+	// It is emitted on that object. If the input is an HTTP resource, or the error involves another namespace,
+	// the error is reported on the template.
 	EventChangeHeld = "ChangeHeld"
 )
 

@@ -146,7 +146,7 @@ func roleCommands(t *testing.T) []roleCommand {
 	}
 	// If an earlier test has restored etcd, verification must report the records that the log has lost.
 	verifyCode := 0
-	if strings.Contains(kube(t, "-n", fleet, "get", "changerecords", "-o", "json"), `"LogRolledBack"`) {
+	if strings.Contains(kube(t, "-n", fleet, "get", "changerecords", "-o", "json"), `"LogRecordsLost"`) {
 		verifyCode = 1
 	}
 	const dryRun, noValidation = " --dry-run=server", " --validate=false"

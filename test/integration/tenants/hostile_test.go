@@ -261,7 +261,8 @@ func (h hostile) revisions(i *networkingv1.Ingress) (out []*unstructured.Unstruc
 		if h.IntN(2) == 0 {
 			accepted.Annotations = other.Annotations
 		}
-		// The earlier revision stays whole, so its age must not give it the victim's hosts.
+		// The accepted revision is rendered, so it would rightly win the victim's hosts by age. It may therefore be older
+		// than the victim only if the victim already serves those hosts.
 		accepted.CreationTimestamp = h.created(h.victim.servedFirst)
 		i.CreationTimestamp = accepted.CreationTimestamp
 		out = append(out, toUnstructured(accepted))

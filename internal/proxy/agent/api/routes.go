@@ -93,8 +93,6 @@ const (
 	MaxPlanBytes = 20 << 20
 	// MaxFiles limits the number of files in an output.
 	MaxFiles = 8192
-	// MaxPathBytes limits the length of a file path.
-	MaxPathBytes = 255
 	// MaxTemplateNameBytes limits HeaderTemplateName. It is the Kubernetes limit for object names.
 	MaxTemplateNameBytes = 253
 	// MaxEpochBytes limits the body of an epoch announcement.

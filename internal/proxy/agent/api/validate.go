@@ -116,14 +116,14 @@ func validateTree(files []File) error {
 	return nil
 }
 
-// ValidatePath checks that path is a clean, relative, UTF-8 path of at most MaxPathBytes that
+// ValidatePath checks that path is a clean, relative, UTF-8 path of at most plan.MaxPathBytes that
 // stays inside a file set's directory.
 func ValidatePath(path string) error {
 	switch {
 	case path == "":
 		return fmt.Errorf("must not be empty")
-	case len(path) > MaxPathBytes:
-		return fmt.Errorf("has %d bytes, the limit is %d", len(path), MaxPathBytes)
+	case len(path) > plan.MaxPathBytes:
+		return fmt.Errorf("has %d bytes, the limit is %d", len(path), plan.MaxPathBytes)
 	case !utf8.ValidString(path):
 		return fmt.Errorf("must be valid UTF-8")
 	case strings.Contains(path, UnfilledConfigPath):

@@ -49,8 +49,8 @@ func (b *backends) serversOf(backend string) ([]string, error) {
 	if !streamed {
 		return listed, nil
 	}
-	// A deleted Service keeps its addresses for a few seconds, during which another pod can get one of them.
-	// Use only a Known answer, so that such a pod cannot act as the authentication server.
+	// The agent keeps the addresses of a deleted Service for a few seconds. An unrelated pod could get one of them and
+	// approve requests, so use the addresses only while the Service is known to exist.
 	answer, err := b.answers.Read(endpointfiles.In(filepath.Dir(b.dir)), reference.Key)
 	if err != nil || answer.State != endpoints.Known {
 		return nil, err
