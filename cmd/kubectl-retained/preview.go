@@ -18,8 +18,8 @@ of ingress-nginx. The command runs the routing decision of the plugin's own
 release on a cluster or on files. It changes nothing, and Holdfast need not be
 installed. It covers all namespaces unless -n is set.
 
-  works    no difference was found, apart from the defaults that differ
-  differs  all paths are served, but some requests are treated differently
+  works    no difference was found, apart from those for the whole fleet
+  differs  all paths are served, but a client could notice a difference
   refused  at least one host or path does not reach its Service
 
 It reads Ingresses, IngressClasses, Services, the Secrets that Ingresses name,

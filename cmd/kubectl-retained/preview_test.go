@@ -84,12 +84,21 @@ func TestPreview_Verdicts(t *testing.T) {
 		{name: "absent authentication Service", objects: sibling("/", "auth-url: 'http://login.a.svc:4180/'"), want: "0 b=works"},
 		{name: "large tokens", objects: sibling("/", "auth-url: 'http://login/'", "proxy-buffer-size: 16k"), want: "1 b=differs AuthResponseSize"},
 		{
-			name: "large tokens everywhere", want: "1 a=works b=differs AuthResponseSize",
+			name: "large tokens everywhere", want: "1 a=works b=differs AuthResponseSize controller=HeaderSize",
 			objects: plainIngress + sibling("/b", "auth-url: 'http://login/'") + nginxConfigMap("proxy-buffer-size: 1M"),
 		},
 		{
 			name: "room for large tokens", settings: "ingress: {authResponseBytes: 16384}", want: "0 b=works",
 			objects: sibling("/", "auth-url: 'http://login/'", "proxy-buffer-size: 16k"),
+		},
+		{name: "last slash", objects: strings.Replace(sibling("/b/"), "Prefix", "ImplementationSpecific", 1), want: "0 b=works"},
+		{name: "last slash beside an expression", objects: nginxIngress("a/a", "x.example/a/.*", "use-regex: 'true'") + sibling("/b/"), want: "0 a=works b=works"},
+		{name: "unnoticed by clients", objects: sibling("/", "proxy-request-buffering: 'on'", "enable-access-log: 'false'"), want: "0 b=works"},
+		{name: "global snippet", objects: plainIngress + nginxConfigMap("server-snippet: hunter2"), want: "1 a=works controller=GlobalProtection"},
+		{name: "small header buffers", objects: plainIngress + nginxConfigMap("large-client-header-buffers: 4 16k"), want: "0 a=works"},
+		{
+			name: "short ExternalName", objects: plainIngress + webService("type: ExternalName, externalName: web.b.svc"),
+			settings: "ingress: {externalNames: {namespaces: [a], allowedNetworks: [10.96.0.0/12]}}", want: "1 a=refused ExternalName",
 		},
 		{name: "undefined key", objects: sibling("/", "set-real-ip-from: x"), want: "0 b=works"},
 		{name: "noticeable key", objects: sibling("/", "server-alias: y.example"), want: "1 b=differs AnnotationNotApplied"},
@@ -129,7 +138,7 @@ func TestPreview_Verdicts(t *testing.T) {
 		{name: "canary without a main path", objects: plainIngress + sibling("/x", "canary: 'true'"), want: "1 a=works b=refused CanaryIgnored"},
 		{name: "cached authentication", objects: sibling("/", "auth-cache-key: $host"), want: "1 b=differs AnnotationNotApplied"},
 		{name: "error pages", objects: sibling("/", "custom-http-errors: '404'"), want: "1 b=differs AnnotationNotApplied"},
-		{name: "global error pages", objects: plainIngress + nginxConfigMap("custom-http-errors: '404'"), want: "1 a=differs GlobalSetting controller=GlobalSetting"},
+		{name: "global error pages", objects: plainIngress + nginxConfigMap("custom-http-errors: '404'"), want: "1 a=works controller=GlobalSetting"},
 		{name: "standby", objects: sibling("/", "default-backend: sorry"), want: "0 b=works"},
 		{name: "same zone", objects: plainIngress + webService("ports: [{port: 80}], trafficDistribution: PreferSameZone"), want: "1 a=differs Topology"},
 		{name: "location", objects: plainIngress + sibling("/b", "server-snippet: 'location /hunter2 { deny all; }'"), want: "0 a=works b=works"},
@@ -239,6 +248,53 @@ func TestPreview_ValuesSayWhatTheyLack(t *testing.T) {
 	for _, want := range []string{"# PROTECTION LOST: block-user-agents", "# Differs: use-forwarded-headers; set trustedProxies", "allowedNetworks", "tuning: keep-alive\n"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the values lack %q:\n%s", want, out)
+		}
+	}
+}
+
+func TestPreview_ValuesRaiseHeaderLimit(t *testing.T) {
+	large := nginxIngress("a/a", "x.example/", "proxy-buffer-size: 32k")
+	for _, tc := range []struct{ name, objects, before, bytes string }{
+		{"requests", plainIngress + nginxConfigMap("large-client-header-buffers: 4 64k"), "1 a=works controller=HeaderSize", "65536"},
+		{"responses", large, "1 a=differs HeaderSize", "32768"},
+		{"largest size", large + nginxConfigMap("proxy-buffer-size: 1m, http2-max-header-size: 64k"), "1 a=differs HeaderSize controller=HeaderSize", "262144"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			if got, _ := previewSummary(t, tc.objects, "-f", "-"); got != tc.before {
+				t.Errorf("without the values: result = %q, want %q", got, tc.before)
+			}
+			_, out, _ := runPlugin(t, tc.objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+			if !strings.Contains(out, "\n    maxHeaderBytes: "+tc.bytes) || strings.Contains(out, "Not carried over") {
+				t.Errorf("want all keys carried over as maxHeaderBytes %s:\n%s", tc.bytes, out)
+			}
+			values := t.TempDir() + "/values.yaml"
+			write(t, values, out)
+			if got, report := previewSummary(t, tc.objects, "-f", "-", "--values", values); got[0] != '0' || len(report.Ingresses[0].Findings) > 0 {
+				t.Errorf("with the values: result = %q, want it to work without a note", got)
+			}
+		})
+	}
+}
+
+func TestPreview_NamesRiskOfPrivateNetworks(t *testing.T) {
+	for _, name := range []string{"web.b.svc.cluster.local", "db.a", "10.0.0.1"} {
+		for _, format := range []string{"table", "values"} {
+			_, out, _ := runPlugin(t, plainIngress+webService("type: ExternalName, externalName: "+name), "kubectl-retained", "preview", "-f", "-", "-o", format)
+			explains := strings.Contains(out, "ingress.externalNames.allowedNetworks") && strings.Contains(out, "without its protections")
+			if !explains || strings.Contains(out, "allowedNetworks:") {
+				t.Errorf("%s: want the setting and its risk, but no value for it:\n%s", name, out)
+			}
+		}
+	}
+}
+
+func TestPreview_ReportsFleetWideFindingsOnce(t *testing.T) {
+	objects := nginxIngress("a/a", "x.example/", "proxy-body-size: 1m") + nginxIngress("a/b", "y.example/", "proxy-body-size: 2m") +
+		nginxConfigMap("server-snippet: a, proxy-read-timeout: '5'")
+	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-")
+	for _, want := range []string{"proxy-body-size", "server-snippet", "proxy-read-timeout", "Differences for the whole fleet: 2"} {
+		if strings.Count(out, want) != 1 {
+			t.Errorf("want %q once:\n%s", want, out)
 		}
 	}
 }

@@ -61,6 +61,8 @@ func TestDecide_ClassifiesAnnotations(t *testing.T) {
 		{ingress: "whitelist-source-ranges=x", want: closed},
 		{ingress: "NGINX.ingress.kubernetes.io/Auth-URL=x", want: closed},
 		{ingress: "ingress.kubernetes.io/rewrite-target=/public", want: closed},
+		{ingress: "proxy-request-buffering=on", want: ignored},
+		{ingress: "server-snippet=server_tokens off; & configuration-snippet=proxy_cache auth_cache; proxy_cache_use_stale error timeout;", want: ignored},
 		{ingress: "ssl-passthrough=true", want: closed},
 		{ingress: "nginx.com/jwt-key=x", want: closed},
 		{ingress: "appprotect.f5.com/app-protect-enable=True", want: closed},
@@ -287,8 +289,11 @@ func TestDecide_ClosesProtectedExpressionsBeyondTheLimit(t *testing.T) {
 
 func TestSnippets_AnythingElseClosesRoute(t *testing.T) {
 	for _, snippet := range []string{
-		"deny hunter2;", "return 200 hunter2;", "return 301;", "return 301 '';", "rewrite ^/a /b;", "rewrite ^/a /b last;", "rewrite ^/a b redirect;", "rewrite a)(b /b break;",
+		"deny hunter2;", "return 201 hunter2;", "return 301;", "return 301 '';", "rewrite ^/a /b;", "rewrite ^/a /b last;", "rewrite ^/a b redirect;", "rewrite a)(b /b break;",
 		"location /a { proxy_pass http://hunter2; }", "location /a { rewrite ^ /b break; }", "location @a { deny all; }", "allow 10.0.0.1; deny 10.0.0.0/8;",
+		"return 200 $hunter2;", "return 200 'a\x00';", "return 200 " + strings.Repeat("a", 1024+1) + ";", "location /.well-known/acme-challenge/a { return 200 a; }",
+		"location /a { default_type text/html; return 200 a; }", "location /a { add_header Content-Type text/html; return 200 a; }", "add_header Content-Type text/html; return 200 a;",
+		"proxy_cache_purge a;", "server_tokens off\ndeny all;", "proxy_cache_bypass $a\ndeny all;", "server_tokens off; internal;", "location /a { proxy_cache a; }",
 		"if ($a) { add_header A b; }", "add_header A;", "add_header A b never;", "more_set_headers;",
 		`add_header A "b\r\nC: d";`, "add_header A \"b\nC: d\";", "add_header A \"b\x00\";", `add_header "A: b" c;`, "add_header :status 200;",
 		`more_set_headers -s 404 "A: b";`, `more_clear_headers "X-*";`, "add_header Content-Length 0;", "proxy_hide_header transfer_encoding;",

@@ -96,8 +96,9 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 			hasSplit[split.From] = split.Selector != nil
 		}
 		hasRows[route.From.Object] = true
-		if d := details[route.From.Object]; d != nil && route.Action.Kind == model.Redirect && route.Action.Location != nil {
-			d.Closed = false // a redirect needs no declared path
+		redirects := route.Action.Kind == model.Redirect && route.Action.Location != nil
+		if d := details[route.From.Object]; d != nil && (redirects || route.Action.Kind == model.Respond) {
+			d.Closed = false // a redirect or a text needs no declared path
 		}
 		if !route.Path.Shadow {
 			owners[route.Key()] = route

@@ -142,6 +142,7 @@ spec:
         {{ include "bodySize" . }}
         {{ include "authentication" . }}
         {{ include "headers" . }}
+        {{ include "text" . }}
         {{ include "rewrite" . }}
         {{ with (ingress).Defaults.RequestHeaders }}{{ if .Locked }}{{ include "defaultRequestHeaders" . }}{{ end }}{{ end }}
         {{ include "externalName" . }}
@@ -614,6 +615,14 @@ spec:
         http-request set-var(txn.split) var(req.target) if { var(req.target) -m sub | }
         http-request set-var(txn.cookie_suffix) str(.canary) if { var(txn.canary),field(1,|,4),strcmp(txn.split) eq 0 }
         http-request set-var(txn.backend) var(txn.split),field(1,|)
+    # A snippet's "return 200". The setting has one byte, followed by the body in base64.
+    text:
+      template: |
+        # A text must not answer an ACME challenge.
+        http-request deny deny_status 404 if {{ include "has" "text" }} { var(txn.path) -i -m beg /.well-known/acme-challenge }
+        http-request return status 200 hdr X-Content-Type-Options nosniff content-type text/plain lf-string %[var(txn.text),bytes(1),b64dec] if {{ include "has" "text" }} { {{ include "pathSetting" "text" }},set-var(txn.text) -m found }
+        # The header edits of the Ingress must not change the type.
+        http-after-response set-header Content-Type "text/plain; charset=utf-8" if { var(txn.text) -m found }
     # proxy-read-timeout and proxy-send-timeout. The frontend sets the timeout for the client.
     timeouts:
       template: |

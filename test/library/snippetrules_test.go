@@ -38,8 +38,7 @@ func TestIngressLibrary_SnippetRules(t *testing.T) {
 	}
 	s.add("shop/slow slow/", inServer(slow))
 	for host, annotation := range map[string]string{"e": "temporal-redirect: 'https://new.test'", "f": inServer("return 301 https://new.test$request_uri;")} {
-		s.objects += fmt.Sprintf("\n---\n{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: shop, name: %s, annotations: {nginx.ingress.kubernetes.io/%s}},"+
-			" spec: {ingressClassName: holdfast, rules: [{host: %[1]s}]}}\n", host, annotation)
+		s.objects += hostOnlyYAML(host, annotation)
 	}
 	s.expect(t, map[string]string{
 		"a/": "a /", "a/X": "a /X", "a/x": "403", "a/xy": "403", "a//%78/": "403", "a/x/..;/y": "400", "a/o?q": "301 http://a/n",
@@ -152,4 +151,30 @@ func TestIngressLibrary_SnippetsKeepCanariesAndLocks(t *testing.T) {
 			t.Errorf("127.0.0.%s: status = %d, want %d", request, got, want)
 		}
 	}
+}
+
+func TestIngressLibrary_IgnoredDirectivesAndLegacyRewrite(t *testing.T) {
+	var s regexSite
+	s.add("shop/a a/", inServer("server_tokens off; location /x { proxy_cache off; deny all; }"), inLocation("proxy_pass_header Server; proxy_cache_valid 200 1m;"))
+	s.add("shop/b b/app", "ssl-redirect: 'false', ingress.kubernetes.io/rewrite-target: /")
+	s.add("shop/c c/app", "ssl-redirect: 'false', ingress.kubernetes.io/rewrite-target: /x")
+	s.expect(t, map[string]string{"a/": "a /", "a/x": "403", "b/app/x": "b /app/x", "c/app": "403"})
+}
+
+func TestIngressLibrary_RewriteToURLRedirectsHostWithoutPaths(t *testing.T) {
+	var s regexSite
+	s.add("shop/own a/own")
+	for host, target := range map[string]string{"a": "https://new.test/", "b": "https://new.test$request_uri", "c": "https://$host/n/$1?k=v", "d": "/path"} {
+		s.objects += hostOnlyYAML(host, "rewrite-target: '"+target+"'")
+	}
+	s.expect(t, map[string]string{
+		"a/": "302 https://new.test/", "a/x?q": "302 https://new.test/?q", "a/own": "own /own",
+		"b/x?q": "302 https://new.test/x?q", "c/x?q": "302 https://c/n/?k=v", "d/": "404",
+	})
+}
+
+// hostOnlyYAML returns an Ingress whose rule has a host and no paths.
+func hostOnlyYAML(host, annotation string) string {
+	return fmt.Sprintf("\n---\n{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: shop, name: %s, annotations: {nginx.ingress.kubernetes.io/%s}},"+
+		" spec: {ingressClassName: holdfast, rules: [{host: %[1]s}]}}\n", host, annotation)
 }

@@ -3,6 +3,7 @@ package previewio
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"sigs.k8s.io/yaml"
@@ -28,7 +29,7 @@ func Print(out io.Writer, r *preview.Report, format string) error {
 		}
 	}
 	if len(r.Controller) > 0 {
-		text.WriteString("\nWarnings about the controller's configuration:\n")
+		text.WriteString("\nFor the whole fleet:\n")
 		printFindings(&text, "  ", r.Controller)
 	}
 	if len(r.NotCarriedOver) > 0 {
@@ -46,6 +47,9 @@ func Print(out io.Writer, r *preview.Report, format string) error {
 			return fmt.Errorf("encoding the suggested values: %w", err)
 		}
 		fmt.Fprintf(&text, "\nThese chart values would admit more. Most extend what tenants may do, so review them before you add them to --values:\n\n%s", values)
+	}
+	if differences := slices.DeleteFunc(slices.Clone(r.Controller), func(f preview.Finding) bool { return f.Verdict == preview.Works }); len(differences) > 0 {
+		fmt.Fprintf(&text, "\nDifferences for the whole fleet: %d (they also affect the Ingresses that work)", len(differences))
 	}
 	fmt.Fprintf(&text, "\nIngresses of class %s: %d (works: %d, differs: %d, refused: %d)\n",
 		display.Printable(r.Class), len(r.Ingresses), r.Summary[preview.Works], r.Summary[preview.Differs], r.Summary[preview.Refused])

@@ -68,6 +68,9 @@ func (r *resolver) setAction(route *model.Route, to *networkingv1.IngressService
 	case route.Action.Location != nil, route.Action.AppRoot != nil:
 		route.Action.Kind = model.Redirect
 		route.Action.Backend = rows.RedirectBackend(route.From.Namespace)
+	case route.Action.Text != nil:
+		route.Action.Kind = model.Respond
+		route.Action.Backend = rows.RedirectBackend(route.From.Namespace)
 	case to == nil:
 		if declaresBackend(route) {
 			r.problems.Report(route.From, model.ReasonBackendUnsupported, "resource backends are not supported; use a Service")

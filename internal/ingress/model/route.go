@@ -163,10 +163,11 @@ const (
 // ActionKind says who responds to a request.
 type ActionKind string
 
-// The kinds of actions. Close responds with 403.
+// The kinds of actions. Respond sends Action.Text, and Close responds with 403.
 const (
 	Forward  ActionKind = "Forward"
 	Redirect ActionKind = "Redirect"
+	Respond  ActionKind = "Respond"
 	Close    ActionKind = "Close"
 )
 
@@ -185,6 +186,8 @@ type Action struct {
 	ExternalName string `json:",omitempty"`
 	// AppRoot takes precedence over Location, and over all expressions of the site.
 	Location, AppRoot *Location `json:",omitempty"`
+	// Text is the body of a response with the status 200. It may be empty.
+	Text *string `json:",omitempty"`
 	// ToHost redirects to the same URL on this host, which is the route's with "www." added or removed.
 	ToHost string `json:",omitempty"`
 }

@@ -113,7 +113,7 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 		add(model.ReasonAnnotationNotApplied, "the fleet's defaults apply instead of these annotations: %s; remove them", formatKeys(slices.Sorted(slices.Values(a.overruled))))
 	}
 	if a.snippets.server.hasIdleAllow || a.snippets.location.hasIdleAllow {
-		add(model.ReasonAnnotationNotApplied, "a snippet's location with allow or deny responds with 403 to all clients, whereas nginx sends 404 to the allowed ones; give that path an Ingress with a source list")
+		add(model.ReasonAnnotationNotApplied, "a snippet's location with allow or deny responds with 403 to all clients, even to the allowed ones; give that path an Ingress with a source list")
 	}
 	if len(a.waived) > 0 {
 		add(model.ReasonAnnotationNotApplied, "requests are served without the waived annotations of %s: %s; remove them if the application does not need them", source, formatKeys(a.waived))
@@ -121,6 +121,10 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 	for _, key := range a.noticeable {
 		add(model.ReasonAnnotationNotApplied, "annotation %s of %s has no effect: %s", key, source, annotationsByKey[key].description)
 		out[len(out)-1].Annotation = key
+	}
+	if names := slices.Concat(a.snippets.server.ignored, a.snippets.location.ignored); len(names) > 0 {
+		add(model.ReasonAnnotationIgnored, "these directives of the snippets have no effect, because the proxies cache nothing and send no version: %s",
+			textutil.List(sets.List(sets.New(names...)), maxListedDirectives))
 	}
 	if len(a.undefined) > 0 {
 		add(model.ReasonAnnotationIgnored, "these annotations of %s have no effect, and ingress-nginx does not define them either: %s", source, formatKeys(a.undefined))

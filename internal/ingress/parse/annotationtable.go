@@ -191,6 +191,10 @@ func rewritesNothing(target string, i *networkingv1.Ingress) bool {
 	})
 }
 
+func isRootOrRewritesNothing(target string, i *networkingv1.Ingress) bool {
+	return target == "/" || rewritesNothing(target, i)
+}
+
 func hasTLSForAllHosts(i *networkingv1.Ingress) bool {
 	if i == nil || len(i.Spec.Rules) == 0 {
 		return false

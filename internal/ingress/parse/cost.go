@@ -1,6 +1,7 @@
 package parse
 
 import (
+	"encoding/base64"
 	"fmt"
 	"slices"
 	"strings"
@@ -310,6 +311,13 @@ func (m *meter) addClaim(c *Claim, protected bool) {
 	if l := c.OwnLocation(); l != nil {
 		m.addRows(digestRows, 0)
 		m.addRows(1, m.valueBytes+len(fmt.Sprint(*l))+escapedBytes*strings.Count(fmt.Sprint(*l), "&"))
+	}
+
+	if body := c.Action.Text; body != nil {
+		encoded := base64.StdEncoding.EncodedLen(len(*body))
+		m.StoredBytes += encoded
+		m.addRows(digestRows, 0)
+		m.addRows(1, m.valueBytes+encoded)
 	}
 
 	if a := c.Traffic.Affinity; a != nil {

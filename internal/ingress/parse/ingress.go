@@ -233,7 +233,7 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Ingress {
 	if len(source.Spec.Rules) == 0 {
 		i.Rules = []Rule{{From: i.At("spec.defaultBackend"), Host: model.AnyHost, Implicit: true}}
 		if source.Spec.DefaultBackend != nil {
-			i.Rules[0].Claims = []Claim{p.fallback(model.AnyHost)}
+			i.Rules[0].Claims = []Claim{p.fallback(i.Rules[0].From, model.AnyHost)}
 		}
 	}
 
@@ -261,10 +261,13 @@ func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
 		rule.Claims = append(rule.Claims, p.claim(from.At(AnnotationsField), rule.Host, model.Path{Kind: model.Exact, Value: "/", Declared: "/"}))
 	}
 
-	if p.out.Source.Spec.DefaultBackend != nil {
-		rule.Claims = append(rule.Claims, p.fallback(rule.Host))
-	} else if given.HTTP == nil && p.redirect().location != nil {
-		rule.Claims = append(rule.Claims, p.claim(from, rule.Host, model.Path{Kind: model.Fallback, Value: "/"}))
+	redirectsHost := given.HTTP == nil && cmp.Or(p.redirect().location, p.rewrite.to.location) != nil
+	if p.out.Source.Spec.DefaultBackend != nil || redirectsHost {
+		c := p.fallback(from, rule.Host)
+		if redirectsHost && c.Action.Location == nil {
+			c.Action.Location = p.rewrite.hostRedirect()
+		}
+		rule.Claims = append(rule.Claims, c)
 	} else if given.HTTP == nil && p.redirects.appRoot == nil && len(p.snippets.server.ordered()) == 0 {
 		rule.Claims = append(rule.Claims, Claim{Route: model.Route{From: from, Host: rule.Host}, Err: errors.New("the rule has no paths and the Ingress has no defaultBackend")})
 	}
@@ -272,10 +275,14 @@ func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
 	p.out.Rules = append(p.out.Rules, rule)
 }
 
-func (p *parser) fallback(host string) Claim {
-	c := p.claim(p.out.At("spec.defaultBackend"), host, model.Path{Kind: model.Fallback, Value: "/"})
-	c.To = p.out.Source.Spec.DefaultBackend.Service
-	c.ValidNames = HasValidNames(c.To)
+// fallback returns the claim for the requests that match no path of a rule's host.
+func (p *parser) fallback(rule model.Origin, host string) Claim {
+	c := p.claim(rule, host, model.Path{Kind: model.Fallback, Value: "/"})
+	if backend := p.out.Source.Spec.DefaultBackend; backend != nil {
+		c.From = p.out.At("spec.defaultBackend")
+		c.To = backend.Service
+		c.ValidNames = HasValidNames(c.To)
+	}
 	return c
 }
 

@@ -158,6 +158,19 @@ func (s *rewrite) apply(c *Claim) {
 	s.to.apply(c, s.forwardedPrefix)
 }
 
+// hostRedirect returns the redirect for a rule without paths. The target must be a URL.
+func (s *rewrite) hostRedirect() *model.Location {
+	t := s.to
+	if t.rewrite == nil {
+		return t.location
+	}
+	if t.rewrite.Query != "" { // a Location cannot join two queries
+		t.rewrite = new(*t.rewrite)
+		t.rewrite.DropQuery = true
+	}
+	return t.withoutGroups()
+}
+
 func (t target) apply(c *Claim, forwardedPrefix string) {
 	if t.location != nil {
 		c.Action.Location = t.location

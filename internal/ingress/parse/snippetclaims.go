@@ -30,6 +30,8 @@ func (p *parser) completeSnippets(options *Options) {
 
 	var err error
 	switch {
+	case shared && slices.ContainsFunc(slices.Concat(server.ordered(), location.ordered()), snippetRule.returnsText):
+		err = errors.New("a snippet has return 200 on a host that other namespaces may use; serve that text from a Service")
 	case shared && (len(server.ordered()) > 0 || location.refuses()):
 		err = errors.New("a snippet has a location, return or rewrite that cannot be enforced on a host that other namespaces may use; give that path an Ingress with a source list or a redirect")
 	case routes > maxSnippetRoutes:
@@ -100,7 +102,7 @@ func (p *parser) snippetClaim(c Claim, rule snippetRule) Claim {
 	}
 	rule.Refuses = rule.status != 0
 	c.Path = model.Path{Kind: model.Expression, Value: c.Path.Value, Declared: cmp.Or(rule.Declared, c.Path.Declared, "/"), Expression: rule.match, Snippet: &rule.Snippet}
-	c.Action = model.Action{}
+	c.Action = model.Action{Text: rule.body}
 	c.Targets = nil
 	c.Traffic.Rewrite = nil
 	c.Traffic.ForwardedPrefix = ""

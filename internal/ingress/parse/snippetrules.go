@@ -12,16 +12,20 @@ import (
 	"strconv"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 // snippetRule is a return, a rewrite or the end of a location. The first rule that matches a request decides.
 type snippetRule struct {
 	model.Snippet
 	match *urlpath.Expression
-	// Either status is set, or the target of a redirect or a rewrite.
+	// Either status is set, or the body of "return 200", or the target of a redirect or a rewrite.
 	status int
+	body   *string
 	target
 	// precedence orders locations, the highest first.
 	precedence int
@@ -41,7 +45,12 @@ type block struct {
 	// hasIdleAllow is true if a location with allow or deny admits some clients. That has no effect, because a location
 	// forwards no request, so the owner gets a warning.
 	hasIdleAllow bool
+	// ignored and unusable have the names of directives, including those in locations.
+	ignored, unusable []string
 }
+
+// maxListedDirectives keeps a message within the size limit of an event.
+const maxListedDirectives = 16
 
 var (
 	everyPath, _    = urlpath.ParseSearch("^", false)
@@ -58,8 +67,9 @@ func (b *block) parse(text string, inServer bool) error {
 	}
 	b.text = text
 	b.inServer = inServer
-	if err == nil {
-		err = b.addAll(directives)
+	err = cmp.Or(b.addAll(directives), err)
+	if names := sets.List(sets.New(b.unusable...)); len(names) > 1 {
+		err = fmt.Errorf("several directives are unusable (%s), of which %w", textutil.List(names, maxListedDirectives), err)
 	}
 	if err != nil {
 		*b = block{}
@@ -69,17 +79,32 @@ func (b *block) parse(text string, inServer bool) error {
 	return nil
 }
 
-func (b *block) addAll(directives []directive) error {
+// addAll returns the first error, and records the names of all unusable directives.
+func (b *block) addAll(directives []directive) (first error) {
 	for at, d := range directives {
-		if err := b.add(d); err != nil {
-			return fmt.Errorf("directive %d%s %w", at+1, directiveLabel(d.words[0]), err)
+		named := len(b.unusable)
+		err := b.add(d)
+		if err == nil {
+			continue
+		}
+		name := d.words[0]
+		first = cmp.Or(first, fmt.Errorf("directive %d%s %w", at+1, directiveLabel(name), err))
+		if !directiveName.MatchString(name) {
+			name = fmt.Sprint("directive ", at+1)
+		}
+		if len(b.unusable) == named { // otherwise, a location has named the directives in it
+			b.unusable = append(b.unusable, name)
 		}
 	}
-	return nil
+	return cmp.Or(first, b.checkTextHeaders())
 }
 
 func (b *block) add(d directive) error {
 	switch name, args := d.words[0], d.words[1:]; {
+	case d.isMalformed:
+		return errMalformed
+	case slices.Contains(ignoredDirectives, name):
+		return b.ignore(name, args)
 	case name == "location" && len(args) > 0 && len(args) < 3:
 		return b.addLocation(args, d.block)
 	case (name == "allow" || name == "deny") && len(args) == 1:
@@ -88,7 +113,12 @@ func (b *block) add(d directive) error {
 		return b.addReturn(args)
 	case name == "rewrite" && len(args) > 1 && len(args) < 4:
 		return b.addRewrite(args[0], args[1], strings.Join(args[2:], ""))
-	case b.scope == nil:
+	case name == "default_type" && len(args) == 1:
+		if !plainTextType.MatchString(args[0]) {
+			return errNotPlainText
+		}
+		return nil
+	case b.scope == nil, name == "add_header", name == "more_set_headers":
 		return b.addDirective(name, args, b.inServer)
 	case (name == "access_log" || name == "log_not_found") && slices.Equal(args, []string{"off"}):
 		return nil
@@ -106,10 +136,15 @@ func (b *block) addReturn(args []string) (err error) {
 		rule.target, err = parseRedirect(absolute(args[1]), code)
 	case slices.Contains(refusalCodes, code):
 		rule.status = code
+	case code == http.StatusOK:
+		rule.body, err = parseText(strings.Join(args[1:], ""))
+		if err != nil {
+			return err
+		}
 	case code == 444: // nginx closes the connection
 		rule.status = http.StatusForbidden
 	default:
-		return fmt.Errorf("has an unsupported status; use one of %v with a URL, or one of %v", redirectCodes, refusalCodes)
+		return fmt.Errorf("has an unsupported status; use 200 with a text, one of %v with a URL, or one of %v", redirectCodes, refusalCodes)
 	}
 	if err != nil {
 		return fmt.Errorf("has an unsupported URL: %w", err)
@@ -174,12 +209,20 @@ func (b *block) addLocation(args []string, directives []directive) (err error) {
 	if err == nil {
 		err = inner.addAll(directives)
 	}
+	b.ignored = append(b.ignored, inner.ignored...)
+	b.unusable = append(b.unusable, inner.unusable...)
 	if err != nil {
 		return fmt.Errorf("is unusable: %w", err)
 	}
 
 	last := snippetRule{match: inner.scope, status: http.StatusNotFound}
+	returnsText := inner.returned != nil && inner.returned.returnsText()
 	switch {
+	case returnsText && strings.HasPrefix(inner.scope.Prefix, urlpath.ACME):
+		return errors.New("would answer ACME challenges; route them to a Service")
+	case returnsText && inner.restricts(): // the author does not want every client to read the text
+		last.status = http.StatusForbidden
+		b.hasIdleAllow = true
 	case inner.returned != nil: // nginx returns before it checks access
 		last = *inner.returned
 	case inner.restricts():
@@ -200,7 +243,7 @@ func (b *block) addLocation(args []string, directives []directive) (err error) {
 func (b *block) ordered() []snippetRule {
 	rules := b.rules
 	// A path's own route sends its redirect, because the URL can have the groups of that path.
-	if b.returned != nil && (b.inServer || b.returned.status != 0) {
+	if b.returned != nil && (b.inServer || b.returned.location == nil) {
 		rules = append(slices.Clip(rules), *b.returned)
 	}
 	if b.inServer {

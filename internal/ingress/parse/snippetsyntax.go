@@ -1,6 +1,7 @@
 package parse
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -36,10 +37,15 @@ func hasTooManyArguments(words []string) bool {
 type directive struct {
 	words []string
 	block []directive
+	// isMalformed is true if the words are incomplete.
+	isMalformed bool
 }
 
+var errMalformed = errors.New("is malformed, or is an unsupported block")
+
 // parseDirectives splits an nginx snippet into directives. It rejects all blocks except for one level of locations.
-// Its errors quote only the names of directives.
+// Its errors quote only the names of directives. It continues after a malformed directive, and then returns the
+// directives together with the error, so that the caller can name all that are unusable.
 func parseDirectives(text string) (directives []directive, err error) {
 	const space = " \t\r\n"
 	if len(text) > maxSnippetBytes {
@@ -54,11 +60,11 @@ func parseDirectives(text string) (directives []directive, err error) {
 		atEnd := text == "" || text[0] == '}'
 		switch {
 		case hasTooManyArguments(words), atEnd && words != nil:
-			return nil, fmt.Errorf("directive %d%s %w", len(*list)+1, directiveLabel(words[0]), errNoSemicolon)
+			return nil, cmp.Or(err, fmt.Errorf("directive %d%s %w", len(*list)+1, directiveLabel(words[0]), errNoSemicolon))
 		case text == "" && words == nil && !inLocation:
-			return directives, nil
+			return directives, err
 		case text == "":
-			return nil, errors.New("the last location does not end with a brace")
+			return nil, cmp.Or(err, errors.New("the last location does not end with a brace"))
 		case text[0] == '#':
 			_, text, _ = strings.Cut(text, "\n")
 		case text[0] == ';' && words != nil, text[0] == '{' && mayOpenBlock:
@@ -77,7 +83,11 @@ func parseDirectives(text string) (directives []directive, err error) {
 			isDelimited := text == "" || strings.Contains(space+";{", text[:1])
 			if word == "" || !isDelimited {
 				words = append(words, word)
-				return nil, fmt.Errorf("directive %d%s is malformed, or is an unsupported block", len(*list)+1, directiveLabel(words[0]))
+				*list = append(*list, directive{words: words, isMalformed: true})
+				err = cmp.Or(err, fmt.Errorf("directive %d%s %w", len(*list), directiveLabel(words[0]), errMalformed))
+				words = nil
+				text = skipDirective(text)
+				continue
 			}
 			if word[0] == '"' || word[0] == '\'' {
 				word = word[1 : len(word)-1]
@@ -85,4 +95,32 @@ func parseDirectives(text string) (directives []directive, err error) {
 			words = append(words, snippetEscapes.Replace(word))
 		}
 	}
+}
+
+// skipDirective returns the text after the semicolon or the block that ends the current directive. It may guess wrong,
+// which affects only the error message.
+func skipDirective(text string) string {
+	depth := 0
+	var closer byte // ends the current quotation or comment
+	for at := 0; at < len(text); at++ {
+		switch c := text[at]; {
+		case c == '\\':
+			at++
+		case closer != 0:
+			if c == closer {
+				closer = 0
+			}
+		case c == '"', c == '\'':
+			closer = c
+		case c == '#':
+			closer = '\n'
+		case c == '{':
+			depth++
+		case c == '}' && depth > 1:
+			depth--
+		case c == '}', c == ';' && depth == 0:
+			return text[at+1:]
+		}
+	}
+	return ""
 }

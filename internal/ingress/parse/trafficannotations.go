@@ -55,8 +55,8 @@ var ignorableAnnotations = []annotationGroup{
 	{
 		support: ignorable, description: "Buffering. HAProxy streams bodies of any size.",
 		keys: slices.Concat(
-			keys(ingressNginx, "client-body-buffer-size proxy-buffering proxy-buffers-number proxy-busy-buffers-size proxy-max-temp-file-size"),
-			keys(nginx, "client-body-buffer-size proxy-buffering proxy-buffers proxy-busy-buffers-size proxy-max-temp-file-size"), keys(legacy, "proxy-buffering")),
+			keys(ingressNginx, "client-body-buffer-size proxy-buffering proxy-buffers-number proxy-busy-buffers-size proxy-max-temp-file-size proxy-request-buffering"),
+			keys(nginx, "client-body-buffer-size proxy-buffering proxy-buffers proxy-busy-buffers-size proxy-max-temp-file-size"), keys(legacy, "proxy-buffering proxy-request-buffering")),
 	},
 	{
 		support: ignorable, description: "Connection handling. The template's settings apply, and WebSockets work without an annotation.",
@@ -126,8 +126,12 @@ var ignorableAnnotations = []annotationGroup{
 		support: ignorable, onlyIf: isOneOf("internet-facing"), keys: keys(awsALB, "scheme"), description: "Only with the value `internet-facing`.",
 	},
 	{
-		support: ignorable, onlyIf: rewritesNothing, keys: []string{haproxyIngress + "rewrite-target", legacy + "rewrite-target"},
+		support: ignorable, onlyIf: rewritesNothing, keys: keys(haproxyIngress, "rewrite-target"),
 		description: "Only if the value equals every path of the Ingress, as with the target `/` for the path `/`.",
+	},
+	{
+		support: ignorable, onlyIf: isRootOrRewritesNothing, keys: keys(legacy, "rewrite-target"),
+		description: "Only with the value `/`, which many charts set although ingress-nginx ignores it, or if the value equals every path of the Ingress. Paths are passed on unchanged.",
 	},
 }
 
@@ -137,10 +141,6 @@ var noticeableAnnotations = []annotationGroup{
 	{
 		support: noticeable, harmlessIf: fitsDefaultBuffer, keys: []string{AnnotationBufferSize, nginx + "proxy-buffer-size", legacy + "proxy-buffer-size"},
 		description: "responses get 502 if their headers exceed the fleet's limit; raise the template's maxHeaderBytes if they do",
-	},
-	{
-		support: noticeable, harmlessIf: isOneOf("off"), keys: []string{ingressNginx + "proxy-request-buffering", legacy + "proxy-request-buffering"},
-		description: "request bodies are passed on as they arrive; make sure that the application accepts slow and chunked uploads",
 	},
 	{
 		support: noticeable, harmlessIf: isOneOf("1.1", "keep-alive", "upgrade"), keys: keys(ingressNginx, "proxy-http-version connection-proxy-header"),

@@ -61,9 +61,9 @@ var globalSettings = []globalSetting{
 	{keys: "add-headers proxy-set-headers hide-headers", fix: "include the ConfigMap that it names in the input, or set the supported headers in ingress.defaults"},
 	{keys: "ssl-protocols ssl-ciphers ssl-ecdh-curve", harmless: []string{"tlsv1.2 tlsv1.3"}, fix: "change the TLS options in the template's global section"},
 	{keys: "limit-req-status-code limit-conn-status-code", harmless: []string{"503"}, fix: "choose one rateLimitStatus"},
+	{keys: headerSizeKeys},
 	{keys: "disable-access-log", harmless: off},
 	{keys: "no-auth-locations no-tls-redirect-locations", harmless: []string{"/.well-known/acme-challenge"}, fix: "give these paths an Ingress of their own"},
-	// These make an Ingress differ, as the annotations of the same names do.
 	{keys: "custom-http-errors limit-rate enable-opentelemetry proxy-redirect-from proxy-cookie-domain proxy-cookie-path", harmless: off, isOverridden: hasAnnotation, fix: noSuchSetting},
 	{keys: "use-gzip enable-brotli service-upstream use-geoip2 main-snippet stream-snippet", harmless: off, fix: noSuchSetting},
 }
@@ -107,6 +107,9 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 		if !slices.Contains(s.keysIn(c), key) {
 			continue
 		}
+		if headerSizeIn(c, key) > 0 {
+			continue // see compareHeaderSizes
+		}
 		wanted := p.in.translate(data, key)
 		values := merged(p.report.Values, wanted)
 		if _, err := parse.OptionsFrom(values); err == nil && wanted != nil && data[key] != "" {
@@ -139,7 +142,8 @@ func (p *preview) noteOmitted(key string, s *globalSetting) {
 	}
 }
 
-// reportSetting also reports a protection, or a default for an annotation, on the Ingresses that lose it.
+// reportSetting reports a key once for the fleet. If annotations can replace a protection, only some Ingresses lose it,
+// so it is also reported on those.
 func (p *preview) reportSetting(c *corev1.ConfigMap, key string, s *globalSetting) {
 	f := Finding{Differs, findingSetting, fmt.Sprintf("%s sets %s, which the fleet's settings lack", configMapObject(c), key), s.fix}
 	if s.protects {
@@ -152,7 +156,7 @@ func (p *preview) reportSetting(c *corev1.ConfigMap, key string, s *globalSettin
 			continue
 		}
 		p.addGlobal(f)
-		if s.protects || s.isOverridden != nil {
+		if s.protects && s.isOverridden != nil {
 			p.resultOf(i).add(f)
 		}
 	}

@@ -105,6 +105,7 @@ func (p *preview) compareController() {
 	if len(configMaps) < max(1, len(named)) {
 		p.notChecked("the ConfigMap of ingress-nginx, because it was not found; a source list or authentication in it would be lost")
 	}
+	p.compareHeaderSizes(configMaps)
 	bufferSize := ""
 	for _, c := range configMaps {
 		p.compareConfigMap(c)

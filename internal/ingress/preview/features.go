@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
@@ -17,8 +18,8 @@ import (
 // noteBodyLimits points out that HAProxy cannot limit every body.
 func (p *preview) noteBodyLimits() {
 	for _, i := range p.ingresses {
-		if size := annotation(i, "proxy-body-size"); size != "" && size[0] != '0' {
-			p.resultOf(i).add(Finding{Works, findingBodySize, "proxy-body-size limits only the requests that have a Content-Length header, so a larger chunked body reaches the application", ""})
+		if size := annotation(i, "proxy-body-size"); size != "" && size[0] != '0' && p.shows(i.Namespace) {
+			p.addGlobal(Finding{Works, findingBodySize, "proxy-body-size limits only the requests that have a Content-Length header, so a larger chunked body reaches the application", ""})
 		}
 	}
 }
@@ -35,10 +36,16 @@ func (p *preview) notePassthrough() {
 
 var privateName = regexp.MustCompile(`\.svc(\.|$)|\.(local|internal|lan)\.?$`)
 
+// allowPrivateNetwork is only advice. The values never allow a private network, because of the risk that it names.
+const allowPrivateNetwork = "move the Ingress to the target's namespace, or add the target's network to ingress.externalNames.allowedNetworks, which replaces the default of all public addresses; " +
+	"the namespaces in externalNames.namespaces can then publish any Service in that network without its protections"
+
 // checkExternalNames reports on the addresses of ExternalName Services, which the proxies check for each request.
 func (p *preview) checkExternalNames() {
 	names := map[model.Object]string{}
+	namespaces := sets.New[string]()
 	for _, s := range p.in.Services {
+		namespaces.Insert(s.Namespace)
 		if s.Spec.Type == corev1.ServiceTypeExternalName {
 			names[model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name}] = s.Spec.ExternalName
 		}
@@ -49,16 +56,28 @@ func (p *preview) checkExternalNames() {
 		if !isExternal || result == nil {
 			continue
 		}
+		_, domain, _ := strings.Cut(name, ".")
+		// The name of a namespace, such as dev, can also be a top-level domain, so NAME.NAMESPACE is only a suspicion.
+		mayBeService := namespaces.Has(domain)
 		address, _ := netip.ParseAddr(name) // the zero address is not private
-		if len(p.options.ExternalNames.AllowedNetworks) == 0 && (address.IsPrivate() || privateName.MatchString(name)) {
-			result.add(Finding{Refused, findingExternalName, fmt.Sprintf("%s leads to a private address", d.Object), "add its network to externalNames.allowedNetworks"})
-			omission := fmt.Sprintf("Refused: %s leads to a private address; add its network to ingress.externalNames.allowedNetworks", d.Object)
-			if p.shows(d.Namespace) && !slices.Contains(p.report.Omissions, omission) {
-				p.report.Omissions = append(p.report.Omissions, omission)
-			}
-			continue
+		isPrivate := address.IsPrivate() || privateName.MatchString(name)
+		if strings.HasSuffix(name, ".svc") {
+			result.add(Finding{Refused, findingExternalName, fmt.Sprintf("%s has a name that needs a DNS search domain", d.Object), "append the cluster's domain, such as .cluster.local"})
 		}
-		result.add(Finding{Works, findingExternalName, fmt.Sprintf("%s must resolve to an address that externalNames allows, which was not checked", d.Object), ""})
+
+		f := Finding{Works, findingExternalName, fmt.Sprintf("%s must resolve to an address that externalNames allows, which was not checked", d.Object), ""}
+		label := "Refused"
+		if isPrivate && len(p.options.ExternalNames.AllowedNetworks) == 0 {
+			f = Finding{Refused, findingExternalName, fmt.Sprintf("%s leads to a private address", d.Object), allowPrivateNetwork}
+		} else if mayBeService {
+			f.Fix = "if it names a Service of this cluster, use the fully qualified name, and " + allowPrivateNetwork
+			label = "Note"
+		}
+		result.add(f)
+		omission := fmt.Sprintf("%s: %s; %s", label, f.Message, f.Fix)
+		if f.Fix != "" && p.shows(d.Namespace) && !slices.Contains(p.report.Omissions, omission) {
+			p.report.Omissions = append(p.report.Omissions, omission)
+		}
 	}
 }
 

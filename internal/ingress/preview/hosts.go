@@ -105,7 +105,8 @@ func (p *preview) comparePaths(host string, locations []location) {
 		case p.isStringPrefix(host, l.Path):
 			continue
 		case strings.HasSuffix(l.Path, "/"):
-			message = lastSlashDifference
+			p.resultOf(l.owner).add(Finding{Works, findingPathMatching, fmt.Sprintf("ImplementationSpecific path %.80q: %s", l.Path, lastSlashDifference), ""})
+			continue
 		}
 		p.resultOf(l.owner).add(Finding{Differs, findingPathMatching, fmt.Sprintf("host %s, ImplementationSpecific path %.80q: %s", host, l.Path, message),
 			"use the path type Prefix, or set use-regex"})
@@ -133,7 +134,11 @@ func (p *preview) regexPathDifference(host string, l location) (message, fix str
 	if ptr.Deref(l.PathType, "") == networkingv1.PathTypeExact && !strings.HasSuffix(l.Path, "$") {
 		return "ingress-nginx ignores the type Exact on a host with regular expressions, but Holdfast does not", "change the type if longer paths must match too"
 	}
-	matchesAlike := p.isStringPrefix(host, l.Path) && p.decision.Fleet.Site(host).HasExpressions() && !strings.ContainsAny(l.Path, `()[]$+`)
+	site := p.decision.Fleet.Site(host)
+	// A last slash makes ingress-nginx match whole segments too. On a shared host, only ingress-nginx ignores the case.
+	matchesSegments := strings.HasSuffix(l.Path, "/") && site != nil && !site.Shared
+	endsAlike := matchesSegments || p.isStringPrefix(host, l.Path)
+	matchesAlike := endsAlike && site.HasExpressions() && !strings.ContainsAny(l.Path, `()[]$+`)
 	if matchesAlike || l.needsRegex() || len(l.Path) <= 1 {
 		return "", ""
 	}

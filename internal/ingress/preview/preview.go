@@ -216,6 +216,9 @@ func (p *preview) holdExcess(decider *ingress.Decider, objects *ingress.Input) {
 }
 
 func (p *preview) addProblem(problem model.Problem) {
+	if problem.Annotation == parse.AnnotationBufferSize {
+		return // see compareHeaderSizes
+	}
 	f := Finding{Verdict: p.verdictOf(problem), Reason: string(problem.Reason), Message: problem.Cause()}
 	if f.Verdict != Works || problem.Annotation != "" {
 		f.Fix = problem.Fix
@@ -228,14 +231,17 @@ func (p *preview) addProblem(problem model.Problem) {
 	result.add(f)
 }
 
+// unnoticedByClients are the annotations whose absence changes only logs and traces.
+var unnoticedByClients = []string{"nginx.ingress.kubernetes.io/enable-access-log", "nginx.ingress.kubernetes.io/enable-opentelemetry"}
+
 // verdictOf classifies a problem. A reason that it does not know is never harmless.
 func (p *preview) verdictOf(problem model.Problem) Verdict {
 	switch {
 	case problem.Reason == model.ReasonAnnotationIgnored:
 		return Works
 	case problem.Reason == model.ReasonAnnotationNotApplied:
-		// ingress-nginx ignores its former prefix too. Buffer sizes are usually set far above the need.
-		if strings.HasPrefix(problem.Annotation, "ingress.kubernetes.io/") || problem.Annotation == parse.AnnotationBufferSize {
+		// ingress-nginx ignores its former prefix too.
+		if strings.HasPrefix(problem.Annotation, "ingress.kubernetes.io/") || slices.Contains(unnoticedByClients, problem.Annotation) {
 			return Works
 		}
 		return Differs

@@ -9,9 +9,9 @@ type Verdict string
 
 // The verdicts, from best to worst.
 const (
-	// Works means that no difference was found, apart from the defaults that differ for all Ingresses.
+	// Works means that no difference was found, apart from those for the whole fleet.
 	Works Verdict = "works"
-	// Differs means that all paths are served, but that some requests are treated differently.
+	// Differs means that all paths are served, but that a client could notice a difference.
 	Differs Verdict = "differs"
 	// Refused means that at least one host or path does not reach its Service.
 	Refused Verdict = "refused"
@@ -24,7 +24,7 @@ type Report struct {
 	Class string `json:"class"`
 	// Ingresses are sorted by namespace and name.
 	Ingresses []*Ingress `json:"ingresses"`
-	// Controller has the findings about the configuration of ingress-nginx itself.
+	// Controller has the findings that concern the whole fleet, such as those about the configuration of ingress-nginx.
 	Controller []Finding `json:"controller"`
 	// NotChecked names the inputs that were not given or could not be read.
 	NotChecked []string `json:"notChecked"`
@@ -80,6 +80,7 @@ const (
 	findingClass         = "ClassMissing"
 	findingPathMatching  = "PathMatching"
 	findingAuthResponse  = "AuthResponseSize"
+	findingHeaderSize    = "HeaderSize"
 	findingBodySize      = "BodySize"
 	findingExternalName  = "ExternalName"
 	findingPassthrough   = "Passthrough"

@@ -52,7 +52,7 @@ func BackendOf(r *model.Route) string {
 	return r.Action.Backend.Name
 }
 
-// RedirectBackend returns the backend for the redirects of a namespace.
+// RedirectBackend returns the backend for the redirects and the fixed texts of a namespace.
 func RedirectBackend(namespace string) *model.Backend {
 	return &model.Backend{Name: namespace + redirectSuffix, Profile: featuresProfile}
 }

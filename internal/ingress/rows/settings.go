@@ -45,6 +45,7 @@ func settingsOf(r *model.Route) settings {
 	s := settings{route: r}
 	s.addAccess(&r.Access)
 	s.addRedirects(&r.Action)
+	s.addText(r.Action.Text)
 	s.addTraffic(&r.Traffic)
 	s.addClientPolicy(r.Access.ClientPolicy)
 	s.addExternalName(r.Action.ExternalName)

@@ -219,6 +219,8 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) views.IngressRoute 
 		r.Action = "NotServed"
 	case route.Backend == rows.ClosedBackend:
 		r.Action = string(model.Close)
+	case route.ReturnsText():
+		r.Action = string(model.Respond)
 	case rows.RespondsItself(route.Backend):
 		r.Action = string(model.Redirect)
 	default:

@@ -228,6 +228,12 @@ func hostileApplications(seed uint64) func(int) application {
 			})
 			a.annotations = map[string]string{"configuration-snippet": strings.Join(rules, ""), "server-snippet": "deny ::1; location /" + text(mixed, length) + " { deny all; }"}
 		}
+		if seed%20 == 11 {
+			locations := list(oneOf(1, 4), func() string {
+				return "location ~ " + text(lower, 4) + " { return 200 " + text(mixed+"!%&()*+/:<=>?@[]^|", oneOf(1, 1024, 1024)) + "; }"
+			})
+			a.annotations = map[string]string{"configuration-snippet": strings.Join(locations, "")}
+		}
 		a.paths = list(oneOf(1, 5), func() string { return "/" + text(alphabet, length) + suffix })
 		if oneOf(0, 0, 1) == 1 {
 			a.namespace = "a"
@@ -239,7 +245,7 @@ func hostileApplications(seed uint64) func(int) application {
 
 // FuzzCapacity checks that whatever the count admits fits into a checkpoint and into the agent's limits.
 func FuzzCapacity(f *testing.F) {
-	for _, seed := range []uint64{1, 2, 3, 4, 7, 9, 12, 19, 23, 26, 28, 30, 36, 39, 43, 46, 50, 55, 56, 57, 77, 170, 187, 1680} {
+	for _, seed := range []uint64{1, 2, 3, 4, 7, 9, 11, 12, 19, 23, 26, 28, 30, 31, 36, 39, 43, 46, 50, 55, 56, 57, 77, 170, 187, 1680} {
 		f.Add(seed, false)
 		f.Add(seed, true)
 	}

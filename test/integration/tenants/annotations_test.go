@@ -36,6 +36,8 @@ var (
 		"proxy_set_header X-Forwarded-Method $request_method;", `add_header X-A "b\r\nX-B: c";`, "add_header Content-Length 1;", "deny all;",
 		"allow 10.0.0.0/8; deny all;", "return 404;", "return 301 https://x.example$request_uri;", "rewrite ^/(.*)$ /x/$1 break;", "rewrite (.*) https://$host/$1 permanent;",
 		"location / { deny all; }", `location ~* "\.php$|/" { return 302 /%[env(HOME)]; }`, "location ~ /(.*)/(.*)x { rewrite ^ /x redirect; }", `rewrite "a)|(b" / break;`,
+		"return 200;", "location / { return 200 " + injected + "; }", `return 200 "%[env(HOME)]|,auth,>\1 <no value>\n\nbackend ` + injected + `";`,
+		"location ~ acme-challenge { add_header Content-Type text/plain; return 200 " + strings.Repeat("a", 1024) + "; }", "server_tokens off; proxy_cache " + injected + ";",
 	}
 
 	// companions are the annotations without which the keys with a prefix have no effect.

@@ -1,0 +1,49 @@
+package parse
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
+
+// maxTextBytes bounds the body of "return 200". Each of its routes has a copy in a map row.
+const maxTextBytes = 1 << 10
+
+var (
+	plainTextType   = regexp.MustCompile(`(?i)^text/plain(; ?charset=utf-8)?$`)
+	errNotPlainText = errors.New("sets a Content-Type other than text/plain; serve that response from the application")
+)
+
+// parseText validates the body of "return 200".
+func parseText(text string) (*string, error) {
+	switch {
+	case len(text) > maxTextBytes:
+		return nil, fmt.Errorf("has a text of more than %d bytes", maxTextBytes)
+	case strings.Contains(text, "$"):
+		return nil, errors.New("has a variable in its text")
+	case strings.Contains(text, "\x00"), !utf8.ValidString(text):
+		return nil, errors.New("has binary data in its text")
+	}
+	return &text, nil
+}
+
+func (r snippetRule) returnsText() bool { return r.body != nil }
+
+// checkTextHeaders returns an error if the block sets a header that its response would lack. A location has no header
+// edits of its own, and a text is always sent as text/plain.
+func (b *block) checkTextHeaders() error {
+	returnsText := b.returned != nil && b.returned.returnsText()
+	for _, h := range slices.Concat(b.replaced, b.added, b.addedOnSuccess) {
+		isTypeOfText := returnsText && h.name == "content-type"
+		if isTypeOfText && !plainTextType.MatchString(h.value) {
+			return fmt.Errorf("the block with return 200 %w", errNotPlainText)
+		}
+		if b.scope != nil && !isTypeOfText {
+			return withValue(h.name, errors.New("add_header and more_set_headers in a location can set only the Content-Type of return 200"))
+		}
+	}
+	return nil
+}
