@@ -42,6 +42,8 @@ type StoredTemplate struct {
 	Classes []string
 	// Modified means that the rules are not those of the shipped library. Extended means that there are further snippets.
 	Modified, Extended bool `json:",omitempty"`
+	// ProxyProtocol means that the peer of a connection names the client.
+	ProxyProtocol bool `json:",omitempty"`
 }
 
 // StoredIngress is one line after the header of the file plan.OutcomesPath: "NAMESPACE NAME UID DIGEST CREATED",

@@ -78,6 +78,7 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 	}
 	r.ingress.Strict = spec.Recovery.Strict
 	r.stored.Classes = r.ingress.Options.Classes()
+	r.stored.ProxyProtocol = r.values["proxyProtocol"] == true
 	r.stored.Modified, r.stored.Extended = library.Compare(spec)
 	r.indexPaths, err = parseResources(spec.WatchedResources)
 	if err != nil {

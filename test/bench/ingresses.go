@@ -50,7 +50,7 @@ func measureIngresses(ctx context.Context, c *cluster, s settings, r *report) er
 	err = owncluster.Poll(ctx, "all Ingresses to be served", verifyTimeout, func(ctx context.Context) error {
 		list, err := c.stored.RetainedV1alpha1().ServedIngresses("").List(ctx, metav1.ListOptions{FieldSelector: "status.access!=Public", Limit: 1})
 		if err == nil && len(list.Items) > 0 {
-			return fmt.Errorf("%s: %s", list.Items[0].Name, list.Items[0].Status.Message)
+			return fmt.Errorf("%s: %s", list.Items[0].Name, list.Items[0].Status.Explanation())
 		}
 		return err
 	})

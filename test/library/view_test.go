@@ -100,6 +100,83 @@ func TestView_ExplainsSatisfyAny(t *testing.T) {
 	}
 }
 
+// viewOf returns the status of the alphabetically first Ingress, while the backends of some Services are empty.
+func viewOf(t *testing.T, edit func(*v1alpha1.HAProxyTemplateConfig), ingresses string, emptyServices ...string) views.ServedIngressStatus {
+	t.Helper()
+	out := renderEdited(t, edit, servingYAML(80, "")+loginYAML("shop", 80)+ingresses)
+	live := liveAfter(out, out)
+	for backend := range out.Plan.Backends {
+		if slices.ContainsFunc(emptyServices, func(service string) bool { return strings.Contains(backend, service) }) {
+			live.Report.EmptyBackends = append(live.Report.EmptyBackends, backend)
+		}
+	}
+	return served.Merge("", []views.IngressFleet{loadView(t, out).Entries(live)[0].Status})
+}
+
+func TestView_RedirectsCountOnlyWithoutService(t *testing.T) {
+	for annotations, want := range map[string]views.Access{
+		byLogin + ";app-root: /app":                          views.AccessAuthenticated,
+		byLogin + ";app-root: /app;" + useRegex:              views.AccessAuthenticated,
+		fromOffice + ";from-to-www-redirect: 'true'":         views.AccessRestricted,
+		byLogin + ";permanent-redirect: 'https://b.example'": views.AccessPublic,
+		"app-root: /app":                                     views.AccessPublic,
+	} {
+		s := viewOf(t, unchanged, accessYAML("a", "a.example", "/", annotations))
+		if routes := s.Fleets[0].Routes; s.Access != want || routes[0].Access != views.AccessPublic {
+			t.Errorf("%s: got %s with %+v, want %s with a public path", annotations, s.Access, routes, want)
+		}
+	}
+}
+
+func TestView_ForgeableAddressesDoNotRestrict(t *testing.T) {
+	for _, tc := range []struct{ proxies, annotations, want string }{
+		{`"0.0.0.0/0"`, fromOffice, "Public []"},
+		{`"::/0"`, fromOffice, "Public []"},
+		{`"2000::/3"`, fromOffice, "Public []"},
+		{`"0.0.0.0/1","128.0.0.0/1"`, fromOffice, "Public []"},
+		{`"16.0.0.0/4"`, "allowlist-source-range: 32.0.0.0/4", "Public []"},
+		{`"16.0.0.0/4"`, "allowlist-source-range: 16.0.0.0/4", "Restricted [AllowList]"},
+		{`"10.0.0.0/8","fc00::/7"`, fromOffice, "Restricted [AllowList]"},
+		{`"0.0.0.0/0"`, "denylist-source-range: 127.0.0.3", "Public []"},
+		{`"0.0.0.0/0"`, byLogin + ";satisfy: any;" + fromOffice, "Public []"},
+		{`"0.0.0.0/0"`, byLogin + ";" + fromOffice, "Authenticated [ExternalAuth]"},
+	} {
+		s := viewOf(t, replaceSetting(`"trustedProxies":[]`, `"trustedProxies":[`+tc.proxies+`]`), accessYAML("a", "a.example", "/", tc.annotations))
+		if got := fmt.Sprintf("%s %v", s.Access, s.Fleets[0].Routes[0].Protections); got != tc.want {
+			t.Errorf("%s behind %s: got %s, want %s", tc.annotations, tc.proxies, got, tc.want)
+		}
+	}
+}
+
+func TestView_NotesProxyProtocol(t *testing.T) {
+	s := viewOf(t, replaceSetting(`"proxyProtocol":false`, `"proxyProtocol":true`), accessYAML("a", "a.example", "/", fromOffice))
+	if r := s.Fleets[0].Routes[0]; r.Access != views.AccessRestricted || !strings.Contains(r.AccessNote, "PROXY protocol") {
+		t.Errorf("got %+v, want a restricted route with a note", r)
+	}
+}
+
+func TestView_NamesEachCause(t *testing.T) {
+	site := func(annotations string) string { return accessYAML("a", "a.example", "/", annotations) }
+	for _, tc := range []struct {
+		name, ingress string
+		state         views.IngressState
+		want          string
+	}{
+		{"auth-url without pods", site(byLogin), views.IngressDegraded, "Service login:80 of auth-url has no ready endpoints"},
+		{"typo in the prefix", strings.ReplaceAll(site(fromOffice), "ingress.kubernetes", "ingress.kubernets"), views.IngressClosed, "kubernets.io/allowlist-source-range; correct their prefix"},
+		{"variant of the prefix", strings.ReplaceAll(site(byLogin), "ingress.kubernetes", "ingress.k8s"), views.IngressClosed, "correct their prefix"},
+		{"typo without a protection", strings.ReplaceAll(site(unprotected), "ingress.kubernetes", "ingress.kubernets"), views.IngressServed, "kubernets.io/proxy-read-timeout"},
+		{"missing Service", strings.ReplaceAll(site(unprotected), "name: web", "name: gone"), views.IngressClosed, "Access is Public because that applies as soon as"},
+		{"taken path", ingressYAML(28, "shop", "a", "shop.example", pathToWeb("/")+"}"), views.IngressClosed, "Access is Public because another route"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			if s := viewOf(t, unchanged, tc.ingress, "login"); s.State != tc.state || !strings.Contains(s.Message, tc.want) {
+				t.Errorf("got %s: %s; want %s: %s", s.State, s.Message, tc.state, tc.want)
+			}
+		})
+	}
+}
+
 func TestView_UnknownAccess(t *testing.T) {
 	other := servingYAML(80, "") + accessYAML("b", "b.example", "/", fromOffice)
 	objects := other + accessYAML("a", "a.example", "/", fromOffice)
@@ -166,6 +243,7 @@ func TestView_AgreesWithRequests(t *testing.T) {
 
 	order := []views.Access{views.AccessUnknown, views.AccessPublic, views.AccessRestricted, views.AccessAuthenticated, views.AccessNone}
 	observed := map[string]int{}
+	redirected := map[string]bool{}
 	observe := func(host, path string) int {
 		if level, known := observed[host+path]; known {
 			return level
@@ -179,6 +257,7 @@ func TestView_AgreesWithRequests(t *testing.T) {
 			}
 			if status := exchange(t, connection, "GET "+path+" HTTP/1.1", "Host: "+host).status; status < http.StatusBadRequest {
 				level = min(level, admitted)
+				redirected[host+path] = status >= http.StatusMultipleChoices
 			} else if status == http.StatusUnauthorized { // a missing certificate is refused even if no source is admitted
 				level = min(level, 3)
 			}
@@ -199,8 +278,14 @@ func TestView_AgreesWithRequests(t *testing.T) {
 						continue // the directive is outside the path of its Ingress
 					}
 				}
-				level := observe(strings.Replace(r.Host, "*", "z", 1), path)
-				if max(slices.Index(order, r.Access), slices.Index(order, e.Status.Access)) > level || situation == "settled" && r.Access == views.AccessUnknown {
+				host := strings.Replace(r.Host, "*", "z", 1)
+				level := observe(host, path)
+				claimed := slices.Index(order, r.Access)
+				hasService := slices.ContainsFunc(e.Status.Routes, func(r views.IngressRoute) bool { return r.Action == "Forward" })
+				if !hasService || !redirected[host+path] {
+					claimed = max(claimed, slices.Index(order, e.Status.Access))
+				}
+				if claimed > level || (situation == "settled" && r.Access == views.AccessUnknown) {
 					t.Errorf("%s: Ingress %s is %s with %+v, but requests show %s", situation, e.Name, e.Status.Access, r, order[level])
 				}
 				if r.Access == order[level] {
@@ -234,6 +319,7 @@ func TestView_AgreesWithRequests(t *testing.T) {
 		}
 		p.Deploy(out.Output)
 		clear(observed)
+		clear(redirected)
 		check("blocked", outputs[max(0, round-2)], liveAfter(out, outputs...))
 		check("settled", out, liveAfter(out, outputs...))
 	}

@@ -261,8 +261,8 @@ func TestFeed_BlockedFleetSaysWhetherEarlierRevisionIsServed(t *testing.T) {
 				time.Sleep(2 * recheckInterval)
 				w.apply("web/"+tc.ingress, "edge", "")
 				s := w.cache.Peek("web", tc.ingress).Status
-				if s.Reason != "FleetBlocked" || strings.Contains(s.Message, "still serves the earlier revision") != tc.want {
-					w.Errorf("got %s: %s; want the earlier revision mentioned: %t", s.Reason, s.Message, tc.want)
+				if s.Reason != "FleetBlocked" || strings.Contains(s.Explanation(), "still serves the earlier revision") != tc.want {
+					w.Errorf("got %s: %s; want the earlier revision mentioned: %t", s.Reason, s.Explanation(), tc.want)
 				}
 			})
 		})
@@ -489,4 +489,20 @@ func TestFeed_NeverClaimsProtectionThatRollbackRemoved(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestFeed_StatesProblemAndFixOnce(t *testing.T) {
+	run(t, "", func(w *world) {
+		o := w.store("edge", "1", w.apply("web/pay", "edge", office))
+		o.Status.Conditions = []metav1.Condition{{Type: views.ConditionRendering, Status: metav1.ConditionFalse}}
+		w.observe("edge", o)
+		v := w.cache.Peek("web", "pay")
+		for _, text := range []string{"does not deploy changes", "ask the fleet's operator"} {
+			for place, shown := range map[string]any{"status": v.Status, "first condition": v.Status.Conditions[0], "table": columns.Cells(v, time.Now())} {
+				if strings.Count(fmt.Sprint(shown), text) != 1 {
+					w.Errorf("want %q once in the %s: %v", text, place, shown)
+				}
+			}
+		}
+	})
 }

@@ -87,6 +87,7 @@ func (f *Feed) syncView(k key) {
 		return
 	}
 	setConditions(&v.Status, f.ingresses.err == nil)
+	served.OmitRepeats(&v.Status)
 	f.cache.Set(v)
 	f.viewKeys.Insert(k)
 }
@@ -246,9 +247,13 @@ func setConditions(s *views.ServedIngressStatus, watched bool) {
 		pending = metav1.Condition{Status: metav1.ConditionTrue, Reason: isServed.Reason}
 	case s.State == views.IngressUnknown:
 		isServed.Status = metav1.ConditionUnknown
-		pending = isServed
+		pending = metav1.Condition{Status: metav1.ConditionUnknown, Reason: isServed.Reason}
 	case s.State == views.IngressServed && lag != nil:
-		isServed = metav1.Condition{Status: metav1.ConditionUnknown, Reason: lag.Reason, Message: lag.Message}
+		isServed.Status = metav1.ConditionUnknown
+		if lag.Reason != s.Reason {
+			isServed.Reason = lag.Reason
+			isServed.Message = lag.Message
+		}
 	case s.State == views.IngressServed:
 		isServed.Status = metav1.ConditionTrue
 	}

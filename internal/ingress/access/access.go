@@ -43,6 +43,12 @@ type Access struct {
 	Kinds []string
 	// AllowListSkipsAuth is true if some clients need neither the route's password nor its authentication server.
 	AllowListSkipsAuth bool
+	// AddressForgeable is true if the route has a source list, and the fleet trusts the public to name the client.
+	AddressForgeable bool
+	// Redirects is true if the route responds with a redirect, so that no request reaches a pod.
+	Redirects bool
+	// AuthBackend is the backend of the authentication server, if that is a Service.
+	AuthBackend string
 
 	// revision identifies the protections that the Ingress declares.
 	revision string
@@ -106,7 +112,13 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 	a.clientCA = strings.Clone(c.ClientCA)
 	a.clientSubject = strings.Clone(c.ClientSubject)
 
-	open := a.exempt.arePublic()
+	a.Redirects = rows.RespondsItself(route.Backend)
+	if p.External != nil {
+		a.AuthBackend = targetOf(p.External, host).Backend
+	}
+
+	a.AddressForgeable = clients{allow: a.proxies}.arePublic(nil)
+	open := a.exempt.arePublic(a.proxies)
 	switch {
 	case c.ClientMode == "on", a.exempt.isEmpty():
 		a.Level = Authenticated
@@ -115,8 +127,8 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 	default:
 		a.Level = Restricted
 	}
-	a.addKind("AllowList", (c.HasAllow || c.DefaultAllow) && !listed.arePublic())
-	a.addKind("DenyList", len(intersection(a.admitted.allow, listed.deny)) > 0)
+	a.addKind("AllowList", (c.HasAllow || c.DefaultAllow) && !listed.arePublic(a.proxies))
+	a.addKind("DenyList", len(intersection(a.admitted.allow, listed.deny)) > 0 && !a.AddressForgeable)
 	a.addKind("BasicAuth", p.Basic != nil && !open)
 	a.addKind("ExternalAuth", p.External != nil && !open)
 	a.addKind("ClientCertificate", c.ClientMode == "on")
@@ -129,13 +141,17 @@ func (a *Access) addKind(kind string, effective bool) {
 	}
 }
 
+func targetOf(e *policy.External, host string) policy.Target {
+	return cmp.Or(e.Targets[host], e.Targets[policy.AllHosts])
+}
+
 // methodsOf returns a digest of the settings that decide each method's verdict.
 func methodsOf(p *policy.Policy, host string) (methods []string) {
 	if p.Basic != nil {
 		methods = append(methods, model.Digest(p.Basic.File))
 	}
 	if e := p.External; e != nil {
-		target := cmp.Or(e.Targets[host], e.Targets[policy.AllHosts])
+		target := targetOf(e, host)
 		methods = append(methods, model.Digest(fmt.Sprintf("%v %q %q %q %q %q", target, e.Host, e.Path, e.Query, e.Method, e.RequestHeaders)))
 	}
 	return methods

@@ -69,9 +69,20 @@ func intersection(a, b networks) networks {
 	return union(within(a, b), within(b, a))
 }
 
-func (c clients) arePublic() bool {
+// arePublic reports whether a large part of the internet can pass as one of the clients. That includes the trusted
+// proxies, because they can claim any address.
+func (c clients) arePublic(proxies networks) bool {
+	if c.isEmpty() {
+		return false
+	}
 	denied := intersection(c.allow, c.deny)
-	return slices.ContainsFunc(everyone, func(family string) bool { return c.allow.share(family)-denied.share(family) > publicShare })
+	return slices.ContainsFunc(everyone, func(family string) bool {
+		own := c.allow.share(family) - denied.share(family)
+		if own > publicShare || own+proxies.share(family) <= publicShare {
+			return own > publicShare // avoid the union, which copies the fleet's long lists
+		}
+		return c.allow.plus(proxies).share(family)-denied.share(family)+intersection(denied, proxies).share(family) > publicShare
+	})
 }
 
 // share returns the fraction of an address family that the set covers, from 0 to 1.

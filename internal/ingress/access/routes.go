@@ -89,6 +89,7 @@ func (c *comparison) noteRows(host string, all bool) {
 	type judged struct {
 		model.Key
 		namespace, ingress, access string
+		redirects                  bool
 	}
 	// sides has one bit for each table that has the row.
 	const inBoth = 0b11
@@ -100,7 +101,8 @@ func (c *comparison) noteRows(host string, all bool) {
 			if all {
 				c.noteChanged(route.Namespace, route.Ingress)
 			} else {
-				sides[judged{row.Key, route.Namespace, route.Ingress, t.access(s, row.Route).String()}] |= 1 << side
+				a := t.access(s, row.Route)
+				sides[judged{row.Key, route.Namespace, route.Ingress, a.String(), a.Redirects}] |= 1 << side
 			}
 		}
 	}

@@ -90,8 +90,12 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 		out = append(out, model.NewProblem(subject, reason, format, args...))
 	}
 	if misspelled := slices.DeleteFunc(slices.Clone(a.unsupported), func(key string) bool { return !isUndefined(key) }); len(misspelled) > 0 {
-		add(model.ReasonAnnotationUnsupported, "requests get 403 because %s has annotations that look like a protection, although ingress-nginx ignores them: %s; correct their names, or remove them",
-			source, formatKeys(misspelled))
+		fix := "correct their names"
+		if slices.ContainsFunc(misspelled, hasMisspelledPrefix) {
+			fix = "correct their prefix to " + ingressNginx
+		}
+		add(model.ReasonAnnotationUnsupported, "requests get 403 because %s has annotations that look like a protection, although ingress-nginx ignores them: %s; %s, or remove them",
+			source, formatKeys(misspelled), fix)
 	}
 	if others := slices.DeleteFunc(slices.Clone(a.unsupported), isUndefined); len(others) > 0 {
 		add(model.ReasonAnnotationUnsupported, "requests get 403 because %s has unsupported annotations: %s; remove them, or list them in its annotation %s to serve requests without them",

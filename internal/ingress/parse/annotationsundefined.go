@@ -1,6 +1,7 @@
 package parse
 
 import (
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -47,15 +48,26 @@ var (
 // maxTypos is the number of edits within which a name counts as a misspelling.
 const maxTypos = 2
 
-// isUndefined reports whether ingress-nginx ignores a key although it has its prefix.
+// isUndefined reports whether ingress-nginx ignores a key that is meant for it.
 func isUndefined(key string) bool {
 	name, ok := strings.CutPrefix(key, ingressNginx)
-	return ok && !slices.Contains(definedByIngressNginx, name)
+	if !ok {
+		return hasMisspelledPrefix(key)
+	}
+	return !slices.Contains(definedByIngressNginx, name)
+}
+
+// hasMisspelledPrefix reports whether a key has a prefix such as nginx.ingress.kubernets.io or nginx.ingress.k8s.io.
+func hasMisspelledPrefix(key string) bool {
+	prefix, name := path.Split(key)
+	hasTypo := isWithinEdits(prefix, ingressNginx, maxTypos) || isWithinEdits(prefix, legacy, maxTypos)
+	isVariant := strings.Contains(prefix, "nginx") && slices.Contains(definedByIngressNginx, name)
+	return (hasTypo || isVariant) && !hasListedPrefix(key)
 }
 
 // resemblesProtection reports whether the author of an undefined key probably believes that it protects the route.
 func resemblesProtection(key string) bool {
-	name := withoutPunctuation.Replace(strings.ToLower(strings.TrimPrefix(key, ingressNginx)))
+	name := withoutPunctuation.Replace(strings.ToLower(path.Base(key)))
 	if name == "allowsnippetannotations" {
 		return false // a setting of the ConfigMap that is often misplaced
 	}

@@ -49,7 +49,10 @@ var vendors = []vendor{
 	}},
 }
 
-func hasVendorPrefix(key string) bool {
+// hasVendorPrefix reports whether a key is meant for an ingress controller.
+func hasVendorPrefix(key string) bool { return hasListedPrefix(key) || hasMisspelledPrefix(key) }
+
+func hasListedPrefix(key string) bool {
 	// With the dots, a prefix matches only at the start of a DNS label.
 	key = "." + strings.ToLower(key)
 	return slices.ContainsFunc(vendors, func(v vendor) bool {

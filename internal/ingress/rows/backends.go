@@ -57,6 +57,17 @@ func RedirectBackend(namespace string) *model.Backend {
 	return &model.Backend{Name: namespace + redirectSuffix, Profile: featuresProfile}
 }
 
+// ServicePortIn returns a text such as "web:80" for the name of a Service's backend. It returns "" if the Service is in
+// another namespace, or if the name was shortened.
+func ServicePortIn(namespace, backend string) string {
+	name, _, _ := strings.Cut(backend, ".")
+	parts := strings.SplitN(name, "_", 4)
+	if len(parts) != 3 || parts[0] != namespace {
+		return ""
+	}
+	return parts[1] + ":" + parts[2]
+}
+
 // RespondsItself reports whether the backend with a name needs no servers.
 func RespondsItself(backend string) bool {
 	namespace, hasSuffix := strings.CutSuffix(backend, redirectSuffix)

@@ -61,7 +61,11 @@ type loadedEntry struct {
 }
 
 // forward names a HAProxy backend of an Ingress, and its Service and port.
-type forward struct{ backend, service string }
+type forward struct {
+	backend, service string
+	// authenticates marks the backend of auth-url. Its service is empty unless it is in the Ingress's namespace.
+	authenticates bool
+}
 
 // Checkpoint has the Ingresses of one output. It is immutable.
 type Checkpoint struct {
@@ -103,6 +107,7 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 	}
 
 	l := loader{table: access.New(maps), certificates: newCertificateIndex(files, certificates), splits: maps.Splits(), routesLeft: maxAllRoutes}
+	l.proxyProtocol = template.ProxyProtocol
 	paths := map[types.NamespacedName][]rows.Row{}
 	for row := range l.table.Rows {
 		route := rows.ReadRoute(row.Route)
@@ -139,9 +144,10 @@ func isValidName(namespace, name string) bool {
 
 // loader holds the indexes that Load builds once for all Ingresses.
 type loader struct {
-	table        *access.Table
-	certificates certificateIndex
-	splits       map[string][]rows.Split
+	table         *access.Table
+	certificates  certificateIndex
+	splits        map[string][]rows.Split
+	proxyProtocol bool
 	// routesLeft counts down from maxAllRoutes.
 	routesLeft int
 }
@@ -172,8 +178,25 @@ func (l *loader) loadEntry(i *ingress.StoredIngress, paths []rows.Row) loadedEnt
 	}
 	var routes []views.IngressRoute
 	backends := sets.New[string]()
+	addForward := func(f forward) {
+		if f.backend != "" && !backends.Has(f.backend) {
+			backends.Insert(f.backend)
+			f.backend = strings.Clone(f.backend)
+			e.forwards = append(e.forwards, f)
+		}
+	}
+	withoutRedirects := access.None
 	for _, row := range paths {
-		r := l.describeRoute(&e, row)
+		r, deciding := l.describeRoute(&e, row)
+		for _, a := range deciding {
+			if !a.Redirects {
+				withoutRedirects = min(withoutRedirects, a.Level)
+			}
+		}
+		if row.Route != "" && len(deciding) > 0 {
+			backend := deciding[0].AuthBackend
+			addForward(forward{backend: backend, service: clean(rows.ServicePortIn(e.Namespace, backend), maxNameBytes), authenticates: true})
+		}
 		if r.Certificate == unreadCertificate {
 			r.Certificate = nil
 			appendProblem(s, CertificateUnread)
@@ -182,18 +205,14 @@ func (l *loader) loadEntry(i *ingress.StoredIngress, paths []rows.Row) loadedEnt
 		if r.Certificate != nil && (s.CertificateNotAfter == nil || r.Certificate.NotAfter.Before(s.CertificateNotAfter)) {
 			s.CertificateNotAfter = &r.Certificate.NotAfter
 		}
-		if backend := rows.ReadRoute(row.Route).Backend; r.Service != "" && !backends.Has(backend) {
-			backends.Insert(backend)
-			e.forwards = append(e.forwards, forward{strings.Clone(backend), r.Service})
+		if r.Service != "" {
+			addForward(forward{backend: rows.ReadRoute(row.Route).Backend, service: r.Service})
 		}
 	}
 	slices.SortStableFunc(routes, func(a, b views.IngressRoute) int {
 		return slices.Index(mostOpenFirst, a.Access) - slices.Index(mostOpenFirst, b.Access)
 	})
-	s.Access = views.AccessNone
-	if len(routes) > 0 {
-		s.Access = routes[0].Access
-	}
+	s.Access = summarizeAccess(routes, withoutRedirects)
 	if s.Access == views.AccessUnknown {
 		prependProblem(s, views.IngressProblem{Reason: ReasonAccessNotComputed, Message: "the routes of this namespace take too long to evaluate", Fix: "use fewer regular expressions"})
 	}
@@ -203,13 +222,28 @@ func (l *loader) loadEntry(i *ingress.StoredIngress, paths []rows.Row) loadedEnt
 	return e
 }
 
+// summarizeAccess returns the access of an Ingress, whose routes have the most open first. A redirect reaches no pod, so
+// it counts only if the Ingress has no route to a Service.
+func summarizeAccess(routes []views.IngressRoute, withoutRedirects access.Level) views.Access {
+	hasService := slices.ContainsFunc(routes, func(r views.IngressRoute) bool { return r.Action == string(model.Forward) })
+	hasUnknown := slices.ContainsFunc(routes, func(r views.IngressRoute) bool { return r.Access == views.AccessUnknown })
+	switch {
+	case len(routes) > 0 && !hasService:
+		return routes[0].Access
+	case hasUnknown && withoutRedirects != access.Public:
+		return views.AccessUnknown
+	}
+	return views.Access(withoutRedirects.String())
+}
+
 // pathTypes has the name of each kind of path in the API.
 var pathTypes = map[model.PathKind]string{
 	model.Exact: "Exact", model.Segments: "Prefix", model.StringPrefix: "StringPrefix", model.Expression: "RegularExpression", model.Fallback: "DefaultBackend",
 }
 
-// describeRoute describes one path, and adds the Ingresses that decide its access to e.
-func (l *loader) describeRoute(e *loadedEntry, row rows.Row) views.IngressRoute {
+// describeRoute describes one path, and adds the Ingresses that decide its access to e. It also returns the routes
+// that can take the requests, beginning with the path's own if it is served.
+func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.IngressRoute, []*access.Access) {
 	r := views.IngressRoute{Path: clean(row.Value, maxTextBytes), PathType: pathTypes[row.Kind], Access: views.AccessUnknown}
 	if row.Host != model.AnyHost {
 		r.Host = clean(row.Host, maxNameBytes)
@@ -239,8 +273,8 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) views.IngressRoute 
 	if mostOpen != nil {
 		r.Access = views.Access(mostOpen.Level.String())
 		r.Protections = mostOpen.Kinds
-		if mostOpen.AllowListSkipsAuth && mostOpen.Namespace == e.Namespace {
-			r.AccessNote = "clients on the allow list skip basic and external authentication, because satisfy is any"
+		if mostOpen.Namespace == e.Namespace {
+			r.AccessNote = l.accessNote(mostOpen)
 		}
 	}
 	for _, a := range deciding {
@@ -256,7 +290,23 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) views.IngressRoute 
 			e.dependencies = append(e.dependencies, name)
 		}
 	}
-	return r
+	return r, deciding
+}
+
+// accessNote says how clients can skip a protection of a route.
+func (l *loader) accessNote(a *access.Access) string {
+	if a.AddressForgeable {
+		return "source lists have no effect, because the fleet's trustedProxies lets the public claim any address"
+	}
+	var notes []string
+	if a.AllowListSkipsAuth {
+		notes = append(notes, "clients on the allow list skip basic and external authentication, because satisfy is any")
+	}
+	hasSourceList := slices.Contains(a.Kinds, "AllowList") || slices.Contains(a.Kinds, "DenyList")
+	if l.proxyProtocol && hasSourceList {
+		notes = append(notes, "a client that bypasses the load balancer can claim any address, because the fleet accepts the PROXY protocol")
+	}
+	return strings.Join(notes, "; ")
 }
 
 func describeSplit(s rows.Split) views.IngressSplit {

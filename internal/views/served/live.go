@@ -67,10 +67,7 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 		hasWorseProblem := s.State == views.IngressClosed || s.Reason == string(model.ReasonServiceNotFound)
 		if at >= 0 && !hasWorseProblem {
 			s.State = views.IngressDegraded
-			prependProblem(s, views.IngressProblem{
-				Reason: ReasonNoEndpoints, Message: "Service " + e.forwards[at].service + " has no ready endpoints, so requests get 503 unless a canary or default-backend takes them",
-				Fix: "check the Service's selector and the readiness of its pods",
-			})
+			prependProblem(s, e.forwards[at].noEndpoints())
 		}
 		switch {
 		case reason != "":
@@ -90,6 +87,21 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 		}
 	}
 	return entries
+}
+
+// noEndpoints returns the problem of a backend without ready endpoints.
+func (f forward) noEndpoints() views.IngressProblem {
+	p := views.IngressProblem{Reason: ReasonNoEndpoints, Fix: "check the Service's selector and the readiness of its pods"}
+	switch {
+	case !f.authenticates:
+		p.Message = "Service " + f.service + " has no ready endpoints, so requests get 503 unless a canary or default-backend takes them"
+	case f.service != "":
+		p.Message = "Service " + f.service + " of auth-url has no ready endpoints, so requests that need it fail"
+	default:
+		p.Message = "the Service of auth-url has no ready endpoints, so requests that need it fail"
+		p.Fix = "ask the owner of the authentication server to check its pods"
+	}
+	return p
 }
 
 // SameEntries reports whether Entries is certain to return the same result for a and b. It computes no entry.

@@ -22,14 +22,15 @@ func Merge(uid types.UID, fleets []views.IngressFleet) views.ServedIngressStatus
 	slices.SortFunc(fleets, func(a, b views.IngressFleet) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 	})
-	s := fleets[0].IngressSummary
+	worst := fleets[0]
+	s := worst.IngressSummary
 	for _, f := range fleets[1:] {
 		isWorse := slices.Index(worstStateFirst, f.State) < slices.Index(worstStateFirst, s.State)
 		mayAddReason := f.State == s.State && s.Reason == ""
 		if isWorse || mayAddReason {
 			s.State = f.State
 			s.Reason = f.Reason
-			s.Message = f.Message
+			worst = f
 		}
 		if slices.Index(mostOpenFirst, f.Access) < slices.Index(mostOpenFirst, s.Access) {
 			s.Access = f.Access
@@ -38,5 +39,6 @@ func Merge(uid types.UID, fleets []views.IngressFleet) views.ServedIngressStatus
 			s.CertificateNotAfter = f.CertificateNotAfter
 		}
 	}
+	s.Message = explain(&worst, s.Access)
 	return views.ServedIngressStatus{IngressSummary: s, IngressUID: uid, Fleets: fleets}
 }

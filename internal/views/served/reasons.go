@@ -10,7 +10,7 @@ const (
 	ReasonFleetUnknown = "FleetUnknown"
 	// ReasonClassNotFound means that the Ingress has no existing IngressClass.
 	ReasonClassNotFound = "ClassNotFound"
-	// ReasonNoEndpoints means that a Service of the Ingress has no ready endpoints.
+	// ReasonNoEndpoints means that a Service of the Ingress, or that of its auth-url, has no ready endpoints.
 	ReasonNoEndpoints = "NoEndpoints"
 	// ReasonCertificateUnread means that the expiry of a certificate is unknown, because its Secret was not read.
 	ReasonCertificateUnread = "CertificateUnread"

@@ -76,11 +76,24 @@ type ServedIngressStatus struct {
 	// +optional
 	// +listType=atomic
 	Fleets []IngressFleet `json:"fleets,omitempty"`
-	// conditions are Served and Pending.
+	// conditions are Served and Pending. The message of Served has the worst problem and its fix.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
+}
+
+// Explanation returns the worst problem and its fix, or "" if there is no problem.
+func (s *ServedIngressStatus) Explanation() string {
+	if s.Message != "" {
+		return s.Message
+	}
+	for _, c := range s.Conditions {
+		if c.Type == ConditionServed {
+			return c.Message
+		}
+	}
+	return ""
 }
 
 // IngressSummary has the table columns of an Ingress.
@@ -88,6 +101,7 @@ type IngressSummary struct {
 	// state is Served, Degraded, Closed, Pending, Removing or Unknown.
 	State IngressState `json:"state"`
 	// access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order.
+	// Redirects count only if the Ingress has no route to a Service.
 	Access Access `json:"access"`
 	// certificateNotAfter is when the first of the served certificates expires.
 	// +optional
@@ -95,7 +109,7 @@ type IngressSummary struct {
 	// reason is a machine-readable code for the worst problem.
 	// +optional
 	Reason string `json:"reason,omitempty"`
-	// message explains the reason.
+	// message explains the reason. It is absent if the Served condition or a problem has the same text.
 	// +optional
 	Message string `json:"message,omitempty"`
 }
@@ -149,7 +163,7 @@ type IngressRoute struct {
 	// +optional
 	// +listType=atomic
 	Protections []string `json:"protections,omitempty"`
-	// accessNote is set if the annotation "satisfy: any" lets clients on the allow list skip authentication.
+	// accessNote says how clients can skip a protection: through "satisfy: any", or by claiming another address.
 	// +optional
 	AccessNote string `json:"accessNote,omitempty"`
 	// certificate is the host's certificate.
@@ -189,8 +203,9 @@ type IngressProblem struct {
 	// field is the field or annotation that has the problem.
 	// +optional
 	Field string `json:"field,omitempty"`
-	// message describes the problem.
-	Message string `json:"message"`
+	// message describes the problem. For the worst problem, the message and the fix are in the Served condition instead.
+	// +optional
+	Message string `json:"message,omitempty"`
 	// fix says how to solve it.
 	// +optional
 	Fix string `json:"fix,omitempty"`

@@ -1,0 +1,72 @@
+package served
+
+import (
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// explain returns a fleet's message with its fix. If the Ingress is closed but has an access, it also says why.
+// access is the most open one of all fleets.
+func explain(f *views.IngressFleet, access views.Access) string {
+	text := f.Message
+	if len(f.Problems) > 0 && f.Problems[0].Message == text {
+		text = withFix(f.Problems[0])
+	}
+	if f.State != views.IngressClosed || access == views.AccessNone || access == views.AccessUnknown {
+		return text
+	}
+	if text != "" {
+		text += ". "
+	}
+	return text + "Access is " + string(access) + " because " + whyReachable(f, access)
+}
+
+func withFix(p views.IngressProblem) string {
+	if p.Fix == "" {
+		return p.Message
+	}
+	return p.Message + "; " + p.Fix
+}
+
+// whyReachable says where the access of a closed Ingress comes from.
+func whyReachable(f *views.IngressFleet, access views.Access) string {
+	has := func(action model.ActionKind) bool {
+		return slices.ContainsFunc(f.Routes, func(r views.IngressRoute) bool { return r.Access == access && r.Action == string(action) })
+	}
+	switch {
+	case f.Access != access:
+		return "another fleet serves the Ingress"
+	case has(model.Forward):
+		return "that applies as soon as its Service can be reached"
+	case has(model.Redirect):
+		return "it still sends a redirect"
+	}
+	return "another route takes its requests"
+}
+
+// OmitRepeats removes the texts of a status that "kubectl describe" would print a second time. That command prints the
+// conditions first, so the worst problem and its fix remain in the Served condition.
+func OmitRepeats(s *views.ServedIngressStatus) {
+	explanation := s.Explanation()
+	if slices.ContainsFunc(s.Conditions, func(c metav1.Condition) bool { return c.Message == explanation }) {
+		s.Message = ""
+	}
+	for i := range s.Fleets {
+		f := &s.Fleets[i]
+		isListed := len(f.Problems) > 0 && f.Problems[0].Message == f.Message
+		if isListed || strings.HasPrefix(explanation, f.Message) {
+			f.Message = ""
+		}
+		f.Problems = slices.Clone(f.Problems) // entries share the list
+		for k, p := range f.Problems {
+			if strings.HasPrefix(explanation, withFix(p)) {
+				f.Problems[k] = views.IngressProblem{Reason: p.Reason, Field: p.Field}
+			}
+		}
+	}
+}
