@@ -184,9 +184,9 @@ func (l *fleetLog) lastContent(ctx context.Context) *changelog.Content {
 func (l *fleetLog) decide(ctx context.Context, at time.Time, o *inventory.Observation) {
 	if o == nil {
 		l.closed = true
-		// No observation will follow. Pass times in the future, so that the delayed records become due now.
+		// No observation will follow, so release the delayed records. A time in the future makes deployments due.
 		l.addDeployed(ctx, at.Add(contentTimeout))
-		l.add(l.weakenings.observe(at.Add(weakenedBurst*weakenedInterval), nil)...)
+		l.add(l.weakenings.flush(at)...)
 		l.add(newChange(views.ChangeHealth, at, reasonTemplateDeleted, summaries[reasonTemplateDeleted]))
 		return
 	}

@@ -6,16 +6,20 @@ import (
 	"slices"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 const (
-	// A namespace gets weakenedBurst records at once, and then one merged record per weakenedInterval. It thus needs
-	// weeks to displace the records of others.
-	weakenedBurst    = 10
-	weakenedInterval = 15 * time.Minute
+	// A namespace has an allowance of records, and regains one per weakenedInterval. It thus needs weeks to displace the
+	// records of others. The first weakenedBurst are written at once, and the rest merge the losses of mergePeriod.
+	weakenedAllowance = 100
+	weakenedBurst     = 10
+	weakenedInterval  = 15 * time.Minute
+	mergePeriod       = 45 * time.Second
 	// droppedKey is the key in tenants that rate-limits the Gap records for dropped entries. It cannot collide with a
 	// namespace, because clean returns no control characters.
 	droppedKey = "\x00"
@@ -35,14 +39,26 @@ type tenant struct {
 	// number and checksum identify the tenant's newest known entry.
 	number   uint64
 	checksum string
-	// restoredAt is when the tenant has its whole burst again. held is the record that the rate limit delays, or nil.
+	// restoredAt is when the tenant has its whole allowance again. held is the record that the rate limit delays, or nil.
 	restoredAt time.Time
 	held       *views.Change
+	// chargedAt is the time of the last record.
+	chargedAt time.Time
 }
 
 // charge counts one record against the rate limit.
 func (t *tenant) charge(now time.Time) {
 	t.restoredAt = now.Add(max(0, t.restoredAt.Sub(now)) + weakenedInterval)
+	t.chargedAt = now
+}
+
+// delay returns how long the next record has to wait. The result can be negative.
+func (t *tenant) delay(now time.Time) time.Duration {
+	used := t.restoredAt.Sub(now)
+	if used <= (weakenedBurst-1)*weakenedInterval {
+		return 0
+	}
+	return max(mergePeriod-now.Sub(t.chargedAt), used-(weakenedAllowance-1)*weakenedInterval)
 }
 
 func (w *weakenings) tenant(key string) *tenant {
@@ -88,6 +104,16 @@ func (w *weakenings) observe(now time.Time, entries []fencing.Weakening) (due []
 		// Forget an idle tenant that has no entries, unless the whole list is empty. That may only mean that the Lease has not been read.
 		if len(entries) > 0 && firstNew[key] == 0 && w.tenants[key].restoredAt.Before(now) {
 			delete(w.tenants, key)
+		}
+	}
+	return due
+}
+
+// flush returns all delayed records.
+func (w *weakenings) flush(now time.Time) (due []views.Change) {
+	for _, key := range slices.Sorted(maps.Keys(w.tenants)) {
+		if t := w.tenants[key]; t.held != nil {
+			due = append(due, t.take(now))
 		}
 	}
 	return due
@@ -139,11 +165,20 @@ func (w *weakenings) noteDropped(from, now time.Time) {
 }
 
 func (t *tenant) takeDue(now time.Time) []views.Change {
-	if t.held == nil || t.restoredAt.Sub(now) > (weakenedBurst-1)*weakenedInterval {
+	if t.held == nil || t.delay(now) > 0 {
 		return nil
 	}
+	return []views.Change{t.take(now)}
+}
+
+// take releases the held record. The record gets the current time, so that a reader who polls for new records finds it.
+func (t *tenant) take(now time.Time) views.Change {
 	due := *t.held
+	due.Time = metav1.NewMicroTime(now.UTC().Truncate(time.Microsecond))
 	t.held = nil
 	t.charge(now)
-	return []views.Change{due}
+	if delay := t.delay(now); delay > mergePeriod {
+		due.Message = fmt.Sprintf("the limit for such records is reached, so the next one is delayed by up to %s", delay.Round(time.Second))
+	}
+	return due
 }

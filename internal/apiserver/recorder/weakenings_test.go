@@ -55,11 +55,10 @@ func TestWeakened_NoisyTenantDisplacesOnlyItself(t *testing.T) {
 		for i := range 200 {
 			w.weaken("noisy", i)
 		}
-		w.want(slices.Concat([]string{"Weakened shop"}, slices.Repeat([]string{"Weakened noisy"}, weakenedBurst), []string{"Gap WeakeningsDropped"})...)
+		added := w.want(slices.Concat([]string{"Weakened shop"}, slices.Repeat([]string{"Weakened noisy"}, weakenedBurst), []string{"Gap WeakeningsDropped", "Weakened noisy"})...)
 		w.weaken("shop", 1)
 		w.want("Weakened shop")
-		w.after(weakenedInterval)
-		if got := w.want("Weakened noisy")[0].Reported; len(got.Weakened) != fencing.MaxChangeNames || !got.Incomplete {
+		if got := added[len(added)-1].Reported; len(got.Weakened) != fencing.MaxChangeNames || !got.Incomplete {
 			w.Errorf("the merged record reports %+v", got)
 		}
 		w.after(3 * time.Hour)
@@ -84,5 +83,38 @@ func TestWeakened_SkippedNamespaceIsNamed(t *testing.T) {
 	got := w.observe(time.Unix(1, 0), []fencing.Weakening{{Number: 1, Namespace: "large"}})
 	if len(got) != 1 || got[0].Gap == nil || got[0].Reported.Namespace != "large" {
 		t.Errorf("got %+v, want a gap of the namespace", got)
+	}
+}
+
+func TestWeakened_LossAfterABurstIsListedWithinAMinute(t *testing.T) {
+	inWorld(t, func(w *world) {
+		for i := range weakenedBurst + 2 {
+			w.weaken("shop", i)
+		}
+		got := w.want(slices.Repeat([]string{"Weakened shop"}, weakenedBurst+1)...)[weakenedBurst]
+		if len(got.Reported.Weakened) != 2 {
+			w.Errorf("the merged record reports %+v, want two losses", got.Reported)
+		}
+		if delay := got.Time.Sub(got.Reported.Time.Time); delay < 30*time.Second {
+			w.Errorf("the merged record is dated %s after its first loss, want the time of its release", delay)
+		}
+	})
+}
+
+func TestWeakened_EndlessLossesAreBoundedAndAnnounceTheirDelay(t *testing.T) {
+	const days = 2
+	w := weakenings{tenants: map[string]*tenant{}}
+	var records []views.Change
+	for i := range days * 24 * 60 * 6 {
+		entry := fencing.Weakening{Number: uint64(i + 1), Namespace: "noisy", Ingresses: []fencing.WeakenedIngress{{Name: "web"}}}
+		records = append(records, w.observe(time.Unix(int64(10*i), 0), []fencing.Weakening{entry})...)
+	}
+	if limit := 100 + days*96; len(records) > limit {
+		t.Errorf("got %d records, want at most %d", len(records), limit)
+	}
+	for i, next := range records[1:] {
+		if delay := next.Time.Sub(records[i].Time.Time); delay > time.Minute && records[i].Message == "" {
+			t.Fatalf("record %d does not announce a delay of %s", i, delay)
+		}
 	}
 }
