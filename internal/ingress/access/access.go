@@ -52,6 +52,8 @@ type Access struct {
 
 	// revision identifies the protections that the Ingress declares.
 	revision string
+	// suspended is model.Action.Suspended.
+	suspended bool
 	// listed is the number of networks in the source lists.
 	listed int
 	// admitted are the clients that pass the source lists. exempt are the admitted clients that need no authentication.
@@ -89,6 +91,7 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 		listed.deny = defaults.deny.plus(listed.deny)
 	}
 	a.revision = strings.Clone(route.Revision())
+	a.suspended = route.IsSuspended()
 	a.admitted = listed
 	switch {
 	case c.Policy == nil:
@@ -166,10 +169,35 @@ func (a *Access) isProtected() bool {
 	return a.Level != Public || a.clientMode > 0 || hasSourceList
 }
 
+func (a *Access) ingress() model.Object {
+	return model.Object{Kind: kindIngress, Namespace: a.Namespace, Name: a.Ingress}
+}
+
+func (a *Access) declaresSameAs(other *Access) bool {
+	return a.ingress() == other.ingress() && a.revision == other.revision
+}
+
+// isClosedLike reports whether a is closed, and another closed route can stand for it in later comparisons.
+func (a *Access) isClosedLike(closed *Access) bool {
+	return a.Level == None && a.suspended == closed.suspended && a.declaresSameAs(closed)
+}
+
+// resumesAs reports whether a is suspended, and next serves with the protections that a was waiting for.
+func (a *Access) resumesAs(next *Access) bool {
+	if !a.suspended || !a.declaresSameAs(next) {
+		return false
+	}
+	if next.Level == Public && next.AllowListSkipsAuth {
+		return false // the route waited for credentials that almost nobody needs
+	}
+	// Without protections of its own, the route waited for those of its host or of the defaults.
+	return next.revision != "" || next.isProtected()
+}
+
 // weakenedBy says why next may admit a request that the protected route a refuses. It returns "" if next cannot.
 func (a *Access) weakenedBy(next *Access) string {
 	switch {
-	case next.Level == None:
+	case next.Level == None, a.resumesAs(next):
 		return ""
 	case a.Level == None:
 		return "Opened"

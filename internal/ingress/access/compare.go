@@ -36,17 +36,23 @@ func (w Weakening) Subject() model.Object {
 	return model.Object{Namespace: w.Before.Namespace, Name: w.Before.Ingress}
 }
 
-// Removed is a protected path that no route took over.
+// Removed is the last known protection of a path, an Ingress or a Service that is not served now.
 type Removed struct {
+	access *Access
+	// object is zero for a path.
+	object     model.Object
 	host, path string
-	access     *Access
+	// routes are the path's candidates, up to and including the one with the access.
+	routes []candidate
 }
+
+func (r Removed) isPath() bool { return r.object == model.Object{} }
 
 // Difference is the result of Compare.
 type Difference struct {
 	// Weakened is sorted by the namespace of Subject, and then has the most open results first.
 	Weakened []Weakening
-	// Removed must be passed to the next comparison, which then detects an Ingress that is recreated with less protection.
+	// Removed must be passed to the next comparison, which then detects an Ingress that is recreated or reopened with less protection.
 	Removed []Removed
 	// Changed lists, by namespace, the Ingresses whose access may be weaker or stronger. Nil stands for all Ingresses.
 	Changed map[string][]string
@@ -59,14 +65,16 @@ type Difference struct {
 type comparison struct {
 	Difference
 	before, after *Table
-	compared      map[[2]*Access]bool
+	// compared has the results of compareRoutes.
+	compared map[[2]*Access]bool
 	// steps is the work done for the namespace whose host is being compared.
 	steps  int
 	budget budget
 }
 
-// Compare finds the routes whose access is weaker in after than in before. A new path counts only if it is in removed:
-// for example, a tenant deletes a protected /admin, and later recreates it without the password.
+// Compare finds the paths, Ingresses and Services whose access is weaker in after than in before, or than in removed.
+// For example, a tenant deletes a protected /admin, and later recreates it without the password. It ignores the routes
+// of single ACME challenges.
 //
 // Only the hosts whose rows differ are evaluated. Two expressions are assumed to overlap if their literal prefixes do.
 func Compare(before, after rows.Maps, removed []Removed) Difference {
@@ -89,38 +97,43 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 		want(r.host)
 	}
 	isWanted := func(host string) bool { return wanted[host] }
-	c := comparison{before: newTable(before, isWanted), after: newTable(after, isWanted), compared: map[[2]*Access]bool{}}
+	// The reverse comparison finds the added protections, which a lagging pod does not enforce yet. It includes challenges.
+	from := newTable(before, isWanted)
+	to := newTable(after, isWanted)
+	reverse := comparison{before: to, after: from, compared: map[[2]*Access]bool{}}
+	c := comparison{before: from.withoutChallenges(from.sites), after: to.withoutChallenges(to.sites), compared: map[[2]*Access]bool{}}
 
 	for _, r := range removed {
-		routes := c.after.candidates(c.after.site(r.host), r.path)
-		if len(routes) > 1 && routes[len(routes)-1].Namespace == "" {
-			routes = routes[:len(routes)-1] // an expression has taken the path over
-		}
-		for _, is := range routes {
-			c.compareRoutes(r.host, r.path, r.access, is.Access)
+		if r.isPath() {
+			c.compareRemoved(r)
 		}
 	}
-	// The reverse comparison finds the added protections, which a lagging pod does not enforce yet.
-	reverse := comparison{before: c.after, after: c.before, compared: map[[2]*Access]bool{}}
 	c.Changed = map[string][]string{}
 	c.noteCanaries(before.Splits(), after.Splits())
 	for _, host := range slices.Sorted(maps.Keys(changed)) {
-		owner := ownerOf(cmp.Or(c.before.sites[host], c.after.site(host)))
+		owner := ownerOf(cmp.Or(from.sites[host], to.site(host)))
 		complete := c.compareWithinBudget(owner, host)
-		if !complete && !slices.Contains(c.Skipped, owner) {
-			c.Skipped = append(c.Skipped, owner)
+		if !complete {
+			c.skip(owner)
 		}
-		c.noteRows(host, !complete || !reverse.compareWithinBudget(owner, host))
+		c.noteRows(from, to, host, !complete || !reverse.compareWithinBudget(owner, host))
 	}
 	for _, w := range slices.Concat(c.Weakened, reverse.Weakened) {
 		c.noteChanged(w.Before.Namespace, w.Before.Ingress)
 	}
+	c.compareExposure(changed, removed)
 
 	c.Removed = limitRemoved(c.Removed)
 	slices.SortStableFunc(c.Weakened, func(a, b Weakening) int {
 		return cmp.Or(cmp.Compare(a.Subject().Namespace, b.Subject().Namespace), cmp.Compare(a.After.Level, b.After.Level))
 	})
 	return c.Difference
+}
+
+func (c *comparison) skip(namespace string) {
+	if !slices.Contains(c.Skipped, namespace) {
+		c.Skipped = append(c.Skipped, namespace)
+	}
 }
 
 // noteCanaries notes the canaries that have joined or left a route, because they have the access of their routes.
@@ -195,39 +208,72 @@ func (c *comparison) compareHost(host string) bool {
 // matches the request in both or in neither.
 func (c *comparison) comparePath(host, path string, before, after []candidate) {
 	unmatched := map[string]bool{}
-	for _, was := range before {
-		for _, is := range after {
-			c.steps++
-			if c.steps > maxSteps {
-				return
-			}
-			if !unmatched[is.key] {
-				c.compareRoutes(host, path, was.Access, is.Access)
-			}
-			if is.key == was.key {
-				break
-			}
-		}
+	for at, was := range before {
+		c.compareSuccessors(Removed{access: was.Access, host: host, path: path, routes: before[:at+1]}, after, unmatched)
 		unmatched[was.key] = true
 	}
 }
 
-func (c *comparison) compareRoutes(host, path string, was, is *Access) {
-	if !was.isProtected() {
-		return
+// compareRemoved continues the comparison of a path that an earlier output stopped serving.
+func (c *comparison) compareRemoved(r Removed) {
+	after := c.after.candidates(c.after.site(r.host), r.path)
+	if len(after) > 1 && after[len(after)-1].Namespace == "" {
+		after = after[:len(after)-1] // an expression has taken the path over
 	}
-	switch pair := [2]*Access{was, is}; {
-	case is.Namespace == "" && is.Level == None:
-		c.Removed = append(c.Removed, Removed{strings.Clone(host), strings.Clone(path), was})
-	case !c.compared[pair]:
-		c.steps += was.listed + is.listed
-		c.compared[pair] = true
-		if reason := was.weakenedBy(is); reason != "" {
-			sameIngress := was.Namespace == is.Namespace && was.Ingress == is.Ingress
-			unchanged := sameIngress && (was.revision == is.revision || was.Level == None)
-			c.Weakened = append(c.Weakened, Weakening{was, is, reason, unchanged && c.before.defaultsRevision != c.after.defaultsRevision})
+	unmatched := map[string]bool{}
+	for _, earlier := range r.routes[:len(r.routes)-1] {
+		unmatched[earlier.key] = true
+	}
+	c.steps = 0
+	c.compareSuccessors(r, after, unmatched)
+}
+
+// compareSuccessors compares a route with the routes that can take its requests, which do not match the expressions in
+// unmatched. It remembers the route if those requests could be served later without a weakening.
+func (c *comparison) compareSuccessors(was Removed, after []candidate, unmatched map[string]bool) {
+	var isUndecided, isWeakened bool
+	for _, is := range after {
+		c.steps++
+		if c.steps > maxSteps {
+			return
+		}
+		if !unmatched[is.key] && was.access.isProtected() {
+			hasNoRoute := is.Namespace == "" && is.Level == None
+			hidesAccess := is.suspended && !was.access.isClosedLike(is.Access)
+			if hasNoRoute || hidesAccess {
+				isUndecided = true
+			} else if c.compareRoutes(was.access, is.Access) {
+				isWeakened = true
+			}
+		}
+		if is.key == was.routes[len(was.routes)-1].key {
+			break
 		}
 	}
+	if isUndecided && !isWeakened {
+		was.host = strings.Clone(was.host)
+		was.path = strings.Clone(was.path)
+		c.Removed = append(c.Removed, was)
+	}
+}
+
+// compareRoutes returns true if the second route is weaker. It reports each pair once.
+func (c *comparison) compareRoutes(was, is *Access) bool {
+	pair := [2]*Access{was, is}
+	if _, known := c.compared[pair]; !known {
+		c.steps += was.listed + is.listed
+		reason := was.weakenedBy(is)
+		c.compared[pair] = reason != ""
+		if reason != "" {
+			c.report(was, is, reason)
+		}
+	}
+	return c.compared[pair]
+}
+
+func (c *comparison) report(was, is *Access, reason string) {
+	unchanged := was.ingress() == is.ingress() && (was.revision == is.revision || was.Level == None)
+	c.Weakened = append(c.Weakened, Weakening{was, is, reason, unchanged && c.before.defaultsRevision != c.after.defaultsRevision})
 }
 
 // startsOf returns the paths at which the choice of a route can change.

@@ -85,7 +85,7 @@ func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []
 
 // noteRows adds an Ingress to Changed if one of its rows was added, was removed or has other protections. If all is true, it
 // adds every Ingress of the host.
-func (c *comparison) noteRows(host string, all bool) {
+func (c *comparison) noteRows(before, after *Table, host string, all bool) {
 	type judged struct {
 		model.Key
 		namespace, ingress, access string
@@ -94,7 +94,7 @@ func (c *comparison) noteRows(host string, all bool) {
 	// sides has one bit for each table that has the row.
 	const inBoth = 0b11
 	sides := map[judged]int{}
-	for side, t := range []*Table{c.before, c.after} {
+	for side, t := range []*Table{before, after} {
 		s := cmp.Or(t.sites[host], noSite)
 		for _, row := range s.Rows() {
 			route := rows.ReadRoute(row.Route)

@@ -44,6 +44,16 @@ func newTable(maps rows.Maps, wanted func(host string) bool) *Table {
 	return t
 }
 
+// withoutChallenges returns a table for some sites of the same output, without the routes of single ACME challenges.
+func (t *Table) withoutChallenges(sites map[string]*rows.Site) *Table {
+	other := *t
+	other.sites = make(map[string]*rows.Site, len(sites))
+	for host, s := range sites {
+		other.sites[host] = s.WithoutChallenges()
+	}
+	return &other
+}
+
 // Lookup returns the access of a host and a normalized path. Where expressions decide, it returns the most open of the
 // routes that could match, with the kinds that all of them have.
 func (t *Table) Lookup(host, path string) *Access { return mostOpen(t.candidates(t.site(host), path)) }

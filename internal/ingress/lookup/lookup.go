@@ -96,7 +96,7 @@ func Routes(in Input, problems model.Problems) Result {
 		r.setAction(route, to.Backend(), parse.HasValidNames(to.Backend()))
 		if err != nil {
 			r.reportClosed(from, err)
-			route.Action = model.Action{Kind: model.Close}
+			route.Action = model.Action{Kind: model.Close, Suspended: true}
 		}
 		r.out.Routes = append(r.out.Routes, route)
 	}
@@ -137,7 +137,8 @@ func (r *resolver) addRoutes(i *admit.Ingress, clientErr error) {
 		// If a protected /admin had no route, an open / would get its requests.
 		protectedWithoutBackend := route.Action.Kind == "" && i.Protects()
 		if closed || err != nil || protectedWithoutBackend {
-			route.Action = model.Action{Kind: model.Close}
+			isRefused := i.Closed || i.Withdrawn || claim.IsClosed()
+			route.Action = model.Action{Kind: model.Close, Suspended: !isRefused, Revision: claim.Access.Revision}
 		}
 		r.out.Routes = append(r.out.Routes, route)
 	}

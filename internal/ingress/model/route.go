@@ -176,6 +176,10 @@ type Action struct {
 	Kind ActionKind
 	// Status replaces 403 if a snippet closes the route on purpose.
 	Status int `json:",omitempty"`
+	// Suspended marks a route that is closed only until its protections can be enforced, for example until its password
+	// Secret exists. Revision is the Access.Revision with which it will then be served.
+	Suspended bool   `json:"-"`
+	Revision  string `json:"-"`
 	// Backend may be nil for a closed route, which never uses it.
 	Backend *Backend `json:",omitempty"`
 	// Splits has at most one canary and one standby, and only for the kind Forward.

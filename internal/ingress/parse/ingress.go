@@ -118,6 +118,14 @@ func (c *Claim) Target() model.Object {
 // Protects reports whether the Ingress denies some or all requests.
 func (i *Ingress) Protects() bool { return i.Closed || i.Protections != Protections{} }
 
+// AccessRevision returns the model.Access.Revision that all claims share.
+func (i *Ingress) AccessRevision() string {
+	for c := range i.Claims {
+		return c.Access.Revision
+	}
+	return ""
+}
+
 // SelectsClients reports whether the routes exclude clients that other routes of the host admit. Rate limits exclude
 // nobody, and client certificates apply to the whole host.
 func (i *Ingress) SelectsClients() bool { return i.Sources != nil || i.Auth != nil }

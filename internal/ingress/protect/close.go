@@ -138,6 +138,8 @@ func (c closer) isRouted(s *site, key model.Key) bool {
 func (c closer) closePath(s *site, from model.Origin, path model.Path) bool {
 	c.sequence++
 	closed := &model.Route{From: from, Host: s.Host, Path: path, Action: model.Action{Kind: model.Close}, Rank: c.rank, Sequence: c.sequence}
+	closed.Action.Suspended = c.isPending && !c.revision.Closed
+	closed.Action.Revision = c.revision.AccessRevision()
 	if c.isRouted(s, closed.Key()) {
 		return true
 	}

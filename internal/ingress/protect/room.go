@@ -12,8 +12,8 @@ import (
 // have been refused for its size, so these limits keep those rows within the capacity that package admit reserves.
 const (
 	maxPendingBytes = 32 << 10
-	// rowBytes is added to the names in each row.
-	rowBytes = 12
+	// rowBytes is added to the names in each row. It includes the revision of a suspended route.
+	rowBytes = 20
 )
 
 // account pays for the rows of a namespace's pending revisions. Sites without routes have a separate account, because

@@ -31,6 +31,11 @@ func ReadRoute(value string) Route {
 	return Route{Backend: fields[0], Namespace: fields[1], Ingress: fields[2], Service: fields[3], ID: fields[4], flags: fields[5], PathID: fields[6]}
 }
 
+// IsSuspended returns model.Action.Suspended.
+func (r Route) IsSuspended() bool {
+	return r.Backend == ClosedBackend && strings.HasPrefix(r.ID, suspendedID)
+}
+
 // ServicePort returns a text such as "web:80". It lacks the port if the backend's name was shortened.
 func (r Route) ServicePort() string {
 	name, _, _ := strings.Cut(r.Backend, ".")

@@ -20,6 +20,8 @@ const (
 	maxIDNameBytes = 39
 	// accessDigestBytes is the length of the digest in the ID of a protected Ingress.
 	accessDigestBytes = 8
+	// suspendedID starts the ID of a suspended route, which has only a revision, because the route has no settings.
+	suspendedID = "//"
 )
 
 // networkList gives a value to the clients in some networks. key starts the keys of its rows.

@@ -3,12 +3,14 @@ package rows
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/url"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
@@ -70,6 +72,19 @@ func (s *Site) Rows() (all []Row) {
 	}
 	slices.SortStableFunc(all, func(a, b Row) int { return cmp.Or(cmp.Compare(a.Value, b.Value), cmp.Compare(a.Kind, b.Kind)) })
 	return all
+}
+
+// WithoutChallenges returns a copy of the site that lacks the rows of each literal path that names one ACME challenge.
+func (s *Site) WithoutChallenges() *Site {
+	isChallenge := func(path string) bool { return urlpath.IsChallenge(strings.TrimSuffix(path, "/")) }
+	other := &Site{Host: s.Host, Fallback: s.Fallback, Exact: maps.Clone(s.Exact), Prefixes: maps.Clone(s.Prefixes)}
+	maps.DeleteFunc(other.Exact, func(path, _ string) bool { return urlpath.IsChallenge(path) })
+	maps.DeleteFunc(other.Prefixes, func(path, _ string) bool { return isChallenge(path) })
+	other.Scan = slices.DeleteFunc(slices.Clone(s.Scan), func(row ScanRow) bool {
+		isLiteral := row.copied || row.Value == ""
+		return isLiteral && isChallenge(row.Start)
+	})
+	return other
 }
 
 // IsLibraryMap reports whether Maps needs the file with a path.
@@ -157,7 +172,7 @@ func readScanRow(key, pattern, value string) ScanRow {
 	}
 	r := readPattern(pattern[start:], ignoresCase)
 	r.outer = outer
-	r.Key = pattern
+	r.Key = strings.Clone(pattern) // a comparison can keep the key for longer than the output
 	if strings.HasPrefix(key, ignoreCase) {
 		r.Key = ignoreCase + pattern
 	}
@@ -216,6 +231,18 @@ func (m Maps) Sites(wanted func(host string) bool) map[string]*Site {
 		}
 	}
 	return sites
+}
+
+// Routes yields the host and the route of each row.
+func (m Maps) Routes(yield func(string, Route) bool) {
+	for _, file := range routeMaps {
+		for _, row := range m[file].Entries {
+			host, _ := splitKey(row.Key)
+			if !yield(host, ReadRoute(strings.TrimPrefix(row.Value, copiedRoute))) {
+				return
+			}
+		}
+	}
 }
 
 // setFirst keeps the first of several rows with one key, as HAProxy does.

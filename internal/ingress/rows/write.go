@@ -206,6 +206,9 @@ func valueOf(r *model.Route, s *settings) string {
 	if r.Action.Status != 0 {
 		fields = "||," + strconv.Itoa(r.Action.Status) + ",|"
 	}
+	if a := &r.Action; a.Suspended {
+		fields = "|" + suspendedID + a.Revision[:min(len(a.Revision), accessDigestBytes)] + "||"
+	}
 	switch g := r.Access.Guard; {
 	case g == nil:
 		return value + strings.TrimRight(fields, "|")

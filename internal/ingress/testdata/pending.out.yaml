@@ -55,7 +55,7 @@ Sites:
       Value: /
 string-prefix.map: |
   x.example/admin/ a_web_80.features|a|admin|web|a/admin/1bf06f7e|,allowlist,client,||0
-  y.example/admin/ closed_route|a|admin|
+  y.example/admin/ closed_route|a|admin||//1bf06f7e
   y.example/ a_web_80|a|open|web||||0
-  y.example/new/ closed_route|a|new|
-  z.example/ closed_route|a|new|
+  y.example/new/ closed_route|a|new||//1bf06f7e
+  z.example/ closed_route|a|new||//1bf06f7e

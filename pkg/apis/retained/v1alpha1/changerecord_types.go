@@ -63,7 +63,7 @@ const (
 type Change struct {
 	// type is Deployed, Weakened, Tampered, Repaired, Health, Gap, Pruned or Unverified.
 	Type ChangeType `json:"type"`
-	// time is when the recorder saw the change, by its own clock.
+	// time is when the recorder saw the change, by its own clock. For a rate-limited record, it is the end of the delay.
 	Time metav1.MicroTime `json:"time"`
 	// template identifies the fleet. The UID is empty in records about the log itself.
 	Template TemplateReference `json:"template"`
@@ -145,7 +145,7 @@ type WeakenedIngress struct {
 	Before string `json:"before"`
 	// after is the new access, in the same form.
 	After string `json:"after"`
-	// reason is Opened, SourcesWidened, TrustedProxiesWidened, AuthenticationRemoved or AuthenticationChanged.
+	// reason is Opened, ServiceExposed, SourcesWidened, TrustedProxiesWidened, AuthenticationRemoved or AuthenticationChanged.
 	Reason string `json:"reason"`
 	// fieldManager is the name that the author of the edit gave itself. It is absent if the author is unknown.
 	// +optional

@@ -1,0 +1,165 @@
+package access
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+)
+
+const kindIngress, kindService = "Ingress", "Service"
+
+// exposure has the most open route of Ingresses and Services. For a Service, it has only served routes.
+type exposure map[model.Object]*Access
+
+func (e exposure) add(o model.Object, a *Access) {
+	if o.Kind == kindService && a.Level == None {
+		return
+	}
+	if known := e[o]; known == nil || isMoreOpen(a, known) {
+		e[o] = a
+	}
+}
+
+func isMoreOpen(a, b *Access) bool {
+	if a.Level == b.Level {
+		return a.suspended && !b.suspended
+	}
+	return a.Level < b.Level
+}
+
+// objectsOf returns the Ingress and the Services of a route. A route that HAProxy answers, such as a redirect,
+// exposes nothing.
+func objectsOf(route rows.Route, splits map[string][]rows.Split) (objects []model.Object) {
+	if route.Service == "" && route.Backend != rows.ClosedBackend {
+		return nil
+	}
+	add := func(kind, name string) {
+		if name != "" {
+			objects = append(objects, model.Object{Kind: kind, Namespace: route.Namespace, Name: name})
+		}
+	}
+	add(kindIngress, route.Ingress)
+	add(kindService, route.Service)
+	for _, split := range splits[route.PathID] {
+		add(kindService, split.Service)
+	}
+	return objects
+}
+
+// exposureOn returns the exposure that results from the routes of some hosts.
+func (c *comparison) exposureOn(t *Table, hosts map[string]bool) exposure {
+	e := exposure{}
+	splits := t.checks.Maps.Splits()
+	for _, host := range slices.Sorted(maps.Keys(hosts)) {
+		s := cmp.Or(t.sites[host], noSite)
+		for _, row := range s.Rows() {
+			route := rows.ReadRoute(row.Route)
+			if c.budget.remaining(route.Namespace) < 0 {
+				c.skip(route.Namespace)
+				continue
+			}
+			start := t.checks.Steps
+			for _, o := range objectsOf(route, splits) {
+				e.add(o, t.access(s, row.Route))
+			}
+			c.budget.spend(route.Namespace, t.checks.Steps-start)
+		}
+	}
+	return e
+}
+
+// exposures returns the exposure of the objects that have a route on a changed host, in both outputs.
+func (c *comparison) exposures(changed map[string]bool) (before, after exposure) {
+	before = c.exposureOn(c.before, changed)
+	after = c.exposureOn(c.after, changed)
+	isAffected := func(o model.Object) bool { return before[o] != nil || after[o] != nil }
+
+	output := c.after.checks.Maps
+	splits := output.Splits()
+	unchanged := map[string]bool{}
+	for host, route := range output.Routes {
+		if !changed[host] && slices.ContainsFunc(objectsOf(route, splits), isAffected) {
+			unchanged[host] = true
+		}
+	}
+	if len(unchanged) == 0 {
+		return before, after
+	}
+	rest := c.after.withoutChallenges(output.Sites(func(host string) bool { return unchanged[host] }))
+	for o, a := range c.exposureOn(rest, unchanged) {
+		if isAffected(o) {
+			before.add(o, a)
+			after.add(o, a)
+		}
+	}
+	return before, after
+}
+
+// compareExposure finds the openings that no single path shows. For example, one edit renames a host and drops its allow list.
+func (c *comparison) compareExposure(changed map[string]bool, removed []Removed) {
+	before, after := c.exposures(changed)
+	baselines := slices.DeleteFunc(slices.Clone(removed), Removed.isPath)
+	// Ingresses come first, because their reasons say more than those of Services.
+	byKind := func(a, b model.Object) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), a.Compare(b)) }
+	for _, o := range slices.SortedFunc(maps.Keys(before), byKind) {
+		object := model.Object{Kind: o.Kind, Namespace: before[o].Namespace, Name: strings.Clone(o.Name)}
+		baselines = append(baselines, Removed{object: object, access: before[o]})
+	}
+
+	// An Ingress that already has a weakening with the same result needs no second one.
+	type result struct {
+		ingress model.Object
+		level   Level
+	}
+	reported := map[result]bool{}
+	for _, w := range c.Weakened {
+		reported[result{w.After.ingress(), w.After.Level}] = true
+	}
+	for _, r := range baselines {
+		was := r.access
+		is := after[r.object]
+		if !was.isProtected() || slices.Contains(c.Skipped, was.Namespace) {
+			continue
+		}
+		if is == nil || is.Level == None {
+			if mustRemember(was, before[was.ingress()], after[was.ingress()]) {
+				c.Removed = append(c.Removed, r)
+			}
+			continue
+		}
+		key := result{is.ingress(), is.Level}
+		if reason := exposureReason(r.object, was, is); reason != "" && !reported[key] {
+			reported[key] = true
+			c.report(was, is, reason)
+		}
+	}
+}
+
+// mustRemember reports whether the Ingress that had the access was is closed now, and its rows do not show that access.
+// before and after are its exposure. Both are nil if its hosts have not changed.
+func mustRemember(was, before, after *Access) bool {
+	if after == nil {
+		return before == nil
+	}
+	return after.Level == None && !was.isClosedLike(after)
+}
+
+// exposureReason says why an object's most open route is weaker, or returns "". The routes of different Ingresses
+// normally have different lists and passwords, so only the level counts for a Service.
+func exposureReason(o model.Object, was, is *Access) string {
+	if o.Kind == kindService {
+		if is.Level < was.Level {
+			return "ServiceExposed"
+		}
+		return ""
+	}
+	isEdited := is.Level == was.Level && is.revision != was.revision
+	if is.Level < was.Level || isEdited {
+		return was.weakenedBy(is)
+	}
+	return ""
+}
