@@ -45,3 +45,11 @@ func TestIngressLibrary_SnippetTextIsLiteralAndFollowsAuthentication(t *testing.
 		}
 	}
 }
+
+func TestView_ListsSnippetText(t *testing.T) {
+	out := renderObjects(t, servingYAML(80, "")+hostOnlyYAML("a", inServer("return 200 text;")))
+	s := loadView(t, out).Entries(liveAfter(out, out))[0].Status
+	if len(s.Routes) != 1 || s.Routes[0].Action != "Respond" || s.Access != "Public" {
+		t.Errorf("status = %+v, want one public route with the action Respond", s)
+	}
+}
