@@ -65,8 +65,11 @@ func Resolve(key endpoints.Key, service *corev1.Service, from []*discoveryv1.End
 	return newAnswer(sorted(ready), sorted(serving)).Truncate(endpoints.MaxAddresses)
 }
 
-// isInTransition reports whether the slices that Kubernetes manages lack a port only because they belong to another
-// version of the Service. There are none while it is created or deleted, and they have another name for a renamed port.
+// isInTransition reports whether the slices lack a port only because they belong to another version of the Service.
+// Resolve then answers Absent instead of an empty list, so that agents keep the servers for a grace period. This happens:
+//
+//   - while the Service is created or deleted, when it has no slices;
+//   - after a port is renamed, when the slices still have a name that the Service no longer declares.
 func isInTransition(service *corev1.Service, portName string, from []*discoveryv1.EndpointSlice) bool {
 	undeclared := map[string]bool{}
 	for _, slice := range from {

@@ -28,6 +28,13 @@ type sender struct {
 func (s *sender) resubscribe() { s.outdated.Raise() }
 
 // senders decides which of the connected senders to follow.
+//
+// Every controller process connects as a sender, and the agent accepts answers from only one. The rules are:
+//
+//   - If the followed sender disconnects or can read nothing, the most advanced sender replaces it at once.
+//   - Otherwise it is replaced only after it has lacked a change of another sender for maxLag.
+//   - A switch must not bring back old addresses. The new sender therefore lists Services and EndpointSlices again,
+//     unless the agent has accepted nothing from another sender since it last asked this one to list.
 type senders struct {
 	// all is ordered by the time of the connection or of the last choice, so that senders take turns.
 	all      []*sender
@@ -50,7 +57,8 @@ func (c *senders) choose(now time.Time) *sender {
 	}
 	// Otherwise switch only to a sender that has been ahead for maxLag.
 	for _, s := range c.all {
-		if !c.followed.progress.Behind(s.lead) || !c.followed.progress.Behind(s.progress) {
+		stillBehind := c.followed.progress.Behind(s.lead) && c.followed.progress.Behind(s.progress)
+		if !stillBehind {
 			s.lead = s.progress
 			s.leadSince = now
 		} else if now.Sub(s.leadSince) >= maxLag {
@@ -60,6 +68,7 @@ func (c *senders) choose(now time.Time) *sender {
 	return c.followed
 }
 
+// follow switches to next. The previous sender gets an empty subscription, and next gets the full one.
 func (c *senders) follow(next *sender) {
 	if c.followed != nil {
 		c.followed.resubscribe()
@@ -72,7 +81,7 @@ func (c *senders) follow(next *sender) {
 		s.lead = nil
 	}
 	if next.relist == 0 {
-		next.relist = c.serial
+		next.relist = c.serial // A value that the sender has not seen makes it list again.
 	}
 	next.resubscribe()
 }

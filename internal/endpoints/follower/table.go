@@ -89,7 +89,11 @@ func (t *table) requestAll() {
 	}
 }
 
-// set records an answer of the followed sender. An Unknown answer never removes an address.
+// set records an answer of the followed sender. Its state decides what happens to the key's addresses:
+//
+//   - Known replaces them.
+//   - Absent keeps them for gracePeriod, after which expire removes them.
+//   - Unknown keeps them indefinitely.
 func (t *table) set(key endpoints.Key, answer endpoints.Answer, now time.Time) {
 	before, subscribed := t.entries[key]
 	if !subscribed {

@@ -16,6 +16,10 @@ const batchSize = 2000
 
 // outbox tracks which answers an agent still needs. It keeps no addresses, so its size depends only on the number of
 // topics. Namespaces take turns, so that one with many changes does not delay the others. The zero value is empty.
+//
+// A change only marks a topic as dirty, and take looks up its addresses when they are sent. The topics of a namespace
+// share a limit on addresses, so sending one can make others dirty: with a limit of 10, if one Service grows from 2
+// addresses to 5, another one with 8 is sent again with 5.
 type outbox struct {
 	byKey       map[endpoints.Key]*topic
 	byService   map[cache.ObjectName][]*topic
@@ -65,8 +69,8 @@ func newOutbox(topics stream.Topics, previous *outbox) *outbox {
 			o.markDirty(t)
 		}
 	}
-	for _, n := range o.byNamespace {
-		o.applyLimit(n, nil)
+	for _, owner := range o.byNamespace {
+		o.applyLimit(owner, nil)
 	}
 	return o
 }
@@ -94,9 +98,9 @@ func (o *outbox) markService(service cache.ObjectName) { o.markDirty(o.byService
 
 // markNamespace marks the topics of a namespace, or all topics for "".
 func (o *outbox) markNamespace(namespace string) {
-	for name, n := range o.byNamespace {
+	for name, owner := range o.byNamespace {
 		if namespace == "" || name == namespace {
-			o.markDirty(n.topics...)
+			o.markDirty(owner.topics...)
 		}
 	}
 }
@@ -105,10 +109,11 @@ func (o *outbox) markNamespace(namespace string) {
 func (o *outbox) take(lookup func(endpoints.Key) (endpoints.Answer, bool)) map[endpoints.Key]endpoints.Answer {
 	answers := map[endpoints.Key]endpoints.Answer{}
 	for size := 0; size < batchSize && !o.isEmpty(); {
-		var n *tenant
+		// 1. Look up the dirty topics of the namespace whose turn it is.
+		var owner *tenant
 		found := map[*topic]endpoints.Answer{}
 		for t := range o.queue.Turn() {
-			n = o.byNamespace[t.key.Namespace]
+			owner = o.byNamespace[t.key.Namespace]
 			t.dirty = false
 			answer, ok := lookup(t.key)
 			size += 1 + answer.Len()
@@ -121,7 +126,8 @@ func (o *outbox) take(lookup func(endpoints.Key) (endpoints.Answer, bool)) map[e
 				break
 			}
 		}
-		o.applyLimit(n, found)
+		// 2. Divide the namespace's limit, which sets each topic's sent, and truncate the answers to that.
+		o.applyLimit(owner, found)
 		for t, answer := range found {
 			answers[t.key] = answer.Truncate(t.sent)
 		}
@@ -131,13 +137,13 @@ func (o *outbox) take(lookup func(endpoints.Key) (endpoints.Answer, bool)) map[e
 
 // applyLimit divides a tenant's limit among its topics. A topic in sending gets its new quota now. Any other topic
 // whose quota has changed is marked dirty, so that it is sent again.
-func (o *outbox) applyLimit(n *tenant, sending map[*topic]endpoints.Answer) {
-	demands := make([]int, len(n.topics))
-	for i, t := range n.topics {
+func (o *outbox) applyLimit(owner *tenant, sending map[*topic]endpoints.Answer) {
+	demands := make([]int, len(owner.topics))
+	for i, t := range owner.topics {
 		demands[i] = t.demand
 	}
-	for i, quota := range endpoints.Quotas(demands, n.limit) {
-		t := n.topics[i]
+	for i, quota := range endpoints.Quotas(demands, owner.limit) {
+		t := owner.topics[i]
 		if t.sent == quota {
 			continue
 		}

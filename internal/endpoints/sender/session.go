@@ -31,6 +31,12 @@ const (
 )
 
 // session serves one stream. Watchers never wait for it: they only note which Services have changed.
+//
+// One goroutine receives the agent's requests, at a limited rate. Another runs sendUpdates, which repeats these steps:
+//
+//  1. Wait for a new subscription, a change or the next heartbeat.
+//  2. Mark the affected Service ports in the outbox.
+//  3. Send one batch of answers from the outbox.
 type session struct {
 	name    string
 	catalog *catalog

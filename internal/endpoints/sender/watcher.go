@@ -166,7 +166,7 @@ func (w *watcher) listAndWatch(ctx context.Context) (stable bool, _ error) {
 	// 3. Follow the changes. Watch for at least as long as the list took, so that requests for lists cannot starve it.
 	opened := time.Now()
 	mayRelist := time.After(max(minListInterval, opened.Sub(began)))
-	var relist <-chan struct{}
+	var relist <-chan struct{} // nil, and so never ready, until mayRelist fires
 	for {
 		select {
 		case <-ctx.Done():
@@ -184,6 +184,7 @@ func (w *watcher) listAndWatch(ctx context.Context) (stable bool, _ error) {
 	}
 }
 
+// replace fills the cache from a list, and reports the Services whose objects were added, changed or deleted.
 func (w *watcher) replace(list runtime.Object, version string) {
 	previous := map[cache.ObjectName]any{}
 	for _, object := range w.store.List() {

@@ -16,7 +16,18 @@ import (
 
 // Loading certificates takes most of the time of a check. HAProxy loads each line of a crt-list independently of the
 // others, so a line that it has accepted stays valid while the line, its certificate and the TLS settings are
-// unchanged. This file finds those lines, so that a check can leave them out.
+// unchanged. This file finds those lines, so that a check can leave them out:
+//
+//  1. parseCRTLists splits the crt-lists into lines, and hashes everything else that could affect one (the "settings").
+//     If one line might depend on another, it gives up, and the whole output is checked.
+//  2. sharedWith finds the lines that an earlier valid output had too.
+//  3. without omits those lines and their certificates.
+//  4. withoutRoutes also omits the maps and most backends, for a change in which only certificates need a check.
+//
+// The lines look like this:
+//
+//	ssl/shop.pem shop.example.com *.shop.example.com
+//	ssl/api.pem [verify optional ca-file ssl/clients.crt] api.example.com
 
 // certificateDir is the directory of an output's certificates.
 const certificateDir = "ssl"
@@ -92,7 +103,7 @@ func parseCRTLists(output *checkpoint.Output, known map[entryKey]crtListEntry) (
 		output: output, files: files, named: named, entries: map[string][]crtListEntry{},
 		listedOnly: make(map[string]bool, len(files)), byKey: make(map[entryKey]crtListEntry, len(known)),
 	}
-	lineFiles := map[string]bool{}
+	lineFiles := map[string]bool{} // the CAs and revocation lists that lines name
 	for list := range listPaths {
 		content, exists := files[list]
 		if !exists || named[path.Base(list)] {
@@ -119,19 +130,20 @@ func parseCRTLists(output *checkpoint.Output, known map[entryKey]crtListEntry) (
 	}
 
 	// 3. Treat every other file, except for maps, as a TLS setting. It may be a CA or a key.
-	separate := make(map[string]bool, len(files))
+	// excluded is true for the files that are part of neither lists.settings nor lists.rest.
+	excluded := make(map[string]bool, len(files))
 	for _, a := range output.Artifacts {
 		file := a.RuntimePath
 		isRuntimeSecret := a.Family == checkpoint.SecretFile && !a.ReloadOnChange
 		affectsOnlyItsUsers := (lineFiles[file] || isRuntimeSecret) && !named[path.Base(file)]
-		separate[file] = affectsOnlyItsUsers || listPaths[file] || lists.listedOnly[file]
-		if a.Family != checkpoint.Map && file != plan.OutcomesPath && !separate[file] {
+		excluded[file] = affectsOnlyItsUsers || listPaths[file] || lists.listedOnly[file]
+		if a.Family != checkpoint.Map && file != plan.OutcomesPath && !excluded[file] {
 			hashFields(settings, []byte(file), a.Content)
 		}
 	}
 	lists.settings = [sha256.Size]byte(settings.Sum(nil))
 	lists.rest = *output.Plan
-	lists.rest.Files = slices.DeleteFunc(slices.Clone(output.Plan.Files), func(f plan.File) bool { return separate[f.Path] })
+	lists.rest.Files = slices.DeleteFunc(slices.Clone(output.Plan.Files), func(f plan.File) bool { return excluded[f.Path] })
 	return lists, true
 }
 
@@ -185,7 +197,8 @@ func scanConfiguration(configuration []byte, settings hash.Hash) (listPaths, nam
 			hashFields(settings, []byte(line))
 			inBackend = false
 		}
-		for i := len(words) - len(plan.FileArguments(words)); i < len(words); i++ {
+		firstFileArgument := len(words) - len(plan.FileArguments(words))
+		for i := firstFileArgument; i < len(words); i++ {
 			if words[0] == "bind" && words[i-1] == "crt-list" {
 				listPaths[words[i]] = true
 				continue

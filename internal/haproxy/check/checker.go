@@ -167,8 +167,8 @@ func (c *Checker) check(ctx context.Context, output *checkpoint.Output, priority
 // checkChangedCertificates validates an output relative to the last valid one with the same TLS settings.
 func (c *Checker) checkChangedCertificates(ctx context.Context, version string, lists *crtLists) (Verdict, error) {
 	sameSettings := func(a acceptedOutput) bool { return a.verdict.Version == version && a.settings == lists.settings }
-	base := acceptedOutput{crtLists: &crtLists{output: &checkpoint.Output{}}}
-	// With AllowUnsafe, a certificate can depend on code and files that are not part of the output.
+	base := acceptedOutput{crtLists: &crtLists{output: &checkpoint.Output{}}} // empty, so nothing is skipped
+	// With AllowUnsafe, a certificate can depend on code and files outside the output, so no earlier output is a base.
 	if at := slices.IndexFunc(c.accepted, sameSettings); at >= 0 && !c.AllowUnsafe {
 		base = c.accepted[at]
 	}
@@ -207,6 +207,8 @@ func (c *Checker) checkDifference(ctx context.Context, version string, base acce
 	if err == nil && verdict.Outcome == Refused {
 		verdict.Rejected = c.findRejected(ctx, lists, verdict.File, accepted)
 	}
+
+	// 3. If no file explains a failure, the omitted lines may have caused it, so check the complete output.
 	if err == nil && verdict.Outcome == Refused && verdict.Rejected == nil && skipped > 0 {
 		verdict, err = c.runCached(ctx, version, lists.output)
 	}

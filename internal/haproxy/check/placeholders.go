@@ -20,9 +20,15 @@ type serverKind struct {
 	profile, mode, balance, body, settings string
 }
 
-// withPlaceholders returns a copy of an output in which one streamed backend of each kind has a server, because HAProxy
-// checks some settings only on a server. The server replaces the reference, so that all lines keep their numbers.
-// It fails if a reference is malformed.
+// withPlaceholders returns the output with a server in one streamed backend of each serverKind. A streamed backend gets
+// its servers from the agent, so it has none during a check, but HAProxy checks some settings only on a server.
+//
+// The server replaces the comment that names the Service port (an endpoints.Reference), so all lines keep their numbers:
+//
+//	before: # holdfast:service web/shop:http limit=3000 proto h2
+//	after:  server holdfast-placeholder 192.0.2.1:80 proto h2
+//
+// It fails if such a comment is malformed. The argument is not modified.
 func withPlaceholders(output *checkpoint.Output) (*checkpoint.Output, error) {
 	references, err := endpoints.References(output.Configuration)
 	if err != nil || len(references) == 0 {

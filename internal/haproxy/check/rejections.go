@@ -11,8 +11,15 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 )
 
-// HAProxy stops reading a crt-list at its first error, but reads a configuration up to its 50th. This file gives each
-// remaining line of a failed crt-list a bind line of its own, so that one run finds up to 50 rejected files.
+// When a check fails at one certificate, this file finds the other files that HAProxy rejects, without one run for each.
+//
+// HAProxy stops reading a crt-list at its first error, but reads a configuration up to its 50th. Each line of the
+// crt-list therefore becomes a crt-list of its own. "bind :443 ssl crt-list certs.txt" turns into:
+//
+//	bind :443 ssl crt-list certs.txt.line0
+//	bind :443 ssl crt-list certs.txt.line1
+//
+// One run then reports up to 50 files, and the next run resumes after the last of them.
 
 // maxFatalErrors is the number of invalid configuration lines after which HAProxy stops.
 const maxFatalErrors = 50
@@ -27,36 +34,19 @@ func (e crtListEntry) files() []string {
 	return slices.DeleteFunc([]string{e.certificate, e.caFile, e.crlFile}, func(path string) bool { return path == "" })
 }
 
-// findRejected returns Verdict.Rejected for an output whose check has failed at failedFile. If a run of HAProxy does
-// not finish, it returns the results of the earlier runs.
-func (c *Checker) findRejected(ctx context.Context, lists *crtLists, failedFile string, accepted func(crtListEntry) bool) map[[sha256.Size]byte]string {
-	reasons := map[string]string{} // by path
-	isRejected := func(e crtListEntry) bool {
-		return slices.ContainsFunc(e.files(), func(path string) bool { return reasons[path] != "" })
-	}
+// reasonsByPath says why HAProxy rejects files, such as "ee key too small" for "ssl/a.pem".
+type reasonsByPath map[string]string
+
+func (r reasonsByPath) rejectsFileOf(e crtListEntry) bool {
+	return slices.ContainsFunc(e.files(), func(path string) bool { return r[path] != "" })
+}
+
+// findRejected returns Verdict.Rejected for an output whose check has failed at failedFile: the reason for each rejected
+// file, by the SHA-256 of its content, or nil if it finds none. It skips the lines for which passedBefore is true.
+func (c *Checker) findRejected(ctx context.Context, lists *crtLists, failedFile string, passedBefore func(crtListEntry) bool) map[[sha256.Size]byte]string {
+	reasons := reasonsByPath{}
 	for list, entries := range lists.entries {
-		failed := slices.IndexFunc(entries, func(e crtListEntry) bool { return slices.Contains(e.files(), failedFile) })
-		if failed < 0 {
-			continue
-		}
-		// HAProxy loads all CAs and revocation lists of a crt-list, and then its certificates in order.
-		if entries[failed].certificate == failedFile {
-			entries = entries[failed:]
-		}
-		pending := slices.DeleteFunc(slices.Clone(entries), func(e crtListEntry) bool { return e.certificate == "" || accepted(e) })
-		for len(pending) > 0 {
-			tried := pending[:min(len(pending), maxSeparateLines)]
-			parser := &logParser{}
-			if _, err := c.run(ctx, lists.separately(list, tried), parser); err != nil {
-				break
-			}
-			last := noteRejections(parser.everyAlert, tried, reasons)
-			// If HAProxy stopped at its limit on errors, resume after the last rejected line. Otherwise the batch is done.
-			if last < 0 || len(parser.everyAlert) < maxFatalErrors {
-				last = len(tried) - 1
-			}
-			pending = slices.DeleteFunc(pending[last+1:], isRejected)
-		}
+		c.testLines(ctx, lists, list, suspectLines(entries, failedFile, passedBefore), reasons)
 	}
 	if len(reasons) == 0 {
 		return nil
@@ -70,10 +60,42 @@ func (c *Checker) findRejected(ctx context.Context, lists *crtLists, failedFile 
 	return rejected
 }
 
+// suspectLines returns the lines of a crt-list that may be invalid, or nil if the list does not use failedFile.
+func suspectLines(entries []crtListEntry, failedFile string, passedBefore func(crtListEntry) bool) []crtListEntry {
+	failed := slices.IndexFunc(entries, func(e crtListEntry) bool { return slices.Contains(e.files(), failedFile) })
+	if failed < 0 {
+		return nil
+	}
+	// HAProxy loads all CAs and revocation lists of a crt-list, and then its certificates in order. If it failed at a
+	// certificate, the earlier lines are therefore valid.
+	if entries[failed].certificate == failedFile {
+		entries = entries[failed:]
+	}
+	return slices.DeleteFunc(slices.Clone(entries), func(e crtListEntry) bool { return e.certificate == "" || passedBefore(e) })
+}
+
+// testLines runs HAProxy on the pending lines of one crt-list, in batches, and adds the rejected files to reasons.
+// If a run does not finish, the remaining lines stay untested.
+func (c *Checker) testLines(ctx context.Context, lists *crtLists, list string, pending []crtListEntry, reasons reasonsByPath) {
+	for len(pending) > 0 {
+		batch := pending[:min(len(pending), maxSeparateLines)]
+		parser := &logParser{}
+		if _, err := c.run(ctx, lists.withBindPerLine(list, batch), parser); err != nil {
+			return
+		}
+		lastRejected := noteRejections(parser.everyAlert, batch, reasons)
+		tested := len(batch)
+		if lastRejected >= 0 && len(parser.everyAlert) >= maxFatalErrors {
+			tested = lastRejected + 1 // HAProxy may have stopped here, at its limit on errors.
+		}
+		pending = slices.DeleteFunc(pending[tested:], reasons.rejectsFileOf)
+	}
+}
+
 // noteRejections adds the files of entries that alerts name to reasons. It returns the position of the last entry that
 // HAProxy is known to have reached, or -1 if no file was named.
-func noteRejections(alerts []string, entries []crtListEntry, reasons map[string]string) (last int) {
-	firstUse := map[string]int{}
+func noteRejections(alerts []string, entries []crtListEntry, reasons reasonsByPath) (last int) {
+	firstUse := map[string]int{} // by path, the index of the first entry that uses the file
 	for i, e := range slices.Backward(entries) {
 		for _, path := range e.files() {
 			firstUse[path] = i
@@ -98,9 +120,10 @@ func noteRejections(alerts []string, entries []crtListEntry, reasons map[string]
 	return last
 }
 
-// separately returns a copy of the output in which the given lines replace a crt-list. Each is a crt-list of its own,
+// withBindPerLine returns a copy of the output in which the given lines replace a crt-list. Each is a crt-list of its own,
 // on a copy of the first bind line that used the original.
-func (l *crtLists) separately(list string, entries []crtListEntry) *checkpoint.Output {
+// All other bind lines with a crt-list are dropped, and so are the certificates that are then unused.
+func (l *crtLists) withBindPerLine(list string, entries []crtListEntry) *checkpoint.Output {
 	out := &checkpoint.Output{Plan: l.output.Plan}
 	needed := map[string]bool{}
 	bindCopied := false

@@ -38,9 +38,17 @@ var (
 // FindUnsafe returns a Refused verdict for the first line with which "haproxy -c" would run code
 // or access a file outside the output. It ignores conditional blocks, so it may reject a line that
 // HAProxy would skip.
+//
+// It scans the configuration, and then the crt-lists and SPOE files that it names. For example, it refuses:
+//
+//	lua-load script.lua                          (codeDirective)
+//	bind :443 ssl crt /etc/tls/key.pem           (fileKeyword)
+//	http-request set-var(txn.a) src,map(../a)    (fileConverter)
 func FindUnsafe(output *checkpoint.Output) (verdict Verdict, found bool) {
-	// included holds the keyword and base name of the crt-lists and SPOE files, which can name further files.
+	// included holds the files that can name further files, as "crt-list BASENAME" or, for SPOE, "config BASENAME".
+	// directiveProblem fills it.
 	included := map[string]bool{}
+	// scan reports whether a line of the file has a problem, and then sets verdict.
 	scan := func(file string, content []byte, problemOf func(line string) string) bool {
 		number := 0
 		for line := range strings.Lines(string(content)) {
@@ -119,17 +127,19 @@ func wordsProblem(words []string) string {
 			continue
 		}
 		for _, found := range fileConverter.FindAllStringSubmatch(unquote.Replace(word), -1) {
+			converter := found[1]
+			argumentList := found[2]
 			// In a log format, plain text can look like a converter and enclose a real one: map(a,%[src,map(/file)].
-			if fileConverter.MatchString(found[2]) {
-				return fmt.Sprintf(outside, found[1])
+			if fileConverter.MatchString(argumentList) {
+				return fmt.Sprintf(outside, converter)
 			}
-			arguments := strings.Split(found[2], ",")
-			if strings.HasPrefix(found[1], "map") {
+			arguments := strings.Split(argumentList, ",")
+			if strings.HasPrefix(converter, "map") {
 				arguments = arguments[:1] // the second argument is a default value
 			}
 			// A quoted path can contain the characters that end an argument.
 			if slices.ContainsFunc(arguments, isOutside) || strings.Contains(unquote.Replace(word), "/../") {
-				return fmt.Sprintf(outside, found[1])
+				return fmt.Sprintf(outside, converter)
 			}
 		}
 	}

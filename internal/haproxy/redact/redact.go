@@ -110,6 +110,12 @@ func OmitKeywordLists(text string) string {
 
 // Message truncates text to 4 KiB and replaces every quotation that is not public, and every other
 // word that occurs in private data, with Placeholder. Line numbers are kept.
+//
+//	before: parsing [haproxy.cfg:12] : unknown keyword 's3cret' in 'backend' section
+//	after:  parsing [haproxy.cfg:12] : unknown keyword '[redacted]' in 'backend' section
+//
+// Two kinds of words are treated like quotations, and kept only if they are public, because a search of the private data
+// could miss them: truncated words, and the words of a value that a template error prints (see printedValue).
 func (f *Filter) Message(text string) string {
 	text = OmitKeywordLists(text)
 	if len(text) > maxTextBytes {
@@ -120,7 +126,7 @@ func (f *Filter) Message(text string) string {
 		valueStart = found[1]
 	}
 	var out strings.Builder
-	done := 0
+	done := 0 // out covers text[:done]
 	for _, at := range piece.FindAllStringIndex(text, -1) {
 		start := at[0]
 		end := at[1]

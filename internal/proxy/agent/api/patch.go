@@ -39,6 +39,8 @@ type FileEdits struct {
 
 // FileEdit is one step through the base's list: copy Keep files, drop Skip files, and then add Insert. The files after
 // the last edit are kept.
+//
+// For example, {Keep: 1, Skip: 1, Insert: [B]} turns the list [a b c] into [a B c].
 type FileEdit struct {
 	Keep   int    `json:"keep,omitempty"`
 	Skip   int    `json:"skip,omitempty"`
@@ -67,6 +69,7 @@ func diffIfShorter(base, target []byte) []byte {
 	return nil
 }
 
+// diffFiles walks both lists from the start. Each edit keeps their common prefix, and resolves the next difference.
 func diffFiles(base, target []File) []FileEdit {
 	targetPaths := make(sets.Set[string], len(target))
 	for _, f := range target {
@@ -86,12 +89,12 @@ func diffFiles(base, target []File) []FileEdit {
 		case len(base) == 0 || len(rest) == 0:
 			edit.Skip = len(base)
 			edit.Insert = rest
-		case base[0].Path == rest[0].Path:
+		case base[0].Path == rest[0].Path: // the file has changed
 			edit.Skip = 1
 			edit.Insert = rest[:1]
-		case targetPaths.Has(base[0].Path):
+		case targetPaths.Has(base[0].Path): // base[0] is still needed, so rest[0] is new or has moved
 			edit.Insert = rest[:1]
-		default:
+		default: // base[0] was removed
 			edit.Skip = 1
 		}
 		edits = append(edits, edit)

@@ -84,6 +84,8 @@ func (c *Client) apply(ctx context.Context, target Target, request ApplyRequest,
 
 // encode builds the multipart body, with the manifest first as the agent requires. File contents
 // are referenced rather than copied. Write errors are ignored because all writes go to memory.
+//
+// The multipart writer produces only boundaries and headers, into frame. out alternates between those and the contents.
 func (c *Client) encode(request ApplyRequest, shouldSend func(api.File) bool) (out net.Buffers, contentType string) {
 	var frame bytes.Buffer
 	form := multipart.NewWriter(&frame)

@@ -20,6 +20,14 @@ import (
 const MaxDirBytes = 70
 
 // Layout provides the paths within the agent's directory.
+//
+//	current -> sets/s1/files            what HAProxy loads
+//	nonce.cfg -> current/../nonce.cfg   tells a worker which set it has loaded
+//	journal.json                        the agent's state
+//	run/                                Unix sockets
+//	sets/s0/, sets/s1/, ...             slots, each of which can hold one set:
+//	    files/                          haproxy.cfg and the output's other files
+//	    set.json, plan, nonce.cfg       the set's metadata
 type Layout struct{ Dir string }
 
 // NewLayout checks that HAProxy can use dir for its files and sockets.

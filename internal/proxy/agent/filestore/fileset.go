@@ -23,6 +23,9 @@ import (
 
 // Set describes the files of one output or of the bootstrap configuration. It is stored as
 // set.json next to the files, so that both are created and removed together.
+//
+// A worker shows which set it has loaded by reporting the set's nonce, such as "holdfast-s1-" and 32 hex digits.
+// A running worker's nonce cannot change, so a set that becomes current without a reload inherits its predecessor's.
 type Set struct {
 	ID        string     `json:"id"`
 	Bootstrap bool       `json:"bootstrap,omitempty"`

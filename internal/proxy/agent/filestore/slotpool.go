@@ -31,6 +31,12 @@ const MaxSlots = 1 + MaxGoodSets + 1 + MaxUploads + 1
 //
 // A free slot keeps the files that it has in common with the committed set. The next set in that
 // slot then needs disk operations only for the files that have changed since.
+//
+// A slot cycles through three states:
+//
+//  1. It is free until claim hands it out for a new set.
+//  2. It is staged while that set is written. If the set is discarded, release frees the slot.
+//  3. It is kept once Reconcile finds it in the agent's journal, and free again once Reconcile no longer does.
 type SlotPool struct {
 	disk   *Disk
 	Layout Layout
@@ -38,7 +44,7 @@ type SlotPool struct {
 	mu     sync.Mutex
 	staged map[string]bool // being written and not yet in the journal
 	kept   map[string]bool // referenced by the journal
-	// files holds the contents of the slots that this process has written. Any other slot is emptied
+	// files holds the contents of the slots that this process has written, by slot and path. Any other slot is emptied
 	// before it is reused.
 	files map[string]map[string]api.File
 }

@@ -29,6 +29,9 @@ func fileMode(kind string) fs.FileMode {
 
 // Staging is a file set that is being written. It can be discarded at any time, because nothing refers to its
 // directory until the agent points the "current" symlink to it.
+//
+// Each file comes from the request (Write), from another set (Reuse), or is already in the slot (Leftovers).
+// Finish then makes the set durable.
 type Staging struct {
 	*SlotPool
 	ID   string
@@ -112,6 +115,7 @@ func (e *ContentError) Error() string {
 
 // Reuse adds a file from another set, if that set has it and its hash matches the declaration.
 // Sets are immutable, so they can share files through hard links.
+// An unavailable file is not an error: Have shows whether it was added.
 func (st *Staging) Reuse(file api.File, from string) error {
 	if st.Have[file.Path] {
 		return nil

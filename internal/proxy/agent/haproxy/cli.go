@@ -175,6 +175,7 @@ func (c *CLI) exchange(abortCtx context.Context, conn *net.UnixConn, command str
 		return nil
 	}
 
+	// The caller has stopped reading, or I/O has failed. Let HAProxy finish its response anyway.
 	switch _, err := io.Copy(io.Discard, conn); {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return err

@@ -85,6 +85,7 @@ func (c *Client) Observe(ctx context.Context) (Observation, error) {
 var errNoWorker = errors.New("the master lists no current worker")
 
 // QueryWorker runs "show info" and checks that the worker with the given PID responded.
+// prefix is empty on the worker socket. On the master socket it is "@!PID ", which forwards the command to that worker.
 func (c *Client) QueryWorker(ctx context.Context, socket, prefix string, pid int64) (WorkerInfo, error) {
 	response, err := c.CLI.Query(ctx, socket, prefix+"show info")
 	if err != nil {
@@ -144,6 +145,13 @@ func (c *Client) Reload(ctx context.Context, nonce string) (o ReloadResult) {
 
 // step observes HAProxy once, and sends "reload" if the master has certainly not executed it yet.
 // It reports whether the result is known.
+//
+// The response to "reload" can be lost, so step compares the master's count of reloads with the one in o.Before:
+//
+//   - The same count: the reload has not run, so it is sent.
+//   - A higher count, and a new worker with the nonce: it has succeeded.
+//   - A higher count, and the master reports a failure: it was rejected.
+//   - A higher count, and neither: the new worker is still starting.
 func (o *ReloadResult) step(ctx context.Context, c *Client, nonce string) bool {
 	seen, err := c.Observe(ctx)
 	hasNewWorker := seen.Reloads > o.Before.Reloads && seen.WorkerID() != o.Before.WorkerID()

@@ -38,6 +38,13 @@ type OldWorker struct {
 // parseProcesses parses a "show proc" response. It relies only on the column and section headers.
 // A malformed row is an error, because skipping it could hide
 // an old worker.
+//
+//	#<PID>  <type>  <reloads>      <uptime>     <version>
+//	1       master  2 [failed: 0]  0d00h05m00s  3.4.0
+//	# workers
+//	31      worker  0              0d00h00m10s  3.4.0
+//	# old workers
+//	20      worker  1              0d00h02m00s  3.4.0
 func parseProcesses(response string) (ProcessTable, error) {
 	// A complete response ends with an empty line. A truncated table is unusable, since any row
 	// could be missing.

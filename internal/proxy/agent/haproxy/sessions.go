@@ -27,6 +27,8 @@ var sessionID = regexp.MustCompile(`^0x[0-9a-f]+$`)
 
 // ParseSessions parses a "show sess" response. It omits HAProxy's internal sessions and those of
 // the CLI, which include the agent's own.
+//
+//	0x7f3a5c02e000: proto=tcpv4 src=192.0.2.7:51234 fe=http be=shop srv=<none> ts=00 epoch=0x2 ...
 func ParseSessions(response io.Reader) ([]Session, error) {
 	var sessions []Session
 	scanner := bufio.NewScanner(response)

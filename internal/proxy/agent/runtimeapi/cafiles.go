@@ -18,6 +18,11 @@ func caStore(file string) (store, blockType string) {
 }
 
 // addCAFile loads a new CA file or revocation list. No handshake uses it until a crt-list refers to it.
+//
+//	new ssl ca-file PATH
+//	set ssl ca-file PATH <<   (followed by the PEM blocks that fit into one payload)
+//	add ssl ca-file PATH <<   (for each further payload)
+//	commit ssl ca-file PATH
 func (c *Client) addCAFile(ctx context.Context, file string) error {
 	if !isPlainPath(file) {
 		return opError("CA path is not a valid CLI argument")
@@ -31,8 +36,9 @@ func (c *Client) addCAFile(ctx context.Context, file string) error {
 	var payloads []string
 	for block, rest := pem.Decode(content); block != nil; block, rest = pem.Decode(rest) {
 		text := string(pem.EncodeToMemory(&pem.Block{Type: blockType, Bytes: block.Bytes}))
-		// HAProxy can append to a CA file, but not to a revocation list.
-		if last := len(payloads) - 1; last >= 0 && (store != "ca-file" || len(payloads[last])+len(text) <= api.MaxLineBytes) {
+		// HAProxy can append to a CA file, but not to a revocation list, which must therefore be a single payload.
+		maySplit := store == "ca-file"
+		if last := len(payloads) - 1; last >= 0 && (!maySplit || len(payloads[last])+len(text) <= api.MaxLineBytes) {
 			payloads[last] += text
 		} else {
 			payloads = append(payloads, text)

@@ -45,6 +45,7 @@ func (c *Client) ListCertificates(ctx context.Context) ([]string, error) {
 	}
 	var paths []string
 	for path := range strings.SplitSeq(response, "\n") {
+		// An asterisk marks an uncommitted certificate.
 		if open, ok := strings.CutPrefix(path, "*"); ok && c.Files[open].Path != "" {
 			return nil, &DriftError{ViolationCertificates, open + ": a transaction is open"}
 		}
@@ -56,6 +57,12 @@ func (c *Client) ListCertificates(ctx context.Context) ([]string, error) {
 }
 
 // CompareFingerprints compares loaded certificates with their files. compare is CompareCertificate, or a cache of it.
+// Its argument shown is the worker's description of one certificate. These lines of "show ssl cert PATH" matter:
+//
+//	Filename: ssl/shop.pem
+//	Status: Used
+//	Serial: 1F52...
+//	SHA1 FingerPrint: 9A0C...
 func (c *Client) CompareFingerprints(ctx context.Context, paths []string, compare func(path, shown string) error) error {
 	for batch := range slices.Chunk(paths, CertificatesPerQuery) {
 		response, err := c.queryWithRetry(ctx, "show ssl cert "+strings.Join(batch, ";"+c.prefix+"show ssl cert "))
@@ -96,7 +103,7 @@ func (c *Client) CompareCertificate(path, shown string) error {
 	case !describesCertificate(shown, content):
 		return &DriftError{ViolationCertificates, path + ": the worker has a different certificate"}
 	// A worker can lose track of the listeners that use a certificate. An update then
-	// succeeds, but clients never see the new certificate.
+	// succeeds, but clients never see the new certificate. So after an update (Changed is set), require its use.
 	case c.Changed != nil && !strings.Contains(shown, "\nStatus: Used\n"):
 		return &DriftError{ViolationCertificates, path + ": the worker does not use the certificate"}
 	}

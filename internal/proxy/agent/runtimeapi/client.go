@@ -37,6 +37,9 @@ const (
 
 // Client uses HAProxy's runtime API to compare a worker with a file set and to update the
 // worker to that set.
+//
+// For an update, the caller sets Changed and ChangedBackends, and calls Run and then VerifyUpdate. To look for drift
+// (changes that the agent did not make), it leaves both nil and calls Compare.
 type Client struct {
 	// crtLists caches the result of readCRTLists.
 	crtLists func() (map[string]crtList, error)
@@ -132,6 +135,9 @@ const (
 )
 
 // Run executes operations in order and stops at the first failure.
+//
+// After each change of a route map, it pauses for the requests that may have read the old rows. The next operation
+// could otherwise remove a backend or a setting that those rows name.
 func (c *Client) Run(ctx context.Context, ops []plan.Operation) ([]api.OpResult, error) {
 	var results []api.OpResult
 	rerouted := false // requests may be in progress that read a route map before its last change
@@ -283,7 +289,7 @@ func checkLoadedOnce(loaded []string, file string) error {
 // gives up after limit or an error, because a stuck request must not block an update.
 func (c *Client) awaitRouting(ctx context.Context, limit time.Duration) {
 	deadline := time.Now().Add(limit)
-	var waiting sets.Set[string]
+	var waiting sets.Set[string] // nil until the first listing, after which it only shrinks
 	for attempt := 1; ; attempt++ {
 		sessions, err := haproxy.ListSessions(ctx, c.cli, c.socket, c.prefix)
 		left := sets.New[string]()

@@ -13,6 +13,18 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
+// A crt-list tells HAProxy which certificate to serve for which hosts (the SNI filters):
+//
+//	ssl/shop.pem *.example.com !admin.example.com
+//	ssl/api.pem [verify optional ca-file ssl/clients.crt] api.example.com
+//
+// The runtime API can only append and delete lines, so an updated worker may have them in another order than the file.
+// An update therefore fails, and the agent reloads, if the order could matter:
+//
+//   - A line has another form than those above, so its effect is unknown (parseCRTList).
+//   - Two lines compete for a host (contestedCertificates).
+//   - The first line changes. Without strict-sni, it selects the default certificate.
+
 // maxCRTListBytes limits the crt-lists that are updated and compared at runtime. The worker's
 // listing adds line numbers and must fit in haproxy.MaxResponseBytes.
 const maxCRTListBytes = haproxy.MaxResponseBytes / 2
@@ -79,7 +91,7 @@ func parseCRTList(content string, files map[string]api.File) []crtListLine {
 // certificate than it would after a reload.
 func contestedCertificates(lines []crtListLine, keyType func(path string) x509.PublicKeyAlgorithm) map[string]bool {
 	type use struct{ certificate, options string }
-	uses := make(map[string][]use, len(lines))
+	uses := make(map[string][]use, len(lines)) // by host
 	for _, line := range lines {
 		options, _ := line.split()
 		for _, host := range line.hosts() {
@@ -88,7 +100,7 @@ func contestedCertificates(lines []crtListLine, keyType func(path string) x509.P
 			}
 		}
 	}
-	types := map[string]x509.PublicKeyAlgorithm{}
+	types := map[string]x509.PublicKeyAlgorithm{} // caches keyType, which reads a file
 	hasType := func(all []use, want x509.PublicKeyAlgorithm) bool {
 		return slices.ContainsFunc(all, func(u use) bool {
 			if _, known := types[u.certificate]; !known {
@@ -179,6 +191,7 @@ func parseLoadedCRTList(response string) ([]loadedLine, bool) {
 // diff compares a worker's loaded lines with the file. It returns the lines to add to the worker, and the references
 // of the lines to delete from it.
 func (l crtList) diff(loaded []loadedLine) (missing []crtListLine, surplus []string) {
+	// A line can occur more than once, so count the copies that are not matched yet.
 	wanted := make(map[crtListLine]int, len(l.lines))
 	for _, line := range l.lines {
 		wanted[line]++

@@ -24,6 +24,9 @@ const (
 )
 
 // DrainingObject is a removed server or backend that still has requests.
+//
+// HAProxy cannot delete an object that is in use. An update therefore stops new requests to it, and tries to delete it.
+// What remains goes into a map, keyed by "backend/server" or "backend", until Sweep deletes it or an update adds it again.
 type DrainingObject struct {
 	Since time.Time `json:"since"`
 	// Settings is the result of backendConfig.settings for a backend. A returning backend reuses this one only if they match.
@@ -49,7 +52,8 @@ func Sweep(ctx context.Context, cli *haproxy.CLI, socket string, objects map[str
 		object.busy = true // unless tryDelete removes it
 		c.Draining[name] = object
 		deleted, err := c.tryDelete(ctx, name)
-		if err == nil && !deleted && i < len(excess) {
+		isExcess := i < len(excess)
+		if err == nil && !deleted && isExcess {
 			klog.FromContext(ctx).Info("Closing the connections of a removed server because too many are draining", "server", name, "limit", limit)
 			err = c.exec(ctx, "shutdown sessions server "+name)
 		}
@@ -76,6 +80,7 @@ func excessDraining(objects map[string]DrainingObject, limit int) []string {
 	if len(servers) <= limit {
 		return nil
 	}
+	// Order the servers by their claim to stay: every owner's newest one, then every owner's second newest, and so on.
 	slices.SortStableFunc(servers, func(a, b string) int { return objects[b].Since.Compare(objects[a].Since) })
 	counts := map[string]int{}
 	rank := map[string]int{} // 1 for an owner's newest server

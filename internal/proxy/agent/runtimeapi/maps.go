@@ -22,6 +22,8 @@ const maxRowBytes = 1 << 20
 
 // patternFiles parses a "show map" or "show acl" response and returns HAProxy's numeric IDs by
 // file path. Maps and ACLs that were not loaded from a file are omitted.
+//
+//	3 (maps/hosts.map) pattern loaded from file 'maps/hosts.map' used by map at ...
 func patternFiles(response string) map[string]string {
 	files := make(map[string]string)
 	for line := range strings.Lines(response) {
@@ -195,7 +197,10 @@ var cliSpecialChars = regexp.MustCompile(`[^0-9A-Za-z_.:/\x{80}-\x{10FFFF}-]`)
 
 // mergeRows returns the content of a map file together with the worker's rows whose keys it lacks.
 // Such a row stays before the row that followed it, because the first match wins in some maps.
+//
+// If the worker has the keys [a x b y] and the file has [a b c], the result has [a x b c y].
 func (c *Client) mergeRows(ctx context.Context, id string, content []byte) ([]byte, error) {
+	// 1. Read the file.
 	var rows []mapRow
 	preceding := map[string][]byte{} // the worker's rows to print before each key of the file
 	for line := range bytes.SplitSeq(content, []byte("\n")) {
@@ -205,6 +210,7 @@ func (c *Client) mergeRows(ctx context.Context, id string, content []byte) ([]by
 			rows = append(rows, row)
 		}
 	}
+	// 2. Collect the rows that only the worker has, and attach them to its next row whose key the file has too.
 	var unplaced []byte
 	err := c.cli.Stream(ctx, c.socket, c.prefix+"show map "+id, func(response io.Reader) error {
 		worker := rowReader{scanner: newLineScanner(response), parse: parseWorkerRow}
@@ -225,6 +231,7 @@ func (c *Client) mergeRows(ctx context.Context, id string, content []byte) ([]by
 			}
 		}
 	})
+	// 3. Print each row of the file after the rows that are attached to it. Unattached rows come last.
 	merged := make([]byte, 0, len(content))
 	for _, row := range rows {
 		key, _ := row.cut()

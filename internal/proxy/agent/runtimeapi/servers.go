@@ -16,6 +16,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
+// This file checks that a worker has the servers that its configuration lists. parseServers reads lines such as
+// "server web-1 10.0.0.5:8080 weight 2", and checkServers compares them with the response to "show servers state".
+// The agent understands only part of HAProxy's syntax. It skips what it cannot interpret, so as not to report false drift.
+
 // defaultWeight is the weight of a server that does not set one.
 const defaultWeight = 1
 
@@ -80,6 +84,8 @@ func parseServers(config string) *backendConfig {
 	current := ""     // the enclosing backend, if any
 	depth := 0        // the number of enclosing ".if" blocks
 	sectionDepth := 0 // the depth of the line that started the section
+	// sectionUnknown is true after an ".if" branch that started a section. The following lines belong to that section
+	// or to an earlier one, depending on the condition.
 	sectionUnknown := false
 	profile := "" // the last defaults section
 	for line := range strings.Lines(config) {
@@ -231,10 +237,12 @@ func (c *Client) serverDifference(backend string, got haproxy.Server) string {
 	case !config.hasTemplate[backend]:
 		return "is not in the configuration"
 	}
+	// The server is listed, or comes from a server-template. In that case want is zero, so its initial values apply.
 	return want.difference(got)
 }
 
 // difference ignores the changes that health checks, DNS resolvers and agent checks make.
+// It returns "" if the server matches.
 func (s serverConfig) difference(got haproxy.Server) string {
 	if !s.fullyParsed {
 		s.weight = got.InitialWeight

@@ -35,6 +35,13 @@ type activation struct {
 // activate makes a complete file set current and reloads HAProxy. It commits the set if the reload
 // succeeds and a canary's probes pass, and restores the previous set otherwise. It ignores cancellation of ctx so
 // that an apply never stops halfway.
+//
+//  1. switchToSet records the set in the journal as pending, and points the "current" symlink to it.
+//  2. load reloads HAProxy, and probeCanary runs the probes, if any.
+//  3. commit accepts the set, or switchBack points the symlink to the previous one.
+//  4. finishApply writes the result to the journal. After a crash between steps 1 and 4, resolvePending takes over.
+//
+// A rejected output is a Result. An error means that no reload was attempted.
 func (a *agent) activate(ctx context.Context, act *activation) (*api.Result, error) {
 	if a.isStopping() {
 		return nil, errStopping
@@ -145,7 +152,8 @@ func (a *agent) removeTempFiles(ctx context.Context) {
 
 // switchToSet makes the staged set current on disk.
 func (a *agent) switchToSet(ctx context.Context, act *activation) error {
-	if err := a.prepareSwitch(ctx, act, len(act.ops) > 0 || a.journal.workerModified()); err != nil {
+	workerModified := len(act.ops) > 0 || a.journal.workerModified()
+	if err := a.prepareSwitch(ctx, act, workerModified); err != nil {
 		return err
 	}
 	return a.executeSwitch()
@@ -164,19 +172,19 @@ func (a *agent) prepareSwitch(ctx context.Context, act *activation, workerModifi
 	if err := a.fill(act.staged); err != nil {
 		return err
 	}
-	p := act.pending
-	p.Set = act.staged.ID
-	p.Previous = previous
+	pending := act.pending
+	pending.Set = act.staged.ID
+	pending.Previous = previous
 	if !workerModified {
-		p.Worker = a.observed.WorkerID()
+		pending.Worker = a.observed.WorkerID()
 	}
 	if err := a.disk.Symlink(previous, a.layout.RestoreLink()); err != nil {
 		return fmt.Errorf("preparing the restore: %w", err)
 	}
-	if err := a.disk.Symlink(filestore.CurrentTarget(p.Set), a.layout.ForwardLink()); err != nil {
+	if err := a.disk.Symlink(filestore.CurrentTarget(pending.Set), a.layout.ForwardLink()); err != nil {
 		return fmt.Errorf("preparing the switch: %w", err)
 	}
-	a.journal.Pending = &p
+	a.journal.Pending = &pending
 	if err := a.persistJournal(); err != nil {
 		a.journal.Pending = nil
 		return err
@@ -197,18 +205,18 @@ func (a *agent) executeSwitch() error {
 // switchBack makes the previous set current again. Only the worker from before the switch is
 // known to run that set; repairWorker replaces any other worker.
 func (a *agent) switchBack() error {
-	p := a.journal.Pending
-	if err := a.disk.Relink(p.Previous, a.layout.RestoreLink(), a.layout.Current()); err != nil {
+	pending := a.journal.Pending
+	if err := a.disk.Relink(pending.Previous, a.layout.RestoreLink(), a.layout.Current()); err != nil {
 		return fmt.Errorf("restoring the previous set: %w", err)
 	}
 	a.metrics.restores.Inc()
 	a.journal.Pending = nil
-	a.journal.RestoreWorker = &p.Worker
+	a.journal.RestoreWorker = &pending.Worker
 	return a.persistJournal()
 }
 
 // commit records that the worker is verified to run the given set.
-func (a *agent) commit(verified *filestore.Set, p *pendingApply) {
+func (a *agent) commit(verified *filestore.Set, pending *pendingApply) {
 	j := a.journal
 	j.Current = verified.ID
 	j.Pending = nil
@@ -216,9 +224,9 @@ func (a *agent) commit(verified *filestore.Set, p *pendingApply) {
 	j.Disowned = false
 	j.Scheduled = nil
 	a.scheduled = nil // The scheduled set was this one or an older one.
-	j.AppliedToken = p.Token
-	j.LastManifest = p.Manifest
-	j.TemplateUID = cmp.Or(p.NewTemplateUID, j.TemplateUID)
+	j.AppliedToken = pending.Token
+	j.LastManifest = pending.Manifest
+	j.TemplateUID = cmp.Or(pending.NewTemplateUID, j.TemplateUID)
 	j.Generation++
 	j.addGood(verified)
 	a.current = verified

@@ -75,6 +75,13 @@ func (a *agent) apply(ctx context.Context, up *upload) (*api.Result, error) {
 	return nil, errors.Join(err, up.staging.Discard())
 }
 
+// applyLocked checks the preconditions of an upload, and then applies it. The order matters:
+//
+//  1. The sender must be allowed to change the pod: it has the right template, and no newer token (the fence) was seen.
+//  2. A retry gets its earlier result. It would fail step 4, because the first attempt has changed the pod's plan.
+//  3. The fence is raised, so that older requests are refused even if this one fails.
+//  4. The pod must have the phase, plan and token that the sender expects (the baseline).
+//  5. The endpoints of the output's Services must have arrived.
 func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error) {
 	m := &up.manifest
 	a.observe(ctx)
@@ -135,8 +142,14 @@ func (a *agent) isRetry(m *api.Manifest, manifestHash string) bool {
 		a.workerStatus() == api.WorkerOwned && a.phase() == api.PhaseConfigured
 }
 
-// applyOutput applies the upload in the cheapest possible way: as a no-op, by replacing files
-// only, with runtime operations, or with a reload.
+// applyOutput applies the upload in the first of these ways that is possible:
+//
+//  1. A no-op, if the pod already has this output.
+//  2. A switch of files, if no file that the worker loads has changed.
+//  3. Runtime operations, if the manifest has them and they succeed.
+//  4. A reload, now or at a scheduled time.
+//
+// The first two require that the worker and the files still match the committed set. If they do not, the agent reloads.
 func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*api.Result, error) {
 	m := &up.manifest
 	// Comparing the worker is expensive, so do it only if that can avoid a reload.

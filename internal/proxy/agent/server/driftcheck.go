@@ -27,6 +27,9 @@ var errNotIntact = errors.New("worker or files do not match the committed set")
 // driftCheck verifies the same things as agent.verifiedState, but holds the agent's lock for only one step at a time.
 // Each step examines the set that is committed at that moment. An apply between two steps therefore causes no false
 // drift and does not restart the check.
+//
+// Drift is a change of the files or the worker that the agent did not make. The first steps check the set's layout, list
+// the worker's files, and compare its servers and crt-lists. Each further step hashes and compares one group of files.
 type driftCheck struct {
 	agent *agent
 	// maxAge is how old an earlier verification may be to replace the steps.
@@ -133,6 +136,7 @@ func (d *driftCheck) verifyGroup(ctx context.Context, c *runtimeapi.Client, grou
 	if err := filestore.VerifyContent(c.Root, files); err != nil {
 		return err
 	}
+	// If an apply has added a file since the worker's files were listed, list them again.
 	isNew := func(file api.File) bool { return d.listedFor[file.Path].Path == "" }
 	if slices.ContainsFunc(files, isNew) {
 		if err := d.listLoadedFiles(ctx, c); err != nil {
@@ -166,7 +170,7 @@ func (d *driftCheck) verifyGroup(ctx context.Context, c *runtimeapi.Client, grou
 	if err := c.CompareFingerprints(ctx, certificates, compare); err != nil || len(patterns) == 0 {
 		return err
 	}
-	c.Changed = patterns
+	c.Changed = patterns // limits the comparison to this group
 	return errors.Join(c.ComparePatterns(ctx, "map"), c.ComparePatterns(ctx, "acl"))
 }
 

@@ -18,6 +18,15 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/streamed"
 )
 
+// A backend can name a Service port instead of listing servers. streamed.Updater (a.endpoints) then manages its servers,
+// and this file keeps the Updater in step with applies:
+//
+//   - trackOutputs tells it which sets a worker may run, so that it subscribes to their Service ports.
+//   - awaitEndpoints delays an apply until the endpoints of its new Service ports have arrived.
+//   - correctNewWorker waits for it to bring a new worker up to date.
+//   - auditEndpoints has it look for servers that someone else has changed.
+//   - maintainEndpoints updates the servers on disk, and reloads if the worker rejects the Updater's commands.
+
 // serverReloadInterval limits how soon after a reload the agent reloads again because HAProxy rejects a server at runtime.
 const serverReloadInterval = 10 * time.Second
 
@@ -124,6 +133,7 @@ func (a *agent) awaitEndpoints(ctx context.Context, up *upload) error {
 	}
 	a.setIncoming(ctx, incoming)
 	allUnknown, err := a.endpoints.Await(ctx, a.outputOf(incoming), a.outputOf(a.current))
+	// A pod's first output must not make it Ready without any servers. A pod that already serves accepts unknown answers.
 	if allUnknown && (a.current == nil || !a.current.IsOutput()) {
 		err = errors.New("no controller can read any of them")
 	}

@@ -45,10 +45,13 @@ func (a *agent) loadedPlan() filestore.PlanRef {
 	return committed
 }
 
-// updateInPlace updates the worker to the staged set with runtime operations and makes the set
-// current. The operations run as soon as the set is complete, because traffic sees their effect at
-// once. The set is then synced to disk while the worker is compared with the changed files. Files
-// that did not change are neither hashed nor compared; verified reads and reloads do that.
+// updateInPlace updates the worker to the staged set with runtime operations, and makes the set current:
+//
+//  1. Complete the set, and leave a marker from which a restarted agent learns that operations have begun.
+//  2. Run the operations. They do not wait for the sync to disk, so that traffic sees the change sooner.
+//  3. In parallel, sync the set and compare the worker with the changed files. Unchanged files are left to verified
+//     reads and reloads.
+//  4. Switch to the set, check that the worker is still the same, and commit.
 //
 // A nil result with a nil error means that the caller must reload: an operation failed, its effect
 // is unknown, or the worker does not match the set. The worker may then be partially updated.
@@ -68,6 +71,7 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 	if err := a.disk.Symlink(staged.ID, a.layout.OpsMarker()); err != nil {
 		return nil, fmt.Errorf("recording the start of runtime operations: %w", err)
 	}
+
 	a.sweepDraining(ctx) // A stream of applies can keep the watch loop from sweeping.
 	// Use the worker's own socket, which is faster than going through the master.
 	worker, err := a.newRuntimeClient(staged, a.haproxy.WorkerSocket, "")
@@ -83,6 +87,7 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 	act.ops, updateErr = a.runOps(opsCtx, worker, staged, up.manifest.Ops)
 	act.ops = act.ops[max(0, len(act.ops)-api.MaxOpResults):]
 	a.recordDraining(worker.Draining)
+
 	var saving errgroup.Group
 	saving.Go(func() error {
 		if err := up.staging.Sync(staged); err != nil {
@@ -111,6 +116,7 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 		a.slots.MarkStaged(staged.ID)
 		return nil, nil
 	}
+
 	if err := a.executeSwitch(); err != nil {
 		return nil, err
 	}

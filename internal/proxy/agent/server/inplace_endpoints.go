@@ -55,7 +55,8 @@ func (a *agent) runOps(ctx context.Context, worker *runtimeapi.Client, staged *f
 	return append(results, later...), err
 }
 
-// splitAtEndpoints returns the operations that must precede the endpoints, and the others.
+// splitAtEndpoints returns the operations that must precede the endpoints, and the others. first has all additions of
+// backends, and the operations on certificates, CAs and crt-lists with which ops begins.
 func splitAtEndpoints(ops []plan.Operation) (first, rest []plan.Operation) {
 	for _, op := range ops {
 		loadsFile := op.Backend == "" && !strings.HasPrefix(string(op.Kind), "map_")

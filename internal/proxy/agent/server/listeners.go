@@ -31,7 +31,7 @@ type listener struct {
 // checkNewListeners returns an error if HAProxy would certainly fail to bind an address of the staged set. It skips
 // the addresses of the current set, because the worker holds them and hands them over.
 func (a *agent) checkNewListeners(staged *filestore.Set) error {
-	held := map[uint16][]netip.AddrPort{}
+	held := map[uint16][]netip.AddrPort{} // the worker's addresses, by port
 	for _, l := range a.listenersOf(a.current) {
 		held[l.Address.Port()] = append(held[l.Address.Port()], l.Address)
 	}
@@ -41,11 +41,13 @@ func (a *agent) checkNewListeners(staged *filestore.Set) error {
 			continue
 		}
 		err := tryBind(l.Address)
+		// The new address may overlap only with one of the worker's own, as 0.0.0.0:80 does with 10.0.0.5:80. SO_REUSEPORT
+		// normally lets the agent bind it anyway. If the agent cannot bind the worker's address either, the test proves
+		// nothing, so HAProxy decides.
 		if errors.Is(err, unix.EADDRINUSE) && slices.ContainsFunc(samePort, isInUse) {
-			// The worker does not share the port with the agent, so the conflict may be with the worker itself.
 			continue
 		}
-		// Other errors are left to HAProxy. For example, its container may have a capability that the agent lacks.
+		// HAProxy would get these errors too. Others are left to it, because its container may have a capability that the agent lacks.
 		switch {
 		case errors.Is(err, unix.EADDRINUSE), errors.Is(err, unix.EADDRNOTAVAIL), errors.Is(err, unix.EAFNOSUPPORT), errors.Is(err, unix.EINVAL):
 			return fmt.Errorf("%s:%d: cannot bind %s: %w", api.ConfigPath, l.Line, l.Address, err)

@@ -73,6 +73,8 @@ func (a *agent) stopOldWorker(ctx context.Context, old []haproxy.OldWorker) {
 // weight, which is divided among their sessions, so a tenant gains nothing from opening more of them.
 // The worker with the least weight is chosen, and among equals the oldest. A worker whose sessions are
 // unknown comes last, because it would not respond to the commands that close them either.
+//
+// For example, a worker with 10 of one namespace's 100 sessions (0.1) is closed before one with another's only session (1).
 func leastNeededWorker(old []haproxy.OldWorker, sessions map[int64][]haproxy.Session) int64 {
 	const ownerWeight = 1 << 40 // large, so that the integer division below loses little
 	totals := map[string]int64{}

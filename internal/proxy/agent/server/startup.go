@@ -152,6 +152,12 @@ func (a *agent) adopt(ctx context.Context, adopted *filestore.Set, p *pendingApp
 // That is the case if runtime operations modified the worker, or if it started between the switch
 // and the restore. HAProxy opens its files one by one, so such a worker may run all of the
 // rejected set, or parts of it under the committed set's nonce.
+//
+// journal.RestoreWorker says what to do:
+//
+//   - nil: nothing needs repair.
+//   - The current worker's ID: it predates the switch, so it needs no reload.
+//   - Any other ID, including zero: reload.
 func (a *agent) repairWorker(ctx context.Context) {
 	trusted := a.journal.RestoreWorker
 	if trusted == nil || a.observeErr != nil || a.isStopping() {

@@ -16,7 +16,11 @@ import (
 
 // Kubernetes lists the pods of a lost node as Ready for most of a minute. HAProxy's "observe layer4" would avoid them,
 // but it also marks the last server down. The Updater therefore reads HAProxy's counters of failed connection attempts,
-// and lowers weights itself.
+// and lowers weights itself:
+//
+//  1. The traffic metrics see a retried request (NoteRetry), which queues its backend (suspect).
+//  2. The backend's next turn reads the counters, and finds the servers that keep failing (count).
+//  3. Those get the weight 0 (apply), until avoidTime has passed (expire).
 const (
 	// maxFailures is the number of failed attempts after which a server gets no new sessions for avoidTime.
 	maxFailures = 3

@@ -24,9 +24,13 @@ type backend struct {
 	avoidance avoidance
 }
 
-// commands returns the runtime commands that turn the worker's servers into the wanted ones, and the names of the
-// servers that only remain to be deleted. Removals come after additions, so that capacity does not drop. They still
-// begin within the first turn, so that endpoints that keep changing cannot postpone them.
+// commands returns the runtime commands that turn the worker's servers into the wanted ones. Replacing a server takes:
+//
+//	add server shop/srv-10-0-0-6-80 10.0.0.6:80 weight 1
+//	set server shop/srv-10-0-0-6-80 state ready
+//	set server shop/srv-10-0-0-5-80 state maint
+//
+// removed names the unwanted servers that are already in maintenance, and only remain to be deleted.
 func (b *backend) commands(actual []haproxy.Server) (commands, removed []string) {
 	if b.want.State == endpoints.Unknown && b.want.Len() > 0 {
 		return nil, nil // These addresses are from an old file, and the worker's may be newer. See Updater.Inherit.
@@ -64,7 +68,11 @@ func (b *backend) commands(actual []haproxy.Server) (commands, removed []string)
 			removals = append(removals, "set server "+b.name+"/"+s.Name+" state maint")
 		}
 	}
-	return slices.Insert(commands, min(len(commands), 2*maxReplacements), removals...), removed
+	// Removals follow additions, so that capacity does not drop. But one turn sends only maxCommands, and endpoints that
+	// keep changing must not postpone removals forever. They therefore follow at most maxReplacements additions.
+	const commandsPerAddition = 2
+	removalsAt := min(len(commands), commandsPerAddition*maxReplacements)
+	return slices.Insert(commands, removalsAt, removals...), removed
 }
 
 // isDue reports whether the backend needs a turn to retry a deletion or a rejected command.

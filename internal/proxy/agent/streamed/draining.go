@@ -29,8 +29,10 @@ type drainingServer struct {
 }
 
 // deleteRemoved tries to delete up to limit of a backend's removed servers that are due.
+// HAProxy refuses to delete a server that has requests. Such a server stays in b.draining for a later attempt.
 func (w *worker) deleteRemoved(ctx context.Context, conn *haproxy.Conn, b *backend, removed []string, limit int) error {
 	now := time.Now()
+	// 1. Forget the servers that are gone or wanted again, and find those that are due.
 	draining := map[string]*drainingServer{}
 	var due []string
 	for _, name := range removed {
@@ -47,6 +49,7 @@ func (w *worker) deleteRemoved(ctx context.Context, conn *haproxy.Conn, b *backe
 		due = due[:limit]
 		w.queue.push(b)
 	}
+	// 2. Delete each one, or schedule its next attempt.
 	for _, name := range due {
 		server := b.name + "/" + name
 		responses, err := conn.Run("del server " + server)

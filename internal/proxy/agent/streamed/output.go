@@ -68,6 +68,10 @@ type serverLines struct {
 }
 
 // fill inserts the servers after each reference. It updates cache, which is keyed by backend name.
+//
+//	backend shop
+//	    # holdfast:service web/shop:http limit=3000
+//	    server srv-10-0-0-5-80 10.0.0.5:80 weight 1   (inserted)
 func (o *Output) fill(serversOf func(backend string) endpoints.Answer, cache map[string]serverLines) []byte {
 	size := len(o.config)
 	for _, name := range o.backends {

@@ -40,6 +40,13 @@ type Config struct {
 }
 
 // Updater holds the pod's endpoint state, and applies it to the current worker. It is safe for concurrent use.
+//
+// Run applies endpoint changes by itself. For a new output, the agent calls these methods in order:
+//
+//  1. Track subscribes to the output's Service ports.
+//  2. Await waits for their endpoints.
+//  3. Fill inserts them into the configuration, if a worker is to load it.
+//  4. Sync waits until the new or updated worker has its servers.
 type Updater struct {
 	config   Config
 	follower *follower.Follower
@@ -54,7 +61,7 @@ type Updater struct {
 
 	// mu is also held during a turn, so a backend gets no more commands once Track has dropped it.
 	mu sync.Mutex
-	// outputs is keyed by nonce.
+	// outputs is keyed by nonce, the ID that a worker reports for its files. A value is nil if it names no Service port.
 	outputs map[string]*Output
 	// answers is the endpoint state. The files have it too, except for the keys in unsaved.
 	answers map[endpoints.Key]endpoints.Answer
@@ -69,7 +76,8 @@ type report struct {
 	// failingSince is zero if the last batch reached a worker with a known output.
 	failingSince, unappliedSince time.Time
 	needsReload                  bool
-	limited                      []string
+	// limited names the namespaces that exceed their limit on servers.
+	limited []string
 }
 
 // New returns an Updater with the stored endpoint state. It does nothing until Track is called.

@@ -110,10 +110,12 @@ func (w *worker) markChanged(backends ...*backend) {
 func (w *worker) reconcile(ctx context.Context, conn *haproxy.Conn, b *backend) error {
 	actual, err := conn.Servers(b.name)
 	switch {
+	// Someone else has deleted the backend. Repeated rejections lead to a reload, which brings it back.
 	case errors.Is(err, haproxy.ErrNoBackend) && b.exists:
 		w.noteDifference(b)
 		w.reject(ctx, b, err)
 		return nil
+	// The worker never had the backend, so there is nothing to update.
 	case errors.Is(err, haproxy.ErrNoBackend):
 		w.finish(b)
 		return nil
@@ -138,6 +140,7 @@ func (w *worker) reconcile(ctx context.Context, conn *haproxy.Conn, b *backend) 
 			return err
 		}
 		commands, removed = b.commands(actual[b.name])
+		// If the first command is still needed, the worker has rejected it.
 		if len(commands) > 0 && commands[0] == first {
 			w.reject(ctx, b, fmt.Errorf("%q had no effect: %.200s", first, strings.TrimSpace(responses[0])))
 			return nil

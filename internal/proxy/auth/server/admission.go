@@ -23,6 +23,14 @@ const (
 
 // admission keeps the requests of one namespace, host or client from displacing those of another. The zero value is
 // ready for use.
+//
+// A request belongs to five groups, one for each scope. (A site is the host or wildcard of the matching rule.)
+// The groups serve two purposes:
+//
+//   - Limits: enter refuses a request if too many of its groups' requests are waiting.
+//   - Fairness: before it hashes a password, a request acquires each group's semaphore, from the narrowest to the widest.
+//     A client with 100 waiting requests thus has only one in the queue that it shares with other clients.
+//     External authentication runs in parallel, and uses only the limits.
 type admission struct {
 	mu      sync.Mutex
 	waiting map[group]int
@@ -48,6 +56,7 @@ const (
 )
 
 // groupsOf returns the groups of a request, indexed by scope.
+// namespace is empty for the fleet's default policy, and the namespace of the request's Ingress then applies.
 func groupsOf(namespace string, r *request) []group {
 	if namespace == "" {
 		namespace, _, _ = strings.Cut(r.ingress, "/")

@@ -140,6 +140,8 @@ func (s *Server) authenticate(ctx context.Context, r *request) verdict {
 	return v
 }
 
+// applyMethods checks the password first, and asks the authentication server only if that can change the result. If one
+// method suffices (Policy.Any) and both fail, the client gets the sign-in redirect if there is one, or else the password's verdict.
 func (s *Server) applyMethods(ctx context.Context, p *policy.Policy, r *request) verdict {
 	if !hostPattern.MatchString(r.Header.Get("Host")) || !strings.HasPrefix(r.URI, "/") {
 		return verdict{status: http.StatusBadRequest}

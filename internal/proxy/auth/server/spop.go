@@ -18,6 +18,10 @@ import (
 )
 
 // This file implements SPOP, the protocol with which HAProxy's SPOE filter calls this server.
+// After an exchange of hello frames, HAProxy sends a notify frame for each request, and gets an ack frame with the verdict.
+// A frame consists of:
+//
+//	length (4 bytes) | type (1) | flags (4) | stream ID (varint) | frame ID (varint) | payload
 //
 // The SPOP library decodes messages and encodes responses. Its spop.Agent is not used, because it runs all handlers on one
 // worker per CPU, which a few requests to a slow authentication server would occupy.
