@@ -1,12 +1,15 @@
 package apiserver
 
 import (
+	"context"
+	"errors"
 	"net/http"
 	"strings"
 	"testing"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
 
@@ -68,7 +71,15 @@ func TestFilesSubresource_BoundsConcurrentResponses(t *testing.T) {
 		if _, _, _, err := streamer.InputStream(ctx, "", ""); !apierrors.IsTooManyRequests(err) {
 			t.Errorf("a second response: error = %v, want 429", err)
 		}
-		if err := held.Close(); err != nil {
+		asUser := func(name string) context.Context { return request.WithUser(ctx, &user.DefaultInfo{Name: name}) }
+		other, _, _, err := streamer.InputStream(asUser("second"), "", "")
+		if err != nil {
+			t.Fatalf("a second user: %v", err)
+		}
+		if _, _, _, err := streamer.InputStream(asUser("third"), "", ""); !apierrors.IsTooManyRequests(err) {
+			t.Errorf("a third user: error = %v, want 429", err)
+		}
+		if err := errors.Join(held.Close(), other.Close()); err != nil {
 			t.Fatal(err)
 		}
 	}

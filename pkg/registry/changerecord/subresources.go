@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"net/url"
 
-	"golang.org/x/sync/semaphore"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apiserver/pkg/registry/rest"
@@ -33,8 +32,8 @@ const (
 
 // Resources returns the storage of changerecords and of all subresources that need the log, by path.
 func (s *Storage) Resources(checkpoints rest.Getter) map[string]rest.Storage {
-	downloads := semaphore.NewWeighted(maxDownloads)
-	statements := semaphore.NewWeighted(maxStatements)
+	downloads := registry.NewBudget(maxDownloads)
+	statements := registry.NewBudget(maxStatements)
 	attest := func(ctx context.Context, name string, query url.Values) ([]byte, error) {
 		found, err := checkpoints.Get(ctx, name, nil)
 		if err != nil {
@@ -120,7 +119,7 @@ func newNotFound(name, message string) error {
 type subresource struct {
 	parent      runtime.Object
 	contentType string
-	slots       *semaphore.Weighted
+	slots       *registry.Budget
 	read        func(ctx context.Context, name string, query url.Values) ([]byte, error)
 }
 
@@ -143,11 +142,11 @@ func (s *subresource) NewConnectOptions() (options runtime.Object, subpath bool,
 // Connect implements rest.Connecter.
 func (s *subresource) Connect(ctx context.Context, name string, _ runtime.Object, responder rest.Responder) (http.Handler, error) {
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		if !s.slots.TryAcquire(1) {
+		if !s.slots.TryAcquire(ctx, 1) {
 			responder.Error(apierrors.NewTooManyRequests("too many concurrent downloads; retry later", retryAfterSeconds))
 			return
 		}
-		defer s.slots.Release(1)
+		defer s.slots.Release(ctx, 1)
 		body, err := s.read(ctx, name, req.URL.Query())
 		if err != nil {
 			responder.Error(err)

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sync/semaphore"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -50,7 +49,7 @@ const (
 type ConfigStorage struct {
 	checkpoints *CompleteGetter
 	content     ContentFunc
-	memory      *semaphore.Weighted
+	memory      *registry.Budget
 }
 
 var (
@@ -60,7 +59,7 @@ var (
 
 // NewConfigStorage returns the storage for retainedcheckpoints/config.
 func NewConfigStorage(checkpoints *CompleteGetter, content ContentFunc) *ConfigStorage {
-	return &ConfigStorage{checkpoints: checkpoints, content: content, memory: semaphore.NewWeighted(maxBufferedBytes)}
+	return &ConfigStorage{checkpoints: checkpoints, content: content, memory: registry.NewBudget(maxBufferedBytes)}
 }
 
 // New implements rest.Storage. It returns the parent resource's kind.
@@ -172,16 +171,16 @@ func (t *contentStreamer) InputStream(ctx context.Context, _, accept string) (st
 		}}
 	}
 	memory := t.storage.memory
-	if !memory.TryAcquire(t.size + fetchOverheadBytes) {
+	if !memory.TryAcquire(ctx, t.size+fetchOverheadBytes) {
 		return nil, false, "", apierrors.NewTooManyRequests("too many concurrent downloads; retry later", retryAfterSeconds)
 	}
 	content, err := t.load(ctx)
-	memory.Release(fetchOverheadBytes)
+	memory.Release(ctx, fetchOverheadBytes)
 	if err != nil {
-		memory.Release(t.size)
+		memory.Release(ctx, t.size)
 		return nil, false, "", err
 	}
-	return &responseBody{bytes.NewReader(content), func() { memory.Release(t.size) }}, false, "text/plain; charset=utf-8", nil
+	return &responseBody{bytes.NewReader(content), func() { memory.Release(ctx, t.size) }}, false, "text/plain; charset=utf-8", nil
 }
 
 // acceptsText reports whether an Accept header allows a text/plain response.

@@ -5,8 +5,8 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"sync"
 
-	"golang.org/x/sync/semaphore"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/memsize"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/registry"
 )
 
 const (
@@ -59,14 +60,16 @@ func (g *CompleteGetter) Get(ctx context.Context, name string, opts *metav1.GetO
 // with JSON, because converting megabytes to YAML takes far more memory.
 type FilesStorage struct {
 	checkpoints *CompleteGetter
-	memory      *semaphore.Weighted
+	memory      *registry.Budget
+	// encoding lets one view be encoded at a time, because a very large one needs more memory than it reserves.
+	encoding sync.Mutex
 }
 
 var _ rest.Getter = (*FilesStorage)(nil)
 
 // NewFilesStorage returns the storage for retainedcheckpoints/files.
 func NewFilesStorage(checkpoints *CompleteGetter) *FilesStorage {
-	return &FilesStorage{checkpoints: checkpoints, memory: semaphore.NewWeighted(maxBufferedListBytes)}
+	return &FilesStorage{checkpoints: checkpoints, memory: registry.NewBudget(maxBufferedListBytes)}
 }
 
 // New implements rest.Storage.
@@ -82,13 +85,13 @@ func (s *FilesStorage) Get(ctx context.Context, name string, opts *metav1.GetOpt
 		return nil, err
 	}
 	view.GetObjectKind().SetGroupVersionKind(views.SchemeGroupVersion.WithKind("RetainedCheckpoint"))
-	return &viewStreamer{view: view.(*views.RetainedCheckpoint), memory: s.memory}, nil
+	return &viewStreamer{view: view.(*views.RetainedCheckpoint), storage: s}, nil
 }
 
 // viewStreamer is a rest.ResourceStreamer for one view. Closing the stream releases the reserved memory.
 type viewStreamer struct {
-	view   *views.RetainedCheckpoint
-	memory *semaphore.Weighted
+	view    *views.RetainedCheckpoint
+	storage *FilesStorage
 }
 
 // GetObjectKind implements runtime.Object. The kind is part of the stream.
@@ -97,14 +100,16 @@ func (t *viewStreamer) GetObjectKind() schema.ObjectKind { return schema.EmptyOb
 // DeepCopyObject implements runtime.Object. It returns the receiver, which is immutable.
 func (t *viewStreamer) DeepCopyObject() runtime.Object { return t }
 
-// InputStream encodes the view. It returns 429 Too Many Requests if maxBufferedListBytes would be exceeded. A view that
-// needs more than that is sent only while no other one is.
-func (t *viewStreamer) InputStream(context.Context, string, string) (stream io.ReadCloser, flush bool, contentType string, err error) {
-	reserved := int64(min(encodingOverhead*memsize.Unshared(t.view, nil), maxBufferedListBytes))
-	if !t.memory.TryAcquire(reserved) {
+// InputStream encodes the view. It returns 429 Too Many Requests if the budget has no room. A view counts as at most
+// half of the budget, so that one download cannot block other users.
+func (t *viewStreamer) InputStream(ctx context.Context, _, _ string) (stream io.ReadCloser, flush bool, contentType string, err error) {
+	reserved := int64(min(encodingOverhead*memsize.Unshared(t.view, nil), maxBufferedListBytes/2))
+	if !t.storage.memory.TryAcquire(ctx, reserved) {
 		return nil, false, "", apierrors.NewTooManyRequests("too many concurrent downloads; retry later", retryAfterSeconds)
 	}
-	release := func() { t.memory.Release(reserved) }
+	release := func() { t.storage.memory.Release(ctx, reserved) }
+	t.storage.encoding.Lock()
+	defer t.storage.encoding.Unlock()
 	var body bytes.Buffer
 	encoder := json.NewEncoder(&body)
 	encoder.SetEscapeHTML(false) // escaping could make a tenant's names six times as long
