@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -55,6 +56,15 @@ func TestServedHost_KeepsOwnerAfterRollbacks(t *testing.T) {
 		s.setPin(first)
 		pass(time.Minute)
 		s.within(0, "the host is rolled back", func(f files) bool { return !f.routes("wiki.example/", "wiki") })
+		edit := manifestOf("Ingress", "wiki/api", "", "ingressClassName: holdfast, rules: ["+rule("wiki.example", "/api", "web")+"]")
+		s.expectDryRun(s.dryRun(edit, ""), dryrun.Changes, "added   wiki.example/api/")
+		s.expectDryRun(s.dryRunOn(s.pluginCluster("leases"), edit, ""), dryrun.NotChecked, "owners")
+		var preview strings.Builder
+		s.must(dryrun.PrintPending(s.t.Context(), &preview, s.pluginCluster(""), namespace, tplName))
+		if want := "wiki.example/ (prefix) -> wiki_web_80"; !strings.Contains(preview.String(), want) {
+			s.t.Errorf("want %q in:\n%s", want, &preview)
+		}
+
 		s.restart(func() { s.setPin("") })
 		s.within(promptly, "wiki has its host", func(f files) bool { return f.routes("wiki.example/", "wiki") })
 	})

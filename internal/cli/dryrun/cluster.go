@@ -5,17 +5,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 
+	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/content"
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // This file has all requests to the cluster. None of them depends on the manifests.
@@ -46,12 +49,10 @@ func (r *run) readCluster(ctx context.Context) (id objectID, current inputs, err
 		}
 		r.readWatches = append(r.readWatches, w)
 	}
-	r.served, err = r.readServed(ctx, id.name)
-	if err != nil {
+	if err := r.readServed(ctx, current.template); err != nil {
 		r.report.skip("the served routes and the owners of their hosts: %v", err)
 		r.lacksInputs = true
 	}
-	r.owners = ingress.OwnersOf(r.served)
 	return id, current, nil
 }
 
@@ -96,24 +97,55 @@ func (r *run) list(ctx context.Context, kind schema.GroupVersionKind, resource, 
 	return objects, nil
 }
 
-// readServed returns the output of the intent's checkpoint or, until that is stored, of the newest one.
-func (r *run) readServed(ctx context.Context, template string) (*checkpoint.Output, error) {
+// readServed sets r.served and r.owners from the intent's checkpoint or, until that is stored, from the newest one.
+func (r *run) readServed(ctx context.Context, template *v1alpha1.HAProxyTemplateConfig) error {
 	stored, err := r.Cluster.VerifyWithoutSecrets(ctx, r.Namespace)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for _, intent := range stored.Intents {
 		checkpoints := stored.CheckpointsOf(intent)
-		if intent.Name != template || len(checkpoints) == 0 {
+		if intent.Name != template.Name || len(checkpoints) == 0 {
 			continue
 		}
 		restored, err := content.Restore(ctx, stored, cmp.Or(intent.Status.Checkpoint, checkpoints[0].Name))
 		if err != nil {
-			return nil, err
+			return err
 		}
-		return restored.Output, nil
+		r.served = restored.Output
+		undone, err := undoneOwners(ctx, stored, intent, template.Pin() != "")
+		if err != nil {
+			r.report.skip("the owners of the hosts that a rollback has removed: %v", err)
+			r.lacksInputs = true
+		}
+		r.owners = model.Owners{}
+		maps.Copy(r.owners, undone)
+		maps.Copy(r.owners, ingress.OwnersOf(r.served))
+		return nil
 	}
-	return nil, errors.New("the fleet has no checkpoint")
+	return errors.New("the fleet has no checkpoint")
+}
+
+// undoneOwners returns the host owners of the newest checkpoint that a rollback has undone, or nil if there is none.
+// The controller lets them keep their hosts on resuming.
+func undoneOwners(ctx context.Context, stored *cli.Report, view *views.DeploymentIntent, pinned bool) (model.Owners, error) {
+	intent := stored.Leases[view].Intent
+	if pinned && !intent.HasPlan() {
+		return nil, errors.New("the intent cannot be read (requires permission to list leases)")
+	}
+	for _, entry := range intent.Undone() {
+		for _, c := range stored.CheckpointsOf(view) {
+			if c.Status.Checksum != entry.Checksum || c.Status.Position == views.PositionUnpromoted {
+				continue
+			}
+			restored, err := content.Restore(ctx, stored, c.Name)
+			if err != nil {
+				return nil, err
+			}
+			return ingress.OwnersOf(restored.Output), nil
+		}
+	}
+	return nil, nil
 }
 
 // noteStatus reports if the fleet does not run its installed template.
