@@ -18,13 +18,23 @@ type Changes struct {
 	// Changed names the Ingresses and Secrets that were created or edited. Before has their revisions in the base.
 	Changed sets.Set[model.Object]
 	Before  Objects
-	// IsServed reports whether the fleet serves an Ingress that the base lacks. It may be nil.
-	IsServed func(model.Object) bool
+	// ServedRoutes and ServedTLSNames describe what the fleet serves, for Ingresses that the base lacks.
+	// ServedRoutes counts the open routes of each Ingress. Both may be nil.
+	ServedRoutes   map[model.Object]int
+	ServedTLSNames sets.Set[string]
 }
 
-// Admit returns an outcome for each change for which there is no room. It renders nothing. storedLimit is the size limit
+// Refusal is the outcome of a change for which there is no room.
+type Refusal struct {
+	model.Outcome
+	// Expendable means that an Ingress may be left out even if its earlier revision is lost. Either nothing of it is
+	// served, or its namespace has outgrown its own limit.
+	Expendable bool
+}
+
+// Admit returns a refusal for each change for which there is no room. It renders nothing. storedLimit is the size limit
 // of a checkpoint in bytes. Ingresses that are served go first, and then the oldest.
-func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []model.Outcome) {
+func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []Refusal) {
 	inFleet := d.membership(in)
 	before := map[model.Object]*parse.Ingress{}
 	for _, source := range changes.Before.Ingresses {
@@ -55,25 +65,31 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	roomFor := func(o model.Object) admit.Room {
 		return admit.Room{Routes: d.Options.LimitsOf(o.Namespace).Routes, StoredBytes: storedLimit}
 	}
-	record := func(from model.Origin, err error) {
+	record := func(from model.Origin, expendable bool, err error) {
 		if err != nil {
-			refused = append(refused, model.Outcome{From: from, State: model.OverCapacity, Problems: []model.Problem{model.NewProblem(from, model.ReasonCapacityExceeded, "%v", err)}})
+			outcome := model.Outcome{From: from, State: model.OverCapacity, Problems: []model.Problem{model.NewProblem(from, model.ReasonCapacityExceeded, "%v", err)}}
+			refused = append(refused, Refusal{Outcome: outcome, Expendable: expendable})
 		}
 	}
 
 	resized := slices.DeleteFunc(slices.Clone(in.Secrets), func(s *secrets.Secret) bool { return !changes.Changed.Has(s.Object) })
 	slices.SortFunc(resized, func(a, b *secrets.Secret) int { return cmp.Or(a.Bytes-b.Bytes, a.Compare(b.Object)) })
 	for _, s := range resized {
-		record(model.Origin{Object: s.Object}, ledger.AdmitSecret(s.Object, s.Bytes, roomFor(s.Object)))
+		record(model.Origin{Object: s.Object}, false, ledger.AdmitSecret(s.Object, s.Bytes, roomFor(s.Object)))
 	}
 
 	// Edits that shrink go first, because they free capacity. Challenges go last, because their hosts must be known.
-	const shrinking, served, other, challenge = 0, 1, 2, 3
+	// A namespace that has outgrown its limit must not take the room of the routes that other namespaces serve.
+	const shrinking, served, servedOverLimit, other, challenge = 0, 1, 2, 3, 4
+	outgrown := d.outgrownNamespaces(changed, changes.ServedRoutes)
 	priority := func(i *parse.Ingress) int {
 		switch earlier := before[i.Object]; {
 		case earlier != nil && i.Cost.Routes < earlier.Cost.Routes:
 			return shrinking
-		case earlier == nil && changes.IsServed != nil && changes.IsServed(i.Object):
+		case earlier == nil && changes.ServedRoutes[i.Object] > 0:
+			if outgrown.Has(i.Namespace) {
+				return servedOverLimit
+			}
 			return served
 		case i.IsACMEChallenge():
 			return challenge
@@ -83,11 +99,15 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	}
 
 	slices.SortFunc(changed, func(a, b *parse.Ingress) int { return cmp.Or(priority(a)-priority(b), parse.ByAge(a.Source, b.Source)) })
+	// A served TLS name that no Ingress with served routes lists may come from an Ingress that has only spec.tls.
+	unlistedNames := changes.ServedTLSNames.Clone()
 	for _, i := range changed {
-		if priority(i) == served {
-			record(i.Origin, ledger.AdmitServed(i, roomFor(i.Object)))
+		if p := priority(i); p == served || p == servedOverLimit {
+			unlistedNames.Delete(tlsNamesOf(i)...)
+			record(i.Origin, p == servedOverLimit, ledger.AdmitServed(i, roomFor(i.Object)))
 		} else {
-			record(i.Origin, ledger.AdmitIngress(before[i.Object], i, roomFor(i.Object)))
+			servesNothing := !unlistedNames.HasAny(tlsNamesOf(i)...)
+			record(i.Origin, servesNothing, ledger.AdmitIngress(before[i.Object], i, roomFor(i.Object)))
 		}
 	}
 
@@ -99,6 +119,35 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	}
 
 	return refused
+}
+
+// outgrownNamespaces returns the namespaces whose served routes are within their limit, but whose served Ingresses now
+// declare more. If the served routes exceed the limit too, the operator has lowered it, which must remove no route.
+func (d *Decider) outgrownNamespaces(ingresses []*parse.Ingress, servedRoutes map[model.Object]int) sets.Set[string] {
+	served := map[string]int{}
+	declared := map[string]int{}
+	for _, i := range ingresses {
+		if routes := servedRoutes[i.Object]; routes > 0 && !i.IsACMEChallenge() {
+			served[i.Namespace] += routes
+			declared[i.Namespace] += i.Cost.Lasting.Routes
+		}
+	}
+	outgrown := sets.New[string]()
+	for namespace := range served {
+		if limit := d.Options.LimitsOf(namespace).Routes; served[namespace] <= limit && limit < declared[namespace] {
+			outgrown.Insert(namespace)
+		}
+	}
+	return outgrown
+}
+
+func tlsNamesOf(i *parse.Ingress) (hosts []string) {
+	for _, entry := range i.TLS {
+		for _, name := range entry.Names {
+			hosts = append(hosts, name.Host)
+		}
+	}
+	return hosts
 }
 
 // secretSizes returns the sizes in bytes of the Secrets that are large enough to be charged for their size.

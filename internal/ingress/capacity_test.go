@@ -145,10 +145,28 @@ func TestAdmit_OneNamespaceCannotTakeTheRoomOfOthers(t *testing.T) {
 func TestAdmit_ServedIngressesGoFirst(t *testing.T) {
 	d := &Decider{Options: parse.Options{Class: "holdfast", NamespaceLimits: map[string]parse.Limits{"*": {Routes: 1}}}}
 	older := model.Object{Kind: "Ingress", Namespace: "a", Name: "older"}
-	changes := Changes{Changed: sets.New(older, older.Sibling("Ingress", "b"), older.Sibling("Ingress", "c")), IsServed: func(o model.Object) bool { return o != older }}
+	changes := Changes{Changed: sets.New(older, older.Sibling("Ingress", "b"), older.Sibling("Ingress", "c"))}
+	changes.ServedRoutes = map[model.Object]int{older.Sibling("Ingress", "b"): 1, older.Sibling("Ingress", "c"): 1}
 	got := d.Admit(inputOf(t, "1 a/older x.example/; 2 a/b x.example/b; 3 a/c x.example/c"), changes, admit.DefaultStoredBytes)
 	if len(got) != 1 || got[0].From.Object != older || got[0].State != model.OverCapacity {
 		t.Errorf("refused = %v, want only %s", got, older)
+	}
+}
+
+func TestAdmit_OnlySourceOfServedTLSNameIsNotExpendable(t *testing.T) {
+	d := &Decider{Options: parse.Options{Class: "holdfast", NamespaceLimits: map[string]parse.Limits{"*": {Routes: 1}}}}
+	web := model.Object{Kind: "Ingress", Namespace: "a", Name: "web"}
+	changes := Changes{Changed: sets.New(web, web.Sibling("Ingress", "tls")), ServedRoutes: map[model.Object]int{web: 1}, ServedTLSNames: sets.New("x.example")}
+	for _, webHasTLS := range []bool{false, true} {
+		in := inputOf(t, "1 a/web x.example/; 2 a/tls x.example/")
+		for _, i := range in.Ingresses {
+			if i.Name == "tls" || webHasTLS {
+				i.Spec.TLS = []networkingv1.IngressTLS{{Hosts: []string{"x.example"}, SecretName: "s"}}
+			}
+		}
+		if got := d.Admit(in, changes, admit.DefaultStoredBytes); len(got) != 1 || got[0].Expendable != webHasTLS {
+			t.Errorf("refused = %+v, want one with Expendable %t", got, webHasTLS)
+		}
 	}
 }
 

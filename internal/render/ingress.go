@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -110,9 +109,15 @@ func (r *Renderer) ingressInput(s Snapshot) (*ingress.Input, error) {
 	return in, err
 }
 
-// Admit returns a message for each of the changes in a snapshot for which the fleet has no room. It renders nothing,
+// Refusal explains why there is no room for a change. See ingress.Refusal for Expendable.
+type Refusal struct {
+	Message    string
+	Expendable bool
+}
+
+// Admit returns a refusal for each of the changes in a snapshot for which the fleet has no room. It renders nothing,
 // and applies only to a template that sets an Ingress class. served may be nil, and storedLimit is in bytes.
-func (r *Renderer) Admit(s Snapshot, changes []Change, served *routing.Table, storedLimit int) map[ObjectKey]string {
+func (r *Renderer) Admit(s Snapshot, changes []Change, served *routing.Table, storedLimit int) map[ObjectKey]Refusal {
 	if r.ingress.Options.Class == "" {
 		return nil
 	}
@@ -134,13 +139,13 @@ func (r *Renderer) Admit(s Snapshot, changes []Change, served *routing.Table, st
 	if len(keys) == 0 || err != nil {
 		return nil // Render reports the error
 	}
-	servedIngresses := sync.OnceValue(served.Ingresses)
 	counted.Changed = sets.KeySet(keys)
-	counted.IsServed = func(o ObjectRef) bool { return servedIngresses().Has(o) }
-	refused := map[ObjectKey]string{}
+	counted.ServedRoutes = served.Ingresses()
+	counted.ServedTLSNames = sets.KeySet(maps.Collect(served.TLSNames()))
+	refused := map[ObjectKey]Refusal{}
 	for _, outcome := range r.ingress.Admit(in, counted, storedLimit) {
 		for _, key := range keys[outcome.From.Object] {
-			refused[key] = outcome.Problems[0].Text()
+			refused[key] = Refusal{Message: outcome.Problems[0].Text(), Expendable: outcome.Expendable && served.NamesIngresses()}
 		}
 	}
 	return refused

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
@@ -171,4 +172,55 @@ func TestCapacity_DormantIngressCounts(t *testing.T) {
 		s.expectPrefixRows("held.example/", 0)
 		s.expectServed("a.example/ ", "b.example/ ")
 	})
+}
+
+func TestCapacity_RefusalAfterRollback(t *testing.T) {
+	for _, tc := range []struct {
+		name        string
+		whilePinned func(s *scenario)
+		// held is empty if resuming must be blocked.
+		held      string
+		devRoutes int
+	}{
+		{name: "a new Ingress", held: "dev/new", devRoutes: 2, whilePinned: func(s *scenario) {
+			s.setIngress("dev/new", "a")
+			s.remove("Ingress", "team0/web")
+		}},
+		{name: "a served Ingress outgrows the limit", held: "dev/web", whilePinned: func(s *scenario) { s.setIngress("dev/web", "a", "b", "c") }},
+		{name: "the operator lowers the limit", devRoutes: 2, whilePinned: func(s *scenario) { s.limitRoutes(1) }},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			runScenario(t, func(_ *testing.T, s *scenario) {
+				s.limitRoutes(2)
+				s.setIngress("dev/web", "a", "b")
+				for i := range 8 {
+					s.setIngress(fmt.Sprintf("team%d/web", i), "")
+				}
+				s.restart()
+				first := s.firstCheckpoint()
+				s.setIngress("shop/later", "")
+				pass(2 * throttle)
+				s.setPin(first)
+				pass(time.Minute)
+				s.expectPrefixRows("later.shop.example/ ", 0)
+				tc.whilePinned(s)
+				s.apply()
+
+				var preview strings.Builder
+				s.must(dryrun.PrintPending(s.t.Context(), &preview, s.pluginCluster(""), namespace, tplName))
+				if !strings.Contains(preview.String(), "namespace dev would exceed its limit") {
+					s.t.Errorf("the preview lacks the refusal:\n%s", &preview)
+				}
+				s.setPin("")
+				pass(2 * time.Minute)
+				s.expectPrefixRows(" dev_web_80", tc.devRoutes)
+				if tc.held == "" {
+					s.expectCondition(v1alpha1.ConditionValidated, "False WouldRemoveRoutes")
+					return
+				}
+				s.expectPrefixRows("later.shop.example/ ", 1)
+				s.expectHeld("ingresses " + tc.held)
+			})
+		})
+	}
 }

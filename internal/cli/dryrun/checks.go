@@ -100,10 +100,18 @@ func (r *run) validate(ctx context.Context, rendered *rendering) check.Verdict {
 }
 
 func (r *run) checkCapacity(before, after *rendering) {
-	refused := after.renderer.Admit(after.snapshot, after.snapshot.Diff(before.snapshot), nil, admit.DefaultStoredBytes)
-	for _, key := range slices.SortedFunc(maps.Keys(refused), render.ObjectKey.Compare) {
-		r.fail(fmt.Sprintf("%s would be held: %s", key, refused[key]))
+	for _, message := range after.refusals(before.snapshot, nil) {
+		r.fail(message)
 	}
+}
+
+// refusals describes the changes since base for which there is no room. Both arguments may be nil.
+func (r *rendering) refusals(base render.Snapshot, served *routing.Table) (messages []string) {
+	refused := r.renderer.Admit(r.snapshot, r.snapshot.Diff(base), served, admit.DefaultStoredBytes)
+	for _, key := range slices.SortedFunc(maps.Keys(refused), render.ObjectKey.Compare) {
+		messages = append(messages, fmt.Sprintf("%s would be held: %s", key, refused[key].Message))
+	}
+	return messages
 }
 
 // checkGate applies the gate to a new template. Valid edits and deletions may remove anything, so both templates get

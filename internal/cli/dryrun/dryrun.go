@@ -23,6 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/previewio"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -153,6 +154,7 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 		text.WriteString("The cluster's current inputs add and remove no routes.\n")
 	}
 	printSection(&text, "The cluster's current inputs change these routes", r.report.Routes)
+	printSection(&text, "No room (after a rollback, these can lose their routes)", pending.refusals(nil, routing.Of(r.served, nil)))
 	printSection(&text, "Not checked", r.report.NotChecked)
 	printSection(&text, "Assumed", r.report.Assumed)
 	_, err = io.WriteString(out, text.String())

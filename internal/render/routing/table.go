@@ -5,8 +5,6 @@ import (
 	"slices"
 	"sync"
 
-	"k8s.io/apimachinery/pkg/util/sets"
-
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
@@ -165,20 +163,23 @@ func (t *Table) ForwardingBackends() (total int, withoutEndpoints []string) {
 	return t.counts.BackendsWithServers + len(withoutEndpoints), withoutEndpoints
 }
 
-// Ingresses returns the Ingresses that the open routes of the Ingress library name. Each call computes a new set.
-func (t *Table) Ingresses() sets.Set[model.Object] {
-	all := sets.New[model.Object]()
+// NamesIngresses reports whether the routes have the layout of the Ingress library, so that Ingresses is complete.
+func (t *Table) NamesIngresses() bool { return rows.Maps(t.orEmpty().plan.Maps).AreOfLibrary() }
+
+// Ingresses counts the open routes of the Ingress library by their Ingress. Each call computes a new map.
+func (t *Table) Ingresses() map[model.Object]int {
+	all := map[model.Object]int{}
 	for _, m := range t.orEmpty().maps {
 		for _, entry := range m.entries {
 			if backend := m.backends[rows.ReadKey(entry.Key)]; backend != "" && backend != rows.ClosedBackend {
 				route := rows.ReadRoute(entry.Value)
-				all.Insert(model.Object{Kind: "Ingress", Namespace: route.Namespace, Name: route.Ingress})
+				all[model.Object{Kind: "Ingress", Namespace: route.Namespace, Name: route.Ingress}]++
 			}
 		}
 	}
 	for _, splits := range rows.Maps(t.orEmpty().plan.Maps).Splits() {
 		for _, split := range splits {
-			all.Insert(model.Object{Kind: "Ingress", Namespace: split.Namespace, Name: split.Ingress})
+			all[model.Object{Kind: "Ingress", Namespace: split.Namespace, Name: split.Ingress}]++
 		}
 	}
 	return all

@@ -137,7 +137,7 @@ func (f *filler) add(a application) {
 
 // fill adds applications until some are refused. It holds those, and builds the rest.
 func (f *filler) fill(next func(n int) application) (*Output, Usage) {
-	var refused map[render.ObjectKey]string
+	var refused map[render.ObjectKey]render.Refusal
 	for n := 0; len(refused) == 0; {
 		for end := n + n/3 + 8; n < end; n++ {
 			f.add(next(n))
@@ -146,7 +146,7 @@ func (f *filler) fill(next func(n int) application) (*Output, Usage) {
 	}
 	var kind render.Kind
 	for _, o := range f.attempt.Objects["ingresses"].Objects {
-		if refused[render.KeyOf("ingresses", o)] == "" {
+		if refused[render.KeyOf("ingresses", o)].Message == "" {
 			kind.Objects = append(kind.Objects, o)
 		} else {
 			kind.Held = append(kind.Held, o)

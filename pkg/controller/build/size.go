@@ -76,12 +76,12 @@ func prepare(renderer *render.Renderer, output *checkpoint.Output, previous *fle
 }
 
 // noRoom returns one failure for all refused objects.
-func noRoom(refused map[render.ObjectKey]string) *Failure {
+func noRoom(refused map[render.ObjectKey]render.Refusal) *Failure {
 	const reason = string(model.ReasonCapacityExceeded)
 	keys := slices.SortedFunc(maps.Keys(refused), render.ObjectKey.Compare)
-	failure := &Failure{Reason: reason, Message: refused[keys[0]], Suspects: keys, NoRoom: map[render.ObjectKey]*Failure{}}
-	for key, message := range refused {
-		failure.NoRoom[key] = &Failure{Reason: reason, Message: message}
+	failure := &Failure{Reason: reason, Message: refused[keys[0]].Message, Suspects: keys, NoRoom: map[render.ObjectKey]*Failure{}}
+	for key, refusal := range refused {
+		failure.NoRoom[key] = &Failure{Reason: reason, Message: refusal.Message, Expendable: refusal.Expendable}
 	}
 	return failure
 }

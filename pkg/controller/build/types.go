@@ -50,6 +50,8 @@ type Failure struct {
 	// NoRoom has a failure for each of Attempt.Changes that is valid, but needs capacity
 	// that its namespace does not have left.
 	NoRoom map[render.ObjectKey]*Failure
+	// Expendable is set in an element of NoRoom if the object may be left out without the gate. See ingress.Refusal.
+	Expendable bool
 	// Override is the value of the override annotation that lifts this failure, if there is one.
 	Override string
 }

@@ -170,6 +170,8 @@ func (m *Machine) omitRefused(ev *evaluation, refusals map[Key]*build.Failure) b
 		switch {
 		case o.failure == nil:
 			continue
+		case m.base.Objects == nil && o.failure.Expendable:
+			o.extent = dropObject
 		case m.base.Objects == nil:
 			o.extent = dropIfUnserved
 		case m.changes[c.Key] == nil:
