@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -16,11 +17,6 @@ const (
 	// settleTime is how long a condition must differ from its last record before it is recorded again.
 	// A normal change of leaders takes less time, and so causes no record.
 	settleTime = 15 * time.Second
-	// conditionFallback exists only in the log. It is True while the fleet runs on a checkpoint or on the
-	// proven template.
-	conditionFallback = "Fallback"
-	// conditionPinned also exists only in the log. It is True while the template has a pin.
-	conditionPinned = "Pinned"
 )
 
 // health decides the Health records of one template. It is keyed by the type of the condition.
@@ -35,11 +31,11 @@ type conditionState struct {
 // newHealth assumes a healthy fleet, which therefore needs no record.
 func newHealth() health {
 	return health{
-		views.ConditionRendering:   {recorded: metav1.ConditionTrue},
-		views.ConditionServing:     {recorded: metav1.ConditionTrue},
-		views.ConditionRecoverable: {recorded: metav1.ConditionTrue},
-		conditionFallback:          {recorded: metav1.ConditionFalse},
-		conditionPinned:            {recorded: metav1.ConditionFalse},
+		views.ConditionRendering:    {recorded: metav1.ConditionTrue},
+		views.ConditionServing:      {recorded: metav1.ConditionTrue},
+		views.ConditionRecoverable:  {recorded: metav1.ConditionTrue},
+		changelog.ConditionFallback: {recorded: metav1.ConditionFalse},
+		changelog.ConditionPinned:   {recorded: metav1.ConditionFalse},
 	}
 }
 
@@ -71,7 +67,7 @@ func (h health) observe(now time.Time, o *inventory.Observation) (changes []view
 		if state.differsSince.IsZero() {
 			state.differsSince = now
 		}
-		if c.Type == conditionFallback || now.Sub(state.differsSince) >= settleTime {
+		if c.Type == changelog.ConditionFallback || now.Sub(state.differsSince) >= settleTime {
 			change := newChange(views.ChangeHealth, state.differsSince, c.Reason, fmt.Sprintf("%s is %s (%s)", c.Type, c.Status, c.Reason))
 			change.Condition = &views.ChangedCondition{Type: c.Type, Status: c.Status}
 			changes = append(changes, change)
@@ -89,11 +85,11 @@ func (h health) observePin(now time.Time, pin *views.Pin) []views.Change {
 		status = metav1.ConditionTrue
 		change = newChange(views.ChangeHealth, now, string(fleetstatus.ReasonPinned), "the pin was set to "+pin.Value)
 	}
-	if h[conditionPinned].recorded == status {
+	if h[changelog.ConditionPinned].recorded == status {
 		return nil
 	}
-	h[conditionPinned].recorded = status
-	change.Condition = &views.ChangedCondition{Type: conditionPinned, Status: status}
+	h[changelog.ConditionPinned].recorded = status
+	change.Condition = &views.ChangedCondition{Type: changelog.ConditionPinned, Status: status}
 	return []views.Change{change}
 }
 
@@ -103,11 +99,11 @@ func fallbackOf(s *views.DeploymentIntentStatus) metav1.Condition {
 	isTemplate := func(held views.HeldChange) bool { return held.Input == "template" }
 	switch source := fleetstatus.Source(s.StartFrom); {
 	case s.Active != nil || s.State == views.IntentRecovering:
-		return metav1.Condition{Type: conditionFallback, Status: metav1.ConditionTrue, Reason: string(fleetstatus.SourceCheckpoint)}
+		return metav1.Condition{Type: changelog.ConditionFallback, Status: metav1.ConditionTrue, Reason: string(fleetstatus.SourceCheckpoint)}
 	case source == fleetstatus.SourceProvenInputs && slices.ContainsFunc(s.Held, isTemplate):
-		return metav1.Condition{Type: conditionFallback, Status: metav1.ConditionTrue, Reason: s.StartFrom}
+		return metav1.Condition{Type: changelog.ConditionFallback, Status: metav1.ConditionTrue, Reason: s.StartFrom}
 	case source != fleetstatus.SourceFreshRender && source != fleetstatus.SourceProvenInputs:
 		return metav1.Condition{}
 	}
-	return metav1.Condition{Type: conditionFallback, Status: metav1.ConditionFalse, Reason: string(fleetstatus.SourceFreshRender)}
+	return metav1.Condition{Type: changelog.ConditionFallback, Status: metav1.ConditionFalse, Reason: string(fleetstatus.SourceFreshRender)}
 }

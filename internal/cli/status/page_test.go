@@ -21,7 +21,7 @@ import (
 )
 
 // pageOf renders the HTML report and returns it with and without markup. It also checks that the
-// page loads no resources, runs no scripts, and has accessible tables.
+// page loads no resources, runs no scripts, and has accessible tables and working links.
 func pageOf(t *testing.T, s *Status) (page, text string) {
 	t.Helper()
 	var out, words strings.Builder
@@ -45,6 +45,11 @@ func pageOf(t *testing.T, s *Status) (page, text string) {
 				t.Errorf("a header has no scope: %s", n.FirstChild.Data)
 			}
 		}
+		for _, a := range n.Attr {
+			if a.Key == "href" && strings.Count(out.String(), ` id="`+strings.TrimPrefix(a.Val, "#")+`"`) != 1 {
+				t.Errorf("the link %q has no unique target on the page", a.Val)
+			}
+		}
 		if n.Type == html.ElementNode && n.DataAtom != atom.Span {
 			words.WriteByte(' ')
 		}
@@ -62,7 +67,7 @@ func TestWriteHTML_Content(t *testing.T) {
 		wantText []string
 	}{
 		{"healthy fleet", func(*fleet) {}, []string{
-			"edge/web: fleet status", "Ready: True", "Recoverable: True", "proxies 1 of 1 ready", "2026-03-01 12:00:00 UTC",
+			"edge/web: fleet report", "Ready: True", "Recoverable: True", "proxies 1 of 1 ready", "2026-03-01 12:00:00 UTC",
 			"Newest: Verified", "Predecessor: Verified", "acknowledged by pod proxy-0", "7 auxiliary files, all verified",
 			"maps/hosts.map changed, rows added: 1, removed: 1",
 		}},
@@ -106,8 +111,8 @@ func TestWriteHTML_ListsTemplatesInOtherNamespaces(t *testing.T) {
 	}
 }
 
-// The timeline merges the change log, conditions and Events, newest first.
-func TestWriteHTML_Timeline(t *testing.T) {
+// The history merges the change log, conditions and Events, newest first, and folds routine entries.
+func TestWriteHTML_History(t *testing.T) {
 	e := newFleet(t)
 	e.freeze("unexpected {{end}}")
 	for name, about := range map[string]string{"ours": v1alpha1.KindTemplateConfig, "another": inventory.KindPod} {
@@ -136,6 +141,7 @@ func TestWriteHTML_Timeline(t *testing.T) {
 	want := "Details 2026-03-01 13:02:00 UTC CheckpointDamaged ours" +
 		" 2026-03-01 13:01:00 UTC Tampered a map was modified; object: HAProxyMapFile m (intruder)" +
 		" 2026-03-01 12:50:00 UTC RenderFailed unexpected {{end}}" +
+		" Routine entries: 2 The newest 2 of 2. Time Event Details" +
 		" 2026-03-01 12:40:00 UTC Deployed 1 route changed" +
 		" 2026-03-01 12:00:00 UTC Checkpoint " + e.Predecessor.Spec.Checksum[:8] + " was stored Checkpoints"
 	if !strings.Contains(text, want) {

@@ -1,0 +1,256 @@
+package status
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/views/changelog"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/clitest"
+)
+
+var pagesDir = flag.String("pages", "", "directory in which to save sample reports, for review in a browser")
+
+const day = 24 * time.Hour
+
+func savePage(t *testing.T, name, page string) {
+	t.Helper()
+	if *pagesDir == "" {
+		return
+	}
+	if err := os.WriteFile(filepath.Join(*pagesDir, name+".html"), []byte(page), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// audited is a report from the aggregated API, whose views a test can change.
+type audited struct {
+	*cli.Report
+	intended     *views.RetainedCheckpoint
+	certificates *views.Certificates
+	sequences    map[views.Chain]int64
+}
+
+// newAudited returns a fleet with one protected Ingress and nothing to report.
+func newAudited(t *testing.T) *audited {
+	t.Helper()
+	a := &audited{Report: newFleet(t).Report(t), certificates: &views.Certificates{}, sequences: map[views.Chain]int64{}}
+	a.ViewSource = &cli.Cluster{}
+	a.intended = a.CheckpointsOf(a.Intents[0])[0]
+	a.intended.Status.StoredFiles = append(a.intended.Status.StoredFiles, views.ArtifactStatus{Path: plan.OutcomesPath, Verdict: "Verified"})
+	a.intended.Status.Certificates = a.certificates
+	a.Intents[0].Status.Certificates = a.certificates
+	a.addIngress("accounting", "ledger", views.AccessAuthenticated, 80*day)
+	a.record(views.ChainDeployments, views.ChangeDeployed, 20*day, "1 route added")
+	return a
+}
+
+func (a *audited) addIngress(namespace, name string, access views.Access, lifetime time.Duration) {
+	host := name + "." + namespace + ".example.com"
+	expiry := metav1.NewTime(fleetTime.Add(lifetime))
+	v := &views.ServedIngress{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}
+	v.Status.Fleets = []views.IngressFleet{{
+		Namespace: clitest.Namespace, Name: clitest.TemplateName,
+		IngressSummary: views.IngressSummary{State: views.IngressServed, Access: access, CertificateNotAfter: &expiry},
+		Routes:         []views.IngressRoute{{Host: host, Access: access, Certificate: &views.IngressCertificate{Fingerprint: host}}},
+	}}
+	a.Ingresses = append(a.Ingresses, v)
+	c := views.Certificate{Path: "ssl/" + namespace + "_" + name + ".pem", Names: []string{host}, NotAfter: expiry, Fingerprint: host}
+	at, _ := slices.BinarySearchFunc(a.certificates.ExpiringFirst, expiry.Time, func(c views.Certificate, t time.Time) int { return c.NotAfter.Compare(t) })
+	a.certificates.ExpiringFirst = slices.Insert(a.certificates.ExpiringFirst, at, c)
+	a.certificates.Count++
+}
+
+func (a *audited) record(chain views.Chain, kind views.ChangeType, age time.Duration, summary string) *views.ChangeRecordStatus {
+	a.sequences[chain]++
+	r := &views.ChangeRecord{ObjectMeta: metav1.ObjectMeta{Namespace: clitest.Namespace}}
+	r.Status.Change = views.Change{Type: kind, Time: metav1.NewMicroTime(fleetTime.Add(-age)), Summary: summary, Template: views.TemplateReference{Name: clitest.TemplateName}}
+	r.Status.Link = views.ChainLink{Namespace: clitest.Namespace, Chain: chain, Sequence: a.sequences[chain]}
+	a.Input.Records = append(a.Input.Records, r)
+	return &r.Status
+}
+
+func (a *audited) open(namespace, name, author string) *views.ChangeRecordStatus {
+	s := a.record(views.ChainAccess, views.ChangeWeakened, 9*time.Hour, "access was weakened")
+	s.Reported = &views.ReportedChange{Namespace: namespace, Weakened: []views.WeakenedIngress{
+		{Name: name, Before: "Restricted (AllowList)", After: "Public", Reason: "SourcesWidened", FieldManager: author},
+	}}
+	return s
+}
+
+func (a *audited) recordPin(age time.Duration, status metav1.ConditionStatus, summary string) {
+	a.record(views.ChainEvents, views.ChangeHealth, age, summary).Condition = &views.ChangedCondition{Type: changelog.ConditionPinned, Status: status}
+}
+
+func TestWriteHTML_CountsAreBareNumbersOnlyIfComplete(t *testing.T) {
+	const unknown, atLeastOne = "Unknown Incomplete", "At least 1 Incomplete"
+	for _, tc := range []struct {
+		name                           string
+		edit                           func(a *audited)
+		public, openings, certificates string
+		text                           string
+	}{
+		{"clean", func(*audited) {}, "0", "0", "0", "since 2026-02-09"},
+		{"findings", func(a *audited) {
+			a.addIngress("shop", "web", views.AccessPublic, -day)
+			a.addIngress("shop", "admin", views.AccessRestricted, 30*day)
+			a.addIngress("shop", "old", views.AccessNone, 31*day)
+			a.open("shop", "web", "helm")
+		}, "1", "1", "2", "Expired web.shop.example.com ssl/shop_web.pem shop/web"},
+		{"Ingress of another fleet", func(a *audited) {
+			a.addIngress("shop", "web", views.AccessPublic, 80*day)
+			a.Ingresses[1].Status.Fleets[0].Name = "other"
+		}, "0", "0", "0", "Public Ingresses 0 of 1"},
+		{"forbidden", func(a *audited) {
+			a.addIngress("shop", "web", views.AccessPublic, 3*day)
+			a.Ingresses = nil
+			a.IngressesError = errors.New("servedingresses is forbidden")
+		}, unknown, "0", "1", "servedingresses is forbidden"},
+		{"unknown access", func(a *audited) {
+			a.addIngress("shop", "web", views.AccessPublic, 80*day)
+			a.addIngress("shop", "admin", views.AccessUnknown, 80*day)
+		}, atLeastOne, "0", "0", "shop/admin Served Unknown"},
+		{"no Ingress library", func(a *audited) {
+			a.Ingresses = nil
+			a.intended.Status.StoredFiles = nil
+		}, unknown, unknown, "0", "describes no Ingresses"},
+		{"checkpoint is behind", func(a *audited) { a.Intents[0].Status.Checkpoint = "" }, unknown, "0", unknown, "has no checkpoint"},
+		{"no log", func(a *audited) { a.Input.Records = nil }, "0", unknown, "0", "without the change log"},
+		{"gap", func(a *audited) { a.record(views.ChainEvents, views.ChangeGap, day, "") }, "0", unknown, "0", "Gaps in the change log: 1"},
+		{"forged record", func(a *audited) { a.record(views.ChainAccess, views.ChangeUnverified, day, "") }, "0", unknown, "0", "failed verification: 1"},
+		{"abridged record", func(a *audited) { a.open("shop", "web", "").Reported.Incomplete = true }, "0", atLeastOne, "0", "do not name all"},
+		{"removed records", func(a *audited) { a.open("shop", "web", "").Link.Sequence = 3 }, "0", atLeastOne, "0", "missing from the change log: 2"},
+		{"removed chain", func(a *audited) {
+			a.Input.Records[0].Status.Link.Heads = "access:4:" + strings.Repeat("a", 64)
+		}, "0", unknown, "0", "missing from the change log: 4"},
+		{"pruned records", func(a *audited) {
+			a.sequences[views.ChainAccess] = 2
+			a.open("shop", "web", "").Link.Pruned = 2
+		}, "0", "1", "0", "since 2026-03-01 04:00:00 UTC; older records were pruned"},
+		{"unreadable certificate", func(a *audited) { a.certificates.Unreadable = 2 }, "0", "0", unknown, "could not be read: 2"},
+		{"omitted certificates", func(a *audited) {
+			a.certificates.ExpiringFirst[0].NotAfter = clitest.Created
+			a.certificates.Omitted = 5
+		}, "0", "0", atLeastOne, "could not be read: 5"},
+		{"unreadable plan", func(a *audited) { a.intended.Status.Certificates = nil }, "0", "0", unknown, "is not verified"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			a := newAudited(t)
+			tc.edit(a)
+			page, text := pageOf(t, New(a.Report))
+			clitest.WantText(t, text, "Public Ingresses "+tc.public, "Openings "+tc.openings, "30 days "+tc.certificates, tc.text)
+			if got, want := strings.Count(page, `clean" href`), strings.Count(tc.public+tc.openings+tc.certificates, "0"); got != want {
+				t.Errorf("%d numbers are green, want %d", got, want)
+			}
+		})
+	}
+}
+
+func TestWriteHTML_HostileNames(t *testing.T) {
+	hostile := "\"></svg></table><script>alert(1)</script>\u202e\x1b" + strings.Repeat("W", 200)
+	a := newAudited(t)
+	a.addIngress("shop", hostile, views.AccessPublic, day)
+	a.open("shop", hostile, hostile)
+	a.record(views.ChainEvents, views.ChangeType(hostile), day, hostile)
+	a.IngressesError = errors.New(hostile)
+	a.intended.Status.Checksum = "<script>"
+	a.Intents[0].Status.Pin = &views.Pin{Value: hostile}
+	other := a.Intents[0].DeepCopy()
+	other.Name = hostile
+	a.Intents = append(a.Intents, other)
+	page, _ := pageOf(t, New(a.Report))
+	savePage(t, "hostile", page)
+	if strings.Contains(page, "<script") || strings.ContainsAny(page, "\u202e\x1b") {
+		t.Error("the page contains markup or control characters from a name")
+	}
+}
+
+// sampleFleet returns a fleet with ten checkpoints, which was rolled back after an opening.
+func sampleFleet(t *testing.T, size int) *audited {
+	t.Helper()
+	a := newAudited(t)
+	a.addIngress("checkout", "back-office", views.AccessRestricted, 12*day)
+	a.addIngress("checkout", "storefront", views.AccessPublic, 4*day)
+	teams := []string{"customer-identity", "data-platform", "logistics", "marketing", "payments", "search"}
+	apps := []string{"api", "docs", "kube-prometheus-stack-grafana", "oauth2-proxy", "order-events-webhook-receiver"}
+	levels := []views.Access{views.AccessPublic, views.AccessAuthenticated, views.AccessRestricted}
+	for i := range size - len(a.Ingresses) {
+		namespace := fmt.Sprintf("%s-review-%d", teams[i*len(teams)/size], 1000+i/len(apps))
+		a.addIngress(namespace, apps[i%len(apps)], levels[i%len(levels)], time.Duration(30+i%300)*day)
+	}
+	a.intended.CreationTimestamp.Time = fleetTime.Add(-20 * time.Hour)
+	a.Checkpoints = []cli.Checkpoint{{View: a.intended}}
+	for i, seconds := range []time.Duration{259000, 221507, 221504, 221498, 160321, 118040, 32400, 32398, 32391} {
+		v := a.intended.DeepCopy()
+		v.Name = fmt.Sprint("checkpoint-", i)
+		v.CreationTimestamp.Time = fleetTime.Add(-seconds * time.Second)
+		v.Status.Checksum = plan.DigestString(v.Name)
+		v.Status.Position = views.PositionRetained
+		a.Checkpoints = append(a.Checkpoints, cli.Checkpoint{View: v})
+	}
+	a.record(views.ChainEvents, views.ChangeTampered, 15*day, "pod proxy-0 differed from its output")
+	for i := range size {
+		a.record(views.ChainDeployments, views.ChangeDeployed, 10*day-time.Duration(i)*time.Minute, "1 route added")
+	}
+	a.open("checkout", "back-office", "argocd-controller")
+	pin := a.intended.Status.Checksum[:8]
+	a.recordPin(42*time.Hour, metav1.ConditionTrue, "the pin was set to current")
+	a.recordPin(40*time.Hour, metav1.ConditionFalse, "the pin was removed")
+	a.recordPin(8*time.Hour, metav1.ConditionTrue, "the pin was set to "+pin)
+	a.intended.Status.Pinned = true
+	a.Intents[0].Status.Pin = &views.Pin{Value: pin, State: "Applied"}
+	for i := range a.Intents[0].Status.Conditions {
+		if c := &a.Intents[0].Status.Conditions[i]; c.Type == views.ConditionReady || c.Type == views.ConditionRendering {
+			*c = metav1.Condition{Type: c.Type, Status: metav1.ConditionFalse, Reason: "Pinned"}
+		}
+	}
+	return a
+}
+
+// docs/images/report.png is the top of 3.html, which this test saves with -pages, in a window that is 1140 pixels wide.
+func TestWriteHTML_SampleFleets(t *testing.T) {
+	for _, size := range []int{3, 3000} {
+		page, text := pageOf(t, New(sampleFleet(t, size).Report))
+		savePage(t, fmt.Sprint(size), page)
+		clitest.WantText(t, text, fmt.Sprintf("Public Ingresses %d of %d", size/3, size), "+3s", "Verified Pinned",
+			"Pinned from 2026-02-27 19:00:00 UTC to 2026-02-27 21:00:00 UTC", "Pinned from 2026-03-01 05:00:00 UTC, with no removal")
+		if rows := strings.Count(page, "<td>Served</td>"); rows != size {
+			t.Errorf("the page lists %d of %d Ingresses", rows, size)
+		}
+		unfolded, _, _ := strings.Cut(page, "<details>")
+		clitest.WantText(t, unfolded, "Tampered", `"problem">Health</th><td>the pin was set`, `"notable">Health</th><td>the pin was removed`)
+		if strings.Contains(unfolded, "1 route added") {
+			t.Error("a routine record is not folded")
+		}
+	}
+}
+
+func TestDrawTimeline_SeparatesLabelsAndClipsPins(t *testing.T) {
+	const labelWidth = 86
+	checkpoints := slices.Repeat([]pageCheckpoint{{Stored: fleetTime}}, maxAxisMarks+2)
+	at := func(hours time.Duration) time.Time { return fleetTime.Add(hours * time.Hour) }
+	axes := drawTimeline(checkpoints, []pinPeriod{{at(-9), at(-8)}, {at(-1), at(1)}, {at(2), at(2)}, {From: at(3)}}, at(4))
+	if len(axes) != 2 {
+		t.Fatalf("got %d axes, want 2", len(axes))
+	}
+	for i, m := range axes[0].Marks[1:] {
+		if m.LabelX-axes[0].Marks[i].LabelX < labelWidth {
+			t.Errorf("label %d overlaps the next one", i)
+		}
+	}
+	if diff := cmp.Diff([]band{{0, 250}, {500, minBandWidth}, {750, 250}}, axes[1].Pins); diff != "" {
+		t.Errorf("pins (-want +got):\n%s", diff)
+	}
+}

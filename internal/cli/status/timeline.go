@@ -1,0 +1,107 @@
+package status
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
+
+	"github.com/holdfast-project/holdfast/internal/views/changelog"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// The geometry of the timeline, in the units of the SVG viewBox in page.html.
+const (
+	axisWidth = 1000
+	// maxAxisMarks is the number of labels that fit below one axis. Further checkpoints get another axis.
+	maxAxisMarks = 11
+	// minBandWidth keeps a brief pin visible.
+	minBandWidth = 4
+)
+
+// axis is one row of the timeline. Its dots are drawn to scale. Their labels are spaced evenly,
+// because checkpoints can be seconds or weeks apart.
+type axis struct {
+	From, To time.Time
+	Marks    []mark
+	Pins     []band
+}
+
+// mark is a checkpoint on an axis.
+type mark struct {
+	pageCheckpoint
+	X, LabelX int
+	// Elapsed is the time since the previous checkpoint, if there is one.
+	Elapsed string
+}
+
+type band struct{ X, Width int }
+
+// pinPeriod is a time during which the fleet was pinned. To is zero if no removal is recorded.
+type pinPeriod struct{ From, To time.Time }
+
+// pinPeriods returns the pins in records, which are sorted from oldest to newest.
+func pinPeriods(records []*views.ChangeRecord) (periods []pinPeriod) {
+	pinned := false
+	for _, r := range records {
+		c := r.Status.Condition
+		if c == nil || c.Type != changelog.ConditionPinned {
+			continue
+		}
+		wasPinned := pinned
+		pinned = c.Status == metav1.ConditionTrue
+		if pinned && !wasPinned {
+			periods = append(periods, pinPeriod{From: r.Status.Time.Time})
+		} else if wasPinned && !pinned {
+			periods[len(periods)-1].To = r.Status.Time.Time
+		}
+	}
+	return periods
+}
+
+// drawTimeline lays out the period from the oldest checkpoint until end. The checkpoints are given newest first.
+func drawTimeline(checkpoints []pageCheckpoint, pins []pinPeriod, end time.Time) []axis {
+	var marks []mark
+	for _, c := range slices.Backward(checkpoints) {
+		marks = append(marks, mark{pageCheckpoint: c})
+	}
+	slices.SortStableFunc(marks, func(a, b mark) int { return a.Stored.Compare(b.Stored) })
+	for i := range marks {
+		if i > 0 {
+			marks[i].Elapsed = duration.HumanDuration(marks[i].Stored.Sub(marks[i-1].Stored))
+		}
+		if marks[i].Stored.After(end) {
+			end = marks[i].Stored // the local clock is behind
+		}
+	}
+	var axes []axis
+	for row := range slices.Chunk(marks, maxAxisMarks) {
+		a := axis{From: row[0].Stored, To: end, Marks: row}
+		if next := (len(axes) + 1) * maxAxisMarks; next < len(marks) {
+			a.To = marks[next].Stored
+		}
+		slot := axisWidth / len(row)
+		for i := range row {
+			row[i].X = a.position(row[i].Stored)
+			row[i].LabelX = i*slot + slot/2
+		}
+		for _, pin := range pins {
+			to := cmp.Or(pin.To, end)
+			if to.Before(a.From) || pin.From.After(a.To) {
+				continue
+			}
+			x := a.position(pin.From)
+			a.Pins = append(a.Pins, band{X: x, Width: max(minBandWidth, a.position(to)-x)})
+		}
+		axes = append(axes, a)
+	}
+	return axes
+}
+
+// position returns the coordinate of a time, limited to the axis.
+func (a *axis) position(t time.Time) int {
+	share := t.Sub(a.From).Seconds() / max(1, a.To.Sub(a.From).Seconds())
+	return int(axisWidth * min(max(share, 0), 1))
+}
