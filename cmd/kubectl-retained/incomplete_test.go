@@ -100,6 +100,8 @@ func TestCommands_AnswerCompletelyOrSaySo(t *testing.T) {
 		{"held Ingress", auditor, "ingresses big -n edge", 0, "Pending Unknown CapacityExceeded", "blog"},
 		{"unknown Ingress", auditor, "ingresses typo -n edge", 2, "check its class", none},
 		{"auditor's report", auditor, "report -n edge -o -", 0, "shop/admin", "CertificateUnread"},
+		{"auditor's report counts what expires", auditor, "report -n edge -o -", 0, "ssl/shop_example.pem</small></th><td>shop/admin", "Ingresses may be missing"},
+		{"viewer's report", viewer, "report -n edge -o -", 0, "Public Ingresses</b> <strong>Unknown", "shop/admin"},
 		{"auditor of one namespace", auditor, "ingresses -A", exitError, "pass -n", none},
 		{"viewer", viewer, "ingresses -n edge", 2, "retained-auditor", none},
 		{"viewer of all namespaces", withIngressViews(viewer), "ingresses -n edge", 0, "of-edge", "of-other"},

@@ -137,15 +137,16 @@ func readStatus(ctx context.Context, o *options, query func(context.Context, *cl
 	return found, err
 }
 
-const reportHelp = `Generate an HTML report, for example to share after an incident. It contains the
-result of the status command, a timeline from the change log, the state and
-access of each Ingress, the verification result of each checkpoint, and the
-changes between checkpoints.
+const reportHelp = `Generate an HTML report for an audit or after an incident. It begins with the
+numbers of public Ingresses, of openings (losses of protection), and of
+certificates that expire within 30 days. If its data is incomplete, a number is
+shown as "At least" or "Unknown". The report also has a timeline of checkpoints
+and pins, the status, the change log, and the verdict on each checkpoint.
 
 The report is a single file with no scripts or external resources. It includes
-the names of files, backends and pods, but no file content, private keys or
-digests of individual files. Requires the same permissions as status. To include
-Kubernetes Events, it needs the retained-auditor role.
+the names of Ingresses, hosts, files, backends and pods, but no configuration
+text, private keys or digests of individual files. Requires the same permissions
+as status. The retained-auditor role adds the Ingresses and Kubernetes Events.
 
 Exit codes:
   0  the report was written, regardless of the status

@@ -3,7 +3,6 @@ package status
 import (
 	"cmp"
 	"fmt"
-	"path"
 	"slices"
 	"strconv"
 	"time"
@@ -18,7 +17,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
-	"github.com/holdfast-project/holdfast/internal/views/served"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -77,8 +75,6 @@ func auditIngresses(intent *views.DeploymentIntent, all []*views.ServedIngress, 
 		name := v.Namespace + "/" + v.Name
 		if at := slices.IndexFunc(v.Status.Fleets, isThisFleet); at >= 0 {
 			a.add(name, &v.Status.Fleets[at])
-		} else if v.Status.Reason == served.ReasonFleetUnknown && len(v.Status.Fleets) == 0 {
-			a.add(name, &views.IngressFleet{IngressSummary: v.Status.IngressSummary})
 		}
 	}
 	a.Count.Found = len(a.Public)
@@ -167,7 +163,7 @@ func auditOpenings(logs []*history.Log, comparesAccess bool) openingAudit {
 		a.Count.addCaveat("This report was generated without the change log.")
 	}
 	if !comparesAccess {
-		a.Count.addCaveat("Openings are recorded only for Ingresses that Holdfast's Ingress library serves.")
+		a.Count.addCaveat("Openings are recorded only with the Ingress library, and this fleet is not known to use it.")
 	}
 	if gaps > 0 {
 		a.Count.addCaveat("Gaps in the change log: %d.", gaps)
@@ -176,23 +172,24 @@ func auditOpenings(logs []*history.Log, comparesAccess bool) openingAudit {
 		a.Count.addCaveat("Records that failed verification: %d.", unverified)
 	}
 	if abridged > 0 {
-		a.Count.addCaveat("Records that do not name all their Ingresses: %d.", abridged)
+		a.Count.addCaveat("Records that omit or delay further openings: %d.", abridged)
 	}
 	return a
 }
 
 // usesIngressLibrary reports whether a checkpoint, which may be nil, is known to describe Ingresses.
 func usesIngressLibrary(v *views.RetainedCheckpoint) bool {
-	isOutcomes := func(f views.ArtifactStatus) bool { return path.Base(f.Path) == path.Base(plan.OutcomesPath) }
+	isOutcomes := func(f views.ArtifactStatus) bool { return f.Path == plan.OutcomesPath }
 	return v != nil && slices.ContainsFunc(v.Status.StoredFiles, isOutcomes)
 }
 
 // listsAllOpenings reports whether s is a Weakened record that names every affected Ingress.
+// A record with a message does not qualify, because the message says that further records are delayed.
 func listsAllOpenings(s *views.ChangeRecordStatus) bool {
 	if s.Type != views.ChangeWeakened || s.Reported == nil {
 		return false
 	}
-	return len(s.Reported.Weakened) > 0 && !s.Reported.Incomplete
+	return len(s.Reported.Weakened) > 0 && !s.Reported.Incomplete && s.Message == ""
 }
 
 // addCoverage determines the period that the access chain of a log covers, and whether records are missing from it.

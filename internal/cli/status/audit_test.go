@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
@@ -127,10 +128,14 @@ func TestWriteHTML_CountsAreBareNumbersOnlyIfComplete(t *testing.T) {
 			a.intended.Status.StoredFiles = nil
 		}, unknown, unknown, "0", "describes no Ingresses"},
 		{"checkpoint is behind", func(a *audited) { a.Intents[0].Status.Checkpoint = "" }, unknown, "0", unknown, "has no checkpoint"},
+		{"a proxy is behind", func(a *audited) {
+			meta.FindStatusCondition(a.Intents[0].Status.Conditions, views.ConditionServing).Status = metav1.ConditionFalse
+		}, "0", "0", unknown, "may have other certificates"},
 		{"no log", func(a *audited) { a.Input.Records = nil }, "0", unknown, "0", "without the change log"},
 		{"gap", func(a *audited) { a.record(views.ChainEvents, views.ChangeGap, day, "") }, "0", unknown, "0", "Gaps in the change log: 1"},
 		{"forged record", func(a *audited) { a.record(views.ChainAccess, views.ChangeUnverified, day, "") }, "0", unknown, "0", "failed verification: 1"},
-		{"abridged record", func(a *audited) { a.open("shop", "web", "").Reported.Incomplete = true }, "0", atLeastOne, "0", "do not name all"},
+		{"abridged record", func(a *audited) { a.open("shop", "web", "").Reported.Incomplete = true }, "0", atLeastOne, "0", "further openings: 1"},
+		{"delayed records", func(a *audited) { a.open("shop", "web", "").Message = "others are delayed" }, "0", atLeastOne, "0", "others are delayed"},
 		{"removed records", func(a *audited) { a.open("shop", "web", "").Link.Sequence = 3 }, "0", atLeastOne, "0", "missing from the change log: 2"},
 		{"removed chain", func(a *audited) {
 			a.Input.Records[0].Status.Link.Heads = "access:4:" + strings.Repeat("a", 64)
@@ -224,7 +229,7 @@ func TestWriteHTML_SampleFleets(t *testing.T) {
 	for _, size := range []int{3, 3000} {
 		page, text := pageOf(t, New(sampleFleet(t, size).Report))
 		savePage(t, fmt.Sprint(size), page)
-		clitest.WantText(t, text, fmt.Sprintf("Public Ingresses %d of %d", size/3, size), "+3s", "Verified Pinned",
+		clitest.WantText(t, text, fmt.Sprintf("Public Ingresses %d of %d", size/3, size), "3s later", "Verified Pinned",
 			"Pinned from 2026-02-27 19:00:00 UTC to 2026-02-27 21:00:00 UTC", "Pinned from 2026-03-01 05:00:00 UTC, with no removal")
 		if rows := strings.Count(page, "<td>Served</td>"); rows != size {
 			t.Errorf("the page lists %d of %d Ingresses", rows, size)
