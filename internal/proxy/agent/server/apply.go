@@ -14,7 +14,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
-	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 )
 
 // upload is a fully read apply request. Its files have been validated against the manifest and
@@ -180,15 +179,15 @@ func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*a
 		staged.NonceSetID = ""
 		staged.UpdatedWorker = nil // Fall back to a reload, which needs a new nonce.
 	}
-	if err := a.completeSet(up, staged); err != nil {
-		if len(act.ops) > 0 {
-			a.journal.RestoreWorker = &haproxy.WorkerID{} // No worker has the zero ID, so repairWorker reloads.
-			a.dirty = true
-		}
-		return nil, err
-	}
 	if !fileOnly {
-		return a.reloadOrSchedule(ctx, act)
+		result, err := a.applyByReload(ctx, act, up)
+		if err != nil && len(act.ops) > 0 {
+			a.distrustWorker() // A failed in-place update has changed it, and no reload follows.
+		}
+		return result, err
+	}
+	if err := a.completeSet(up, staged); err != nil {
+		return nil, err
 	}
 	// As with a reload, canceling the request must not interrupt the switch.
 	ctx = context.WithoutCancel(ctx)
@@ -196,6 +195,14 @@ func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*a
 		return nil, err
 	}
 	return a.commitWithoutReload(ctx, act, api.OutcomeFileOnly), nil
+}
+
+// applyByReload completes the staged set and reloads HAProxy with it, now or at a scheduled time.
+func (a *agent) applyByReload(ctx context.Context, act *activation, up *upload) (*api.Result, error) {
+	if err := a.completeSet(up, act.staged); err != nil {
+		return nil, err
+	}
+	return a.reloadOrSchedule(ctx, act)
 }
 
 // isInSync reports whether the files and the worker match the committed output, apart from

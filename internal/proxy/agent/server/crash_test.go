@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 var errCrash = errors.New("simulated crash")
@@ -145,6 +146,35 @@ func TestApply_SurvivesEveryFailedWrite(t *testing.T) {
 		}
 		if !failed {
 			return
+		}
+	}
+}
+
+// An in-place update fails halfway, and a disk write then prevents the reload that should follow.
+func TestInPlace_FailedFallbackRestoresWorker(t *testing.T) {
+	t.Parallel()
+	p := newPod(t)
+	start := p.richOutput("start")
+	next := start.edit(t, "maps/hosts.map", "two words", "x")
+	accepted := plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "b.example", Value: "x"}
+	rejected := plan.Operation{Kind: plan.OpMapSet, Path: "maps/hosts.map", Key: "missing", Value: "x"}
+	for step := int64(1); ; step++ {
+		p.apply(start)
+		request := p.requestWithOps(next, accepted, rejected)
+		var count atomic.Int64
+		p.agent.disk.Intercept(func(string) error {
+			if count.Add(1) == step {
+				return syscall.ENOSPC
+			}
+			return nil
+		})
+		_, err := p.client.Apply(t.Context(), p.target, request)
+		p.agent.disk.Intercept(nil)
+		if count.Load() < step {
+			return
+		}
+		if err != nil {
+			p.mustRun(start, fmt.Sprintf("after write %d failed", step))
 		}
 	}
 }

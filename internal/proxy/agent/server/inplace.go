@@ -14,7 +14,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
-	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/bounded"
@@ -100,8 +99,7 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 		updateErr = worker.VerifyUpdate(opsCtx)
 	}
 	if err := saving.Wait(); err != nil {
-		a.journal.RestoreWorker = &haproxy.WorkerID{} // No worker has the zero ID, so repairWorker reloads.
-		a.dirty = true
+		a.distrustWorker()
 		return nil, err
 	}
 	if drift, ok := errors.AsType[*runtimeapi.DriftError](updateErr); ok && drift.Invariant == runtimeapi.ViolationMaps {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
-	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 )
 
 // minWatchDelay prevents a busy loop when a reload is due but cannot run yet.
@@ -119,7 +118,7 @@ func (a *agent) cancelFencedReload(ctx context.Context) bool {
 func (a *agent) cancelScheduledReload(ctx context.Context, detail *api.ErrorDetail) {
 	plan := a.journal.Scheduled.Plan.ID
 	if a.journal.workerModified() {
-		a.journal.RestoreWorker = &haproxy.WorkerID{} // No worker has the zero ID, so repairWorker reloads.
+		a.distrustWorker()
 	}
 	a.journal.Scheduled = nil
 	a.scheduled = nil

@@ -148,6 +148,12 @@ func (a *agent) adopt(ctx context.Context, adopted *filestore.Set, p *pendingApp
 	return a.persistJournal()
 }
 
+// distrustWorker makes repairWorker replace the current worker.
+func (a *agent) distrustWorker() {
+	a.journal.RestoreWorker = &haproxy.WorkerID{} // No worker has the zero ID.
+	a.dirty = true
+}
+
 // repairWorker reloads HAProxy after a restore if the worker may not match the committed set.
 // That is the case if runtime operations modified the worker, or if it started between the switch
 // and the restore. HAProxy opens its files one by one, so such a worker may run all of the
