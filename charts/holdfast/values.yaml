@@ -55,7 +55,7 @@ ingress:
   # How long to keep an earlier checkpoint, with its private keys, after it was replaced. Null means `24h`.
   earlierCheckpointsMaxAge: null
   # Settings that are merged into the template's `extraContext`, such as `trustedProxies`,
-  # `ingress.defaults` or `ingress.defaultCertificate`. See `files/ingress.yaml`. Unknown settings are
+  # `ingress.defaults`, `ingress.errorPages` or `ingress.defaultCertificate`. See `files/ingress.yaml`. Unknown settings are
   # errors, so put values for your own snippets under `custom`.
   extraContext: {}
   # Fields that are merged into the template's `spec`, such as `templateSnippets`.

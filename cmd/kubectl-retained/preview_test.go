@@ -137,8 +137,15 @@ func TestPreview_Verdicts(t *testing.T) {
 		{name: "canary", objects: plainIngress + sibling("/", "canary: 'true'"), want: "0 a=works b=works"},
 		{name: "canary without a main path", objects: plainIngress + sibling("/x", "canary: 'true'"), want: "1 a=works b=refused CanaryIgnored"},
 		{name: "cached authentication", objects: sibling("/", "auth-cache-key: $host"), want: "1 b=differs AnnotationNotApplied"},
-		{name: "error pages", objects: sibling("/", "custom-http-errors: '404'"), want: "1 b=differs AnnotationNotApplied"},
-		{name: "global error pages", objects: plainIngress + nginxConfigMap("custom-http-errors: '404'"), want: "1 a=works controller=GlobalSetting"},
+		{name: "error pages", objects: sibling("/", "custom-http-errors: '404'"), want: "1 b=differs AnnotationNotApplied controller=ErrorPages"},
+		{name: "copied error pages", objects: sibling("/", "custom-http-errors: '404'"), settings: "ingress: {errorPages: {404: hunter2}}", want: "0 b=works controller=ErrorPages"},
+		{name: "disabled error pages", objects: sibling("/", "custom-http-errors: '404'", "disable-proxy-intercept-errors: 'true'"), want: "0 b=works"},
+		{name: "error page for a challenge", objects: sibling("/", "custom-http-errors: '401'"), want: "1 b=differs AnnotationNotApplied controller=ErrorPages"},
+		{name: "global error pages", objects: plainIngress + nginxConfigMap("custom-http-errors: '404'"), want: "1 a=works controller=ErrorPages controller=GlobalSetting"},
+		{
+			name: "default error pages that are missing", objects: plainIngress + nginxConfigMap("custom-http-errors: '404,503'"),
+			settings: "ingress: {errorPages: {404: x}, defaults: {annotations: {custom-http-errors: '404,503'}}}", want: "1 a=works controller=ErrorPages",
+		},
 		{name: "standby", objects: sibling("/", "default-backend: sorry"), want: "0 b=works"},
 		{name: "same zone", objects: plainIngress + webService("ports: [{port: 80}], trafficDistribution: PreferSameZone"), want: "1 a=differs Topology"},
 		{name: "location", objects: plainIngress + sibling("/b", "server-snippet: 'location /hunter2 { deny all; }'"), want: "0 a=works b=works"},
@@ -171,6 +178,22 @@ func TestPreview_Verdicts(t *testing.T) {
 				t.Errorf("result = %q, want %q", got, tc.want)
 			}
 		})
+	}
+}
+
+func TestPreview_SaysOnceHowToCopyErrorPages(t *testing.T) {
+	objects := nginxConfigMap("custom-http-errors: '401,502'") + nginxIngress("a/a", "x.example/", "custom-http-errors: '404'", "default-backend: pages") +
+		nginxIngress("a/b", "y.example/", "custom-http-errors: '503,404'", "default-backend: pages")
+	for flags, wanted := range map[string][]string{
+		"":          {"X-Code", "lacks 404, 502, 503"},
+		"-o values": {"X-Code", "lacks 404, 502, 503", "custom-http-errors: 401,502"},
+	} {
+		_, out, _ := runPlugin(t, objects, strings.Fields("kubectl-retained preview -f - "+flags)...)
+		for _, want := range wanted {
+			if got := strings.Count(strings.Join(strings.Fields(out), " "), want); got != 1 {
+				t.Errorf("with the flags %q, the output has %q %d times, want once:\n%s", flags, want, got, out)
+			}
+		}
 	}
 }
 

@@ -22,6 +22,8 @@ type Result struct {
 	// ExternalNetworks is nil unless the operator allows Services of type ExternalName.
 	ExternalNetworks *parse.ExternalNetworks `json:",omitempty"`
 	Defaults         model.Defaults          `json:"-"`
+	// ErrorPages become files of the output.
+	ErrorPages parse.ErrorPages `json:"-"`
 	// SecretFiles are the contents of the files that are stored only in Secrets and that HAProxy does not read, by path.
 	SecretFiles map[string][]byte `json:"-"`
 	Report

@@ -16,7 +16,7 @@ import (
 
 // auxiliaryFiles are all files of an output except the configuration.
 type auxiliaryFiles struct {
-	// declared has the contents of the template's own files and the outcomes, and certificates has those that the
+	// declared has the contents of the template's own files, the error pages and the outcomes, and certificates has those that the
 	// "certificate" function added. Both are keyed by path.
 	declared, certificates map[string][]byte
 	// bytes is the total size of the contents.
@@ -53,6 +53,13 @@ func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFile
 	if r.routes != nil {
 		secretFiles = r.routes.SecretFiles
 		declared[plan.OutcomesPath] = ingress.EncodeOutcomes(r.routes, r.stored)
+		for _, status := range slices.Sorted(maps.Keys(r.routes.ErrorPages)) {
+			file := r.routes.ErrorPages.File(status)
+			if _, taken := declared[file]; taken {
+				return nil, templateInvalid(file, "errorPages needs this file name; rename the template's file")
+			}
+			declared[file] = []byte(r.routes.ErrorPages[status])
+		}
 	}
 	if files := 1 + len(declared) + len(r.addedCerts) + len(secretFiles); files > api.MaxFiles {
 		return nil, tooLarge("%d files exceed the limit of %d", files, api.MaxFiles)

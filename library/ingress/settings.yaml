@@ -46,6 +46,8 @@ spec:
         publishService: {namespace: edge, name: proxy}
         # Annotations and headers for all Ingresses, and which are locked. See docs/tasks/defaults.md.
         defaults: {}
+        # HTML by status code, such as "404", for error responses. See docs/tasks/error-pages.md.
+        errorPages: {}
       # The status code for requests above a rate limit.
       rateLimitStatus: 503
       # Responses whose Content-Type starts with one of these, such as text/html, are compressed with gzip.

@@ -16,15 +16,22 @@ import (
 // startLogging starts a proxy whose application responds with the request ID. next returns the next line of its log.
 func startLogging(t *testing.T, format string) (p ingressProxy, next func() string) {
 	t.Helper()
+	socket, next := listenForLog(t)
+	objects := startApp(t, func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.Header.Get("X-Request-ID")) })
+	out := renderEdited(t, replaceSetting(`"accessLogFormat":"text"`, `"accessLogFormat":`+strconv.Quote(format)), objects)
+	p = startProxy(t, out.Output, strings.ReplaceAll(string(out.Configuration), "log stdout len", "log "+socket+" len"))
+	return p, next
+}
+
+// listenForLog returns a socket for HAProxy's log, and a function that waits for its next line.
+func listenForLog(t *testing.T) (socket string, next func() string) {
+	t.Helper()
 	log, err := (&net.ListenConfig{}).ListenPacket(t.Context(), "unixgram", filepath.Join(t.TempDir(), "l"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = log.Close() })
-	objects := startApp(t, func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.Header.Get("X-Request-ID")) })
-	out := renderEdited(t, replaceSetting(`"accessLogFormat":"text"`, `"accessLogFormat":`+strconv.Quote(format)), objects)
-	p = startProxy(t, out.Output, strings.ReplaceAll(string(out.Configuration), "log stdout len", "log "+log.LocalAddr().String()+" len"))
-	return p, func() string {
+	return log.LocalAddr().String(), func() string {
 		buffer := make([]byte, 1<<16)
 		_ = log.SetReadDeadline(time.Now().Add(time.Minute))
 		n, _, err := log.ReadFrom(buffer)

@@ -47,6 +47,8 @@ spec:
         publishService: {namespace: edge, name: proxy}
         # Annotations and headers for all Ingresses, and which are locked. See docs/tasks/defaults.md.
         defaults: {}
+        # HTML by status code, such as "404", for error responses. See docs/tasks/error-pages.md.
+        errorPages: {}
       # The status code for requests above a rate limit.
       rateLimitStatus: 503
       # Responses whose Content-Type starts with one of these, such as text/html, are compressed with gzip.
@@ -136,7 +138,7 @@ spec:
         http-request deny deny_status 400 if { var(txn.ambiguous) -m found }
         {{ include "cors" . }}
         {{- if not (regexMatch "^[45][0-9][0-9]$" (toString .rateLimitStatus)) }}{{ fail "rateLimitStatus must be between 400 and 599" }}{{ end }}
-        http-request return status {{ .rateLimitStatus }} content-type text/plain string "too many requests from this client\n" if { var(txn.over_limit) -m found }
+        http-request return status {{ .rateLimitStatus }} {{ include "errorBody" (list .rateLimitStatus "too many requests from this client") }} if { var(txn.over_limit) -m found }
         {{ include "defaultChecks" . }}
         {{ include "redirects" . }}
         {{ include "bodySize" . }}
@@ -147,6 +149,7 @@ spec:
         {{ with (ingress).Defaults.RequestHeaders }}{{ if .Locked }}{{ include "defaultRequestHeaders" . }}{{ end }}{{ end }}
         {{ include "externalName" . }}
         {{ include "timeouts" . }}
+        {{ include "customErrors" . }}
         # Keep this rule last. Logs and metrics name a traffic split, but the rules above must see the main route.
         http-request set-var-fmt(txn.route) %[var(txn.split)]|%[var(txn.route),field(5,|,0)] if { var(txn.split) -m found }
     # Text from clients is shortened and escaped, so that it can neither forge nor displace a field.
@@ -224,7 +227,7 @@ spec:
         {{ include "matchClient" (dict "list" "allow" "flag" "auth-any") }}
         http-request set-var(txn.auth.status) int(200) if {{ include "has" "auth-any" }} {{ include "has" "allowlist" }} { var(txn.listed) -m str pass }
         http-request return status 302 hdr Location %[var(txn.auth.location)] if { var(txn.auth.status) -m int 302 } {{ include "has" $ }}
-        http-request return status 401 hdr WWW-Authenticate %[var(txn.auth.challenge)] content-type text/plain string "authentication required\n" if { var(txn.auth.status) -m int 401 } {{ include "has" $ }}
+        http-request return status 401 hdr WWW-Authenticate %[var(txn.auth.challenge)] {{ include "errorBody" (list 401 "authentication required") }} if { var(txn.auth.status) -m int 401 } {{ include "has" $ }}
         {{- range list 400 500 503 }}
         http-request deny deny_status {{ . }} if { var(txn.auth.status) -m int {{ . }} } {{ include "has" $ }}
         {{- end }}
@@ -300,14 +303,14 @@ spec:
         acl tls_same_host ssl_fc_sni,lower,strcmp(txn.host) eq 0
         # No response ends an HTTP/2 connection, and many clients would go on using it.
         http-request reject if tls_checked { fc_http_major 2 } tls_same_host !tls_same_ca
-        http-request return status 421 hdr Connection close content-type text/plain string "open a new connection for this host\n" if tls_checked tls_port !tls_same_ca || tls_checked tls_port !tls_same_host
+        http-request return status 421 hdr Connection close {{ include "errorBody" (list 421 "open a new connection for this host") }} if tls_checked tls_port !tls_same_ca || tls_checked tls_port !tls_same_host
         # These OpenSSL errors mean that the issuer is unknown, which optional_no_ca accepts.
         acl tls_accepted ssl_c_verify 0
         acl tls_accepted ssl_c_verify,concat(|,txn.tls_policy) -m reg '^(18|19|20|21|27)[|].*,optional_no_ca,'
         {{- $refused := "tls_required !{ ssl_c_used } || tls_checked { ssl_c_used } !tls_accepted" }}
         http-request set-var(txn.tls_refused) var(txn.tls_policy),field(2,|),concat(|client-error-page),map_str({{ mapPath "settings.map" }},none) if {{ $refused }}
         http-request redirect location %[var(txn.tls_refused)] if { var(txn.tls_refused) -m beg http }
-        http-request return status 400 content-type text/plain string "a valid client certificate is required\n" if {{ $refused }}
+        http-request return status 400 {{ include "errorBody" (list 400 "a valid client certificate is required") }} if {{ $refused }}
         http-request set-var-fmt(txn.tls_subject) %[var(txn.tls_policy),field(2,|)]%[ssl_c_s_dn(,0,rfc2253)] if { var(txn.tls_policy) -m sub ,subject, }
         # The length is that of the policy's ID plus 512.
         http-request deny if { var(txn.tls_subject),length gt 528 } || { var(txn.tls_policy) -m sub ,subject, } !{ var(txn.tls_subject),map_reg({{ mapPath "subjects.map" }}) -m found }
@@ -319,7 +322,7 @@ spec:
         http-request add-header ssl-client-issuer-dn %[ssl_c_i_dn(,0,rfc2253)] if tls_checked { ssl_c_used }
         http-request add-header ssl-client-cert '-----BEGIN%%20CERTIFICATE-----%%0A%[ssl_c_der,base64,regsub("(.{1,64})",\1!,g),url_enc,regsub(%21,%0A,g)]-----END%%20CERTIFICATE-----%%0A' if { var(txn.tls_policy) -m sub ,pass, } { ssl_c_used }
         .else
-        http-request return status 403 content-type text/plain string "client certificates need HAProxy 3.4.4\n" if tls_checked
+        http-request return status 403 {{ include "errorBody" (list 403 "client certificates need HAProxy 3.4.4") }} if tls_checked
         .endif
     # The ACL cors_allowed matches if the route allows the request's origin.
     corsOrigin:
@@ -394,6 +397,42 @@ spec:
         {{- range .ResponseHeaders.Add }}
         http-after-response add-header {{ .Name }} {{ include "headerValue" . }} unless keeps_{{ .Name }}
         {{- end }}
+    # The arguments that send the operator's page for a status, or nothing if it has none. HAProxy does not interpret the file.
+    errorPage:
+      template: |-
+        {{ with (ingress).ErrorPages.File (toString .) }}content-type "text/html; charset=utf-8" file {{ . }} hdr Cache-Control no-cache{{ end }}
+    # The body of an error response. It takes a list of the status and the text to send if the status has no page.
+    errorBody:
+      template: |-
+        {{ with include "errorPage" (first .) }}{{ . }}{{ else }}content-type text/plain string "{{ last . }}\n"{{ end }}
+    # The pages for "deny" and for HAProxy's own errors, also in backends. http-error accepts only these statuses.
+    builtinErrors:
+      template: |
+        {{- range $status := list 400 401 403 404 405 407 408 410 413 414 421 422 425 429 431 500 501 502 503 504 }}
+        {{- with include "errorPage" $status }}
+        http-error status {{ $status }} {{ . }}
+        {{- end }}
+        {{- end }}
+    # custom-http-errors. The setting never lists 401 or 407. The http-after-response rules add their headers to a page too.
+    customErrors:
+      template: |
+        {{- with (ingress).ErrorPages }}
+        http-request set-var(txn.replaced) {{ include "setting" "error-pages" }} if {{ include "has" "error-pages" }} !{ req.fhdr(Content-Type) -i -m beg application/grpc }
+        acl may_replace var(txn.replaced) -m found
+        acl keeps_response status lt 400
+        acl keeps_response res.fhdr(Set-Cookie) -m found
+        acl keeps_response res.fhdr(Content-Type) -i -m beg application/grpc
+        http-response unset-var(txn.replaced) if may_replace keeps_response
+        # "return" discards the application's headers before it evaluates its own, and omits those that are empty.
+        {{- $headers := "" }}
+        {{- range $at, $name := list "Retry-After" "Allow" "WWW-Authenticate" "Strict-Transport-Security" }}
+        http-response set-var(txn.kept_header{{ $at }}) res.fhdr({{ $name }},1) if may_replace
+        {{- $headers = print $headers " hdr " $name " %[var(txn.kept_header" $at ")]" }}
+        {{- end }}
+        {{- range $status, $_ := . }}
+        http-response return status {{ $status }} {{ include "errorPage" $status }}{{ $headers }} if { status {{ $status }} } { var(txn.replaced) -m sub {{ $status }} }
+        {{- end }}
+        {{- end }}
     # Services of type ExternalName. No earlier rule may skip these, or the proxy would connect to itself.
     externalName:
       template: |
@@ -402,14 +441,14 @@ spec:
         http-request set-var(txn.external) {{ include "pathSetting" "external" }} if {{ $external }}
         http-request set-var(txn.address) var(txn.external),field(2,:) if { var(txn.external) -m beg address: }
         http-request do-resolve(txn.address,cluster,ipv4) var(txn.external),field(2,:) if { var(txn.external) -m beg name: }
-        http-request return status 503 content-type text/plain string "the external name does not resolve\n" if {{ $external }} !{ var(txn.address) -m found }
+        http-request return status 503 {{ include "errorBody" (list 503 "the external name does not resolve") }} if {{ $external }} !{ var(txn.address) -m found }
         {{- range chunk 40 .Allowed }}
         acl allowed_address var(txn.address) -m ip {{ join " " . }}
         {{- end }}
         {{- range chunk 40 .Denied }}
         acl denied_address var(txn.address) -m ip {{ join " " . }}
         {{- end }}
-        http-request return status 503 content-type text/plain string "the external name has an address that is not allowed\n" if {{ $external }} !allowed_address || {{ $external }} denied_address
+        http-request return status 503 {{ include "errorBody" (list 503 "the external name has an address that is not allowed") }} if {{ $external }} !allowed_address || {{ $external }} denied_address
         http-request set-dst var(txn.address) if {{ $external }}
         {{- end }}
     # upstream-hash-by
@@ -518,7 +557,7 @@ spec:
         # Expressions match the decoded path. Invalid escapes, NUL and newline stay as they are.
         acl decode_path 'var(txn.path),regsub("%(?![0-9A-F]{2}(?<!00|0A))",%25,g),url_dec,set-var(txn.subject)' -m found
         {{- include "scanPaths" . }}
-        http-request return status 414 if has_expressions !decode_path || { var(txn.subject) -m found } !scan_paths
+        http-request return status 414 {{ include "errorBody" (list 414 "the URL is too long") }} if has_expressions !decode_path || { var(txn.subject) -m found } !scan_paths
         http-request set-var(txn.route) var(txn.match),field(1,>),ltrim(=) if { var(txn.match) -m sub | }
     # rewrite-target, x-forwarded-prefix and upstream-vhost
     rewrite:
@@ -555,7 +594,7 @@ spec:
         http-request set-var(txn.escaped_query) "var(txn.target),field(5,\n,0),{{ $encode }},regsub(%27,\\',g),regsub(%5B,[,g),regsub(%5D,],g),regsub(%0A%26,&,g),regsub(%0A%2B,+,g),regsub(%0A%3F,?)" if {{ $escapes }}
         http-request set-var-fmt(txn.encoded) %[var(txn.encoded),field(1,?)]?%[var(txn.escaped_query)]%[var(txn.encoded),field(3,?,2)] if {{ $escapes }}
         # The last line is missing if a result did not fit into a buffer.
-        http-request return status 414 if {{ include "has" "rewrite" }} !{ var(txn.encoded),field(4,?) -m reg ^[0-9]+$ }
+        http-request return status 414 {{ include "errorBody" (list 414 "the URL is too long") }} if {{ include "has" "rewrite" }} !{ var(txn.encoded),field(4,?) -m reg ^[0-9]+$ }
         http-request set-var(txn.query) query,regsub(^,&) if rewrites !{{ include "has" "drop-query" }} { query -m reg . }
         http-request set-pathq %[var(txn.encoded),field(1,?,2)]%[var(txn.query)] if { var(txn.encoded),field(2,?) -m reg . }
         http-request set-pathq %[var(txn.encoded),field(1,?)]%[var(txn.query),regsub(^&,?)] if rewrites !{ var(txn.encoded),field(2,?) -m reg . }
@@ -707,7 +746,10 @@ spec:
           {{- $reserved := max 8192 (add (dig "authResponseBytes" 0 .ingress) 2048) }}
           # A part of each buffer is reserved for the headers that rules add.
           {{- /* HAProxy reserves at most half of a buffer. */}}
-          tune.bufsize {{ add (max .maxHeaderBytes $reserved) $reserved }}
+          {{- $usable := max .maxHeaderBytes $reserved }}
+          {{- /* An error page and its own headers must fit into one buffer. */}}
+          {{- range (ingress).ErrorPages }}{{ $usable = max $usable (add (len .) 1024) }}{{ end }}
+          tune.bufsize {{ add $usable $reserved }}
           tune.maxrewrite {{ $reserved }}
           # Required by normalize-uri.
           expose-experimental-directives
@@ -830,6 +872,7 @@ spec:
       frontend web
           {{- $clients := sub .maxConnections (add .probeConnections 10) }}
           maxconn {{ $clients }}
+          {{- with include "builtinErrors" . | trim }}{{ nindent 4 . }}{{ end }}
           no log
       {{- if .accessLog }}
           log-format '{{ include "accessLogFormat" . }}'
@@ -880,7 +923,7 @@ spec:
           unique-id-format %[var(txn.request_id)]
           # Break loops. If an endpoint points back to this proxy, a single request could use up
           # all connections.
-          http-request return status 508 content-type text/plain string "this request comes back again and again\n" if { req.hdr_cnt(CDN-Loop) gt 10 }
+          http-request return status 508 {{ include "errorBody" (list 508 "this request comes back again and again") }} if { req.hdr_cnt(CDN-Loop) gt 10 }
           http-request add-header CDN-Loop holdfast
           # Remove the forwarding headers that applications trust, so that clients cannot spoof
           # them. Some applications treat _ and . as -. The pattern runs on every header name, so it
@@ -974,11 +1017,11 @@ spec:
           # Limit concurrent requests. Each needs a server connection, and one HTTP/2 client can
           # send many.
           http-request track-sc1 str(all) table requests
-          http-request return status 503 hdr Connection close content-type text/plain string "too many requests\n" if { sc1_conn_cur(requests) gt {{ $clients }} }
+          http-request return status 503 hdr Connection close {{ include "errorBody" (list 503 "too many requests") }} if { sc1_conn_cur(requests) gt {{ $clients }} }
           # A hanging application must not use up all connections. Once 7/8 are in use, reject
           # requests for a backend that already has half of them.
           http-request track-sc0 var(txn.backend) table requests
-          http-request return status 503 hdr Connection close content-type text/plain string "too many requests wait for this service\n" if { sc1_conn_cur(requests) gt {{ div (mul $clients 7) 8 }} } { sc0_conn_cur(requests) gt {{ div $clients 2 }} }
+          http-request return status 503 hdr Connection close {{ include "errorBody" (list 503 "too many requests wait for this service") }} if { sc1_conn_cur(requests) gt {{ div (mul $clients 7) 8 }} } { sc0_conn_cur(requests) gt {{ div $clients 2 }} }
           # ACME challenges are exempt from protections, so their directory accepts only GET and HEAD, without
           # an upgrade or a body. Over HTTP/2, a body needs no header that announces it.
           acl in_acme_directory var(txn.path) -i -m beg /.well-known/acme-challenge/
@@ -1046,9 +1089,9 @@ spec:
       defaults closed from services
           # A snippet's deny or return has its status as a flag.
       {{- range list 401 403 404 405 410 503 }}
-          http-request return status {{ . }} content-type text/plain string "this path is not available\n" if { var(txn.route) -m sub |,{{ . }}, }
+          http-request return status {{ . }} {{ include "errorBody" (list . "this path is not available") }} if { var(txn.route) -m sub |,{{ . }}, }
       {{- end }}
-          http-request return status 403 content-type text/plain string "this route is closed; see the events of its Ingress\n"
+          http-request return status 403 {{ include "errorBody" (list 403 "this route is closed; see the events of its Ingress") }}
 
       # This profile comes last, because it applies to all later sections that name none.
       defaults plain from services
@@ -1077,7 +1120,7 @@ spec:
           stick-table type binary len 20 size 50k expire 10m store conn_cur,gpt(3)
 
       backend no_route
-          http-request return status 404 content-type text/plain string "no such host or path\n"
+          http-request return status 404 {{ include "errorBody" (list 404 "no such host or path") }}
       {{- /* A misspelled setting would otherwise be ignored. */}}
       {{- range $name, $_ := omit . "template" "custom" "ingress" "listenAddresses" "statusAddresses" "metricsAddresses"
           "maxHeaderBytes" "hsts" "healthPath" "retryUnanswered" "rateLimitStatus" "compressedTypes" "tlsVersions" "tlsCiphers"

@@ -85,6 +85,9 @@ controller: {updateStrategy: {type: Recreate}, podDisruptionBudget: {maxUnavaila
 		{"no budgets", "proxy: {podDisruptionBudget: {enabled: false}}\ncontroller: {podDisruptionBudget: {enabled: false}}", map[string]string{
 			proxyBudget: "null", "PodDisruptionBudget/edge/holdfast-controller": "null",
 		}},
+		{"error page", `ingress: {extraContext: {ingress: {errorPages: {404: " <p>{{ a }}\n---\n%[src]\n"}}}}`, map[string]string{
+			template + settings + "ingress.errorPages": `{"404": " <p>{{ a }}\n---\n%[src]\n"}`,
+		}},
 		{"no fallback certificate", "ingress: {extraContext: {ingress: {fallbackCertificate: {name: ''}}}}", map[string]string{
 			template + settings + "ingress.fallbackCertificate.name": "''",
 		}},

@@ -14,6 +14,7 @@ func TestChart_RejectsMisspelledLibrarySettings(t *testing.T) {
 		"{trustedProxys: [10.0.0.0/8]}":                    "trustedProxys",
 		"{retryUnanswered: 'false'}":                       "retryUnanswered",
 		"{ingress: {defaults: {locks: []}}}":               "locks",
+		"{ingress: {errorPages: {4xx: page}}}":             "4xx",
 		"{ingress: {hostOwner: {a.example: a}}}":           "hostOwner",
 		"{ingress: {defaultCertificate: {secret: a}}}":     "secret",
 		"{ingress: {namespaceLimits: {'*': {route: 10}}}}": "route",

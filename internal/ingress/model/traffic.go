@@ -27,6 +27,8 @@ type Traffic struct {
 	// HashBy has the parts of a request that select its endpoint, unless there is an Affinity. The value is the name
 	// of the header, cookie or argument, and empty for other parts.
 	HashBy map[string]string `json:",omitempty"`
+	// ReplacedStatuses lists, with commas, the statuses for which the fleet's error pages replace the application's responses.
+	ReplacedStatuses string `json:",omitempty"`
 }
 
 // Rewrite replaces the path of a request. $1 to $9 stand for the groups of the route's expression.

@@ -106,7 +106,7 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 		out[len(out)-1].Value = valueOf(err)
 	}
 	// An invalid body size closes nothing, because any client can omit Content-Length.
-	for _, err := range slices.Concat(a.cors.invalid, []error{a.bodySize.err}) {
+	for _, err := range slices.Concat(a.cors.invalid, a.customErrors.notApplied, []error{a.bodySize.err}) {
 		if err != nil && !a.closes() {
 			add(model.ReasonAnnotationNotApplied, "%v", err)
 			out[len(out)-1].Value = valueOf(err)

@@ -89,21 +89,22 @@ func kindOf(name string) Kinds {
 
 var (
 	// trafficDefault matches the traffic annotations that can have a default. Those that create or select routes cannot.
-	trafficDefault = regexp.MustCompile(`^((proxy|cors|session-cookie|upstream)-.*|enable-cors|affinity|backend-protocol|service-upstream|x-forwarded-prefix|(force-)?ssl-redirect)$`)
-	exemptPath     = regexp.MustCompile(`^[a-z0-9*.-]*/([\w~.-]+/?)*$`)
+	trafficDefault = regexp.MustCompile(`^((proxy|cors|session-cookie|upstream)-.*|enable-cors|affinity|backend-protocol|service-upstream|x-forwarded-prefix|` +
+		`custom-http-errors|disable-proxy-intercept-errors|(force-)?ssl-redirect)$`)
+	exemptPath = regexp.MustCompile(`^[a-z0-9*.-]*/([\w~.-]+/?)*$`)
 )
 
 func isImplemented(key string) bool {
 	return annotationsByKey[key] != nil && annotationsByKey[key].support == implemented
 }
 
-func (d *Defaults) complete() error {
+func (d *Defaults) complete(pages ErrorPages) error {
 	for _, path := range d.ExemptPaths {
 		if !exemptPath.MatchString(path) {
 			return fmt.Errorf("exemptPaths: %q: expected a path such as /healthz or login.example.org/", path)
 		}
 	}
-	if err := d.parseAnnotations(); err != nil {
+	if err := d.parseAnnotations(pages); err != nil {
 		return err
 	}
 	for _, name := range d.Locked {
@@ -118,7 +119,7 @@ func (d *Defaults) complete() error {
 	return errors.Join(d.parseHeaders("requestHeaders", d.RequestHeaders, &d.Parsed.RequestHeaders), d.parseHeaders("responseHeaders", d.ResponseHeaders, &d.Parsed.ResponseHeaders))
 }
 
-func (d *Defaults) parseAnnotations() error {
+func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 	if len(d.Annotations) == 0 {
 		return nil
 	}
@@ -137,9 +138,10 @@ func (d *Defaults) parseAnnotations() error {
 	source.Annotations = all
 	a := parseAnnotations(all, source)
 	a.complete(source)
+	a.completeCustomErrors(pages, false)
 	p := a.protections(source)
 	auth := ptr.Deref(p.Auth, Auth{})
-	switch err := cmp.Or(cmp.Or(a.invalid...), cmp.Or(a.cors.invalid...), a.bodySize.err, auth.Err); {
+	switch err := cmp.Or(cmp.Or(a.invalid...), cmp.Or(a.cors.invalid...), a.bodySize.err, a.customErrors.err, auth.Err); {
 	case err != nil:
 		return err
 	case d.set.Has(BasicAuth) && auth.Passwords.Name == "":

@@ -31,7 +31,9 @@ func (d *Defaults) ForOperator() Inheritance {
 }
 
 // outrankedBy maps an annotation to another that takes precedence, and is therefore locked with it.
-var outrankedBy = map[string]string{"session-cookie-expires": "session-cookie-max-age", "upstream-hash-by": "affinity"}
+var outrankedBy = map[string]string{
+	"session-cookie-expires": "session-cookie-max-age", "upstream-hash-by": "affinity", "custom-http-errors": "disable-proxy-intercept-errors",
+}
 
 // parseWithDefaults parses the annotations of an Ingress, and the defaults for traffic that it inherits.
 func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Options) {
@@ -80,6 +82,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Option
 	p.enforceLockedTimeouts(d)
 	p.completeSnippets(options)
 	p.complete(&merged)
+	p.completeCustomErrors(options.ErrorPages, merged.Annotations[AnnotationCustomErrors] == source.Annotations[AnnotationCustomErrors])
 	if d.set.Has(ExternalAuth) && p.auth.external.url == nil {
 		p.auth.external = externalAuth{}
 	}

@@ -69,6 +69,8 @@ type Options struct {
 	// AuthResponseBytes is the room that the Ingress library reserves in each of HAProxy's buffers for the
 	// headers from an authentication server. By default, they share 8 KiB with all other added headers.
 	AuthResponseBytes int `json:"authResponseBytes"`
+	// ErrorPages replace the proxy's own error responses, and those that custom-http-errors selects.
+	ErrorPages ErrorPages `json:"errorPages"`
 	// Defaults apply to all Ingresses.
 	Defaults Defaults `json:"defaults"`
 
@@ -143,7 +145,10 @@ func (o *Options) Complete() error {
 	if err := o.ExternalNames.complete(); err != nil {
 		return fmt.Errorf("externalNames: %w", err)
 	}
-	if err := o.Defaults.complete(); err != nil {
+	if err := o.ErrorPages.validate(); err != nil {
+		return fmt.Errorf("errorPages: %w", err)
+	}
+	if err := o.Defaults.complete(o.ErrorPages); err != nil {
 		return fmt.Errorf("defaults: %w", err)
 	}
 	if c := o.Defaults.client; c != nil {

@@ -29,6 +29,8 @@ type settings struct {
 	rewrite   rewrite
 	snippets  snippets
 	standby   string
+
+	customErrors customErrors
 }
 
 var implementedAnnotations = slices.Concat(
@@ -40,6 +42,7 @@ var implementedAnnotations = slices.Concat(
 	into(affinityAnnotations, func(s *settings) *affinity { return &s.affinity }),
 	into(bodySizeAnnotations, func(s *settings) *bodySize { return &s.bodySize }),
 	into(corsAnnotations, func(s *settings) *cors { return &s.cors }),
+	into(customErrorsAnnotations, func(s *settings) *customErrors { return &s.customErrors }),
 	into(rewriteAnnotations, func(s *settings) *rewrite { return &s.rewrite }),
 	into(snippetsAnnotations, func(s *settings) *snippets { return &s.snippets }),
 	into(redirectsAnnotations, func(s *settings) *redirects { return &s.redirects }),

@@ -92,7 +92,7 @@ var ignorableAnnotations = []annotationGroup{
 	},
 	{
 		support: ignorable, description: "Options that have no effect without another annotation, which is classified by itself.",
-		keys: keys(ingressNginx, `disable-proxy-intercept-errors fastcgi-index fastcgi-params-configmap limit-rate-after mirror-host mirror-request-body
+		keys: keys(ingressNginx, `fastcgi-index fastcgi-params-configmap limit-rate-after mirror-host mirror-request-body
 			modsecurity-transaction-id opentelemetry-operation-name opentelemetry-trust-incoming-span upstream-hash-by-subset-size
 			proxy-ssl-ciphers proxy-ssl-protocols proxy-ssl-verify-depth`),
 	},
@@ -159,10 +159,6 @@ var noticeableAnnotations = []annotationGroup{
 	{
 		support: noticeable, keys: keys(ingressNginx, "auth-cache-key auth-cache-duration"),
 		description: "the authentication server is asked about every request, and no cached response bridges its outages; make sure that it can handle the load",
-	},
-	{
-		support: noticeable, keys: keys(ingressNginx, "custom-http-errors"),
-		description: "clients get the application's error responses, and default-backend responds only while there are no endpoints; serve error pages from the application",
 	},
 	{
 		support: noticeable, harmlessIf: isOneOf("off"), keys: keys(ingressNginx, "proxy-redirect-from proxy-redirect-to proxy-cookie-domain proxy-cookie-path"),

@@ -58,6 +58,8 @@ func (in *Input) translate(data map[string]string, key string) settings {
 		if key != "global-auth-url" || !shortServiceURL.MatchString(value) {
 			return defaultsOf("annotations", settings{strings.TrimPrefix(key, "global-"): value})
 		}
+	case keyCustomErrors, keyDisableErrors:
+		return defaultsOf("annotations", settings{key: value})
 	case "denylist-source-range":
 		return defaultsOf("annotations", settings{key: strings.Trim(value+","+data["block-cidrs"], ",")})
 	case "block-cidrs":

@@ -61,10 +61,11 @@ var globalSettings = []globalSetting{
 	{keys: "add-headers proxy-set-headers hide-headers", fix: "include the ConfigMap that it names in the input, or set the supported headers in ingress.defaults"},
 	{keys: "ssl-protocols ssl-ciphers ssl-ecdh-curve", harmless: []string{"tlsv1.2 tlsv1.3"}, fix: "change the TLS options in the template's global section"},
 	{keys: "limit-req-status-code limit-conn-status-code", harmless: []string{"503"}, fix: "choose one rateLimitStatus"},
+	{keys: keyCustomErrors + " " + keyDisableErrors, harmless: off, fix: sameAnnotation},
 	{keys: headerSizeKeys},
 	{keys: "disable-access-log", harmless: off},
 	{keys: "no-auth-locations no-tls-redirect-locations", harmless: []string{"/.well-known/acme-challenge"}, fix: "give these paths an Ingress of their own"},
-	{keys: "custom-http-errors limit-rate enable-opentelemetry proxy-redirect-from proxy-cookie-domain proxy-cookie-path", harmless: off, isOverridden: hasAnnotation, fix: noSuchSetting},
+	{keys: "limit-rate enable-opentelemetry proxy-redirect-from proxy-cookie-domain proxy-cookie-path", harmless: off, isOverridden: hasAnnotation, fix: noSuchSetting},
 	{keys: "use-gzip enable-brotli service-upstream use-geoip2 main-snippet stream-snippet", harmless: off, fix: noSuchSetting},
 }
 

@@ -106,6 +106,7 @@ func (p *preview) compareController() {
 		p.notChecked("the ConfigMap of ingress-nginx, because it was not found; a source list or authentication in it would be lost")
 	}
 	p.compareHeaderSizes(configMaps)
+	p.compareErrorPages(configMaps)
 	bufferSize := ""
 	for _, c := range configMaps {
 		p.compareConfigMap(c)

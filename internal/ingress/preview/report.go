@@ -82,6 +82,7 @@ const (
 	findingAuthResponse  = "AuthResponseSize"
 	findingHeaderSize    = "HeaderSize"
 	findingBodySize      = "BodySize"
+	findingErrorPages    = "ErrorPages"
 	findingExternalName  = "ExternalName"
 	findingPassthrough   = "Passthrough"
 	findingTopology      = "Topology"

@@ -52,6 +52,9 @@ func (s *settings) addTraffic(t *model.Traffic) {
 	if t.Headers != nil {
 		s.addHeaders(t.Headers)
 	}
+	if t.ReplacedStatuses != "" {
+		s.enable("error-pages", t.ReplacedStatuses)
+	}
 	if t.CORS != nil {
 		s.addCORS(t.CORS)
 	}

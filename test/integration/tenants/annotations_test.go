@@ -96,6 +96,8 @@ var (
 		{nginxPrefix + "server-snippet", snippets},
 		{nginxPrefix + "canary-by-header-pattern", []string{".*", "a|.*", "(a+)+$", "a)|("}},
 		{nginxPrefix + "default-backend", []string{"api", "fallback", "absent", victimNamespace + "/web"}},
+		{nginxPrefix + "custom-http-errors", []string{"404,503", "401", "200", "404|503"}},
+		{nginxPrefix + "disable-proxy-intercept-errors", booleans},
 		{nginxPrefix + "service-upstream", booleans},
 		{nginxPrefix + "use-regex", booleans},
 		{nginxPrefix + "rewrite-target", []string{"/", "/$2", "/$1?a=$9", "/../$1", "https://shop.victim.example/$1", "/\\0"}},

@@ -1,0 +1,141 @@
+package parse
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// AnnotationCustomErrors lists the statuses for which the fleet's pages replace an application's responses.
+const AnnotationCustomErrors = ingressNginx + "custom-http-errors"
+
+const (
+	// maxErrorPageBytes keeps a page within one of HAProxy's buffers at their default size.
+	maxErrorPageBytes = 16 << 10
+	// maxErrorPages bounds the rules of each profile, and the objects that pages add to each checkpoint.
+	maxErrorPages = 32
+)
+
+var (
+	errorStatus = regexp.MustCompile(`^[45]\d\d$`)
+	// nginxErrorStatus matches the statuses that ingress-nginx can replace, which include redirects.
+	nginxErrorStatus = regexp.MustCompile(`^[345]\d\d$`)
+)
+
+// ErrorPages has the operator's HTML by status code. Templates call its methods, so their names are part of the API.
+type ErrorPages map[string]string
+
+func (p ErrorPages) validate() error {
+	if len(p) > maxErrorPages {
+		return fmt.Errorf("expected at most %d pages", maxErrorPages)
+	}
+	for _, status := range slices.Sorted(maps.Keys(p)) {
+		if !errorStatus.MatchString(status) {
+			return fmt.Errorf("%q: expected a status code from 400 to 599", status)
+		}
+		if size := len(p[status]); size == 0 || size > maxErrorPageBytes {
+			return fmt.Errorf("%s: the page has %d bytes, expected 1 to %d", status, size, maxErrorPageBytes)
+		}
+	}
+	return nil
+}
+
+// File returns the path of a status's page in the output, or "" if the status has no page.
+func (p ErrorPages) File(status string) string {
+	if p[status] == "" {
+		return ""
+	}
+	return "files/error-page-" + status + ".html"
+}
+
+// MissingFor returns the statuses in a value of custom-http-errors that need a page to be replaced.
+func (p ErrorPages) MissingFor(value string) []string {
+	_, missing := p.partition(parseStatusList(value).replaceable)
+	return missing
+}
+
+func (p ErrorPages) partition(statuses []string) (present, missing []string) {
+	for _, status := range statuses {
+		if p[status] != "" {
+			present = append(present, status)
+		} else {
+			missing = append(missing, status)
+		}
+	}
+	return present, missing
+}
+
+// statusList is a value of custom-http-errors. Its lists are sorted.
+type statusList struct {
+	replaceable []string
+	// kept has the statuses whose responses a client must see: redirects and authentication challenges.
+	kept []string
+	err  error
+}
+
+func parseStatusList(value string) (list statusList) {
+	for _, status := range slices.Compact(slices.Sorted(slices.Values(splitList(value)))) {
+		switch {
+		case !nginxErrorStatus.MatchString(status):
+			return statusList{err: withValue(value, errors.New("annotation "+AnnotationCustomErrors+" is invalid and has no effect; list status codes, such as 404,503"))}
+		case !errorStatus.MatchString(status), status == "401", status == "407":
+			list.kept = append(list.kept, status)
+		default:
+			list.replaceable = append(list.replaceable, status)
+		}
+	}
+	return list
+}
+
+// customErrors has the annotations for error pages. Their invalid values close no routes, because pages protect nothing.
+type customErrors struct {
+	statusList
+	disabled bool
+	// notApplied explains which listed statuses are not replaced.
+	notApplied []error
+}
+
+var customErrorsAnnotations = []annotation[customErrors]{
+	{
+		keys:        []string{AnnotationCustomErrors},
+		description: "Status codes, separated by commas, for which [the fleet's error pages](../tasks/error-pages.md) replace the application's responses.",
+		parse: func(c *customErrors, value string) error {
+			c.statusList = parseStatusList(value)
+			return nil
+		},
+	},
+	{
+		keys: keys(ingressNginx, "disable-proxy-intercept-errors"), description: "`true` turns `custom-http-errors` off, also if it is a default.",
+		parse: func(c *customErrors, value string) error {
+			c.disabled, _ = parseBool(value) // as in ingress-nginx, an invalid value means false
+			return nil
+		},
+	},
+}
+
+// completeCustomErrors selects the listed statuses that have a page. The others are reported only if the list is the
+// Ingress's own, because a tenant cannot correct a default.
+func (s *settings) completeCustomErrors(pages ErrorPages, isOwn bool) {
+	c := &s.customErrors
+	if c.disabled {
+		return
+	}
+	present, missing := pages.partition(c.replaceable)
+	s.traffic.ReplacedStatuses = strings.Join(present, ",")
+	if !isOwn {
+		return
+	}
+	if c.err != nil {
+		c.notApplied = append(c.notApplied, c.err)
+	}
+	if len(missing) > 0 {
+		c.notApplied = append(c.notApplied, fmt.Errorf("annotation %s has no effect on %s, for which the fleet has no page; ask the operator to add pages to errorPages",
+			AnnotationCustomErrors, formatKeys(missing)))
+	}
+	if len(c.kept) > 0 {
+		c.notApplied = append(c.notApplied, fmt.Errorf("annotation %s never replaces redirects or authentication challenges; remove %s", AnnotationCustomErrors, formatKeys(c.kept)))
+	}
+}

@@ -1,0 +1,47 @@
+package preview
+
+import (
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+)
+
+const (
+	keyCustomErrors    = "custom-http-errors"
+	keyDisableErrors   = "disable-proxy-intercept-errors"
+	pagesAreNotFetched = "custom-http-errors uses the fleet's static pages, and never fetches pages from a default-backend Service"
+	howToCopyPages     = "forward a port to the Service, save each page with curl -H 'X-Code: 404' -H 'X-Format: text/html' -o 404.html http://localhost:PORT/, " +
+		"and install the chart with --set-file ingress.extraContext.ingress.errorPages.404=404.html"
+)
+
+// compareErrorPages says once where pages come from, and which of them the operator must still copy.
+func (p *preview) compareErrorPages(configMaps []*corev1.ConfigMap) {
+	lists := sets.New(string(p.options.Defaults.Annotations[keyCustomErrors]))
+	for _, c := range configMaps {
+		if !isTrue(c.Data[keyDisableErrors]) {
+			lists.Insert(c.Data[keyCustomErrors])
+		}
+	}
+	for _, i := range p.ingresses {
+		if p.shows(i.Namespace) && !isTrue(annotation(i, keyDisableErrors)) {
+			lists.Insert(annotation(i, keyCustomErrors))
+		}
+	}
+	lists.Delete("")
+	if len(lists) == 0 {
+		return
+	}
+
+	missing := sets.New[string]()
+	for list := range lists {
+		missing.Insert(p.options.ErrorPages.MissingFor(list)...)
+	}
+	if len(missing) == 0 {
+		p.addGlobal(Finding{Works, findingErrorPages, pagesAreNotFetched, ""})
+		return
+	}
+	message := pagesAreNotFetched + ", but errorPages lacks " + strings.Join(sets.List(missing), ", ")
+	p.addGlobal(Finding{Differs, findingErrorPages, message, howToCopyPages})
+	p.report.Omissions = append(p.report.Omissions, "Differs: "+message+"; "+howToCopyPages)
+}
