@@ -123,13 +123,14 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 
 // outgrownNamespaces returns the namespaces whose served routes are within their limit, but whose served Ingresses now
 // declare more. If the served routes exceed the limit too, the operator has lowered it, which must remove no route.
+// It counts paths and not their cost, because the cost of the served revision is unknown.
 func (d *Decider) outgrownNamespaces(ingresses []*parse.Ingress, servedRoutes map[model.Object]int) sets.Set[string] {
 	served := map[string]int{}
 	declared := map[string]int{}
 	for _, i := range ingresses {
 		if routes := servedRoutes[i.Object]; routes > 0 && !i.IsACMEChallenge() {
 			served[i.Namespace] += routes
-			declared[i.Namespace] += i.Cost.Lasting.Routes
+			declared[i.Namespace] += pathsOf(i)
 		}
 	}
 	outgrown := sets.New[string]()
@@ -139,6 +140,15 @@ func (d *Decider) outgrownNamespaces(ingresses []*parse.Ingress, servedRoutes ma
 		}
 	}
 	return outgrown
+}
+
+func pathsOf(i *parse.Ingress) (paths int) {
+	for _, rule := range i.Source.Spec.Rules {
+		if rule.HTTP != nil {
+			paths += len(rule.HTTP.Paths)
+		}
+	}
+	return paths
 }
 
 func tlsNamesOf(i *parse.Ingress) (hosts []string) {

@@ -170,6 +170,18 @@ func TestAdmit_OnlySourceOfServedTLSNameIsNotExpendable(t *testing.T) {
 	}
 }
 
+// The Ingress has one path, which is served, but its TLS names make it cost more than the lowered limit.
+func TestAdmit_LoweredLimitMakesNothingExpendable(t *testing.T) {
+	d := &Decider{Options: parse.Options{Class: "holdfast", NamespaceLimits: map[string]parse.Limits{"*": {Routes: 1}}}}
+	web := model.Object{Kind: "Ingress", Namespace: "a", Name: "web"}
+	in := inputOf(t, "1 a/web x.example/")
+	in.Ingresses[0].Spec.TLS = []networkingv1.IngressTLS{{Hosts: []string{"x.example", "y.example", "z.example"}, SecretName: "s"}}
+	changes := Changes{Changed: sets.New(web), ServedRoutes: map[model.Object]int{web: 1}}
+	if got := d.Admit(in, changes, admit.DefaultStoredBytes); len(got) != 1 || got[0].Expendable {
+		t.Errorf("refused = %+v, want one that is not expendable", got)
+	}
+}
+
 // BenchmarkDecide reports the CPU time of the count and of the decision for 3,000 TLS applications that have been parsed before.
 func BenchmarkDecide(b *testing.B) {
 	in := inputOf(b, numbered(3000, "1 team-%[1]d/app app-%[1]d.example/ tls:s", ";"))
