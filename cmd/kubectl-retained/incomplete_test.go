@@ -20,16 +20,18 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
 
-// ingressFleet serves the restricted Ingress shop/admin, whose certificate has three days left, and the public
-// Ingress shop/blog. It holds the new Ingress shop/big.
+// ingressFleet serves the restricted Ingress shop/admin and the public Ingress shop/blog, whose certificate has
+// three days left. It holds the new Ingress shop/big, and the deletion of shop/old waits.
 func ingressFleet(t *testing.T) *clitest.Server {
 	e := clitest.New(t,
 		clitest.Artifact(checkpoint.General, plan.OutcomesPath, "{}\nshop admin uid digest 1\nshop blog uid2 digest 1\n"),
 		clitest.Artifact(checkpoint.General, "files/certificates.txt", "ssl/shop_example.pem shop.example\n"),
-		clitest.Artifact(checkpoint.Map, "maps/prefix.map", "shop.example/ shop_web_80|shop|admin|web|id|,allowlist,\nblog.example/ shop_web_80|shop|blog|web\n"),
+		clitest.Artifact(checkpoint.Map, "maps/prefix.map", "shop.example/ shop_web_80|shop|admin|web|id|,allowlist,\nshop.example/blog/ shop_web_80|shop|blog|web\n"),
 		clitest.Artifact(checkpoint.Map, "maps/sources.map", "id|allow|4:00001010 pass\n"),
 		clitest.Artifact(checkpoint.Map, "maps/exact.map", ""), clitest.Artifact(checkpoint.Map, "maps/settings.map", ""))
-	e.LeaderReport = &fleetstatus.Report{TemplateUID: clitest.TemplateUID, Holder: "controller-1"}
+	fine := fleetstatus.True(fleetstatus.ReasonAsExpected, "")
+	e.LeaderReport = &fleetstatus.Report{TemplateUID: clitest.TemplateUID, Holder: "controller-1", Rendering: fine, Serving: fine, InUse: fine}
+	e.LeaderReport.Waiting = []string{"ingresses shop/old (deleted)"}
 	e.LeaderReport.Held = []fleetstatus.HeldChange{{Input: "ingresses shop/big", Reason: "CapacityExceeded"}}
 	e.Reported = time.Now()
 	s := e.WithAPI(t)
@@ -94,10 +96,11 @@ func TestCommands_AnswerCompletelyOrSaySo(t *testing.T) {
 		code           int
 		want, unwanted string
 	}{
-		{"auditor sees what expires", auditor, "ingresses -n edge --expires-within 720h", 0, "admin edge/web Served Restricted 3d", "blog"},
+		{"auditor sees what expires", auditor, "ingresses -n edge --expires-within 720h", 0, "admin edge/web Served Restricted 3d", "big"},
 		{"nothing expires", auditor, "ingresses -n edge --expires-within 24h", 0, none, "admin"},
 		{"auditor sees what is public", auditor, "ingresses -n edge --public", 0, "blog edge/web Served Public", "admin"},
 		{"held Ingress", auditor, "ingresses big -n edge", 0, "Pending Unknown CapacityExceeded", "blog"},
+		{"deleted Ingress", auditor, "ingresses old -n edge", 0, "Removing", "blog"},
 		{"unknown Ingress", auditor, "ingresses typo -n edge", 2, "check its class", none},
 		{"auditor's report", auditor, "report -n edge -o -", 0, "shop/admin", "CertificateUnread"},
 		{"auditor's report counts what expires", auditor, "report -n edge -o -", 0, "ssl/shop_example.pem</small></th><td>shop/admin", "Ingresses may be missing"},

@@ -264,6 +264,7 @@ func (l Live) MarkPending(entries []Entry) []Entry {
 	}
 	for _, input := range sets.List(inputs) {
 		key, isIngress := strings.CutPrefix(input, heldIngressPrefix)
+		key, isDeleted := strings.CutSuffix(key, " (deleted)")
 		namespace, name, _ := strings.Cut(key, "/")
 		if !isIngress || !isValidName(namespace, name) {
 			continue
@@ -275,6 +276,9 @@ func (l Live) MarkPending(entries []Entry) []Entry {
 			entries[at].Status.Access = views.AccessUnknown
 		}
 		entries[at].Status.State = views.IngressPending
+		if isDeleted {
+			entries[at].Status.State = views.IngressRemoving
+		}
 		prependProblem(&entries[at].Status, l.WhyPending(namespace, name))
 	}
 	return entries

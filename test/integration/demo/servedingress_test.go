@@ -59,6 +59,9 @@ func TestServedIngress_AnswersDevelopersAndAuditors(t *testing.T) {
 	if out := expect(public, "blog.open edge Served Public"); strings.Contains(out, "Restricted") {
 		t.Errorf("a restricted Ingress is listed as public: %s", out)
 	}
+	fleetAuditor := bindRole(t, auditorRole, fleet)
+	expectAs(fleetAuditor, fleet, "retained ingresses --public", "blog.open edge Served Public", `shop edge Served Public \d+`)
+	expectAs(fleetAuditor, fleet, "retained ingresses idle -o yaml", "NoEndpoints")
 	kube(t, "-n", web, "create", "service", "clusterip", "late", "--tcp=80")
 	expect("get servedingress late", "NoEndpoints")
 
