@@ -235,6 +235,8 @@ func (c *Controller) Work(ctx context.Context) error {
 	return err
 }
 
+// serve starts the components in order, and then takes part in elections, or runs the recovery controller, until ctx
+// ends. The watches and the sender use processCtx, which ends later, so that they keep running while the term drains.
 func (c *Controller) serve(ctx, processCtx context.Context, background *sync.WaitGroup) error {
 	podsSynced, err := c.startSender(processCtx, background)
 	if err != nil {

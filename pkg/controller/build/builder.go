@@ -62,7 +62,7 @@ func (b Builder) Table(ctx context.Context, renderer *render.Renderer, attempt A
 	return routing.Of(rendered.Output, attempt.servedTable())
 }
 
-// Judge converts the result of `haproxy -c` for an output of an attempt. If HAProxy has rejected certificates, CAs or
+// Judge turns the verdict of `haproxy -c` into a checked output or a failure. If HAProxy has rejected certificates, CAs or
 // revocation lists that the template can do without, the result is that of another Render, and may need another check.
 func (b Builder) Judge(ctx context.Context, renderer *render.Renderer, attempt Attempt, output *Output, verdict check.Verdict) Result {
 	switch verdict.Outcome {

@@ -68,6 +68,14 @@ func (m *Machine) onCanaryStarted(e CanaryStarted) {
 	}
 }
 
+// onCanaryEnded turns the result of a canary into a verdict. The first rule that applies decides:
+//
+//  1. If the canary has passed, the batch is merged.
+//  2. If it did not start or its pod was deleted, the batch is postponed.
+//  3. If the pod cannot load the output, and runs the HAProxy branch that checked it, the batch fails.
+//  4. Any other load failure postpones the batch. So does any other result of a canary that tests only objects.
+//  5. An undecided canary is repeated, up to maxUndecidedCanaries attempts in all.
+//  6. Otherwise, the template is rejected.
 func (m *Machine) onCanaryEnded(result fencing.CanaryResult) {
 	ev := m.evaluation
 	if !ev.isCanaryRunning() {

@@ -52,6 +52,12 @@ func (m *Machine) cluster() *Source {
 }
 
 // syncChanges compares the base with the cluster. It must be called when either has changed.
+// It sorts the differences into three groups, and then drops the changes that no longer exist from the queue:
+//
+//   - m.deleted has the deletions that cannot be held, such as that of an Ingress. Every proposal includes them. If
+//     another object has taken the name, it is also a change, without an old revision.
+//   - m.unverified has the edited objects whose old revision is only a stub, so there is nothing to revert to.
+//   - m.changes has the rest. A change that is already known keeps its age and its hold.
 func (m *Machine) syncChanges() {
 	cluster := m.cluster()
 	if cluster == nil || cluster.Objects == nil {
@@ -101,7 +107,7 @@ func (v *version) adopt(cluster render.Snapshot) {
 	}
 	v.Objects = v.Objects.With(equal)
 	for resource, kind := range v.Objects {
-		// With lists the replaced revisions as held, but these are not.
+		// Snapshot.With has put the replaced revisions into Kind.Held. They have not failed, so drop that list.
 		v.Objects[resource] = render.Kind{Objects: kind.Objects}
 	}
 }

@@ -244,7 +244,7 @@ func (m *Machine) proposal(ev *evaluation, cluster render.Snapshot) render.Snaps
 	}
 	objects := cluster.With(undone)
 	for resource, kind := range objects {
-		// With has put all replaced revisions into Held. Those that have not failed are only waiting.
+		// Snapshot.With has put all replaced revisions into Held. Those that have not failed are only waiting.
 		kind.Held, kind.Waiting = partition(kind.Held, func(o *Object) bool { return held.Has(render.KeyOf(resource, o)) })
 		objects[resource] = kind
 	}
@@ -276,8 +276,7 @@ func (m *Machine) onBuilt(job JobID, result build.Result) {
 		if !m.omit(ev, result.Failure) {
 			m.fail(ev, m.offerOverride(ev, result.Failure))
 		}
-		// The output has rendered, but `haproxy -c` has not seen it yet.
-	case ev.output.Check == nil:
+	case ev.output.Check == nil: // `haproxy -c` has not seen the output yet
 		ev.moveTo(stepCheck)
 	default:
 		m.checked = ev.output

@@ -13,6 +13,15 @@ import (
 
 // Splitting a batch finds the faulty change only if the base works. If the base fails or is lost, the machine tries a
 // few fixed combinations of templates and changes instead, the fallbacks. If none passes, the leader is blocked.
+//
+// The search has two levels:
+//
+//  1. planFallbacks lists the combinations, and startFallback tries them in order.
+//  2. If the render or the check of one fails, omit takes objects out of it, and it is rendered again. These are the
+//     objects that do not fit, those that the error names, or else a guess. The fallback fails when omit finds no more.
+//
+// For example, a new HAProxy rejects an unchanged Ingress, and the error names it. The fallback leaves that Ingress out.
+// If the rest passes the check and the gate, it becomes the base, and the Ingress is held.
 
 const (
 	// maxDroppedIfUnserved bounds the possibly served objects that one fallback leaves out. If more fail, the cause is elsewhere.

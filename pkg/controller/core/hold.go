@@ -84,6 +84,8 @@ func (h *hold) expire() {
 func (h *hold) isExpired() bool { return h != nil && h.failures == 0 }
 
 // dueAt returns the time at which a held change is tried again.
+// The cases for a woken hold precede those for costly failures, so that a possible fix is tried soon. Without one, a
+// change that pods could not load is never retried.
 func (h *hold) dueAt() time.Time {
 	pace := slowBackoff
 	switch {

@@ -88,7 +88,8 @@ func mayOutliveDeletion(o *Object) bool {
 	return !IsStub(o) && !slices.Contains([]string{"Ingress", "Secret"}, o.GetKind())
 }
 
-// isEdit reports whether a change is more than an update of listed endpoints, which happen too often to cause retries.
+// isEdit reports whether a change is to anything but an EndpointSlice or an Endpoints object. Only edits make held
+// changes retry early. Endpoints change so often that the retries would never stop.
 func isEdit(c render.Change) bool { return !build.IsEndpointChange(c) }
 
 func sortedKeys[V any](m map[Key]V) []Key { return slices.SortedFunc(maps.Keys(m), Key.Compare) }

@@ -62,6 +62,8 @@ func (m *Machine) exceedsUnprovenLimits() bool {
 	return len(m.unproven) > maxUnproven || size > maxUnprovenBytes
 }
 
+// onPodsReported marks the versions that a pod has loaded as proven, and reverts if the pods reject the remaining ones.
+// A pod's Loaded, Answered and Rejected are sequence numbers of outputs, so a higher one means a newer output.
 func (m *Machine) onPodsReported(pods []fleet.PodResult) {
 	// 1. A receipt proves the inputs.
 	var loaded uint64

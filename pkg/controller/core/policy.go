@@ -82,7 +82,8 @@ func (p Policy) overrideFor(id string) string {
 	return strings.Join(append(earlier, id), ",")
 }
 
-// namedRefusals returns the well-formed IDs of the current generation. They are printed in a shell command.
+// namedRefusals returns the well-formed IDs of the current generation. The IDs end up in a shell command that
+// the operator is asked to run, so any other text in the annotation is dropped.
 func (p Policy) namedRefusals() (ids []string) {
 	for id := range strings.SplitSeq(p.Override, ",") {
 		hash, current := strings.CutPrefix(id, fmt.Sprint(p.Generation, "-"))

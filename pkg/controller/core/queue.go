@@ -65,7 +65,8 @@ func (m *Machine) startNextBatch() {
 		return
 	}
 
-	// During an installation, only the first batch is completed, so that steady changes cannot delay the deployment.
+	// During an installation, new changes wait until the queue has finished the parts of the first batch. Otherwise,
+	// steady changes could delay the first deployment forever.
 	var main []Key
 	hasMain := len(m.queue) == 0
 	if !m.installing || hasMain {
@@ -116,6 +117,14 @@ func (m *Machine) enqueue(owner string, first ...batch) {
 // scheduleChanges returns the keys of the main batch. It queues the other new changes, and the retries that are due.
 // A namespace with held or queued changes gets batches of its own, so that a tenant who keeps making mistakes does not
 // fail the main batch each time.
+//
+// A namespace is busy if it has changes in the queue. The first rule that applies decides where its new changes go:
+//
+//  1. They join the main batch if the namespace is not busy and has no held changes, or if it has a pending deletion.
+//  2. They get a batch of their own if the namespace is not busy.
+//  3. Otherwise, they wait for a later call.
+//
+// Changes that are held for lack of capacity do not count as held here. Those of all namespaces are retried together.
 func (m *Machine) scheduleChanges() (main []Key) {
 	queued := sets.New[Key]()
 	for _, b := range m.queue {

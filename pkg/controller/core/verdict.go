@@ -19,6 +19,8 @@ type suspect struct {
 }
 
 // fail ends an evaluation whose proposal has failed a step.
+// An ordinary batch is narrowed down to the change at fault: it is retried if some of its changes no longer exist,
+// split if it has several, and otherwise passed to failSingle. See batchKind for the other kinds.
 func (m *Machine) fail(ev *evaluation, failure *build.Failure) {
 	defer m.syncChanges()
 	m.endEvaluation()
@@ -87,6 +89,8 @@ func (m *Machine) holdChange(key Key, tried *Object, failure *build.Failure) {
 }
 
 // merge makes a proposal that has passed all steps the base.
+// It then holds what the proposal has passed without: the omitted objects, or else the suspect. The new output becomes
+// the intended one, unless an installation still has batches in the queue.
 func (m *Machine) merge(ev *evaluation) {
 	m.endEvaluation()
 	m.emit(Decided{Outcome: build.Valid, Took: m.now.Sub(ev.started)})

@@ -89,6 +89,8 @@ func (e *Election) restartBackoff() wait.Backoff {
 // runTerm runs one term after the Lease was acquired: it claims both Leases, announces the epoch,
 // leads, and drains on graceful shutdown. It returns after all of the term's work has stopped. led
 // is false if the term failed to start.
+//
+// The end of ctx asks for a graceful shutdown. The end of termCtx stops the work at once, without a drain.
 func (e *Election) runTerm(ctx, termCtx context.Context, t *Term) (led bool, err error) {
 	defer e.metrics.Epoch.Set(0)
 	startCtx, cancel := context.WithCancel(termCtx)

@@ -16,6 +16,13 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
+// A canary passes between the leader's loop and the goroutine of one pod, its podWorker:
+//
+//  1. The loop calls ChooseCanaryPod, records the canary in the intent, and calls StartCanary.
+//  2. The worker picks it up (takeCanary), sends it to the agent (runCanary), and raises CanaryEnded.
+//  3. The loop reads CanaryResult. A pod that has passed keeps the canary's output meanwhile (holdsCanary).
+//  4. The loop calls EndCanary, and the worker applies the deployed output, which may now be the canary's.
+
 // canaryStateTimeout limits a state request before a canary. It is short, because another pod can
 // be tried.
 const canaryStateTimeout = 3 * time.Second
@@ -80,7 +87,8 @@ func (f *Fleet) ServesNothing(ctx context.Context) bool {
 	})
 }
 
-// rankCanaryPods returns the pods to consider, best first.
+// rankCanaryPods returns the pods to consider, best first. deployed reports whether the term has deployed an output.
+// If it has, the pods that have responded to it qualify. Otherwise the Ready pods do. Terminating pods never qualify.
 func (f *Fleet) rankCanaryPods() (pods []Pod, deployed bool) {
 	// Discovery is used instead of the members, which a new term may not have created yet.
 	pods, _ = f.deps.Pods()
@@ -103,7 +111,7 @@ func (f *Fleet) rankCanaryPods() (pods []Pod, deployed bool) {
 		case deployed && untried && ready:
 			awaitsReadyPod = true
 		case deployed && m.responded, !deployed && ready:
-			ranked = append(ranked, rankedPod{pod, m.failures > 0 || m.lastGood == nil, m.inconclusiveCanaries})
+			ranked = append(ranked, rankedPod{pod: pod, failing: m.failures > 0 || m.lastGood == nil, inconclusive: m.inconclusiveCanaries})
 		}
 	}
 	slices.SortStableFunc(ranked, rankedPod.compare)

@@ -204,6 +204,13 @@ func (f *Fleet) ensureAnnounced(ctx context.Context, w *podWorker, pod Pod) time
 
 // applyOutput makes one pod run the output. The result holds either a receipt or the time of a
 // scheduled reload. checked is a drift check that has just read the pod, or nil.
+//
+// Each attempt first looks at the pod's state, and sends nothing in these cases:
+//
+//   - The pod runs the output or has scheduled it, and neither w.needsApply nor a takeover forces an apply.
+//   - The pod runs the output but violates an invariant, and one repair has already been attempted.
+//   - The pod has rejected the output after a scheduled reload or an earlier attempt.
+//   - The output has been withdrawn.
 func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepared, checked *driftCheck) (applyResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.settings.Timeout)
 	defer cancel()

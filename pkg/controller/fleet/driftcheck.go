@@ -24,6 +24,12 @@ type driftCheck struct {
 
 // syncDriftCheck starts a drift check that is due, or collects a finished one. It returns the time until the pod
 // must be synced, and the check if that sync can use its result.
+//
+// An apply that overlaps a check can make its result outdated. The first rule that applies decides:
+//
+//  1. If no apply overlapped, or the check saw the last one, the sync uses the check.
+//  2. If the check did not pass, or the pod's state is unknown, the sync reads the pod again now.
+//  3. Otherwise nothing is needed until the next check.
 func (f *Fleet) syncDriftCheck(ctx context.Context, w *podWorker, pod Pod) (*driftCheck, time.Duration) {
 	if check := w.takeFinishedCheck(); check != nil {
 		if check.err == nil {

@@ -15,6 +15,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 )
 
+// An agent remembers the highest epoch that it has seen, its floor, and rejects requests with a lower one. A term
+// announces its epoch to lock out its predecessors. If it meets another term's floor instead, it tries to raise its epoch.
+
 const (
 	// announceTimeout limits one announcement, so that an unreachable pod causes only a short
 	// delay.

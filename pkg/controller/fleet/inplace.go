@@ -71,6 +71,8 @@ type operations struct {
 	complete bool
 }
 
+// operationsFrom returns the runtime operations that lead from a plan to this output, and whether they cover the whole
+// difference. proof identifies that plan, so that the pods that run it share one result.
 func (o *Prepared) operationsFrom(from *plan.Plan, proof string) ([]plan.Operation, bool) {
 	found := o.operations.get(proof, func() operations {
 		crtLists := slices.Collect(maps.Keys(plan.FindCRTLists(o.Configuration)))

@@ -30,6 +30,10 @@ const (
 )
 
 // restore creates the machine from the inputs that the intent references. It returns false if it must be retried.
+//
+// The intent's inputs become the base. The intent may also reference older, proven inputs, to revert to if the pods
+// reject its output. Those are restored only if no checkpoint of the intent can be loaded, and the pods still run the
+// proven plan. Otherwise a pod may have loaded the newer output, and a revert could remove routes that it serves.
 func (l *loop) restore(ctx context.Context) bool {
 	inherited, err := l.loadInherited(ctx)
 	if err != nil {

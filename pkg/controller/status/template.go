@@ -24,6 +24,9 @@ const repairDelay = time.Second
 // Validated and then Ready, and the delay lets them share a write.
 const batchDelay = 10 * time.Millisecond
 
+// unknownVersion matches no resourceVersion in the cache, so the next read goes to the API server.
+const unknownVersion = ""
+
 // TemplateClient is the part of the generated client that a TemplateWriter uses.
 type TemplateClient interface {
 	Get(ctx context.Context, name string, opts metav1.GetOptions) (*v1alpha1.HAProxyTemplateConfig, error)
@@ -37,13 +40,19 @@ type TemplateConfig struct {
 	Template *v1alpha1.HAProxyTemplateConfig
 	// Cached returns the template from the informer's cache, or nil.
 	Cached func() *v1alpha1.HAProxyTemplateConfig
-	// CheckTerm returns an error if the term has ended. It is nil for a replica that does not lead. Such a replica's
-	// writer removes a condition only once, because another replica may have a reason to set it again.
+	// CheckTerm returns an error if the term has ended. It is nil for a replica that does not lead. See TemplateWriter.
 	CheckTerm func(ctx context.Context) error
 }
 
 // TemplateWriter keeps the conditions of one template at their desired values. It leaves alone the
 // condition types that were never passed to Set. It is safe for concurrent use.
+//
+// A replica that does not lead has a writer too, to report why no term can start. It shares that condition with the
+// other replicas, so its writer differs from the leader's in three ways:
+//
+//   - It has no term to check before a write.
+//   - It never removes a True condition, because the leader has set that.
+//   - It forgets a removal after one successful sync, because another replica may have a reason to set the condition again.
 type TemplateWriter struct {
 	config TemplateConfig
 	key    cache.ObjectName
@@ -63,6 +72,11 @@ type TemplateWriter struct {
 func NewTemplateWriter(config TemplateConfig) *TemplateWriter {
 	return &TemplateWriter{config: config, key: cache.MetaObjectToName(config.Template), queue: newQueue[cache.ObjectName]()}
 }
+
+func (w *TemplateWriter) isLeader() bool { return w.config.CheckTerm != nil }
+
+// isRemoval reports whether a desired condition asks to remove its type from the template.
+func isRemoval(c metav1.Condition) bool { return c.Status == "" }
 
 // Set updates the desired conditions without blocking. A condition with an empty status is removed
 // from the template.
@@ -113,10 +127,10 @@ func (w *TemplateWriter) Sync(ctx context.Context) error {
 				return err
 			}
 		}
-		if w.config.CheckTerm == nil {
+		if !w.isLeader() {
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			w.desired = slices.DeleteFunc(w.desired, func(c metav1.Condition) bool { return c.Status == "" && slices.Contains(desired, c) })
+			w.desired = slices.DeleteFunc(w.desired, func(c metav1.Condition) bool { return isRemoval(c) && slices.Contains(desired, c) })
 		}
 		return nil
 	})
@@ -125,7 +139,7 @@ func (w *TemplateWriter) Sync(ctx context.Context) error {
 // withoutForeignRemovals keeps a replica that does not lead from removing a True condition, which is the leader's.
 func (w *TemplateWriter) withoutForeignRemovals(stored *v1alpha1.HAProxyTemplateConfig, desired []metav1.Condition) []metav1.Condition {
 	return slices.DeleteFunc(slices.Clone(desired), func(c metav1.Condition) bool {
-		return w.config.CheckTerm == nil && c.Status == "" && meta.IsStatusConditionTrue(stored.Status.Conditions, c.Type)
+		return !w.isLeader() && isRemoval(c) && meta.IsStatusConditionTrue(stored.Status.Conditions, c.Type)
 	})
 }
 
@@ -147,27 +161,27 @@ func (w *TemplateWriter) read(ctx context.Context) (*v1alpha1.HAProxyTemplateCon
 	if err != nil {
 		return nil, fmt.Errorf("getting the template: %w", err)
 	}
-	w.awaitVersion(stored.ResourceVersion)
+	w.bypassCacheUntil(stored.ResourceVersion)
 	return stored, nil
 }
 
 func (w *TemplateWriter) write(ctx context.Context, next *v1alpha1.HAProxyTemplateConfig) error {
-	if check := w.config.CheckTerm; check != nil {
-		if err := check(ctx); err != nil {
+	if w.isLeader() {
+		if err := w.config.CheckTerm(ctx); err != nil {
 			return err
 		}
 	}
-	w.awaitVersion("") // a write that fails may still have been stored
+	w.bypassCacheUntil(unknownVersion) // a write that fails may still have been stored
 	stored, err := w.config.Client.UpdateStatus(ctx, next, metav1.UpdateOptions{})
 	if err != nil {
 		return fmt.Errorf("updating the template's status: %w", err)
 	}
-	w.awaitVersion(stored.ResourceVersion)
+	w.bypassCacheUntil(stored.ResourceVersion)
 	return nil
 }
 
-// awaitVersion bypasses the cache until it has the given resourceVersion.
-func (w *TemplateWriter) awaitVersion(version string) {
+// bypassCacheUntil makes read use the API server until the cache has the given resourceVersion.
+func (w *TemplateWriter) bypassCacheUntil(version string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.cacheBehind = true
@@ -184,7 +198,7 @@ func withConditions(stored *v1alpha1.HAProxyTemplateConfig, desired []metav1.Con
 		if before := meta.FindStatusCondition(next.Status.Conditions, condition.Type); before != nil && condition.LastTransitionTime.Before(&before.LastTransitionTime) {
 			condition.LastTransitionTime = before.LastTransitionTime // the previous leader's clock was ahead
 		}
-		if condition.Status == "" {
+		if isRemoval(condition) {
 			changed = meta.RemoveStatusCondition(&next.Status.Conditions, condition.Type) || changed
 		} else {
 			changed = meta.SetStatusCondition(&next.Status.Conditions, condition) || changed

@@ -14,6 +14,14 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 )
 
+// The watched objects may not fit into one Secret, and one edit should not rewrite them all. They are stored in pieces:
+//
+//  1. Each object becomes an entry, such as
+//     {"resource":"ingresses","namespace":"shop","name":"web","kind":"Ingress","uid":"...","hash":"...","object":{...}}.
+//  2. The hash of its namespace assigns the entry to a bucket. A large bucket is divided into shards.
+//  3. Each bucket or shard becomes a piece, the content of one Secret. An unchanged piece is reused.
+//  4. If a piece is too large, newPiece drops content from its largest namespace.
+
 const (
 	// buckets is the number of groups among which namespaces are divided. With shards, it bounds the Secrets and the index.
 	buckets = 32
@@ -248,6 +256,7 @@ func (p *piece) halveContent(stored []entry, namespace string) bool {
 			total += len(e.Object)
 		}
 	}
+	// Held is empty without a held change, so those entries sort first. Then drop content until half of it is gone.
 	slices.SortStableFunc(own, func(a, b *entry) int { return cmp.Or(cmp.Compare(a.Held, b.Held), len(b.Object)-len(a.Object)) })
 	for freed := 0; 2*freed < total; own = own[1:] {
 		freed += len(own[0].Object)

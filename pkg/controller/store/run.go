@@ -116,10 +116,10 @@ func (s *Store) syncInputs(ctx context.Context) error {
 
 	// 1. List the Secrets, if that is due. If it fails, keep the existing references and verify them later.
 	var listErr error
-	verifies := time.Since(s.listedAt) >= verifyInterval
-	if verifies {
+	hasFreshList := false
+	if time.Since(s.listedAt) >= verifyInterval {
 		listErr = s.list(ctx)
-		verifies = listErr == nil
+		hasFreshList = listErr == nil
 	}
 
 	// 2. Write the parts that are new, missing or damaged.
@@ -129,7 +129,7 @@ func (s *Store) syncInputs(ctx context.Context) error {
 	var forbidden error
 	for _, p := range desired.all {
 		secret := s.listed[secretName(s.template, p.reference)]
-		if known.Has(p.reference) && (!verifies || s.verifyOnce(secret, p.reference)) {
+		if known.Has(p.reference) && (!hasFreshList || s.verifyOnce(secret, p.reference)) {
 			continue
 		}
 		err := cmp.Or(forbidden, checkTerm())
@@ -158,7 +158,7 @@ func (s *Store) syncInputs(ctx context.Context) error {
 	return errors.Join(listErr, errors.Join(slices.Collect(maps.Values(failures))...), s.collect(ctx))
 }
 
-// list updates s.listed.
+// list updates s.listed. A Secret that has changed since it was last seen leaves s.intact, so it is verified again.
 func (s *Store) list(ctx context.Context) error {
 	list, err := s.secrets.List(ctx, metav1.ListOptions{LabelSelector: v1alpha1.LabelInputsFor + "=" + string(s.template.UID)})
 	if err != nil {
