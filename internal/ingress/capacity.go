@@ -34,6 +34,13 @@ type Refusal struct {
 
 // Admit returns a refusal for each change for which there is no room. It renders nothing. storedLimit is the size limit
 // of a checkpoint in bytes. Ingresses that are served go first, and then the oldest.
+//
+//  1. Count the base in a ledger: the unchanged objects, and the earlier revisions of the changed ones.
+//  2. Add the changed Secrets, smallest first.
+//  3. Add the changed Ingresses, by priority and then by age. A refused change leaves the ledger as it was.
+//
+// An Ingress can be served although the base lacks it. Its served revision is then unknown, and refusing it would remove
+// live routes, so it gets a higher priority and more lenient limits.
 func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []Refusal) {
 	inFleet := d.membership(in)
 	before := map[model.Object]*parse.Ingress{}
@@ -65,7 +72,7 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	roomFor := func(o model.Object) admit.Room {
 		return admit.Room{Routes: d.Options.LimitsOf(o.Namespace).Routes, StoredBytes: storedLimit}
 	}
-	record := func(from model.Origin, expendable bool, err error) {
+	refuseOnError := func(from model.Origin, expendable bool, err error) {
 		if err != nil {
 			outcome := model.Outcome{From: from, State: model.OverCapacity, Problems: []model.Problem{model.NewProblem(from, model.ReasonCapacityExceeded, "%v", err)}}
 			refused = append(refused, Refusal{Outcome: outcome, Expendable: expendable})
@@ -75,7 +82,7 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	resized := slices.DeleteFunc(slices.Clone(in.Secrets), func(s *secrets.Secret) bool { return !changes.Changed.Has(s.Object) })
 	slices.SortFunc(resized, func(a, b *secrets.Secret) int { return cmp.Or(a.Bytes-b.Bytes, a.Compare(b.Object)) })
 	for _, s := range resized {
-		record(model.Origin{Object: s.Object}, false, ledger.AdmitSecret(s.Object, s.Bytes, roomFor(s.Object)))
+		refuseOnError(model.Origin{Object: s.Object}, false, ledger.AdmitSecret(s.Object, s.Bytes, roomFor(s.Object)))
 	}
 
 	// Edits that shrink go first, because they free capacity. Challenges go last, because their hosts must be known.
@@ -104,10 +111,10 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	for _, i := range changed {
 		if p := priority(i); p == served || p == servedOverLimit {
 			unlistedNames.Delete(tlsNamesOf(i)...)
-			record(i.Origin, p == servedOverLimit, ledger.AdmitServed(i, roomFor(i.Object)))
+			refuseOnError(i.Origin, p == servedOverLimit, ledger.AdmitServed(i, roomFor(i.Object)))
 		} else {
 			servesNothing := !unlistedNames.HasAny(tlsNamesOf(i)...)
-			record(i.Origin, servesNothing, ledger.AdmitIngress(before[i.Object], i, roomFor(i.Object)))
+			refuseOnError(i.Origin, servesNothing, ledger.AdmitIngress(before[i.Object], i, roomFor(i.Object)))
 		}
 	}
 

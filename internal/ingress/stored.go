@@ -144,6 +144,7 @@ func appendLine(out []byte, i *parse.Ingress, digest string, details *StoredIngr
 
 // storedProblems groups the problems by Ingress, worst first, within MaxStoredProblems and maxProblemBytes.
 func (r *Result) storedProblems() map[model.Object]*StoredIngress {
+	// spent has the bytes used by each namespace. All keys are added first, because their number determines the quota.
 	spent := map[string]int{}
 	for _, p := range r.Problems {
 		spent[p.Namespace] = 0

@@ -77,6 +77,10 @@ type comparison struct {
 // of single ACME challenges.
 //
 // Only the hosts whose rows differ are evaluated. Two expressions are assumed to overlap if their literal prefixes do.
+//
+//  1. Compare the paths in removed with the routes that serve them now.
+//  2. For each changed host, route sample paths through both outputs, and compare the access of the results.
+//  3. Compare the most open route of each Ingress and Service, which finds a route that was both moved and weakened.
 func Compare(before, after rows.Maps, removed []Removed) Difference {
 	if !after.AreOfLibrary() {
 		return Difference{Removed: removed, Incomplete: before.AreOfLibrary()}
@@ -116,7 +120,8 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 		if !complete {
 			c.skip(owner)
 		}
-		c.noteRows(from, to, host, !complete || !reverse.compareWithinBudget(owner, host))
+		comparedBothWays := complete && reverse.compareWithinBudget(owner, host)
+		c.noteRows(from, to, host, !comparedBothWays)
 	}
 	for _, w := range slices.Concat(c.Weakened, reverse.Weakened) {
 		c.noteChanged(w.Before.Namespace, w.Before.Ingress)
@@ -174,7 +179,7 @@ func (c *comparison) compareWithinBudget(owner, host string) bool {
 	return complete
 }
 
-// compareHost returns false if it exceeds maxSteps.
+// compareHost compares sample paths at and below each path of the host. It returns false if it exceeds maxSteps.
 func (c *comparison) compareHost(host string) bool {
 	before := c.before.site(host)
 	after := c.after.site(host)
@@ -201,7 +206,7 @@ func (c *comparison) compareHost(host string) bool {
 			return false
 		}
 	}
-	return len(paths) > 0
+	return len(paths) > 0 // empty if withOtherCases gave up
 }
 
 // comparePath compares each pair of routes that one request can take before and after. An expression that is in both outputs
@@ -228,8 +233,11 @@ func (c *comparison) compareRemoved(r Removed) {
 	c.compareSuccessors(r, after, unmatched)
 }
 
-// compareSuccessors compares a route with the routes that can take its requests, which do not match the expressions in
-// unmatched. It remembers the route if those requests could be served later without a weakening.
+// compareSuccessors compares an earlier route with each route in after that can take its requests. unmatched has the
+// keys of the expressions that preceded it. Its requests did not match those, so they are skipped.
+//
+// If the requests now have no route, or a suspended one, their future access is unknown. Unless a weakening was found,
+// the earlier route is then added to Removed, for the next comparison.
 func (c *comparison) compareSuccessors(was Removed, after []candidate, unmatched map[string]bool) {
 	var isUndecided, isWeakened bool
 	for _, is := range after {
@@ -247,7 +255,7 @@ func (c *comparison) compareSuccessors(was Removed, after []candidate, unmatched
 			}
 		}
 		if is.key == was.routes[len(was.routes)-1].key {
-			break
+			break // the same expression still matches, so no later route gets these requests
 		}
 	}
 	if isUndecided && !isWeakened {

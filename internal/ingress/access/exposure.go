@@ -139,8 +139,9 @@ func (c *comparison) compareExposure(changed map[string]bool, removed []Removed)
 	}
 }
 
-// mustRemember reports whether the Ingress that had the access was is closed now, and its rows do not show that access.
-// before and after are its exposure. Both are nil if its hosts have not changed.
+// mustRemember reports whether an earlier access must be kept for the next comparison, because its Ingress is closed and
+// the rows no longer show that access. before and after are the exposure of that Ingress. If only after is nil, the
+// Ingress is gone, and is forgotten. If both are nil, its hosts have not changed, so the entry is kept.
 func mustRemember(was, before, after *Access) bool {
 	if after == nil {
 		return before == nil

@@ -152,6 +152,7 @@ func (l *Ledger) count(i *parse.Ingress, sign int) {
 	l.charge(i.Namespace, sign, size)
 }
 
+// resize records the new size of a Secret, and charges the difference to each namespace that uses it.
 func (l *Ledger) resize(secret model.Object, bytes int) {
 	before := l.secretBytes[secret]
 	l.secretBytes[secret] = bytes
@@ -184,6 +185,12 @@ func (l *Ledger) AdmitSecret(secret model.Object, bytes int, room Room) error {
 }
 
 // AdmitIngress counts a new revision, or explains to its owner why there is no room. before may be nil.
+//
+// It applies the change, measures the growth, and undoes the change if that is too much. The first case that fits decides:
+//  1. New routes, and challenges that are not renewals, must fit the namespace's limit and routeMark.
+//  2. Other permanent growth, such as a longer annotation, must fit editMark.
+//  3. A change without growth is always admitted.
+//  4. What remains are challenges. They must fit challengeMark, but a namespace's only challenge may fill the fleet.
 func (l *Ledger) AdmitIngress(before, after *parse.Ingress, room Room) (err error) {
 	var earlier parse.Cost
 	if before != nil {
@@ -258,6 +265,7 @@ func (l *Ledger) isRenewal(i *parse.Ingress) bool {
 	return !slices.ContainsFunc(i.Cost.Challenges, func(host string) bool { return !named.HasAny(host, model.WildcardOf(host)) })
 }
 
+// checkGrowth checks a change that is already counted against the namespace's limit and routeMark. routes is only for the message.
 func (l *Ledger) checkGrowth(o model.Object, routes int, room Room) error {
 	own := l.Namespaces[o.Namespace]
 	if room.Routes > 0 && own.Routes > room.Routes {
@@ -268,6 +276,7 @@ func (l *Ledger) checkGrowth(o model.Object, routes int, room Room) error {
 	return l.checkMark(o, "new routes", routeMark, room)
 }
 
+// checkMark returns an error if the fleet is fuller than mark. what names the kind of change in the message.
 func (l *Ledger) checkMark(o model.Object, what string, mark float64, room Room) error {
 	if mark <= editMark && l.fractionOf(l.Namespaces[o.Namespace], room.StoredBytes) > largeFraction {
 		mark -= largeMargin

@@ -33,7 +33,8 @@ func reserveHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {
 		}
 	}
 
-	// end is the number of bytes that a namespace needs up to and including a host.
+	// end is the number of bytes that a namespace needs up to and including a host. Sorting by it makes the namespaces
+	// take turns, so those that ask for the most are cut off first. It is zero for a host that has not been queued.
 	end := map[model.NamespaceHost]int{}
 	needed := map[string]int{}
 	total := 0

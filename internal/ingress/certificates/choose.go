@@ -67,6 +67,13 @@ type chooser struct {
 }
 
 // Choose gives each TLS name the best certificate that its owner offers, and possibly one of another key type.
+//
+//  1. addOffers picks the best Secret for each name in spec.tls. If a Secret's content is unusable, the certificate
+//     that is already served from it competes instead. Such a certificate is called kept.
+//  2. keepDefault does the same for the hosts that rely on the default certificate.
+//  3. fillGaps replaces certificates that are not valid now with the default one.
+//  4. addSecondCertificates pairs RSA with ECDSA certificates.
+//  5. groupByCertificate turns the choices into files and crt-list lines.
 func Choose(in Input, problems model.Problems) Result {
 	in.Ingresses = slices.DeleteFunc(slices.Clone(in.Ingresses), func(i *admit.Ingress) bool { return !i.Served || len(i.TLS) == 0 })
 	d := &chooser{
@@ -196,6 +203,7 @@ func (d *chooser) keepDefault() {
 		}
 	}
 
+	// A kept certificate for a wildcard would also match the hosts below it, so they need their own entry for the new default.
 	for _, host := range others {
 		isBelowKeptWildcard := d.best[model.WildcardOf(host)].isDefault && d.best[model.WildcardOf(host)] != d.fallback
 		if isBelowKeptWildcard && d.fallback.pair.Covers(host) {

@@ -13,6 +13,10 @@ import (
 const Dir = "ssl/"
 
 // Certificate is a TLS Secret together with the hosts that it is served for.
+//
+// A line of HAProxy's crt-list names a file, and then the SNI filters that select it:
+//
+//	ssl/shop_tls.pem example.org *.example.org !other.example.org
 type Certificate struct {
 	File   string
 	Secret model.Object
@@ -79,7 +83,8 @@ func (d *chooser) sniFilter(host string, c candidate, chosen map[string][]candid
 		}
 	}
 	excluded := slices.Concat(urgent, foreign)
-	// offset is the position of a host's filter among those of its namespace, in bytes.
+	// offset is the position of a host's filter among those of its namespace, in bytes. Sorting by it makes the
+	// namespaces take turns.
 	offset := map[string]int{}
 	used := map[string]int{}
 	for _, below := range excluded {
@@ -101,7 +106,7 @@ func (d *chooser) sniFilter(host string, c candidate, chosen map[string][]candid
 // groupByCertificate sets Result.Certificates and Result.ServedCertificates. The default
 // certificate comes first, because HAProxy uses the first entry as its default. It may have no hosts.
 func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback candidate) {
-	// A candidate has one file for each client CA of its hosts.
+	// 1. Collect the hosts and filters of each file. A candidate has one file for each client CA of its hosts.
 	groups := make(map[candidate][]*Certificate, len(chosen))
 	order := make([]candidate, 0, len(chosen)+1)
 	add := func(c candidate, host, filter string) {
@@ -143,6 +148,7 @@ func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback can
 		}
 	}
 
+	// 2. Name the files, and record what each host may keep in the next output.
 	suffixed := suffixedFiles(order, fallback)
 	served := &servedCertificates{byHost: make(map[string][]*certificateFile, len(chosen))}
 	all := make([]*Certificate, 0, len(order))
@@ -168,7 +174,7 @@ func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback can
 		}
 	}
 	d.result.ServedCertificates = Served{served}
-	// The default file gets the empty key, so it sorts first.
+	// 3. Sort by file name. The default file gets the empty key, so it comes first.
 	sortKey := func(c *Certificate) string { return strings.TrimPrefix(c.File, defaultFile) }
 	slices.SortFunc(all, func(a, b *Certificate) int { return strings.Compare(sortKey(a), sortKey(b)) })
 	d.result.Certificates = make([]Certificate, len(all))
@@ -186,6 +192,8 @@ func (c candidate) fileStem() string {
 
 // suffixedFiles returns the certificates that cannot have their Secret's plain file name. A kept certificate stays
 // in its file, so that its hosts are not affected while the agent updates the others.
+//
+// For example, if a renewal drops one of two hosts, that host keeps shop_tls.pem, and the other gets shop_tls_DIGEST.pem.
 func suffixedFiles(all []candidate, fallback candidate) map[candidate]bool {
 	type stem struct {
 		secret    *secrets.Secret

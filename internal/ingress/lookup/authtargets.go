@@ -21,10 +21,21 @@ import (
 var errAuthURLForbidden = errors.New("it is neither a Service nor a route of this namespace; ask the operator to add it to the template's ingress.authURLs")
 
 // targetFinder decides which server an authentication URL leads to. A name that a tenant chose is never looked up in DNS.
+//
+// Otherwise a tenant could make the proxy call any address. For an Ingress in the namespace shop, auth-url can be:
+//
+//	http://sso.shop.svc/verify       a Service of shop, or one in Options.AuthURLs (byService)
+//	https://sso.example.org/verify   another server in Options.AuthURLs, which is called by its name
+//	https://$host/oauth2/auth        a path that an Ingress of shop routes to a Service (byRoute), or that another
+//	                                 namespace routes to its Service in Options.AuthURLs (trustedRoute)
+//
+// The last form also works with a fixed host. Its Service is called directly, so the route must not redirect, rewrite or
+// authenticate requests.
 type targetFinder struct {
 	*resolver
-	ingress  *admit.Ingress
-	url      *parse.AuthURL
+	ingress *admit.Ingress
+	url     *parse.AuthURL
+	// backends collects the backends of the Services that were found.
 	backends []*model.Backend
 }
 
@@ -70,7 +81,8 @@ func (f *targetFinder) entriesForRoute(host string) []string {
 	return nil
 }
 
-// targets returns the value of policy.External.Targets.
+// targets returns the server for each host of the Ingress, or a single entry for policy.AllHosts if all have the same.
+// A host without a usable server is left out and reported. It is an error if no host has one.
 func (f *targetFinder) targets() (map[string]policy.Target, error) {
 	if f.ingress.Auth == f.Options.Defaults.Auth {
 		return f.defaultTargets()
@@ -237,6 +249,7 @@ type declaredPaths struct {
 	hasExpressions bool
 }
 
+// declaredPath is a path with the state of its Ingress revision. Claim is nil if there is no such path.
 type declaredPath struct {
 	*parse.Claim
 	served, closed bool

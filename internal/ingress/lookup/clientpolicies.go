@@ -88,6 +88,8 @@ func (r *resolver) policyHosts(i *parse.Ingress) (out []model.NamespaceHost) {
 	return out
 }
 
+// addClientPolicy gives the policy of an Ingress to those of its hosts that have none yet. A policy that cannot be
+// enforced is recorded too, without a CA, so that applyClientPolicy closes the namespace's routes on those hosts.
 func (r *resolver) addClientPolicy(i *parse.Ingress) error {
 	ca, err := r.clientCA(i.Namespace, i.Client)
 	p := newClientPolicy(i, ca)

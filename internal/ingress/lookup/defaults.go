@@ -47,6 +47,10 @@ func (f *targetFinder) defaultTargets() (_ map[string]policy.Target, err error) 
 }
 
 // applyDefaults adds the inherited protections to those that a route has. An error closes the route.
+//
+// Normally a client must pass every check. "satisfy: any" makes the allow list and the authentication methods alternatives:
+//   - The fleet's "any" applies unless the Ingress says "all", or has its own authentication or allow list.
+//   - The Ingress's "any" applies unless the default authentication is locked. It never bypasses a locked allow list.
 func (r *resolver) applyDefaults(route *model.Route, in parse.Inheritance) error {
 	if in.Kinds == 0 {
 		return nil
@@ -70,7 +74,7 @@ func (r *resolver) applyDefaults(route *model.Route, in parse.Inheritance) error
 	// For example, a client on the default allow list still needs the password that an Ingress adds.
 	inheritsAny := d.Auth != nil && d.Auth.Policy.Any && in.Satisfy != "all"
 	hasOwnChecks := access.Authentication != nil || len(own.Allow) > 0
-	anyDefault := inheritsAny && !hasOwnChecks
+	fleetAnyApplies := inheritsAny && !hasOwnChecks
 	if in.Kinds.Has(methods) {
 		if r.defaultsErr != nil {
 			return r.defaultsErr
@@ -84,8 +88,8 @@ func (r *resolver) applyDefaults(route *model.Route, in parse.Inheritance) error
 			merged.Policy.External = base.Policy.External
 			merged.AlwaysSetCookie = base.AlwaysSetCookie
 		}
-		anyOwn := in.Satisfy == "any" && !d.Locks(methods)
-		merged.Policy.Any = anyDefault || anyOwn
+		ingressAnyApplies := in.Satisfy == "any" && !d.Locks(methods)
+		merged.Policy.Any = fleetAnyApplies || ingressAnyApplies
 		access.Authentication = &merged
 		access.Defaults.AuthFirst = d.Locks(methods | parse.AllowList)
 	}
@@ -93,7 +97,7 @@ func (r *resolver) applyDefaults(route *model.Route, in parse.Inheritance) error
 	// With "satisfy: any", the default allow list becomes the route's own, so that it is an alternative to authentication
 	// instead of an additional check.
 	hasAlternative := access.Authentication != nil && access.Authentication.Policy.Any && len(own.Allow) == 0
-	mayBypassList := anyDefault || !d.Locks(parse.AllowList)
+	mayBypassList := fleetAnyApplies || !d.Locks(parse.AllowList)
 	if access.Defaults.Allow && hasAlternative && mayBypassList {
 		own.Allow = d.Parsed.Route.Access.Sources.Allow
 		access.Sources = &own

@@ -35,6 +35,7 @@ func Splits(in Input, rendered []*parse.Ingress, problems model.Problems) (paths
 	r := &resolver{Input: in, problems: problems}
 	canaries := slices.DeleteFunc(slices.Clone(rendered), func(i *parse.Ingress) bool { return !i.Canary })
 	names := pathNames(in.Ingresses, canaries)
+	// 1. Add the standbys, and index the routes by the path that a canary Ingress would declare.
 	routes := map[pathName][]*model.Route{}
 	for _, site := range in.Hosts.Sites() {
 		for _, route := range site.WithSnippets() {
@@ -51,6 +52,7 @@ func Splits(in Input, rendered []*parse.Ingress, problems model.Problems) (paths
 		}
 	}
 
+	// 2. Attach each path of a canary Ingress to the routes with the same declared path.
 	for _, i := range canaries {
 		var main *parse.Ingress
 		for c := range i.Claims {

@@ -17,15 +17,26 @@ import (
 // maxListedKeys keeps a message within the size limit of an event.
 const maxListedKeys = 8
 
-// annotations is the classified annotations of one Ingress or Service. The lists are sorted.
+// annotations is the classified annotations of one Ingress or Service. settings has the values of the implemented ones.
+// The lists have the others, which cause one of three results:
+//
+//	List                           Routes   Reported as
+//	ignored, undefined             served   AnnotationIgnored
+//	noticeable, waived, overruled  served   AnnotationNotApplied
+//	unsupported, invalid           closed   AnnotationUnsupported, AnnotationInvalid
 type annotations struct {
 	settings
-	// ignored has the keys that are safe to ignore, and undefined those that ingress-nginx ignores too.
-	ignored, undefined []string
-	// noticeable and waived have the keys that are ignored with a warning.
-	noticeable, waived []string
-	unsupported        []string
-	// overruled has the annotations that a default of the fleet replaces. It is not sorted.
+	// ignored has the keys whose absence no application notices, such as proxy-buffering.
+	ignored []string
+	// undefined has the keys that are meant for ingress-nginx, but that it does not know either, such as proxy-timeout.
+	undefined []string
+	// noticeable has the keys whose absence changes the traffic but exposes nothing, such as mirror-target.
+	noticeable []string
+	// waived has the keys that the owner has listed in AnnotationWaiver, to be served without them.
+	waived []string
+	// unsupported has the keys whose absence could expose the application, such as modsecurity-snippet.
+	unsupported []string
+	// overruled has the annotations that a default of the fleet replaces. Unlike the lists above, it is not sorted.
 	overruled []string
 	// invalid has an error for each implemented annotation with an invalid value.
 	invalid []error
@@ -42,6 +53,14 @@ func parseServiceAnnotations(s *corev1.Service) annotations {
 }
 
 // parseAnnotations classifies the annotations of the Ingress i. Only parseServiceAnnotations passes nil.
+//
+// A key that is meant for an ingress controller gets the first class that fits:
+//  1. undefined. A misspelled protection, such as auth-ur, qualifies only if it is waived. Otherwise it is unsupported.
+//  2. waived. This precedes the rest, so that a waiver turns off both unsupported and implemented annotations.
+//  3. unsupported. This includes all keys that annotationTable lacks, so the later cases can rely on a group.
+//  4. noticeable, unless its value is harmless.
+//  5. ignored, if it is not implemented or is on a Service.
+//  6. implemented. Its value is parsed, and may turn out to be invalid.
 func parseAnnotations(all map[string]string, i *networkingv1.Ingress) (a annotations) {
 	if len(all) == 0 {
 		return a
@@ -57,7 +76,6 @@ func parseAnnotations(all map[string]string, i *networkingv1.Ingress) (a annotat
 		value := strings.TrimSpace(all[key])
 		undefined := group == nil && isUndefined(key)
 		switch {
-		// A misspelled protection, such as auth-ur, is unsupported instead, and closes the routes.
 		case undefined && (waived.Has(key) || !resemblesProtection(key)):
 			a.undefined = append(a.undefined, key)
 		case waived.Has(key):
@@ -85,6 +103,8 @@ func parseAnnotations(all map[string]string, i *networkingv1.Ingress) (a annotat
 func (a *annotations) closes() bool { return len(a.unsupported) > 0 || len(a.invalid) > 0 }
 
 // problems returns the problems with the annotations of the object source, to be reported on the object subject.
+//
+// The two differ for a Service, whose problems are reported on the Ingresses that use it.
 func (a *annotations) problems(subject model.Origin, source model.Object) (out []model.Problem) {
 	add := func(reason model.Reason, format string, args ...any) {
 		out = append(out, model.NewProblem(subject, reason, format, args...))
@@ -116,7 +136,7 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 	if len(a.overruled) > 0 && !a.closes() {
 		add(model.ReasonAnnotationNotApplied, "the fleet's defaults apply instead of these annotations: %s; remove them", formatKeys(slices.Sorted(slices.Values(a.overruled))))
 	}
-	if a.snippets.server.hasIdleAllow || a.snippets.location.hasIdleAllow {
+	if a.snippets.server.refusesAllowedClients || a.snippets.location.refusesAllowedClients {
 		add(model.ReasonAnnotationNotApplied, "a snippet's location with allow or deny responds with 403 to all clients, even to the allowed ones; give that path an Ingress with a source list")
 	}
 	if len(a.waived) > 0 {

@@ -8,6 +8,19 @@ import (
 	"unicode"
 )
 
+// This file translates a tenant's regular expression into one that HAProxy can safely run with PCRE. It handles
+// auth-tls-match-cn, and also canary-by-header-pattern, whose header value takes the place of the certificate's subject.
+//
+// The expressions of all tenants share one map. To keep them apart, both the row and the text that HAProxy matches start
+// with the ID of the client certificate policy:
+//
+//	annotation   CN=(alice|bob)
+//	translation  .*?CN\x3d(?:alice|bob)
+//	key of row   ^0123456789abcdef.*?CN\x3d(?:alice|bob)
+//	matched text 0123456789abcdefCN=alice,O=Example
+//
+// PCRE backtracks, so an expression is refused if there are too many ways to try it.
+
 const (
 	// subjectIDBytes is the length of the policy's ID, which precedes a subject when it is matched.
 	subjectIDBytes = 16
@@ -19,8 +32,8 @@ const (
 	maxSubjectChoices      = 2 * maxSubjectBytes
 )
 
-// subjectPattern translates the value of auth-tls-match-cn to a PCRE expression that follows the policy's ID. It
-// is printed from the parsed form, so it cannot match the subjects of another policy.
+// subjectPattern translates the value of auth-tls-match-cn. The result is rebuilt from the syntax tree, because a copy of
+// a value such as CN=a|.* would escape from the ID, and match the subjects of other policies.
 func subjectPattern(value string) (string, error) {
 	// ingress-nginx copies the value into its configuration, so users quote it.
 	if n := len(value); n > 1 && value[0] == value[n-1] && strings.Contains(`"'`, value[:1]) {
@@ -44,23 +57,24 @@ func parseASCIIPattern(value string) *syntax.Regexp {
 
 // searchPattern returns a PCRE expression that finds parsed anywhere in a text.
 func searchPattern(parsed *syntax.Regexp) (string, error) {
-	pattern, choices := printSubject(parsed)
+	pattern, choices := toPCRE(parsed)
 	if choices > maxSubjectChoices || len(pattern) > 4*maxSubjectPatternBytes {
 		return "", errors.New("the expression is too costly; use alternatives, and repeat at most one character or class")
 	}
 	return ".*?" + pattern, nil
 }
 
-// printSubject prints an expression for PCRE. choices is the number of ways in which PCRE can try it at one position:
+// toPCRE converts a syntax tree to PCRE syntax. choices is the number of ways in which PCRE can try it at one position:
 // alternatives add up, and the parts of a sequence multiply. It exceeds maxSubjectChoices for an unsupported
 // expression.
-func printSubject(re *syntax.Regexp) (pattern string, choices int) {
+func toPCRE(re *syntax.Regexp) (pattern string, choices int) {
 	const unsupported = maxSubjectChoices + 1
 	var parts []string
+	// sum and product combine the choices of the subexpressions. Both are capped, so that they cannot overflow.
 	sum := 0
 	product := 1
 	for _, sub := range re.Sub {
-		part, n := printSubject(sub)
+		part, n := toPCRE(sub)
 		parts = append(parts, part)
 		sum = min(sum+n, unsupported)
 		product = min(product*n, unsupported)
@@ -68,7 +82,7 @@ func printSubject(re *syntax.Regexp) (pattern string, choices int) {
 	switch re.Op {
 	case syntax.OpLiteral:
 		for _, r := range re.Rune {
-			parts = append(parts, printSubjectByte(r))
+			parts = append(parts, escapeForPCRE(r))
 		}
 		if re.Flags&syntax.FoldCase != 0 {
 			return "(?i:" + strings.Join(parts, "") + ")", 1
@@ -76,7 +90,7 @@ func printSubject(re *syntax.Regexp) (pattern string, choices int) {
 		return strings.Join(parts, ""), 1
 	case syntax.OpCharClass:
 		for i := 0; i < len(re.Rune); i += 2 {
-			parts = append(parts, printSubjectByte(re.Rune[i])+"-"+printSubjectByte(re.Rune[i+1]))
+			parts = append(parts, escapeForPCRE(re.Rune[i])+"-"+escapeForPCRE(re.Rune[i+1]))
 		}
 		return `[\xff` + strings.Join(parts, "") + "]", 1 // \xff keeps an empty class valid
 	case syntax.OpAnyChar, syntax.OpAnyCharNotNL:
@@ -111,8 +125,8 @@ func printSubject(re *syntax.Regexp) (pattern string, choices int) {
 	}
 }
 
-// printSubjectByte escapes all but letters and digits. A subject is ASCII, so \xff stands for all other characters.
-func printSubjectByte(r rune) string {
+// escapeForPCRE escapes all but letters and digits. A subject is ASCII, so \xff stands for all other characters.
+func escapeForPCRE(r rune) string {
 	if r <= unicode.MaxASCII && (unicode.IsLetter(r) || unicode.IsDigit(r)) {
 		return string(r)
 	}

@@ -30,11 +30,11 @@ var (
 )
 
 // cors holds the CORS annotations. As in ingress-nginx, an invalid value is skipped and does not close the route.
-// That never allows more origins.
+// Skipping is safe: if all listed origins are invalid, none is allowed, and the default "*" does not apply.
 type cors struct {
 	enabled, omitCredentials bool
-	// listsOrigins is false if all origins are allowed. origins are in lower case.
-	listsOrigins                      bool
+	// onlyListedOrigins limits CORS to the entries of origins, which are in lower case. Otherwise any origin is allowed.
+	onlyListedOrigins                 bool
 	origins                           []string
 	methods, headers, exposed, maxAge string
 	// invalid has an error for each annotation whose value was skipped, fully or in part.
@@ -59,6 +59,7 @@ var corsAnnotations = []annotation[cors]{
 		"How many seconds a browser may cache the response to a preflight request. The default is "+defaultCORSMaxAge+"."),
 }
 
+// corsAnnotation returns a row that never fails. If parse returns false, the row adds an error to cors.invalid instead.
 func corsAnnotation(name string, parse func(*cors, string) (valid bool), description string) annotation[cors] {
 	return annotation[cors]{keys: keys(ingressNginx, name), description: description, parse: func(s *cors, value string) error {
 		if !parse(s, value) {
@@ -97,7 +98,7 @@ func (s *cors) parseOrigins(value string) bool {
 			s.skippedOrigin = cmp.Or(s.skippedOrigin, origin)
 		}
 	}
-	s.listsOrigins = value != "" && !slices.Contains(s.origins, "*")
+	s.onlyListedOrigins = value != "" && !slices.Contains(s.origins, "*")
 	return s.skippedOrigin == ""
 }
 
@@ -116,7 +117,7 @@ func (s *cors) result() *model.CORS {
 		return nil
 	}
 	return &model.CORS{
-		AnyOrigin: !s.listsOrigins, Origins: s.origins, Credentials: !s.omitCredentials, Exposed: s.exposed,
+		AnyOrigin: !s.onlyListedOrigins, Origins: s.origins, Credentials: !s.omitCredentials, Exposed: s.exposed,
 		Methods: cmp.Or(s.methods, defaultCORSMethods), Headers: cmp.Or(s.headers, defaultCORSHeaders), MaxAge: cmp.Or(s.maxAge, defaultCORSMaxAge),
 	}
 }

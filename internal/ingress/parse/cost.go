@@ -60,7 +60,8 @@ func (s Size) Plus(times int, other Size) Size {
 	}
 }
 
-// SecretUse is one file that is made from a Secret. Form distinguishes the files of one Secret.
+// SecretUse is one file that is made from a Secret. Form distinguishes the files of one Secret. It is empty for a TLS
+// certificate, and otherwise a text such as "CA 1"; see secretUses.
 type SecretUse struct {
 	model.Object
 	Form string
@@ -109,6 +110,8 @@ func (u SecretUse) Size(bytes int) Size {
 // IsChallenge reports whether the claim answers one ACME HTTP-01 challenge.
 func (c *Claim) IsChallenge() bool { return urlpath.IsChallenge(c.Path.Declared) }
 
+// costOf measures an Ingress with and without its ACME challenges, because package admit lets challenges exceed some
+// limits. Challenges that cost more than maxChallengeRoutes each get no such privilege, and count as ordinary paths.
 func costOf(i *Ingress, options *Options) Cost {
 	cost := Cost{Secrets: secretUses(i)}
 	cost.Size = sizeOf(i, i.Rules, cost.Secrets, options)
@@ -169,11 +172,15 @@ type meter struct {
 	valueBytes int
 }
 
+// addRows charges for count map rows, each with the given bytes of text.
 func (m *meter) addRows(count, bytes int) {
 	m.Size = m.Plus(count, rowSize)
 	m.PlanBytes += count * bytes
 }
 
+// sizeOf returns the size of an Ingress if it had only the given rules. It adds up the bytes for its annotations, paths,
+// backends and hosts, and then derives Routes from the paths, the Secrets or the bytes, whichever gives the most.
+// secrets affect only Routes, because admit.Ledger charges their bytes once for each namespace.
 func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse, options *Options) Size {
 	m := meter{Size: Size{StoredBytes: len(i.Name)}}
 	m.addAnnotations(i)
@@ -277,6 +284,7 @@ func (m *meter) addHost(i *Ingress, host string) {
 	}
 }
 
+// addClaim charges for one path and its settings. If protected is true, that includes the rows that package protect may add.
 func (m *meter) addClaim(c *Claim, protected bool) {
 	text := len(urlpath.Escape(c.Path.Declared))
 	pattern := urlpath.QuoteLiteral(c.Path.Value)

@@ -36,6 +36,13 @@ var outrankedBy = map[string]string{
 }
 
 // parseWithDefaults parses the annotations of an Ingress, and the defaults for traffic that it inherits.
+//
+// The fleet has two kinds of defaults:
+//   - A traffic default, such as proxy-body-size, is copied into the annotations before they are parsed. The Ingress's own
+//     value wins unless the default is locked. An own value that loses is reported as overruled.
+//   - A default protection, such as auth-url, is not copied. Ingress.Inherited records it for package lookup.
+//
+// An Ingress that only solves ACME challenges gets no traffic defaults, and overrides no protection.
 func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Options) {
 	d := &options.Defaults
 	// own has the implemented annotations, without their prefix.
@@ -52,6 +59,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Option
 	maps.Copy(merged.Annotations, source.Annotations)
 	isACMESolver := hasOnlyChallenges(source)
 	var overruled []string
+	// 1. Drop the annotations that would take precedence over a locked default.
 	for _, locked := range d.Locked {
 		if name := outrankedBy[locked]; own[name] != "" && own[name] != string(d.Annotations[name]) {
 			overruled = append(overruled, name)
@@ -59,6 +67,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Option
 			delete(merged.Annotations, ingressNginx+name)
 		}
 	}
+	// 2. Copy the traffic defaults, and take them off the waiver list, which would turn them off.
 	for name, value := range d.Annotations {
 		key := ingressNginx + name
 		given, isOwn := own[name]
@@ -77,12 +86,14 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Option
 		}
 	}
 
+	// 3. Parse the result.
 	p.annotations = parseAnnotations(merged.Annotations, source)
 	p.overruled = overruled
 	p.enforceLockedTimeouts(d)
 	p.completeSnippets(options)
 	p.complete(&merged)
 	p.completeCustomErrors(options.ErrorPages, merged.Annotations[AnnotationCustomErrors] == source.Annotations[AnnotationCustomErrors])
+	// 4. Decide on the protections. Options such as auth-signin cannot modify the default auth-url, so they are dropped.
 	if d.set.Has(ExternalAuth) && p.auth.external.url == nil {
 		p.auth.external = externalAuth{}
 	}
@@ -113,6 +124,11 @@ func (p *parser) enforceLockedTimeouts(d *Defaults) {
 
 // inheritProtections decides which default protections apply to the Ingress. own has its annotations, without their
 // prefix.
+//
+//   - An Ingress overrides an unlocked default by setting its own protection of that kind, or by turning it off.
+//   - A locked default always applies. An own source list applies in addition, but an own auth-secret, auth-url or
+//     auth-tls-secret is invalid.
+//   - Annotations that would modify an inherited authentication, such as auth-realm, are reported as overruled.
 func (p *parser) inheritProtections(d *Defaults, own map[string]string) {
 	var replaced Kinds
 	for _, name := range []string{"allowlist-source-range", "whitelist-source-range", "denylist-source-range", "auth-secret", "auth-url", "auth-tls-secret"} {

@@ -63,6 +63,11 @@ func parseRewriteTarget(s *rewrite, value string) (err error) {
 }
 
 // target is a redirect, a rewrite, or a redirect to the result of a rewrite. The zero value changes nothing.
+//
+//	Replacement                 location               rewrite
+//	/v1/$1                      nil                    /v1/$1
+//	https://example.org/v1/$1   https://example.org    /v1/$1
+//	https://example.org$uri     the whole URL          nil
 type target struct {
 	location *model.Location
 	rewrite  *model.Rewrite
@@ -101,6 +106,7 @@ func parseRedirect(url string, code int) (t target, err error) {
 // as the replacement causes a redirect with the status code.
 func parseReplacement(value string, code int) (t target, err error) {
 	origin := targetOrigin.FindString(value)
+	// parts has the path and the query after the origin, with ${1} changed to $1. It is nil if they have unsupported text.
 	parts := targetPattern.FindStringSubmatch(bracedGroupReference.ReplaceAllString(value[len(origin):], "$$$1"))
 	url, dropsQuery := strings.CutSuffix(value, "?")
 	// A URL without groups needs no rewrite, so it may use all that a plain redirect can.
@@ -145,6 +151,7 @@ func (s *rewrite) isExpression(path string) bool {
 	return !isChallenge && (s.rewrites(path) || asksForRegex)
 }
 
+// apply applies rewrite-target and x-forwarded-prefix to a claim.
 func (s *rewrite) apply(c *Claim) {
 	e := c.Path.Expression
 	if e == nil || !s.rewrites(cmp.Or(c.Path.Declared, "/")) {
@@ -171,6 +178,7 @@ func (s *rewrite) hostRedirect() *model.Location {
 	return t.withoutGroups()
 }
 
+// apply sets the claim's redirect or rewrite. If the claim's path is literal, a target with a rewrite must have a location.
 func (t target) apply(c *Claim, forwardedPrefix string) {
 	if t.location != nil {
 		c.Action.Location = t.location
@@ -212,6 +220,7 @@ func (t target) withoutGroups() *model.Location {
 	return l
 }
 
+// targets returns the value of Claim.Targets: fixed, followed by each of starts.
 func targets(fixed string, starts []string) (out []string) {
 	for _, start := range starts {
 		out = append(out, urlpath.CleanPrefix(fixed+start))

@@ -32,19 +32,28 @@ type snippetRule struct {
 }
 
 // block is a snippet, or a location in it.
+//
+// Parsing flattens the directives into rules, each of which later becomes a route. For example:
+//
+//	rewrite ^/old /new permanent;   an entry of rules
+//	location /admin { deny all; }   an entry of locations, with the status 403
+//	return 404;                     returned
+//
+// ordered lists them as nginx would try them. Other directives fill headerEdits and accessList.
 type block struct {
 	headerEdits
 	accessList
-	text     string
+	text string
+	// inServer is true at the top level of a server-snippet.
 	inServer bool
-	// scope is nil outside a location.
+	// scope matches the paths of a location. It is nil outside a location.
 	scope            *urlpath.Expression
 	rules, locations []snippetRule
 	// returned is the first return, after which nginx runs no further return or rewrite.
 	returned *snippetRule
-	// hasIdleAllow is true if a location with allow or deny admits some clients. That has no effect, because a location
-	// forwards no request, so the owner gets a warning.
-	hasIdleAllow bool
+	// refusesAllowedClients is true if a location responds with 403 even to the clients that its allow and deny
+	// directives admit. The owner then gets a warning.
+	refusesAllowedClients bool
 	// ignored and unusable have the names of directives, including those in locations.
 	ignored, unusable []string
 }
@@ -215,6 +224,7 @@ func (b *block) addLocation(args []string, directives []directive) (err error) {
 		return fmt.Errorf("is unusable: %w", err)
 	}
 
+	// last handles the requests of the location that none of its rewrites matches.
 	last := snippetRule{match: inner.scope, status: http.StatusNotFound}
 	returnsText := inner.returned != nil && inner.returned.returnsText()
 	switch {
@@ -222,12 +232,12 @@ func (b *block) addLocation(args []string, directives []directive) (err error) {
 		return errors.New("would answer ACME challenges; route them to a Service")
 	case returnsText && inner.restricts(): // the author does not want every client to read the text
 		last.status = http.StatusForbidden
-		b.hasIdleAllow = true
+		b.refusesAllowedClients = true
 	case inner.returned != nil: // nginx returns before it checks access
 		last = *inner.returned
 	case inner.restricts():
 		last.status = http.StatusForbidden
-		b.hasIdleAllow = b.hasIdleAllow || len(inner.allow) > 0 || !inner.deniesRest
+		b.refusesAllowedClients = b.refusesAllowedClients || len(inner.allow) > 0 || !inner.deniesRest
 	case len(inner.rules) == 0:
 		return errors.New("has no deny, return or rewrite")
 	}

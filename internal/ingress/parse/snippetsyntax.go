@@ -51,6 +51,7 @@ func parseDirectives(text string) (directives []directive, err error) {
 	if len(text) > maxSnippetBytes {
 		return nil, fmt.Errorf("the snippet exceeds %d bytes", maxSnippetBytes)
 	}
+	// words has the unfinished directive. list is where it will be appended: the top level, or the open location's block.
 	var words []string
 	list := &directives
 	for {

@@ -32,10 +32,12 @@ const MaxSecretsPerName = 16
 // of the rules. complete is false if names were left out because of MaxSecretsPerName.
 func tlsNamesOf(spec *networkingv1.IngressSpec) (names [][]string, complete bool) {
 	type offer struct{ secret, name string }
+	// The entries without hosts are counted under this name.
 	const allRules = "*"
 	offers := sets.New[offer]()
 	counts := map[string]int{}
 	complete = true
+	// admit records an offer. It returns false for a repeated one, or if the name has reached its limit.
 	admit := func(o offer) bool {
 		if offers.Has(o) {
 			return false

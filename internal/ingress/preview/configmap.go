@@ -21,9 +21,9 @@ type globalSetting struct {
 	fix string
 	// protects is true if requests that the setting denies could reach the applications.
 	protects bool
-	// isOverridden is set if annotations can replace the key.
+	// isOverridden reports whether the annotations of an Ingress replace the key. It is nil if none can.
 	isOverridden func(i *networkingv1.Ingress, key string) bool
-	// isReplaced is set if the operator may have to choose another value.
+	// isReplaced reports whether the operator has set an equivalent option, so that the key needs no finding. It may be nil.
 	isReplaced func(*parse.Options) bool
 }
 
@@ -90,6 +90,9 @@ func (s *globalSetting) keysIn(c *corev1.ConfigMap) []string {
 }
 
 // compareConfigMap translates each key, and reports it unless the operator's settings have the result.
+//
+// A key with a harmless value is skipped. Otherwise, its translation is added to Report.Values if the result is valid.
+// For example, "use-proxy-protocol: true" becomes "proxyProtocol: true". The other keys are listed as omitted.
 func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 	data := map[string]string{}
 	for key, value := range c.Data {

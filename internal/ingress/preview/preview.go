@@ -89,7 +89,7 @@ func Run(in *Input, request Request) (*Report, error) {
 		},
 	}
 	for _, i := range p.ingresses {
-		p.resultOf(i)
+		p.resultOf(i) // creates the result, so that an Ingress without findings is reported too
 	}
 
 	// 1. Decide as the controller does.
@@ -215,6 +215,7 @@ func (p *preview) holdExcess(decider *ingress.Decider, objects *ingress.Input) {
 	}
 }
 
+// addProblem turns a problem into a finding for its Ingress, or for the fleet if it concerns another object.
 func (p *preview) addProblem(problem model.Problem) {
 	if problem.Annotation == parse.AnnotationBufferSize {
 		return // see compareHeaderSizes
@@ -234,13 +235,14 @@ func (p *preview) addProblem(problem model.Problem) {
 // unnoticedByClients are the annotations whose absence changes only logs and traces.
 var unnoticedByClients = []string{"nginx.ingress.kubernetes.io/enable-access-log", "nginx.ingress.kubernetes.io/enable-opentelemetry"}
 
-// verdictOf classifies a problem. A reason that it does not know is never harmless.
+// verdictOf says how a problem compares with ingress-nginx. The default is Differs. The order of the cases matters:
+// a problem that keeps a route from being served is Refused, so the cases after that one see only problems that close nothing.
 func (p *preview) verdictOf(problem model.Problem) Verdict {
 	switch {
 	case problem.Reason == model.ReasonAnnotationIgnored:
 		return Works
 	case problem.Reason == model.ReasonAnnotationNotApplied:
-		// ingress-nginx ignores its former prefix too.
+		// ingress-nginx also ignores annotations with its former prefix, so they make no difference.
 		if strings.HasPrefix(problem.Annotation, "ingress.kubernetes.io/") || slices.Contains(unnoticedByClients, problem.Annotation) {
 			return Works
 		}

@@ -66,7 +66,7 @@ func (c closer) closeBypasses(protected bool) {
 				c.protectPath(s, claim)
 			case claim.Path.Kind == model.Fallback:
 				if protected && !rule.Implicit {
-					c.addPrefix(s, "/")
+					c.recordProtectedPrefix(s, "/")
 				}
 				if c.isPending && (s.Owner == c.revision.Namespace || s.Host == model.AnyHost) {
 					c.closePath(s, claim.From, claim.Path)
@@ -76,6 +76,7 @@ func (c closer) closeBypasses(protected bool) {
 	}
 }
 
+// closeHost closes the namespace's routes on a host, because an annotation for the whole host cannot be enforced.
 func (c closer) closeHost(rule parse.Rule) {
 	s := c.siteFor(rule.Host)
 	if s.Host != rule.Host {
@@ -90,15 +91,20 @@ func (c closer) closeHost(rule parse.Rule) {
 	}
 }
 
+// protectPath handles one protected element of http.paths. An expression that has a route is only recorded, for the
+// guards. Otherwise, it closes these paths, unless this Ingress or an older one routes them:
+//   - the path itself, or the literal prefix of an expression or of an invalid path;
+//   - its string prefix, if other controllers would match /admin against /admin.php too;
+//   - its other spellings, such as /%40 for /@me.
 func (c closer) protectPath(s *site, claim *parse.Claim) {
 	e := claim.Path.Expression
 	if e != nil && c.isRouted(s, claim.Key()) {
 		if e.MaxPathBytes > 0 && claim.To != nil {
 			s.patterns[claim.Target()] = append(s.patterns[claim.Target()], c.revision.Object)
 		}
-		c.addPrefix(s, urlpath.Escape(urlpath.CleanPrefix(e.Prefix+"/")))
+		c.recordProtectedPrefix(s, urlpath.Escape(urlpath.CleanPrefix(e.Prefix+"/")))
 		for _, prefix := range claim.Targets {
-			c.addTarget(s, claim, prefix)
+			c.recordProtectedTarget(s, claim, prefix)
 		}
 		return
 	}
@@ -109,7 +115,7 @@ func (c closer) protectPath(s *site, claim *parse.Claim) {
 		path = model.Prefix(path.Value)
 		c.addShadow(s, path.Value, len(claim.Path.Declared))
 		for _, prefix := range claim.Targets {
-			c.addTarget(s, claim, prefix)
+			c.recordProtectedTarget(s, claim, prefix)
 		}
 		c.problems.Report(claim.From, model.ReasonPathUnsupported, "host %s: requests that could match the protected path %s get 403", s.Host, model.Quote(claim.Path.Declared))
 	} else if claim.Loose {
@@ -117,10 +123,10 @@ func (c closer) protectPath(s *site, claim *parse.Claim) {
 	}
 
 	if c.closePath(s, claim.From, path) {
-		c.addTarget(s, claim, path.Start())
+		c.recordProtectedTarget(s, claim, path.Start())
 	}
 	if path.Kind != model.Exact {
-		c.addPrefix(s, path.Value)
+		c.recordProtectedPrefix(s, path.Value)
 	}
 	for _, prefix := range urlpath.Respellings(path.Value) {
 		other := model.Prefix(prefix)
@@ -179,12 +185,13 @@ func (c closer) overflow(s *site, path model.Path) {
 	s.overflow[c.revision.Namespace] = start
 }
 
-func (c closer) addPrefix(s *site, prefix string) {
+func (c closer) recordProtectedPrefix(s *site, prefix string) {
 	prefix = strings.ToLower(prefix)
 	s.prefixes[prefix] = cmp.Or(s.prefixes[prefix], c.revision.Object)
 }
 
-func (c closer) addTarget(s *site, claim *parse.Claim, prefix string) {
+// recordProtectedTarget keeps other Ingresses from rewriting requests to a prefix of the claim's Service.
+func (c closer) recordProtectedTarget(s *site, claim *parse.Claim, prefix string) {
 	key := target{claim.Target(), prefix[:min(len(prefix), maxTargetBytes)]}
 	if _, known := s.targets[key]; known || prefix == "/" || !s.rewritten[key.service] {
 		return
@@ -194,6 +201,7 @@ func (c closer) addTarget(s *site, claim *parse.Claim, prefix string) {
 	}
 }
 
+// addShadow records a shadow for closeIfShadowed. Served revisions need none beyond maxShadows, which covers the whole host.
 func (c closer) addShadow(s *site, prefix string, length int) {
 	namespace := c.revision.Namespace
 	if !c.isPending {

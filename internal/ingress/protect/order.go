@@ -25,6 +25,12 @@ type contender struct {
 }
 
 // order sorts the routes of a site by precedence. Without expressions, an exact path wins, and then the longest prefix.
+//
+// With expressions, HAProxy takes the first route that matches, and the order is built in steps:
+//  1. Set aside the routes that are not in the map of expressions. They go last.
+//  2. Add a closed route for the shadows of each namespace that has an expression.
+//  3. Sort as ingress-nginx does, with the longest declared path first.
+//  4. Correct that order where it would hide a protected path or, on a shared host, the path of another namespace.
 func (p *protector) order(s *site) {
 	isShared := s.Shared || s.Host == model.AnyHost
 	if !s.HasExpressions() && !(isShared && len(s.Snippets) > 0) {
@@ -163,6 +169,8 @@ func raiseProtected(all []contender) {
 // orderShared reorders routes from byLength, so that a namespace cannot take the paths of another with a long
 // expression. The longest prefix wins, and then the namespace that has used that prefix the longest.
 func (p *protector) orderShared(all []contender) {
+	// oldest has the rank of the oldest Ingress for each namespace and prefix. protected has the protected routes so far,
+	// by namespace. The final sort would put a route before an expression that outranks it, so such a route is closed.
 	claim := func(c *contender) [2]string { return [2]string{c.route.From.Namespace, c.prefix} }
 	oldest := map[[2]string]int{}
 	protected := map[string][]*contender{}

@@ -3,6 +3,14 @@
 //
 // It only restricts. It adds closed routes, closes or guards existing ones, and orders the routes of each site. It
 // never opens a path, and never changes where a route leads.
+//
+// Suppose that one Ingress protects /admin, and another serves / from the same Service. These are the bypasses:
+//   - The protected Ingress is not served, so / gets its requests. close.go adds a closed route for /admin, and room.go
+//     limits the space for such routes.
+//   - A client sends /x/..;/admin, or a rewrite produces /admin. guard.go marks the routes on which HAProxy rejects that.
+//   - A longer regular expression, such as /(.*)(/|$), is tried first. order.go moves /admin before it.
+//
+// snippets.go and splits.go handle the bypasses that involve snippets and traffic splits.
 package protect
 
 import (
@@ -107,10 +115,10 @@ func newProtector(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtect
 
 func (p *protector) closeBypassesOf(i *admit.Ingress) {
 	if i.Served {
-		closer{p, i.Ingress, i.Rank, false}.closeBypasses(p.protects(i.Ingress) || i.Withdrawn)
+		closer{protector: p, revision: i.Ingress, rank: i.Rank}.closeBypasses(p.protects(i.Ingress) || i.Withdrawn)
 	}
 	if i.Pending != nil {
-		closer{p, i.Pending, i.Rank, true}.closeBypasses(p.protects(i.Pending))
+		closer{protector: p, revision: i.Pending, rank: i.Rank, isPending: true}.closeBypasses(p.protects(i.Pending))
 	}
 }
 

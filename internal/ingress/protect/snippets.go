@@ -37,7 +37,7 @@ func (c closer) protectSnippets(rule parse.Rule, protected bool) {
 	for at := 0; protected && at < len(rule.Snippets); at++ {
 		claim := &rule.Snippets[at]
 		for _, prefix := range claim.Targets {
-			c.addTarget(s, claim, prefix)
+			c.recordProtectedTarget(s, claim, prefix)
 		}
 		refusesForHost := claim.IsClosed() && claim.Path.Snippet.WholeHost
 		if isEnforced || !refusesForHost {
@@ -94,6 +94,10 @@ func (p *protector) closeIfLacksHostSources(s *site, r *model.Route) {
 
 // orderSnippets moves the routes of snippets among the ordered routes of a site: each directly before the route of
 // its path, and those for the whole host where nginx would try them.
+//
+// For example, with the paths /api/v1 and /, and "location /api" in a server-snippet, the order is: the
+// configuration-snippet of /api/v1, /api/v1 itself, the location, the configuration-snippet of /, and / itself.
+// If a snippet's route exceeds maxSnippetSteps, it is left out, and the routes that would get its requests are closed.
 func (p *protector) orderSnippets(s *site) {
 	all := slices.Concat(s.Snippets, s.pending)
 	if len(all) == 0 {
@@ -136,8 +140,10 @@ func (p *protector) orderSnippets(s *site) {
 	hostFits := true
 	placeForHost := func(length int) {
 		forHost = slices.DeleteFunc(forHost, func(r *model.Route) bool {
-			isDue := cmp.Or(r.Path.Snippet.PrefixBytes, length) >= length
-			hostFits = hostFits && (!isDue || place(r))
+			isDue := r.Path.Snippet.PrefixBytes == 0 || r.Path.Snippet.PrefixBytes >= length
+			if isDue && hostFits {
+				hostFits = place(r)
+			}
 			return isDue
 		})
 	}

@@ -69,6 +69,12 @@ func (w *writer) addExpressions(sites []*model.Site) {
 }
 
 // addScan writes the rows of one site to a map of expressions. The first row that matches a request decides.
+//
+// HAProxy has already chosen a route from the ordinary, literal paths. It then matches "HOST|PATH" against rows such as:
+//
+//	(?i)(?s)^example\.org\|/api/v[1-2]    ROUTE    an expression
+//	(?i)(?s)^example\.org\|/app(?:/|\z)   =ROUTE   an ordinary path, at its place in the order
+//	(?s)^example\.org\|                   -        the end: keep the route that was chosen
 func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 	printed := map[string]bool{}
 	add := func(flags, pattern, value string) {
@@ -83,6 +89,7 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 		add("", urlpath.QuoteLiteral(urlpath.ACME), keepRoute)
 	}
 	hasSnippets := slices.ContainsFunc(routes, func(r *model.Route) bool { return r.Path.Snippet != nil })
+	// Both maps are keyed by namespace, so that one tenant's expressions do not change how another's paths match.
 	hasExpressions := map[string]bool{}
 	ignoresCase := map[string]bool{}
 	for _, r := range routes {

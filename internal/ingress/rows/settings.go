@@ -31,6 +31,12 @@ type networkList struct {
 }
 
 // settings are the flags and rows of one route. The rules that read them are fixed, so no edit changes a rule.
+//
+// A flag in the route's row turns a rule on, and the rule finds its value under the route's ID. For example, with
+// "proxy-body-size: 1k" on the Ingress shop/site:
+//
+//	prefix.map     example.org/ shop_web_80.features|shop|site|web|shop/site|,body-size,
+//	settings.map   shop/site|body-size 1024
 type settings struct {
 	route *model.Route
 	// isDefault is true for the fleet's defaults.

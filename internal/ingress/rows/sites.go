@@ -161,6 +161,8 @@ func IsSnippet(key string) bool {
 	return strings.HasPrefix(key, "(?s)^") && snippetPart.MatchString(key)
 }
 
+// readScanRow reads a row that addScan wrote. pattern is the part of key after the host. A snippet's pattern has several
+// parts. For example, in (?=/app(?:/|\z))(?-i)/app/old, the lookahead is the enclosing path, and goes into ScanRow.outer.
 func readScanRow(key, pattern, value string) ScanRow {
 	var outer []ScanRow
 	ignoresCase := strings.HasPrefix(key, ignoreCase)
@@ -182,6 +184,7 @@ func readScanRow(key, pattern, value string) ScanRow {
 	return r
 }
 
+// readPattern splits a pattern such as /api/v[1-2] into its literal start, /api/v, and the rest.
 func readPattern(pattern string, ignoresCase bool) ScanRow {
 	found := literalStart.FindStringSubmatch(pattern)
 	r := ScanRow{Start: unquoteLiteral(found[1]), rest: pattern[len(found[0]):], ignoresCase: ignoresCase}
