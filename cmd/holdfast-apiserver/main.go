@@ -4,7 +4,6 @@ package main
 
 import (
 	"os"
-	"runtime/debug"
 
 	"github.com/spf13/cobra"
 	genericapiserver "k8s.io/apiserver/pkg/server"
@@ -18,14 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/apiserver"
 )
 
-// defaultGCPercent applies unless GOGC is set. The heap consists mostly of long-lived views, so a
-// low value saves memory at little CPU cost.
-const defaultGCPercent = 25
-
 func main() {
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(defaultGCPercent)
-	}
 	os.Exit(cli.Run(newCommand()))
 }
 
