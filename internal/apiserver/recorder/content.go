@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
+	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
@@ -39,9 +40,10 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 	// describes Ingresses, so it is ignored unless the configuration refers to it.
 	all := inventory.UnpackedFiles(r.checkpoint)
 	files := slices.DeleteFunc(slices.Clone(all), func(f views.ArtifactStatus) bool { return f.Path == plan.OutcomesPath })
-	content := &changelog.Content{Checksum: status.Checksum, Shape: shapeOf("", files)}
+	content := &changelog.Content{Checksum: status.Checksum}
 	size := status.Configuration.Size
 	if size > maxContentBytes {
+		content.Shape = shapeOf("", files)
 		return content, nil
 	}
 	configuration, err := read(checkpoint.KindCfg, status.StoredName, size, status.Configuration.SHA256)
@@ -66,9 +68,10 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 		return content, nil
 	}
 
-	// 2. Read the files and the routes.
+	// 2. Read the files, and derive the routes from them.
 	before := ptr.Deref(previous(), changelog.Content{})
 	content.Files = map[string][]byte{}
+	maps := map[string]plan.Map{}
 	for _, f := range viewable {
 		text := before.Files[f.Path]
 		if checkpoint.FileChecksum(text) != f.Checksum {
@@ -77,11 +80,14 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 			}
 		}
 		content.Files[f.Path] = text
+		if f.Family == checkpoint.Map.String() {
+			maps[f.Path] = plan.Map{Path: f.Path, Entries: plan.MapEntries(text)}
+		}
 	}
 	content.Files[plan.ConfigPath] = configuration
 	content.Certificates = inventory.Fingerprints(r.checkpoint)
-	content.Routes, err = feed.Routes(ctx, r.checkpoint)
-	return content, err
+	content.Routes = routing.ListRoutes(maps, configuration)
+	return content, nil
 }
 
 // shapeOf returns a digest that outputs share if they differ only in their servers. It reads the text and not the plan,

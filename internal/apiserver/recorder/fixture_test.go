@@ -23,7 +23,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
-	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -153,7 +152,7 @@ func (w *world) merge(backend string, endpoint int) {
 // promote replaces the fleet's checkpoints with a new one.
 func (w *world) promote(backend string, endpoint int) {
 	checksum := checksumOf(backend, endpoint)
-	configuration := fmt.Sprintf("backend b\n    server s%d 10.0.0.%[1]d:80\n", endpoint)
+	configuration := fmt.Sprintf("backend %s\n    server s%d 10.0.0.%[2]d:80\n", backend, endpoint)
 	w.objects.Store(checksum, configuration)
 	file := func(family checkpoint.Family, path, text string) views.ArtifactStatus {
 		w.objects.Store(checksum+path, text)
@@ -263,12 +262,6 @@ func (w *world) FailingSince(string) time.Time { return *w.failingSince.Load() }
 func (w *world) Content(_ context.Context, _, _, object string, _ int64) ([]byte, error) {
 	text, _ := w.objects.Load(object)
 	return []byte(text.(string)), nil
-}
-
-func (w *world) Routes(_ context.Context, v *views.RetainedCheckpoint) ([]routing.Route, error) {
-	text, _ := w.objects.Load(v.Name + hostsMap)
-	key, backend, _ := strings.Cut(text.(string), " ")
-	return []routing.Route{{Map: hostsMap, Key: key, Backend: backend}}, nil
 }
 
 func (w *world) Get(context.Context, string, metav1.GetOptions) (*corev1.Namespace, error) {

@@ -18,7 +18,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/logstore"
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
-	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
@@ -43,7 +42,6 @@ type Feed interface {
 	FailingSince(namespace string) time.Time
 	// Content fetches the content that an object stores, up to size bytes.
 	Content(ctx context.Context, namespace, kind, object string, size int64) ([]byte, error)
-	Routes(ctx context.Context, v *views.RetainedCheckpoint) ([]routing.Route, error)
 }
 
 // Config configures a Recorder.

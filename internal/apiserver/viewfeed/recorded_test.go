@@ -1,7 +1,6 @@
 package viewfeed
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -33,7 +32,6 @@ func TestObserve_NamesDamagedObjectsAndTheirWriters(t *testing.T) {
 				}
 			}
 			check()
-			view := last.Checkpoints[0]
 
 			hosts := p.fixture.hosts.DeepCopy()
 			hosts.Spec.Entries = "a.example evil\n"
@@ -47,16 +45,13 @@ func TestObserve_NamesDamagedObjectsAndTheirWriters(t *testing.T) {
 			p.put(cfg)
 			self := inventory.File{Kind: v1alpha1.KindCfg, Name: name}
 			check(inventory.Damage{Object: self, Writers: "test"})
-			if _, err := p.feed.Routes(p.Context(), view); !errors.Is(err, inventory.ErrChanged) {
-				p.Errorf("reading the routes of a modified plan: %v", err)
-			}
 			p.remove(cfg)
 			check(inventory.Damage{Object: self, Deleted: true})
 		})
 	}
 }
 
-func TestFeed_PackedCheckpointHasRoutesAndCertificates(t *testing.T) {
+func TestFeed_PackedCheckpointHasCertificates(t *testing.T) {
 	files := clitest.Certificates(t, 80)
 	stored := clitest.Of(t, clitest.Unpacked(t, "a.example", files), clitest.Packed(t, "a.example", files))
 	stored.Template = nil
@@ -76,9 +71,6 @@ func TestFeed_PackedCheckpointHasRoutesAndCertificates(t *testing.T) {
 		}
 		for _, cfg := range []*v1alpha1.HAProxyCfg{stored.Predecessor, stored.Newest} {
 			v := viewOf(cfg)
-			if routes, err := p.feed.Routes(p.Context(), v); len(routes) != 1 || err != nil {
-				p.Errorf("Routes() = %v, %v, want one route", routes, err)
-			}
 			if count := len(inventory.Fingerprints(v)); count != len(files) || inventory.StateOf(v) != checkpoint.Verified {
 				p.Errorf("the checkpoint is %s with %d fingerprints", inventory.StateOf(v), count)
 			}

@@ -136,7 +136,20 @@ func CountRoutes(p *plan.Plan, configuration []byte) (count int) {
 	if p == nil {
 		return 0
 	}
-	t := &Table{plan: &plan.Plan{Backends: map[string]plan.Backend{}}}
+	for _, m := range storedRoutes(p.Maps, configuration).maps {
+		count += len(m.backends)
+	}
+	return count
+}
+
+// ListRoutes returns the routes that CountRoutes counts, sorted by map and key.
+func ListRoutes(maps map[string]plan.Map, configuration []byte) []Route {
+	return diffRoutes(emptyTable, storedRoutes(maps, configuration)).Added
+}
+
+// storedRoutes returns a table that has only the names of the configuration's backends, and the routes to them.
+func storedRoutes(maps map[string]plan.Map, configuration []byte) *Table {
+	t := &Table{plan: &plan.Plan{Backends: map[string]plan.Backend{}}, maps: make(map[string]*routeMap, len(maps))}
 	for line := range bytes.Lines(configuration) {
 		if rest, found := bytes.CutPrefix(line, []byte("backend ")); found && len(t.plan.Backends) < plan.MaxSections {
 			name, _, _ := bytes.Cut(bytes.TrimSpace(rest), []byte(" "))
@@ -144,10 +157,10 @@ func CountRoutes(p *plan.Plan, configuration []byte) (count int) {
 		}
 	}
 	delete(t.plan.Backends, rows.NoRoute) // its rows mark the absence of a route
-	for path, m := range p.Maps {
-		count += len(t.newRouteMap(path, m.Entries).backends)
+	for path, m := range maps {
+		t.maps[path] = t.newRouteMap(path, m.Entries)
 	}
-	return count
+	return t
 }
 
 // ForwardingBackends counts the backends that pass requests on, and names those of them that have no servers and therefore
