@@ -12,10 +12,11 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/rest"
 	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/util/kubejson"
 )
 
 // customTypes holds an empty object and an empty list of a custom resource.
@@ -25,33 +26,13 @@ import (
 // this file know the type in advance.
 type customTypes struct{ object, list runtime.Object }
 
-// likeClientGo makes the JSON library accept the same syntax as client-go.
-var likeClientGo = json.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
-
-// decodeAs decodes text into a copy of empty. Like a typed client, it clears the object's kind.
-func decodeAs(text []byte, empty runtime.Object) (runtime.Object, error) {
-	obj := empty.DeepCopyObject()
-	if err := json.Unmarshal(text, obj, likeClientGo); err != nil {
-		return nil, fmt.Errorf("decoding %T: %w", obj, err)
-	}
-	kind := obj.GetObjectKind().GroupVersionKind().Kind
-	_, wantStatus := obj.(*metav1.Status)
-	unexpectedStatus := kind == "Status" && !wantStatus
-	if kind == "" || unexpectedStatus {
-		// Such a response must not be mistaken for an empty list.
-		return nil, fmt.Errorf("decoding %T: unexpected kind %q", obj, kind)
-	}
-	obj.GetObjectKind().SetGroupVersionKind(schema.GroupVersionKind{})
-	return obj, nil
-}
-
 // decodeResult is like result.Get for a response with the type of empty.
 func decodeResult(result rest.Result, empty runtime.Object) (runtime.Object, error) {
-	body, err := result.Raw()
-	if err != nil {
-		return nil, result.Error() // includes the Status in the response
+	obj := empty.DeepCopyObject()
+	if err := kubejson.DecodeResult(result, obj); err != nil {
+		return nil, err
 	}
-	return decodeAs(body, empty)
+	return obj, nil
 }
 
 // watchJSON is like request.Watch for objects with the type of empty.
@@ -60,7 +41,7 @@ func watchJSON(ctx context.Context, request *rest.Request, empty runtime.Object)
 	if err != nil {
 		return nil, err
 	}
-	decoder := &eventDecoder{body: body, events: jsontext.NewDecoder(body, likeClientGo), empty: empty}
+	decoder := &eventDecoder{body: body, events: jsontext.NewDecoder(body, kubejson.LikeClientGo), empty: empty}
 	reporter := apierrors.NewClientErrorReporter(http.StatusInternalServerError, http.MethodGet, "ClientWatchDecoding")
 	return watch.NewStreamWatcherWithLogger(klog.FromContext(ctx), decoder, reporter), nil
 }
@@ -93,7 +74,8 @@ func (d *eventDecoder) Decode() (watch.EventType, runtime.Object, error) {
 	default:
 		return "", nil, fmt.Errorf("invalid watch event type %q", event.Type)
 	}
-	obj, err := decodeAs(event.Object, empty)
+	obj := empty.DeepCopyObject()
+	err := kubejson.Decode(event.Object, obj)
 	return event.Type, obj, err
 }
 

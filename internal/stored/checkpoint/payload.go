@@ -34,14 +34,15 @@ func EncodePayload(o *Output) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	inner := innerPayload{Plan: rawPlan, Backends: o.Backends}
-	if inner.Backends == nil {
-		inner.Backends = map[string]BackendText{}
+	rawBackends := []byte("{}")
+	if o.Backends != nil {
+		rawBackends, err = json.Marshal(o.Backends)
+		if err != nil {
+			return "", fmt.Errorf("encoding the inner payload: %w", err)
+		}
 	}
-	rawInner, err := json.Marshal(inner)
-	if err != nil {
-		return "", fmt.Errorf("encoding the inner payload: %w", err)
-	}
+	// This is the JSON of an innerPayload. json.Marshal would parse the plan again, which takes longer than compressing it.
+	rawInner := slices.Concat([]byte(`{"plan":`), rawPlan, []byte(`,"backends":`), rawBackends, []byte("}"))
 
 	outer := outerPayload{Plan: pack(rawInner)}
 	sums := artifactSums(o.Artifacts)

@@ -26,6 +26,7 @@ import (
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned/scheme"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/util/kubejson"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -78,7 +79,7 @@ func (c *Clients) forKey(key objectKey) *kindClient {
 // GetOutput reads a HAProxyCfg from the API server. It returns nil if the object does not exist.
 func (c *Clients) GetOutput(ctx context.Context, name string) (*v1alpha1.HAProxyCfg, error) {
 	cfg := &v1alpha1.HAProxyCfg{}
-	err := c.outputs.do(ctx, c.outputs.client.Get().Name(name)).Into(cfg)
+	err := c.outputs.decode(c.outputs.do(ctx, c.outputs.client.Get().Name(name)), cfg)
 	if apierrors.IsNotFound(err) {
 		return nil, nil
 	}
@@ -156,9 +157,16 @@ func (k *kindClient) write(ctx context.Context, request *rest.Request) (*storedO
 	return k.decodeObject(result)
 }
 
+func (k *kindClient) decode(result rest.Result, into runtime.Object) error {
+	if k.name == v1alpha1.KindSecret {
+		return result.Into(into) // Secrets arrive as protobuf.
+	}
+	return kubejson.DecodeResult(result, into)
+}
+
 func (k *kindClient) decodeObject(result rest.Result) (*storedObject, error) {
 	object := k.emptyObject.DeepCopyObject()
-	if err := result.Into(object); err != nil {
+	if err := k.decode(result, object); err != nil {
 		return nil, err
 	}
 	return k.wrap(object), nil
@@ -171,7 +179,7 @@ func (k *kindClient) list(ctx context.Context, options metav1.ListOptions) (foun
 	options.Limit = pageSize
 	for {
 		list := k.emptyList.DeepCopyObject()
-		if err := k.do(ctx, k.client.Get().VersionedParams(&options, scheme.ParameterCodec)).Into(list); err != nil {
+		if err := k.decode(k.do(ctx, k.client.Get().VersionedParams(&options, scheme.ParameterCodec)), list); err != nil {
 			return nil, err
 		}
 		// Copy the items, so that a cached one does not keep the whole list in memory.
