@@ -40,7 +40,7 @@
 // # Pod entries
 //
 // A pod entry is an item of status.deployedToPods that shows what one pod runs. Entries are
-// collected for a second, and written to the ordinary output in one update. In strict mode, each
+// collected for a second, and written to the ordinary output in one update, or with its new references. In strict mode, each
 // is applied separately, and files get their entries in a resync that runs every minute.
 // If an object cannot be read, its entries are applied without comparing them first. Entry
 // writes pause during a drain.

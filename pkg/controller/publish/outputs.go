@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"reflect"
+	"time"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
@@ -113,9 +115,8 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 	// promotion, update of pod entries or periodic verification sets observedGeneration.
 	onlySpecChanged := wrote && reflect.DeepEqual(cfg.Status.AuxiliaryFiles, refs)
 	if !onlySpecChanged {
-		cfg, wrote, err = p.updateStatus(ctx, cfg, func(c *v1alpha1.HAProxyCfg) bool {
-			return setReferences(c, refs)
-		})
+		p.statuses.budget = e.podEntryBudget // The entries must fit beside the new spec.
+		cfg, wrote, err = p.commitReferences(ctx, cfg, refs)
 		if changed = changed || wrote; err != nil {
 			return changed, err
 		}
@@ -132,6 +133,24 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 		return changed, fmt.Errorf("delete files of earlier outputs: %w", err)
 	}
 	return changed, nil
+}
+
+// commitReferences writes the references of the ordinary output. Each write stores the whole object again, so outside
+// strict mode it also carries the pending pod entries, unless the API server rejects them.
+func (p *Publisher) commitReferences(ctx context.Context, cfg *v1alpha1.HAProxyCfg, refs *v1alpha1.AuxiliaryFileReferences) (stored *v1alpha1.HAProxyCfg, wrote bool, err error) {
+	if !p.clients.Strict() {
+		p.collectEntries(time.Now())
+		stored, wrote, err = p.updateStatus(ctx, cfg, func(c *v1alpha1.HAProxyCfg) bool {
+			c.Status.DeployedToPods = p.statuses.mergedInto(c.Status.DeployedToPods, p.statuses.visiblePods())
+			return setReferences(c, refs)
+		})
+		if !errors.Is(err, errRejected) || len(p.statuses.entries) == 0 {
+			return stored, wrote, err
+		}
+	}
+	return p.updateStatus(ctx, cfg, func(c *v1alpha1.HAProxyCfg) bool {
+		return setReferences(c, refs)
+	})
 }
 
 // ordinaryNames returns the function that names the file objects of an ordinary output.

@@ -52,14 +52,9 @@ func (p *Publisher) syncPodStatuses(ctx context.Context) time.Duration {
 	now := time.Now()
 	p.mu.Lock()
 	flushing := p.flushing
-	wasPending := s.pending()
 	p.cancelEntryWrites = cancel
-	s.update(p.entries, p.pods)
-	clear(p.entries)
 	p.mu.Unlock()
-	if s.pending() && !wasPending && p.statusThrottle.next.Before(now.Add(entryBatchDelay)) {
-		p.statusThrottle.next = now.Add(entryBatchDelay)
-	}
+	p.collectEntries(now)
 	resync := s.fleetChanged || s.untilResync(now) == 0
 	switch wait := p.statusThrottle.next.Sub(now); {
 	case flushing > 0:
@@ -90,6 +85,18 @@ func (p *Publisher) syncPodStatuses(ctx context.Context) time.Duration {
 		s.resyncs++
 	}
 	return s.untilResync(time.Now())
+}
+
+// collectEntries passes the queued entries to the tracker. The first pending entry starts entryBatchDelay.
+func (p *Publisher) collectEntries(now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	wasPending := p.statuses.pending()
+	p.statuses.update(p.entries, p.pods)
+	clear(p.entries)
+	if p.statuses.pending() && !wasPending && p.statusThrottle.next.Before(now.Add(entryBatchDelay)) {
+		p.statusThrottle.next = now.Add(entryBatchDelay)
+	}
 }
 
 // applyEntries applies the pending entries to the ordinary output. In a resync, it also applies

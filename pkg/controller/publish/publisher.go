@@ -66,8 +66,8 @@ type Publisher struct {
 	// The remaining fields are guarded by busy.
 	statuses                                           *podStatusTracker
 	outputThrottle, checkpointThrottle, statusThrottle throttle
-	// checkpointWrites is the number of bytes that the last attempt to store checkpoints wrote.
-	checkpointWrites int64
+	// checkpointWait is the wait after the last attempt to store checkpoints. Strict mode ignores it.
+	checkpointWait time.Duration
 	// publishedOutput is the output that was last published successfully. rejectedOutput is the
 	// last output that was rejected permanently.
 	publishedOutput *acceptedOutput
@@ -89,9 +89,9 @@ type acceptedOutput struct {
 	output   *checkpoint.Output
 	key      checkpoint.OutputID
 	sequence uint64
-	// since is when the wait for a receipt began (see receiptWait). Outputs that are accepted in
+	// receiptDeadline is when the wait for a receipt ends (see receiptWait). Outputs that are accepted in
 	// quick succession inherit it from the first one.
-	since time.Time
+	receiptDeadline time.Time
 }
 
 // Sink receives the checkpoint events that an operator needs to see. Its methods must not block.
@@ -129,11 +129,11 @@ func New(settings Settings, clients Clients, fence Fence, sink Sink, metrics *Me
 func (p *Publisher) EnqueueOutput(o *checkpoint.Output, key checkpoint.OutputID, sequence uint64) {
 	p.updateAndWake(func() {
 		if p.accepted == nil || sequence > p.accepted.sequence {
-			since := time.Now()
-			if last := p.accepted; last != nil && since.Sub(last.since) < receiptWait {
-				since = last.since // A burst of outputs must not extend the wait.
+			deadline := time.Now().Add(receiptWaitFor(o))
+			if last := p.accepted; last != nil && time.Now().Before(last.receiptDeadline) {
+				deadline = last.receiptDeadline // A burst of outputs must not extend the wait.
 			}
-			p.accepted = &acceptedOutput{output: o.Stored(), key: key, sequence: sequence, since: since}
+			p.accepted = &acceptedOutput{output: o.Stored(), key: key, sequence: sequence, receiptDeadline: deadline}
 			p.receipts.intended = key
 		}
 	})

@@ -37,6 +37,8 @@ const (
 	// receiptWait is how long publication of an output waits for its first receipt. Until then,
 	// the CPU is better spent on deploying the output to pods.
 	receiptWait = time.Second
+	// filesPerReceiptWait is the number of files for which a packed output waits another receiptWait.
+	filesPerReceiptWait = 1000
 	// maxConflictAttempts limits the immediate attempts of an operation that fails with a
 	// conflict.
 	maxConflictAttempts = 4
@@ -114,12 +116,21 @@ func (p *Publisher) syncOutputIfDue(ctx context.Context) time.Duration {
 	if accepted == nil || accepted.key == p.rejectedOutput {
 		return verifyInterval
 	}
-	if wait := time.Until(accepted.since.Add(receiptWait)); wait > 0 && !acknowledged {
+	if wait := time.Until(accepted.receiptDeadline); wait > 0 && !acknowledged {
 		return wait
 	}
 	return p.outputThrottle.runIfDue(accepted != p.publishedOutput, p.settings.Interval, p.settings.refreshInterval(), func() error {
 		return p.syncOutput(ctx, accepted)
 	})
+}
+
+// receiptWaitFor returns how long the ordinary output waits for a receipt. Pods need longer to apply a large output, and
+// the checkpoint is delayed if its receipt arrives while the ordinary output is being written.
+func receiptWaitFor(o *checkpoint.Output) time.Duration {
+	if o.Packed == nil {
+		return receiptWait // Strict mode always publishes the ordinary output first.
+	}
+	return receiptWait * time.Duration(1+len(o.Artifacts)/filesPerReceiptWait)
 }
 
 func (p *Publisher) syncCheckpointsIfDue(ctx context.Context) time.Duration {
@@ -132,24 +143,30 @@ func (p *Publisher) syncCheckpointsIfDue(ctx context.Context) time.Duration {
 	}
 	interval := p.settings.Interval
 	if !p.clients.Strict() {
-		interval = min(interval, p.settings.checkpointInterval(p.checkpointWrites))
+		interval = p.checkpointWait
 	}
 	return p.checkpointThrottle.runIfDue(unstored, interval, verifyInterval, func() error {
 		began := time.Now()
 		before := p.clients.writtenBytes()
 		err := p.syncCheckpoints(ctx)
-		p.checkpointWrites = p.clients.writtenBytes() - before
+		p.checkpointWait = p.settings.waitAfterCheckpoint(p.clients.writtenBytes()-before, time.Since(began))
 		p.reportCheckpointResult(ctx, began, err)
 		return err
 	})
 }
 
-// checkpointInterval returns the wait after an attempt that wrote this many bytes. A mere verification delays nothing.
-func (s Settings) checkpointInterval(written int64) time.Duration {
+// waitAfterCheckpoint returns the wait, at most Interval, after an attempt that wrote this many bytes. A mere verification
+// delays nothing.
+//
+// The time that the attempt took counts as waiting. Otherwise, with a change every ten seconds, a checkpoint that takes
+// two seconds and then waits for ten would make each of its successors two seconds later.
+func (s Settings) waitAfterCheckpoint(written int64, took time.Duration) time.Duration {
 	if written == 0 {
 		return 0
 	}
-	return max(cmp.Or(s.MinCheckpointInterval, defaultMinCheckpointInterval), time.Duration(written)*time.Second/checkpointBytesPerSecond)
+	period := min(s.Interval, time.Duration(written)*time.Second/checkpointBytesPerSecond)
+	shortest := min(s.Interval, cmp.Or(s.MinCheckpointInterval, defaultMinCheckpointInterval))
+	return max(period-took, shortest)
 }
 
 // runIfDue calls the function do if it is due, and returns the delay until the next call. New work
