@@ -73,7 +73,7 @@ if [[ ${1:-} == demo ]]; then
 	set -- -only ingresses "${@:2}"
 	quietly hack/demo.sh up
 elif [[ ${1:-} == ordinary ]]; then
-	set -- -only "$@"
+	set -- -plugin "$bin/kubectl-retained" -only "$@"
 	# The overlay refers to the manifests by a relative path.
 	mkdir -p "$work/test/bench"
 	cp -r "$checkout/manifests" "$work"

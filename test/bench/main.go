@@ -49,7 +49,7 @@ func main() {
 	flag.Func("applications", "comma-separated numbers of applications in the peers and ingresses benchmarks (default 3000)", sizesFlag(&s.applications, minApplications))
 	flag.IntVar(&s.baseline, "baseline", 300, "number of applications of each fleet in the scale benchmark")
 	flag.IntVar(&s.routes, "routes", 3000, "number of routes that the peers benchmark adds one by one")
-	flag.IntVar(&s.changes, "changes", 3, "number of changes of each kind whose median latency the peers and ordinary benchmarks report")
+	flag.IntVar(&s.changes, "changes", 3, "number of changes of each kind whose median the peers and ordinary benchmarks report")
 	flag.BoolVar(&s.withTraefik, "traefik", true, "also measure Traefik in the peers benchmark")
 	flag.IntVar(&s.fleets, "fleets", 10, "number of fleets in the scale benchmark")
 	s.proxies = []int{1, 10, 50}

@@ -38,6 +38,7 @@ const (
 // ordinarySettings holds the flags of the ordinary benchmark.
 type ordinarySettings struct {
 	rows                       []string
+	plugin                     string
 	small, medium, large       int
 	manyProxies, memoryChanges int
 	memoryInterval, cpuBefore  time.Duration
@@ -58,6 +59,7 @@ func (s *ordinarySettings) addFlags() {
 		}
 		return nil
 	})
+	flag.StringVar(&s.plugin, "plugin", "bin/kubectl-retained", "path of the kubectl plugin, for the row rollback")
 	flag.IntVar(&s.small, "small", 100, "number of ordinary applications in the row recoverable-small")
 	flag.IntVar(&s.medium, "medium", 1000, "number of ordinary applications in the row cpu")
 	flag.IntVar(&s.large, "large", 3000, "number of ordinary applications in the other rows")
@@ -89,6 +91,7 @@ func (s *ordinarySettings) allRows() []ordinaryRow {
 		}},
 		{"latency", s.large, (*ordinaryRun).measureLatency},
 		{"memory", s.large, (*ordinaryRun).measureMemory},
+		{"rollback", s.large, (*ordinaryRun).measureRollback},
 		{"etcd-many", s.large, func(r *ordinaryRun, ctx context.Context) error { return r.measureEtcd(ctx, s.manyProxies, 3) }},
 	}
 }
@@ -339,7 +342,8 @@ func (r *ordinaryRun) timeChange(ctx context.Context, apply func(context.Context
 	return 1e3 * time.Since(began).Seconds(), err
 }
 
-// measureEtcd records what the whole cluster writes for one renewal, less its steady writes, such as those of Leases.
+// measureEtcd records the median of what the whole cluster writes for a renewal, less its steady writes, such as those of
+// Leases. A single renewal may not be typical, because the change log sometimes stores a complete configuration.
 func (r *ordinaryRun) measureEtcd(ctx context.Context, proxies int, maxMegabytes float64) error {
 	if err := r.scaleProxies(ctx, proxies); err != nil {
 		return err
@@ -348,21 +352,26 @@ func (r *ordinaryRun) measureEtcd(ctx context.Context, proxies int, maxMegabytes
 	if err != nil {
 		return err
 	}
-	began := time.Now()
-	if err := errors.Join(r.apps.renew(ctx), r.awaitLastChange(ctx)); err != nil {
-		return err
+	var megabytes []float64
+	for range max(1, r.changes) {
+		began := time.Now()
+		if err := errors.Join(r.apps.renew(ctx), r.awaitLastChange(ctx)); err != nil {
+			return err
+		}
+		if _, err := r.awaitCheckpoint(ctx, firstFleet); err != nil {
+			return err
+		}
+		after, err := awaitQuietEtcd(ctx)
+		if err != nil {
+			return err
+		}
+		written := after.total - before.total
+		steady := min(before.perSecond, after.perSecond) * time.Since(began).Seconds()
+		logf("    %.0f KB in %.0f s, including %.0f KB of steady writes", written/1e3, time.Since(began).Seconds(), steady/1e3)
+		megabytes = append(megabytes, (written-steady)/1e6)
+		before = after
 	}
-	if _, err := r.awaitCheckpoint(ctx, firstFleet); err != nil {
-		return err
-	}
-	after, err := awaitQuietEtcd(ctx)
-	if err != nil {
-		return err
-	}
-	written := after.total - before.total
-	steady := min(before.perSecond, after.perSecond) * time.Since(began).Seconds()
-	logf("    %.0f KB in %.0f s, including %.0f KB of steady writes", written/1e3, time.Since(began).Seconds(), steady/1e3)
-	r.record(target{name: fmt.Sprintf("etcd-per-renewal-%d-proxies", proxies), value: (written - steady) / 1e6, bound: maxMegabytes, unit: "MB", relation: ceiling})
+	r.record(target{name: fmt.Sprintf("etcd-per-renewal-%d-proxies", proxies), value: median(megabytes), bound: maxMegabytes, unit: "MB", relation: ceiling})
 	return nil
 }
 
