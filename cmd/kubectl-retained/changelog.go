@@ -64,6 +64,9 @@ func (r *revisionOptions) addFlags(cmd *cobra.Command) {
 	cmd.PreRunE = rejectEmpty("key")
 }
 
+// isSet reports whether --template or --key has a value.
+func (r *revisionOptions) isSet() bool { return r.template != "" || r.key != "" }
+
 // read returns the revision for each time or record name, and names its record on standard error.
 func (r *revisionOptions) read(ctx context.Context, o *options, refs ...string) ([]*history.Revision, error) {
 	now := time.Now()

@@ -64,11 +64,15 @@ func newCheckCommand(o *options) *cobra.Command {
 func (o *options) runChecks(ctx context.Context, attempt func(context.Context) ([]string, error), timeout time.Duration) error {
 	waitCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for printed := ""; ; {
+	printed := ""
+	for {
 		problems, checkErr := attempt(ctx)
 		out := o.Out
 		text := "the aggregated API is installed, reachable, permitted and current"
-		*o.exitCode = min(len(problems), 1)
+		*o.exitCode = 0
+		if len(problems) > 0 {
+			*o.exitCode = 1
+		}
 		switch {
 		case checkErr != nil && waitCtx.Err() != nil:
 			return checkErr

@@ -90,10 +90,10 @@ const configExamples = `  # Print the HAProxy configuration
   # Print a map file
   %[1]s config -n edge 4e61de13 --path maps/hosts.map`
 
-var errNeedsMoment = errors.New("--key and --template apply to the change log, not to checkpoints")
+var errLogFlagsWithCheckpoint = errors.New("--key and --template apply to the change log, not to checkpoints")
 
 func newDiffCommand(o *options) *cobra.Command {
-	var log revisionOptions
+	var logFlags revisionOptions
 	var manifests manifestOptions
 	cmd := &cobra.Command{
 		Use:     "diff [FROM TO] [-f FILE|DIR|-]...",
@@ -105,9 +105,9 @@ func newDiffCommand(o *options) *cobra.Command {
 		ValidArgsFunction: o.completeCheckpoints(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return manifests.run(cmd.Context(), o, log.template)
+				return manifests.run(cmd.Context(), o, logFlags.template)
 			}
-			text, err := readDiff(cmd.Context(), o, log, args[0], args[1])
+			text, err := readDiff(cmd.Context(), o, logFlags, args[0], args[1])
 			if err != nil {
 				return err
 			}
@@ -118,7 +118,7 @@ func newDiffCommand(o *options) *cobra.Command {
 			return err
 		},
 	}
-	log.addFlags(cmd)
+	logFlags.addFlags(cmd)
 	o.color.addFlag(cmd)
 	o.addFlags(cmd, "Search", "table", "json")
 	manifests.addFlags(cmd)
@@ -128,16 +128,18 @@ func newDiffCommand(o *options) *cobra.Command {
 	return cmd
 }
 
-func readDiff(ctx context.Context, o *options, log revisionOptions, fromRef, toRef string) (string, error) {
+// readDiff compares two moments of the change log, such as "1h" and "now", or two checkpoints, such as "4e61de13" and
+// "c37ac098". If one reference is a moment, the other must be one too. It returns "" if there is no difference.
+func readDiff(ctx context.Context, o *options, logFlags revisionOptions, fromRef, toRef string) (string, error) {
 	switch {
 	case history.IsRevision(fromRef) || history.IsRevision(toRef):
-		revisions, err := log.read(ctx, o, fromRef, toRef)
+		revisions, err := logFlags.read(ctx, o, fromRef, toRef)
 		if err != nil {
 			return "", err
 		}
 		return history.DiffRevisions(revisions[0], revisions[1]), nil
-	case log != revisionOptions{}:
-		return "", errNeedsMoment
+	case logFlags.isSet():
+		return "", errLogFlagsWithCheckpoint
 	}
 	report, err := o.readContents(ctx)
 	if err != nil {
@@ -156,7 +158,7 @@ func readDiff(ctx context.Context, o *options, log revisionOptions, fromRef, toR
 
 func newConfigCommand(o *options) *cobra.Command {
 	var path, at string
-	var log revisionOptions
+	var logFlags revisionOptions
 	cmd := &cobra.Command{
 		Use:     "config CHECKPOINT|--at TIME [-f FILE|DIR|-]...",
 		Short:   "Print the configuration or a file of a checkpoint or moment",
@@ -166,7 +168,7 @@ func newConfigCommand(o *options) *cobra.Command {
 
 		ValidArgsFunction: o.completeCheckpoints(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			text, err := readConfig(cmd.Context(), o, log, args, at, path)
+			text, err := readConfig(cmd.Context(), o, logFlags, args, at, path)
 			if err != nil {
 				return err
 			}
@@ -178,24 +180,28 @@ func newConfigCommand(o *options) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&at, "at", "", "Read from the change log, at this time or from the ChangeRecord with this name.")
-	log.addFlags(cmd)
+	logFlags.addFlags(cmd)
 	cmd.Flags().StringVar(&path, "path", "", "Print the file at this path instead of the configuration.")
 	o.addFlags(cmd, "Search")
 	return cmd
 }
 
-func readConfig(ctx context.Context, o *options, log revisionOptions, args []string, at, path string) ([]byte, error) {
+// readConfig returns a file of the checkpoint in args, or of the moment that --at names. An empty path selects the
+// HAProxy configuration.
+func readConfig(ctx context.Context, o *options, logFlags revisionOptions, args []string, at, path string) ([]byte, error) {
+	hasCheckpoint := len(args) > 0
+	hasMoment := at != ""
 	switch {
-	case (at == "") == (len(args) == 0):
+	case hasCheckpoint && hasMoment, !hasCheckpoint && !hasMoment:
 		return nil, errors.New("specify either a checkpoint or --at")
-	case at != "":
-		revisions, err := log.read(ctx, o, at)
+	case hasMoment:
+		revisions, err := logFlags.read(ctx, o, at)
 		if err != nil {
 			return nil, err
 		}
 		return revisions[0].File(path)
-	case log != revisionOptions{}:
-		return nil, errNeedsMoment
+	case logFlags.isSet():
+		return nil, errLogFlagsWithCheckpoint
 	}
 	report, err := o.readContents(ctx)
 	if err != nil {

@@ -65,7 +65,8 @@ var ciCommand = regexp.MustCompile(`##(\w*\[)`)
 
 func withoutCICommands(text string) string { return ciCommand.ReplaceAllString(text, "#?$1") }
 
-// run prints the report. Errors are untrusted too, because they contain file names.
+// run prints what the manifests would change. Their author may be untrusted, so it disables CI commands in the report.
+// It does the same for errors, which contain file names.
 func (m *manifestOptions) run(ctx context.Context, o *options, template string) error {
 	var report strings.Builder
 	if err := m.writeReport(ctx, o, template, &report); err != nil {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -85,30 +86,9 @@ func newDrillCommand(o *options) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				standIns, err := restored.SubstituteCertificates()
+				verdict, err := validateCheckpoint(ctx, restored, haproxy, allowUnsafe)
 				if err != nil {
 					return err
-				}
-				restored.Output.Configuration = defaultPathOrigin.ReplaceAll(restored.Output.Configuration, []byte("${1}config"))
-				checker := check.New(haproxy, "")
-				checker.AllowUnsafe = allowUnsafe
-				verdict, err := checker.Check(ctx, restored.Output, check.Rehearsal)
-				if err != nil {
-					return err
-				}
-				verdict = redactVerdict(verdict, redact.ForOutput(restored.Output, haproxy))
-				if verdict.Unsafe {
-					verdict.Outcome = check.Unknown // HAProxy has not seen the checkpoint
-				}
-				if standIns > 0 {
-					verdict.Warnings = append(verdict.Warnings, fmt.Sprintf("Stand-ins replaced %d certificate files because you have no permission to read Secrets.", standIns))
-					if verdict.Outcome == check.Valid {
-						verdict.Outcome = check.Unknown
-						verdict.Message = "HAProxy accepts the configuration, but the real certificates were not validated."
-					}
-				}
-				if _, err := exec.LookPath(haproxy); err != nil {
-					verdict.Warnings = append(verdict.Warnings, "Install the HAProxy version that you want to test, or pass its path with --haproxy.")
 				}
 				*o.exitCode = max(*o.exitCode, drillExitCodes[verdict.Outcome])
 				text := fmt.Sprintf("%s: %s for HAProxy %s\n", restored.DisplayName, verdict.Outcome, verdict.Version)
@@ -129,6 +109,37 @@ func newDrillCommand(o *options) *cobra.Command {
 	cmd.Flags().BoolVar(&allowUnsafe, check.AllowUnsafeFlag, false, "Validate a checkpoint even if it runs code or opens other files on this machine.")
 	o.addFlags(cmd, "Check")
 	return cmd
+}
+
+// validateCheckpoint runs HAProxy on a checkpoint, and returns a redacted verdict. It modifies restored.
+// The outcome is Unknown if the checkpoint is unsafe to validate, or if it passes with stand-in certificates.
+func validateCheckpoint(ctx context.Context, restored *content.Restored, haproxy string, allowUnsafe bool) (check.Verdict, error) {
+	standIns, err := restored.SubstituteCertificates()
+	if err != nil {
+		return check.Verdict{}, err
+	}
+	restored.Output.Configuration = defaultPathOrigin.ReplaceAll(restored.Output.Configuration, []byte("${1}config"))
+	checker := check.New(haproxy, "")
+	checker.AllowUnsafe = allowUnsafe
+	verdict, err := checker.Check(ctx, restored.Output, check.Rehearsal)
+	if err != nil {
+		return check.Verdict{}, err
+	}
+	verdict = redactVerdict(verdict, redact.ForOutput(restored.Output, haproxy))
+	if verdict.Unsafe {
+		verdict.Outcome = check.Unknown // HAProxy has not seen the checkpoint
+	}
+	if standIns > 0 {
+		verdict.Warnings = append(verdict.Warnings, fmt.Sprintf("Stand-ins replaced %d certificate files because you have no permission to read Secrets.", standIns))
+		if verdict.Outcome == check.Valid {
+			verdict.Outcome = check.Unknown
+			verdict.Message = "HAProxy accepts the configuration, but the real certificates were not validated."
+		}
+	}
+	if _, err := exec.LookPath(haproxy); err != nil {
+		verdict.Warnings = append(verdict.Warnings, "Install the HAProxy version that you want to test, or pass its path with --haproxy.")
+	}
+	return verdict, nil
 }
 
 // withoutCheckpoint names the templates that have no intended checkpoint to validate. It returns nil if there are none.

@@ -60,10 +60,14 @@ func newHistoryCommand(o *options) *cobra.Command {
 		ValidArgsFunction: o.completeTemplates(),
 		PreRunE:           rejectEmpty("key", "head"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if h.verify {
-				return h.runVerify(cmd.Context(), strings.Join(args, ""))
+			template := "" // all templates
+			if len(args) > 0 {
+				template = args[0]
 			}
-			return h.runPrint(cmd.Context(), strings.Join(args, ""))
+			if h.verify {
+				return h.runVerify(cmd.Context(), template)
+			}
+			return h.runPrint(cmd.Context(), template)
 		},
 	}
 	flags := cmd.Flags()

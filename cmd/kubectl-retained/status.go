@@ -110,8 +110,11 @@ func newStatusCommand(o *options) *cobra.Command {
 					const clearScreen = "\x1b[H\x1b[2J"
 					text = clearScreen + text
 				}
-				if _, err := io.WriteString(o.Out, text); err != nil || !watch || !waitForNextPoll(ctx) {
+				if _, err := io.WriteString(o.Out, text); err != nil {
 					return err
+				}
+				if !watch || !waitForNextPoll(ctx) {
+					return nil
 				}
 			}
 		},
@@ -124,6 +127,7 @@ func newStatusCommand(o *options) *cobra.Command {
 
 // readStatus returns the status of the files given with -f, or otherwise the result of query.
 func readStatus(ctx context.Context, o *options, query func(context.Context, *cli.Cluster) (*status.Status, error)) (found *status.Status, err error) {
+	// readViews calls the function only for a cluster. It passes on only the report, so the function saves the status in found.
 	report, err := o.readViews(ctx, func(c *cli.Cluster, ctx context.Context) (*cli.Report, error) {
 		found, err = query(ctx, c)
 		if err != nil {

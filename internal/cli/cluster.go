@@ -45,6 +45,11 @@ func ResourceOf(kind string) *inventory.Resource {
 }
 
 // Cluster reads stored objects and views from a live cluster.
+//
+// A command calls one query, which returns a Report. The main queries differ in the source that they prefer:
+//   - Verify and Progress read only the stored objects.
+//   - List, Intents, Fleets and Ingresses ask the aggregated API, and fall back to the stored objects.
+//   - Contents reads the stored objects, and falls back to the aggregated API.
 type Cluster struct {
 	// NamespaceFromKubeconfig is true if the user passed neither -n nor -A. It only affects hints.
 	NamespaceFromKubeconfig bool
@@ -175,6 +180,9 @@ func (c *Cluster) TemplatesInAllNamespaces(ctx context.Context) []string {
 }
 
 // read lists the stored objects, the proxy pods and the Events of templates.
+//
+// A kind that the user may not list is recorded in forbiddenKinds. Only for HAProxyCfgs is that an error, because
+// there is nothing to verify without them.
 func (c *Cluster) read(ctx context.Context) (*Input, error) {
 	in := NewInput(true)
 	for i := range inventory.Resources {
@@ -255,7 +263,8 @@ func (c *Cluster) Discover(ctx context.Context, resource schema.GroupVersionReso
 
 // list returns all items of a resource, following pagination.
 func (c *Cluster) list(ctx context.Context, version schema.GroupVersion, resource string, options metav1.ListOptions) (items []json.RawMessage, err error) {
-	for budget := rawinput.NewBudget(); ; {
+	budget := rawinput.NewBudget()
+	for {
 		raw, err := c.listPage(ctx, version, resource, &options)
 		if apierrors.IsResourceExpired(err) && options.Continue != "" {
 			// The continue token expired. Start over without pagination.
@@ -301,7 +310,7 @@ func (c *Cluster) listPage(ctx context.Context, version schema.GroupVersion, res
 		case strings.Contains(warning.Text, notServedWarning):
 			return nil, fmt.Errorf("%w %s", ErrNotServed, c.Namespace)
 		case strings.HasPrefix(warning.Text, coverageWarning):
-			c.partialListWarning.CompareAndSwap(nil, &warning.Text) // the other warning matters more
+			c.partialListWarning.CompareAndSwap(nil, &warning.Text) // must not replace an omittedWarning, which Omitted reports
 		case strings.HasPrefix(warning.Text, omittedWarning):
 			c.partialListWarning.Store(&warning.Text)
 		case strings.HasPrefix(warning.Text, verifyingWarning):
@@ -318,7 +327,7 @@ func (c *Cluster) listPage(ctx context.Context, version schema.GroupVersion, res
 // Their names contain a hash, so roles do not grant them one by one, and a request for each would
 // fill the audit log with denied reads of Secrets.
 func (c *Cluster) readReferenced(ctx context.Context, in *Input) error {
-	denied := map[ObjectKey]bool{}
+	denied := map[ObjectKey]bool{} // by kind and namespace; the name is empty
 	for _, cfg := range ObjectsOf[*v1alpha1.HAProxyCfg](in, "") {
 		if !convert.IsCheckpoint(cfg) {
 			continue
@@ -338,6 +347,7 @@ func (c *Cluster) readReferenced(ctx context.Context, in *Input) error {
 	return nil
 }
 
+// readFile adds the object that stores a file to the input, or records that it is forbidden. A missing object is no error.
 func (c *Cluster) readFile(ctx context.Context, in *Input, id ObjectKey) error {
 	resource := ResourceOf(id.Kind)
 	isValid := resource != nil && resource.StoresFiles() && isSafeName(id.Name)

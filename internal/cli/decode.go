@@ -24,6 +24,13 @@ import (
 )
 
 // readObjects reads a stream of YAML or JSON documents. source names the stream in errors.
+//
+// Each step calls the next, and passes on where, a location for errors such as "edge.yaml, document 3":
+//  1. readObjects splits the stream into documents, and converts them to JSON.
+//  2. readJSON splits a document into values.
+//  3. readValue unwraps Lists.
+//  4. readObject skips the kinds that the plugin does not need.
+//  5. decode adds the typed object to the input.
 func (in *Input) readObjects(stream io.Reader, source string) error {
 	return rawinput.EachDocument(stream, func(number int, document []byte) error {
 		where := source
@@ -141,8 +148,8 @@ func (in *Input) readObject(raw json.RawMessage, kind metav1.TypeMeta, where str
 	return in.decode(raw, known, where)
 }
 
-// isUnrelatedPodOrEvent reports whether an object is a Pod or an Event that the API server does not watch.
-// A backup of a whole cluster has so many of them that they would exceed the input's limits.
+// isUnrelatedPodOrEvent reports whether an object is a Pod that is not a proxy, or an Event that is not about a template.
+// They are skipped, because a backup of a whole cluster has so many that they would exceed the input's limits.
 func isUnrelatedPodOrEvent(kind string, raw json.RawMessage) bool {
 	if kind != inventory.KindPod && kind != inventory.KindEvent {
 		return false

@@ -33,6 +33,14 @@ const (
 )
 
 // ExportManifest describes the content of an export.
+//
+// An export has this layout:
+//
+//	holdfast-export.json           this manifest
+//	objects.json                   the stored objects, which are what is verified
+//	files/...                      copies of the files, extracted from those objects
+//	changerecords.json             only with --with-log
+//	SHA256SUMS, attestation.json   only if the API server has attested the export
 type ExportManifest struct {
 	Format      string    `json:"format"`
 	ExportedAt  time.Time `json:"exportedAt"`
@@ -57,6 +65,7 @@ type LeftOut struct {
 const WithoutSecrets = "--with-secrets was not set"
 
 // OmissionReason returns why an export omits a file, or "" if it includes the file.
+// secrets is the value of --with-secrets.
 func (in *Input) OmissionReason(a *checkpoint.ArtifactVerdict, namespace string, secrets bool) string {
 	redacted := !secrets && (a.Family.IsSecret() || a.Family.IsCA())
 	switch id := (ObjectKey{a.Kind, namespace, a.Object}); {
@@ -172,7 +181,8 @@ func ExportPath(stored string) string {
 type exportedFiles struct {
 	key ObjectKey
 	// secrets is true if the export includes private keys and CA bundles.
-	secrets    bool
+	secrets bool
+	// checksums is keyed by the path within the export, such as "files/haproxy.cfg".
 	checksums  map[string]string
 	ObservedAt time.Time
 }

@@ -123,6 +123,7 @@ func mergeCopies(a, b json.RawMessage) json.RawMessage {
 	return raw
 }
 
+// mergeValues returns the union of two JSON values, and may modify a. ok is false if they disagree about a field.
 func mergeValues(a, b any) (all any, ok bool) {
 	left, leftIsObject := a.(map[string]any)
 	right, rightIsObject := b.(map[string]any)
@@ -194,6 +195,7 @@ func isStripped(object metav1.Object) bool {
 // isRedacted reports whether the values of a Secret were removed, all replaced with the same
 // placeholder, or replaced with their lengths as must-gather does.
 func isRedacted(data map[string][]byte) bool {
+	// The Secret of a stored file has the file's path next to its content. Any redaction replaces that value too.
 	path := data[v1alpha1.SecretKeyPath]
 	for _, value := range data {
 		if !bytes.Equal(value, path) {
@@ -204,21 +206,36 @@ func isRedacted(data map[string][]byte) bool {
 	return len(data) != 1
 }
 
-// absence returns a function that classifies an object missing from the input: it does not exist,
-// it is forbidden, or the input does not include it.
+// absence returns a function that says why an object is not in the input. Only Missing is evidence of damage.
+// The function's referencedBy is the checkpoint that needs the object, or nil if none does.
 func (in *Input) absence(namespace string) inventory.AbsenceFunc {
 	if in.Live {
-		return func(kind, name string, referencedBy *checkpoint.Meta) checkpoint.Presence {
-			switch id := (ObjectKey{kind, namespace, name}); {
-			// The files of checkpoints were fetched individually if they could not be listed.
-			case in.forbiddenKinds[kind] && (referencedBy == nil || !ResourceOf(kind).StoresFiles()), in.forbiddenObjects[id]:
-				return checkpoint.Forbidden
-			case in.replacedFiles[id] && referencedBy == nil:
-				return checkpoint.Pending
-			}
-			return checkpoint.Missing
-		}
+		return in.absenceInCluster(namespace)
 	}
+	return in.absenceInFiles(namespace)
+}
+
+// absenceInCluster treats an object as Missing, unless the user may not read it or it was replaced during the read.
+func (in *Input) absenceInCluster(namespace string) inventory.AbsenceFunc {
+	return func(kind, name string, referencedBy *checkpoint.Meta) checkpoint.Presence {
+		switch id := (ObjectKey{kind, namespace, name}); {
+		// The files of checkpoints were fetched individually if they could not be listed, so only forbiddenObjects counts for them.
+		case in.forbiddenKinds[kind] && (referencedBy == nil || !ResourceOf(kind).StoresFiles()), in.forbiddenObjects[id]:
+			return checkpoint.Forbidden
+		case in.replacedFiles[id] && referencedBy == nil:
+			return checkpoint.Pending
+		}
+		return checkpoint.Missing
+	}
+}
+
+// absenceInFiles allows for incomplete backups. The first of these rules applies:
+//  1. If the input has no usable object of the kind, or only one page of them, the object is NotInInput.
+//  2. A Pod or an Event is Missing.
+//  3. An object whose content was stripped is NotInInput. So is one that nothing references, unless it is a Lease.
+//  4. A Lease is Missing.
+//  5. Any other object is Missing, or InconsistentInput if the output changed while the backup was taken.
+func (in *Input) absenceInFiles(namespace string) inventory.AbsenceFunc {
 	// A backup can show that an object is missing only if it has other, unstripped objects of that kind.
 	hasKind := map[string]bool{}
 	for _, id := range in.keysIn(namespace) {
@@ -328,6 +345,7 @@ func (in *Input) ReadFile(id ObjectKey, budget *checkpoint.Budget) ([]byte, erro
 }
 
 // ReadRecords returns the verified records file of a checkpoint, or nil if the checkpoint is not packed.
+// That file is part of the packed format (see package pack), and is unrelated to change records.
 func (in *Input) ReadRecords(v *views.RetainedCheckpoint) ([]byte, error) {
 	return inventory.ReadRecords(v, func(object inventory.File, size int64) ([]byte, error) {
 		id := ObjectKey{object.Kind, v.Namespace, object.Name}

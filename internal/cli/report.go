@@ -22,6 +22,10 @@ import (
 )
 
 // Report holds verification results, sorted by namespace and name.
+//
+// It has one of two sources, which decides the fields that are set:
+//   - The stored objects of a cluster or of files. ViewSource is nil, Input has the objects, and the plugin has computed the views.
+//   - The aggregated API. ViewSource is set, and Input has no objects unless Cluster.AddDetails has added some.
 type Report struct {
 	Checkpoints []Checkpoint
 	Intents     []*views.DeploymentIntent
@@ -112,6 +116,7 @@ func ResultOf(state checkpoint.State) Result {
 	return ResultVerified
 }
 
+// result returns the checkpoint's contribution to Report.Result. ResultVerified also means that it does not count.
 func (c *Checkpoint) result() Result {
 	promoted := ConditionOf(c.View, views.ConditionPromoted).Status
 	switch {
@@ -225,7 +230,12 @@ func (r *Report) CurrentCheckpoint(intent *views.DeploymentIntent) *views.Retain
 	if len(all) == 0 {
 		return nil
 	}
-	return all[max(0, slices.IndexFunc(all, func(v *views.RetainedCheckpoint) bool { return v.Name == intent.Status.Checkpoint }))]
+	for _, v := range all {
+		if v.Name == intent.Status.Checkpoint {
+			return v
+		}
+	}
+	return all[0]
 }
 
 // AddNotice adds a notice. The namespace is empty if it concerns the whole input.
@@ -248,10 +258,13 @@ func (r *Report) PrintNotices(out io.Writer) error {
 // comparison matches the two values of a finding about a mismatch.
 var comparison = regexp.MustCompile(`expected ("[^"]*")(?: from the annotation)?, found ("[^"]*")`)
 
-// Shorten returns a function that abbreviates a message. It replaces checkpoint names with the
-// first eight digits of their checksum, file object names with their path, and digests with the
-// given regexp replacement. If that would make the two values of a comparison look equal, the
-// comparison is passed to ambiguous instead.
+// Shorten returns a function that abbreviates a message:
+//   - The name or checksum of a checkpoint becomes the first eight digits of the checksum.
+//   - The name of an object that stores a file becomes the file's path.
+//   - Other digests become digest, a replacement for display.LongDigest. For example, "$2…" keeps eight digits.
+//
+// That could turn a mismatch into "expected 4e61de13…, found 4e61de13…". Such a phrase is passed to ambiguous
+// unabbreviated, and is replaced with the result.
 func (r *Report) Shorten(digest string, ambiguous func(string) string) func(string) string {
 	var names []string
 	for i := range r.Checkpoints {

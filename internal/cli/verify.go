@@ -60,6 +60,7 @@ func (r *Report) verifyNamespace(namespace string) error {
 			if err != nil {
 				return err
 			}
+			// Judge a Lease's expiry by the API server's timestamp if there is one, because its holder's clock may be wrong.
 			if lease, ok := entry.object.(*coordinationv1.Lease); ok && !object.Renewed.IsZero() {
 				object.Renewed = convert.RenewedAt(lease)
 			}

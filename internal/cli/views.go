@@ -112,14 +112,15 @@ func bothFailed(apiErr, storedErr error) error {
 // the user can read all of them except Secrets, whose content is never shown. Otherwise it prefers
 // the aggregated API.
 func (c *Cluster) Contents(ctx context.Context) (*Report, error) {
-	stored, err := c.Verify(ctx)
-	if err != nil && !apierrors.IsForbidden(err) {
-		return nil, err
+	stored, storedErr := c.Verify(ctx)
+	if storedErr != nil && !apierrors.IsForbidden(storedErr) {
+		return nil, storedErr
 	}
 	isLacking := func(o omission) bool { return o.kind != v1alpha1.KindSecret && stored.Input.isUnreadable(o.kind) }
-	canUseStored := err == nil && !slices.ContainsFunc(storedOmissions, isLacking)
+	canUseStored := storedErr == nil && !slices.ContainsFunc(storedOmissions, isLacking)
 	if canUseStored {
 		// The checksums of packed certificates are known only from their Secrets, which the user may be unable to read.
+		// Let package content ask the aggregated API for them.
 		isPacked := func(each Checkpoint) bool { return inventory.RecordsFile(each.View) != nil }
 		if slices.ContainsFunc(stored.Checkpoints, isPacked) {
 			stored.CertificateSource = c
@@ -130,10 +131,10 @@ func (c *Cluster) Contents(ctx context.Context) (*Report, error) {
 	switch {
 	case apiErr == nil:
 		return served, nil
-	case err == nil:
-		return stored, nil
+	case storedErr == nil:
+		return stored, nil // incomplete, and its notices say so
 	}
-	return nil, bothFailed(apiErr, err)
+	return nil, bothFailed(apiErr, storedErr)
 }
 
 // Fleets returns a report with the intents and the checkpoints. It prefers the aggregated API, whose verdicts
@@ -144,7 +145,7 @@ func (c *Cluster) Fleets(ctx context.Context, acceptable func(*Report) bool) (*R
 	if apiErr == nil || ctx.Err() != nil {
 		return report, apiErr
 	}
-	// If the API is not installed, no role grants access to it, and most users get Forbidden.
+	// If the API is not installed, no role grants access to it, and most users get Forbidden. So fall back for that error too.
 	if !IsUnavailable(apiErr) && !apierrors.IsForbidden(apiErr) {
 		return report, apiErr
 	}

@@ -39,12 +39,16 @@ var (
 // to date, and that it serves the namespace. It returns one line for each problem, with a suggested
 // fix. It requires no RBAC permissions, but gives more detail to users who can read the APIService.
 // It returns an error if the cluster cannot be queried.
+//
+// A problem has the form "not installed: WHY; fix: FIX".
 func Run(ctx context.Context, c *cli.Cluster) (problems []string, err error) {
 	add := func(what, why, fix string) {
 		problems = append(problems, fmt.Sprintf("not %s: %s; fix: %s", what, display.Printable(why), fix))
 	}
 
 	err = c.DiscoverAggregatedAPI(ctx)
+	// An error status or a timeout is a finding about the aggregated API. Any other error means that the cluster
+	// itself cannot be reached, so nothing can be checked.
 	var apiStatus apierrors.APIStatus
 	if err != nil && !errors.As(err, &apiStatus) && !errors.Is(err, cli.ErrNoResponse) {
 		return nil, fmt.Errorf("querying discovery for the aggregated API: %w", err)

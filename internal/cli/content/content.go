@@ -34,6 +34,11 @@ type Restored struct {
 
 // Restore returns the content of the checkpoint with the given name or checksum prefix. It returns
 // an error for a damaged checkpoint, whose content differs from what was published.
+//
+// What the result has for certificates and other secret files depends on the report's source:
+//   - Stored objects with their Secrets: the real content.
+//   - Stored objects without Secrets, or the aggregated API: a placeholder, such as a checksum or an object name. It
+//     changes with the content, so two checkpoints can still be compared (see ProvesChange).
 func Restore(ctx context.Context, r *cli.Report, ref string) (*Restored, error) {
 	c, err := findComplete(ctx, r, ref)
 	if err != nil {
@@ -201,6 +206,7 @@ func fetchFile(ctx context.Context, c *cli.Cluster, v *views.RetainedCheckpoint,
 	return fetchViewable(ctx, c, v, path)
 }
 
+// fetchViewable is like fetchFile, for a file that is known not to be sensitive. An empty path selects the configuration.
 func fetchViewable(ctx context.Context, c *cli.Cluster, v *views.RetainedCheckpoint, path string) ([]byte, error) {
 	request := c.Subresource(v.Namespace, cli.CheckpointViews, v.Name, "config")
 	if path != "" && (v.Status.Configuration == nil || path != v.Status.Configuration.Path) {

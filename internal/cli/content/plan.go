@@ -17,12 +17,17 @@ import (
 // stores several certificates, so the placeholder also changes when one of the others does.
 const inexactPrefix = "packs:"
 
-// ProvesChange reports whether two different digests or placeholders prove that a file has changed. They prove nothing
-// if either has inexactPrefix, or if a checksum is compared with a placeholder.
+// ProvesChange reports whether two different versions of a file prove that it has changed. A version is one of these:
+//   - "sha256:...", the checksum of the content.
+//   - "packs:...", which proves nothing (see inexactPrefix).
+//   - Any other value that changes with the content, such as the name of the file's Secret.
+//
+// Versions of different forms differ even for the same content, so they prove nothing either.
 func ProvesChange(before, after string) bool {
 	const checksumPrefix = "sha256:"
 	isInexact := strings.HasPrefix(before, inexactPrefix) || strings.HasPrefix(after, inexactPrefix)
-	return !isInexact && strings.HasPrefix(before, checksumPrefix) == strings.HasPrefix(after, checksumPrefix)
+	haveSameForm := strings.HasPrefix(before, checksumPrefix) == strings.HasPrefix(after, checksumPrefix)
+	return !isInexact && haveSameForm
 }
 
 var (
@@ -38,6 +43,9 @@ func Plan(in *cli.Input, v *views.RetainedCheckpoint) (*plan.Plan, error) {
 }
 
 // unpackedPlan is like Plan, and also returns the entries of the packed certificates.
+//
+// The stored plan lists packs instead of the certificates in them. Each of those is added with a placeholder digest,
+// which its checksum replaces if the view has one.
 func unpackedPlan(in *cli.Input, v *views.RetainedCheckpoint) (p *plan.Plan, packed []plan.File, err error) {
 	cfg := in.CheckpointIn(v.Namespace, v.Status.StoredName)
 	if cfg == nil {

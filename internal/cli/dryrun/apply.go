@@ -36,7 +36,10 @@ var serverFields = [][]string{
 	{"metadata", "generation"}, {"metadata", "resourceVersion"},
 }
 
-// applied returns the object that applying a manifest would store. base and live may be nil.
+// applied returns the object that applying a manifest would store. Like kubectl apply, it merges three versions:
+//   - manifest is the new manifest. Its fields are set.
+//   - base is the previous manifest, or nil. Fields that were applied before and are now omitted are removed (see lastApplied).
+//   - live is the existing object, or nil for a new one. Its other fields are kept.
 func applied(manifest, base, live *object, now time.Time) *object {
 	if live == nil {
 		live = &object{}
@@ -58,8 +61,8 @@ func applied(manifest, base, live *object, now time.Time) *object {
 	return o
 }
 
-// lastApplied returns the fields that a manifest removes by omitting them. If they are not known, it returns all
-// fields, so that the removal of a protection is not missed.
+// lastApplied returns the fields that were applied before: those in kubectl's last-applied annotation and those in base.
+// If neither exists, it returns all fields of live, so that the removal of a protection is not missed.
 func lastApplied(base, live *object) map[string]any {
 	var recorded map[string]any
 	err := utiljson.Unmarshal([]byte(live.GetAnnotations()[corev1.LastAppliedConfigAnnotation]), &recorded)

@@ -22,7 +22,8 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// fail reports a failure, or only a suspicion if inputs that were not read may be the cause.
+// fail reports a failure that missing inputs could explain. If some inputs were not read, it is listed under NotChecked
+// instead. A failure that counts regardless of missing inputs is appended to Report.Failures directly.
 func (r *run) fail(message string) {
 	if r.lacksInputs {
 		r.report.skip("whether this also happens with the complete inputs: %s", message)
@@ -35,6 +36,8 @@ func changesTemplate(current, proposed *v1alpha1.HAProxyTemplateConfig) bool {
 	return current == nil || !equality.Semantic.DeepEqual(current.Spec, proposed.Spec)
 }
 
+// reportRenderError reports that the inputs cannot be rendered with the manifests. That is a certain failure if the
+// manifests bring an invalid template. An error about an HTTP resource is not, because a dry run fetches none.
 func (r *run) reportRenderError(err error, current, proposed *v1alpha1.HAProxyTemplateConfig) {
 	message := "rendering fails: " + err.Error()
 	if e, ok := errors.AsType[*render.Error](err); ok {
@@ -50,7 +53,7 @@ func (r *run) reportRenderError(err error, current, proposed *v1alpha1.HAProxyTe
 	r.fail(message)
 }
 
-// checkWithHAProxy validates the proposed output. before may be nil.
+// checkWithHAProxy validates the proposed output. before is nil if the current inputs cannot be rendered.
 func (r *run) checkWithHAProxy(ctx context.Context, before, after *rendering) {
 	verdict := r.validate(ctx, after)
 	if verdict.Outcome == check.Valid {
@@ -70,7 +73,8 @@ func (r *run) checkWithHAProxy(ctx context.Context, before, after *rendering) {
 			message += fmt.Sprintf(" (from %s)", location)
 		}
 	}
-	// The fleet may run another version of HAProxy, or allow unsafe directives.
+	// The fleet may run another version of HAProxy, or allow unsafe directives. So if the current output is
+	// rejected here too, the rejection says nothing about the manifests.
 	if r.Cluster != nil && before != nil {
 		if earlier := r.validate(ctx, before); earlier.Outcome == check.Refused && earlier.Unsafe == verdict.Unsafe {
 			r.report.skip("the configuration, because it also fails here without the files: %s", message)
@@ -114,19 +118,19 @@ func (r *rendering) refusals(base render.Snapshot, served *routing.Table) (messa
 	return messages
 }
 
-// checkGate applies the gate to a new template. Valid edits and deletions may remove anything, so both templates get
-// the proposed objects.
+// checkGate reports if the gate would refuse a new template for removing too much. Removals by edited or deleted
+// objects must not count, so it compares with the old template's output for the proposed objects.
 func (r *run) checkGate(ctx context.Context, before, after *rendering) {
 	spec := &after.template.Spec
 	if before.template == nil || spec.Recovery.Strict || !changesTemplate(before.template, after.template) {
 		return
 	}
 	r.report.assume("Every Service has endpoints, and the template passes its canary.")
-	onlyObjects := after.inputs
-	onlyObjects.template = before.template
-	reference, err := r.render(ctx, onlyObjects)
+	withOldTemplate := after.inputs
+	withOldTemplate.template = before.template
+	reference, err := r.render(ctx, withOldTemplate)
 	if err != nil {
-		reference = before // the objects wait for the new template
+		reference = before // the old template cannot render these objects, so the current output stays
 	}
 	percent := int(ptr.Deref(spec.Rollout.MaxRemovedPercent, v1alpha1.DefaultMaxRemovedPercent))
 	served := routing.Of(reference.output, nil)

@@ -47,7 +47,7 @@ type inputs struct {
 	// template is nil if there is none.
 	template *v1alpha1.HAProxyTemplateConfig
 	objects  map[objectID]*object
-	// deleted objects get no stand-ins.
+	// deleted are the objects that the manifests delete. withStandIns must not replace them with generated ones.
 	deleted sets.Set[objectID]
 }
 
@@ -90,7 +90,9 @@ func (r *run) load(ctx context.Context) (current, proposed inputs, err error) {
 	return current, proposed, nil
 }
 
-// readBase returns the current inputs of a local run.
+// readBase returns the template's ID and the current inputs of a local run, which are the objects of --base.
+// They are dated an hour back, so that they are older than new objects when they compete for a host. If there is no
+// template among them, that of -f is used. Without any objects, the inputs have no template.
 func (r *run) readBase(context.Context) (id objectID, base inputs, err error) {
 	r.setNamespaces()
 	template, err := r.chooseTemplate(r.Files.Objects, "the files")
@@ -183,7 +185,7 @@ func (r *run) noteUnrenderedSettings(current, proposed *v1alpha1.HAProxyTemplate
 
 // noteIgnoredFiles reports the manifests that may matter to the fleet, but are not rendered.
 func (r *run) noteIgnoredFiles(template objectID) {
-	versions := map[string][]string{}
+	versions := map[string][]string{} // the watched apiVersions, by kind
 	for resource, described := range r.resources {
 		versions[described.Kind] = append(versions[described.Kind], resource.GroupVersion().String())
 	}

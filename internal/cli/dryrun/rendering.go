@@ -32,7 +32,7 @@ type rendering struct {
 	snapshot render.Snapshot
 }
 
-// render returns an empty output for inputs without a template.
+// render runs the controller's renderer. It returns an empty output for inputs without a template.
 func (r *run) render(ctx context.Context, in inputs) (*rendering, error) {
 	if in.template == nil {
 		return &rendering{output: &checkpoint.Output{Plan: &plan.Plan{}}}, nil
@@ -59,8 +59,8 @@ func (r *run) render(ctx context.Context, in inputs) (*rendering, error) {
 	return &rendering{output: output.Output, Report: output.Report, inputs: in, renderer: renderer, snapshot: snapshot}, nil
 }
 
-// withStandIns adds a valid stand-in for each Secret that an Ingress or a setting names. In a local run, missing
-// Services get one too.
+// withStandIns returns the objects to render. A dry run reads no Secrets, so each Secret that an Ingress or a setting
+// names gets a stand-in: a generated object that is valid for its uses. In a local run, missing Services get one too.
 func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
 	objects := maps.Clone(in.objects)
 	maps.DeleteFunc(objects, func(id objectID, _ *object) bool { return id.GroupVersionKind == secretKind })
@@ -145,6 +145,7 @@ func (r *run) noteUnreadInputs(current, proposed *v1alpha1.HAProxyTemplateConfig
 }
 
 // objectAccess matches a call that reads a watched resource, and its name, in the JSON encoding of a template.
+// For example, it matches resources \"secrets\", whose quotes JSON has escaped.
 var objectAccess = regexp.MustCompile(`\b(?:resources?|lookup) +\\"([^"\\]+)`)
 
 // readsSecrets reports whether a template seems to read Secrets itself, for which there may be no stand-ins.

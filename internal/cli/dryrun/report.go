@@ -109,10 +109,12 @@ func newReport() *Report {
 	}
 }
 
+// skip records something that could not be checked. The text follows the heading "Not checked:".
 func (r *Report) skip(format string, args ...any) {
 	r.NotChecked = append(r.NotChecked, fmt.Sprintf(format, args...))
 }
 
+// assume adds a sentence to Assumed, which stays sorted and has no duplicates.
 func (r *Report) assume(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	if at, found := slices.BinarySearch(r.Assumed, text); !found {

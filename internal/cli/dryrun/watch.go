@@ -68,7 +68,7 @@ func (w watch) filter(objects map[objectID]*object, kind string) (selected []*ob
 	byLabel, _ := labels.Parse(w.LabelSelector)
 	byField := fields.ParseSelectorOrDie(w.FieldSelector).Requirements()
 	if w.isOfSecrets() {
-		// A stand-in has no labels, and is always referenced.
+		// A stand-in has no labels, and is always referenced, so ignore the selectors for both.
 		kind = secretKind.Kind
 		byLabel = labels.Everything()
 		byField = slices.DeleteFunc(byField, func(f fields.Requirement) bool { return f.Value == "$referenced" })
@@ -85,6 +85,7 @@ func (w watch) filter(objects map[objectID]*object, kind string) (selected []*ob
 	return selected
 }
 
+// matchesFields evaluates a field selector. An absent field equals the zero value of any type.
 func matchesFields(o *object, requirements fields.Requirements) bool {
 	for _, required := range requirements {
 		value, found, _ := unstructured.NestedFieldNoCopy(o.Object, strings.Split(required.Field, ".")...)
@@ -92,7 +93,8 @@ func matchesFields(o *object, requirements fields.Requirements) bool {
 		if !found {
 			isEqual = slices.Contains([]string{"", "false", "0"}, required.Value)
 		}
-		if isEqual == (required.Operator == selection.NotEquals) {
+		wantEqual := required.Operator != selection.NotEquals
+		if isEqual != wantEqual {
 			return false
 		}
 	}

@@ -50,6 +50,13 @@ func (x *Export) AddLog(logs []*history.Log) (err error) {
 
 // Attest asks the API server to sign its verdict on the checkpoint together with the digest of the
 // export. Nothing may be added afterwards. After an error, the export is unchanged.
+//
+// One signature covers the whole export:
+//  1. SHA256SUMS has a line for each file, such as "9f86d081...  objects.json".
+//  2. attestation.json has the digest of SHA256SUMS as its subject, and the server's own digests of the checkpoint's files.
+//  3. The server's key signs the attestation.
+//
+// authenticate follows these links in reverse.
 func (x *Export) Attest(ctx context.Context, c *cli.Cluster) error {
 	ctx, cancel := context.WithTimeout(ctx, cli.AggregatedTimeout)
 	defer cancel()
@@ -164,6 +171,8 @@ func VerifyAttested(f *cli.Files, keys changelog.Keys) (*cli.Report, error) {
 	return report, nil
 }
 
+// verifyTree checks that an export's files are the signed ones, verifies its checkpoint, and compares that with the
+// attestation. The caller reports every error except ErrTooLarge as a modified export.
 func verifyTree(in *cli.Input, t *rawinput.Tree, keys changelog.Keys) (*cli.Report, error) {
 	a, err := authenticate(t, keys)
 	if err != nil {

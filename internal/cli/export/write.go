@@ -44,6 +44,7 @@ func (x *Export) Write(ctx context.Context, to string) error {
 	return errors.Join(err, os.RemoveAll(partial))
 }
 
+// writeAndMove writes the directory or archive inside the temporary directory partial, and then moves it to its final path.
 func (x *Export) writeAndMove(ctx context.Context, partial, to string) error {
 	name := filepath.Base(to)
 	directory := filepath.Join(partial, name)

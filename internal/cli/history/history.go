@@ -142,8 +142,7 @@ func (p *patchReader) load(ctx context.Context, r *views.ChangeRecord) (*Revisio
 // is the head of an earlier verification, or nil. It can be used with only one log.
 func VerifyLogs(out io.Writer, logs []*Log, keys changelog.Keys, last changelog.Head) (cli.Result, error) {
 	if len(logs) > 1 && last != nil {
-		_, err := OnlyLog(logs)
-		return cli.ResultUnknown, err
+		return cli.ResultUnknown, severalLogsError(logs)
 	}
 	var text strings.Builder
 	result := cli.ResultVerified
@@ -155,6 +154,7 @@ func VerifyLogs(out io.Writer, logs []*Log, keys changelog.Keys, last changelog.
 		result = cli.ResultUnknown
 		text.WriteString(noRecordsText)
 	}
+	// A log can be Unknown only if last is set. There is then no other log, so Unknown never replaces Damaged.
 	for _, l := range logs {
 		if r := verifyLog(l, &text, keys, last); r != cli.ResultVerified {
 			result = r
@@ -164,6 +164,7 @@ func VerifyLogs(out io.Writer, logs []*Log, keys changelog.Keys, last changelog.
 	return result, err
 }
 
+// verifyLog writes the findings about one log to text. It returns ResultUnknown if the log cannot be compared with last.
 func verifyLog(l *Log, text *strings.Builder, keys changelog.Keys, last changelog.Head) cli.Result {
 	checked := changelog.Verify(keys, l.Records, last)
 	fmt.Fprintln(text, l)

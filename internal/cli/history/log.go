@@ -21,6 +21,8 @@ import (
 var errNoContent = errors.New("has no content")
 
 // Log is the change log of one fleet. Its records are not authenticated until it is verified.
+//
+// A log consists of several chains, such as those for deployments and for access. Each numbers and links its own records.
 type Log struct {
 	changelog.Fleet
 	// Records are sorted from oldest to newest.
@@ -81,7 +83,11 @@ func OnlyLog(logs []*Log) (*Log, error) {
 	case 1:
 		return logs[0], nil
 	}
-	return nil, fmt.Errorf("found the change logs %v: select one namespace and template", logs)
+	return nil, severalLogsError(logs)
+}
+
+func severalLogsError(logs []*Log) error {
+	return fmt.Errorf("found the change logs %v: select one namespace and template", logs)
 }
 
 // Content fetches the content of a record, and checks it against the record's digest.

@@ -55,6 +55,7 @@ func isAfter(r *views.ChangeRecord, t time.Time) bool {
 }
 
 // recordName matches the end of a record's name: the date, the time, the chain's initial and the sequence number.
+// An example is "-20260301-120000-d42".
 var recordName = regexp.MustCompile(`-\d{8}-\d{6}-[a-z]\d{1,12}$`)
 
 // IsRevision reports whether ref is a time or the name of a record, as opposed to a checkpoint.
@@ -74,6 +75,13 @@ func ReadRevision(ctx context.Context, l *Log, ref string, now time.Time) (*Revi
 	return revision, err
 }
 
+// findRevision selects the record for a name or a time, without reading its content.
+//
+// For a time, that is the last Deployed record up to then. Records are written after the change, so the next Deployed
+// record matters too. The first of these cases applies:
+//  1. There is none. A very recent change may not be recorded yet, which causes a warning.
+//  2. It has the same output, and the earlier record has no content. It is selected instead.
+//  3. The controller dates it before the requested time. That causes a warning, or an error if the log has a gap then.
 func findRevision(l *Log, ref string, now time.Time) (*Revision, error) {
 	if recordName.MatchString(ref) {
 		i := slices.IndexFunc(l.Records, func(r *views.ChangeRecord) bool { return r.Name == ref })

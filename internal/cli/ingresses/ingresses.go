@@ -46,7 +46,7 @@ func Of(r *cli.Report) (all []*views.ServedIngress, omitted error) {
 		for _, e := range entries {
 			e.Status.Namespace = intent.Namespace
 			e.Status.Name = intent.Name
-			key := e.Namespace + " " + e.Name
+			key := e.Namespace + " " + e.Name // with a space, the keys sort by namespace first
 			v := cmp.Or(byName[key], &views.ServedIngress{ObjectMeta: metav1.ObjectMeta{Namespace: e.Namespace, Name: e.Name}})
 			v.Status = served.Merge(types.UID(e.UID), append(v.Status.Fleets, e.Status))
 			byName[key] = v

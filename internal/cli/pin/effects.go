@@ -74,17 +74,17 @@ func (c *Command) planRollback(ctx context.Context, ref string) (*fleet, *effect
 	if err != nil {
 		return nil, nil, fmt.Errorf("reading checkpoint %s: %w", target.Name, err)
 	}
-	from, gaps := runningPlan(f)
+	from, unchecked := runningPlan(f)
 	if certificates := served.Status.Certificates; certificates != nil && certificates.Unreadable > 0 {
-		gaps = append(gaps, fmt.Sprintf("the expiry of %d certificates that could not be read", certificates.Unreadable))
+		unchecked = append(unchecked, fmt.Sprintf("the expiry of %d certificates that could not be read", certificates.Unreadable))
 	}
-	weakened, accessGaps := weakenedAccess(from, to)
+	weakened, uncheckedAccess := weakenedAccess(from, to)
 	return f, &effects{target: target.Name, changes: changesBetween(from, to), risks: []section{
 		{"WARNING: paths that reopen or lose protection", weakened},
 		{"WARNING: earlier passwords and CA bundles that return", returningCredentials(from, to)},
 		{"WARNING: expired certificates", expiredCertificates(inventory.CertificatesOf(served), f.now())},
 		{"WARNING: listed servers that return, whose addresses may have new owners", returningServers(from, to)},
-		{notChecked, append(gaps, accessGaps...)},
+		{notChecked, append(unchecked, uncheckedAccess...)},
 	}}, nil
 }
 
@@ -102,12 +102,12 @@ func (c *Command) withSecretsVerified(ctx context.Context, v *views.RetainedChec
 	return v
 }
 
-// runningPlan returns the plan of the intended checkpoint, or else the newest readable one. A rollback is the way out of
-// a missing or damaged checkpoint, so that is a gap in the comparison and not an error.
-func runningPlan(f *fleet) (p *plan.Plan, gaps []string) {
+// runningPlan returns the plan of the intended checkpoint, or else of the newest usable one. A rollback must work even
+// if the intended checkpoint is missing or damaged, so that is no error. unchecked then says what the comparison misses.
+func runningPlan(f *fleet) (p *plan.Plan, unchecked []string) {
 	all := f.promoted()
 	if i := slices.IndexFunc(all, f.isIntended); i > 0 {
-		all = slices.Insert(all, 0, all[i])
+		all = slices.Insert(all, 0, all[i]) // try the intended checkpoint first
 	}
 	for _, v := range all {
 		p, err := content.Plan(f.report.Input, v)
@@ -115,30 +115,32 @@ func runningPlan(f *fleet) (p *plan.Plan, gaps []string) {
 			continue
 		}
 		if !f.isIntended(v) {
-			gaps = append(gaps, fmt.Sprintf("the changes since %s, which have no usable checkpoint; any protection that they added is lost", v.Name))
+			unchecked = append(unchecked, fmt.Sprintf("the changes since %s, which have no usable checkpoint; any protection that they added is lost", v.Name))
 		}
-		return p, gaps
+		return p, unchecked
 	}
 	return &plan.Plan{}, []string{"the current configuration, which has no usable checkpoint"}
 }
 
-func weakenedAccess(from, to *plan.Plan) (lines, gaps []string) {
+// weakenedAccess describes the routes that would lose protection, and what could not be compared.
+func weakenedAccess(from, to *plan.Plan) (lines, unchecked []string) {
 	d := access.Compare(from.Maps, to.Maps, nil)
 	for _, w := range d.Weakened {
 		lines = append(lines, fmt.Sprintf("Ingress %s/%s: %s -> %s: %s", w.Before.Namespace, w.Before.Ingress, w.Before, w.After, w.Reason))
 	}
 	for _, namespace := range d.Skipped {
-		gaps = append(gaps, fmt.Sprintf("access in namespace %s, whose routes take too long to compare", namespace))
+		unchecked = append(unchecked, fmt.Sprintf("access in namespace %s, whose routes take too long to compare", namespace))
 	}
 	if d.Changed == nil {
-		gaps = append(gaps, "access, because the checkpoint is not from the Ingress library")
+		unchecked = append(unchecked, "access, because the checkpoint is not from the Ingress library")
 	} else if !slices.Equal(coreDigests(from), coreDigests(to)) {
-		gaps = append(gaps, "access rules in the global settings and frontends, which differ")
+		unchecked = append(unchecked, "access rules in the global settings and frontends, which differ")
 	}
 	slices.Sort(lines)
-	return slices.Compact(lines), gaps
+	return slices.Compact(lines), unchecked
 }
 
+// coreDigests returns the digests of the global settings and frontends.
 func coreDigests(p *plan.Plan) (digests []string) {
 	for _, s := range p.Sections {
 		if s.Kind == plan.SectionCore {
@@ -148,7 +150,8 @@ func coreDigests(p *plan.Plan) (digests []string) {
 	return digests
 }
 
-// returningCredentials compares seals and digests, so it needs no Secrets.
+// returningCredentials returns the secret files and CA bundles that a rollback would bring back or change. It needs no
+// Secrets, because the plans have a digest or a seal (a keyed digest) for each file.
 func returningCredentials(from, to *plan.Plan) (paths []string) {
 	current := map[string]string{}
 	for _, f := range from.Files {
@@ -172,6 +175,7 @@ func expiredCertificates(all []views.Certificate, now time.Time) (lines []string
 	return lines
 }
 
+// returningServers describes the server addresses that are enabled in a backend of to, but not in that backend of from.
 func returningServers(from, to *plan.Plan) (lines []string) {
 	for _, name := range slices.Sorted(maps.Keys(to.Backends)) {
 		for _, s := range to.Backends[name].Servers {

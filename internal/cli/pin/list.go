@@ -54,6 +54,7 @@ func stateOf(f *fleet, v *views.RetainedCheckpoint) string {
 }
 
 // changeAfter returns the change that last replaced an output, or nil if the history does not have it.
+// The history is sorted newest first, so that change belongs to the entry before the match.
 func changeAfter(history fencing.History, checksum string) (next *fencing.Change) {
 	for _, e := range history {
 		if e.Outcome == fencing.OutcomeRecovery {

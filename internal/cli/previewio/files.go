@@ -30,11 +30,16 @@ import (
 
 // manifestReader reads manifests that people wrote. Unlike stored objects, they can have YAML aliases, lack a
 // namespace, and lie among templates and encrypted Secrets.
+//
+// It goes from paths to files, documents and values, unwraps Lists, and passes each object to add. It has two users:
+//   - ReadFiles, for the preview command, collects typed objects of a few kinds in the field in.
+//   - ReadManifests, for diff -f, collects untyped objects of all kinds, and uses only in.Unread.
 type manifestReader struct {
 	in        preview.Input
 	namespace string
 	budget    rawinput.Budget
-	seen      map[model.Object][]byte
+	// seen holds the JSON of the objects read so far, to tell a copy from a conflicting object with the same name.
+	seen map[model.Object][]byte
 	// add receives each object. relevant matches the invalid documents that are worth reporting.
 	add      func(o *unstructured.Unstructured, version, kind, where string) error
 	relevant *regexp.Regexp
@@ -110,9 +115,11 @@ func (r *manifestReader) readPaths(f *cli.Files, open func(string, io.Reader, *r
 	return nil
 }
 
-// mayMentionKind also matches the other ways to spell a key: escape sequences, the binary tag and UTF-16.
+// mayMentionKind matches a document that may be a Kubernetes object, because it may have the key "kind". An author could
+// disguise that key, so it also matches escapes ("\x6bind"), tags (!!binary) and the zero bytes of UTF-16.
 var mayMentionKind = regexp.MustCompile(`\bkind\b|\\[xuU\r\n]|!\S|\x00`)
 
+// mentionsPreviewedKind matches text such as kind: Ingress or "kind":"ServiceList".
 var mentionsPreviewedKind = regexp.MustCompile(`kind["']?\s*:\s*["']?(Ingress|IngressClass|Service|ConfigMap)(List)?\b`)
 
 // readFile reads all documents. An invalid one is an error only if the user named the file.
@@ -158,6 +165,7 @@ func decodeManifest(document []byte, budget *rawinput.Budget) (values []map[stri
 	if bytes.IndexByte(document, 0) >= 0 {
 		return nil, errors.New("is not UTF-8 text") // the document separators of UTF-16 would go unnoticed
 	}
+	// Try JSON first. The document is treated as YAML only if not even its first value is a JSON object.
 	for decoder := json.NewDecoder(bytes.NewReader(document)); err == nil; {
 		var value map[string]any
 		if err = decoder.Decode(&value); err == nil {
@@ -209,7 +217,7 @@ func (r *manifestReader) readValue(value map[string]any, implied metav1.TypeMeta
 	o := &unstructured.Unstructured{Object: value}
 	version := cmp.Or(o.GetAPIVersion(), implied.APIVersion)
 	kind := cmp.Or(o.GetKind(), implied.Kind)
-	// As in kubectl, the field decides and not the kind. A ConfigMap with items is a List, and an AllowList is none.
+	// As in kubectl, a value is a List if it has the field items, whatever its kind is called.
 	if _, isList := value["items"]; !isList {
 		return r.add(o, version, kind, where)
 	}

@@ -29,6 +29,13 @@ var errDocumentTooLarge = fmt.Errorf("%w: a document exceeds %d bytes", ErrTooLa
 //
 // Unrelated Secrets are dropped from YAML Lists before parsing. A namespace can hold hundreds of
 // megabytes of them, and parsing YAML needs many times the input size in memory.
+//
+// List items are recognized by their indentation, as kubectl prints them:
+//
+//	items:
+//	- apiVersion: v1   # starts an item
+//	  kind: Secret
+//	kind: List         # ends it
 func EachDocument(r io.Reader, handle func(number int, document []byte) error) error {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, maxDocument)

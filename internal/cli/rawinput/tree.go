@@ -39,7 +39,8 @@ type Tree struct {
 	// Depth is the number of archives that enclose this tree.
 	Depth  int
 	budget *Budget
-	Files  map[string]func() (io.ReadCloser, error)
+	// Files maps each relative path to a function that opens the file. The path of a single file is ".".
+	Files map[string]func() (io.ReadCloser, error)
 	// isCheckout applies the rules of OpenCheckout.
 	isCheckout bool
 }
@@ -85,6 +86,8 @@ func OpenStream(name string, file io.ReadCloser, budget *Budget) (*Tree, error) 
 
 // addDirectory adds the files in a directory recursively. It follows symlinks and visits each
 // directory once.
+//
+// top is the directory on disk, and prefix is its path in the tree. seen holds the resolved paths of visited directories.
 func (t *Tree) addDirectory(top, prefix string, seen map[string]bool) error {
 	// WalkDir does not follow a root that is a symlink.
 	top, err := filepath.EvalSymlinks(top)
@@ -113,7 +116,7 @@ func (t *Tree) addDirectory(top, prefix string, seen map[string]bool) error {
 			}
 		}
 		switch {
-		case err != nil && !HasExtension(name, Extensions) && !HasExtension(name, Archives):
+		case err != nil && !HasExtension(name, Extensions) && !HasExtension(name, Archives): // such as a broken symlink that would not be read
 			t.Skipped = treePath
 		case err != nil:
 			return err
@@ -127,9 +130,9 @@ func (t *Tree) addDirectory(top, prefix string, seen map[string]bool) error {
 				}
 				return decompress(name, file, t.budget)
 			}
-		case !info.IsDir():
+		case !info.IsDir(): // a pipe, a socket or a device
 			t.Skipped = treePath
-		case entry.Type()&fs.ModeSymlink != 0:
+		case entry.Type()&fs.ModeSymlink != 0: // a symlink to a directory, which WalkDir does not enter
 			return t.addDirectory(name, treePath, seen)
 		case seen[name]:
 			t.Skipped = treePath

@@ -54,7 +54,10 @@ var remedies = map[checkpoint.Reason]string{
 
 var (
 	// quotedCommand matches a command at the end of a clause in a controller's message.
-	// Its groups are the verb, the kind, the name and the force flags. They are empty for "annotate".
+	// Its groups are the verb, the kind, the name and the force flags. They are empty for "annotate". Examples:
+	//
+	//	: kubectl delete pod -n edge proxy-0 --force --grace-period=0
+	//	. For details, run: kubectl describe daemonset -n edge proxy
 	quotedCommand = regexp.MustCompile(`(?:\. For details, run)?: kubectl (?:` +
 		`(delete|describe) (pod|daemonset) -n [a-z0-9-]+ ([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)( --force --grace-period=0)?|` +
 		`-n \S+ annotate --overwrite haproxytemplateconfig \S+ \S+=[0-9a-f,-]+)`)
@@ -86,7 +89,10 @@ func podCommandsIn(namespace, message string) []cli.Command {
 }
 
 func describeCommand(namespace, kind, name string) cli.Command {
-	group := map[string]string{"daemonset": "apps"}[kind]
+	group := ""
+	if kind == "daemonset" {
+		group = "apps"
+	}
 	return cli.Command{
 		Line:    fmt.Sprintf("kubectl describe %s -n %s %s", kind, namespace, name),
 		Purpose: fmt.Sprintf("describe %s %s", kind, name),

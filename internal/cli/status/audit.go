@@ -97,6 +97,7 @@ func (a *ingressAudit) add(name string, f *views.IngressFleet) {
 	a.Snippets = a.Snippets || f.Snippets
 	hosts := sets.New[string]()
 	for _, r := range f.Routes {
+		// For a public Ingress, list only the hosts that make it public.
 		if f.Access != views.AccessPublic || r.Access == views.AccessPublic {
 			hosts.Insert(cmp.Or(r.Host, "*"))
 		}
@@ -118,7 +119,8 @@ func (a *ingressAudit) add(name string, f *views.IngressFleet) {
 	}
 }
 
-// openingAudit holds the losses of protection in a fleet's change log, newest first.
+// openingAudit holds the openings in a fleet's change log, newest first. An opening is a change by which an Ingress
+// loses protection.
 type openingAudit struct {
 	Count count
 	Rows  []openingRow
@@ -193,6 +195,10 @@ func listsAllOpenings(s *views.ChangeRecordStatus) bool {
 }
 
 // addCoverage determines the period that the access chain of a log covers, and whether records are missing from it.
+//
+// The chain must have every sequence number after the last pruned one, up to the newest. For example, if 3 is pruned
+// and 7 is the newest, it must have 4 to 7. Records of the other chains also name its newest number, in Link.Heads,
+// which reveals a removal from its end.
 func (a *openingAudit) addCoverage(l *history.Log) {
 	var newest, pruned int64
 	times := map[int64]time.Time{} // by sequence number
@@ -241,6 +247,7 @@ type certificateRow struct {
 
 // auditCertificates evaluates a fleet's current checkpoint, which may be nil. It does not rely on the Ingresses,
 // because the user may be unable to list them, and because a certificate need not belong to one.
+// usedBy is ingressAudit.byCertificate.
 func auditCertificates(intent *views.DeploymentIntent, v *views.RetainedCheckpoint, usedBy map[string][]string, now time.Time) certificateAudit {
 	var a certificateAudit
 	if v == nil || v.Name != intent.Status.Checkpoint {

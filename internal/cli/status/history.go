@@ -79,19 +79,19 @@ func historyOf(in *cli.Input, intent *views.DeploymentIntent, records []*views.C
 	add := func(at time.Time, level severity, what, format string, args ...any) {
 		found = append(found, historyEntry{at, what, fmt.Sprintf(format, args...), level})
 	}
-	known := map[string]bool{}
+	recorded := map[string]bool{} // the checksums of the checkpoints that already have an entry
 	for _, r := range slices.Backward(records) {
 		s := &r.Status
 		if listsAllOpenings(s) {
 			continue // the table of openings shows it
 		}
 		if s.Content != nil {
-			known[s.Content.Checksum] = true
+			recorded[s.Content.Checksum] = true
 		}
 		add(s.Time.Time, severityOf(s), string(s.Type), "%s", strings.Join(append([]string{s.Summary}, history.RecordDetails(s)...), "; "))
 	}
 	for _, v := range checkpoints {
-		if !known[v.Status.Checksum] {
+		if !recorded[v.Status.Checksum] {
 			add(v.CreationTimestamp.Time, routine, "Checkpoint", "%.8s was stored", v.Status.Checksum)
 		}
 	}

@@ -26,6 +26,13 @@ type row struct{ Label, Text string }
 type verdictRow struct{ Type, Status, Detail string }
 
 // screen presents one DeploymentIntent, for a terminal or the HTML report.
+//
+// In a terminal, the Verdicts are followed by the Rows:
+//
+//	Rendering    False for 2m (TemplateInvalid)
+//	why          TemplateInvalid: ...
+//	do           Fix the template.
+//	proxies      2 of 2 ready
 type screen struct {
 	Verdicts []verdictRow
 	// Rows has the problems first, and then the facts.
@@ -37,8 +44,9 @@ type screen struct {
 	checkpoint *views.RetainedCheckpoint
 	// now is the time that the view describes. It is zero if that is unknown.
 	now time.Time
-	// messages and commands hold what has been added, so that nothing is repeated.
+	// messages are the problems that have been added, so that none is repeated.
 	messages []string
+	// commands are the suggested commands, whose permissions reviewAdvice checks.
 	commands []cli.Command
 }
 
@@ -123,7 +131,7 @@ func (s *screen) addCondition(c metav1.Condition) {
 	default:
 		verdict.Detail = s.lasting(c.LastTransitionTime) + " (" + c.Reason + ")"
 		s.addProblem("why", c.Reason, c.Message)
-		if c.Type == views.ConditionRecoverable { // the other messages can quote a tenant's input
+		if c.Type == views.ConditionRecoverable { // the other messages can quote a tenant's input, so commands in them are not trusted
 			s.suggest(podCommandsIn(s.intent.Namespace, c.Message)...)
 		}
 	}
