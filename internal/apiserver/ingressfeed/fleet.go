@@ -18,6 +18,11 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// Two inputs keep the entries of a fleet current, and both end in refresh:
+//   - applyObservations takes the fleet's intent, report and list of checkpoints from the inbox. It makes no request.
+//   - readCheckpoints fetches the files of the checkpoint that checkpointToLoad has chosen. If that fails, the previous
+//     content stays in use, and the state of its Ingresses becomes Unknown.
+
 // readTimeout limits the reading of one checkpoint.
 const readTimeout = 30 * time.Second
 
@@ -117,6 +122,7 @@ func (f *Feed) applyObservations() {
 }
 
 // refresh computes the entries of a fleet, and updates the views that they change. The caller must hold f.mu.
+// newContent is true if fl.content may have changed. Otherwise only a change of the live state has an effect.
 func (f *Feed) refresh(fl *fleet, newContent bool) {
 	before := *fl
 	fl.live = fl.currentLive()

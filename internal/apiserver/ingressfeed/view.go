@@ -17,6 +17,15 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// A view compares an Ingress in the cluster with its entry in each fleet's checkpoint:
+//   - If both have the same UID and digest, the view shows the entry's state.
+//   - If they differ, or a fleet of the Ingress's class has no entry yet, the state is Pending.
+//   - If only the entry exists, the state is Removing.
+//
+// A fleet can still serve an Ingress after its namespace was deleted, and another tenant may then get a namespace with
+// the same name. That tenant must not see the old Ingress. Each name therefore has up to two views: "shop/web" for the
+// current namespace, and "shop.deleted/web" for the entries of an earlier one.
+
 // The callers of the methods in this file must hold f.mu.
 
 // maxTrackedNamespaces bounds Feed.oldestDeleted in a cluster with short-lived namespaces.
@@ -110,37 +119,38 @@ func (f *Feed) view(viewKey key) *views.ServedIngress {
 
 	// 1. Collect the fleets that serve the Ingress, or that should.
 	var fleets []views.IngressFleet
-	var unread bool
+	var hasUnreadFleet bool
 	for _, fl := range f.fleets {
 		if !fl.mayReportOn(k.Namespace) {
 			continue
 		}
-		unread = unread || fl.unread
-		e := fl.entries[k]
-		sameUID := e != nil && current != nil && e.UID == string(current.UID)
-		isOrphan := e != nil && !sameUID && f.outlivesNamespace(e)
+		hasUnreadFleet = hasUnreadFleet || fl.unread
+		entry := fl.entries[k]
+		sameUID := entry != nil && current != nil && entry.UID == string(current.UID)
+		isOrphan := entry != nil && !sameUID && f.outlivesNamespace(entry)
 		if isOrphan != forDeletedNamespace {
-			e = nil // the entry belongs to the other view of this name
+			entry = nil // the entry belongs to the other view of this name
 		}
+		// The order matters. A nil ingress has no classes, so after the first case at least one of entry and ingress is set.
 		var status views.IngressFleet
 		switch {
-		case e == nil && !classes.HasAny(fl.classes...):
+		case entry == nil && !classes.HasAny(fl.classes...):
 			continue
-		case e == nil:
+		case entry == nil:
 			status.Access = views.AccessUnknown // it may be served before a checkpoint shows that
 			status = fl.markWaiting(k, status, views.IngressPending)
-		case f.ingresses.err != nil && !forDeletedNamespace, sameUID && e.Digest == ingress.digest:
-			status = e.Status // the served revision is current, or a failing watch prevents the comparison
+		case f.ingresses.err != nil && !forDeletedNamespace, sameUID && entry.Digest == ingress.digest:
+			status = entry.Status // the served revision is current, or a failing watch prevents the comparison
 		case ingress == nil:
-			status = fl.markWaiting(k, e.Status, views.IngressRemoving)
+			status = fl.markWaiting(k, entry.Status, views.IngressRemoving)
 		default:
-			status = fl.markWaiting(k, e.Status, views.IngressPending)
+			status = fl.markWaiting(k, entry.Status, views.IngressPending)
 		}
 		status.Namespace = fl.Namespace
 		status.Name = fl.Name
 		fleets = append(fleets, status)
-		if ingress == nil && (identity == nil || e.UID < string(identity.UID)) {
-			identity = &object{ObjectMeta: metav1.ObjectMeta{UID: types.UID(e.UID), CreationTimestamp: metav1.NewTime(e.Created)}}
+		if ingress == nil && (identity == nil || entry.UID < string(identity.UID)) {
+			identity = &object{ObjectMeta: metav1.ObjectMeta{UID: types.UID(entry.UID), CreationTimestamp: metav1.NewTime(entry.Created)}}
 		}
 	}
 	if identity == nil {
@@ -157,7 +167,7 @@ func (f *Feed) view(viewKey key) *views.ServedIngress {
 	if status.State == "" {
 		return nil
 	}
-	if unread && status.Access != views.AccessPublic {
+	if hasUnreadFleet && status.Access != views.AccessPublic {
 		status.Access = views.AccessUnknown
 		status.Reason = cmp.Or(status.Reason, served.ReasonFleetUnknown)
 		status.Message = cmp.Or(status.Message, "another fleet may serve this Ingress too, but has no readable checkpoint")

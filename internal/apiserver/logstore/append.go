@@ -42,7 +42,11 @@ func (s *Store) Append(ctx context.Context, f changelog.Fleet, entries ...Entry)
 	if !s.overtaken.Has(f) {
 		err := s.appendEntries(ctx, f, entries)
 		lostRace := apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err)
-		if !lostRace || s.load(ctx) != nil || !s.overtaken.Has(f) {
+		if !lostRace {
+			return err
+		}
+		// Load again to see whether another writer has changed the head of a chain. Only that is an ErrConflict.
+		if s.load(ctx) != nil || !s.overtaken.Has(f) {
 			return err
 		}
 	}
@@ -63,6 +67,7 @@ func (s *Store) appendEntries(ctx context.Context, f changelog.Fleet, entries []
 	return errors.Join(errs...)
 }
 
+// appendToChain stores the entries that belong to one chain. It skips those that an earlier attempt has stored.
 func (s *Store) appendToChain(ctx context.Context, id chainID, entries []Entry) error {
 	var changes []views.Change
 	for _, e := range entries {
@@ -82,6 +87,8 @@ func (s *Store) appendToChain(ctx context.Context, id chainID, entries []Entry) 
 
 // extend signs the changes and appends them to a chain, with one write per segment. If the chain has lost records or
 // the signing key has changed, it records that first.
+//
+// The new records sign cut as the point up to which the chain is pruned. A zero cut keeps the current point.
 func (s *Store) extend(ctx context.Context, id chainID, cut changelog.Cut, changes ...views.Change) error {
 	c := s.chains[id]
 	cut = cut.Max(c.cut())

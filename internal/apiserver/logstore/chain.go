@@ -39,8 +39,11 @@ func (c chain) newestFirst() iter.Seq[*views.ChangeRecord] {
 	}
 }
 
-// newest returns the newest record that has none of the given types, or nil.
-func (c chain) newest(except ...views.ChangeType) *views.ChangeRecord {
+// newest returns the newest record, or nil.
+func (c chain) newest() *views.ChangeRecord { return c.newestExcept() }
+
+// newestExcept returns the newest record that has none of the given types, or nil.
+func (c chain) newestExcept(except ...views.ChangeType) *views.ChangeRecord {
 	for r := range c.newestFirst() {
 		if !slices.Contains(except, r.Status.Type) {
 			return r
@@ -51,7 +54,7 @@ func (c chain) newest(except ...views.ChangeType) *views.ChangeRecord {
 
 // head returns the position of the newest authentic record, or zero.
 func (c chain) head() changelog.Position {
-	if r := c.newest(views.ChangeUnverified); r != nil {
+	if r := c.newestExcept(views.ChangeUnverified); r != nil {
 		return changelog.PositionOf(r)
 	}
 	return changelog.Position{}
@@ -59,7 +62,7 @@ func (c chain) head() changelog.Position {
 
 // cut returns the sequence numbers up to which the chain is pruned, according to its newest authentic record.
 func (c chain) cut() changelog.Cut {
-	if r := c.newest(views.ChangeUnverified); r != nil {
+	if r := c.newestExcept(views.ChangeUnverified); r != nil {
 		return changelog.Cut{Records: r.Status.Link.Pruned, Content: r.Status.Link.PrunedContent}
 	}
 	return changelog.Cut{}
@@ -67,7 +70,7 @@ func (c chain) cut() changelog.Cut {
 
 // idleSince reports whether nothing but pruning was recorded after t.
 func (c chain) idleSince(t time.Time) bool {
-	r := c.newest(views.ChangePruned)
+	r := c.newestExcept(views.ChangePruned)
 	return r == nil || !r.Status.Time.After(t)
 }
 

@@ -18,6 +18,14 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// Consecutive outputs of a fleet are nearly equal, so their content is stored as differences:
+//   - A version is the encoded content of one record.
+//   - A frame is the compressed difference between a version and the previous one.
+//   - A group is a series of concatenated frames. Its first frame holds a whole version.
+//   - A chunk is a Secret with a part of a group: content-GROUP-0, content-GROUP-1 and so on.
+//
+// A record names its group and the index of its frame. Reading its content applies all frames up to that index.
+
 const (
 	// groupVersions and groupBytes are the limits at which a new group begins. They bound the cost of reading one
 	// version, and the amount that is pruned at once.
@@ -55,9 +63,8 @@ func chunkOf(m *metav1.ObjectMeta) chunk {
 	return chunk{revision: revisionOf(m), group: group, bytes: size, created: m.CreationTimestamp.Time}
 }
 
-// group holds consecutive versions of a fleet's content, each stored as a frame: its compressed difference from the
-// previous version. Its ID is random, and only the process that
-// began it adds to it, so writers never compete for content.
+// group is the state of a group that is being written. Its ID is random, and only the process that began it adds to it,
+// so writers never compete for content.
 type group struct {
 	id       string
 	versions map[versionKey]*views.RecordedContent
@@ -122,6 +129,7 @@ func (s *Store) attachContent(ctx context.Context, f changelog.Fleet, change *vi
 	return nil
 }
 
+// writeFrame appends a frame to the group's last chunk if that stays small, and otherwise stores it in new chunks.
 func (s *Store) writeFrame(ctx context.Context, f changelog.Fleet, g *group, frame []byte) error {
 	for data := range slices.Chunk(frame, chunkBytes) {
 		if len(g.chunks) == 0 || len(g.tail)+len(data) > rewriteBytes {

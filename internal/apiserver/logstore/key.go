@@ -58,8 +58,8 @@ func (s *Store) loadKey(ctx context.Context) (*changelog.Signer, changelog.Keys,
 	} else if err != nil {
 		return nil, nil, fmt.Errorf("reading PodTemplate %s: %w", keyName, err)
 	}
-	listed, _ := changelog.ParseKeys([]byte(template.Template.Annotations[publicKeys]))
-	keys := listed
+	templateKeys, _ := changelog.ParseKeys([]byte(template.Template.Annotations[publicKeys]))
+	keys := templateKeys
 	if len(keys) == 0 && string(secret.Data[ownUID]) == string(secret.UID) {
 		keys, _ = changelog.ParseKeys(secret.Data[publicKeys])
 	}
@@ -73,7 +73,7 @@ func (s *Store) loadKey(ctx context.Context) (*changelog.Signer, changelog.Keys,
 	if s.opts.KeyFile != "" {
 		part = ""
 		signer, err = readKeyFile(s.opts.KeyFile, keys)
-	} else if indexOf(listed, signer) != 0 {
+	} else if !isNewest(templateKeys, signer) {
 		secretPart := []byte(rand.Text())
 		part = rand.Text()
 		signer = deriveKey(secretPart, part)
@@ -85,7 +85,7 @@ func (s *Store) loadKey(ctx context.Context) (*changelog.Signer, changelog.Keys,
 
 	// 3. Store the public key in both objects before the key signs anything.
 	keys = signer.Keys().With(keys)
-	if indexOf(listed, signer) != 0 {
+	if !isNewest(templateKeys, signer) {
 		template.Template.Annotations = map[string]string{keyPart: part, publicKeys: string(keys.PEM())}
 		if err := s.opts.Secrets.WritePodTemplate(ctx, template); err != nil {
 			return nil, nil, fmt.Errorf("writing PodTemplate %s: %w", keyName, err)
@@ -94,6 +94,9 @@ func (s *Store) loadKey(ctx context.Context) (*changelog.Signer, changelog.Keys,
 	_, err = s.writeKeySecret(ctx, secret, secret.Data[keyPart], keys)
 	return signer, keys, err
 }
+
+// isNewest reports whether the signer has the newest of the keys.
+func isNewest(keys changelog.Keys, signer *changelog.Signer) bool { return indexOf(keys, signer) == 0 }
 
 // indexOf returns 0 if the signer has the newest of the keys, a higher index if it has an older one, and otherwise -1.
 func indexOf(keys changelog.Keys, signer *changelog.Signer) int {
@@ -137,7 +140,7 @@ func (s *Store) writeKeySecret(ctx context.Context, secret *corev1.Secret, part 
 
 // keyChange returns the record that a chain needs if it ends with another key than the current one.
 func (s *Store) keyChange(id chainID) []views.Change {
-	last := cmp.Or(s.chains[id].newest(views.ChangeUnverified), s.chains[id].newest())
+	last := cmp.Or(s.chains[id].newestExcept(views.ChangeUnverified), s.chains[id].newest())
 	if last == nil || len(last.Status.Envelope.Signatures) == 0 {
 		return nil
 	}

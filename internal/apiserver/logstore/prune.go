@@ -19,6 +19,10 @@ import (
 const orphanGrace = 10 * time.Minute
 
 // Prune enforces the limits. It removes a chain as a whole only if its fleet does not exist and is idle.
+//
+//  1. Limits.Cuts chooses each chain's cut: the sequence numbers up to which its records and its content are removed.
+//  2. pruneChain signs the cut before it deletes segments, so that verification can tell pruning from tampering.
+//  3. removeUnusedContent deletes the content.
 func (s *Store) Prune(ctx context.Context, exists func(changelog.Fleet) bool) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -61,13 +65,14 @@ func lastUses(c chain) map[string]int64 {
 	return uses
 }
 
+// usage measures a chain's segments and groups of content for Limits.Cuts.
 func (s *Store) usage(id chainID) changelog.Usage {
 	c := s.chains[id]
 	u := changelog.Usage{Fleet: id.fleet, Chain: id.name}
 	// The newest Deployed record describes what is served now, however old it is.
 	keep := c.newest()
 	if id.name == views.ChainDeployments {
-		keep = cmp.Or(c.newest(views.ChangePruned, views.ChangeGap, views.ChangeHealth, views.ChangeUnverified), keep)
+		keep = cmp.Or(c.newestExcept(views.ChangePruned, views.ChangeGap, views.ChangeHealth, views.ChangeUnverified), keep)
 	}
 	if keep != nil {
 		u.Keep = keep.Status.Link.Sequence
@@ -76,7 +81,7 @@ func (s *Store) usage(id chainID) changelog.Usage {
 		u.Segments = append(u.Segments, segment.span())
 	}
 	uses := lastUses(c)
-	sizes := map[int64]int64{}
+	sizes := map[int64]int64{} // the bytes of each group, by the sequence number of its last use
 	for _, chunk := range s.chunks {
 		if last, ok := uses[chunk.group]; ok {
 			sizes[last] += chunk.bytes
@@ -123,7 +128,7 @@ func (s *Store) pruneChain(ctx context.Context, id chainID, cut changelog.Cut, e
 
 // removeUnusedContent deletes the groups that a signed cut covers, and those without a record.
 func (s *Store) removeUnusedContent(ctx context.Context) error {
-	needed := map[string]bool{}
+	needed := map[string]bool{} // by group ID: false if the group is pruned, absent if no record refers to it
 	for _, c := range s.chains {
 		cut := c.cut()
 		for group, last := range lastUses(c) {

@@ -53,7 +53,7 @@ func (s *Store) load(ctx context.Context) error {
 	known := map[revision]*segment{}
 	found := map[chainID][]*segment{}
 	for id, c := range s.chains {
-		found[id] = nil
+		found[id] = nil // step 3 must also visit a chain whose Secrets are all gone
 		for _, segment := range c.segments {
 			known[segment.revision] = segment
 		}
@@ -127,7 +127,7 @@ func (s *Store) compareChains(f changelog.Fleet) {
 	}
 }
 
-// replaceSegments verifies a chain that changed in the cluster, and reports the difference.
+// replaceSegments verifies a chain that changed in the cluster, and prepares a Gap record if it has lost its previous head.
 func (s *Store) replaceSegments(id chainID, segments []*segment) {
 	before := s.chains[id]
 	after := chain{segments: segments, pendingGap: before.pendingGap}
@@ -145,6 +145,12 @@ func (s *Store) replaceSegments(id chainID, segments []*segment) {
 	}
 	s.setChain(id, after)
 
+	s.notifyDifference(id, before, after)
+}
+
+// notifyDifference calls OnDelete and OnSet for the records that differ, and OnAppend for those that a failed write
+// has stored after all.
+func (s *Store) notifyDifference(id chainID, before, after chain) {
 	previous := byName(before)
 	current := byName(after)
 	for _, r := range before.records() {

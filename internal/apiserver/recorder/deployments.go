@@ -11,6 +11,16 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// A Deployed record combines two sources, which can arrive in either order: an entry in the history of the intent's Lease
+// says what has changed and why, and a checkpoint has the content. For each observation, fleetLog.decide runs these steps:
+//
+//  1. observe adds an output for each new history entry.
+//  2. nextRequest chooses a checkpoint to read, and setContent attaches its content to the output.
+//  3. takeDue releases the records in order, once each has both parts or has waited long enough (see isWaiting).
+//
+// Written records never change. Content that arrives too late gets its own record with the reason ContentAdded, and a
+// checkpoint that no entry explains gets one with the reason NotReported.
+
 const (
 	// contentTimeout is how long the record of the intended output waits for a checkpoint. It covers the default
 	// publish interval three times.
@@ -40,6 +50,7 @@ type output struct {
 	written  bool
 }
 
+// is reports whether the output was created from the history entry.
 func (out *output) is(e *fencing.HistoryEntry) bool {
 	return out.change.Reported != nil && out.change.Reported.Number == e.Change.Number && out.change.Checksum == clean(e.Change.Checksum)
 }
@@ -121,6 +132,7 @@ type contentRequest struct {
 
 // nextRequest returns the next checkpoint to read, or nil. Pass the result of the read to setContent.
 func (d *deployments) nextRequest(o *inventory.Observation) *contentRequest {
+	// First, look for an output that needs content. shape becomes that of the newest content, whether written or waiting.
 	shape := d.writtenShape
 	for _, out := range d.outputs {
 		if out.captured && !out.written {
@@ -156,16 +168,16 @@ func (d *deployments) nextRequest(o *inventory.Observation) *contentRequest {
 }
 
 // setContent answers a request. content has no files if it has the known shape, or is too large.
-func (d *deployments) setContent(now time.Time, r *contentRequest, content *changelog.Content) {
-	superseded := !r.intended && d.isSuperseded(now, r.checkpoint)
-	if r.checkpoint.Status.Position == views.PositionNewest {
-		d.examined = r.checkpoint
+func (d *deployments) setContent(now time.Time, request *contentRequest, content *changelog.Content) {
+	superseded := !request.intended && d.isSuperseded(now, request.checkpoint)
+	if request.checkpoint.Status.Position == views.PositionNewest {
+		d.examined = request.checkpoint
 	}
-	if r.output == nil && (content.Shape == r.knownShape || superseded) {
+	if request.output == nil && (content.Shape == request.knownShape || superseded) {
 		return
 	}
 
-	out := r.output
+	out := request.output
 	if out != nil {
 		out.captured = true
 		// The checkpoint may have arrived before the Lease that explains it.
@@ -174,7 +186,7 @@ func (d *deployments) setContent(now time.Time, r *contentRequest, content *chan
 		})
 	}
 	switch {
-	case out == nil && r.knownShape == "" && d.current != nil:
+	case out == nil && request.knownShape == "" && d.current != nil:
 		out = d.addUnreported(now, reasonContentAdded, content.Checksum) // the earlier content was purged
 	case out == nil:
 		out = d.addUnreported(now, reasonNotReported, content.Checksum)
@@ -187,6 +199,7 @@ func (d *deployments) setContent(now time.Time, r *contentRequest, content *chan
 		return
 	}
 	out.content = content
+	// To bound the memory, drop the oldest content if too much is waiting.
 	holding := slices.DeleteFunc(slices.Clone(d.outputs), func(other *output) bool { return other.content == nil })
 	if len(holding) > maxUnwrittenContent {
 		holding[0].content = nil
@@ -210,6 +223,7 @@ func (d *deployments) isSuperseded(now time.Time, c *views.RetainedCheckpoint) b
 	return slices.ContainsFunc(d.outputs, func(out *output) bool { return out.has(c.Status.Checksum) && now.Sub(out.replacedAt) < publishLag })
 }
 
+// addUnreported adds an output for a record that has no history entry of its own.
 func (d *deployments) addUnreported(now time.Time, reason, checksum string) *output {
 	out := &output{change: newChange(views.ChangeDeployed, now, reason, summaries[reason]), captured: true}
 	out.change.Checksum = checksum

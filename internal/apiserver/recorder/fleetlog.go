@@ -31,6 +31,12 @@ const (
 )
 
 // fleetLog records one template during one term. Only one worker uses it at a time.
+//
+// Observations come from inbox. decide turns them into records, which move through waiting and batch to the store.
+// Whenever changes may have been missed, the log says so with a Gap record:
+//   - start adds one for the time in which no recorder ran.
+//   - sync adds one if the inbox has overflowed.
+//   - checkWatches and write add one after they have recovered from a failure.
 type fleetLog struct {
 	*term
 	inbox *inbox
@@ -117,6 +123,8 @@ func (l *fleetLog) start(ctx context.Context) error {
 	l.id = changelog.Fleet{Namespace: in.namespace, NamespaceUID: namespace.UID, Template: in.template.Name}
 	lastRecord := l.resume(ctx)
 
+	// The gap begins where the previous recorder's progress ends. If that is unknown, it begins contentTimeout before the
+	// last record, because that recorder may have been holding records back for so long.
 	since := in.recordingSince()
 	from, known := l.progress.get(in.template.UID)
 	if !known || lastRecord.IsZero() {

@@ -28,6 +28,10 @@ const (
 )
 
 // integrity decides the Tampered and Repaired records of one template.
+// It tracks two kinds of tampering:
+//   - Damage is a stored object that fails the API server's own verification. It stays in open until it has ended.
+//   - Drift is a change within a proxy pod, which the leader reports. Successive reports repeat it, so findings remembers
+//     what has been recorded.
 type integrity struct {
 	open     []*openDamage
 	ordinary ordinary
@@ -82,6 +86,8 @@ func (g *integrity) observe(now time.Time, o *inventory.Observation) []views.Cha
 	return append(g.observeDamage(now, o), g.observeDrift(now, o.Drift)...)
 }
 
+// observeDamage returns a Tampered record for new damage, and a Repaired record for damage that has ended. Damage ends
+// when the object is no longer listed as damaged, and its HAProxyCfg is either intact or no longer in use.
 func (g *integrity) observeDamage(now time.Time, o *inventory.Observation) (changes []views.Change) {
 	if g.ordinary == (ordinary{}) && slices.ContainsFunc(g.open, func(d *openDamage) bool { return d.Reason == reasonNotIntended }) {
 		g.ordinary = ordinary{suspect: o.Ordinary, foundAt: now.Add(-streamLag)} // keep the recorded damage open after a restart
@@ -153,6 +159,7 @@ func (d *openDamage) repaired(now time.Time, intact bool) views.Change {
 	return c
 }
 
+// observeDrift records each reported drift once, and its repair once. The pod and the time of detection identify a drift.
 func (g *integrity) observeDrift(now time.Time, reported []fleetstatus.Drift) (changes []views.Change) {
 	for _, drift := range reported {
 		pod := &views.ChangedObject{Kind: inventory.KindPod, Name: clean(drift.Pod), UID: types.UID(clean(drift.PodUID))}

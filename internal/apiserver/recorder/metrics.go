@@ -44,7 +44,11 @@ func (m *metrics) setFailure(ctx context.Context, task string, err error) {
 		m.failed.Insert(task)
 		klog.FromContext(ctx).Error(err, "Updating the change log failed, will retry")
 	}
-	m.failing.Set(float64(min(len(m.failed), 1)))
+	if len(m.failed) > 0 {
+		m.failing.Set(1)
+	} else {
+		m.failing.Set(0)
+	}
 }
 
 // reset clears the gauges at the end of a term.

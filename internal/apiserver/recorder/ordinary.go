@@ -14,6 +14,9 @@ const reasonNotIntended = "NotIntended"
 
 // ordinary detects tampering with the ordinary (non-checkpoint) HAProxyCfg that also changed spec.checksum.
 // Verification misses that, so each new checksum is compared with the history of intents.
+//
+// A version with a new checksum is first suspect. It is accepted as soon as the history can explain it, and counts as
+// damage if that takes longer than streamLag.
 type ordinary struct {
 	// accepted is the last version that needed no record. The first one cannot be judged, because its age is unknown.
 	accepted *inventory.Ordinary

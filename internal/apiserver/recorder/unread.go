@@ -17,6 +17,7 @@ type unread struct {
 }
 
 // observe takes the result of a read.
+// It ignores a failure for a reported output, whose Deployed record says itself that it lacks content.
 func (u *unread) observe(now time.Time, r *contentRequest, err error) {
 	switch {
 	case err == nil && r.checkpoint.Name == u.checkpoint:

@@ -13,6 +13,16 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// The leader lists numbered weakenings in the intent's Lease, and this file turns them into records. Tenants can cause any
+// number of them, so each namespace has a rate limit:
+//
+//  1. observe finds the entries that are new.
+//  2. hold merges each one into the pending record of its namespace. Skipped numbers and lost details cause a Gap record.
+//  3. takeDue releases that record when the limit allows it.
+//
+// The limit is a token bucket that is stored as a time. Each record moves tenant.restoredAt ahead by weakenedInterval, so
+// a restoredAt that is three intervals away means that three records of the allowance are used.
+
 const (
 	// A namespace has an allowance of records, and regains one per weakenedInterval. It thus needs weeks to displace the
 	// records of others. The first weakenedBurst are written at once, and the rest merge the losses of mergePeriod.
@@ -120,42 +130,46 @@ func (w *weakenings) flush(now time.Time) (due []views.Change) {
 }
 
 // hold merges an entry into the tenant's next record.
-func (w *weakenings) hold(now time.Time, t *tenant, e *fencing.Weakening) {
-	if e.Number != w.number+1 {
+func (w *weakenings) hold(now time.Time, t *tenant, entry *fencing.Weakening) {
+	if entry.Number != w.number+1 {
 		w.noteDropped(w.seenAt, now)
 	}
-	w.number = e.Number
+	w.number = entry.Number
 	w.seenAt = now
-	t.number = e.Number
-	t.checksum = clean(e.Checksum)
+	t.number = entry.Number
+	t.checksum = clean(entry.Checksum)
 
 	merged := t.held != nil
 	if !merged {
-		t.held = &views.Change{Reported: &views.ReportedChange{Time: reportedTime(e.Time), Namespace: clean(e.Namespace)}}
+		t.held = &views.Change{Reported: &views.ReportedChange{Time: reportedTime(entry.Time), Namespace: clean(entry.Namespace)}}
 	}
-	r := t.held.Reported
-	r.Number = e.Number
-	mixesNamedAndUnnamed := merged && (len(r.Weakened) == 0) != (len(e.Ingresses) == 0)
-	r.Incomplete = r.Incomplete || e.Truncated || mixesNamedAndUnnamed
-	for _, in := range e.Ingresses {
+	reported := t.held.Reported
+	reported.Number = entry.Number
+	// An entry without Ingresses means that access was not compared. One record cannot state both that and a weakening.
+	recordNamesIngresses := len(reported.Weakened) > 0
+	entryNamesIngresses := len(entry.Ingresses) > 0
+	mixesNamedAndUnnamed := merged && recordNamesIngresses != entryNamesIngresses
+	reported.Incomplete = reported.Incomplete || entry.Truncated || mixesNamedAndUnnamed
+	for _, in := range entry.Ingresses {
 		next := views.WeakenedIngress{Name: clean(in.Name), Before: clean(in.Before), After: clean(in.After), Reason: clean(in.Reason), FieldManager: clean(in.FieldManager)}
-		if !slices.Contains(r.Weakened, next) {
-			r.Incomplete = r.Incomplete || len(r.Weakened) == fencing.MaxChangeNames
-			r.Weakened = listed(append(r.Weakened, next))
+		if !slices.Contains(reported.Weakened, next) {
+			reported.Incomplete = reported.Incomplete || len(reported.Weakened) == fencing.MaxChangeNames
+			reported.Weakened = listed(append(reported.Weakened, next))
 		}
 	}
-	if r.Incomplete {
-		w.noteDropped(r.Time.Time, now)
+	if reported.Incomplete {
+		w.noteDropped(reported.Time.Time, now)
 	}
 
-	*t.held = newChange(views.ChangeWeakened, now, "", fmt.Sprintf("access was weakened in namespace %s", r.Namespace))
-	if r.Namespace == "" || len(r.Weakened) == 0 {
-		*t.held = newGap(gapAccessNotCompared, r.Time.Time, now)
+	*t.held = newChange(views.ChangeWeakened, now, "", fmt.Sprintf("access was weakened in namespace %s", reported.Namespace))
+	if reported.Namespace == "" || len(reported.Weakened) == 0 {
+		*t.held = newGap(gapAccessNotCompared, reported.Time.Time, now)
 	}
 	t.held.Checksum = t.checksum
-	t.held.Reported = r
+	t.held.Reported = reported
 }
 
+// noteDropped creates or extends the pending Gap record for weakenings that have no record.
 func (w *weakenings) noteDropped(from, now time.Time) {
 	t := w.tenant(droppedKey)
 	if t.held != nil && t.held.Gap.From.Time.Before(from) {

@@ -29,10 +29,12 @@ const (
 	retryMin, retryMax = 100 * time.Millisecond, 30 * time.Second
 )
 
-// task is a live read. Its kind determines the work: for a HAProxyCfg, compute the content
-// checksum, or without a name the next batch of the namespace's checksums; for a Lease, check
-// whether it has expired; for a template, end the wait for a file of its ordinary output;
-// otherwise, fetch one file object.
+// task is an item of the work queue: a live read or a timer. Its kind determines the work:
+//   - HAProxyCfg: compute the content checksum of a checkpoint. Without a name, compute the namespace's next batch.
+//   - Template: end the wait for a file of its ordinary output.
+//   - DeploymentIntent: evaluate the view again at its deadline.
+//   - Lease: check whether it has expired.
+//   - Any other kind: fetch one file object.
 type task struct {
 	namespace string
 	inventory.File
@@ -82,7 +84,8 @@ func (f *Feed) runTask(ctx context.Context, t task) error {
 		f.checkAwaitedFile(t)
 		return nil // nothing was read
 	case kindIntent:
-		// The queue keeps only the earliest time of a task, so the deadline may have moved.
+		// withInventory evaluates the views that are due. If the deadline has moved, schedule the task again, because the
+		// queue has kept only its earliest time.
 		f.withInventory(t.namespace, func(stored *inventory.Namespace) {
 			if deadline, _ := stored.Deadline(t.Name); deadline.After(time.Now()) {
 				f.trackDeadline(t.namespace, t.Name)

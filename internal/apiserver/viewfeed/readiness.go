@@ -13,6 +13,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 )
 
+// Three checks say how far the views can be trusted:
+//   - Ready: the first views exist. It stays satisfied.
+//   - CheckVerified: the reads that their first verdicts need have been attempted. It stays satisfied too.
+//   - CheckFresh: the watches work, so the views are current. It can fail at any time.
+
 // staleAfter is how long a stream may fail before the server stops serving views. It is long
 // enough for a restart of kube-apiserver. After that, outdated verdicts must not be presented as
 // current.
@@ -28,6 +33,7 @@ func (f *Feed) markFailing(src *source) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if src.failingSince.IsZero() && !src.removed {
+		// A failure right after a recovery continues the previous failure, and keeps its start time.
 		if time.Since(src.recoveredAt) >= minRecovery {
 			src.lastFailure = time.Now()
 		}

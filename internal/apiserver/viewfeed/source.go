@@ -96,6 +96,12 @@ func (s *source) String() string {
 // run streams objects until ctx is done. It probes the kind with a list request before it starts a
 // reflector. A kind that is not installed or is forbidden is logged once and then retried with a
 // backoff, whereas a reflector would log an error on every retry.
+//
+// The error that ends an attempt decides what happens before the next one:
+//   - NotFound: the CRD is not installed, so the objects are removed (see absentThreshold).
+//   - Forbidden: a cluster-wide source is replaced by one per namespace, if possible (see splitThreshold). Any other
+//     source becomes forbidden if it may not even list.
+//   - Any other error: the objects are kept, and the source counts as failing.
 func (s *source) run(ctx context.Context) {
 	logger := klog.FromContext(ctx).WithValues("kind", s.Kind, "namespace", s.namespace)
 	ctx = klog.NewContext(ctx, logger)

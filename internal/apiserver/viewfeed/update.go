@@ -22,6 +22,8 @@ func (f *Feed) withInventory(namespace string, do func(stored *inventory.Namespa
 	f.flush(namespace)
 }
 
+// inventoryFor returns the inventory of a namespace, and creates it if necessary. Its inventory.AbsenceFunc trusts the
+// streams for everything but files, which are Pending until their absence is confirmed. The caller must hold f.mu.
 func (f *Feed) inventoryFor(namespace string) *inventory.Namespace {
 	if f.inventories[namespace] == nil {
 		f.inventories[namespace] = inventory.New(namespace, func(kind, _ string, _ *checkpoint.Meta) checkpoint.Presence {
@@ -98,25 +100,7 @@ func (f *Feed) replace(src *source, objects []*inventory.Object, to streamState)
 			return false
 		}
 	}
-	present := sets.Set[types.NamespacedName]{}
-	for _, o := range objects {
-		present.Insert(types.NamespacedName{Namespace: o.Namespace, Name: o.Name})
-	}
-	for namespace, stored := range f.inventories {
-		if !src.covers(namespace) {
-			continue
-		}
-		for _, name := range stored.Names(src.Kind) {
-			if present.Has(types.NamespacedName{Namespace: namespace, Name: name}) {
-				continue
-			}
-			if to != stateStreaming {
-				stored.RemoveUnreadable(src.Kind, name)
-			} else {
-				f.remove(stored, task{namespace, inventory.File{Kind: src.Kind, Name: name}})
-			}
-		}
-	}
+	f.removeUnlisted(src, objects, to)
 	for _, o := range objects {
 		f.inventoryFor(o.Namespace).Put(f.trackRenewal(o))
 	}
@@ -142,6 +126,30 @@ func (f *Feed) replace(src *source, objects []*inventory.Object, to streamState)
 		f.flush(namespace)
 	}
 	return stateChanged
+}
+
+// removeUnlisted removes the source's objects that are not among objects. They count as deleted if the source's new
+// state is stateStreaming, and as unreadable otherwise. The caller must hold f.mu.
+func (f *Feed) removeUnlisted(src *source, objects []*inventory.Object, to streamState) {
+	present := sets.Set[types.NamespacedName]{}
+	for _, o := range objects {
+		present.Insert(types.NamespacedName{Namespace: o.Namespace, Name: o.Name})
+	}
+	for namespace, stored := range f.inventories {
+		if !src.covers(namespace) {
+			continue
+		}
+		for _, name := range stored.Names(src.Kind) {
+			if present.Has(types.NamespacedName{Namespace: namespace, Name: name}) {
+				continue
+			}
+			if to != stateStreaming {
+				stored.RemoveUnreadable(src.Kind, name)
+			} else {
+				f.remove(stored, task{namespace, inventory.File{Kind: src.Kind, Name: name}})
+			}
+		}
+	}
 }
 
 // setState sets the state of a source and reports whether it changed.
@@ -172,6 +180,7 @@ func (f *Feed) flush(namespace string) {
 
 // setCheckpoint stores a view in the cache and enqueues the live reads that are needed to complete
 // its verification.
+// It returns the complete view for the inventory to keep, or nil if the checkpoint was removed.
 func (f *Feed) setCheckpoint(namespace string, result *inventory.Evaluation) *views.RetainedCheckpoint {
 	served := f.config.Views.Checkpoints
 	counts := f.config.Metrics.Checkpoints

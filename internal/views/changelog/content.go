@@ -37,7 +37,7 @@ type Content struct {
 }
 
 // Each row of encoded content is a tag, three fields of the form LENGTH:BYTES, and a newline. Files
-// are not escaped.
+// are not escaped. For example, the file "a.map" with the content "x y" is the row "F5:a.map0:3:x y".
 const (
 	tagHeader      = 'H'
 	tagFile        = 'F'

@@ -89,18 +89,21 @@ func Verify(keys Keys, records []*views.ChangeRecord, last Head) Result {
 //
 // It checks only the records that were written after the given chain's newest one. An earlier loss is already in the
 // log, because a writer records a loss before anything else.
+//
+// For example, if the newest record of events signs "deployments:7:DIGEST", but deployments ends at 5, the result is
+// the position of record 7.
 func LostHead(chains map[views.Chain][]*views.ChangeRecord, chain views.Chain) Position {
 	own := chains[chain]
-	var seen Head
+	var headsAtLastWrite Head
 	if len(own) > 0 {
-		seen = signedHeads(own[len(own)-1])
+		headsAtLastWrite = signedHeads(own[len(own)-1])
 	}
 	for _, other := range Chains {
 		if other == chain {
 			continue
 		}
 		for _, r := range slices.Backward(chains[other]) {
-			if r.Status.Link.Sequence == seen[other].Sequence && PositionOf(r) == seen[other] {
+			if r.Status.Link.Sequence == headsAtLastWrite[other].Sequence && PositionOf(r) == headsAtLastWrite[other] {
 				break
 			}
 			head, signed := signedHeads(r)[chain]
@@ -128,8 +131,8 @@ func sameView(a, b *views.ChangeRecord) bool {
 	return a.Name == b.Name && a.Namespace == b.Namespace && a.Status.Link == b.Status.Link && equality.Semantic.DeepEqual(&a.Status.Change, &b.Status.Change)
 }
 
-// VerifyChain checks that the results of OpenAt form one chain that includes last, which may be zero.
-// It sorts records.
+// VerifyChain checks that the results of OpenAt form one chain. last is the chain's head at an earlier verification,
+// or zero, and the chain must still include it. VerifyChain sorts records.
 func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, last Position) Result {
 	result := Result{Head: Head{}}
 	report := func(sequence int64, reason, format string, args ...any) {

@@ -142,7 +142,7 @@ func (in *checkpointInput) caveats(loadable *fleetstatus.Verdict) string {
 	if loadable.Status == metav1.ConditionUnknown {
 		text = CaveatSeparator + loadable.Message
 	}
-	if in.Leases.Absence == checkpoint.Missing && in.leaderless() && in.recoveryRehearsal() == nil {
+	if in.Leases.readable() && in.leaderless() && in.recoveryRehearsal() == nil {
 		text += CaveatSeparator + "only a leader can start pods, and no controller holds the Lease"
 	}
 	if len(in.Verdict.Blobs) > 0 {
@@ -286,7 +286,7 @@ func (in *checkpointInput) acknowledged() fleetstatus.Verdict {
 func (in *checkpointInput) intended() fleetstatus.Verdict {
 	intent := &in.Intent.Intent
 	switch {
-	case in.Leases.Absence != checkpoint.Missing:
+	case !in.Leases.readable():
 		return unknownFromPresence(in.Leases.Absence, "Leases", in.Modified)
 	case in.Intent.Source == fencing.SourceNone && in.Intent.Problem != nil:
 		return conditionUnknown(fleetstatus.ReasonLeaseInvalid, in.Intent.Problem.Error(), in.Modified)

@@ -18,6 +18,14 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// The inventory performs no I/O and keeps no content, so verifying a checkpoint can take several calls of Update:
+//
+//  1. If referenced files have not been seen, the Evaluation lists them in UnreadFiles, and the caller fetches them.
+//  2. If the content checksum is not cached, the Evaluation has a PendingChecksum, and the caller computes it.
+//  3. With both, the verdict is final until an object changes.
+//
+// Each result that the caller supplies marks the checkpoint as stale, so the next Update continues.
+
 // Evaluation is the result of verifying one checkpoint. It also lists the data that the caller
 // must supply to complete the verification.
 type Evaluation struct {
@@ -48,19 +56,19 @@ func (n *Namespace) Update(setCheckpoint func(*Evaluation) *views.RetainedCheckp
 		stale := n.staleCheckpoints
 		n.staleCheckpoints = sets.Set[string]{}
 		for name := range stale {
-			r := n.checkpoints[name]
-			if r == nil {
+			entry := n.checkpoints[name]
+			if entry == nil {
 				setCheckpoint(&Evaluation{Name: name})
 				continue
 			}
-			n.staleTemplates.Insert(r.templateName)
-			result := n.evaluate(r)
-			r.view = setCheckpoint(result)
+			n.staleTemplates.Insert(entry.templateName)
+			result := n.evaluate(entry)
+			entry.view = setCheckpoint(result)
 			v := &result.Verdict
-			if summary := (verdictSummary{v.State, v.SetIDForm, v.SetIDs, v.Acknowledged}); !reflect.DeepEqual(summary, r.summary) {
-				r.summary = summary
-				if writtenByHAPTIC := r.StoredEvidence == ""; writtenByHAPTIC {
-					maps.Copy(n.staleCheckpoints, n.checkpointsByTemplate[r.templateName])
+			if summary := (verdictSummary{v.State, v.SetIDForm, v.SetIDs, v.Acknowledged}); !reflect.DeepEqual(summary, entry.summary) {
+				entry.summary = summary
+				if writtenByHAPTIC := entry.StoredEvidence == ""; writtenByHAPTIC {
+					maps.Copy(n.staleCheckpoints, n.checkpointsByTemplate[entry.templateName])
 				}
 			}
 		}
@@ -72,32 +80,32 @@ func (n *Namespace) Update(setCheckpoint func(*Evaluation) *views.RetainedCheckp
 }
 
 // evaluate computes the verdict and view of one checkpoint.
-func (n *Namespace) evaluate(r *checkpointEntry) *Evaluation {
-	result := &Evaluation{Name: r.Name}
-	in := checkpointInput{storedCheckpoint: r.storedCheckpoint, leadership: n.leadershipOf(r.templateName)}
-	template := checkpoint.Template{Namespace: n.name, Name: r.templateName, UID: r.templateUID}
+func (n *Namespace) evaluate(entry *checkpointEntry) *Evaluation {
+	result := &Evaluation{Name: entry.Name}
+	in := checkpointInput{storedCheckpoint: entry.storedCheckpoint, leadership: n.leadershipOf(entry.templateName)}
+	template := checkpoint.Template{Namespace: n.name, Name: entry.templateName, UID: entry.templateUID}
 	if in.Template != nil {
 		template.UID = in.Template.UID
 	} else {
-		in.TemplateAbsence = n.absence(v1alpha1.KindTemplateConfig, r.templateName, nil)
+		in.TemplateAbsence = n.absence(v1alpha1.KindTemplateConfig, entry.templateName, nil)
 	}
 	in.Output, in.OutputAbsence = n.outputOf(template)
-	pointer := in.Output.pointerTo(r.Name, r.UID, r.Checksum)
-	v := r.verification
+	pointer := in.Output.pointerTo(entry.Name, entry.UID, entry.Checksum)
+	v := entry.verification
 	if v == nil || v.template != template || !ptr.Equal(v.pointer, pointer) {
-		v = n.verify(r, template, pointer, result)
+		v = n.verify(entry, template, pointer, result)
 	}
 	in.Verdict = v.verdict
 	in.StoredFiles = v.storedFiles
 	in.Modified = v.modified
-	in.Load = n.loadInput(r, template, in.Leases.Acquired)
+	in.Load = n.loadInput(entry, template, in.Leases.Acquired)
 	result.Verdict = in.Verdict
 	result.View = in.view()
 	result.View.Status.Certificates = v.certificates
-	if r.view != nil {
-		keepTransitionTimes(result.View.Status.Conditions, r.view.Status.Conditions, n.now)
+	if entry.view != nil {
+		keepTransitionTimes(result.View.Status.Conditions, entry.view.Status.Conditions, n.now)
 	}
-	reuseUnchanged(result.View, r.view)
+	reuseUnchanged(result.View, entry.view)
 	// reuseUnchanged may have substituted the previous view's lists. Cache those, so that the duplicates can be freed.
 	v.storedFiles = result.View.Status.StoredFiles
 	v.certificates = result.View.Status.Certificates
@@ -130,15 +138,15 @@ type verification struct {
 // Every write of a Lease evaluates the checkpoints again, and a checkpoint can have thousands of files. A complete
 // verification is therefore kept until one of its inputs changes. To bound the memory, this applies
 // to unpromoted checkpoints only while the template has few checkpoints.
-func (n *Namespace) verify(r *checkpointEntry, template checkpoint.Template, pointer *checkpoint.Pointer, result *Evaluation) *verification {
-	v := &verification{template: template, modified: r.modified}
+func (n *Namespace) verify(entry *checkpointEntry, template checkpoint.Template, pointer *checkpoint.Pointer, result *Evaluation) *verification {
+	v := &verification{template: template, modified: entry.modified}
 	pendingEvidence := "" // the evidence digest, if its content checksum is not yet known
 	v.verdict = checkpoint.VerifySummary(checkpoint.VerifyInput{
 		Template:   template,
-		Checkpoint: r.CheckpointSummary,
+		Checkpoint: entry.CheckpointSummary,
 		Pointer:    pointer,
 		Child: func(kind, name string) (*checkpoint.ChildSummary, checkpoint.Presence) {
-			child, presence := n.child(r, File{kind, name})
+			child, presence := n.child(entry, File{kind, name})
 			if child != nil {
 				v.modified = latest(v.modified, child.modified)
 				return &child.ChildSummary, presence
@@ -150,7 +158,7 @@ func (n *Namespace) verify(r *checkpointEntry, template checkpoint.Template, poi
 			return nil, presence
 		},
 		ContentChecksum: func(evidence string) (checksum string, known bool) {
-			if checksum, known = r.checksumOf(evidence); !known {
+			if checksum, known = entry.checksumOf(evidence); !known {
 				pendingEvidence = evidence
 			}
 			return checksum, known
@@ -158,21 +166,21 @@ func (n *Namespace) verify(r *checkpointEntry, template checkpoint.Template, poi
 	})
 	v.storedFiles = artifactStatuses(v.verdict.Artifacts)
 	v.certificates = n.checkpointCertificates(&v.verdict)
-	r.pendingChecksum = nil
-	r.verification = nil
+	entry.pendingChecksum = nil
+	entry.verification = nil
 	if len(result.UnreadFiles) > 0 {
 		return v
 	}
 	switch {
 	case pendingEvidence != "":
-		r.pendingChecksum = &ChecksumRequest{facts: r.CheckpointSummary, artifacts: v.verdict.Artifacts, evidence: pendingEvidence}
+		entry.pendingChecksum = &ChecksumRequest{facts: entry.CheckpointSummary, artifacts: v.verdict.Artifacts, evidence: pendingEvidence}
 	case pointer != nil:
-		r.verification = v
+		entry.verification = v
 		v.pointer = new(*pointer)
-	case len(n.checkpointsByTemplate[r.templateName]) <= maxKeptUnpromoted:
-		r.verification = v
+	case len(n.checkpointsByTemplate[entry.templateName]) <= maxKeptUnpromoted:
+		entry.verification = v
 	}
-	result.PendingChecksum = r.pendingChecksum
+	result.PendingChecksum = entry.pendingChecksum
 	return v
 }
 

@@ -14,6 +14,10 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// This file derives the verdicts about a running fleet. The leader's report is the main source, but a leader cannot report
+// its own death, so the Leases and the pods can overrule it. Without a fresh report, a verdict is Unknown unless they show
+// a failure. HAPTIC writes no report, and has its own rules in haptic.go.
+
 // storedPod holds the data extracted from a pod.
 type storedPod struct {
 	fleetstatus.Pod
@@ -102,6 +106,8 @@ func (in *leadership) freshReport() *fleetstatus.Report {
 }
 
 // controller returns the product that manages the fleet, or "" if no controller has stored anything.
+// A fleet that has moved between the products has data from both, so the order matters: a fresh report decides first,
+// then HAPTIC's condition on the template, and only then the rest of the Leases.
 func (in *leadership) controller() string {
 	if in.freshReport() != nil {
 		return views.ControllerHoldfast
@@ -129,7 +135,7 @@ func (in *leadership) unreported() fleetstatus.Verdict {
 	switch {
 	case in.controller() == views.ControllerHAPTIC:
 		return conditionUnknown(fleetstatus.ReasonNotReported, "HAPTIC has stored no failure, but it does not report whether its changes are deployed in time", in.Template.Created)
-	case l.Absence != checkpoint.Missing:
+	case !l.readable():
 		return unknownFromPresence(l.Absence, "Leases", in.Template.Created)
 	}
 	message := fmt.Sprintf("no leader has written the Lease %s in the last %s", checkpoint.ReportLeaseName(in.Template.Name), fleetstatus.MaxAge)
@@ -147,7 +153,7 @@ func (in *leadership) rendering() fleetstatus.Verdict {
 		return conditionFalse(fleetstatus.ReasonNoLeader, fmt.Sprintf("no controller renews the Lease %s, so routes are not updated", l.ElectionName), l.Expired)
 	case in.controller() == views.ControllerHAPTIC:
 		return in.hapticRendering()
-	case in.lastLedByRecovery(), report == nil && l.Absence == checkpoint.Missing && in.leaderless():
+	case in.lastLedByRecovery(), report == nil && l.readable() && in.leaderless():
 		return conditionFalse(fleetstatus.ReasonNoLeader, fmt.Sprintf("no controller holds the Lease %s, so routes are not updated", l.ElectionName), in.lastChanged())
 	case report == nil:
 		return in.unreported()

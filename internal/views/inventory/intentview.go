@@ -160,7 +160,7 @@ func recoveryRank(v *views.RetainedCheckpoint) int {
 // ifLeasesKnown returns state, which was computed from the Leases. If the Leases are unavailable,
 // it returns Unknown instead.
 func (in *intentInput) ifLeasesKnown(state fleetstatus.Verdict) fleetstatus.Verdict {
-	if in.Leases.Absence != checkpoint.Missing {
+	if !in.Leases.readable() {
 		return unknownFromPresence(in.Leases.Absence, "Leases", in.Template.Created)
 	}
 	return state

@@ -15,6 +15,12 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// The views of a template depend on up to four Leases:
+//   - The leader-election Lease says who leads.
+//   - The retained-state Lease stores the intent. fencing.Effective chooses between it and the election Lease's copy.
+//   - The report Lease has the leader's report on the fleet.
+//   - The recovery Lease has the recovery controller's report.
+
 // Default names of the leader-election Lease. Holdfast appends a suffix to the template's name.
 // HAPTIC uses the same name for every template.
 const (
@@ -133,6 +139,9 @@ func (in *leadership) recordedAt() time.Time {
 	return in.Leases.lastChanged()
 }
 
+// readable reports whether the inventory has all Leases, so that one that it lacks does not exist.
+func (l *Leases) readable() bool { return l.Absence == checkpoint.Missing }
+
 // lastChanged returns when either Lease last changed, ignoring renewals.
 func (l *Leases) lastChanged() time.Time { return latest(l.Acquired, l.Recorded) }
 
@@ -154,7 +163,7 @@ func (in *leadership) leaderHasClaimed() bool {
 // LeaderElected condition. One replica may report an election failure while another one leads, so
 // the condition counts only if the Leases show no working leader.
 func (in *leadership) termRefusal() (why fleetstatus.Verdict, refused bool) {
-	if in.Template == nil || in.Leases.Absence != checkpoint.Missing {
+	if in.Template == nil || !in.Leases.readable() {
 		return fleetstatus.Verdict{}, false
 	}
 	c := FindCondition(in.Template.Conditions, v1alpha1.ConditionLeaderElected)
@@ -210,6 +219,8 @@ func (in *leadership) recoveryRehearsal() *fencing.Rehearsal {
 //
 // A success only applies to the checkpoint and the term that it tested. A failure stands until the next
 // rehearsal, because most causes, such as a quota, outlast an output.
+//
+// If the report with the result has expired, the state is Unknown but current is true, so that no checkpoint is Recoverable.
 func (in *leadership) rehearsed(since time.Time) (state fleetstatus.Verdict, current bool) {
 	if r := in.recoveryRehearsal(); r != nil {
 		return fleetstatus.RehearsalVerdict(r), true

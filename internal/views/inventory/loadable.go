@@ -52,6 +52,12 @@ type loadInput struct {
 
 const resolutionHint = "; this resolves once the running release has replaced all promoted checkpoints, normally after two different outputs"
 
+// loadable computes the Loadable condition. For a checkpoint that HAPTIC wrote, the first matching rule applies:
+//
+//  1. False if a promoted checkpoint is damaged or has no receipt.
+//  2. False if the promoted checkpoints have different formats, or another one than the running release.
+//  3. True if all of them are verified, and the current leader has written an output in their format.
+//  4. Unknown otherwise.
 func (in *loadInput) loadable(since time.Time) fleetstatus.Verdict {
 	if in.writtenByHoldfast {
 		return conditionTrue(fleetstatus.ReasonAsExpected, "Holdfast wrote the checkpoint and accepts every set ID format", since)

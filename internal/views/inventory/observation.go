@@ -97,6 +97,7 @@ func (n *Namespace) Observe(v *views.DeploymentIntent) *Observation {
 	return o
 }
 
+// observeCheckpoint adds a promoted checkpoint to o. Its HAProxyCfg counts as the damaged object only if no file does.
 func (n *Namespace) observeCheckpoint(o *Observation, name string) {
 	self := File{v1alpha1.KindCfg, name}
 	o.Intact[name] = false
@@ -130,6 +131,7 @@ func (n *Namespace) observeCheckpoint(o *Observation, name string) {
 	}
 }
 
+// observeOrdinary adds the ordinary HAProxyCfg to o, with the damage that the Published condition reports.
 func (n *Namespace) observeOrdinary(o *Observation, name string, output *Output) {
 	published := FindCondition(o.Status.Conditions, views.ConditionPublished)
 	o.Intact[name] = isIntact(published)

@@ -12,9 +12,16 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// This file computes the Published condition: whether the files that the ordinary HAProxyCfg lists in
+// status.auxiliaryFiles (its committed set) exist and match. A file that the inventory lacks may only be late:
+//
+//  1. The verification notes it as awaited, and the caller finds it with AwaitedFile.
+//  2. If it does not arrive in time, the caller calls StopWaiting, which makes it overdue.
+//  3. The next verification reports an overdue file as missing.
+
 // publication is the state that the inventory keeps for the ordinary (non-checkpoint) HAProxyCfg of
-// one template. ADR-0031 requires readers to remember the last valid set of files. This state
-// affects only status.published and the Published condition.
+// one template. HAPTIC's format (ADR-0031) requires readers to remember the last valid set of files.
+// This state affects only status.published and the Published condition.
 type publication struct {
 	templateUID string
 	// complete is the last set that passed verification, or nil.

@@ -60,7 +60,7 @@ type loadedEntry struct {
 	forwards     []forward
 }
 
-// forward names a HAProxy backend of an Ingress, and its Service and port.
+// forward names a HAProxy backend of an Ingress, and its Service and port. Entries reports it if it has no endpoints.
 type forward struct {
 	backend, service string
 	// authenticates marks the backend of auth-url. Its service is empty unless it is in the Ingress's namespace.
@@ -82,6 +82,11 @@ func Reads(path string) bool {
 }
 
 // Load evaluates the verified files of an output, by runtime path. The files may be hostile. The result shares no memory with them.
+//
+// It joins three sources into one entry for each Ingress:
+//   - The outcomes file lists the Ingresses with their states, problems and unserved paths.
+//   - The maps have the served paths, from which package access derives who can reach them.
+//   - The crt-list says which certificate each host gets.
 func Load(checksum string, files map[string][]byte, certificates []views.Certificate) (*Checkpoint, error) {
 	if files[plan.OutcomesPath] == nil {
 		return nil, ErrNoIngresses
@@ -108,18 +113,7 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 
 	l := loader{table: access.New(maps), certificates: newCertificateIndex(files, certificates), splits: maps.Splits(), routesLeft: maxAllRoutes}
 	l.proxyProtocol = template.ProxyProtocol
-	paths := map[types.NamespacedName][]rows.Row{}
-	for row := range l.table.Rows {
-		route := rows.ReadRoute(row.Route)
-		name := types.NamespacedName{Namespace: route.Namespace, Name: route.Ingress}
-		paths[name] = append(paths[name], row)
-		for _, split := range l.splits[route.PathID] {
-			if split.IsCanary() {
-				name.Name = split.Ingress
-				paths[name] = append(paths[name], row)
-			}
-		}
-	}
+	paths := l.pathsByIngress()
 	c := &Checkpoint{checksum: checksum, libraryModified: template.Modified || !maps.AreOfLibrary(), entries: make([]loadedEntry, 0, len(stored))}
 	for _, class := range template.Classes[:min(len(template.Classes), maxClasses)] {
 		c.Classes = append(c.Classes, clean(class, maxNameBytes))
@@ -152,28 +146,49 @@ type loader struct {
 	routesLeft int
 }
 
-func (l *loader) loadEntry(i *ingress.StoredIngress, paths []rows.Row) loadedEntry {
-	e := loadedEntry{Entry: Entry{
-		Namespace: strings.Clone(i.Namespace), Name: strings.Clone(i.Name), UID: clean(i.UID, maxNameBytes), Digest: clean(i.Digest, maxNameBytes), Created: i.Created,
-	}}
-	s := &e.Status
-	switch {
-	case i.Closed:
-		s.State = views.IngressClosed
-	case i.Differs:
-		s.State = views.IngressDegraded
-	default:
-		s.State = views.IngressServed
+// pathsByIngress groups the served paths by Ingress. A canary Ingress gets the paths whose traffic it splits.
+func (l *loader) pathsByIngress() map[types.NamespacedName][]rows.Row {
+	paths := map[types.NamespacedName][]rows.Row{}
+	for row := range l.table.Rows {
+		route := rows.ReadRoute(row.Route)
+		name := types.NamespacedName{Namespace: route.Namespace, Name: route.Ingress}
+		paths[name] = append(paths[name], row)
+		for _, split := range l.splits[route.PathID] {
+			if split.IsCanary() {
+				name.Name = split.Ingress
+				paths[name] = append(paths[name], row)
+			}
+		}
 	}
-	s.OmittedProblems = max(0, i.Omitted)
-	for _, p := range slices.Backward(i.Problems[:min(len(i.Problems), ingress.MaxStoredProblems)]) {
-		prependProblem(s, views.IngressProblem{
+	return paths
+}
+
+// loadEntry builds the entry of one Ingress from its stored outcome and its served paths.
+func (l *loader) loadEntry(outcome *ingress.StoredIngress, paths []rows.Row) loadedEntry {
+	entry := loadedEntry{Entry: Entry{
+		Namespace: strings.Clone(outcome.Namespace), Name: strings.Clone(outcome.Name),
+		UID: clean(outcome.UID, maxNameBytes), Digest: clean(outcome.Digest, maxNameBytes), Created: outcome.Created,
+	}}
+	// 1. Copy the state and the problems.
+	status := &entry.Status
+	switch {
+	case outcome.Closed:
+		status.State = views.IngressClosed
+	case outcome.Differs:
+		status.State = views.IngressDegraded
+	default:
+		status.State = views.IngressServed
+	}
+	status.OmittedProblems = max(0, outcome.Omitted)
+	for _, p := range slices.Backward(outcome.Problems[:min(len(outcome.Problems), ingress.MaxStoredProblems)]) {
+		prependProblem(status, views.IngressProblem{
 			Reason: cleanReason(p.Reason), Field: clean(p.Field, maxNameBytes), Fix: clean(p.Fix, maxTextBytes),
 			Message: cmp.Or(clean(p.Message, maxTextBytes), "this namespace has too many problems to describe; see the events of the Ingress"),
 		})
 	}
 
-	for _, key := range i.Unserved {
+	// 2. Describe each path. An unserved path has a row without a route, and counts because another route may take its requests.
+	for _, key := range outcome.Unserved {
 		paths = append(paths, rows.Row{Key: key})
 	}
 	var routes []views.IngressRoute
@@ -182,12 +197,12 @@ func (l *loader) loadEntry(i *ingress.StoredIngress, paths []rows.Row) loadedEnt
 		if f.backend != "" && !backends.Has(f.backend) {
 			backends.Insert(f.backend)
 			f.backend = strings.Clone(f.backend)
-			e.forwards = append(e.forwards, f)
+			entry.forwards = append(entry.forwards, f)
 		}
 	}
-	withoutRedirects := access.None
+	withoutRedirects := access.None // the most open level among the routes that do not redirect
 	for _, row := range paths {
-		r, deciding := l.describeRoute(&e, row)
+		route, deciding := l.describeRoute(&entry, row)
 		for _, a := range deciding {
 			if !a.Redirects {
 				withoutRedirects = min(withoutRedirects, a.Level)
@@ -195,31 +210,32 @@ func (l *loader) loadEntry(i *ingress.StoredIngress, paths []rows.Row) loadedEnt
 		}
 		if row.Route != "" && len(deciding) > 0 {
 			backend := deciding[0].AuthBackend
-			addForward(forward{backend: backend, service: clean(rows.ServicePortIn(e.Namespace, backend), maxNameBytes), authenticates: true})
+			addForward(forward{backend: backend, service: clean(rows.ServicePortIn(entry.Namespace, backend), maxNameBytes), authenticates: true})
 		}
-		if r.Certificate == unreadCertificate {
-			r.Certificate = nil
-			appendProblem(s, CertificateUnread)
+		if route.Certificate == unreadCertificate {
+			route.Certificate = nil
+			appendProblem(status, CertificateUnread)
 		}
-		routes = append(routes, r)
-		if r.Certificate != nil && (s.CertificateNotAfter == nil || r.Certificate.NotAfter.Before(s.CertificateNotAfter)) {
-			s.CertificateNotAfter = &r.Certificate.NotAfter
+		routes = append(routes, route)
+		if route.Certificate != nil && (status.CertificateNotAfter == nil || route.Certificate.NotAfter.Before(status.CertificateNotAfter)) {
+			status.CertificateNotAfter = &route.Certificate.NotAfter
 		}
-		if r.Service != "" {
-			addForward(forward{backend: rows.ReadRoute(row.Route).Backend, service: r.Service})
+		if route.Service != "" {
+			addForward(forward{backend: rows.ReadRoute(row.Route).Backend, service: route.Service})
 		}
 	}
+	// 3. Summarize. The most open routes come first, so that cutting the list does not hide them.
 	slices.SortStableFunc(routes, func(a, b views.IngressRoute) int {
 		return slices.Index(mostOpenFirst, a.Access) - slices.Index(mostOpenFirst, b.Access)
 	})
-	s.Access = summarizeAccess(routes, withoutRedirects)
-	if s.Access == views.AccessUnknown {
-		prependProblem(s, views.IngressProblem{Reason: ReasonAccessNotComputed, Message: "the routes of this namespace take too long to evaluate", Fix: "use fewer regular expressions"})
+	status.Access = summarizeAccess(routes, withoutRedirects)
+	if status.Access == views.AccessUnknown {
+		prependProblem(status, views.IngressProblem{Reason: ReasonAccessNotComputed, Message: "the routes of this namespace take too long to evaluate", Fix: "use fewer regular expressions"})
 	}
-	s.Routes = slices.Clone(routes[:min(len(routes), maxRoutes, l.routesLeft)])
-	s.OmittedRoutes = int32(len(routes) - len(s.Routes))
-	l.routesLeft -= len(s.Routes)
-	return e
+	status.Routes = slices.Clone(routes[:min(len(routes), maxRoutes, l.routesLeft)])
+	status.OmittedRoutes = int32(len(routes) - len(status.Routes))
+	l.routesLeft -= len(status.Routes)
+	return entry
 }
 
 // summarizeAccess returns the access of an Ingress, whose routes have the most open first. A redirect reaches no pod, so

@@ -14,6 +14,14 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// A checkpoint lags behind the fleet. For example, it still shows a route as Authenticated just after an output without
+// the password was deployed. A view must never claim a protection that a proxy may lack, so:
+//
+//  1. runningOutputs lists the outputs that Ready pods may run, starting from the evidence: what the leader last saw them run.
+//  2. unverifiedAccess asks the intent's access trail which Ingresses have changed their access since those outputs, or
+//     since the checkpoint.
+//  3. Entries withdraws the protections of those Ingresses, or of all Ingresses if the answer is not known.
+
 const (
 	askOperator = "if this lasts, ask the fleet's operator to run kubectl retained status"
 	askToResume = "ask the fleet's operator to run kubectl retained resume"
