@@ -56,6 +56,12 @@ const (
 )
 
 // registrar creates, updates and deletes the APIService.
+//
+// An unavailable APIService blocks the deletion of namespaces in the whole cluster, so a new one is on trial:
+//
+//  1. It is created with unconfirmedAnnotation, once the API server has an available replica.
+//  2. If it becomes Available, it is confirmed: the annotation is removed, and later outages do not delete it.
+//  3. If it does not within confirmTimeout, it is withdrawn (deleted), and step 1 is repeated at retryAt.
 type registrar struct {
 	kube        kubernetes.Interface
 	apiServices dynamic.ResourceInterface
@@ -113,7 +119,7 @@ func (r *registrar) sync(ctx context.Context, bundle []byte) error {
 		err = fmt.Errorf("reading the APIService: %w", err)
 	case available && (!r.wasAvailable || retryDue):
 		err = r.apply(ctx, "", bundle, true)
-	default:
+	default: // it does not exist, and must not be created now
 		r.unconfirmedUID = ""
 		err = nil
 		if r.retryAt.IsZero() { // another client deleted it
@@ -137,7 +143,7 @@ func (r *registrar) syncExisting(ctx context.Context, existing *unstructured.Uns
 	case !unconfirmed:
 		r.withdrawn = nil
 		r.withdrawals = 0
-	case existing.GetUID() != r.unconfirmedUID:
+	case existing.GetUID() != r.unconfirmedUID: // this process has not seen it yet, so start the timeout
 		r.unconfirmedUID = existing.GetUID()
 		r.unconfirmedSince = time.Now()
 	case time.Since(r.unconfirmedSince) >= confirmTimeout:
@@ -305,7 +311,8 @@ func (r *registrar) register(ctx context.Context, bundleFile string) error {
 			lastProblem = err.Error()
 			klog.FromContext(ctx).Error(err, "Failed to register the API server, will retry")
 		}
-		return err == nil && r.wasAvailable && r.unconfirmedUID == "", nil
+		awaitsConfirmation := r.unconfirmedUID != ""
+		return err == nil && r.wasAvailable && !awaitsConfirmation, nil
 	})
 }
 

@@ -35,27 +35,28 @@ func Run(ctx context.Context, options Options, registry *prometheus.Registry) er
 	if err := options.Validate(); err != nil {
 		return err
 	}
-	r, err := newRegistrar(options.ClusterOptions)
+	apiRegistrar, err := newRegistrar(options.ClusterOptions)
 	if err != nil {
 		return err
 	}
 	certificates, _ := options.certificates() // Validate already checked for errors
-	k := &reconciler{
-		secrets: r.kube.CoreV1().Secrets(options.Namespace), caSecret: options.CASecret,
+	issuer := &reconciler{
+		secrets: apiRegistrar.kube.CoreV1().Secrets(options.Namespace), caSecret: options.CASecret,
 		certificates: certificates, clock: clock.RealClock{}, metrics: newMetrics(registry),
 	}
 	if options.APIService {
-		k.registrar = r
+		issuer.registrar = apiRegistrar
 	}
-	stopped, err := probes.Serve(ctx, options.HealthAddress, k.metrics.handler(registry))
+	waitForProbeServer, err := probes.Serve(ctx, options.HealthAddress, issuer.metrics.handler(registry))
 	if err != nil {
 		return err
 	}
-	k.run(ctx)
-	return stopped()
+	issuer.run(ctx)
+	return waitForProbeServer()
 }
 
-// run reconciles until ctx is done.
+// run reconciles until ctx is done. It wakes up every syncInterval. After settleTime without a problem, it skips
+// reconciling until idleInterval has passed.
 func (r *reconciler) run(ctx context.Context) {
 	var lastSync time.Time
 	healthySince := time.Now()

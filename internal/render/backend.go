@@ -33,57 +33,62 @@ var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9_.-]{0,252})$`)
 // newBackend builds a backend section from the dict that a template passed to the "backend"
 // function. Both the text and the plan record are generated from the same data, so they cannot
 // disagree.
+//
+// For example, {"name": "web", "servers": [{"name": "a", "address": "192.0.2.1", "port": 80}]} becomes:
+//
+//	backend web
+//	    server a 192.0.2.1:80
 func newBackend(data map[string]any) (*backendSection, error) {
-	f := newDictReader(data, "name", "profile", "mode", "balance", "hashType", "defaultServer", "options", "comments", "servers", "service")
-	e := &backendSection{
+	dict := newDictReader(data, "name", "profile", "mode", "balance", "hashType", "defaultServer", "options", "comments", "servers", "service")
+	section := &backendSection{
 		record: plan.Backend{
-			Name:          f.name("name"),
-			Mode:          f.text("mode"),
-			Balance:       f.text("balance"),
-			HashType:      f.text("hashType"),
-			DefaultServer: parseKeywords(f.lines("defaultServer")),
+			Name:          dict.name("name"),
+			Mode:          dict.text("mode"),
+			Balance:       dict.text("balance"),
+			HashType:      dict.text("hashType"),
+			DefaultServer: parseKeywords(dict.lines("defaultServer")),
 		},
-		lines: checkpoint.BackendText{Body: f.lines("options"), Comments: f.lines("comments")},
+		lines: checkpoint.BackendText{Body: dict.lines("options"), Comments: dict.lines("comments")},
 	}
-	if f.text("profile") != "" {
-		e.from = f.name("profile")
+	if dict.text("profile") != "" {
+		section.from = dict.name("profile")
 	}
-	servers := f.list("servers")
-	if f.err != nil {
-		return nil, f.err
+	servers := dict.list("servers")
+	if dict.err != nil {
+		return nil, dict.err
 	}
-	if mode := e.record.Mode; !slices.Contains([]string{"", "http", "tcp"}, mode) {
-		return nil, fmt.Errorf("backend %q: mode must be http or tcp, not %q", e.record.Name, mode)
+	if mode := section.record.Mode; !slices.Contains([]string{"", "http", "tcp"}, mode) {
+		return nil, fmt.Errorf("backend %q: mode must be http or tcp, not %q", section.record.Name, mode)
 	}
 	if service, named := data["service"]; named {
 		if len(servers) > 0 {
-			return nil, fmt.Errorf("backend %q: service and servers exclude each other; remove one of them", e.record.Name)
+			return nil, fmt.Errorf("backend %q: service and servers exclude each other; remove one of them", section.record.Name)
 		}
 		reference, err := parseService(service)
 		if err != nil {
-			return nil, fmt.Errorf("backend %q: service: %w", e.record.Name, err)
+			return nil, fmt.Errorf("backend %q: service: %w", section.record.Name, err)
 		}
-		e.service = reference
-		e.record.Servers = reference.External
+		section.service = reference
+		section.record.Servers = reference.External
 	}
 	for i, data := range servers {
 		server, err := newServer(data)
 		if err != nil {
-			return nil, fmt.Errorf("backend %q: servers[%d]: %w", e.record.Name, i, err)
+			return nil, fmt.Errorf("backend %q: servers[%d]: %w", section.record.Name, i, err)
 		}
-		if slices.ContainsFunc(e.record.Servers, func(s plan.Server) bool { return s.Name == server.Name }) {
-			return nil, fmt.Errorf("backend %q: duplicate server name %q", e.record.Name, server.Name)
+		if slices.ContainsFunc(section.record.Servers, func(s plan.Server) bool { return s.Name == server.Name }) {
+			return nil, fmt.Errorf("backend %q: duplicate server name %q", section.record.Name, server.Name)
 		}
-		e.record.Servers = append(e.record.Servers, server)
+		section.record.Servers = append(section.record.Servers, server)
 	}
-	if err := validateOptions(e.lines); err != nil {
-		return nil, fmt.Errorf("backend %q: %w", e.record.Name, err)
+	if err := validateOptions(section.lines); err != nil {
+		return nil, fmt.Errorf("backend %q: %w", section.record.Name, err)
 	}
-	e.generateText()
-	if strings.Contains(e.text, endpoints.Marker) {
-		return nil, fmt.Errorf("backend %q: %w", e.record.Name, errReservedComment)
+	section.generateText()
+	if strings.Contains(section.text, endpoints.Marker) {
+		return nil, fmt.Errorf("backend %q: %w", section.record.Name, errReservedComment)
 	}
-	return e, nil
+	return section, nil
 }
 
 // ingressBackend builds the section for a backend from package ingress, which has already validated it.
@@ -118,32 +123,32 @@ func (e *backendSection) complete(profile string) (err error) {
 
 // generateText generates the section's text and sets the record's shape.
 func (e *backendSection) generateText() {
-	r := &e.record
-	r.Shape, r.ShapeReason = r.ComputeShape()
-	var b strings.Builder
-	b.WriteString("backend " + r.Name)
+	record := &e.record
+	record.Shape, record.ShapeReason = record.ComputeShape()
+	var text strings.Builder
+	text.WriteString("backend " + record.Name)
 	if e.from != "" {
-		b.WriteString(" from " + e.from)
+		text.WriteString(" from " + e.from)
 	}
-	b.WriteString("\n")
+	text.WriteString("\n")
 	for _, line := range e.lines.Comments {
-		b.WriteString("    # " + line + "\n")
+		text.WriteString("    # " + line + "\n")
 	}
-	for _, setting := range [][2]string{{"mode", r.Mode}, {"balance", r.Balance}, {"hash-type", r.HashType}} {
+	for _, setting := range [][2]string{{"mode", record.Mode}, {"balance", record.Balance}, {"hash-type", record.HashType}} {
 		if setting[1] != "" {
-			b.WriteString("    " + setting[0] + " " + setting[1] + "\n")
+			text.WriteString("    " + setting[0] + " " + setting[1] + "\n")
 		}
 	}
 	for _, line := range e.lines.Body {
-		b.WriteString("    " + line + "\n")
+		text.WriteString("    " + line + "\n")
 	}
-	if len(r.DefaultServer) > 0 {
-		b.WriteString("    default-server" + plan.FormatKeywords(r.DefaultServer) + "\n")
+	if len(record.DefaultServer) > 0 {
+		text.WriteString("    default-server" + plan.FormatKeywords(record.DefaultServer) + "\n")
 	}
-	for _, s := range r.Servers {
-		b.WriteString(s.Line())
+	for _, s := range record.Servers {
+		text.WriteString(s.Line())
 	}
-	e.text = b.String()
+	e.text = text.String()
 }
 
 func newServer(data any) (plan.Server, error) {

@@ -52,9 +52,9 @@ type Renderer struct {
 	// conversion from unstructured objects, by watched resource.
 	ingress      ingress.Decider
 	typedObjects map[string]*typedKind
-	// stored describes the template in the outcomes.
+	// stored is the description of the template that is written to plan.OutcomesPath.
 	stored ingress.StoredTemplate
-	// rejected has the arguments of Reject.
+	// rejected are the files that HAProxy could not load. See Reject.
 	rejected secrets.Rejected
 	// lastFiles are the auxiliary files of the previous output. They are empty before the first one.
 	lastFiles *auxiliaryFiles
@@ -220,6 +220,10 @@ func branchOf(node parse.Node) *parse.BranchNode {
 // instrumentTree inserts calls that record the current value of every range and with action, so
 // that an error can name the watched object being processed. It also inserts calls that count the
 // nesting depth of template actions. The calls print nothing.
+//
+// For example, {{range .items}}BODY{{end}} in the template "main" becomes the following. The mark "main#1" pairs the calls.
+//
+//	{{range .items}}{{holdfastEnter "main#1" .}}BODY{{end}}{{holdfastLeave "main#1"}}
 func instrumentTree(tree *parse.Tree) {
 	marks := 0
 	rewriteNodes(tree.Root, func(node parse.Node) []parse.Node {

@@ -98,6 +98,10 @@ func tooLarge(format string, args ...any) error {
 
 // templateErrorPattern parses an error from text/template, which reports locations only in its
 // message. This is the one exception to the rule that errors are not matched by text.
+//
+// The groups are the template, the line, the expression (absent from a parse error) and the cause:
+//
+//	template: main:3:7: executing "main" at <.port>: map has no entry for key "port"
 var templateErrorPattern = regexp.MustCompile(`(?s)^template: ([^\s:]+):(\d+)(?::\d+: executing "[^"]*" at <(.*?)>)?: (.*)$`)
 
 // templateError converts an error from text/template into an *Error with a location.

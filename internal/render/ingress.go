@@ -73,8 +73,10 @@ func CertificatesOf(o *checkpoint.Output) certificates.Served {
 const maxRejected = 1 << 15
 
 // Reject makes the "ingress" function treat files that HAProxy cannot load as unusable content. That lasts for this
-// revision of the template, whose TLS settings may be the cause. It reports whether another render is worthwhile.
-// At maxRejected it forgets the earlier files and returns false, so that a caller cannot repeat forever.
+// revision of the template, whose TLS settings may be the cause.
+//
+// It returns true if any of the files is new, so that another render may succeed. Beyond maxRejected, it forgets the
+// earlier files and returns false, which ends a caller's loop of rendering and rejecting.
 func (r *Renderer) Reject(files secrets.Rejected) bool {
 	before := len(r.rejected)
 	maps.Copy(r.rejected, files)
@@ -122,6 +124,7 @@ func (r *Renderer) Admit(s Snapshot, changes []Change, served *routing.Table, st
 		return nil
 	}
 	var counted ingress.Changes
+	// An object has one key for each watched resource that selects it.
 	keys := map[ObjectRef][]ObjectKey{}
 	for _, c := range changes {
 		usesCapacity := c.New != nil && (c.New.GetKind() == "Ingress" || c.New.GetKind() == "Secret")
@@ -137,7 +140,7 @@ func (r *Renderer) Admit(s Snapshot, changes []Change, served *routing.Table, st
 	}
 	in, err := r.ingressInput(s)
 	if len(keys) == 0 || err != nil {
-		return nil // Render reports the error
+		return nil // no change needs room, or Render will report the error
 	}
 	counted.Changed = sets.KeySet(keys)
 	counted.ServedRoutes = served.Ingresses()
@@ -190,11 +193,12 @@ func convertKind(kind Kind, previous *typedKind) (*typedKind, error) {
 		if !known {
 			var err error
 			value, err = ToTyped(o)
-			if err != nil && i < len(kind.Objects) {
+			isRendered := i < len(kind.Objects)
+			if err != nil && isRendered {
 				return nil, fmt.Errorf("%s %s/%s: %w", o.GetKind(), o.GetNamespace(), o.GetName(), err)
 			}
 			if err != nil {
-				continue // this may be the reason why the object is held
+				continue // a malformed object that is waiting or held must not fail the render
 			}
 		}
 		values[i] = value

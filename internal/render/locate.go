@@ -13,6 +13,10 @@ import (
 
 // locationMark matches the marks that Locate inserts before each template node that prints. Normal
 // renders have no such marks.
+//
+// A mark is "\x02TEMPLATE:LINE\x03". For example, "maxconn {{ .limit }}" in line 7 of the snippet "global" prints:
+//
+//	\x02global:7\x03maxconn \x02global:7\x031000
 var locationMark = regexp.MustCompile("\x02([^\x02\x03:]+):(\\d+)\x03")
 
 // Location is a line of a template.
@@ -50,14 +54,19 @@ func (r *Renderer) Locate(ctx context.Context, snapshot Snapshot, configuration 
 	if err != nil || line < 1 || !bytes.Equal(assembled.text.Bytes(), configuration) {
 		return Location{}, false
 	}
-	// A line's location is that of its first word. A backend placeholder stands for several lines.
+	return locationOfLine(text, line, state.backends)
+}
+
+// locationOfLine finds a line of the final configuration in text, which still has its marks and backend placeholders.
+// A placeholder counts as all lines of its backend. The location is the last mark before the line's first word.
+func locationOfLine(text []byte, line int, backends map[string]*backendSection) (Location, bool) {
 	var last Location
 	for piece := range bytes.Lines(text) {
 		first := lastMark(leadingMarks.Find(piece), last)
 		last = lastMark(piece, last)
 		lines := 1
 		if name := placeholderName(locationMark.ReplaceAll(piece, nil)); name != "" {
-			lines = strings.Count(state.backends[name].text, "\n")
+			lines = strings.Count(backends[name].text, "\n")
 		}
 		if line -= lines; line <= 0 {
 			return first, first.Template != ""

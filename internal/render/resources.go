@@ -67,9 +67,9 @@ func (r *renderState) view(name string) (*resourceView, error) {
 }
 
 // indexBy maps each value found at path to the positions of the objects that have it.
-func (k *resourceView) indexBy(path *jsonpath.JSONPath) (map[string][]int, error) {
-	index := make(map[string][]int, len(k.objects))
-	for i, o := range k.objects {
+func (v *resourceView) indexBy(path *jsonpath.JSONPath) (map[string][]int, error) {
+	index := make(map[string][]int, len(v.objects))
+	for i, o := range v.objects {
 		found, err := path.FindResults(o.object.Object)
 		if err != nil {
 			return nil, fmt.Errorf("%s/%s: %w", o.key.Namespace, o.key.Name, err)
@@ -102,12 +102,12 @@ func parseIndexPaths(name string, paths []string) ([]*jsonpath.JSONPath, error) 
 
 // list implements the "resources" template function.
 func (r *renderState) list(name string) ([]any, error) {
-	k, err := r.view(name)
+	view, err := r.view(name)
 	if err != nil {
 		return nil, err
 	}
-	out := make([]any, 0, len(k.objects))
-	for _, o := range k.objects {
+	out := make([]any, 0, len(view.objects))
+	for _, o := range view.objects {
 		out = append(out, o.templateCopy().Object)
 	}
 	return out, nil
@@ -132,18 +132,18 @@ func (r *renderState) omitted(name string) ([]any, error) {
 // get implements the "resource" template function. It returns nil for a missing object, so that a
 // template can test for it using "with".
 func (r *renderState) get(name, namespace, object string) (any, error) {
-	k, err := r.view(name)
+	view, err := r.view(name)
 	if err != nil {
 		return nil, err
 	}
 	key := ObjectKey{Resource: name, Namespace: namespace, Name: object}
-	at, found := slices.BinarySearchFunc(k.objects, key, func(o *watchedObject, key ObjectKey) int { return o.key.Compare(key) })
+	at, found := slices.BinarySearchFunc(view.objects, key, func(o *watchedObject, key ObjectKey) int { return o.key.Compare(key) })
 	if !found {
 		// An error about the missing object must not name the object that was read before it.
 		r.lastRead = ObjectRef{}
 		return nil, nil
 	}
-	value := k.objects[at].templateCopy().Object
+	value := view.objects[at].templateCopy().Object
 	r.lastRead = refOf(value)
 	return value, nil
 }
@@ -151,16 +151,16 @@ func (r *renderState) get(name, namespace, object string) (any, error) {
 // lookup implements the "lookup" template function. It returns the objects whose first indexBy
 // expressions have the given values, sorted by namespace and name.
 func (r *renderState) lookup(name string, values ...any) ([]any, error) {
-	k, err := r.view(name)
+	view, err := r.view(name)
 	if err != nil {
 		return nil, err
 	}
-	if len(values) == 0 || len(values) > len(k.index) {
-		return nil, fmt.Errorf("lookup of %q takes 1 to %d values (the length of indexBy), got %d", name, len(k.index), len(values))
+	if len(values) == 0 || len(values) > len(view.index) {
+		return nil, fmt.Errorf("lookup of %q takes 1 to %d values (the length of indexBy), got %d", name, len(view.index), len(values))
 	}
 	positionLists := make([][]int, len(values))
 	for at, value := range values {
-		positionLists[at] = k.index[at][fmt.Sprint(value)]
+		positionLists[at] = view.index[at][fmt.Sprint(value)]
 	}
 	// Iterate over the shortest position list and binary-search the others, so that a namespace
 	// with thousands of objects is hardly slower than a small one.
@@ -172,7 +172,7 @@ func (r *renderState) lookup(name string, values ...any) ([]any, error) {
 			return !found
 		}
 		if !slices.ContainsFunc(positionLists, lacks) {
-			out = append(out, k.objects[i].templateCopy().Object)
+			out = append(out, view.objects[i].templateCopy().Object)
 		}
 	}
 	return out, nil

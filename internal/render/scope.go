@@ -45,6 +45,12 @@ func (r *Renderer) NewChangeFilter() *ChangeFilter {
 
 // Apply returns a snapshot that renders the same output as newest. accepted are the revisions that stand in for
 // held Ingresses.
+//
+// For each watched resource, the first matching rule applies. An edit counts as a removal and an addition.
+//
+//  1. An added object is needed, or a removed one is in scope: use the newest objects.
+//  2. No added object is in scope: keep the previous objects.
+//  3. Otherwise there is a new Service or Secret that no Ingress names: keep the previous objects for unreferencedDelay.
 func (f *ChangeFilter) Apply(newest Snapshot, accepted []*unstructured.Unstructured, now time.Time) Snapshot {
 	if f.scope == nil {
 		return newest
@@ -85,6 +91,7 @@ func (f *ChangeFilter) isNeeded(o *unstructured.Unstructured) bool {
 	return f.strict || !needsReference || f.scope.MayBeReferenced(name)
 }
 
+// extendScope adds the Ingresses of served classes to the scope, unless the last call had them too.
 func (f *ChangeFilter) extendScope(ingresses []*unstructured.Unstructured) {
 	_, added := sliceutil.Diff(f.ingresses, ingresses)
 	f.ingresses = ingresses
@@ -99,6 +106,7 @@ func (f *ChangeFilter) extendScope(ingresses []*unstructured.Unstructured) {
 	}
 }
 
+// isInScope reports whether an object can affect the output, judging by its kind and its class or namespace.
 func (f *ChangeFilter) isInScope(o *unstructured.Unstructured) bool {
 	switch o.GetKind() {
 	case "Ingress":

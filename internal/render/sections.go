@@ -76,6 +76,13 @@ func (r *renderState) addBackend(section *backendSection) (mark string, err erro
 }
 
 // sectionBuilder assembles the final configuration and splits it into contiguous plan sections.
+//
+// A plan section is not always one HAProxy section:
+//
+//	global, defaults     one core section, for any run of other text
+//	defaults web         the profile "web"
+//	frontend a, cache b  another core section
+//	PLACEHOLDER          a backend section, with the text from the "backend" function
 type sectionBuilder struct {
 	text     bytes.Buffer
 	sections []plan.Section
@@ -123,6 +130,7 @@ func (t *sectionBuilder) addBackend(b *backendSection) error {
 // to that backend are rejected, because its plan record would lack them.
 func (t *sectionBuilder) addText(text []byte, openBackend string) error {
 	// text[start:offset] is the plan section that is being collected. profile is its name, or "" for a core section.
+	// Unlike profile, t.profile lasts until the next defaults section, because later backends inherit from it.
 	start := 0
 	offset := 0
 	profile := ""
@@ -183,7 +191,7 @@ func (r *renderState) assembleSections(text []byte) (*sectionBuilder, error) {
 	if err := r.resolveServices(); err != nil {
 		return nil, err
 	}
-	t := &sectionBuilder{profiles: map[string]plan.Profile{}, defaults: map[string]*balancing{}, sections: make([]plan.Section, 0, len(r.backends)+8)}
+	builder := &sectionBuilder{profiles: map[string]plan.Profile{}, defaults: map[string]*balancing{}, sections: make([]plan.Section, 0, len(r.backends)+8)}
 	unprinted := maps.Clone(r.backends)
 	textStart := 0
 	at := 0
@@ -200,20 +208,20 @@ func (r *renderState) assembleSections(text []byte) (*sectionBuilder, error) {
 			return nil, templateInvalid(configTemplate, "backend %q is printed twice", name)
 		}
 		delete(unprinted, name)
-		if err := t.addText(text[textStart:lineStart], previousBackend); err != nil {
+		if err := builder.addText(text[textStart:lineStart], previousBackend); err != nil {
 			return nil, err
 		}
-		if err := t.addBackend(b); err != nil {
+		if err := builder.addBackend(b); err != nil {
 			return nil, err
 		}
 		textStart = at
 		previousBackend = name
 	}
-	if err := t.addText(text[textStart:], previousBackend); err != nil {
+	if err := builder.addText(text[textStart:], previousBackend); err != nil {
 		return nil, err
 	}
 	if len(unprinted) > 0 {
 		return nil, templateInvalid(configTemplate, "backend %q is not printed on a line of its own", slices.Sorted(maps.Keys(unprinted))[0])
 	}
-	return t, nil
+	return builder, nil
 }

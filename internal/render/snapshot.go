@@ -129,9 +129,12 @@ func (s Snapshot) Diff(older Snapshot) []Change {
 	return out
 }
 
-// With returns a copy of s in which the given revisions replace, or are added to, the objects. A
-// replaced object moves to Held, also if the revision is nil. Keys of resources that
-// s does not watch are ignored. s is not modified and shares all other objects with the copy.
+// With returns a copy of s that renders the given revisions instead of its own. For each key:
+//
+//   - The object that s has moves from Objects to Held, unless it is the given revision.
+//   - The given revision is added to Objects. If it is nil, the object is not rendered at all.
+//
+// Keys of resources that s does not watch are ignored. s is not modified and shares all other objects with the copy.
 func (s Snapshot) With(revisions map[ObjectKey]*unstructured.Unstructured) Snapshot {
 	out := maps.Clone(s)
 	touched := sets.New[string]() // usually empty

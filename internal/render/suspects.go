@@ -50,12 +50,15 @@ func (r *renderState) currentObjects() []ObjectRef {
 // Suspects returns the inputs that may have produced a line of an output file. Lines count from 1;
 // line 0 means the whole file, as for a rejected certificate. This is a heuristic: the result can
 // be empty or wrong.
+//
+// It first asks package ingress which objects produced the name at that place: the enclosing backend, the first word of a
+// line in another file, or the file's own name. If there are none, it searches all inputs for the text.
 func (r *Renderer) Suspects(s Snapshot, output *checkpoint.Output, file string, line int, options Options) []ObjectRef {
 	text := ""
-	word := path.Base(file)
+	generatedName := path.Base(file)
 	if file == output.ConfigurationPath {
 		text = lineOf(string(output.Configuration), line)
-		word = backendAt(output, line)
+		generatedName = backendAt(output, line)
 	}
 	for _, a := range output.Artifacts {
 		if a.RuntimePath != file {
@@ -63,11 +66,11 @@ func (r *Renderer) Suspects(s Snapshot, output *checkpoint.Output, file string, 
 		}
 		if text = string(a.Content); line > 0 {
 			text = lineOf(text, line)
-			word, _, _ = strings.Cut(strings.TrimPrefix(text, certsDir), " ")
+			generatedName, _, _ = strings.Cut(strings.TrimPrefix(text, certsDir), " ")
 		}
 	}
 	if routes, err := r.decideRoutes(s, options); err == nil {
-		if found := routes.Origins(word); len(found) > 0 {
+		if found := routes.Origins(generatedName); len(found) > 0 {
 			return found
 		}
 	}
@@ -105,6 +108,9 @@ const maxSuspectBytes = 64 << 10
 const minSuspectLineBytes = 4
 
 // likelySources returns the inputs that share the most bytes with text.
+//
+// An object scores the bytes of text that occur in its strings, in runs of at least minMatchBytes. Documents often have
+// shorter lines, such as addresses, so a document scores at least the length of its longest line that text contains.
 func (s Snapshot) likelySources(text string) []ObjectRef {
 	text = text[:min(len(text), maxSuspectBytes)]
 	index := newSubstringIndex(text)

@@ -37,6 +37,14 @@ type source struct {
 }
 
 // fetchState is the cached content of a document and the result of the last fetch.
+//
+// A truncated download must not replace a document such as a deny list, so new content is compared with a baseline size
+// (see checkLoss). The baseline, acceptedSize, is set:
+//
+//   - by Sources.Accept, when an output with the document has passed validation,
+//   - by Sources.Restore, to the size of what the previous leader stored,
+//   - by every successful download, until one of those two has happened, and
+//   - by checkLoss, when smaller content has been unchanged for acceptAfter.
 type fetchState struct {
 	validators validators
 	// attempted is true once a fetch has finished, successfully or not.
@@ -105,7 +113,8 @@ func (s *source) fetch(ctx context.Context) error {
 }
 
 // recordFetch stores the result of a fetch. It returns the metric label, and whether the content
-// or the error changed. Content that violates maxLossPercent counts as a failed fetch.
+// or the error changed. Content that violates maxLossPercent counts as a failed fetch. Nil content without an error
+// means 304 Not Modified.
 func (s *source) recordFetch(content *Content, newValidators validators, err error) (result string, changed bool, _ error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -97,7 +97,8 @@ func findSource(sources []*source, name string, spec v1alpha1.HTTPResource) *sou
 	return nil
 }
 
-// predecessor returns the source whose content a changed resource starts with, or nil.
+// predecessor returns the source whose content a changed resource starts with, or nil. Among those with its
+// name, it prefers one with the same URL.
 func predecessor(sources []*source, name, url string) (found *source) {
 	for _, src := range sources {
 		if src.name == name && (found == nil || src.spec.URL == url) {
@@ -194,17 +195,17 @@ func (s *Sources) Documents(resources map[string]v1alpha1.HTTPResource) ([]Docum
 		if src == nil {
 			return nil, fmt.Errorf("httpResource %q: %w", name, ErrPending)
 		}
-		m := src.state()
-		d := Document{Name: src.name, Critical: src.spec.Critical, Restored: m.restored}
+		state := src.state()
+		document := Document{Name: src.name, Critical: src.spec.Critical, Restored: state.restored}
 		switch url := redactURL(src.spec.URL); {
-		case !m.attempted:
+		case !state.attempted:
 			return nil, fmt.Errorf("httpResource %q (%s): %w", src.name, url, ErrPending)
-		case m.latest != nil:
-			d.Content = *m.latest
-		case d.Critical:
-			return nil, fmt.Errorf("critical httpResource %q (%s): never fetched: %w", src.name, url, m.lastErr)
+		case state.latest != nil:
+			document.Content = *state.latest
+		case document.Critical:
+			return nil, fmt.Errorf("critical httpResource %q (%s): never fetched: %w", src.name, url, state.lastErr)
 		}
-		out = append(out, d)
+		out = append(out, document)
 	}
 	return out, nil
 }

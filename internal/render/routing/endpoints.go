@@ -13,10 +13,14 @@ import (
 // Lookup returns the current endpoints of a Service port.
 type Lookup func(endpoints.Key) endpoints.Answer
 
-// unidentified marks a backend whose Service port is unknown, because a plan has only a digest of the reference.
+// unidentified is the zero Key. In Table.services, it marks a backend that may name a Service port that is not known.
+//
+// A streamed backend lists no servers. It names its Service port in a comment, of which a plan has only the digest. A table
+// that is built without the configuration can therefore learn the port only from another table; see identify.
 var unidentified endpoints.Key
 
-// servicesOf returns the Service ports by backend name. If config is nil, they are taken from the equal backends of other.
+// servicesOf returns the Service ports by backend name. If config is nil or malformed, each backend with comments and
+// without servers is assumed to be streamed, and its port is taken from other if possible.
 func servicesOf(p *plan.Plan, config []byte, other *Table) map[string]endpoints.Key {
 	services := map[string]endpoints.Key{}
 	if references, err := endpoints.References(config); config != nil && err == nil {
@@ -61,6 +65,8 @@ func WithEndpoints(lookup Lookup, served *Table, others ...*Table) (*Table, []*T
 	for _, other := range others {
 		identify(identified.services, identified.plan, other.orEmpty())
 	}
+	// All copies share answers, and the first answer for a port stays. served must therefore be resolved first: its unknown
+	// ports stay Unknown, which counts as one server, and only the remaining unknown ports become Absent.
 	answers := map[endpoints.Key]endpoints.Answer{unidentified: {}}
 	resolve := func(t *Table, ifUnknown endpoints.Answer) *Table {
 		if t == nil {

@@ -19,7 +19,7 @@ func ExcessRemovals(served, proposal *Table, unusable []string, percent int) *Ex
 	after := proposal.Counts()
 	before.BackendsWithServers -= MergedBackends(served, proposal)
 	loss := Lost(served, proposal)
-	// A certificate that its owner has made unusable is not the template's fault.
+	// A certificate that its owner has made unusable is not the template's fault, so count its names as still served.
 	after.TLSNames += len(loss.TLSNames) - len(loss.Without(Loss{TLSNames: unusable}).TLSNames)
 
 	type counted struct {

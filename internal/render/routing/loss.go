@@ -30,24 +30,26 @@ type Loss struct {
 	TLSNames      []string
 }
 
-// Lost returns what before serves and after does not.
+// Lost returns what before serves and after does not. These are not losses:
 //
-// Closing a route is not a loss, nor is the removal of a backend whose routes were all closed. A closed
-// route serves nothing, so it cannot be lost either. Otherwise a tenant could cause a loss by editing a
-// rejected Ingress, whose protected paths are closed. Nor is the end of a split a loss, if its routes have servers.
+//   - Closing a route, or removing a backend whose routes were all closed.
+//   - Removing a closed route, which serves nothing. Otherwise a tenant could cause a loss by editing a rejected
+//     Ingress, whose protected paths are closed.
+//   - Ending a traffic split, if its routes have servers of their own. See spareBackends.
+//   - Removing a row for which rows.IsSnippet is true.
 func Lost(before, after *Table) Loss {
 	before = before.orEmpty()
 	after = after.orEmpty()
-	d := diffTargets(before, after)
+	diff := diffTargets(before, after)
 	spare := spareBackends(before, after)
 	loss := Loss{
-		Routes:   filter(d.Routes.Removed, func(r Route) bool { return r.Backend != rows.ClosedBackend && !rows.IsSnippet(r.Key) }),
-		Backends: filter(d.Backends.Changed, func(name string) bool { return after.servers(name) == 0 && !spare.Has(name) }),
-		TLSNames: d.TLSNames.Removed,
+		Routes:   filter(diff.Routes.Removed, func(r Route) bool { return r.Backend != rows.ClosedBackend && !rows.IsSnippet(r.Key) }),
+		Backends: filter(diff.Backends.Changed, func(name string) bool { return after.servers(name) == 0 && !spare.Has(name) }),
+		TLSNames: diff.TLSNames.Removed,
 	}
-	if len(d.Backends.Removed) > 0 {
-		closed := closedBackends(before, after, d.Routes.Changed)
-		gone := filter(d.Backends.Removed, func(name string) bool { return name != rows.ClosedBackend && !closed.Has(name) && !spare.Has(name) })
+	if len(diff.Backends.Removed) > 0 {
+		closed := closedBackends(before, after, diff.Routes.Changed)
+		gone := filter(diff.Backends.Removed, func(name string) bool { return name != rows.ClosedBackend && !closed.Has(name) && !spare.Has(name) })
 		loss.EmptyBackends = filter(gone, func(name string) bool { return before.servers(name) == 0 })
 		loss.Backends = append(loss.Backends, gone...)
 		slices.Sort(loss.Backends)

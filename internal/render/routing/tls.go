@@ -67,11 +67,12 @@ type tlsTable struct {
 	furtherPaths map[string][]string
 	// incomplete is true if a file could not be read, so there may be more names.
 	incomplete bool
-	// sources is valid only if sourcesKnown is true.
+	// sources is only a guess from the plan, unless sourcesKnown is true.
 	sources      []source
 	sourcesKnown bool
-	lists        map[plan.File][]plan.CRTListEntry
-	leaves       map[plan.File]leaf
+	// lists and leaves cache the parsed files. A key includes the digest, so a changed file is parsed again.
+	lists  map[plan.File][]plan.CRTListEntry
+	leaves map[plan.File]leaf
 }
 
 // source is a crt-list, a certificate or a directory of certificates, as a listener names it.
@@ -86,6 +87,13 @@ type leaf struct {
 	names sets.Set[string]
 }
 
+// newTLSTable finds the TLS names by following the references from listeners to certificates:
+//
+//	bind :443 ssl crt-list files/sites   a listener names a source
+//	ssl/a.pem [alpn h2] a.example        a line of that crt-list names a certificate and its SNI filters
+//
+// A filter becomes a TLS name if the certificate covers it. configuration and the results of content may be nil. What
+// previous has parsed is reused, and if a file is available from neither, the table is incomplete.
 func newTLSTable(p *plan.Plan, configuration []byte, content func(string) []byte, previous *Table) *tlsTable {
 	t := &tlsTable{}
 	before := previous.tls
@@ -240,6 +248,7 @@ func (b *tlsBuilder) addList(file plan.File) {
 	}
 }
 
+// readList returns the entries of a crt-list, or false if its content is not available.
 func (b *tlsBuilder) readList(file plan.File) ([]plan.CRTListEntry, bool) {
 	if list, ok := b.plan.CRTLists[file.Path]; ok {
 		return list.Entries, true
@@ -301,6 +310,7 @@ func (b *tlsBuilder) addCertificate(file plan.File, filters []string) {
 	}
 }
 
+// readLeaf returns the first certificate of a file, or false if its content is not available.
 func (b *tlsBuilder) readLeaf(file plan.File) (leaf, bool) {
 	if l, ok := b.leaves[file]; ok {
 		return l, true

@@ -50,7 +50,10 @@ func Of(spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]v1alpha1.WatchedRes
 	return resources
 }
 
-// Of appends these selectors. They are never sent to the API server.
+// Of appends these selectors. They are never sent to the API server. Because they are part of the fieldSelector,
+// Set.Update restarts the watch when they change. For example:
+//
+//	metadata.name=$referenced,$class=haproxy nginx,$shared=infra/ca
 const (
 	classSelector  = ",$class="
 	sharedSelector = ",$shared="
@@ -69,6 +72,15 @@ func selectsReferences(r v1alpha1.WatchedResource) bool {
 // referenceWatch watches the Secrets that Ingresses name, each with an informer of its own, as the kubelet does for
 // the Secrets of pods. Taking a snapshot starts and stops the informers, so only the leader runs them. Their failures
 // never make the resource stale, because tenants choose the names.
+//
+// The watch of a Secret has three stages:
+//
+//  1. Pending, until its first read. An edited Ingress that names it keeps its previous revision for up to
+//     referenceTimeout. If the first snapshot needs the Secret, the whole snapshot waits instead.
+//  2. In use, while an Ingress names it.
+//  3. Unused. It stops after referenceLinger, unless the Secret is named again.
+//
+// A Secret that another watched resource provides is called present, and needs no watch here.
 type referenceWatch struct {
 	parent *watch
 	ctx    context.Context
@@ -215,12 +227,12 @@ func (r *referenceWatch) readSources() (served []*referrer, present sets.Set[cac
 	}
 	r.referrers = referrers
 	namespaces, _ := r.parent.namespaces(true) // it fails only for cluster-scoped resources
-	for _, i := range referrers {
-		inScope := namespaces[0] == "" || slices.Contains(namespaces, i.header.Namespace)
-		isAbsent := func(name string) bool { return !present.Has(cache.NewObjectName(i.header.Namespace, name)) }
-		needsWatch := slices.ContainsFunc(i.annotated, isAbsent) || slices.ContainsFunc(i.tls, isAbsent)
-		if inScope && needsWatch && parse.HasClass(i.header, r.classes, classes) {
-			served = append(served, i)
+	for _, ingress := range referrers {
+		inScope := namespaces[0] == "" || slices.Contains(namespaces, ingress.header.Namespace)
+		isAbsent := func(name string) bool { return !present.Has(cache.NewObjectName(ingress.header.Namespace, name)) }
+		needsWatch := slices.ContainsFunc(ingress.annotated, isAbsent) || slices.ContainsFunc(ingress.tls, isAbsent)
+		if inScope && needsWatch && parse.HasClass(ingress.header, r.classes, classes) {
+			served = append(served, ingress)
 		}
 	}
 	return served, present
@@ -304,6 +316,7 @@ func (w *secretWatch) isPending() bool {
 	return !w.informers[0].HasSynced() && !isPermanentError(w.worstError())
 }
 
+// mustWait reports whether an Ingress names a pending Secret, other than an initial one, within referenceTimeout.
 func (r *referenceWatch) mustWait(i *referrer, now time.Time) bool {
 	isUnread := func(name string) bool {
 		w := r.secrets[cache.NewObjectName(i.header.Namespace, name)]

@@ -35,6 +35,7 @@ func (t watchFailure) current() error {
 	return nil
 }
 
+// isReported reports whether the failure has lasted for staleAfter, and is ongoing or ended less than staleAfter ago.
 func (t watchFailure) isReported(now time.Time) bool {
 	if t.recoveredAt.IsZero() {
 		return t.err != nil && now.Sub(t.since) >= staleAfter

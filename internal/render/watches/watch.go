@@ -120,6 +120,8 @@ func (w *watch) namespaces(namespaced bool) ([]string, error) {
 	return slices.Compact(slices.Sorted(slices.Values(requested))), nil
 }
 
+// informer returns an informer for one namespace, without starting it. An informer retries failures by itself and
+// keeps serving its cache, so its requests are wrapped to record their results in w.failures.
 func (w *watch) informer(namespace string) cache.SharedIndexInformer {
 	group, _ := schema.ParseGroupVersion(w.resource.APIVersion) // already validated by discover
 	client := w.config.Client.Resource(group.WithResource(w.resource.Resources)).Namespace(namespace)

@@ -21,6 +21,7 @@ const (
 // findBlobs returns the distinct digests of the blobs that content refers to.
 func findBlobs(content []byte) (found []string) {
 	for i := skipToDigits(content, 0); i < len(content); i = skipToDigits(content, i) {
+		// i can be in the middle of a run of hex digits, so find both of its ends.
 		start := i
 		end := i + 1
 		for start > 0 && isHexDigit(content[start-1]) {
@@ -46,7 +47,11 @@ func findBlobs(content []byte) (found []string) {
 // digits covers one whole sample. A bit test rejects most samples at once: 0-9 have bit 0x10 set,
 // a-f have bit 0x40 set, and no hex digit has both.
 func skipToDigits(content []byte, from int) int {
-	const words, stride, bits = 16, blobDigits - 16, 0x4040404040404040
+	const (
+		sampleBytes = 16
+		stride      = blobDigits - sampleBytes
+		bits        = 0x4040404040404040 // bit 0x40 of each byte
+	)
 	rest := content[from:]
 	for ; len(rest) > stride; rest = rest[stride:] {
 		a := binary.LittleEndian.Uint64(rest)
@@ -56,7 +61,7 @@ func skipToDigits(content []byte, from int) int {
 			break
 		}
 	}
-	if len(rest) >= words && isHexDigit(rest[0]) {
+	if len(rest) >= sampleBytes && isHexDigit(rest[0]) {
 		return len(content) - len(rest)
 	}
 	return len(content)

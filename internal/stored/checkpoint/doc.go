@@ -18,7 +18,7 @@
 //   - Pointer: an entry in status.retainedConfigs of the ordinary output. A checkpoint with a
 //     pointer is promoted.
 //   - Set ID: a digest of the paths and checksums of all artifacts.
-//   - Seal: an HMAC that replaces the hash of a secret file outside of its Secret.
+//   - Seal: a keyed or salted hash that replaces the checksum of a secret file outside of its Secret.
 //   - Canonical order: artifacts sorted by family number, then bytewise by name.
 //
 // # Verification

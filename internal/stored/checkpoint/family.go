@@ -23,7 +23,7 @@ const (
 	CRTList
 	GeneralCA
 	// SecretFile and SensitiveMap are the sealed families. Their content and its hash are stored
-	// only in Secrets. All other objects hold a seal (an HMAC) instead, because short content
+	// only in Secrets. All other objects hold a seal (see Descriptor.Seal) instead, because short content
 	// could be guessed from a plain hash.
 	SecretFile
 	SensitiveMap
@@ -132,7 +132,10 @@ type Descriptor struct {
 	Name           string
 	Path           string
 	RuntimePath    string
-	// Seal is the HMAC of the content. It is only set for sealed families.
+	// Seal identifies the content of a sealed family without allowing it to be guessed. It is empty for other
+	// families. There are two kinds:
+	//   - HAPTIC writes an HMAC, which cannot be verified without its key.
+	//   - Holdfast writes "salted-" and a plain SHA-256. See SaltedSeal.
 	Seal string `json:",omitempty"`
 }
 
@@ -151,7 +154,7 @@ func (d Descriptor) normalized() Descriptor {
 }
 
 // hashInput returns the bytes that represent the artifact in the content checksum and the evidence
-// digest: the seal (HMAC) of a secret file, and the content of any other file.
+// digest: the seal of a secret file, and the content of any other file.
 func (d Descriptor) hashInput(content []byte) []byte {
 	if d.Family.IsSealed() {
 		return []byte(d.Seal)
@@ -160,7 +163,7 @@ func (d Descriptor) hashInput(content []byte) []byte {
 }
 
 // IdentityChecksum returns the checksum used in child names and set IDs: sealPrefix and the seal
-// (HMAC) for a secret file, and the file checksum for any other file.
+// for a secret file, and the file checksum for any other file.
 func (d Descriptor) IdentityChecksum(fileChecksum string) string {
 	if d.Family.IsSealed() {
 		return sealPrefix + d.Seal
@@ -168,14 +171,15 @@ func (d Descriptor) IdentityChecksum(fileChecksum string) string {
 	return fileChecksum
 }
 
-// sealPrefix distinguishes a seal from a file checksum in fields that can hold either.
+// sealPrefix distinguishes a seal from a file checksum in fields that can hold either. Despite its text, it
+// precedes both kinds of seal.
 const sealPrefix = "hmac-sha256:"
 
 // saltedPrefix starts the result of SaltedSeal.
 const saltedPrefix = "salted-"
 
-// SaltedSeal returns the seal of a file whose content includes a secret salt. Unlike HAPTIC's seals, it needs no
-// key, so everyone who may read the content can verify it.
+// SaltedSeal returns Holdfast's seal of a file. It adds no salt: the content must already include an unguessable value,
+// such as a private key, which makes its plain hash safe to show. Everyone who may read the content can verify the seal.
 func SaltedSeal(content []byte) string {
 	return fmt.Sprintf("%s%x", saltedPrefix, sha256.Sum256(content))
 }

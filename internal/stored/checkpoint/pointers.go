@@ -42,7 +42,10 @@ type RetentionPolicy struct {
 }
 
 // NextPointers returns the pointer list after newest is promoted. kept starts with newest, without its ReplacedAt,
-// followed in their existing order by its predecessor and the pointers that the policy selects.
+// followed by two groups of pointers in their existing order:
+//
+//   - Required pointers, up to maxRequired: the predecessor, and those that are intended, pinned or reported by a pod.
+//   - Earlier pointers, up to History.Limit: other recent ones, which are kept only for rollbacks. See thin.
 //
 // dropped holds the required pointers for which there is no room. The oldest are dropped first, and intended or
 // pinned ones last. Other pointers that are not kept are in neither list.

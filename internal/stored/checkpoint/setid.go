@@ -76,6 +76,13 @@ func SetID(descriptors []Descriptor, checksums []string) string {
 }
 
 // fileSet holds the inputs of a set ID.
+//
+// A set ID is the SHA-256 of a JSON object that lists the files, directly followed by their checksums:
+//
+//	{"MapFiles":[{"Path":"maps/a.map"}],"SSLCertificates":null,...,"SecretFiles":null}sha256:1f...
+//
+// The forms differ in how the object ends. SixLists adds SecretFiles to the five lists of setDocument, SevenListsEarly
+// also adds SensitiveMapFiles, and SevenLists also adds HAProxyReads to each secret file.
 type fileSet struct {
 	// fiveLists is the JSON of setDocument, which has the five file lists of the oldest set ID
 	// form. Newer forms append fields to it.
@@ -143,8 +150,9 @@ func (s *fileSet) ids() map[string]SetIDForm {
 	return ids
 }
 
+// id returns the set ID in one form. It inserts the lists that the form adds before the closing brace of fiveLists.
 func (s *fileSet) id(form SetIDForm) string {
-	var text []byte
+	var addedLists []byte
 	if form != FiveLists {
 		secrets := s.secretFiles
 		if form != SevenLists {
@@ -153,12 +161,12 @@ func (s *fileSet) id(form SetIDForm) string {
 				secrets[i].HAProxyReads = nil
 			}
 		}
-		text = append(append(text, `,"SecretFiles":`...), mustMarshal(secrets)...)
+		addedLists = append(append(addedLists, `,"SecretFiles":`...), mustMarshal(secrets)...)
 	}
 	if form == SevenLists || form == SevenListsEarly {
-		text = append(append(text, `,"SensitiveMapFiles":`...), mustMarshal(s.sensitiveMapFiles)...)
+		addedLists = append(append(addedLists, `,"SensitiveMapFiles":`...), mustMarshal(s.sensitiveMapFiles)...)
 	}
-	return setIDPrefix + hexDigest(bytes.TrimSuffix(s.fiveLists, []byte("}")), append(text, '}'), s.checksums)
+	return setIDPrefix + hexDigest(bytes.TrimSuffix(s.fiveLists, []byte("}")), append(addedLists, '}'), s.checksums)
 }
 
 func mustMarshal(part any) []byte {

@@ -61,7 +61,7 @@ type StoredChild struct {
 	// Checksum is the file checksum that the object declares.
 	Checksum          string
 	Empty, Compressed bool
-	// Seal is the HMAC of the content, for sealed families. HAProxyReads is true for a secret file
+	// Seal is set for sealed families; see Descriptor.Seal. HAProxyReads is true for a secret file
 	// that HAProxy itself reads, as opposed to another process in the pod.
 	Seal         string
 	HAProxyReads bool

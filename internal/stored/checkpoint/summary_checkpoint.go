@@ -115,6 +115,9 @@ func (c *CheckpointSummary) readPayload(s *StoredCheckpoint) *payload {
 var limitCauses = map[string]Cause{plan.LimitFiles: CauseTooManyFiles, plan.LimitSections: CauseTooManySections}
 
 // checkDescriptors records the declared artifacts and reports conflicts between them.
+//
+// A runtime path must be unique in the output, a path within its family, and a name within its nameScope. The values of
+// runtimePaths and names are the paths of the artifacts that use them, for messages.
 func (c *CheckpointSummary) checkDescriptors(p *payload) {
 	runtimePaths := make(map[string]string, 1+len(p.outer.Artifacts))
 	runtimePaths[plan.ConfigPath] = ""

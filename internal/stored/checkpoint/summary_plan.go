@@ -52,11 +52,13 @@ func (c *CheckpointSummary) checkDigest(cause Cause, what, name, expected, found
 // checkPlanFiles verifies that the plan lists exactly the configuration and the declared
 // artifacts, that plan.maps matches the map files, and that the configuration has the size and
 // digest given in the plan.
+//
+// It also fills c.files, with which the verifier later compares the content of the children.
 func (c *CheckpointSummary) checkPlanFiles(p *plan.Plan) {
 	artifacts := make(map[string]*Descriptor, len(c.Descriptors))
 	for i := range c.Descriptors {
-		if d := &c.Descriptors[i]; artifacts[d.RuntimePath] == nil && d.RuntimePath != plan.ConfigPath {
-			artifacts[d.RuntimePath] = d
+		if artifact := &c.Descriptors[i]; artifacts[artifact.RuntimePath] == nil && artifact.RuntimePath != plan.ConfigPath {
+			artifacts[artifact.RuntimePath] = artifact
 		}
 	}
 	seen := make(map[string]bool, len(p.Files))
@@ -64,10 +66,10 @@ func (c *CheckpointSummary) checkPlanFiles(p *plan.Plan) {
 	c.files = make([]planFile, 0, len(p.Files))
 	for i := range p.Files {
 		file := &p.Files[i]
-		d := artifacts[file.Path] // the first artifact, if several have this path
+		artifact := artifacts[file.Path] // the first artifact, if several have this path
 		kept := planFile{digest: file.Digest, size: file.Size}
-		if d != nil {
-			kept.path = d.RuntimePath
+		if artifact != nil {
+			kept.path = artifact.RuntimePath
 		} else {
 			kept.path = intern.String(file.Path)
 		}
@@ -82,15 +84,15 @@ func (c *CheckpointSummary) checkPlanFiles(p *plan.Plan) {
 			if file.Kind != plan.FileConfig {
 				c.mismatch(CauseFileKindMismatch, "plan file "+plan.ConfigPath+": kind", plan.FileConfig, file.Kind)
 			}
-		case d == nil:
+		case artifact == nil:
 			c.damaged(CausePlanFilesMismatch, "plan file %s has no matching artifact", quote(file.Path))
-		case d.Family.Valid():
-			c.checkPlanArtifact(file, d)
+		case artifact.Family.Valid():
+			c.checkPlanArtifact(file, artifact)
 		}
 		seen[file.Path] = true
 		isMap := file.Kind == plan.FileMap
-		if d != nil {
-			isMap = d.Family == Map // a sensitive map has the same kind, but no entries in the plan
+		if artifact != nil {
+			isMap = artifact.Family == Map // a sensitive map has the same kind, but no entries in the plan
 		}
 		if isMap {
 			mapFiles[file.Path] = true
@@ -100,9 +102,9 @@ func (c *CheckpointSummary) checkPlanFiles(p *plan.Plan) {
 	if !seen[plan.ConfigPath] {
 		c.damaged(CausePlanFilesMismatch, "the plan does not list the configuration file")
 	}
-	for _, d := range c.Descriptors {
-		if !seen[d.RuntimePath] {
-			c.damaged(CausePlanFilesMismatch, "artifact %s is not listed in the plan", quote(d.RuntimePath))
+	for _, artifact := range c.Descriptors {
+		if !seen[artifact.RuntimePath] {
+			c.damaged(CausePlanFilesMismatch, "artifact %s is not listed in the plan", quote(artifact.RuntimePath))
 		}
 	}
 	c.checkMaps(p, mapFiles)

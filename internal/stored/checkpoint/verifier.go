@@ -40,6 +40,8 @@ func VerifySummary(in VerifyInput) Verdict {
 	return (&verifier{VerifyInput: in}).run()
 }
 
+// run runs all checks. The order of the first ones matters: checkReferences creates a row for each child, checkArtifacts
+// pairs the rows with the declared artifacts, and checkAggregates hashes the pairs.
 func (v *verifier) run() Verdict {
 	summary := v.Checkpoint
 	v.Verdict = Verdict{Checksum: summary.Checksum, ConfigurationPath: summary.Path, Configuration: summary.Configuration, PlanID: summary.PlanID}

@@ -62,14 +62,18 @@ func (row *artifactRow) hasContentDamage() bool {
 	})
 }
 
-// matchChildren returns, for each descriptor, the index of the row whose child has the same path,
-// or -1. It prefers a child of the same family over one that is only in the same reference list.
-// taken marks the rows that were matched.
+// matchChildren pairs the declared artifacts with the rows of the referenced children. matched has the row index for each
+// descriptor, or -1, and taken marks the paired rows. Each pass considers only what is still unpaired:
+//
+//  1. The same path and family. This pairs everything in an intact checkpoint.
+//  2. The same path and reference list, which finds a child with the wrong family.
+//  3. The same position. See matchByPosition.
 func (v *verifier) matchChildren() (matched []int, taken []bool) {
 	descriptors := v.Checkpoint.Descriptors
 	matched = slices.Repeat([]int{-1}, len(descriptors))
 	taken = make([]bool, len(v.rows))
-	for _, group := range []func(Family) Family{func(f Family) Family { return f }, Family.ReferenceList} {
+	ownFamily := func(f Family) Family { return f }
+	for _, group := range []func(Family) Family{ownFamily, Family.ReferenceList} {
 		byPath := make(map[artifactKey]int, len(v.rows))
 		for i, row := range slices.Backward(v.rows) {
 			if row.child != nil && !taken[i] {
@@ -88,9 +92,15 @@ func (v *verifier) matchChildren() (matched []int, taken []bool) {
 			return matched, taken
 		}
 	}
-	// If a reference list has as many unmatched children as unmatched artifacts, pair them in
-	// order, since both are sorted the same way. A child that is missing or has a wrong path is
-	// then reported on the artifact that it should store.
+	v.matchByPosition(matched, taken)
+	return matched, taken
+}
+
+// matchByPosition updates matched and taken for each reference list that has as many unmatched children as unmatched
+// artifacts. It pairs them in order, since both are sorted the same way. A child that is missing or has a wrong path is
+// then reported on the artifact that it should store.
+func (v *verifier) matchByPosition(matched []int, taken []bool) {
+	descriptors := v.Checkpoint.Descriptors
 	unmatched := make(map[Family][]int)
 	for d, i := range matched {
 		if i < 0 {
@@ -114,7 +124,6 @@ func (v *verifier) matchChildren() (matched []int, taken []bool) {
 			taken[objects[n]] = true
 		}
 	}
-	return matched, taken
 }
 
 // checkArtifact checks a declared artifact against its child and the plan.
@@ -140,7 +149,7 @@ func (v *verifier) checkArtifact(row *artifactRow) {
 		row.mismatch(CauseFamilyMismatch, "family", d.Family.String(), child.family().String())
 	}
 	if d.Family.IsSealed() && child.family().IsSealed() {
-		if seal := sealPrefix + d.Seal; child.Checksum != seal && child.Checksum != sealPrefix {
+		if seal := sealPrefix + d.Seal; child.Checksum != seal && !child.lacksSeal() {
 			row.mismatch(CauseSealMismatch, "seal", seal, child.Checksum)
 		}
 		if reads := child.attrs.Value().haproxyReads; reads != d.ReloadOnChange && child.family() == d.Family {

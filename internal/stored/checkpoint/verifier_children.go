@@ -180,7 +180,7 @@ func (v *verifier) checkChildOwner(row *artifactRow) {
 // shared children or the checkpoint's own suffix.
 func (v *verifier) checkChildName(row *artifactRow) {
 	child := row.child
-	if child.Sum == nil || !child.family().Valid() || child.Checksum == sealPrefix {
+	if child.Sum == nil || !child.family().Valid() || child.lacksSeal() {
 		return
 	}
 	tail := sharedSuffix

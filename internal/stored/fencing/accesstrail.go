@@ -18,7 +18,8 @@ const (
 // access of shop/web has changed since output c1, and that none has changed since c2.
 type AccessTrail string
 
-// withOutput returns the trail after o has replaced the output with the checksum previous.
+// withOutput returns the trail after o has replaced the output with the checksum previous. If the
+// difference between the two is unknown, the trail is emptied, so that readers assume that any access has changed.
 func (t AccessTrail) withOutput(o Output, previous string) AccessTrail {
 	if o.Checksum == previous {
 		return t
@@ -43,10 +44,12 @@ func (t AccessTrail) withOutput(o Output, previous string) AccessTrail {
 
 // compactSteps keeps only the newest mention of each name, because a reader of one step also reads all later ones. The
 // names of a namespace beyond maxNamespaceBytes become one "NAMESPACE/".
+//
+// For example, "c1 shop/web shop/api;c2 shop/web" becomes "c1 shop/api;c2 shop/web".
 func compactSteps(text string) string {
 	steps := strings.Split(text, ";")
 	listed := map[string]bool{}
-	spent := map[string]int{}
+	bytesByNamespace := map[string]int{}
 	for i, step := range slices.Backward(steps) {
 		checksum, names, _ := strings.Cut(step, " ")
 		kept := []string{checksum}
@@ -55,8 +58,8 @@ func compactSteps(text string) string {
 			if listed[name] || listed[namespace] {
 				continue
 			}
-			spent[namespace] += len(name) + 1
-			if spent[namespace] > maxNamespaceBytes {
+			bytesByNamespace[namespace] += len(name) + 1
+			if bytesByNamespace[namespace] > maxNamespaceBytes {
 				kept = slices.DeleteFunc(kept, func(other string) bool { return strings.HasPrefix(other, namespace) })
 				name = namespace
 			}

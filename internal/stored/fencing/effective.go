@@ -40,6 +40,7 @@ func Effective(election ElectionLease, retained RetainedLease, templateUID strin
 		problem = &ForeignError{Lease: "retained-state lease", Template: retained.Owner}
 	}
 	effective := EffectiveIntent{Problem: errors.Join(problem, validateStoredIntent("legacy intent on the leader-election lease", election.LegacyIntent, templateUID))}
+	// A claim can overwrite the intent of a deleted template, so with a foreign intent, a legacy intent may still apply.
 	if problem != nil && !retained.Intent.isForeign(templateUID) {
 		return effective
 	}

@@ -107,6 +107,8 @@ func (h *History) UnmarshalJSON(raw []byte) error {
 
 // Undone returns the rendered outputs that a rollback has undone, newest first. It returns nil unless a rollback
 // recorded the intent. The history is not signed, so use the result only to choose among verified checkpoints.
+//
+// For example, if A, B and C were rendered and the fleet was then rolled back to A, the result is C and B.
 func (i Intent) Undone() (undone History) {
 	outputs := slices.DeleteFunc(slices.Clone(i.History), func(e HistoryEntry) bool { return e.Outcome == OutcomeRecovery })
 	wasRendered := i.Inputs.Release != ""
@@ -126,6 +128,15 @@ func (i Intent) Undone() (undone History) {
 }
 
 // withOutput returns the history after recording o in the given epoch. It does not modify h.
+//
+// There are three cases:
+//
+//  1. o is already the newest entry, and has no new causes. Nothing changes.
+//  2. o follows the newest output, and differs only in servers. It extends that output's entry.
+//  3. Otherwise o gets a new entry with the next change number. If o was compared with another output than the newest
+//     one, the change is marked Incomplete.
+//
+// In cases 2 and 3, the earlier entries also get their latest outcomes, and lose their details after changeDetailsFor.
 func (h History) withOutput(o Output, epoch uint64) History {
 	same := len(h) > 0 && h[0].PlanID == o.PlanID && h[0].Checksum == o.Checksum
 	if same && !o.addsCausesTo(h[0].Change) {

@@ -48,6 +48,8 @@ func firstNamespaces(names []string) []string {
 const maxBackendBytes = 10 << 10
 
 // firstBackends returns the names that fit into maxBackendBytes. Namespaces take turns, so that none displaces the others.
+//
+// A name starts with its namespace and "_". For example, a_x, a_y and b_x are taken in the order a_x, b_x, a_y.
 func firstBackends(names []string) []string {
 	names = slices.Sorted(slices.Values(names))
 	turn := map[string]int{}

@@ -74,6 +74,13 @@ type Evidence struct {
 }
 
 // With returns evidence that also covers a pod. It does not modify e.
+//
+// The first matching rule applies:
+//
+//  1. A terminating pod is ignored.
+//  2. A pod that is overdue, unverified or a canary could run any output. So could a pod for which the list has no room.
+//  3. A NotReady pod without a known output could get any output since its creation.
+//  4. Any other pod runs its Checksum, or an output since it fell Behind.
 func (e Evidence) With(p *Pod) Evidence {
 	checksum := p.Checksum
 	switch {
@@ -187,6 +194,12 @@ func Serving(pods []Pod) Verdict {
 
 // StartFailure returns a False verdict if Kubernetes cannot start pods of the current pod template. found is false if
 // the pods do not show such a failure.
+//
+// A stuck pod is such a failure, unless a Ready pod shows that a replacement would start. That pod must have:
+//
+//   - a newer revision, or
+//   - the same revision, and be no older than the stuck pod, or
+//   - the same revision and any age, if the failure depends on the node.
 func StartFailure(pods []Pod) (_ Verdict, found bool) {
 	// The age of a revision is that of its oldest pod.
 	revisions := map[string]time.Time{}
@@ -196,7 +209,6 @@ func StartFailure(pods []Pod) (_ Verdict, found bool) {
 		}
 	}
 	for _, stuck := range filter(pods, isStuck) {
-		// A stuck pod does not count if a Ready pod shows that a replacement would start.
 		disproved := slices.ContainsFunc(pods, func(p Pod) bool {
 			if p.Revision != stuck.Revision {
 				return p.Ready && revisions[p.Revision].After(revisions[stuck.Revision])
@@ -231,8 +243,17 @@ func SortPods(pods []Pod) {
 	rank := func(p Pod) int {
 		outdated := p.State == PodOverdue || p.Endpoints.IsStale()
 		unverified := p.State == PodUnverified || p.Endpoints == EndpointsUnverified
-		// The rank is the position of the first condition that holds.
-		return slices.Index([]bool{p.Ready && outdated, p.Ready && unverified, isStuck(p), !p.Terminating, true}, true)
+		switch {
+		case p.Ready && outdated:
+			return 0
+		case p.Ready && unverified:
+			return 1
+		case isStuck(p):
+			return 2
+		case !p.Terminating:
+			return 3
+		}
+		return 4
 	}
 	slices.SortFunc(pods, func(a, b Pod) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Name, b.Name)) })
 }

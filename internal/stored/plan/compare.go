@@ -63,6 +63,8 @@ func sameExceptForServers(a, b Backend) bool {
 // hasCounterparts reports whether, for each of servers, others contains a server with the same fixedSettings. If
 // others has a server of the same name, only that server is considered. Otherwise a server without fixed settings
 // needs no counterpart.
+//
+// For example, a third server with "check" may join two that have it, but the first server with "backup" has no counterpart.
 func hasCounterparts(servers, others []Server) bool {
 	named := byName(others)
 	for _, s := range servers {

@@ -94,6 +94,8 @@ func (d *Decoded) VerifyRecordDigest(key string) bool {
 // digestWithEmptyFields hashes compact JSON as if some string fields were empty. fields holds
 // alternating names and current values, in the order they appear in text. Quotes inside JSON
 // strings are escaped, so only an actual field can match.
+//
+// For example, with the fields "id" and "1f", the text {"id":"1f","n":2} is hashed as {"id":"","n":2}.
 func digestWithEmptyFields(text []byte, fields ...string) string {
 	d := xxhash.New()
 	for i := 0; i+1 < len(fields); i += 2 {

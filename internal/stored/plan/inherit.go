@@ -63,7 +63,7 @@ func inheritsFiles(accepted, next []File, text []byte) bool {
 var textConverters = []string{"map", "map_str", "map_beg", "map_sub", "map_dir", "map_dom", "map_end"}
 
 // isTextMap reports whether the configuration uses a map file, and only as the argument of a text
-// converter. Any other mention, for example in an ACL, makes it return false.
+// converter, as in "path,map_beg(maps/a.map)". Any other mention, for example in an ACL, makes it return false.
 func isTextMap(text []byte, file string) bool {
 	dir, base := path.Split(file)
 	used := false
@@ -89,12 +89,18 @@ func isTextMap(text []byte, file string) bool {
 }
 
 // inheritsBackends compares the backends of two configurations whose remaining text is equal.
+//
+// It returns true if after needs no validation:
+//
+//  1. Skip each backend that keeps its position, its settings and its servers (see sameServer).
+//  2. Every other backend must be reusable, and have only settings and server keywords that occur together in before.
+//  3. Nothing may refer to what changed in those backends, or to a removed backend.
 func inheritsBackends(before, after *layout) bool {
 	accepted := acceptedBackends{layout: before, unparsed: slices.Collect(maps.Keys(before.backends)), keywords: map[settingsKey]map[string]bool{}}
 	changed := changedBackends{}
 	for name, b := range after.backends {
-		old, sameSettings := before.backends[name]
-		sameSettings = sameSettings && old.core == b.core
+		old, existed := before.backends[name]
+		sameSettings := existed && old.position == b.position
 		if sameSettings && bytes.Equal(old.text, b.text) {
 			continue
 		}
@@ -109,7 +115,7 @@ func inheritsBackends(before, after *layout) bool {
 				continue
 			}
 		}
-		if !next.reusable || !accepted.covers(b.core, next) {
+		if !next.reusable || !accepted.covers(b.position, next) {
 			return false
 		}
 		changed[name] = sameSettings
@@ -130,14 +136,15 @@ func sameServer(before, after parsedServer) bool {
 // disabled is the keyword that sets a server's state. It is only recognized as the last keyword.
 const disabled = "disabled"
 
-// isAccepted reports whether HAProxy has accepted these server keywords before, ignoring a
-// trailing "disabled". The reverse does not hold for non-empty keywords: in an accepted "cookie
-// disabled" the last word is an argument, so "cookie" alone is invalid.
+// isAccepted reports whether server keywords are valid, given those that HAProxy has accepted. Appending "disabled" to
+// accepted keywords is safe. Removing it is safe only if it was the only word: in "cookie disabled" it is an argument,
+// and "cookie" alone is invalid.
 func isAccepted(keywords string, accepted func(string) bool) bool {
 	if keywords == "" && accepted(disabled) {
 		return true
 	}
-	return accepted(keywords) || accepted(strings.TrimPrefix(strings.TrimSuffix(" "+keywords, " "+disabled), " "))
+	withoutDisabled := strings.TrimPrefix(strings.TrimSuffix(" "+keywords, " "+disabled), " ")
+	return accepted(keywords) || accepted(withoutDisabled)
 }
 
 // acceptedBackends indexes the accepted backends by their settings and records the server keywords
@@ -149,13 +156,13 @@ type acceptedBackends struct {
 }
 
 type settingsKey struct {
-	core     int
+	position int
 	settings string
 }
 
 // covers reports whether HAProxy accepted a backend with the same settings at the same position,
 // and the keywords of each of b's servers in such a backend. Server names must be unique.
-func (a *acceptedBackends) covers(core int, b parsedBackend) bool {
+func (a *acceptedBackends) covers(position int, b parsedBackend) bool {
 	names := make(map[string]bool, len(b.servers))
 	for _, s := range b.servers {
 		names[s.name] = true
@@ -163,8 +170,8 @@ func (a *acceptedBackends) covers(core int, b parsedBackend) bool {
 	if len(names) < len(b.servers) {
 		return false
 	}
-	key := settingsKey{core: core, settings: b.settings}
-	for {
+	key := settingsKey{position: position, settings: b.settings}
+	for { // parse one more accepted backend each time, until b is covered
 		keywords, ok := a.keywords[key]
 		if ok && !slices.ContainsFunc(b.servers, func(s parsedServer) bool {
 			return !isAccepted(s.keywords, func(k string) bool { return keywords[k] })
@@ -185,7 +192,7 @@ func (a *acceptedBackends) parse(name string) {
 	if !ok || !b.reusable {
 		return
 	}
-	key := settingsKey{core: p.core, settings: b.settings}
+	key := settingsKey{position: p.position, settings: b.settings}
 	if a.keywords[key] == nil {
 		a.keywords[key] = map[string]bool{}
 	}

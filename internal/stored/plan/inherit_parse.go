@@ -15,11 +15,11 @@ type layout struct {
 	backends map[string]backendSection
 }
 
-// backendSection is the text of a backend and its position. core is the number of bytes of
+// backendSection is the text of a backend and where it is. position is the number of bytes of
 // layout.core that precede it, which determines the defaults section that applies.
 type backendSection struct {
-	core int
-	text []byte
+	position int
+	text     []byte
 }
 
 var comment = []byte("#")
@@ -44,7 +44,7 @@ func newLayout(p *Plan, text []byte) (*layout, bool) {
 			if _, twice := l.backends[s.Name]; twice {
 				return nil, false
 			}
-			l.backends[s.Name] = backendSection{core: len(l.core), text: piece}
+			l.backends[s.Name] = backendSection{position: len(l.core), text: piece}
 			continue
 		}
 		for line := range bytes.Lines(piece) {
@@ -66,6 +66,12 @@ const ServiceMarker = "holdfast:service"
 func IsServiceComment(line []byte) bool { return bytes.HasPrefix(line, []byte("    # "+ServiceMarker)) }
 
 // parsedBackend is a backend section parsed into settings and servers.
+//
+// For example, this section has the settings "from base\nmode http\n", and the server "a" with the keywords "check":
+//
+//	backend web from base
+//	    mode http
+//	    server a 192.0.2.1:80 weight 1 check
 type parsedBackend struct {
 	// settings is the text of the backend without its name and its server lines.
 	settings string
@@ -115,7 +121,7 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 			}
 			b.servers = append(b.servers, server)
 			b.reusable = b.reusable && !hasUniqueKeyword(server.keywords)
-		case len(b.servers) > 0:
+		case len(b.servers) > 0: // a setting after a server
 			return b, false
 		default:
 			b.reusable = b.reusable && slices.Contains(reusableKeywords, string(word)) && !bytes.Contains(rest, []byte("srv_"))

@@ -12,10 +12,16 @@ import (
 // in one command. HAProxy 3.4.7 accepts payloads beyond its buffer, but sometimes never answers them.
 const MaxPEMBytes = 12 << 10
 
-// diffCertificates adds the operations for certificates and crt-lists, and removes the files that
-// they cover from before and after. A certificate is loaded before a crt-list refers to it, and
-// deleted after the last reference is gone. These operations precede all others, so that a host has
-// its certificate before a map redirects it to HTTPS.
+// diffCertificates adds the operations for certificates, CA files and crt-lists. It returns false if the change needs a
+// reload. before and after are keyed by path. It removes the files that it handles from both, and leaves the rest to diffFiles.
+//
+// The operations have this order, so that a crt-list never refers to a file that is not loaded:
+//
+//  1. Load new certificates and CA files, and replace changed certificates.
+//  2. Update the crt-lists.
+//  3. Unload the removed files.
+//
+// They precede all other operations, so that a host has its certificate before a map redirects it to HTTPS.
 func (d *differ) diffCertificates(before, after map[string]File) bool {
 	var loads, lists, deletes []Operation
 	for name, now := range after {
@@ -49,19 +55,27 @@ func (d *differ) diffCertificates(before, after map[string]File) bool {
 	}
 	ops := slices.Concat(loads, lists, deletes)
 	for _, op := range ops {
-		// Only a crt-list can start or stop using a certificate at runtime. A file with another
-		// extension may be the key, issuer or OCSP response of a second certificate.
-		addsOrDeletesCert := op.Kind == OpCertAdd || op.Kind == OpCertDelete
-		if addsOrDeletesCert && (len(lists) == 0 || path.Ext(op.Path) != ".pem") {
-			return false
-		}
-		if (op.Kind == OpCAAdd || op.Kind == OpCADelete) && len(lists) == 0 {
+		if needsReload(op, len(lists) > 0) {
 			return false
 		}
 		delete(before, op.Path)
 		delete(after, op.Path)
 	}
 	return d.add(ops...)
+}
+
+// needsReload reports whether an operation of diffCertificates may not have the effect of a reload. Only a crt-list can
+// start or stop using a file at runtime, so adding or deleting one requires that a crt-list changes too.
+func needsReload(op Operation, crtListChanges bool) bool {
+	switch op.Kind {
+	case OpCertAdd, OpCertDelete:
+		// A file with another extension may be the key, issuer or OCSP response of a second certificate.
+		return !crtListChanges || path.Ext(op.Path) != ".pem"
+	case OpCAAdd, OpCADelete:
+		return !crtListChanges
+	default:
+		return false
+	}
 }
 
 func isRuntimeCertificate(file File) bool { return file.Kind == FileCert && !file.ReloadOnChange }
@@ -79,10 +93,13 @@ type CRTListUse struct {
 	StrictSNI bool
 }
 
-// FindCRTLists returns, by path, the crt-lists of a configuration whose lines alone decide which
-// certificate a client gets. It omits a list if a listener has other certificates too, if the
-// configuration uses the file in another way, or if the lines may name something other than files
-// relative to the configuration.
+// FindCRTLists returns, by path, the crt-lists whose lines alone decide which certificate a client gets. Only those can be
+// updated at runtime. An example is files/sites in:
+//
+//	bind :443 ssl crt-list files/sites strict-sni
+//
+// It omits a list if one of its listeners has other certificates too, or if the configuration uses the file in another
+// way. With crt-base or crt-store it returns nil, because the lines then need not name files relative to the configuration.
 func FindCRTLists(config []byte) map[string]CRTListUse {
 	for _, directive := range []string{"crt-base", "crt-store"} {
 		for words := range linesContaining(config, directive) {
@@ -99,7 +116,7 @@ func FindCRTLists(config []byte) map[string]CRTListUse {
 	}
 	for name := range lists {
 		strict := true
-		exclusive := true
+		exclusive := true // every use of the file is a bind line without other certificates
 		for words := range linesContaining(config, name) {
 			if !slices.ContainsFunc(FileArguments(words), func(word string) bool { return strings.Contains(word, name) }) {
 				continue

@@ -26,7 +26,9 @@ func precedence(file string) int {
 // IsRouteMap reports whether a map file chooses routes, as opposed to holding their settings.
 func IsRouteMap(file string) bool { return precedence(file) >= 0 }
 
-// diffMaps adds the operations for the changed maps. HAProxy changes only one map at a time, yet each
+// diffMaps adds the operations for the changed maps. It returns false if there are too many.
+//
+// HAProxy changes only one map at a time, yet each
 // request must get either its old or its new route, with that route's settings. The maps therefore
 // first gain their new entries in order of precedence, and then lose their old entries in reverse order.
 // For example, a path that moves from exact.map to prefix.map is briefly in both, and never in neither.
@@ -37,6 +39,8 @@ func (d *differ) diffMaps() bool {
 		before, known := d.from.Maps[file]
 		after, alsoKnown := d.to.Maps[file]
 		update := Operation{Kind: OpMapReplace, Path: file}
+		// gains means that entries are added, changed or reordered, and loses that keys disappear. If a plan does not
+		// list the entries, assume both.
 		gains := true
 		loses := true
 		if known && alsoKnown {
@@ -50,7 +54,7 @@ func (d *differ) diffMaps() bool {
 		switch {
 		case !gains:
 			shrink = append(shrink, update)
-		case !loses || i == len(d.changedMaps)-1:
+		case !loses || i == len(d.changedMaps)-1: // the last map to grow is the first to shrink, so one step does both
 			grow = append(grow, update)
 		default:
 			grow = append(grow, Operation{Kind: OpMapMerge, Path: file})
@@ -80,6 +84,8 @@ func losesKeys(before, after []MapEntry) bool {
 
 // mapUpdate returns one operation that produces exactly the new entries in the new order. Between
 // several operations, requests would see a mixture such as a deny list with a gap.
+//
+// That is OpMapAdd, OpMapDelete or OpMapSet if one short entry is appended, removed or changed, and otherwise OpMapReplace.
 func mapUpdate(file string, before, after []MapEntry) Operation {
 	at := 0 // the first difference
 	for at < len(before) && at < len(after) && before[at] == after[at] {
@@ -95,7 +101,7 @@ func mapUpdate(file string, before, after []MapEntry) Operation {
 		op = Operation{Kind: OpMapAdd, Path: file, Key: after[at].Key, Value: after[at].Value}
 	case unique && slices.Equal(before[at+1:], after[at:]):
 		op = Operation{Kind: OpMapDelete, Path: file, Key: before[at].Key}
-		// HAProxy can load or add an entry with an empty value, but cannot set one.
+	// HAProxy can load or add an entry with an empty value, but cannot set one.
 	case keepsKey && after[at].Value != "" && slices.Equal(before[at+1:], after[at+1:]):
 		op = Operation{Kind: OpMapSet, Path: file, Key: after[at].Key, Value: after[at].Value}
 	}

@@ -11,7 +11,8 @@ import (
 )
 
 // diffBackends adds the operations for new and changed backends. It runs before diffMaps, so that
-// a backend exists before a map routes traffic to it.
+// a backend exists before a map routes traffic to it. Like all steps of the differ, it returns false if the change
+// needs a reload.
 func (d *differ) diffBackends() bool {
 	for _, name := range slices.Sorted(maps.Keys(d.to.Backends)) {
 		before, exists := d.from.Backends[name]
@@ -21,6 +22,7 @@ func (d *differ) diffBackends() bool {
 			if !d.isProfileOnly(after) || !d.add(Operation{Kind: OpBackendAdd, Backend: name, Profile: after.Profile}) {
 				return false
 			}
+			// The new backend starts empty, so diffServers adds all of its servers.
 			before = after
 			before.Servers = nil
 		case before.TextDigest == after.TextDigest:

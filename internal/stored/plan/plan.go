@@ -143,6 +143,6 @@ type File struct {
 	// Digest is empty if Seal is set.
 	Digest string `json:"digest"`
 	Size   int64  `json:"size"`
-	// Seal is the HMAC of a secret file. Only the writer has the key to compute it.
+	// Seal is the keyed or salted hash of a secret file. See checkpoint.Descriptor.
 	Seal string `json:"seal,omitempty"`
 }

@@ -50,6 +50,8 @@ func Choose(t checkpoint.Template, s Snapshot, want checkpoint.OutputID) (*Choic
 		return refuse(refusal)
 	}
 	choice := &Choice{}
+	// first is the refusal of the first checkpoint that holds the output but is unusable. The loop continues after a
+	// usable one, to complete choice.Damaged.
 	var first *Refusal
 	pointers, _ := convert.PointersAndPods(s.Before)
 	for i := range pointers {

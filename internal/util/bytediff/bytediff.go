@@ -38,6 +38,9 @@ type encoder struct {
 	kept  int // equal bytes since the last edit
 }
 
+// diff appends the edits that turn base into target. It strips their common prefix and suffix. If both remainders are
+// long, it splits them at corresponding offsets and recurses. Otherwise one edit replaces the remainder of base.
+// For example, "abcde" becomes "abXYe" by keeping 2 bytes, skipping 2, and inserting "XY".
 func (e *encoder) diff(base, target []byte) {
 	prefix := CommonPrefix(base, target)
 	suffix := CommonSuffix(base[prefix:], target[prefix:])

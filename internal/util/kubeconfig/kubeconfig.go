@@ -43,6 +43,12 @@ func WithRelistOnInterrupt(config *rest.Config) *rest.Config {
 	return config
 }
 
+// relistTransport notices interrupted watches, and fails the next attempt to resume each one. A watch is interrupted if:
+//
+//   - the request to resume it fails or gets a 5xx status, or
+//   - its response ends before timeoutSeconds, although the client did not cancel it.
+//
+// A streaming list (sendInitialEvents=true) reads the current state and resumes nothing, so it is never failed.
 type relistTransport struct {
 	next http.RoundTripper
 
