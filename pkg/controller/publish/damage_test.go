@@ -154,7 +154,7 @@ func TestDamage_IsRepairedAndReported(t *testing.T) {
 					return // Verification ignores this metadata, so nothing is reported.
 				}
 				if len(got) != 2 || !strings.HasPrefix(got[0], "damaged: ") || !strings.HasPrefix(got[1], "repaired: ") {
-					t.Errorf("reported %q, want the damage and its repair", got)
+					t.Fatalf("reported %q, want the damage and its repair", got)
 				}
 				for _, want := range []string{": file maps/hosts.map: ContentModified: ", " (last written by intruder at 2000-01-01T00:00:10Z)"} {
 					if name == "map entries modified" && !strings.Contains(got[0], want) {
