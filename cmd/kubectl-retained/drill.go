@@ -90,7 +90,7 @@ func newDrillCommand(o *options) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				*o.exitCode = max(*o.exitCode, drillExitCodes[verdict.Outcome])
+				*o.exitCode = worseExitCode(*o.exitCode, drillExitCodes[verdict.Outcome])
 				text := fmt.Sprintf("%s: %s for HAProxy %s\n", restored.DisplayName, verdict.Outcome, verdict.Version)
 				for _, line := range append([]string{verdict.Message}, verdict.Warnings...) {
 					if line != "" {
@@ -161,4 +161,12 @@ func redactVerdict(verdict check.Verdict, filter *redact.Filter) check.Verdict {
 	verdict.Warnings = warnings
 	verdict.Message = filter.Message(verdict.Message)
 	return verdict
+}
+
+// worseExitCode combines the exit codes of two checkpoints. A rejection (1) outranks an unknown result (2).
+func worseExitCode(a, b int) int {
+	if a == 1 || b == 1 {
+		return 1
+	}
+	return max(a, b)
 }

@@ -65,3 +65,11 @@ func fakeHAProxy(t *testing.T, body string) string {
 	}
 	return path
 }
+
+func TestDrill_RejectionOutranksUnknown(t *testing.T) {
+	for _, tc := range []struct{ a, b, want int }{{0, 0, 0}, {0, 2, 2}, {2, 0, 2}, {1, 2, 1}, {2, 1, 1}} {
+		if got := worseExitCode(tc.a, tc.b); got != tc.want {
+			t.Errorf("worseExitCode(%d, %d) = %d, want %d", tc.a, tc.b, got, tc.want)
+		}
+	}
+}
