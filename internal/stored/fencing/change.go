@@ -56,9 +56,13 @@ type ChangeCause struct {
 	Deleted bool `json:"deleted,omitempty"`
 }
 
-// hasDetails reports whether c, which may be nil, lists any names.
+// hasDetails reports whether c, which may be nil, lists any names that withoutDetails would drop.
 func (c *Change) hasDetails() bool {
-	return c != nil && len(c.BackendNames)+len(c.Certificates)+len(c.Causes) > 0
+	if c == nil {
+		return false
+	}
+	hasOtherCauses := len(c.Causes) > len(c.withoutDetails().Causes)
+	return hasOtherCauses || len(c.BackendNames)+len(c.Certificates) > 0
 }
 
 // isRollback reports whether a pin caused the change. c may be nil.

@@ -69,3 +69,18 @@ func TestClaimRetained_FullIntentStaysReadable(t *testing.T) {
 	wantError(t, "ClaimRetained()", err, nil)
 	wantError(t, "ReadIntent()", ReadIntent(step.Intent.Encode()).Err, nil)
 }
+
+// A rollback keeps its first cause, which must not count as a detail that can still be dropped.
+func TestIntent_ShorteningEndsAfterRollback(t *testing.T) {
+	causes := []ChangeCause{{Kind: KindPinned, Name: "edge-1"}, {Kind: "Template", Name: "edge"}}
+	i := &Intent{History: []HistoryEntry{{Change: &Change{Number: 1, Causes: causes}}}}
+	if !i.shorten() {
+		t.Error("the second cause was not dropped")
+	}
+	if i.shorten() {
+		t.Error("shorten reports progress although nothing is left to drop")
+	}
+	if diff := cmp.Diff(causes[:1], i.History[0].Change.Causes); diff != "" {
+		t.Errorf("causes (-want +got):\n%s", diff)
+	}
+}
