@@ -20,9 +20,11 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 )
 
-// renderWithinCapacity returns an output that can be stored, or a failure.
+// renderWithinCapacity returns an output that can be stored, a failure, or NeedsServed. It checks the capacity twice:
+// Admit estimates it before the render and can name the objects that do not fit, and checkSize measures the output.
 func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Renderer, attempt Attempt) Result {
-	// Once the term has an output, an Ingress without an earlier revision is new, even if it replaces one of the same name.
+	// A new leader's base can lack Ingresses that are being served, so Admit gets the served routes to recognize them. Once
+	// the term has an output, an Ingress without an earlier revision is new, even if it replaces one of the same name.
 	var unaccounted *routing.Table
 	if attempt.Intended == nil {
 		unaccounted = attempt.servedTable()

@@ -7,6 +7,14 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
+// The gate keeps a valid output from losing routes, backends or TLS names by accident. It has two rules:
+//
+//   - Leaving out an invalid object may remove nothing that is served (refuseOmissions).
+//   - A new template or release may remove at most maxRemovedPercent of what is served (refuseRemovals).
+//
+// runGate asks the caller for the routing tables, and onCompared applies the rules to them. Each refusal has an ID,
+// with which the operator can accept that loss in the override annotation; see policy.go.
+
 // ReasonWouldRemoveRoutes means that Validated is False, because the output would lose routes, backends or TLS
 // names that no valid edit or deletion removes. The message says what would be lost.
 const ReasonWouldRemoveRoutes = "WouldRemoveRoutes"
@@ -55,7 +63,8 @@ func (m *Machine) onCompared(tables Compared) {
 	}
 	policy := m.latest.Policy
 	refusals := m.refuseOmissions(ev, tables)
-	// A refusal of omissions names every loss, unless it is about a new template.
+	// A refusal of omissions already names every loss, so the percentage needs no second refusal. The exception is that of
+	// a new template, which names only the objects.
 	if m.limitsRemovals(ev) && (len(refusals) == 0 || m.changesKnownTemplate(ev)) {
 		refusals = append(refusals, refuseRemovals(tables, ev.output.Ingresses.NamesWithoutCertificate, policy.MaxRemovedPercent)...)
 	}
@@ -79,6 +88,7 @@ func (m *Machine) refuseOmissions(ev *evaluation, tables Compared) []refusal {
 	case m.changesKnownTemplate(ev) && m.base.Objects != nil:
 		return []refusal{refuseForTemplate(keys)}
 	}
+	// Start with everything that the proposal loses, and subtract the losses that have another cause than the omission.
 	loss := routing.Lost(tables.Served, tables.Proposal).Without(routing.Loss{TLSNames: ev.output.Ingresses.NamesWithoutCertificate})
 	if tables.Reference != nil {
 		loss = loss.Without(loss.KeptBy(tables.Reference))

@@ -107,10 +107,10 @@ type Machine struct {
 type recordState int
 
 const (
-	recorded recordState = iota
-	recordFailed
-	recordWhenIdle
-	recordNow
+	recorded       recordState = iota // nothing is due
+	recordFailed                      // the last Record failed, and the next Observed event retries it
+	recordWhenIdle                    // due when no batch can take a step
+	recordNow                         // due before any other step
 )
 
 // New returns a machine that continues from the previous leader's state. Pass the zero value if there is none.
@@ -195,6 +195,8 @@ func (m *Machine) observeAgain(quiet time.Duration) {
 	m.emit(Observe{Quiet: quiet})
 }
 
+// onObserved stores the newest inputs, and schedules retries of the failures that they may have repaired. The cases are
+// ordered from the largest change to the smallest, and only the first match applies.
 func (m *Machine) onObserved(in Observed) {
 	before := m.latest
 	m.latest = in
@@ -259,6 +261,8 @@ func (m *Machine) currentlyServed() *build.Served {
 	return m.served
 }
 
+// onServedRead stores the baseline of the gate. A first installation starts again from an empty base, so that every
+// object is an ordinary change that can be held.
 func (m *Machine) onServedRead(e ServedRead) {
 	if e.Err != nil {
 		if m.evaluation != nil {

@@ -7,8 +7,14 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 )
 
-// split divides a failed batch of several changes. named are the objects that the error names. They are only a
-// hint, which another tenant can influence, so they decide the order but no verdict.
+// split divides a failed batch of several changes, to find those that are at fault. The first rule that fits applies:
+//
+//  1. A template is tried again alone.
+//  2. The changes of several namespaces are divided in two, without dividing a namespace.
+//  3. The changes of one namespace are sorted with compareChanges, and divided in two.
+//
+// named are the objects that the error names. They go into the second batch, so that the others need not wait for them.
+// They are only a hint, which another tenant can influence, so they decide no verdict.
 func (m *Machine) split(b batch, named []Key) []batch {
 	if b.hasTemplate() {
 		return []batch{{template: b.template}} // without the held changes

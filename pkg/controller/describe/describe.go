@@ -39,7 +39,8 @@ func editable(o *unstructured.Unstructured) map[string]any {
 	return fields
 }
 
-// setsFields reports whether an edit has added or changed a value. Kubernetes records no field manager for a removal.
+// setsFields reports whether an edit has added or changed a value. Kubernetes records no field manager for a removal,
+// so the last manager must not be named as the author of an edit that only removes values.
 func setsFields(before, after any) bool {
 	switch after := after.(type) {
 	case map[string]any:
@@ -51,6 +52,8 @@ func setsFields(before, after any) bool {
 		}
 		return false
 	case []any:
+		// Match the new items with the old ones, in order. Any that are left over were added, changed or moved. For example, [a
+		// b c] to [a c] leaves none, and [a b] to [a x] leaves x.
 		items, _ := before.([]any)
 		for _, item := range items {
 			if len(after) > 0 && !setsFields(item, after[0]) {

@@ -10,7 +10,12 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
-// Weakenings returns one entry for each namespace, and one for the defaults. changes are the inputs that changed with the output.
+// Weakenings lists the Ingresses whose routes an output protects less than before. changes are the inputs that changed
+// with the output. The entries are, in this order:
+//
+//   - The weakened Ingresses, in one entry for each namespace and one for the fleet's defaults.
+//   - An entry without Ingresses for each namespace that the comparison has skipped.
+//   - An empty entry, if the comparison is incomplete.
 func Weakenings(d access.Difference, changes []render.Change) (entries []fencing.Weakening) {
 	for _, w := range attributeEdits(d.Weakened, changes) {
 		namespace := textutil.Truncate(w.Subject().Namespace, maxChangeNameBytes)
@@ -43,8 +48,9 @@ func Weakenings(d access.Difference, changes []render.Change) (entries []fencing
 	return entries
 }
 
-// attributeEdits names an Ingress that was edited together with the defaults. Its rows do not show which of the two
-// removed a refusal or a default protection, so its edit could otherwise hide in the entry for the defaults.
+// attributeEdits clears ByDefaults for each Ingress that was edited together with the fleet's defaults, so that it is
+// listed by name. The map rows do not show which of the two edits weakened a route, so the tenant's edit could
+// otherwise hide in the entry for the defaults.
 func attributeEdits(all []access.Weakening, changes []render.Change) []access.Weakening {
 	if !slices.ContainsFunc(all, func(w access.Weakening) bool { return w.ByDefaults }) {
 		return all

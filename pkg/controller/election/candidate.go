@@ -62,6 +62,7 @@ func (c *candidate) lock(ctx context.Context) error {
 
 func (c *candidate) unlock() { <-c.slot }
 
+// observe processes a Lease that the API server has returned, or nil if there is none. The caller must hold the slot.
 func (c *candidate) observe(lease *coordinationv1.Lease) {
 	c.lease = lease
 	if c.term != nil {
@@ -226,20 +227,23 @@ type otherHolder struct {
 	resumed time.Time
 }
 
-// checkOtherHolder classifies another holder of the Lease. settled is true once that holder has
-// kept the Lease for longer than a crashed process or a failed term start would. problem is nil if
-// it is a healthy leader for this template. Otherwise it explains why this controller cannot lead.
+// checkOtherHolder decides whether another holder of the Lease is a problem to report. It returns:
+//
+//   - false, nil if there is no other holder, or it is too early to tell. Each holder gets two lease durations, which
+//     is longer than a crashed process or a failed term start would keep the Lease.
+//   - true, nil for a healthy leader of this template.
+//   - true and an error for a holder that keeps the template from having a leader.
 func (c *candidate) checkOtherHolder() (settled bool, problem error) {
 	lease := c.lease
-	l := convert.ElectionLease(c.lease)
+	current := convert.ElectionLease(c.lease)
 	now := time.Now()
 	settings := c.settings
-	if !l.Exists || l.Holder == "" || l.Holder == settings.Identity {
+	if !current.Exists || current.Holder == "" || current.Holder == settings.Identity {
 		c.other = otherHolder{}
 		return false, nil
 	}
-	if l.Holder != c.other.holder || l.Transitions != c.other.transitions {
-		c.other = otherHolder{holder: l.Holder, transitions: l.Transitions, renewTime: lease.Spec.RenewTime, since: now, renewed: now}
+	if current.Holder != c.other.holder || current.Transitions != c.other.transitions {
+		c.other = otherHolder{holder: current.Holder, transitions: current.Transitions, renewTime: lease.Spec.RenewTime, since: now, renewed: now}
 	}
 	if !lease.Spec.RenewTime.Equal(c.other.renewTime) {
 		if now.Sub(c.other.renewed) > settings.LeaseDuration {
@@ -250,22 +254,23 @@ func (c *candidate) checkOtherHolder() (settled bool, problem error) {
 	}
 	declaredDuration := time.Duration(ptr.Deref(lease.Spec.LeaseDurationSeconds, 0)) * time.Second
 	sinceRenewal := now.Sub(c.other.renewed)
+	isRenewing := sinceRenewal < settings.LeaseDuration
 	switch {
 	case now.Sub(c.other.since) <= 2*settings.LeaseDuration:
 		return false, nil
-	case sinceRenewal < settings.LeaseDuration && (!l.EpochPresent || !IsIdentity(l.Holder)):
+	case isRenewing && (!current.EpochPresent || !IsIdentity(current.Holder)):
 		// Check the identity as well as the epoch: HAPTIC also writes epochs, and Holdfast's epoch
 		// remains on a Lease that another product took over.
-		return true, fmt.Errorf("lease %s/%s is held and renewed by %q, which is not a Holdfast controller", settings.Namespace, settings.LeaseName, l.Holder)
-	case sinceRenewal < settings.LeaseDuration && l.Template.UID != "" && l.Template.UID != settings.Template.UID:
+		return true, fmt.Errorf("lease %s/%s is held and renewed by %q, which is not a Holdfast controller", settings.Namespace, settings.LeaseName, current.Holder)
+	case isRenewing && current.Template.UID != "" && current.Template.UID != settings.Template.UID:
 		return true, fmt.Errorf("lease %s/%s: %w and is held by %q; give each template its own leaseName",
-			settings.Namespace, settings.LeaseName, &fencing.ForeignError{Lease: "leader-election lease", Template: l.Template}, l.Holder)
-	case sinceRenewal < settings.LeaseDuration:
+			settings.Namespace, settings.LeaseName, &fencing.ForeignError{Lease: "leader-election lease", Template: current.Template}, current.Holder)
+	case isRenewing:
 		// A process that keeps acquiring the Lease but cannot renew it is not a healthy leader.
 		return now.Sub(c.other.resumed) > 2*settings.LeaseDuration, nil
 	case sinceRenewal > 2*settings.LeaseDuration && sinceRenewal < declaredDuration:
 		return true, fmt.Errorf("lease %s/%s is held by %q, which has stopped renewing it, but its lease duration of %s has not expired",
-			settings.Namespace, settings.LeaseName, l.Holder, declaredDuration)
+			settings.Namespace, settings.LeaseName, current.Holder, declaredDuration)
 	}
 	return false, nil
 }

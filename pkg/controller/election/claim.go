@@ -13,6 +13,15 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 )
 
+// Winning the election does not yet allow a term to write. It claims two Leases first:
+//
+//  1. claimEpoch writes a higher epoch to the leader-election Lease. Standalone mode has no such Lease.
+//  2. claimStep writes the term's claim to the retained-state Lease, which holds the intent. That can take several
+//     writes, so each call reads both Leases and lets fencing.ClaimRetained choose the next one.
+//
+// A legacy intent is one that is stored on the leader-election Lease. A floor is an epoch of another term that this
+// term must exceed. If an agent reports one later, Reclaim raises the epoch.
+
 // maxClaimSteps limits the steps of one claim. It allows for every kind of fencing.Step, plus
 // repeats caused by concurrent writers. A claim that needs more is competing with another writer.
 const maxClaimSteps = 20

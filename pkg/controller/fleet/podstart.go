@@ -15,6 +15,12 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
+// This file starts bootstrap pods from a checkpoint that package recovery has chosen:
+//
+//  1. LaunchStart takes a slot of Fleet.applies, so that StopRecovery waits for the start.
+//  2. startPod sends the checkpoint, and polls the pod if the response does not show the result.
+//  3. handleStartResult turns a failure into a refusal, which recovery collects with TakeStartFailures.
+
 const (
 	// resolveInterval is the polling interval for a pod whose apply got no response or scheduled a
 	// reload.
@@ -151,13 +157,13 @@ func (f *Fleet) startPod(ctx context.Context, s Start) error {
 		// returned.
 		err = &client.NoResponseError{Pod: s.Pod.Name, Err: err}
 	}
-	first := err
+	applyErr := err
 	for began := time.Now(); ; {
 		switch _, unanswered := errors.AsType[*client.NoResponseError](err); {
 		case !unanswered && !applied.isScheduled():
 			return err
 		case ctx.Err() != nil, time.Since(began) >= resolveTimeout:
-			return cmp.Or(first, err)
+			return cmp.Or(applyErr, err)
 		}
 		applied, err = f.resolveApply(ctx, s)
 	}

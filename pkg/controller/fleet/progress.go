@@ -16,6 +16,10 @@ import (
 const maxUnmet = 64
 
 // progress tracks whether one pod follows the deployments. Fleet.mu guards it.
+//
+// A pod is overdue when its oldest unmet deployment is older than fleetstatus.Deadline. Measuring from the newest one
+// would hide a stuck pod in a busy fleet. For example, if outputs 4, 5 and 6 are deployed, the time counts from the
+// deployment of 4. Once the pod has loaded 5, it counts from that of 6.
 type progress struct {
 	// unmet are the deployments that the pod has not loaded, oldest first.
 	unmet []unmetDeployment

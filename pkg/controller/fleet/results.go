@@ -22,7 +22,8 @@ type PodResult struct {
 	Version, Message string
 }
 
-// Results returns the results of all pods, sorted by name. ResultsChanged is raised when they change.
+// Results returns the results of all pods, sorted by name, and a last entry without a name that has only the newest
+// receipt. ResultsChanged is raised when they change.
 func (f *Fleet) Results() []PodResult {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -20,6 +20,14 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/describe"
 )
 
+// Each intent tells the change log how its output differs from the previous one, and which inputs caused that. For
+// example: one route was added, because of Ingress shop/web. The result depends on what is known about the previous
+// output:
+//
+//   - If there is none, everything counts as added.
+//   - Without its checkpoint, the differences are unknown, and the change is Incomplete.
+//   - Without its objects, the causes among them are unknown, and the change is Incomplete too.
+
 // lastRecorded is the output of the last confirmed intent, with which the next one is compared for the change log.
 type lastRecorded struct {
 	// id is zero if there is no intent yet.
@@ -73,7 +81,8 @@ func (last lastRecorded) changeTo(next core.Record, changes []render.Change, tem
 		c.Causes = append(c.Causes, template)
 	}
 	// Endpoints and statuses change all the time, so they are causes only if nothing else has changed.
-	if edits := slices.DeleteFunc(slices.Clone(changes), describe.IsRoutine); len(edits)+len(c.Causes) > 0 {
+	edits := slices.DeleteFunc(slices.Clone(changes), describe.IsRoutine)
+	if len(edits) > 0 || len(c.Causes) > 0 {
 		changes = edits
 	}
 	listed := min(len(changes), fencing.MaxChangeNames-len(c.Causes))
@@ -92,11 +101,13 @@ func (last lastRecorded) accessTo(next rows.Maps, removed []access.Removed) acce
 	return access.Compare(last.plan.Maps, next, removed)
 }
 
+// changedObjects returns the objects that have changed since the last output, or nil if that is unknown.
 func (last lastRecorded) changedObjects(objects render.Snapshot) []render.Change {
 	if last.objects == nil {
 		return nil
 	}
-	// A predecessor's revisions lack their resourceVersions, and some lack their content.
+	// A predecessor's revisions lack their resourceVersions, so they all look changed. Keep only those whose hash is known
+	// and differs.
 	return slices.DeleteFunc(objects.Diff(last.objects), func(c render.Change) bool {
 		isInherited := c.Old != nil && c.Old.GetResourceVersion() == ""
 		if !isInherited {

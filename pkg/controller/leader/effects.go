@@ -184,6 +184,7 @@ func (l *loop) publish(ctx context.Context, report core.Report) {
 	}
 	state := l.state
 	if l.intent.current == nil {
+		// blocked is not nil here: a term that has recorded nothing and is not blocked has returned in step 2.
 		l.recovery.SetRenderError(blocked.Reason, blocked.Message)
 		state.Output = nil
 	}
@@ -191,6 +192,7 @@ func (l *loop) publish(ctx context.Context, report core.Report) {
 	l.usage.Set(state.Output, l.revisions.template.Generation)
 }
 
+// updateState brings l.state up to date. isRecorded means that report.Output is the confirmed intent.
 func (l *loop) updateState(report core.Report, isRecorded bool) {
 	s := &l.state
 	s.Report = report

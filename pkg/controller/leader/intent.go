@@ -48,12 +48,17 @@ type intentWriter struct {
 	canaryUnconfirmed bool
 }
 
-// sync makes the record's output the intent, with the given references, and deploys it. It does
-// nothing if both are already recorded. A write also stores the record's canary. key is the term's
-// current signing key, or nil.
+// sync makes the record's output the intent, and deploys it. inputs are the references to its stored inputs, and key is
+// the term's current signing key, or nil. The intent is written, together with the record's canary, only if:
 //
-// ctx is the term's context. renderCtx ends earlier, when the term is drained: a write
-// that has begun is completed and its output is deployed.
+//   - the output is new, or the last write is unconfirmed;
+//   - the key or the references have changed; or
+//   - a routed Service has changed, which the change log must show.
+//
+// Only the first case also deploys.
+//
+// ctx is the term's context. renderCtx ends earlier, when the term is drained: a write that has begun is completed and
+// its output is deployed.
 func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, inputs fencing.Inputs, key []byte) error {
 	output := w.current
 	if output == nil || output.Sequence != record.Sequence {

@@ -15,6 +15,9 @@ const (
 )
 
 // timer fires when the loop should read its inputs: after a burst of changes, or for a retry.
+//
+// For example, a change that finds the loop idle is read after 2ms. If it arrives during 400ms of work, it is read once
+// nothing has changed for 100ms, but no later than 400ms after that work.
 type timer struct {
 	*time.Timer
 	// changedSince is the time of the first unread change, and readAt the end of its debounce. wake is the
@@ -30,9 +33,11 @@ type timer struct {
 // newTimer returns a timer that fires at once.
 func newTimer() timer { return timer{Timer: time.NewTimer(0)} }
 
+// inputsChanged restarts the wait for quiet. The first change of a burst chooses the length of that wait.
 func (t *timer) inputsChanged() {
 	if t.changedSince.IsZero() {
 		t.quiet = MinQuiet
+		// A notification that is received right after the work has ended was already waiting.
 		arrivedDuringWork := time.Since(t.idleSince) < MinQuiet
 		if arrivedDuringWork {
 			t.quiet = t.took
@@ -62,6 +67,7 @@ func (t *timer) wakeAt(at time.Time) {
 	}
 }
 
+// arm sets the timer to the earlier of readAt and wake, ignoring one that is zero.
 func (t *timer) arm() {
 	at := t.wake
 	readComesFirst := !t.readAt.IsZero() && t.readAt.Before(at)

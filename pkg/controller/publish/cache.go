@@ -110,6 +110,8 @@ func (s *objectCache) prune(selector labels.Selector, found []*storedObject, nee
 
 // listCached returns the selected objects. Unless readAll is set, it reads only the metadata of unchanged ones. Objects
 // that are not in needed may be returned without their content. A nil map means that all are needed.
+//
+// It also reads all content, in one list, if the cache has expired or if too many of the needed objects are not cached.
 func (k *kindClient) listCached(ctx context.Context, selector string, needed map[objectKey]bool, readAll bool) (found []*storedObject, err error) {
 	parsed, err := labels.Parse(selector)
 	if err != nil {

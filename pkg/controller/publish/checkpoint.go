@@ -49,7 +49,10 @@ func (r *checkpointPublication) neededFiles() map[objectKey]bool {
 // publishCheckpoint stores an acknowledged output with all its files, reads it back, verifies it,
 // and only then adds it to the pointer list. If it is interrupted at any point, the existing
 // pointers remain usable.
+//
+// The same steps repair a damaged checkpoint. changed means that something may have been written, even after an error.
 func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *encodedOutput) (changed bool, err error) {
+	// 1. Read the pointers, and any stored checkpoint of this output.
 	r := &checkpointPublication{receipt: receipt, encoded: e}
 	r.ordinary, err = p.readOrdinary(ctx)
 	if errors.Is(err, errNoOrdinary) {
@@ -69,6 +72,7 @@ func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *e
 	if err != nil {
 		return false, err
 	}
+	// 2. Stop early if it is promoted and intact. Otherwise report any damage. Both branches list the files.
 	if r.checkpoint != nil && isPromoted(r.pointers, r.checkpoint) {
 		// Most receipts are for a checkpoint that is already promoted and only needs verification.
 		err := p.verify(ctx, r)
@@ -88,10 +92,11 @@ func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *e
 			return false, err
 		}
 	}
+	// 3. Write what is missing or differs.
 	if err := p.storeCheckpoint(ctx, r, want); err != nil {
 		return true, err
 	}
-	// Read the checkpoint back, because the stored object may differ from the one that was sent.
+	// 4. Read the checkpoint back, because it may differ from what was sent. Then verify and promote it.
 	r.checkpoint, err = p.clients.GetOutput(ctx, want.Name)
 	if err != nil {
 		return true, err

@@ -16,6 +16,13 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
+// Children are named after their content, so a publication can reuse an unreferenced child just as another writer
+// deletes it as garbage. A claim, which is a random token in an annotation, settles that race:
+//
+//  1. The publication writes a new claim to each child that it needs and that is not referenced yet.
+//  2. It then commits the references, by writing them to the status of the HAProxyCfg.
+//  3. A deletion requires the resourceVersion that was listed, and gives up if the claim has changed since.
+
 // objectKey identifies an object in the template's namespace.
 type objectKey struct {
 	kind, name string

@@ -14,11 +14,18 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/bytediff"
 )
 
+// An output must be known to fit into etcd before it is deployed. CheckSize has two ways to find out:
+//
+//   - encode compresses the output, and measure computes the size of each object. That is slow.
+//   - estimateMaxSize adds a pessimistic size for each new line to the last measurement. That is enough while the
+//     result stays well below the limit.
+
 // encodedOutput is an output in its stored form. It is computed once per output.
 type encodedOutput struct {
-	output     *checkpoint.Output
-	checksum   string
-	setID      string
+	output   *checkpoint.Output
+	checksum string
+	setID    string
+	// payload, text and compressed are the checkpoint's spec.retainedPlan, spec.content and spec.compressed.
 	payload    string
 	text       string
 	compressed bool
@@ -199,7 +206,8 @@ func estimateGrowth(from, to []byte) int {
 	return added * growthPerByte
 }
 
-// linePairs yields each line of text twice: together with the preceding line, and alone.
+// linePairs yields each line of text with and without the preceding line. For "a\nb\n", it yields ("a\n", "a\n") and
+// ("a\nb\n", "b\n").
 func linePairs(text string) iter.Seq2[string, string] {
 	return func(yield func(pair, line string) bool) {
 		previous := 0
@@ -237,10 +245,9 @@ func (e *SizeError) Error() string {
 	return fmt.Sprintf("%s is too large: the %s would take %d bytes, but at most %d can be stored", e.File, e.Subject, e.Bytes, e.Limit)
 }
 
-// measure sets largestObjectBytes and podEntryBudget. It returns a *SizeError for the first object
-// that is too large.
+// measure sets the sizes in e, and podEntryBudget. It returns a *SizeError for the first object that is too large.
 func (e *encodedOutput) measure(namespace string) error {
-	fullest := 0
+	largestNonSecret := 0
 	for i := range e.files {
 		f := &e.files[i]
 		what := "object"
@@ -252,7 +259,7 @@ func (e *encodedOutput) measure(namespace string) error {
 			size = len(f.text) + len(f.Path)
 			limit = maxSecretBytes
 		} else {
-			fullest = max(fullest, size)
+			largestNonSecret = max(largestNonSecret, size)
 		}
 		e.largestObjectBytes = max(e.largestObjectBytes, size)
 		if size > limit {
@@ -262,10 +269,10 @@ func (e *encodedOutput) measure(namespace string) error {
 	size := jsonSize(e.text) + jsonSize(e.references(namespace, (*encodedFile).sharedName)) + objectOverhead
 	// The ordinary output is as large as a checkpoint without its payload. objectOverhead already
 	// covers the pointers.
-	e.podEntryBudget = maxStoredBytes - max(fullest, size)
+	e.podEntryBudget = maxStoredBytes - max(largestNonSecret, size)
 	size += len(e.payload)
 	e.checkpointBytes = size
-	e.capacityBytes = max(fullest, size)
+	e.capacityBytes = max(largestNonSecret, size)
 	e.largestObjectBytes = max(e.largestObjectBytes, size)
 	if size > maxObjectBytes {
 		return &SizeError{File: e.largestContributor(), Subject: SubjectCheckpoint, Bytes: size, Limit: maxObjectBytes}

@@ -19,6 +19,17 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
+// This file writes pod entries: the items of status.deployedToPods, which show what each pod runs. podStatusTracker
+// decides which are due. There are two ways to write them:
+//
+//   - By default, one status update writes all entries to the ordinary output (updateEntries).
+//   - In strict mode, each entry is a server-side apply of its own (applyEntry), and files get entries too. The default
+//     mode also applies entries one by one if its update is rejected, or if the ordinary output is unread.
+//
+// An object is unread if reading it has failed, so that a placeholder with its last known name and UID stands for it. A
+// resync is a pass that also removes and repairs stored entries. It runs every minute, and when the set of pods
+// changes.
+
 const (
 	// managerPrefix is the prefix of the field managers that apply pod entries. Each pod has its
 	// own manager, so its entry can be changed or removed independently.
@@ -141,9 +152,10 @@ func (p *Publisher) applyEntries(ctx context.Context, resync bool) error {
 			if !wanted {
 				continue
 			}
-			if remaining--; remaining < 0 {
+			if remaining == 0 {
 				return errApplyLimit
 			}
+			remaining--
 			if err := p.applyEntry(ctx, target, entry); err != nil {
 				return err
 			}

@@ -16,6 +16,8 @@ import (
 
 // podStatusTracker tracks the desired and the applied pod entries. It is guarded by
 // Publisher.busy. Other goroutines queue their updates in the Publisher.
+//
+// See podstatus.go for an overview, and for the terms "resync" and "unread".
 type podStatusTracker struct {
 	// entries holds the newest entry of each pod. dirty holds the pods whose entry must be applied
 	// to the ordinary output.
@@ -140,16 +142,19 @@ func (s *podStatusTracker) mergedInto(stored []v1alpha1.PodDeploymentStatus, pod
 	return merged
 }
 
-// entryToApply returns the pod's entry for target and whether it must be applied. That is the case
-// if target does not show exactly what was last applied. For the ordinary output, it is also the
-// case whenever the pod has reported again. An unread target gets each entry once per resync.
+// entryToApply returns the pod's entry for target, and whether it must be applied. A new or changed entry must be. An
+// unchanged one is applied again, unless the API server has rejected it, in these cases:
 //
-// A file gets entries only for pods that run the output with outputChecksum. These entries omit
-// the fields that a reload changes, so an unchanged file needs no write.
+//   - target is the ordinary output, and the pod has reported again.
+//   - target was read, and no longer shows exactly what was applied.
+//   - target is unread, and has not been sent the entry during this resync.
+//
+// A file gets entries only for pods that run the output with outputChecksum. These entries omit the fields that a
+// reload changes, so an unchanged file needs no write.
 func (s *podStatusTracker) entryToApply(target *storedObject, pod, outputChecksum string, resync bool) (entry v1alpha1.PodDeploymentStatus, wanted bool) {
 	entry = s.entries[pod]
 	key := target.key()
-	due := key.kind == v1alpha1.KindCfg && s.dirty[pod]
+	reportedAgain := key.kind == v1alpha1.KindCfg && s.dirty[pod]
 	if key.kind != v1alpha1.KindCfg {
 		file := s.files[key]
 		if file.uid != target.GetUID() || entry.Checksum != outputChecksum || entry.LastError != "" {
@@ -163,9 +168,9 @@ func (s *podStatusTracker) entryToApply(target *storedObject, pod, outputChecksu
 	}
 	if target.isUnread() {
 		firstInResync := resync && was.resync != s.resyncs
-		return entry, !was.rejected && (due || firstInResync)
+		return entry, !was.rejected && (reportedAgain || firstInResync)
 	}
-	return entry, !was.rejected && (due || !was.presentIn(target))
+	return entry, !was.rejected && (reportedAgain || !was.presentIn(target))
 }
 
 func (a appliedEntry) presentIn(target *storedObject) bool {

@@ -20,6 +20,8 @@ import (
 // update of the ordinary output. It then garbage collects unreferenced checkpoints and files.
 //
 // The periodic verification also calls it, so earlier checkpoints expire without new outputs.
+//
+// changed means that the pointer list was written.
 func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (changed bool, err error) {
 	cfg := pub.checkpoint
 	// Intent also checks the Leases, which the status update below requires.
@@ -27,6 +29,7 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	if err != nil {
 		return false, fmt.Errorf("promote checkpoint %s: read the intent: %w", cfg.Name, err)
 	}
+	// 1. Build the list of all pointers, newest first. A pointer that is already listed keeps its ReplacedAt.
 	previous, entries := convert.PointersAndPods(pub.ordinary)
 	policy := checkpoint.RetentionPolicy{IntendedChecksum: intent.Checksum, Reported: p.reportedChecksums(entries)}
 	pointer := checkpoint.Pointer{Name: cfg.Name, UID: string(cfg.UID), Checksum: cfg.Spec.Checksum}
@@ -48,6 +51,7 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	// settled means that this checkpoint has been the newest one for retiredSecretGrace.
 	settled := all[0] == pointer && p.receipts.newest == pub.receipt.key && time.Since(p.promotedAt) >= retiredSecretGrace
 	p.mu.Unlock()
+	// 2. Apply the retention policy, and write the list if it has changed.
 	policy.DropPredecessor = settled && p.hasRetiredSecrets(pub)
 	kept, dropped := checkpoint.NextPointers(all[0], all[1:], policy)
 	if changed = !slices.Equal(kept, previous); changed {
@@ -68,6 +72,7 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	p.pointers = kept
 	p.mu.Unlock()
 	p.reportRepair(ctx, pub)
+	// 3. Delete what is no longer listed. After a failure, gcPending makes the next call try again.
 	if !p.gcPending {
 		return changed, nil
 	}
@@ -150,8 +155,8 @@ func (p *Publisher) collectGarbage(ctx context.Context, pointers []checkpoint.Po
 	if stored, err = p.templateCheckpoints(ctx, stored, pointers); err != nil {
 		return err
 	}
-	named := map[objectKey]bool{}
-	committed := true
+	referenced := map[objectKey]bool{}
+	allCommitted := true
 	for _, cfg := range stored {
 		holdsIntended := cfg.Spec.Checksum == intended && isCommitted(cfg)
 		if !isPromoted(pointers, cfg) && !holdsIntended {
@@ -167,18 +172,18 @@ func (p *Publisher) collectGarbage(ctx context.Context, pointers []checkpoint.Po
 			}
 		}
 		if !isCommitted(cfg) {
-			committed = false
+			allCommitted = false
 			continue
 		}
-		maps.Copy(named, referencedObjects(cfg))
+		maps.Copy(referenced, referencedObjects(cfg))
 	}
-	if !committed {
+	if !allCommitted {
 		// It is not yet known which files the uncommitted checkpoint will reference.
 		klog.FromContext(ctx).V(2).Info("Skipped garbage collection of shared files because a checkpoint is not committed")
 		return nil
 	}
 	return p.deleteChildren(ctx, found, func(c *storedObject) bool {
-		return !named[c.key()] && p.isShared(c)
+		return !referenced[c.key()] && p.isShared(c)
 	})
 }
 

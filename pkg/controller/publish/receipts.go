@@ -29,6 +29,13 @@ type receipt struct {
 
 // receiptQueue holds one receipt per acknowledged output. A superseded receipt that is not stored
 // yet stays until the queue is full, because the intent may return to its output.
+//
+// Three outputs have a role. In a quiet fleet they are the same, but if A is promoted, B is acknowledged and C has just
+// been deployed, they differ:
+//
+//   - newest (A) is first in the pointer list. Its receipt is kept to repair that checkpoint.
+//   - latest (B) has the receipt with the highest sequence. It needs a checkpoint.
+//   - intended (C) is named by the intent. It needs a checkpoint as soon as it has a receipt.
 type receiptQueue struct {
 	queue []receipt
 	// newest is the output whose checkpoint this term last put first in the pointer list.
@@ -154,6 +161,7 @@ func (q *receiptQueue) markPromoted(r receipt, name string, pointers []checkpoin
 			existing.stored = existing.sequence == r.sequence || q.newest == r.key
 			existing.name = name
 		case q.newest == r.key && existing.sequence > r.sequence:
+			// An older output has taken the first place, so this one must be promoted again.
 			existing.stored = false
 		}
 	}

@@ -18,6 +18,14 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
 
+// Each step of the Publisher does up to three jobs. Each has its own throttle, and returns when it is due again:
+//
+//   - syncOutputIfDue writes the ordinary output, at most once per Settings.Interval.
+//   - syncCheckpointsIfDue stores acknowledged outputs. Outside strict mode, waitAfterCheckpoint paces it.
+//   - syncPodStatuses writes pod entries. It is the only job that runs while publication is blocked.
+//
+// Without new work, the jobs still run periodically, to repair what other clients have changed.
+
 var (
 	// retryBackoff is the delay after a failed attempt.
 	retryBackoff = backoff.Exponential{Initial: time.Second, Max: time.Minute}
@@ -172,8 +180,8 @@ func (s Settings) waitAfterCheckpoint(written int64, took time.Duration) time.Du
 // runIfDue calls the function do if it is due, and returns the delay until the next call. New work
 // is due after interval. Without new work, the function only verifies the stored objects, which is
 // due after verifyAfter.
-func (s *throttle) runIfDue(fresh bool, interval, verifyAfter time.Duration, do func() error) time.Duration {
-	if !fresh {
+func (s *throttle) runIfDue(hasNewWork bool, interval, verifyAfter time.Duration, do func() error) time.Duration {
+	if !hasNewWork {
 		interval = max(interval, verifyAfter)
 	}
 	if wait := time.Until(s.due(interval)); wait > 0 {

@@ -59,8 +59,8 @@ type decision struct {
 // would help.
 func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation, priority check.Priority) (*decision, error) {
 	if _, refusals := checkAgreement(observed, r.config.Template.UID, nil); len(refusals) > 0 && refusals[0].Transient {
-		// The only obstacle is a pod that is still starting. That takes a few seconds, so do not
-		// read all stored objects on every retry.
+		// Transient refusals sort last, so all of them are transient: for example, pods are still starting. That takes
+		// a few seconds, so do not read all stored objects on every retry.
 		return nil, mergeRefusals(refusals)
 	}
 
@@ -153,6 +153,8 @@ func (r *Recovery) confirmDecision(ctx context.Context, observed []observation, 
 
 // readIntent verifies both Leases and returns the intent. The error is a *selection.Refusal or
 // wraps fencing.ErrFenced.
+//
+// checksum only labels that refusal, and may be empty.
 func (r *Recovery) readIntent(ctx context.Context, checksum string) (fencing.Intent, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -213,7 +215,8 @@ func (r *Recovery) observePods(ctx context.Context, maxAge time.Duration, earlie
 	group.SetLimit(maxReads)
 	for i := range observed {
 		o := &observed[i]
-		if j := slices.IndexFunc(earlier, func(e observation) bool { return e.ignored != "" && e.isUnreachable() && e.pod == o.pod }); j >= 0 && !strict {
+		ignoredAsUnreachable := func(e observation) bool { return e.ignored != "" && e.isUnreachable() && e.pod == o.pod }
+		if j := slices.IndexFunc(earlier, ignoredAsUnreachable); j >= 0 && !strict {
 			*o = earlier[j]
 			continue
 		}

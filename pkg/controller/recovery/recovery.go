@@ -211,7 +211,7 @@ func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, renderErr r
 		r.reportRefusal(ctx, refusal, renderErr, append(describeIgnored(observed), excluded...))
 		return "refused", retryDelayFor(refusal)
 	}
-	resumed := r.resumeRecovery(recoveryCtx, observed, renderErr, excluded)
+	checkedEarlierRecovery := r.resumeRecovery(recoveryCtx, observed, renderErr, excluded)
 	for _, refusal := range r.fleet.TakeStartFailures() {
 		refuse(refusal)
 	}
@@ -228,7 +228,7 @@ func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, renderErr r
 	case recoveryCtx.Err() != nil:
 		return "cancelled", idleInterval
 	case len(due) == 0:
-		if !resumed {
+		if !checkedEarlierRecovery {
 			wait = min(wait, recoveryRetryDelay)
 		}
 		return "idle", r.handleIdle(recoveryCtx, len(bootstrap) == 0, refusals, min(wait, r.ignoredRetryDelay(observed)))
@@ -263,7 +263,9 @@ func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, renderErr r
 	due, _ = r.podsToStart(bootstrap)
 	launched := false
 	for _, o := range due {
-		launched = r.fleet.LaunchStart(ctx, fleet.Start{Pod: o.pod, State: o.state, Output: d.Prepared, Epoch: epoch, Done: r.onStartEnded}) || launched
+		if r.fleet.LaunchStart(ctx, fleet.Start{Pod: o.pod, State: o.state, Output: d.Prepared, Epoch: epoch, Done: r.onStartEnded}) {
+			launched = true
+		}
 	}
 
 	// 5. Report the recovery only now, because the recheck could have refused it.

@@ -189,7 +189,8 @@ func (r *Recovery) dryRunRecovery(ctx context.Context, observed []observation) (
 		return fencing.Rehearsal{}, refusal
 	}
 	observed = slices.DeleteFunc(slices.Clone(observed), func(o observation) bool { return o.state == nil }) // ignored pods
-	samplePod := ""                                                                                          // any pod can serve as a model for the replacement
+	// Any pod can serve as a model for the replacement. Taking the last name keeps the message stable.
+	samplePod := ""
 	for _, o := range observed {
 		// If a bootstrap pod has rejected the checkpoint, the next pod would reject it too.
 		if refusal := d.CheckNotRejected(o.pod, o.state); refusal != nil && o.state.IsBootstrap() {
@@ -279,7 +280,9 @@ func (r *Recovery) rehearsalRemedy(refusal *selection.Refusal) string {
 func (r *Recovery) SetEndpointsProblem(problem error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if (problem == nil) != (r.endpointsProblem == nil) {
+	hadProblem := r.endpointsProblem != nil
+	hasProblem := problem != nil
+	if hasProblem != hadProblem {
 		r.changed.Raise()
 	}
 	r.endpointsProblem = problem

@@ -23,9 +23,13 @@ type Served struct {
 	Checkpoint *checkpoint.Output
 }
 
-// Served returns the routing table of the configured pod with the newest applied token, or else that of the newest
-// verified checkpoint. A pod that runs the output of canary, which may be nil, is the last resort. A pod's TLS names are
-// known only as far as Served.Checkpoint has the same files.
+// Served returns the routing table of the first of these that exists:
+//
+//  1. The configured pod with the newest applied token, unless it runs the output of canary, which may be nil.
+//  2. The newest verified checkpoint.
+//  3. The pod that runs the output of canary.
+//
+// A pod's TLS names are known only as far as Served.Checkpoint has the same files.
 //
 // It returns an error if the API server cannot be read, or if a Ready pod does not report its plan and nothing else is
 // known. The caller should retry later. Served changes nothing and does not depend on Run.

@@ -22,7 +22,8 @@ func reportEndpoints(report *fleetstatus.Report, pod *fleetstatus.Pod, namesServ
 	state := fleetstatus.EndpointStateOf(status)
 	switch {
 	case !pod.Ready:
-		// The API server can see the pod become Ready before the next report. A new pod has its endpoints by then.
+		// The API server can see the pod become Ready before the next report. A new pod has its endpoints by then, so only a
+		// pod whose endpoints are stale is marked.
 		if namesServices && state.IsStale() {
 			pod.Endpoints = fleetstatus.EndpointsUnverified
 		}

@@ -203,7 +203,8 @@ func (r *FleetReporter) compose() (fleetstatus.Report, State) {
 
 	report.Evidence.Since = time.Now().UTC()
 	progress := r.Fleet.Progress(state.Recorded)
-	loaded := uint64(math.MaxUint64)
+	// lowestLoaded is the sequence of the oldest output on a Ready pod. Without such a pod, no output is waited for.
+	lowestLoaded := uint64(math.MaxUint64)
 	var pods []fleetstatus.Pod
 	for _, selected := range r.Pods.Selected() {
 		pod, running := fleetstatus.PodOf(selected)
@@ -216,7 +217,7 @@ func (r *FleetReporter) compose() (fleetstatus.Report, State) {
 			if !discovered {
 				pod.State = fleetstatus.PodUnverified
 			}
-			loaded = min(loaded, known.Loaded)
+			lowestLoaded = min(lowestLoaded, known.Loaded)
 		} else {
 			// The API server sees the pod become Ready before the next report. A new pod is current by then, but one
 			// that has been cut off may not be.
@@ -235,7 +236,7 @@ func (r *FleetReporter) compose() (fleetstatus.Report, State) {
 		pods = append(pods, pod)
 	}
 	report.SetPods(pods)
-	report.InUse = state.inUse(loaded)
+	report.InUse = state.inUse(lowestLoaded)
 	if state.isPinned() {
 		report.Pin = state.Pin
 		report.Rendering, report.InUse = state.Pin.Verdicts()

@@ -31,6 +31,13 @@ const (
 )
 
 // problemReporter emits events about the problems of Ingresses. One goroutine uses it.
+//
+// A problem causes these events:
+//
+//  1. A warning once it has lasted for problemGrace, which is repeated while it lasts.
+//  2. When it ends after a warning about a host: HostServed, unless the Ingress's spec has changed or the host has
+//     another problem.
+//  3. When it ends after any other warning: ProblemResolved, unless the Ingress has another problem with that reason.
 type problemReporter struct {
 	template *v1alpha1.HAProxyTemplateConfig
 	events   EventRecorder
@@ -81,6 +88,12 @@ func (o *problemReporter) update(r ingress.Report) {
 		stillPresent[problemKey{key.uid, model.Problem{Host: p.Host}}] = true
 		stillPresent[problemKey{key.uid, model.Problem{Reason: p.Reason}}] = true
 	}
+	o.reportEnded(served, stillPresent)
+	o.problems = problems
+}
+
+// reportEnded emits the events about those of o.problems that have ended. It modifies stillPresent.
+func (o *problemReporter) reportEnded(served map[model.Object]*networkingv1.Ingress, stillPresent map[problemKey]bool) {
 	for key, before := range o.problems {
 		now := served[key.Object]
 		wasWarned := now != nil && now.UID == key.uid && !before.sent.IsZero()
@@ -98,7 +111,6 @@ func (o *problemReporter) update(r ingress.Report) {
 			o.events.Event(now, corev1.EventTypeNormal, eventProblemResolved, "the "+string(key.Reason)+" warning no longer applies")
 		}
 	}
-	o.problems = problems
 }
 
 // emitNextEvent emits at most one event. The returned channel fires when it should be called
@@ -107,14 +119,14 @@ func (o *problemReporter) emitNextEvent() <-chan time.Time {
 	var next *problemState
 	var nextKey problemKey
 	waiting := false
-	for c, n := range o.problems {
-		if !n.sent.IsZero() && time.Since(n.sent) < problemRepeatInterval {
+	for key, problem := range o.problems {
+		if !problem.sent.IsZero() && time.Since(problem.sent) < problemRepeatInterval {
 			continue
 		}
 		waiting = true
-		if time.Since(n.since) >= problemGrace && (next == nil || o.lastEvent[c.Namespace].Before(o.lastEvent[nextKey.Namespace])) {
-			next = n
-			nextKey = c
+		if time.Since(problem.since) >= problemGrace && (next == nil || o.lastEvent[key.Namespace].Before(o.lastEvent[nextKey.Namespace])) {
+			next = problem
+			nextKey = key
 		}
 	}
 	if next != nil {

@@ -162,6 +162,9 @@ func (r *Reporter) isNew(subject, text string) bool {
 }
 
 // Report reports a state. It must not be called concurrently.
+//
+// The same state is reported many times. Conditions and metrics are set each time, but isNew lets an event through only
+// when its text has changed. A condition that has only a Type removes the stored one.
 func (r *Reporter) Report(ctx context.Context, s State) {
 	r.Metrics.observeState(s)
 	r.blocked.Store(s.Blocked != nil)
@@ -334,7 +337,8 @@ func describeEarlierRevisions(held []fleetstatus.HeldChange) string {
 func (r *Reporter) heldCondition(entries []core.Held) metav1.Condition {
 	notified := make(map[core.Key]string, len(entries))
 	for _, e := range entries {
-		// Without a message, the predecessor has emitted the event. Without a hash, the newest revision is untried.
+		// Two kinds of entries get no event. One without a message was reported by the predecessor. One without a hash has a
+		// newer revision that is still untried, so it keeps the hash of its last event.
 		notified[e.Key] = cmp.Or(e.Hash, r.notified[e.Key])
 		if e.Message == "" || notified[e.Key] == r.notified[e.Key] {
 			continue

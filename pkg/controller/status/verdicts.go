@@ -39,6 +39,8 @@ type State struct {
 func (s *State) isPinned() bool { return s.Pin.Value != "" }
 
 // rendering says whether changes are deployed. waited is the age of the oldest change that the loop works on.
+//
+// The order of the cases matters: a known cause is reported in preference to the mere fact that a change is late.
 func (s *State) rendering(waited time.Duration) fleetstatus.Verdict {
 	late := waited > fleetstatus.Deadline
 	switch failure := cmp.Or(s.Blocked, s.Degraded); {

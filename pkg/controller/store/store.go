@@ -37,6 +37,14 @@ type Term interface {
 
 // Store reads and writes the Secrets of one template during one term. Load, Save and Recorded must
 // be called from one goroutine. The other methods are safe for concurrent use.
+//
+// A part is identified by its reference, the SHA-256 of its content. The intent must not reference a missing Secret, so
+// each part passes through these fields:
+//
+//  1. desired: Save has asked for it.
+//  2. stored: Run has written or verified its Secret. Only now does Save return the reference.
+//  3. pinned: the intent may contain the reference, so Run must not delete the Secret. Recorded releases the parts of
+//     earlier intents. This is unrelated to the template's pin.
 type Store struct {
 	secrets  corev1client.SecretInterface
 	template *v1alpha1.HAProxyTemplateConfig
