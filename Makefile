@@ -349,11 +349,13 @@ test-browser: haproxy # Open WebSockets from headless Chromium, which is install
 	HOLDFAST_TEST_CHROMIUM=chromium $(GO) test -count=1 $(GOTESTFLAGS) -run Chromium ./test/library
 
 .PHONY: test-neighbors
-test-neighbors: build helm definitions # Test the chart beside cert-manager, Pebble and Prometheus. [RUN=regexp]
+test-neighbors: build helm definitions # Test the chart beside cert-manager, Pebble, Prometheus and Flagger. [RUN=regexp]
 	@hack/install-deps.sh neighbors
 	$(GO) -C hack/certmanager build -p $(JOBS) -ldflags='-s -w' -o $(BIN)/certmanager .
+	$(GO) -C hack/flagger build -p $(JOBS) -ldflags='-s -w' -o $(BIN)/flagger github.com/fluxcd/flagger/cmd/flagger
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -run '^TestNeighbors$$/($(RUN))' ./test/integration/neighbors \
-		-cert-manager-source "$$($(GO) -C hack/certmanager list -m -f '{{.Dir}}' github.com/cert-manager/cert-manager)"
+		-cert-manager-source "$$($(GO) -C hack/certmanager list -m -f '{{.Dir}}' github.com/cert-manager/cert-manager)" \
+		-flagger-source "$$($(GO) -C hack/flagger list -m -f '{{.Dir}}' github.com/fluxcd/flagger)"
 
 .PHONY: test-cluster
 test-cluster: build # Test the development cluster itself.

@@ -12,6 +12,14 @@ updates:
       patterns: ['*']
       exclude-patterns: [k8s.io/*, sigs.k8s.io/*]
       update-types: [minor, patch]
+# Flagger does not compile with the newest Kubernetes libraries, so only Flagger itself is updated.
+- package-ecosystem: gomod
+  directory: /hack/flagger
+  schedule:
+    interval: weekly
+  allow:
+  - dependency-name: github.com/fluxcd/flagger
+    dependency-type: all
 - package-ecosystem: github-actions
   directory: /
   schedule:

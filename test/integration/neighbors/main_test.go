@@ -40,6 +40,7 @@ const (
 
 var (
 	certManagerSource = flag.String("cert-manager-source", "", "directory of cert-manager's Go module, which has its CRDs")
+	flaggerSource     = flag.String("flagger-source", "", "directory of Flagger's Go module, which has its CRDs")
 	waitLimit         = flag.Duration("wait", 5*time.Minute, "timeout for each change to take effect")
 	reuse             = flag.Bool("reuse", false, "use and keep the running cluster that HOLDFAST_DEVCLUSTER names")
 )
@@ -58,6 +59,7 @@ func TestNeighbors(t *testing.T) {
 	c := cluster{corev1client.NewForConfigOrDie(owncluster.Config(t))}
 	kube(t, "apply", "--server-side", "-f", strings.Join(owncluster.ThirdPartyCRDs(t), ","))
 	kube(t, "apply", "--server-side", "-f", filepath.Join(*certManagerSource, "deploy/crds"))
+	kube(t, "apply", "--server-side", "-f", filepath.Join(*flaggerSource, "artifacts/flagger/crd.yaml"))
 	await(t, "", "condition=Established", "crd", "--all")
 	start(t, owncluster.Binary("certmanager"), "controllers", nameserver)
 	kube(t, "apply", "-k", root+"manifests/overlays/demo/web")
@@ -70,6 +72,7 @@ func TestNeighbors(t *testing.T) {
 
 	t.Run("InternalCertificates", c.testInternalCertificates)
 	t.Run("ACME", c.testACME)
+	t.Run("Flagger", c.testFlagger)
 	t.Run("Prometheus", c.testPrometheus)
 }
 

@@ -21,6 +21,7 @@ const memberIP = "127.0.0.2"
 type visitor struct {
 	proxies []string
 	roots   *x509.CertPool
+	cookies http.CookieJar // optional
 	// A member has the allowed address and the password.
 	member bool
 }
@@ -31,27 +32,36 @@ func pool(pem []byte) *x509.CertPool {
 	return roots
 }
 
+// get sends one request through a proxy. The body of the response is closed.
+func (v visitor) get(ctx context.Context, proxy, host string) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+net.JoinHostPort(proxy, "8443"), nil)
+	if err != nil {
+		return nil, err
+	}
+	request.Host = host
+	var dialer net.Dialer
+	if v.member {
+		dialer.LocalAddr = &net.TCPAddr{IP: net.ParseIP(memberIP)}
+		request.SetBasicAuth("ann", "secret")
+	}
+	client := http.Client{Timeout: 30 * time.Second, Jar: v.cookies, Transport: &http.Transport{
+		DialContext: dialer.DialContext, DisableKeepAlives: true, TLSClientConfig: &tls.Config{ServerName: host, RootCAs: v.roots},
+	}}
+	response, err := client.Do(request)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", host, err)
+	}
+	response.Body.Close()
+	return response, nil
+}
+
 // expect returns an error unless every proxy has a trusted certificate and responds with the status.
 func (v visitor) expect(ctx context.Context, host string, status int) error {
 	for _, proxy := range v.proxies {
-		request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+net.JoinHostPort(proxy, "8443"), nil)
+		response, err := v.get(ctx, proxy, host)
 		if err != nil {
 			return err
 		}
-		request.Host = host
-		var dialer net.Dialer
-		if v.member {
-			dialer.LocalAddr = &net.TCPAddr{IP: net.ParseIP(memberIP)}
-			request.SetBasicAuth("ann", "secret")
-		}
-		client := http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{
-			DialContext: dialer.DialContext, DisableKeepAlives: true, TLSClientConfig: &tls.Config{ServerName: host, RootCAs: v.roots},
-		}}
-		response, err := client.Do(request)
-		if err != nil {
-			return fmt.Errorf("%s: %w", host, err)
-		}
-		response.Body.Close()
 		if response.StatusCode != status {
 			return fmt.Errorf("%s through %s: status %d, want %d", host, proxy, response.StatusCode, status)
 		}

@@ -33,7 +33,7 @@ metadata: {name: web-tls, namespace: web}
 spec:
   secretName: web-tls
   commonName: shop.example
-  dnsNames: [shop.example, blog.example]
+  dnsNames: [shop.example, blog.example, store.example]
   issuerRef: {name: selfsigned}
 ---
 apiVersion: v1

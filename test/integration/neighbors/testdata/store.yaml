@@ -1,0 +1,71 @@
+# The application that Flagger rolls out. Its responses name its version.
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: store, namespace: web}
+data:
+  haproxy.cfg: |
+    frontend page
+        mode http
+        timeout client 1m
+        bind "${POD_IP}:8000"
+        http-request return status "${STATUS}" content-type text/plain string store hdr version "${VERSION}"
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: store, namespace: web}
+spec:
+  selector:
+    matchLabels: {app: store}
+  template:
+    metadata:
+      labels: {app: store}
+    spec:
+      containers:
+      - name: web
+        image: haproxy
+        command: [haproxy, -W, -db, -f, /etc/web/haproxy.cfg]
+        env:
+        - {name: VERSION, value: v1}
+        - {name: STATUS, value: "200"}
+        - name: POD_IP
+          valueFrom:
+            fieldRef: {fieldPath: status.podIP}
+        readinessProbe:
+          tcpSocket: {port: 8000}
+          periodSeconds: 1
+        lifecycle:
+          preStop:
+            sleep: {seconds: 5}
+        volumeMounts:
+        - {name: config, mountPath: /etc/web}
+      volumes:
+      - name: config
+        configMap: {name: store}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: store, namespace: web}
+spec:
+  selector: {app: store}
+  ports:
+  - {name: http, port: 80, targetPort: 8000}
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata:
+  name: storefront
+  namespace: web
+  annotations:
+    nginx.ingress.kubernetes.io/affinity: cookie
+spec:
+  ingressClassName: holdfast
+  tls:
+  - {hosts: [store.example], secretName: web-tls}
+  rules:
+  - host: store.example
+    http:
+      paths:
+      - path: /
+        pathType: Prefix
+        backend:
+          service: {name: store, port: {number: 80}}
