@@ -14,6 +14,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -21,7 +23,7 @@ import (
 )
 
 // ingressFleet serves the restricted Ingress shop/admin and the public Ingress shop/blog, whose certificate has
-// three days left. It holds the new Ingress shop/big, and the deletion of shop/old waits.
+// three days left. It holds the new Ingress shop/big, and the deletion of shop/old waits. One weakening has no record.
 func ingressFleet(t *testing.T) *clitest.Server {
 	e := clitest.New(t,
 		clitest.Artifact(checkpoint.General, plan.OutcomesPath, "{}\nshop admin uid digest 1\nshop blog uid2 digest 1\n"),
@@ -34,6 +36,9 @@ func ingressFleet(t *testing.T) *clitest.Server {
 	e.LeaderReport.Waiting = []string{"ingresses shop/old (deleted)"}
 	e.LeaderReport.Held = []fleetstatus.HeldChange{{Input: "ingresses shop/big", Reason: "CapacityExceeded"}}
 	e.Reported = time.Now()
+	intent := convert.RetainedLease(e.Retained).Intent.Intent
+	intent.Weakenings = fencing.Weakenings{{Number: 1, Namespace: "shop"}}
+	e.Retained.Annotations = convert.NewRetainedLease(clitest.Namespace, e.Retained.Name, fencing.TemplateRef{Name: clitest.TemplateName, UID: clitest.TemplateUID}, intent).Annotations
 	s := e.WithAPI(t)
 	for i := range s.Checkpoints {
 		s.Checkpoints[i].Status.Certificates.ExpiringFirst = []views.Certificate{{Path: "ssl/shop_example.pem", NotAfter: metav1.NewTime(time.Now().Add(72*time.Hour + time.Minute))}}
@@ -88,6 +93,9 @@ func TestCommands_AnswerCompletelyOrSaySo(t *testing.T) {
 	log := newFakeLog(t)
 	withLog := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { log.serve(w, r, fleet) })
 	partial := withWarning(withLog, "holdfast-apiserver cannot read these namespaces: other", "servedingresses", "retainedcheckpoints", "changerecords")
+	empty := clitest.New(t, clitest.Artifact(checkpoint.General, plan.OutcomesPath, "{}\n"),
+		clitest.Artifact(checkpoint.Map, "maps/prefix.map", ""), clitest.Artifact(checkpoint.Map, "maps/sources.map", ""),
+		clitest.Artifact(checkpoint.Map, "maps/exact.map", ""), clitest.Artifact(checkpoint.Map, "maps/settings.map", "")).WithAPI(t)
 	const none = "No Ingresses found"
 	for _, tc := range []struct {
 		name           string
@@ -104,6 +112,8 @@ func TestCommands_AnswerCompletelyOrSaySo(t *testing.T) {
 		{"unknown Ingress", auditor, "ingresses typo -n edge", 2, "check its class", none},
 		{"auditor's report", auditor, "report -n edge -o -", 0, "shop/admin", "CertificateUnread"},
 		{"auditor's report counts what expires", auditor, "report -n edge -o -", 0, "ssl/shop_example.pem</small></th><td>shop/admin", "Ingresses may be missing"},
+		{"report of an unrecorded opening", auditor, "report -n edge -o -", 0, "not in the change log yet: 1", ""},
+		{"report of a new fleet", boundInNamespace(empty, clitest.DeniedToAuditor), "report -n edge -o -", 0, "Public Ingresses</b> <strong>0", "describes no"},
 		{"viewer's report", viewer, "report -n edge -o -", 0, "Public Ingresses</b> <strong>Unknown", "shop/admin"},
 		{"auditor of one namespace", auditor, "ingresses -A", exitError, "pass -n", none},
 		{"viewer", viewer, "ingresses -n edge", 2, "retained-auditor", none},

@@ -43,6 +43,7 @@ type Report struct {
 	TemplatesUnknown bool
 	// Ingresses and IngressesError are from the aggregated API. If the stored objects were read instead, Leases
 	// holds the current state of each fleet, from which package ingresses computes the Ingresses.
+	// For a report from the aggregated API, AddDetails adds only the intents to Leases.
 	Ingresses      []*views.ServedIngress
 	IngressesError error
 	Leases         map[*views.DeploymentIntent]served.Live

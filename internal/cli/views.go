@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	coordinationv1 "k8s.io/api/coordination/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
@@ -19,8 +20,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/internal/views/served"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -181,12 +184,31 @@ func (c *Cluster) AddDetails(ctx context.Context, report *Report) (err error) {
 			report.AddNotice(each.View.Namespace, checkpoint.Note, checkpoint.ReasonNotGiven, "some files are not shown: %v", err)
 		}
 	}
+	if err := c.addStoredIntents(ctx, report); err != nil && !apierrors.IsForbidden(err) {
+		return fmt.Errorf("listing leases: %w", err)
+	}
 	c.addFleetIngresses(ctx, report)
 	report.Input.Records, err = c.Records(ctx, "")
 	if err != nil {
 		report.AddNotice("", checkpoint.Note, checkpoint.ReasonNotGiven, "the change log is not shown: %v", err)
 	}
 	report.noteUnreadable(statusOmissions)
+	return nil
+}
+
+// addStoredIntents adds the intents from the retained-state Leases to a report from the aggregated API.
+func (c *Cluster) addStoredIntents(ctx context.Context, report *Report) error {
+	if err := c.readAll(ctx, report.Input, ResourceOf(inventory.KindLease)); err != nil {
+		return err
+	}
+	report.Leases = map[*views.DeploymentIntent]served.Live{}
+	for _, intent := range report.Intents {
+		for _, lease := range ObjectsOf[*coordinationv1.Lease](report.Input, intent.Namespace) {
+			if lease.Name == checkpoint.RetainedStateLeaseName(intent.Name) {
+				report.Leases[intent] = served.Live{Intent: convert.RetainedLease(lease).Intent.Intent}
+			}
+		}
+	}
 	return nil
 }
 

@@ -43,13 +43,13 @@ var summaries = map[string]string{
 type gapCause struct{ reason, summary string }
 
 var (
-	gapRecorderStarted   = gapCause{reasonNotRecorded, "the recorder restarted and may have missed changes"}
+	gapRecorderStarted   = gapCause{reasonNotRecorded, changelog.GapRecorderStarted}
 	gapHistoryIncomplete = gapCause{reasonNotRecorded, "the controller's history does not continue the log"}
-	gapWatchFailed       = gapCause{reasonNotRecorded, "the fleet could not be watched"}
-	gapCheckpointUnread  = gapCause{reasonNotRecorded, "a new checkpoint could not be read"}
+	gapWatchFailed       = gapCause{reasonNotRecorded, changelog.GapWatchFailed}
+	gapCheckpointUnread  = gapCause{reasonNotRecorded, changelog.GapCheckpointUnread}
 	gapWriteFailed       = gapCause{reasonNotRecorded, "the log could not be written"}
-	gapOverloaded        = gapCause{reasonNotRecorded, "the recorder could not keep up"}
-	gapTooMuchDrift      = gapCause{reasonNotRecorded, "further drift is not recorded"}
+	gapOverloaded        = gapCause{reasonNotRecorded, changelog.GapOverloaded}
+	gapTooMuchDrift      = gapCause{reasonNotRecorded, changelog.GapTooMuchDrift}
 
 	gapAccessNotCompared = gapCause{changelog.ReasonAccessNotCompared, "access could not be compared with the previous output"}
 	gapWeakeningsDropped = gapCause{changelog.ReasonWeakeningsDropped, "some losses of protection have no record"}

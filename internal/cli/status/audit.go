@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
@@ -68,7 +69,8 @@ type ingressRow struct {
 }
 
 // auditIngresses counts the public Ingresses of a fleet. omitted says why the list may be incomplete.
-func auditIngresses(intent *views.DeploymentIntent, all []*views.ServedIngress, omitted error) ingressAudit {
+// fromViews means that the list is from the aggregated API. Only a checkpoint can show that a fleet has no Ingresses.
+func auditIngresses(intent *views.DeploymentIntent, all []*views.ServedIngress, omitted error, fromViews bool) ingressAudit {
 	a := ingressAudit{byCertificate: map[string][]string{}}
 	isThisFleet := func(f views.IngressFleet) bool { return f.Namespace == intent.Namespace && f.Name == intent.Name }
 	for _, v := range all {
@@ -80,7 +82,7 @@ func auditIngresses(intent *views.DeploymentIntent, all []*views.ServedIngress, 
 	a.Count.Found = len(a.Public)
 	if omitted != nil {
 		a.Count.addCaveat("Ingresses may be missing: %v", omitted)
-	} else if a.Total == 0 {
+	} else if a.Total == 0 && fromViews {
 		a.Count.addCaveat("The fleet describes no Ingresses. Other routes of its template are not evaluated.")
 	}
 	if len(a.Unknown) > 0 {
@@ -145,7 +147,9 @@ func auditOpenings(logs []*history.Log, comparesAccess bool) openingAudit {
 		for _, r := range l.Records {
 			switch s := &r.Status; s.Type {
 			case views.ChangeGap:
-				gaps++
+				if changelog.MayHideWeakening(&s.Change) {
+					gaps++
+				}
 			case views.ChangeUnverified:
 				unverified++
 			case views.ChangeWeakened:
@@ -177,6 +181,28 @@ func auditOpenings(logs []*history.Log, comparesAccess bool) openingAudit {
 		a.Count.addCaveat("Records that omit or delay further openings: %d.", abridged)
 	}
 	return a
+}
+
+// checkAgainstLease adds a caveat if the leader has reported weakenings that have no record, for example because
+// the log cannot be written.
+func (a *openingAudit) checkAgainstLease(intent fencing.Intent, records []*views.ChangeRecord) {
+	newest := map[string]uint64{} // by namespace
+	for _, r := range records {
+		s := &r.Status
+		if s.Link.Chain == views.ChainAccess && s.Reported != nil && string(s.Template.UID) == intent.UID {
+			newest[s.Reported.Namespace] = s.Reported.Number
+		}
+	}
+	unrecorded := 0
+	for _, w := range intent.Weakenings {
+		isPruned := a.Pruned && w.Time.Before(a.Since)
+		if w.Number > newest[w.Namespace] && !isPruned {
+			unrecorded++
+		}
+	}
+	if unrecorded > 0 {
+		a.Count.addCaveat("Changes of access that the leader has reported, but that are not in the change log yet: %d.", unrecorded)
+	}
 }
 
 // usesIngressLibrary reports whether a checkpoint, which may be nil, is known to describe Ingresses.

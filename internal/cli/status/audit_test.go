@@ -16,8 +16,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
+	"github.com/holdfast-project/holdfast/internal/views/served"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
@@ -91,6 +93,10 @@ func (a *audited) open(namespace, name, author string) *views.ChangeRecordStatus
 	return s
 }
 
+func (a *audited) reportWeakenings(entries ...fencing.Weakening) {
+	a.Leases[a.Intents[0]] = served.Live{Intent: fencing.Intent{Weakenings: entries}}
+}
+
 func (a *audited) recordPin(age time.Duration, status metav1.ConditionStatus, summary string) {
 	a.record(views.ChainEvents, views.ChangeHealth, age, summary).Condition = &views.ChangedCondition{Type: changelog.ConditionPinned, Status: status}
 }
@@ -133,6 +139,16 @@ func TestWriteHTML_CountsAreBareNumbersOnlyIfComplete(t *testing.T) {
 		}, "0", "0", unknown, "may have other certificates"},
 		{"no log", func(a *audited) { a.Input.Records = nil }, "0", unknown, "0", "without the change log"},
 		{"gap", func(a *audited) { a.record(views.ChainEvents, views.ChangeGap, day, "") }, "0", unknown, "0", "Gaps in the change log: 1"},
+		{"restarted API server", func(a *audited) {
+			a.record(views.ChainEvents, views.ChangeGap, day, "the recorder restarted and may have missed changes")
+		}, "0", "0", "0", "the recorder restarted"},
+		{"opening without a record", func(a *audited) {
+			a.reportWeakenings(fencing.Weakening{Number: 1, Namespace: "shop"})
+		}, "0", unknown, "0", "not in the change log yet: 1"},
+		{"merged and delayed openings", func(a *audited) {
+			a.reportWeakenings(fencing.Weakening{Number: 1, Namespace: "blog"}, fencing.Weakening{Number: 2, Namespace: "shop"}, fencing.Weakening{Number: 3, Namespace: "shop"})
+			a.open("shop", "web", "").Reported.Number = 3
+		}, "0", atLeastOne, "0", "not in the change log yet: 1"},
 		{"forged record", func(a *audited) { a.record(views.ChainAccess, views.ChangeUnverified, day, "") }, "0", unknown, "0", "failed verification: 1"},
 		{"abridged record", func(a *audited) { a.open("shop", "web", "").Reported.Incomplete = true }, "0", atLeastOne, "0", "further openings: 1"},
 		{"delayed records", func(a *audited) { a.open("shop", "web", "").Message = "others are delayed" }, "0", atLeastOne, "0", "others are delayed"},
@@ -142,6 +158,7 @@ func TestWriteHTML_CountsAreBareNumbersOnlyIfComplete(t *testing.T) {
 		}, "0", unknown, "0", "missing from the change log: 4"},
 		{"pruned records", func(a *audited) {
 			a.sequences[views.ChainAccess] = 2
+			a.reportWeakenings(fencing.Weakening{Number: 1, Namespace: "blog", Time: fleetTime.Add(-day)})
 			a.open("shop", "web", "").Link.Pruned = 2
 		}, "0", "1", "0", "since 2026-03-01 04:00:00 UTC; older records were pruned"},
 		{"unreadable certificate", func(a *audited) { a.certificates.Unreadable = 2 }, "0", "0", unknown, "could not be read: 2"},

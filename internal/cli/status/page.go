@@ -93,9 +93,10 @@ func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
 	p.ExpiryDays = expiryDays
 	p.Style = template.CSS(pageStyle)
 	all, omitted := ingresses.Of(s.Report)
+	fromViews := s.Report.ViewSource != nil && s.Report.IngressSource == nil
 	var names []string
 	for _, intent := range s.Intents {
-		shown := newPageTemplate(s, intent, auditIngresses(intent, all, omitted), now)
+		shown := newPageTemplate(s, intent, auditIngresses(intent, all, omitted, fromViews), now)
 		names = append(names, shown.Name)
 		p.Templates = append(p.Templates, shown)
 	}
@@ -147,6 +148,7 @@ func newPageTemplate(s *Status, intent *views.DeploymentIntent, access ingressAu
 		Pins:         pinPeriods(records),
 		Records:      len(records),
 	}
+	t.Openings.checkAgainstLease(s.Report.Leases[intent].Intent, records)
 	for i, v := range checkpoints {
 		c := newPageCheckpoint(in, v, checkpoints[i+1:])
 		c.Index = i
