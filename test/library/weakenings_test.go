@@ -122,6 +122,7 @@ func TestWeakenings_RoutineWorkHasNone(t *testing.T) {
 		"client certificates":   {path: "/", annotations: "auth-tls-secret: shop/ca", dependency: withClientCA},
 		"rewrite":               {path: "/(.*)", annotations: byPassword + ";rewrite-target: /$1", dependency: withUsers},
 		"snippet":               {path: "/", annotations: byPassword + ";" + hideSemicolons(inLocation("location ~ php$ { deny all; }")), dependency: withUsers},
+		"fixed text":            {path: "/", annotations: byPassword + ";" + hideSemicolons(inServer("location /robots.txt { return 200 none; }")), dependency: withUsers},
 		"default password":      {path: "/", annotations: unprotected, dependency: withUsers, defaults: "annotations: {auth-type: basic, auth-secret: shop/users}"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -165,6 +166,7 @@ func TestWeakenings_OpeningsCannotHide(t *testing.T) {
 		"expression as a challenge": {steps: []string{office, office + beside(directory+"t(.*)")}, want: "step 1: app SourcesWidened"},
 		"challenge as a decoy":      {steps: []string{office + beside(someChallenge), office + public}, want: "step 1: app ServiceExposed"},
 		"redirect as a decoy":       {steps: []string{office, office + second("permanent-redirect: 'https://a.example'"), office + public}, want: "step 2: app ServiceExposed"},
+		"text as a decoy":           {steps: []string{office, office + second(hideSemicolons(inLocation("return 200 ok;"))), office + public}, want: "step 1: app ServiceExposed"},
 		"renamed host":              {steps: []string{office, moved(fromOffice)}},
 		"renamed and opened":        {steps: []string{office, moved(unprotected)}, want: "step 1: app SourcesWidened"},
 		"renamed and widened":       {steps: []string{office, toNext(moved(fromOffice + "/31"))}, want: "step 1: app SourcesWidened"},
