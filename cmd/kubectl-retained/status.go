@@ -98,19 +98,7 @@ func newStatusCommand(o *options) *cobra.Command {
 					return err
 				}
 				*o.exitCode = statusExitCodes[found.Health]
-				var screen strings.Builder
-				if err := found.Print(&screen, o.output); err != nil {
-					return err
-				}
-				text := screen.String()
-				if o.output == "table" && o.color.enabled(o.Out) {
-					text = statusHighlighter.Replace(text)
-				}
-				if watch && isTerminal(o.Out) {
-					const clearScreen = "\x1b[H\x1b[2J"
-					text = clearScreen + text
-				}
-				if _, err := io.WriteString(o.Out, text); err != nil {
+				if err := printStatus(o, found, watch); err != nil {
 					return err
 				}
 				if !watch || !waitForNextPoll(ctx) {
@@ -123,6 +111,24 @@ func newStatusCommand(o *options) *cobra.Command {
 	o.color.addFlag(cmd)
 	o.addFlags(cmd, "Show", "table", "json")
 	return cmd
+}
+
+// printStatus prints the status in one write. With watch, it replaces the content of a terminal.
+func printStatus(o *options, found *status.Status, watch bool) error {
+	var screen strings.Builder
+	if err := found.Print(&screen, o.output); err != nil {
+		return err
+	}
+	text := screen.String()
+	if o.output == "table" && o.color.enabled(o.Out) {
+		text = statusHighlighter.Replace(text)
+	}
+	if watch && isTerminal(o.Out) {
+		const clearScreen = "\x1b[H\x1b[2J"
+		text = clearScreen + text
+	}
+	_, err := io.WriteString(o.Out, text)
+	return err
 }
 
 // readStatus returns the status of the files given with -f, or otherwise the result of query.

@@ -127,8 +127,10 @@ func (in *Input) VerifiedFiles(c *Checkpoint, secrets bool) (files []VerifiedFil
 	return files, append(left, in.omittedCertificates(c, files, secrets)...)
 }
 
-// unpackFile returns the files that proxies have in place of a stored file: the certificates of a pack, nothing for
-// the records file, and otherwise the file itself. A pack that cannot be decoded is returned as it is.
+// unpackFile returns the files that proxies have in place of a stored file:
+//   - None for pack.RecordsPath, which stores a part of the plan.
+//   - The certificates of a pack, which stores many of them in one file.
+//   - The file itself otherwise, and for a pack that cannot be decoded.
 func unpackFile(stored VerifiedFile) (files []VerifiedFile) {
 	if stored.Path == pack.RecordsPath {
 		return nil

@@ -50,29 +50,10 @@ func Verify(in *Input) (*Report, error) {
 
 // verifyNamespace adds the checkpoints and intents of one namespace to the report.
 func (r *Report) verifyNamespace(namespace string) error {
-	// 1. Fill an inventory. Objects whose content was stripped from a backup count as absent, not as damaged.
-	inv := inventory.New(namespace, r.Input.absence(namespace))
-	now := r.Input.TimeOf(namespace)
-	inv.SetTime(now)
-	for _, id := range r.Input.keysIn(namespace) {
-		if entry := r.Input.objects[id]; r.Input.Live || !isStripped(entry.object) {
-			object, err := inventory.Read(entry.object)
-			if err != nil {
-				return err
-			}
-			// Judge a Lease's expiry by the API server's timestamp if there is one, because its holder's clock may be wrong.
-			if lease, ok := entry.object.(*coordinationv1.Lease); ok && !object.Renewed.IsZero() {
-				object.Renewed = convert.RenewedAt(lease)
-			}
-			timesKnown := !now.IsZero() && !object.Renewed.IsZero()
-			if timesKnown && now.Sub(object.Renewed) > object.Duration {
-				object = object.Expired()
-			}
-			if cfg, ok := entry.object.(*v1alpha1.HAProxyCfg); ok && cfg.Spec.Content == "" && len(r.Input.Exports) > 0 {
-				object.OmitContent() // an export omits the configuration of the ordinary HAProxyCfg
-			}
-			inv.Put(object)
-		}
+	// 1. Load the objects.
+	inv, err := r.Input.inventoryOf(namespace)
+	if err != nil {
+		return err
 	}
 
 	// 2. Evaluate twice. The inventory keeps no file content, so the first Update requests the content checksums
@@ -114,6 +95,35 @@ func (r *Report) verifyNamespace(namespace string) error {
 		}
 	}
 	return nil
+}
+
+// inventoryOf loads the objects of a namespace. Those whose content was stripped from a backup count as absent, not
+// as damaged.
+func (in *Input) inventoryOf(namespace string) (*inventory.Namespace, error) {
+	inv := inventory.New(namespace, in.absence(namespace))
+	now := in.TimeOf(namespace)
+	inv.SetTime(now)
+	for _, id := range in.keysIn(namespace) {
+		if entry := in.objects[id]; in.Live || !isStripped(entry.object) {
+			object, err := inventory.Read(entry.object)
+			if err != nil {
+				return nil, err
+			}
+			// Judge a Lease's expiry by the API server's timestamp if there is one, because its holder's clock may be wrong.
+			if lease, ok := entry.object.(*coordinationv1.Lease); ok && !object.Renewed.IsZero() {
+				object.Renewed = convert.RenewedAt(lease)
+			}
+			timesKnown := !now.IsZero() && !object.Renewed.IsZero()
+			if timesKnown && now.Sub(object.Renewed) > object.Duration {
+				object = object.Expired()
+			}
+			if cfg, ok := entry.object.(*v1alpha1.HAProxyCfg); ok && cfg.Spec.Content == "" && len(in.Exports) > 0 {
+				object.OmitContent() // an export omits the configuration of the ordinary HAProxyCfg
+			}
+			inv.Put(object)
+		}
+	}
+	return inv, nil
 }
 
 // checkMissingObjects adds notices for the owners and pointer targets that are missing from a

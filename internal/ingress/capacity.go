@@ -42,28 +42,7 @@ type Refusal struct {
 // An Ingress can be served although the base lacks it. Its served revision is then unknown, and refusing it would remove
 // live routes, so it gets a higher priority and more lenient limits.
 func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []Refusal) {
-	inFleet := d.membership(in)
-	before := map[model.Object]*parse.Ingress{}
-	for _, source := range changes.Before.Ingresses {
-		if inFleet(source) {
-			i := parse.NewIngress(source, &d.Options)
-			before[i.Object] = i
-		}
-	}
-
-	var base, changed []*parse.Ingress
-	for _, i := range d.parseAll(in.Ingresses, inFleet) {
-		if !changes.Changed.Has(i.Object) {
-			base = append(base, i)
-			continue
-		}
-
-		changed = append(changed, i)
-		if earlier := before[i.Object]; earlier != nil {
-			base = append(base, earlier)
-		}
-	}
-
+	base, changed, before := d.separateChanges(in, changes)
 	sizes := secretSizes(in.Secrets)
 	maps.DeleteFunc(sizes, func(o model.Object, _ int) bool { return changes.Changed.Has(o) })
 	maps.Copy(sizes, secretSizes(changes.Before.Secrets))
@@ -126,6 +105,33 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	}
 
 	return refused
+}
+
+// separateChanges returns the fleet's Ingresses as they were without the changes, the new revisions of the changed
+// ones, and their earlier revisions.
+func (d *Decider) separateChanges(in *Input, changes Changes) (base, changed []*parse.Ingress, before map[model.Object]*parse.Ingress) {
+	inFleet := d.membership(in)
+	before = map[model.Object]*parse.Ingress{}
+	for _, source := range changes.Before.Ingresses {
+		if inFleet(source) {
+			i := parse.NewIngress(source, &d.Options)
+			before[i.Object] = i
+		}
+	}
+
+	for _, i := range d.parseAll(in.Ingresses, inFleet) {
+		if !changes.Changed.Has(i.Object) {
+			base = append(base, i)
+			continue
+		}
+
+		changed = append(changed, i)
+		if earlier := before[i.Object]; earlier != nil {
+			base = append(base, earlier)
+		}
+	}
+
+	return base, changed, before
 }
 
 // outgrownNamespaces returns the namespaces whose served routes are within their limit, but whose served Ingresses now

@@ -21,7 +21,7 @@ import (
 // Objects is a group of Kubernetes objects.
 type Objects struct {
 	Classes []*networkingv1.IngressClass
-	// Namespaces may omit all that are not being deleted.
+	// Namespaces are read only to find those that are being deleted. The others may be omitted.
 	Namespaces []*corev1.Namespace
 	Ingresses  []*networkingv1.Ingress
 	Services   []*corev1.Service
@@ -32,9 +32,11 @@ type Objects struct {
 type Input struct {
 	// Objects are the revisions from which the output is built.
 	Objects
-	// Waiting and Held are revisions that the queue has not merged: it has yet to decide on them, or holds them. Objects may
-	// have earlier revisions of the same objects. A waiting or held Ingress already reserves its hosts, and its protected
-	// paths respond with 403 if they are not served yet. Only a held edit can also close paths of the served revision.
+	// Waiting and Held are revisions that get no working routes: the queue has yet to try them, or they have failed.
+	// Objects may have earlier revisions of the same objects. Such an Ingress still has these effects:
+	//   - It reserves its hosts.
+	//   - Its protected paths respond with 403 if they are not served yet.
+	//   - If it is held, it can close the paths of its earlier revision (see admit.Ingress.Withdrawn).
 	Waiting, Held Objects
 	// Served are the certificates that hosts keep if the content of their Secret is unusable.
 	Served certificates.Served
@@ -65,46 +67,50 @@ type revision struct {
 }
 
 // Decide computes the routes, backends and certificates of all Ingresses. Errors in objects become problems.
+//
+// A revision is "rendered" if it is in Input.Objects and belongs to this fleet. It makes a claim for each of its paths,
+// which is "admitted" if the namespace may use the host. The "served output" is the one that the proxies have now.
+//
+// The stages share two values that they modify: hosts, which holds the routes of each host, and problems.
 func (d *Decider) Decide(in *Input) *Result {
 	options := &d.Options
 	problems := model.Problems{}
 
 	// 1. Parse each revision into claims.
-	d.decisions++
 	inFleet := d.membership(in)
-	rendered := d.parseAll(in.Ingresses, inFleet)
-	slices.SortFunc(rendered, func(a, b *parse.Ingress) int { return parse.ByAge(a.Source, b.Source) })
-	waiting := d.parseAll(in.Waiting.Ingresses, nil)
-	held := d.parseAll(in.Held.Ingresses, nil)
-	maps.DeleteFunc(d.parsed, func(_ *networkingv1.Ingress, r *revision) bool { return r.lastUse != d.decisions })
+	rendered, waiting, held := d.parseInput(in, inFleet)
 
-	// 2. Admit one revision of each Ingress, and one owner of each host.
+	// 2. Pair the revisions of each Ingress, and give each host an owner. AssignHosts stores the admitted claims in ingresses.
 	ingresses := admit.Revisions(rendered, waiting, held, inFleet, problems)
 	hosts := admit.AssignHosts(ingresses, rendered, in.Owners, options, problems)
 
-	// 3. Resolve the admitted claims into routes, and admit one route for each path. Then add canaries and standbys.
+	// 3. Resolve the admitted claims into routes, and add one route for each path to hosts.
 	objects := lookup.Input{
 		Ingresses: ingresses, Hosts: hosts, Options: options,
 		Services: lookup.NewServices(in.Services, in.Waiting.Services, in.Held.Services),
 		Secrets:  secrets.NewIndex(in.Secrets, in.Waiting.Secrets, in.Held.Secrets, in.Rejected, options),
 	}
-
 	resolved := lookup.Routes(objects, problems)
 	hosts.PlaceRoutes(resolved.Routes, problems)
+
+	// 4. Modify those routes: add the Services of canary Ingresses and those that stand in for a Service without
+	// endpoints, and rename the affinity cookies that collide.
 	canaries := lookup.Splits(objects, rendered, problems)
 	lookup.SeparateCookies(objects)
 
-	// 4. Protect the routes against detours. Aliases then get the hosts that are still free.
+	// 5. Close, guard and order the routes in hosts, so that no request reaches a protected path through an open route.
 	protect.Apply(ingresses, hosts, objects.Services.Protects, problems)
+
+	// 6. Add the redirects from or to "www." to hosts, for the names that are still free.
 	hosts.AddAliases(ingresses, problems)
 	hosts.ReportWildcardExceptions(problems)
 
-	// 5. Choose the certificates.
+	// 7. Choose the certificates.
 	tls := certificates.Choose(certificates.Input{
 		Ingresses: ingresses, Hosts: hosts, Secrets: objects.Secrets, ClientCAs: resolved.ClientCAs, Served: in.Served, Options: options, Now: in.Now,
 	}, problems)
 
-	// 6. Write the rows, and report.
+	// 8. Write the rows, and report.
 	fleet := newFleet(hosts, &resolved, &tls.Listener, options)
 	report := d.newReport(in, rendered, canaries, objects, &tls, problems)
 	fleet.Outcomes = append(canaryOutcomes(canaries, problems), outcomes(fleet, ingresses, &tls.Listener, problems)...)
@@ -115,6 +121,17 @@ func (d *Decider) Decide(in *Input) *Result {
 		Fleet: fleet, Tables: rows.Write(fleet), Listener: tls.Listener, Report: report, Defaults: fleet.Defaults, ErrorPages: options.ErrorPages,
 		ExternalNetworks: options.ExternalNames.Networks(), SecretFiles: resolved.PasswordFiles, objects: objects, rendered: rendered,
 	}
+}
+
+// parseInput parses all revisions, and drops the others from the cache. rendered is sorted oldest first.
+func (d *Decider) parseInput(in *Input, inFleet func(*networkingv1.Ingress) bool) (rendered, waiting, held []*parse.Ingress) {
+	d.decisions++
+	rendered = d.parseAll(in.Ingresses, inFleet)
+	slices.SortFunc(rendered, func(a, b *parse.Ingress) int { return parse.ByAge(a.Source, b.Source) })
+	waiting = d.parseAll(in.Waiting.Ingresses, nil)
+	held = d.parseAll(in.Held.Ingresses, nil)
+	maps.DeleteFunc(d.parsed, func(_ *networkingv1.Ingress, r *revision) bool { return r.lastUse != d.decisions })
+	return rendered, waiting, held
 }
 
 // membership returns a function that is true for the Ingresses of the served classes whose namespace is not being deleted.

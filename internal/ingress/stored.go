@@ -69,26 +69,10 @@ type StoredProblem struct {
 
 // EncodeOutcomes returns the file plan.OutcomesPath. docs/design/stored-format.md describes it.
 func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
-	// 1. An Ingress differs if any of its outcomes is not Served. It also counts as closed, until a route that works is
-	// found below.
+	// 1. Find out which Ingresses have problems, differ or are closed.
 	details := r.storedProblems()
-	detailsOf := func(o model.Object) *StoredIngress {
-		details[o] = cmp.Or(details[o], &StoredIngress{})
-		return details[o]
-	}
-	for _, o := range r.Fleet.Outcomes {
-		if o.State != model.Served {
-			detailsOf(o.From.Object).Differs = true
-			detailsOf(o.From.Object).Closed = true
-		}
-	}
-	for _, o := range r.Fleet.Outcomes {
-		isRoute := strings.Contains(o.From.Field, ".paths[") || o.From.Field == "spec.defaultBackend"
-		reachesService := isRoute && o.State <= model.Differs
-		if d := details[o.From.Object]; d != nil && reachesService {
-			d.Closed = false
-		}
-	}
+	r.markDiffering(details)
+
 	// 2. Find out which Ingress has the map row of each path.
 	owners := make(map[model.Key]*model.Route, len(r.rendered))
 	hasRows := make(map[model.Object]bool, len(r.rendered))
@@ -98,10 +82,6 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 			hasSplit[split.From] = split.Selector != nil
 		}
 		hasRows[route.From.Object] = true
-		redirects := route.Action.Kind == model.Redirect && route.Action.Location != nil
-		if d := details[route.From.Object]; d != nil && (redirects || route.Action.Kind == model.Respond) {
-			d.Closed = false // a redirect or a text needs no declared path
-		}
 		if !route.Path.Shadow {
 			owners[route.Key()] = route
 		}
@@ -116,7 +96,7 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 			hasRow := winner != nil && winner.From.Object == i.Object
 			isValid := c.Host != "" && c.Path.Kind != ""
 			if isValid && !hasRow && !hasSplit[c.From] {
-				d := detailsOf(i.Object)
+				d := detailsOf(details, i.Object)
 				d.Unserved = append(d.Unserved, model.Key{Host: c.Host, Kind: c.Path.Kind, Value: c.Path.Value})
 			}
 		}
@@ -128,6 +108,36 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 		}
 	}
 	return out
+}
+
+// detailsOf returns the entry of an Ingress, which it adds if necessary.
+func detailsOf(details map[model.Object]*StoredIngress, o model.Object) *StoredIngress {
+	details[o] = cmp.Or(details[o], &StoredIngress{})
+	return details[o]
+}
+
+// markDiffering sets Differs for each Ingress with an outcome other than Served. It also sets Closed, unless one of
+// the Ingress's routes works.
+func (r *Result) markDiffering(details map[model.Object]*StoredIngress) {
+	for _, o := range r.Fleet.Outcomes {
+		if o.State != model.Served {
+			detailsOf(details, o.From.Object).Differs = true
+			detailsOf(details, o.From.Object).Closed = true
+		}
+	}
+	for _, o := range r.Fleet.Outcomes {
+		isRoute := strings.Contains(o.From.Field, ".paths[") || o.From.Field == "spec.defaultBackend"
+		reachesService := isRoute && o.State <= model.Differs
+		if d := details[o.From.Object]; d != nil && reachesService {
+			d.Closed = false
+		}
+	}
+	for route := range r.Fleet.Routes {
+		redirects := route.Action.Kind == model.Redirect && route.Action.Location != nil
+		if d := details[route.From.Object]; d != nil && (redirects || route.Action.Kind == model.Respond) {
+			d.Closed = false // a redirect or a text needs no declared path
+		}
+	}
 }
 
 func appendLine(out []byte, i *parse.Ingress, digest string, details *StoredIngress) []byte {

@@ -62,14 +62,15 @@ func (r *Renderer) Locate(ctx context.Context, snapshot Snapshot, configuration 
 func locationOfLine(text []byte, line int, backends map[string]*backendSection) (Location, bool) {
 	var last Location
 	for piece := range bytes.Lines(text) {
-		first := lastMark(leadingMarks.Find(piece), last)
+		// A line without a leading mark continues at the last mark of the earlier lines.
+		atFirstWord := lastMark(leadingMarks.Find(piece), last)
 		last = lastMark(piece, last)
 		lines := 1
 		if name := placeholderName(locationMark.ReplaceAll(piece, nil)); name != "" {
 			lines = strings.Count(backends[name].text, "\n")
 		}
 		if line -= lines; line <= 0 {
-			return first, first.Template != ""
+			return atFirstWord, atFirstWord.Template != ""
 		}
 	}
 	return Location{}, false

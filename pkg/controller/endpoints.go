@@ -34,16 +34,22 @@ func (c *Controller) newSender(name string) *sender.Sender {
 		Pods: func() ([]sender.Pod, addresses.Reserved) {
 			all, _ := c.replica.Pods.Lister.List(labels.Everything()) // listing an informer's cache cannot fail
 			proxies, reserved := targets.update(all, c.replica.Pods.Selector())
-			before := c.rendering.Reserved.Swap(&reserved)
-			if before == nil || !maps.Equal(*before, reserved) {
-				c.rendering.InputsChanged.Raise()
-			}
+			c.setReserved(reserved)
 			return proxies, reserved
 		},
 		Dial: func(ctx context.Context, pod sender.Pod) (stream.SenderEnd, error) {
 			return c.agents.Stream(ctx, client.Target{PodName: pod.Name, PodUID: pod.UID, Address: pod.Address})
 		},
 	})
+}
+
+// setReserved passes the administrative ports of the fleet's pods to rendering, which must not list them as servers
+// in strict mode. A change triggers a render.
+func (c *Controller) setReserved(reserved addresses.Reserved) {
+	before := c.rendering.Reserved.Swap(&reserved)
+	if before == nil || !maps.Equal(*before, reserved) {
+		c.rendering.InputsChanged.Raise()
+	}
 }
 
 // controlPlaneNames are the values of the label app.kubernetes.io/name on the fleet's pods other than proxies.

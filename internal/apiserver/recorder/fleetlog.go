@@ -203,7 +203,7 @@ func (l *fleetLog) decide(ctx context.Context, at time.Time, o *inventory.Observ
 	}
 	l.last = o
 	if !l.watchFailedAt.IsZero() {
-		l.integrity.ordinary = ordinary{} // the history may be outdated
+		l.integrity.checksums = checksumMonitor{} // the history may be outdated
 	}
 	l.add(l.weakenings.observe(at, o.Weakenings)...)
 	l.add(l.integrity.observe(at, o)...)

@@ -29,13 +29,14 @@ const (
 
 // integrity decides the Tampered and Repaired records of one template.
 // It tracks two kinds of tampering:
-//   - Damage is a stored object that fails the API server's own verification. It stays in open until it has ended.
-//   - Drift is a change within a proxy pod, which the leader reports. Successive reports repeat it, so findings remembers
-//     what has been recorded.
+//   - Damage is a stored object that fails the API server's own verification.
+//   - Drift is a change within a proxy pod, which the leader reports.
 type integrity struct {
-	open     []*openDamage
-	ordinary ordinary
-	findings []finding
+	unrepaired []*openDamage
+	// checksums finds the damage that verification misses.
+	checksums checksumMonitor
+	// recordedDrift prevents duplicate records, because successive reports repeat a drift. It is sorted oldest first.
+	recordedDrift []finding
 	// skippedAt is the time of the last Gap record about skipped findings.
 	skippedAt time.Time
 }
@@ -44,13 +45,14 @@ type integrity struct {
 type openDamage struct {
 	inventory.Damage
 	foundAt time.Time
+	// written means that the damage has a Tampered record.
 	written bool
 }
 
 // finding is a drift that has a Tampered record.
 type finding struct {
 	pod        types.UID
-	found      int64
+	foundUnix  int64
 	recordedAt time.Time
 	repaired   bool
 }
@@ -63,22 +65,22 @@ func (g *integrity) resume(c *views.Change) {
 	object := inventory.File{Kind: c.Object.Kind, Name: c.Object.Name}
 	switch isDrift := c.Reported != nil; {
 	case c.Type == views.ChangeTampered && isDrift:
-		g.addFinding(finding{pod: c.Object.UID, found: c.Reported.Time.Unix(), recordedAt: c.Time.Time})
+		g.addFinding(finding{pod: c.Object.UID, foundUnix: c.Reported.Time.Unix(), recordedAt: c.Time.Time})
 	case c.Type == views.ChangeRepaired && isDrift:
-		for i := range g.findings {
-			if g.findings[i].pod == c.Object.UID {
-				g.findings[i].repaired = true
+		for i := range g.recordedDrift {
+			if g.recordedDrift[i].pod == c.Object.UID {
+				g.recordedDrift[i].repaired = true
 			}
 		}
 	case c.Type == views.ChangeTampered:
-		g.open = append(g.open, &openDamage{Damage: inventory.Damage{Object: object, Reason: c.Reason}, written: true})
+		g.unrepaired = append(g.unrepaired, &openDamage{Damage: inventory.Damage{Object: object, Reason: c.Reason}, written: true})
 	case c.Type == views.ChangeRepaired:
-		g.open = slices.DeleteFunc(g.open, func(d *openDamage) bool { return d.Object == object })
+		g.unrepaired = slices.DeleteFunc(g.unrepaired, func(d *openDamage) bool { return d.Object == object })
 	}
 }
 
 func (g *integrity) addFinding(f finding) {
-	g.findings = append(g.findings[max(0, len(g.findings)+1-maxFindings):], f)
+	g.recordedDrift = append(g.recordedDrift[max(0, len(g.recordedDrift)+1-maxFindings):], f)
 }
 
 // observe returns the records that are due.
@@ -89,43 +91,71 @@ func (g *integrity) observe(now time.Time, o *inventory.Observation) []views.Cha
 // observeDamage returns a Tampered record for new damage, and a Repaired record for damage that has ended. Damage ends
 // when the object is no longer listed as damaged, and its HAProxyCfg is either intact or no longer in use.
 func (g *integrity) observeDamage(now time.Time, o *inventory.Observation) (changes []views.Change) {
-	if g.ordinary == (ordinary{}) && slices.ContainsFunc(g.open, func(d *openDamage) bool { return d.Reason == reasonNotIntended }) {
-		g.ordinary = ordinary{suspect: o.Ordinary, foundAt: now.Add(-streamLag)} // keep the recorded damage open after a restart
-	}
-	damaged := map[inventory.File]bool{}
-	for _, found := range slices.Concat(o.Damage, g.ordinary.observe(now, o)) {
-		damaged[found.Object] = true
-		if i := slices.IndexFunc(g.open, func(d *openDamage) bool { return d.Object == found.Object }); i >= 0 {
-			g.open[i].Within = found.Within
-		} else if len(g.open) < maxOpenDamage {
-			g.open = append(g.open, &openDamage{Damage: found, foundAt: now})
-		}
-	}
-	allIntact := true
-	for _, intact := range o.Intact {
-		allIntact = allIntact && intact
-	}
+	g.resumeChecksums(now, o)
+	damaged := g.trackDamage(now, slices.Concat(o.Damage, g.checksums.observe(now, o)))
 
 	var remaining []*openDamage
-	for _, d := range g.open {
-		intact, inUse := o.Intact[d.Within]
-		// The HAProxyCfg with the damage is no longer in use. If its name is unknown, all HAProxyCfgs must be intact.
-		retired := !inUse && (d.Within != "" || allIntact)
-		ended := !damaged[d.Object] && (intact || retired)
-		// Garbage collection deletes a file after its pointer, but the watches can deliver the two in any order.
-		mayBeGarbage := d.Deleted && d.Object.Kind != checkpoint.KindCfg && !intact && now.Sub(d.foundAt) < streamLag
-		if !d.written && !mayBeGarbage {
+	for _, d := range g.unrepaired {
+		intact := o.Intact[d.Within]
+		if !d.written && !d.mayBeGarbage(now, o) {
 			changes = append(changes, d.tampered())
 			d.written = true
 		}
+		ended := !damaged[d.Object] && (intact || d.isOutOfUse(o))
 		if !ended {
 			remaining = append(remaining, d)
 		} else if d.written {
 			changes = append(changes, d.repaired(now, intact))
 		}
 	}
-	g.open = remaining
+	g.unrepaired = remaining
 	return changes
+}
+
+// resumeChecksums makes a new checksumMonitor suspect the current HAProxyCfg if its predecessor had found damage.
+// Otherwise it would accept the first version that it sees, and a restart would count as a repair.
+func (g *integrity) resumeChecksums(now time.Time, o *inventory.Observation) {
+	if g.checksums == (checksumMonitor{}) && slices.ContainsFunc(g.unrepaired, func(d *openDamage) bool { return d.Reason == reasonNotIntended }) {
+		g.checksums = checksumMonitor{suspect: o.Ordinary, foundAt: now.Add(-streamLag)}
+	}
+}
+
+// trackDamage adds new damage to unrepaired, as far as there is room. It returns the set of all damaged objects.
+func (g *integrity) trackDamage(now time.Time, current []inventory.Damage) map[inventory.File]bool {
+	damaged := map[inventory.File]bool{}
+	for _, found := range current {
+		damaged[found.Object] = true
+		if i := slices.IndexFunc(g.unrepaired, func(d *openDamage) bool { return d.Object == found.Object }); i >= 0 {
+			g.unrepaired[i].Within = found.Within
+		} else if len(g.unrepaired) < maxOpenDamage {
+			g.unrepaired = append(g.unrepaired, &openDamage{Damage: found, foundAt: now})
+		}
+	}
+	return damaged
+}
+
+// mayBeGarbage reports whether it is too early to call a deletion tampering. Garbage collection deletes a file after
+// its pointer, but the watches can deliver the two in any order.
+func (d *openDamage) mayBeGarbage(now time.Time, o *inventory.Observation) bool {
+	isDeletedFile := d.Deleted && d.Object.Kind != checkpoint.KindCfg
+	return isDeletedFile && !o.Intact[d.Within] && now.Sub(d.foundAt) < streamLag
+}
+
+// isOutOfUse reports whether the HAProxyCfg with the damage is no longer in use. If its name is unknown, all
+// HAProxyCfgs must be intact.
+func (d *openDamage) isOutOfUse(o *inventory.Observation) bool {
+	if _, inUse := o.Intact[d.Within]; inUse {
+		return false
+	}
+	if d.Within != "" {
+		return true
+	}
+	for _, intact := range o.Intact {
+		if !intact {
+			return false
+		}
+	}
+	return true
 }
 
 // subject names the object in a summary.
@@ -170,9 +200,9 @@ func (g *integrity) observeDrift(now time.Time, reported []fleetstatus.Drift) (c
 			c.Reported = &views.ReportedChange{Time: reportedTime(at)}
 			changes = append(changes, c)
 		}
-		found := reportedTime(drift.Found).Unix()
-		i := slices.IndexFunc(g.findings, func(f finding) bool { return f.pod == pod.UID && f.found == found })
-		atLimit := len(g.findings) == maxFindings && now.Sub(g.findings[0].recordedAt) < findingsPeriod
+		foundUnix := reportedTime(drift.Found).Unix()
+		i := slices.IndexFunc(g.recordedDrift, func(f finding) bool { return f.pod == pod.UID && f.foundUnix == foundUnix })
+		atLimit := len(g.recordedDrift) == maxFindings && now.Sub(g.recordedDrift[0].recordedAt) < findingsPeriod
 		if i < 0 && atLimit {
 			if now.Sub(g.skippedAt) >= skipNoticeInterval {
 				g.skippedAt = now
@@ -181,12 +211,12 @@ func (g *integrity) observeDrift(now time.Time, reported []fleetstatus.Drift) (c
 			continue
 		}
 		if i < 0 {
-			g.addFinding(finding{pod: pod.UID, found: found, recordedAt: now})
-			i = len(g.findings) - 1
+			g.addFinding(finding{pod: pod.UID, foundUnix: foundUnix, recordedAt: now})
+			i = len(g.recordedDrift) - 1
 			record(views.ChangeTampered, drift.Found, fmt.Sprintf("pod %s differed from its output (%s)", pod.Name, cmp.Or(drift.Reason, "unknown")))
 		}
-		if !drift.Repaired.IsZero() && !g.findings[i].repaired {
-			g.findings[i].repaired = true
+		if !drift.Repaired.IsZero() && !g.recordedDrift[i].repaired {
+			g.recordedDrift[i].repaired = true
 			record(views.ChangeRepaired, drift.Repaired, fmt.Sprintf("pod %s was repaired or deleted", pod.Name))
 		}
 	}

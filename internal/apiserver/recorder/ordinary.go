@@ -12,12 +12,12 @@ import (
 // reasonNotIntended means that the ordinary output got a checksum that no intent had.
 const reasonNotIntended = "NotIntended"
 
-// ordinary detects tampering with the ordinary (non-checkpoint) HAProxyCfg that also changed spec.checksum.
+// checksumMonitor detects tampering with the ordinary (non-checkpoint) HAProxyCfg that also changed spec.checksum.
 // Verification misses that, so each new checksum is compared with the history of intents.
 //
 // A version with a new checksum is first suspect. It is accepted as soon as the history can explain it, and counts as
 // damage if that takes longer than streamLag.
-type ordinary struct {
+type checksumMonitor struct {
 	// accepted is the last version that needed no record. The first one cannot be judged, because its age is unknown.
 	accepted *inventory.Ordinary
 	// suspect is a version whose checksum has matched no intent since foundAt, or nil. The Lease's watch may be lagging.
@@ -26,7 +26,7 @@ type ordinary struct {
 }
 
 // observe returns the damage of a version whose intent has not arrived in time, even if that version is gone.
-func (d *ordinary) observe(now time.Time, o *inventory.Observation) []inventory.Damage {
+func (d *checksumMonitor) observe(now time.Time, o *inventory.Observation) []inventory.Damage {
 	if o.Ordinary != nil && d.suspect == nil {
 		if d.accepted == nil {
 			d.accepted = o.Ordinary

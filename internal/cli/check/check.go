@@ -43,7 +43,7 @@ var (
 // A problem has the form "not installed: WHY; fix: FIX".
 func Run(ctx context.Context, c *cli.Cluster) (problems []string, err error) {
 	add := func(what, why, fix string) {
-		problems = append(problems, fmt.Sprintf("not %s: %s; fix: %s", what, display.Printable(why), fix))
+		problems = append(problems, fmt.Sprintf("%s: %s; fix: %s", what, display.Printable(why), fix))
 	}
 
 	err = c.DiscoverAggregatedAPI(ctx)
@@ -56,10 +56,10 @@ func Run(ctx context.Context, c *cli.Cluster) (problems []string, err error) {
 	reachable := err == nil || !cli.IsUnavailable(err)
 	switch {
 	case apierrors.IsNotFound(err):
-		add("installed", "APIService "+apiServiceName+" does not exist; it is created once the API server is ready",
+		add("not installed", "APIService "+apiServiceName+" does not exist; it is created once the API server is ready",
 			"install Holdfast; if it is installed, "+advise(ctx, c, describeAPIServer))
 	case !reachable:
-		add("reachable", unavailableReason(ctx, c, err), advise(ctx, c, describeAPIServer))
+		add("not reachable", unavailableReason(ctx, c, err), advise(ctx, c, describeAPIServer))
 	}
 
 	permitted, err := c.IsPermitted(ctx, cli.Permission{Verb: "list", Group: views.GroupName, Resource: cli.CheckpointViews, Namespace: c.Namespace})
@@ -73,17 +73,17 @@ func Run(ctx context.Context, c *cli.Cluster) (problems []string, err error) {
 			where = "namespace " + c.Namespace
 			binding = "rolebinding retained-viewer -n " + c.Namespace
 		}
-		add("permitted", "you cannot list "+cli.CheckpointViews+" in "+where,
+		add("not permitted", "you cannot list "+cli.CheckpointViews+" in "+where,
 			c.NamespaceFix("ask an administrator to run kubectl create "+binding+" --clusterrole=retained-viewer --user=NAME"))
 	}
 	if reachable && permitted {
 		switch err := c.ProbeAggregatedAPI(ctx); {
 		case errors.Is(err, cli.ErrNotServed):
-			add("served", err.Error(), c.NamespaceFix(cli.ServeNamespaceFix))
+			add("not served", err.Error(), c.NamespaceFix(cli.ServeNamespaceFix))
 		case errors.Is(err, cli.ErrVerifying):
-			add("current", err.Error(), "wait, for example with --wait")
+			add("not current", err.Error(), "wait, for example with --wait")
 		case err != nil:
-			add("current", err.Error(), advise(ctx, c, apiServerLogs))
+			add("not current", err.Error(), advise(ctx, c, apiServerLogs))
 		}
 	}
 	return problems, nil

@@ -33,7 +33,11 @@ func Resolve(key endpoints.Key, service *corev1.Service, from []*discoveryv1.End
 	if len(service.Spec.Selector) > 0 && isInTransition(service, port.Name, from) {
 		return absent
 	}
+	return resolveSlices(service, port, from, reserved)
+}
 
+// resolveSlices returns the usable addresses that the EndpointSlices have for a port.
+func resolveSlices(service *corev1.Service, port *corev1.ServicePort, from []*discoveryv1.EndpointSlice, reserved Reserved) endpoints.Answer {
 	var ready, serving []netip.AddrPort
 	for _, slice := range from {
 		number := targetPort(slice, port.Name)

@@ -103,30 +103,9 @@ func parseCRTLists(output *checkpoint.Output, known map[entryKey]crtListEntry) (
 		output: output, files: files, named: named, entries: map[string][]crtListEntry{},
 		listedOnly: make(map[string]bool, len(files)), byKey: make(map[entryKey]crtListEntry, len(known)),
 	}
-	lineFiles := map[string]bool{} // the CAs and revocation lists that lines name
-	for list := range listPaths {
-		content, exists := files[list]
-		if !exists || named[path.Base(list)] {
-			return nil, false
-		}
-		for line := range strings.Lines(string(content)) {
-			key := entryKey{list, line}
-			entry, ok := known[key]
-			if !ok {
-				entry, ok = parseEntry(key)
-			}
-			lacksFile := entry.certificate != "" && files[entry.certificate] == nil
-			if !ok || lacksFile {
-				return nil, false
-			}
-			lists.byKey[key] = entry
-			if entry.certificate != "" {
-				lineFiles[entry.caFile] = true
-				lineFiles[entry.crlFile] = true
-				lists.listedOnly[entry.certificate] = !named[path.Base(entry.certificate)]
-			}
-			lists.entries[list] = append(lists.entries[list], entry)
-		}
+	lineFiles, ok := lists.addEntries(listPaths, known)
+	if !ok {
+		return nil, false
 	}
 
 	// 3. Treat every other file, except for maps, as a TLS setting. It may be a CA or a key.
@@ -145,6 +124,37 @@ func parseCRTLists(output *checkpoint.Output, known map[entryKey]crtListEntry) (
 	lists.rest = *output.Plan
 	lists.rest.Files = slices.DeleteFunc(slices.Clone(output.Plan.Files), func(f plan.File) bool { return excluded[f.Path] })
 	return lists, true
+}
+
+// addEntries parses the lines of the crt-lists, and returns the CAs and revocation lists that they name. It returns
+// false if a file is missing, a line is not understood, or the configuration has another use for a list.
+func (l *crtLists) addEntries(listPaths map[string]bool, known map[entryKey]crtListEntry) (map[string]bool, bool) {
+	lineFiles := map[string]bool{}
+	for list := range listPaths {
+		content, exists := l.files[list]
+		if !exists || l.named[path.Base(list)] {
+			return nil, false
+		}
+		for line := range strings.Lines(string(content)) {
+			key := entryKey{list, line}
+			entry, ok := known[key]
+			if !ok {
+				entry, ok = parseEntry(key)
+			}
+			lacksFile := entry.certificate != "" && l.files[entry.certificate] == nil
+			if !ok || lacksFile {
+				return nil, false
+			}
+			l.byKey[key] = entry
+			if entry.certificate != "" {
+				lineFiles[entry.caFile] = true
+				lineFiles[entry.crlFile] = true
+				l.listedOnly[entry.certificate] = !l.named[path.Base(entry.certificate)]
+			}
+			l.entries[list] = append(l.entries[list], entry)
+		}
+	}
+	return lineFiles, true
 }
 
 // parseEntry fails unless the line is blank, a comment or a plainEntry.
@@ -197,22 +207,31 @@ func scanConfiguration(configuration []byte, settings hash.Hash) (listPaths, nam
 			hashFields(settings, []byte(line))
 			inBackend = false
 		}
-		firstFileArgument := len(words) - len(plan.FileArguments(words))
-		for i := firstFileArgument; i < len(words); i++ {
-			if words[0] == "bind" && words[i-1] == "crt-list" {
-				listPaths[words[i]] = true
-				continue
-			}
-			isCertificateDir := strings.Contains(words[i], certificateDir) && path.Base(path.Clean(words[i])) == certificateDir
-			if isCertificateDir && fileKeyword.MatchString(words[i-1]) {
-				return nil, nil, false // HAProxy loads all files in the directory
-			}
-			for name := range strings.FieldsFuncSeq(words[i], endsFileName) {
-				named[name] = true
-			}
+		if !collectPaths(words, listPaths, named) {
+			return nil, nil, false
 		}
 	}
 	return listPaths, named, true
+}
+
+// collectPaths adds the file arguments of one line to the results of scanConfiguration. It returns false if the line
+// loads the whole directory of certificates.
+func collectPaths(words []string, listPaths, named map[string]bool) bool {
+	firstFileArgument := len(words) - len(plan.FileArguments(words))
+	for i := firstFileArgument; i < len(words); i++ {
+		if words[0] == "bind" && words[i-1] == "crt-list" {
+			listPaths[words[i]] = true
+			continue
+		}
+		isCertificateDir := strings.Contains(words[i], certificateDir) && path.Base(path.Clean(words[i])) == certificateDir
+		if isCertificateDir && fileKeyword.MatchString(words[i-1]) {
+			return false
+		}
+		for name := range strings.FieldsFuncSeq(words[i], endsFileName) {
+			named[name] = true
+		}
+	}
+	return true
 }
 
 // endsFileName reports whether r can precede or follow a file name within a word, as in the

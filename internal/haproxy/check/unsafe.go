@@ -123,27 +123,35 @@ func wordsProblem(words []string) string {
 				return fmt.Sprintf(outside, words[i-2])
 			}
 		}
-		if !strings.Contains(word, "(") {
-			continue
-		}
-		for _, found := range fileConverter.FindAllStringSubmatch(unquote.Replace(word), -1) {
-			converter := found[1]
-			argumentList := found[2]
-			// In a log format, plain text can look like a converter and enclose a real one: map(a,%[src,map(/file)].
-			if fileConverter.MatchString(argumentList) {
-				return fmt.Sprintf(outside, converter)
-			}
-			arguments := strings.Split(argumentList, ",")
-			if strings.HasPrefix(converter, "map") {
-				arguments = arguments[:1] // the second argument is a default value
-			}
-			// A quoted path can contain the characters that end an argument.
-			if slices.ContainsFunc(arguments, isOutside) || strings.Contains(unquote.Replace(word), "/../") {
-				return fmt.Sprintf(outside, converter)
-			}
+		if converter, found := findOutsideConverter(word); found {
+			return fmt.Sprintf(outside, converter)
 		}
 	}
 	return ""
+}
+
+// findOutsideConverter returns the first converter in a word that may open a file outside the output.
+func findOutsideConverter(word string) (string, bool) {
+	if !strings.Contains(word, "(") {
+		return "", false
+	}
+	for _, found := range fileConverter.FindAllStringSubmatch(unquote.Replace(word), -1) {
+		converter := found[1]
+		argumentList := found[2]
+		// In a log format, plain text can look like a converter and enclose a real one: map(a,%[src,map(/file)].
+		if fileConverter.MatchString(argumentList) {
+			return converter, true
+		}
+		arguments := strings.Split(argumentList, ",")
+		if strings.HasPrefix(converter, "map") {
+			arguments = arguments[:1] // the second argument is a default value
+		}
+		// A quoted path can contain the characters that end an argument.
+		if slices.ContainsFunc(arguments, isOutside) || strings.Contains(unquote.Replace(word), "/../") {
+			return converter, true
+		}
+	}
+	return "", false
 }
 
 // isOutside reports whether a path can lead out of the output. Other relative paths resolve in the

@@ -13,9 +13,6 @@ import (
 )
 
 const (
-	// maxSteps bounds the work for the hosts of one namespace, which grows faster than their size. A step handles one route or
-	// network. Once all namespaces together have used maxAllSteps, budget.remaining lowers the bound.
-	maxSteps, maxAllSteps = 1_000_000, 5_000_000
 	// maxRemoved bounds Difference.Removed for each namespace, and maxAllRemoved in total. The oldest paths are forgotten.
 	maxRemoved, maxAllRemoved = 300, 3000
 )
@@ -42,8 +39,8 @@ type Removed struct {
 	// object is zero for a path.
 	object     model.Object
 	host, path string
-	// routes are the path's candidates, up to and including the one with the access.
-	routes []candidate
+	// routes are those that a request for the path tried in turn, up to and including the one with the access.
+	routes []possibleRoute
 }
 
 func (r Removed) isPath() bool { return r.object == model.Object{} }
@@ -62,14 +59,19 @@ type Difference struct {
 	Incomplete bool
 }
 
+// comparison looks for weakenings in one direction, from before to after.
 type comparison struct {
 	Difference
 	before, after *Table
 	// compared has the results of compareRoutes.
 	compared map[[2]*Access]bool
-	// steps is the work done for the namespace whose host is being compared.
-	steps  int
-	budget budget
+	// stepsLeft is the work that the current host or removed path may still cause.
+	stepsLeft int
+	budget    budget
+}
+
+func newComparison(before, after *Table) *comparison {
+	return &comparison{before: before, after: after, compared: map[[2]*Access]bool{}}
 }
 
 // Compare finds the paths, Ingresses and Services whose access is weaker in after than in before, or than in removed.
@@ -77,10 +79,6 @@ type comparison struct {
 // of single ACME challenges.
 //
 // Only the hosts whose rows differ are evaluated. Two expressions are assumed to overlap if their literal prefixes do.
-//
-//  1. Compare the paths in removed with the routes that serve them now.
-//  2. For each changed host, route sample paths through both outputs, and compare the access of the results.
-//  3. Compare the most open route of each Ingress and Service, which finds a route that was both moved and weakened.
 func Compare(before, after rows.Maps, removed []Removed) Difference {
 	if !after.AreOfLibrary() {
 		return Difference{Removed: removed, Incomplete: before.AreOfLibrary()}
@@ -89,6 +87,35 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 	if len(changed) == 0 {
 		return Difference{Removed: removed, Changed: map[string][]string{}}
 	}
+	isWanted := relevantHosts(changed, removed)
+	from := newTable(before, isWanted)
+	to := newTable(after, isWanted)
+	c := newComparison(from.withoutChallenges(from.sites), to.withoutChallenges(to.sites))
+
+	// 1. Compare the paths in removed with the routes that serve them now.
+	for _, r := range removed {
+		if r.isPath() {
+			c.compareRemoved(r)
+		}
+	}
+
+	// 2. Compare the paths of each changed host, and list the Ingresses whose access has changed either way.
+	c.Changed = map[string][]string{}
+	c.noteCanaries(before.Splits(), after.Splits())
+	c.compareBothWays(from, to, changed)
+
+	// 3. Compare the most open route of each Ingress and Service, which finds a route that was both moved and weakened.
+	c.compareExposure(changed, removed)
+
+	c.Removed = limitRemoved(c.Removed)
+	slices.SortStableFunc(c.Weakened, func(a, b Weakening) int {
+		return cmp.Or(cmp.Compare(a.Subject().Namespace, b.Subject().Namespace), cmp.Compare(a.After.Level, b.After.Level))
+	})
+	return c.Difference
+}
+
+// relevantHosts selects the hosts whose rows can route a request for a changed host or a removed path.
+func relevantHosts(changed map[string]bool, removed []Removed) func(host string) bool {
 	wanted := map[string]bool{model.AnyHost: true}
 	want := func(host string) {
 		wanted[host] = true
@@ -100,20 +127,15 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 	for _, r := range removed {
 		want(r.host)
 	}
-	isWanted := func(host string) bool { return wanted[host] }
-	// The reverse comparison finds the added protections, which a lagging pod does not enforce yet. It includes challenges.
-	from := newTable(before, isWanted)
-	to := newTable(after, isWanted)
-	reverse := comparison{before: to, after: from, compared: map[[2]*Access]bool{}}
-	c := comparison{before: from.withoutChallenges(from.sites), after: to.withoutChallenges(to.sites), compared: map[[2]*Access]bool{}}
+	return func(host string) bool { return wanted[host] }
+}
 
-	for _, r := range removed {
-		if r.isPath() {
-			c.compareRemoved(r)
-		}
-	}
-	c.Changed = map[string][]string{}
-	c.noteCanaries(before.Splits(), after.Splits())
+// compareBothWays fills Weakened, Skipped and Changed for the changed hosts. from and to include the ACME challenges.
+//
+// What is weaker in the reverse direction is an added protection. It belongs in Changed, because a lagging pod does
+// not enforce it yet. If either direction runs out of budget, all Ingresses of the host count as changed.
+func (c *comparison) compareBothWays(from, to *Table, changed map[string]bool) {
+	reverse := newComparison(to, from)
 	for _, host := range slices.Sorted(maps.Keys(changed)) {
 		owner := ownerOf(cmp.Or(from.sites[host], to.site(host)))
 		complete := c.compareWithinBudget(owner, host)
@@ -126,13 +148,6 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 	for _, w := range slices.Concat(c.Weakened, reverse.Weakened) {
 		c.noteChanged(w.Before.Namespace, w.Before.Ingress)
 	}
-	c.compareExposure(changed, removed)
-
-	c.Removed = limitRemoved(c.Removed)
-	slices.SortStableFunc(c.Weakened, func(a, b Weakening) int {
-		return cmp.Or(cmp.Compare(a.Subject().Namespace, b.Subject().Namespace), cmp.Compare(a.After.Level, b.After.Level))
-	})
-	return c.Difference
 }
 
 func (c *comparison) skip(namespace string) {
@@ -141,45 +156,7 @@ func (c *comparison) skip(namespace string) {
 	}
 }
 
-// noteCanaries notes the canaries that have joined or left a route, because they have the access of their routes.
-func (c *comparison) noteCanaries(before, after map[string][]rows.Split) {
-	// Look in both directions, for a canary that pair[0] has and pair[1] lacks.
-	for _, pair := range [][2]map[string][]rows.Split{{before, after}, {after, before}} {
-		for _, id := range slices.Sorted(maps.Keys(pair[0])) {
-			for _, split := range pair[0][id] {
-				if split.IsCanary() && !slices.ContainsFunc(pair[1][id], func(other rows.Split) bool { return other.Ingress == split.Ingress }) {
-					c.noteChanged(split.Namespace, split.Ingress)
-				}
-			}
-		}
-	}
-}
-
-// ownerOf returns the namespace of a site's routes. If there are several, it returns the alphabetically last.
-func ownerOf(s *rows.Site) (owner string) {
-	for _, values := range []map[string]string{s.Exact, s.Prefixes} {
-		for _, value := range values {
-			owner = max(owner, rows.ReadRoute(value).Namespace)
-		}
-	}
-	for _, row := range s.Scan {
-		owner = max(owner, rows.ReadRoute(row.Value).Namespace)
-	}
-	return cmp.Or(owner, rows.ReadRoute(s.Fallback).Namespace)
-}
-
-// compareWithinBudget compares a host, and charges the work to the namespace owner. It returns false if the budget
-// ran out.
-func (c *comparison) compareWithinBudget(owner, host string) bool {
-	// compareHost stops at maxSteps, so start counting where exactly the remaining budget is left.
-	start := maxSteps - c.budget.remaining(owner)
-	c.steps = start
-	complete := start <= maxSteps && c.compareHost(host)
-	c.budget.spend(owner, min(c.steps, maxSteps+1)-min(start, maxSteps+1))
-	return complete
-}
-
-// compareHost compares sample paths at and below each path of the host. It returns false if it exceeds maxSteps.
+// compareHost compares sample paths at and below each path of the host. It returns false if it runs out of steps.
 func (c *comparison) compareHost(host string) bool {
 	before := c.before.site(host)
 	after := c.after.site(host)
@@ -189,29 +166,31 @@ func (c *comparison) compareHost(host string) bool {
 	paths := startsOf(before, after)
 	scanned := len(before.Scan) + len(after.Scan)
 	if scanned > 0 {
-		c.steps += len(paths) * len(paths)
-		if c.steps > maxSteps {
+		if !c.spend(len(paths) * len(paths)) {
 			return false
 		}
-		paths = withOtherCases(paths)
+		var ok bool
+		if paths, ok = withOtherCases(paths); !ok {
+			return false
+		}
 	}
 
 	for _, start := range paths {
 		// No route contains NUL, so the third path stands for all paths below start that have no route of their own.
 		for _, path := range []string{cmp.Or(strings.TrimSuffix(start, "/"), "/"), start, start + "\x00"} {
-			c.steps += scanned
-			c.comparePath(host, path, c.before.candidates(before, path), c.after.candidates(after, path))
+			c.spend(scanned)
+			c.comparePath(host, path, c.before.possibleRoutes(before, path), c.after.possibleRoutes(after, path))
 		}
-		if c.steps > maxSteps {
+		if c.isOutOfSteps() {
 			return false
 		}
 	}
-	return len(paths) > 0 // empty if withOtherCases gave up
+	return true
 }
 
 // comparePath compares each pair of routes that one request can take before and after. An expression that is in both outputs
 // matches the request in both or in neither.
-func (c *comparison) comparePath(host, path string, before, after []candidate) {
+func (c *comparison) comparePath(host, path string, before, after []possibleRoute) {
 	unmatched := map[string]bool{}
 	for at, was := range before {
 		c.compareSuccessors(Removed{access: was.Access, host: host, path: path, routes: before[:at+1]}, after, unmatched)
@@ -221,15 +200,15 @@ func (c *comparison) comparePath(host, path string, before, after []candidate) {
 
 // compareRemoved continues the comparison of a path that an earlier output stopped serving.
 func (c *comparison) compareRemoved(r Removed) {
-	after := c.after.candidates(c.after.site(r.host), r.path)
-	if len(after) > 1 && after[len(after)-1].Namespace == "" {
+	after := c.after.possibleRoutes(c.after.site(r.host), r.path)
+	if len(after) > 1 && !after[len(after)-1].hasRoute() {
 		after = after[:len(after)-1] // an expression has taken the path over
 	}
 	unmatched := map[string]bool{}
 	for _, earlier := range r.routes[:len(r.routes)-1] {
 		unmatched[earlier.key] = true
 	}
-	c.steps = 0
+	c.stepsLeft = maxSteps
 	c.compareSuccessors(r, after, unmatched)
 }
 
@@ -238,17 +217,16 @@ func (c *comparison) compareRemoved(r Removed) {
 //
 // If the requests now have no route, or a suspended one, their future access is unknown. Unless a weakening was found,
 // the earlier route is then added to Removed, for the next comparison.
-func (c *comparison) compareSuccessors(was Removed, after []candidate, unmatched map[string]bool) {
+func (c *comparison) compareSuccessors(was Removed, after []possibleRoute, unmatched map[string]bool) {
 	var isUndecided, isWeakened bool
 	for _, is := range after {
-		c.steps++
-		if c.steps > maxSteps {
+		if !c.spend(1) {
 			return
 		}
 		if !unmatched[is.key] && was.access.isProtected() {
-			hasNoRoute := is.Namespace == "" && is.Level == None
+			isUnserved := !is.hasRoute() && is.Level == None
 			hidesAccess := is.suspended && !was.access.isClosedLike(is.Access)
-			if hasNoRoute || hidesAccess {
+			if isUnserved || hidesAccess {
 				isUndecided = true
 			} else if c.compareRoutes(was.access, is.Access) {
 				isWeakened = true
@@ -269,7 +247,7 @@ func (c *comparison) compareSuccessors(was Removed, after []candidate, unmatched
 func (c *comparison) compareRoutes(was, is *Access) bool {
 	pair := [2]*Access{was, is}
 	if _, known := c.compared[pair]; !known {
-		c.steps += was.listed + is.listed
+		c.spend(was.listed + is.listed)
 		reason := was.weakenedBy(is)
 		c.compared[pair] = reason != ""
 		if reason != "" {
@@ -300,12 +278,12 @@ func startsOf(sites ...*rows.Site) []string {
 }
 
 // withOtherCases adds variants of the paths in another letter case. An expression still matches such a variant, whereas
-// ordinary routing sends it to a shorter path. It returns nil if there are too many variants.
-func withOtherCases(paths []string) []string {
+// ordinary routing sends it to a shorter path. It returns false if there are too many variants.
+func withOtherCases(paths []string) ([]string, bool) {
 	all := slices.Clone(paths)
 	for _, path := range paths {
 		if len(all)*len(paths) > maxSteps {
-			return nil
+			return nil, false
 		}
 		for _, start := range paths {
 			if len(start) < len(path) && strings.EqualFold(start, path[:len(start)]) {
@@ -314,7 +292,7 @@ func withOtherCases(paths []string) []string {
 		}
 	}
 	slices.Sort(all)
-	return slices.Compact(all)
+	return slices.Compact(all), true
 }
 
 func swapCase(r rune) rune {

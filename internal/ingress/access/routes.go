@@ -11,31 +11,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
-// budget limits the work that the routes of one namespace can cause. It counts steps; see maxSteps.
-type budget struct {
-	spent map[string]int
-	total int
-}
-
-// remaining returns the steps that a namespace has left. After maxAllSteps, only small namespaces have any.
-func (b *budget) remaining(namespace string) int {
-	switch {
-	case b.total > 2*maxAllSteps:
-		return -1
-	case b.total > maxAllSteps:
-		return maxSteps/100 - b.spent[namespace]
-	}
-	return maxSteps - b.spent[namespace]
-}
-
-func (b *budget) spend(namespace string, steps int) {
-	if b.spent == nil {
-		b.spent = map[string]int{}
-	}
-	b.spent[namespace] += steps
-	b.total += steps
-}
-
 // Rows yields the routes of all sites, sorted by host.
 func (t *Table) Rows(yield func(rows.Row) bool) {
 	for _, host := range slices.Sorted(maps.Keys(t.sites)) {
@@ -51,16 +26,16 @@ func (t *Table) Rows(yield func(rows.Row) bool) {
 // the path is not served. For a literal path, routes with longer paths are ignored. It returns nil if the namespace has used
 // up its budget.
 func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []*Access) {
-	// candidates looks up each prefix of the path in a map, which takes quadratic time. The shift scales that to steps.
+	// possibleRoutes looks up each prefix of the path in a map, which takes quadratic time. The shift scales that to steps.
 	t.budget.spend(namespace, min(maxSteps+1, len(row.Value)*len(row.Value)>>12))
 	if t.budget.remaining(namespace) < 0 {
 		return nil, nil
 	}
 	s := t.site(row.Host)
 	before := t.checks.Steps
-	var routes []candidate
+	var routes []possibleRoute
 	if row.Route != "" {
-		routes = append(routes, candidate{Access: t.access(s, row.Route)})
+		routes = append(routes, possibleRoute{Access: t.access(s, row.Route)})
 	}
 	isServed := row.Route != ""
 	takesAllItsRequests := isServed && len(s.Scan) == 0 && row.Kind != model.Fallback
@@ -71,7 +46,7 @@ func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []
 		if row.Kind != model.Exact {
 			path = cmp.Or(path, "/") + "\x00" // stands for the longer paths that have no route of their own
 		}
-		routes = append(routes, t.candidates(s, path)...)
+		routes = append(routes, t.possibleRoutes(s, path)...)
 	}
 	t.budget.spend(namespace, t.checks.Steps-before+len(s.Scan))
 	if t.budget.remaining(namespace) < 0 {
@@ -83,44 +58,8 @@ func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []
 	return mostOpen(routes), deciding
 }
 
-// noteRows adds an Ingress to Changed if one of its rows was added, was removed or has other protections. If all is true, it
-// adds every Ingress of the host.
-func (c *comparison) noteRows(before, after *Table, host string, all bool) {
-	type judged struct {
-		model.Key
-		namespace, ingress, access string
-		redirects                  bool
-	}
-	// sides has one bit for each table that has the row.
-	const inBoth = 0b11
-	sides := map[judged]int{}
-	for side, t := range []*Table{before, after} {
-		s := cmp.Or(t.sites[host], noSite)
-		for _, row := range s.Rows() {
-			route := rows.ReadRoute(row.Route)
-			if all {
-				c.noteChanged(route.Namespace, route.Ingress)
-			} else {
-				a := t.access(s, row.Route)
-				sides[judged{row.Key, route.Namespace, route.Ingress, a.String(), a.Redirects}] |= 1 << side
-			}
-		}
-	}
-	for row, found := range sides {
-		if found != inBoth {
-			c.noteChanged(row.namespace, row.ingress)
-		}
-	}
-}
-
-func (c *comparison) noteChanged(namespace, ingress string) {
-	if at, found := slices.BinarySearch(c.Changed[namespace], ingress); !found {
-		c.Changed[namespace] = slices.Insert(c.Changed[namespace], at, ingress)
-	}
-}
-
 // beforeExpression returns the routes that can take requests away from an expression or from a snippet's directive.
-func (t *Table) beforeExpression(s *rows.Site, pattern string) (found []candidate) {
+func (t *Table) beforeExpression(s *rows.Site, pattern string) (found []possibleRoute) {
 	at := slices.IndexFunc(s.Scan, func(r rows.ScanRow) bool { return rows.ReadKey(r.Key) == pattern })
 	if at < 0 {
 		return nil
@@ -144,8 +83,8 @@ func (t *Table) beforeExpression(s *rows.Site, pattern string) (found []candidat
 				continue
 			}
 			t.checks.Steps += at
-			routes := t.candidates(s, urlpath.Escape(strings.ReplaceAll(path, "%", "%25")))
-			if end := slices.IndexFunc(routes, func(c candidate) bool { return c.key == own.Key }); end >= 0 {
+			routes := t.possibleRoutes(s, urlpath.Escape(strings.ReplaceAll(path, "%", "%25")))
+			if end := slices.IndexFunc(routes, func(c possibleRoute) bool { return c.key == own.Key }); end >= 0 {
 				routes = routes[:end]
 			}
 			found = append(found, routes...)

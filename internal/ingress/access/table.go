@@ -25,11 +25,14 @@ type hostRoute struct {
 	route rows.Route
 }
 
-// candidate is a route that a request may take. key identifies its expression, and is empty for the ordinary route.
-type candidate struct {
+// possibleRoute is a route that a request may take. key identifies its expression, and is empty for the ordinary route.
+type possibleRoute struct {
 	key string
 	*Access
 }
+
+// hasRoute is false if the request matches no route, and for the public stand-in that possibleRoutes adds after maxSteps.
+func (r possibleRoute) hasRoute() bool { return r.Namespace != "" }
 
 var noSite = &rows.Site{}
 
@@ -56,14 +59,16 @@ func (t *Table) withoutChallenges(sites map[string]*rows.Site) *Table {
 
 // Lookup returns the access of a host and a normalized path. Where expressions decide, it returns the most open of the
 // routes that could match, with the kinds that all of them have.
-func (t *Table) Lookup(host, path string) *Access { return mostOpen(t.candidates(t.site(host), path)) }
+func (t *Table) Lookup(host, path string) *Access {
+	return mostOpen(t.possibleRoutes(t.site(host), path))
+}
 
 // mostOpen returns the access of the most open route, with only those kinds of protection that all reachable routes
 // have.
-func mostOpen(routes []candidate) *Access {
-	open := *slices.MinFunc(routes, func(a, b candidate) int { return cmp.Compare(a.Level, b.Level) }).Access
+func mostOpen(routes []possibleRoute) *Access {
+	open := *slices.MinFunc(routes, func(a, b possibleRoute) int { return cmp.Compare(a.Level, b.Level) }).Access
 	open.Kinds = slices.DeleteFunc(slices.Clone(open.Kinds), func(kind string) bool {
-		return slices.ContainsFunc(routes, func(r candidate) bool { return r.Level != None && !slices.Contains(r.Kinds, kind) })
+		return slices.ContainsFunc(routes, func(r possibleRoute) bool { return r.Level != None && !slices.Contains(r.Kinds, kind) })
 	})
 	return &open
 }
@@ -72,9 +77,9 @@ func (t *Table) site(host string) *rows.Site {
 	return cmp.Or(t.sites[host], t.sites[model.WildcardOf(host)], t.sites[model.AnyHost], noSite)
 }
 
-// candidates returns at least one route. The first that matches takes the request, and the last one is certain to match.
+// possibleRoutes returns at least one route. The first that matches takes the request, and the last one is certain to match.
 // After maxSteps, a public route stands for the remaining ones.
-func (t *Table) candidates(s *rows.Site, path string) (found []candidate) {
+func (t *Table) possibleRoutes(s *rows.Site, path string) (found []possibleRoute) {
 	// The ordinary route applies if no expression matches: the exact path, or the longest prefix, or the fallback.
 	ordinary := s.Exact[path]
 	for prefix := path + "/"; ordinary == "" && prefix != ""; prefix = prefix[:len(prefix)-1] {
@@ -86,16 +91,16 @@ func (t *Table) candidates(s *rows.Site, path string) (found []candidate) {
 	limit := t.checks.Steps + maxSteps
 	for _, row := range s.Scan {
 		if t.checks.Steps > limit {
-			return append(found, candidate{"", &Access{Level: Public, admitted: clients{allow: everyone}, exempt: clients{allow: everyone}}})
+			return append(found, possibleRoute{"", &Access{Level: Public, admitted: clients{allow: everyone}, exempt: clients{allow: everyone}}})
 		}
 		if possible, certain := row.Match(decoded); possible {
-			found = append(found, candidate{row.Key, t.access(s, cmp.Or(row.Value, ordinary))})
+			found = append(found, possibleRoute{row.Key, t.access(s, cmp.Or(row.Value, ordinary))})
 			if certain {
 				return found
 			}
 		}
 	}
-	return append(found, candidate{"", t.access(s, ordinary)})
+	return append(found, possibleRoute{"", t.access(s, ordinary)})
 }
 
 func (t *Table) access(s *rows.Site, value string) *Access {

@@ -106,7 +106,21 @@ func (d *chooser) sniFilter(host string, c candidate, chosen map[string][]candid
 // groupByCertificate sets Result.Certificates and Result.ServedCertificates. The default
 // certificate comes first, because HAProxy uses the first entry as its default. It may have no hosts.
 func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback candidate) {
-	// 1. Collect the hosts and filters of each file. A candidate has one file for each client CA of its hosts.
+	order, groups := d.collectFiles(chosen, fallback)
+	all, served := nameFiles(order, groups, fallback, len(chosen))
+	d.result.ServedCertificates = Served{served}
+	// Sort by file name. The default file gets the empty key, so it comes first.
+	sortKey := func(c *Certificate) string { return strings.TrimPrefix(c.File, defaultFile) }
+	slices.SortFunc(all, func(a, b *Certificate) int { return strings.Compare(sortKey(a), sortKey(b)) })
+	d.result.Certificates = make([]Certificate, len(all))
+	for at, c := range all {
+		d.result.Certificates[at] = *c
+	}
+}
+
+// collectFiles returns the candidates in the order of their first use, and their files with hosts and filters.
+// A candidate has one file for each client CA of its hosts.
+func (d *chooser) collectFiles(chosen map[string][]candidate, fallback candidate) ([]candidate, map[candidate][]*Certificate) {
 	groups := make(map[candidate][]*Certificate, len(chosen))
 	order := make([]candidate, 0, len(chosen)+1)
 	add := func(c candidate, host, filter string) {
@@ -147,10 +161,13 @@ func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback can
 			add(c, host, d.sniFilter(host, c, chosen))
 		}
 	}
+	return order, groups
+}
 
-	// 2. Name the files, and record what each host may keep in the next output.
+// nameFiles sets the name of each file. It returns all files, and what each host may keep in the next output.
+func nameFiles(order []candidate, groups map[candidate][]*Certificate, fallback candidate, hostCount int) ([]*Certificate, *servedCertificates) {
 	suffixed := suffixedFiles(order, fallback)
-	served := &servedCertificates{byHost: make(map[string][]*certificateFile, len(chosen))}
+	served := &servedCertificates{byHost: make(map[string][]*certificateFile, hostCount)}
 	all := make([]*Certificate, 0, len(order))
 	for _, c := range order {
 		hasSuffix := suffixed[c]
@@ -173,14 +190,7 @@ func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback can
 			}
 		}
 	}
-	d.result.ServedCertificates = Served{served}
-	// 3. Sort by file name. The default file gets the empty key, so it comes first.
-	sortKey := func(c *Certificate) string { return strings.TrimPrefix(c.File, defaultFile) }
-	slices.SortFunc(all, func(a, b *Certificate) int { return strings.Compare(sortKey(a), sortKey(b)) })
-	d.result.Certificates = make([]Certificate, len(all))
-	for at, c := range all {
-		d.result.Certificates[at] = *c
-	}
+	return all, served
 }
 
 func (c candidate) fileStem() string {

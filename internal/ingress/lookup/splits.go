@@ -54,26 +54,32 @@ func Splits(in Input, rendered []*parse.Ingress, problems model.Problems) (paths
 
 	// 2. Attach each path of a canary Ingress to the routes with the same declared path.
 	for _, i := range canaries {
-		var main *parse.Ingress
-		for c := range i.Claims {
-			path := CanaryPath{Claim: c}
-			if i.Selector != nil {
-				path.Main = routes[nameOf(c)]
-			}
-			for _, route := range path.Main {
-				r.addSplit(route, model.Split{From: c.From, Selector: i.Selector}, c.To)
-				main = in.Ingresses[route.Rank].Ingress
-			}
-			if i.Selector != nil && len(path.Main) == 0 {
-				problems.Report(c.From, model.ReasonCanaryIgnored, "host %s, path %s: no other Ingress of this namespace serves this path; copy the host, path and pathType of the main Ingress",
-					c.Host, model.Quote(c.Path.Declared))
-			}
-			paths = append(paths, path)
+		paths = append(paths, r.attachCanary(i, routes)...)
+	}
+	return paths
+}
+
+// attachCanary adds a split to the routes of each path of a canary Ingress, and reports what has no effect.
+func (r *resolver) attachCanary(i *parse.Ingress, routes map[pathName][]*model.Route) (paths []CanaryPath) {
+	var main *parse.Ingress
+	for c := range i.Claims {
+		path := CanaryPath{Claim: c}
+		if i.Selector != nil {
+			path.Main = routes[nameOf(c)]
 		}
-		if main != nil && i.Overridden(main) != "" {
-			problems.Report(i.At(parse.AnnotationsField), model.ReasonAnnotationNotApplied,
-				"a canary has the protections and settings of %s, so these annotations have no effect: %s; set them there", main.Object, i.Overridden(main))
+		for _, route := range path.Main {
+			r.addSplit(route, model.Split{From: c.From, Selector: i.Selector}, c.To)
+			main = r.Ingresses[route.Rank].Ingress
 		}
+		if i.Selector != nil && len(path.Main) == 0 {
+			r.problems.Report(c.From, model.ReasonCanaryIgnored, "host %s, path %s: no other Ingress of this namespace serves this path; copy the host, path and pathType of the main Ingress",
+				c.Host, model.Quote(c.Path.Declared))
+		}
+		paths = append(paths, path)
+	}
+	if main != nil && i.Overridden(main) != "" {
+		r.problems.Report(i.At(parse.AnnotationsField), model.ReasonAnnotationNotApplied,
+			"a canary has the protections and settings of %s, so these annotations have no effect: %s; set them there", main.Object, i.Overridden(main))
 	}
 	return paths
 }

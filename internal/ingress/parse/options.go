@@ -106,21 +106,8 @@ func (o *Options) Complete() error {
 	if len(o.AdditionalClasses) > 0 && slices.Contains(o.Classes(), "") {
 		return errors.New("additionalClasses: expected names that are not empty, and a class")
 	}
-	pinned := make(map[string]string, len(o.HostOwners))
-	for given, namespace := range o.HostOwners {
-		host, err := canonicalHost(given)
-		if err != nil || host == "" || namespace == "" {
-			return fmt.Errorf("hostOwners: %q: %q: expected a valid host and a namespace", given, namespace)
-		}
-		pinned[host] = namespace
-	}
-	o.HostOwners = pinned
-	for i, given := range o.SharedHosts {
-		host, err := canonicalHost(given)
-		if err != nil || host == "" {
-			return fmt.Errorf("sharedHosts: %q: expected a valid host", given)
-		}
-		o.SharedHosts[i] = host
+	if err := o.canonicalizeHosts(); err != nil {
+		return err
 	}
 	if err := cmp.Or(validateSecretNames("sharedClientCAs", o.SharedClientCAs), validateSecretNames("sharedAuthSecrets", o.SharedAuthSecrets)); err != nil {
 		return err
@@ -157,6 +144,26 @@ func (o *Options) Complete() error {
 	o.PublishService.Kind = "Service"
 	o.DefaultCertificate.Kind = "Secret"
 	o.FallbackCertificate.Kind = "Secret"
+	return nil
+}
+
+func (o *Options) canonicalizeHosts() error {
+	pinned := make(map[string]string, len(o.HostOwners))
+	for given, namespace := range o.HostOwners {
+		host, err := canonicalHost(given)
+		if err != nil || host == "" || namespace == "" {
+			return fmt.Errorf("hostOwners: %q: %q: expected a valid host and a namespace", given, namespace)
+		}
+		pinned[host] = namespace
+	}
+	o.HostOwners = pinned
+	for i, given := range o.SharedHosts {
+		host, err := canonicalHost(given)
+		if err != nil || host == "" {
+			return fmt.Errorf("sharedHosts: %q: expected a valid host", given)
+		}
+		o.SharedHosts[i] = host
+	}
 	return nil
 }
 

@@ -55,23 +55,26 @@ func (c closer) closeBypasses(protected bool) {
 				servesProtection := !c.isPending && c.revision.Protects()
 				c.services[service] = c.services[service] || servesProtection
 			}
-			mustProtect := mayUse && (protected || c.serviceProtects(service))
-			if !mustProtect {
-				continue
+			if mayUse && (protected || c.serviceProtects(service)) {
+				c.protectClaim(rule, claim, protected)
 			}
-			switch s := c.siteFor(rule.Host); {
-			case s.Host != rule.Host:
-				c.overflow(s, claim.Path) // there was no room to reserve the host
-			case claim.Listed:
-				c.protectPath(s, claim)
-			case claim.Path.Kind == model.Fallback:
-				if protected && !rule.Implicit {
-					c.recordProtectedPrefix(s, "/")
-				}
-				if c.isPending && (s.Owner == c.revision.Namespace || s.Host == model.AnyHost) {
-					c.closePath(s, claim.From, claim.Path)
-				}
-			}
+		}
+	}
+}
+
+// protectClaim closes the bypasses of one path. protected is false if only its Service denies requests.
+func (c closer) protectClaim(rule parse.Rule, claim *parse.Claim, protected bool) {
+	switch s := c.siteFor(rule.Host); {
+	case s.Host != rule.Host:
+		c.overflow(s, claim.Path) // there was no room to reserve the host
+	case claim.Listed:
+		c.protectPath(s, claim)
+	case claim.Path.Kind == model.Fallback:
+		if protected && !rule.Implicit {
+			c.recordProtectedPrefix(s, "/")
+		}
+		if c.isPending && (s.Owner == c.revision.Namespace || s.Host == model.AnyHost) {
+			c.closePath(s, claim.From, claim.Path)
 		}
 	}
 }

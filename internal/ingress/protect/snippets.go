@@ -104,15 +104,7 @@ func (p *protector) orderSnippets(s *site) {
 		return
 	}
 	s.Snippets = nil
-	var forHost []*model.Route
-	byPath := map[model.Origin][]*model.Route{}
-	for _, r := range all {
-		if r.Path.Snippet.WholeHost {
-			forHost = append(forHost, r)
-		} else {
-			byPath[r.From] = append(byPath[r.From], r)
-		}
-	}
+	forHost, byPath := groupSnippets(all)
 	guardRefusals(s, all)
 
 	var ordered []*model.Route
@@ -123,12 +115,9 @@ func (p *protector) orderSnippets(s *site) {
 		if placed[r.Key()] {
 			return true
 		}
-		total := steps[r.From.Namespace] + max(r.Path.Expression.Steps, minSnippetSteps)
-		if total > maxSnippetSteps || len(r.Path.Expression.Pattern) > rows.MaxScannedPathBytes {
-			p.problems.Report(r.From, model.ReasonPathUnsupported, "host %s: requests get 403, because its snippets take too long to match; use fewer or simpler location and rewrite directives", s.Host)
+		if !p.chargeSnippet(s, r, steps) {
 			return false
 		}
-		steps[r.From.Namespace] = total
 		placed[r.Key()] = true
 		ordered = append(ordered, r)
 		return true
@@ -175,6 +164,31 @@ func (p *protector) orderSnippets(s *site) {
 	}
 	placeForHost(0)
 	s.Routes = ordered
+}
+
+// chargeSnippet adds a route's matching cost to steps, which is keyed by namespace. If that would exceed a limit, it
+// reports a problem and returns false.
+func (p *protector) chargeSnippet(s *site, r *model.Route, steps map[string]int) bool {
+	total := steps[r.From.Namespace] + max(r.Path.Expression.Steps, minSnippetSteps)
+	if total > maxSnippetSteps || len(r.Path.Expression.Pattern) > rows.MaxScannedPathBytes {
+		p.problems.Report(r.From, model.ReasonPathUnsupported, "host %s: requests get 403, because its snippets take too long to match; use fewer or simpler location and rewrite directives", s.Host)
+		return false
+	}
+	steps[r.From.Namespace] = total
+	return true
+}
+
+// groupSnippets separates the routes of server-snippets from those that belong to one path.
+func groupSnippets(all []*model.Route) (forHost []*model.Route, byPath map[model.Origin][]*model.Route) {
+	byPath = map[model.Origin][]*model.Route{}
+	for _, r := range all {
+		if r.Path.Snippet.WholeHost {
+			forHost = append(forHost, r)
+		} else {
+			byPath[r.From] = append(byPath[r.From], r)
+		}
+	}
+	return forHost, byPath
 }
 
 // guardRefusals rejects the spellings that nginx or the application could match against a refusal, although the router

@@ -10,9 +10,9 @@ const (
 	MaxFiles = 8192
 	// MaxJSON is the maximum size of plan JSON in bytes.
 	MaxJSON = 64 << 20
-	// MaxValues limits the number of values in a JSON document, counting each object as three.
-	// Short JSON can decode into large structs, so a size limit alone does not bound memory. The
-	// controller deploys no plan that has more values.
+	// MaxValues bounds the memory for decoding, which MaxJSON alone does not: "{}" can decode into a large struct.
+	// Each JSON value counts as one, except that an object or a null counts as three. The controller deploys no plan
+	// that has more values.
 	MaxValues = 1_300_000
 	// maxHAPTICPlanBytes is the size of the largest plan that HAPTIC deploys.
 	maxHAPTICPlanBytes = 8 << 20

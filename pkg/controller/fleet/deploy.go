@@ -219,17 +219,9 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 	previous := w.member.output
 	wasScheduled := w.member.scheduled
 	f.mu.Unlock()
-	// When moving to a new output, reuse the state from the last sync to save a request.
-	// Retries of the same output always read the state.
-	state := w.lastState
-	w.lastState = nil
-	switch {
-	case checked != nil && checked.err != nil:
-		return applyResult{}, checked.err
-	case checked != nil:
-		state = checked.state
-	case previous == o:
-		state = nil
+	state, err := w.takeKnownState(checked, previous == o)
+	if err != nil {
+		return applyResult{}, err
 	}
 	var lastErr error
 	var before *api.Result // the pod's last apply result before the previous attempt
@@ -237,14 +229,9 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 		// 1. The pod may already have the output, from an earlier term or from an apply whose
 		//    response was lost.
 		if state == nil {
-			w.cancelDriftCheck() // this read verifies everything
-			var err error
-			if state, err = f.deps.Agents.State(ctx, target, verifiedState); err != nil {
+			if state, err = f.readVerifiedState(ctx, w, target, o); err != nil {
 				return applyResult{}, errors.Join(lastErr, err)
 			}
-			w.verifiedAt = time.Now()
-			f.noteEarlierResults(w, o, state)
-			f.noteState(w, state)
 		}
 		w.noteUnconfirmed(o)
 		applied, found, err := o.resultFromState(pod, state)
@@ -289,19 +276,7 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 		}
 		response, err := f.sendApply(ctx, target, request)
 		if err == nil {
-			w.needsApply = false
-			if response.Mode != api.OutcomeRuntime {
-				w.verifiedAt = time.Now()
-			}
-			applied, err := o.parseResponse(pod, response)
-			if err == nil && !applied.isScheduled() {
-				w.lastState = o.stateAfter(state, response)
-				w.lastState.TemplateUID = target.TemplateUID
-				if response.Mode == api.OutcomeReload {
-					w.predictOldWorker()
-				}
-			}
-			return applied, err
+			return w.noteApplied(pod, target, o, state, response)
 		}
 
 		// 3. If the pod's state changed in the meantime, read it again and retry.
@@ -314,6 +289,50 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 		state = nil
 	}
 	return applyResult{}, fmt.Errorf("gave up after %d attempts: %w", maxAttempts, lastErr)
+}
+
+// takeKnownState returns the pod's state from a drift check or from the last sync, which saves a request. It returns
+// nil if the state must be read. A retry of the same output never uses the state from the last sync.
+func (w *podWorker) takeKnownState(checked *driftCheck, isRetry bool) (*api.State, error) {
+	state := w.lastState
+	w.lastState = nil
+	if checked != nil {
+		return checked.state, checked.err
+	}
+	if isRetry {
+		state = nil
+	}
+	return state, nil
+}
+
+// readVerifiedState reads and records the pod's state. The agent verifies everything, so this replaces a drift check.
+func (f *Fleet) readVerifiedState(ctx context.Context, w *podWorker, target client.Target, o *Prepared) (*api.State, error) {
+	w.cancelDriftCheck()
+	state, err := f.deps.Agents.State(ctx, target, verifiedState)
+	if err != nil {
+		return nil, err
+	}
+	w.verifiedAt = time.Now()
+	f.noteEarlierResults(w, o, state)
+	f.noteState(w, state)
+	return state, nil
+}
+
+// noteApplied interprets the response to an apply, and predicts the pod's new state from the state before it.
+func (w *podWorker) noteApplied(pod Pod, target client.Target, o *Prepared, state *api.State, response *api.Result) (applyResult, error) {
+	w.needsApply = false
+	if response.Mode != api.OutcomeRuntime {
+		w.verifiedAt = time.Now()
+	}
+	applied, err := o.parseResponse(pod, response)
+	if err == nil && !applied.isScheduled() {
+		w.lastState = o.stateAfter(state, response)
+		w.lastState.TemplateUID = target.TemplateUID
+		if response.Mode == api.OutcomeReload {
+			w.predictOldWorker()
+		}
+	}
+	return applied, err
 }
 
 // isTakeover reports whether the pod belongs to a deleted template of the same name.

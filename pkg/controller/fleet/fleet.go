@@ -289,35 +289,10 @@ func (f *Fleet) SyncMembers(ctx context.Context) (excluded []string) {
 		m, known := f.members[pod.UID]
 		switch {
 		case !known:
-			m = &member{pod: pod, discoveredAt: time.Now(), statusSeenAt: time.Now(), wake: wakeup.New()}
-			m.ctx, m.cancel = context.WithCancel(ctx)
-			f.members[pod.UID] = m
-			if f.deployed != nil {
-				m.progress.expect(f.deployed)
-			}
+			f.addMember(ctx, pod)
 			changed = true
-			if !f.settings.ReadOnly {
-				podCtx := m.ctx
-				worker := &podWorker{member: m, wake: m.wake}
-				f.workers.Go(func() { f.runPodWorker(podCtx, worker) })
-			}
 		case m.pod != pod:
-			if !m.pod.sameAgent(pod) {
-				m.changed = true
-				m.start.retryAfter = time.Time{}
-				m.wake.Raise()
-			}
-			becameReady := m.pod.Status.NotReady && !pod.Status.NotReady
-			wasUnreachable := m.failures > 0 && !m.responded
-			if becameReady && wasUnreachable {
-				// The pod receives traffic again, so it must not wait for the end of its backoff.
-				m.nextSync = time.Time{}
-				m.wake.Raise()
-			}
-			if m.pod.Status != pod.Status {
-				m.statusSeenAt = time.Now()
-			}
-			m.pod = pod
+			m.updatePod(pod)
 			f.PodsChanged.Raise()
 			f.ResultsChanged.Raise()
 		}
@@ -340,6 +315,41 @@ func (f *Fleet) SyncMembers(ctx context.Context) (excluded []string) {
 		f.updateProgress()
 	}
 	return excluded
+}
+
+// addMember adds a pod, and starts its worker unless the fleet is read-only. f.mu must be held.
+func (f *Fleet) addMember(ctx context.Context, pod Pod) {
+	m := &member{pod: pod, discoveredAt: time.Now(), statusSeenAt: time.Now(), wake: wakeup.New()}
+	m.ctx, m.cancel = context.WithCancel(ctx)
+	f.members[pod.UID] = m
+	if f.deployed != nil {
+		m.progress.expect(f.deployed)
+	}
+	if !f.settings.ReadOnly {
+		podCtx := m.ctx
+		worker := &podWorker{member: m, wake: m.wake}
+		f.workers.Go(func() { f.runPodWorker(podCtx, worker) })
+	}
+}
+
+// updatePod records a change of the pod, and wakes its worker if necessary. Fleet.mu must be held.
+func (m *member) updatePod(pod Pod) {
+	if !m.pod.sameAgent(pod) {
+		m.changed = true
+		m.start.retryAfter = time.Time{}
+		m.wake.Raise()
+	}
+	becameReady := m.pod.Status.NotReady && !pod.Status.NotReady
+	wasUnreachable := m.failures > 0 && !m.responded
+	if becameReady && wasUnreachable {
+		// The pod receives traffic again, so it must not wait for the end of its backoff.
+		m.nextSync = time.Time{}
+		m.wake.Raise()
+	}
+	if m.pod.Status != pod.Status {
+		m.statusSeenAt = time.Now()
+	}
+	m.pod = pod
 }
 
 // updateProgress wakes Drain and detects when all pods first run the deployed output. The caller

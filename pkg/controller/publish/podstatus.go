@@ -145,6 +145,12 @@ func (p *Publisher) applyEntries(ctx context.Context, resync bool) error {
 			}
 		}
 	}
+	return p.applyOneByOne(ctx, targets, visible, ordinary, resync)
+}
+
+// applyOneByOne writes each entry that is due in a request of its own. It returns errApplyLimit if there are more
+// than maxAppliesPerStep.
+func (p *Publisher) applyOneByOne(ctx context.Context, targets []*storedObject, visible []string, ordinary *v1alpha1.HAProxyCfg, resync bool) error {
 	remaining := maxAppliesPerStep
 	for _, target := range targets {
 		for _, pod := range visible {

@@ -31,8 +31,8 @@ const (
 	// checkpointGrace is the time that pods and the publisher may normally take from a deployment
 	// to its checkpoint, in addition to Config.PublishInterval.
 	checkpointGrace = 10 * time.Second
-	// checkDelayFactor times the duration of a rehearsal's HAProxy check is the delay before the next one, up to
-	// maxCheckDelay. Loading thousands of certificates takes seconds.
+	// An HAProxy check of thousands of certificates takes seconds, so rehearsals space their checks by checkDelayFactor
+	// times that duration, up to maxCheckDelay. For example, a check of 1s is repeated after 200s.
 	checkDelayFactor = 200
 	maxCheckDelay    = 15 * time.Minute
 )
@@ -106,7 +106,6 @@ func (r *Recovery) Observe(ctx context.Context) {
 // rehearseOnce runs the recovery checks without applying anything and records the result. It
 // returns the time until the next rehearsal if nothing changes.
 func (r *Recovery) rehearseOnce(ctx context.Context) time.Duration {
-	// 1. Determine what recovery would do with the current pods and stored objects.
 	observed := r.observePods(ctx, r.maxStateAge())
 	result, err := r.dryRunRecovery(ctx, observed)
 	refusal, refused := errors.AsType[*selection.Refusal](err)
@@ -114,36 +113,51 @@ func (r *Recovery) rehearseOnce(ctx context.Context) time.Duration {
 	if ctx.Err() != nil || inconclusive {
 		return r.config.DriftInterval // a fenced term shuts itself down
 	}
-
-	// 2. Keep the previous result if the refusal is transient, for example because a pod is
-	//    starting or the checkpoint of a recent deployment is not yet overdue.
 	if !refused {
 		r.refusedSince = time.Time{}
-	} else if wait := r.untilOverdue(); wait > 0 || refusal.Transient || refusal.Cause == selection.CauseSnapshotChanged {
-		return max(wait, minRehearsalInterval)
+		r.recordRehearsal(result, observed, nil)
+		return r.config.DriftInterval
 	}
 
-	// 3. Record the result. A read error or an incomplete check makes it Unknown, because another
-	//    leader might succeed.
+	// Keep the previous result if the refusal may end by itself, for example because a pod is starting or the
+	// checkpoint of a recent deployment is not yet overdue.
+	if r.refusedSince.IsZero() {
+		r.refusedSince = time.Now()
+	}
+	if wait := r.untilOverdue(); wait > 0 || refusal.Transient || refusal.Cause == selection.CauseSnapshotChanged {
+		return max(wait, minRehearsalInterval)
+	}
+	refusal.Remedy = r.rehearsalRemedy(refusal)
+	r.recordRehearsal(refusedResult(refusal), observed, refusal)
+	return r.config.DriftInterval
+}
+
+// refusedResult returns the result False. After a read error or an incomplete check it returns Unknown, because
+// another leader might succeed.
+func refusedResult(refusal *selection.Refusal) fencing.Rehearsal {
+	answer := fencing.RehearsalFalse
+	switch refusal.Cause {
+	case selection.CauseIntentUnreadable, selection.CauseStoreUnreadable, selection.CauseCheckUnfinished:
+		answer = fencing.RehearsalUnknown
+	}
+	return fencing.Rehearsal{
+		Answer: answer, Reason: string(refusal.Reason()), Pods: refusal.Pods, Checksum: refusal.Checksum,
+		Message: textutil.Truncate(refusal.Text()+formatOtherRefusals(refusal), fleet.MaxNoteBytes),
+	}
+}
+
+// recordRehearsal passes a result to the sink and the metric. refusal is nil if the rehearsal succeeded.
+func (r *Recovery) recordRehearsal(result fencing.Rehearsal, observed []observation, refusal *selection.Refusal) {
 	result.Ignored = describeIgnored(observed)
 	result.Since = time.Now().UTC().Truncate(time.Second)
 	result.Epoch = r.config.Term.Epoch()
-	if refused {
-		refusal.Remedy = r.rehearsalRemedy(refusal)
-		result.Answer = fencing.RehearsalFalse
-		result.Reason = string(refusal.Reason())
-		result.Pods = refusal.Pods
-		result.Checksum = refusal.Checksum
-		result.Message = textutil.Truncate(refusal.Text()+formatOtherRefusals(refusal), fleet.MaxNoteBytes)
-		switch refusal.Cause {
-		case selection.CauseIntentUnreadable, selection.CauseStoreUnreadable, selection.CauseCheckUnfinished:
-			result.Answer = fencing.RehearsalUnknown
-		}
-	}
-	if refused && refusal.Unrestorable {
+
+	// The stored objects are checked first, so a refusal because of pods or HAProxy also clears their error.
+	checkedStoredOutput := result.Answer != fencing.RehearsalUnknown && result.Reason != string(fleetstatus.ReasonNoIntent)
+	if refusal != nil && refusal.Unrestorable {
 		r.config.Sink.OnStoredOutputChecked(refusal.Error())
-	} else if result.Answer != fencing.RehearsalUnknown && result.Reason != string(fleetstatus.ReasonNoIntent) {
-		r.config.Sink.OnStoredOutputChecked("") // pods and HAProxy are checked after the stored objects
+	} else if checkedStoredOutput {
+		r.config.Sink.OnStoredOutputChecked("")
 	}
 	switch result.Answer {
 	case fencing.RehearsalTrue:
@@ -154,10 +168,10 @@ func (r *Recovery) rehearseOnce(ctx context.Context) time.Duration {
 		r.metrics.Ready.Reset()
 	}
 	r.config.Sink.OnRehearsal(result)
-	return r.config.DriftInterval
 }
 
-// maxStateAge lets the agents rely on their last drift check. Drift checks begin with the term's first deployment.
+// maxStateAge returns how old an agent's last verification of its state may be, so that a rehearsal can reuse that of
+// the last drift check. It is zero until the term's first deployment, because no drift checks run before it.
 func (r *Recovery) maxStateAge() time.Duration {
 	if deployedAt, _ := r.fleet.LastDeployment(); deployedAt.IsZero() {
 		return 0
@@ -169,9 +183,6 @@ func (r *Recovery) maxStateAge() time.Duration {
 // reported. That period ends when the last deployment should have reached the pods and been stored as a checkpoint. If
 // deployments keep arriving, it ends once rehearsals have been refused for the same length of time.
 func (r *Recovery) untilOverdue() time.Duration {
-	if r.refusedSince.IsZero() {
-		r.refusedSince = time.Now()
-	}
 	deployedAt, _ := r.fleet.LastDeployment()
 	grace := r.config.PublishInterval + checkpointGrace
 	return min(time.Until(deployedAt.Add(grace)), time.Until(r.refusedSince.Add(grace)))
@@ -198,30 +209,12 @@ func (r *Recovery) dryRunRecovery(ctx context.Context, observed []observation) (
 		}
 		samplePod = max(samplePod, o.pod.Name)
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	pending, readErr := r.checkPendingPods(ctx)
-	refusal := pending
-	if samplePod != "" {
-		// While other pods are running, a pending pod is only a caveat. A replacement would get
-		// the capacity of the pod it replaces.
-		refusal, err = r.checkPodCreation(ctx, samplePod)
-		readErr = errors.Join(readErr, err)
-	}
-	result := fencing.Rehearsal{Answer: fencing.RehearsalTrue, Reason: string(fleetstatus.ReasonRecoverable), Checksum: d.Checksum()}
-	caveat := ""
-	switch {
-	case refusal != nil:
+	caveat, pendingPods, refusal := r.checkReplacement(ctx, samplePod)
+	if refusal != nil {
 		refusal.Checksum = d.Checksum()
 		return fencing.Rehearsal{}, refusal
-	case pending != nil:
-		result.Pods = pending.Pods
-		caveat = "; but " + pending.Message
-	case readErr != nil:
-		caveat = "; but checking whether they can be created failed: " + fleet.TruncateDetail(readErr.Error())
-	case samplePod == "":
-		caveat = "; but no pod is running, so it is unknown whether pods can be created"
 	}
+	result := fencing.Rehearsal{Answer: fencing.RehearsalTrue, Reason: string(fleetstatus.ReasonRecoverable), Checksum: d.Checksum(), Pods: pendingPods}
 	result.Message = "Replacement pods would be started from checkpoint " + checkpoint.ViewName(d.choice.Name) + caveat
 	if pods, text := d.findVersionMismatch(observed); len(pods) > 0 {
 		result.Reason = string(fleetstatus.ReasonHAProxyDiffers)
@@ -229,6 +222,34 @@ func (r *Recovery) dryRunRecovery(ctx context.Context, observed []observation) (
 		result.Message = text + caveat
 	}
 	return result, nil
+}
+
+// checkReplacement returns a refusal if Kubernetes would not start a pod like samplePod, which is empty if no pod is
+// running. Otherwise it may return a caveat for the message, and the pending pods that it is about.
+func (r *Recovery) checkReplacement(ctx context.Context, samplePod string) (caveat string, pendingPods []string, _ *selection.Refusal) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	pending, readErr := r.checkPendingPods(ctx)
+	anyRunning := samplePod != ""
+	if anyRunning {
+		refusal, err := r.checkPodCreation(ctx, samplePod)
+		if refusal != nil {
+			return "", nil, refusal
+		}
+		readErr = errors.Join(readErr, err)
+	}
+	switch {
+	case pending != nil && !anyRunning:
+		return "", nil, pending
+	case pending != nil:
+		// This is only a caveat, because a replacement would get the capacity of the running pod that it replaces.
+		return "; but " + pending.Message, pending.Pods, nil
+	case readErr != nil:
+		caveat = "; but checking whether they can be created failed: " + fleet.TruncateDetail(readErr.Error())
+	case !anyRunning:
+		caveat = "; but no pod is running, so it is unknown whether pods can be created"
+	}
+	return caveat, nil, nil
 }
 
 // findVersionMismatch returns up to maxListedPods pods whose HAProxy version differs from the

@@ -15,19 +15,25 @@ import (
 
 // State is what a term last said about its work. All verdicts, conditions, events and metrics are derived from it.
 type State struct {
+	// Report comes from the loop that renders and deploys. It has four failures, each of which is normally nil:
+	//   - TemplateFailure: the newest template fails. An earlier one may still deploy changes.
+	//   - Blocked: no proposal passes, so nothing new is deployed.
+	//   - Degraded: outputs are deployed, but lack a change or some endpoints, and no input's owner can fix that.
+	//   - Searching: a proposal has failed, and the loop is looking for the change that caused it.
 	core.Report
 	// Pin is zero unless the term is pinned. Such a term sets only Generation, Recorded and Deployed besides it.
 	Pin fleetstatus.Pin
 	// Template is the revision that Report is about. Its generation is also known before the loop's first report.
 	Template   *v1alpha1.HAProxyTemplateConfig
 	Generation int64
-	// Recorded is the output that the intent names, which may be the predecessor's. Deployed is the last output that
-	// this term has recorded, or nil.
+	// Recorded is the output that the intent names. An earlier leader may have written that intent.
 	Recorded checkpoint.OutputID
+	// Deployed is the last output for which this term has written the intent, or nil.
 	Deployed *build.Output
-	// TemplateHash is the hash of the newest template. TemplateSequence is the sequence of its first recorded output, or 0
-	// if there is none.
-	TemplateHash     string
+	// TemplateHash is the hash of the newest template.
+	TemplateHash string
+	// TemplateSequence is the sequence number of the first intent from the newest template, or 0 if there is none yet.
+	// A pod that has loaded this number or a higher one runs that template.
 	TemplateSequence uint64
 	HeldChanges      []fleetstatus.HeldChange
 	// RecordError is the error of the last attempt to write the intent. The others list the failing watches and fetches.
@@ -63,12 +69,15 @@ func (s *State) rendering(waited time.Duration) fleetstatus.Verdict {
 
 // templateFailure returns why the newest template has no output, or nil.
 func (s *State) templateFailure() *build.Failure {
-	// During a canary, the newest template has a valid output, so Blocked is about the previous one.
-	blockedByNewest := !s.NewestAccepted && !s.BlockedIsOutdated && s.CanaryPhase == core.CanaryNone
-	if s.TemplateFailure == nil && blockedByNewest {
-		return s.Blocked
+	switch {
+	case s.TemplateFailure != nil:
+		return s.TemplateFailure
+	case s.NewestAccepted, s.CanaryPhase != core.CanaryNone:
+		return nil // the template has an output, which is intended or in its canary
+	case s.BlockedIsOutdated:
+		return nil // Blocked is about an earlier template, or earlier inputs
 	}
-	return s.TemplateFailure
+	return s.Blocked
 }
 
 // inUse says whether the proxies run the newest template. loaded is the lowest sequence that a Ready pod has loaded.
@@ -90,7 +99,7 @@ func (s *State) inUse(loaded uint64) fleetstatus.Verdict {
 	return fleetstatus.True(fleetstatus.ReasonReady, "generation %d is in use", s.Generation)
 }
 
-// source returns where a new pod would get its output now.
+// source returns where a new pod would get its output now, or "" if a new leader does not know yet.
 func (s *State) source() fleetstatus.Source {
 	switch {
 	case s.isPinned():
@@ -120,7 +129,8 @@ func (s *State) routing(lookup routing.Lookup) (*fleetstatus.Routing, []string) 
 	return &fleetstatus.Routing{Routes: int32(table.Counts().Routes), Backends: int32(backends), BackendsWithoutEndpoints: int32(len(empty))}, empty
 }
 
-// override returns the value of the override annotation that lifts the first failure that has one.
+// override returns the value that an operator can put in the override annotation to deploy despite a failure, or ""
+// if no failure can be overridden.
 func (s *State) override() string {
 	for _, failure := range []*build.Failure{s.TemplateFailure, s.Blocked} {
 		if failure != nil && failure.Override != "" {

@@ -38,7 +38,6 @@ const (
 	recoveryPackage   = "pkg/controller/recovery"
 
 	fencingIntent  = "internal/stored/fencing/intent.go"
-	choose         = "internal/stored/selection/choose.go"
 	pinSelection   = "internal/stored/selection/pin.go"
 	pinApplier     = "pkg/controller/pin/pin.go"
 	pinRollback    = "pkg/controller/pin/rollback.go"

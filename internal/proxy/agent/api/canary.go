@@ -43,7 +43,8 @@ type Probe struct {
 	Required bool `json:"required,omitempty"`
 }
 
-// Limits on probes. They match the schema of spec.rollout.probes, except that MaxProbes leaves room for the kubelet's.
+// Limits on probes. They match the schema of spec.rollout.probes. MaxProbes is higher than the schema's limit,
+// because a canary also runs the probes that the kubelet sends to the pod.
 const (
 	MaxProbes         = 32
 	maxProbeNameBytes = 63

@@ -18,18 +18,18 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/bounded"
 )
 
-// Names of the invariants that an owned worker must satisfy, in addition to reporting the right
-// nonce.
+// Names of the ways in which an HAProxy worker can differ from the files that the agent had it load. Each name states
+// the invariant that is violated.
 const (
 	ViolationMaps         = "worker_maps_are_the_files"
 	ViolationCertificates = "worker_certificates_are_the_files"
 	ViolationServers      = "worker_servers_are_the_configuration"
 )
 
-// compareTimeout limits one complete comparison of a worker with a set.
+// compareTimeout limits one complete comparison of a worker with its files.
 const compareTimeout = 8 * time.Second
 
-// Compare compares the worker's runtime state with the set, as far as HAProxy exposes
+// Compare compares the worker's runtime state with the files of its output, as far as HAProxy exposes
 // it. This detects manual changes and verifies in-place updates.
 //
 // If justLoaded is true, only maps and ACLs are compared, because they are the only files that

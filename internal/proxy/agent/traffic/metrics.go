@@ -12,9 +12,9 @@ import (
 const (
 	// maxPerNamespace keeps one namespace from using up maxNamed.
 	maxPerNamespace = 500
-	// From maxNamed owners on, a new owner is identified only by its namespace.
+	// Once there are maxNamed owners, new ones get "_other" as their Ingress and Service.
 	maxNamed = 4000
-	// From maxOwners on, new namespaces share one owner.
+	// Once there are maxOwners, new ones also get "_other" as their namespace.
 	maxOwners = 5000
 )
 

@@ -158,8 +158,10 @@ func (s *Server) applyMethods(ctx context.Context, p *policy.Policy, r *request)
 	}
 	external := s.external.check(ctx, p, r)
 	if p.Any && external.status != http.StatusOK && external.status != http.StatusFound {
+		// Both checks have failed, and either would suffice. There is no redirect to a sign-in page, so respond with
+		// the result of the password check, which lets the browser ask for one.
 		basic.err = errors.Join(basic.err, external.err)
-		return basic // asks for a password
+		return basic
 	}
 	return external
 }

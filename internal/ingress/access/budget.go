@@ -1,0 +1,71 @@
+package access
+
+import (
+	"cmp"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+)
+
+// maxSteps bounds the work for the hosts of one namespace, which grows faster than their size. A step handles one route or
+// network. Once all namespaces together have used maxAllSteps, budget.remaining lowers the bound.
+const maxSteps, maxAllSteps = 1_000_000, 5_000_000
+
+// budget limits the work that the routes of one namespace can cause. It counts steps; see maxSteps.
+type budget struct {
+	spent map[string]int
+	total int
+}
+
+// remaining returns the steps that a namespace has left. After maxAllSteps, only small namespaces have any.
+func (b *budget) remaining(namespace string) int {
+	switch {
+	case b.total > 2*maxAllSteps:
+		return -1
+	case b.total > maxAllSteps:
+		return maxSteps/100 - b.spent[namespace]
+	}
+	return maxSteps - b.spent[namespace]
+}
+
+func (b *budget) spend(namespace string, steps int) {
+	if b.spent == nil {
+		b.spent = map[string]int{}
+	}
+	b.spent[namespace] += steps
+	b.total += steps
+}
+
+// ownerOf returns the namespace of a site's routes. If there are several, it returns the alphabetically last.
+func ownerOf(s *rows.Site) (owner string) {
+	for _, values := range []map[string]string{s.Exact, s.Prefixes} {
+		for _, value := range values {
+			owner = max(owner, rows.ReadRoute(value).Namespace)
+		}
+	}
+	for _, row := range s.Scan {
+		owner = max(owner, rows.ReadRoute(row.Value).Namespace)
+	}
+	return cmp.Or(owner, rows.ReadRoute(s.Fallback).Namespace)
+}
+
+// compareWithinBudget compares a host, and charges the work to the namespace owner. It returns false if the budget
+// ran out.
+func (c *comparison) compareWithinBudget(owner, host string) bool {
+	allowed := c.budget.remaining(owner)
+	c.stepsLeft = allowed
+	if c.isOutOfSteps() {
+		return false
+	}
+	complete := c.compareHost(host)
+	used := allowed - c.stepsLeft
+	c.budget.spend(owner, min(used, allowed+1)) // used can include work that was refused
+	return complete
+}
+
+// spend deducts steps from stepsLeft, and reports whether there were enough.
+func (c *comparison) spend(steps int) bool {
+	c.stepsLeft -= steps
+	return !c.isOutOfSteps()
+}
+
+func (c *comparison) isOutOfSteps() bool { return c.stepsLeft < 0 }
