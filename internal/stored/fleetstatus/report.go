@@ -199,7 +199,7 @@ func (r *Report) Expire() {
 // Supersedes reports whether r must be written before the next periodic report. Messages, counts and the outputs of
 // pods can wait, so an endpoint change that reaches all pods in time causes no write.
 func (r *Report) Supersedes(stored *Report) bool {
-	if stored == nil {
+	if stored == nil || slices.ContainsFunc(stored.Pods, r.clearsErrorOf) {
 		return true
 	}
 	sameVerdicts := slices.EqualFunc(r.verdicts(), stored.verdicts(), func(a, b *Verdict) bool { return a.Status == b.Status && a.Reason == b.Reason })
@@ -209,6 +209,11 @@ func (r *Report) Supersedes(stored *Report) bool {
 	sameFleet := r.Holder == stored.Holder && r.Generation == stored.Generation && r.Source == stored.Source && r.UnlabeledPods == stored.UnlabeledPods
 	newRehearsal := r.Rehearsal != nil && r.Rehearsal.Supersedes(stored.Rehearsal)
 	return !sameVerdicts || !sameInputs || !sameFleet || newRehearsal || !slices.Equal(r.Drift, stored.Drift)
+}
+
+// clearsErrorOf reports whether a pod of an earlier report had an error, and has none in r.
+func (r *Report) clearsErrorOf(earlier Pod) bool {
+	return earlier.Error != "" && slices.ContainsFunc(r.Pods, func(p Pod) bool { return p.UID == earlier.UID && p.Error == "" })
 }
 
 func (r *Report) verdicts() []*Verdict { return []*Verdict{&r.Rendering, &r.Serving, &r.InUse} }

@@ -126,3 +126,23 @@ func TestStartFailure_NeedsStuckPodThatNoOtherDisproves(t *testing.T) {
 		}
 	}
 }
+
+func TestReport_SupersedesAnErrorThatHasEnded(t *testing.T) {
+	withError := func(text string) *Report {
+		return &Report{Pods: []Pod{{UID: "healthy"}, {UID: "other", Progress: Progress{Error: text}}}}
+	}
+	for name, tc := range map[string]struct {
+		stored, next string
+		want         bool
+	}{
+		"the error ends":    {stored: "refused", want: true},
+		"the error changes": {stored: "refused", next: "timeout"},
+		"an error begins":   {next: "refused"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if got := withError(tc.next).Supersedes(withError(tc.stored)); got != tc.want {
+				t.Errorf("Supersedes() = %t, want %t", got, tc.want)
+			}
+		})
+	}
+}

@@ -74,6 +74,10 @@ func withReportedProgress(pod fleetstatus.Pod, report *fleetstatus.Report) fleet
 	}
 	if i := slices.IndexFunc(report.Pods, func(p fleetstatus.Pod) bool { return p.UID == pod.UID }); i >= 0 {
 		pod.Progress = report.Pods[i].Progress
+		wasStarting := !report.Pods[i].Ready && pod.State == ""
+		if wasStarting && pod.Ready {
+			pod.Error = "" // it has loaded an output since the report
+		}
 		if !pod.Ready && pod.StartError == "" {
 			pod.StartError = report.Pods[i].StartError // only the leader measures how long a pod has been Pending
 		}

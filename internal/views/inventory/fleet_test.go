@@ -210,3 +210,27 @@ func TestIntentView_Pin(t *testing.T) {
 		})
 	}
 }
+
+func TestIntentView_ApplyError(t *testing.T) {
+	const refused = "connection refused"
+	for name, tc := range map[string]struct {
+		wasReady, isReady bool
+		state             fleetstatus.PodState
+		want              string
+	}{
+		"the pod is starting":                  {want: refused},
+		"the pod has started since the report": {isReady: true},
+		"a Ready pod fails":                    {wasReady: true, isReady: true, state: fleetstatus.PodCurrent, want: refused},
+		"an overdue pod is Ready again":        {isReady: true, state: fleetstatus.PodUnverified, want: refused},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newTestFleet()
+			f.report.Pods[0].Ready = tc.wasReady
+			f.report.Pods[0].Progress = fleetstatus.Progress{State: tc.state, Error: refused}
+			f.pod.Ready = tc.isReady
+			if got := f.status().Proxies.Pods[0].ApplyError; got != tc.want {
+				t.Errorf("applyError = %q, want %q", got, tc.want)
+			}
+		})
+	}
+}
