@@ -7,6 +7,22 @@ spec:
   groups:
   - name: holdfast
     rules:
+    # Applies only to namespaces that have Holdfast agents or recently had controllers, so it
+    # stays silent in audit mode.
+    # It suppresses the alerts about its consequences, so it is evaluated first and fires sooner. That
+    # also requires the reason NoLeader, so that a failure to scrape the controllers hides nothing.
+    - alert: HAProxyControllerGone
+      expr: |-
+        (count by (namespace) (holdfast_agent_identity_remaining_seconds)
+          or count by (namespace) (max_over_time(holdfast_controller_leading[1h])))
+        unless count by (namespace) (holdfast_controller_leading)
+      for: 1m
+      labels:
+        severity: critical
+      annotations:
+        summary: No controller of {{ $labels.namespace }} is scraped
+        description: Either no controller is running or Prometheus cannot reach the controllers. Without controllers, no change is deployed. If holdfast-recovery is down too, endpoints are not updated and new proxies cannot start.
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycontrollergone
     - alert: HAProxyNoReadyProxy
       expr: max by (template_namespace, template) (holdfast_apiserver_intent_condition{condition="Serving", status="False", reason="NoReadyProxy"})
       for: 1m
@@ -47,6 +63,9 @@ spec:
         max by (template_namespace, template) (max_over_time(holdfast_apiserver_intent_condition{condition="Rendering", status="False", reason!="Pinned"}[2m]))
         unless on (template_namespace) label_replace(ALERTS{alertname=~"HAProxyControllerWithoutLeader|HAProxyControllerNoLeader", alertstate="firing"},
           "template_namespace", "$1", "namespace", "(.+)")
+        unless on (template_namespace, template) (holdfast_apiserver_intent_condition{condition="Rendering", reason="NoLeader"}
+          and on (template_namespace) label_replace(ALERTS{alertname="HAProxyControllerGone", alertstate="firing"},
+            "template_namespace", "$1", "namespace", "(.+)"))
       for: 5m
       labels:
         severity: critical
@@ -56,7 +75,11 @@ spec:
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynotrendering
     # NotReported is normal beside HAPTIC.
     - alert: HAProxyVerdictUnknown
-      expr: max by (template_namespace, template) (holdfast_apiserver_intent_condition{condition=~"Ready|Rendering|Serving|Recoverable", status="Unknown", reason!="NotReported"})
+      expr: |-
+        max by (template_namespace, template) (holdfast_apiserver_intent_condition{condition=~"Ready|Rendering|Serving|Recoverable", status="Unknown", reason!="NotReported"})
+        unless on (template_namespace, template) (holdfast_apiserver_intent_condition{condition="Rendering", reason="NoLeader"}
+          and on (template_namespace) label_replace(ALERTS{alertname="HAProxyControllerGone", alertstate="firing"},
+            "template_namespace", "$1", "namespace", "(.+)"))
       for: 15m
       labels:
         severity: warning
@@ -96,9 +119,13 @@ spec:
         summary: A certificate of {{ $labels.template_namespace }}/{{ $labels.template }} is valid only until {{ $value | humanizeTimestamp }}
         description: 'Clients reject an expired certificate. For its names, see Certificates in: kubectl describe deploymentintent -n {{ $labels.template_namespace }} {{ $labels.template }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxysitecertificateexpires
-    # The agents report this themselves, so it also fires while no controller runs.
+    # The agents report this themselves, so it needs neither a leader nor the API server.
     - alert: HAProxyServingStaleEndpoints
-      expr: max by (namespace) (holdfast_agent_endpoints_age_seconds) > 30
+      expr: |-
+        max by (namespace) (holdfast_agent_endpoints_age_seconds) > 30
+        unless on (namespace) (ALERTS{alertname="HAProxyControllerGone", alertstate="firing"}
+          and on (namespace) label_replace(holdfast_apiserver_intent_condition{condition="Rendering", reason="NoLeader"},
+            "namespace", "$1", "template_namespace", "(.+)"))
       for: 2m
       labels:
         severity: critical
@@ -180,6 +207,9 @@ spec:
         unless on (template_namespace) label_replace(ALERTS{alertname=~"HAProxyControllerNoLeader|HAProxyControllerDeploymentFailures", alertstate="firing"},
           "template_namespace", "$1", "namespace", "(.+)")
         unless on () ALERTS{alertname="HAProxyControllerNoLeader", alertstate="firing", namespace=""}
+        unless on (template_namespace, template) (holdfast_apiserver_intent_condition{condition="Recoverable", reason="NoLeader"}
+          and on (template_namespace) label_replace(ALERTS{alertname="HAProxyControllerGone", alertstate="firing"},
+            "template_namespace", "$1", "namespace", "(.+)"))
       for: 10m
       labels:
         severity: critical
@@ -213,20 +243,6 @@ spec:
         summary: No controller is the leader in {{ $labels.namespace }}
         description: Nothing is rendered or deployed. Create the HAProxyTemplateConfig if it is missing. Otherwise check its events and the controller logs.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycontrollerwithoutleader
-    # Applies only to namespaces that have Holdfast agents or recently had controllers, so it
-    # stays silent in audit mode.
-    - alert: HAProxyControllerGone
-      expr: |-
-        (count by (namespace) (holdfast_agent_identity_remaining_seconds)
-          or count by (namespace) (max_over_time(holdfast_controller_leading[1h])))
-        unless count by (namespace) (holdfast_controller_leading)
-      for: 10m
-      labels:
-        severity: critical
-      annotations:
-        summary: No controller of {{ $labels.namespace }} is scraped
-        description: Either no controller is running or Prometheus cannot reach the controllers.
-        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycontrollergone
     - alert: HAProxyChangesHeld
       expr: max by (namespace, resource) (holdfast_controller_held_changes{resource!~"template|httpResource"}) > 0
       for: 15m

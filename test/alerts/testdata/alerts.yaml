@@ -447,20 +447,74 @@ tests:
   - series: holdfast_agent_identity_remaining_seconds{namespace="never",pod="p-0"}
     values: 2592000x60
   alert_rule_test:
-  - {eval_time: 9m, alertname: HAProxyControllerGone, exp_alerts: []}
+  - {eval_time: 0m, alertname: HAProxyControllerGone, exp_alerts: []}
   - eval_time: 30m
     alertname: HAProxyControllerGone
     exp_alerts:
     - exp_labels: {severity: critical, namespace: edge}
       exp_annotations:
         summary: No controller of edge is scraped
-        description: Either no controller is running or Prometheus cannot reach the controllers.
+        description: Either no controller is running or Prometheus cannot reach the controllers. Without controllers, no change is deployed. If holdfast-recovery is down too, endpoints are not updated and new proxies cannot start.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycontrollergone
     - exp_labels: {severity: critical, namespace: never}
       exp_annotations:
         summary: No controller of never is scraped
-        description: Either no controller is running or Prometheus cannot reach the controllers.
+        description: Either no controller is running or Prometheus cannot reach the controllers. Without controllers, no change is deployed. If holdfast-recovery is down too, endpoints are not updated and new proxies cannot start.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycontrollergone
+- name: losing all controllers for half an hour fires one alert
+  interval: 1m
+  input_series:
+  - series: holdfast_apiserver_ready
+    values: 1x60
+  - series: holdfast_agent_identity_remaining_seconds{namespace="edge",pod="p-0"}
+    values: 2592000x60
+  - series: holdfast_controller_leading{namespace="edge",pod="c-0"}
+    values: 1x5 stale _x29 1x24
+  - series: holdfast_recovery_ready{namespace="edge",pod="c-0"}
+    values: 1x5 stale _x29 1x24
+  - series: holdfast_agent_endpoints_age_seconds{namespace="edge",pod="p-0"}
+    values: 0x4 60+60x30 0x24
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="edge",condition="Rendering",status="True",reason="Rendering"}
+    values: 1x4 stale _x30 1x24
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="edge",condition="Rendering",status="False",reason="NoLeader"}
+    values: _x5 1x30 stale
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="edge",condition="Recoverable",status="False",reason="NoLeader"}
+    values: _x5 1x30 stale
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="edge",condition="Serving",status="Unknown",reason="ReportMissing"}
+    values: _x5 1x30 stale
+  promql_expr_test:
+  - expr: count by (alertname) (max_over_time(ALERTS{alertstate="firing"}[1h]))
+    eval_time: 60m
+    exp_samples:
+    - {labels: '{alertname="HAProxyControllerGone"}', value: 1}
+- name: controllers that lead but are not scraped hide no other alert
+  interval: 1m
+  input_series:
+  - series: holdfast_apiserver_ready
+    values: 1x60
+  - series: holdfast_agent_identity_remaining_seconds{namespace="edge",pod="p-0"}
+    values: 2592000x60
+  - series: holdfast_controller_leading{namespace="edge",pod="c-0"}
+    values: 1x4 stale
+  - series: holdfast_recovery_ready{namespace="edge",pod="c-0"}
+    values: 1x4 stale
+  - series: holdfast_agent_endpoints_age_seconds{namespace="edge",pod="p-0"}
+    values: 0x4 60+60x55
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="edge",condition="Rendering",status="False",reason="InputUnavailable"}
+    values: _x5 1x55
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="edge",condition="Recoverable",status="False",reason="ReceiptMissing"}
+    values: _x5 1x55
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="edge",condition="Serving",status="Unknown",reason="Progressing"}
+    values: _x5 1x55
+  promql_expr_test:
+  - expr: count by (alertname) (max_over_time(ALERTS{alertstate="firing"}[1h]))
+    eval_time: 60m
+    exp_samples:
+    - {labels: '{alertname="HAProxyControllerGone"}', value: 1}
+    - {labels: '{alertname="HAProxyNotRendering"}', value: 1}
+    - {labels: '{alertname="HAProxyRetainedConfigurationUnusable"}', value: 1}
+    - {labels: '{alertname="HAProxyServingStaleEndpoints"}', value: 1}
+    - {labels: '{alertname="HAProxyVerdictUnknown"}', value: 1}
 - name: the change log cannot be written
   interval: 1m
   input_series:

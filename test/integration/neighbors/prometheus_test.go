@@ -82,7 +82,7 @@ func (c cluster) testPrometheus(t *testing.T) {
 	outage("NoControllers", func(t *testing.T) {
 		scale(t, edge, "holdfast-recovery", 0)
 		scale(t, edge, "holdfast-controller", 0)
-	}, "HAProxyControllerGone", "HAProxyNotRendering", "HAProxyRetainedConfigurationUnusable", "HAProxyServingStaleEndpoints", "HAProxyVerdictUnknown")
+	}, "HAProxyControllerGone")
 
 	t.Run("Dashboard", func(t *testing.T) {
 		dashboard := kube(t, "-n", system, "get", "configmap", "holdfast-dashboard", "-o", `jsonpath={.data.holdfast\.json}`)
