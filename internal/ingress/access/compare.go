@@ -201,7 +201,7 @@ func (c *comparison) comparePath(host, path string, before, after []possibleRout
 // compareRemoved continues the comparison of a path that an earlier output stopped serving.
 func (c *comparison) compareRemoved(r Removed) {
 	after := c.after.possibleRoutes(c.after.site(r.host), r.path)
-	if len(after) > 1 && !after[len(after)-1].hasRoute() {
+	if len(after) > 1 && after[len(after)-1].isUnserved() {
 		after = after[:len(after)-1] // an expression has taken the path over
 	}
 	unmatched := map[string]bool{}
@@ -224,9 +224,8 @@ func (c *comparison) compareSuccessors(was Removed, after []possibleRoute, unmat
 			return
 		}
 		if !unmatched[is.key] && was.access.isProtected() {
-			isUnserved := !is.hasRoute() && is.Level == None
 			hidesAccess := is.suspended && !was.access.isClosedLike(is.Access)
-			if isUnserved || hidesAccess {
+			if is.isUnserved() || hidesAccess {
 				isUndecided = true
 			} else if c.compareRoutes(was.access, is.Access) {
 				isWeakened = true

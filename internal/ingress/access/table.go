@@ -31,8 +31,9 @@ type possibleRoute struct {
 	*Access
 }
 
-// hasRoute is false if the request matches no route, and for the public stand-in that possibleRoutes adds after maxSteps.
-func (r possibleRoute) hasRoute() bool { return r.Namespace != "" }
+// isUnserved reports whether the request matches no route. The public stand-in that possibleRoutes adds after maxSteps
+// has no namespace either, but counts as served.
+func (r possibleRoute) isUnserved() bool { return r.Namespace == "" && r.Level == None }
 
 var noSite = &rows.Site{}
 
