@@ -28,7 +28,7 @@ func (p *preview) noteBodyLimits() {
 func (p *preview) notePassthrough() {
 	for _, i := range p.ingresses {
 		if isTrue(annotation(i, "ssl-passthrough")) {
-			p.resultOf(i).add(Finding{Works, findingPassthrough, "without ssl-passthrough, the proxy terminates TLS: provide a certificate and set backend-protocol to HTTPS or GRPCS, " +
+			p.resultOf(i).add(Finding{Works, findingPassthrough, "without ssl-passthrough, the proxy terminates TLS: provide a certificate and, if the Service expects TLS, set backend-protocol to HTTPS or GRPCS, " +
 				"or give the pods their own load balancer if they verify client certificates", ""})
 		}
 	}
