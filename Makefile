@@ -29,7 +29,7 @@ help:
 ##@ Try Holdfast
 
 .PHONY: demo
-demo: $(if $(CONTEXT),,build) ## Start a local cluster with a fleet, and show a checkpoint. [CONTEXT=name REGISTRY=host/path]
+demo: $(if $(CONTEXT),,check-system build) ## Start a local cluster with a fleet, and show a checkpoint. [CONTEXT=name REGISTRY=host/path]
 	@VERSION=$(VERSION) hack/demo.sh up
 
 .PHONY: demo-outage
@@ -70,6 +70,14 @@ lint-all: lint # Also lint the development cluster and the workflows, and compil
 	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 	GOOS=darwin $(GO) vet ./...
 	GOOS=windows $(GO) build -o /dev/null ./cmd/kubectl-retained
+
+.PHONY: docs
+docs: ## Build the documentation site into _output/docs/site. It needs micromamba and npm.
+	@hack/docs.sh
+
+.PHONY: check-system
+check-system: # Say what to do if this system cannot run the demo and the tests.
+	@hack/check-system.sh $(HAPROXY)
 
 .PHONY: deps
 deps: # Debian packages that the tests need.
@@ -115,13 +123,13 @@ STAGES := build test-unit helm acceptance,QUICK=1 outages,QUICK=1
 PARALLEL_STAGES := 'conformance,QUICK=1' 'test-integration,QUICK=1 test-chart sim'
 
 .PHONY: test
-test: ## Run the unit tests, the simulation and the most important integration tests. LANES=1 runs them serially.
+test: check-system ## Run the unit tests, the simulation and the most important integration tests. LANES=1 runs them serially.
 	@MAKE='$(MAKE)' hack/test.sh 'deps $(STAGES)' $(PARALLEL_STAGES)
 
 # Every stage that compiles the dependencies again, with other flags or for another platform, belongs here.
 # The outages come last in their lane, so that they overlap little with the third lane, which needs the most CPU.
 .PHONY: test-all
-test-all: ## Also run the slower integration tests, the race detector and a part of e2e.
+test-all: check-system ## Also run the slower integration tests, the race detector and a part of e2e.
 	@MAKE='$(MAKE)' hack/test.sh \
 		'deps build test-unit helm definitions etcd-tools lint-all acceptance,QUICK=1' \
 		'test-install test-cluster e2e,QUICK=1 outages' 'conformance test-integration test-neighbors test-release test-browser' 'test-race tenants sim'

@@ -1,0 +1,130 @@
+# Build the site with "make docs", which collects the pages in docs_dir first.
+site_name: Holdfast
+site_description: A Kubernetes ingress controller for HAProxy that keeps serving when nothing can be rendered
+site_url: https://holdfast-project.github.io/holdfast/
+docs_dir: ../../_output/docs/pages
+site_dir: ../../_output/docs/site
+hooks: [hooks.py]
+extra_css: [assets/site.css]
+
+extra:
+  # With repo_url instead, the theme would call GitHub's API from the reader's browser.
+  repository: &repository https://github.com/holdfast-project/holdfast
+
+theme:
+  name: material
+  font: false # Web fonts would come from a CDN.
+  icon:
+    logo: material/anchor
+  features: [content.code.copy, navigation.footer, navigation.sections, navigation.tabs, search.highlight]
+
+markdown_extensions:
+- pymdownx.highlight
+- pymdownx.superfences:
+    custom_fences:
+    - name: mermaid
+      class: mermaid
+      format: !!python/name:pymdownx.superfences.fence_code_format
+- toc:
+    permalink: true
+    # Generate the same anchors as GitHub.
+    slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}
+
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+nav:
+- Home:
+  - Overview: README.md
+  - docs/getting-started.md
+  - All pages: docs/README.md
+- Concepts:
+  - docs/concepts/checkpoints-and-intents.md
+  - docs/concepts/endpoints.md
+  - docs/concepts/queue.md
+  - docs/concepts/gate.md
+  - docs/concepts/reloads.md
+  - docs/concepts/canary.md
+  - docs/concepts/recovery.md
+  - docs/concepts/verdicts.md
+  - docs/concepts/access.md
+  - docs/concepts/glossary.md
+- Tasks:
+  - Set up a fleet:
+    - docs/tasks/install.md
+    - docs/tasks/private-registry.md
+    - docs/tasks/verify-a-release.md
+    - docs/tasks/migrate-from-ingress-nginx.md
+    - docs/tasks/expose.md
+    - docs/tasks/tls.md
+    - docs/tasks/defaults.md
+    - docs/tasks/error-pages.md
+    - docs/tasks/authentication.md
+    - docs/tasks/client-certificates.md
+    - docs/tasks/external-names.md
+    - docs/tasks/custom-templates.md
+    - docs/tasks/gitops.md
+    - docs/tasks/check-changes.md
+  - Operate it:
+    - docs/tasks/roll-back.md
+    - docs/tasks/kubectl-plugin.md
+    - docs/tasks/monitoring.md
+    - docs/tasks/access-log.md
+    - docs/tasks/flagger.md
+    - docs/tasks/capacity.md
+    - docs/tasks/upgrade.md
+    - docs/tasks/backup-and-restore.md
+    - docs/tasks/rotate-the-signing-key.md
+    - docs/tasks/uninstall.md
+  - Audit it:
+    - docs/tasks/inspect-ingresses.md
+    - docs/tasks/auditor-access.md
+    - docs/tasks/audit-a-fleet.md
+    - docs/tasks/manage-the-change-log.md
+    - docs/tasks/audit-haptic.md
+- Troubleshooting:
+  - docs/troubleshooting/README.md
+  - docs/troubleshooting/changes.md
+  - docs/troubleshooting/proxies.md
+  - docs/troubleshooting/controllers.md
+  - docs/troubleshooting/checkpoints.md
+  - docs/troubleshooting/api-server.md
+  - docs/troubleshooting/alerts.md
+  - docs/troubleshooting/reasons.md
+- Reference:
+  - API: docs/reference/api.md
+  - docs/reference/conditions.md
+  - docs/reference/cli.md
+  - docs/reference/flags.md
+  - docs/reference/metrics.md
+  - docs/reference/chart-values.md
+  - docs/reference/annotations.md
+  - docs/reference/regular-expressions.md
+  - docs/reference/snippets.md
+  - docs/reference/http.md
+  - docs/reference/templating.md
+  - docs/reference/limits.md
+  - docs/reference/outages.md
+  - docs/reference/maturity.md
+  - docs/design/performance.md
+  - Helm chart: charts/holdfast/README.md
+  - Ingress library: library/ingress/README.md
+- Design:
+  - ARCHITECTURE.md
+  - docs/design/invariants.md
+  - docs/design/threat-model.md
+  - docs/design/api-server.md
+  - docs/design/change-log.md
+  - docs/design/agent.md
+  - docs/design/route-settings.md
+  - docs/design/stored-format.md
+  - docs/design/conformance.md
+- Project:
+  - CONTRIBUTING.md
+  - Development cluster: hack/devcluster/README.md
+  - SECURITY.md
+  - CHANGELOG.md
+- Source code: *repository
