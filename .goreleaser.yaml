@@ -74,4 +74,5 @@ release:
   - glob: _output/release/install-*.yaml
   - glob: _output/release/*.sigstore.json
   - glob: _output/release/images/digests.txt
+  - glob: _output/release/images/base.txt
   - glob: _output/release/images/sbom/*.cdx.json

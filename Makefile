@@ -88,7 +88,7 @@ deps: # Debian packages that the tests need.
 HAPROXY ?= 3.4
 
 .PHONY: haproxy
-haproxy: # HAProxy, from the packages that the images contain.
+haproxy: # HAProxy, from the pinned Debian packages.
 	@$(if $(filter installed,$(HAPROXY)),rm -f $(BIN)/haproxy $(BIN)/containers/haproxy,hack/haproxy.sh $(HAPROXY) $(BIN)/haproxy)
 
 .PHONY: helm
@@ -112,7 +112,7 @@ kubectl-retained: # Only the plugin, for the tests that do not use the developme
 ##@ Test
 
 .PHONY: test-unit
-test-unit: haproxy ## Run the tests that need no cluster, with the HAProxy that the images contain.
+test-unit: haproxy ## Run the tests that need no cluster, with the pinned HAProxy 3.4.
 	@echo "test: unit tests (the first build takes several minutes)"
 	$(GO) test -p $(JOBS) $(GOTESTFLAGS) ./...
 
@@ -264,7 +264,7 @@ bench-docs: # Put the last results of bench-peers and bench-scale into the READM
 ##@ Release
 
 .PHONY: release
-release: check-push helm ## Build images, chart and install files into _output/release. VERSION=v0.1.0 [REGISTRY=...] [PULL_SECRET=name]
+release: check-push helm ## Build images, chart and install files into _output/release. VERSION=v0.1.0 [REGISTRY=...] [PULL_SECRET=name] [HAPROXY_IMAGE=...]
 	@ARCHS="$(ARCHS)" REGISTRY=$(REGISTRY) JOBS=$(JOBS) hack/release.sh $(VERSION) $(CURDIR)/_output/release
 
 # Compiling GoReleaser takes minutes. To use an installed one, set GORELEASER=goreleaser.

@@ -8,6 +8,7 @@
 # Otherwise the script creates a private registry and three nodes of version K8S, and deletes them
 # when it ends.
 # HELM3 is the path of a Helm 3 binary. By default, micromamba downloads one.
+# HAPROXY_IMAGE=haproxy:3.4 tests the official base image instead of a stand-in; see hack/images.sh.
 # With --if-possible, it succeeds without testing if this machine cannot run nodes.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -15,7 +16,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 optional='' lifecycle_flags=()
 [[ ${1:-} != --if-possible ]] || { optional=1 && shift; }
 readonly scenarios=${1:?a regular expression that selects scenarios} out=$PWD/_output/e2e version=v0.1.0-e2e next=v0.2.0-e2e
-export CGO_ENABLED=0 HOLDFAST_BIN=$PWD/bin
+export CGO_ENABLED=0 HOLDFAST_BIN=$PWD/bin HAPROXY_IMAGE=${HAPROXY_IMAGE:-stand-in}
 
 say() { printf 'e2e: %s (%d s so far)\n' "$*" $SECONDS; }
 die() {

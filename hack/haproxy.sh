@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs HAProxy from the packages that the images contain, so that it runs on this machine.
+# Installs HAProxy from Debian's packages, so that it runs on this machine.
 #
 #	hack/haproxy.sh 3.4 FILE
 #

@@ -3,11 +3,14 @@
 #
 #	hack/images.sh v0.1.0 DIRECTORY
 #
-# The directory receives an OCI layout (layout/), digests.txt and SBOMs (sbom/).
+# The directory receives an OCI layout (layout/), digests.txt, SBOMs (sbom/) and base.txt, which has
+# the value of HAPROXY_IMAGE that repeats the build. This script must work with macOS's bash 3.2.
 #
 #	ARCHS          architectures to build (default: amd64 arm64)
 #	REGISTRY       registry to push to (default: do not push)
-#	DEBIAN_MIRROR  see hack/debian-mirror.sh
+#	HAPROXY_IMAGE  base image of the proxy and the controller (default: the official image), or:
+#	                 debian-packages  no base image, but the pinned packages; see hack/debian-mirror.sh
+#	                 stand-in         for tests: push an imitation of the official image to REGISTRY, and use it
 #	UNRELEASED=1   reuse the build cache of "make build"; the result is not reproducible
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -19,7 +22,26 @@ export CGO_ENABLED=0
 tools=$PWD/_output/tools
 binaries=$(mktemp -d)
 trap 'rm -rf "$binaries"' EXIT
-mirror=$(hack/debian-mirror.sh)
+base=${HAPROXY_IMAGE:-haproxy:$haproxy}
+mirror=''
+if [[ $base == debian-packages || $base == stand-in ]]; then mirror=$(hack/debian-mirror.sh); fi
+
+images() {
+	"$tools/images" -binaries "$binaries" -out "$out" -version "$version" -registry "${REGISTRY:-}" \
+		-created "${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}" -archs "${archs[*]}" -base "$base" \
+		-haproxy "hack/release/haproxy-$haproxy.lock" -mirror "$mirror" -cache _output/debs "$1"
+}
+
+# with_current_lock repeats a command after exit code 3, which means that a pinned package is gone.
+# Mirrors keep only the newest version.
+with_current_lock() {
+	"$@" || {
+		(($? == 3)) || exit 1
+		hack/haproxy-lock.sh "$haproxy" >&2
+		echo "images: updated the pinned packages; commit hack/release/haproxy-$haproxy.lock" >&2
+		"$@"
+	}
+}
 
 # Omit local paths and build IDs, so that the build is reproducible.
 flags=(-trimpath -buildvcs=false)
@@ -28,6 +50,20 @@ flags=(-trimpath -buildvcs=false)
 echo "images: building the tools"
 mkdir -p "$tools" "$out/sbom"
 (cd hack/release && go build -p "${JOBS:-2}" -ldflags=-w -o "$tools/" ./images github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod)
+
+if [[ $base == stand-in ]]; then
+	base=${REGISTRY:?the stand-in needs a registry}/holdfast-haproxy:stand-in
+	with_current_lock images stand-in
+fi
+if [[ $base != debian-packages ]]; then
+	base=$(images resolve) || {
+		echo "images: set HAPROXY_IMAGE to an image of HAProxy $haproxy that this machine can pull." >&2
+		echo "images: HAPROXY_IMAGE=debian-packages needs no pull, but gets no timely security fixes; see SECURITY.md." >&2
+		exit 1
+	}
+fi
+echo "images: HAProxy comes from $base"
+
 for arch in "${archs[@]}"; do
 	echo "images: building the binaries for $arch"
 	mkdir "$binaries/$arch"
@@ -39,15 +75,4 @@ for arch in "${archs[@]}"; do
 	done
 done
 
-images() {
-	"$tools/images" -binaries "$binaries" -out "$out" -version "$version" -registry "${REGISTRY:-}" \
-		-created "${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}" \
-		-haproxy "hack/release/haproxy-$haproxy.lock" -mirror "$mirror" -cache _output/debs
-}
-images || {
-	(($? == 3)) || exit 1
-	# Exit code 3: a pinned package is gone, because mirrors keep only the newest version.
-	hack/haproxy-lock.sh "$haproxy" >&2
-	echo "images: updated the pinned packages; commit hack/release/haproxy-$haproxy.lock" >&2
-	images
-}
+with_current_lock images build

@@ -2,7 +2,7 @@
 # Builds a release: the images, the Helm chart and the install-*.yaml files. The
 # chart and the install files reference the images by digest. If REGISTRY is set, the images and
 # the chart are pushed to it. If COSIGN_KEY is set, they are signed; see hack/sign.sh. GoReleaser
-# builds the kubectl plugin.
+# builds the kubectl plugin. hack/images.sh lists more settings. This script must work with macOS's bash 3.2.
 #
 #	hack/release.sh v0.1.0 DIRECTORY
 set -euo pipefail
@@ -27,22 +27,22 @@ cp -r charts/holdfast "$work/"
 hack/install-files.sh "$work/holdfast" "$out"
 
 if [[ -n ${REGISTRY:-} ]]; then
-	flags=()
-	[[ $REGISTRY != localhost:* && $REGISTRY != 127.* ]] || flags=(--plain-http)
+	push=("$helm" push)
+	[[ $REGISTRY != localhost:* && $REGISTRY != 127.* ]] || push+=(--plain-http)
 	# Helm prefers its own credentials. Use the ones that were checked and that pushed the images.
 	for file in "${DOCKER_CONFIG:-$HOME/.docker}/config.json" "${REGISTRY_AUTH_FILE:-}" "${XDG_RUNTIME_DIR:-}/containers/auth.json"; do
 		[[ -f $file ]] || continue
-		flags+=(--registry-config "$file")
+		push+=(--registry-config "$file")
 		break
 	done
-	"$helm" push "${flags[@]}" "$out/holdfast-${version#v}.tgz" "oci://$REGISTRY/charts" 2>&1 | tee "$work/pushed"
+	"${push[@]}" "$out/holdfast-${version#v}.tgz" "oci://$REGISTRY/charts" 2>&1 | tee "$work/pushed"
 fi
 
 if [[ -n ${COSIGN_KEY:-} ]]; then
 	artifacts=("$out/holdfast-${version#v}.tgz" "$out"/install-*.yaml)
 	if [[ -n ${REGISTRY:-} ]]; then
-		mapfile -t images <"$out/images/digests.txt"
-		artifacts+=("${images[@]}" "$REGISTRY/charts/holdfast@$(sed -n 's/^Digest: //p' "$work/pushed")")
+		while read -r image; do artifacts+=("$image"); done <"$out/images/digests.txt"
+		artifacts+=("$REGISTRY/charts/holdfast@$(sed -n 's/^Digest: //p' "$work/pushed")")
 	fi
 	hack/sign.sh "${artifacts[@]}"
 fi

@@ -40,5 +40,4 @@ jobs:
         check-latest: true # Releases are built with the newest standard library.
         cache-dependency-path: '**/go.sum'
     - run: make deps install-grype
-    # Fail if Debian has replaced a pinned package, instead of scanning its successor.
-    - run: make scan-images FROZEN=1
+    - run: make scan-images

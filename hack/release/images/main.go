@@ -1,5 +1,9 @@
-// Command images builds reproducible OCI images from static binaries and, where needed, Debian's
-// HAProxy packages. It needs neither a Docker daemon nor a base image.
+// Command images builds reproducible OCI images from static binaries, without a Docker daemon. HAProxy
+// comes from a base image or from Debian's packages.
+//
+//	images FLAGS resolve   print the base image's reference with its digest
+//	images FLAGS build     build the images
+//	images FLAGS stand-in  push a base image for tests
 package main
 
 import (
@@ -10,9 +14,11 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/authn"
@@ -26,6 +32,9 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
+// proxyImage contains HAProxy and none of Holdfast's binaries.
+const proxyImage = "holdfast-haproxy"
+
 // withHAProxy is the binary whose image also contains HAProxy, to run `haproxy -c`.
 const withHAProxy = "holdfast-controller"
 
@@ -35,7 +44,18 @@ const (
 	withAuth   = "holdfast-agent"
 )
 
+// binaryDirectory holds Holdfast's binaries in the images.
+const binaryDirectory = "usr/local/bin"
+
+// baseLabel names an image's base image, with its digest.
+const baseLabel = "org.opencontainers.image.base.name"
+
+// loggedIn uses the credentials that "docker login" or "make registry-login" has stored.
+var loggedIn = remote.WithAuthFromKeychain(authn.DefaultKeychain)
+
 type options struct {
+	base                             string
+	archs                            []string
 	binaries, out, version, registry string
 	created                          int64
 	lock, mirror, cache              string
@@ -43,8 +63,10 @@ type options struct {
 
 func main() {
 	var o options
+	archs := flag.String("archs", "", "architectures, separated by spaces")
+	flag.StringVar(&o.base, "base", "", "image that contains HAProxy, or "+debianPackages)
 	flag.StringVar(&o.binaries, "binaries", "", "directory with one subdirectory of binaries per architecture")
-	flag.StringVar(&o.out, "out", "", "output directory for layout/, digests.txt and sbom/")
+	flag.StringVar(&o.out, "out", "", "output directory for layout/, digests.txt, base.txt and sbom/")
 	flag.StringVar(&o.version, "version", "", "tag of the images")
 	flag.Int64Var(&o.created, "created", 0, "image creation time, in seconds since the Unix epoch")
 	flag.StringVar(&o.registry, "registry", "", "registry to push to; if empty, nothing is pushed")
@@ -52,7 +74,9 @@ func main() {
 	flag.StringVar(&o.mirror, "mirror", "", "base URL of a Debian mirror that serves debian/ and debian-security/")
 	flag.StringVar(&o.cache, "cache", "", "directory for downloaded packages")
 	flag.Parse()
-	if err := o.run(); err != nil {
+	o.archs = strings.Fields(*archs)
+	log.SetFlags(0)
+	if err := o.run(flag.Arg(0)); err != nil {
 		log.Print("images: ", err)
 		if errors.Is(err, errGone) {
 			os.Exit(3)
@@ -61,109 +85,142 @@ func main() {
 	}
 }
 
-func (o options) run() error {
-	packages, err := readLock(o.lock)
-	if err != nil {
+func (o options) run(command string) error {
+	switch command {
+	case "resolve":
+		pinned, err := resolve(o.base, o.archs)
+		if err != nil {
+			return fmt.Errorf("base image %s: %w", o.base, err)
+		}
+		_, err = fmt.Fprintln(os.Stdout, pinned)
 		return err
+	case "build":
+		return o.build()
+	case "stand-in":
+		return o.pushStandIn()
 	}
-	archs, err := os.ReadDir(o.binaries)
-	if err != nil {
-		return err
-	}
-	images := map[string]v1.ImageIndex{} // by name, with one manifest for each architecture
-	add := func(name, arch string, layers ...v1.Layer) error {
-		image, err := o.image(name, arch, layers)
-		if err != nil {
-			return fmt.Errorf("image %s for %s: %w", name, arch, err)
-		}
-		if images[name] == nil {
-			images[name] = mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
-		}
-		images[name] = mutate.AppendManifests(images[name], mutate.IndexAddendum{
-			Add: image, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}},
-		})
-		return nil
-	}
-	for _, dir := range archs {
-		arch := dir.Name()
-		haproxy, err := o.haproxy(packages[arch])
-		if err != nil {
-			return fmt.Errorf("HAProxy for %s: %w", arch, err)
-		}
-		if err := add("holdfast-haproxy", arch, haproxy); err != nil {
-			return err
-		}
-		binaries, err := filepath.Glob(filepath.Join(o.binaries, arch, "*"))
-		if err != nil {
-			return err
-		}
-		for _, binary := range binaries {
-			command := filepath.Base(binary)
-			layer, err := binaryLayer(binary)
-			if err != nil {
-				return err
-			}
-			layers := []v1.Layer{layer}
-			switch command {
-			case authBinary:
-				continue
-			case withHAProxy:
-				layers = []v1.Layer{haproxy, layer}
-			case withAuth:
-				auth, err := o.authLayers(arch, packages[arch])
-				if err != nil {
-					return fmt.Errorf("%s for %s: %w", authBinary, arch, err)
-				}
-				layers = append(auth, layer)
-			}
-			if err := add(command, arch, layers...); err != nil {
-				return err
-			}
-		}
-		if err := writeSBOM(filepath.Join(o.out, "sbom", "haproxy-"+arch+".cdx.json"), packages[arch]); err != nil {
-			return err
-		}
-	}
-	return o.write(images)
+	return fmt.Errorf("unknown command %q: use resolve, build or stand-in", command)
 }
 
-func (o options) authLayers(arch string, packages []pkg) ([]v1.Layer, error) {
-	bundle, err := o.haproxy(slices.DeleteFunc(slices.Clone(packages), func(p pkg) bool { return p.name != "ca-certificates" }))
-	if err != nil {
-		return nil, err
+func (o options) build() error {
+	images := map[string]v1.ImageIndex{} // by name, with one manifest for each architecture
+	for _, arch := range o.archs {
+		haproxy, err := o.loadBase(arch)
+		if err != nil {
+			return fmt.Errorf("HAProxy for %s from %s: %w", arch, o.base, err)
+		}
+		binaries, err := os.ReadDir(filepath.Join(o.binaries, arch))
+		if err != nil {
+			return err
+		}
+		names := []string{proxyImage}
+		for _, binary := range binaries {
+			if binary.Name() != authBinary {
+				names = append(names, binary.Name())
+			}
+		}
+		for _, name := range names {
+			image, err := o.image(name, arch, haproxy)
+			if err != nil {
+				return fmt.Errorf("image %s for %s: %w", name, arch, err)
+			}
+			images[name] = appendImage(images[name], arch, image)
+		}
+		if err := haproxy.writeSBOM(filepath.Join(o.out, "sbom", "haproxy-"+arch+".cdx.json")); err != nil {
+			return err
+		}
 	}
-	binary, err := binaryLayer(filepath.Join(o.binaries, arch, authBinary))
-	return []v1.Layer{bundle, binary}, err
+	if err := o.write(images); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(o.out, "base.txt"), []byte(o.base+"\n"), 0o644)
+}
+
+func (o options) loadBase(arch string) (base, error) {
+	if o.base == debianPackages {
+		return o.debianBase(arch)
+	}
+	return pullBase(o.base, arch)
 }
 
 // image builds a non-root image whose entrypoint is the command of the same name.
-func (o options) image(name, arch string, layers []v1.Layer) (v1.Image, error) {
-	command := name
-	stopSignal := ""
-	if name == "holdfast-haproxy" {
+//
+// It inherits only files and environment variables from a base image. The official image's other settings
+// do not fit: runAsNonRoot needs a numeric user, and the controller does not stop on SIGUSR1.
+func (o options) image(name, arch string, haproxy base) (v1.Image, error) {
+	config := v1.Config{
+		User:       "65532:65532",
+		Entrypoint: []string{name},
+		Labels: map[string]string{
+			"org.opencontainers.image.source":  "https://github.com/holdfast-project/holdfast",
+			"org.opencontainers.image.version": o.version,
+		},
+	}
+	var from base
+	binaries := []string{name}
+	switch name {
+	case proxyImage:
+		from = haproxy
+		binaries = nil
+		config.Entrypoint = []string{"haproxy"}
 		// HAProxy closes all connections on SIGTERM, the default stop signal. On
 		// SIGUSR1 it stops listening and lets requests in flight finish.
-		command = "haproxy"
-		stopSignal = "SIGUSR1"
+		config.StopSignal = "SIGUSR1"
+	case withHAProxy:
+		from = haproxy
+	case withAuth:
+		from = base{layers: []v1.Layer{haproxy.publicCAs}}
+		binaries = []string{authBinary, name}
 	}
+	config.Env = from.environment()
+	if from.reference != "" {
+		config.Labels[baseLabel] = from.reference
+	}
+
+	layers := slices.Clone(from.layers)
+	for _, binary := range binaries {
+		layer, err := binaryLayer(filepath.Join(o.binaries, arch, binary))
+		if err != nil {
+			return nil, err
+		}
+		layers = append(layers, layer)
+	}
+	return o.newImage(arch, config, layers...)
+}
+
+// newImage assembles an OCI image for Linux.
+func (o options) newImage(arch string, config v1.Config, layers ...v1.Layer) (v1.Image, error) {
 	image, err := mutate.ConfigFile(mutate.MediaType(empty.Image, types.OCIManifestSchema1), &v1.ConfigFile{
 		OS: "linux", Architecture: arch, Created: v1.Time{Time: time.Unix(o.created, 0).UTC()},
 		RootFS: v1.RootFS{Type: "layers"},
-		Config: v1.Config{
-			User:       "65532:65532",
-			Env:        []string{"PATH=/usr/local/bin:/usr/sbin"},
-			Entrypoint: []string{command},
-			StopSignal: stopSignal,
-			Labels: map[string]string{
-				"org.opencontainers.image.source":  "https://github.com/holdfast-project/holdfast",
-				"org.opencontainers.image.version": o.version,
-			},
-		},
+		Config: config,
 	})
 	if err != nil {
 		return nil, err
 	}
-	return mutate.AppendLayers(mutate.ConfigMediaType(image, types.OCIConfigJSON), layers...)
+	additions := make([]mutate.Addendum, 0, len(layers))
+	for _, layer := range layers {
+		mediaType, err := layer.MediaType()
+		if err != nil {
+			return nil, err
+		}
+		// The two formats are the same, but some tools reject Docker's media type in an OCI image.
+		if mediaType == types.DockerLayer {
+			mediaType = types.OCILayer
+		}
+		additions = append(additions, mutate.Addendum{Layer: layer, MediaType: mediaType})
+	}
+	return mutate.Append(mutate.ConfigMediaType(image, types.OCIConfigJSON), additions...)
+}
+
+// appendImage adds an architecture's image to an index, which may be nil.
+func appendImage(index v1.ImageIndex, arch string, image v1.Image) v1.ImageIndex {
+	if index == nil {
+		index = mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
+	}
+	return mutate.AppendManifests(index, mutate.IndexAddendum{
+		Add: image, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}},
+	})
 }
 
 // write writes the OCI layout and digests.txt, and pushes the images if a registry is set.
@@ -177,7 +234,7 @@ func (o options) write(images map[string]v1.ImageIndex) error {
 		return err
 	}
 	var digests bytes.Buffer
-	for _, image := range sortedKeys(images) {
+	for _, image := range slices.Sorted(maps.Keys(images)) {
 		tagged := image + ":" + o.version
 		if o.registry != "" {
 			tagged = o.registry + "/" + tagged
@@ -197,7 +254,7 @@ func (o options) write(images map[string]v1.ImageIndex) error {
 		if o.registry == "" {
 			continue
 		}
-		if err := remote.WriteIndex(ref, images[image], remote.WithAuthFromKeychain(authn.DefaultKeychain)); err != nil {
+		if err := remote.WriteIndex(ref, images[image], loggedIn); err != nil {
 			return fmt.Errorf("push %s: %w", tagged, err)
 		}
 	}
@@ -211,7 +268,7 @@ func binaryLayer(file string) (v1.Layer, error) {
 		return nil, err
 	}
 	return newLayer(func(w *tar.Writer) error {
-		return writeFile(w, "usr/local/bin/"+filepath.Base(file), 0o755, content)
+		return writeFile(w, binaryDirectory+"/"+filepath.Base(file), 0o755, content)
 	})
 }
 
@@ -228,6 +285,23 @@ func newLayer(write func(*tar.Writer) error) (v1.Layer, error) {
 	return tarball.LayerFromOpener(func() (io.ReadCloser, error) {
 		return io.NopCloser(bytes.NewReader(content.Bytes())), nil
 	}, tarball.WithMediaType(types.OCILayer), tarball.WithCompressedCaching)
+}
+
+// forEachFile calls visit with the header and the content of each entry of a tar archive.
+func forEachFile(archive io.Reader, visit func(*tar.Header, io.Reader) error) error {
+	files := tar.NewReader(archive)
+	for {
+		header, err := files.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if err := visit(header, files); err != nil {
+			return err
+		}
+	}
 }
 
 // writeFile adds a file with a fixed owner and time, so that layers are reproducible.

@@ -21,12 +21,21 @@ import (
 
 // TestRelease_ImagesRun pushes a release to a private registry on loopback, pulls each image and runs it
 // in a chroot as the image's user. It also checks that the chart and the install files reference
-// these images and that the build is reproducible.
+// these images and that the build is reproducible from the recorded base.
 func TestRelease_ImagesRun(t *testing.T) {
 	if os.Getenv("HOLDFAST_BIN") == "" || os.Getuid() != 0 {
 		t.Skip("needs HOLDFAST_BIN with helm, and root for chroot: run make test-release")
 	}
-	repository := startRegistry(t)
+	for _, source := range []string{"stand-in", debianPackages} {
+		t.Run(source, func(t *testing.T) {
+			repository := startRegistry(t)
+			t.Setenv("HAPROXY_IMAGE", source)
+			testRelease(t, repository)
+		})
+	}
+}
+
+func testRelease(t *testing.T, repository string) {
 	out := t.TempDir()
 	run(t, repository, "../../release.sh", "v0.0.1", out)
 	images := read(t, out, "images/digests.txt")
@@ -87,6 +96,7 @@ func TestRelease_ImagesRun(t *testing.T) {
 		t.Errorf("the release changed the chart's default values (-source +release):\n%s", diff)
 	}
 
+	t.Setenv("HAPROXY_IMAGE", strings.TrimSpace(read(t, out, "images/base.txt")))
 	again := t.TempDir()
 	run(t, repository, "../../images.sh", "v0.0.1", again)
 	if diff := cmp.Diff(images, read(t, again, "digests.txt")); diff != "" {

@@ -6,19 +6,17 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/authn"
 	"github.com/google/go-containerregistry/pkg/name"
-	"github.com/google/go-containerregistry/pkg/v1/remote"
 )
 
-// loggedIn uses the credentials of startRegistry.
-var loggedIn = remote.WithAuthFromKeychain(authn.DefaultKeychain)
-
 // startRegistry starts a registry that requires a password, logs in, and returns a value for REGISTRY.
+// It selects the stand-in base image, so that the test needs no other registry.
 func startRegistry(t *testing.T) string {
 	t.Helper()
 	if os.Getenv("HOLDFAST_BIN") == "" {
@@ -33,6 +31,7 @@ func startRegistry(t *testing.T) string {
 	}
 	t.Cleanup(func() { _ = server.Wait() })
 	t.Setenv("DOCKER_CONFIG", dir)
+	t.Setenv("HAPROXY_IMAGE", "stand-in")
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		if address, _ := os.ReadFile(filepath.Join(dir, "address")); len(address) > 0 {
 			return strings.TrimSpace(string(address)) + "/test"
@@ -67,6 +66,18 @@ func TestPush_ChecksAccessBeforeBuilding(t *testing.T) {
 				t.Errorf("make %s built something before it failed:\n%s", tc.target, out)
 			}
 		})
+	}
+}
+
+func TestImages_FailBeforeBuildingIfBaseIsMissing(t *testing.T) {
+	repository := startRegistry(t)
+	out, err := exec.CommandContext(t.Context(), "make", "-C", "../../..", "images", "HAPROXY_IMAGE="+repository+"/missing",
+		"ARCHS="+runtime.GOARCH, "UNRELEASED=1").CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "HAPROXY_IMAGE="+debianPackages) {
+		t.Errorf("make images returned %v, want an error that names the alternative:\n%s", err, out)
+	}
+	if strings.Contains(string(out), "building the binaries") {
+		t.Errorf("make images built the binaries before it failed:\n%s", out)
 	}
 }
 

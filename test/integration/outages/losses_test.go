@@ -73,7 +73,7 @@ exec haproxy "$@"
 // haproxy -c hangs on one Ingress. Endpoint changes must not wait for it. A deletion may.
 func checkHangs(s *scenario) (repair func()) {
 	if *kubeContext != "" {
-		s.t.Skip("the controller's image has no shell")
+		s.t.Skip("the controller's image may have no shell")
 	}
 	s.useChecker(fmt.Sprintf(slowChecker, os.Getenv("PATH")))
 	shop := s.newSite(bystander, "shop")

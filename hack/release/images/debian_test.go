@@ -17,7 +17,7 @@ func TestLayer_ListsPackageDirectoryForScanners(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(cache, "empty.deb"), empty, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	layer, err := options{cache: cache}.haproxy([]pkg{{name: "empty", path: "empty.deb", sha256: hexSum(empty)}})
+	layer, err := options{cache: cache}.packageLayer([]pkg{{name: "empty", path: "empty.deb", sha256: hexSum(empty)}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"os"
 	"path"
@@ -23,6 +22,9 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/ulikunitz/xz"
 )
+
+// debianPackages is the value of -base that selects the pinned packages instead of a base image.
+const debianPackages = "debian-packages"
 
 // errGone reports that the mirror no longer has a pinned package.
 var errGone = errors.New("replaced by a newer package")
@@ -56,9 +58,24 @@ var (
 	authorities = regexp.MustCompile(`^usr/share/ca-certificates/.*\.crt$`)
 )
 
-// haproxy builds a layer with HAProxy, its libraries and the public CA bundle. It includes the
+// debianBase builds a base from the pinned packages.
+func (o options) debianBase(arch string) (base, error) {
+	locked, err := readLock(o.lock)
+	if err != nil {
+		return base{}, err
+	}
+	packages := locked[arch]
+	layer, err := o.packageLayer(packages)
+	if err != nil {
+		return base{}, err
+	}
+	publicCAs, err := o.packageLayer(slices.DeleteFunc(slices.Clone(packages), func(p pkg) bool { return p.name != "ca-certificates" }))
+	return base{layers: []v1.Layer{layer}, publicCAs: publicCAs, components: sbomComponents(packages)}, err
+}
+
+// packageLayer builds a layer with HAProxy, its libraries and the public CA bundle. It includes the
 // dpkg status of each package for vulnerability scanners.
-func (o options) haproxy(packages []pkg) (v1.Layer, error) {
+func (o options) packageLayer(packages []pkg) (v1.Layer, error) {
 	if len(packages) == 0 {
 		return nil, fmt.Errorf("%s pins no packages for this architecture", o.lock)
 	}
@@ -77,7 +94,7 @@ func (o options) haproxy(packages []pkg) (v1.Layer, error) {
 				return fmt.Errorf("unpack %s %s: %w", p.name, p.version, err)
 			}
 		}
-		if err := writeFile(w, "etc/ssl/certs/ca-certificates.crt", 0o644, trusted.Bytes()); err != nil {
+		if err := writeFile(w, caBundle, 0o644, trusted.Bytes()); err != nil {
 			return err
 		}
 		// OpenSSL's default certificate directory.
@@ -139,27 +156,20 @@ func unpack(w *tar.Writer, p pkg, deb []byte, trusted *bytes.Buffer) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", member.Name, err)
 		}
-		if err := unpackArchive(w, p, tar.NewReader(archive), trusted); err != nil {
+		if err := unpackArchive(w, p, archive, trusted); err != nil {
 			return fmt.Errorf("%s: %w", member.Name, err)
 		}
 	}
 }
 
-func unpackArchive(w *tar.Writer, p pkg, archive *tar.Reader, trusted *bytes.Buffer) error {
-	for {
-		header, err := archive.Next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
+func unpackArchive(w *tar.Writer, p pkg, archive io.Reader, trusted *bytes.Buffer) error {
+	return forEachFile(archive, func(header *tar.Header, file io.Reader) error {
 		name := path.Clean(header.Name)
 		link := header.Typeflag == tar.TypeSymlink
 		if header.Typeflag != tar.TypeReg && !link {
-			continue
+			return nil
 		}
-		content, err := io.ReadAll(archive)
+		content, err := io.ReadAll(file)
 		if err != nil {
 			return err
 		}
@@ -173,14 +183,11 @@ func unpackArchive(w *tar.Writer, p pkg, archive *tar.Reader, trusted *bytes.Buf
 		case needed.MatchString(name):
 			err = writeFile(w, name, header.Mode, content)
 		}
-		if err != nil {
-			return err
-		}
-	}
+		return err
+	})
 }
 
-// writeSBOM writes a CycloneDX SBOM of the packages.
-func writeSBOM(file string, packages []pkg) error {
+func sbomComponents(packages []pkg) []cdx.Component {
 	components := make([]cdx.Component, 0, len(packages))
 	for _, p := range packages {
 		components = append(components, cdx.Component{
@@ -189,19 +196,5 @@ func writeSBOM(file string, packages []pkg) error {
 			Hashes:     &[]cdx.Hash{{Algorithm: cdx.HashAlgoSHA256, Value: p.sha256}},
 		})
 	}
-	bom := cdx.NewBOM()
-	bom.Components = &components
-	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-		return err
-	}
-	out, err := os.Create(file)
-	if err != nil {
-		return err
-	}
-	defer out.Close()
-	return cdx.NewBOMEncoder(out, cdx.BOMFileFormatJSON).SetPretty(true).Encode(bom)
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	return slices.Sorted(maps.Keys(m))
+	return components
 }
