@@ -529,7 +529,7 @@ func schema_pkg_apis_retained_v1alpha1_Change(ref common.ReferenceCallback) comm
 					},
 					"time": {
 						SchemaProps: spec.SchemaProps{
-							Description: "time is when the recorder saw the change, by its own clock.",
+							Description: "time is when the recorder saw the change, by its own clock. For a rate-limited record, it is the end of the delay.",
 							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
 						},
 					},
@@ -772,7 +772,7 @@ func schema_pkg_apis_retained_v1alpha1_ChangeRecordStatus(ref common.ReferenceCa
 					},
 					"time": {
 						SchemaProps: spec.SchemaProps{
-							Description: "time is when the recorder saw the change, by its own clock.",
+							Description: "time is when the recorder saw the change, by its own clock. For a rate-limited record, it is the end of the delay.",
 							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
 						},
 					},
@@ -1537,7 +1537,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressFleet(ref common.ReferenceCallback
 					},
 					"access": {
 						SchemaProps: spec.SchemaProps{
-							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order.",
+							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order. Redirects count only if the Ingress has no route to a Service.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1558,7 +1558,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressFleet(ref common.ReferenceCallback
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "message explains the reason.",
+							Description: "message explains the reason. It is absent if the Served condition or a problem has the same text.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -1653,8 +1653,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressProblem(ref common.ReferenceCallba
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "message describes the problem.",
-							Default:     "",
+							Description: "message describes the problem. For the worst problem, the message and the fix are in the Served condition instead.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -1667,7 +1666,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressProblem(ref common.ReferenceCallba
 						},
 					},
 				},
-				Required: []string{"reason", "message"},
+				Required: []string{"reason"},
 			},
 		},
 	}
@@ -1745,7 +1744,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressRoute(ref common.ReferenceCallback
 					},
 					"accessNote": {
 						SchemaProps: spec.SchemaProps{
-							Description: "accessNote is set if the annotation \"satisfy: any\" lets clients on the allow list skip authentication.",
+							Description: "accessNote says how clients can skip a protection: through \"satisfy: any\", or by claiming another address.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -1845,7 +1844,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressSummary(ref common.ReferenceCallba
 					},
 					"access": {
 						SchemaProps: spec.SchemaProps{
-							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order.",
+							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order. Redirects count only if the Ingress has no route to a Service.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1866,7 +1865,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressSummary(ref common.ReferenceCallba
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "message explains the reason.",
+							Description: "message explains the reason. It is absent if the Served condition or a problem has the same text.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -3027,7 +3026,7 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref common.ReferenceC
 					},
 					"access": {
 						SchemaProps: spec.SchemaProps{
-							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order.",
+							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order. Redirects count only if the Ingress has no route to a Service.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -3048,7 +3047,7 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref common.ReferenceC
 					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
-							Description: "message explains the reason.",
+							Description: "message explains the reason. It is absent if the Served condition or a problem has the same text.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -3088,7 +3087,7 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref common.ReferenceC
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "conditions are Served and Pending.",
+							Description: "conditions are Served and Pending. The message of Served has the worst problem and its fix.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -3230,7 +3229,7 @@ func schema_pkg_apis_retained_v1alpha1_WeakenedIngress(ref common.ReferenceCallb
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "reason is Opened, SourcesWidened, TrustedProxiesWidened, AuthenticationRemoved or AuthenticationChanged.",
+							Description: "reason is Opened, ServiceExposed, SourcesWidened, TrustedProxiesWidened, AuthenticationRemoved or AuthenticationChanged.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
