@@ -18,6 +18,9 @@ metadata:
   labels:
     kubernetes.io/service-name: holdfast-apiserver
     endpointslice.kubernetes.io/managed-by: holdfast-apiserver
+  annotations:
+    # Flux adds "endpoints: null", so each sync would remove the active replica's address.
+    kustomize.toolkit.fluxcd.io/ssa: IfNotPresent
 addressType: IPv4
 ports:
 - name: https

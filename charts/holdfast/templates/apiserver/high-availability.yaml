@@ -15,6 +15,8 @@ metadata:
   name: holdfast-apiserver-active
   namespace: {{ .Release.Namespace | quote }}
   {{- include "holdfast.labels" (list $ (dict "kubernetes.io/service-name" "holdfast-apiserver" "endpointslice.kubernetes.io/managed-by" "holdfast-apiserver")) }}
+  annotations:
+    kustomize.toolkit.fluxcd.io/ssa: IfNotPresent
 addressType: {{ .Values.apiserver.ipFamily }}
 ports:
 - name: https
