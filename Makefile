@@ -65,8 +65,8 @@ lint: ## Run golangci-lint on the main and release modules, logcheck and shellch
 
 # This is separate because the linters analyze all dependencies, which here include Kubernetes' control plane.
 .PHONY: lint-all
-lint-all: lint # Also lint the development cluster and the workflows, and compile for macOS and Windows.
-	@hack/lint.sh hack/devcluster
+lint-all: lint # Also lint the development cluster, the GitOps tests and the workflows, and compile for macOS and Windows.
+	@hack/lint.sh hack/devcluster test/integration/gitops
 	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 	GOOS=darwin $(GO) vet ./...
 	GOOS=windows $(GO) build -o /dev/null ./cmd/kubectl-retained
@@ -132,7 +132,7 @@ test: check-system ## Run the unit tests, the simulation and the most important 
 test-all: check-system ## Also run the slower integration tests, the race detector and a part of e2e.
 	@MAKE='$(MAKE)' hack/test.sh \
 		'deps build test-unit helm definitions etcd-tools lint-all acceptance,QUICK=1' \
-		'test-install test-cluster e2e,QUICK=1 outages' 'conformance test-integration test-neighbors test-release test-browser' 'test-race tenants sim'
+		'test-install test-cluster e2e,QUICK=1 outages' 'conformance test-integration test-neighbors test-gitops test-release test-browser' 'test-race tenants sim'
 
 # These processes are short-lived, so trade memory for speed. Pods do not inherit the setting.
 verify helm test-unit test-race test-chart test-release test-integration test-install acceptance outages: export GOGC := 400
@@ -364,6 +364,10 @@ test-neighbors: build helm definitions # Test the chart beside cert-manager, Peb
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -run '^TestNeighbors$$/($(RUN))' ./test/integration/neighbors \
 		-cert-manager-source "$$($(GO) -C hack/certmanager list -m -f '{{.Dir}}' github.com/cert-manager/cert-manager)" \
 		-flagger-source "$$($(GO) -C hack/flagger list -m -f '{{.Dir}}' github.com/fluxcd/flagger)"
+
+.PHONY: test-gitops
+test-gitops: build # Sync the full overlay with Flux's library, and run the documented Argo CD health check.
+	HOLDFAST_BIN=$(BIN) $(GO) -C test/integration/gitops test -tags=integration -count=1 $(GOTESTFLAGS) -v
 
 .PHONY: test-cluster
 test-cluster: build # Test the development cluster itself.
