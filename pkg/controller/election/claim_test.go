@@ -113,6 +113,26 @@ func TestClaim_RaisesEpochAfterElectionLeaseIsRecreated(t *testing.T) {
 	})
 }
 
+// After etcd is restored, a new term can get the epoch of an earlier one. Agents tell them apart by their claims.
+func TestClaim_DistinguishesTermsOfOneEpoch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leadFromBackup := func() *Term {
+			store := newLeaseStore(oldRetainedLease(web, oldIntent(41)))
+			p := startProcess(t, settings("pod-1_a"), store, &fakeLeader{}, nil)
+			defer p.shutDown(t)
+			return p.waitForTerm(t, 1, 5*time.Second)
+		}
+		first := leadFromBackup()
+		second := leadFromBackup()
+		if first.Epoch() != second.Epoch() {
+			t.Fatalf("epochs are %d and %d, want the same", first.Epoch(), second.Epoch())
+		}
+		if first.Claim() == second.Claim() {
+			t.Errorf("both terms have the claim %q", first.Claim())
+		}
+	})
+}
+
 func TestClaim_ReplacesLeaseOfDeletedTemplate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := newLeaseStore(oldRetainedLease(fencing.TemplateRef{Name: "web", UID: "earlier"}, fencing.Intent{

@@ -34,6 +34,7 @@ const (
 	publishPackage    = "pkg/controller/publish"
 	corePackage       = "pkg/controller/core"
 	controllerPackage = "pkg/controller"
+	electionPackage   = "pkg/controller/election"
 	fleetPackage      = "pkg/controller/fleet"
 	recoveryPackage   = "pkg/controller/recovery"
 
@@ -133,7 +134,7 @@ var mutants = []mutant{
 	{"lease released after another replica took it", directed("TestScenarios/release-races-a-new-leader"), []edit{{election,
 		"			if err := fencing.Holds(convert.ElectionLease(lease), t.snapshot()); err != nil {",
 		"			if err := fencing.Holds(convert.ElectionLease(lease), t.snapshot()); err != nil && (!MUTANT || lease == nil) {"}}},
-	{"terms of one epoch look the same", fromSeed(7), []edit{{electionTerm,
+	{"terms of one epoch look the same", unit(electionPackage, "TestClaim_DistinguishesTermsOfOneEpoch"), []edit{{electionTerm,
 		"func (t *Term) Claim() string { return t.snapshot().Claim }",
 		"func (t *Term) Claim() string {\n	if MUTANT {\n		return \"\"\n	}\n	return t.snapshot().Claim\n}"}}},
 	{"restored store not noticed", directed("TestScenarios/store-restored-under-a-leader"), []edit{{electionCalls,
