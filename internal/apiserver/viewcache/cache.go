@@ -22,6 +22,11 @@ const (
 	// of a large fleet's checkpoint takes tens of kilobytes.
 	defaultHistoryLimit = 4096
 	maxHistoryBytes     = 16 << 20
+	// Beyond the newest minHistoryLength changes, the history keeps only those of the last maxHistoryAge, so that
+	// a steady rate of changes soon takes a steady amount of memory. kube-apiserver sizes its watch cache by the same
+	// values. The age must exceed bookmarkInterval, so that a watch can resume from its last bookmark.
+	minHistoryLength = 100
+	maxHistoryAge    = 75 * time.Second
 	// bookmarkInterval matches the interval of kube-apiserver.
 	bookmarkInterval = time.Minute
 	// sendTimeout is how long a watcher waits for its client to accept one event.
@@ -94,6 +99,7 @@ func (k key) compare(other key) int {
 // deletion.
 type change[V any, P View[V]] struct {
 	version       uint64
+	at            time.Time
 	before, after P
 	// bytes is the memory that before does not share with after. after is not counted, because it is either a current
 	// view or is counted by a later change.
@@ -216,6 +222,7 @@ func (c *Cache[V, P]) Restart(versions *Versions) {
 }
 
 func (c *Cache[V, P]) append(step change[V, P]) {
+	step.at = time.Now()
 	step.shared = new(sharedSlots)
 	step.bytes = memsize.Unshared[V](step.before, step.after)
 	c.history = append(c.history, step)
@@ -232,7 +239,8 @@ func (c *Cache[V, P]) append(step change[V, P]) {
 }
 
 func (c *Cache[V, P]) isHistoryTooLarge() bool {
-	return len(c.history) > c.opts.HistoryLimit || c.historyBytes > maxHistoryBytes
+	hasExpired := len(c.history) > minHistoryLength && time.Since(c.history[0].at) > maxHistoryAge
+	return hasExpired || len(c.history) > c.opts.HistoryLimit || c.historyBytes > maxHistoryBytes
 }
 
 func (c *Cache[V, P]) wakeWatchers() {

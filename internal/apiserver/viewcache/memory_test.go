@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 func liveHeapMiB() int {
@@ -61,5 +62,26 @@ func TestWatch_FollowsViewLargerThanHistory(t *testing.T) {
 				t.Fatalf("change %d: got %+v, open: %t; want one event", i, events, open)
 			}
 		}
+	})
+}
+
+func TestHistory_KeepsRecentChangesAndFewOldOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCache(Options[testView]{})
+		_, beforeBurst := mustList(t, c)
+		for i := range 1000 {
+			c.Set(newTestView("a", "x", strconv.Itoa(i)))
+		}
+		time.Sleep(bookmarkInterval)
+		c.Set(newTestView("a", "x", "after one bookmark"))
+		if len(c.history) != 1001 {
+			t.Errorf("%d recent changes are kept, want all 1001", len(c.history))
+		}
+		time.Sleep(time.Hour)
+		c.Set(newTestView("a", "x", "much later"))
+		if len(c.history) != minHistoryLength {
+			t.Errorf("%d changes are kept, want %d", len(c.history), minHistoryLength)
+		}
+		expectGone(t, mustWatch(t, c, "", versioned(beforeBurst)))
 	})
 }
