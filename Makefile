@@ -141,7 +141,7 @@ verify helm test-unit test-race test-chart test-release test-integration test-in
 .PHONY: nightly
 nightly: ## Run the tests that make test-all omits, which takes hours. [FROM=built-checkout]
 	@LANES=1 MAKE='$(MAKE)' hack/test.sh 'deps build helm definitions' \
-		'acceptance acceptance,STRICT=1 recovery-churn healthy-churn soak,SOAK=20s,CHECKPOINTS=20 nightly-sim mutants fuzz path-readings nightly-agent test-plugin test-signing nightly-measure bench$(if $(FROM), test-upgrade)'
+		'acceptance acceptance,STRICT=1 recovery-churn healthy-churn soak soak-views,SOAK=20s,CHECKPOINTS=20 nightly-sim mutants fuzz path-readings nightly-agent test-plugin test-signing nightly-measure bench$(if $(FROM), test-upgrade)'
 
 .PHONY: ci
 ci: # What .ci/run runs: the static checks, then the stages of "make test".
@@ -213,20 +213,16 @@ FUZZTIME ?= 10s
 fuzz: haproxy ## Run every fuzz target. [FUZZTIME=10s] [RUN=regexp]
 	@hack/fuzz.sh $(FUZZTIME) '$(RUN)'
 
-SOAK ?= 10m
+SOAK ?= 1h
 CHECKPOINTS ?= 100
 
 .PHONY: soak
-soak: build ## Inject faults into a fleet under load and into the API server. SOAK=1h
-	@$(MAKE) --no-print-directory -j2 soak-fleet soak-views
-
-.PHONY: soak-fleet
-soak-fleet: # Evictions, tampering, restarts and deleted Leases, under client load.
-	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 -vet=off -ldflags=-w -timeout 0 -v -run '^TestSoak$$' ./test/integration/acceptance -soak $(SOAK)
+soak: build etcd-tools ## Look for leaks and failed requests while 1,000 applications change and faults occur. [SOAK=1h]
+	@hack/bench.sh soak -soak $(SOAK) $(BENCHFLAGS)
 
 .PHONY: soak-views
-soak-views: # Tampering, deletions and restarts, comparing an informer with the stored objects.
-	@hack/bench.sh -only soak -soak $(SOAK) -checkpoints $(CHECKPOINTS)
+soak-views: build # Tampering, deletions and restarts, comparing an informer with the stored objects.
+	@hack/bench.sh -only soak-views -soak $(SOAK) -checkpoints $(CHECKPOINTS)
 
 .PHONY: path-readings
 path-readings: haproxy # Search for paths that Tomcat, Node, Go or nginx read as protected although the router does not: make path-readings FOR=10m SEED=1.
@@ -258,7 +254,7 @@ bench-requests: build haproxy # Compare the CPU time per request with a minimal 
 	@PATH="$(CURDIR)/bin:$$PATH" $(GO) run ./test/bench -only requests -window $(WINDOW)
 
 .PHONY: bench-docs
-bench-docs: # Put the last results of bench-peers and bench-scale into the README and docs/.
+bench-docs: # Put the last results of bench-peers, bench-scale and soak into the README and docs/.
 	@$(GO) run ./test/bench -only docs
 
 ##@ Release

@@ -110,6 +110,7 @@ nav:
   - docs/reference/outages.md
   - docs/reference/maturity.md
   - docs/design/performance.md
+  - docs/design/soak.md
   - Helm chart: charts/holdfast/README.md
   - Ingress library: library/ingress/README.md
 - Design:

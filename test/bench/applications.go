@@ -58,6 +58,10 @@ func applicationHost(n int) string { return applicationName(n) + ".example" }
 // podAddress returns the nth address of the upper half of the pod network, which no pod uses.
 func podAddress(n int) string { return fmt.Sprintf("10.244.%d.%d", 128+n/250%120, 1+n%250) }
 
+// movedAddress returns the address for the nth endpoint change. It counts down from the end of the range, away from
+// the addresses of new applications.
+func movedAddress(n int) string { return podAddress(250*120 - n) }
+
 // serveBackend responds to every request with the address at which it arrived.
 func serveBackend(host string) (io.Closer, error) {
 	listener, err := net.Listen("tcp4", net.JoinHostPort(host, strconv.Itoa(backendPort)))
@@ -176,8 +180,7 @@ func (a *applications) renew(ctx context.Context, n int) (*x509.CertPool, error)
 // moveEndpoint replaces the second endpoint of application n, and returns its new address.
 func (a *applications) moveEndpoint(ctx context.Context, n int) (string, error) {
 	a.moves++
-	// Count down from the end of the range, away from the addresses of new applications.
-	address := podAddress(250*120 - a.moves)
+	address := movedAddress(a.moves)
 	if _, err := a.core.DiscoveryV1().EndpointSlices(a.namespace).Update(ctx, newSlice(applicationName(n), n, address), metav1.UpdateOptions{}); err != nil {
 		return "", fmt.Errorf("changing an endpoint: %w", err)
 	}
@@ -214,7 +217,11 @@ func (e expectation) check(ctx context.Context, transport *http.Transport, addre
 
 // checkOnce is like await, but sends only one request.
 func (e expectation) checkOnce(ctx context.Context, address string) error {
-	ctx, cancel := context.WithTimeout(ctx, routeTimeout)
+	return e.checkWithin(ctx, address, routeTimeout)
+}
+
+func (e expectation) checkWithin(ctx context.Context, address string, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	transport := e.newTransport()
 	defer transport.CloseIdleConnections()

@@ -22,26 +22,41 @@ const textColor = "#747d88"
 
 var chartSeries = []struct{ product, color string }{{holdfast, "#2f81f7"}, {traefik, "#c9822b"}}
 
+// canvas is an SVG image that is being drawn.
+type canvas struct{ bytes.Buffer }
+
+func newCanvas(height int) *canvas {
+	c := &canvas{}
+	fmt.Fprintf(c, "<svg xmlns='http://www.w3.org/2000/svg' width='%[1]d' height='%[2]d' viewBox='0 0 %[1]d %[2]d' "+
+		"font-family='Helvetica, Arial, sans-serif' font-size='14' fill='%[3]s'>\n", chartWidth, height, textColor)
+	return c
+}
+
+func (c *canvas) text(x, y int, attributes, content string) {
+	fmt.Fprintf(c, "<text x='%d' y='%d' %s>%s</text>\n", x, y, attributes, html.EscapeString(content))
+}
+
+func (c *canvas) bar(x, y, length int, color string) {
+	fmt.Fprintf(c, "<rect x='%d' y='%d' width='%d' height='%d' rx='1' fill='%s'/>\n", x, y, length, barHeight, color)
+}
+
+func (c *canvas) finish() []byte {
+	c.WriteString("</svg>\n")
+	return c.Bytes()
+}
+
 // drawChart returns an SVG image with a pair of bars for each main quantity. Each pair has its own linear scale.
 func drawChart(c *comparison) ([]byte, error) {
 	quantities := []quantity{
 		endpointLatency, endpointLatencyDuringRenewal, hostLatency, renewalLatency, applicationLatency, churnCPU, idleCPU, peakMemory, proxyMemory, totalMemory,
 	}
-	var svg bytes.Buffer
-	text := func(x, y int, attributes, content string) {
-		fmt.Fprintf(&svg, "<text x='%d' y='%d' %s>%s</text>\n", x, y, attributes, html.EscapeString(content))
-	}
-	bar := func(x, y, length int, color string) {
-		fmt.Fprintf(&svg, "<rect x='%d' y='%d' width='%d' height='%d' rx='1' fill='%s'/>\n", x, y, length, barHeight, color)
-	}
-	fmt.Fprintf(&svg, "<svg xmlns='http://www.w3.org/2000/svg' width='%[1]d' height='%[2]d' viewBox='0 0 %[1]d %[2]d' "+
-		"font-family='Helvetica, Arial, sans-serif' font-size='14' fill='%[3]s'>\n", chartWidth, chartHeader+len(quantities)*chartRowHeight, textColor)
-	text(8, 22, "font-size='17' font-weight='bold'", fmt.Sprintf("%d applications with TLS", c.Size))
-	text(8, 42, "font-size='13'", "Shorter is better. Each pair of bars has its own scale.")
+	svg := newCanvas(chartHeader + len(quantities)*chartRowHeight)
+	svg.text(8, 22, "font-size='17' font-weight='bold'", fmt.Sprintf("%d applications with TLS", c.Size))
+	svg.text(8, 42, "font-size='13'", "Shorter is better. Each pair of bars has its own scale.")
 	for at, series := range chartSeries {
 		x := barLeft + barLength - 170 + 100*at
-		bar(x, 10, barHeight, series.color)
-		text(x+20, 22, "", series.product)
+		svg.bar(x, 10, barHeight, series.color)
+		svg.text(x+20, 22, "", series.product)
 	}
 	for row, q := range quantities {
 		values := c.values(q)
@@ -50,7 +65,7 @@ func drawChart(c *comparison) ([]byte, error) {
 		}
 		title, unit, _ := strings.Cut(q.Title, ", ")
 		top := chartHeader + row*chartRowHeight
-		text(barLeft-12, top+20, "text-anchor='end'", title)
+		svg.text(barLeft-12, top+20, "text-anchor='end'", title)
 		for at, series := range chartSeries {
 			value := values[series.product]
 			length := 0
@@ -58,10 +73,9 @@ func drawChart(c *comparison) ([]byte, error) {
 				length = max(1, int(barLength*value/max(values[holdfast], values[traefik])))
 			}
 			y := top + at*(barHeight+2)
-			bar(barLeft, y, length, series.color)
-			text(barLeft+length+6, y+12, "font-size='13'", formatFigure(value)+" "+unit)
+			svg.bar(barLeft, y, length, series.color)
+			svg.text(barLeft+length+6, y+12, "font-size='13'", formatFigure(value)+" "+unit)
 		}
 	}
-	svg.WriteString("</svg>\n")
-	return svg.Bytes(), nil
+	return svg.finish(), nil
 }

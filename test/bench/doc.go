@@ -13,11 +13,12 @@
 // The scale benchmark adds proxies and fleets to such an installation. Both save their results as
 // JSON, from which "-only docs" generates the chart and the tables of the documentation.
 // The ordinary benchmark grows one fleet with the shipped settings, and keeps changing its applications.
+// The soak disturbs such a fleet under load for a long time, and fails unless its use of resources levels off.
 // The requests benchmark compares the processes of one proxy pod with Traefik and a minimal HAProxy.
 //
 // All results come from one run on one machine, and compared operations run alternately under the
 // same conditions. Measurement starts only after all checkpoints are verified. A missed target
-// does not affect the exit code, which is non-zero only if a benchmark could not run.
+// does not affect the exit code, which is non-zero only if a benchmark could not run or a soak failed.
 //
 // The client and the servers share the machine. Other load on it distorts latency and memory
 // results, and to a lesser degree the ratios.

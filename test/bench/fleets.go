@@ -61,11 +61,15 @@ func (c *cluster) scaleFleet(ctx context.Context, namespace string, proxies int)
 	return pods, err
 }
 
+func isReady(pod *corev1.Pod) bool {
+	ready := func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue }
+	return slices.ContainsFunc(pod.Status.Conditions, ready)
+}
+
 // awaitPods waits until exactly count pods have the app.kubernetes.io/name label and are Ready. It gives up as soon
 // as any container in the namespace keeps crashing.
 func (c *cluster) awaitPods(ctx context.Context, namespace, app string, count int) (pods []corev1.Pod, err error) {
-	ready := func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue }
-	notReady := func(p corev1.Pod) bool { return !slices.ContainsFunc(p.Status.Conditions, ready) }
+	notReady := func(p corev1.Pod) bool { return !isReady(&p) }
 	var crash error
 	err = owncluster.Poll(ctx, "waiting for "+namespace+"/"+app, peerTimeout, func(ctx context.Context) error {
 		list, err := c.core.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{})

@@ -21,6 +21,7 @@ type settings struct {
 	certificates int
 	rounds       int
 	profiles     string
+	etcdctl      string
 	soak         time.Duration
 	// applications has the sizes of the peers benchmark, in ascending order.
 	applications         []int
@@ -37,12 +38,13 @@ type settings struct {
 
 func main() {
 	var s settings
-	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except ingresses, requests, peers, ordinary, scale and docs)")
+	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except ingresses, requests, peers, ordinary, soak, scale and docs)")
 	flag.IntVar(&s.checkpoints, "checkpoints", 1000, "number of checkpoints to store")
 	flag.IntVar(&s.certificates, "certificates", 3000, "number of certificates of the fleet in the restart benchmark")
 	flag.IntVar(&s.rounds, "rounds", 200, "number of rounds in the tamper benchmark")
 	flag.StringVar(&s.profiles, "profiles", "", "directory to write pprof profiles to")
-	flag.DurationVar(&s.soak, "soak", 10*time.Minute, "duration of the soak benchmark")
+	flag.DurationVar(&s.soak, "soak", 10*time.Minute, "duration of the soak and soak-views benchmarks")
+	flag.StringVar(&s.etcdctl, "etcdctl", "bin/etcdctl", "path of etcdctl, for the soak")
 	flag.DurationVar(&s.window, "window", time.Minute, "duration of each measurement of CPU usage, recoverability and etcd writes under churn; the requests benchmark loads each proxy for a quarter of it")
 	flag.DurationVar(&s.idle, "idle", time.Minute, "duration of the measurements of idling, and of isolated changes in the peers benchmark; use a multiple of driftPreventionInterval")
 	s.applications = []int{3000}
@@ -55,7 +57,7 @@ func main() {
 	s.proxies = []int{1, 10, 50}
 	flag.Func("proxies", "comma-separated numbers of proxies in the scale benchmark (default 1,10,50)", sizesFlag(&s.proxies, 1))
 	flag.StringVar(&s.manifests, "manifests", "", "file with the installed manifests, from which the scale benchmark copies the fleet")
-	flag.StringVar(&s.results, "results", "_output/bench", "directory for the JSON results of the peers and scale benchmarks")
+	flag.StringVar(&s.results, "results", "_output/bench", "directory for the JSON results of the peers, scale and soak benchmarks")
 	flag.StringVar(&s.environment, "environment", "", "description of the versions and the machine, to store with the results")
 	s.ordinary.addFlags()
 	flag.Parse()
@@ -108,11 +110,12 @@ func benchmarks() []benchmark {
 		{name: "restart", measure: measureRestart},
 		{name: "tamper", measure: measureTamper},
 		{name: "watchers", measure: measureWatchers},
-		{name: "soak", measure: measureSoak},
+		{name: "soak-views", measure: measureViewSoak},
 		{name: "ingresses", measure: measureIngresses, demo: true},
 		{name: "requests", measure: measureRequestCost, local: true, demo: true},
 		{name: "peers", measure: measurePeers, demo: true},
 		{name: "ordinary", measure: measureOrdinary, demo: true},
+		{name: "soak", measure: measureSoak, demo: true},
 		{name: "scale", measure: measureScale, demo: true},
 		{name: "docs", measure: generateDocs, local: true, demo: true},
 	}

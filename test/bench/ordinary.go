@@ -61,7 +61,7 @@ func (s *ordinarySettings) addFlags() {
 	})
 	flag.StringVar(&s.plugin, "plugin", "bin/kubectl-retained", "path of the kubectl plugin, for the row rollback")
 	flag.IntVar(&s.small, "small", 100, "number of ordinary applications in the row recoverable-small")
-	flag.IntVar(&s.medium, "medium", 1000, "number of ordinary applications in the row cpu")
+	flag.IntVar(&s.medium, "medium", 1000, "number of ordinary applications in the row cpu and in the soak")
 	flag.IntVar(&s.large, "large", 3000, "number of ordinary applications in the other rows")
 	flag.IntVar(&s.manyProxies, "many-proxies", 20, "number of proxies in the row etcd-many")
 	flag.IntVar(&s.memoryChanges, "memory-changes", 300, "number of changes in the row memory")

@@ -58,6 +58,7 @@ type ordinaryApps struct {
 	core         kubernetes.Interface
 	oldest, next ordinaryApp
 	changes      int
+	moves        int
 	// last shows that the latest renewal or new application is served.
 	last expectation
 }
@@ -124,6 +125,16 @@ func (a *ordinaryApps) renew(ctx context.Context) error {
 	a.last = expectation{host: n.host(), roots: x509.NewCertPool()}
 	a.last.roots.AppendCertsFromPEM(secret.Data[corev1.TLSCertKey])
 	return nil
+}
+
+// moveEndpoint replaces the second endpoint of an application.
+func (a *ordinaryApps) moveEndpoint(ctx context.Context, n ordinaryApp) (expectation, error) {
+	a.moves++
+	address := movedAddress(a.moves)
+	if _, err := a.core.DiscoveryV1().EndpointSlices(n.namespace()).Update(ctx, newSlice(n.name(), int(n), address), metav1.UpdateOptions{}); err != nil {
+		return expectation{}, fmt.Errorf("changing an endpoint: %w", err)
+	}
+	return expectation{host: n.host(), endpoint: address}, nil
 }
 
 // remove deletes the oldest application. Deleting the newest would bring back an output that is already stored.

@@ -20,8 +20,8 @@ const (
 	// compared with that during changes 251 to 300.
 	memoryStages = 6
 	warmStage    = 1
-	// A live heap is level if it grows by at most heapGrowth plus heapSlackMiB. The runtime logs whole MiB.
-	heapGrowth   = 0.1
+	// A live heap is level if it grows by at most levelGrowth plus heapSlackMiB. The runtime logs whole MiB.
+	levelGrowth  = 0.1
 	heapSlackMiB = 2
 )
 
@@ -40,6 +40,29 @@ type containerMemory struct {
 }
 
 func (c *containerMemory) name() string { return c.pod.Name + "/" + c.spec.Name }
+
+func (c *containerMemory) limitMiB() float64 {
+	return float64(c.spec.Resources.Limits.Memory().Value()) / (1 << 20)
+}
+
+// processName returns the name of the container's command, as the kernel truncates it.
+func (c *containerMemory) processName() string { return fmt.Sprintf("%.15s", c.spec.Command[0]) }
+
+func (c *containerMemory) part() string {
+	if slices.Contains(c.spec.Args, "--recovery-only") {
+		return partRecovery
+	}
+	return partByName[c.processName()]
+}
+
+func (c *containerMemory) restarts() int32 {
+	for _, status := range c.pod.Status.ContainerStatuses {
+		if status.Name == c.spec.Name {
+			return status.RestartCount
+		}
+	}
+	return 0
+}
 
 // measureMemory records the peak resident memory and the growth of the live heap of each container.
 func (r *ordinaryRun) measureMemory(ctx context.Context) error {
@@ -67,10 +90,9 @@ func (r *ordinaryRun) measureMemory(ctx context.Context) error {
 			err = errors.Join(err, fmt.Errorf("found no process of %s", c.name()))
 			continue
 		}
-		limit := float64(c.spec.Resources.Limits.Memory().Value()) / (1 << 20)
-		r.record(target{name: "peak-" + c.name(), value: c.peak, bound: limit * 2 / 3, unit: "MiB", relation: ceiling})
+		r.record(target{name: "peak-" + c.name(), value: c.peak, bound: c.limitMiB() * 2 / 3, unit: "MiB", relation: ceiling})
 		if c.lastCollection > 0 {
-			level := c.heaps[warmStage]*(1+heapGrowth) + heapSlackMiB
+			level := c.heaps[warmStage]*(1+levelGrowth) + heapSlackMiB
 			r.record(target{name: "heap-" + c.name(), value: c.heaps[memoryStages-1], bound: level, unit: "MiB", relation: ceiling})
 		}
 	}
@@ -140,8 +162,7 @@ func samplePeaks(ctx context.Context, containers []*containerMemory) error {
 		}
 		for _, p := range found {
 			if c := containerOf(p, containers); c != nil {
-				family := slices.DeleteFunc(slices.Clone(found), func(o procfs.ProcStat) bool { return o.PID != p.PID && o.PPID != p.PID })
-				c.peak = max(c.peak, family.residentMiB())
+				c.peak = max(c.peak, found.family(p).residentMiB())
 			}
 		}
 	}
@@ -156,8 +177,7 @@ func containerOf(p procfs.ProcStat, containers []*containerMemory) *containerMem
 	}
 	environment, _ := process.Environ() // it may have exited
 	for _, c := range containers {
-		runsCommand := p.Comm == fmt.Sprintf("%.15s", c.spec.Command[0])
-		if runsCommand && slices.Contains(environment, "HOSTNAME="+c.pod.Name) {
+		if p.Comm == c.processName() && slices.Contains(environment, "HOSTNAME="+c.pod.Name) {
 			return c
 		}
 	}

@@ -20,10 +20,7 @@ import (
 // again. It then restores the Ingress and resumes.
 func (r *ordinaryRun) measureRollback(ctx context.Context) error {
 	// 1. Note the good checkpoint.
-	if _, err := awaitQuietEtcd(ctx); err != nil {
-		return err
-	}
-	good, err := r.awaitCheckpoint(ctx, firstFleet)
+	good, err := r.awaitLastCheckpoint(ctx)
 	if err != nil {
 		return err
 	}
@@ -50,6 +47,14 @@ func (r *ordinaryRun) measureRollback(ctx context.Context) error {
 	return errors.Join(rollbackErr, err, r.runPlugin(ctx, "resume"))
 }
 
+// awaitLastCheckpoint waits until the latest change is stored, and returns the stored name of its checkpoint.
+func (r *ordinaryRun) awaitLastCheckpoint(ctx context.Context) (string, error) {
+	if _, err := awaitQuietEtcd(ctx); err != nil {
+		return "", err
+	}
+	return r.awaitCheckpoint(ctx, firstFleet)
+}
+
 func (r *ordinaryRun) timeRollback(ctx context.Context, name string, want expectation) error {
 	began := time.Now()
 	group, ctx := errgroup.WithContext(ctx)
@@ -72,12 +77,16 @@ func (r *ordinaryRun) timeRollback(ctx context.Context, name string, want expect
 
 // awaitFailure waits until a request to the address does not meet the expectation.
 func (e expectation) awaitFailure(ctx context.Context, address string) error {
-	return owncluster.Poll(ctx, "waiting for the removal of "+e.host, changeTimeout, func(ctx context.Context) error {
-		if e.checkOnce(ctx, address) == nil {
-			return errors.New("the host still responds")
-		}
-		return nil
+	return owncluster.Poll(ctx, "waiting for the removal of "+e.host, peerTimeout, func(ctx context.Context) error {
+		return e.checkFailure(ctx, address)
 	})
+}
+
+func (e expectation) checkFailure(ctx context.Context, address string) error {
+	if e.checkOnce(ctx, address) == nil {
+		return errors.New("the host still responds")
+	}
+	return nil
 }
 
 func (r *ordinaryRun) runPlugin(ctx context.Context, args ...string) error {

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -89,6 +91,29 @@ func findProcesses(prefixes ...string) (processes, error) {
 	return slices.DeleteFunc(stats, func(s procfs.ProcStat) bool { return !named[s.PID] && !named[s.PPID] }), nil
 }
 
+// family returns a process, followed by its children.
+func (ps processes) family(parent procfs.ProcStat) processes {
+	children := slices.DeleteFunc(slices.Clone(ps), func(p procfs.ProcStat) bool { return p.PPID != parent.PID })
+	return append(processes{parent}, children...)
+}
+
+// ofContainer returns the family of a container's main process, or nil. Probes run the same command, but start later.
+func (ps processes) ofContainer(c *containerMemory) processes {
+	candidates := slices.DeleteFunc(slices.Clone(ps), func(p procfs.ProcStat) bool { return containerOf(p, []*containerMemory{c}) == nil })
+	if len(candidates) == 0 {
+		return nil
+	}
+	return ps.family(slices.MinFunc(candidates, func(a, b procfs.ProcStat) int { return cmp.Compare(a.Starttime, b.Starttime) }))
+}
+
+func (ps processes) openFiles() (total int) {
+	for _, p := range ps {
+		files, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.PID)) // the process may have exited
+		total += len(files)
+	}
+	return total
+}
+
 // cpu returns the CPU time of the processes, including that of their children that have exited.
 func (ps processes) cpu() (total time.Duration) {
 	for _, p := range ps {
@@ -147,9 +172,31 @@ func (p product) sampleMemory(ctx context.Context) memoryPeaks {
 	return peaks
 }
 
+const etcdURL = "https://127.0.0.1:2379"
+
 // etcdBytesWritten returns the total size of the keys and values that were put into the
 // development cluster's etcd.
 func etcdBytesWritten(ctx context.Context) (float64, error) {
+	return etcdMetric(ctx, "etcd_debugging_mvcc_total_put_size_in_bytes")
+}
+
+// compactEtcd drops all history. kube-apiserver keeps five to ten minutes of it, which would hide the growth of the live data.
+func compactEtcd(ctx context.Context, etcdctl string) error {
+	revision, err := etcdMetric(ctx, "etcd_debugging_mvcc_current_revision")
+	if err != nil {
+		return err
+	}
+	pki := filepath.Dir(os.Getenv("KUBECONFIG"))
+	output, err := exec.CommandContext(ctx, etcdctl, "--endpoints="+etcdURL, "--dial-timeout=1m", "--command-timeout=1m",
+		"--cacert="+pki+"/etcd-ca.crt", "--cert="+pki+"/etcd-client.crt", "--key="+pki+"/etcd-client.key",
+		"compaction", "--physical", fmt.Sprintf("%.0f", revision)).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("compacting etcd: %w: %s", err, output)
+	}
+	return nil
+}
+
+func etcdMetric(ctx context.Context, name string) (float64, error) {
 	pki := filepath.Dir(os.Getenv("KUBECONFIG"))
 	pair, err := tls.LoadX509KeyPair(filepath.Join(pki, "etcd-client.crt"), filepath.Join(pki, "etcd-client.key"))
 	if err != nil {
@@ -162,11 +209,11 @@ func etcdBytesWritten(ctx context.Context) (float64, error) {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca)
 	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: roots}}
-	metrics, err := get(ctx, transport, "https://127.0.0.1:2379/metrics", "")
+	metrics, err := get(ctx, transport, etcdURL+"/metrics", "")
 	if err != nil {
 		return 0, fmt.Errorf("reading the metrics of etcd: %w", err)
 	}
-	return sumMetric(metrics, "etcd_debugging_mvcc_total_put_size_in_bytes")
+	return sumMetric(metrics, name)
 }
 
 // sumMetric adds up all series of a metric in the Prometheus text format.

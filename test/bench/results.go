@@ -21,6 +21,8 @@ const (
 	performancePage = "docs/design/performance.md"
 	capacityPage    = "docs/tasks/capacity.md"
 	chartFile       = "docs/images/comparison.svg"
+	soakPage        = "docs/design/soak.md"
+	soakChartFile   = "docs/images/soak.svg"
 )
 
 // peerResults is the content of peersFile.
@@ -86,28 +88,41 @@ func saveResults(dir, name string, results any) error {
 
 var errNoResults = errors.New("no results; run the benchmark first")
 
-func loadResults(dir, name string, results any) error {
+func readResults(dir, name string) ([]byte, error) {
 	encoded, err := os.ReadFile(filepath.Join(dir, name))
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: %w", errNoResults, err)
+		return nil, fmt.Errorf("%w: %w", errNoResults, err)
 	}
+	return encoded, err
+}
+
+func loadResults(dir, name string, results any) error {
+	encoded, err := readResults(dir, name)
 	if err != nil {
 		return err
 	}
 	return json.Unmarshal(encoded, results)
 }
 
-// generateDocs puts the saved results into the documents below the working directory. One of the two benchmarks is enough.
+// generateDocs puts the saved results into the documents below the working directory. One benchmark is enough.
 func generateDocs(_ context.Context, _ *cluster, s settings, _ *report) error {
-	peersErr := documentPeers(s.results)
-	scaleErr := documentScale(s.results)
-	switch {
-	case errors.Is(scaleErr, errNoResults):
-		return peersErr
-	case errors.Is(peersErr, errNoResults):
-		return scaleErr
+	errs := []error{documentPeers(s.results), documentScale(s.results), documentSoak(s.results)}
+	errs = slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, errNoResults) })
+	if len(errs) == 0 {
+		return fmt.Errorf("%s: %w", s.results, errNoResults)
 	}
-	return errors.Join(peersErr, scaleErr)
+	return errors.Join(errs...)
+}
+
+func documentSoak(dir string) error {
+	results, err := loadSoakResults(dir)
+	if err != nil {
+		return err
+	}
+	var text strings.Builder
+	fmt.Fprintf(&text, "![Memory, goroutines, open files, stored objects and the size of etcd over time](../images/%s)\n\n", filepath.Base(soakChartFile))
+	results.print(&text)
+	return errors.Join(os.WriteFile(soakChartFile, drawSoakChart(results), 0o600), replaceGenerated(soakPage, text.String()))
 }
 
 func documentPeers(dir string) error {

@@ -127,11 +127,16 @@ func (c *cluster) findServer(ctx context.Context, before, namespace string) (*se
 		pod: pods.Items[0].Name, namespace: namespace,
 		base: fmt.Sprintf("https://%s:%d", pods.Items[0].Status.PodIP, serverPort),
 	}
+	s.client, err = rest.HTTPClientFor(c.serverConfig())
+	return s, err
+}
+
+// serverConfig returns the configuration for a direct connection to an API server pod.
+func (c *cluster) serverConfig() *rest.Config {
 	config := rest.CopyConfig(c.config)
 	config.CAData = c.ca
 	config.ServerName = serverName
-	s.client, err = rest.HTTPClientFor(config)
-	return s, err
+	return config
 }
 
 // get sends a GET request and returns the response body. The caller must close it.

@@ -5,182 +5,243 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"sync"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-	"golang.org/x/sync/errgroup"
-	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/holdfast-project/holdfast/internal/util/typedinformer"
-	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 const (
-	// soakInterval is the mean delay between two changes.
-	soakInterval = 100 * time.Millisecond
-	// soakRestartInterval is the time between API server restarts. A short soak uses a shorter
-	// interval, so that it still has two restarts.
-	soakRestartInterval = time.Minute
-	// On average, one in soakDeletes changes deletes a checkpoint. That is often enough for a
-	// short soak to include deletions.
-	soakDeletes = 20
-	// soakSettleTimeout is how long the views have to converge after the last change.
-	soakSettleTimeout = 2 * time.Minute
+	soakChangeInterval  = 8 * time.Second
+	soakRequestInterval = 100 * time.Millisecond
+	// soakRequestBatch is the number of requests after which the client updates its list of proxies. Like a load
+	// balancer, it therefore notices late that a pod is terminating.
+	soakRequestBatch = 20
+
+	// The timeouts are generous because the machine may be busy. The soak checks that nothing is lost, not how fast the fleet is.
+	soakRequestTimeout = 30 * time.Second
+	soakStepTimeout    = 5 * time.Minute
+	soakStartTimeout   = 15 * time.Minute
 )
 
-// measureSoak makes random changes while it restarts the API server. It then checks that an
-// informer's cache matches the expected state.
-func measureSoak(ctx context.Context, c *cluster, s settings, r *report) error {
-	if err := c.prepareNamespace(ctx, largeNamespace, largeShape); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	t, err := c.newTampering(ctx)
+// soakRun is the state of the soak.
+type soakRun struct {
+	*ordinaryRun
+	journal *journal
+	pods    cache.Store
+	// permanent is the number of applications that are never removed. They get the requests and the endpoint changes.
+	permanent ordinaryApp
+	// sparedProxy is the name of the pod that is never disturbed, so that it lives long enough to show a leak.
+	sparedProxy string
+	// killed has the names of the containers that were killed on purpose.
+	killed sync.Map
+}
+
+// measureSoak changes and disturbs a fleet of ordinary applications under load, and checks that its use of resources
+// levels off. A failed step is recorded, and fails the run at the end.
+func measureSoak(ctx context.Context, c *cluster, s settings, _ *report) error {
+	backend, err := serveBackend("")
 	if err != nil {
 		return err
 	}
-	victims, err := t.victims(ctx, len(t.checkpoints))
+	defer backend.Close()
+
+	// 1. Start the fleet.
+	informer := typedinformer.New(c.core.CoreV1().Pods(firstFleet), &corev1.Pod{}, "")
+	ctx, stop := context.WithCancel(ctx)
+	var background sync.WaitGroup
+	defer background.Wait()
+	defer stop()
+	background.Go(func() { informer.RunWithContext(ctx) })
+	r := &soakRun{ordinaryRun: &ordinaryRun{cluster: c, apps: ordinaryApps{core: c.core}}, pods: informer.GetStore()}
+	if err := r.start(ctx); err != nil {
+		return err
+	}
+	sampler, err := newSoakSampler(ctx, r)
 	if err != nil {
 		return err
 	}
-	informer := typedinformer.New(c.stored.RetainedV1alpha1().RetainedCheckpoints(largeNamespace), &views.RetainedCheckpoint{}, "")
-	var informing sync.WaitGroup
-	informing.Go(func() { informer.RunWithContext(ctx) })
-	defer informing.Wait()
-	defer cancel()
-	if !cache.WaitForCacheSync(ctx.Done(), informer.HasSynced) {
-		return errors.New("the informer never synced")
-	}
-	soak := &soak{c: c, victims: victims, rand: rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 0)), deleted: map[string]bool{}}
-	if err := soak.run(ctx, s.soak); err != nil {
-		return err
-	}
-	if soak.restarts == 0 || len(soak.deleted) == 0 {
-		return fmt.Errorf("soak of %s was too short: %d restarts, %d deleted checkpoints", s.soak, soak.restarts, len(soak.deleted))
-	}
-	err = owncluster.Poll(ctx, "the informer cache to match the expected state", soakSettleTimeout, func(ctx context.Context) error {
-		return soak.compare(ctx, informer.GetStore())
-	})
+
+	// 2. Change and disturb it, while sending requests and taking samples.
+	r.journal, err = createJournal(s.results)
 	if err != nil {
 		return err
 	}
-	logf("  %s: %d file changes, %d deleted checkpoints, %d restarts; the informer cache matches the expected state", s.soak, soak.flips, len(soak.deleted), soak.restarts)
-	r.add(target{name: "soak-differences", value: 0, bound: 0, relation: equal})
+	r.journal.write(journalEntry{Conditions: fmt.Sprintf("%d applications, %s", s.ordinary.medium, s.environment)})
+	logf("  soaking for %s; the samples are in %s", s.soak, filepath.Join(s.results, journalFile))
+	background.Go(func() { r.sendRequests(ctx) })
+	background.Go(func() { sampler.run(ctx) })
+	background.Go(func() { r.journal.writeStep(context.WithoutCancel(ctx), "Epoch floor check", r.monitorEpochs(ctx)) })
+	r.changeAndDisturb(ctx)
+	r.journal.writeStep(ctx, finalStep, r.checkFinalState(ctx))
+	stop()
+	background.Wait()
+	if err := r.journal.close(); err != nil {
+		return err
+	}
+
+	// 3. Judge the run.
+	results, err := loadSoakResults(s.results)
+	if err != nil {
+		return err
+	}
+	results.print(os.Stdout)
+	return errors.Join(os.WriteFile(filepath.Join(s.results, filepath.Base(soakChartFile)), drawSoakChart(results), 0o600), results.check())
+}
+
+func (r *soakRun) start(ctx context.Context) error {
+	if r.ordinary.medium < applicationsPerTeam {
+		return fmt.Errorf("-medium must be at least %d", applicationsPerTeam)
+	}
+	if err := r.awaitProxies(ctx, soakStartTimeout); err != nil {
+		return err
+	}
+	r.sparedProxy = r.proxyPods[0].Name
+	if err := r.apps.growTo(ctx, r.ordinary.medium); err != nil {
+		return err
+	}
+	logf("  %d applications exist", r.apps.count())
+	r.permanent = r.apps.next / 2
+	r.apps.oldest = r.permanent // removals begin here
+	return owncluster.Poll(ctx, "starting the fleet", soakStartTimeout, r.awaitAllServed)
+}
+
+// changeAndDisturb runs until the time is over and all disturbances are done.
+func (r *soakRun) changeAndDisturb(ctx context.Context) {
+	pending := scheduleDisturbances(r.soak)
+	for len(pending) > 0 || r.journal.elapsed() < r.soak {
+		if len(pending) > 0 && r.journal.elapsed() >= pending[0].at {
+			logf("  %s", pending[0].name)
+			r.journal.writeStep(ctx, pending[0].name, r.disturb(ctx, pending[0]))
+			pending = pending[1:]
+		}
+		next := time.Now().Add(soakChangeInterval)
+		r.journal.writeStep(ctx, "Route or certificate change", r.changeApplication(ctx))
+		r.journal.writeStep(ctx, "Endpoint change", r.changeEndpoint(ctx))
+		if wait(ctx, time.Until(next)) != nil {
+			return
+		}
+	}
+}
+
+func (r *soakRun) changeApplication(ctx context.Context) error {
+	oldest := r.apps.oldest
+	if err := r.apps.change(ctx); err != nil {
+		return err
+	}
+	if removed := r.apps.oldest != oldest; removed {
+		return r.awaitOnReadyProxies(ctx, expectation{host: oldest.host()}, expectation.checkFailure)
+	}
+	return r.awaitOnReadyProxies(ctx, r.apps.last, expectation.checkOnce)
+}
+
+func (r *soakRun) changeEndpoint(ctx context.Context) error {
+	want, err := r.apps.moveEndpoint(ctx, rand.N(r.permanent))
+	if err != nil {
+		return err
+	}
+	return r.awaitOnReadyProxies(ctx, want, expectation.checkOnce)
+}
+
+// checkFinalState checks that the fleet has recovered from all disturbances.
+func (r *soakRun) checkFinalState(ctx context.Context) error {
+	if err := errors.Join(r.awaitProxies(ctx, soakStepTimeout), r.awaitAllServed(ctx)); err != nil {
+		return err
+	}
+	if _, err := r.awaitLastCheckpoint(ctx); err != nil {
+		return err
+	}
+	if output, err := exec.CommandContext(ctx, r.ordinary.plugin, "verify", "--namespace", firstFleet).CombinedOutput(); err != nil {
+		return fmt.Errorf("verifying the checkpoints: %w: %s", err, output)
+	}
 	return nil
 }
 
-// soak tracks the changes made during the soak benchmark.
-type soak struct {
-	c       *cluster
-	victims []*victim
-	rand    *rand.Rand
-	deleted map[string]bool
-	flips   int
-	// restarts counts the API server restarts.
-	restarts int
-}
-
-// run changes objects concurrently with the restarts, so that some changes happen while the API
-// server is down.
-func (k *soak) run(ctx context.Context, duration time.Duration) error {
-	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return k.restartRepeatedly(ctx, duration) })
-	group.Go(func() error {
-		started := time.Now()
-		p := progress{what: "seconds of soaking", total: int(duration.Seconds())}
-		for time.Since(started) < duration {
-			if err := k.changeRandomly(ctx); err != nil {
-				return err
-			}
-			p.update(int(time.Since(started).Seconds()))
-			if err := wait(ctx, time.Duration(k.rand.Int64N(int64(2*soakInterval)))); err != nil {
-				return err
-			}
+func (r *soakRun) awaitAllServed(ctx context.Context) error {
+	for n := range r.apps.next {
+		if removed := n >= r.permanent && n < r.apps.oldest; removed {
+			continue
 		}
-		return nil
-	})
-	return group.Wait()
-}
-
-// restartRepeatedly alternates between killing the API server and restarting it gracefully.
-func (k *soak) restartRepeatedly(ctx context.Context, duration time.Duration) error {
-	life := min(soakRestartInterval, duration/3)
-	started := time.Now()
-	for time.Since(started)+life < duration {
-		if err := wait(ctx, life); err != nil {
+		if err := r.awaitOnReadyProxies(ctx, expectation{host: n.host()}, expectation.checkOnce); err != nil {
 			return err
 		}
-		end := k.c.kill
-		if k.restarts%2 == 1 {
-			end = k.c.restart
-		}
-		if err := end(ctx, largeNamespace); err != nil {
-			return err
-		}
-		k.restarts++
 	}
 	return nil
 }
 
-// changeRandomly corrupts or repairs a random file. Occasionally it deletes a checkpoint instead.
-func (k *soak) changeRandomly(ctx context.Context) error {
-	v := k.victims[k.rand.IntN(len(k.victims))]
-	switch {
-	case k.deleted[v.checkpoint]:
-		return nil
-	case k.rand.IntN(soakDeletes) == 0 && len(k.deleted) < len(k.victims)/2:
-		err := k.c.stored.HapticV1alpha1().HAProxyCfgs(largeNamespace).Delete(ctx, v.storedName, metav1.DeleteOptions{})
-		if err != nil {
-			return fmt.Errorf("deleting checkpoint %s: %w", v.storedName, err)
+var errNoReadyProxy = errors.New("no proxy is Ready")
+
+// awaitOnReadyProxies waits until the check has passed once on each Ready proxy.
+func (r *soakRun) awaitOnReadyProxies(ctx context.Context, want expectation, check func(expectation, context.Context, string) error) error {
+	passed := map[string]bool{}
+	return owncluster.Poll(ctx, "waiting for "+want.host, soakStepTimeout, func(ctx context.Context) error {
+		proxies := r.readyProxies()
+		if len(proxies) == 0 {
+			return errNoReadyProxy
 		}
-		k.deleted[v.checkpoint] = true
+		for _, pod := range proxies {
+			if passed[pod.Name] {
+				continue
+			}
+			if err := check(want, ctx, net.JoinHostPort(pod.Status.PodIP, "8443")); err != nil {
+				return fmt.Errorf("pod %s: %w", pod.Name, err)
+			}
+			passed[pod.Name] = true
+		}
 		return nil
-	}
-	k.flips++
-	return k.c.flip(ctx, v)
+	})
 }
 
-// compare checks that each view has the expected verdict, and that the informer cache equals a
-// fresh list, including resourceVersions.
-func (k *soak) compare(ctx context.Context, store cache.Store) error {
-	list, err := k.c.stored.RetainedV1alpha1().RetainedCheckpoints(largeNamespace).List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return fmt.Errorf("listing the views: %w", err)
-	}
-	held := map[string]*views.RetainedCheckpoint{}
-	want := map[string]metav1.ConditionStatus{}
-	got := map[string]metav1.ConditionStatus{}
-	for _, obj := range store.List() {
-		v, ok := obj.(*views.RetainedCheckpoint)
-		if !ok {
-			return fmt.Errorf("the store holds a %T", obj)
-		}
-		held[v.Name] = v
-	}
-	for _, v := range k.victims {
-		if !k.deleted[v.checkpoint] {
-			want[v.checkpoint] = metav1.ConditionTrue
-			if v.tampered {
-				want[v.checkpoint] = metav1.ConditionFalse
-			}
+// readyProxies returns the proxies that are Ready and not terminating.
+func (r *soakRun) readyProxies() (ready []corev1.Pod) {
+	for _, object := range r.pods.List() {
+		pod := object.(*corev1.Pod)
+		if pod.Labels["app.kubernetes.io/name"] == "holdfast-proxy" && pod.DeletionTimestamp == nil && isReady(pod) {
+			ready = append(ready, *pod)
 		}
 	}
-	listed := map[string]*views.RetainedCheckpoint{}
-	for i := range list.Items {
-		v := &list.Items[i]
-		listed[v.Name] = v
-		got[v.Name] = meta.FindStatusCondition(v.Status.Conditions, views.ConditionVerified).Status
+	return ready
+}
+
+// awaitProxies waits until all proxies are Ready, and updates proxyPods.
+func (r *soakRun) awaitProxies(ctx context.Context, timeout time.Duration) error {
+	return owncluster.Poll(ctx, "waiting for the proxies", timeout, func(context.Context) error {
+		r.proxyPods = r.readyProxies()
+		if len(r.proxyPods) != shippedProxies {
+			return fmt.Errorf("%d are Ready, want %d", len(r.proxyPods), shippedProxies)
+		}
+		return nil
+	})
+}
+
+// sendRequests sends requests until ctx is done.
+func (r *soakRun) sendRequests(ctx context.Context) {
+	var proxies []corev1.Pod
+	for sent := 0; wait(ctx, soakRequestInterval) == nil; sent++ {
+		if sent%soakRequestBatch == 0 {
+			proxies = r.readyProxies()
+		}
+		r.journal.writeStep(ctx, "Request", r.sendRequest(ctx, proxies))
 	}
-	if diff := cmp.Diff(want, got); diff != "" {
-		return fmt.Errorf("verdicts (-want +listed):\n%s", diff)
+}
+
+// sendRequest requests a random application from a random proxy, on a new connection and without a retry.
+func (r *soakRun) sendRequest(ctx context.Context, proxies []corev1.Pod) error {
+	if len(proxies) == 0 {
+		return errNoReadyProxy
 	}
-	if diff := cmp.Diff(listed, held); diff != "" {
-		return fmt.Errorf("objects (-listed +informer cache):\n%s", diff)
+	pod := &proxies[rand.N(len(proxies))]
+	want := expectation{host: rand.N(r.permanent).host()}
+	if err := want.checkWithin(ctx, net.JoinHostPort(pod.Status.PodIP, "8443"), soakRequestTimeout); err != nil {
+		return fmt.Errorf("requesting %s from pod %s: %w", want.host, pod.Name, err)
 	}
 	return nil
 }

@@ -14,7 +14,7 @@
 //
 // Further tests cover behavior that ADR-0033 mentions without naming a test: every kind of render
 // failure under load, every reason for which recovery refuses to start pods, an outage without a
-// leader change, and a lost node. "make soak" injects random faults into a fleet under load.
+// leader change, and a lost node.
 //
 // The development cluster has one node and does not use images. A lost node is simulated by a Node
 // object that has pods but no kubelet, and timings do not include image pulls.

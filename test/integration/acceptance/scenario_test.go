@@ -55,15 +55,13 @@ type scenario struct {
 	pods      *podWatch
 	source    *criticalSource
 	template  *v1alpha1.HAProxyTemplateConfig
-	// timeout limits each call to await.
-	timeout time.Duration
 }
 
 // newScenario installs the manifests in a new namespace. It returns once host X is served and the
 // first checkpoint is promoted. The JSON patches are applied to the template before it is created.
 func newScenario(t *testing.T, patches ...string) *scenario {
 	t.Helper()
-	s := &scenario{t: t, namespace: "acceptance-" + rand.String(6), timeout: readyTimeout}
+	s := &scenario{t: t, namespace: "acceptance-" + rand.String(6)}
 	s.connect()
 	s.createNamespace()
 	s.issueCertificates()
@@ -190,5 +188,5 @@ func (s *scenario) install(patches []string) {
 // await polls until check returns nil. On timeout it fails the test with the last error.
 func (s *scenario) await(what string, check func(ctx context.Context) error) time.Duration {
 	s.t.Helper()
-	return owncluster.Eventually(s.t, what, s.timeout, check)
+	return owncluster.Eventually(s.t, what, readyTimeout, check)
 }
