@@ -18,13 +18,14 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
 
 // ingressFleet serves the restricted Ingress shop/admin and the public Ingress shop/blog, whose certificate has
 // three days left. It holds the new Ingress shop/big, and the deletion of shop/old waits. One weakening has no record.
-func ingressFleet(t *testing.T) *clitest.Server {
+func ingressFleet(t *testing.T, edits ...func(*clitest.Fixture)) *clitest.Server {
 	e := clitest.New(t,
 		clitest.Artifact(checkpoint.General, plan.OutcomesPath, "{}\nshop admin uid digest 1\nshop blog uid2 digest 1\n"),
 		clitest.Artifact(checkpoint.General, "files/certificates.txt", "ssl/shop_example.pem shop.example\n"),
@@ -39,6 +40,9 @@ func ingressFleet(t *testing.T) *clitest.Server {
 	intent := convert.RetainedLease(e.Retained).Intent.Intent
 	intent.Weakenings = fencing.Weakenings{{Number: 1, Namespace: "shop"}}
 	e.Retained.Annotations = convert.NewRetainedLease(clitest.Namespace, e.Retained.Name, fencing.TemplateRef{Name: clitest.TemplateName, UID: clitest.TemplateUID}, intent).Annotations
+	for _, edit := range edits {
+		edit(e)
+	}
 	s := e.WithAPI(t)
 	for i := range s.Checkpoints {
 		s.Checkpoints[i].Status.Certificates.ExpiringFirst = []views.Certificate{{Path: "ssl/shop_example.pem", NotAfter: metav1.NewTime(time.Now().Add(72*time.Hour + time.Minute))}}
@@ -96,6 +100,19 @@ func TestCommands_AnswerCompletelyOrSaySo(t *testing.T) {
 	empty := clitest.New(t, clitest.Artifact(checkpoint.General, plan.OutcomesPath, "{}\n"),
 		clitest.Artifact(checkpoint.Map, "maps/prefix.map", ""), clitest.Artifact(checkpoint.Map, "maps/sources.map", ""),
 		clitest.Artifact(checkpoint.Map, "maps/exact.map", ""), clitest.Artifact(checkpoint.Map, "maps/settings.map", "")).WithAPI(t)
+	auditorOf := func(edit func(*clitest.Fixture)) http.Handler {
+		return boundInNamespace(ingressFleet(t, edit), clitest.DeniedToAuditor)
+	}
+	pinned := auditorOf(func(e *clitest.Fixture) {
+		e.Template.Annotations = map[string]string{v1alpha1.AnnotationPin: v1alpha1.PinCurrent}
+	})
+	blocked := auditorOf(func(e *clitest.Fixture) { e.LeaderReport.Rendering = fleetstatus.False("RenderFailed", "a typo") })
+	leaderless := auditorOf(func(e *clitest.Fixture) {
+		e.Leader.Spec.RenewTime = &metav1.MicroTime{Time: time.Now().Add(-time.Hour)}
+		e.Leader.Spec.LeaseDurationSeconds = new(int32(15))
+		e.Reported = e.Leader.Spec.RenewTime.Time
+	})
+	const unseen = "shows what is served, and waiting changes cannot be seen"
 	const none = "No Ingresses found"
 	for _, tc := range []struct {
 		name           string
@@ -110,6 +127,11 @@ func TestCommands_AnswerCompletelyOrSaySo(t *testing.T) {
 		{"held Ingress", auditor, "ingresses big -n edge", 0, "Pending Unknown CapacityExceeded", "blog"},
 		{"deleted Ingress", auditor, "ingresses old -n edge", 0, "Removing", "blog"},
 		{"unknown Ingress", auditor, "ingresses typo -n edge", 2, "check its class", none},
+		{"pinned fleet", pinned, "ingresses -n edge --public", 2, "blog edge/web Served Public", "admin"},
+		{"new Ingress of a pinned fleet", pinned, "ingresses new -n edge", 2, unseen, "check its class"},
+		{"blocked fleet", blocked, "ingresses -n edge", 2, unseen, none},
+		{"fleet without a leader", leaderless, "ingresses -n edge", 2, unseen, none},
+		{"report of a pinned fleet", pinned, "report -n edge -o -", 0, unseen, ""},
 		{"auditor's report", auditor, "report -n edge -o -", 0, "shop/admin", "CertificateUnread"},
 		{"auditor's report counts what expires", auditor, "report -n edge -o -", 0, "ssl/shop_example.pem</small></th><td>shop/admin", "Ingresses may be missing"},
 		{"report of an unrecorded opening", auditor, "report -n edge -o -", 0, "not in the change log yet: 1", ""},

@@ -24,6 +24,8 @@ all namespaces. With any other namespace, it lists the Ingresses in it.
 The command reads the ServedIngresses of the aggregated API. If it cannot, or
 with -f for a backup or an export, it computes them from the checkpoints. Then
 an edit is shown as Pending only if the leader reports it as held or waiting.
+While the fleet is pinned, blocked or without a leader, such a list shows what
+is served, and counts as incomplete.
 
 Exit codes:
   0  the list is complete

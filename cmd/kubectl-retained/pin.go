@@ -42,7 +42,7 @@ A rollback restores the proxies' configuration, not the cluster's objects.` + pi
 
 const resumeHelp = `Remove the pin of a pause or a rollback, and wait until the fleet is Ready.
 The controller deploys the cluster as it is now, so repair the cause first.
-Before it asks, the command shows which routes would be added or removed.` + pinHelp
+Before it asks, the command shows how routes, access and global settings differ.` + pinHelp
 
 const pauseExamples = `  # Stop deploying changes
   %[1]s pause -n edge`

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,6 +25,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
 	"github.com/holdfast-project/holdfast/internal/cli/previewio"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/preview"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -256,5 +259,51 @@ func TestDryRun_PrintsPendingRoutes(t *testing.T) {
 		if err := dryrun.PrintPending(t.Context(), &text, s.pluginCluster("ingresses"), namespace, tplName); err == nil {
 			t.Error("unreadable Ingresses were reported as removed")
 		}
+	})
+}
+
+func TestDryRun_PrintsPendingSettingsAndAccess(t *testing.T) {
+	runTenants(t, func(t *testing.T, s *tenants) {
+		const prefix = "nginx.ingress.kubernetes.io/"
+		const password = prefix + "auth-type: basic, " + prefix + "auth-secret: users"
+		const allowList = prefix + "whitelist-source-range: 10.0.0.0/8"
+		manifest := func(site, annotations string) string {
+			return manifestOf("Ingress", site+"/web", annotations, "ingressClassName: holdfast, rules: ["+rule(site+".example", "/", "web")+"]")
+		}
+		annotate := func(site, annotations string) { s.putYAML("Ingress", site+"/web", manifest(site, annotations)) }
+		expect := func(unwanted string, wanted ...string) {
+			t.Helper()
+			var text strings.Builder
+			s.must(dryrun.PrintPending(t.Context(), &text, s.pluginCluster(""), namespace, tplName))
+			isMissing := func(want string) bool { return !strings.Contains(text.String(), want) }
+			if slices.ContainsFunc(wanted, isMissing) || !isMissing(unwanted) {
+				t.Errorf("want %q without %q in:\n%s", wanted, unwanted, &text)
+			}
+		}
+		s.addSites("wiki", "bank")
+		s.enableTLS("bank")
+		ca, err := preview.StandInSecret([]ingress.Dependency{{Hosts: []string{"ca.example"}}}, time.Now())
+		s.must(err)
+		s.putYAML("Secret", "bank/ca", "data: {ca.crt: "+base64.StdEncoding.EncodeToString(ca.Data["ca.crt"])+"}")
+		s.putYAML("Ingress", "bank/web", strings.Replace(manifest("bank", prefix+"auth-tls-secret: bank/ca"), "rules:", "tls: [{hosts: [bank.example], secretName: tls}], rules:", 1))
+		s.putYAML("Secret", "blog/users", "data: {auth: "+base64.StdEncoding.EncodeToString([]byte("alice:$apr1$real.one$BBBBBBBBBBBBBBBBBBBBB."))+"}")
+		annotate("blog", password)
+		annotate("wiki", password) // its Secret is missing
+		s.restart()
+		s.setPin(v1alpha1.PinCurrent)
+		pass(time.Minute)
+		s.expectPrefixRows(",client-cert,", 1)
+		expect("Access that", "frontends stay the same", "was closed_route; uncertain")
+		s.expectDryRun(s.dryRun(manifest("wiki", password+", "+allowList), ""), dryrun.Changes, "uncertain: it stays closed")
+
+		annotate("shop", allowList)
+		annotate("blog", "")
+		settings := &s.spec.TemplatingSettings.ExtraContext.Raw
+		*settings = bytes.Replace(*settings, []byte(`"TLSv1.2",`), nil, 1)
+		s.spec.HAProxyConfig.Template += "\nuserlist admins\n  user a insecure-password hunter2\n"
+		s.apply()
+		pass(time.Minute)
+		expect("hunter2", "added   ssl-default-bind-options ssl-min-ver TLSv1.3", "userlist admins",
+			"tightened:\n  * Ingress shop/web: Public -> Restricted (AllowList)", "weakened:\n  * Ingress blog/web: Authenticated (BasicAuth) -> Public")
 	})
 }

@@ -153,3 +153,12 @@ func rowChanges(from, to plan.Map) string {
 	}
 	return fmt.Sprintf(", rows added: %d, removed: %d", added, removed)
 }
+
+// Backends returns the backend of each route of a table, by the route's map and key.
+func Backends(t *routing.Table) map[[2]string]string {
+	backends := map[[2]string]string{}
+	for _, route := range routing.Diff(nil, t).Routes.Added {
+		backends[[2]string{route.Map, route.Key}] = route.Backend
+	}
+	return backends
+}

@@ -184,6 +184,6 @@ func (r *run) noteUnservedInputs(current *rendering) {
 	var drift Report
 	drift.compareRoutes(r.served, current.output, onlyBackends)
 	if count := len(drift.Routes); count > 0 {
-		r.report.assume("The cluster's inputs are served. The checkpoint differs in %d of their routes, for example because a change is held.", count)
+		r.report.assume("The cluster's inputs are served. The checkpoint differs in %d of their routes, for example because a change is held or a Secret is missing.", count)
 	}
 }

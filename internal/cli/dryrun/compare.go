@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/ingress/access"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -31,18 +33,7 @@ func (r *Report) compareOutputs(before, after *checkpoint.Output) {
 		r.TLSNames = append(r.TLSNames, TLSName{Change: Removed, Name: name})
 	}
 
-	d := access.Compare(before.Plan.Maps, after.Plan.Maps, nil)
-	for _, w := range d.Weakened {
-		subject := w.Subject()
-		r.Weakened = append(r.Weakened, Weakening{Ingress: subject.Namespace + "/" + subject.Name, Before: w.Before.String(), After: w.After.String(), Reason: w.Reason})
-	}
-	r.Weakened = slices.Compact(r.Weakened)
-	for _, namespace := range d.Skipped {
-		r.skip("the access to the routes of namespace %s, because they are too many to compare", namespace)
-	}
-	if d.Incomplete {
-		r.skip("the access to routes, because the template no longer has the maps of the Ingress library")
-	}
+	r.compareAccess(before.Plan.Maps, after.Plan.Maps)
 
 	was := filesOf(before)
 	is := filesOf(after)
@@ -51,6 +42,25 @@ func (r *Report) compareOutputs(before, after *checkpoint.Output) {
 			r.Files = append(r.Files, path)
 		}
 	}
+}
+
+func (r *Report) compareAccess(before, after rows.Maps) {
+	d := access.Compare(before, after, nil)
+	for _, w := range d.Weakened {
+		r.Weakened = append(r.Weakened, weakeningOf(w))
+	}
+	r.Weakened = slices.Compact(r.Weakened)
+	for _, namespace := range d.Skipped {
+		r.skip("the access to the routes of namespace %s, because they are too many to compare", namespace)
+	}
+	if d.Incomplete {
+		r.skip("the access to routes, because the template no longer has the maps of the Ingress library")
+	}
+}
+
+func weakeningOf(w access.Weakening) Weakening {
+	subject := w.Subject()
+	return Weakening{Ingress: subject.Namespace + "/" + subject.Name, Before: w.Before.String(), After: w.After.String(), Reason: w.Reason}
 }
 
 // filesOf omits the outcomes, which HAProxy does not read.
@@ -65,10 +75,7 @@ func filesOf(o *checkpoint.Output) map[string][]byte {
 
 func (r *Report) compareRoutes(before, after *checkpoint.Output, level detail) {
 	earlier := routing.New(before.Plan, nil, nil)
-	backends := map[[2]string]string{}
-	for _, route := range routing.Diff(nil, earlier).Routes.Added {
-		backends[[2]string{route.Map, route.Key}] = route.Backend
-	}
+	backends := diff.Backends(earlier)
 	d := routing.Diff(earlier, routing.New(after.Plan, nil, nil)).Routes
 	for _, route := range d.Removed {
 		r.Routes = append(r.Routes, Route{Change: Removed, Map: route.Map, Key: route.Key, Before: route.Backend})
@@ -81,5 +88,14 @@ func (r *Report) compareRoutes(before, after *checkpoint.Output, level detail) {
 	}
 	for _, route := range d.Added {
 		r.Routes = append(r.Routes, Route{Change: Added, Map: route.Map, Key: route.Key, After: route.Backend})
+	}
+}
+
+// markClosedRoutes sets Route.MayStayClosed. served may be nil.
+func (r *Report) markClosedRoutes(served *checkpoint.Output) {
+	backends := diff.Backends(routing.Of(served, nil))
+	for i, route := range r.Routes {
+		seemsOpen := route.After != "" && route.After != rows.ClosedBackend
+		r.Routes[i].MayStayClosed = seemsOpen && backends[[2]string{route.Map, route.Key}] == rows.ClosedBackend
 	}
 }

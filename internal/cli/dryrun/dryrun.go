@@ -10,20 +10,15 @@ package dryrun
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"slices"
-	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
-	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/previewio"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -76,6 +71,7 @@ func Run(ctx context.Context, request Request) (*Report, error) {
 	if proposed.template != nil {
 		r.predict(ctx, current, proposed)
 	}
+	r.report.markClosedRoutes(r.served)
 	r.report.conclude()
 	return r.report, ctx.Err()
 }
@@ -130,33 +126,4 @@ func (r *run) predict(ctx context.Context, current, proposed inputs) {
 	r.compareProblems(before.Problems, after.Problems)
 	r.noteUnservedInputs(before)
 	r.noteOtherIngresses(after)
-}
-
-// PrintPending prints the routes that the cluster's current inputs would add, remove or send to another backend,
-// compared with the served checkpoint. For a pinned fleet, that is the effect of resuming.
-func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, namespace, template string) error {
-	r := newRun(Request{Cluster: cluster, Namespace: namespace, Template: template, Now: time.Now()})
-	_, current, err := r.readCluster(ctx)
-	if err != nil {
-		return err
-	}
-	if len(r.report.NotChecked) > 0 {
-		return fmt.Errorf("cannot check %s", display.Printable(r.report.NotChecked[0]))
-	}
-	r.noteUnreadInputs(current.template, current.template)
-	pending, err := r.render(ctx, current)
-	if err != nil {
-		return fmt.Errorf("rendering the cluster's inputs: %s", display.Printable(err.Error()))
-	}
-	r.report.compareRoutes(r.served, pending.output, onlyBackends)
-	var text strings.Builder
-	if len(r.report.Routes) == 0 {
-		text.WriteString("The cluster's current inputs add and remove no routes.\n")
-	}
-	printSection(&text, "The cluster's current inputs change these routes", r.report.Routes)
-	printSection(&text, "No room (after a rollback, these can lose their routes)", pending.refusals(nil, routing.Of(r.served, nil)))
-	printSection(&text, "Not checked", r.report.NotChecked)
-	printSection(&text, "Assumed", r.report.Assumed)
-	_, err = io.WriteString(out, text.String())
-	return err
 }

@@ -60,6 +60,8 @@ type Route struct {
 	Key    string `json:"key"`
 	Before string `json:"before,omitempty"`
 	After  string `json:"after,omitempty"`
+	// MayStayClosed means that the served route is closed, and may seem open only because Secrets have stand-ins.
+	MayStayClosed bool `json:"mayStayClosed,omitempty"`
 }
 
 func (r Route) String() string {
@@ -69,6 +71,9 @@ func (r Route) String() string {
 		target += ", with other settings"
 	case r.Change == Changed:
 		target += ", was " + r.Before
+	}
+	if r.MayStayClosed {
+		target += "; uncertain: it stays closed if it needs a Secret that is missing or invalid"
 	}
 	return fmt.Sprintf("%-7s %s (%s) -> %s", r.Change, r.Key, strings.TrimSuffix(path.Base(r.Map), ".map"), target)
 }

@@ -66,7 +66,7 @@ func Print(ctx context.Context, out io.Writer, logs []*Log, o Options) error {
 				continue
 			}
 			selected = append(selected, r)
-			printRecord(&text, &r.Status)
+			printRecord(&text, &r.Status, l.Records[:i])
 			if !o.Patch || r.Status.Content == nil {
 				continue
 			}
@@ -90,9 +90,9 @@ func Print(ctx context.Context, out io.Writer, logs []*Log, o Options) error {
 	return err
 }
 
-func printRecord(text *strings.Builder, s *views.ChangeRecordStatus) {
+func printRecord(text *strings.Builder, s *views.ChangeRecordStatus, earlier []*views.ChangeRecord) {
 	fmt.Fprintf(text, "  %-20s  %-8s  %-8.8s  %s\n", display.FormatTime(s.Time.Time), display.Printable(string(s.Type)), display.Printable(s.Checksum), display.Printable(s.Summary))
-	for _, line := range RecordDetails(s) {
+	for _, line := range RecordDetails(s, earlier) {
 		display.WrapAt(text, detailsIndent, "", display.Printable(display.LongDigest.ReplaceAllString(line, "$2…")))
 	}
 }

@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -24,8 +27,43 @@ func isLate(s *views.ChangeRecordStatus) bool {
 	return s.Reported != nil && s.Time.Sub(s.Reported.Time.Time) > reportingDelay
 }
 
-// RecordDetails returns what a record states beyond its summary.
-func RecordDetails(s *views.ChangeRecordStatus) []string {
+// EndsRollback reports whether next is the resume that followed the rollback previous. Either may be nil.
+//
+// A rollback stores no inputs, so a leader that resumes reports an incomplete change, and names the template even if
+// nobody has edited it. If resuming leaves the output as it was, next is a later edit, whose causes are complete.
+func EndsRollback(previous, next *fencing.Change) bool {
+	if previous == nil || next == nil || next.Number != previous.Number+1 {
+		return false
+	}
+	wasRollback := len(previous.Causes) > 0 && previous.Causes[0].Kind == fencing.KindPinned
+	namesOnlyTemplate := len(next.Causes) == 1 && next.Causes[0].Kind == v1alpha1.KindTemplateConfig
+	return wasRollback && namesOnlyTemplate && next.Incomplete
+}
+
+// isResume reports whether s is the deployment that ended a rollback.
+func isResume(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord) bool {
+	if s.Type != views.ChangeDeployed {
+		return false
+	}
+	for _, r := range slices.Backward(earlier) {
+		if r.Status.Type == views.ChangeDeployed && r.Status.Reported != nil {
+			return EndsRollback(outlineOf(r.Status.Reported), outlineOf(s.Reported))
+		}
+	}
+	return false
+}
+
+// outlineOf returns the fields of a reported change that identify a rollback or a resume.
+func outlineOf(r *views.ReportedChange) *fencing.Change {
+	c := &fencing.Change{Number: r.Number, Incomplete: r.Incomplete}
+	for _, cause := range r.Causes {
+		c.Causes = append(c.Causes, fencing.ChangeCause{Kind: cause.Kind})
+	}
+	return c
+}
+
+// RecordDetails returns what a record states beyond its summary. earlier has the records before it, oldest first.
+func RecordDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord) []string {
 	var lines []string
 	add := func(label, text string) {
 		if text != "" {
@@ -43,7 +81,12 @@ func RecordDetails(s *views.ChangeRecordStatus) []string {
 			add("", fmt.Sprintf("Ingress %s/%s (%s): %s", r.Namespace, w.Name, cmp.Or(w.FieldManager, unknownAuthor), w.Reason))
 			add("", w.Before+" -> "+w.After)
 		}
-		for _, cause := range r.Causes {
+		causes := r.Causes
+		if isResume(s, earlier) {
+			add("cause: ", "resume after a rollback ("+unknownAuthor+")")
+			causes = nil
+		}
+		for _, cause := range causes {
 			cause.FieldManager = cmp.Or(cause.FieldManager, unknownAuthor)
 			add("cause: ", describeObject(&cause))
 		}

@@ -58,7 +58,7 @@ func Of(r *cli.Report) (all []*views.ServedIngress, omitted error) {
 	return all, omitted
 }
 
-// entriesOf evaluates a fleet's current checkpoint. It returns both entries and an error if that checkpoint is out of date.
+// entriesOf evaluates a fleet's current checkpoint. It returns both entries and an error if that checkpoint may be out of date.
 func entriesOf(r *cli.Report, intent *views.DeploymentIntent) ([]served.Entry, error) {
 	v := r.CurrentCheckpoint(intent)
 	if v == nil {
@@ -97,7 +97,21 @@ func entriesOf(r *cli.Report, intent *views.DeploymentIntent) ([]served.Entry, e
 	if changed, known := live.Intent.AccessChangedSince(v.Status.Checksum); !known || len(changed) > 0 {
 		return entries, errors.New("the proxies may serve Ingresses that no checkpoint has yet; if this lasts, run the status command")
 	}
-	return entries, nil
+	return entries, checkDeploying(r, intent)
+}
+
+// checkDeploying returns an error if a fleet deploys no changes, so that its checkpoint may lack any number of them.
+func checkDeploying(r *cli.Report, intent *views.DeploymentIntent) error {
+	const effect = "so this shows what is served, and waiting changes cannot be seen: new Ingresses may be missing, and edited ones may appear as Served"
+	if intent.Status.Pin != nil {
+		return errors.New("it is pinned, " + effect)
+	}
+	rendering := inventory.FindCondition(intent.Status.Conditions, views.ConditionRendering)
+	knowsLeader := r.Input.Live || r.Leases[intent].Report != nil // a backup may lack the Leases
+	if knowsLeader && rendering.Status == metav1.ConditionFalse {
+		return fmt.Errorf("it deploys no changes (%s), %s", display.Printable(rendering.Reason), effect)
+	}
+	return nil
 }
 
 // MayBePublic reports whether the access of an Ingress is Public or Unknown.

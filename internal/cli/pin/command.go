@@ -72,6 +72,9 @@ func (c *Command) Rollback(ctx context.Context, ref string) error {
 	c.printf("Rolling back %s to %s.", f, shown.target)
 	c.printSections(shown.risks)
 	c.printSections(shown.changes)
+	if shown.running != "" && shown.running != shown.target {
+		c.printf("To see the lines that differ, run: kubectl retained diff -n %s %s %s", f.intent.Namespace, shown.running, shown.target)
+	}
 	c.printf(whilePinned)
 	if proceed, err := c.approve(ctx, f, shown.target, "Roll back"); !proceed {
 		return err

@@ -13,6 +13,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -89,6 +90,7 @@ func TestRollback(t *testing.T) {
 		"rejected":          {func(w *world) { w.result = fleetstatus.PinUnusable }, ErrFailed.Error(), 1},
 		"timeout":           {func(w *world) { w.Timeout = time.Nanosecond }, ErrUnconfirmed.Error(), 1},
 		"dry run":           {func(w *world) { w.DryRun = true }, "on purpose (1):\n  old.example -> app", 0},
+		"names the diff":    {func(w *world) { w.DryRun = true }, "run: kubectl retained diff -n edge web-", 0},
 		"forbidden":         {func(w *world) { w.patchCodes = []int{http.StatusForbidden} }, "permission to patch", 0},
 		"no Secrets":        {func(w *world) { w.server.Failures = map[string]int{"list secrets": 403, "get secrets": 403} }, "expiry of 1 certificates", 1},
 		"strict":            {func(w *world) { w.Fixture.Template.Spec.Recovery.Strict = true }, "strict mode", 0},
@@ -163,5 +165,44 @@ func TestRisks(t *testing.T) {
 	some := &effects{risks: []section{{lines: got[1:]}}}
 	if !all.addsRiskTo(some) || some.addsRiskTo(all) {
 		t.Error("only an additional risk must need a new confirmation")
+	}
+}
+
+func TestChangesBetween_FoldsRoutesThatOnlyLoseGuard(t *testing.T) {
+	build := func(text string) *plan.Plan {
+		return &plan.Plan{
+			Maps:     map[string]plan.Map{"maps/prefix.map": {Entries: plan.MapEntries([]byte(text))}},
+			Backends: map[string]plan.Backend{"x": {}, "x.features": {}},
+		}
+	}
+	from := build("a/ x.features|n|a|x|n/a|,allowlist,||0\nb/ x|n|b|x||||0\nc/ x.features|n|c|x|n/c|,cors,||0\n")
+	to := build("a/ x|n|a|x\nb/ x|n|b|x\nc/ x.features|n|c|x|n/c|,vhost,\n")
+	var out strings.Builder
+	(&Command{Out: &out}).printSections(changesBetween(from, to))
+	clitest.WantText(t, out.String(), "Routes that change (2)", "a/ -> x, instead of x.features", "c/ -> x.features, with other settings", "protection changes: 1")
+}
+
+func TestDescribeChangeAfter(t *testing.T) {
+	template := []fencing.ChangeCause{{Kind: v1alpha1.KindTemplateConfig, Name: "web"}}
+	rollback := []fencing.ChangeCause{{Kind: fencing.KindPinned, Name: "web-1"}, template[0]}
+	const edit = "haproxytemplateconfig web"
+	for name, tc := range map[string]struct {
+		previous, next []fencing.ChangeCause
+		incomplete     bool
+		want           string
+	}{
+		"rollback":                           {template, rollback, false, "rollback to web-1"},
+		"second rollback":                    {rollback, rollback, true, "rollback to web-1"},
+		"resume":                             {rollback, template, true, "resume"},
+		"edit after a resume without effect": {rollback, template, false, edit},
+		"edit under a new leader":            {template, template, true, edit},
+	} {
+		entries := fencing.History{
+			{Checksum: "b", Change: &fencing.Change{Number: 2, Causes: tc.next, Incomplete: tc.incomplete}},
+			{Checksum: "a", Change: &fencing.Change{Number: 1, Causes: tc.previous}},
+		}
+		if got := describeChangeAfter(entries, "a"); got != tc.want {
+			t.Errorf("%s: got %q, want %q", name, got, tc.want)
+		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/ingress/access"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
@@ -34,6 +35,8 @@ type effects struct {
 	// target is the name of the RetainedCheckpoint.
 	target         string
 	risks, changes []section
+	// running is the name of the checkpoint with which target was compared, or empty.
+	running string
 }
 
 // notChecked is the title of the risks that could not be assessed.
@@ -74,12 +77,12 @@ func (c *Command) planRollback(ctx context.Context, ref string) (*fleet, *effect
 	if err != nil {
 		return nil, nil, fmt.Errorf("reading checkpoint %s: %w", target.Name, err)
 	}
-	from, unchecked := runningPlan(f)
+	from, running, unchecked := runningPlan(f)
 	if certificates := served.Status.Certificates; certificates != nil && certificates.Unreadable > 0 {
 		unchecked = append(unchecked, fmt.Sprintf("the expiry of %d certificates that could not be read", certificates.Unreadable))
 	}
 	weakened, uncheckedAccess := weakenedAccess(from, to)
-	return f, &effects{target: target.Name, changes: changesBetween(from, to), risks: []section{
+	return f, &effects{target: target.Name, running: running, changes: changesBetween(from, to), risks: []section{
 		{"WARNING: paths that reopen or lose protection", weakened},
 		{"WARNING: earlier passwords and CA bundles that return", returningCredentials(from, to)},
 		{"WARNING: expired certificates", expiredCertificates(inventory.CertificatesOf(served), f.now())},
@@ -102,9 +105,9 @@ func (c *Command) withSecretsVerified(ctx context.Context, v *views.RetainedChec
 	return v
 }
 
-// runningPlan returns the plan of the intended checkpoint, or else of the newest usable one. A rollback must work even
+// runningPlan returns the plan and name of the intended checkpoint, or else of the newest usable one. A rollback must work even
 // if the intended checkpoint is missing or damaged, so that is no error. unchecked then says what the comparison misses.
-func runningPlan(f *fleet) (p *plan.Plan, unchecked []string) {
+func runningPlan(f *fleet) (p *plan.Plan, name string, unchecked []string) {
 	all := f.promoted()
 	if i := slices.IndexFunc(all, f.isIntended); i > 0 {
 		all = slices.Insert(all, 0, all[i]) // try the intended checkpoint first
@@ -117,9 +120,9 @@ func runningPlan(f *fleet) (p *plan.Plan, unchecked []string) {
 		if !f.isIntended(v) {
 			unchecked = append(unchecked, fmt.Sprintf("the changes since %s, which have no usable checkpoint; any protection that they added is lost", v.Name))
 		}
-		return p, unchecked
+		return p, v.Name, unchecked
 	}
-	return &plan.Plan{}, []string{"the current configuration, which has no usable checkpoint"}
+	return &plan.Plan{}, "", []string{"the current configuration, which has no usable checkpoint"}
 }
 
 // weakenedAccess describes the routes that would lose protection, and what could not be compared.
@@ -204,10 +207,32 @@ func changesBetween(from, to *plan.Plan) []section {
 		}
 	}
 	routes := routing.Diff(routing.New(from, nil, nil), routing.New(to, nil, nil)).Routes
+	changed := changedRoutes(from, to)
+	if others := len(routes.Changed) - len(changed); others > 0 {
+		parts = slices.Insert(parts, 0, fmt.Sprintf("the check for ambiguous paths, on other routes to Services whose protection changes: %d", others))
+	}
 	return []section{
 		{"Routes that return, even if they were deleted on purpose", describe(routes.Added)},
 		{"Routes that are removed", describe(routes.Removed)},
-		{"Routes that change", describe(routes.Changed)},
+		{"Routes that change", changed},
 		{"Sections and files that differ", parts},
 	}
+}
+
+// changedRoutes describes the routes whose backend or settings differ. It ignores their guards, because protecting
+// one route adds a guard to every route of the same Service.
+func changedRoutes(from, to *plan.Plan) (lines []string) {
+	withoutGuards := func(p *plan.Plan) *routing.Table {
+		return routing.New(&plan.Plan{Backends: p.Backends, Maps: rows.Maps(p.Maps).WithoutGuards()}, nil, nil)
+	}
+	before := withoutGuards(from)
+	current := diff.Backends(before)
+	for _, r := range routing.Diff(before, withoutGuards(to)).Routes.Changed {
+		detail := "with other settings"
+		if backend := current[[2]string{r.Map, r.Key}]; backend != r.Backend {
+			detail = "instead of " + backend
+		}
+		lines = append(lines, fmt.Sprintf("%s -> %s, %s (%s)", r.Key, r.Backend, detail, path.Base(r.Map)))
+	}
+	return lines
 }

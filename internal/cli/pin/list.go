@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -34,7 +35,7 @@ func (c *Command) List(ctx context.Context) error {
 		if at := v.Status.ReplacedAt; at != nil {
 			replaced = fmt.Sprintf("%sZ (%s ago)", at.UTC().Format(time.TimeOnly), duration.HumanDuration(max(0, f.now().Sub(at.Time))))
 		}
-		next := describeCauses(changeAfter(f.report.Leases[f.intent].Intent.History, v.Status.Checksum))
+		next := describeChangeAfter(f.report.Leases[f.intent].Intent.History, v.Status.Checksum)
 		fmt.Fprintf(table, "%s\t%.8s\t%d\t%s\t%s\t%s\n", v.Name, display.Printable(v.Status.Checksum), v.Status.Routes, stateOf(f, v), replaced, display.Printable(next))
 	}
 	fmt.Fprintf(table, "\nChoose the checkpoint that was replaced when the problem began, and add its name to this command.\n")
@@ -53,19 +54,23 @@ func stateOf(f *fleet, v *views.RetainedCheckpoint) string {
 	return "Earlier"
 }
 
-// changeAfter returns the change that last replaced an output, or nil if the history does not have it.
+// describeChangeAfter describes the change that last replaced an output. It returns "" if the history does not have it.
 // The history is sorted newest first, so that change belongs to the entry before the match.
-func changeAfter(history fencing.History, checksum string) (next *fencing.Change) {
-	for _, e := range history {
+func describeChangeAfter(entries fencing.History, checksum string) string {
+	var next *fencing.Change
+	for _, e := range entries {
 		if e.Outcome == fencing.OutcomeRecovery {
 			continue
 		}
 		if e.Checksum == checksum {
-			return next
+			if history.EndsRollback(e.Change, next) {
+				return "resume"
+			}
+			return describeCauses(next)
 		}
 		next = e.Change
 	}
-	return nil
+	return ""
 }
 
 func describeCauses(change *fencing.Change) string {
@@ -73,6 +78,9 @@ func describeCauses(change *fencing.Change) string {
 		return ""
 	}
 	first := change.Causes[0]
+	if first.Kind == fencing.KindPinned {
+		return "rollback to " + first.Name
+	}
 	text := strings.ToLower(first.Kind) + " " + path.Join(first.Namespace, first.Name)
 	if first.Deleted {
 		text += " (deleted)"

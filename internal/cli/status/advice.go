@@ -24,7 +24,7 @@ var remedies = map[checkpoint.Reason]string{
 	fleetstatus.ReasonMostBackendsEmpty: "Check that the pods of the applications are Ready.",
 
 	fleetstatus.ReasonEndpointsStale:       "Pause rollouts of the applications. Check that a controller can read Services and EndpointSlices, and read the agents' logs.",
-	fleetstatus.ReasonProxiesUnverified:    "Check the network between the leader and these pods.",
+	fleetstatus.ReasonProxiesUnverified:    "This is normal for a few seconds after a pause, a rollback, a resume or a change of leader. If it lasts, check the network between the leader and these pods.",
 	fleetstatus.ReasonEndpointsUnavailable: "Check the controllers' --endpoint-namespaces, and their permission to list and watch Services and EndpointSlices.",
 	fleetstatus.ReasonEndpointsLimited:     "Raise namespaceLimits, or reduce the replicas in these namespaces.",
 

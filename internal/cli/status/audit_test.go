@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/internal/views/served"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
@@ -275,4 +276,45 @@ func TestDrawTimeline_SeparatesLabelsAndClipsPins(t *testing.T) {
 	if diff := cmp.Diff([]band{{0, 250}, {500, minBandWidth}, {750, 250}}, axes[1].Pins); diff != "" {
 		t.Errorf("pins (-want +got):\n%s", diff)
 	}
+}
+
+func TestWriteHTML_PinAndPublicIngressesPrecedeDetails(t *testing.T) {
+	a := newAudited(t)
+	a.Intents[0].Status.Pin = &views.Pin{Value: "current", State: "Applied"}
+	page, text := pageOf(t, New(a.Report))
+	clitest.WantText(t, text, "Status: Pinned", "including certificate renewals and revocations")
+	if strings.Index(page, `id="t0-public"`) > strings.Index(page, `id="t0-status"`) {
+		t.Error("the public Ingresses follow the status")
+	}
+
+	meta.FindStatusCondition(a.Intents[0].Status.Conditions, views.ConditionReady).Status = metav1.ConditionFalse
+	_, text = pageOf(t, New(a.Report))
+	clitest.WantText(t, text, "Status: Unhealthy", "Pinned. All changes wait")
+}
+
+func TestWriteHTML_ResumeBlamesNoWriter(t *testing.T) {
+	a := newAudited(t)
+	for i, cause := range []views.ChangedObject{
+		{Kind: fencing.KindPinned},
+		{Kind: v1alpha1.KindTemplateConfig, FieldManager: "bystander"},
+		{Kind: v1alpha1.KindTemplateConfig, FieldManager: "editor"},
+	} {
+		a.record(views.ChainDeployments, views.ChangeDeployed, day, "").Reported = &views.ReportedChange{Number: uint64(i + 1), Incomplete: true, Causes: []views.ChangedObject{cause}}
+	}
+	_, text := pageOf(t, New(a.Report))
+	clitest.WantText(t, text, "cause: resume", "(editor)")
+	if strings.Contains(text, "bystander") {
+		t.Error("the resume is attributed to the template's last writer")
+	}
+}
+
+func TestStatus_CountsRoutesOfIntendedCheckpoint(t *testing.T) {
+	a := newAudited(t)
+	a.intended.Status.Routes = 9
+	_, text := pageOf(t, New(a.Report))
+	clitest.WantText(t, text, "routes: 9,")
+
+	a.Intents[0].Status.Checkpoint = ""
+	_, text = pageOf(t, New(a.Report))
+	clitest.WantText(t, text, "routes: 8,")
 }

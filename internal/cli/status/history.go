@@ -80,7 +80,7 @@ func historyOf(in *cli.Input, intent *views.DeploymentIntent, records []*views.C
 		found = append(found, historyEntry{at, what, fmt.Sprintf(format, args...), level})
 	}
 	recorded := map[string]bool{} // the checksums of the checkpoints that already have an entry
-	for _, r := range slices.Backward(records) {
+	for i, r := range slices.Backward(records) {
 		s := &r.Status
 		if listsAllOpenings(s) {
 			continue // the table of openings shows it
@@ -88,7 +88,7 @@ func historyOf(in *cli.Input, intent *views.DeploymentIntent, records []*views.C
 		if s.Content != nil {
 			recorded[s.Content.Checksum] = true
 		}
-		add(s.Time.Time, severityOf(s), string(s.Type), "%s", strings.Join(append([]string{s.Summary}, history.RecordDetails(s)...), "; "))
+		add(s.Time.Time, severityOf(s), string(s.Type), "%s", strings.Join(append([]string{s.Summary}, history.RecordDetails(s, records[:i])...), "; "))
 	}
 	for _, v := range checkpoints {
 		if !recorded[v.Status.Checksum] {

@@ -67,6 +67,14 @@ type pageTemplate struct {
 	Checkpoints      []pageCheckpoint
 }
 
+// Headline returns the fleet's status in one word. A pin replaces Healthy, but never hides a problem.
+func (t pageTemplate) Headline() string {
+	if t.Pin != nil && t.Health == Healthy {
+		return "Pinned"
+	}
+	return string(t.Health)
+}
+
 type pageCheckpoint struct {
 	View *views.RetainedCheckpoint
 	// Index identifies the checkpoint in links.

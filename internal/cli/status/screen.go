@@ -270,7 +270,12 @@ func (s *screen) addFacts() {
 		s.add("retained", "checkpoint %.8s from %s%s", c.Status.Checksum, c.CreationTimestamp.UTC().Format(screenTime), verified)
 	}
 	if r := status.Routing; r != nil {
-		s.add("routing", "routes: %d, backends: %d, without endpoints: %d", r.Routes, r.Backends, r.BackendsWithoutEndpoints)
+		// Prefer the number in the list of checkpoints. The leader's can be 15 seconds old, and omits handwritten backends.
+		routes := r.Routes
+		if c := s.checkpoint; c != nil {
+			routes = cmp.Or(c.Status.Routes, routes)
+		}
+		s.add("routing", "routes: %d, backends: %d, without endpoints: %d", routes, r.Backends, r.BackendsWithoutEndpoints)
 	}
 }
 

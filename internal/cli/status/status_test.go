@@ -245,7 +245,7 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 	}{
 		{"healthy", func(*fleet) {}, Healthy, []string{
 			"Ready True Rendering True Serving True Recoverable True", "start from a fresh render", "leader controller-1", "fully verified",
-			"routes: 8, backends: 4", "1 of 1 ready", "as of 2026-03-01 13:00Z", "!why", "!not asked",
+			"routes: 1, backends: 4", "1 of 1 ready", "as of 2026-03-01 13:00Z", "!why", "!not asked",
 		}},
 		{"frozen while a Secret is held", func(e *fleet) {
 			e.freeze("a typo")
