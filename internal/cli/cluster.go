@@ -113,6 +113,7 @@ func (c *Cluster) Verify(ctx context.Context) (*Report, error) {
 // VerifyWithoutSecrets is like Verify for one namespace, but requests no Secrets, pods or events even if the user may.
 func (c *Cluster) VerifyWithoutSecrets(ctx context.Context, namespace string) (*Report, error) {
 	scope := &Cluster{client: c.client, Namespace: namespace, skipped: []string{v1alpha1.KindSecret, inventory.KindPod, inventory.KindEvent}}
+	scope.now.Store(c.now.Load()) // the client records the time only in c, and without it no Lease expires
 	return scope.Verify(ctx)
 }
 

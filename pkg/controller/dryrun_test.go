@@ -284,9 +284,11 @@ func TestDryRun_PrintsPendingSettingsAndAccess(t *testing.T) {
 		s.enableTLS("bank")
 		ca, err := preview.StandInSecret([]ingress.Dependency{{Hosts: []string{"ca.example"}}}, time.Now())
 		s.must(err)
-		s.putYAML("Secret", "bank/ca", "data: {ca.crt: "+base64.StdEncoding.EncodeToString(ca.Data["ca.crt"])+"}")
+		encode := base64.StdEncoding.EncodeToString
+		s.putYAML("Secret", "edge/holdfast-fallback-certificate", "{type: Opaque, data: {tls.crt: "+encode(ca.Data["tls.crt"])+", tls.key: "+encode(ca.Data["tls.key"])+"}}")
+		s.putYAML("Secret", "bank/ca", "data: {ca.crt: "+encode(ca.Data["ca.crt"])+"}")
 		s.putYAML("Ingress", "bank/web", strings.Replace(manifest("bank", prefix+"auth-tls-secret: bank/ca"), "rules:", "tls: [{hosts: [bank.example], secretName: tls}], rules:", 1))
-		s.putYAML("Secret", "blog/users", "data: {auth: "+base64.StdEncoding.EncodeToString([]byte("alice:$apr1$real.one$BBBBBBBBBBBBBBBBBBBBB."))+"}")
+		s.putYAML("Secret", "blog/users", "data: {auth: "+encode([]byte("alice:$apr1$real.one$BBBBBBBBBBBBBBBBBBBBB."))+"}")
 		annotate("blog", password)
 		annotate("wiki", password) // its Secret is missing
 		s.restart()
