@@ -137,11 +137,11 @@ test-all: check-system ## Also run the slower integration tests, the race detect
 # These processes are short-lived, so trade memory for speed. Pods do not inherit the setting.
 verify helm test-unit test-race test-chart test-release test-integration test-install acceptance outages: export GOGC := 400
 
-# The upgrade test runs only if FROM is set, because it needs a built checkout of the previous release.
+# test-upgrade runs only if FROM is set, because it needs a built checkout of the previous release.
 .PHONY: nightly
 nightly: ## Run the tests that make test-all omits, which takes hours. [FROM=built-checkout]
 	@LANES=1 MAKE='$(MAKE)' hack/test.sh 'deps build helm definitions' \
-		'acceptance acceptance,STRICT=1 recovery-churn healthy-churn soak soak-views,SOAK=20s,CHECKPOINTS=20 nightly-sim mutants fuzz path-readings nightly-agent test-plugin test-signing nightly-measure bench$(if $(FROM), test-upgrade)'
+		'acceptance acceptance,STRICT=1 recovery-churn healthy-churn soak soak-views,SOAK=20s,CHECKPOINTS=20 nightly-sim mutants fuzz path-readings nightly-agent test-plugin test-signing nightly-measure e2e-upgrade,OPTIONAL=1 bench$(if $(FROM), test-upgrade)'
 
 .PHONY: ci
 ci: # What .ci/run runs: the static checks, then the stages of "make test".
@@ -392,6 +392,14 @@ TENANT_PAUSE ?= 0s
 .PHONY: bystander
 bystander: build # Check that a busy tenant does not harm another: make bystander [SAMPLE_FOR=5m] [TENANT_PAUSE=0s].
 	$(OUTAGES) -timeout 0 -run '^TestBystander_' -bystander-for $(SAMPLE_FOR) -tenant-pause $(TENANT_PAUSE)
+
+# The tag of the last release, or a commit until there is one.
+PREVIOUS_RELEASE ?= ff1d04a653ff140fd54f1590e62a223a177ef50e
+
+# With OPTIONAL=1, it is skipped if this machine cannot run nodes.
+.PHONY: e2e-upgrade
+e2e-upgrade: check-push helm # Upgrade from PREVIOUS_RELEASE with Helm and roll back, under real kubelets.
+	@UPGRADE_FROM='$(PREVIOUS_RELEASE)' hack/e2e.sh $(if $(OPTIONAL),--if-possible) PreviousRelease
 
 .PHONY: test-upgrade
 test-upgrade: build # Test an upgrade under traffic: make test-upgrade FROM=built-checkout.

@@ -9,13 +9,14 @@
 # when it ends.
 # HELM3 is the path of a Helm 3 binary. By default, micromamba downloads one.
 # HAPROXY_IMAGE=haproxy:3.4 tests the official base image instead of a stand-in; see hack/images.sh.
+# UPGRADE_FROM is the commit or tag that the scenario PreviousRelease starts with. Without it, that scenario is skipped.
 # With --if-possible, it succeeds without testing if this machine cannot run nodes.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 optional='' lifecycle_flags=()
 [[ ${1:-} != --if-possible ]] || { optional=1 && shift; }
-readonly scenarios=${1:?a regular expression that selects scenarios} out=$PWD/_output/e2e version=v0.1.0-e2e next=v0.2.0-e2e
+readonly scenarios=${1:?a regular expression that selects scenarios} out=$PWD/_output/e2e old=v0.0.1-e2e version=v0.1.0-e2e next=v0.2.0-e2e
 export CGO_ENABLED=0 HOLDFAST_BIN=$PWD/bin HAPROXY_IMAGE=${HAPROXY_IMAGE:-stand-in}
 
 say() { printf 'e2e: %s (%d s so far)\n' "$*" $SECONDS; }
@@ -32,6 +33,18 @@ find_helm3() {
 	[[ -x $HELM3 ]] || micromamba create -qy -p "$prefix" --override-channels -c conda-forge kubernetes-helm=3
 }
 
+# build_old ARCHITECTURES REGISTRY builds the release of UPGRADE_FROM with that commit's own scripts.
+build_old() (
+	checkout=$(mktemp -d)
+	trap 'rm -rf "$checkout"' EXIT
+	git clone -q --shared --no-checkout . "$checkout"
+	git -C "$checkout" checkout -q --detach "$old_commit"
+	mkdir "$checkout/bin"
+	ln -s "$PWD/bin/helm" "$checkout/bin/"
+	cp hack/release/haproxy-*.lock "$checkout/hack/release/" # the mirrors may no longer have that commit's packages
+	ARCHS=$1 REGISTRY=$2 UNRELEASED=1 "$checkout/hack/release.sh" $old "$out/old"
+)
+
 # build ARCHITECTURES REGISTRY builds the release and the tests. The tests are compiled in advance,
 # because they may run in a network that cannot download modules.
 build() {
@@ -42,6 +55,11 @@ build() {
 		ARCHS=$1 REGISTRY=$2 UNRELEASED=1 hack/release.sh $next "$out/next"
 		find_helm3
 		lifecycle_flags=(-next-chart="$out/next/holdfast-${next#v}.tgz" -helm3="${HELM3:-}")
+	fi
+	if [[ -n ${UPGRADE_FROM:-} ]]; then
+		say "building the release of $UPGRADE_FROM to upgrade from"
+		build_old "$@"
+		lifecycle_flags+=(-old-chart="$out/old/holdfast-${old#v}.tgz")
 	fi
 	go test -c -tags=integration -vet=off -ldflags=-w -o "$out/outages.test" ./test/integration/outages
 }
@@ -84,6 +102,11 @@ delete_nodes() {
 	"$nodes" down
 	stop_registry
 }
+
+if [[ -n ${UPGRADE_FROM:-} ]]; then
+	old_commit=$(git rev-parse -q --verify "$UPGRADE_FROM^{commit}") ||
+		die "UPGRADE_FROM=$UPGRADE_FROM is not in this clone; if the clone is shallow, run git fetch --unshallow --tags"
+fi
 
 if [[ -n ${CONTEXT:-} ]]; then
 	[[ -n ${REGISTRY:-} ]] || die "set REGISTRY to a registry that the cluster of context $CONTEXT can pull from"

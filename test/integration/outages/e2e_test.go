@@ -32,6 +32,13 @@ func TestEndToEnd_HelmUpgradesAndRollsBack(t *testing.T) {
 	}
 	t.Run("Helm3Lifecycle", func(t *testing.T) { helmClient(*helm3).testLifecycle(t, "Helm3Lifecycle") })
 	t.Run("Helm4Lifecycle", func(t *testing.T) { builtHelm().testLifecycle(t, "Helm4Lifecycle") })
+	t.Run("PreviousRelease", func(t *testing.T) {
+		if *oldChart == "" {
+			t.Skip("run make e2e-upgrade")
+		}
+		builtHelm().installForTest(t, *oldChart)
+		newSuite(t).run(t, "PreviousRelease", upgradeFromPreviousRelease)
+	})
 }
 
 func TestEndToEnd_KeepsServing(t *testing.T) {

@@ -48,6 +48,13 @@ func (h helmClient) testLifecycle(t *testing.T, name string) {
 	if h == "" || *nextChart == "" {
 		t.Skip("needs -next-chart and this version of Helm; see hack/e2e.sh")
 	}
+	h.installForTest(t, *chart)
+	newSuite(t).run(t, name, h.upgradeAndRollBack)
+}
+
+// installForTest installs a packaged chart, and uninstalls it when the test ends.
+func (h helmClient) installForTest(t *testing.T, packaged string) {
+	t.Helper()
 	prepareNamespaces(t)
 	h.uninstall(t) // an earlier run leaves its release in an existing cluster
 	t.Cleanup(func() {
@@ -56,8 +63,7 @@ func (h helmClient) testLifecycle(t *testing.T, name string) {
 		}
 		h.uninstall(t)
 	})
-	h.run(t, append([]string{"install", "holdfast", *chart, "--set", shortStopDelays}, pullSecretFlags()...)...)
-	newSuite(t).run(t, name, h.upgradeAndRollBack)
+	h.run(t, append([]string{"install", "holdfast", packaged, "--set", shortStopDelays}, pullSecretFlags()...)...)
 }
 
 // An upgrade with --reuse-values and a rollback both complete with the images of their chart,
@@ -89,6 +95,37 @@ func (h helmClient) upgradeAndRollBack(s *scenario) (repair func()) {
 		}
 	}
 	return s.restoreTemplate
+}
+
+// The previous release is upgraded, rolled back and upgraded again, with the commands of docs/tasks/upgrade.md.
+// Protected sites stay closed. After each command, the fleet deploys changes and has a usable checkpoint.
+func upgradeFromPreviousRelease(s *scenario) (repair func()) {
+	shop := s.newHTTPSSite(bystander, "shop")
+	office := s.newSite(tenant, "office")
+	office.annotations = map[string]string{"nginx.ingress.kubernetes.io/allowlist-source-range": "192.0.2.0/24"}
+	office.deniedPath = "/"
+	s.serve(shop, office)
+	s.servePasswordSite("vault")
+	s.awaitImagesOf(*oldChart)
+
+	upgrade := []string{"upgrade", "holdfast", *chart, "--reset-then-reuse-values"}
+	for i, step := range []struct {
+		args  []string
+		chart string
+	}{
+		{upgrade, *chart},
+		{[]string{"rollback", "holdfast"}, *oldChart},
+		{upgrade, *chart},
+	} {
+		s.underSlowRequests("", func() { builtHelm().run(s.t, step.args...) })
+		s.awaitImagesOf(step.chart)
+		s.serve(s.newSite(tenant, fmt.Sprint("new-", i)))
+		s.renew(shop)
+		s.rollOut(shop)
+		s.awaitNormal("everything is normal after helm " + step.args[0])
+		s.awaitRecoverable()
+	}
+	return func() {}
 }
 
 // An upgrade and a rollback of the release both succeed on a pinned fleet. They change the template and replace the
