@@ -77,15 +77,37 @@ func TestAccessLog_CannotBeForged(t *testing.T) {
 			long := strings.Repeat("\xff\"", 1500)
 			logged("GET /"+strings.Repeat(`"`, 4000)+" HTTP/1.1", "Host: "+long, "User-Agent: "+long)
 			logged("GET / HTTP/1.1", `Host: a"b`)
+			for _, unsafe := range []string{`"`, `\`, "\t", "\x7f", "\xff"} {
+				logged("GET / HTTP/1.1", "Host: shop.example", "User-Agent: safe", "User-Agent: a"+unsafe+"z")
+				logged("GET / HTTP/1.1", "Host: shop.example", "User-Agent: a"+unsafe+"z", "User-Agent: safe")
+			}
 			logged("not \"HTTP\"\x00")
 		})
 	}
 }
 
-func TestAccessLog_CustomFormat(t *testing.T) {
-	p, next := startLogging(t, `%ST "%[var(txn.route),field(2,|)]" #$HOME`)
+// HAProxy logs a response when it starts, unless a format needs its size.
+func TestAccessLog_CountsTheWholeResponse(t *testing.T) {
+	const size = 1 << 20
+	socket, next := listenForLog(t)
+	objects := startApp(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, size)) })
+	out := renderEdited(t, replaceSetting(`"accessLogFormat":"text"`, `"accessLogFormat":"json"`), objects)
+	p := startProxy(t, out.Output, strings.ReplaceAll(string(out.Configuration), "log stdout len", "log "+socket+" len"))
 	p.get(t, "http://shop.example/")
-	if got, want := next(), `200 "shop" #$HOME`; got != want {
+	var got struct {
+		Bytes    int    `json:"bytes"`
+		Endpoint string `json:"endpoint"`
+	}
+	line := next()
+	if err := json.Unmarshal([]byte(line), &got); err != nil || got.Bytes < size || got.Endpoint != "127.0.0.1" {
+		t.Errorf("line = %q (%v), want at least %d bytes from 127.0.0.1", line, err, size)
+	}
+}
+
+func TestAccessLog_CustomFormat(t *testing.T) {
+	p, next := startLogging(t, `%ST "%[var(txn.route),field(2,|),regsub(^s,S)]" #$HOME`)
+	p.get(t, "http://shop.example/")
+	if got, want := next(), `200 "Shop" #$HOME`; got != want {
 		t.Errorf("line = %q, want %q", got, want)
 	}
 	for _, format := range []string{"jsno", "%ST'", "%ST\n    bind :1"} {

@@ -159,13 +159,21 @@ spec:
           `time="%[date,utime(%FT%TZ)]"` `client="%ci"` `status=%ST` `bytes=%B` `duration_ms=%Ta` `server_ms=%Tr` `state="%ts"`
           `connection_error="%[fc_err]"` `namespace="%[var(txn.route),field(2,|)]"` `ingress="%[var(txn.route),field(3,|)]"` `service="%[var(txn.route),field(4,|)]"`
           `endpoint="%si"` `request_id="%[var(txn.request_id)]"` `method="%[capture.req.method,bytes(0,256),json]"`
-          `host="%[var(txn.host),bytes(0,256),json]"` `uri="%[capture.req.uri,json,regsub(\x5c/,/,g)]"` `protocol="%[capture.req.ver]"`
-          `user_agent="%[var(txn.user_agent),json,regsub(\x5c/,/,g)]"` }}
+          `host="%[var(txn.host),bytes(0,256),json]"` `uri="%[var(txn.logged_uri)]"` `protocol="%[capture.req.ver]"`
+          `user_agent="%[var(txn.logged_user_agent)]"` }}
         {{- if eq .accessLogFormat "text" }}{{ join " " $fields }}
         {{- else if eq .accessLogFormat "json" }}{"{{ join `,"` $fields | replace "=" `":` }}}
         {{- else if regexMatch `^[^'\n]*%[^'\n]*$` (trim .accessLogFormat) }}{{ trim .accessLogFormat }}
         {{- else }}{{ fail "accessLogFormat must be text, json, or an HAProxy log format on one line and without single quotation marks" }}
         {{- end -}}
+    # Sets the variables that the formats text and json print. Escaping is costly, so it is skipped
+    # for printable ASCII without quotation marks and backslashes.
+    accessLogVariables:
+      template: |
+        {{- range $name, $fetch := dict "txn.logged_uri" "capture.req.uri" "txn.logged_user_agent" "req.fhdr(User-Agent,-1),bytes(0,256)" }}
+        http-request set-var({{ $name }}) {{ $fetch }} if { {{ $fetch }} -m reg '^[^"\\[:^print:]]*\z' }
+        http-request set-var({{ $name }}) '{{ $fetch }},json,regsub(\x5c/,/,g)' unless { var({{ $name }}) -m found }
+        {{- end }}
     # The name and attributes of HAProxy's cookie are fixed, so rules translate to and from the route's cookie.
     affinity:
       template: |
@@ -792,6 +800,10 @@ spec:
 
       log-profile access
           on http-after-res drop
+      {{- $builtinLog := and .accessLog (eq .accessLogFormat "text" "json") }}
+      {{- if $builtinLog }}
+          on any format '{{ include "accessLogFormat" . }}'
+      {{- end }}
 
       # Settings for all frontends and backends.
       defaults services
@@ -874,15 +886,21 @@ spec:
           maxconn {{ $clients }}
           {{- with include "builtinErrors" . | trim }}{{ nindent 4 . }}{{ end }}
           no log
-      {{- if .accessLog }}
+      {{- if and .accessLog (not $builtinLog) }}
+          {{- /* A custom format may use converters such as regsub, which a log profile does not accept. */}}
           log-format '{{ include "accessLogFormat" . }}'
-          error-log-format '{{ include "accessLogFormat" . }}'
           http-request set-var(txn.user_agent) req.fhdr(User-Agent),bytes(0,256)
-          log stdout len 16384 format raw profile access local0
-      {{- end }}
-      {{- if not .accessLog }}
-          # HAProxy formats this line even if no log uses it.
+      {{- else }}
+          # HAProxy formats this line twice per request, even if no log uses it. The log profiles have the real formats.
           log-format -
+      {{- end }}
+      {{- if $builtinLog }}
+          {{- include "accessLogVariables" . | trim | nindent 4 }}
+      {{- end }}
+      {{- if .accessLog }}
+          # This format also makes HAProxy collect the fields and log at the end of a request. That of a log profile does not.
+          error-log-format '{{ include "accessLogFormat" . }}'
+          log stdout len 16384 format raw profile access local0
       {{- end }}
           log ring@traffic profile traffic local0
           # A stopping worker disconnects the ring, so it sends datagrams. Each socket queues only a few.
@@ -943,10 +961,9 @@ spec:
           http-request add-header X-Forwarded-Host %[req.hdr(Host)]{{ if .trustedProxies }} unless { req.hdr(X-Forwarded-Host) -m found }{{ end }}
           acl plain_http req.fhdr(X-Forwarded-Proto),field(1,\,) http
           # Services and load balancers translate ports, so only the Host header has the client's port.
-          acl has_port req.fhdr(X-Forwarded-Port) -m found
-          http-request add-header X-Forwarded-Port %[req.fhdr(Host),field(-1,:)] if { req.fhdr(Host) -m reg ':[0-9]{1,5}$' } !has_port
-          http-request add-header X-Forwarded-Port 80 if plain_http !has_port
-          http-request add-header X-Forwarded-Port 443 unless has_port
+          http-request set-var(req.forwarded_port) str(80) if {{ if .trustedProxies }}plain_http{{ else }}!arrived_over_tls{{ end }}
+          http-request set-var(req.forwarded_port) req.fhdr(Host),field(-1,:) if { req.fhdr(Host) -m reg ':[0-9]{1,5}$' }
+          http-request add-header X-Forwarded-Port %[var(req.forwarded_port,443)]{{ if .trustedProxies }} unless { req.fhdr(X-Forwarded-Port) -m found }{{ end }}
       {{- with .hsts }}
           {{- if not (regexMatch "^(?i)max-age=[0-9]+(; ?(includeSubDomains|preload))*$" (toString .)) }}{{ fail "hsts must look like max-age=31536000; includeSubDomains" }}{{ end }}
           http-request set-var(txn.hsts) bool(true) unless plain_http
