@@ -250,11 +250,11 @@ bench-scale: build ## Measure 3,000 ordinary applications, up to 50 proxies, ten
 	@hack/bench.sh scale -window $(WINDOW) $(BENCHFLAGS)
 
 .PHONY: bench-requests
-bench-requests: build haproxy # Compare the CPU time per request with a minimal HAProxy and the traefik on PATH.
-	@PATH="$(CURDIR)/bin:$$PATH" $(GO) run ./test/bench -only requests -window $(WINDOW)
+bench-requests: build haproxy # Compare the cost of a request with a minimal HAProxy, nginx and Traefik. Needs h2load, nginx and traefik on PATH.
+	@PATH="$(CURDIR)/bin:$$PATH:/usr/sbin" $(GO) run ./test/bench -only requests $(BENCHFLAGS)
 
 .PHONY: bench-docs
-bench-docs: # Put the last results of bench-peers, bench-scale and soak into the README and docs/.
+bench-docs: # Put the last results of bench-requests, bench-peers, bench-scale and soak into the README and docs/.
 	@$(GO) run ./test/bench -only docs
 
 ##@ Release

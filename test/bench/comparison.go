@@ -31,7 +31,7 @@ func belowEarlier(title string, share, recorded float64) quantity {
 	return q
 }
 
-// of returns the row for one part of Holdfast.
+// of returns the row for one part of Holdfast. The summary omits all rows whose title has a colon.
 func (q quantity) of(part string) quantity { return quantity{Title: q.Title + ": " + part} }
 
 var (
@@ -50,9 +50,6 @@ var (
 	totalMemory                  = quantity{Title: "Peak memory of all processes, MiB", Peer: traefik}
 	partMemory                   = quantity{Title: "Peak memory, MiB"}
 	idleMemory                   = quantity{Title: "Memory when idle, MiB", Peer: traefik}
-	requestCPU                   = atMost("CPU per request, µs", 1.5, minimalHAProxy)
-	loggedRequestCPU             = atMost("The same with an access log, µs", 1.5, minimalHAProxy)
-	crowdedRequestCPU            = atMost("The same without a log, beside 3,000 annotated routes, µs", 1.05, withoutAnnotated)
 )
 
 // comparison holds the results of all products for one number of applications.
@@ -91,19 +88,66 @@ func (c *comparison) set(q quantity, product string, value float64) {
 	c.values(q)[product] = value
 }
 
-// print writes a Markdown table. A value that was not measured is left empty.
+// print writes Markdown tables: the summary, the rows for single processes, and other details.
 func (c *comparison) print(w io.Writer) {
-	fmt.Fprintln(w)
-	printRow(w, slices.Concat([]string{fmt.Sprintf("%d applications", c.Size)}, c.Products, []string{"Ratio", "Target", "Met"})...)
-	fmt.Fprintf(w, "|---|%s--:|---|---|\n", strings.Repeat("--:|", len(c.Products)))
+	var summary, details []comparisonRow
+	var byPart []quantity
 	for _, row := range c.Rows {
+		title, detail, isDetail := strings.Cut(row.Title, ": ")
+		switch {
+		case !isDetail:
+			summary = append(summary, row)
+		case !slices.Contains(parts, detail):
+			details = append(details, row)
+		case detail == parts[0]:
+			byPart = append(byPart, quantity{Title: title})
+		}
+	}
+	printRows(w, fmt.Sprintf("%d applications", c.Size), c.Products, summary)
+	if len(byPart) > 0 {
+		c.printParts(w, byPart)
+	}
+	if len(details) > 0 {
+		printRows(w, "Details", c.Products, details)
+	}
+}
+
+// printParts writes a table with a row for each part of Holdfast, and a column for each quantity.
+func (c *comparison) printParts(w io.Writer, quantities []quantity) {
+	header := []string{"Process"}
+	for _, q := range quantities {
+		header = append(header, q.Title)
+	}
+	fmt.Fprintln(w)
+	printRow(w, header...)
+	fmt.Fprintln(w, "|---|"+strings.Repeat("--:|", len(quantities)))
+	for _, part := range parts {
+		cells := []string{part}
+		for _, q := range quantities {
+			cells = append(cells, formatCell(c.values(q.of(part)), holdfast))
+		}
+		printRow(w, cells...)
+	}
+}
+
+// formatCell returns the product's value, or "" if it was not measured.
+func formatCell(values map[string]float64, product string) string {
+	value, measured := values[product]
+	if !measured {
+		return ""
+	}
+	return formatFigure(value)
+}
+
+// printRows writes a table with a column for each product.
+func printRows(w io.Writer, heading string, products []string, rows []comparisonRow) {
+	fmt.Fprintln(w)
+	printRow(w, slices.Concat([]string{heading}, products, []string{"Ratio", "Target", "Met"})...)
+	fmt.Fprintf(w, "|---|%s--:|---|---|\n", strings.Repeat("--:|", len(products)))
+	for _, row := range rows {
 		cells := []string{row.Title}
-		for _, product := range c.Products {
-			cell := ""
-			if value, measured := row.Values[product]; measured {
-				cell = formatFigure(value)
-			}
-			cells = append(cells, cell)
+		for _, product := range products {
+			cells = append(cells, formatCell(row.Values, product))
 		}
 		printRow(w, append(cells, row.ratio(), row.target(), row.verdict())...)
 	}

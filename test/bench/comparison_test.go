@@ -31,3 +31,36 @@ func TestComparison_PrintsMetMissedAndUnknownTargets(t *testing.T) {
 		t.Errorf("table (-want +got):\n%s", diff)
 	}
 }
+
+func TestComparison_PrintsProcessesAndDetailsBelowTheSummary(t *testing.T) {
+	c := newComparison(300)
+	c.set(quantity{Title: "Routes: added"}, holdfast, 50)
+	c.set(idleMemory.of(partController), holdfast, 3)
+	c.set(idleMemory.of(partAgent), holdfast, 1)
+	c.set(partMemory.of(partController), holdfast, 5)
+	c.set(idleMemory, holdfast, 4)
+	var got strings.Builder
+	c.print(&got)
+	const want = `
+| 300 applications | Holdfast | Ratio | Target | Met |
+|---|--:|--:|---|---|
+| Memory when idle, MiB | 4 | | | |
+
+| Process | Memory when idle, MiB | Peak memory, MiB |
+|---|--:|--:|
+| controller | 3 | 5 |
+| recovery controller | | |
+| agent | 1 | |
+| HAProxy | | |
+| authentication helper | | |
+| API server | | |
+| both issuers | | |
+
+| Details | Holdfast | Ratio | Target | Met |
+|---|--:|--:|---|---|
+| Routes: added | 50 | | | |
+`
+	if diff := cmp.Diff(want, got.String()); diff != "" {
+		t.Errorf("tables (-want +got):\n%s", diff)
+	}
+}

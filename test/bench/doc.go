@@ -14,7 +14,8 @@
 // JSON, from which "-only docs" generates the chart and the tables of the documentation.
 // The ordinary benchmark grows one fleet with the shipped settings, and keeps changing its applications.
 // The soak disturbs such a fleet under load for a long time, and fails unless its use of resources levels off.
-// The requests benchmark compares the processes of one proxy pod with Traefik and a minimal HAProxy.
+// The requests benchmark compares the processes of one proxy pod with a minimal HAProxy, nginx and
+// Traefik under load from h2load, and also saves its results.
 //
 // All results come from one run on one machine, and compared operations run alternately under the
 // same conditions. Measurement starts only after all checkpoints are verified. A missed target

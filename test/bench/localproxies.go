@@ -3,9 +3,11 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -20,6 +22,9 @@ import (
 // libraryFile is relative to the root of the repository.
 const libraryFile = "manifests/examples/ingress.yaml"
 
+// trafficMetricsLines matches the lines of the configuration that send the traffic metrics.
+const trafficMetricsLines = "log .* profile traffic|http-after-response (do-log|set-log-level)"
+
 // routeAnnotations are used in turn by the annotated routes.
 var routeAnnotations = []string{
 	"allowlist-source-range: '192.0.2.0/24, 2001:db8::/32'", "proxy-read-timeout: '300'", "affinity: cookie", "enable-cors: 'true'",
@@ -27,10 +32,10 @@ var routeAnnotations = []string{
 }
 
 // applicationObjects has the objects of an application by watched resource. The arguments are its
-// name, its annotations and its port.
+// name, its annotations, its port and its TLS entries.
 var applicationObjects = map[string]string{
 	"ingresses": `{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: %[1]s, name: web, annotations: {%[2]s}}, spec: {ingressClassName: holdfast,
-  rules: [{host: %[1]s.example, http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: %[3]d}}}}]}}]}}`,
+  tls: [%[4]s], rules: [{host: %[1]s.example, http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: %[3]d}}}}]}}]}}`,
 	"services": `{apiVersion: v1, kind: Service, metadata: {namespace: %[1]s, name: web}, spec: {ports: [{port: %[3]d}]}}`,
 	"endpoints": `{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {namespace: %[1]s, name: web, labels: {kubernetes.io/service-name: web}},
   addressType: IPv4, ports: [{port: %[3]d}], endpoints: [{addresses: [127.0.0.1]}]}`,
@@ -59,12 +64,21 @@ func renderLibrary(ctx context.Context, p *localProxy) (*render.Output, error) {
 			if n >= plainRoutes {
 				annotation = "nginx.ingress.kubernetes.io/" + routeAnnotations[n%len(routeAnnotations)]
 			}
-			if err := yaml.Unmarshal(fmt.Appendf(nil, format, applicationName(n), annotation, backendPort), &objects[n]); err != nil {
+			tls := ""
+			if n == httpsApplication {
+				tls = "{secretName: web, hosts: [" + applicationHost(n) + "]}"
+			}
+			if err := yaml.Unmarshal(fmt.Appendf(nil, format, applicationName(n), annotation, backendPort, tls), &objects[n]); err != nil {
 				return nil, err
 			}
 		}
 		snapshot[resource] = render.Kind{Objects: objects}
 	}
+	snapshot["certificates"] = render.Kind{Objects: []*unstructured.Unstructured{{Object: map[string]any{
+		"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls",
+		"metadata": map[string]any{"namespace": applicationName(httpsApplication), "name": "web"},
+		"data":     map[string]any{"tls.crt": base64.StdEncoding.EncodeToString(p.certificate), "tls.key": base64.StdEncoding.EncodeToString(p.key)},
+	}}}}
 	renderer, err := render.Compile(template)
 	if err != nil {
 		return nil, err
@@ -93,10 +107,19 @@ func startPod(ctx context.Context, p *localProxy) error {
 	}
 	pod := p.dir + "/pod"
 	configuration := bytes.ReplaceAll(output.Configuration, []byte("default-path config"), []byte("default-path origin "+p.dir))
+	if p.omit != "" {
+		lines := regexp.MustCompile(`(?m)^ +(` + p.omit + `).*$`)
+		if !lines.Match(configuration) {
+			return fmt.Errorf("no line of the configuration matches %q", p.omit)
+		}
+		configuration = lines.ReplaceAll(configuration, nil)
+	}
 	if err := agent.Initialize(ctx, pod, configuration); err != nil {
 		return err
 	}
-	p.counter = "holdfast_agent_ingress_requests_total"
+	if p.omit != trafficMetricsLines {
+		p.counter = "holdfast_agent_ingress_requests_total"
+	}
 	if err := p.run(ctx, "holdfast-agent", "--dir="+pod, "--tls-dir="+p.dir, "--pod-name=bench", "--pod-uid=bench",
 		"--listen="+p.ip+":9444", "--health-listen="+p.ip+":9445"); err != nil {
 		return err
@@ -114,9 +137,10 @@ defaults
     timeout client 60s
     timeout server 60s
 frontend web
-    bind %s:8080
+    bind %[1]s:8080
+    bind %[1]s:8443 ssl crt %[2]s/site.crt
     use_backend %%[req.hdr(host),lower]
-`, p.ip)
+`, p.ip, p.dir)
 	if p.accessLog {
 		config = append(config, "    log stdout format raw local0\n    option httplog\n"...)
 	}
@@ -129,12 +153,63 @@ frontend web
 	return p.run(ctx, "haproxy", "-f", p.dir+"/haproxy.cfg")
 }
 
+// startApplication starts the nginx behind all proxies.
+func startApplication(ctx context.Context, p *localProxy) error {
+	if err := errors.Join(p.write(smallPath, make([]byte, 1<<10)), p.write(largePath, make([]byte, 1<<20))); err != nil {
+		return err
+	}
+	// Without a master process, nginx keeps the user who can read the files.
+	return runNginx(ctx, p, "master_process off;", fmt.Appendf(nil, "server { listen 127.0.0.1:%d; root .; sendfile on; tcp_nopush on; open_file_cache max=2; }", backendPort))
+}
+
+// startNginx starts an nginx that only routes by host. Like the other proxies, it reuses its
+// connections to the application, and writes no response to disk.
+func startNginx(ctx context.Context, p *localProxy) error {
+	config := fmt.Appendf(nil, `upstream application { server 127.0.0.1:%d; keepalive 32; keepalive_requests 1000000; }
+proxy_http_version 1.1;
+proxy_set_header Connection "";
+proxy_set_header Host $host;
+proxy_max_temp_file_size 0;
+ssl_protocols TLSv1.3;
+ssl_certificate site.crt;
+ssl_certificate_key site.crt.key;
+`, backendPort)
+	for n := range plainRoutes {
+		config = fmt.Appendf(config, "server { listen %[1]s:8080; listen %[1]s:8443 ssl http2; server_name %[2]s; location / { proxy_pass http://application; } }\n",
+			p.ip, applicationHost(n))
+	}
+	return runNginx(ctx, p, "worker_processes auto;", config)
+}
+
+// runNginx starts nginx with the directives of its main and http contexts.
+func runNginx(ctx context.Context, p *localProxy, mainDirectives string, httpDirectives []byte) error {
+	accessLog := "off"
+	if p.accessLog {
+		accessLog = os.DevNull
+	}
+	config := fmt.Appendf(nil, `%s
+daemon off;
+pid nginx.pid;
+events { worker_connections 1000; }
+http {
+access_log %s;
+keepalive_requests 1000000;
+client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
+%s
+}
+`, mainDirectives, accessLog, httpDirectives)
+	if err := p.write("nginx.conf", config); err != nil {
+		return err
+	}
+	return p.run(ctx, "nginx", "-e", "stderr", "-p", p.dir, "-c", p.dir+"/nginx.conf")
+}
+
 // startTraefik starts Traefik with its default Prometheus metrics, and with the rules that it derives from Ingresses.
 func startTraefik(ctx context.Context, p *localProxy) error {
-	var routes []byte
+	routes := fmt.Appendf(nil, "[[tls.certificates]]\ncertFile = %q\nkeyFile = %q\n", p.dir+"/site.crt", p.dir+"/site.crt.key")
 	for n := range plainRoutes {
 		routes = fmt.Appendf(routes, `[http.routers.%[1]s]
-entryPoints = ["web"]
+entryPoints = ["web", "websecure"]
 rule = 'Host("%[2]s") && PathPrefix("/")'
 service = "%[1]s"
 [[http.services.%[1]s.loadBalancer.servers]]
@@ -147,5 +222,5 @@ url = "http://127.0.0.1:%[3]d"
 	p.counter = "traefik_service_requests_total"
 	return p.run(ctx, "traefik", "--global.checknewversion=false", "--global.sendanonymoususage=false", "--providers.file.filename="+p.dir+"/routes.toml",
 		"--entrypoints.web.address="+p.ip+":8080", "--entrypoints.metrics.address="+p.ip+":9445", "--metrics.prometheus.entrypoint=metrics",
-		fmt.Sprint("--accesslog=", p.accessLog))
+		"--entrypoints.websecure.address="+p.ip+":8443", "--entrypoints.websecure.http.tls=true", fmt.Sprint("--accesslog=", p.accessLog))
 }

@@ -20,6 +20,7 @@ type settings struct {
 	checkpoints  int
 	certificates int
 	rounds       int
+	turns        int
 	profiles     string
 	etcdctl      string
 	soak         time.Duration
@@ -42,10 +43,11 @@ func main() {
 	flag.IntVar(&s.checkpoints, "checkpoints", 1000, "number of checkpoints to store")
 	flag.IntVar(&s.certificates, "certificates", 3000, "number of certificates of the fleet in the restart benchmark")
 	flag.IntVar(&s.rounds, "rounds", 200, "number of rounds in the tamper benchmark")
+	flag.IntVar(&s.turns, "turns", 5, "number of turns whose median the requests benchmark reports")
 	flag.StringVar(&s.profiles, "profiles", "", "directory to write pprof profiles to")
 	flag.DurationVar(&s.soak, "soak", 10*time.Minute, "duration of the soak and soak-views benchmarks")
 	flag.StringVar(&s.etcdctl, "etcdctl", "bin/etcdctl", "path of etcdctl, for the soak")
-	flag.DurationVar(&s.window, "window", time.Minute, "duration of each measurement of CPU usage, recoverability and etcd writes under churn; the requests benchmark loads each proxy for a quarter of it")
+	flag.DurationVar(&s.window, "window", time.Minute, "duration of each measurement of CPU usage, recoverability and etcd writes under churn")
 	flag.DurationVar(&s.idle, "idle", time.Minute, "duration of the measurements of idling, and of isolated changes in the peers benchmark; use a multiple of driftPreventionInterval")
 	s.applications = []int{3000}
 	flag.Func("applications", "comma-separated numbers of applications in the peers and ingresses benchmarks (default 3000)", sizesFlag(&s.applications, minApplications))
@@ -57,7 +59,7 @@ func main() {
 	s.proxies = []int{1, 10, 50}
 	flag.Func("proxies", "comma-separated numbers of proxies in the scale benchmark (default 1,10,50)", sizesFlag(&s.proxies, 1))
 	flag.StringVar(&s.manifests, "manifests", "", "file with the installed manifests, from which the scale benchmark copies the fleet")
-	flag.StringVar(&s.results, "results", "_output/bench", "directory for the JSON results of the peers, scale and soak benchmarks")
+	flag.StringVar(&s.results, "results", "_output/bench", "directory for the JSON results of the requests, peers, scale and soak benchmarks")
 	flag.StringVar(&s.environment, "environment", "", "description of the versions and the machine, to store with the results")
 	s.ordinary.addFlags()
 	flag.Parse()

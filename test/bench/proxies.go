@@ -9,10 +9,11 @@ import (
 
 // Names of the compared products.
 const (
-	holdfast         = "Holdfast"
-	traefik          = "Traefik"
-	minimalHAProxy   = "minimal HAProxy"
-	withoutAnnotated = "Holdfast without those routes"
+	holdfast       = "Holdfast"
+	traefik        = "Traefik"
+	nginx          = "nginx"
+	minimalHAProxy = "minimal HAProxy"
+	withoutFeature = "Without the feature"
 )
 
 // product is an ingress controller or a proxy. It serves HTTP on port 8080 and HTTPS on port 8443.

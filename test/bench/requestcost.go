@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -9,96 +10,196 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
-	"sync/atomic"
+	"strings"
 	"syscall"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 const (
-	// plainRoutes is the number of applications that have neither TLS nor annotations.
-	plainRoutes        = 10
-	annotatedRoutes    = 3000
-	requestConnections = 8
-	// turnDuration is how long one proxy is loaded before it is the next one's turn.
-	turnDuration = 500 * time.Millisecond
+	// plainRoutes is the number of applications that have no annotations.
+	plainRoutes     = 10
+	annotatedRoutes = 3000
+	// These two applications get all requests.
+	httpsApplication = 0
+	httpApplication  = 1
 )
 
-// measureRequestCost measures the CPU time per plain HTTP request on keep-alive connections. The
-// proxies take turns, so that changes in the machine's speed affect all of them alike.
+// requestRow is a row of a table, and the proxies that it compares.
+type requestRow struct {
+	table    *comparison
+	quantity quantity
+	workload workload
+	proxies  []*localProxy
+}
+
+// requestRows returns the rows of both tables. Rows share proxies.
+func requestRows(results *requestResults) []requestRow {
+	products := func(accessLog bool) []*localProxy {
+		return []*localProxy{
+			{name: holdfast, start: startPod, accessLog: accessLog},
+			{name: minimalHAProxy, start: startMinimalHAProxy, accessLog: accessLog},
+			{name: nginx, start: startNginx, accessLog: accessLog},
+			{name: traefik, start: startTraefik, accessLog: accessLog},
+		}
+	}
+	logging := products(true)
+	without := func(lines string) []*localProxy {
+		return []*localProxy{logging[0], {name: withoutFeature, start: startPod, accessLog: true, omit: lines}}
+	}
+	delayed := without("option http-no-delay")
+	crowded := []*localProxy{
+		{name: holdfast, start: startPod, accessLog: true, annotated: annotatedRoutes},
+		{name: withoutFeature, start: startPod, accessLog: true},
+	}
+	product := func(title string) quantity { return quantity{Title: title, Peer: minimalHAProxy} }
+	feature := func(title string) quantity { return quantity{Title: title, Peer: withoutFeature} }
+	return []requestRow{
+		{results.Products, atMost("CPU per request, HTTP, µs", 1.5, minimalHAProxy), smallResponses, logging},
+		{results.Products, atMost("The same without access logs, µs", 1.5, minimalHAProxy), smallResponses, products(false)},
+		{results.Products, atMost("CPU per request, HTTPS, µs", 1.5, minimalHAProxy), smallResponses.overHTTPS(), logging},
+		{results.Products, product("p99 latency at 1,000 requests/s, HTTP, ms"), fixedRate, logging},
+		{results.Products, product("p99 latency at 1,000 requests/s, HTTPS, ms"), fixedRate.overHTTPS(), logging},
+		{results.Products, product("Large responses, HTTP, MiB/s"), largeResponses, logging},
+		{results.Products, product("Large responses, HTTPS, MiB/s"), largeResponses.overHTTPS(), logging},
+		{results.Features, feature("Traffic metrics, CPU per request, µs"), smallResponses, without(trafficMetricsLines)},
+		{results.Features, feature("`option http-no-delay`, CPU per request, µs"), smallResponses, delayed},
+		{results.Features, feature("`option http-no-delay`, large responses, MiB/s"), largeResponses, delayed},
+		{results.Features, atMost("3,000 more routes with annotations, CPU per request, µs", 1.05, withoutFeature), smallResponses, crowded},
+	}
+}
+
+// measureRequestCost measures CPU time, latency and throughput on keep-alive connections.
 func measureRequestCost(ctx context.Context, _ *cluster, s settings, r *report) error {
-	backend, err := serveBackend("127.0.0.1")
+	versions, err := describeVersions(ctx)
 	if err != nil {
 		return err
 	}
-	defer backend.Close()
 	dir, err := os.MkdirTemp("", "bench")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-
-	proxies := []*localProxy{
-		{start: startPod, cells: []cell{{requestCPU, holdfast}, {crowdedRequestCPU, withoutAnnotated}}},
-		{start: startPod, annotated: annotatedRoutes, cells: []cell{{crowdedRequestCPU, holdfast}}},
-		{start: startMinimalHAProxy, cells: []cell{{requestCPU, minimalHAProxy}}},
-		{start: startTraefik, cells: []cell{{requestCPU, traefik}}},
-		{start: startPod, accessLog: true, cells: []cell{{loggedRequestCPU, holdfast}}},
-		{start: startMinimalHAProxy, accessLog: true, cells: []cell{{loggedRequestCPU, minimalHAProxy}}},
-		{start: startTraefik, accessLog: true, cells: []cell{{loggedRequestCPU, traefik}}},
+	turns := max(s.turns, 1)
+	results := &requestResults{
+		Conditions: fmt.Sprintf("%s, %d cores. Each figure is the median of %d turns.", versions, runtime.NumCPU(), turns),
+		Products:   newComparison(plainRoutes),
+		Features:   newComparison(plainRoutes),
 	}
-	for i, p := range proxies {
+	rows := requestRows(results)
+
+	// 1. Start the application and the proxies.
+	application := &localProxy{dir: filepath.Join(dir, "application")}
+	defer application.stop()
+	if err := startApplication(ctx, application); err != nil {
+		return err
+	}
+	for i, p := range proxiesOf(rows) {
 		p.dir = filepath.Join(dir, strconv.Itoa(i))
 		p.ip = fmt.Sprint("127.0.80.", i+1)
-		p.transport.MaxIdleConnsPerHost = requestConnections
 		defer p.stop()
-		if err := p.start(ctx, p); err != nil {
-			return err
+		if err := p.startAndWait(ctx); err != nil {
+			return fmt.Errorf("starting %s: %w", p.name, err)
 		}
-		if err := owncluster.Poll(ctx, p.cells[0].product, time.Minute, p.requestAllRoutes); err != nil {
+	}
+
+	// 2. Send the requests.
+	for _, row := range rows {
+		if err := row.measure(ctx, turns); err != nil {
 			return err
 		}
 	}
-	for range max(s.window/4/turnDuration, 1) {
-		for _, p := range proxies {
-			if err := p.load(ctx); err != nil {
-				return fmt.Errorf("%s: %w", p.cells[0].product, err)
+	r.addComparison(results.Products)
+	r.addComparison(results.Features)
+	return saveResults(s.results, requestsFile, results)
+}
+
+// proxiesOf returns each proxy of the rows once.
+func proxiesOf(rows []requestRow) []*localProxy {
+	var proxies []*localProxy
+	for _, row := range rows {
+		for _, p := range row.proxies {
+			if !slices.Contains(proxies, p) {
+				proxies = append(proxies, p)
 			}
 		}
 	}
-	results := newComparison(plainRoutes)
-	for _, p := range proxies {
-		if err := owncluster.Poll(ctx, "the metrics of "+p.cells[0].product, 10*time.Second, p.verifyMetrics); err != nil {
-			return err
-		}
-		for _, c := range p.cells {
-			results.set(c.quantity, c.product, float64(p.used.Microseconds())/float64(p.requests.Load()))
+	return proxies
+}
+
+// measure adds the row to its table. The proxies take turns, so that changes in the machine's speed affect all of them alike.
+func (r requestRow) measure(ctx context.Context, turns int) error {
+	figures := make([][]float64, len(r.proxies))
+	for range turns {
+		for i, p := range r.proxies {
+			result, err := p.runCounted(ctx, r.workload)
+			if err != nil {
+				return fmt.Errorf("measuring %q for %s: %w", r.quantity.Title, p.name, err)
+			}
+			figures[i] = append(figures[i], r.workload.figure(result))
 		}
 	}
-	r.addComparison(results)
+	for i, p := range r.proxies {
+		logf("  %s: %s: %.1f", r.quantity.Title, p.name, figures[i])
+		r.table.set(r.quantity, p.name, median(figures[i]))
+	}
 	return nil
 }
 
-// localProxy is a group of processes that serves HTTP on port 8080 of its own loopback address.
+// describeVersions lists the programs that the benchmark needs, with their versions.
+func describeVersions(ctx context.Context) (string, error) {
+	number := regexp.MustCompile(`\d+\.\d+\.\d+`)
+	var versions []string
+	for _, program := range []struct{ name, argument string }{{"HAProxy", "-v"}, {nginx, "-v"}, {traefik, "version"}, {"h2load", "--version"}} {
+		output, err := exec.CommandContext(ctx, strings.ToLower(program.name), program.argument).CombinedOutput()
+		if err != nil {
+			return "", fmt.Errorf("running %s (see %s for how to install it): %w", program.name, performancePage, err)
+		}
+		versions = append(versions, program.name+" "+string(number.Find(output)))
+	}
+	return strings.Join(versions, ", "), nil
+}
+
+// localProxy is a group of processes that serves HTTP on port 8080 and HTTPS on port 8443 of its own loopback address.
 type localProxy struct {
+	name      string
 	start     func(context.Context, *localProxy) error
 	accessLog bool
 	// annotated is the number of additional routes, which get no requests.
 	annotated int
-	cells     []cell
+	// omit is a regular expression for the start of the lines to delete from Holdfast's configuration.
+	omit string
 
 	dir, ip string
+	// certificate and key belong to httpsApplication. They are also in the files site.crt and site.crt.key.
+	certificate, key []byte
 	// counter names the metric that counts the requests, if there is one.
 	counter   string
 	commands  []*exec.Cmd
 	transport http.Transport
-	requests  atomic.Int64
-	used      time.Duration
+}
+
+// startAndWait issues the proxy's certificate, starts the proxy, and waits until it serves.
+func (p *localProxy) startAndWait(ctx context.Context) error {
+	var err error
+	p.certificate, p.key, err = selfSigned(applicationHost(httpsApplication))
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(p.write("site.crt", p.certificate), p.write("site.crt.key", p.key)); err != nil {
+		return err
+	}
+	if err := p.start(ctx, p); err != nil {
+		return err
+	}
+	return owncluster.Poll(ctx, p.name, time.Minute, func(ctx context.Context) error {
+		_, err := get(ctx, &p.transport, "http://"+net.JoinHostPort(p.ip, "8080")+smallPath, applicationHost(httpApplication))
+		return err
+	})
 }
 
 // run starts a process. Its standard output, and thus its access log, goes to the null device.
@@ -130,42 +231,6 @@ func (p *localProxy) write(name string, content []byte) error {
 	return os.WriteFile(file, content, 0o600)
 }
 
-func (p *localProxy) requestAllRoutes(ctx context.Context) error {
-	for n := range plainRoutes {
-		if _, err := get(ctx, &p.transport, "http://"+net.JoinHostPort(p.ip, "8080"), applicationHost(n)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// load sends requests for one turn.
-func (p *localProxy) load(ctx context.Context) error {
-	before, err := p.cpu()
-	if err != nil {
-		return err
-	}
-	var clients errgroup.Group
-	began := time.Now()
-	for range requestConnections {
-		clients.Go(func() error {
-			for time.Since(began) < turnDuration {
-				if err := p.requestAllRoutes(ctx); err != nil {
-					return err
-				}
-				p.requests.Add(plainRoutes)
-			}
-			return nil
-		})
-	}
-	if err := clients.Wait(); err != nil {
-		return err
-	}
-	after, err := p.cpu()
-	p.used += after - before
-	return err
-}
-
 // cpu returns the CPU time of the proxy's processes and their children.
 func (p *localProxy) cpu() (total time.Duration, err error) {
 	all, err := findProcesses("")
@@ -177,31 +242,43 @@ func (p *localProxy) cpu() (total time.Duration, err error) {
 	return total, err
 }
 
-// verifyMetrics fails unless the proxy has counted all requests, and thus paid for its metrics.
-func (p *localProxy) verifyMetrics(ctx context.Context) error {
+// runCounted runs one turn. It fails unless the proxy has counted all requests, and thus paid for its metrics.
+func (p *localProxy) runCounted(ctx context.Context, w workload) (turnResult, error) {
 	if p.counter == "" {
-		return nil
+		return w.run(ctx, p)
 	}
-	text, err := get(ctx, &p.transport, "http://"+net.JoinHostPort(p.ip, "9445")+"/metrics", "")
+	before, err := p.counted(ctx, w)
 	if err != nil {
-		return err
+		return turnResult{}, err
 	}
-	counted := 0.0
-	for _, found := range regexp.MustCompile(`(?m)^`+p.counter+`\{.* (\S+)$`).FindAllStringSubmatch(text, -1) {
-		value, err := strconv.ParseFloat(found[1], 64)
-		if err != nil {
-			return err
+	result, err := w.run(ctx, p)
+	if err != nil {
+		return turnResult{}, err
+	}
+	return result, owncluster.Poll(ctx, p.counter, 10*time.Second, func(ctx context.Context) error {
+		after, err := p.counted(ctx, w)
+		if err == nil && after-before < w.requests {
+			return fmt.Errorf("it has %d of %d requests", after-before, w.requests)
 		}
-		counted += value
-	}
-	if sent := p.requests.Load(); int64(counted) < sent {
-		return fmt.Errorf("%s has %.0f of %d requests", p.counter, counted, sent)
-	}
-	return nil
+		return err
+	})
 }
 
-// cell identifies one value of a comparison.
-type cell struct {
-	quantity quantity
-	product  string
+// counted returns the counter of the workload's application. The agent finds no routes in a
+// bootstrap configuration, so it deletes the series of the other application while that is idle.
+func (p *localProxy) counted(ctx context.Context, w workload) (int, error) {
+	text, err := get(ctx, &p.transport, "http://"+net.JoinHostPort(p.ip, "9445")+"/metrics", "")
+	if err != nil {
+		return 0, err
+	}
+	name := applicationName(httpApplication)
+	if w.https {
+		name = applicationName(httpsApplication)
+	}
+	series := regexp.MustCompile(`(?m)^`+p.counter+`\{.*"`+name+`\b.*$`).FindAllString(text, -1)
+	if len(series) == 0 {
+		return 0, nil
+	}
+	sum, err := sumMetric(strings.Join(series, "\n"), p.counter)
+	return int(sum), err
 }

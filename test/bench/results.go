@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	peersFile = "peers.json"
-	scaleFile = "scale.json"
+	requestsFile = "requests.json"
+	peersFile    = "peers.json"
+	scaleFile    = "scale.json"
 
 	performancePage = "docs/design/performance.md"
 	capacityPage    = "docs/tasks/capacity.md"
@@ -24,6 +25,13 @@ const (
 	soakPage        = "docs/design/soak.md"
 	soakChartFile   = "docs/images/soak.svg"
 )
+
+// requestResults is the content of requestsFile.
+type requestResults struct {
+	Conditions string      `json:"conditions"`
+	Products   *comparison `json:"products"`
+	Features   *comparison `json:"features"`
+}
 
 // peerResults is the content of peersFile.
 type peerResults struct {
@@ -106,7 +114,7 @@ func loadResults(dir, name string, results any) error {
 
 // generateDocs puts the saved results into the documents below the working directory. One benchmark is enough.
 func generateDocs(_ context.Context, _ *cluster, s settings, _ *report) error {
-	errs := []error{documentPeers(s.results), documentScale(s.results), documentSoak(s.results)}
+	errs := []error{documentRequests(s.results), documentPeers(s.results), documentScale(s.results), documentSoak(s.results)}
 	errs = slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, errNoResults) })
 	if len(errs) == 0 {
 		return fmt.Errorf("%s: %w", s.results, errNoResults)
@@ -122,7 +130,20 @@ func documentSoak(dir string) error {
 	var text strings.Builder
 	fmt.Fprintf(&text, "![Memory, goroutines, open files, stored objects and the size of etcd over time](../images/%s)\n\n", filepath.Base(soakChartFile))
 	results.print(&text)
-	return errors.Join(os.WriteFile(soakChartFile, drawSoakChart(results), 0o600), replaceGenerated(soakPage, text.String()))
+	return errors.Join(os.WriteFile(soakChartFile, drawSoakChart(results), 0o600), replaceGenerated(soakPage, generator, text.String()))
+}
+
+func documentRequests(dir string) error {
+	var results requestResults
+	if err := loadResults(dir, requestsFile, &results); err != nil {
+		return err
+	}
+	var products, features strings.Builder
+	results.Products.print(&products)
+	results.Features.print(&features)
+	return errors.Join(
+		replaceGenerated(performancePage, generator+": requests", "Measured with "+results.Conditions+"\n"+products.String()),
+		replaceGenerated(performancePage, generator+": features", strings.TrimPrefix(features.String(), "\n")))
 }
 
 func documentPeers(dir string) error {
@@ -146,8 +167,8 @@ func documentPeers(dir string) error {
 	image := fmt.Sprintf("![Latency, CPU usage and memory of Holdfast and Traefik with %d applications](%s)\n\n", largest.Size, chartFile)
 	return errors.Join(
 		os.WriteFile(chartFile, chart, 0o600),
-		replaceGenerated("README.md", image+conditions),
-		replaceGenerated(performancePage, conditions+tables.String()))
+		replaceGenerated("README.md", generator, image+conditions),
+		replaceGenerated(performancePage, generator, conditions+tables.String()))
 }
 
 func documentScale(dir string) error {
@@ -157,16 +178,16 @@ func documentScale(dir string) error {
 	}
 	var table strings.Builder
 	results.print(&table)
-	return replaceGenerated(capacityPage, table.String())
+	return replaceGenerated(capacityPage, generator, table.String())
 }
 
-const (
-	generatedBegin = "<!-- BEGIN make bench-docs -->\n"
-	generatedEnd   = "<!-- END make bench-docs -->\n"
-)
+// generator starts the name of every generated block.
+const generator = "make bench-docs"
 
-// replaceGenerated replaces the text between the markers of a document.
-func replaceGenerated(path, text string) error {
+// replaceGenerated replaces the text between the markers of a document's block.
+func replaceGenerated(path, block, text string) error {
+	generatedBegin := "<!-- BEGIN " + block + " -->\n"
+	generatedEnd := "<!-- END " + block + " -->\n"
 	document, err := os.ReadFile(path)
 	if err != nil {
 		return err

@@ -1,0 +1,133 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+const (
+	// The application serves 1 KiB at smallPath, and 1 MiB at largePath.
+	smallPath = "/static/small"
+	largePath = "/static/large"
+	// userAgent has a browser's length, on which the cost of an access log depends.
+	userAgent          = "Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/140.0.0.0 Safari/537.36"
+	requestConnections = 10
+	turnTimeout        = 30 * time.Second
+)
+
+// workload describes the requests of a turn, and the figure to derive from it.
+type workload struct {
+	path string
+	// requests ends the turn. With a duration instead, h2load sometimes never stops.
+	requests int
+	// https selects HTTP/2 over TLS instead of plain HTTP/1.1.
+	https bool
+	// rate is in requests per second. 0 means as many as possible.
+	rate   int
+	figure func(turnResult) float64
+}
+
+var (
+	smallResponses = workload{path: smallPath, requests: 5000, figure: turnResult.cpuMicrosPerRequest}
+	fixedRate      = workload{path: smallPath, requests: 800, rate: 1000, figure: turnResult.p99Millis}
+	largeResponses = workload{path: largePath, requests: 300, figure: turnResult.responsesPerSecond}
+)
+
+func (w workload) overHTTPS() workload {
+	w.https = true
+	return w
+}
+
+// run loads the proxy with h2load for one turn. It fails if any request fails.
+func (w workload) run(ctx context.Context, p *localProxy) (turnResult, error) {
+	ctx, cancel := context.WithTimeout(ctx, turnTimeout)
+	defer cancel()
+	logFile := filepath.Join(p.dir, "h2load.log")
+	defer os.Remove(logFile) // h2load appends to it
+	before, err := p.cpu()
+	if err != nil {
+		return turnResult{}, err
+	}
+	output, err := exec.CommandContext(ctx, "h2load", w.arguments(p.ip, logFile)...).CombinedOutput()
+	if err != nil {
+		return turnResult{}, fmt.Errorf("running h2load: %w: %s", err, output)
+	}
+	after, err := p.cpu()
+	if err != nil {
+		return turnResult{}, err
+	}
+	result, err := readTurn(logFile)
+	if err != nil {
+		return turnResult{}, fmt.Errorf("reading the log of h2load: %w", err)
+	}
+	if len(result.latencies) != w.requests {
+		return turnResult{}, fmt.Errorf("only %d of %d requests succeeded: %s", len(result.latencies), w.requests, output)
+	}
+	result.cpu = after - before
+	return result, nil
+}
+
+func (w workload) arguments(ip, logFile string) []string {
+	args := []string{
+		fmt.Sprint("--clients=", requestConnections), fmt.Sprint("--requests=", w.requests),
+		"--header=user-agent: " + userAgent, "--log-file=" + logFile,
+	}
+	if w.rate > 0 {
+		args = append(args, fmt.Sprint("--rps=", w.rate/requestConnections))
+	}
+	if w.https {
+		return append(args, "--npn-list=h2", "--groups=X25519", "--tls13-ciphers=TLS_AES_128_GCM_SHA256",
+			"--connect-to="+ip+":8443", "https://"+applicationHost(httpsApplication)+w.path)
+	}
+	return append(args, "--h1", "--connect-to="+ip+":8080", "http://"+applicationHost(httpApplication)+w.path)
+}
+
+// readTurn reads the responses with the status 200 from h2load's log.
+func readTurn(logFile string) (turnResult, error) {
+	log, err := os.ReadFile(logFile)
+	if err != nil {
+		return turnResult{}, err
+	}
+	var result turnResult
+	began := int64(math.MaxInt64)
+	ended := int64(0)
+	for line := range strings.Lines(string(log)) {
+		var start, status, micros int64
+		if _, err := fmt.Sscan(line, &start, &status, &micros); err != nil {
+			return turnResult{}, err
+		}
+		began = min(began, start)
+		ended = max(ended, start+micros)
+		if status == http.StatusOK {
+			result.latencies = append(result.latencies, time.Duration(micros)*time.Microsecond)
+		}
+	}
+	result.elapsed = time.Duration(ended-began) * time.Microsecond
+	return result, nil
+}
+
+// turnResult has the duration of one turn, the proxy's CPU time, and the latency of each response.
+type turnResult struct {
+	elapsed, cpu time.Duration
+	latencies    []time.Duration
+}
+
+func (t turnResult) cpuMicrosPerRequest() float64 {
+	return float64(t.cpu.Microseconds()) / float64(len(t.latencies))
+}
+
+// p99Millis ignores the first tenth of the responses, which waited for new connections.
+func (t turnResult) p99Millis() float64 {
+	return percentile(t.latencies[len(t.latencies)/10:], 0.99).Seconds() * 1000
+}
+
+func (t turnResult) responsesPerSecond() float64 {
+	return float64(len(t.latencies)) / t.elapsed.Seconds()
+}
