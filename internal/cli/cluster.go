@@ -303,7 +303,7 @@ func (c *Cluster) listPage(ctx context.Context, version schema.GroupVersion, res
 		request.MaxRetries(AggregatedRetries)
 	}
 	if c.hidesWarnings {
-		request.WarningHandler(rest.NoWarnings{})
+		request.WarningHandlerWithContext(rest.NoWarnings{})
 	}
 	result := request.Do(ctx)
 	for _, warning := range result.Warnings() {
