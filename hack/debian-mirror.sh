@@ -4,9 +4,21 @@
 # as GitHub's Ubuntu runners, it uses the mirror of Debian's container image.
 set -euo pipefail
 
-# --no-release-info also lists a mirror before the first "apt-get update".
-# shellcheck disable=SC2016 # apt-get expands $(REPO_URI)
-mirror=${DEBIAN_MIRROR:-$(apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Created-By: Packages' 2>/dev/null | sed -n 's|/debian/$||p' | head -1)} || true
+# apt_sources prints the URLs of apt's repositories. Debian's cloud images keep them in mirror lists.
+apt_sources() {
+	local uri
+	# --no-release-info also lists a mirror before the first "apt-get update".
+	# shellcheck disable=SC2016 # apt-get expands $(REPO_URI)
+	apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Created-By: Packages' | while read -r uri; do
+		if [[ $uri =~ ^mirror\+file:(.*)/$ ]]; then
+			awk '!/^#/ {print $1}' "${BASH_REMATCH[1]}"
+		else
+			echo "$uri"
+		fi
+	done
+}
+
+mirror=${DEBIAN_MIRROR:-$(apt_sources 2>/dev/null | sed -nE 's|/debian/?$||p' | head -1)} || true
 if [[ -z $mirror ]] && command -v docker >/dev/null; then
 	mirror=$(docker run --rm debian:13-slim sed -n 's|^URIs: \(.*\)/debian$|\1|p' /etc/apt/sources.list.d/debian.sources) || true
 fi
