@@ -362,7 +362,8 @@ func TestIngressLibrary_HTTP2StreamsDoNotExhaustConnections(t *testing.T) {
 			})
 		}
 	}
-	for range requests - connections {
+	// One backend gets at most 7/8 of the connections. Wait for all other requests, because each counts until it is refused.
+	for range requests - connections*7/8 {
 		if got := <-refused; got != 0 && got != http.StatusServiceUnavailable {
 			t.Fatalf("status = %d, want 503 or a closed connection", got)
 		}
