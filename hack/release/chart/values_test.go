@@ -152,7 +152,7 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 			template + settings + "accessLogFormat": "json",
 			template + settings + "accessLog":       "false",
 			template + settings + "rateLimitStatus": "429",
-			template + settings + "ingress":         "{authURLs: [], defaults: {}, class: holdfast, defaultCertificate: {name: c}, fallbackCertificate: {namespace: edge, name: holdfast-fallback-certificate}, publishService: {namespace: edge, name: proxy}}",
+			template + settings + "ingress":         "{authURLs: [], defaults: {}, errorPages: {}, class: holdfast, defaultCertificate: {name: c}, fallbackCertificate: {namespace: edge, name: holdfast-fallback-certificate}, publishService: {namespace: edge, name: proxy}}",
 			template + " spec.dataplane":            "{minDeploymentInterval: 1s}",
 		}},
 		{"autoscaler", "proxy: {autoscaling: {enabled: true, minReplicas: 3, maxReplicas: 7, targetCPUUtilizationPercentage: 60, behavior: {scaleDown: {selectPolicy: Disabled}}}}", map[string]string{
@@ -170,7 +170,7 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 		{"each fleet has its own class", "setupJob: {enabled: false}\nnamespaces: [a, '1']\ningress: {className: web, defaultClass: true}\napiserver: {extraNamespaces: [c]}", map[string]string{
 			"IngressClass//web metadata.annotations":                               "{ingressclass.kubernetes.io/is-default-class: 'true'}",
 			"IngressClass//web-1 metadata.annotations":                             "null",
-			"HAProxyTemplateConfig/1/edge" + settings + "ingress":                  "{authURLs: [], defaults: {}, class: web-1, defaultCertificate: {}, fallbackCertificate: {namespace: '1', name: holdfast-fallback-certificate}, publishService: {namespace: '1', name: proxy}}",
+			"HAProxyTemplateConfig/1/edge" + settings + "ingress":                  "{authURLs: [], defaults: {}, errorPages: {}, class: web-1, defaultCertificate: {}, fallbackCertificate: {namespace: '1', name: holdfast-fallback-certificate}, publishService: {namespace: '1', name: proxy}}",
 			"ClusterRoleBinding//holdfast-controller-ingress subjects.1.namespace": "'1'",
 			apiserver + container + "args.-1":                                      "--namespaces=a,1,c",
 		}},
