@@ -45,6 +45,25 @@ func TestMachine_TemplateErrorHoldsNoObjects(t *testing.T) {
 	})
 }
 
+// A waiting change gives the machine several fallbacks to try. Publication must stop when the first one fails.
+func TestMachine_StrictModeIsBlockedBetweenFallbacks(t *testing.T) {
+	h := newHarness(t, "a/route:x", "a/ep:1")
+	h.policy.Strict = true
+	h.settle()
+	h.template = "v2 rejects=x"
+	h.set("a/ep:2")
+	reportsBetweenFallbacks := 0
+	for h.step() {
+		if report := h.machine.Report(); report.TemplateFailure != nil && report.Evaluating {
+			reportsBetweenFallbacks++
+			h.wantBlocked(true)
+		}
+	}
+	if reportsBetweenFallbacks == 0 {
+		t.Error("no report had the template's failure while another fallback was being tried")
+	}
+}
+
 func TestMachine_StrictModeBlocksOnTemplateError(t *testing.T) {
 	forEachLeader(t, func(t *testing.T, handover func(*harness)) {
 		h := newHarness(t, "a/route:x", "a/ep:1")

@@ -93,6 +93,11 @@ func (m *Machine) Report() Report {
 			r.Blocked.Message += "; the deletion of " + listKeys(sortedKeys(m.deleted)) + " has not taken effect"
 		}
 	}
+	// Strict mode has no earlier template to render. The leader is blocked from the first failure of the newest one,
+	// even though the remaining fallbacks are still being tried.
+	if r.Blocked == nil && !m.latest.Policy.holdsTemplate() {
+		r.Blocked = r.TemplateFailure
+	}
 	if m.hasReached(m.pendingRejection.reportAt()) {
 		r.Degraded = m.pendingRejection.failure
 	}
