@@ -216,13 +216,14 @@ func (f *Follower) chooseSender(ctx context.Context) {
 	f.senders.follow(next)
 }
 
+// receive notes the progress of any sender, and stores the answers of the followed one.
 func (f *Follower) receive(ctx context.Context, s *sender, update stream.Update) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	s.progress = update.Progress
 	f.chooseSender(ctx)
 	if s != f.senders.followed || update.Serial != f.senders.serial {
-		return
+		return // the update is from another sender, or answers a subscription from before the last switch
 	}
 	now := time.Now()
 	for key, answer := range update.Answers {
@@ -240,6 +241,7 @@ func (f *Follower) receive(ctx context.Context, s *sender, update stream.Update)
 	}
 }
 
+// sendRequests sends the status with every heartbeat, and a new subscription whenever the sender's is outdated.
 func (f *Follower) sendRequests(ctx context.Context, s *sender, conn stream.AgentEnd) error {
 	heartbeat := time.NewTicker(stream.HeartbeatInterval)
 	defer heartbeat.Stop()

@@ -47,13 +47,7 @@ type senders struct {
 func (c *senders) choose(now time.Time) *sender {
 	// Without a followed sender that can read anything, switch at once to the most advanced one.
 	if c.followed == nil || len(c.followed.progress) == 0 {
-		best := c.followed
-		for _, s := range c.all {
-			if best == nil || best.progress.Behind(s.progress) {
-				best = s
-			}
-		}
-		return best
+		return c.mostAdvanced()
 	}
 	// Otherwise switch only to a sender that has been ahead for maxLag.
 	for _, s := range c.all {
@@ -66,6 +60,17 @@ func (c *senders) choose(now time.Time) *sender {
 		}
 	}
 	return c.followed
+}
+
+// mostAdvanced returns the sender with the most progress. In a tie it prefers the followed sender, and then the first.
+func (c *senders) mostAdvanced() *sender {
+	best := c.followed
+	for _, s := range c.all {
+		if best == nil || best.progress.Behind(s.progress) {
+			best = s
+		}
+	}
+	return best
 }
 
 // follow switches to next. The previous sender gets an empty subscription, and next gets the full one.

@@ -52,14 +52,7 @@ func newOutbox(topics stream.Topics, previous *outbox) *outbox {
 		if o.byKey[key] != nil {
 			continue
 		}
-		if o.byNamespace[key.Namespace] == nil {
-			o.byNamespace[key.Namespace] = &tenant{limit: given.Limit}
-		}
-		t := &topic{key: key}
-		service := cache.NewObjectName(key.Namespace, key.Service)
-		o.byKey[key] = t
-		o.byService[service] = append(o.byService[service], t)
-		o.byNamespace[key.Namespace].topics = append(o.byNamespace[key.Namespace].topics, t)
+		t := o.add(key, given.Limit)
 		before := previous.byKey[key]
 		if before != nil {
 			t.demand = before.demand
@@ -73,6 +66,19 @@ func newOutbox(topics stream.Topics, previous *outbox) *outbox {
 		o.applyLimit(owner, nil)
 	}
 	return o
+}
+
+// add creates a topic and indexes it. The first topic of a namespace sets the namespace's limit.
+func (o *outbox) add(key endpoints.Key, limit int) *topic {
+	if o.byNamespace[key.Namespace] == nil {
+		o.byNamespace[key.Namespace] = &tenant{limit: limit}
+	}
+	t := &topic{key: key}
+	service := cache.NewObjectName(key.Namespace, key.Service)
+	o.byKey[key] = t
+	o.byService[service] = append(o.byService[service], t)
+	o.byNamespace[key.Namespace].topics = append(o.byNamespace[key.Namespace].topics, t)
+	return t
 }
 
 func compareTopics(a, b stream.Topic) int {

@@ -18,8 +18,8 @@ import (
 // agentLimits bound the work that one agent can cause in the sender and in kube-apiserver.
 type agentLimits struct{ requests, relists *rate.Limiter }
 
-// readiness says how a session answers for a scope. The order matters: a scope has two watchers, and the lower of
-// their values applies.
+// readiness says how a session answers for a scope, which is one watched namespace or all of them. The order matters:
+// a scope has one watcher for Services and one for EndpointSlices, and the lower of their values applies.
 type readiness int
 
 const (
@@ -32,7 +32,7 @@ const (
 
 // session serves one stream. Watchers never wait for it: they only note which Services have changed.
 //
-// One goroutine receives the agent's requests, at a limited rate. Another runs sendUpdates, which repeats these steps:
+// One goroutine runs receiveRequests. Another runs sendUpdates, which repeats these steps:
 //
 //  1. Wait for a new subscription, a change or the next heartbeat.
 //  2. Mark the affected Service ports in the outbox.
@@ -72,32 +72,41 @@ func (s *session) run(ctx context.Context, conn stream.SenderEnd, onStatus func(
 	subscriptions := make(chan *stream.Subscription)
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return s.sendUpdates(ctx, conn, subscriptions) })
-	group.Go(func() error {
-		var permitted uint64 // the last Relist that has passed the limiter
-		for s.limits.requests.Wait(ctx) == nil {
-			request, err := conn.Receive(ctx)
-			if err != nil {
+	group.Go(func() error { return s.receiveRequests(ctx, conn, onStatus, subscriptions) })
+	return group.Wait()
+}
+
+// receiveRequests passes on the status and the subscription of each request, no faster than s.limits allow.
+func (s *session) receiveRequests(ctx context.Context, conn stream.SenderEnd, onStatus func(endpoints.Status), subscriptions chan<- *stream.Subscription) error {
+	var permitted uint64 // the last Relist that has passed the limiter
+	for s.limits.requests.Wait(ctx) == nil {
+		request, err := conn.Receive(ctx)
+		if err != nil {
+			return err
+		}
+		onStatus(request.Status)
+		if request.Subscription == nil {
+			continue
+		}
+		// Wait in this goroutine, so that heartbeats continue.
+		if asksForList(request.Subscription, permitted) {
+			if err := s.limits.relists.Wait(ctx); err != nil {
 				return err
 			}
-			onStatus(request.Status)
-			if request.Subscription == nil {
-				continue
-			}
-			// Wait in this goroutine, so that heartbeats continue.
-			if len(request.Subscription.Topics) > 0 && request.Subscription.Relist != permitted {
-				if err := s.limits.relists.Wait(ctx); err != nil {
-					return err
-				}
-				permitted = request.Subscription.Relist
-			}
-			select {
-			case <-ctx.Done():
-			case subscriptions <- request.Subscription:
-			}
+			permitted = request.Subscription.Relist
 		}
-		return ctx.Err()
-	})
-	return group.Wait()
+		select {
+		case <-ctx.Done():
+		case subscriptions <- request.Subscription:
+		}
+	}
+	return ctx.Err()
+}
+
+// asksForList reports whether a subscription must be answered from a new list of Services and EndpointSlices.
+// An agent asks for that by changing Relist.
+func asksForList(subscription *stream.Subscription, lastRelist uint64) bool {
+	return len(subscription.Topics) > 0 && subscription.Relist != lastRelist
 }
 
 func (s *session) sendUpdates(ctx context.Context, conn stream.SenderEnd, subscriptions <-chan *stream.Subscription) error {
@@ -133,7 +142,7 @@ func (s *session) sendUpdates(ctx context.Context, conn stream.SenderEnd, subscr
 }
 
 func (s *session) subscribe(subscription *stream.Subscription) {
-	if len(subscription.Topics) > 0 && subscription.Relist != s.relist {
+	if asksForList(subscription, s.relist) {
 		s.relist = subscription.Relist
 		for _, w := range s.catalog.watchers {
 			s.requiredLists[w] = w.relist()

@@ -109,27 +109,36 @@ func parseCRTLists(output *checkpoint.Output, known map[entryKey]crtListEntry) (
 	}
 
 	// 3. Treat every other file, except for maps, as a TLS setting. It may be a CA or a key.
-	// excluded is true for the files that are part of neither lists.settings nor lists.rest.
-	excluded := make(map[string]bool, len(files))
-	for _, a := range output.Artifacts {
+	lists.addOtherFiles(settings, listPaths, lineFiles)
+	return lists, true
+}
+
+// addOtherFiles completes the hash of the settings, and sets l.settings and l.rest. Both exclude the crt-lists (listPaths).
+// They also exclude the following files, unless the configuration names them:
+//
+//   - the certificates of the crt-lists' lines;
+//   - the CAs and revocation lists of those lines (lineFiles);
+//   - secret files that change without a reload.
+func (l *crtLists) addOtherFiles(settings hash.Hash, listPaths, lineFiles map[string]bool) {
+	excluded := make(map[string]bool, len(l.files))
+	for _, a := range l.output.Artifacts {
 		file := a.RuntimePath
 		isRuntimeSecret := a.Family == checkpoint.SecretFile && !a.ReloadOnChange
-		affectsOnlyItsUsers := (lineFiles[file] || isRuntimeSecret) && !named[path.Base(file)]
-		excluded[file] = affectsOnlyItsUsers || listPaths[file] || lists.listedOnly[file]
+		affectsOnlyItsUsers := (lineFiles[file] || isRuntimeSecret) && !l.named[path.Base(file)]
+		excluded[file] = affectsOnlyItsUsers || listPaths[file] || l.listedOnly[file]
 		if a.Family != checkpoint.Map && file != plan.OutcomesPath && !excluded[file] {
 			hashFields(settings, []byte(file), a.Content)
 		}
 	}
-	lists.settings = [sha256.Size]byte(settings.Sum(nil))
-	lists.rest = *output.Plan
-	lists.rest.Files = slices.DeleteFunc(slices.Clone(output.Plan.Files), func(f plan.File) bool { return excluded[f.Path] })
-	return lists, true
+	l.settings = [sha256.Size]byte(settings.Sum(nil))
+	l.rest = *l.output.Plan
+	l.rest.Files = slices.DeleteFunc(slices.Clone(l.output.Plan.Files), func(f plan.File) bool { return excluded[f.Path] })
 }
 
 // addEntries parses the lines of the crt-lists, and returns the CAs and revocation lists that they name. It returns
 // false if a file is missing, a line is not understood, or the configuration has another use for a list.
-func (l *crtLists) addEntries(listPaths map[string]bool, known map[entryKey]crtListEntry) (map[string]bool, bool) {
-	lineFiles := map[string]bool{}
+func (l *crtLists) addEntries(listPaths map[string]bool, known map[entryKey]crtListEntry) (lineFiles map[string]bool, _ bool) {
+	lineFiles = map[string]bool{}
 	for list := range listPaths {
 		content, exists := l.files[list]
 		if !exists || l.named[path.Base(list)] {

@@ -9,7 +9,6 @@ import (
 	"hash"
 	"os"
 	"slices"
-	"sync"
 	"time"
 
 	"k8s.io/klog/v2"
@@ -75,7 +74,10 @@ type Verdict struct {
 	Rejected map[[sha256.Size]byte]string
 }
 
-// Checker validates outputs with HAProxy. It is safe for concurrent use.
+// Checker validates outputs with HAProxy, one at a time. It is safe for concurrent use.
+//
+// It saves work in two ways. runCached reuses the verdict for identical content. checkDifference omits the parts that
+// HAProxy has accepted in an earlier output, above all certificates, which are slow to load.
 type Checker struct {
 	// AllowUnsafe permits outputs with which HAProxy runs code or opens files outside the output,
 	// with the permissions of this process. Set it before the first check.
@@ -204,15 +206,16 @@ func (c *Checker) checkDifference(ctx context.Context, version string, base acce
 	// 2. Otherwise check with the whole configuration and all maps.
 	verdict, err := c.runCached(ctx, version, reduced)
 	verdict.Skipped = skipped
-	if err == nil && verdict.Outcome == Refused {
-		verdict.Rejected = c.findRejected(ctx, lists, verdict.File, accepted)
+	if err != nil || verdict.Outcome != Refused {
+		return verdict, err
 	}
+	verdict.Rejected = c.findRejected(ctx, lists, verdict.File, accepted)
 
 	// 3. If no file explains a failure, the omitted lines may have caused it, so check the complete output.
-	if err == nil && verdict.Outcome == Refused && verdict.Rejected == nil && skipped > 0 {
-		verdict, err = c.runCached(ctx, version, lists.output)
+	if verdict.Rejected == nil && skipped > 0 {
+		return c.runCached(ctx, version, lists.output)
 	}
-	return verdict, err
+	return verdict, nil
 }
 
 // runCached runs HAProxy on an output, unless its verdict is cached.
@@ -251,77 +254,5 @@ func hashFields(h hash.Hash, fields ...[]byte) {
 		// Writing to a hash never fails.
 		_, _ = h.Write(binary.AppendUvarint(nil, uint64(len(field))))
 		_, _ = h.Write(field)
-	}
-}
-
-// Priority orders waiting checks. Lower values run first, and equal values run in order of
-// arrival.
-type Priority int
-
-const (
-	// Recovery is for a checkpoint that pods are about to be started from.
-	Recovery Priority = iota
-	// NewOutput is for an output rendered from the latest inputs.
-	NewOutput
-	// Isolation is for an output rendered to find out which input is invalid.
-	Isolation
-	// Rehearsal is for a dry run of recovery.
-	Rehearsal
-)
-
-// queue runs one check at a time. A running check is normally not interrupted, because it has a
-// timeout and its verdict is cached. The exception is a rehearsal, which is canceled when a more
-// urgent check arrives.
-type queue struct {
-	mu sync.Mutex
-	// slots holds the running check, followed by the waiting checks in order.
-	slots []*slot
-}
-
-type slot struct {
-	priority Priority
-	// ready is closed when the check may run. cancel cancels its context.
-	ready  chan struct{}
-	cancel context.CancelFunc
-}
-
-// acquire blocks until it is the caller's turn or ctx is canceled. The caller must run the check
-// with the returned context and then call release.
-func (q *queue) acquire(ctx context.Context, priority Priority) (running context.Context, release func(), err error) {
-	running, cancel := context.WithCancel(ctx)
-	s := &slot{priority: priority, ready: make(chan struct{}), cancel: cancel}
-	release = func() {
-		cancel()
-		q.remove(s)
-	}
-	q.mu.Lock()
-	at := len(q.slots)
-	for at > 1 && q.slots[at-1].priority > priority {
-		at--
-	}
-	q.slots = slices.Insert(q.slots, at, s)
-	if at == 0 {
-		close(s.ready)
-	} else if first := q.slots[0]; first.priority == Rehearsal && priority < Rehearsal {
-		first.cancel()
-	}
-	q.mu.Unlock()
-	select {
-	case <-s.ready:
-		return running, release, nil
-	case <-ctx.Done():
-		release()
-		return nil, nil, ctx.Err()
-	}
-}
-
-// remove deletes s from the queue. If s was running, it starts the next check.
-func (q *queue) remove(s *slot) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	at := slices.Index(q.slots, s)
-	q.slots = slices.Delete(q.slots, at, at+1)
-	if at == 0 && len(q.slots) > 0 {
-		close(q.slots[0].ready)
 	}
 }

@@ -11,20 +11,22 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 )
 
-// When a check fails at one certificate, this file finds the other files that HAProxy rejects, without one run for each.
+// When a check fails at one certificate, others may be invalid too. This file finds them with few runs of HAProxy.
 //
-// HAProxy stops reading a crt-list at its first error, but reads a configuration up to its 50th. Each line of the
-// crt-list therefore becomes a crt-list of its own. "bind :443 ssl crt-list certs.txt" turns into:
+// HAProxy stops at the first invalid line of a crt-list, but reports up to 50 invalid lines of a configuration. Each line
+// of the crt-list is therefore written to its own file, and gets its own bind line. If certs.txt has two lines,
+// "bind :443 ssl crt-list certs.txt" turns into:
 //
 //	bind :443 ssl crt-list certs.txt.line0
 //	bind :443 ssl crt-list certs.txt.line1
 //
-// One run then reports up to 50 files, and the next run resumes after the last of them.
+// Each invalid certificate now causes an alert of its own. If HAProxy gives up after 50 alerts, testLines runs it again
+// on the lines that it has not reached.
 
 // maxFatalErrors is the number of invalid configuration lines after which HAProxy stops.
 const maxFatalErrors = 50
 
-// maxSeparateLines limits the files that are written for a run that may stop early.
+// maxSeparateLines limits the crt-list lines in one run. Each needs a file, which is written in vain if HAProxy stops early.
 const maxSeparateLines = 500
 
 // openSSLReason matches the fixed text with which OpenSSL explains an error, such as "ee key too small".

@@ -45,50 +45,66 @@ var (
 //	bind :443 ssl crt /etc/tls/key.pem           (fileKeyword)
 //	http-request set-var(txn.a) src,map(../a)    (fileConverter)
 func FindUnsafe(output *checkpoint.Output) (verdict Verdict, found bool) {
-	// included holds the files that can name further files, as "crt-list BASENAME" or, for SPOE, "config BASENAME".
-	// directiveProblem fills it.
-	included := map[string]bool{}
-	// scan reports whether a line of the file has a problem, and then sets verdict.
-	scan := func(file string, content []byte, problemOf func(line string) string) bool {
-		number := 0
-		for line := range strings.Lines(string(content)) {
-			number++
-			if problem := problemOf(line); problem != "" {
-				verdict = Verdict{Outcome: Refused, Unsafe: true, File: file, Line: number,
-					Message: fmt.Sprintf("[%s:%d]: %s, which is allowed only with --%s", file, number, problem, AllowUnsafeFlag)}
-				return true
-			}
-		}
-		return false
-	}
-	directiveProblem := func(line string) string {
-		words, ok := splitWords(line)
-		if !ok {
-			return "the line has a value that is unknown before validation"
-		}
-		for i, word := range words[:max(len(words)-1, 0)] {
-			if word == "crt-list" || word == "config" {
-				included[word+" "+path.Base(words[i+1])] = true
-			}
-		}
-		return wordsProblem(words)
-	}
-	if scan(plan.ConfigPath, output.Configuration, directiveProblem) {
+	included := includedFiles{}
+	if verdict, found = scanFile(plan.ConfigPath, output.Configuration, included.scanDirective); found {
 		return verdict, true
 	}
 	for _, a := range output.Artifacts {
-		name := path.Base(a.RuntimePath)
-		if included["crt-list "+name] && scan(a.RuntimePath, a.Content, crtListProblem) {
-			return verdict, true
-		}
-		if !included["config "+name] {
-			continue
-		}
-		if scan(a.RuntimePath, a.Content, directiveProblem) || scan(a.RuntimePath, a.Content, plainLineProblem) {
-			return verdict, true
+		for _, check := range included.checksFor(a.RuntimePath) {
+			if verdict, found = scanFile(a.RuntimePath, a.Content, check); found {
+				return verdict, true
+			}
 		}
 	}
 	return Verdict{}, false
+}
+
+// lineCheck explains why a line is unsafe, or returns "".
+type lineCheck func(line string) (problem string)
+
+// scanFile returns a Refused verdict for the first line of a file that fails check.
+func scanFile(file string, content []byte, check lineCheck) (verdict Verdict, found bool) {
+	number := 0
+	for line := range strings.Lines(string(content)) {
+		number++
+		if problem := check(line); problem != "" {
+			message := fmt.Sprintf("[%s:%d]: %s, which is allowed only with --%s", file, number, problem, AllowUnsafeFlag)
+			return Verdict{Outcome: Refused, Unsafe: true, File: file, Line: number, Message: message}, true
+		}
+	}
+	return Verdict{}, false
+}
+
+// includedFiles is the set of files that must be scanned too, because they can name further files.
+type includedFiles map[inclusion]bool
+
+// inclusion is a file's base name and the keyword before it: "crt-list", or "config" for an SPOE file.
+type inclusion struct{ keyword, name string }
+
+// scanDirective is the lineCheck for the syntax of the configuration. It also adds the files that the line includes to f.
+func (f includedFiles) scanDirective(line string) (problem string) {
+	words, ok := splitWords(line)
+	if !ok {
+		return "the line has a value that is unknown before validation"
+	}
+	for i, word := range words[:max(len(words)-1, 0)] {
+		if word == "crt-list" || word == "config" {
+			f[inclusion{word, path.Base(words[i+1])}] = true
+		}
+	}
+	return wordsProblem(words)
+}
+
+// checksFor returns the checks for an auxiliary file. There are none unless a scanned line has included it.
+func (f includedFiles) checksFor(file string) (checks []lineCheck) {
+	name := path.Base(file)
+	if f[inclusion{"crt-list", name}] {
+		checks = append(checks, crtListProblem)
+	}
+	if f[inclusion{"config", name}] {
+		checks = append(checks, f.scanDirective, plainLineProblem)
+	}
+	return checks
 }
 
 // crtListProblem checks a line of a crt-list, which starts with the path of a certificate.

@@ -128,32 +128,36 @@ func (f *Filter) Message(text string) string {
 	var out strings.Builder
 	done := 0 // out covers text[:done]
 	for _, at := range piece.FindAllStringIndex(text, -1) {
-		start := at[0]
-		end := at[1]
-		var keep bool
-		if strings.ContainsAny(text[start:start+1], "'\"`<") {
-			// Exclude the quotation marks. Truncation may have removed the closing one.
-			start++
-			if end > start && strings.ContainsAny(text[end-1:end], "'\"`>") {
-				end--
-			}
-			keep = f.keepsQuotation(text[start:end])
-		} else {
-			// Redact a truncated word, because the part that remains may be too short to be
-			// recognized as private.
-			cutOff := strings.Contains(text[start:end], "...") || strings.HasPrefix(text[end:], " "+ellipsis)
-			end = start + len(strings.TrimRight(text[start:end], ".:?"))
-			word := text[start:end]
-			knownPublic := word == ellipsis || f.isPublic(word) || f.isPosition(text[:start], word)
-			searchable := start < valueStart && !cutOff
-			keep = knownPublic || (searchable && !f.hasPrivatePart(word))
-		}
+		start, end, keep := f.classify(text, at[0], at[1], valueStart)
 		if !keep {
 			out.WriteString(text[done:start] + Placeholder)
 			done = end
 		}
 	}
 	return out.String() + text[done:]
+}
+
+// classify decides whether the quotation or word text[start:end] may stay. It also returns the range to replace otherwise,
+// which excludes quotation marks and trailing punctuation. text[valueStart:] is the value that a template error prints.
+func (f *Filter) classify(text string, start, end, valueStart int) (from, to int, keep bool) {
+	if strings.ContainsAny(text[start:start+1], "'\"`<") {
+		start++
+		// Truncation may have removed the closing quotation mark.
+		if end > start && strings.ContainsAny(text[end-1:end], "'\"`>") {
+			end--
+		}
+		return start, end, f.keepsQuotation(text[start:end])
+	}
+
+	// The rest of a truncated word may be too short to be recognized as private.
+	cutOff := strings.Contains(text[start:end], "...") || strings.HasPrefix(text[end:], " "+ellipsis)
+	end = start + len(strings.TrimRight(text[start:end], ".:?"))
+	word := text[start:end]
+	if word == ellipsis || f.isPublic(word) || f.isPosition(text[:start], word) {
+		return start, end, true
+	}
+	searchable := start < valueStart && !cutOff
+	return start, end, searchable && !f.hasPrivatePart(word)
 }
 
 // keepsQuotation reports whether quoted text may stay in a message. It keeps public text. It also

@@ -55,22 +55,15 @@ type RetentionPolicy struct {
 func NextPointers(newest Pointer, previous []Pointer, policy RetentionPolicy) (kept, dropped []Pointer) {
 	newest.ReplacedAt = time.Time{}
 	previous = slices.DeleteFunc(slices.Clone(previous), func(p Pointer) bool { return p.Name == newest.Name })
-	required := []Pointer{newest}
-	var earlier []Pointer
-	for i, p := range previous {
-		keptAsPredecessor := i == 0 && (!policy.DropPredecessor || policy.isRecent(p))
-		if keptAsPredecessor || policy.Reported[p.Checksum] || policy.protects(p) {
-			required = append(required, p)
-		} else if policy.isRecent(p) {
-			earlier = append(earlier, p)
-		}
-	}
+	required, earlier := policy.classify(newest, previous)
 	for len(required) > maxRequired {
 		i := policy.nextToDrop(required)
 		dropped = append(dropped, required[i])
 		required = slices.Delete(required, i, i+1)
 	}
 	selected := slices.Concat(required, thin(earlier, min(policy.History.Limit, maxEarlier), policy.Now))
+
+	// Restore the original order.
 	kept = []Pointer{newest}
 	for _, p := range previous {
 		if slices.Contains(selected, p) && !slices.Contains(kept, p) {
@@ -78,6 +71,20 @@ func NextPointers(newest Pointer, previous []Pointer, policy RetentionPolicy) (k
 		}
 	}
 	return kept, dropped
+}
+
+// classify returns the two groups of NextPointers, before their limits are applied. required starts with newest.
+func (k RetentionPolicy) classify(newest Pointer, previous []Pointer) (required, earlier []Pointer) {
+	required = []Pointer{newest}
+	for i, p := range previous {
+		keptAsPredecessor := i == 0 && (!k.DropPredecessor || k.isRecent(p))
+		if keptAsPredecessor || k.Reported[p.Checksum] || k.protects(p) {
+			required = append(required, p)
+		} else if k.isRecent(p) {
+			earlier = append(earlier, p)
+		}
+	}
+	return required, earlier
 }
 
 // protects reports whether a pointer is pinned or may be the intended one. Pointers have no plan ID, so that is any

@@ -64,13 +64,7 @@ func SummarizePublishedChild(s *StoredChild, summary *ChildSummary) *PublishedCh
 		family = s.Family
 		checksum = s.Checksum
 		source = "the path and content"
-		for _, f := range slices.Backward(summary.findings) { // the first finding of each sort wins
-			if f.Cause == CauseChecksumMismatch {
-				c.modified = f
-			} else {
-				c.malformed = f
-			}
-		}
+		c.malformed, c.modified = splitFindings(summary.findings)
 	}
 	c.list = family.ReferenceList()
 	// Search the whole name for the digest, because a publisher may append a suffix after it.
@@ -80,6 +74,18 @@ func SummarizePublishedChild(s *StoredChild, summary *ChildSummary) *PublishedCh
 		c.modified = found.list[0]
 	}
 	return c
+}
+
+// splitFindings returns the first checksum mismatch as modified, and the first other finding as malformed.
+func splitFindings(list []Finding) (malformed, modified Finding) {
+	for _, f := range slices.Backward(list) {
+		if f.Cause == CauseChecksumMismatch {
+			modified = f
+		} else {
+			malformed = f
+		}
+	}
+	return malformed, modified
 }
 
 // PublishedSet is the committed set of an ordinary output: its status.auxiliaryFiles.
@@ -164,6 +170,8 @@ func (v *publishedVerifier) checkReferences() {
 	}
 }
 
+// checkChild reports the first problem of a referenced child. The order of the cases matters: those after checkSetID apply
+// only to FormatContent.
 func (v *publishedVerifier) checkChild(ref Reference) {
 	child := v.children.Child(ref.Kind, ref.Name)
 	if child == nil {

@@ -123,6 +123,12 @@ func newFileSet(descriptors []Descriptor, checksums []string) *fileSet {
 		}
 	}
 	s.fiveLists = mustMarshal(document)
+	s.addChecksums(descriptors, checksums, order)
+	return s
+}
+
+// addChecksums appends the files' checksums, list by list. order has the indexes of the files, sorted as within a list.
+func (s *fileSet) addChecksums(descriptors []Descriptor, checksums []string, order []int) {
 	for _, list := range []Family{Map, Certificate, CA, General, CRTList, SecretFile, SensitiveMap} {
 		for _, i := range order {
 			d := &descriptors[i]
@@ -132,7 +138,6 @@ func newFileSet(descriptors []Descriptor, checksums []string) *fileSet {
 			}
 		}
 	}
-	return s
 }
 
 // ids returns the set ID in every form that can represent the files.

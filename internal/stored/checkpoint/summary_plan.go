@@ -10,6 +10,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/intern"
 )
 
+// A checkpoint describes its content several times: in the plan, in the payload's lists of backends and artifacts, and
+// in the configuration itself. The checks in this file record a finding wherever those disagree. They need no child objects.
+
 // checkBackends verifies the digests of each backend in the plan, against both its record and the
 // body and comment lines stored in the payload.
 func (c *CheckpointSummary) checkBackends(p *payload) {
@@ -49,11 +52,7 @@ func (c *CheckpointSummary) checkDigest(cause Cause, what, name, expected, found
 	}
 }
 
-// checkPlanFiles verifies that the plan lists exactly the configuration and the declared
-// artifacts, that plan.maps matches the map files, and that the configuration has the size and
-// digest given in the plan.
-//
-// It also fills c.files, with which the verifier later compares the content of the children.
+// checkPlanFiles checks plan.files. It also fills c.files, with which the verifier later compares the content of the children.
 func (c *CheckpointSummary) checkPlanFiles(p *plan.Plan) {
 	artifacts := make(map[string]*Descriptor, len(c.Descriptors))
 	for i := range c.Descriptors {
@@ -61,44 +60,32 @@ func (c *CheckpointSummary) checkPlanFiles(p *plan.Plan) {
 			artifacts[artifact.RuntimePath] = artifact
 		}
 	}
+
+	// 1. Each listed file must be the configuration or a declared artifact.
 	seen := make(map[string]bool, len(p.Files))
 	mapFiles := map[string]bool{} // map files that need an entry in plan.maps
 	c.files = make([]planFile, 0, len(p.Files))
 	for i := range p.Files {
 		file := &p.Files[i]
 		artifact := artifacts[file.Path] // the first artifact, if several have this path
-		kept := planFile{digest: file.Digest, size: file.Size}
-		if artifact != nil {
-			kept.path = artifact.RuntimePath
-		} else {
-			kept.path = intern.String(file.Path)
-		}
+		kept := newPlanFile(file, artifact)
 		if m, ok := p.Maps[file.Path]; ok && !seen[file.Path] {
 			kept.entries = entriesDigest(slices.Values(m.Entries))
 		}
 		c.files = append(c.files, kept)
-		switch {
-		case seen[file.Path]:
+		if seen[file.Path] {
 			c.damaged(CausePlanFilesMismatch, "plan file %s is listed twice", quote(file.Path))
-		case file.Path == plan.ConfigPath:
-			if file.Kind != plan.FileConfig {
-				c.mismatch(CauseFileKindMismatch, "plan file "+plan.ConfigPath+": kind", plan.FileConfig, file.Kind)
-			}
-		case artifact == nil:
-			c.damaged(CausePlanFilesMismatch, "plan file %s has no matching artifact", quote(file.Path))
-		case artifact.Family.Valid():
-			c.checkPlanArtifact(file, artifact)
+		} else {
+			c.checkFileIsDeclared(file, artifact)
 		}
 		seen[file.Path] = true
-		isMap := file.Kind == plan.FileMap
-		if artifact != nil {
-			isMap = artifact.Family == Map // a sensitive map has the same kind, but no entries in the plan
-		}
-		if isMap {
+		if needsMapEntries(file, artifact) {
 			mapFiles[file.Path] = true
 		}
 	}
 	slices.SortStableFunc(c.files, func(a, b planFile) int { return strings.Compare(a.path, b.path) })
+
+	// 2. The configuration and each artifact must be listed.
 	if !seen[plan.ConfigPath] {
 		c.damaged(CausePlanFilesMismatch, "the plan does not list the configuration file")
 	}
@@ -107,9 +94,41 @@ func (c *CheckpointSummary) checkPlanFiles(p *plan.Plan) {
 			c.damaged(CausePlanFilesMismatch, "artifact %s is not listed in the plan", quote(artifact.RuntimePath))
 		}
 	}
+
+	// 3. The list must agree with plan.maps, and with the configuration's size and digest.
 	c.checkMaps(p, mapFiles)
 	if file, ok := c.planFileAt(plan.ConfigPath); ok && c.Configuration != nil {
 		c.checkPlanFile("spec.content", file, c.Configuration)
+	}
+}
+
+// newPlanFile returns the part of a plan's file that a summary keeps. It shares the path's memory with artifact, if any.
+func newPlanFile(file *plan.File, artifact *Descriptor) planFile {
+	if artifact == nil {
+		return planFile{path: intern.String(file.Path), digest: file.Digest, size: file.Size}
+	}
+	return planFile{path: artifact.RuntimePath, digest: file.Digest, size: file.Size}
+}
+
+// needsMapEntries reports whether plan.maps must list a file. artifact may be nil.
+func needsMapEntries(file *plan.File, artifact *Descriptor) bool {
+	if artifact == nil {
+		return file.Kind == plan.FileMap
+	}
+	return artifact.Family == Map // a sensitive map has the same kind, but no entries in the plan
+}
+
+// checkFileIsDeclared verifies that a plan's file is the configuration, or matches its artifact, which is nil if it has none.
+func (c *CheckpointSummary) checkFileIsDeclared(file *plan.File, artifact *Descriptor) {
+	switch {
+	case file.Path == plan.ConfigPath:
+		if file.Kind != plan.FileConfig {
+			c.mismatch(CauseFileKindMismatch, "plan file "+plan.ConfigPath+": kind", plan.FileConfig, file.Kind)
+		}
+	case artifact == nil:
+		c.damaged(CausePlanFilesMismatch, "plan file %s has no matching artifact", quote(file.Path))
+	case artifact.Family.Valid():
+		c.checkPlanArtifact(file, artifact)
 	}
 }
 

@@ -27,7 +27,8 @@ type verifier struct {
 	// after them. A modified payload thus reports the modification first, and the resulting name
 	// mismatch last.
 	leadingFindings, trailingFindings findings
-	rows                              []artifactRow
+	// rows pairs each file that the checkpoint declares (artifact) with the object that stores it (child).
+	rows []artifactRow
 	// partDamaged is true if the configuration, the plan or an artifact failed its own checks. The
 	// digests over all parts must then differ too, so they are not compared.
 	partDamaged bool
@@ -52,12 +53,22 @@ func (v *verifier) run() Verdict {
 	v.checkArtifacts()
 	v.checkAggregates()
 	v.checkBlobs()
-	if slices.ContainsFunc(summary.Descriptors, func(d Descriptor) bool { return d.Family.IsSealed() && !isSalted(d.Seal) }) {
-		v.trailingFindings.note(CauseSealUnverifiable, "the seals of secret files cannot be verified without the installation's HMAC key; only their checksums were verified")
-	}
+	v.noteUnverifiableSeals()
 	v.checkIdentity()
 	v.checkReceipt()
 
+	v.collectFindings()
+	return v.Verdict
+}
+
+func (v *verifier) noteUnverifiableSeals() {
+	if slices.ContainsFunc(v.Checkpoint.Descriptors, func(d Descriptor) bool { return d.Family.IsSealed() && !isSalted(d.Seal) }) {
+		v.trailingFindings.note(CauseSealUnverifiable, "the seals of secret files cannot be verified without the installation's HMAC key; only their checksums were verified")
+	}
+}
+
+// collectFindings copies the findings of all checks to the verdict, which gets the state of the worst one.
+func (v *verifier) collectFindings() {
 	v.Artifacts = slices.Grow(v.Artifacts, len(v.rows))
 	v.Findings = v.leadingFindings.list
 	for i := range v.rows {
@@ -67,7 +78,6 @@ func (v *verifier) run() Verdict {
 	v.Findings = append(v.Findings, v.trailingFindings.list...)
 	v.State, v.Cause, v.Message = primaryFinding(v.Findings)
 	v.Reason = v.Cause.Reason()
-	return v.Verdict
 }
 
 // checkAggregates checks the total size and the digests that cover several parts: evidence, set ID

@@ -2,6 +2,12 @@ package checkpoint
 
 import "slices"
 
+// A checkpoint lists its files twice: the payload declares them (artifacts), and the status references the objects that
+// store them (children). This file pairs the two lists in artifactRows, and reports where they disagree.
+
+// unpaired is the row index of an artifact that has no child.
+const unpaired = -1
+
 // artifactKey is a map key made of a family, or a group of families, and a path or name.
 type artifactKey struct {
 	group Family
@@ -25,7 +31,7 @@ func (v *verifier) checkArtifacts() {
 	rows := make([]artifactRow, 0, len(summary.Descriptors))
 	for d, i := range matched {
 		row := artifactRow{findings: findings{object: summary.object}}
-		if i >= 0 {
+		if i != unpaired {
 			row = v.rows[i]
 		}
 		row.Descriptor = summary.Descriptors[d]
@@ -63,37 +69,40 @@ func (row *artifactRow) hasContentDamage() bool {
 }
 
 // matchChildren pairs the declared artifacts with the rows of the referenced children. matched has the row index for each
-// descriptor, or -1, and taken marks the paired rows. Each pass considers only what is still unpaired:
+// descriptor, or unpaired, and taken marks the paired rows. Each pass considers only what is still unpaired:
 //
 //  1. The same path and family. This pairs everything in an intact checkpoint.
 //  2. The same path and reference list, which finds a child with the wrong family.
 //  3. The same position. See matchByPosition.
 func (v *verifier) matchChildren() (matched []int, taken []bool) {
 	descriptors := v.Checkpoint.Descriptors
-	matched = slices.Repeat([]int{-1}, len(descriptors))
+	matched = slices.Repeat([]int{unpaired}, len(descriptors))
 	taken = make([]bool, len(v.rows))
-	ownFamily := func(f Family) Family { return f }
-	for _, group := range []func(Family) Family{ownFamily, Family.ReferenceList} {
-		byPath := make(map[artifactKey]int, len(v.rows))
-		for i, row := range slices.Backward(v.rows) {
-			if row.child != nil && !taken[i] {
-				byPath[artifactKey{group(row.child.family()), row.child.path()}] = i
-			}
-		}
-		for d, descriptor := range descriptors {
-			key := artifactKey{group(descriptor.Family), descriptor.Path}
-			if i, ok := byPath[key]; ok && matched[d] < 0 {
-				matched[d] = i
-				taken[i] = true
-				delete(byPath, key)
-			}
-		}
-		if !slices.Contains(matched, -1) {
-			return matched, taken
+	v.matchByPath(matched, taken, func(f Family) Family { return f })
+	if slices.Contains(matched, unpaired) {
+		v.matchByPath(matched, taken, Family.ReferenceList)
+		v.matchByPosition(matched, taken)
+	}
+	return matched, taken
+}
+
+// matchByPath updates matched and taken. It pairs each unpaired artifact with the first free child that has the same path,
+// and whose family is in the same group.
+func (v *verifier) matchByPath(matched []int, taken []bool, group func(Family) Family) {
+	byPath := make(map[artifactKey]int, len(v.rows))
+	for i, row := range slices.Backward(v.rows) {
+		if row.child != nil && !taken[i] {
+			byPath[artifactKey{group(row.child.family()), row.child.path()}] = i
 		}
 	}
-	v.matchByPosition(matched, taken)
-	return matched, taken
+	for d, descriptor := range v.Checkpoint.Descriptors {
+		key := artifactKey{group(descriptor.Family), descriptor.Path}
+		if i, ok := byPath[key]; ok && matched[d] == unpaired {
+			matched[d] = i
+			taken[i] = true
+			delete(byPath, key)
+		}
+	}
 }
 
 // matchByPosition updates matched and taken for each reference list that has as many unmatched children as unmatched
@@ -103,7 +112,7 @@ func (v *verifier) matchByPosition(matched []int, taken []bool) {
 	descriptors := v.Checkpoint.Descriptors
 	unmatched := make(map[Family][]int)
 	for d, i := range matched {
-		if i < 0 {
+		if i == unpaired {
 			list := descriptors[d].Family.ReferenceList()
 			unmatched[list] = append(unmatched[list], d)
 		}

@@ -100,8 +100,21 @@ func Secret(o *corev1.Secret) *checkpoint.StoredChild {
 	if i := slices.IndexFunc(secretRoles, func(r secretRole) bool { return r.label == o.Labels[v1alpha1.LabelType] }); i >= 0 {
 		c.LabeledFamily = secretRoles[i].family
 	}
+	if role.family.IsSealed() {
+		// The annotation holds the seal, and the plain checksum is part of the Secret's data.
+		c.Checksum = string(o.Data[v1alpha1.SecretKeyChecksum])
+		if seal, found := strings.CutPrefix(c.ChecksumAnnotation, sealPrefix); found && !strings.HasPrefix(seal, unkeyedSeal) {
+			c.Seal = seal
+		}
+	}
+	c.Problems = secretProblems(o, role, c)
+	return c
+}
+
+// secretProblems returns a finding for each way in which a Secret does not fit its role. c is the converted Secret.
+func secretProblems(o *corev1.Secret, role secretRole, c *checkpoint.StoredChild) (problems []checkpoint.Finding) {
 	problem := func(format string, args ...any) {
-		c.Problems = append(c.Problems, checkpoint.Finding{
+		problems = append(problems, checkpoint.Finding{
 			State:   checkpoint.Damaged,
 			Reason:  checkpoint.ReasonContentModified,
 			Cause:   checkpoint.CauseSecretMalformed,
@@ -117,11 +130,6 @@ func Secret(o *corev1.Secret) *checkpoint.StoredChild {
 	keys := []string{role.key, v1alpha1.SecretKeyPath}
 	if role.family.IsSealed() {
 		keys = append(keys, v1alpha1.SecretKeyChecksum)
-		seal, found := strings.CutPrefix(c.Checksum, sealPrefix)
-		c.Checksum = string(o.Data[v1alpha1.SecretKeyChecksum])
-		if found && !strings.HasPrefix(seal, unkeyedSeal) {
-			c.Seal = seal
-		}
 		if c.Seal == "" {
 			problem("annotation %s does not contain a valid seal", v1alpha1.AnnotationChecksum)
 		}
@@ -139,7 +147,7 @@ func Secret(o *corev1.Secret) *checkpoint.StoredChild {
 	if flag := o.Annotations[v1alpha1.AnnotationCompressed]; flag != "true" && flag != "false" {
 		problem("annotation %s: expected \"true\" or \"false\", found %s", v1alpha1.AnnotationCompressed, quote(flag))
 	}
-	return c
+	return problems
 }
 
 // roleOf returns the role that best matches the Secret. The content key takes precedence over the

@@ -135,8 +135,6 @@ func (i Intent) Undone() (undone History) {
 //  2. o follows the newest output, and differs only in servers. It extends that output's entry.
 //  3. Otherwise o gets a new entry with the next change number. If o was compared with another output than the newest
 //     one, the change is marked Incomplete.
-//
-// In cases 2 and 3, the earlier entries also get their latest outcomes, and lose their details after changeDetailsFor.
 func (h History) withOutput(o Output, epoch uint64) History {
 	same := len(h) > 0 && h[0].PlanID == o.PlanID && h[0].Checksum == o.Checksum
 	if same && !o.addsCausesTo(h[0].Change) {
@@ -144,17 +142,12 @@ func (h History) withOutput(o Output, epoch uint64) History {
 	}
 	now := o.Time.UTC().Truncate(time.Second)
 	next := HistoryEntry{PlanID: o.PlanID, Checksum: o.Checksum, First: now, Last: now, Epoch: epoch}
-	earlier := slices.Clone(h)
-	for i := range earlier {
-		e := &earlier[i]
-		e.Outcome = max(e.Outcome, o.Outcomes[e.Checksum])
-		if now.Sub(e.First) > changeDetailsFor {
-			e.Change = e.Change.withoutDetails()
-		}
-	}
+	earlier := h.refreshed(o.Outcomes, now)
 	// The newest output is not the previous one if the response to its write was lost.
 	newest := slices.IndexFunc(earlier, func(e HistoryEntry) bool { return e.Outcome != OutcomeRecovery })
 	continues := newest >= 0 && earlier[newest].Checksum == o.Previous
+
+	// Case 2: extend the newest entry.
 	if continues && o.Change == nil {
 		next.First = earlier[newest].First
 		next.Outcome = earlier[newest].Outcome
@@ -162,18 +155,33 @@ func (h History) withOutput(o Output, epoch uint64) History {
 		return append(History{next}, slices.Delete(earlier, newest, newest+1)...).truncate()
 	}
 
+	// Case 3: add an entry.
 	if continues && o.Checksum == o.Previous {
 		next.Outcome = earlier[newest].Outcome
 	}
 	next.Change = new(*cmp.Or(o.Change, &Change{}))
 	next.Change.Checksum = o.Checksum
-	followsGap := newest >= 0 && !continues
-	next.Change.Incomplete = next.Change.Incomplete || followsGap
 	next.Change.Number = 1
-	if newest >= 0 && earlier[newest].Change != nil {
-		next.Change.Number += earlier[newest].Change.Number
+	if newest >= 0 {
+		next.Change.Incomplete = next.Change.Incomplete || !continues
+		if last := earlier[newest].Change; last != nil {
+			next.Change.Number = last.Number + 1
+		}
 	}
 	return append(History{next}, earlier...).truncate()
+}
+
+// refreshed returns a copy of h with the latest outcomes, and without the details of changes older than changeDetailsFor.
+func (h History) refreshed(outcomes map[string]DeploymentOutcome, now time.Time) History {
+	entries := slices.Clone(h)
+	for i := range entries {
+		e := &entries[i]
+		e.Outcome = max(e.Outcome, outcomes[e.Checksum])
+		if now.Sub(e.First) > changeDetailsFor {
+			e.Change = e.Change.withoutDetails()
+		}
+	}
+	return entries
 }
 
 // addsCausesTo reports whether o has a change that left the output as it was, and that is not the recorded one.

@@ -161,18 +161,23 @@ func (r *Report) Succeed(stored *Report, now time.Time) {
 		}
 	}
 	for i := range r.Held {
-		held := &r.Held[i]
-		if j := slices.IndexFunc(stored.Held, func(h HeldChange) bool { return h.Input == held.Input }); j >= 0 {
-			held.Since = stored.Held[j].Since
-		} else {
-			held.Since = now
-		}
+		r.Held[i].Since = stored.heldSince(r.Held[i].Input, now)
 	}
 	if r.Rehearsal == nil {
 		r.Rehearsal = stored.Rehearsal
 	} else {
 		r.Rehearsal = r.Rehearsal.WithSinceFrom(stored.Rehearsal)
 	}
+}
+
+// heldSince returns the time since which r lists an input as held, or now if it does not list it.
+func (r *Report) heldSince(input string, now time.Time) time.Time {
+	for _, held := range r.Held {
+		if held.Input == input {
+			return held.Since
+		}
+	}
+	return now
 }
 
 // AuthRestarts describes the recent restarts of holdfast-auth, or returns "" if there are none. r may be nil.
@@ -221,51 +226,61 @@ func (r *Report) verdicts() []*Verdict { return []*Verdict{&r.Rendering, &r.Serv
 // bound cuts the lists and texts to their limits. It does not modify the elements of the original lists.
 func (r *Report) bound() {
 	if len(r.Evidence.Checksums) > MaxListed {
-		r.Evidence.Checksums = []string{""}
+		r.Evidence.Checksums = []string{""} // any output
 	}
 	for i := MaxListed; i < len(r.Pods); i++ {
 		r.Evidence = r.Evidence.With(&r.Pods[i])
 	}
-	r.OmittedPods += max(0, len(r.Pods)-MaxListed)
-	r.Pods = slices.Clone(r.Pods[:min(len(r.Pods), MaxListed)])
-	r.OmittedHeld += max(0, len(r.Held)-MaxListed)
-	r.Held = slices.Clone(r.Held[:min(len(r.Held), MaxListed)])
-	r.OmittedWaiting += max(0, len(r.Waiting)-MaxListed)
-	r.Waiting = slices.Clone(r.Waiting[:min(len(r.Waiting), MaxListed)])
-	for i, name := range r.Waiting {
-		r.Waiting[i] = textutil.Truncate(name, maxDetailBytes)
-	}
-	for _, text := range []*string{&r.Pin.Value, (*string)(&r.Pin.State), &r.Pin.Checkpoint, &r.Pin.Checksum} {
-		*text = textutil.Truncate(*text, maxDetailBytes)
-	}
-	r.Pin.Message = textutil.Truncate(r.Pin.Message, maxMessageBytes)
+	r.Pods = firstListed(r.Pods, &r.OmittedPods)
+	r.Held = firstListed(r.Held, &r.OmittedHeld)
+	r.Waiting = firstListed(r.Waiting, &r.OmittedWaiting)
 	r.EmptyBackends = firstBackends(r.EmptyBackends)
 	r.UnknownNamespaces = firstNamespaces(r.UnknownNamespaces)
 	r.LimitedNamespaces = firstNamespaces(r.LimitedNamespaces)
+	r.Drift = slices.Clone(r.Drift[max(0, len(r.Drift)-MaxListed):])
+	r.Drift = slices.DeleteFunc(r.Drift, func(d Drift) bool { return !isEncodable(d.Found) || !isEncodable(d.Repaired) })
+	if r.Rehearsal != nil {
+		r.Rehearsal = new(*r.Rehearsal)
+		r.Rehearsal.Ignored = r.Rehearsal.Ignored[:min(len(r.Rehearsal.Ignored), MaxListed)]
+	}
+	r.truncateTexts()
+}
+
+// firstListed returns a copy of the first MaxListed items, and adds the number of the others to omitted.
+func firstListed[T any](items []T, omitted *int) []T {
+	*omitted += max(0, len(items)-MaxListed)
+	return slices.Clone(items[:min(len(items), MaxListed)])
+}
+
+// truncateTexts cuts the texts in place, so the lists and the rehearsal must not be shared with another report.
+func (r *Report) truncateTexts() {
 	for _, v := range r.verdicts() {
 		v.Message = textutil.Truncate(v.Message, maxMessageBytes)
 	}
+	if r.Rehearsal != nil {
+		r.Rehearsal.Message = textutil.Truncate(r.Rehearsal.Message, 2*maxMessageBytes)
+	}
+	r.Pin.Message = textutil.Truncate(r.Pin.Message, maxMessageBytes)
+	truncateDetails(&r.Pin.Value, (*string)(&r.Pin.State), &r.Pin.Checkpoint, &r.Pin.Checksum)
 	for i := range r.Pods {
 		p := &r.Pods[i]
-		for _, text := range []*string{&p.Name, &p.Checksum, &p.StartError, &p.Error} {
-			*text = textutil.Truncate(*text, maxDetailBytes)
-		}
-	}
-	r.Drift = slices.Clone(r.Drift[max(0, len(r.Drift)-MaxListed):])
-	r.Drift = slices.DeleteFunc(r.Drift, func(d Drift) bool { return !isEncodable(d.Found) || !isEncodable(d.Repaired) })
-	for i := range r.Drift {
-		d := &r.Drift[i]
-		for _, text := range []*string{&d.Pod, &d.PodUID, &d.Reason, &d.Detail} {
-			*text = textutil.Truncate(*text, maxDetailBytes)
-		}
-	}
-	if r.Rehearsal != nil {
-		r.Rehearsal = new(*r.Rehearsal)
-		r.Rehearsal.Message = textutil.Truncate(r.Rehearsal.Message, 2*maxMessageBytes)
-		r.Rehearsal.Ignored = r.Rehearsal.Ignored[:min(len(r.Rehearsal.Ignored), MaxListed)]
+		truncateDetails(&p.Name, &p.Checksum, &p.StartError, &p.Error)
 	}
 	for i := range r.Held {
-		r.Held[i].Input = textutil.Truncate(r.Held[i].Input, maxDetailBytes)
+		truncateDetails(&r.Held[i].Input)
+	}
+	for i := range r.Waiting {
+		truncateDetails(&r.Waiting[i])
+	}
+	for i := range r.Drift {
+		d := &r.Drift[i]
+		truncateDetails(&d.Pod, &d.PodUID, &d.Reason, &d.Detail)
+	}
+}
+
+func truncateDetails(texts ...*string) {
+	for _, text := range texts {
+		*text = textutil.Truncate(*text, maxDetailBytes)
 	}
 }
 

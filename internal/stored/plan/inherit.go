@@ -90,7 +90,8 @@ func isTextMap(text []byte, file string) bool {
 
 // inheritsBackends compares the backends of two configurations whose remaining text is equal.
 //
-// It returns true if after needs no validation:
+// A backend's position decides which defaults section applies to it. A backend is reusable if its settings are valid with
+// any name and any servers. The result is true if after needs no validation:
 //
 //  1. Skip each backend that keeps its position, its settings and its servers (see sameServer).
 //  2. Every other backend must be reusable, and have only settings and server keywords that occur together in before.
@@ -100,29 +101,31 @@ func inheritsBackends(before, after *layout) bool {
 	changed := changedBackends{}
 	for name, b := range after.backends {
 		old, existed := before.backends[name]
-		sameSettings := existed && old.position == b.position
-		if sameSettings && bytes.Equal(old.text, b.text) {
+		samePosition := existed && old.position == b.position
+		if samePosition && bytes.Equal(old.text, b.text) {
 			continue
 		}
 		next, ok := parseBackend(name, b.text)
 		if !ok {
 			return false
 		}
-		if sameSettings {
-			previous, ok := parseBackend(name, old.text)
-			sameSettings = ok && previous.settings == next.settings
-			if sameSettings && slices.EqualFunc(previous.servers, next.servers, sameServer) {
-				continue
+		extent := wholeBackend
+		if samePosition {
+			if previous, parsed := parseBackend(name, old.text); parsed && previous.settings == next.settings {
+				if slices.EqualFunc(previous.servers, next.servers, sameServer) {
+					continue
+				}
+				extent = onlyServers
 			}
 		}
 		if !next.reusable || !accepted.covers(b.position, next) {
 			return false
 		}
-		changed[name] = sameSettings
+		changed[name] = extent
 	}
 	for name := range before.backends {
 		if _, exists := after.backends[name]; !exists {
-			changed[name] = false
+			changed[name] = wholeBackend
 		}
 	}
 	return len(changed) == 0 || !changed.referencedBy(after)
@@ -171,19 +174,28 @@ func (a *acceptedBackends) covers(position int, b parsedBackend) bool {
 		return false
 	}
 	key := settingsKey{position: position, settings: b.settings}
-	for { // parse one more accepted backend each time, until b is covered
-		keywords, ok := a.keywords[key]
-		if ok && !slices.ContainsFunc(b.servers, func(s parsedServer) bool {
-			return !isAccepted(s.keywords, func(k string) bool { return keywords[k] })
-		}) {
-			return true
-		}
+	for !a.hasSeen(key, b.servers) {
 		if len(a.unparsed) == 0 {
 			return false
 		}
 		a.parse(a.unparsed[0])
 		a.unparsed = a.unparsed[1:]
 	}
+	return true
+}
+
+// hasSeen reports whether the backends that were parsed so far have these settings, and the keywords of all servers.
+func (a *acceptedBackends) hasSeen(key settingsKey, servers []parsedServer) bool {
+	seen, ok := a.keywords[key]
+	if !ok {
+		return false
+	}
+	for _, s := range servers {
+		if !isAccepted(s.keywords, func(keywords string) bool { return seen[keywords] }) {
+			return false
+		}
+	}
+	return true
 }
 
 func (a *acceptedBackends) parse(name string) {
@@ -201,9 +213,17 @@ func (a *acceptedBackends) parse(name string) {
 	}
 }
 
-// changedBackends holds the names of the backends that changed. The value is true if only the
-// servers changed, and false if the backend was added, removed or has different settings.
-type changedBackends map[string]bool
+// changedBackends says, by name, how much of each changed backend differs.
+type changedBackends map[string]changeExtent
+
+type changeExtent int
+
+const (
+	// onlyServers means that the backend keeps its position and its settings.
+	onlyServers changeExtent = iota + 1
+	// wholeBackend means that the backend was added, removed or moved, or has different settings.
+	wholeBackend
+)
 
 // referencedBy reports whether the configuration may refer to a changed backend ("default_backend
 // web", "table web") or to one of its servers ("srv_is_up(web/a)"). If only the servers of a
@@ -242,9 +262,9 @@ func (c changedBackends) foundIn(text []byte) bool {
 		if end < 0 {
 			end = len(text)
 		}
-		serversOnly, ok := c[string(text[:end])]
+		extent := c[string(text[:end])]
 		namesServer := end < len(text) && text[end] == '/' // as in srv_is_up(backend/server)
-		if ok && (!serversOnly || namesServer) {
+		if extent == wholeBackend || (extent == onlyServers && namesServer) {
 			return true
 		}
 		text = text[min(end+1, len(text)):]

@@ -98,9 +98,9 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 	var settings strings.Builder
 	b.reusable = true
 	sawHeader := false
-	streamed := false
+	namesService := false
 	for line := range bytes.Lines(text) {
-		streamed = streamed || IsServiceComment(line)
+		namesService = namesService || IsServiceComment(line)
 		line = trim(line)
 		if len(line) == 0 || bytes.HasPrefix(line, comment) {
 			continue
@@ -114,6 +114,7 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 			}
 			sawHeader = true
 			settings.Write(rest)
+			settings.WriteByte('\n')
 		case string(word) == "server":
 			server, ok := parseServer(rest)
 			if !ok {
@@ -126,12 +127,10 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 		default:
 			b.reusable = b.reusable && slices.Contains(reusableKeywords, string(word)) && !bytes.Contains(rest, []byte("srv_"))
 			settings.Write(line)
-		}
-		if len(b.servers) == 0 {
 			settings.WriteByte('\n')
 		}
 	}
-	if streamed {
+	if namesService {
 		// For haproxy -c, such a backend gets a placeholder server, whose keywords are those of the default-server line.
 		b.servers = append(b.servers, parsedServer{name: ServiceMarker})
 	}

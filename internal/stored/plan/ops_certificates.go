@@ -23,7 +23,7 @@ const MaxPEMBytes = 12 << 10
 //
 // They precede all other operations, so that a host has its certificate before a map redirects it to HTTPS.
 func (d *differ) diffCertificates(before, after map[string]File) bool {
-	var loads, lists, deletes []Operation
+	var loads, lists []Operation
 	for name, now := range after {
 		was, exists := before[name]
 		if was == now {
@@ -43,13 +43,7 @@ func (d *differ) diffCertificates(before, after map[string]File) bool {
 			lists = append(lists, Operation{Kind: OpCRTListUpdate, Path: name})
 		}
 	}
-	for name, was := range before {
-		if _, exists := after[name]; !exists && isRuntimeCertificate(was) {
-			deletes = append(deletes, Operation{Kind: OpCertDelete, Path: name})
-		} else if !exists && isRuntimeCA(was) {
-			deletes = append(deletes, Operation{Kind: OpCADelete, Path: name})
-		}
-	}
+	deletes := unloadOperations(before, after)
 	for _, ops := range [][]Operation{loads, lists, deletes} {
 		slices.SortFunc(ops, func(a, b Operation) int { return strings.Compare(a.Path, b.Path) })
 	}
@@ -62,6 +56,18 @@ func (d *differ) diffCertificates(before, after map[string]File) bool {
 		delete(after, op.Path)
 	}
 	return d.add(ops...)
+}
+
+// unloadOperations returns the operations for the removed certificates and CA files, in no particular order.
+func unloadOperations(before, after map[string]File) (deletes []Operation) {
+	for name, was := range before {
+		if _, exists := after[name]; !exists && isRuntimeCertificate(was) {
+			deletes = append(deletes, Operation{Kind: OpCertDelete, Path: name})
+		} else if !exists && isRuntimeCA(was) {
+			deletes = append(deletes, Operation{Kind: OpCADelete, Path: name})
+		}
+	}
+	return deletes
 }
 
 // needsReload reports whether an operation of diffCertificates may not have the effect of a reload. Only a crt-list can
@@ -115,21 +121,30 @@ func FindCRTLists(config []byte) map[string]CRTListUse {
 		}
 	}
 	for name := range lists {
-		strict := true
-		exclusive := true // every use of the file is a bind line without other certificates
-		for words := range linesContaining(config, name) {
-			if !slices.ContainsFunc(FileArguments(words), func(word string) bool { return strings.Contains(word, name) }) {
-				continue
-			}
-			exclusive = exclusive && onlyCRTList(words) == name
-			strict = strict && slices.Contains(words, "strict-sni") && !slices.Contains(words, "no-strict-sni")
-		}
-		lists[name] = CRTListUse{StrictSNI: strict}
-		if !exclusive {
+		if use, exclusive := crtListUse(config, name); exclusive {
+			lists[name] = use
+		} else {
 			delete(lists, name)
 		}
 	}
 	return lists
+}
+
+// crtListUse examines the lines that refer to a crt-list. exclusive is true if all are bind lines without other certificates.
+func crtListUse(config []byte, name string) (use CRTListUse, exclusive bool) {
+	use.StrictSNI = true
+	for words := range linesContaining(config, name) {
+		if !slices.ContainsFunc(FileArguments(words), func(word string) bool { return strings.Contains(word, name) }) {
+			continue
+		}
+		if onlyCRTList(words) != name {
+			return CRTListUse{}, false
+		}
+		if !slices.Contains(words, "strict-sni") || slices.Contains(words, "no-strict-sni") {
+			use.StrictSNI = false
+		}
+	}
+	return use, true
 }
 
 // FileArguments returns the words of a configuration line that may refer to a file. It omits the

@@ -28,9 +28,12 @@ func IsRouteMap(file string) bool { return precedence(file) >= 0 }
 
 // diffMaps adds the operations for the changed maps. It returns false if there are too many.
 //
-// HAProxy changes only one map at a time, yet each
-// request must get either its old or its new route, with that route's settings. The maps therefore
-// first gain their new entries in order of precedence, and then lose their old entries in reverse order.
+// HAProxy changes only one map at a time, yet each request must get either its old or its new route, with that route's
+// settings. There are therefore two phases:
+//
+//  1. Grow: the maps gain their new entries, in order of precedence.
+//  2. Shrink: the maps lose their old entries, in reverse order.
+//
 // For example, a path that moves from exact.map to prefix.map is briefly in both, and never in neither.
 func (d *differ) diffMaps() bool {
 	slices.SortStableFunc(d.changedMaps, func(a, b string) int { return cmp.Compare(precedence(a), precedence(b)) })
@@ -87,29 +90,42 @@ func losesKeys(before, after []MapEntry) bool {
 //
 // That is OpMapAdd, OpMapDelete or OpMapSet if one short entry is appended, removed or changed, and otherwise OpMapReplace.
 func mapUpdate(file string, before, after []MapEntry) Operation {
+	op, ok := entryUpdate(file, before, after)
+	fitsCommand := isPlainText(op.Key) && isPlainText(op.Value) && len(op.Key)+len(op.Value) <= maxRowBytes
+	if !ok || !fitsCommand {
+		return Operation{Kind: OpMapReplace, Path: file}
+	}
+	return op
+}
+
+// entryUpdate returns the operation on a single entry that turns before into after. ok is false if there is none.
+func entryUpdate(file string, before, after []MapEntry) (op Operation, ok bool) {
 	at := 0 // the first difference
 	for at < len(before) && at < len(after) && before[at] == after[at] {
 		at++
 	}
-	// Set and delete affect all entries with a key.
-	hasKey := func(row MapEntry) bool { return row.Key == before[at].Key }
-	unique := at < len(before) && !slices.ContainsFunc(before[:at], hasKey) && !slices.ContainsFunc(before[at+1:], hasKey)
-	keepsKey := unique && at < len(after) && hasKey(after[at])
-	var op Operation
-	switch {
-	case at == len(before) && len(after) == at+1:
-		op = Operation{Kind: OpMapAdd, Path: file, Key: after[at].Key, Value: after[at].Value}
-	case unique && slices.Equal(before[at+1:], after[at:]):
-		op = Operation{Kind: OpMapDelete, Path: file, Key: before[at].Key}
+	if at == len(before) {
+		if len(after) != at+1 {
+			return Operation{}, false
+		}
+		return Operation{Kind: OpMapAdd, Path: file, Key: after[at].Key, Value: after[at].Value}, true
+	}
+
+	key := before[at].Key
+	following := before[at+1:]
+	hasKey := func(row MapEntry) bool { return row.Key == key }
+	if slices.ContainsFunc(before[:at], hasKey) || slices.ContainsFunc(following, hasKey) {
+		return Operation{}, false // set and delete would affect all entries with the key
+	}
+	if slices.Equal(following, after[at:]) {
+		return Operation{Kind: OpMapDelete, Path: file, Key: key}, true
+	}
+	onlyValueDiffers := at < len(after) && hasKey(after[at]) && slices.Equal(following, after[at+1:])
 	// HAProxy can load or add an entry with an empty value, but cannot set one.
-	case keepsKey && after[at].Value != "" && slices.Equal(before[at+1:], after[at+1:]):
-		op = Operation{Kind: OpMapSet, Path: file, Key: after[at].Key, Value: after[at].Value}
+	if onlyValueDiffers && after[at].Value != "" {
+		return Operation{Kind: OpMapSet, Path: file, Key: key, Value: after[at].Value}, true
 	}
-	fitsCommand := isPlainText(op.Key) && isPlainText(op.Value) && len(op.Key)+len(op.Value) <= maxRowBytes
-	if op.Kind == "" || !fitsCommand {
-		return Operation{Kind: OpMapReplace, Path: file}
-	}
-	return op
+	return Operation{}, false
 }
 
 // isPlainText reports whether text can be sent unchanged in JSON and on one line of the runtime

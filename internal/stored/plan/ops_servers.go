@@ -88,7 +88,8 @@ func sameKeywords(a, b []Keyword) bool {
 func (d *differ) diffServers(before, after Backend) bool {
 	beforeByName := byName(before.Servers)
 	afterByName := byName(after.Servers)
-	if len(beforeByName) != len(before.Servers) || len(afterByName) != len(after.Servers) || !sameOrder(before.Servers, after.Servers, beforeByName, afterByName) {
+	hasDuplicateNames := len(beforeByName) != len(before.Servers) || len(afterByName) != len(after.Servers)
+	if hasDuplicateNames || !sameOrder(before.Servers, after.Servers, beforeByName, afterByName) {
 		return false
 	}
 	dynamic := hasDynamicServers(before) && hasDynamicServers(after)
@@ -186,7 +187,8 @@ func changeServer(backend Backend, before, after Server) ([]Operation, bool) {
 	if len(ops) == 0 {
 		return nil, true
 	}
-	return ops, areRuntimeSafe(after.Extra) && (areRuntimeSafe(backend.DefaultServer) || AreProtocolKeywords(FormatKeywords(backend.DefaultServer)))
+	defaultsAreSafe := areRuntimeSafe(backend.DefaultServer) || AreProtocolKeywords(FormatKeywords(backend.DefaultServer))
+	return ops, defaultsAreSafe && areRuntimeSafe(after.Extra)
 }
 
 func isAddress(s Server) bool {

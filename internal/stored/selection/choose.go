@@ -39,20 +39,23 @@ type Choice struct {
 // Damage to other checkpoints does not prevent this. If several checkpoints hold the output, it
 // returns the first usable one. Exactly one of the results is non-nil.
 func Choose(t checkpoint.Template, s Snapshot, want checkpoint.OutputID) (*Choice, *Refusal) {
-	refuse := func(refusal *Refusal) (*Choice, *Refusal) {
+	choice, refusal := findUsable(t, s, want)
+	if refusal != nil {
 		refusal.Checksum = want.Checksum
+	}
+	return choice, refusal
+}
+
+// findUsable implements Choose. It continues after a usable checkpoint, to complete Choice.Damaged.
+func findUsable(t checkpoint.Template, s Snapshot, want checkpoint.OutputID) (*Choice, *Refusal) {
+	if refusal := ValidateOrdinaryOutput(t, s.Before); refusal != nil {
 		return nil, refusal
 	}
-	if refusal := ValidateOrdinaryOutput(t, s.Before); refusal != nil {
-		return refuse(refusal)
-	}
 	if refusal := checkUnchanged(s.Before, s.After); refusal != nil {
-		return refuse(refusal)
+		return nil, refusal
 	}
 	choice := &Choice{}
-	// first is the refusal of the first checkpoint that holds the output but is unusable. The loop continues after a
-	// usable one, to complete choice.Damaged.
-	var first *Refusal
+	var firstRefusal *Refusal // of the checkpoints that hold the output
 	pointers, _ := convert.PointersAndPods(s.Before)
 	for i := range pointers {
 		pointer := &pointers[i]
@@ -72,22 +75,22 @@ func Choose(t checkpoint.Template, s Snapshot, want checkpoint.OutputID) (*Choic
 		if refusal := refusalFor(pointer.Name, &verdict); refusal == nil {
 			choice.Name = pointer.Name
 			choice.Output = output
-		} else if first == nil {
-			first = refusal
+		} else if firstRefusal == nil {
+			firstRefusal = refusal
 		}
 	}
 	switch {
 	case choice.Output != nil:
 		return choice, nil
-	case first != nil:
-		return refuse(first)
+	case firstRefusal != nil:
+		return nil, firstRefusal
 	case len(pointers) == 0:
-		return refuse(&Refusal{Cause: CauseNoCheckpoint, Remedy: RemedyFixRendering,
-			Message: "status.retainedConfigs is empty: no checkpoint has been promoted"})
+		return nil, &Refusal{Cause: CauseNoCheckpoint, Remedy: RemedyFixRendering,
+			Message: "status.retainedConfigs is empty: no checkpoint has been promoted"}
 	}
-	return refuse(&Refusal{Cause: CauseIntentOutranCheckpoint,
+	return nil, &Refusal{Cause: CauseIntentOutranCheckpoint,
 		Message: fmt.Sprintf("the intent names plan %q with checksum %q, but none of the %d checkpoints holds that output", want.PlanID, want.Checksum, len(pointers)),
-		Remedy:  "Fix rendering. Recovery never falls back to an older checkpoint, and there is no override"})
+		Remedy:  "Fix rendering. Recovery never falls back to an older checkpoint, and there is no override"}
 }
 
 // refusalFor returns the reason why a checkpoint with this verdict cannot be used, or nil if it
