@@ -17,6 +17,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 )
 
+// Resource versions of views must keep increasing when another replica takes over, even if its clock is behind. They begin
+// with a timestamp, so the active replica stores that timestamp in the Lease, and its successor starts above it.
+
 // stampAnnotation is the Lease annotation that holds the version timestamp: the time part of the
 // latest resource version, in Unix milliseconds. A new term starts above it.
 const stampAnnotation = "retained.haproxy-haptic.org/versions-stamp"

@@ -18,6 +18,7 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// An entry describes what a fleet serves for one Ingress, and view.go turns the entries into views.
 // Two inputs keep the entries of a fleet current, and both end in refresh:
 //   - applyObservations takes the fleet's intent, report and list of checkpoints from the inbox. It makes no request.
 //   - readCheckpoints fetches the files of the checkpoint that checkpointToLoad has chosen. If that fails, the previous
@@ -135,10 +136,16 @@ func (f *Feed) refresh(fl *fleet, newContent bool) {
 		fl.computeEntries()
 	}
 
+	// These two fields also affect the views of Ingresses that have no entry in this fleet.
 	if fl.unread != before.unread || !slices.Equal(fl.classes, before.classes) {
 		f.syncAll("")
 		return
 	}
+	f.syncChangedEntries(fl, before.entries)
+}
+
+// syncChangedEntries creates the missing views of a fleet's entries, and updates those whose entry differs from before.
+func (f *Feed) syncChangedEntries(fl *fleet, before map[key]*served.Entry) {
 	for k := range fl.entries {
 		if !f.viewKeys.Has(k) {
 			f.sync(k)
@@ -146,7 +153,7 @@ func (f *Feed) refresh(fl *fleet, newContent bool) {
 	}
 	for k := range f.viewKeys {
 		// Update a waiting view even if its entry is unchanged, because its reason comes from the leader's report.
-		if isWaiting(f.cache.Peek(k.Namespace, k.Name).Status.State) || !reflect.DeepEqual(fl.entries[k], before.entries[k]) {
+		if isWaiting(f.cache.Peek(k.Namespace, k.Name).Status.State) || !reflect.DeepEqual(fl.entries[k], before[k]) {
 			f.sync(k)
 		}
 	}
@@ -154,7 +161,8 @@ func (f *Feed) refresh(fl *fleet, newContent bool) {
 
 // readCheckpoints loads the new checkpoints of the fleets in a namespace. It does not hold f.mu during requests.
 func (f *Feed) readCheckpoints(ctx context.Context, store Store, namespace string) {
-	for fl, v := range f.dueCheckpoints(namespace, store.CheckFresh(namespace) != nil) {
+	stale := store.CheckFresh(namespace) != nil
+	for fl, v := range f.dueCheckpoints(namespace, stale) {
 		content, files, err := readCheckpoint(ctx, store, v, fl.files)
 		f.mu.Lock()
 		if err == nil || errors.Is(err, served.ErrNoIngresses) {

@@ -83,13 +83,7 @@ func (f *Feed) syncView(k key) {
 	if sameObject {
 		v.Status.Conditions = slices.Clone(before.Status.Conditions)
 	} else if before != nil {
-		if earliest, found := f.oldestDeleted[k.Namespace]; !found || earliest.After(before.CreationTimestamp.Time) {
-			f.oldestDeleted[k.Namespace] = before.CreationTimestamp.Time
-		}
-		f.cache.Delete(k.Namespace, k.Name)
-		if f.predatesNamespace(k.Namespace, before.CreationTimestamp) { // the watch of Ingresses was behind that of namespaces
-			f.cache.DropHistory()
-		}
+		f.deleteView(k, before.CreationTimestamp)
 	}
 	if v == nil {
 		f.viewKeys.Delete(k)
@@ -101,14 +95,22 @@ func (f *Feed) syncView(k key) {
 	f.viewKeys.Insert(k)
 }
 
+// deleteView removes a view from the cache. It stays in the history of watch events, so deleteView notes its age for syncAll.
+func (f *Feed) deleteView(k key, created metav1.Time) {
+	if earliest, found := f.oldestDeleted[k.Namespace]; !found || earliest.After(created.Time) {
+		f.oldestDeleted[k.Namespace] = created.Time
+	}
+	f.cache.Delete(k.Namespace, k.Name)
+	if f.predatesNamespace(k.Namespace, created) { // the watch of Ingresses was behind that of namespaces
+		f.cache.DropHistory()
+	}
+}
+
 // view returns the view of an Ingress without conditions, or nil if it has none.
 func (f *Feed) view(viewKey key) *views.ServedIngress {
 	namespace, forDeletedNamespace := strings.CutSuffix(viewKey.Namespace, deletedSuffix)
 	k := key{Namespace: namespace, Name: viewKey.Name}
-	current := f.ingresses.objects[k]
-	if current != nil && f.ingresses.err != nil && f.predatesNamespace(k.Namespace, current.CreationTimestamp) {
-		current = nil // the failing watch has missed its deletion
-	}
+	current := f.currentIngress(k)
 	ingress := current
 	if forDeletedNamespace {
 		ingress = nil // an existing Ingress belongs to the namespace's current owner
@@ -116,6 +118,7 @@ func (f *Feed) view(viewKey key) *views.ServedIngress {
 	// identity provides the view's metadata. Without an Ingress, it comes from the entry with the lowest UID.
 	identity := ingress
 	classes := f.classesOf(ingress)
+	ingressOutdated := f.ingresses.err != nil && !forDeletedNamespace
 
 	// 1. Collect the fleets that serve the Ingress, or that should.
 	var fleets []views.IngressFleet
@@ -126,26 +129,14 @@ func (f *Feed) view(viewKey key) *views.ServedIngress {
 		}
 		hasUnreadFleet = hasUnreadFleet || fl.unread
 		entry := fl.entries[k]
-		sameUID := entry != nil && current != nil && entry.UID == string(current.UID)
-		isOrphan := entry != nil && !sameUID && f.outlivesNamespace(entry)
-		if isOrphan != forDeletedNamespace {
+		if f.isOrphan(entry, current) != forDeletedNamespace {
 			entry = nil // the entry belongs to the other view of this name
 		}
-		// The order matters. A nil ingress has no classes, so after the first case at least one of entry and ingress is set.
-		var status views.IngressFleet
-		switch {
-		case entry == nil && !classes.HasAny(fl.classes...):
+		// A nil ingress has no classes, so after this check at least one of entry and ingress is set.
+		if entry == nil && !classes.HasAny(fl.classes...) {
 			continue
-		case entry == nil:
-			status.Access = views.AccessUnknown // it may be served before a checkpoint shows that
-			status = fl.markWaiting(k, status, views.IngressPending)
-		case f.ingresses.err != nil && !forDeletedNamespace, sameUID && entry.Digest == ingress.digest:
-			status = entry.Status // the served revision is current, or a failing watch prevents the comparison
-		case ingress == nil:
-			status = fl.markWaiting(k, entry.Status, views.IngressRemoving)
-		default:
-			status = fl.markWaiting(k, entry.Status, views.IngressPending)
 		}
+		status := fl.compareRevisions(k, entry, ingress, ingressOutdated)
 		status.Namespace = fl.Namespace
 		status.Name = fl.Name
 		fleets = append(fleets, status)
@@ -176,6 +167,45 @@ func (f *Feed) view(viewKey key) *views.ServedIngress {
 		Namespace: viewKey.Namespace, Name: k.Name, Labels: identity.Labels, CreationTimestamp: identity.CreationTimestamp,
 		UID: types.UID(uuid.NewSHA1(uuid.NameSpaceURL, []byte("servedingresses/"+identity.UID)).String()),
 	}}
+}
+
+// currentIngress returns an Ingress as the watch last delivered it, or nil if it does not exist.
+func (f *Feed) currentIngress(k key) *object {
+	ingress := f.ingresses.objects[k]
+	if ingress != nil && f.ingresses.err != nil && f.predatesNamespace(k.Namespace, ingress.CreationTimestamp) {
+		return nil // the failing watch has missed its deletion
+	}
+	return ingress
+}
+
+// isOrphan reports whether an entry is left over from a deleted namespace. current is the Ingress that now has the
+// entry's name. Both may be nil.
+func (f *Feed) isOrphan(entry *served.Entry, current *object) bool {
+	if entry == nil {
+		return false
+	}
+	stillExists := current != nil && entry.UID == string(current.UID)
+	return !stillExists && f.outlivesNamespace(entry)
+}
+
+// compareRevisions returns the fleet's status for an Ingress. entry is the served revision, and ingress is the one in the
+// cluster. One of them may be nil. ingressOutdated means that the watch fails, so the two cannot be compared.
+func (fl *fleet) compareRevisions(k key, entry *served.Entry, ingress *object, ingressOutdated bool) views.IngressFleet {
+	if entry == nil {
+		var status views.IngressFleet
+		status.Access = views.AccessUnknown // it may be served before a checkpoint shows that
+		return fl.markWaiting(k, status, views.IngressPending)
+	}
+	if ingressOutdated {
+		return entry.Status
+	}
+	if ingress == nil {
+		return fl.markWaiting(k, entry.Status, views.IngressRemoving)
+	}
+	if entry.UID != string(ingress.UID) || entry.Digest != ingress.digest {
+		return fl.markWaiting(k, entry.Status, views.IngressPending)
+	}
+	return entry.Status
 }
 
 // classesOf returns the class of an Ingress, or the cluster's default classes if it names none. ingress may be nil.

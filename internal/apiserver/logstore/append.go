@@ -12,6 +12,9 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// A fleet's log has several chains of signed records. A chain is stored in segments, one Secret each, and only its newest
+// segment grows. Two replicas may write at once during a failover. Their writes are conditional, so one of them fails.
+
 const (
 	// maxFleetsPerNamespace bounds the space that a namespace can occupy despite pruning, which keeps the newest
 	// segment of each chain.
@@ -39,19 +42,28 @@ func (s *Store) Append(ctx context.Context, f changelog.Fleet, entries ...Entry)
 	if err := s.load(ctx); err != nil {
 		return err
 	}
-	if !s.overtaken.Has(f) {
-		err := s.appendEntries(ctx, f, entries)
-		lostRace := apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err)
-		if !lostRace {
-			return err
-		}
-		// Load again to see whether another writer has changed the head of a chain. Only that is an ErrConflict.
-		if s.load(ctx) != nil || !s.overtaken.Has(f) {
-			return err
-		}
+	if s.takeOvertaken(f) {
+		return ErrConflict
 	}
+	err := s.appendEntries(ctx, f, entries)
+	secretChanged := apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err)
+	if !secretChanged {
+		return err
+	}
+	// The Secret may have new records, or just a new label. Load it to find out, because the caller retries
+	// ErrConflict without a delay.
+	reloaded := s.load(ctx) == nil
+	if reloaded && s.takeOvertaken(f) {
+		return ErrConflict
+	}
+	return err
+}
+
+// takeOvertaken reports whether load has found that another writer changed a fleet's log, and clears that mark.
+func (s *Store) takeOvertaken(f changelog.Fleet) bool {
+	overtaken := s.overtaken.Has(f)
 	s.overtaken.Delete(f)
-	return ErrConflict
+	return overtaken
 }
 
 func (s *Store) appendEntries(ctx context.Context, f changelog.Fleet, entries []Entry) error {
@@ -100,7 +112,7 @@ func (s *Store) extend(ctx context.Context, id chainID, cut changelog.Cut, chang
 	otherHeads := s.Head(id.fleet)
 	delete(otherHeads, id.name)
 	for len(changes) > 0 {
-		// 1. Continue the newest segment, or begin one.
+		// 1. Continue a copy of the newest segment, or begin one. Readers see no change of c until setChain.
 		link := changelog.NextLink(id.fleet, id.name, c.newest())
 		link.Heads = otherHeads.String()
 		link.Pruned = cut.Records
@@ -113,21 +125,16 @@ func (s *Store) extend(ctx context.Context, id chainID, cut changelog.Cut, chang
 		}
 
 		// 2. Fill it.
-		var added []*views.ChangeRecord
-		for len(changes) > 0 && (len(added) == 0 || !next.closed()) {
-			r, err := s.signer.Sign(changes[0], link)
-			if err != nil {
-				return err
-			}
-			changes = changes[1:]
-			added = append(added, r)
-			next.records = append(next.records, r)
-			link = changelog.NextLink(id.fleet, id.name, r)
+		added, err := s.fillSegment(&next, id, link, changes)
+		if err != nil {
+			return err
 		}
+		changes = changes[len(added):]
 
 		// 3. Store it.
 		written, err := write(ctx, s.opts.Secrets, newSecret(id.segmentName(next.first), next.revision, id.fleet, partRecords, next.encode()))
 		if err != nil {
+			// The write may have been applied despite the error. The next load finds out.
 			s.unconfirmed[id] = added
 			return err
 		}
@@ -142,4 +149,23 @@ func (s *Store) extend(ctx context.Context, id chainID, cut changelog.Cut, chang
 	}
 	s.setChain(id, c)
 	return nil
+}
+
+// fillSegment signs changes and adds them to next until it is closed. link is the link of the first change.
+// It returns the new records, of which there is at least one unless changes is empty.
+func (s *Store) fillSegment(next *segment, id chainID, link views.ChainLink, changes []views.Change) ([]*views.ChangeRecord, error) {
+	var added []*views.ChangeRecord
+	for _, change := range changes {
+		if len(added) > 0 && next.closed() {
+			break
+		}
+		r, err := s.signer.Sign(change, link)
+		if err != nil {
+			return nil, err
+		}
+		added = append(added, r)
+		next.records = append(next.records, r)
+		link = changelog.NextLink(id.fleet, id.name, r)
+	}
+	return added, nil
 }

@@ -44,30 +44,15 @@ func deriveKey(secretPart []byte, templatePart string) *changelog.Signer {
 // loadKey returns the signing key and all public keys. Without a key file, the key that the two parts yield must
 // match the PodTemplate's newest public key. Otherwise both are regenerated, so a writer of Secrets cannot choose a key.
 func (s *Store) loadKey(ctx context.Context) (*changelog.Signer, changelog.Keys, error) {
-	// 1. Read both objects. The Secret's public keys count only if the PodTemplate has lost them.
-	secret, err := s.opts.Secrets.Get(ctx, keyName, metav1.GetOptions{})
-	if apierrors.IsNotFound(err) {
-		secret = newKeySecret()
-	} else if err != nil {
-		return nil, nil, fmt.Errorf("reading Secret %s: %w", keyName, err)
-	}
-	template, err := s.opts.Secrets.GetPodTemplate(ctx, keyName)
-	if apierrors.IsNotFound(err) {
-		template = &corev1.PodTemplate{ObjectMeta: metav1.ObjectMeta{Name: keyName}}
-		template.Template.Spec.Containers = []corev1.Container{{Name: "unused", Image: "unused"}}
-	} else if err != nil {
-		return nil, nil, fmt.Errorf("reading PodTemplate %s: %w", keyName, err)
+	// 1. Read both objects.
+	secret, template, err := s.readKeyObjects(ctx)
+	if err != nil {
+		return nil, nil, err
 	}
 	templateKeys, _ := changelog.ParseKeys([]byte(template.Template.Annotations[publicKeys]))
-	keys := templateKeys
-	if len(keys) == 0 && string(secret.Data[ownUID]) == string(secret.UID) {
-		keys, _ = changelog.ParseKeys(secret.Data[publicKeys])
-	}
-	if len(keys) == 0 {
-		keys = s.keys
-	}
+	keys := s.trustedKeys(templateKeys, secret)
 
-	// 2. Choose the key.
+	// 2. Use the key file if there is one. Otherwise use the stored parts, or generate both if they do not match.
 	part := template.Template.Annotations[keyPart]
 	signer := deriveKey(secret.Data[keyPart], part)
 	if s.opts.KeyFile != "" {
@@ -93,6 +78,37 @@ func (s *Store) loadKey(ctx context.Context) (*changelog.Signer, changelog.Keys,
 	}
 	_, err = s.writeKeySecret(ctx, secret, secret.Data[keyPart], keys)
 	return signer, keys, err
+}
+
+// readKeyObjects reads the two objects that hold the key. For a missing one, it returns an empty object to be created.
+func (s *Store) readKeyObjects(ctx context.Context) (*corev1.Secret, *corev1.PodTemplate, error) {
+	secret, err := s.opts.Secrets.Get(ctx, keyName, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		secret = newKeySecret()
+	} else if err != nil {
+		return nil, nil, fmt.Errorf("reading Secret %s: %w", keyName, err)
+	}
+	template, err := s.opts.Secrets.GetPodTemplate(ctx, keyName)
+	if apierrors.IsNotFound(err) {
+		template = &corev1.PodTemplate{ObjectMeta: metav1.ObjectMeta{Name: keyName}}
+		template.Template.Spec.Containers = []corev1.Container{{Name: "unused", Image: "unused"}}
+	} else if err != nil {
+		return nil, nil, fmt.Errorf("reading PodTemplate %s: %w", keyName, err)
+	}
+	return secret, template, nil
+}
+
+// trustedKeys returns the public keys from the first source that has any: the PodTemplate, the Secret, or memory.
+func (s *Store) trustedKeys(templateKeys changelog.Keys, secret *corev1.Secret) changelog.Keys {
+	if len(templateKeys) > 0 {
+		return templateKeys
+	}
+	if string(secret.Data[ownUID]) == string(secret.UID) {
+		if keys, _ := changelog.ParseKeys(secret.Data[publicKeys]); len(keys) > 0 {
+			return keys
+		}
+	}
+	return s.keys
 }
 
 // isNewest reports whether the signer has the newest of the keys.

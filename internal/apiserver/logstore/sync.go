@@ -17,6 +17,13 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// The store keeps all records in memory, and load refreshes them from the Secrets. Signatures alone cannot show that a
+// chain has lost its newest record (its head), for example in a restore of etcd. Two comparisons detect that:
+//   - replaceSegments compares the chain with its previous state in memory.
+//   - compareChains compares it with the heads that the fleet's other chains have signed. This works after a restart too.
+//
+// Both set chain.pendingGap, which the next write appends as a Gap record.
+
 // Sync loads the key and the segments that changed, and verifies them. If a chain has lost its newest
 // records, as the store's memory or another chain shows, Sync appends a Gap record. Problems reports
 // the loss until that has succeeded. Sync also records a change of key in every chain.
@@ -48,23 +55,40 @@ func (s *Store) load(ctx context.Context) error {
 		return err
 	}
 
-	// 2. Read the segments that changed, or all of them if the keys did.
+	// 2. Read the segments.
+	found, strays, err := s.readSegments(ctx, list.Items, keys)
+	if err != nil {
+		return err
+	}
+	chunks := s.chunksIn(list.Items)
+
+	// 3. Publish the result.
+	s.mu.Lock()
+	s.signer = signer
+	s.keys = keys
+	s.chunks = chunks
+	s.strays = strays
+	s.mu.Unlock()
+	maps.DeleteFunc(s.groups, func(_ changelog.Fleet, g *group) bool { return !g.intact(chunks) })
+	s.updateChains(found)
+	return nil
+}
+
+// readSegments returns the segments of each chain, and a problem for each segment that belongs to no chain.
+// It fetches only the Secrets that have changed, or all of them if the keys have.
+func (s *Store) readSegments(ctx context.Context, secrets []metav1.PartialObjectMetadata, keys changelog.Keys) (map[chainID][]*segment, []changelog.Problem, error) {
 	sameKeys := slices.Equal(keys.IDs(), s.keys.IDs())
 	known := map[revision]*segment{}
 	found := map[chainID][]*segment{}
 	for id, c := range s.chains {
-		found[id] = nil // step 3 must also visit a chain whose Secrets are all gone
+		found[id] = nil // include a chain even if all its Secrets are gone
 		for _, segment := range c.segments {
 			known[segment.revision] = segment
 		}
 	}
-	chunks := make(map[string]chunk, len(s.chunks))
 	var strays []changelog.Problem
-	for i := range list.Items {
-		m := &list.Items[i].ObjectMeta
-		if strings.HasPrefix(m.Name, partContent+"-") {
-			chunks[m.Name] = chunkOf(m)
-		}
+	for i := range secrets {
+		m := &secrets[i].ObjectMeta
 		if !strings.HasPrefix(m.Name, partRecords+"-") {
 			continue
 		}
@@ -77,25 +101,33 @@ func (s *Store) load(ctx context.Context) error {
 		if segment == nil || !sameKeys {
 			secret, err := s.opts.Secrets.Get(ctx, m.Name, metav1.GetOptions{})
 			if err != nil {
-				return fmt.Errorf("reading Secret %s: %w", m.Name, err)
+				return nil, nil, fmt.Errorf("reading Secret %s: %w", m.Name, err)
 			}
 			if revisionOf(secret) != revisionOf(m) {
 				// Its records may refer to records of other chains that the list lacks, which would look like a loss.
-				return fmt.Errorf("reading Secret %s: it changed while the log was being loaded", m.Name)
+				return nil, nil, fmt.Errorf("reading Secret %s: it changed while the log was being loaded", m.Name)
 			}
 			segment = decodeSegment(secret, id, first, keys)
 		}
 		found[id] = append(found[id], segment)
 	}
+	return found, strays, nil
+}
 
-	// 3. Publish the result.
-	s.mu.Lock()
-	s.signer = signer
-	s.keys = keys
-	s.chunks = chunks
-	s.strays = strays
-	s.mu.Unlock()
-	maps.DeleteFunc(s.groups, func(_ changelog.Fleet, g *group) bool { return !g.intact(chunks) })
+// chunksIn describes the Secrets that hold content, by name.
+func (s *Store) chunksIn(secrets []metav1.PartialObjectMetadata) map[string]chunk {
+	chunks := make(map[string]chunk, len(s.chunks))
+	for i := range secrets {
+		m := &secrets[i].ObjectMeta
+		if strings.HasPrefix(m.Name, partContent+"-") {
+			chunks[m.Name] = chunkOf(m)
+		}
+	}
+	return chunks
+}
+
+// updateChains replaces the chains whose segments have changed, and then checks their fleets for lost records.
+func (s *Store) updateChains(found map[chainID][]*segment) {
 	changed := sets.New[changelog.Fleet]()
 	for id, segments := range found {
 		slices.SortFunc(segments, func(a, b *segment) int { return cmp.Compare(a.first, b.first) })
@@ -107,7 +139,6 @@ func (s *Store) load(ctx context.Context) error {
 	for f := range changed {
 		s.compareChains(f)
 	}
-	return nil
 }
 
 // compareChains prepares a Gap record for each chain that has lost its newest records. See changelog.LostHead.

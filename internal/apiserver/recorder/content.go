@@ -26,16 +26,10 @@ const maxContentBytes = 12 << 20
 
 // readContent reads the files of a checkpoint that the config subresource would serve, and checks them against the
 // view. It takes unchanged files from the result of previous, which may be nil.
+//
+// The result has no Files if the output is too large, or if it has the shape r.knownShape.
 func readContent(ctx context.Context, feed Feed, r *contentRequest, previous func() *changelog.Content) (*changelog.Content, error) {
 	status := &r.checkpoint.Status
-	read := func(kind, object string, size int64, checksum string) ([]byte, error) {
-		text, err := feed.Content(ctx, r.checkpoint.Namespace, kind, object, size)
-		if err == nil && checkpoint.FileChecksum(text) != checksum {
-			err = fmt.Errorf("%s %s: %w", kind, object, inventory.ErrChanged)
-		}
-		return text, err
-	}
-
 	// 1. Compute the shape (see shapeOf). If it is already recorded, the files need not be read. The outcomes file only
 	// describes Ingresses, so it is ignored unless the configuration refers to it.
 	all := inventory.UnpackedFiles(r.checkpoint)
@@ -46,7 +40,7 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 		content.Shape = shapeOf("", files)
 		return content, nil
 	}
-	configuration, err := read(checkpoint.KindCfg, status.StoredName, size, status.Configuration.SHA256)
+	configuration, err := r.readVerified(ctx, feed, checkpoint.KindCfg, status.StoredName, size, status.Configuration.SHA256)
 	if err != nil {
 		return nil, err
 	}
@@ -54,6 +48,8 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 		files = all
 	}
 	content.Shape = shapeOf(string(configuration), files)
+
+	// 2. Choose the files to record. Of the others, such as certificates, record only a digest.
 	content.Versions = map[string]string{}
 	var viewable []views.ArtifactStatus
 	for _, f := range files {
@@ -68,14 +64,14 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 		return content, nil
 	}
 
-	// 2. Read the files, and derive the routes from them.
+	// 3. Read the files, and derive the routes from them.
 	before := ptr.Deref(previous(), changelog.Content{})
 	content.Files = map[string][]byte{}
 	maps := map[string]plan.Map{}
 	for _, f := range viewable {
 		text := before.Files[f.Path]
 		if checkpoint.FileChecksum(text) != f.Checksum {
-			if text, err = read(f.Object.Kind, f.Object.Name, ptr.Deref(f.Size, 0), f.Checksum); err != nil {
+			if text, err = r.readVerified(ctx, feed, f.Object.Kind, f.Object.Name, ptr.Deref(f.Size, 0), f.Checksum); err != nil {
 				return nil, err
 			}
 		}
@@ -88,6 +84,15 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 	content.Certificates = inventory.Fingerprints(r.checkpoint)
 	content.Routes = routing.ListRoutes(maps, configuration)
 	return content, nil
+}
+
+// readVerified fetches the content of one object of the checkpoint, and checks it against the checksum from the view.
+func (r *contentRequest) readVerified(ctx context.Context, feed Feed, kind, object string, size int64, checksum string) ([]byte, error) {
+	text, err := feed.Content(ctx, r.checkpoint.Namespace, kind, object, size)
+	if err == nil && checkpoint.FileChecksum(text) != checksum {
+		err = fmt.Errorf("%s %s: %w", kind, object, inventory.ErrChanged)
+	}
+	return text, err
 }
 
 // shapeOf returns a digest that outputs share if they differ only in their servers. It reads the text and not the plan,
@@ -111,6 +116,7 @@ func shapeOf(configuration string, files []views.ArtifactStatus) string {
 }
 
 // fixedSettings returns the arguments of a server line that an endpoint change does not affect.
+// For example, "s1 10.0.0.7:80 check weight 5 ssl" yields "check ssl".
 func fixedSettings(arguments string) string {
 	var kept []string
 	words := strings.Fields(arguments)

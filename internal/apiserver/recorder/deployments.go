@@ -41,13 +41,15 @@ type output struct {
 	// change has no Reported if the recorder knows the output only from a checkpoint.
 	change views.Change
 	// checksums identifies those later outputs.
-	checksums  []string
+	checksums []string
+	// replacedAt is when the next reported output was observed, or zero.
 	replacedAt time.Time
 	// captured is true once a checkpoint was read. content is held until the record is written.
 	captured bool
 	shape    string
 	content  *changelog.Content
-	written  bool
+	// written is true once takeDue has released the record.
+	written bool
 }
 
 // is reports whether the output was created from the history entry.
@@ -132,12 +134,15 @@ type contentRequest struct {
 
 // nextRequest returns the next checkpoint to read, or nil. Pass the result of the read to setContent.
 func (d *deployments) nextRequest(o *inventory.Observation) *contentRequest {
-	// First, look for an output that needs content. shape becomes that of the newest content, whether written or waiting.
-	shape := d.writtenShape
+	if request := d.requestMissingContent(o); request != nil {
+		return request
+	}
+	return d.requestNewCheckpoint(o)
+}
+
+// requestMissingContent returns a request for the oldest output that lacks content and has a checkpoint, or nil.
+func (d *deployments) requestMissingContent(o *inventory.Observation) *contentRequest {
 	for _, out := range d.outputs {
-		if out.captured && !out.written {
-			shape = out.shape
-		}
 		tooLateForContent := out.written && out != d.current
 		if out.captured || tooLateForContent {
 			continue
@@ -148,7 +153,12 @@ func (d *deployments) nextRequest(o *inventory.Observation) *contentRequest {
 			}
 		}
 	}
-	// Every new checkpoint is examined, because HAPTIC reports no changes, and a compromised controller can omit one.
+	return nil
+}
+
+// requestNewCheckpoint returns a request for the newest checkpoint, or nil if there is no new one. Every new checkpoint
+// is examined, because HAPTIC reports no changes, and a compromised controller can omit one.
+func (d *deployments) requestNewCheckpoint(o *inventory.Observation) *contentRequest {
 	if len(o.Checkpoints) == 0 {
 		return nil
 	}
@@ -164,7 +174,17 @@ func (d *deployments) nextRequest(o *inventory.Observation) *contentRequest {
 			return nil
 		}
 	}
-	return &contentRequest{checkpoint: newest, knownShape: shape, intended: intended}
+	return &contentRequest{checkpoint: newest, knownShape: d.newestShape(), intended: intended}
+}
+
+// newestShape returns the shape of the newest content, whether it is written or still waiting.
+func (d *deployments) newestShape() string {
+	for _, out := range slices.Backward(d.outputs) {
+		if out.captured && !out.written {
+			return out.shape
+		}
+	}
+	return d.writtenShape
 }
 
 // setContent answers a request. content has no files if it has the known shape, or is too large.
@@ -177,29 +197,40 @@ func (d *deployments) setContent(now time.Time, request *contentRequest, content
 		return
 	}
 
-	out := request.output
-	if out != nil {
-		out.captured = true
-		// The checkpoint may have arrived before the Lease that explains it.
-		d.outputs = slices.DeleteFunc(d.outputs, func(other *output) bool {
-			return !other.written && other.change.Reason == reasonNotReported && other.has(content.Checksum)
-		})
-	}
-	switch {
-	case out == nil && request.knownShape == "" && d.current != nil:
-		out = d.addUnreported(now, reasonContentAdded, content.Checksum) // the earlier content was purged
-	case out == nil:
-		out = d.addUnreported(now, reasonNotReported, content.Checksum)
-	case out.written:
-		out = d.addUnreported(now, reasonContentAdded, out.change.Checksum)
-	}
+	out := d.captureOutput(now, request, content.Checksum)
 	out.shape = content.Shape
 	if content.Files == nil {
 		out.change.NoContent = "the output exceeds the size limit for content"
 		return
 	}
 	out.content = content
-	// To bound the memory, drop the oldest content if too much is waiting.
+	d.limitWaitingContent()
+}
+
+// captureOutput returns the output whose record gets the content of a request, marked as captured. That is the
+// request's own output if its record is not written yet, and otherwise a new one.
+func (d *deployments) captureOutput(now time.Time, request *contentRequest, checksum string) *output {
+	out := request.output
+	if out == nil {
+		contentWasPurged := request.knownShape == "" && d.current != nil
+		if contentWasPurged {
+			return d.addUnreported(now, reasonContentAdded, checksum)
+		}
+		return d.addUnreported(now, reasonNotReported, checksum)
+	}
+	out.captured = true
+	// If the checkpoint arrived before its history entry, it has a pending NotReported record. Withdraw that.
+	d.outputs = slices.DeleteFunc(d.outputs, func(other *output) bool {
+		return !other.written && other.change.Reason == reasonNotReported && other.has(checksum)
+	})
+	if out.written {
+		return d.addUnreported(now, reasonContentAdded, out.change.Checksum)
+	}
+	return out
+}
+
+// limitWaitingContent bounds the memory by dropping the oldest content if too much is waiting.
+func (d *deployments) limitWaitingContent() {
 	holding := slices.DeleteFunc(slices.Clone(d.outputs), func(other *output) bool { return other.content == nil })
 	if len(holding) > maxUnwrittenContent {
 		holding[0].content = nil

@@ -43,6 +43,7 @@ type fleetLog struct {
 	// id has no NamespaceUID until the log has resumed.
 	id changelog.Fleet
 
+	// These five decide which records to write. Each has a file of the same name.
 	deployments deployments
 	weakenings  weakenings
 	integrity   integrity
@@ -63,21 +64,22 @@ type fleetLog struct {
 	dropped bool
 
 	// unreadable names the checkpoint that is not read again before readAfter.
-	unreadable                   string
-	readAfter, writeAfter        time.Time
+	unreadable string
+	readAfter  time.Time
+	// writeAfter is when the store may be used again after a failure.
+	writeAfter time.Time
+	// watchFailedAt and writeFailedAt are when the current failure began, or zero. Its Gap record will begin then.
 	watchFailedAt, writeFailedAt time.Time
 }
 
 // sync turns the queued observations into records, and appends those that are due.
 func (l *fleetLog) sync(ctx context.Context) {
 	// 1. Find out where the log ends.
-	if l.id.NamespaceUID == "" {
-		if !l.closed && !time.Now().Before(l.writeAfter) {
-			l.noteWrite(ctx, l.start(ctx))
-		}
-		if l.id.NamespaceUID == "" {
-			return
-		}
+	if !l.hasResumed() && !l.closed && !time.Now().Before(l.writeAfter) {
+		l.noteWrite(ctx, l.start(ctx))
+	}
+	if !l.hasResumed() {
+		return
 	}
 
 	// 2. Decide. The last observation is repeated, because records also become due with time.
@@ -104,6 +106,8 @@ func (l *fleetLog) sync(ctx context.Context) {
 		l.progress.set(l.inbox.template.UID, now.Add(-contentTimeout-streamLag)) // newer records may still be held back
 	}
 }
+
+func (l *fleetLog) hasResumed() bool { return l.id.NamespaceUID != "" }
 
 func (l *fleetLog) hasUnwritten() bool { return len(l.batch)+len(l.waiting) > 0 }
 
@@ -191,11 +195,7 @@ func (l *fleetLog) lastContent(ctx context.Context) *changelog.Content {
 // decide handles one observation. o is nil if the template was deleted.
 func (l *fleetLog) decide(ctx context.Context, at time.Time, o *inventory.Observation) {
 	if o == nil {
-		l.closed = true
-		// No observation will follow, so release the delayed records. A time in the future makes deployments due.
-		l.addDeployed(ctx, at.Add(contentTimeout))
-		l.add(l.weakenings.flush(at)...)
-		l.add(newChange(views.ChangeHealth, at, reasonTemplateDeleted, summaries[reasonTemplateDeleted]))
+		l.recordDeletion(ctx, at)
 		return
 	}
 	if o != l.last {
@@ -208,9 +208,25 @@ func (l *fleetLog) decide(ctx context.Context, at time.Time, o *inventory.Observ
 	l.add(l.weakenings.observe(at, o.Weakenings)...)
 	l.add(l.integrity.observe(at, o)...)
 	l.add(l.health.observe(at, o)...)
+	l.readCheckpoints(ctx, at, o)
+	l.add(l.unread.takeDue(at)...)
+	l.addDeployed(ctx, at)
+}
+
+// recordDeletion ends the log of a deleted template.
+func (l *fleetLog) recordDeletion(ctx context.Context, at time.Time) {
+	l.closed = true
+	// No observation will follow, so release the delayed records. A time in the future makes deployments due.
+	l.addDeployed(ctx, at.Add(contentTimeout))
+	l.add(l.weakenings.flush(at)...)
+	l.add(newChange(views.ChangeHealth, at, reasonTemplateDeleted, summaries[reasonTemplateDeleted]))
+}
+
+// readCheckpoints fetches the content that the Deployed records need. It stops at the first checkpoint that cannot be read.
+func (l *fleetLog) readCheckpoints(ctx context.Context, at time.Time, o *inventory.Observation) {
 	for r := l.deployments.nextRequest(o); r != nil; r = l.deployments.nextRequest(o) {
 		if r.checkpoint.Name == l.unreadable && time.Now().Before(l.readAfter) {
-			break
+			return
 		}
 		content, err := readContent(ctx, l.feed, r, func() *changelog.Content { return l.lastContent(ctx) })
 		l.unread.observe(at, r, err)
@@ -218,14 +234,13 @@ func (l *fleetLog) decide(ctx context.Context, at time.Time, o *inventory.Observ
 			klog.FromContext(ctx).Info("Reading a checkpoint failed, will retry", "checkpoint", r.checkpoint.Name, "err", err)
 			l.unreadable = r.checkpoint.Name
 			l.readAfter = time.Now().Add(retryDelay)
-			break
+			return
 		}
 		l.deployments.setContent(at, r, content)
 	}
-	l.add(l.unread.takeDue(at)...)
-	l.addDeployed(ctx, at)
 }
 
+// addDeployed queues the Deployed records that are due. If the controller has not described a change, it compares the content.
 func (l *fleetLog) addDeployed(ctx context.Context, now time.Time) {
 	for _, e := range l.deployments.takeDue(now) {
 		if e.Content != nil {
@@ -314,17 +329,19 @@ func (l *fleetLog) write(ctx context.Context) error {
 func (l *fleetLog) resolveConflict() {
 	stored := l.store.Records(l.id)
 	l.batch = slices.DeleteFunc(l.batch, func(e logstore.Entry) bool {
-		return slices.ContainsFunc(stored, func(record *views.ChangeRecord) bool {
-			a := &e.Change
-			b := &record.Status.Change
-			if a.Type != views.ChangeDeployed || a.Reported == nil || b.Reported == nil {
-				return false
-			}
-			sameChange := a.Template == b.Template && a.Reported.Number == b.Reported.Number && a.Checksum == b.Checksum
-			addsContent := e.Content != nil && b.Content == nil
-			return sameChange && !addsContent
-		})
+		return slices.ContainsFunc(stored, func(record *views.ChangeRecord) bool { return repeatsDeployment(&e, &record.Status.Change) })
 	})
+}
+
+// repeatsDeployment reports whether an entry describes the same deployment as a stored record, and adds no content to it.
+func repeatsDeployment(e *logstore.Entry, stored *views.Change) bool {
+	c := &e.Change
+	if c.Type != views.ChangeDeployed || c.Reported == nil || stored.Reported == nil {
+		return false
+	}
+	sameChange := c.Template == stored.Template && c.Reported.Number == stored.Reported.Number && c.Checksum == stored.Checksum
+	addsContent := e.Content != nil && stored.Content == nil
+	return sameChange && !addsContent
 }
 
 func (l *fleetLog) markWriteFailed(at time.Time) {

@@ -41,7 +41,8 @@ type integrity struct {
 	skippedAt time.Time
 }
 
-// openDamage is a stored object that has not been repaired. Within is empty after a restart.
+// openDamage is a stored object that has not been repaired. Damage.Within names the HAProxyCfg that uses the object.
+// It is empty after a restart, because records do not store it.
 type openDamage struct {
 	inventory.Damage
 	foundAt time.Time
@@ -193,31 +194,34 @@ func (d *openDamage) repaired(now time.Time, intact bool) views.Change {
 func (g *integrity) observeDrift(now time.Time, reported []fleetstatus.Drift) (changes []views.Change) {
 	for _, drift := range reported {
 		pod := &views.ChangedObject{Kind: inventory.KindPod, Name: clean(drift.Pod), UID: types.UID(clean(drift.PodUID))}
-		record := func(kind views.ChangeType, at time.Time, summary string) {
+		newRecord := func(kind views.ChangeType, at time.Time, summary string) views.Change {
 			c := newChange(kind, now, reasonDrift, summary)
 			c.Message = clean(drift.Detail)
 			c.Object = pod
 			c.Reported = &views.ReportedChange{Time: reportedTime(at)}
-			changes = append(changes, c)
+			return c
 		}
 		foundUnix := reportedTime(drift.Found).Unix()
 		i := slices.IndexFunc(g.recordedDrift, func(f finding) bool { return f.pod == pod.UID && f.foundUnix == foundUnix })
 		atLimit := len(g.recordedDrift) == maxFindings && now.Sub(g.recordedDrift[0].recordedAt) < findingsPeriod
-		if i < 0 && atLimit {
+		isNew := i < 0
+		if isNew && atLimit {
 			if now.Sub(g.skippedAt) >= skipNoticeInterval {
 				g.skippedAt = now
 				changes = append(changes, newGap(gapTooMuchDrift, now, now))
 			}
 			continue
 		}
-		if i < 0 {
+		if isNew {
 			g.addFinding(finding{pod: pod.UID, foundUnix: foundUnix, recordedAt: now})
 			i = len(g.recordedDrift) - 1
-			record(views.ChangeTampered, drift.Found, fmt.Sprintf("pod %s differed from its output (%s)", pod.Name, cmp.Or(drift.Reason, "unknown")))
+			summary := fmt.Sprintf("pod %s differed from its output (%s)", pod.Name, cmp.Or(drift.Reason, "unknown"))
+			changes = append(changes, newRecord(views.ChangeTampered, drift.Found, summary))
 		}
 		if !drift.Repaired.IsZero() && !g.recordedDrift[i].repaired {
 			g.recordedDrift[i].repaired = true
-			record(views.ChangeRepaired, drift.Repaired, fmt.Sprintf("pod %s was repaired or deleted", pod.Name))
+			summary := fmt.Sprintf("pod %s was repaired or deleted", pod.Name)
+			changes = append(changes, newRecord(views.ChangeRepaired, drift.Repaired, summary))
 		}
 	}
 	return changes

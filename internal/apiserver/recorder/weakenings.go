@@ -68,7 +68,9 @@ func (t *tenant) delay(now time.Time) time.Duration {
 	if used <= (weakenedBurst-1)*weakenedInterval {
 		return 0
 	}
-	return max(mergePeriod-now.Sub(t.chargedAt), used-(weakenedAllowance-1)*weakenedInterval)
+	untilMerged := mergePeriod - now.Sub(t.chargedAt)
+	untilAllowed := used - (weakenedAllowance-1)*weakenedInterval
+	return max(untilMerged, untilAllowed)
 }
 
 func (w *weakenings) tenant(key string) *tenant {
@@ -93,14 +95,7 @@ func (w *weakenings) resume(c *views.Change) {
 
 // observe takes the new entries of the Lease, and returns the records that are due.
 func (w *weakenings) observe(now time.Time, entries []fencing.Weakening) (due []views.Change) {
-	// The new entries of a namespace follow its newest known one. If that one is gone, all are new, because the Lease
-	// drops a namespace's oldest entries first.
-	firstNew := map[string]int{}
-	for i, e := range entries {
-		if t := w.tenant(clean(e.Namespace)); t.number == e.Number && t.checksum == clean(e.Checksum) {
-			firstNew[clean(e.Namespace)] = i + 1
-		}
-	}
+	firstNew := w.firstNewEntries(entries)
 	for i, e := range entries {
 		if namespace := clean(e.Namespace); i >= firstNew[namespace] {
 			firstNew[namespace] = i + 1
@@ -112,11 +107,24 @@ func (w *weakenings) observe(now time.Time, entries []fencing.Weakening) (due []
 	for _, key := range slices.Sorted(maps.Keys(w.tenants)) {
 		due = append(due, w.tenants[key].takeDue(now)...)
 		// Forget an idle tenant that has no entries, unless the whole list is empty. That may only mean that the Lease has not been read.
-		if len(entries) > 0 && firstNew[key] == 0 && w.tenants[key].restoredAt.Before(now) {
+		_, hasEntries := firstNew[key]
+		if len(entries) > 0 && !hasEntries && w.tenants[key].restoredAt.Before(now) {
 			delete(w.tenants, key)
 		}
 	}
 	return due
+}
+
+// firstNewEntries maps each namespace to the index after its newest known entry. If that entry is gone, the namespace is
+// absent and all its entries are new, because the Lease drops a namespace's oldest entries first.
+func (w *weakenings) firstNewEntries(entries []fencing.Weakening) map[string]int {
+	firstNew := map[string]int{}
+	for i, e := range entries {
+		if t := w.tenant(clean(e.Namespace)); t.number == e.Number && t.checksum == clean(e.Checksum) {
+			firstNew[clean(e.Namespace)] = i + 1
+		}
+	}
+	return firstNew
 }
 
 // flush returns all delayed records.
@@ -139,24 +147,12 @@ func (w *weakenings) hold(now time.Time, t *tenant, entry *fencing.Weakening) {
 	t.number = entry.Number
 	t.checksum = clean(entry.Checksum)
 
-	merged := t.held != nil
-	if !merged {
+	hasEarlierEntry := t.held != nil
+	if !hasEarlierEntry {
 		t.held = &views.Change{Reported: &views.ReportedChange{Time: reportedTime(entry.Time), Namespace: clean(entry.Namespace)}}
 	}
 	reported := t.held.Reported
-	reported.Number = entry.Number
-	// An entry without Ingresses means that access was not compared. One record cannot state both that and a weakening.
-	recordNamesIngresses := len(reported.Weakened) > 0
-	entryNamesIngresses := len(entry.Ingresses) > 0
-	mixesNamedAndUnnamed := merged && recordNamesIngresses != entryNamesIngresses
-	reported.Incomplete = reported.Incomplete || entry.Truncated || mixesNamedAndUnnamed
-	for _, in := range entry.Ingresses {
-		next := views.WeakenedIngress{Name: clean(in.Name), Before: clean(in.Before), After: clean(in.After), Reason: clean(in.Reason), FieldManager: clean(in.FieldManager)}
-		if !slices.Contains(reported.Weakened, next) {
-			reported.Incomplete = reported.Incomplete || len(reported.Weakened) == fencing.MaxChangeNames
-			reported.Weakened = listed(append(reported.Weakened, next))
-		}
-	}
+	mergeWeakening(reported, entry, hasEarlierEntry)
 	if reported.Incomplete {
 		w.noteDropped(reported.Time.Time, now)
 	}
@@ -167,6 +163,24 @@ func (w *weakenings) hold(now time.Time, t *tenant, entry *fencing.Weakening) {
 	}
 	t.held.Checksum = t.checksum
 	t.held.Reported = reported
+}
+
+// mergeWeakening adds an entry's Ingresses to a pending record, and marks the record as Incomplete if details are lost.
+// hasEarlierEntry is false for a new record.
+func mergeWeakening(reported *views.ReportedChange, entry *fencing.Weakening, hasEarlierEntry bool) {
+	reported.Number = entry.Number
+	// An entry without Ingresses means that access was not compared. One record cannot state both that and a weakening.
+	recordNamesIngresses := len(reported.Weakened) > 0
+	entryNamesIngresses := len(entry.Ingresses) > 0
+	mixesNamedAndUnnamed := hasEarlierEntry && recordNamesIngresses != entryNamesIngresses
+	reported.Incomplete = reported.Incomplete || entry.Truncated || mixesNamedAndUnnamed
+	for _, in := range entry.Ingresses {
+		next := views.WeakenedIngress{Name: clean(in.Name), Before: clean(in.Before), After: clean(in.After), Reason: clean(in.Reason), FieldManager: clean(in.FieldManager)}
+		if !slices.Contains(reported.Weakened, next) {
+			reported.Incomplete = reported.Incomplete || len(reported.Weakened) == fencing.MaxChangeNames
+			reported.Weakened = listed(append(reported.Weakened, next))
+		}
+	}
 }
 
 // noteDropped creates or extends the pending Gap record for weakenings that have no record.

@@ -16,6 +16,9 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
+// A content checksum needs the bytes of all files of a checkpoint, which the inventory does not keep. One GET request for
+// each of thousands of files is slow, so a batch of checkpoints first lists the kinds for which that is cheaper.
+
 const (
 	// maxBatchBytes limits the file content that one batch holds. It has room for the largest
 	// number of certificates that a checkpoint can have, at 6 KiB each.
@@ -40,38 +43,45 @@ type fileList struct {
 func planLists(stored *inventory.Namespace, files []inventory.File) []fileList {
 	var lists []fileList
 	for _, resource := range inventory.Resources {
-		// If all wanted files have the retained-for label, select by it. That excludes the files of
-		// ordinary outputs, which would double the size of the list.
-		wanted := sets.Set[string]{}
-		onlyRetained := true
-		for _, file := range files {
-			if file.Kind == resource.Kind && stored.IsListed(file) {
-				wanted.Insert(file.Name)
-				onlyRetained = onlyRetained && stored.IsRetained(file)
-			}
+		if list, cheaper := planList(stored, resource, files); cheaper {
+			lists = append(lists, list)
 		}
-		if wanted.Len() <= maxGets {
-			continue
-		}
-		var sizes []int
-		for _, name := range stored.Names(resource.Kind) {
-			if file := (inventory.File{Kind: resource.Kind, Name: name}); !onlyRetained || stored.IsRetained(file) {
-				sizes = append(sizes, stored.StoredSize(file))
-			}
-		}
-		limit := pageLimit(sizes)
-		// Compare the costs in list items. A GET request never costs more than a whole page.
-		costOfGets := wanted.Len() * min(limit, itemsPerGet)
-		if costOfGets <= len(sizes) {
-			continue
-		}
-		options := resource.AddSelectors("", metav1.ListOptions{Limit: int64(limit)})
-		if onlyRetained {
-			options.LabelSelector = strings.TrimPrefix(options.LabelSelector+","+v1alpha1.LabelRetainedFor, ",")
-		}
-		lists = append(lists, fileList{resource.Kind, options, wanted})
 	}
 	return lists
+}
+
+// planList returns the list request for the files of one kind, or false if GET requests are cheaper.
+func planList(stored *inventory.Namespace, resource inventory.Resource, files []inventory.File) (fileList, bool) {
+	// If all wanted files have the retained-for label, select by it. That excludes the files of
+	// ordinary outputs, which would double the size of the list.
+	wanted := sets.Set[string]{}
+	onlyRetained := true
+	for _, file := range files {
+		if file.Kind == resource.Kind && stored.IsListed(file) {
+			wanted.Insert(file.Name)
+			onlyRetained = onlyRetained && stored.IsRetained(file)
+		}
+	}
+	if wanted.Len() <= maxGets {
+		return fileList{}, false
+	}
+	var sizes []int // of every object that the list would return, wanted or not
+	for _, name := range stored.Names(resource.Kind) {
+		if file := (inventory.File{Kind: resource.Kind, Name: name}); !onlyRetained || stored.IsRetained(file) {
+			sizes = append(sizes, stored.StoredSize(file))
+		}
+	}
+	limit := pageLimit(sizes)
+	// Compare the costs in list items. A GET request never costs more than a whole page.
+	costOfGets := wanted.Len() * min(limit, itemsPerGet)
+	if costOfGets <= len(sizes) {
+		return fileList{}, false
+	}
+	options := resource.AddSelectors("", metav1.ListOptions{Limit: int64(limit)})
+	if onlyRetained {
+		options.LabelSelector = strings.TrimPrefix(options.LabelSelector+","+v1alpha1.LabelRetainedFor, ",")
+	}
+	return fileList{resource.Kind, options, wanted}, true
 }
 
 // pageLimit returns how many objects fit into a page even if the largest ones share it. It sorts

@@ -13,6 +13,12 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// Every change takes the same path, under f.mu:
+//
+//  1. A watch event (applyEvent), a complete list (replace) or a live read (withInventory) changes a namespace's inventory.
+//  2. flush lets the inventory compute the affected views.
+//  3. setCheckpoint and setIntent put them into the caches, and schedule the reads and timers that they still need.
+
 // withInventory calls do with the namespace's inventory while holding f.mu, and then updates the
 // affected views.
 func (f *Feed) withInventory(namespace string, do func(stored *inventory.Namespace)) {
@@ -22,25 +28,30 @@ func (f *Feed) withInventory(namespace string, do func(stored *inventory.Namespa
 	f.flush(namespace)
 }
 
-// inventoryFor returns the inventory of a namespace, and creates it if necessary. Its inventory.AbsenceFunc trusts the
-// streams for everything but files, which are Pending until their absence is confirmed. The caller must hold f.mu.
+// inventoryFor returns the inventory of a namespace, and creates it if necessary. The caller must hold f.mu.
 func (f *Feed) inventoryFor(namespace string) *inventory.Namespace {
 	if f.inventories[namespace] == nil {
 		f.inventories[namespace] = inventory.New(namespace, func(kind, _ string, _ *checkpoint.Meta) checkpoint.Presence {
-			switch f.stateOf(kind, namespace) {
-			case stateForbidden:
-				return checkpoint.Forbidden
-			case stateAbsent:
-				return checkpoint.Missing
-			}
-			switch kind {
-			case inventory.KindLease, inventory.KindPod, inventory.KindEvent, v1alpha1.KindTemplateConfig, v1alpha1.KindCfg:
-				return checkpoint.Missing
-			}
-			return checkpoint.Pending // the watch may be lagging, or its selector may exclude the object
+			return f.explainAbsence(kind, namespace)
 		})
 	}
 	return f.inventories[namespace]
+}
+
+// explainAbsence says why an object is not in the inventory. It trusts the streams for everything but files, which are
+// Pending until their absence is confirmed. The caller must hold f.mu.
+func (f *Feed) explainAbsence(kind, namespace string) checkpoint.Presence {
+	switch f.stateOf(kind, namespace) {
+	case stateForbidden:
+		return checkpoint.Forbidden
+	case stateAbsent:
+		return checkpoint.Missing
+	}
+	switch kind {
+	case inventory.KindLease, inventory.KindPod, inventory.KindEvent, v1alpha1.KindTemplateConfig, v1alpha1.KindCfg:
+		return checkpoint.Missing
+	}
+	return checkpoint.Pending // the watch may be lagging, or its selector may exclude the object
 }
 
 // previous returns what the stream last delivered under the name of o.
@@ -115,6 +126,12 @@ func (f *Feed) replace(src *source, objects []*inventory.Object, to streamState)
 	if restored {
 		f.retryForbidden(src.namespace) // one RoleBinding usually grants several kinds
 	}
+	f.flushCovered(src, stateChanged)
+	return stateChanged
+}
+
+// flushCovered updates the views of the namespaces that a source covers. The caller must hold f.mu.
+func (f *Feed) flushCovered(src *source, stateChanged bool) {
 	for namespace, stored := range f.inventories {
 		if !src.covers(namespace) {
 			continue
@@ -125,7 +142,6 @@ func (f *Feed) replace(src *source, objects []*inventory.Object, to streamState)
 		}
 		f.flush(namespace)
 	}
-	return stateChanged
 }
 
 // removeUnlisted removes the source's objects that are not among objects. They count as deleted if the source's new

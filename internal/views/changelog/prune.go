@@ -92,26 +92,41 @@ func (p *pruning) expendability() int {
 // Cuts returns the cut for each chain that brings the log within the limits. Space is taken from the
 // namespace that uses the most, so creating more templates does not increase a namespace's share.
 func (l Limits) Cuts(usage []Usage, now time.Time) []Cut {
-	// 1. Apply the limits of each chain.
 	chains := make([]*pruning, len(usage))
+	for i, u := range usage {
+		chains[i] = l.limitChain(u, now)
+	}
+	l.limitTotalBytes(chains)
+
+	cuts := make([]Cut, len(chains))
+	for i, p := range chains {
+		cuts[i] = p.cut
+	}
+	return cuts
+}
+
+// limitChain drops the oldest segments of a chain that exceeds MaxRecords or MaxAge.
+func (l Limits) limitChain(u Usage, now time.Time) *pruning {
+	p := &pruning{Usage: u}
+	for _, span := range slices.Concat(u.Segments, u.Groups) {
+		p.bytes += span.Bytes
+		p.records += span.Records
+	}
+	for p.canDropSegment() && (p.records > l.MaxRecords || now.Sub(p.Segments[0].Newest) > l.MaxAge) {
+		p.dropSegment()
+	}
+	return p
+}
+
+// limitTotalBytes drops one span at a time until the chains fit into MaxBytes. A namespace within its equal share
+// loses nothing, even if the others have nothing left to prune.
+func (l Limits) limitTotalBytes(chains []*pruning) {
 	byNamespace := map[string]int64{}
 	var total int64
-	for i, u := range usage {
-		p := &pruning{Usage: u}
-		for _, span := range slices.Concat(u.Segments, u.Groups) {
-			p.bytes += span.Bytes
-			p.records += span.Records
-		}
-		for p.canDropSegment() && (p.records > l.MaxRecords || now.Sub(p.Segments[0].Newest) > l.MaxAge) {
-			p.dropSegment()
-		}
-		chains[i] = p
-		byNamespace[u.Fleet.Namespace] += p.bytes
+	for _, p := range chains {
+		byNamespace[p.Fleet.Namespace] += p.bytes
 		total += p.bytes
 	}
-
-	// 2. Apply the installation's limit. A namespace within its equal share loses nothing, even if
-	// the others have nothing left to prune.
 	candidates := slices.Clone(chains)
 	for total > l.MaxBytes {
 		candidates = slices.DeleteFunc(candidates, func(p *pruning) bool {
@@ -135,10 +150,4 @@ func (l Limits) Cuts(usage []Usage, now time.Time) []Cut {
 		byNamespace[p.Fleet.Namespace] -= before - p.bytes
 		total -= before - p.bytes
 	}
-
-	cuts := make([]Cut, len(chains))
-	for i, p := range chains {
-		cuts[i] = p.cut
-	}
-	return cuts
 }

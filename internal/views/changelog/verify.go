@@ -10,6 +10,11 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// A fleet's log has several chains of numbered records. The newest record of a chain is its head. Verification has three layers:
+//   - Keys.OpenAt checks a record's signature, which detects a forged or moved record.
+//   - VerifyChain checks that each record has the digest of its predecessor, which detects a removal within a chain.
+//   - LostHead compares the chains with each other, which detects a removal at the end of a chain.
+
 // Reasons of a Problem.
 const (
 	// ReasonInvalid means that a record is not what a trusted key signed for its place, does not continue the
@@ -106,16 +111,20 @@ func LostHead(chains map[views.Chain][]*views.ChangeRecord, chain views.Chain) P
 			if r.Status.Link.Sequence == headsAtLastWrite[other].Sequence && PositionOf(r) == headsAtLastWrite[other] {
 				break
 			}
-			head, signed := signedHeads(r)[chain]
-			i, found := slices.BinarySearchFunc(own, head.Sequence, func(r *views.ChangeRecord, n int64) int { return cmp.Compare(r.Status.Link.Sequence, n) })
-			removed := i == len(own)
-			replaced := found && own[i].Status.Problem == "" && PositionOf(own[i]) != head
-			if signed && (removed || replaced) {
+			if head, signed := signedHeads(r)[chain]; signed && hasLost(own, head) {
 				return head
 			}
 		}
 	}
 	return Position{}
+}
+
+// hasLost reports whether a sorted chain ends before an earlier head, or has another authentic record in its place.
+func hasLost(records []*views.ChangeRecord, head Position) bool {
+	i, found := slices.BinarySearchFunc(records, head.Sequence, func(r *views.ChangeRecord, n int64) int { return cmp.Compare(r.Status.Link.Sequence, n) })
+	removed := i == len(records)
+	replaced := found && records[i].Status.Problem == "" && PositionOf(records[i]) != head
+	return removed || replaced
 }
 
 func signedHeads(r *views.ChangeRecord) Head {
@@ -152,8 +161,7 @@ func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, 
 
 	// 2. Follow the links. previous has no digest if that record is pruned or invalid.
 	previous := Position{Sequence: pruned}
-	var keyIDs []string     // in the order of their first use
-	var digestAtLast string // the digest that the chain now has at last.Sequence
+	var keyIDs []string // in the order of their first use
 	for _, r := range records {
 		link := r.Status.Link
 		if link.Sequence <= pruned {
@@ -179,11 +187,6 @@ func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, 
 			report(link.Sequence, ReasonInvalid, "key %s had already been replaced", id)
 		}
 		previous = PositionOf(r)
-		if link.Sequence == last.Sequence {
-			digestAtLast = previous.Digest
-		} else if link.Sequence == last.Sequence+1 && digestAtLast == "" {
-			digestAtLast = link.Previous
-		}
 		result.Head[chain] = previous
 		result.Records = append(result.Records, r)
 	}
@@ -192,6 +195,7 @@ func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, 
 	if last.Sequence == 0 {
 		return result
 	}
+	digestAtLast := digestAt(result.Records, last.Sequence)
 	switch {
 	case last.Sequence > previous.Sequence:
 		report(last.Sequence, ReasonRecordsLost, "the chain now ends at record %d; it was truncated or restored from a backup", previous.Sequence)
@@ -201,4 +205,18 @@ func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, 
 		report(last.Sequence, ReasonRecordsLost, "it differs from the earlier head; the chain was rewritten or restored from a backup")
 	}
 	return result
+}
+
+// digestAt returns the digest of the record with a sequence number, or "" if it is not known. If that record is absent,
+// the link of its successor still has the digest. records must be authentic and sorted.
+func digestAt(records []*views.ChangeRecord, sequence int64) (digest string) {
+	for _, r := range records {
+		link := &r.Status.Link
+		if link.Sequence == sequence {
+			digest = PositionOf(r).Digest
+		} else if link.Sequence == sequence+1 && digest == "" {
+			digest = link.Previous
+		}
+	}
+	return digest
 }

@@ -37,9 +37,6 @@ type checkpointInput struct {
 }
 
 // view computes the RetainedCheckpoint.
-//
-// Most True conditions do not use in.Modified as their transition time. Only the conditions that
-// depend on the stored bytes do, so that repairing a file does not change the times of the others.
 func (in *checkpointInput) view() *views.RetainedCheckpoint {
 	ref := convert.CheckpointViewReference(in.Meta.Namespace, in.Meta.Name, in.Meta.UID)
 	v := &views.RetainedCheckpoint{
@@ -78,6 +75,17 @@ func (in *checkpointInput) view() *views.RetainedCheckpoint {
 	if form := in.Verdict.SetIDForm; form != 0 {
 		v.Status.LoadedBy = form.Releases()
 	}
+	v.Status.Conditions = in.conditions()
+	v.Status.State, v.Status.Reason = checkpointState(v.Status.Conditions)
+	return v
+}
+
+// conditions computes the conditions. Recoverable combines the others with further requirements, and reports the first
+// one that is not met.
+//
+// Most True conditions do not use in.Modified as their transition time. Only the conditions that
+// depend on the stored bytes do, so that repairing a file does not change the times of the others.
+func (in *checkpointInput) conditions() []metav1.Condition {
 	verified := in.verified()
 	promoted := in.promoted()
 	acknowledged := in.acknowledged()
@@ -98,18 +106,16 @@ func (in *checkpointInput) view() *views.RetainedCheckpoint {
 		in.startRequirement(),
 		in.rehearsalRequirement(),
 	}, fleetstatus.ReasonRecoverable, "promoted, verified, acknowledged and named by the effective intent"+in.caveats(&loadable))
-	v.Status.Conditions = []metav1.Condition{
+	conditions := []metav1.Condition{
 		newCondition(views.ConditionVerified, verified),
 		newCondition(views.ConditionPromoted, promoted),
 		newCondition(views.ConditionAcknowledged, acknowledged),
 		newCondition(views.ConditionIntended, intended),
 	}
 	if !in.Load.writtenByHoldfast {
-		v.Status.Conditions = append(v.Status.Conditions, newCondition(views.ConditionLoadable, loadable))
+		conditions = append(conditions, newCondition(views.ConditionLoadable, loadable))
 	}
-	v.Status.Conditions = append(v.Status.Conditions, newCondition(views.ConditionRecoverable, recoverable))
-	v.Status.State, v.Status.Reason = checkpointState(v.Status.Conditions)
-	return v
+	return append(conditions, newCondition(views.ConditionRecoverable, recoverable))
 }
 
 // rehearsalRequirement requires that the leader's recovery rehearsal did not fail. If there is no

@@ -56,21 +56,7 @@ func (n *Namespace) Update(setCheckpoint func(*Evaluation) *views.RetainedCheckp
 		stale := n.staleCheckpoints
 		n.staleCheckpoints = sets.Set[string]{}
 		for name := range stale {
-			entry := n.checkpoints[name]
-			if entry == nil {
-				setCheckpoint(&Evaluation{Name: name})
-				continue
-			}
-			n.staleTemplates.Insert(entry.templateName)
-			result := n.evaluate(entry)
-			entry.view = setCheckpoint(result)
-			v := &result.Verdict
-			if summary := (verdictSummary{v.State, v.SetIDForm, v.SetIDs, v.Acknowledged}); !reflect.DeepEqual(summary, entry.summary) {
-				entry.summary = summary
-				if writtenByHAPTIC := entry.StoredEvidence == ""; writtenByHAPTIC {
-					maps.Copy(n.staleCheckpoints, n.checkpointsByTemplate[entry.templateName])
-				}
-			}
+			n.updateCheckpoint(name, setCheckpoint)
 		}
 	}
 	for name := range n.staleTemplates {
@@ -79,9 +65,30 @@ func (n *Namespace) Update(setCheckpoint func(*Evaluation) *views.RetainedCheckp
 	clear(n.staleTemplates)
 }
 
+// updateCheckpoint evaluates one checkpoint, and marks the views that depend on its verdict as stale.
+func (n *Namespace) updateCheckpoint(name string, setCheckpoint func(*Evaluation) *views.RetainedCheckpoint) {
+	entry := n.checkpoints[name]
+	if entry == nil {
+		setCheckpoint(&Evaluation{Name: name})
+		return
+	}
+	n.staleTemplates.Insert(entry.templateName)
+	result := n.evaluate(entry)
+	entry.view = setCheckpoint(result)
+	v := &result.Verdict
+	if summary := (verdictSummary{v.State, v.SetIDForm, v.SetIDs, v.Acknowledged}); !reflect.DeepEqual(summary, entry.summary) {
+		entry.summary = summary
+		if writtenByHAPTIC := entry.StoredEvidence == ""; writtenByHAPTIC {
+			maps.Copy(n.staleCheckpoints, n.checkpointsByTemplate[entry.templateName])
+		}
+	}
+}
+
 // evaluate computes the verdict and view of one checkpoint.
 func (n *Namespace) evaluate(entry *checkpointEntry) *Evaluation {
 	result := &Evaluation{Name: entry.Name}
+
+	// 1. Find the template, and its pointer to the checkpoint.
 	in := checkpointInput{storedCheckpoint: entry.storedCheckpoint, leadership: n.leadershipOf(entry.templateName)}
 	template := checkpoint.Template{Namespace: n.name, Name: entry.templateName, UID: entry.templateUID}
 	if in.Template != nil {
@@ -91,10 +98,14 @@ func (n *Namespace) evaluate(entry *checkpointEntry) *Evaluation {
 	}
 	in.Output, in.OutputAbsence = n.outputOf(template)
 	pointer := in.Output.pointerTo(entry.Name, entry.UID, entry.Checksum)
+
+	// 2. Verify the checkpoint, unless the cached verification still applies.
 	v := entry.verification
 	if v == nil || v.template != template || !ptr.Equal(v.pointer, pointer) {
 		v = n.verify(entry, template, pointer, result)
 	}
+
+	// 3. Compute the view.
 	in.Verdict = v.verdict
 	in.StoredFiles = v.storedFiles
 	in.Modified = v.modified
@@ -105,6 +116,8 @@ func (n *Namespace) evaluate(entry *checkpointEntry) *Evaluation {
 	if entry.view != nil {
 		keepTransitionTimes(result.View.Status.Conditions, entry.view.Status.Conditions, n.now)
 	}
+
+	// 4. Share memory with the previous view, and shorten the lists.
 	reuseUnchanged(result.View, entry.view)
 	// reuseUnchanged may have substituted the previous view's lists. Cache those, so that the duplicates can be freed.
 	v.storedFiles = result.View.Status.StoredFiles

@@ -51,13 +51,9 @@ func (n *Namespace) proxiesOf(in *leadership, output *Output) *proxies {
 			pods = append(pods, withReportedProgress(stored.Pod, report))
 		}
 	}
-	// Only labeled pods are watched, so finding none does not always mean that there are none.
-	complete := len(pods) > 0 || in.Template.PodSelector[fleetstatus.ProxyLabel] == fleetstatus.ProxyLabelValue
-	if last := in.Leases.Report; last != nil {
-		complete = !last.UnlabeledPods
-	}
+	complete := in.allPodsLabeled(len(pods))
 	switch {
-	case complete && n.absence(KindPod, "", nil) == checkpoint.Missing:
+	case complete && n.absence(KindPod, "", nil) == checkpoint.Missing: // pods are readable
 		fleetstatus.SortPods(pods)
 		ready, total := fleetstatus.Count(pods)
 		return &proxies{pods: pods, ready: ready, total: total}
@@ -65,6 +61,15 @@ func (n *Namespace) proxiesOf(in *leadership, output *Output) *proxies {
 		return &proxies{pods: report.Pods, ready: report.ReadyPods, total: report.TotalPods, omitted: report.OmittedPods}
 	}
 	return nil
+}
+
+// allPodsLabeled reports whether the fleet's pods have the proxy label. found is the number of its pods in the inventory.
+// Only labeled pods are watched, so finding none does not always mean that there are none.
+func (in *leadership) allPodsLabeled(found int) bool {
+	if last := in.Leases.Report; last != nil {
+		return !last.UnlabeledPods
+	}
+	return found > 0 || in.Template.PodSelector[fleetstatus.ProxyLabel] == fleetstatus.ProxyLabelValue
 }
 
 // withReportedProgress adds what a report, which may be nil, says about a pod.
@@ -174,12 +179,15 @@ func (in *leadership) serving() fleetstatus.Verdict {
 		return in.unreported()
 	}
 	serving := fleetstatus.Serving(in.Proxies.pods).At(in.Template.Created)
-	switch report := in.freshReport(); {
-	case report != nil && in.Proxies.omitted > 0:
-		return report.Serving
-	case report != nil:
+	if report := in.freshReport(); report != nil {
+		if in.Proxies.omitted > 0 {
+			return report.Serving // only the leader has seen all pods
+		}
 		return serving.At(report.Serving.Since)
-	case serving.IsFalse(), serving.IsTrue() && in.controller() == views.ControllerHAPTIC:
+	}
+	// Without a report, the pods can prove only a failure. HAPTIC's pod entries can also prove success.
+	confirmedByHAPTIC := serving.IsTrue() && in.controller() == views.ControllerHAPTIC
+	if serving.IsFalse() || confirmedByHAPTIC {
 		return serving
 	}
 	return in.unreported()
@@ -254,7 +262,12 @@ func (in *leadership) describeFleet(status *views.DeploymentIntentStatus) {
 	if pinnedByRecovery {
 		return // the report may describe the output that the pin has replaced
 	}
-	// These facts describe the intended output, which the proxies keep when the report expires.
+	in.describeReport(status, report)
+}
+
+// describeReport copies the facts of the leader's report. Most describe the intended output, which the proxies keep when
+// the report expires. Only the ignored pods need a fresh report from the current term.
+func (in *leadership) describeReport(status *views.DeploymentIntentStatus, report *fleetstatus.Report) {
 	status.Routing = (*views.Routing)(report.Routing)
 	status.Waiting = report.Waiting
 	status.OmittedWaiting = int32(report.OmittedWaiting)

@@ -80,21 +80,26 @@ func (n *Namespace) Observe(v *views.DeploymentIntent) *Observation {
 	o.Intent = intent
 	o.Report = leases.Report
 	o.Weakenings = intent.Weakenings[max(0, len(intent.Weakenings)-fencing.MaxWeakenings):]
-	history := intent.History
-	for _, e := range slices.Backward(history[:min(len(history), maxObservedEntries)]) {
-		if e.Change == nil {
-			continue
-		}
-		if slices.ContainsFunc(output.Pods, func(p checkpoint.PodEntry) bool { return p.Confirms(e.Checksum, e.PlanID) }) {
-			e.Outcome = max(e.Outcome, fencing.OutcomeAcknowledged)
-		}
-		o.Changes = append(o.Changes, e)
-	}
+	o.Changes = changesOf(intent.History, output.Pods)
 	for _, pointer := range slices.Backward(output.Pointers) {
 		n.observeCheckpoint(o, pointer.Name)
 	}
 	n.observeOrdinary(o, checkpoint.OrdinaryName(t.Name), output)
 	return o
+}
+
+// changesOf returns the newest entries that have a Change, oldest first. An entry that a pod confirms is at least Acknowledged.
+func changesOf(history []fencing.HistoryEntry, pods []checkpoint.PodEntry) (changes []fencing.HistoryEntry) {
+	for _, e := range slices.Backward(history[:min(len(history), maxObservedEntries)]) {
+		if e.Change == nil {
+			continue
+		}
+		if slices.ContainsFunc(pods, func(p checkpoint.PodEntry) bool { return p.Confirms(e.Checksum, e.PlanID) }) {
+			e.Outcome = max(e.Outcome, fencing.OutcomeAcknowledged)
+		}
+		changes = append(changes, e)
+	}
+	return changes
 }
 
 // observeCheckpoint adds a promoted checkpoint to o. Its HAProxyCfg counts as the damaged object only if no file does.
@@ -122,7 +127,8 @@ func (n *Namespace) observeCheckpoint(o *Observation, name string) {
 		}
 	}
 	verified := FindCondition(r.view.Status.Conditions, views.ConditionVerified)
-	if verified.Status == metav1.ConditionFalse && len(o.Damage) == before {
+	hasDamagedFile := len(o.Damage) > before
+	if verified.Status == metav1.ConditionFalse && !hasDamagedFile {
 		o.Damage = append(o.Damage, n.damage(self, name, verified.Reason, verified.Message))
 	}
 	if readable && isIntact(verified) {

@@ -91,20 +91,9 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 	if files[plan.OutcomesPath] == nil {
 		return nil, ErrNoIngresses
 	}
-	maps := rows.Maps{}
-	var size, items int
-	for path, content := range files {
-		size += len(content)
-		items += bytes.Count(content, []byte("\n"))
-		if path == crtListPath { // only this file is split into words; spaces in the others may come from tenants
-			items += bytes.Count(content, []byte(" ")) + bytes.Count(content, []byte("\t"))
-		}
-		if size > MaxBytes || items > maxItems {
-			return nil, fmt.Errorf("the files exceed %d bytes or %d items", MaxBytes, maxItems)
-		}
-		if rows.IsLibraryMap(path) {
-			maps[path] = plan.Map{Path: path, Entries: plan.MapEntries(content)}
-		}
+	maps, err := parseMaps(files)
+	if err != nil {
+		return nil, err
 	}
 	template, stored, err := ingress.DecodeOutcomes(string(files[plan.OutcomesPath]))
 	if err != nil {
@@ -130,6 +119,26 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 		}
 	}
 	return c, nil
+}
+
+// parseMaps parses the maps of the Ingress library. It fails if all files together exceed MaxBytes or maxItems.
+func parseMaps(files map[string][]byte) (rows.Maps, error) {
+	maps := rows.Maps{}
+	var size, items int
+	for path, content := range files {
+		size += len(content)
+		items += bytes.Count(content, []byte("\n"))
+		if path == crtListPath { // only this file is split into words; spaces in the others may come from tenants
+			items += bytes.Count(content, []byte(" ")) + bytes.Count(content, []byte("\t"))
+		}
+		if size > MaxBytes || items > maxItems {
+			return nil, fmt.Errorf("the files exceed %d bytes or %d items", MaxBytes, maxItems)
+		}
+		if rows.IsLibraryMap(path) {
+			maps[path] = plan.Map{Path: path, Entries: plan.MapEntries(content)}
+		}
+	}
+	return maps, nil
 }
 
 func isValidName(namespace, name string) bool {
@@ -171,6 +180,30 @@ func (l *loader) loadEntry(outcome *ingress.StoredIngress, paths []rows.Row) loa
 	}}
 	// 1. Copy the state and the problems.
 	status := &entry.Status
+	copyOutcome(status, outcome)
+
+	// 2. Describe each path. An unserved path has a row without a route, and counts because another route may take its requests.
+	for _, key := range outcome.Unserved {
+		paths = append(paths, rows.Row{Key: key})
+	}
+	routes, withoutRedirects := l.describeRoutes(&entry, paths)
+
+	// 3. Summarize. The most open routes come first, so that cutting the list does not hide them.
+	slices.SortStableFunc(routes, func(a, b views.IngressRoute) int {
+		return slices.Index(mostOpenFirst, a.Access) - slices.Index(mostOpenFirst, b.Access)
+	})
+	status.Access = summarizeAccess(routes, withoutRedirects)
+	if status.Access == views.AccessUnknown {
+		prependProblem(status, views.IngressProblem{Reason: ReasonAccessNotComputed, Message: "the routes of this namespace take too long to evaluate", Fix: "use fewer regular expressions"})
+	}
+	status.Routes = slices.Clone(routes[:min(len(routes), maxRoutes, l.routesLeft)])
+	status.OmittedRoutes = int32(len(routes) - len(status.Routes))
+	l.routesLeft -= len(status.Routes)
+	return entry
+}
+
+// copyOutcome copies the state and the problems of an Ingress from the outcomes file.
+func copyOutcome(status *views.IngressFleet, outcome *ingress.StoredIngress) {
 	switch {
 	case outcome.Closed:
 		status.State = views.IngressClosed
@@ -186,23 +219,17 @@ func (l *loader) loadEntry(outcome *ingress.StoredIngress, paths []rows.Row) loa
 			Message: cmp.Or(clean(p.Message, maxTextBytes), "this namespace has too many problems to describe; see the events of the Ingress"),
 		})
 	}
+}
 
-	// 2. Describe each path. An unserved path has a row without a route, and counts because another route may take its requests.
-	for _, key := range outcome.Unserved {
-		paths = append(paths, rows.Row{Key: key})
-	}
+// describeRoutes returns a route for each path, and the most open level of access apart from redirects. It adds the
+// routes' backends, dependencies and earliest certificate expiry to entry.
+func (l *loader) describeRoutes(entry *loadedEntry, paths []rows.Row) ([]views.IngressRoute, access.Level) {
+	status := &entry.Status
 	var routes []views.IngressRoute
 	backends := sets.New[string]()
-	addForward := func(f forward) {
-		if f.backend != "" && !backends.Has(f.backend) {
-			backends.Insert(f.backend)
-			f.backend = strings.Clone(f.backend)
-			entry.forwards = append(entry.forwards, f)
-		}
-	}
-	withoutRedirects := access.None // the most open level among the routes that do not redirect
+	withoutRedirects := access.None
 	for _, row := range paths {
-		route, deciding := l.describeRoute(&entry, row)
+		route, deciding := l.describeRoute(entry, row)
 		for _, a := range deciding {
 			if !a.Redirects {
 				withoutRedirects = min(withoutRedirects, a.Level)
@@ -210,7 +237,7 @@ func (l *loader) loadEntry(outcome *ingress.StoredIngress, paths []rows.Row) loa
 		}
 		if row.Route != "" && len(deciding) > 0 {
 			backend := deciding[0].AuthBackend
-			addForward(forward{backend: backend, service: clean(rows.ServicePortIn(entry.Namespace, backend), maxNameBytes), authenticates: true})
+			entry.addForward(backends, forward{backend: backend, service: clean(rows.ServicePortIn(entry.Namespace, backend), maxNameBytes), authenticates: true})
 		}
 		if route.Certificate == unreadCertificate {
 			route.Certificate = nil
@@ -221,21 +248,19 @@ func (l *loader) loadEntry(outcome *ingress.StoredIngress, paths []rows.Row) loa
 			status.CertificateNotAfter = &route.Certificate.NotAfter
 		}
 		if route.Service != "" {
-			addForward(forward{backend: rows.ReadRoute(row.Route).Backend, service: route.Service})
+			entry.addForward(backends, forward{backend: rows.ReadRoute(row.Route).Backend, service: route.Service})
 		}
 	}
-	// 3. Summarize. The most open routes come first, so that cutting the list does not hide them.
-	slices.SortStableFunc(routes, func(a, b views.IngressRoute) int {
-		return slices.Index(mostOpenFirst, a.Access) - slices.Index(mostOpenFirst, b.Access)
-	})
-	status.Access = summarizeAccess(routes, withoutRedirects)
-	if status.Access == views.AccessUnknown {
-		prependProblem(status, views.IngressProblem{Reason: ReasonAccessNotComputed, Message: "the routes of this namespace take too long to evaluate", Fix: "use fewer regular expressions"})
+	return routes, withoutRedirects
+}
+
+// addForward adds a backend once. added holds the names of the entry's backends.
+func (e *loadedEntry) addForward(added sets.Set[string], f forward) {
+	if f.backend != "" && !added.Has(f.backend) {
+		added.Insert(f.backend)
+		f.backend = strings.Clone(f.backend)
+		e.forwards = append(e.forwards, f)
 	}
-	status.Routes = slices.Clone(routes[:min(len(routes), maxRoutes, l.routesLeft)])
-	status.OmittedRoutes = int32(len(routes) - len(status.Routes))
-	l.routesLeft -= len(status.Routes)
-	return entry
 }
 
 // summarizeAccess returns the access of an Ingress, whose routes have the most open first. A redirect reaches no pod, so
@@ -293,6 +318,12 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.IngressRoute
 			r.AccessNote = l.accessNote(mostOpen)
 		}
 	}
+	e.addDependencies(deciding)
+	return r, deciding
+}
+
+// addDependencies adds the other Ingresses whose routes can take the requests for one of the entry's paths.
+func (e *loadedEntry) addDependencies(deciding []*access.Access) {
 	for _, a := range deciding {
 		name := a.Namespace + "/" + a.Ingress
 		isSelf := a.Namespace == e.Namespace && a.Ingress == e.Name
@@ -306,7 +337,6 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.IngressRoute
 			e.dependencies = append(e.dependencies, name)
 		}
 	}
-	return r, deciding
 }
 
 // accessNote says how clients can skip a protection of a route.

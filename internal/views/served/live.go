@@ -71,14 +71,9 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 		e := &c.entries[i]
 		entries[i] = e.Entry
 		s := &entries[i].Status
-		at := slices.IndexFunc(e.forwards, func(f forward) bool { return empty.Has(f.backend) })
-		hasWorseProblem := s.State == views.IngressClosed || s.Reason == string(model.ReasonServiceNotFound)
-		if at >= 0 && !hasWorseProblem {
-			s.State = views.IngressDegraded
-			prependProblem(s, e.forwards[at].noEndpoints())
-		}
+		e.reportEmptyBackend(s, empty)
 		switch {
-		case reason != "":
+		case reason != "": // the access of every Ingress is unknown
 			withdrawProtections(s, views.AccessUnknown)
 			prependProblem(s, views.IngressProblem{Reason: reason, Message: "access is unknown because " + cause, Fix: askOperator})
 		case len(changed) > 0 && isAffected(e):
@@ -95,6 +90,16 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 		}
 	}
 	return entries
+}
+
+// reportEmptyBackend marks s as Degraded if one of the entry's backends is among those without endpoints.
+func (e *loadedEntry) reportEmptyBackend(s *views.IngressFleet, empty sets.Set[string]) {
+	at := slices.IndexFunc(e.forwards, func(f forward) bool { return empty.Has(f.backend) })
+	hasWorseProblem := s.State == views.IngressClosed || s.Reason == string(model.ReasonServiceNotFound)
+	if at >= 0 && !hasWorseProblem {
+		s.State = views.IngressDegraded
+		prependProblem(s, e.forwards[at].noEndpoints())
+	}
 }
 
 // noEndpoints returns the problem of a backend without ready endpoints.
@@ -230,12 +235,16 @@ func (l Live) runningOutputs(evidence fleetstatus.Evidence) sets.Set[string] {
 		}
 		truncated = e.Change == nil || e.Change.Number > 1 // only change 1 is known to have no predecessor
 	}
-	if !truncated {
-		return outputs
+	if truncated {
+		l.addOutputsFromTrail(outputs, evidence)
 	}
+	return outputs
+}
 
-	// The history no longer reaches back to the evidence. The access trail is longer but has no times, so add all of its
-	// outputs from the first one that a pod has reported. A pod that has reported no output may run an even older one.
+// addOutputsFromTrail completes outputs if the history no longer reaches back to the evidence. The access trail is longer
+// but has no times, so all of its outputs count from the first one that a pod has reported. A pod that has reported no
+// output may run an even older one, which is unknown.
+func (l Live) addOutputsFromTrail(outputs sets.Set[string], evidence fleetstatus.Evidence) {
 	reached := false
 	for step := range strings.SplitSeq(string(l.Intent.AccessTrail), ";") {
 		checksum, _, _ := strings.Cut(step, " ")
@@ -248,7 +257,6 @@ func (l Live) runningOutputs(evidence fleetstatus.Evidence) sets.Set[string] {
 	if !reached || len(outputs) >= maxOutputs || slices.ContainsFunc(l.Report.Pods, isUnknown) {
 		outputs.Insert("")
 	}
-	return outputs
 }
 
 // isAfterEvidence reports whether t is later than the evidence. It returns false if the evidence has no time, as in a
