@@ -48,7 +48,7 @@ const drillExamples = `  # Validate with the haproxy on PATH, for example inside
   %[1]s drill -f edge.yaml --haproxy /usr/local/sbin/haproxy`
 
 // drillExitCodes maps HAProxy's validation result to an exit code. Keep it in sync with drillHelp.
-var drillExitCodes = map[check.Validity]int{check.Valid: 0, check.Refused: 1, check.Unknown: 2}
+var drillExitCodes = map[check.Validity]cli.Result{check.Valid: cli.ResultVerified, check.Refused: cli.ResultDamaged, check.Unknown: cli.ResultUnknown}
 
 // defaultPathOrigin matches the directive with which HAPTIC templates set the pod's file
 // directory. The drill rewrites it, because it puts the files in a temporary directory.
@@ -90,14 +90,8 @@ func newDrillCommand(o *options) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				*o.exitCode = worseExitCode(*o.exitCode, drillExitCodes[verdict.Outcome])
-				text := fmt.Sprintf("%s: %s for HAProxy %s\n", restored.DisplayName, verdict.Outcome, verdict.Version)
-				for _, line := range append([]string{verdict.Message}, verdict.Warnings...) {
-					if line != "" {
-						text += "  " + line + "\n"
-					}
-				}
-				if _, err := io.WriteString(o.Out, text); err != nil {
+				o.addResult(drillExitCodes[verdict.Outcome])
+				if _, err := io.WriteString(o.Out, describeVerdict(restored.DisplayName, verdict)); err != nil {
 					return err
 				}
 			}
@@ -163,10 +157,12 @@ func redactVerdict(verdict check.Verdict, filter *redact.Filter) check.Verdict {
 	return verdict
 }
 
-// worseExitCode combines the exit codes of two checkpoints. A rejection (1) outranks an unknown result (2).
-func worseExitCode(a, b int) int {
-	if a == 1 || b == 1 {
-		return 1
+func describeVerdict(checkpointName string, verdict check.Verdict) string {
+	text := fmt.Sprintf("%s: %s for HAProxy %s\n", checkpointName, verdict.Outcome, verdict.Version)
+	for _, line := range append([]string{verdict.Message}, verdict.Warnings...) {
+		if line != "" {
+			text += "  " + line + "\n"
+		}
 	}
-	return max(a, b)
+	return text
 }

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-project/holdfast/internal/cli"
 )
 
 // The drill reports HAProxy's result and always removes its temporary directory.
@@ -68,8 +70,11 @@ func fakeHAProxy(t *testing.T, body string) string {
 
 func TestDrill_RejectionOutranksUnknown(t *testing.T) {
 	for _, tc := range []struct{ a, b, want int }{{0, 0, 0}, {0, 2, 2}, {2, 0, 2}, {1, 2, 1}, {2, 1, 1}} {
-		if got := worseExitCode(tc.a, tc.b); got != tc.want {
-			t.Errorf("worseExitCode(%d, %d) = %d, want %d", tc.a, tc.b, got, tc.want)
+		got := tc.a
+		o := &options{exitCode: &got}
+		o.addResult(cli.Result(tc.b))
+		if got != tc.want {
+			t.Errorf("exit code after results %d and %d = %d, want %d", tc.a, tc.b, got, tc.want)
 		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
 )
@@ -145,8 +144,6 @@ func (h *historyOptions) runVerify(ctx context.Context, template string) (err er
 		return err
 	}
 	result, err := history.VerifyLogs(h.Out, logs, keys, last)
-	if result != cli.ResultVerified { // readLogs may have set the exit code
-		*h.exitCode = int(result)
-	}
+	h.addResult(result)
 	return err
 }

@@ -158,9 +158,12 @@ func (o *options) warnIfIncomplete(why error) {
 		return
 	}
 	fmt.Fprintf(o.ErrOut, "Warning: the result is incomplete: %v\n", why)
-	if *o.exitCode == 0 {
-		*o.exitCode = int(cli.ResultUnknown)
-	}
+	o.addResult(cli.ResultUnknown)
+}
+
+// addResult sets the exit code for one part of a command's work, unless an earlier part had a worse result.
+func (o *options) addResult(result cli.Result) {
+	*o.exitCode = int(cli.Worse(cli.Result(*o.exitCode), result))
 }
 
 // readContents is like read, for commands that show the content of checkpoints. It says what could

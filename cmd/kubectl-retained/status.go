@@ -80,31 +80,14 @@ func newStatusCommand(o *options) *cobra.Command {
 		Example: statusExamples,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ctx := cmd.Context()
-			if watch { // without --watch, the default signal handler must be able to interrupt a read from standard input
-				var stop context.CancelFunc
-				ctx, stop = signalContext(ctx)
-				defer stop()
+			if watch {
+				return watchStatus(cmd.Context(), o)
 			}
-			if watch && o.fromFiles() {
-				return errors.New("--watch cannot be used with -f")
+			found, err := readStatus(cmd.Context(), o, status.Read)
+			if err != nil {
+				return err
 			}
-			for {
-				found, err := readStatus(ctx, o, status.Read)
-				if watch && ctx.Err() != nil {
-					return nil
-				}
-				if err != nil {
-					return err
-				}
-				*o.exitCode = statusExitCodes[found.Health]
-				if err := printStatus(o, found, watch); err != nil {
-					return err
-				}
-				if !watch || !waitForNextPoll(ctx) {
-					return nil
-				}
-			}
+			return printStatus(o, found, false)
 		},
 	}
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "Refresh every two seconds until interrupted.")
@@ -113,8 +96,33 @@ func newStatusCommand(o *options) *cobra.Command {
 	return cmd
 }
 
-// printStatus prints the status in one write. With watch, it replaces the content of a terminal.
+// watchStatus prints the status of a cluster until it is interrupted. The last status decides the exit code.
+func watchStatus(ctx context.Context, o *options) error {
+	if o.fromFiles() {
+		return errors.New("--watch cannot be used with -f")
+	}
+	ctx, stop := signalContext(ctx)
+	defer stop()
+	for {
+		found, err := readStatus(ctx, o, status.Read)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if err := printStatus(o, found, true); err != nil {
+			return err
+		}
+		if !waitForNextPoll(ctx) {
+			return nil
+		}
+	}
+}
+
+// printStatus prints the status in one write, and sets the exit code. With watch, it replaces the content of a terminal.
 func printStatus(o *options, found *status.Status, watch bool) error {
+	*o.exitCode = statusExitCodes[found.Health]
 	var screen strings.Builder
 	if err := found.Print(&screen, o.output); err != nil {
 		return err

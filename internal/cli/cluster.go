@@ -219,12 +219,16 @@ func (c *Cluster) read(ctx context.Context) (*Input, error) {
 func (c *Cluster) readAll(ctx context.Context, in *Input, resource *inventory.Resource) error {
 	options := resource.AddSelectors(c.Namespace, metav1.ListOptions{Limit: pageSize})
 	items, err := c.list(ctx, resource.GroupVersion(), resource.Resource, options)
+	if err != nil {
+		return err
+	}
+	itemType := metav1.TypeMeta{APIVersion: resource.GroupVersion().String(), Kind: resource.Kind}
 	for _, item := range items {
-		if err == nil {
-			err = in.readValue(item, metav1.TypeMeta{APIVersion: resource.GroupVersion().String(), Kind: resource.Kind}, "the cluster", 0)
+		if err := in.readValue(item, itemType, "the cluster", 0); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // GetRaw returns one object as JSON.
@@ -399,23 +403,31 @@ func (c *Cluster) findReplacedFiles(ctx context.Context, in *Input) error {
 		if len(absent) == 0 {
 			continue
 		}
-		resource := ResourceOf(v1alpha1.KindCfg)
-		raw, err := c.GetRaw(ctx, resource.GroupVersion(), cfg.Namespace, resource.Resource, cfg.Name)
-		var current v1alpha1.HAProxyCfg
-		// If the current references are unknown, treat all absent files as replaced.
-		referencesUnknown := apierrors.IsNotFound(err) || apierrors.IsForbidden(err)
-		if err != nil && !referencesUnknown {
-			return fmt.Errorf("reading %s %s: %w", resource.Resource, cfg.Name, err)
+		referenced, err := c.currentReferences(ctx, cfg)
+		if err != nil {
+			return err
 		}
-		if err == nil {
-			if err := json.Unmarshal(raw, &current); err != nil {
-				return fmt.Errorf("decoding %s %s: %w", resource.Resource, cfg.Name, rawinput.DecodeError(err))
-			}
-		}
-		referenced := ReferencesOf(&current)
 		for _, id := range absent {
 			in.replacedFiles[id] = !slices.Contains(referenced, id)
 		}
 	}
 	return nil
+}
+
+// currentReferences reads an output again, and returns the files that it references now. It returns none if the output
+// is deleted or forbidden, so that all its absent files count as replaced.
+func (c *Cluster) currentReferences(ctx context.Context, cfg *v1alpha1.HAProxyCfg) ([]ObjectKey, error) {
+	resource := ResourceOf(v1alpha1.KindCfg)
+	raw, err := c.GetRaw(ctx, resource.GroupVersion(), cfg.Namespace, resource.Resource, cfg.Name)
+	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("reading %s %s: %w", resource.Resource, cfg.Name, err)
+	}
+	var current v1alpha1.HAProxyCfg
+	if err := json.Unmarshal(raw, &current); err != nil {
+		return nil, fmt.Errorf("decoding %s %s: %w", resource.Resource, cfg.Name, rawinput.DecodeError(err))
+	}
+	return ReferencesOf(&current), nil
 }

@@ -167,31 +167,12 @@ func isUnrelatedPodOrEvent(kind string, raw json.RawMessage) bool {
 	return head.Metadata.UID == "" || head.Metadata.Labels[fleetstatus.ProxyLabel] != fleetstatus.ProxyLabelValue
 }
 
-// decode decodes an object of a relevant kind and adds it to the input. Duplicate fields are
-// rejected, because parsers disagree about which value wins.
+// decode decodes an object of a relevant kind and adds it to the input.
 func (in *Input) decode(raw json.RawMessage, known *inventory.Resource, where string) error {
 	kind := known.Kind
-	object := known.Example.DeepCopyObject().(metav1.Object)
-	var into any = object
-	if template, ok := object.(*unstructured.Unstructured); ok {
-		into = &template.Object
-	}
-	repeated, err := kjson.UnmarshalStrict(raw, into, kjson.DisallowDuplicateFields)
-	if secret, ok := object.(*corev1.Secret); ok && errors.As(err, new(base64.CorruptInputError)) && !rawinput.IsUnrelated(raw) {
-		// The API server only stores valid base64, so the data was encrypted or redacted later.
-		// Keep the metadata.
-		var rest struct {
-			Metadata metav1.ObjectMeta `json:"metadata"`
-		}
-		if err = json.Unmarshal(raw, &rest); err == nil {
-			*secret = corev1.Secret{ObjectMeta: rest.Metadata}
-		}
-	}
+	object, err := decodeObject(raw, known, where)
 	if err != nil {
-		return fmt.Errorf("%s: decoding %s: %w", where, kind, rawinput.DecodeError(err))
-	}
-	if len(repeated) > 0 {
-		return fmt.Errorf("%s: %s has duplicate fields: %w", where, kind, errors.Join(repeated...))
+		return err
 	}
 	if secret, ok := object.(*corev1.Secret); ok {
 		if records := logstore.RecordsIn(secret); records != nil {
@@ -216,6 +197,33 @@ func (in *Input) decode(raw json.RawMessage, known *inventory.Resource, where st
 		return nil
 	}
 	return in.add(id, &inputObject{object: object, raw: raw, source: where})
+}
+
+// decodeObject rejects duplicate fields, because parsers disagree about which value wins.
+func decodeObject(raw json.RawMessage, known *inventory.Resource, where string) (metav1.Object, error) {
+	object := known.Example.DeepCopyObject().(metav1.Object)
+	var into any = object
+	if template, ok := object.(*unstructured.Unstructured); ok {
+		into = &template.Object
+	}
+	repeated, err := kjson.UnmarshalStrict(raw, into, kjson.DisallowDuplicateFields)
+	if secret, ok := object.(*corev1.Secret); ok && errors.As(err, new(base64.CorruptInputError)) && !rawinput.IsUnrelated(raw) {
+		// The API server only stores valid base64, so the data was encrypted or redacted later.
+		// Keep the metadata.
+		var rest struct {
+			Metadata metav1.ObjectMeta `json:"metadata"`
+		}
+		if err = json.Unmarshal(raw, &rest); err == nil {
+			*secret = corev1.Secret{ObjectMeta: rest.Metadata}
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: decoding %s: %w", where, known.Kind, rawinput.DecodeError(err))
+	}
+	if len(repeated) > 0 {
+		return nil, fmt.Errorf("%s: %s has duplicate fields: %w", where, known.Kind, errors.Join(repeated...))
+	}
+	return object, nil
 }
 
 // isSafeName reports whether a name can be printed without escaping. It accepts more than

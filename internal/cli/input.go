@@ -218,9 +218,11 @@ func (in *Input) absence(namespace string) inventory.AbsenceFunc {
 // absenceInCluster treats an object as Missing, unless the user may not read it or it was replaced during the read.
 func (in *Input) absenceInCluster(namespace string) inventory.AbsenceFunc {
 	return func(kind, name string, referencedBy *checkpoint.Meta) checkpoint.Presence {
-		switch id := (ObjectKey{kind, namespace, name}); {
+		id := ObjectKey{kind, namespace, name}
 		// The files of checkpoints were fetched individually if they could not be listed, so only forbiddenObjects counts for them.
-		case in.forbiddenKinds[kind] && (referencedBy == nil || !ResourceOf(kind).StoresFiles()), in.forbiddenObjects[id]:
+		hiddenByForbiddenList := in.forbiddenKinds[kind] && (referencedBy == nil || !ResourceOf(kind).StoresFiles())
+		switch {
+		case hiddenByForbiddenList, in.forbiddenObjects[id]:
 			return checkpoint.Forbidden
 		case in.replacedFiles[id] && referencedBy == nil:
 			return checkpoint.Pending
@@ -244,47 +246,52 @@ func (in *Input) absenceInFiles(namespace string) inventory.AbsenceFunc {
 	for kind := range in.partialKinds {
 		hasKind[kind] = false
 	}
-	missing := checkpoint.Missing
-	if in.isInconsistentSnapshot(namespace, hasKind) {
-		missing = checkpoint.InconsistentInput
-	}
+	isInconsistent := in.isInconsistentSnapshot(namespace, hasKind)
 	return func(kind, name string, referencedBy *checkpoint.Meta) checkpoint.Presence {
 		wasStripped := in.objects[ObjectKey{kind, namespace, name}] != nil // in the input, but not in the inventory
 		isExpected := kind == inventory.KindLease || referencedBy != nil
 		switch {
-		case hasKind[kind] && (kind == inventory.KindPod || kind == inventory.KindEvent):
+		case !hasKind[kind]:
+			return checkpoint.NotInInput
+		case kind == inventory.KindPod, kind == inventory.KindEvent:
 			return checkpoint.Missing
-		case !hasKind[kind], wasStripped, !isExpected:
+		case wasStripped, !isExpected:
 			return checkpoint.NotInInput
 		case kind == inventory.KindLease:
 			return checkpoint.Missing
+		case isInconsistent:
+			return checkpoint.InconsistentInput
 		}
-		return missing
+		return checkpoint.Missing
 	}
 }
 
 // isInconsistentSnapshot reports whether the output changed while the input was being written, so
-// that its objects are from different points in time. In a consistent snapshot, the ordinary
-// output references exactly the files that it owns.
+// that its objects are from different points in time. hasKind holds the kinds whose absence the input can show.
 func (in *Input) isInconsistentSnapshot(namespace string, hasKind map[string]bool) bool {
 	for _, cfg := range ObjectsOf[*v1alpha1.HAProxyCfg](in, namespace) {
-		referenced := ReferencesOf(cfg)
-		if !convert.IsCheckpoint(cfg) && in.isOutdated(cfg) {
-			return true
-		}
-		if convert.IsCheckpoint(cfg) || referenced == nil {
+		if convert.IsCheckpoint(cfg) {
 			continue
 		}
-		isMissing := func(id ObjectKey) bool { return hasKind[id.Kind] && in.objects[id] == nil }
-		isUnreferenced := func(id ObjectKey) bool {
-			owner := metav1.GetControllerOf(in.objects[id].object)
-			return owner != nil && owner.UID == cfg.UID && !slices.Contains(referenced, id)
-		}
-		if slices.ContainsFunc(referenced, isMissing) || slices.ContainsFunc(in.keysIn(namespace), isUnreferenced) {
+		if in.isOutdated(cfg) || in.disagreesWithFiles(cfg, hasKind) {
 			return true
 		}
 	}
 	return false
+}
+
+// disagreesWithFiles reports whether an ordinary output references an absent file, or owns one that it does not reference.
+func (in *Input) disagreesWithFiles(cfg *v1alpha1.HAProxyCfg, hasKind map[string]bool) bool {
+	referenced := ReferencesOf(cfg)
+	if referenced == nil {
+		return false
+	}
+	isMissing := func(id ObjectKey) bool { return hasKind[id.Kind] && in.objects[id] == nil }
+	isUnreferenced := func(id ObjectKey) bool {
+		owner := metav1.GetControllerOf(in.objects[id].object)
+		return owner != nil && owner.UID == cfg.UID && !slices.Contains(referenced, id)
+	}
+	return slices.ContainsFunc(referenced, isMissing) || slices.ContainsFunc(in.keysIn(cfg.Namespace), isUnreferenced)
 }
 
 // isOutdated reports whether the intent names a different output than the ordinary HAProxyCfg. The

@@ -86,24 +86,26 @@ const (
 	ResultUnknown
 )
 
+// Worse returns the more severe of two results. Damage outranks an unknown result, although its value is lower.
+func Worse(a, b Result) Result {
+	if a == ResultDamaged || b == ResultDamaged {
+		return ResultDamaged
+	}
+	return max(a, b)
+}
+
 // Result returns the overall result. Damage counts for every checkpoint. Incomplete verification
 // counts only for promoted checkpoints, because the others may still be in the process of being
 // published.
 func (r *Report) Result() Result {
-	found := map[Result]bool{}
+	result := ResultVerified
 	for i := range r.Checkpoints {
-		found[r.Checkpoints[i].result()] = true
+		result = Worse(result, r.Checkpoints[i].result())
 	}
 	for i := range r.Notices {
-		found[ResultOf(r.Notices[i].State)] = true
+		result = Worse(result, ResultOf(r.Notices[i].State))
 	}
-	switch {
-	case found[ResultDamaged]:
-		return ResultDamaged
-	case found[ResultUnknown]:
-		return ResultUnknown
-	}
-	return ResultVerified
+	return result
 }
 
 // ResultOf returns the result that a state causes.
@@ -164,30 +166,33 @@ var ErrNoUniqueCheckpoint = errors.New("cannot select a checkpoint")
 // because the author of a forged object can choose its stored name and checksum.
 func (r *Report) Find(ref string) (*Checkpoint, error) {
 	isName := func(namespace, name string) bool { return ref == name || ref == namespace+"/"+name }
-	var found *Checkpoint
-	var names []string
-	for _, matches := range []func(v *views.RetainedCheckpoint) bool{
-		func(v *views.RetainedCheckpoint) bool { return isName(v.Namespace, v.Name) },
-		func(v *views.RetainedCheckpoint) bool { return isName(v.Namespace, v.Status.StoredName) },
-		func(v *views.RetainedCheckpoint) bool { return ref != "" && strings.HasPrefix(v.Status.Checksum, ref) },
-	} {
-		for i := range r.Checkpoints {
-			if v := r.Checkpoints[i].View; matches(v) {
-				found = &r.Checkpoints[i]
-				names = append(names, v.Namespace+"/"+v.Name)
-			}
-		}
-		if found != nil {
-			break
-		}
+	found := r.matching(func(v *views.RetainedCheckpoint) bool { return isName(v.Namespace, v.Name) })
+	if len(found) == 0 {
+		found = r.matching(func(v *views.RetainedCheckpoint) bool { return isName(v.Namespace, v.Status.StoredName) })
 	}
-	switch len(names) {
+	if len(found) == 0 && ref != "" {
+		found = r.matching(func(v *views.RetainedCheckpoint) bool { return strings.HasPrefix(v.Status.Checksum, ref) })
+	}
+	switch len(found) {
 	case 0:
 		return nil, fmt.Errorf("%w: none matches name or checksum %q", ErrNoUniqueCheckpoint, ref)
 	case 1:
-		return found, nil
+		return found[0], nil
+	}
+	var names []string
+	for _, c := range found {
+		names = append(names, c.View.Namespace+"/"+c.View.Name)
 	}
 	return nil, fmt.Errorf("%w: %q is ambiguous and matches %s", ErrNoUniqueCheckpoint, ref, strings.Join(names, ", "))
+}
+
+func (r *Report) matching(matches func(*views.RetainedCheckpoint) bool) (found []*Checkpoint) {
+	for i := range r.Checkpoints {
+		if matches(r.Checkpoints[i].View) {
+			found = append(found, &r.Checkpoints[i])
+		}
+	}
+	return found
 }
 
 // IntendedCheckpoints returns the namespace/name of the checkpoint that each intent refers to. It
@@ -267,6 +272,23 @@ var comparison = regexp.MustCompile(`expected ("[^"]*")(?: from the annotation)?
 // That could turn a mismatch into "expected 4e61de13…, found 4e61de13…". Such a phrase is passed to ambiguous
 // unabbreviated, and is replaced with the result.
 func (r *Report) Shorten(digest string, ambiguous func(string) string) func(string) string {
+	replacer := r.nameShortener()
+	short := func(text string) string { return display.LongDigest.ReplaceAllString(replacer.Replace(text), digest) }
+	return func(text string) string {
+		var out strings.Builder
+		for _, match := range comparison.FindAllStringSubmatch(text, -1) {
+			if short(match[1]) == short(match[2]) {
+				before, after, _ := strings.Cut(text, match[0])
+				out.WriteString(short(before) + ambiguous(match[0]))
+				text = after
+			}
+		}
+		return out.String() + short(text)
+	}
+}
+
+// nameShortener replaces the long names of checkpoints and of the objects that store their files.
+func (r *Report) nameShortener() *strings.Replacer {
 	var names []string
 	for i := range r.Checkpoints {
 		v := r.Checkpoints[i].View
@@ -284,19 +306,7 @@ func (r *Report) Shorten(digest string, ambiguous func(string) string) func(stri
 			}
 		}
 	}
-	replacer := strings.NewReplacer(names...)
-	short := func(text string) string { return display.LongDigest.ReplaceAllString(replacer.Replace(text), digest) }
-	return func(text string) string {
-		var out strings.Builder
-		for _, match := range comparison.FindAllStringSubmatch(text, -1) {
-			if short(match[1]) == short(match[2]) {
-				before, after, _ := strings.Cut(text, match[0])
-				out.WriteString(short(before) + ambiguous(match[0]))
-				text = after
-			}
-		}
-		return out.String() + short(text)
-	}
+	return strings.NewReplacer(names...)
 }
 
 // TerminalText returns a function that abbreviates and sanitizes a message for a terminal. Digests

@@ -66,18 +66,8 @@ func (r *Report) verifyNamespace(namespace string) error {
 	}
 	setIntent := func(template string, view *views.DeploymentIntent) { intents[template] = view }
 	inv.Update(setCheckpoint, setIntent)
-	for name, result := range checkpoints {
-		if result.PendingChecksum == nil {
-			continue
-		}
-		budget := checkpoint.NewBudget()
-		checksum, err := result.PendingChecksum.Compute(func(file inventory.File) ([]byte, error) {
-			return r.Input.ReadFile(ObjectKey{file.Kind, namespace, file.Name}, budget)
-		})
-		if err != nil {
-			return fmt.Errorf("checkpoint %s/%s: %w", namespace, name, err)
-		}
-		inv.SetContentChecksum(name, result.PendingChecksum, checksum)
+	if err := r.Input.supplyChecksums(inv, namespace, checkpoints); err != nil {
+		return err
 	}
 	inv.Update(setCheckpoint, setIntent)
 
@@ -89,10 +79,29 @@ func (r *Report) verifyNamespace(namespace string) error {
 		r.Checkpoints = append(r.Checkpoints, Checkpoint{result.View, result.Verdict, r.Input.CheckpointIn(namespace, result.Name).DeletionTimestamp != nil})
 	}
 	for _, template := range ObjectsOf[*unstructured.Unstructured](r.Input, namespace) {
-		r.Intents = append(r.Intents, intents[template.GetName()])
-		if o := inv.Observe(intents[template.GetName()]); o != nil {
-			r.Leases[intents[template.GetName()]] = served.LiveOf(o)
+		intent := intents[template.GetName()]
+		r.Intents = append(r.Intents, intent)
+		if o := inv.Observe(intent); o != nil {
+			r.Leases[intent] = served.LiveOf(o)
 		}
+	}
+	return nil
+}
+
+// supplyChecksums gives the inventory the content checksums that it has requested. checkpoints is keyed by stored name.
+func (in *Input) supplyChecksums(inv *inventory.Namespace, namespace string, checkpoints map[string]*inventory.Evaluation) error {
+	for name, result := range checkpoints {
+		if result.PendingChecksum == nil {
+			continue
+		}
+		budget := checkpoint.NewBudget()
+		checksum, err := result.PendingChecksum.Compute(func(file inventory.File) ([]byte, error) {
+			return in.ReadFile(ObjectKey{file.Kind, namespace, file.Name}, budget)
+		})
+		if err != nil {
+			return fmt.Errorf("checkpoint %s/%s: %w", namespace, name, err)
+		}
+		inv.SetContentChecksum(name, result.PendingChecksum, checksum)
 	}
 	return nil
 }
@@ -104,24 +113,26 @@ func (in *Input) inventoryOf(namespace string) (*inventory.Namespace, error) {
 	now := in.TimeOf(namespace)
 	inv.SetTime(now)
 	for _, id := range in.keysIn(namespace) {
-		if entry := in.objects[id]; in.Live || !isStripped(entry.object) {
-			object, err := inventory.Read(entry.object)
-			if err != nil {
-				return nil, err
-			}
-			// Judge a Lease's expiry by the API server's timestamp if there is one, because its holder's clock may be wrong.
-			if lease, ok := entry.object.(*coordinationv1.Lease); ok && !object.Renewed.IsZero() {
-				object.Renewed = convert.RenewedAt(lease)
-			}
-			timesKnown := !now.IsZero() && !object.Renewed.IsZero()
-			if timesKnown && now.Sub(object.Renewed) > object.Duration {
-				object = object.Expired()
-			}
-			if cfg, ok := entry.object.(*v1alpha1.HAProxyCfg); ok && cfg.Spec.Content == "" && len(in.Exports) > 0 {
-				object.OmitContent() // an export omits the configuration of the ordinary HAProxyCfg
-			}
-			inv.Put(object)
+		entry := in.objects[id]
+		if !in.Live && isStripped(entry.object) {
+			continue
 		}
+		object, err := inventory.Read(entry.object)
+		if err != nil {
+			return nil, err
+		}
+		// Judge a Lease's expiry by the API server's timestamp if there is one, because its holder's clock may be wrong.
+		if lease, ok := entry.object.(*coordinationv1.Lease); ok && !object.Renewed.IsZero() {
+			object.Renewed = convert.RenewedAt(lease)
+		}
+		timesKnown := !now.IsZero() && !object.Renewed.IsZero()
+		if timesKnown && now.Sub(object.Renewed) > object.Duration {
+			object = object.Expired()
+		}
+		if cfg, ok := entry.object.(*v1alpha1.HAProxyCfg); ok && cfg.Spec.Content == "" && len(in.Exports) > 0 {
+			object.OmitContent() // an export omits the configuration of the ordinary HAProxyCfg
+		}
+		inv.Put(object)
 	}
 	return inv, nil
 }
@@ -181,23 +192,27 @@ func (r *Report) checkPointers(cfg *v1alpha1.HAProxyCfg, absence inventory.Absen
 		if r.Input.CheckpointIn(cfg.Namespace, p.Name) != nil {
 			continue
 		}
-		// The empty Meta marks the checkpoint as referenced. Otherwise it could never count as missing from a backup.
-		presence := absence(v1alpha1.KindCfg, p.Name, &checkpoint.Meta{})
-		switch {
-		case r.Input.onlyFromExports(cfg.Namespace):
-			r.AddNotice(cfg.Namespace, checkpoint.Note, checkpoint.ReasonNotGiven,
-				"%s: status.retainedConfigs: checkpoint %s is not in the export, which contains only one checkpoint", object, display.Quoted(p.Name))
-		case !hasCheckpoints && !r.Input.Live:
-			r.AddNotice(cfg.Namespace, checkpoint.Unknown, checkpoint.ReasonNotGiven,
-				"%s: status.retainedConfigs: checkpoint %s is not in the input, which contains no checkpoints", object, display.Quoted(p.Name))
-		case !r.Input.Live && presence != checkpoint.Missing:
-			reason, message := presence.Reason()
-			r.AddNotice(cfg.Namespace, checkpoint.Unknown, reason, "%s: status.retainedConfigs: checkpoint %s: %s", object, display.Quoted(p.Name), message)
-		default:
-			r.AddNotice(cfg.Namespace, checkpoint.Damaged, checkpoint.ReasonObjectMissing,
-				"%s: status.retainedConfigs: expected checkpoint %s, found none", object, display.Quoted(p.Name))
-		}
+		state, reason, message := r.Input.explainAbsentCheckpoint(cfg.Namespace, p.Name, hasCheckpoints, absence)
+		r.AddNotice(cfg.Namespace, state, reason, "%s: status.retainedConfigs: %s", object, message)
 	}
+}
+
+// explainAbsentCheckpoint judges a pointer whose checkpoint is not in the input. That is damage, unless the input is
+// an export or an incomplete backup. hasOthers is true if the input has any checkpoint in the namespace.
+func (in *Input) explainAbsentCheckpoint(namespace, name string, hasOthers bool, absence inventory.AbsenceFunc) (checkpoint.State, checkpoint.Reason, string) {
+	subject := "checkpoint " + display.Quoted(name)
+	// The empty Meta marks the checkpoint as referenced. Otherwise it could never count as missing from a backup.
+	presence := absence(v1alpha1.KindCfg, name, &checkpoint.Meta{})
+	switch {
+	case in.onlyFromExports(namespace):
+		return checkpoint.Note, checkpoint.ReasonNotGiven, subject + " is not in the export, which contains only one checkpoint"
+	case !in.Live && !hasOthers:
+		return checkpoint.Unknown, checkpoint.ReasonNotGiven, subject + " is not in the input, which contains no checkpoints"
+	case !in.Live && presence != checkpoint.Missing:
+		reason, message := presence.Reason()
+		return checkpoint.Unknown, reason, subject + ": " + message
+	}
+	return checkpoint.Damaged, checkpoint.ReasonObjectMissing, "expected " + subject + ", found none"
 }
 
 // notePublished adds a note for each ordinary (non-checkpoint) HAProxyCfg whose set of files is

@@ -109,28 +109,35 @@ func (r *registrar) sync(ctx context.Context, bundle []byte) error {
 		return err
 	}
 	retryDue := !r.retryAt.IsZero() && !time.Now().Before(r.retryAt)
+	mayCreate := available && (!r.wasAvailable || retryDue)
 	existing, err := r.apiServices.Get(ctx, apiServiceName, metav1.GetOptions{})
 	r.isServing = false
 	switch {
 	case err == nil:
 		r.isServing, _ = availability(existing)
 		err = r.syncExisting(ctx, existing, bundle)
-	case !apierrors.IsNotFound(err):
+	case apierrors.IsNotFound(err):
+		err = r.syncAbsent(ctx, bundle, mayCreate)
+	default:
 		err = fmt.Errorf("reading the APIService: %w", err)
-	case available && (!r.wasAvailable || retryDue):
-		err = r.apply(ctx, "", bundle, true)
-	default: // it does not exist, and must not be created now
-		r.unconfirmedUID = ""
-		err = nil
-		if r.retryAt.IsZero() { // another client deleted it
-			r.withdrawn = nil
-		}
 	}
 	if err != nil {
 		return err
 	}
 	r.wasAvailable = available
 	return r.withdrawn
+}
+
+// syncAbsent creates an unconfirmed APIService if it may, and otherwise forgets the deleted one.
+func (r *registrar) syncAbsent(ctx context.Context, bundle []byte, mayCreate bool) error {
+	if mayCreate {
+		return r.apply(ctx, "", bundle, true)
+	}
+	r.unconfirmedUID = ""
+	if r.retryAt.IsZero() { // another client deleted it
+		r.withdrawn = nil
+	}
+	return nil
 }
 
 // syncExisting confirms, withdraws or repairs the APIService.
@@ -143,9 +150,8 @@ func (r *registrar) syncExisting(ctx context.Context, existing *unstructured.Uns
 	case !unconfirmed:
 		r.withdrawn = nil
 		r.withdrawals = 0
-	case existing.GetUID() != r.unconfirmedUID: // this process has not seen it yet, so start the timeout
-		r.unconfirmedUID = existing.GetUID()
-		r.unconfirmedSince = time.Now()
+	case existing.GetUID() != r.unconfirmedUID: // this process has not seen it yet
+		r.startTrial(existing)
 	case time.Since(r.unconfirmedSince) >= confirmTimeout:
 		return r.withdraw(ctx, existing, cause)
 	}
@@ -153,17 +159,28 @@ func (r *registrar) syncExisting(ctx context.Context, existing *unstructured.Uns
 	if err != nil {
 		return err
 	}
-	// Restoring from a backup drops owner references.
-	hasOwner := slices.ContainsFunc(existing.GetOwnerReferences(), func(o metav1.OwnerReference) bool { return o.UID == r.ownerUID })
-	injected := r.injectFrom == "" || existing.GetAnnotations()[injectAnnotation] == r.injectFrom
 	becameAvailable := marked && available
-	if becameAvailable || !hasOwner || !injected || !reflect.DeepEqual(existing.Object["spec"], desired.Object["spec"]) {
+	if becameAvailable || !r.isUpToDate(existing, desired) {
 		return r.apply(ctx, existing.GetUID(), bundle, unconfirmed)
 	}
 	if !unconfirmed {
 		r.unconfirmedUID = ""
 	}
 	return nil
+}
+
+// startTrial starts confirmTimeout for an unconfirmed APIService.
+func (r *registrar) startTrial(service *unstructured.Unstructured) {
+	r.unconfirmedUID = service.GetUID()
+	r.unconfirmedSince = time.Now()
+}
+
+// isUpToDate reports whether an APIService has its owner, its cert-manager annotation and the desired spec.
+func (r *registrar) isUpToDate(existing, desired *unstructured.Unstructured) bool {
+	// Restoring from a backup drops owner references.
+	hasOwner := slices.ContainsFunc(existing.GetOwnerReferences(), func(o metav1.OwnerReference) bool { return o.UID == r.ownerUID })
+	injected := r.injectFrom == "" || existing.GetAnnotations()[injectAnnotation] == r.injectFrom
+	return hasOwner && injected && reflect.DeepEqual(existing.Object["spec"], desired.Object["spec"])
 }
 
 // availability reports whether an APIService is Available, and the aggregator's explanation.
@@ -253,8 +270,7 @@ func (r *registrar) apply(ctx context.Context, uid types.UID, bundle []byte, unc
 	if !unconfirmed {
 		r.unconfirmedUID = ""
 	} else if uid == "" {
-		r.unconfirmedUID = stored.GetUID()
-		r.unconfirmedSince = time.Now()
+		r.startTrial(stored)
 	}
 	klog.FromContext(ctx).Info("Applied APIService", "apiService", klog.KRef("", apiServiceName), "created", uid == "", "confirmed", !unconfirmed)
 	return nil

@@ -22,6 +22,10 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
+// This file repeats the controller's checks on two renderings: before, without the manifests, and after, with them.
+// A finding is a failure (fail), something that could not be checked (Report.skip), or an assumption that does not
+// affect the result (Report.assume).
+
 // fail reports a failure that missing inputs could explain. If some inputs were not read, it is listed under NotChecked
 // instead. A failure that counts regardless of missing inputs is appended to Report.Failures directly.
 func (r *run) fail(message string) {
@@ -63,16 +67,7 @@ func (r *run) checkWithHAProxy(ctx context.Context, before, after *rendering) {
 		r.report.skip("the configuration, because haproxy -c did not finish: %s", verdict.Message)
 		return
 	}
-	message := fmt.Sprintf("HAProxy %s rejects the configuration: ", verdict.Version)
-	if verdict.Unsafe {
-		message = "the configuration is not safe to validate: "
-	}
-	message += after.renderer.Redactor(after.output)(verdict.Message)
-	if verdict.File == plan.ConfigPath {
-		if location, ok := after.renderer.Locate(ctx, after.snapshot, after.output.Configuration, verdict.Line, render.Options{Owners: r.owners}); ok {
-			message += fmt.Sprintf(" (from %s)", location)
-		}
-	}
+	message := r.describeRejection(ctx, after, verdict)
 	// The fleet may run another version of HAProxy, or allow unsafe directives. So if the current output is
 	// rejected here too, the rejection says nothing about the manifests.
 	if r.Cluster != nil && before != nil {
@@ -88,6 +83,22 @@ func (r *run) checkWithHAProxy(ctx context.Context, before, after *rendering) {
 	r.fail(message)
 }
 
+// describeRejection returns a redacted message that names the source of the rejected line, if that is known.
+func (r *run) describeRejection(ctx context.Context, rejected *rendering, verdict check.Verdict) string {
+	message := fmt.Sprintf("HAProxy %s rejects the configuration: ", verdict.Version)
+	if verdict.Unsafe {
+		message = "the configuration is not safe to validate: "
+	}
+	message += rejected.renderer.Redactor(rejected.output)(verdict.Message)
+	if verdict.File == plan.ConfigPath {
+		if location, ok := rejected.renderer.Locate(ctx, rejected.snapshot, rejected.output.Configuration, verdict.Line, render.Options{Owners: r.owners}); ok {
+			message += fmt.Sprintf(" (from %s)", location)
+		}
+	}
+	return message
+}
+
+// validate runs haproxy -c unless the output is unsafe. Without an HAProxy binary, a safe output is assumed to be valid.
 func (r *run) validate(ctx context.Context, rendered *rendering) check.Verdict {
 	if verdict, found := check.FindUnsafe(rendered.output); found {
 		return verdict

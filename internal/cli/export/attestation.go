@@ -115,12 +115,17 @@ func compareAttested(c *cli.Checkpoint, a *changelog.Attestation) error {
 	if a.Verified != metav1.ConditionTrue {
 		return nil // the attestation vouches for no file
 	}
+	return compareAttestedFiles(c, a)
+}
+
+// compareAttestedFiles returns an error unless a checkpoint and an attestation have the same paths and digests.
+func compareAttestedFiles(c *cli.Checkpoint, a *changelog.Attestation) error {
 	attested := map[string]string{}
 	for _, f := range a.Files {
 		attested[f.Path] = f.Digest
 	}
 	found := map[string]string{}
-	if config := v.Status.Configuration; config != nil {
+	if config := c.View.Status.Configuration; config != nil {
 		found[config.Path] = config.SHA256
 	}
 	for _, f := range c.Verdict.Artifacts {
@@ -233,28 +238,37 @@ func authenticate(t *rawinput.Tree, keys changelog.Keys) (*changelog.Attestation
 	if changelog.Digest(sums) != a.Subject || !bytes.Equal(raw, canonical) {
 		return nil, fmt.Errorf("%s or %s was modified", exportSums, exportAttestation)
 	}
-	signed := map[string]bool{names[i]: true, path.Join(directory, exportSums): true}
+	if err := checkSums(t, names[i], sums); err != nil {
+		return nil, err
+	}
+	return a, nil
+}
+
+// checkSums returns an error unless a tree has exactly the files that sums lists, apart from that list and the attestation.
+func checkSums(t *rawinput.Tree, attestationPath string, sums []byte) error {
+	directory := path.Dir(attestationPath)
+	signed := map[string]bool{attestationPath: true, path.Join(directory, exportSums): true}
 	for line := range strings.Lines(string(sums)) {
 		digest, name, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "  ")
 		if signed[path.Join(directory, name)] {
-			return nil, fmt.Errorf("%s is listed twice", name)
+			return fmt.Errorf("%s is listed twice", name)
 		}
 		content, err := t.Read(path.Join(directory, name))
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if changelog.Digest(content) != digest {
-			return nil, fmt.Errorf("%s was modified", name)
+			return fmt.Errorf("%s was modified", name)
 		}
 		signed[path.Join(directory, name)] = true
 	}
-	for _, name := range names {
+	for _, name := range t.Names() {
 		if !signed[name] {
-			return nil, fmt.Errorf("%s was added", name)
+			return fmt.Errorf("%s was added", name)
 		}
 	}
 	if t.Skipped != "" {
-		return nil, fmt.Errorf("%s was added", t.Skipped)
+		return fmt.Errorf("%s was added", t.Skipped)
 	}
-	return a, nil
+	return nil
 }

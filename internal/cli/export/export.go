@@ -234,7 +234,7 @@ func (x *Export) redact(id cli.ObjectKey, value map[string]any) error {
 		delete(meta, "managedFields")
 		redactPodStatus(value["status"])
 		x.leaveOut(object+", spec, annotations and messages of containers", "they can contain credentials")
-	case id.Kind == v1alpha1.KindCfg && id.Name != x.cfg.Name:
+	case id.Kind == v1alpha1.KindCfg && id.Name != x.cfg.Name: // the ordinary output
 		delete(spec, "content")
 		delete(spec, "compressed")
 		x.leaveOut(object+", spec.content", "it belongs to the latest output, not to the checkpoint")
@@ -242,24 +242,29 @@ func (x *Export) redact(id cli.ObjectKey, value map[string]any) error {
 		delete(spec, "content")
 		x.leaveOutObject(id, object+", spec.content", "it is a CA bundle and "+cli.WithoutSecrets)
 	case id.Kind == v1alpha1.KindSecret && !x.Manifest.Secrets:
-		for field := range value {
-			if !slices.Contains([]string{"apiVersion", "kind", "metadata", "type"}, field) {
-				delete(value, field)
-			}
-		}
-		for name := range annotations {
-			// Third-party annotations can contain anything, including a copy of the data.
-			if !strings.HasPrefix(name, v1alpha1.GroupName+"/") {
-				delete(annotations, name)
-			}
-		}
+		redactSecret(value, annotations)
 		x.leaveOutObject(id, object+", data", cli.WithoutSecrets)
-	case id.Kind == v1alpha1.KindSecret:
+	case id.Kind == v1alpha1.KindSecret && x.Manifest.Secrets:
 		if data, _ := value["data"].(map[string]any); len(data) == 0 {
 			return fmt.Errorf("%w: %s in namespace %s has no data in the input", ErrSecretsUnavailable, object, id.Namespace)
 		}
 	}
 	return nil
+}
+
+// redactSecret reduces a Secret to its type and metadata.
+func redactSecret(value, annotations map[string]any) {
+	for field := range value {
+		if !slices.Contains([]string{"apiVersion", "kind", "metadata", "type"}, field) {
+			delete(value, field)
+		}
+	}
+	for name := range annotations {
+		// Third-party annotations can contain anything, including a copy of the data.
+		if !strings.HasPrefix(name, v1alpha1.GroupName+"/") {
+			delete(annotations, name)
+		}
+	}
 }
 
 func onlyField(object any, name string) map[string]any {

@@ -154,11 +154,8 @@ func VerifyLogs(out io.Writer, logs []*Log, keys changelog.Keys, last changelog.
 		result = cli.ResultUnknown
 		text.WriteString(noRecordsText)
 	}
-	// A log can be Unknown only if last is set. There is then no other log, so Unknown never replaces Damaged.
 	for _, l := range logs {
-		if r := verifyLog(l, &text, keys, last); r != cli.ResultVerified {
-			result = r
-		}
+		result = cli.Worse(result, verifyLog(l, &text, keys, last))
 	}
 	_, err := io.WriteString(out, text.String())
 	return result, err

@@ -64,58 +64,69 @@ func outlineOf(r *views.ReportedChange) *fencing.Change {
 
 // RecordDetails returns what a record states beyond its summary. earlier has the records before it, oldest first.
 func RecordDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord) []string {
-	var lines []string
-	add := func(label, text string) {
-		if text != "" {
-			lines = append(lines, label+text)
-		}
-	}
-	if r := s.Reported; r != nil {
-		if isLate(s) {
-			add("reported time: ", display.FormatTime(r.Time.Time))
-		}
-		if s.Gap != nil {
-			add("namespace: ", r.Namespace)
-		}
-		for _, w := range r.Weakened {
-			add("", fmt.Sprintf("Ingress %s/%s (%s): %s", r.Namespace, w.Name, cmp.Or(w.FieldManager, unknownAuthor), w.Reason))
-			add("", w.Before+" -> "+w.After)
-		}
-		causes := r.Causes
-		if isResume(s, earlier) {
-			add("cause: ", "resume after a rollback ("+unknownAuthor+")")
-			causes = nil
-		}
-		for _, cause := range causes {
-			cause.FieldManager = cmp.Or(cause.FieldManager, unknownAuthor)
-			add("cause: ", describeObject(&cause))
-		}
-		if r.OmittedCauses > 0 {
-			add("cause: ", textutil.AndMore(int(r.OmittedCauses))+" objects")
-		}
-		if r.Incomplete && s.Type == views.ChangeWeakened {
-			add("", "further Ingresses are not listed")
-		} else if r.Incomplete {
-			add("", "the controller may not know all causes")
-		}
-		if r.Diff != nil {
-			add("backends: ", strings.Join(r.Diff.BackendNames, ", "))
-			add("certificates: ", strings.Join(r.Diff.Certificates, ", "))
-		}
+	var lines detailLines
+	if s.Reported != nil {
+		lines = reportedDetails(s, earlier)
 	}
 	if s.Object != nil {
-		add("object: ", describeObject(s.Object))
+		lines.add("object: ", describeObject(s.Object))
 	}
 	if s.Gap != nil {
-		add("", describeGap(s.Gap))
+		lines.add("", describeGap(s.Gap))
 	}
 	if s.Outcome != views.OutcomeRetained {
-		add("outcome: ", string(s.Outcome))
+		lines.add("outcome: ", string(s.Outcome))
 	}
-	add("no content: ", s.NoContent)
-	add("", s.Message)
-	add("", s.Problem)
+	lines.add("no content: ", s.NoContent)
+	lines.add("", s.Message)
+	lines.add("", s.Problem)
 	return lines
+}
+
+// reportedDetails describes s.Reported, which is what the controller says about a change.
+func reportedDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord) (lines detailLines) {
+	r := s.Reported
+	if isLate(s) {
+		lines.add("reported time: ", display.FormatTime(r.Time.Time))
+	}
+	if s.Gap != nil {
+		lines.add("namespace: ", r.Namespace)
+	}
+	for _, w := range r.Weakened {
+		lines.add("", fmt.Sprintf("Ingress %s/%s (%s): %s", r.Namespace, w.Name, cmp.Or(w.FieldManager, unknownAuthor), w.Reason))
+		lines.add("", w.Before+" -> "+w.After)
+	}
+	causes := r.Causes
+	if isResume(s, earlier) {
+		lines.add("cause: ", "resume after a rollback ("+unknownAuthor+")")
+		causes = nil
+	}
+	for _, cause := range causes {
+		cause.FieldManager = cmp.Or(cause.FieldManager, unknownAuthor)
+		lines.add("cause: ", describeObject(&cause))
+	}
+	if r.OmittedCauses > 0 {
+		lines.add("cause: ", textutil.AndMore(int(r.OmittedCauses))+" objects")
+	}
+	if r.Incomplete && s.Type == views.ChangeWeakened {
+		lines.add("", "further Ingresses are not listed")
+	} else if r.Incomplete {
+		lines.add("", "the controller may not know all causes")
+	}
+	if r.Diff != nil {
+		lines.add("backends: ", strings.Join(r.Diff.BackendNames, ", "))
+		lines.add("certificates: ", strings.Join(r.Diff.Certificates, ", "))
+	}
+	return lines
+}
+
+type detailLines []string
+
+// add appends a line, unless text is empty.
+func (d *detailLines) add(label, text string) {
+	if text != "" {
+		*d = append(*d, label+text)
+	}
 }
 
 func describeObject(o *views.ChangedObject) string {

@@ -76,12 +76,6 @@ func ReadRevision(ctx context.Context, l *Log, ref string, now time.Time) (*Revi
 }
 
 // findRevision selects the record for a name or a time, without reading its content.
-//
-// For a time, that is the last Deployed record up to then. Records are written after the change, so the next Deployed
-// record matters too. The first of these cases applies:
-//  1. There is none. A very recent change may not be recorded yet, which causes a warning.
-//  2. It has the same output, and the earlier record has no content. It is selected instead.
-//  3. The controller dates it before the requested time. That causes a warning, or an error if the log has a gap then.
 func findRevision(l *Log, ref string, now time.Time) (*Revision, error) {
 	if recordName.MatchString(ref) {
 		i := slices.IndexFunc(l.Records, func(r *views.ChangeRecord) bool { return r.Name == ref })
@@ -94,6 +88,15 @@ func findRevision(l *Log, ref string, now time.Time) (*Revision, error) {
 	if err != nil {
 		return nil, err
 	}
+	return revisionAt(l, at, now)
+}
+
+// revisionAt selects the last Deployed record up to a time. Records are written after the change, so the next Deployed
+// record matters too. The first of these cases applies:
+//  1. There is none. A very recent change may not be recorded yet, which causes a warning.
+//  2. It has the same output, and the earlier record has no content. It is selected instead.
+//  3. The controller dates it before the requested time. That causes a warning, or an error if the log has a gap then.
+func revisionAt(l *Log, at, now time.Time) (*Revision, error) {
 	current, next, err := deploymentsAround(l, at)
 	if err != nil {
 		return nil, err
@@ -119,13 +122,18 @@ func findRevision(l *Log, ref string, now time.Time) (*Revision, error) {
 		}
 		found.Warnings = append(found.Warnings, text)
 	}
-	// Warn about each gap that overlaps the period from the current record to the requested time.
+	found.Warnings = append(found.Warnings, gapWarnings(l, current, at)...)
+	return found, nil
+}
+
+// gapWarnings describes each gap that overlaps the period from a record to a later time.
+func gapWarnings(l *Log, current *views.ChangeRecord, at time.Time) (warnings []string) {
 	for _, r := range l.Records {
 		if gap := r.Status.Gap; mayHideDeployments(r) && !gap.From.After(at) && !isAfter(current, gap.To.Time) {
-			found.Warnings = append(found.Warnings, "changes may be missing "+describeGap(gap))
+			warnings = append(warnings, "changes may be missing "+describeGap(gap))
 		}
 	}
-	return found, nil
+	return warnings
 }
 
 // mayHideDeployments reports whether r records a gap outside the access chain, whose gaps concern only lost protections.

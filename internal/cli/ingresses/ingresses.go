@@ -37,6 +37,11 @@ func Of(r *cli.Report) (all []*views.ServedIngress, omitted error) {
 	if len(r.Intents) == 0 {
 		return nil, errors.New("the input has no HAProxyTemplateConfig")
 	}
+	return fromCheckpoints(r)
+}
+
+// fromCheckpoints computes the ServedIngresses of all fleets. An Ingress that several fleets serve gets one merged view.
+func fromCheckpoints(r *cli.Report) (all []*views.ServedIngress, omitted error) {
 	byName := map[string]*views.ServedIngress{}
 	for _, intent := range r.Intents {
 		entries, err := entriesOf(r, intent)
@@ -64,6 +69,28 @@ func entriesOf(r *cli.Report, intent *views.DeploymentIntent) ([]served.Entry, e
 	if v == nil {
 		return nil, errors.New("there is no checkpoint")
 	}
+	files, err := readIngressFiles(r, v)
+	if err != nil {
+		return nil, err
+	}
+	loaded, err := served.Load(v.Status.Checksum, files, inventory.CertificatesOf(v))
+	if err != nil {
+		return nil, err
+	}
+	live := r.Leases[intent]
+	if !r.Input.Live { // a backup without Leases is assumed to agree with its checkpoint
+		live.Intent.Checksum = cmp.Or(live.Intent.Checksum, v.Status.Checksum)
+		live.Report = cmp.Or(live.Report, &fleetstatus.Report{})
+	}
+	entries := live.MarkPending(loaded.Entries(live))
+	if changed, known := live.Intent.AccessChangedSince(v.Status.Checksum); !known || len(changed) > 0 {
+		return entries, errors.New("the proxies may serve Ingresses that no checkpoint has yet; if this lasts, run the status command")
+	}
+	return entries, checkDeploying(r, intent)
+}
+
+// readIngressFiles returns the files of a checkpoint that describe its Ingresses, by path. They must all be verified.
+func readIngressFiles(r *cli.Report, v *views.RetainedCheckpoint) (map[string][]byte, error) {
 	c := r.StoredAs(cli.ObjectKey{Kind: checkpoint.KindCfg, Namespace: v.Namespace, Name: v.Status.StoredName})
 	unverified := fmt.Errorf("checkpoint %.8s is not verified; run the verify command for details", display.Printable(v.Status.Checksum))
 	if c.Verdict.State == checkpoint.Damaged || c.Verdict.PlanID == "" {
@@ -84,20 +111,7 @@ func entriesOf(r *cli.Report, intent *views.DeploymentIntent) ([]served.Entry, e
 		}
 		files[a.RuntimePath] = content
 	}
-	loaded, err := served.Load(v.Status.Checksum, files, inventory.CertificatesOf(v))
-	if err != nil {
-		return nil, err
-	}
-	live := r.Leases[intent]
-	if !r.Input.Live { // a backup without Leases is assumed to agree with its checkpoint
-		live.Intent.Checksum = cmp.Or(live.Intent.Checksum, v.Status.Checksum)
-		live.Report = cmp.Or(live.Report, &fleetstatus.Report{})
-	}
-	entries := live.MarkPending(loaded.Entries(live))
-	if changed, known := live.Intent.AccessChangedSince(v.Status.Checksum); !known || len(changed) > 0 {
-		return entries, errors.New("the proxies may serve Ingresses that no checkpoint has yet; if this lasts, run the status command")
-	}
-	return entries, checkDeploying(r, intent)
+	return files, nil
 }
 
 // checkDeploying returns an error if a fleet deploys no changes, so that its checkpoint may lack any number of them.

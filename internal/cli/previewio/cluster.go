@@ -22,6 +22,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/preview"
 )
 
+const everywhere = metav1.NamespaceAll
+
 // ReadCluster reads the objects that a preview needs. Only the permission to list Ingresses is required. It reads
 // all namespaces if it may, because they compete for hosts.
 func ReadCluster(ctx context.Context, c *cli.Cluster, request *preview.Request) (*preview.Input, error) {
@@ -30,22 +32,13 @@ func ReadCluster(ctx context.Context, c *cli.Cluster, request *preview.Request) 
 		return nil, err
 	}
 	in := &preview.Input{}
-	const everywhere = metav1.NamespaceAll
-	// optional turns a Forbidden error into an entry of in.Unread.
-	optional := func(err error, subject string) error {
-		if apierrors.IsForbidden(err) {
-			in.Unread = append(in.Unread, subject+", because reading them is forbidden")
-			return nil
-		}
-		return err
-	}
 
 	// 1. List the Ingresses, their Services and the workloads that may run ingress-nginx.
 	scope := everywhere
 	err = listInto(ctx, c, scope, networkingv1.SchemeGroupVersion, "ingresses", &in.Ingresses)
 	if apierrors.IsForbidden(err) && request.Namespace != "" {
 		scope = request.Namespace
-		err = errors.Join(optional(err, "the Ingresses of other namespaces, which may own the same hosts"),
+		err = errors.Join(skipForbidden(in, err, "the Ingresses of other namespaces, which may own the same hosts"),
 			listInto(ctx, c, scope, networkingv1.SchemeGroupVersion, "ingresses", &in.Ingresses))
 	}
 	if err != nil {
@@ -53,30 +46,65 @@ func ReadCluster(ctx context.Context, c *cli.Cluster, request *preview.Request) 
 	}
 	servicesErr := listInto(ctx, c, scope, corev1.SchemeGroupVersion, "services", &in.Services)
 	err = errors.Join(
-		optional(servicesErr, "Services"),
-		optional(listInto(ctx, c, everywhere, networkingv1.SchemeGroupVersion, "ingressclasses", &in.Classes), "IngressClasses"),
-		optional(listInto(ctx, c, everywhere, appsv1.SchemeGroupVersion, "deployments", &in.Workloads), "Deployments"),
-		optional(listInto(ctx, c, everywhere, appsv1.SchemeGroupVersion, "daemonsets", &in.Workloads), "DaemonSets"))
+		skipForbidden(in, servicesErr, "Services"),
+		skipForbidden(in, listInto(ctx, c, everywhere, networkingv1.SchemeGroupVersion, "ingressclasses", &in.Classes), "IngressClasses"),
+		skipForbidden(in, listInto(ctx, c, everywhere, appsv1.SchemeGroupVersion, "deployments", &in.Workloads), "Deployments"),
+		skipForbidden(in, listInto(ctx, c, everywhere, appsv1.SchemeGroupVersion, "daemonsets", &in.Workloads), "DaemonSets"))
 
 	// 2. Read the ConfigMap of ingress-nginx.
-	configMaps := in.ConfigMapNames(request)
-	if len(configMaps) == 0 {
-		err = errors.Join(err, optional(listInto(ctx, c, everywhere, corev1.SchemeGroupVersion, "configmaps", &in.ConfigMaps), "ConfigMaps"))
-	}
-	for _, name := range configMaps {
-		err = errors.Join(err, optional(getInto(ctx, c, "configmaps", name, &in.ConfigMaps), "the ConfigMaps of namespace "+name.Namespace))
-	}
-	for _, name := range in.MissingConfigMaps() {
-		err = errors.Join(err, optional(getInto(ctx, c, "configmaps", name, &in.ConfigMaps), "the headers in "+name.String()))
-	}
+	err = errors.Join(err, readConfigMaps(ctx, c, request, in))
 	if err != nil {
 		return nil, err
 	}
 
-	// 3. Read the referenced Secrets. Skip a namespace after one denial, to avoid filling the audit log.
+	// 3. Read the referenced Secrets.
+	lookedUp, err := readSecrets(ctx, c, request, ingress.Dependencies(in.Select(request), &options), in)
+	if err != nil {
+		return nil, err
+	}
+
+	// 4. An absent Secret or Service is known not to exist only if it was looked for.
+	in.IsUnknown = func(o model.Object) bool {
+		if o.Kind == "Secret" {
+			return !lookedUp.Has(o)
+		}
+		outOfScope := scope != "" && o.Namespace != scope
+		return servicesErr != nil || outOfScope
+	}
+	return in, nil
+}
+
+// skipForbidden records a Forbidden error in in.Unread, and returns any other error.
+func skipForbidden(in *preview.Input, err error, subject string) error {
+	if apierrors.IsForbidden(err) {
+		in.Unread = append(in.Unread, subject+", because reading them is forbidden")
+		return nil
+	}
+	return err
+}
+
+// readConfigMaps reads the ConfigMaps of ingress-nginx, or all ConfigMaps if their names are unknown. It then reads
+// those that they name for headers.
+func readConfigMaps(ctx context.Context, c *cli.Cluster, request *preview.Request, in *preview.Input) (err error) {
+	configMaps := in.ConfigMapNames(request)
+	if len(configMaps) == 0 {
+		err = skipForbidden(in, listInto(ctx, c, everywhere, corev1.SchemeGroupVersion, "configmaps", &in.ConfigMaps), "ConfigMaps")
+	}
+	for _, name := range configMaps {
+		err = errors.Join(err, skipForbidden(in, getInto(ctx, c, "configmaps", name, &in.ConfigMaps), "the ConfigMaps of namespace "+name.Namespace))
+	}
+	for _, name := range in.MissingConfigMaps() {
+		err = errors.Join(err, skipForbidden(in, getInto(ctx, c, "configmaps", name, &in.ConfigMaps), "the headers in "+name.String()))
+	}
+	return err
+}
+
+// readSecrets reads the Secrets among the dependencies. It returns those that it has read or found not to exist.
+// It skips a namespace after one denial, to avoid filling the audit log.
+func readSecrets(ctx context.Context, c *cli.Cluster, request *preview.Request, dependencies []ingress.Dependency, in *preview.Input) (sets.Set[model.Object], error) {
 	lookedUp := sets.New[model.Object]()
 	denied := sets.New[string]()
-	for _, d := range ingress.Dependencies(in.Select(request), &options) {
+	for _, d := range dependencies {
 		forOtherNamespace := request.Namespace != "" && d.Ingress.Name != "" && d.Ingress.Namespace != request.Namespace
 		if d.Kind != "Secret" || forOtherNamespace || lookedUp.Has(d.Object) || denied.Has(d.Namespace) {
 			continue
@@ -87,18 +115,11 @@ func ReadCluster(ctx context.Context, c *cli.Cluster, request *preview.Request) 
 		} else {
 			lookedUp.Insert(d.Object)
 		}
-		if err := optional(err, "the Secrets of namespace "+d.Namespace); err != nil {
+		if err := skipForbidden(in, err, "the Secrets of namespace "+d.Namespace); err != nil {
 			return nil, err
 		}
 	}
-	in.IsUnknown = func(o model.Object) bool {
-		if o.Kind == "Secret" {
-			return !lookedUp.Has(o)
-		}
-		outOfScope := scope != "" && o.Namespace != scope
-		return servicesErr != nil || outOfScope
-	}
-	return in, nil
+	return lookedUp, nil
 }
 
 func listInto[T any](ctx context.Context, c *cli.Cluster, namespace string, version schema.GroupVersion, resource string, into *[]*T) error {

@@ -49,7 +49,7 @@ type manifestReader struct {
 func ReadFiles(f *cli.Files) (*preview.Input, error) {
 	r := &manifestReader{namespace: cmp.Or(f.Namespace, metav1.NamespaceDefault), budget: rawinput.NewBudget(), seen: map[model.Object][]byte{}}
 	r.in.IsUnknown = func(model.Object) bool { return true }
-	r.add = r.readObject
+	r.add = r.addTyped
 	r.relevant = mentionsPreviewedKind
 	if err := r.readPaths(f, rawinput.OpenTree); err != nil {
 		return nil, err
@@ -72,25 +72,35 @@ func ReadManifests(f *cli.Files) (Manifests, error) {
 		if kind == "" || o.Object["metadata"] == nil {
 			return nil // for example a kubeconfig, which no template may read
 		}
-		if kind == "Secret" {
-			o.Object = map[string]any{"metadata": map[string]any{"namespace": o.GetNamespace(), "name": o.GetName()}}
-		}
-		o.SetAPIVersion(version)
-		o.SetKind(kind)
-		raw, err := json.Marshal(o.Object)
-		if err := errors.Join(err, r.budget.Consume(len(raw))); err != nil {
+		decoded, err := normalizeManifest(o, version, kind, &r.budget)
+		if err != nil {
 			return err
-		}
-		// Decode again, so that integers have the same type as in objects from a cluster.
-		decoded := &unstructured.Unstructured{}
-		if err := utiljson.Unmarshal(raw, &decoded.Object); err != nil {
-			return rawinput.DecodeError(err)
 		}
 		objects = append(objects, decoded)
 		return nil
 	}
 	err := r.readPaths(f, rawinput.OpenCheckout)
 	return Manifests{Objects: objects, Unread: r.in.Unread}, err
+}
+
+// normalizeManifest returns an object with its apiVersion and kind set. Of a Secret, it keeps only the name and
+// namespace. It modifies o.
+func normalizeManifest(o *unstructured.Unstructured, version, kind string, budget *rawinput.Budget) (*unstructured.Unstructured, error) {
+	if kind == "Secret" {
+		o.Object = map[string]any{"metadata": map[string]any{"namespace": o.GetNamespace(), "name": o.GetName()}}
+	}
+	o.SetAPIVersion(version)
+	o.SetKind(kind)
+	raw, err := json.Marshal(o.Object)
+	if err := errors.Join(err, budget.Consume(len(raw))); err != nil {
+		return nil, err
+	}
+	// Decode again, so that integers have the same type as in objects from a cluster.
+	decoded := &unstructured.Unstructured{}
+	if err := utiljson.Unmarshal(raw, &decoded.Object); err != nil {
+		return nil, rawinput.DecodeError(err)
+	}
+	return decoded, nil
 }
 
 func (r *manifestReader) readPaths(f *cli.Files, open func(string, io.Reader, *rawinput.Budget) (*rawinput.Tree, error)) error {
@@ -132,7 +142,7 @@ func (r *manifestReader) readFile(content []byte, source string, isNamed bool) e
 		}
 		where := fmt.Sprintf("%s, document %d", display.Printable(source), number)
 		if err != nil {
-			document = content
+			document = content // the document is not available, so the whole file decides whether to report it
 			err = errors.New("has text after a document separator")
 		} else if !rawinput.IsBlank(document) {
 			err = r.readDocument(document, where)
@@ -166,18 +176,39 @@ func decodeManifest(document []byte, budget *rawinput.Budget) (values []map[stri
 		return nil, errors.New("is not UTF-8 text") // the document separators of UTF-16 would go unnoticed
 	}
 	// Try JSON first. The document is treated as YAML only if not even its first value is a JSON object.
-	for decoder := json.NewDecoder(bytes.NewReader(document)); err == nil; {
-		var value map[string]any
-		if err = decoder.Decode(&value); err == nil {
-			values = append(values, value)
-		}
-	}
-	if errors.Is(err, io.EOF) {
+	values, err = decodeJSONObjects(document)
+	if err == nil {
 		return values, nil
 	}
 	if len(values) > 0 {
 		return nil, fmt.Errorf("is not valid JSON: %w", rawinput.DecodeError(err))
 	}
+	value, err := decodeYAMLObject(document)
+	if err != nil {
+		return nil, err
+	}
+	return []map[string]any{value}, nil
+}
+
+// decodeJSONObjects decodes a sequence of JSON objects. With an error, it returns the objects that precede it.
+func decodeJSONObjects(document []byte) ([]map[string]any, error) {
+	var values []map[string]any
+	decoder := json.NewDecoder(bytes.NewReader(document))
+	for {
+		var value map[string]any
+		err := decoder.Decode(&value)
+		if errors.Is(err, io.EOF) {
+			return values, nil
+		}
+		if err != nil {
+			return values, err
+		}
+		values = append(values, value)
+	}
+}
+
+// decodeYAMLObject parses a document twice: first to measure its aliases, and then to expand them.
+func decodeYAMLObject(document []byte) (map[string]any, error) {
 	var root yaml.Node
 	if err := yaml.Unmarshal(document, &root); err != nil {
 		return nil, rawinput.YAMLError(err)
@@ -191,7 +222,7 @@ func decodeManifest(document []byte, budget *rawinput.Budget) (values []map[stri
 	if sigsyaml.Unmarshal(document, &value) != nil {
 		return nil, errors.New("is not an object; render templates first") // the error can quote a Secret
 	}
-	return []map[string]any{value}, nil
+	return value, nil
 }
 
 // chargeExpanded charges the size that a node would have with its aliases expanded, without expanding them.
@@ -241,7 +272,8 @@ func (r *manifestReader) readValue(value map[string]any, implied metav1.TypeMeta
 	return nil
 }
 
-func (r *manifestReader) readObject(o *unstructured.Unstructured, version, kind, where string) error {
+// addTyped adds an object to r.in if a preview needs its kind. An unusable object is listed in r.in.Unread.
+func (r *manifestReader) addTyped(o *unstructured.Unstructured, version, kind, where string) error {
 	o.SetNamespace(cmp.Or(o.GetNamespace(), r.namespace))
 	id := model.Object{Kind: kind, Namespace: o.GetNamespace(), Name: o.GetName()}
 	skip := func(why string) error {

@@ -27,6 +27,33 @@ var errDocumentTooLarge = fmt.Errorf("%w: a document exceeds %d bytes", ErrTooLa
 // document. This is safe for JSON, where no line can start with a marker. The document bytes are
 // only valid until handle returns.
 //
+// Unrelated Secrets are dropped from YAML Lists (see documentBuffer).
+func EachDocument(r io.Reader, handle func(number int, document []byte) error) error {
+	lines := bufio.NewScanner(r)
+	lines.Buffer(nil, maxDocument)
+	buffer := documentBuffer{itemStart: noItem}
+	for lines.Scan() {
+		line := lines.Bytes()
+		if rest, mark := cutDocumentMarker(line); mark {
+			if err := buffer.flush(handle); err != nil {
+				return err
+			}
+			line = rest
+		}
+		if err := buffer.addLine(line); err != nil {
+			return err
+		}
+	}
+	if err := lines.Err(); errors.Is(err, bufio.ErrTooLong) {
+		return errDocumentTooLarge
+	} else if err != nil {
+		return err
+	}
+	return buffer.flush(handle)
+}
+
+// documentBuffer collects the lines of one document at a time.
+//
 // Unrelated Secrets are dropped from YAML Lists before parsing. A namespace can hold hundreds of
 // megabytes of them, and parsing YAML needs many times the input size in memory.
 //
@@ -36,53 +63,49 @@ var errDocumentTooLarge = fmt.Errorf("%w: a document exceeds %d bytes", ErrTooLa
 //	- apiVersion: v1   # starts an item
 //	  kind: Secret
 //	kind: List         # ends it
-func EachDocument(r io.Reader, handle func(number int, document []byte) error) error {
-	lines := bufio.NewScanner(r)
-	lines.Buffer(nil, maxDocument)
-	var document []byte
-	number := 0
-	item := -1 // the offset in document of the current List item, or -1 outside an item
-	endItem := func() {
-		if item >= 0 && isUnrelatedSecret(document[item:]) {
-			document = document[:item]
+type documentBuffer struct {
+	text []byte
+	// itemStart is the offset in text of the current List item, or noItem.
+	itemStart int
+	// count is the number of non-blank documents so far.
+	count int
+}
+
+const noItem = -1
+
+func (b *documentBuffer) addLine(line []byte) error {
+	// An unindented line ends the item. If it begins with a dash, it also starts the next one.
+	if len(line) > 0 && line[0] != ' ' && line[0] != '\t' {
+		b.endItem()
+		if line[0] == '-' {
+			b.itemStart = len(b.text)
 		}
-		item = -1
 	}
-	finish := func() error {
-		endItem()
-		defer func() { document = document[:0] }()
-		if IsBlank(document) {
-			return nil
-		}
-		number++
-		return handle(number, document)
-	}
-	for lines.Scan() {
-		line := lines.Bytes()
-		if rest, mark := cutDocumentMarker(line); mark {
-			if err := finish(); err != nil {
-				return err
-			}
-			line = rest
-		}
-		// An unindented line ends the item. If it begins with a dash, it also starts the next one.
-		if len(line) > 0 && line[0] != ' ' && line[0] != '\t' {
-			endItem()
-			if line[0] == '-' {
-				item = len(document)
-			}
-		}
-		if len(document)+len(line) >= maxDocument {
-			return errDocumentTooLarge
-		}
-		document = append(append(document, line...), '\n')
-	}
-	if err := lines.Err(); errors.Is(err, bufio.ErrTooLong) {
+	if len(b.text)+len(line) >= maxDocument {
 		return errDocumentTooLarge
-	} else if err != nil {
-		return err
 	}
-	return finish()
+	b.text = append(append(b.text, line...), '\n')
+	return nil
+}
+
+// endItem ends the current List item, and drops it if it is an unrelated Secret.
+func (b *documentBuffer) endItem() {
+	if b.itemStart != noItem && isUnrelatedSecret(b.text[b.itemStart:]) {
+		b.text = b.text[:b.itemStart]
+	}
+	b.itemStart = noItem
+}
+
+// flush empties the buffer, and passes its document to handle unless it is blank.
+func (b *documentBuffer) flush(handle func(number int, document []byte) error) error {
+	b.endItem()
+	document := b.text
+	b.text = b.text[:0]
+	if IsBlank(document) {
+		return nil
+	}
+	b.count++
+	return handle(b.count, document)
 }
 
 // isUnrelatedSecret reports whether a YAML List item is a Secret with no label, annotation or name

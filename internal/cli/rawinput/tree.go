@@ -106,56 +106,75 @@ func (t *Tree) addDirectory(top, prefix string, seen map[string]bool) error {
 		if strings.Count(treePath, "/") >= maxDirectories {
 			return fmt.Errorf("%w: directories are nested more than %d deep: %s", ErrTooLarge, maxDirectories, name)
 		}
-		// Follow symlinks, because a mounted ConfigMap consists of them. Skip special files such
-		// as pipes, which could block.
-		info, err := os.Stat(name)
-		isRead := err == nil && (info.IsDir() || HasExtension(name, Extensions))
-		if t.isCheckout && isRead {
-			if err := checkStaysWithin(t.Name, name); err != nil {
-				return err
-			}
-		}
-		switch {
-		case err != nil && !HasExtension(name, Extensions) && !HasExtension(name, Archives): // such as a broken symlink that would not be read
-			t.Skipped = treePath
-		case err != nil:
-			return err
-		case isMacOSMetadata(name) && !t.isCheckout:
-			return nil
-		case info.Mode().IsRegular():
-			t.Files[treePath] = func() (io.ReadCloser, error) {
-				file, err := os.Open(name)
-				if err != nil {
-					return nil, err
-				}
-				return decompress(name, file, t.budget)
-			}
-		case !info.IsDir(): // a pipe, a socket or a device
-			t.Skipped = treePath
-		case entry.Type()&fs.ModeSymlink != 0: // a symlink to a directory, which WalkDir does not enter
-			return t.addDirectory(name, treePath, seen)
-		case seen[name]:
-			t.Skipped = treePath
-			return fs.SkipDir
-		default:
-			seen[name] = true
-		}
-		return nil
+		return t.addEntry(name, treePath, entry, seen)
 	})
 }
 
-func (t *Tree) addArchive(content io.Reader) error {
-	err := t.budget.Containers.Charge(1)
-	for archive := tar.NewReader(content); err == nil; {
-		var header *tar.Header
-		if header, err = archive.Next(); errors.Is(err, io.EOF) {
-			return nil
+// addEntry handles one entry of a directory walk. name is its path on disk. It returns fs.SkipDir for a visited directory.
+//
+// It follows symlinks, because a mounted ConfigMap consists of them. It skips special files such as pipes, which could block.
+func (t *Tree) addEntry(name, treePath string, entry fs.DirEntry, seen map[string]bool) error {
+	info, err := os.Stat(name)
+	if err != nil {
+		if HasExtension(name, Extensions) || HasExtension(name, Archives) {
+			return err
 		}
-		if err == nil {
-			err = t.addMember(header, archive)
+		t.Skipped = treePath // such as a broken symlink that would not be read
+		return nil
+	}
+	isRead := info.IsDir() || HasExtension(name, Extensions)
+	if t.isCheckout && isRead {
+		if err := checkStaysWithin(t.Name, name); err != nil {
+			return err
 		}
 	}
-	return fmt.Errorf("reading archive %s: %w", t.Name, err)
+	switch {
+	case isMacOSMetadata(name) && !t.isCheckout:
+		return nil
+	case info.Mode().IsRegular():
+		t.Files[treePath] = func() (io.ReadCloser, error) {
+			file, err := os.Open(name)
+			if err != nil {
+				return nil, err
+			}
+			return decompress(name, file, t.budget)
+		}
+	case !info.IsDir(): // a pipe, a socket or a device
+		t.Skipped = treePath
+	case entry.Type()&fs.ModeSymlink != 0: // a symlink to a directory, which WalkDir does not enter
+		return t.addDirectory(name, treePath, seen)
+	case seen[name]:
+		t.Skipped = treePath
+		return fs.SkipDir
+	default: // a new directory, which WalkDir enters next
+		seen[name] = true
+	}
+	return nil
+}
+
+func (t *Tree) addArchive(content io.Reader) error {
+	if err := t.addMembers(tar.NewReader(content)); err != nil {
+		return fmt.Errorf("reading archive %s: %w", t.Name, err)
+	}
+	return nil
+}
+
+func (t *Tree) addMembers(archive *tar.Reader) error {
+	if err := t.budget.Containers.Charge(1); err != nil {
+		return err
+	}
+	for {
+		header, err := archive.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if err := t.addMember(header, archive); err != nil {
+			return err
+		}
+	}
 }
 
 // addMember loads one member of an archive. It charges the declared size before it reads, because a

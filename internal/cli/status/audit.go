@@ -21,6 +21,10 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// This file computes the three numbers with which the HTML report begins, and the table behind each: public Ingresses
+// (auditIngresses), losses of protection (auditOpenings) and expiring certificates (auditCertificates).
+// Missing evidence adds a caveat to a number, which is then shown as "At least 3" or "Unknown".
+
 const (
 	// expiryDays is how far ahead the report looks for expiring certificates.
 	expiryDays = 30
@@ -223,21 +227,9 @@ func listsAllOpenings(s *views.ChangeRecordStatus) bool {
 // addCoverage determines the period that the access chain of a log covers, and whether records are missing from it.
 //
 // The chain must have every sequence number after the last pruned one, up to the newest. For example, if 3 is pruned
-// and 7 is the newest, it must have 4 to 7. Records of the other chains also name its newest number, in Link.Heads,
-// which reveals a removal from its end.
+// and 7 is the newest, it must have 4 to 7.
 func (a *openingAudit) addCoverage(l *history.Log) {
-	var newest, pruned int64
-	times := map[int64]time.Time{} // by sequence number
-	for _, r := range l.Records {
-		link := r.Status.Link
-		heads, _ := changelog.ParseHead(link.Heads) // fails if the other chains were empty
-		newest = max(newest, heads[views.ChainAccess].Sequence)
-		if link.Chain == views.ChainAccess {
-			newest = max(newest, link.Sequence)
-			pruned = max(pruned, link.Pruned)
-			times[link.Sequence] = r.Status.Time.Time
-		}
-	}
+	newest, pruned, times := accessChainOf(l)
 	missing := newest - pruned
 	for sequence := range times {
 		if sequence > pruned {
@@ -255,6 +247,24 @@ func (a *openingAudit) addCoverage(l *history.Log) {
 	if since.After(a.Since) {
 		a.Since = since
 	}
+}
+
+// accessChainOf returns the newest and the last pruned sequence number of a log's access chain, and the times of its
+// records by sequence number. Records of the other chains also name the newest number, in Link.Heads, which reveals a
+// removal from the end.
+func accessChainOf(l *history.Log) (newest, pruned int64, times map[int64]time.Time) {
+	times = map[int64]time.Time{}
+	for _, r := range l.Records {
+		link := r.Status.Link
+		heads, _ := changelog.ParseHead(link.Heads) // fails if the other chains were empty
+		newest = max(newest, heads[views.ChainAccess].Sequence)
+		if link.Chain == views.ChainAccess {
+			newest = max(newest, link.Sequence)
+			pruned = max(pruned, link.Pruned)
+			times[link.Sequence] = r.Status.Time.Time
+		}
+	}
+	return newest, pruned, times
 }
 
 // certificateAudit holds the certificates that have expired or expire within expiryDays, in the order of their expiry.

@@ -63,41 +63,55 @@ func pinPeriods(records []*views.ChangeRecord) (periods []pinPeriod) {
 
 // drawTimeline lays out the period from the oldest checkpoint until end. The checkpoints are given newest first.
 func drawTimeline(checkpoints []pageCheckpoint, pins []pinPeriod, end time.Time) []axis {
-	var marks []mark
-	for _, c := range slices.Backward(checkpoints) {
-		marks = append(marks, mark{pageCheckpoint: c})
-	}
-	slices.SortStableFunc(marks, func(a, b mark) int { return a.Stored.Compare(b.Stored) })
-	for i := range marks {
-		if i > 0 {
-			marks[i].Elapsed = duration.HumanDuration(marks[i].Stored.Sub(marks[i-1].Stored))
-		}
-		if marks[i].Stored.After(end) {
-			end = marks[i].Stored // the local clock is behind
+	marks := marksOf(checkpoints)
+	for _, m := range marks {
+		if m.Stored.After(end) {
+			end = m.Stored // the local clock is behind
 		}
 	}
 	var axes []axis
 	for row := range slices.Chunk(marks, maxAxisMarks) {
 		a := axis{From: row[0].Stored, To: end, Marks: row}
 		if next := (len(axes) + 1) * maxAxisMarks; next < len(marks) {
-			a.To = marks[next].Stored
+			a.To = marks[next].Stored // it ends where the next axis begins
 		}
-		slot := axisWidth / len(row)
-		for i := range row {
-			row[i].X = a.position(row[i].Stored)
-			row[i].LabelX = i*slot + slot/2
-		}
+		a.placeMarks()
 		for _, pin := range pins {
-			to := cmp.Or(pin.To, end)
-			if to.Before(a.From) || pin.From.After(a.To) {
-				continue
-			}
-			x := a.position(pin.From)
-			a.Pins = append(a.Pins, band{X: x, Width: max(minBandWidth, a.position(to)-x)})
+			a.addPin(pin.From, cmp.Or(pin.To, end))
 		}
 		axes = append(axes, a)
 	}
 	return axes
+}
+
+// marksOf returns the marks from oldest to newest, without coordinates.
+func marksOf(checkpoints []pageCheckpoint) []mark {
+	var marks []mark
+	for _, c := range slices.Backward(checkpoints) {
+		marks = append(marks, mark{pageCheckpoint: c})
+	}
+	slices.SortStableFunc(marks, func(a, b mark) int { return a.Stored.Compare(b.Stored) })
+	for i := 1; i < len(marks); i++ {
+		marks[i].Elapsed = duration.HumanDuration(marks[i].Stored.Sub(marks[i-1].Stored))
+	}
+	return marks
+}
+
+func (a *axis) placeMarks() {
+	slot := axisWidth / len(a.Marks)
+	for i := range a.Marks {
+		a.Marks[i].X = a.position(a.Marks[i].Stored)
+		a.Marks[i].LabelX = i*slot + slot/2
+	}
+}
+
+// addPin adds a band for the part of a period that lies on the axis, if any does.
+func (a *axis) addPin(from, to time.Time) {
+	if to.Before(a.From) || from.After(a.To) {
+		return
+	}
+	x := a.position(from)
+	a.Pins = append(a.Pins, band{X: x, Width: max(minBandWidth, a.position(to)-x)})
 }
 
 // position returns the coordinate of a time, limited to the axis.
