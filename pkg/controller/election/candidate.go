@@ -14,7 +14,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/leaderelection"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
-	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
@@ -216,65 +215,6 @@ func (c *candidate) Identity() string { return c.settings.Identity }
 // Describe implements resourcelock.Interface.
 func (c *candidate) Describe() string { return c.settings.Namespace + "/" + c.settings.LeaseName }
 
-// otherHolder tracks another process that holds the Lease. renewTime comes from that process's
-// clock, so it is only used to detect renewals. since and renewed use the local clock.
-type otherHolder struct {
-	holder         string
-	transitions    int32
-	renewTime      *metav1.MicroTime
-	since, renewed time.Time
-	// resumed is the last time that the holder wrote the Lease after letting it expire.
-	resumed time.Time
-}
-
-// checkOtherHolder decides whether another holder of the Lease is a problem to report. It returns:
-//
-//   - false, nil if there is no other holder, or it is too early to tell. Each holder gets two lease durations, which
-//     is longer than a crashed process or a failed term start would keep the Lease.
-//   - true, nil for a healthy leader of this template.
-//   - true and an error for a holder that keeps the template from having a leader.
-func (c *candidate) checkOtherHolder() (settled bool, problem error) {
-	lease := c.lease
-	current := convert.ElectionLease(c.lease)
-	now := time.Now()
-	settings := c.settings
-	if !current.Exists || current.Holder == "" || current.Holder == settings.Identity {
-		c.other = otherHolder{}
-		return false, nil
-	}
-	if current.Holder != c.other.holder || current.Transitions != c.other.transitions {
-		c.other = otherHolder{holder: current.Holder, transitions: current.Transitions, renewTime: lease.Spec.RenewTime, since: now, renewed: now}
-	}
-	if !lease.Spec.RenewTime.Equal(c.other.renewTime) {
-		if now.Sub(c.other.renewed) > settings.LeaseDuration {
-			c.other.resumed = now
-		}
-		c.other.renewTime = lease.Spec.RenewTime
-		c.other.renewed = now
-	}
-	declaredDuration := time.Duration(ptr.Deref(lease.Spec.LeaseDurationSeconds, 0)) * time.Second
-	sinceRenewal := now.Sub(c.other.renewed)
-	isRenewing := sinceRenewal < settings.LeaseDuration
-	switch {
-	case now.Sub(c.other.since) <= 2*settings.LeaseDuration:
-		return false, nil
-	case isRenewing && (!current.EpochPresent || !IsIdentity(current.Holder)):
-		// Check the identity as well as the epoch: HAPTIC also writes epochs, and Holdfast's epoch
-		// remains on a Lease that another product took over.
-		return true, fmt.Errorf("lease %s/%s is held and renewed by %q, which is not a Holdfast controller", settings.Namespace, settings.LeaseName, current.Holder)
-	case isRenewing && current.Template.UID != "" && current.Template.UID != settings.Template.UID:
-		return true, fmt.Errorf("lease %s/%s: %w and is held by %q; give each template its own leaseName",
-			settings.Namespace, settings.LeaseName, &fencing.ForeignError{Lease: "leader-election lease", Template: current.Template}, current.Holder)
-	case isRenewing:
-		// A process that keeps acquiring the Lease but cannot renew it is not a healthy leader.
-		return now.Sub(c.other.resumed) > 2*settings.LeaseDuration, nil
-	case sinceRenewal > 2*settings.LeaseDuration && sinceRenewal < declaredDuration:
-		return true, fmt.Errorf("lease %s/%s is held by %q, which has stopped renewing it, but its lease duration of %s has not expired",
-			settings.Namespace, settings.LeaseName, current.Holder, declaredDuration)
-	}
-	return false, nil
-}
-
 // beginTerm creates a term from the last observed Lease. It ends the term immediately if this
 // process is no longer the holder. Every Lease observed afterwards is checked against the term.
 func (c *candidate) beginTerm(end context.CancelCauseFunc) *Term {
@@ -323,7 +263,8 @@ func (e *Election) campaign(ctx context.Context) (led bool, err error) {
 		stopElector()
 		// The elector may have acquired the Lease just before it was stopped.
 		held := true
-		if t := c.beginTerm(func(error) { held = false }); held {
+		t := c.beginTerm(func(error) { held = false }) // the term ends at once unless this process is the holder
+		if held {
 			c.release(ctx, t)
 		}
 		return false, nil
@@ -331,19 +272,25 @@ func (e *Election) campaign(ctx context.Context) (led bool, err error) {
 		stopElector()
 		return false, context.Cause(e.leases.restored)
 	case leading := <-won:
-		c.awaitFirstRenewal(ctx, leading)
-		termCtx, end := context.WithCancelCause(leading)
-		defer end(errTermEnded)
-		t := c.beginTerm(end)
-		led, err = e.runTerm(ctx, termCtx, t)
-		renewalFailed := leading.Err() != nil
-		stopElector() // must precede the release, or the elector would acquire the Lease again
-		if !led && renewalFailed && c.slow.Load() {
-			e.reportStartFailure(e.settings.slowWriteError())
-		}
-		if ctx.Err() != nil || !led {
-			c.release(ctx, t)
-		}
-		return led, err
+		return c.lead(ctx, leading, stopElector)
 	}
+}
+
+// lead runs a term after the elector has acquired the Lease, and then stops the elector. The elector cancels leading
+// when it fails to renew the Lease. led is false if the term failed to start.
+func (c *candidate) lead(ctx, leading context.Context, stopElector func()) (led bool, err error) {
+	c.awaitFirstRenewal(ctx, leading)
+	termCtx, end := context.WithCancelCause(leading)
+	defer end(errTermEnded)
+	t := c.beginTerm(end)
+	led, err = c.runTerm(ctx, termCtx, t)
+	renewalFailed := leading.Err() != nil
+	stopElector() // must precede the release, or the elector would acquire the Lease again
+	if !led && renewalFailed && c.slow.Load() {
+		c.reportStartFailure(c.settings.slowWriteError())
+	}
+	if ctx.Err() != nil || !led {
+		c.release(ctx, t)
+	}
+	return led, err
 }

@@ -93,14 +93,7 @@ func (e *Election) restartBackoff() wait.Backoff {
 // The end of ctx asks for a graceful shutdown. The end of termCtx stops the work at once, without a drain.
 func (e *Election) runTerm(ctx, termCtx context.Context, t *Term) (led bool, err error) {
 	defer e.metrics.Epoch.Set(0)
-	startCtx, cancel := context.WithCancel(termCtx)
-	stopStart := context.AfterFunc(ctx, cancel)
-	err = t.claimLeases(startCtx)
-	if err == nil {
-		err = e.announce(startCtx, t)
-	}
-	stopped := !stopStart()
-	cancel()
+	stopped, err := e.startTerm(ctx, termCtx, t)
 	if err != nil || stopped {
 		e.metrics.Terms.WithLabelValues("refused").Inc()
 		if ctx.Err() == nil && termCtx.Err() == nil {
@@ -135,6 +128,20 @@ func (e *Election) runTerm(ctx, termCtx context.Context, t *Term) (led bool, err
 	<-ended
 	e.metrics.Terms.WithLabelValues(end).Inc()
 	return true, context.Cause(termCtx)
+}
+
+// startTerm claims both Leases and announces the epoch. The end of either context interrupts it. stopped means that
+// ctx has ended, so the term must not lead even if err is nil.
+func (e *Election) startTerm(ctx, termCtx context.Context, t *Term) (stopped bool, err error) {
+	startCtx, cancel := context.WithCancel(termCtx)
+	stopStart := context.AfterFunc(ctx, cancel)
+	err = t.claimLeases(startCtx)
+	if err == nil {
+		err = e.announce(startCtx, t)
+	}
+	stopped = !stopStart()
+	cancel()
+	return stopped, err
 }
 
 // reportStartFailure calls Settings.OnStartFailure. A nil cause clears the failure. ErrFenced is

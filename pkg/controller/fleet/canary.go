@@ -248,6 +248,7 @@ func (f *Fleet) takeCanary(m *member) *canaryRun {
 		return nil
 	}
 	m.pendingCanary = nil
+	// Forget what the pod runs, so that it is synced again after the canary.
 	m.output = nil
 	m.confirmed = false
 	m.scheduled = false
@@ -303,6 +304,7 @@ func (f *Fleet) applyCanary(ctx context.Context, w *podWorker, pod Pod, run *can
 	request.Manifest.Canary = &api.Canary{Probes: run.Probes}
 	run.afterSchedule = state.ReloadPendingAt != nil
 	w.version = state.HAProxy.Version
+	// The agent refuses older tokens, so the apply that later resets the pod needs a higher sequence.
 	w.minSequence = o.Sequence + 1
 	response, err := f.sendApply(applyCtx, target, request)
 	if err == nil {
@@ -319,23 +321,32 @@ func (f *Fleet) applyCanary(ctx context.Context, w *podWorker, pod Pod, run *can
 		return notStarted(err)
 	}
 
-	// The apply returned no result, so derive one from the pod's state. The agent commits a canary only after its
-	// probes have passed, so a pod that has committed the output has passed the canary.
-	readCtx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	after, readErr := f.deps.Agents.State(readCtx, target, verifiedState)
-	if readErr == nil {
-		switch {
-		case after.AppliedToken == request.Manifest.Token && o.runsOn(after) && after.InvariantViolation == "":
-			return fencing.CanaryResult{Outcome: fencing.CanaryPassed}
-		case o.rejectionFromState(after, state.LastApply) != nil:
-			return o.canaryResult(pod, after.LastApply)
-		case isStatusError(err) && after.HAProxy == state.HAProxy && after.AppliedToken == state.AppliedToken:
-			return notStarted(err) // the agent failed before the reload, for example on a full disk
-		}
+	if result, known := f.canaryResultFromState(ctx, pod, o, request.Manifest.Token, state, err); known {
+		return result
 	}
 	w.needsApply = true // the request may still arrive
 	return fencing.CanaryResult{Outcome: fencing.CanaryUndecided, Detail: DescribeError(err)}
+}
+
+// canaryResultFromState reads the pod to learn the result of a canary whose request ended with applyErr. token is that
+// of the request, and before is the pod's state before it.
+func (f *Fleet) canaryResultFromState(ctx context.Context, pod Pod, o *Prepared, token api.Token, before *api.State, applyErr error) (_ fencing.CanaryResult, known bool) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	after, err := f.deps.Agents.State(ctx, f.target(pod), verifiedState)
+	if err != nil {
+		return fencing.CanaryResult{}, false
+	}
+	switch {
+	case after.AppliedToken == token && o.runsOn(after) && after.InvariantViolation == "":
+		// The agent commits a canary only after its probes have passed.
+		return fencing.CanaryResult{Outcome: fencing.CanaryPassed}, true
+	case o.rejectionFromState(after, before.LastApply) != nil:
+		return o.canaryResult(pod, after.LastApply), true
+	case isStatusError(applyErr) && after.HAProxy == before.HAProxy && after.AppliedToken == before.AppliedToken:
+		return notStarted(applyErr), true // the agent failed before the reload, for example on a full disk
+	}
+	return fencing.CanaryResult{}, false
 }
 
 func notStarted(err error) fencing.CanaryResult {

@@ -16,6 +16,13 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
+// Each pod has one goroutine, its podWorker, which calls syncPod in a loop. An attempt to apply the deployed output
+// ends in one of three ways, from which recordResult derives the time of the next sync:
+//
+//   - Confirmed: the pod has returned a receipt. It is left alone until the next output or drift check.
+//   - Scheduled: the pod will reload later. It is polled until it has.
+//   - Failed: the attempt is repeated after the delay that countFailure chooses.
+
 const (
 	// maxAttempts limits the immediate attempts when a pod's state keeps changing between the read
 	// and the apply.
@@ -101,17 +108,8 @@ func (f *Fleet) syncPod(ctx context.Context, w *podWorker) time.Duration {
 
 	// 1. Announce the epoch before any apply, so that the pod rejects requests from earlier terms.
 	//    This is best effort, because an apply carries the epoch too.
-	f.mu.Lock()
-	pod := m.pod
-	changed := m.changed
-	m.changed = false
-	f.mu.Unlock()
-	if changed {
-		w.announcement = announcement{}
-		w.lastState = nil
-		w.cancelDriftCheck()
-	}
-	delay := f.ensureAnnounced(ctx, w, pod)
+	pod, changed := f.refreshPod(w)
+	untilAnnouncement := f.ensureAnnounced(ctx, w, pod)
 
 	// 2. Run a canary that is due. Otherwise use the latest deployed output and skip any earlier ones.
 	f.mu.Lock()
@@ -129,10 +127,10 @@ func (f *Fleet) syncPod(ctx context.Context, w *podWorker) time.Duration {
 	if run != nil {
 		w.cancelDriftCheck()
 		f.runCanary(ctx, w, pod, run, rejected)
-		return delay
+		return untilAnnouncement
 	}
 	if o == nil || held {
-		return delay
+		return untilAnnouncement
 	}
 
 	// 3. Check a pod that has a receipt for drift, in the background. Any other pod is read again when its retry is due.
@@ -143,7 +141,7 @@ func (f *Fleet) syncPod(ctx context.Context, w *podWorker) time.Duration {
 		w.cancelDriftCheck()
 	}
 	if !outdated && wait > 0 {
-		return min(delay, wait)
+		return min(untilAnnouncement, wait)
 	}
 
 	// 4. Apply the output if the pod does not run it.
@@ -152,19 +150,41 @@ func (f *Fleet) syncPod(ctx context.Context, w *podWorker) time.Duration {
 		return f.settings.DriftInterval // not a failure of the pod, so there is nothing to report
 	}
 
-	// 5. Report the result together with the output it refers to. Holding the lock ensures that a
-	//    pod is not reported after the Sink was told of its removal.
+	// 5. Report the result together with the output it refers to.
+	wait = f.reportAttempt(ctx, w, Report{Pod: pod, Output: o}, result, err)
+	return min(untilAnnouncement, wait)
+}
+
+// refreshPod returns the pod as it was last discovered. changed means that it has restarted or has a new address since
+// the last call. The worker then discards its announcement, predicted state and drift check.
+func (f *Fleet) refreshPod(w *podWorker) (pod Pod, changed bool) {
+	f.mu.Lock()
+	pod = w.member.pod
+	changed = w.member.changed
+	w.member.changed = false
+	f.mu.Unlock()
+	if changed {
+		w.announcement = announcement{}
+		w.lastState = nil
+		w.cancelDriftCheck()
+	}
+	return pod, changed
+}
+
+// reportAttempt records and reports the results of applyOutput, and returns the time until the next sync.
+func (f *Fleet) reportAttempt(ctx context.Context, w *podWorker, report Report, result applyResult, err error) time.Duration {
+	// Holding the lock ensures that a pod is not reported after the Sink was told of its removal.
 	f.mu.Lock()
 	if ctx.Err() != nil {
 		f.mu.Unlock()
 		return 0 // the pod was removed or the term ended, so discard the result
 	}
-	report, wait := f.recordResult(w, Report{Pod: pod, Output: o}, result, err)
+	report, wait := f.recordResult(w, report, result, err)
 	f.deps.Sink.OnReport(report)
 	f.updateProgress()
 	f.mu.Unlock()
 	f.logReport(ctx, report)
-	return min(delay, wait)
+	return wait
 }
 
 // ensureAnnounced announces the epoch unless the pod has already accepted it. If the pod reports a
@@ -217,7 +237,7 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 	target := f.target(pod)
 	f.mu.Lock()
 	previous := w.member.output
-	wasScheduled := w.member.scheduled
+	awaitsReload := previous == o && w.member.scheduled
 	f.mu.Unlock()
 	state, err := w.takeKnownState(checked, previous == o)
 	if err != nil {
@@ -238,18 +258,19 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 		// A pod of a deleted template changes its owner only through an apply, even if it already
 		// runs the output.
 		needsTakeover := isTakeover(state, target) && !applied.isScheduled()
-		found = found && !w.needsApply && !needsTakeover
-		violated := found && !applied.isScheduled() && state.InvariantViolation != ""
-		switch {
-		case found && !violated:
+		hasOutput := found && !w.needsApply && !needsTakeover
+		violated := hasOutput && !applied.isScheduled() && state.InvariantViolation != ""
+		if hasOutput && !violated {
 			w.repairAttempted = false
 			if err == nil && !applied.isScheduled() && !areMany(state.OldWorkers) {
-				w.lastState = state
+				w.lastState = state // saves a request before the next output
 			}
 			return applied, err
-		case violated && w.repairAttempted:
+		}
+		if violated && w.repairAttempted {
 			return applyResult{}, fmt.Errorf("%w %q", errInvariantViolated, state.InvariantViolation)
-		case previous == o && wasScheduled, lastErr != nil:
+		}
+		if awaitsReload || lastErr != nil {
 			// The output was sent before, and HAProxy may have rejected it since.
 			if refusal := o.rejectionFromState(state, before); refusal != nil {
 				return applyResult{}, refusal
@@ -261,16 +282,10 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 		w.repairAttempted = w.repairAttempted || violated
 
 		// 2. Apply the output. The agent treats the request as a compare-and-swap on its state.
-		if err := o.checkStreams(state); err != nil {
+		request, err := f.prepareApply(ctx, w, target, state, previous, o)
+		if err != nil {
 			return applyResult{}, err
 		}
-		if err := f.verifyTakeover(ctx, state, target); err != nil {
-			return applyResult{}, err
-		}
-		request := f.newApplyRequest(o, state, f.CurrentEpoch(ctx))
-		request.Manifest.Token.RenderSeq = max(o.Sequence, w.minSequence)
-		request.Patch = o.patchFor(state, previous)
-		f.addInPlaceOps(ctx, target, state, previous, o, &request.Manifest)
 		if w.check != nil {
 			w.check.overlapped = true
 		}
@@ -289,6 +304,22 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 		state = nil
 	}
 	return applyResult{}, fmt.Errorf("gave up after %d attempts: %w", maxAttempts, lastErr)
+}
+
+// prepareApply checks that the pod may receive o, and builds the request. It adds a patch and runtime operations if
+// the pod can use them. previous is the last output that was sent to the pod, or nil.
+func (f *Fleet) prepareApply(ctx context.Context, w *podWorker, target client.Target, state *api.State, previous, o *Prepared) (client.ApplyRequest, error) {
+	if err := o.checkStreams(state); err != nil {
+		return client.ApplyRequest{}, err
+	}
+	if err := f.verifyTakeover(ctx, state, target); err != nil {
+		return client.ApplyRequest{}, err
+	}
+	request := f.newApplyRequest(o, state, f.CurrentEpoch(ctx))
+	request.Manifest.Token.RenderSeq = max(o.Sequence, w.minSequence)
+	request.Patch = o.patchFor(state, previous)
+	f.addInPlaceOps(ctx, target, state, previous, o, &request.Manifest)
+	return request, nil
 }
 
 // takeKnownState returns the pod's state from a drift check or from the last sync, which saves a request. It returns
@@ -428,14 +459,7 @@ func (f *Fleet) recordResult(w *podWorker, report Report, result applyResult, er
 	default:
 		delay = f.countFailure(m, err, isRetry)
 		report.Failures = m.failures
-		// Keep the pod's last receipt and add the error.
-		report.Entry = checkpoint.PodEntry{PodName: report.Pod.Name, PodUID: report.Pod.UID}
-		if m.lastGood != nil {
-			report.Entry = *m.lastGood
-		} else if report.Rejected {
-			report.Entry.Mode = string(api.OutcomeRejected)
-		}
-		report.Entry.LastError = textutil.Truncate(report.Output.redactError(err, err.Error()), maxErrorBytes)
+		report.Entry = m.entryAfterFailure(report, err)
 		if m.responded && len(m.progress.unmet) == 0 {
 			m.progress.expect(report.Output) // the pod has lost the output that it had loaded
 		}
@@ -443,6 +467,18 @@ func (f *Fleet) recordResult(w *podWorker, report Report, result applyResult, er
 	m.progress.lastError = report.Entry.LastError
 	m.nextSync = time.Now().Add(delay)
 	return report, delay
+}
+
+// entryAfterFailure returns the pod's last receipt, if it has one, with the error added. The caller must hold Fleet.mu.
+func (m *member) entryAfterFailure(report Report, err error) checkpoint.PodEntry {
+	entry := checkpoint.PodEntry{PodName: report.Pod.Name, PodUID: report.Pod.UID}
+	if m.lastGood != nil {
+		entry = *m.lastGood
+	} else if report.Rejected {
+		entry.Mode = string(api.OutcomeRejected)
+	}
+	entry.LastError = textutil.Truncate(report.Output.redactError(err, err.Error()), maxErrorBytes)
+	return entry
 }
 
 // countFailure updates the pod's failures, and returns the time until the next attempt. The caller must hold f.mu.

@@ -28,6 +28,12 @@ const callTimeout = 10 * time.Second
 
 // Fleet manages the proxy pods during one term. Each term needs a new Fleet. Its methods are safe
 // for concurrent use.
+//
+// Run keeps a member and a goroutine (see podWorker) for each discovered pod. The term then calls, in this order:
+//
+//  1. StopRecovery, when it has accepted a render. Until then, pods may be started from a checkpoint.
+//  2. Deploy, for each output. It only stores the output and wakes the goroutines, which apply it.
+//  3. Drain, on a graceful shutdown.
 type Fleet struct {
 	// CanaryEnded is raised when a canary has a result.
 	CanaryEnded wakeup.Signal
@@ -245,14 +251,7 @@ func (f *Fleet) Drain(ctx context.Context) error {
 	f.endCanary()
 	f.mu.Unlock()
 	for {
-		f.mu.Lock()
-		waiting := 0
-		for _, m := range f.members {
-			if f.isAwaited(m) {
-				waiting++
-			}
-		}
-		f.mu.Unlock()
+		waiting := f.countAwaited()
 		if waiting == 0 {
 			f.drained.Store(true)
 			return f.waitForApplies(ctx, "in-flight deployments")
@@ -265,6 +264,18 @@ func (f *Fleet) Drain(ctx context.Context) error {
 	}
 }
 
+func (f *Fleet) countAwaited() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	waiting := 0
+	for _, m := range f.members {
+		if f.isAwaited(m) {
+			waiting++
+		}
+	}
+	return waiting
+}
+
 // isAwaited reports whether a pod has yet to answer for the deployed output. The caller must hold f.mu.
 func (f *Fleet) isAwaited(m *member) bool {
 	if f.deployed == nil {
@@ -273,7 +284,8 @@ func (f *Fleet) isAwaited(m *member) bool {
 	if m.output == f.deployed {
 		return m.scheduled
 	}
-	return f.deployed.Sequence >= f.minSequence
+	withdrawn := f.deployed.Sequence < f.minSequence
+	return !withdrawn
 }
 
 // SyncMembers starts and stops workers to match the discovered pods. It returns the pods that
@@ -357,14 +369,16 @@ func (m *member) updatePod(pod Pod) {
 func (f *Fleet) updateProgress() {
 	f.progress.Raise()
 	o := f.deployed
-	converged := o != nil && o != f.converged && len(f.members) > 0
+	if o == nil || o == f.converged || len(f.members) == 0 {
+		return
+	}
 	for _, m := range f.members {
-		converged = converged && m.output == o && m.confirmed
+		if m.output != o || !m.confirmed {
+			return
+		}
 	}
-	if converged {
-		f.converged = o
-		f.Wake()
-	}
+	f.converged = o
+	f.Wake()
 }
 
 // Agents sends requests to the agents of the proxy pods. It is implemented by the agent client.

@@ -158,15 +158,20 @@ func (f *Fleet) startPod(ctx context.Context, s Start) error {
 		err = &client.NoResponseError{Pod: s.Pod.Name, Err: err}
 	}
 	applyErr := err
-	for began := time.Now(); ; {
-		switch _, unanswered := errors.AsType[*client.NoResponseError](err); {
-		case !unanswered && !applied.isScheduled():
-			return err
-		case ctx.Err() != nil, time.Since(began) >= resolveTimeout:
+	began := time.Now()
+	for isUnresolved(applied, err) {
+		if ctx.Err() != nil || time.Since(began) >= resolveTimeout {
 			return cmp.Or(applyErr, err)
 		}
 		applied, err = f.resolveApply(ctx, s)
 	}
+	return err
+}
+
+// isUnresolved reports whether an apply may still take effect, because it got no response or scheduled a reload.
+func isUnresolved(applied applyResult, err error) bool {
+	_, unanswered := errors.AsType[*client.NoResponseError](err)
+	return unanswered || applied.isScheduled()
 }
 
 // resolveApply reads the pod's state to determine the result of an apply. If the result is not known yet, it waits for
@@ -177,13 +182,12 @@ func (f *Fleet) resolveApply(ctx context.Context, s Start) (applyResult, error) 
 	state, err := f.deps.Agents.State(callCtx, f.target(s.Pod), verifiedState)
 	if err == nil {
 		result, found, err := s.Output.resultFromState(s.Pod, state)
-		switch refusal := s.Output.rejectionFromState(state, s.State.LastApply); {
-		case found && !result.isScheduled():
+		if !found {
+			rejection := s.Output.rejectionFromState(state, s.State.LastApply)
+			return result, cmp.Or(rejection, errStateChanged)
+		}
+		if !result.isScheduled() {
 			return result, err
-		case !found && refusal != nil:
-			return result, refusal
-		case !found:
-			return result, errStateChanged
 		}
 	}
 	select {

@@ -96,19 +96,24 @@ func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *e
 	if err := p.storeCheckpoint(ctx, r, want); err != nil {
 		return true, err
 	}
-	// 4. Read the checkpoint back, because it may differ from what was sent. Then verify and promote it.
-	r.checkpoint, err = p.clients.GetOutput(ctx, want.Name)
+	// 4. Verify and promote what was stored.
+	return true, p.readBackAndPromote(ctx, r, want.Name)
+}
+
+// readBackAndPromote reads the named checkpoint, which may differ from what was sent, and promotes it if it passes verification.
+func (p *Publisher) readBackAndPromote(ctx context.Context, r *checkpointPublication, name string) (err error) {
+	r.checkpoint, err = p.clients.GetOutput(ctx, name)
 	if err != nil {
-		return true, err
+		return err
 	}
 	if r.checkpoint == nil {
-		return true, fmt.Errorf("%w: the checkpoint no longer exists", errNotVerified)
+		return fmt.Errorf("%w: the checkpoint no longer exists", errNotVerified)
 	}
 	if err := p.verify(ctx, r); err != nil {
-		return true, err
+		return err
 	}
 	_, err = p.promote(ctx, r)
-	return true, err
+	return err
 }
 
 func (p *Publisher) readOrdinary(ctx context.Context) (*v1alpha1.HAProxyCfg, error) {
@@ -156,17 +161,9 @@ func (p *Publisher) storeCheckpoint(ctx context.Context, r *checkpointPublicatio
 	template := p.settings.Template
 	claim := rand.Text()
 	// Files of promoted checkpoints keep their claim token, because garbage collection never deletes them.
-	committed := map[objectKey]bool{}
-	if len(r.pointers) > 0 {
-		stored, err := p.listCheckpoints(ctx)
-		if err != nil {
-			return err
-		}
-		for _, cfg := range stored {
-			if isPromoted(r.pointers, cfg) && p.checkUsable(cfg) == nil {
-				maps.Copy(committed, referencedObjects(cfg))
-			}
-		}
+	committed, err := p.promotedFiles(ctx, r.pointers)
+	if err != nil {
+		return err
 	}
 	if r.checkpoint != nil && !isPromoted(r.pointers, r.checkpoint) {
 		// An unpromoted checkpoint may be about to be garbage collected. Writing a new claim token
@@ -192,6 +189,24 @@ func (p *Publisher) storeCheckpoint(ctx context.Context, r *checkpointPublicatio
 		return setReceipt(c, r.receipt, r.encoded) || changed
 	})
 	return err
+}
+
+// promotedFiles returns the files that the usable checkpoints in the pointer list reference.
+func (p *Publisher) promotedFiles(ctx context.Context, pointers []checkpoint.Pointer) (map[objectKey]bool, error) {
+	files := map[objectKey]bool{}
+	if len(pointers) == 0 {
+		return files, nil
+	}
+	stored, err := p.listCheckpoints(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, cfg := range stored {
+		if isPromoted(pointers, cfg) && p.checkUsable(cfg) == nil {
+			maps.Copy(files, referencedObjects(cfg))
+		}
+	}
+	return files, nil
 }
 
 // setReceipt makes r the checkpoint's only pod entry and reports whether that changed cfg. An
@@ -253,7 +268,7 @@ func (p *Publisher) syncCheckpoints(ctx context.Context) error {
 		for _, r := range wanted {
 			if err := p.syncCheckpoint(ctx, r); errors.Is(err, errRejected) {
 				rejected = err
-				again = true
+				again = true // toPublish now skips this receipt, and may return an earlier one
 			} else if err != nil {
 				return err
 			}

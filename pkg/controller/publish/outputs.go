@@ -97,12 +97,12 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 	if err != nil {
 		return false, err
 	}
-	cfg, wrote, err := p.ensureOutput(ctx, current, want)
+	cfg, wroteSpec, err := p.ensureOutput(ctx, current, want)
 	if err != nil {
-		return wrote, err
+		return wroteSpec, err
 	}
 	name := ordinaryNames(cfg)
-	files, changed, err := p.ensureChildren(ctx, e, childSet{
+	files, wroteFiles, err := p.ensureChildren(ctx, e, childSet{
 		owner: outputOwner(cfg), labels: ordinaryLabels(cfg.Name), claim: rand.Text(),
 		name: name, committed: before, listed: found,
 	})
@@ -110,14 +110,16 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 		return true, err
 	}
 	refs := e.references(cfg.Namespace, name)
-	changed = changed || wrote
+	changed = wroteSpec || wroteFiles
 	// If only the spec changed, the references are already correct and the status update is skipped. The next
 	// promotion, update of pod entries or periodic verification sets observedGeneration.
-	onlySpecChanged := wrote && reflect.DeepEqual(cfg.Status.AuxiliaryFiles, refs)
+	onlySpecChanged := wroteSpec && reflect.DeepEqual(cfg.Status.AuxiliaryFiles, refs)
 	if !onlySpecChanged {
 		p.statuses.budget = e.podEntryBudget // The entries must fit beside the new spec.
-		cfg, wrote, err = p.commitReferences(ctx, cfg, refs)
-		if changed = changed || wrote; err != nil {
+		var wroteStatus bool
+		cfg, wroteStatus, err = p.commitReferences(ctx, cfg, refs)
+		changed = changed || wroteStatus
+		if err != nil {
 			return changed, err
 		}
 	}

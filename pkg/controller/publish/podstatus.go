@@ -76,13 +76,19 @@ func (p *Publisher) syncPodStatuses(ctx context.Context) time.Duration {
 		return wait
 	}
 	err := p.applyEntries(ctx, resync)
+	return p.finishEntryPass(ctx, resync, err)
+}
+
+// finishEntryPass records err, the result of applyEntries, and returns the delay until the next pass.
+func (p *Publisher) finishEntryPass(ctx context.Context, resync bool, err error) time.Duration {
+	s := p.statuses
 	switch {
 	case ctx.Err() != nil || errors.Is(err, errNoOrdinary):
 		return verifyInterval // Wait for the flush, or for the ordinary output to be published.
 	case errors.Is(err, errApplyLimit):
 		return 0
 	case apierrors.IsConflict(err):
-		p.lastLeaseCheck = time.Time{}
+		p.lastLeaseCheck = time.Time{} // The other writer may be a later term.
 		return entryBatchDelay
 	case err != nil:
 		p.statusThrottle.record(time.Now(), err)
@@ -121,7 +127,8 @@ func (p *Publisher) applyEntries(ctx context.Context, resync bool) error {
 	if err != nil {
 		return err
 	}
-	targets := []*storedObject{p.clients.outputs.wrap(ordinary)}
+	output := p.clients.outputs.wrap(ordinary)
+	targets := []*storedObject{output}
 	if resync {
 		targets = append(targets, p.readEntryFiles(ctx, ordinary)...)
 		p.statuses.pruneApplied(targets)
@@ -131,21 +138,21 @@ func (p *Publisher) applyEntries(ctx context.Context, resync bool) error {
 	}
 	visible := p.statuses.visiblePods()
 	p.metrics.HiddenPods.Set(float64(len(p.statuses.entries) - len(visible)))
-	if !p.clients.Strict() {
-		targets = targets[:1]
-		// Each write stores the whole object again, so one update carries all entries. If that is impossible, they
-		// are applied one by one, so that an invalid entry does not hide the others.
-		if !targets[0].isUnread() {
-			err := p.updateEntries(ctx, targets[0], visible)
-			if err == nil {
-				clear(p.statuses.dirty)
-			}
-			if !errors.Is(err, errRejected) {
-				return err
-			}
+	if p.clients.Strict() {
+		return p.applyOneByOne(ctx, targets, visible, ordinary, resync)
+	}
+	// Each write stores the whole object again, so one update carries all entries. If that is impossible, they
+	// are applied one by one, so that an invalid entry does not hide the others.
+	if !output.isUnread() {
+		err := p.updateEntries(ctx, output, visible)
+		if err == nil {
+			clear(p.statuses.dirty)
+		}
+		if !errors.Is(err, errRejected) {
+			return err
 		}
 	}
-	return p.applyOneByOne(ctx, targets, visible, ordinary, resync)
+	return p.applyOneByOne(ctx, []*storedObject{output}, visible, ordinary, resync)
 }
 
 // applyOneByOne writes each entry that is due in a request of its own. It returns errApplyLimit if there are more
@@ -229,8 +236,7 @@ func (p *Publisher) readEntryFiles(ctx context.Context, ordinary *v1alpha1.HAPro
 // removeEntries removes the entries of deleted pods, and those that no longer fit, from targets. Outside strict mode,
 // it removes all entries from files. It does nothing until the set of pods is known.
 //
-// Checkpoints are never targets, because a receipt
-// must outlive its pod.
+// Checkpoints are never targets, because a receipt must outlive its pod.
 func (p *Publisher) removeEntries(ctx context.Context, targets []*storedObject) error {
 	if p.statuses.pods == nil {
 		return nil
@@ -257,22 +263,16 @@ func (p *Publisher) removeEntries(ctx context.Context, targets []*storedObject) 
 // applyEntry writes one entry with server-side apply and records the resulting state of the
 // object. A permanent rejection is logged and recorded, not returned.
 func (p *Publisher) applyEntry(ctx context.Context, target *storedObject, entry v1alpha1.PodDeploymentStatus) error {
-	// Unlike other writes, entries share one Lease check for leaseCheckValidity. That is safe
-	// because an entry changes neither references nor pointers, and because it carries the
-	// object's resourceVersion. It conflicts with any write by a later term, and a conflict forces
-	// a new Lease check. An unread object has no resourceVersion, so it gets a check of its own.
-	if now := time.Now(); target.isUnread() || now.Sub(p.lastLeaseCheck) >= leaseCheckValidity {
-		if err := p.fence.Check(ctx); err != nil {
-			return err
-		}
-		p.lastLeaseCheck = now
+	if err := p.checkLeasesForEntry(ctx, target); err != nil {
+		return err
 	}
 	manager := managerOf(entry.PodName)
 	updated, err := target.apply(ctx, entryPatch(target, entry), manager)
 	known := appliedEntry{uid: target.GetUID(), entry: entry, resync: p.statuses.resyncs}
-	if target.isUnread() && apierrors.IsNotFound(err) {
+	switch {
+	case target.isUnread() && apierrors.IsNotFound(err):
 		known.uid = "" // The next verification creates the object again.
-	} else if err != nil {
+	case err != nil:
 		err = wrapWriteError(err, "apply the entry of pod %s to %s %s", entry.PodName, target.kind.name, target.GetName())
 		if !errors.Is(err, errRejected) {
 			return err
@@ -280,7 +280,7 @@ func (p *Publisher) applyEntry(ctx context.Context, target *storedObject, entry 
 		p.metrics.Publishes.WithLabelValues(whatStatus, "refused").Inc()
 		klog.FromContext(ctx).Error(err, "API server rejected a pod status entry, will not retry")
 		known.rejected = true
-	} else {
+	default:
 		if target.kind == p.clients.outputs {
 			// An apply cannot remove a field that an update wrote, such as an error from before strict mode was turned on.
 			if err := p.updateEntries(ctx, updated, []string{entry.PodName}); err != nil {
@@ -293,6 +293,22 @@ func (p *Publisher) applyEntry(ctx context.Context, target *storedObject, entry 
 		}
 	}
 	p.statuses.applied[appliedKey{pod: entry.PodName, object: target.key()}] = known
+	return nil
+}
+
+// checkLeasesForEntry checks the Leases before an entry is applied to target, unless a recent check covers it.
+//
+// Unlike other writes, entries share one Lease check for leaseCheckValidity. That is safe
+// because an entry changes neither references nor pointers, and because it carries the
+// object's resourceVersion. It conflicts with any write by a later term, and a conflict forces
+// a new Lease check. An unread object has no resourceVersion, so it gets a check of its own.
+func (p *Publisher) checkLeasesForEntry(ctx context.Context, target *storedObject) error {
+	if now := time.Now(); target.isUnread() || now.Sub(p.lastLeaseCheck) >= leaseCheckValidity {
+		if err := p.fence.Check(ctx); err != nil {
+			return err
+		}
+		p.lastLeaseCheck = now
+	}
 	return nil
 }
 

@@ -29,10 +29,10 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	if err != nil {
 		return false, fmt.Errorf("promote checkpoint %s: read the intent: %w", cfg.Name, err)
 	}
-	// 1. Build the list of all pointers, newest first. A pointer that is already listed keeps its ReplacedAt.
+
+	// 1. Build the list of all pointers, newest first.
 	previous, entries := convert.PointersAndPods(pub.ordinary)
 	policy := checkpoint.RetentionPolicy{IntendedChecksum: intent.Checksum, Reported: p.reportedChecksums(entries)}
-	pointer := checkpoint.Pointer{Name: cfg.Name, UID: string(cfg.UID), Checksum: cfg.Spec.Checksum}
 	dated := slices.Clone(previous)
 	if !p.clients.Strict() {
 		policy.Pinned = p.clients.Pinned
@@ -42,19 +42,18 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 			dated[0].ReplacedAt = policy.Now // NextPointers clears it if the pointer stays first.
 		}
 	}
-	if i := slices.IndexFunc(dated, pointer.SameTarget); i >= 0 {
-		pointer = dated[i]
-	}
-	others := slices.DeleteFunc(dated, func(other checkpoint.Pointer) bool { return other.Name == pointer.Name })
+	pointer, others := takePointer(dated, cfg)
 	p.mu.Lock()
 	all := slices.Insert(others, p.receipts.position(others, pub.receipt.sequence), pointer)
 	// settled means that this checkpoint has been the newest one for retiredSecretGrace.
 	settled := all[0] == pointer && p.receipts.newest == pub.receipt.key && time.Since(p.promotedAt) >= retiredSecretGrace
 	p.mu.Unlock()
+
 	// 2. Apply the retention policy, and write the list if it has changed.
 	policy.DropPredecessor = settled && p.hasRetiredSecrets(pub)
 	kept, dropped := checkpoint.NextPointers(all[0], all[1:], policy)
-	if changed = !slices.Equal(kept, previous); changed {
+	changed = !slices.Equal(kept, previous)
+	if changed {
 		if err := p.writePointers(ctx, pub.ordinary, kept); err != nil {
 			return false, fmt.Errorf("promote checkpoint %s: %w", cfg.Name, err)
 		}
@@ -63,15 +62,9 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 		p.gcPending = true
 		p.Promoted.Raise()
 	}
-	p.metrics.Pointers.Set(float64(len(kept)))
-	p.mu.Lock()
-	if kept[0].SameTarget(pointer) && p.receipts.newest != pub.receipt.key {
-		p.promotedAt = time.Now()
-	}
-	p.receipts.markPromoted(pub.receipt, cfg.Name, kept)
-	p.pointers = kept
-	p.mu.Unlock()
+	p.notePromoted(pub.receipt, pointer, kept)
 	p.reportRepair(ctx, pub)
+
 	// 3. Delete what is no longer listed. After a failure, gcPending makes the next call try again.
 	if !p.gcPending {
 		return changed, nil
@@ -81,6 +74,29 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	}
 	p.gcPending = false
 	return changed, nil
+}
+
+// takePointer returns the pointer to cfg, and the pointers with other names. A pointer that is already listed keeps its
+// ReplacedAt. It modifies the list.
+func takePointer(list []checkpoint.Pointer, cfg *v1alpha1.HAProxyCfg) (pointer checkpoint.Pointer, others []checkpoint.Pointer) {
+	pointer = checkpoint.Pointer{Name: cfg.Name, UID: string(cfg.UID), Checksum: cfg.Spec.Checksum}
+	if i := slices.IndexFunc(list, pointer.SameTarget); i >= 0 {
+		pointer = list[i]
+	}
+	others = slices.DeleteFunc(list, func(other checkpoint.Pointer) bool { return other.Name == pointer.Name })
+	return pointer, others
+}
+
+// notePromoted updates the Publisher's state after the promotion of a receipt's checkpoint. kept is the stored pointer list.
+func (p *Publisher) notePromoted(r receipt, pointer checkpoint.Pointer, kept []checkpoint.Pointer) {
+	p.metrics.Pointers.Set(float64(len(kept)))
+	p.mu.Lock()
+	if kept[0].SameTarget(pointer) && p.receipts.newest != r.key {
+		p.promotedAt = time.Now()
+	}
+	p.receipts.markPromoted(r, pointer.Name, kept)
+	p.pointers = kept
+	p.mu.Unlock()
 }
 
 // retiredSecretGrace is how long the predecessor stays although it has a private key that is no longer served. Readers such
@@ -155,8 +171,9 @@ func (p *Publisher) collectGarbage(ctx context.Context, pointers []checkpoint.Po
 	if stored, err = p.templateCheckpoints(ctx, stored, pointers); err != nil {
 		return err
 	}
-	referenced := map[objectKey]bool{}
-	allCommitted := true
+
+	// 1. Delete the checkpoints.
+	var remaining []*v1alpha1.HAProxyCfg
 	for _, cfg := range stored {
 		holdsIntended := cfg.Spec.Checksum == intended && isCommitted(cfg)
 		if !isPromoted(pointers, cfg) && !holdsIntended {
@@ -171,16 +188,18 @@ func (p *Publisher) collectGarbage(ctx context.Context, pointers []checkpoint.Po
 				continue
 			}
 		}
+		remaining = append(remaining, cfg)
+	}
+
+	// 2. Delete the files.
+	referenced := map[objectKey]bool{}
+	for _, cfg := range remaining {
 		if !isCommitted(cfg) {
-			allCommitted = false
-			continue
+			// It is not yet known which files the uncommitted checkpoint will reference.
+			klog.FromContext(ctx).V(2).Info("Skipped garbage collection of shared files because a checkpoint is not committed")
+			return nil
 		}
 		maps.Copy(referenced, referencedObjects(cfg))
-	}
-	if !allCommitted {
-		// It is not yet known which files the uncommitted checkpoint will reference.
-		klog.FromContext(ctx).V(2).Info("Skipped garbage collection of shared files because a checkpoint is not committed")
-		return nil
 	}
 	return p.deleteChildren(ctx, found, func(c *storedObject) bool {
 		return !referenced[c.key()] && p.isShared(c)

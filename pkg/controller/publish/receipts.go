@@ -55,23 +55,39 @@ func (q *receiptQueue) index(key checkpoint.OutputID) int {
 // The receipts of the intended output and of the newest checkpoint are never dropped.
 func (q *receiptQueue) add(r receipt) (dropped int) {
 	if i := q.index(r.key); i >= 0 {
-		existing := &q.queue[i]
-		if r.sequence > existing.sequence {
-			existing.sequence = r.sequence
-			existing.entry = r.entry
-			if existing.stored {
-				q.order[existing.name] = r.sequence
-			}
-			// A later render of the same output was acknowledged. Unless its checkpoint is already first in the
-			// pointer list, publish it again to move the pointer there.
-			existing.stored = existing.stored && q.newest == r.key
-		}
+		q.renew(&q.queue[i], r)
 		return 0
 	}
 	q.queue = append(q.queue, r)
 	if len(q.queue) <= maxReceipts {
 		return 0
 	}
+	oldest := q.oldestDroppable()
+	stored := q.queue[oldest].stored
+	q.queue = slices.Delete(q.queue, oldest, oldest+1)
+	if stored {
+		return 0
+	}
+	return 1
+}
+
+// renew updates a queued receipt if r acknowledges a later render of the same output.
+func (q *receiptQueue) renew(existing *receipt, r receipt) {
+	if r.sequence <= existing.sequence {
+		return
+	}
+	existing.sequence = r.sequence
+	existing.entry = r.entry
+	if existing.stored {
+		q.order[existing.name] = r.sequence
+	}
+	if q.newest != r.key {
+		existing.stored = false // Publish it again, to move its pointer to the front of the list.
+	}
+}
+
+// oldestDroppable returns the index of the receipt that a full queue gives up.
+func (q *receiptQueue) oldestDroppable() int {
 	oldest := -1
 	for i := range q.queue {
 		mayDrop := q.queue[i].key != q.intended && q.queue[i].key != q.newest
@@ -79,12 +95,7 @@ func (q *receiptQueue) add(r receipt) (dropped int) {
 			oldest = i
 		}
 	}
-	stored := q.queue[oldest].stored
-	q.queue = slices.Delete(q.queue, oldest, oldest+1)
-	if stored {
-		return 0
-	}
-	return 1
+	return oldest
 }
 
 // latest returns the newest receipt in render order that was not rejected, or nil.
@@ -112,7 +123,7 @@ func (q *receiptQueue) hasUnstored() bool {
 }
 
 // toPublish returns the receipts to publish next, in render order. Only the intended output and
-// the newest output need a checkpoint. If either is not stored yet, only the unstored ones are
+// the latest one need a checkpoint. If either is not stored yet, only the unstored ones are
 // returned. Otherwise the stored ones are returned, to be verified again.
 func (q *receiptQueue) toPublish() []receipt {
 	last := q.latest()
@@ -174,9 +185,13 @@ func (q *receiptQueue) markPromoted(r receipt, name string, pointers []checkpoin
 // markFailed records that a checkpoint must be published again or, if rejected is true, that it
 // can never be stored.
 func (q *receiptQueue) markFailed(key checkpoint.OutputID, rejected bool) {
-	if i := q.index(key); i >= 0 && rejected {
+	i := q.index(key)
+	if i < 0 {
+		return
+	}
+	if rejected {
 		q.queue[i].rejected = true
-	} else if i >= 0 {
+	} else {
 		q.queue[i].stored = false
 	}
 }

@@ -15,7 +15,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
-	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
 
 // Each step of the Publisher does up to three jobs. Each has its own throttle, and returns when it is due again:
@@ -25,15 +24,6 @@ import (
 //   - syncPodStatuses writes pod entries. It is the only job that runs while publication is blocked.
 //
 // Without new work, the jobs still run periodically, to repair what other clients have changed.
-
-var (
-	// retryBackoff is the delay after a failed attempt.
-	retryBackoff = backoff.Exponential{Initial: time.Second, Max: time.Minute}
-	// verifyBackoff replaces retryBackoff if a retry fails verification, for example
-	// because the CRD prunes a field. It is slower because each attempt writes the
-	// whole checkpoint again.
-	verifyBackoff = backoff.Exponential{Initial: time.Minute, Max: 10 * time.Minute}
-)
 
 const (
 	defaultMinCheckpointInterval = time.Second
@@ -54,46 +44,6 @@ const (
 	// seconds.
 	flushRetryDelay = 500 * time.Millisecond
 )
-
-// throttle schedules the attempts of one kind of publication.
-type throttle struct {
-	// last is when the last attempt ended. next is the earliest time of the next attempt, regardless of any interval.
-	last, next time.Time
-	failures   int
-	// failingSince is the time of the first of the consecutive failures.
-	failingSince time.Time
-}
-
-// due returns the earliest time of an attempt that must follow the last one by at least interval.
-func (s *throttle) due(interval time.Duration) time.Time {
-	if paced := s.last.Add(interval); paced.After(s.next) {
-		return paced
-	}
-	return s.next
-}
-
-// record notes the end of an attempt. After a failure, it delays the next one with exponential backoff.
-func (s *throttle) record(now time.Time, err error) {
-	if errors.Is(err, errBlocked) {
-		return
-	}
-	s.last = now
-	if err == nil {
-		s.failures = 0
-		s.next = now
-		return
-	}
-	delay := retryBackoff.Delay(s.failures + 1)
-	switch {
-	case s.failures == 0:
-		s.failingSince = now
-	case errors.Is(err, errNotVerified):
-		// Take two doubling steps per failure, so that the delay quadruples.
-		delay = verifyBackoff.Delay(2*s.failures - 1)
-	}
-	s.failures++
-	s.next = now.Add(delay)
-}
 
 // step runs the publications that are due and returns the delay until the next step.
 func (p *Publisher) step(ctx context.Context) time.Duration {
@@ -116,6 +66,7 @@ func (p *Publisher) step(ctx context.Context) time.Duration {
 	return min(delay, p.syncPodStatuses(ctx))
 }
 
+// syncOutputIfDue publishes the accepted output once it has a receipt, or the wait for one has ended.
 func (p *Publisher) syncOutputIfDue(ctx context.Context) time.Duration {
 	p.mu.Lock()
 	accepted := p.accepted
@@ -175,27 +126,6 @@ func (s Settings) waitAfterCheckpoint(written int64, took time.Duration) time.Du
 	period := min(s.Interval, time.Duration(written)*time.Second/checkpointBytesPerSecond)
 	shortest := min(s.Interval, cmp.Or(s.MinCheckpointInterval, defaultMinCheckpointInterval))
 	return max(period-took, shortest)
-}
-
-// runIfDue calls the function do if it is due, and returns the delay until the next call. New work
-// is due after interval. Without new work, the function only verifies the stored objects, which is
-// due after verifyAfter.
-func (s *throttle) runIfDue(hasNewWork bool, interval, verifyAfter time.Duration, do func() error) time.Duration {
-	if !hasNewWork {
-		interval = max(interval, verifyAfter)
-	}
-	if wait := time.Until(s.due(interval)); wait > 0 {
-		return wait
-	}
-	err := do()
-	if errors.Is(err, errRejected) {
-		err = nil // The publication will not be retried, so no backoff is needed.
-	}
-	s.record(time.Now(), err)
-	if err == nil {
-		return verifyAfter
-	}
-	return time.Until(s.next)
 }
 
 // reportCheckpointResult passes the result of syncCheckpoints to the Sink. A transient error is
@@ -277,7 +207,8 @@ func (p *Publisher) attempt(ctx context.Context, what string, o *checkpoint.Outp
 		for range maxConflictAttempts {
 			var wrote bool
 			wrote, err = do(ctx, e)
-			if changed = changed || wrote; !apierrors.IsConflict(err) {
+			changed = changed || wrote
+			if !apierrors.IsConflict(err) {
 				break
 			}
 		}

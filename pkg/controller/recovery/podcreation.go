@@ -200,32 +200,38 @@ func quotaApplies(quota *corev1.ResourceQuota, pod *corev1.Pod) bool {
 	if quota.Spec.ScopeSelector != nil {
 		all = append(all, quota.Spec.ScopeSelector.MatchExpressions...)
 	}
-	// The callback returns true for a scope that excludes the pod.
-	return !slices.ContainsFunc(all, func(r corev1.ScopedResourceSelectorRequirement) bool {
-		switch r.ScopeName {
-		case corev1.ResourceQuotaScopeTerminating:
-			return pod.Spec.ActiveDeadlineSeconds == nil
-		case corev1.ResourceQuotaScopeNotTerminating:
-			return pod.Spec.ActiveDeadlineSeconds != nil
-		case corev1.ResourceQuotaScopeBestEffort:
-			return pod.Status.QOSClass != corev1.PodQOSBestEffort
-		case corev1.ResourceQuotaScopeNotBestEffort:
-			return pod.Status.QOSClass == corev1.PodQOSBestEffort
-		case corev1.ResourceQuotaScopePriorityClass:
-			class := pod.Spec.PriorityClassName
-			switch named := slices.Contains(r.Values, class); r.Operator {
-			case corev1.ScopeSelectorOpIn:
-				return !named
-			case corev1.ScopeSelectorOpNotIn:
-				return named
-			case corev1.ScopeSelectorOpExists:
-				return class == ""
-			case corev1.ScopeSelectorOpDoesNotExist:
-				return class != ""
-			}
+	for _, scope := range all {
+		if !scopeMatches(scope, pod) {
+			return false
 		}
-		return true // unsupported scope: skip the quota and rely on the ReplicaFailure condition
-	})
+	}
+	return true
+}
+
+func scopeMatches(scope corev1.ScopedResourceSelectorRequirement, pod *corev1.Pod) bool {
+	switch scope.ScopeName {
+	case corev1.ResourceQuotaScopeTerminating:
+		return pod.Spec.ActiveDeadlineSeconds != nil
+	case corev1.ResourceQuotaScopeNotTerminating:
+		return pod.Spec.ActiveDeadlineSeconds == nil
+	case corev1.ResourceQuotaScopeBestEffort:
+		return pod.Status.QOSClass == corev1.PodQOSBestEffort
+	case corev1.ResourceQuotaScopeNotBestEffort:
+		return pod.Status.QOSClass != corev1.PodQOSBestEffort
+	case corev1.ResourceQuotaScopePriorityClass:
+		class := pod.Spec.PriorityClassName
+		switch scope.Operator {
+		case corev1.ScopeSelectorOpIn:
+			return slices.Contains(scope.Values, class)
+		case corev1.ScopeSelectorOpNotIn:
+			return !slices.Contains(scope.Values, class)
+		case corev1.ScopeSelectorOpExists:
+			return class != ""
+		case corev1.ScopeSelectorOpDoesNotExist:
+			return class == ""
+		}
+	}
+	return false // unsupported scope: skip the quota and rely on the ReplicaFailure condition
 }
 
 // quotaShortage returns why the quota would reject another pod like this one, or "" if it would

@@ -24,6 +24,13 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
+// A recovery has these stages within one term:
+//
+//  1. SetRenderError starts it. Run then calls attemptRecovery repeatedly, to start bootstrap pods from the checkpoint.
+//  2. Once a pod has been sent the checkpoint, the recovery is reported as active, in a metric and on the Lease.
+//  3. When a render is accepted, Fleet.StopRecovery cancels recoveryCtx, which ends the attempts.
+//  4. When all pods run a new output, finishRecovery reports that the recovery is no longer active.
+
 const (
 	// minAttemptInterval is the minimum time between two recovery attempts, regardless of how
 	// often discovery triggers them.
@@ -147,9 +154,13 @@ func (r *Recovery) Run(ctx context.Context) {
 	// the Lease, and it reports the recovery again if a pod still runs the checkpoint.
 	defer r.metrics.Active.Set(0)
 	defer r.setHealth("")
-	defer context.AfterFunc(r.fleet.RecoveryContext(), func() { r.setHealth("") })()
+	stopClearingHealth := context.AfterFunc(r.fleet.RecoveryContext(), func() { r.setHealth("") })
+	defer stopClearingHealth()
+
+	// recoveryCtx ends with StopRecovery or with the term, whichever comes first.
 	recoveryCtx, cancel := context.WithCancel(klog.NewContext(r.fleet.RecoveryContext(), klog.FromContext(ctx)))
-	defer context.AfterFunc(ctx, cancel)()
+	stopFollowingTerm := context.AfterFunc(ctx, cancel)
+	defer stopFollowingTerm()
 	defer cancel()
 	r.fleet.Run(ctx, func() time.Duration { return r.syncRecovery(ctx, recoveryCtx) })
 }
@@ -207,20 +218,19 @@ func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, renderErr r
 	//    objects.
 	excluded := r.fleet.SyncMembers(ctx)
 	observed := r.observePods(recoveryCtx, 0)
-	refuse := func(refusal *selection.Refusal) (string, time.Duration) {
+	report := func(refusal *selection.Refusal) {
 		r.reportRefusal(ctx, refusal, renderErr, append(describeIgnored(observed), excluded...))
-		return "refused", retryDelayFor(refusal)
 	}
 	checkedEarlierRecovery := r.resumeRecovery(recoveryCtx, observed, renderErr, excluded)
 	for _, refusal := range r.fleet.TakeStartFailures() {
-		refuse(refusal)
+		report(refusal)
 	}
 	bootstrap, refusals := checkAgreement(observed, r.config.Template.UID, nil)
 	if len(bootstrap) == 0 && r.config.Strict() {
 		// ADR-0033 reports that no checkpoint qualifies even if no pod needs one yet.
 		_, err := r.selectCheckpoint(recoveryCtx, observed, check.Recovery)
 		if refusal, ok := errors.AsType[*selection.Refusal](err); ok && recoveryCtx.Err() == nil {
-			refuse(refusal)
+			report(refusal)
 		}
 	}
 	due, wait := r.podsToStart(bootstrap)
@@ -231,7 +241,8 @@ func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, renderErr r
 		if !checkedEarlierRecovery {
 			wait = min(wait, recoveryRetryDelay)
 		}
-		return "idle", r.handleIdle(recoveryCtx, len(bootstrap) == 0, refusals, min(wait, r.ignoredRetryDelay(observed)))
+		wait = min(wait, r.ignoredRetryDelay(observed))
+		return "idle", r.handleIdle(recoveryCtx, len(bootstrap) == 0, refusals, wait)
 	}
 
 	// 2. Select and verify the checkpoint, check that the fleet agrees on it, and validate it with
@@ -242,7 +253,8 @@ func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, renderErr r
 	case recoveryCtx.Err() != nil || errors.Is(err, fencing.ErrFenced):
 		return "cancelled", idleInterval // a fenced term shuts itself down
 	case errors.As(err, &refusal):
-		return refuse(refusal)
+		report(refusal)
+		return "refused", retryDelayFor(refusal)
 	}
 
 	// 3. Immediately before the applies, recheck everything that may have changed: the set of
@@ -255,7 +267,8 @@ func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, renderErr r
 	case recoveryCtx.Err() != nil || errors.Is(err, fencing.ErrFenced):
 		return "cancelled", idleInterval
 	case errors.As(err, &refusal):
-		return refuse(refusal)
+		report(refusal)
+		return "refused", retryDelayFor(refusal)
 	}
 
 	// 4. Start all pods concurrently. Each apply is conditional on the state that was just

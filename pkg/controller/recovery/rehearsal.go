@@ -22,6 +22,12 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
+// A rehearsal answers one question: would a replacement pod start if rendering failed now? Rehearse repeats these steps:
+//
+//  1. dryRunRecovery selects a checkpoint as a recovery would, and checks that Kubernetes could create a pod.
+//  2. rehearseOnce discards a refusal that may end by itself, so that the previous answer stays.
+//  3. recordRehearsal reports the answer: True, False or Unknown.
+
 const (
 	// minRehearsalInterval is the minimum time between two rehearsals, because each one lists all
 	// stored objects. It is also the delay before a term's first rehearsal.
@@ -45,6 +51,7 @@ type rehearsed struct {
 	nextCheck time.Time
 }
 
+// prepare is like prepareCheckpoint, but reuses the result of the last rehearsal.
 func (s *rehearsed) prepare(output *checkpoint.Output) (_ *fleet.Prepared, err error) {
 	if s.target == nil || s.target.Output != output {
 		s.target, err = prepareCheckpoint(output, s.target)
@@ -77,6 +84,7 @@ func (r *Recovery) Rehearse(ctx context.Context) {
 	defer r.metrics.Ready.Reset()
 	delay := minRehearsalInterval // use a timer for the first rehearsal, because an empty fleet never changes
 	for {
+		// Always wait for the minimum interval. A change can cut only the rest of the delay short.
 		select {
 		case <-ctx.Done():
 			return
@@ -242,7 +250,8 @@ func (r *Recovery) checkReplacement(ctx context.Context, samplePod string) (cave
 	case pending != nil && !anyRunning:
 		return "", nil, pending
 	case pending != nil:
-		// This is only a caveat, because a replacement would get the capacity of the running pod that it replaces.
+		// The pending pod may only lack room on a node. A running pod frees its room when it is lost, so its
+		// replacement could still start. Report the pending pod, but do not refuse.
 		return "; but " + pending.Message, pending.Pods, nil
 	case readErr != nil:
 		caveat = "; but checking whether they can be created failed: " + fleet.TruncateDetail(readErr.Error())

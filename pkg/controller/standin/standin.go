@@ -90,17 +90,15 @@ func (s *standIn) leadTerms(ctx context.Context) {
 	minDelay := max(leaderlessDelay, 3*settings.RetryPeriod) // with jitter, a candidate waits for up to 2.2 retry periods
 	delay := minDelay
 	// The pin has its own backoff, so that an unusable one does not delay new pods.
-	pinBackoff := backoff.Exponential{Initial: minDelay, Max: maxRecoveryBackoff * minDelay}
-	pinAttempts := 0
-	var pinDue time.Time
+	pinRetry := pinSchedule{backoff: backoff.Exponential{Initial: minDelay, Max: maxRecoveryBackoff * minDelay}}
 	for ctx.Err() == nil {
 		waiting := s.waitingPods(ctx, nil)
 		startsPods := len(waiting) > 0 && s.hasIntent(ctx)
 		pinDiffers := s.pin.needsTerm()
 		if !pinDiffers {
-			pinAttempts = 0
+			pinRetry.attempts = 0
 		}
-		appliesPin := pinDiffers && !time.Now().Before(pinDue)
+		appliesPin := pinDiffers && pinRetry.isDue()
 		if !startsPods && !appliesPin {
 			delay = minDelay
 			wakeup.Sleep(ctx, recoveryPollInterval, nil)
@@ -111,18 +109,32 @@ func (s *standIn) leadTerms(ctx context.Context) {
 			klog.FromContext(ctx).Error(err, "Could not lead a term")
 		}
 		if appliesPin {
-			pinAttempts++
-			pinDue = time.Now().Add(pinBackoff.Delay(pinAttempts))
+			pinRetry.recordAttempt()
 		}
 		if s.template.Pin() != "" {
 			s.fleet.PodsChanged.Raise() // the last rehearsal may be about the replaced intent
 		}
+		// The pause doubles for as long as terms leave pods waiting.
 		if len(s.waitingPods(ctx, nil)) == 0 {
 			delay = minDelay
 		}
 		wakeup.Sleep(ctx, delay, nil)
 		delay = min(2*delay, maxRecoveryBackoff*minDelay)
 	}
+}
+
+// pinSchedule paces the terms that try to apply the pin.
+type pinSchedule struct {
+	backoff  backoff.Exponential
+	attempts int
+	due      time.Time
+}
+
+func (p *pinSchedule) isDue() bool { return !time.Now().Before(p.due) }
+
+func (p *pinSchedule) recordAttempt() {
+	p.attempts++
+	p.due = time.Now().Add(p.backoff.Delay(p.attempts))
 }
 
 // hasIntent reports whether an output of this template is recorded. The rehearsal reports a failure to read it.

@@ -89,14 +89,27 @@ type encoding struct {
 
 // piecesOf encodes objects and their held changes. HTTP resources are stored separately, if they may be retained.
 func (c *encoding) piecesOf(objects render.Snapshot, held []core.Held, previous *encoding) (pieces []*piece) {
+	for _, bucket := range c.entriesByBucket(objects, held, previous) {
+		for _, entries := range shard(bucket) {
+			if len(entries) > 0 {
+				pieces = append(pieces, c.pieceOf(entries, previous))
+			}
+		}
+	}
+	return pieces
+}
+
+// entriesByBucket returns an entry for each object, which also records its held change. A held change without an
+// object, such as a held creation, gets an entry of its own.
+func (c *encoding) entriesByBucket(objects render.Snapshot, held []core.Held, previous *encoding) [buckets][]*entry {
 	var byBucket [buckets][]*entry
 	add := func(e *entry) {
 		at := crc32.ChecksumIEEE([]byte(e.Namespace)) % buckets
 		byBucket[at] = append(byBucket[at], e)
 	}
-	remaining := make(map[core.Key]core.Held, len(held))
+	unmatched := make(map[core.Key]core.Held, len(held))
 	for _, h := range held {
-		remaining[h.Key] = h
+		unmatched[h.Key] = h
 	}
 	for resource, kind := range objects {
 		if resource == render.DocumentResource {
@@ -104,8 +117,8 @@ func (c *encoding) piecesOf(objects render.Snapshot, held []core.Held, previous 
 		}
 		for _, o := range kind.Objects {
 			e := c.entryOf(revisionKey{resource, o}, previous)
-			if h, isHeld := remaining[e.key()]; isHeld {
-				delete(remaining, h.Key)
+			if h, isHeld := unmatched[e.key()]; isHeld {
+				delete(unmatched, h.Key)
 				e = withHold(*e, h)
 				if e.Object == "" && h.Old == o { // Old is nil once a Secret has been deleted
 					e.Object = rawJSON(encode(core.Content(o)))
@@ -114,17 +127,10 @@ func (c *encoding) piecesOf(objects render.Snapshot, held []core.Held, previous 
 			add(e)
 		}
 	}
-	for key, h := range remaining {
+	for key, h := range unmatched {
 		add(withHold(entry{Resource: key.Resource, Namespace: key.Namespace, Name: key.Name}, h))
 	}
-	for _, bucket := range byBucket {
-		for _, entries := range shard(bucket) {
-			if len(entries) > 0 {
-				pieces = append(pieces, c.pieceOf(entries, previous))
-			}
-		}
-	}
-	return pieces
+	return byBucket
 }
 
 // shard returns the entries of each piece of a bucket. Objects with the same name share a piece.
@@ -201,7 +207,8 @@ func newPiece(entries []*entry) *piece {
 		if fits(p.content) {
 			return p
 		}
-		namespace := largestNamespace(stored, len(p.content) <= maxPieceJSONBytes)
+		byCompressedSize := len(p.content) <= maxPieceJSONBytes // compare the size whose limit is exceeded
+		namespace := largestNamespace(stored, byCompressedSize)
 		if p.halveContent(stored, namespace) {
 			continue
 		}
@@ -258,11 +265,15 @@ func (p *piece) halveContent(stored []entry, namespace string) bool {
 	}
 	// Held is empty without a held change, so those entries sort first. Then drop content until half of it is gone.
 	slices.SortStableFunc(own, func(a, b *entry) int { return cmp.Or(cmp.Compare(a.Held, b.Held), len(b.Object)-len(a.Object)) })
-	for freed := 0; 2*freed < total; own = own[1:] {
-		freed += len(own[0].Object)
-		own[0].Object = ""
-		if own[0].Held != "" {
-			p.unstored = append(p.unstored, own[0].key())
+	freed := 0
+	for _, e := range own {
+		if 2*freed >= total {
+			break
+		}
+		freed += len(e.Object)
+		e.Object = ""
+		if e.Held != "" {
+			p.unstored = append(p.unstored, e.key())
 		}
 	}
 	return total > 0

@@ -21,6 +21,10 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
+// The inputs are stored in parts, one per Secret. A part's reference is the SHA-256 of its content. Run makes the
+// Secrets match the parts that Save has asked for (Store.desired). It keeps those that the intent may still reference
+// (Store.pinned), and deletes the rest.
+
 const (
 	// requestTimeout bounds one read of Load, and each step of Run.
 	requestTimeout = 10 * time.Second
@@ -123,9 +127,30 @@ func (s *Store) syncInputs(ctx context.Context) error {
 	}
 
 	// 2. Write the parts that are new, missing or damaged.
+	written, failures := s.writeParts(ctx, desired, known, hasFreshList)
+	s.update(func() {
+		s.stored = s.stored.Union(written).Difference(sets.KeySet(failures))
+		s.failures = failures
+		if ctx.Err() == nil {
+			s.slow = false // the pass ended in time, so Save may wait for the next one
+		}
+	})
+	if attempted != nil {
+		close(attempted) // lets Save return
+	}
+
+	// 3. Delete the Secrets that are no longer needed.
+	writeErr := errors.Join(slices.Collect(maps.Values(failures))...)
+	collectErr := s.collect(ctx)
+	return errors.Join(listErr, writeErr, collectErr)
+}
+
+// writeParts writes the desired parts, except those that are known to be stored. After a fresh list, it verifies those
+// too, and repairs them. known and both results identify parts by reference.
+func (s *Store) writeParts(ctx context.Context, desired *parts, known sets.Set[string], hasFreshList bool) (written sets.Set[string], failures map[string]error) {
 	checkTerm := sync.OnceValue(func() error { return s.term.Check(ctx) })
-	written := sets.New[string]()
-	failures := map[string]error{}
+	written = sets.New[string]()
+	failures = map[string]error{}
 	var forbidden error
 	for _, p := range desired.all {
 		secret := s.listed[secretName(s.template, p.reference)]
@@ -145,17 +170,7 @@ func (s *Store) syncInputs(ctx context.Context) error {
 			written.Insert(p.reference)
 		}
 	}
-	s.update(func() {
-		s.stored = s.stored.Union(written).Difference(sets.KeySet(failures))
-		s.failures = failures
-		s.slow = s.slow && ctx.Err() != nil
-	})
-	if attempted != nil {
-		close(attempted)
-	}
-
-	// 3. Delete the Secrets that are no longer needed.
-	return errors.Join(listErr, errors.Join(slices.Collect(maps.Values(failures))...), s.collect(ctx))
+	return written, failures
 }
 
 // list updates s.listed. A Secret that has changed since it was last seen leaves s.intact, so it is verified again.
