@@ -4,10 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"text/template"
-	"text/template/parse"
 
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/client-go/util/jsonpath"
@@ -84,6 +82,14 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := r.collectSources(spec); err != nil {
+		return nil, err
+	}
+	return r, r.parse()
+}
+
+// collectSources fills r.sources and r.files from the main template, the declared files and the snippets.
+func (r *Renderer) collectSources(spec *v1alpha1.HAProxyTemplateConfigSpec) error {
 	r.sources = map[string]string{configTemplate: spec.HAProxyConfig.Template}
 	for _, group := range []struct {
 		dir       string
@@ -97,22 +103,22 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 		for _, name := range slices.Sorted(maps.Keys(group.templates)) {
 			path := declaredPath(group.dir, name)
 			if err := validateFileName(path, name); err != nil {
-				return nil, templateInvalid(path, "%w", err)
+				return templateInvalid(path, "%w", err)
 			}
 			r.sources[path] = group.templates[name].Template
 			r.files[path] = group.family
 		}
 	}
 	if len(r.files) >= api.MaxFiles {
-		return nil, tooLarge("%d files exceed the limit of %d", len(r.files)+1, api.MaxFiles)
+		return tooLarge("%d files exceed the limit of %d", len(r.files)+1, api.MaxFiles)
 	}
 	for name, snippet := range spec.TemplateSnippets {
 		if _, taken := r.sources[name]; taken {
-			return nil, templateInvalid(name, "the snippet name conflicts with the name of a file's template")
+			return templateInvalid(name, "the snippet name conflicts with the name of a file's template")
 		}
 		r.sources[name] = snippet.Template
 	}
-	return r, r.parse()
+	return nil
 }
 
 // parse parses each source separately in order to reject duplicate template names. text/template
@@ -186,69 +192,6 @@ func validateFileName(path, name string) error {
 		return fmt.Errorf("file name %q may contain only letters, digits and . _ - + = @", name)
 	}
 	return nil
-}
-
-// rewriteNodes replaces each node in l and in its nested lists with the nodes that replace returns
-// for it.
-func rewriteNodes(l *parse.ListNode, replace func(parse.Node) []parse.Node) {
-	if l == nil {
-		return
-	}
-	var nodes []parse.Node
-	for _, node := range l.Nodes {
-		if b := branchOf(node); b != nil {
-			rewriteNodes(b.List, replace)
-			rewriteNodes(b.ElseList, replace)
-		}
-		nodes = append(nodes, replace(node)...)
-	}
-	l.Nodes = nodes
-}
-
-func branchOf(node parse.Node) *parse.BranchNode {
-	switch n := node.(type) {
-	case *parse.IfNode:
-		return &n.BranchNode
-	case *parse.RangeNode:
-		return &n.BranchNode
-	case *parse.WithNode:
-		return &n.BranchNode
-	}
-	return nil
-}
-
-// instrumentTree inserts calls that record the current value of every range and with action, so
-// that an error can name the watched object being processed. It also inserts calls that count the
-// nesting depth of template actions. The calls print nothing.
-//
-// For example, {{range .items}}BODY{{end}} in the template "main" becomes the following. The mark "main#1" pairs the calls.
-//
-//	{{range .items}}{{holdfastEnter "main#1" .}}BODY{{end}}{{holdfastLeave "main#1"}}
-func instrumentTree(tree *parse.Tree) {
-	marks := 0
-	rewriteNodes(tree.Root, func(node parse.Node) []parse.Node {
-		if n, ok := node.(*parse.TemplateNode); ok {
-			return []parse.Node{newCallNode(tree, n.Pos, n.Line, descendFunction), n, newCallNode(tree, n.Pos, n.Line, ascendFunction)}
-		}
-		b := branchOf(node)
-		if b == nil || b.NodeType == parse.NodeIf {
-			return []parse.Node{node}
-		}
-		marks++
-		name := fmt.Sprintf("%s#%d", tree.Name, marks)
-		mark := &parse.StringNode{NodeType: parse.NodeString, Pos: b.Pos, Quoted: strconv.Quote(name), Text: name}
-		enter := newCallNode(tree, b.Pos, b.Line, enterFunction, mark, &parse.DotNode{NodeType: parse.NodeDot, Pos: b.Pos})
-		b.List.Nodes = slices.Insert(b.List.Nodes, 0, enter)
-		return []parse.Node{node, newCallNode(tree, b.Pos, b.Line, leaveFunction, mark)}
-	})
-}
-
-// newCallNode returns a node that calls a template function at the given source position.
-func newCallNode(tree *parse.Tree, at parse.Pos, line int, function string, args ...parse.Node) parse.Node {
-	args = append([]parse.Node{parse.NewIdentifier(function).SetTree(tree).SetPos(at)}, args...)
-	command := &parse.CommandNode{NodeType: parse.NodeCommand, Pos: at, Args: args}
-	pipe := &parse.PipeNode{NodeType: parse.NodePipe, Pos: at, Line: line, Cmds: []*parse.CommandNode{command}}
-	return &parse.ActionNode{NodeType: parse.NodeAction, Pos: at, Line: line, Pipe: pipe}
 }
 
 // declaredPath returns the path of a declared file. An SPOE file is beside the configuration, because with

@@ -1,18 +1,11 @@
 package render
 
 import (
-	"bytes"
 	"errors"
-	"fmt"
 	"maps"
-	"slices"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
-	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
@@ -20,11 +13,13 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
-	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
+
+// This file connects the renderer to package ingress, which turns Ingresses into routes and decides which of them fit
+// into the fleet.
 
 // ingresses implements the "ingress" template function. The result is computed once per render and
 // shared by all files.
@@ -152,165 +147,6 @@ func (r *Renderer) Admit(s Snapshot, changes []Change, served *routing.Table, st
 		}
 	}
 	return refused
-}
-
-// convert returns the typed objects of each watched resource, in the order of their names.
-func (r *Renderer) convert(s Snapshot) (kinds []*typedKind, err error) {
-	converted := make(map[string]*typedKind, len(s))
-	for _, name := range slices.Sorted(maps.Keys(s)) {
-		kind, err := convertKind(s[name], r.typedObjects[name])
-		if err != nil {
-			return nil, err
-		}
-		converted[name] = kind
-		kinds = append(kinds, kind)
-	}
-	r.typedObjects = converted
-	return kinds, nil
-}
-
-// typedKind holds the results of ToTyped for the objects of one watched resource.
-type typedKind struct {
-	source                 Kind
-	objects, waiting, held []any
-	// byObject is keyed by pointer, because an informer replaces an object when it changes.
-	byObject map[*unstructured.Unstructured]any
-}
-
-// convertKind converts only the objects that previous, which may be nil, does not have.
-func convertKind(kind Kind, previous *typedKind) (*typedKind, error) {
-	if previous == nil {
-		previous = &typedKind{}
-	}
-	if kind.equal(previous.source) {
-		return previous, nil
-	}
-	all := slices.Concat(kind.Objects, kind.Waiting, kind.Held)
-	values := make([]any, len(all))
-	byObject := make(map[*unstructured.Unstructured]any, len(all))
-	for i, o := range all {
-		value, known := previous.byObject[o]
-		if !known {
-			var err error
-			value, err = ToTyped(o)
-			isRendered := i < len(kind.Objects)
-			if err != nil && isRendered {
-				return nil, fmt.Errorf("%s %s/%s: %w", o.GetKind(), o.GetNamespace(), o.GetName(), err)
-			}
-			if err != nil {
-				continue // a malformed object that is waiting or held must not fail the render
-			}
-		}
-		values[i] = value
-		byObject[o] = value
-	}
-	// values has the same order as all: rendered, waiting, held.
-	pending := values[len(kind.Objects):]
-	return &typedKind{
-		source: kind, byObject: byObject,
-		objects: values[:len(kind.Objects)], waiting: pending[:len(kind.Waiting)], held: pending[len(kind.Waiting):],
-	}, nil
-}
-
-func addObjects(in *ingress.Objects, values ...any) {
-	for _, value := range values {
-		switch o := value.(type) {
-		case *networkingv1.Ingress:
-			in.Ingresses = append(in.Ingresses, o)
-		case *networkingv1.IngressClass:
-			in.Classes = append(in.Classes, o)
-		case *corev1.Namespace:
-			in.Namespaces = append(in.Namespaces, o)
-		case *corev1.Service:
-			in.Services = append(in.Services, o)
-		case *secrets.Secret:
-			in.Secrets = append(in.Secrets, o)
-		}
-	}
-}
-
-// ToTyped converts an object to the type that package ingress expects. It returns nil for kinds
-// that affect neither routes nor servers.
-func ToTyped(o *unstructured.Unstructured) (any, error) {
-	var out any
-	switch o.GroupVersionKind() {
-	case networkingv1.SchemeGroupVersion.WithKind("Ingress"):
-		out = &networkingv1.Ingress{}
-	case networkingv1.SchemeGroupVersion.WithKind("IngressClass"):
-		out = &networkingv1.IngressClass{}
-	case corev1.SchemeGroupVersion.WithKind("Namespace"):
-		out = &corev1.Namespace{}
-	case corev1.SchemeGroupVersion.WithKind("Service"):
-		out = &corev1.Service{}
-	case discoveryv1.SchemeGroupVersion.WithKind("EndpointSlice"):
-		out = &discoveryv1.EndpointSlice{}
-	case corev1.SchemeGroupVersion.WithKind("Secret"):
-		out = &corev1.Secret{}
-	default:
-		return nil, nil
-	}
-	err := runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, out)
-	if secret, ok := out.(*corev1.Secret); ok && err == nil {
-		return secrets.Parse(secret), nil
-	}
-	return out, err
-}
-
-// certificate implements the "certificate" template function. It adds a certificate file whose
-// name comes from the input data, such as a tenant's Secret, and returns its path. An invalid key
-// pair is rejected here, where the error can still name the source object.
-func (r *renderState) certificate(name string, content any) (string, error) {
-	if !r.inMainConfig {
-		return "", fmt.Errorf("certificate can be called only from %s", configTemplate)
-	}
-	path := certsDir + name
-	if _, wasValid := r.lastFiles.certificates[path]; !wasValid {
-		if err := validateFileName(path, name); err != nil {
-			return "", err
-		}
-	}
-	pair, isPair := content.(*secrets.KeyPair)
-	if text, isText := content.(string); isText {
-		var err error
-		if pair, err = secrets.ParseKeyPair(text); err != nil {
-			return "", fmt.Errorf("%q: %w", name, err)
-		}
-	} else if !isPair {
-		return "", fmt.Errorf("%q: the content must be a string, got %T", name, content)
-	}
-	if _, declared := r.files[path]; declared {
-		return "", fmt.Errorf("%q is already declared in sslCertificates", name)
-	}
-	if before, ok := r.addedCerts[path]; ok {
-		if !bytes.Equal(before, pair.PEM) {
-			return "", fmt.Errorf("%q is added twice with different content", name)
-		}
-		return path, nil
-	}
-	if files := len(r.files) + len(r.addedCerts) + 1; files >= api.MaxFiles {
-		return "", tooLarge("%d files exceed the limit of %d", files+1, api.MaxFiles)
-	}
-	r.addedCerts[path] = pair.PEM
-	return path, nil
-}
-
-// certificates implements the "certificates" template function, which calls certificate for each
-// certificate from the "ingress" function, and adds the files of its client CA.
-func (r *renderState) certificates(all []certificates.Certificate) (string, error) {
-	for i := range all {
-		if _, err := r.certificate(all[i].File, all[i].KeyPair); err != nil {
-			return "", err
-		}
-		maps.Copy(r.addedCerts, all[i].ClientCA.Files())
-	}
-	return "", nil
-}
-
-// isKeyPair implements the "isKeyPair" template function, which lets a template skip invalid
-// certificates.
-func isKeyPair(text string) bool {
-	_, err := secrets.ParseKeyPair(text)
-	return err == nil
 }
 
 // IngressOptions returns a template's settings for Ingresses, as far as they are valid. Compile reports the errors.

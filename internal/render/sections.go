@@ -87,8 +87,8 @@ type sectionBuilder struct {
 	text     bytes.Buffer
 	sections []plan.Section
 	profiles map[string]plan.Profile
-	// profile is the name of the defaults section in effect, or "" if that is unnamed.
-	profile string
+	// inherited names the last defaults section, from which later backends inherit. It is "" unless that is a profile.
+	inherited string
 	// defaults has the settings of each named defaults section, and under "" those of the last defaults section.
 	defaults map[string]*balancing
 }
@@ -117,7 +117,7 @@ func (t *sectionBuilder) addBackend(b *backendSection) error {
 			return &Error{Reason: ReasonRenderFailed, Template: configTemplate, Err: fmt.Errorf("backend %s names a Service, but %w, or list servers", b.record.Name, err)}
 		}
 	}
-	if err := b.complete(cmp.Or(b.from, t.profile)); err != nil {
+	if err := b.complete(cmp.Or(b.from, t.inherited)); err != nil {
 		return err
 	}
 	t.text.WriteString(b.text)
@@ -130,20 +130,10 @@ func (t *sectionBuilder) addBackend(b *backendSection) error {
 // to that backend are rejected, because its plan record would lack them.
 func (t *sectionBuilder) addText(text []byte, openBackend string) error {
 	// text[start:offset] is the plan section that is being collected. profile is its name, or "" for a core section.
-	// Unlike profile, t.profile lasts until the next defaults section, because later backends inherit from it.
 	start := 0
 	offset := 0
 	profile := ""
 	var defaults *balancing // nil outside of a defaults section
-	flush := func() {
-		if profile == "" {
-			t.addSection(plan.SectionCore, "", text[start:offset])
-			return
-		}
-		_, body, _ := bytes.Cut(text[start:offset], []byte("\n"))
-		t.profiles[profile] = plan.Profile{Name: profile, BodyDigest: plan.Digest(body), HasRules: ruleLine.Match(body)}
-		t.addSection(plan.SectionProfile, profile, text[start:offset])
-	}
 	for line := range bytes.Lines(text) {
 		words := syntax.Fields(string(line))
 		startsSection := len(words) > 0 && syntax.StartsSection(words[0])
@@ -156,16 +146,12 @@ func (t *sectionBuilder) addText(text []byte, openBackend string) error {
 			defaults = nil
 			nextProfile := ""
 			if words[0] == "defaults" {
-				isNamed := len(words) > 1 && api.NamePattern.MatchString(words[1]) && words[1] != "from"
-				// Only the first defaults section with a given name becomes a profile.
-				if isNamed && t.profiles[words[1]].Name == "" && words[1] != profile {
-					nextProfile = words[1]
-				}
-				t.profile = nextProfile
+				nextProfile = t.newProfileName(words, profile)
+				t.inherited = nextProfile
 				defaults = t.startDefaults(nextProfile, words)
 			}
 			if nextProfile != profile {
-				flush()
+				t.addCoreOrProfile(profile, text[start:offset])
 				start = offset
 				profile = nextProfile
 			}
@@ -174,8 +160,29 @@ func (t *sectionBuilder) addText(text []byte, openBackend string) error {
 		}
 		offset += len(line)
 	}
-	flush()
+	t.addCoreOrProfile(profile, text[start:offset])
 	return nil
+}
+
+// newProfileName returns NAME from the line "defaults [NAME] [from PARENT]" if that section becomes a profile, and ""
+// otherwise. Only the first section with a given name does. current names the profile that is being collected.
+func (t *sectionBuilder) newProfileName(words []string, current string) string {
+	isNamed := len(words) > 1 && api.NamePattern.MatchString(words[1]) && words[1] != "from"
+	if isNamed && t.profiles[words[1]].Name == "" && words[1] != current {
+		return words[1]
+	}
+	return ""
+}
+
+// addCoreOrProfile appends text as the section of a profile, or as a core section if profile is "".
+func (t *sectionBuilder) addCoreOrProfile(profile string, text []byte) {
+	if profile == "" {
+		t.addSection(plan.SectionCore, "", text)
+		return
+	}
+	_, body, _ := bytes.Cut(text, []byte("\n"))
+	t.profiles[profile] = plan.Profile{Name: profile, BodyDigest: plan.Digest(body), HasRules: ruleLine.Match(body)}
+	t.addSection(plan.SectionProfile, profile, text)
 }
 
 // ruleLine matches a rule in a defaults section. The result is part of the stored format.

@@ -51,11 +51,22 @@ func (r *renderState) currentObjects() []ObjectRef {
 // line 0 means the whole file, as for a rejected certificate. This is a heuristic: the result can
 // be empty or wrong.
 //
-// It first asks package ingress which objects produced the name at that place: the enclosing backend, the first word of a
-// line in another file, or the file's own name. If there are none, it searches all inputs for the text.
+// It first asks package ingress which objects produced the name at that place. If there are none, it searches all
+// inputs for the text.
 func (r *Renderer) Suspects(s Snapshot, output *checkpoint.Output, file string, line int, options Options) []ObjectRef {
-	text := ""
-	generatedName := path.Base(file)
+	text, generatedName := textAndNameAt(output, file, line)
+	if routes, err := r.decideRoutes(s, options); err == nil {
+		if found := routes.Origins(generatedName); len(found) > 0 {
+			return found
+		}
+	}
+	return s.likelySources(text)
+}
+
+// textAndNameAt returns the text at a place in an output, and the name that belongs to it: the enclosing backend in the
+// configuration, the first word of a line in another file, or else the file's own name.
+func textAndNameAt(output *checkpoint.Output, file string, line int) (text, generatedName string) {
+	generatedName = path.Base(file)
 	if file == output.ConfigurationPath {
 		text = lineOf(string(output.Configuration), line)
 		generatedName = backendAt(output, line)
@@ -69,12 +80,7 @@ func (r *Renderer) Suspects(s Snapshot, output *checkpoint.Output, file string, 
 			generatedName, _, _ = strings.Cut(strings.TrimPrefix(text, certsDir), " ")
 		}
 	}
-	if routes, err := r.decideRoutes(s, options); err == nil {
-		if found := routes.Origins(generatedName); len(found) > 0 {
-			return found
-		}
-	}
-	return s.likelySources(text)
+	return text, generatedName
 }
 
 // backendAt returns the name of the plan section that contains a line of the configuration, or ""
@@ -115,27 +121,11 @@ func (s Snapshot) likelySources(text string) []ObjectRef {
 	text = text[:min(len(text), maxSuspectBytes)]
 	index := newSubstringIndex(text)
 	found := make([]bool, len(text))
-	// matchedBytes counts the bytes of text that also occur in others.
-	matchedBytes := func(others []string) (length int) {
-		clear(found)
-		for _, other := range others {
-			index.markMatches(other, found)
-		}
-		// Each match covers minMatchBytes from its offset. Bytes in overlapping matches count once.
-		end := 0
-		for at := range found {
-			if found[at] {
-				length += at + minMatchBytes - max(at, end)
-				end = at + minMatchBytes
-			}
-		}
-		return length
-	}
 	lengths := map[ObjectRef]int{}
 	for _, kind := range s {
 		for _, o := range kind.Objects {
 			ref := refOf(o.Object)
-			lengths[ref] = max(lengths[ref], matchedBytes(appendStrings(secretValues(o), o.Object)))
+			lengths[ref] = max(lengths[ref], index.matchedBytes(appendStrings(secretValues(o), o.Object), found))
 		}
 	}
 	for name, document := range s.Documents() {
@@ -193,6 +183,24 @@ func newSubstringIndex(text string) *substringIndex {
 		p.prefixes[int(text[i])<<8|int(text[i+1])] = true
 	}
 	return p
+}
+
+// matchedBytes counts the bytes of the indexed text that also occur in others. found is scratch space, with one element
+// for each byte of that text.
+func (p *substringIndex) matchedBytes(others []string, found []bool) (length int) {
+	clear(found)
+	for _, other := range others {
+		p.markMatches(other, found)
+	}
+	// Each match covers minMatchBytes from its offset. Bytes in overlapping matches count once.
+	end := 0
+	for at := range found {
+		if found[at] {
+			length += at + minMatchBytes - max(at, end)
+			end = at + minMatchBytes
+		}
+	}
+	return length
 }
 
 // markMatches sets found[i] for each indexed substring at offset i that also occurs in other. All

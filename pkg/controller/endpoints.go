@@ -65,15 +65,7 @@ type streamTargets struct {
 // update returns the proxies among the pods of the fleet's namespace, and the administrative ports of the fleet's pods.
 // If selector matches no pod, it also returns the pods whose fleetstatus.ProxyLabel marks them as proxies.
 func (t *streamTargets) update(all []*corev1.Pod, selector labels.Selector) ([]sender.Pod, addresses.Reserved) {
-	chosen := sets.New[types.UID]()
-	selectsNothing := true
-	for _, pod := range all {
-		matches := selector.Matches(labels.Set(pod.Labels))
-		selectsNothing = selectsNothing && !matches
-		if matches || t.chosen.Has(pod.UID) {
-			chosen.Insert(pod.UID)
-		}
-	}
+	selectsNothing := !t.choose(all, selector)
 	var proxies []sender.Pod
 	reserved := addresses.Reserved{}
 	for _, pod := range all {
@@ -82,13 +74,26 @@ func (t *streamTargets) update(all []*corev1.Pod, selector labels.Selector) ([]s
 			continue
 		}
 		switch {
-		case chosen.Has(pod.UID), selectsNothing && pod.Labels[fleetstatus.ProxyLabel] == fleetstatus.ProxyLabelValue:
+		case t.chosen.Has(pod.UID), selectsNothing && pod.Labels[fleetstatus.ProxyLabel] == fleetstatus.ProxyLabelValue:
 			reserved.AddPod(pod)
 			proxies = append(proxies, sender.Pod{Name: pod.Name, UID: string(pod.UID), Address: net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(t.port))})
 		case slices.Contains(controlPlaneNames, pod.Labels["app.kubernetes.io/name"]):
 			reserved.AddPod(pod)
 		}
 	}
-	t.chosen = chosen
 	return proxies, reserved
+}
+
+// choose adds the pods that selector matches to t.chosen, and forgets those that no longer exist.
+func (t *streamTargets) choose(all []*corev1.Pod, selector labels.Selector) (matchedAny bool) {
+	chosen := sets.New[types.UID]()
+	for _, pod := range all {
+		matches := selector.Matches(labels.Set(pod.Labels))
+		matchedAny = matchedAny || matches
+		if matches || t.chosen.Has(pod.UID) {
+			chosen.Insert(pod.UID)
+		}
+	}
+	t.chosen = chosen
+	return matchedAny
 }

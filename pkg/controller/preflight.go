@@ -22,6 +22,10 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
 )
 
+// Holdfast and HAPTIC use the same API group, so their controllers would overwrite each other's objects. A starting
+// controller looks for three signs of HAPTIC, each of which gives a RefusalError: its CRDs (preflight), its controller
+// pods (checkNoHAPTICController), and a foreign holder of the election Lease (checkLeaseHolder).
+
 // preflightInterval is the delay between two checks for the CRDs, and the timeout of each request.
 const preflightInterval = 5 * time.Second
 

@@ -68,34 +68,38 @@ func WithEndpoints(lookup Lookup, served *Table, others ...*Table) (*Table, []*T
 	// All copies share answers, and the first answer for a port stays. served must therefore be resolved first: its unknown
 	// ports stay Unknown, which counts as one server, and only the remaining unknown ports become Absent.
 	answers := map[endpoints.Key]endpoints.Answer{unidentified: {}}
-	resolve := func(t *Table, ifUnknown endpoints.Answer) *Table {
-		if t == nil {
-			return nil
-		}
-		for _, key := range t.services {
-			if _, done := answers[key]; done {
-				continue
-			}
-			if lookup != nil {
-				answers[key] = lookup(key)
-			}
-			if answers[key].State == endpoints.Unknown {
-				answers[key] = ifUnknown
-			}
-		}
-		resolved := *t
-		resolved.answers = answers
-		resolved.countBackendsWithServers()
-		return &resolved
-	}
+
 	if served != nil {
-		served = resolve(&identified, endpoints.Answer{})
+		served = identified.withAnswers(answers, lookup, endpoints.Answer{})
 	}
 	resolved := make([]*Table, len(others))
 	for i, other := range others {
-		resolved[i] = resolve(other, endpoints.Answer{State: endpoints.Absent})
+		resolved[i] = other.withAnswers(answers, lookup, endpoints.Answer{State: endpoints.Absent})
 	}
 	return served, resolved
+}
+
+// withAnswers returns a copy of t that takes its endpoints from answers, or nil if t is nil. It first adds t's missing
+// Service ports to answers. A port that lookup does not know gets ifUnknown.
+func (t *Table) withAnswers(answers map[endpoints.Key]endpoints.Answer, lookup Lookup, ifUnknown endpoints.Answer) *Table {
+	if t == nil {
+		return nil
+	}
+	for _, key := range t.services {
+		if _, done := answers[key]; done {
+			continue
+		}
+		if lookup != nil {
+			answers[key] = lookup(key)
+		}
+		if answers[key].State == endpoints.Unknown {
+			answers[key] = ifUnknown
+		}
+	}
+	resolved := *t
+	resolved.answers = answers
+	resolved.countBackendsWithServers()
+	return &resolved
 }
 
 func (t *Table) countBackendsWithServers() {

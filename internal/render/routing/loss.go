@@ -111,6 +111,11 @@ func RenamedBackends(before, after *Table) []string {
 func MergedBackends(before, after *Table) int {
 	before = before.orEmpty()
 	after = after.orEmpty()
+	return countCombined(before, after) + countEndedSplits(before, after)
+}
+
+// countCombined looks at the routes that keep one of their servers, and returns how many fewer backends they use.
+func countCombined(before, after *Table) int {
 	type move struct{ from, to string }
 	moves := sets.New[move]()
 	for path, m := range before.maps {
@@ -126,14 +131,15 @@ func MergedBackends(before, after *Table) int {
 			targets.Insert(m.to)
 		}
 	}
-	merged := max(0, len(sources)-len(targets))
+	return max(0, len(sources)-len(targets))
+}
 
-	// Compare the numbers of split backends and not their names, so that a renamed one does not count as ended.
+// countEndedSplits compares the numbers of split backends and not their names, so that a renamed one does not count as ended.
+func countEndedSplits(before, after *Table) int {
 	withServers := func(t *Table) int {
 		return len(filter(spareBackends(t, after).UnsortedList(), func(name string) bool { return t.servers(name) > 0 }))
 	}
-	endedSplits := max(0, withServers(before)-withServers(after))
-	return merged + endedSplits
+	return max(0, withServers(before)-withServers(after))
 }
 
 // filter returns a new list of the items to keep, or nil if there are none.

@@ -68,10 +68,8 @@ func New(p *plan.Plan, content func(path string) []byte, previous *Table) *Table
 	t.counts.Backends = len(p.Backends)
 	t.counts.TLSNames = len(t.tls.names)
 
-	sameBackends := len(p.Backends) == len(previous.plan.Backends)
-	for name := range p.Backends {
-		sameBackends = sameBackends && previous.hasBackend(name)
-	}
+	// A row is a route only if its backend exists, so a map's routes can be reused only if the backends are the same.
+	sameBackends := t.hasSameBackendNames(previous)
 	for path, m := range p.Maps {
 		routes := previous.maps[path]
 		if routes == nil || !sameBackends || !slices.Equal(routes.entries, m.Entries) {
@@ -81,6 +79,18 @@ func New(p *plan.Plan, content func(path string) []byte, previous *Table) *Table
 		t.counts.Routes += len(routes.backends)
 	}
 	return t
+}
+
+func (t *Table) hasSameBackendNames(other *Table) bool {
+	if len(t.plan.Backends) != len(other.plan.Backends) {
+		return false
+	}
+	for name := range t.plan.Backends {
+		if !other.hasBackend(name) {
+			return false
+		}
+	}
+	return true
 }
 
 // Of returns the table of an output, which may be nil. See New.
@@ -179,7 +189,9 @@ func (t *Table) ForwardingBackends() (total int, withoutEndpoints []string) {
 // NamesIngresses reports whether the routes have the layout of the Ingress library, so that Ingresses is complete.
 func (t *Table) NamesIngresses() bool { return rows.Maps(t.orEmpty().plan.Maps).AreOfLibrary() }
 
-// Ingresses counts the open routes of the Ingress library by their Ingress. Each call computes a new map.
+// Ingresses returns how many routes each Ingress serves. A traffic split counts as a route, and a closed route does not.
+// The Ingress library writes the Ingress's name into each map row, but other templates may not; see NamesIngresses.
+// Each call computes a new map.
 func (t *Table) Ingresses() map[model.Object]int {
 	all := map[model.Object]int{}
 	for _, m := range t.orEmpty().maps {

@@ -161,15 +161,17 @@ func declaredLists(p *plan.Plan) (sources []source) {
 	return sources
 }
 
-// listenerSources returns what the bind and ssl-f-use lines of a configuration load.
+// listenerSources returns what the bind and ssl-f-use lines of a configuration load. For speed, it parses only the
+// lines that contain "crt".
 func listenerSources(configuration []byte) (sources []source) {
 	for rest := configuration; ; {
 		at := bytes.Index(rest, []byte("crt"))
 		if at < 0 {
 			return sources
 		}
+		lineStart := bytes.LastIndexByte(rest[:at], '\n') + 1
 		var line []byte
-		line, rest, _ = bytes.Cut(rest[bytes.LastIndexByte(rest[:at], '\n')+1:], []byte("\n"))
+		line, rest, _ = bytes.Cut(rest[lineStart:], []byte("\n"))
 		words := syntax.Words(string(line))
 		isListener := len(words) > 0 && (words[0] == "bind" || words[0] == "ssl-f-use")
 		if !isListener {
@@ -284,29 +286,32 @@ func (b *tlsBuilder) addCertificate(file plan.File, filters []string) {
 		return
 	}
 	b.leaves[file] = l
-	add := func(name string) {
-		if !l.covers(name) {
-			return
-		}
-		switch first, taken := b.names[name]; {
-		case !taken:
-			b.names[name] = l.Certificate
-		case first.Path != l.Path:
-			b.furtherPaths[name] = append(b.furtherPaths[name], l.Path)
-		}
-	}
+
 	if slices.ContainsFunc(filters, func(filter string) bool { return !strings.HasPrefix(filter, "!") }) {
 		for _, filter := range filters {
 			if !strings.HasPrefix(filter, "!") {
-				add(strings.ToLower(filter))
+				b.addName(strings.ToLower(filter), l)
 			}
 		}
 		return
 	}
 	for name := range l.names {
 		if !slices.Contains(filters, "!"+name) {
-			add(name)
+			b.addName(name, l)
 		}
+	}
+}
+
+// addName records a certificate for a TLS name, provided that it covers the name.
+func (b *tlsBuilder) addName(name string, l leaf) {
+	if !l.covers(name) {
+		return
+	}
+	switch first, taken := b.names[name]; {
+	case !taken:
+		b.names[name] = l.Certificate
+	case first.Path != l.Path:
+		b.furtherPaths[name] = append(b.furtherPaths[name], l.Path)
 	}
 }
 

@@ -170,13 +170,21 @@ func compareNames(a, b cache.ObjectName) int {
 
 // reconcile starts the watches that r.sources need, and marks the others as unused.
 func (r *referenceWatch) reconcile(now time.Time) {
-	served, present := r.readSources()
+	classes, present := r.readSources()
+	served := r.referrersToFollow(classes, present)
 	wanted := wantedSecrets(served, present)
 	for _, shared := range r.shared {
 		if name, err := cache.ParseObjectName(shared); err == nil && !present.Has(name) {
 			wanted.Insert(name)
 		}
 	}
+	r.updateExisting(wanted, present, now)
+	r.startMissing(wanted, now)
+	r.waiting = served // addTo then removes those that need not wait
+}
+
+// updateExisting stops the watches of present Secrets, and marks each of the others as in use or unused.
+func (r *referenceWatch) updateExisting(wanted, present sets.Set[cache.ObjectName], now time.Time) {
 	for name, w := range r.secrets {
 		switch {
 		case present.Has(name):
@@ -188,6 +196,10 @@ func (r *referenceWatch) reconcile(now time.Time) {
 			time.AfterFunc(referenceLinger, r.parent.config.Changed)
 		}
 	}
+}
+
+// startMissing starts a watch for each wanted Secret that has none, and waits up to firstReadWait for their first reads.
+func (r *referenceWatch) startMissing(wanted sets.Set[cache.ObjectName], now time.Time) {
 	var started []cache.DoneChecker
 	for name := range wanted {
 		if r.secrets[name] == nil {
@@ -198,14 +210,13 @@ func (r *referenceWatch) reconcile(now time.Time) {
 	ctx, cancel := context.WithTimeout(r.ctx, firstReadWait)
 	defer cancel()
 	cache.WaitFor(ctx, "", started...)
-	r.waiting = served // addTo then removes those that need not wait
 }
 
-// readSources returns the Ingresses whose references are followed, and the Secrets that other watches provide.
-func (r *referenceWatch) readSources() (served []*referrer, present sets.Set[cache.ObjectName]) {
+// readSources groups r.sources by kind. It stores the Ingresses in r.referrers, and returns the IngressClasses and the
+// names of the Secrets.
+func (r *referenceWatch) readSources() (classes []*networkingv1.IngressClass, present sets.Set[cache.ObjectName]) {
 	present = make(sets.Set[cache.ObjectName], len(r.referrers))
 	referrers := make(map[*unstructured.Unstructured]*referrer, len(r.referrers))
-	var classes []*networkingv1.IngressClass
 	for _, o := range r.sources {
 		if known := r.referrers[o]; known != nil {
 			referrers[o] = known
@@ -226,8 +237,13 @@ func (r *referenceWatch) readSources() (served []*referrer, present sets.Set[cac
 		}
 	}
 	r.referrers = referrers
+	return classes, present
+}
+
+// referrersToFollow returns the Ingresses of the served classes and watched namespaces that name a Secret which is not present.
+func (r *referenceWatch) referrersToFollow(classes []*networkingv1.IngressClass, present sets.Set[cache.ObjectName]) (served []*referrer) {
 	namespaces, _ := r.parent.namespaces(true) // it fails only for cluster-scoped resources
-	for _, ingress := range referrers {
+	for _, ingress := range r.referrers {
 		inScope := namespaces[0] == "" || slices.Contains(namespaces, ingress.header.Namespace)
 		isAbsent := func(name string) bool { return !present.Has(cache.NewObjectName(ingress.header.Namespace, name)) }
 		needsWatch := slices.ContainsFunc(ingress.annotated, isAbsent) || slices.ContainsFunc(ingress.tls, isAbsent)
@@ -235,7 +251,7 @@ func (r *referenceWatch) readSources() (served []*referrer, present sets.Set[cac
 			served = append(served, ingress)
 		}
 	}
-	return served, present
+	return served
 }
 
 // wantedSecrets returns up to lookup.MaxSecrets names per namespace. Annotations go before spec.tls, and

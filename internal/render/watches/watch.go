@@ -120,49 +120,9 @@ func (w *watch) namespaces(namespaced bool) ([]string, error) {
 	return slices.Compact(slices.Sorted(slices.Values(requested))), nil
 }
 
-// informer returns an informer for one namespace, without starting it. An informer retries failures by itself and
-// keeps serving its cache, so its requests are wrapped to record their results in w.failures.
+// informer returns an informer for one namespace, without starting it.
 func (w *watch) informer(namespace string) cache.SharedIndexInformer {
-	group, _ := schema.ParseGroupVersion(w.resource.APIVersion) // already validated by discover
-	client := w.config.Client.Resource(group.WithResource(w.resource.Resources)).Namespace(namespace)
-	selected := func(options metav1.ListOptions) metav1.ListOptions {
-		options.LabelSelector = w.resource.LabelSelector
-		options.FieldSelector = w.resource.FieldSelector
-		return options
-	}
-	// listed is true from a list request until the next watch request.
-	var listed atomic.Bool
-	source := &cache.ListWatch{
-		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-			list, err := client.List(ctx, selected(options))
-			w.recordRequest(ctx, namespace, err)
-			listed.Store(err == nil)
-			return list, err
-		},
-		WatchFuncWithContext: func(ctx context.Context, options metav1.ListOptions) (apiwatch.Interface, error) {
-			stream, err := client.Watch(ctx, selected(options))
-			// When a streaming list fails, the reflector falls back to a regular list, whose
-			// result is recorded instead. It does not fall back on connection refused or 429, but
-			// backs off and retries, so record those.
-			streamingList := ptr.Deref(options.SendInitialEvents, false)
-			afterList := listed.Swap(false)
-			record := func(err error) {
-				if afterList && isExpired(err) { // listing again will not help
-					err = errListVersionExpired
-				}
-				w.recordRequest(ctx, namespace, err)
-			}
-			isRetried := err != nil && (utilnet.IsConnectionRefused(err) || apierrors.IsTooManyRequests(err))
-			fallsBackToList := streamingList && err != nil && !isRetried
-			if !fallsBackToList {
-				record(err)
-			}
-			if err != nil {
-				return nil, err
-			}
-			return watcherrors.Observe(stream, record), nil
-		},
-	}
+	source := w.listWatch(namespace)
 	informer := cache.NewSharedIndexInformer(
 		cache.ToListWatcherWithWatchListSemantics(source, w.config.Client), &unstructured.Unstructured{}, 0, cache.Indexers{})
 	// These calls fail only on an informer that has already been started.
@@ -188,6 +148,55 @@ func (w *watch) informer(namespace string) cache.SharedIndexInformer {
 		klog.FromContext(ctx).V(2).Info("Watch ended, will retry", "resource", w.name, "err", err)
 	})
 	return informer
+}
+
+// listWatch returns the requests of one namespace's informer. An informer retries failures by itself and keeps serving
+// its cache, so the requests record their results in w.failures.
+func (w *watch) listWatch(namespace string) *cache.ListWatch {
+	group, _ := schema.ParseGroupVersion(w.resource.APIVersion) // already validated by discover
+	client := w.config.Client.Resource(group.WithResource(w.resource.Resources)).Namespace(namespace)
+	selected := func(options metav1.ListOptions) metav1.ListOptions {
+		options.LabelSelector = w.resource.LabelSelector
+		options.FieldSelector = w.resource.FieldSelector
+		return options
+	}
+	// listed is true from a list request until the next watch request.
+	var listed atomic.Bool
+	return &cache.ListWatch{
+		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+			list, err := client.List(ctx, selected(options))
+			w.recordRequest(ctx, namespace, err)
+			listed.Store(err == nil)
+			return list, err
+		},
+		WatchFuncWithContext: func(ctx context.Context, options metav1.ListOptions) (apiwatch.Interface, error) {
+			stream, err := client.Watch(ctx, selected(options))
+			afterList := listed.Swap(false)
+			record := func(err error) {
+				if afterList && isExpired(err) { // listing again will not help
+					err = errListVersionExpired
+				}
+				w.recordRequest(ctx, namespace, err)
+			}
+			if !fallsBackToList(options, err) { // otherwise, the result of that list is recorded
+				record(err)
+			}
+			if err != nil {
+				return nil, err
+			}
+			return watcherrors.Observe(stream, record), nil
+		},
+	}
+}
+
+// fallsBackToList reports whether the informer follows a watch request with a regular list. It does so when a streaming
+// list fails, except on connection refused or 429, where it backs off and retries.
+func fallsBackToList(options metav1.ListOptions, err error) bool {
+	isStreamingList := ptr.Deref(options.SendInitialEvents, false)
+	if err == nil || !isStreamingList {
+		return false
+	}
+	return !utilnet.IsConnectionRefused(err) && !apierrors.IsTooManyRequests(err)
 }
 
 // isIngressStatusUpdate reports whether only the status of an Ingress changed. The controller

@@ -23,13 +23,7 @@ import (
 // renderWithinCapacity returns an output that can be stored, a failure, or NeedsServed. It checks the capacity twice:
 // Admit estimates it before the render and can name the objects that do not fit, and checkSize measures the output.
 func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Renderer, attempt Attempt) Result {
-	// A new leader's base can lack Ingresses that are being served, so Admit gets the served routes to recognize them. Once
-	// the term has an output, an Ingress without an earlier revision is new, even if it replaces one of the same name.
-	var unaccounted *routing.Table
-	if attempt.Intended == nil {
-		unaccounted = attempt.servedTable()
-	}
-	if refused := renderer.Admit(attempt.Objects, attempt.Changes, unaccounted, b.Limit); len(refused) > 0 {
+	if refused := renderer.Admit(attempt.Objects, attempt.Changes, attempt.servedBeforeTerm(), b.Limit); len(refused) > 0 {
 		if attempt.Served == nil {
 			return Result{NeedsServed: true} // to tell growth from routes that are being served
 		}
@@ -42,6 +36,11 @@ func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Rend
 		}
 		return Result{Failure: FailureOf(err, attempt.Objects)}
 	}
+	return b.completeOutput(renderer, attempt, rendered)
+}
+
+// completeOutput prepares a rendered output for the agents and adds its routing table. It fails if the output is too large.
+func (b Builder) completeOutput(renderer *render.Renderer, attempt Attempt, rendered *render.Output) Result {
 	var previous *fleet.Prepared
 	if attempt.Intended != nil {
 		previous = attempt.Intended.Prepared
@@ -51,6 +50,7 @@ func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Rend
 	var table sync.WaitGroup
 	table.Go(func() { output.Table = routing.Of(rendered.Output, attempt.servedTable()) })
 	defer table.Wait()
+	var err error
 	output.Prepared, err = prepare(renderer, rendered.Output, previous)
 	if err == nil {
 		err = b.checkSize(output.Prepared.Output)
@@ -60,6 +60,18 @@ func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Rend
 	}
 	output.ID = output.Prepared.OutputID()
 	return Result{Output: output}
+}
+
+// servedBeforeTerm returns the routes that the previous leader left, or nil if they are unknown or this term has an output.
+//
+// The capacity check takes an Ingress that is missing from the base for a new one. But if stored inputs were lost, a new
+// leader's base also lacks Ingresses that are being served. This table identifies them, so that they get room before new
+// ones. Once the term has an output, its base has every served Ingress.
+func (a Attempt) servedBeforeTerm() *routing.Table {
+	if a.Intended != nil {
+		return nil
+	}
+	return a.servedTable()
 }
 
 // prepare packs a rendered output, except in strict mode, and encodes it for the agents. previous may be nil.
@@ -137,7 +149,12 @@ func (b Builder) Usage(output *Output) (Usage, error) {
 		bytes += file.Size
 	}
 	var u Usage
-	u.Measured = max(float64(stored)/float64(b.Limit), float64(len(encoded))/api.MaxPlanBytes, float64(len(o.Plan.Files))/api.MaxFiles, float64(bytes)/checkpoint.MaxTotalBytes)
+	u.Measured = max(
+		float64(stored)/float64(b.Limit),
+		float64(len(encoded))/api.MaxPlanBytes,
+		float64(len(o.Plan.Files))/api.MaxFiles,
+		float64(bytes)/checkpoint.MaxTotalBytes,
+	)
 	u.Fraction = u.Measured
 	var details string
 	if counted := &output.Ingresses.Usage; counted.Routes > 0 {

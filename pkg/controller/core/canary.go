@@ -36,6 +36,20 @@ func (m *Machine) runCanary(ev *evaluation) {
 		return
 	}
 
+	record := m.newCanaryRecord(ev, testsTemplate)
+	// A template that pods have not rejected needs no canary if it is the only way to give them a configuration.
+	// For example, the stored inputs are lost and all pods are new.
+	isUntried := !slices.Contains(m.Templates(), record.Template)
+	optional := isUntried && m.intended() == nil
+	ev.pending = true
+	m.sequence += 2 // the second number is for returning the pod to the intended output
+	m.await(StartCanary{Job: ev.job, Canary: record, Output: ev.output, Sequence: m.sequence - 1, Optional: optional})
+}
+
+// newCanaryRecord describes a proposal's canary for the intent, which has room for only one. A canary that tests only
+// objects therefore carries the template's last canary with it. One that tests a template continues from that
+// revision's last canary, if there is one.
+func (m *Machine) newCanaryRecord(ev *evaluation, testsTemplate bool) fencing.Canary {
 	record := fencing.Canary{Template: ev.attempt.Template, Generation: m.latest.Policy.Generation, Since: m.now.UTC().Truncate(time.Second)}
 	switch last := m.canaryOf(record.Template); {
 	case !testsTemplate:
@@ -47,13 +61,7 @@ func (m *Machine) runCanary(ev *evaluation) {
 		record.WithoutProbes = last.WithoutProbes
 		record.Attempts = last.Attempts
 	}
-	// A template that pods have not rejected needs no canary if it is the only way to give them a configuration.
-	// For example, the stored inputs are lost and all pods are new.
-	isUntried := !slices.Contains(m.Templates(), record.Template)
-	optional := isUntried && m.intended() == nil
-	ev.pending = true
-	m.sequence += 2 // the second number is for returning the pod to the intended output
-	m.await(StartCanary{Job: ev.job, Canary: record, Output: ev.output, Sequence: m.sequence - 1, Optional: optional})
+	return record
 }
 
 func (m *Machine) onCanaryStarted(e CanaryStarted) {
@@ -93,19 +101,25 @@ func (m *Machine) onCanaryEnded(result fencing.CanaryResult) {
 	case result.Reason == fencing.CanaryLoadFailed, m.canary.OfObjects:
 		m.postpone(ev, noResult)
 	case result.Outcome == fencing.CanaryUndecided:
-		// Count on a copy, because earlier effects and reports share the record.
-		m.canary = new(*m.canary)
-		m.canary.Attempts++
-		if m.canary.Attempts < maxUndecidedCanaries {
-			m.postpone(ev, noResult)
-			return
-		}
-		result.Reason = fencing.CanaryNoResult
-		fallthrough
+		m.repeatOrRejectCanary(ev, result, noResult)
 	default:
 		m.endEvaluation()
 		m.rejectCanary(result)
 	}
+}
+
+// repeatOrRejectCanary counts an undecided canary, and rejects the template if that was its last attempt.
+func (m *Machine) repeatOrRejectCanary(ev *evaluation, result fencing.CanaryResult, why string) {
+	// Count on a copy, because earlier effects and reports share the record.
+	m.canary = new(*m.canary)
+	m.canary.Attempts++
+	if m.canary.Attempts < maxUndecidedCanaries {
+		m.postpone(ev, why)
+		return
+	}
+	result.Reason = fencing.CanaryNoResult
+	m.endEvaluation()
+	m.rejectCanary(result)
 }
 
 // rejectCanary marks the template of the last canary as rejected. Only the override lifts that.

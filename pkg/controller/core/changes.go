@@ -90,9 +90,13 @@ func (m *Machine) syncChanges() {
 	}
 	m.changes = changes
 	m.deleted = deleted
+	m.pruneQueue()
+}
 
+// pruneQueue drops the changes that no longer exist from the queued batches, and then the batches that are empty.
+func (m *Machine) pruneQueue() {
 	for i := range m.queue {
-		m.queue[i].keys = slices.DeleteFunc(slices.Clone(m.queue[i].keys), func(key Key) bool { return changes[key] == nil })
+		m.queue[i].keys = slices.DeleteFunc(slices.Clone(m.queue[i].keys), func(key Key) bool { return m.changes[key] == nil })
 	}
 	m.queue = slices.DeleteFunc(m.queue, func(b batch) bool { return b.size() == 0 })
 }
@@ -135,8 +139,13 @@ func (m *Machine) isOutputCurrent() bool {
 	case len(output.Services) > 0 && !maps.Equal(output.Reserved, m.latest.Reserved):
 		return false
 	}
-	// Waiting and held revisions reserve hosts and close paths. For example, deleting a held Ingress changes no
-	// object of the base, but frees its host.
+	return m.areUnmergedRevisionsCurrent()
+}
+
+// areUnmergedRevisionsCurrent reports whether the base was rendered with exactly the revisions that are held now, and
+// with no waiting change that has since disappeared. Such revisions affect the output, because they reserve hosts and
+// close paths. For example, deleting a held Ingress changes no object of the base, but frees its host.
+func (m *Machine) areUnmergedRevisionsCurrent() bool {
 	rendered := sets.New[*Object]()
 	for resource, kind := range m.base.Objects {
 		rendered.Insert(kind.Held...)
@@ -150,7 +159,7 @@ func (m *Machine) isOutputCurrent() bool {
 			held.Insert(c.New)
 		}
 	}
-	return rendered.Equal(held.Delete(nil))
+	return rendered.Equal(held.Delete(nil)) // nil stands for a held deletion, which has no revision
 }
 
 // renderAgainAt returns the time at which a certificate of the base becomes valid or expires.

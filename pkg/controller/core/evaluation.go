@@ -12,6 +12,15 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
+// An evaluation takes one batch through four steps: the render, `haproxy -c`, the gate against lost routes, and the canary.
+// runStep starts a step by emitting an effect, and the handler of the answer, such as onBuilt, moves to the next step.
+// An evaluation usually ends in one of these ways:
+//
+//   - merge: all steps have passed, so the proposal becomes the base.
+//   - fail: a step has failed, so the machine looks for the change at fault.
+//   - postpone: a step cannot run now, so the batch is tried again later.
+//   - abandonEvaluation: the result no longer matters, for example because the template has changed.
+
 // step is the next thing that a proposal has to pass.
 type step int
 
@@ -219,19 +228,32 @@ func (m *Machine) attempt(template string, objects render.Snapshot) build.Attemp
 // proposal returns the base plus a batch. It is built by undoing all other changes in the cluster's objects, so it
 // never has a stub, or an Ingress or a Secret that is known to be deleted.
 func (m *Machine) proposal(ev *evaluation, cluster render.Snapshot) render.Snapshot {
-	// undone has the revision to render instead of the cluster's. A nil value leaves the object out.
-	undone := map[Key]*Object{}
 	held := sets.KeySet(ev.omitted)
-	tried := sets.New(ev.keys...).Difference(held)
 	for key, c := range m.changes {
 		if c.hold != nil {
 			held.Insert(key)
 		}
+	}
+	objects := cluster.With(m.undoneChanges(ev))
+	for resource, kind := range objects {
+		// Snapshot.With has put all replaced revisions into Held. Those that have not failed are only waiting.
+		kind.Held, kind.Waiting = partition(kind.Held, func(o *Object) bool { return held.Has(render.KeyOf(resource, o)) })
+		objects[resource] = kind
+	}
+	return objects
+}
+
+// undoneChanges returns the revisions that a proposal has instead of the cluster's. A nil value leaves the object out.
+func (m *Machine) undoneChanges(ev *evaluation) map[Key]*Object {
+	undone := map[Key]*Object{}
+	inBatch := sets.New(ev.keys...)
+	for key, c := range m.changes {
 		if !m.canRevert(c) {
 			continue
 		}
+		_, isOmitted := ev.omitted[key]
 		switch {
-		case !tried.Has(key):
+		case !inBatch.Has(key), isOmitted:
 			undone[key] = c.Old
 		case ev.kind == removal:
 			undone[key] = nil
@@ -242,13 +264,7 @@ func (m *Machine) proposal(ev *evaluation, cluster render.Snapshot) render.Snaps
 			undone[key] = nil
 		}
 	}
-	objects := cluster.With(undone)
-	for resource, kind := range objects {
-		// Snapshot.With has put all replaced revisions into Held. Those that have not failed are only waiting.
-		kind.Held, kind.Waiting = partition(kind.Held, func(o *Object) bool { return held.Has(render.KeyOf(resource, o)) })
-		objects[resource] = kind
-	}
-	return objects
+	return undone
 }
 
 // canRevert reports whether a proposal can do without a change. If the base is lost, any object may be served. A new

@@ -70,7 +70,8 @@ func (m *Machine) needsFallback() bool {
 
 // planFallbacks returns the attempts to make, in order, without repetitions.
 func (m *Machine) planFallbacks() (fallbacks []batch) {
-	// Both are values for batch.template, so "" stands for the base's template.
+	// Both are values for batch.template, so "" stands for the base's template. preferred is the base's template if that
+	// may be rendered, and otherwise the newest.
 	var preferred, newest string
 	if m.latest.Newest.Template != m.base.Template {
 		newest = m.latest.Newest.Template
@@ -195,7 +196,8 @@ func (m *Machine) omitRefused(ev *evaluation, refusals map[Key]*build.Failure) b
 // an edited Ingress and an unchanged one, it reverts the edit and keeps both Ingresses.
 func (m *Machine) omitNamed(ev *evaluation, failure *build.Failure) bool {
 	named := ev.named(failure)
-	for allowed := range m.maxExtent(ev) + 1 {
+	limit := m.maxExtent(ev)
+	for allowed := revertEdit; allowed <= limit; allowed++ {
 		found := false
 		for _, key := range named {
 			o := omission{extent: m.extentOf(ev, key), tried: find(ev.attempt.Objects, key), failure: failure}
@@ -231,11 +233,20 @@ func (m *Machine) maxExtent(ev *evaluation) extent {
 	case m.changesKnownTemplate(ev) && m.base.Objects != nil:
 		return revertEdit // a typo must not remove every route
 	}
-	_, invalid := partition(ev.keysForGate(), func(key Key) bool { return ev.omitted[key].failure.Reason == string(model.ReasonCapacityExceeded) })
-	if len(invalid) >= maxDroppedIfUnserved {
+	if ev.countDroppedAsInvalid() >= maxDroppedIfUnserved {
 		return dropObject
 	}
 	return dropIfUnserved
+}
+
+// countDroppedAsInvalid counts the possibly served objects that are left out for another reason than a lack of capacity.
+func (ev *evaluation) countDroppedAsInvalid() (count int) {
+	for _, o := range ev.omitted {
+		if o.extent == dropIfUnserved && o.failure.Reason != string(model.ReasonCapacityExceeded) {
+			count++
+		}
+	}
+	return count
 }
 
 // extentOf returns the next omission for an object: first its change is reverted, and then the object is left out.

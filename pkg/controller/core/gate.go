@@ -63,8 +63,8 @@ func (m *Machine) onCompared(tables Compared) {
 	}
 	policy := m.latest.Policy
 	refusals := m.refuseOmissions(ev, tables)
-	// A refusal of omissions already names every loss, so the percentage needs no second refusal. The exception is that of
-	// a new template, which names only the objects.
+	// Skip the percentage if the first rule has refused, because that refusal already names every loss. For a new template
+	// it may name only the omitted objects, so the percentage still applies.
 	if m.limitsRemovals(ev) && (len(refusals) == 0 || m.changesKnownTemplate(ev)) {
 		refusals = append(refusals, refuseRemovals(tables, ev.output.Ingresses.NamesWithoutCertificate, policy.MaxRemovedPercent)...)
 	}

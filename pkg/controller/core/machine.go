@@ -226,13 +226,18 @@ func (m *Machine) onNewGeneration() {
 	m.templateHold = nil
 	m.blocked.expire()
 	if m.installing {
-		m.installing = false
-		m.base = &version{}
-		m.proven = m.base
-		m.served = nil
-		m.queue = nil
-		clear(m.changes)
+		m.discardInstallation()
 	}
+}
+
+// discardInstallation forgets the progress of a first installation, of which nothing has been deployed.
+func (m *Machine) discardInstallation() {
+	m.installing = false
+	m.base = &version{}
+	m.proven = m.base
+	m.served = nil
+	m.queue = nil
+	clear(m.changes)
 }
 
 // source returns the newest objects for a template revision, or nil if they have not been observed.

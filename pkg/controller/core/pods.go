@@ -65,7 +65,14 @@ func (m *Machine) exceedsUnprovenLimits() bool {
 // onPodsReported marks the versions that a pod has loaded as proven, and reverts if the pods reject the remaining ones.
 // A pod's Loaded, Answered and Rejected are sequence numbers of outputs, so a higher one means a newer output.
 func (m *Machine) onPodsReported(pods []fleet.PodResult) {
-	// 1. A receipt proves the inputs.
+	m.applyReceipts(pods)
+	if len(m.unproven) > 0 && m.intended() != nil {
+		m.applyRejections(pods)
+	}
+}
+
+// applyReceipts marks the versions up to the newest one that any pod has loaded as proven.
+func (m *Machine) applyReceipts(pods []fleet.PodResult) {
 	var loaded uint64
 	for _, pod := range pods {
 		loaded = max(loaded, pod.Loaded)
@@ -81,12 +88,12 @@ func (m *Machine) onPodsReported(pods []fleet.PodResult) {
 		m.pendingRejection = nil
 		m.record = max(m.record, recordWhenIdle)
 	}
-	if len(m.unproven) == 0 || m.intended() == nil {
-		return
-	}
+}
 
-	// 2. A rejection counts once all Ready pods have answered, because one may be loading the output. For example,
-	// a port may be in use on only one node.
+// applyRejections reverts if a pod has rejected an unproven version. That counts only once all Ready pods have answered,
+// because another may be loading the output. For example, a port may be in use on only one node. A rejection that does
+// not count is kept in m.pendingRejection.
+func (m *Machine) applyRejections(pods []fleet.PodResult) {
 	first := m.unproven[0].sequence
 	awaited := min(m.base.sequence, first+maxAwaitedOutputs)
 	answered := !slices.ContainsFunc(pods, func(pod fleet.PodResult) bool { return pod.Ready && pod.Answered < awaited })

@@ -65,33 +65,47 @@ func (m *Machine) startNextBatch() {
 		return
 	}
 
-	// During an installation, new changes wait until the queue has finished the parts of the first batch. Otherwise,
-	// steady changes could delay the first deployment forever.
-	var main []Key
-	hasMain := len(m.queue) == 0
-	if !m.installing || hasMain {
-		main = m.scheduleChanges()
-		hasMain = len(main) > 0 || !m.isOutputCurrent()
-	}
+	main, hasMain := m.planMainBatch()
 	next := slices.IndexFunc(m.queue, func(b batch) bool { return m.hasReached(b.notBefore) })
 	isMainsTurn := next < 0 || m.mainTurns < m.allowedMainTurns(main)
 	switch {
 	case hasMain && isMainsTurn:
 		m.mainTurns++
-		if len(main) == 0 {
-			m.start(batch{kind: fallback}) // the base alone, with any deletions
-			return
-		}
-		m.start(batch{keys: main})
+		m.start(mainBatch(main))
 	case next >= 0:
 		m.mainTurns = 0
-		b := m.queue[next]
-		m.queue = slices.Delete(m.queue, next, next+1)
-		m.enqueue(b.owner()) // adds nothing, but moves the namespace's other batches to the end
-		m.start(b)
+		m.start(m.dequeue(next))
 	default:
 		m.mainTurns = 0
 	}
+}
+
+// planMainBatch schedules the changes, and returns those of the main batch. That batch can be needed without any
+// changes, because the base itself must be rendered again.
+func (m *Machine) planMainBatch() (keys []Key, needed bool) {
+	if m.installing && len(m.queue) > 0 {
+		// New changes wait until the queue has finished the parts of the first batch. Otherwise, steady changes could
+		// delay the first deployment forever.
+		return nil, false
+	}
+	keys = m.scheduleChanges()
+	return keys, len(keys) > 0 || !m.isOutputCurrent()
+}
+
+// dequeue takes a batch out of the queue, and moves the other batches of its namespace to the end.
+func (m *Machine) dequeue(index int) batch {
+	b := m.queue[index]
+	m.queue = slices.Delete(m.queue, index, index+1)
+	m.enqueue(b.owner())
+	return b
+}
+
+// mainBatch returns the batch for the given changes. Without any, it tries the base alone, with the pending deletions.
+func mainBatch(keys []Key) batch {
+	if len(keys) == 0 {
+		return batch{kind: fallback}
+	}
+	return batch{keys: keys}
 }
 
 // allowedMainTurns returns for how many main batches the queue has to wait. Deletions are in every batch, so a main

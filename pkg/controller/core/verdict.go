@@ -10,6 +10,9 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
+// This file acts on the result of an evaluation. A batch that passes is merged. One that fails is split until a single
+// change is left, the suspect. That change is held once the base is known to work without it.
+
 // suspect is a batch of one change that has failed. It is never modified.
 type suspect struct {
 	batch
@@ -88,13 +91,29 @@ func (m *Machine) holdChange(key Key, tried *Object, failure *build.Failure) {
 	}
 }
 
-// merge makes a proposal that has passed all steps the base.
-// It then holds what the proposal has passed without: the omitted objects, or else the suspect. The new output becomes
-// the intended one, unless an installation still has batches in the queue.
+// merge makes a proposal that has passed all steps the base. Its output becomes the intended one, unless a first
+// installation still has batches in the queue.
 func (m *Machine) merge(ev *evaluation) {
 	m.endEvaluation()
 	m.emit(Decided{Outcome: build.Valid, Took: m.now.Sub(ev.started)})
 	before := m.intended()
+	m.advanceBase(ev)
+	m.wakeHeld(ev)
+	m.settleChanges(ev)
+	m.syncChanges()
+
+	if len(m.queue) == 0 {
+		m.mainTurns = 0
+		m.installing = false
+	}
+	if !m.installing {
+		m.unrecordedSince = earliest(m.unrecordedSince, ev.started)
+		m.intend(before)
+	}
+}
+
+// advanceBase makes a proposal the base, and forgets the failures that it has overcome.
+func (m *Machine) advanceBase(ev *evaluation) {
 	next := &version{output: ev.output, sequence: m.base.sequence, Inputs: Inputs{
 		Template: ev.attempt.Template, Objects: ev.attempt.Objects, Override: m.base.Override, PlanID: ev.output.ID.PlanID,
 	}}
@@ -107,8 +126,11 @@ func (m *Machine) merge(ev *evaluation) {
 	m.blocked = nil
 	m.rejected = m.rejected && !ev.isCanaryRunning()
 	m.otherRelease = false
+}
 
-	m.wakeHeld(ev)
+// settleChanges forgets the merged changes, and holds those that the proposal has passed without: the omitted objects,
+// or else the suspect.
+func (m *Machine) settleChanges(ev *evaluation) {
 	for _, key := range ev.keys {
 		if _, omitted := ev.omitted[key]; !omitted && ev.kind != removal {
 			delete(m.changes, key)
@@ -123,16 +145,6 @@ func (m *Machine) merge(ev *evaluation) {
 		} else {
 			m.blame(ev.suspect)
 		}
-	}
-	m.syncChanges()
-
-	if len(m.queue) == 0 {
-		m.mainTurns = 0
-		m.installing = false
-	}
-	if !m.installing {
-		m.unrecordedSince = earliest(m.unrecordedSince, ev.started)
-		m.intend(before)
 	}
 }
 

@@ -42,6 +42,8 @@ type lastRecorded struct {
 	objects render.Snapshot
 }
 
+func (last lastRecorded) exists() bool { return last.id.Checksum != "" }
+
 func recordedFrom(r core.Record) lastRecorded {
 	return lastRecorded{
 		id: r.Output.ID, plan: r.Output.Prepared.Plan, table: func() *routing.Table { return r.Output.Table },
@@ -68,15 +70,7 @@ func (last lastRecorded) changeTo(next core.Record, changes []render.Change, tem
 	if plan.DifferOnlyInServers(last.plan, next.Output.Prepared.Plan) {
 		return nil
 	}
-	c := &fencing.Change{}
-	switch {
-	case last.id.Checksum == "":
-		c = describe.Difference(routing.Diff(nil, next.Output.Table))
-	case last.table != nil:
-		c = describe.Difference(routing.Diff(last.table(), next.Output.Table))
-	}
-	c.Incomplete = last.id.Checksum != "" && (last.objects == nil || last.table == nil)
-
+	c := last.differenceTo(next.Output.Table)
 	if last.template != next.Template {
 		c.Causes = append(c.Causes, template)
 	}
@@ -93,10 +87,23 @@ func (last lastRecorded) changeTo(next core.Record, changes []render.Change, tem
 	return c
 }
 
+// differenceTo returns a change without causes.
+func (last lastRecorded) differenceTo(next *routing.Table) *fencing.Change {
+	if !last.exists() {
+		return describe.Difference(routing.Diff(nil, next))
+	}
+	if last.table == nil {
+		return &fencing.Change{Incomplete: true}
+	}
+	c := describe.Difference(routing.Diff(last.table(), next))
+	c.Incomplete = last.objects == nil
+	return c
+}
+
 // accessTo compares the access of the last output with that of the next one.
 func (last lastRecorded) accessTo(next rows.Maps, removed []access.Removed) access.Difference {
 	if last.plan == nil {
-		return access.Difference{Incomplete: last.id.Checksum != "" && next.AreOfLibrary()}
+		return access.Difference{Incomplete: last.exists() && next.AreOfLibrary()}
 	}
 	return access.Compare(last.plan.Maps, next, removed)
 }

@@ -14,12 +14,16 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
 )
 
-// This file has the parts of the loop that talk to the API server and to the pods.
+// This file has the parts of the loop that talk to the API server and to the pods. core.Machine asks for that work with
+// an effect, such as core.Record, and the method of the same name returns the answer.
+//
+// Where a method takes two contexts, ctx lasts for the whole term, and renderCtx ends earlier, when a drain starts.
 
 // compare returns the tables for the gate.
 func (l *loop) compare(ctx context.Context, e core.Compare) core.Compared {
@@ -157,25 +161,31 @@ func (l *loop) report(ctx context.Context) { l.publish(ctx, l.machine.Report()) 
 
 // publish completes the machine's report, and passes it to everything that depends on it.
 func (l *loop) publish(ctx context.Context, report core.Report) {
-	// 1. The goroutine that writes the verdicts gets every state.
 	isRecorded := report.Output != nil && l.intent.isCurrent(report.Output)
 	l.updateState(report, isRecorded)
 	l.fleetReporter.SetState(l.state)
-
-	// 2. Each write of the template's status costs three requests, so it waits for a result.
-	blocked := report.Blocked
-	hasNews := cmp.Or(report.Degraded, report.TemplateFailure) != nil || report.Output != l.reporter.LastOutput()
-	awaitsResult := !isRecorded || (report.Evaluating && !hasNews)
-	switch {
-	case ctx.Err() != nil:
-		return // the term is ending
-	case report.BlockedIsOutdated:
-		return // a repaired generation must not inherit the error of the one before
-	case blocked == nil && awaitsResult:
-		return
+	if ctx.Err() == nil && l.isConclusive(report, isRecorded) {
+		l.announceResult(ctx, report.Blocked)
 	}
+}
 
-	// 3. Tell recovery, the publisher and the operator whether there is a usable output.
+// isConclusive reports whether the leader is blocked or has recorded its output. Intermediate states are not announced,
+// because each write of the template's status costs three requests.
+func (l *loop) isConclusive(report core.Report, isRecorded bool) bool {
+	if report.BlockedIsOutdated {
+		return false // a repaired generation must not inherit the error of the one before
+	}
+	if report.Blocked != nil {
+		return true
+	}
+	// While the next batch is being tried, only a failure or a new output is worth a write.
+	hasNews := cmp.Or(report.Degraded, report.TemplateFailure) != nil || report.Output != l.reporter.LastOutput()
+	return isRecorded && (!report.Evaluating || hasNews)
+}
+
+// announceResult tells recovery, the publisher and the operator whether there is a usable output. blocked may be nil
+// only if the term has recorded an output.
+func (l *loop) announceResult(ctx context.Context, blocked *build.Failure) {
 	l.recovery.SetBlocked(blocked != nil)
 	if blocked != nil && !l.revisions.policy().PublishesWhileBlocked() {
 		l.publisher.Block()
@@ -184,7 +194,6 @@ func (l *loop) publish(ctx context.Context, report core.Report) {
 	}
 	state := l.state
 	if l.intent.current == nil {
-		// blocked is not nil here: a term that has recorded nothing and is not blocked has returned in step 2.
 		l.recovery.SetRenderError(blocked.Reason, blocked.Message)
 		state.Output = nil
 	}

@@ -80,17 +80,7 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 	}
 	described := w.describe(output, inputs)
 	described.Canary = record.Canary
-	described.Previous = w.last.id.Checksum
-	difference := access.Difference{Removed: w.removed}
-	if described.Checksum != described.Previous {
-		described.Change = w.last.changeTo(record, changes, w.templateCause(record.Template))
-		difference = w.last.accessTo(output.Plan.Maps, w.removed)
-	}
-	described.Change = withServices(described.Change, services)
-	described.Weakenings = describe.Weakenings(difference, changes)
-	if w.last.template == record.Template { // another template can give the same map rows another meaning
-		described.AccessChanged = difference.Changed
-	}
+	removed := w.addChangeLog(&described, record, output, changes, services)
 	err := w.term.Record(ctx, described)
 	w.unconfirmed = err != nil
 	w.canaryUnconfirmed = err != nil
@@ -98,20 +88,42 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 		return err
 	}
 	w.last = recordedFrom(record)
-	w.removed = difference.Removed
+	w.removed = removed
 	w.inputs = inputs
 	w.canary = described.Canary
 	w.writtenAt = time.Now()
 	w.key = key
 	if newOutput {
-		// Tell the publisher about the output before any pod can return a receipt for it.
-		w.publisher.EnqueueOutput(output.Output, output.OutputID(), output.Sequence)
-		w.fleet.Deploy(output)
-		w.current = output
-		klog.FromContext(ctx).Info("Recorded and deployed an output",
-			"plan", output.PlanID(), "checksum", output.Checksum(), "sequence", output.Sequence, "files", len(output.Artifacts)+1)
+		w.deploy(ctx, output)
 	}
 	return nil
+}
+
+// deploy hands a recorded output to the publisher and the fleet.
+func (w *intentWriter) deploy(ctx context.Context, output *fleet.Prepared) {
+	// Tell the publisher about the output before any pod can return a receipt for it.
+	w.publisher.EnqueueOutput(output.Output, output.OutputID(), output.Sequence)
+	w.fleet.Deploy(output)
+	w.current = output
+	klog.FromContext(ctx).Info("Recorded and deployed an output",
+		"plan", output.PlanID(), "checksum", output.Checksum(), "sequence", output.Sequence, "files", len(output.Artifacts)+1)
+}
+
+// addChangeLog fills in how the record's output differs from the last one, and which inputs caused that. It returns the
+// value that w.removed must have once the intent is written.
+func (w *intentWriter) addChangeLog(described *fencing.Output, record core.Record, next *fleet.Prepared, changes []render.Change, services []fencing.ChangeCause) []access.Removed {
+	described.Previous = w.last.id.Checksum
+	difference := access.Difference{Removed: w.removed}
+	if described.Checksum != described.Previous {
+		described.Change = w.last.changeTo(record, changes, w.templateCause(record.Template))
+		difference = w.last.accessTo(next.Plan.Maps, w.removed)
+	}
+	described.Change = withServices(described.Change, services)
+	described.Weakenings = describe.Weakenings(difference, changes)
+	if w.last.template == record.Template { // another template can give the same map rows another meaning
+		described.AccessChanged = difference.Changed
+	}
+	return difference.Removed
 }
 
 // isCurrent reports whether output is the confirmed intent.

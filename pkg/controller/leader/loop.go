@@ -257,6 +257,12 @@ func (l *loop) observe(ctx, renderCtx context.Context) {
 	l.revisions.inputs.watches.SetAccepted(l.machine.Superseded())
 	loadStarted := time.Now()
 	observed := l.revisions.load(renderCtx)
+	l.scheduleNextRead(&observed, loadStarted)
+	l.step(renderCtx, observed)
+}
+
+// scheduleNextRead sets the timer for the changes of the inputs that no notification will announce.
+func (l *loop) scheduleNextRead(observed *core.Observed, loadStarted time.Time) {
 	for _, rev := range []*revision{l.revisions.newest, l.revisions.base} {
 		// A revision whose inputs could not be loaded may have an earlier time.
 		if at := rev.postponedUntil(); at.After(loadStarted) {
@@ -267,7 +273,6 @@ func (l *loop) observe(ctx, renderCtx context.Context) {
 	if !isSettled(&observed.Newest) || !isSettled(observed.Previous) {
 		l.timer.wakeAt(time.Now().Add(RetryBackoff.Initial))
 	}
-	l.step(renderCtx, observed)
 }
 
 // isSettled reports whether a source, which may be nil, is neither pending nor Undecided. Those states can end

@@ -191,44 +191,47 @@ func (r *FleetReporter) compose() (fleetstatus.Report, State) {
 		TemplateUID: string(r.Writer.Template.GetUID()), Holder: r.Holder, Generation: state.Generation, Drift: r.Fleet.Drift(),
 		Rendering: state.rendering(waited), Source: state.source(), Held: state.HeldChanges, Rehearsal: rehearsal,
 	}
+	r.addRouting(&report, &state)
+	if report.Rendering.IsFalse() {
+		report.Waiting = state.Waiting
+	}
+
+	report.Evidence.Since = time.Now().UTC()
+	lowestLoaded := r.addPods(&report, r.Fleet.Progress(state.Recorded))
+	report.InUse = state.inUse(lowestLoaded)
+	if state.isPinned() {
+		report.Pin = state.Pin
+		report.Rendering, report.InUse = state.Pin.Verdicts()
+	}
+	return report, state
+}
+
+// addRouting adds the numbers of routes and backends. It counts again only if the output or the endpoints have changed.
+func (r *FleetReporter) addRouting(report *fleetstatus.Report, state *State) {
 	if changes := r.EndpointChanges(); r.counted.output != state.Deployed || r.counted.endpointChanges != changes {
 		r.counted = routingCounts{output: state.Deployed, endpointChanges: changes}
 		r.counted.routing, r.counted.emptyBackends = state.routing(r.Endpoints)
 	}
 	report.Routing = r.counted.routing
 	report.EmptyBackends = slices.Clone(r.counted.emptyBackends)
-	if report.Rendering.IsFalse() {
-		report.Waiting = state.Waiting
-	}
+}
 
-	report.Evidence.Since = time.Now().UTC()
-	progress := r.Fleet.Progress(state.Recorded)
-	// lowestLoaded is the sequence of the oldest output on a Ready pod. Without such a pod, no output is waited for.
-	lowestLoaded := uint64(math.MaxUint64)
+// addPods lists the running proxy pods in the report. It returns the sequence number of the oldest output on a Ready
+// pod. Without such a pod, it returns the highest possible number, so that no output is waited for.
+func (r *FleetReporter) addPods(report *fleetstatus.Report, progress map[string]fleet.PodProgress) (lowestLoaded uint64) {
+	lowestLoaded = math.MaxUint64
 	var pods []fleetstatus.Pod
 	for _, selected := range r.Pods.Selected() {
 		pod, running := fleetstatus.PodOf(selected)
 		if !running {
 			continue
 		}
+		known, discovered := progress[pod.UID]
+		setProgress(&pod, known, discovered)
 		if pod.Ready {
-			known, discovered := progress[pod.UID]
-			pod.Progress = known.Progress
-			if !discovered {
-				pod.State = fleetstatus.PodUnverified
-			}
 			lowestLoaded = min(lowestLoaded, known.Loaded)
-		} else {
-			// The API server sees the pod become Ready before the next report. A new pod is current by then, but one
-			// that has been cut off may not be.
-			if known := progress[pod.UID]; known.Loaded > 0 && known.State == fleetstatus.PodOverdue {
-				pod.State = fleetstatus.PodUnverified
-			}
-			pod.Checksum = progress[pod.UID].Checksum
-			pod.Error = progress[pod.UID].Error
 		}
-		pod.Behind = progress[pod.UID].Behind.UTC()
-		reportEndpoints(&report, &pod, progress[pod.UID].NamesServices, r.Sender)
+		reportEndpoints(report, &pod, known.NamesServices, r.Sender)
 		if pod.StartError == "" && recovery.IsStuckInPending(selected) {
 			pod.StartError = recovery.MessageStuckInPending
 		}
@@ -236,10 +239,25 @@ func (r *FleetReporter) compose() (fleetstatus.Report, State) {
 		pods = append(pods, pod)
 	}
 	report.SetPods(pods)
-	report.InUse = state.inUse(lowestLoaded)
-	if state.isPinned() {
-		report.Pin = state.Pin
-		report.Rendering, report.InUse = state.Pin.Verdicts()
+	return lowestLoaded
+}
+
+// setProgress copies what the fleet knows about a pod's output to the pod's entry in the report. known is zero unless
+// the fleet has discovered the pod.
+func setProgress(pod *fleetstatus.Pod, known fleet.PodProgress, discovered bool) {
+	if pod.Ready {
+		pod.Progress = known.Progress
+		if !discovered {
+			pod.State = fleetstatus.PodUnverified
+		}
+	} else {
+		// The API server sees the pod become Ready before the next report. A new pod is current by then, but one
+		// that has been cut off may not be.
+		if known.Loaded > 0 && known.State == fleetstatus.PodOverdue {
+			pod.State = fleetstatus.PodUnverified
+		}
+		pod.Checksum = known.Checksum
+		pod.Error = known.Error
 	}
-	return report, state
+	pod.Behind = known.Behind.UTC()
 }

@@ -52,6 +52,14 @@ type problemKey struct {
 	model.Problem
 }
 
+// hostOnly returns a key that all problems of the same object and host share.
+func (k problemKey) hostOnly() problemKey { return problemKey{k.uid, model.Problem{Host: k.Host}} }
+
+// reasonOnly returns a key that all problems of the same object and reason share.
+func (k problemKey) reasonOnly() problemKey {
+	return problemKey{k.uid, model.Problem{Reason: k.Reason}}
+}
+
 // problemState tracks the events about one problem.
 type problemState struct {
 	object runtime.Object
@@ -70,7 +78,7 @@ func (o *problemReporter) update(r ingress.Report) {
 		served[model.Object{Kind: "Ingress", Namespace: i.Namespace, Name: i.Name}] = i
 	}
 	problems := make(map[problemKey]*problemState, len(r.Problems))
-	// stillPresent has two partial keys for each current problem of an object: one with its host, one with its reason.
+	// stillPresent has the hostOnly and reasonOnly keys of the current problems.
 	stillPresent := map[problemKey]bool{}
 	for _, p := range r.Problems {
 		// Report a problem on its Ingress. Any other problem concerns an object that the template refers to, such as
@@ -85,8 +93,8 @@ func (o *problemReporter) update(r ingress.Report) {
 			state = known
 		}
 		problems[key] = state
-		stillPresent[problemKey{key.uid, model.Problem{Host: p.Host}}] = true
-		stillPresent[problemKey{key.uid, model.Problem{Reason: p.Reason}}] = true
+		stillPresent[problemKey{key.uid, p}.hostOnly()] = true
+		stillPresent[problemKey{key.uid, p}.reasonOnly()] = true
 	}
 	o.reportEnded(served, stillPresent)
 	o.problems = problems
@@ -101,11 +109,11 @@ func (o *problemReporter) reportEnded(served map[model.Object]*networkingv1.Ingr
 			continue
 		}
 		i, isIngress := before.object.(*networkingv1.Ingress)
-		hostIsFree := key.Host != "" && !stillPresent[problemKey{key.uid, model.Problem{Host: key.Host}}]
+		hostIsFree := key.Host != "" && !stillPresent[key.hostOnly()]
 		if hostIsFree && isIngress && reflect.DeepEqual(now.Spec, i.Spec) {
 			o.events.Event(now, corev1.EventTypeNormal, eventHostServed, "host "+key.Host+" is now served for this Ingress because no other namespace claims it")
 		}
-		reason := problemKey{key.uid, model.Problem{Reason: key.Reason}}
+		reason := key.reasonOnly()
 		if key.Host == "" && !stillPresent[reason] {
 			stillPresent[reason] = true // emit only one event for each reason
 			o.events.Event(now, corev1.EventTypeNormal, eventProblemResolved, "the "+string(key.Reason)+" warning no longer applies")
@@ -116,19 +124,7 @@ func (o *problemReporter) reportEnded(served map[model.Object]*networkingv1.Ingr
 // emitNextEvent emits at most one event. The returned channel fires when it should be called
 // again. Namespaces take turns, so that one with thousands of problems does not delay the others.
 func (o *problemReporter) emitNextEvent() <-chan time.Time {
-	var next *problemState
-	var nextKey problemKey
-	waiting := false
-	for key, problem := range o.problems {
-		if !problem.sent.IsZero() && time.Since(problem.sent) < problemRepeatInterval {
-			continue
-		}
-		waiting = true
-		if time.Since(problem.since) >= problemGrace && (next == nil || o.lastEvent[key.Namespace].Before(o.lastEvent[nextKey.Namespace])) {
-			next = problem
-			nextKey = key
-		}
-	}
+	nextKey, next, waiting := o.nextDue()
 	if next != nil {
 		next.sent = time.Now()
 		o.lastEvent[nextKey.Namespace] = time.Now()
@@ -141,4 +137,20 @@ func (o *problemReporter) emitNextEvent() <-chan time.Time {
 		return time.After(time.Minute)
 	}
 	return nil
+}
+
+// nextDue returns a problem whose event is due, from the namespace whose last event is the oldest. next is nil if there is
+// none. waiting is true if any problem needs an event, now or after problemGrace.
+func (o *problemReporter) nextDue() (nextKey problemKey, next *problemState, waiting bool) {
+	for key, problem := range o.problems {
+		if !problem.sent.IsZero() && time.Since(problem.sent) < problemRepeatInterval {
+			continue
+		}
+		waiting = true
+		if time.Since(problem.since) >= problemGrace && (next == nil || o.lastEvent[key.Namespace].Before(o.lastEvent[nextKey.Namespace])) {
+			next = problem
+			nextKey = key
+		}
+	}
+	return nextKey, next, waiting
 }

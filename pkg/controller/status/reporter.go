@@ -171,18 +171,7 @@ func (r *Reporter) Report(ctx context.Context, s State) {
 	if s.Output != nil {
 		r.reportIngresses(s.Output)
 	}
-	r.reportIgnoredPin(s.Template)
-	if text := s.WatchError; r.isNew(EventWatches, text) && text != "" {
-		r.Event(corev1.EventTypeWarning, EventWatches, text)
-	}
-	if text := describeEarlierRevisions(s.HeldChanges); s.Output != nil && r.isNew(EventChangesHeld, text) && text != "" {
-		r.EventWithViews(nil, corev1.EventTypeWarning, EventChangesHeld, text)
-	}
-	// The template gets its own event about a rejection, when its Validated condition changes.
-	if s.CanaryPhase == core.CanaryRejected && r.isNew(core.ReasonCanaryFailed, s.Canary.Describe()) {
-		view := convert.IntentViewReference(r.Template.Namespace, r.Template.Name, string(r.Template.UID))
-		r.Events.Event(view, corev1.EventTypeWarning, core.ReasonCanaryFailed, s.Canary.Describe())
-	}
+	r.emitWarnings(s)
 	conditions := []metav1.Condition{
 		r.documentsCondition(s),
 		r.heldCondition(s.Held),
@@ -198,6 +187,22 @@ func (r *Reporter) Report(ctx context.Context, s State) {
 		conditions[i].ObservedGeneration = s.Template.Generation
 	}
 	r.Status.Set(conditions...)
+}
+
+// emitWarnings emits the events that are not tied to a condition. The methods that compute a condition emit the others.
+func (r *Reporter) emitWarnings(s State) {
+	r.reportIgnoredPin(s.Template)
+	if text := s.WatchError; r.isNew(EventWatches, text) && text != "" {
+		r.Event(corev1.EventTypeWarning, EventWatches, text)
+	}
+	if text := describeEarlierRevisions(s.HeldChanges); s.Output != nil && r.isNew(EventChangesHeld, text) && text != "" {
+		r.EventWithViews(nil, corev1.EventTypeWarning, EventChangesHeld, text)
+	}
+	// The template gets its own event about a rejection, when its Validated condition changes.
+	if s.CanaryPhase == core.CanaryRejected && r.isNew(core.ReasonCanaryFailed, s.Canary.Describe()) {
+		view := convert.IntentViewReference(r.Template.Namespace, r.Template.Name, string(r.Template.UID))
+		r.Events.Event(view, corev1.EventTypeWarning, core.ReasonCanaryFailed, s.Canary.Describe())
+	}
 }
 
 // reportIgnoredPin emits one event for each pin in strict mode.
@@ -275,17 +280,7 @@ func (r *Reporter) validatedCondition(ctx context.Context, s State, failure *bui
 		return NewCondition(v1alpha1.ConditionValidated, true, ReasonAccepted, textutil.Truncate(message, MaxMessageBytes))
 	}
 
-	message := textutil.Truncate(failure.Message, MaxMessageBytes)
-	if blocked := s.Blocked; blocked != nil && s.TemplateHeld {
-		message += ". The proven template also fails: " + textutil.Truncate(blocked.Message, MaxMessageBytes)
-	}
-	if override := s.override(); override != "" {
-		advice := ". Fix the input, or accept this loss: "
-		if failure.Reason == core.ReasonCanaryFailed {
-			advice = ". Fix the template or its probes, or repeat the canary without probes: "
-		}
-		message += advice + v1alpha1.OverrideCommand(s.Template, override)
-	}
+	message := describeFailure(s, failure)
 	r.Health.Set(health.ComponentRender, failure.Reason+": "+message)
 	if r.isNew(v1alpha1.ConditionValidated, failure.Reason+": "+message) {
 		r.Event(corev1.EventTypeWarning, failure.Reason, message)
@@ -300,6 +295,22 @@ func (r *Reporter) validatedCondition(ctx context.Context, s State, failure *bui
 		}
 	}
 	return NewCondition(v1alpha1.ConditionValidated, false, failure.Reason, message)
+}
+
+// describeFailure returns the message of a False Validated condition, with the command for an override if there is one.
+func describeFailure(s State, failure *build.Failure) string {
+	message := textutil.Truncate(failure.Message, MaxMessageBytes)
+	if blocked := s.Blocked; blocked != nil && s.TemplateHeld {
+		message += ". The proven template also fails: " + textutil.Truncate(blocked.Message, MaxMessageBytes)
+	}
+	if override := s.override(); override != "" {
+		advice := ". Fix the input, or accept this loss: "
+		if failure.Reason == core.ReasonCanaryFailed {
+			advice = ". Fix the template or its probes, or repeat the canary without probes: "
+		}
+		message += advice + v1alpha1.OverrideCommand(s.Template, override)
+	}
+	return message
 }
 
 // documentsCondition returns the HTTPResourcesCurrent condition. It is False while cached content is used because a
@@ -335,17 +346,7 @@ func describeEarlierRevisions(held []fleetstatus.HeldChange) string {
 
 // heldCondition lists the held changes of objects and HTTP resources. Each one gets an event per revision.
 func (r *Reporter) heldCondition(entries []core.Held) metav1.Condition {
-	notified := make(map[core.Key]string, len(entries))
-	for _, e := range entries {
-		// Two kinds of entries get no event. One without a message was reported by the predecessor. One without a hash has a
-		// newer revision that is still untried, so it keeps the hash of its last event.
-		notified[e.Key] = cmp.Or(e.Hash, r.notified[e.Key])
-		if e.Message == "" || notified[e.Key] == r.notified[e.Key] {
-			continue
-		}
-		r.reportHeld(e)
-	}
-	r.notified = notified
+	r.reportNewlyHeld(entries)
 	if len(entries) == 0 {
 		return NewCondition(v1alpha1.ConditionInputsAccepted, true, ReasonAccepted, "")
 	}
@@ -358,6 +359,21 @@ func (r *Reporter) heldCondition(entries []core.Held) metav1.Condition {
 	first := entries[0]
 	message := fmt.Sprintf("Held: %s. %s: %s", strings.Join(names, "; "), first.Key, textutil.Truncate(cmp.Or(first.Message, first.Reason), MaxMessageBytes))
 	return NewCondition(v1alpha1.ConditionInputsAccepted, false, ReasonHeld, message)
+}
+
+// reportNewlyHeld emits an event for each held revision that has not had one.
+func (r *Reporter) reportNewlyHeld(entries []core.Held) {
+	notified := make(map[core.Key]string, len(entries))
+	for _, e := range entries {
+		// Two kinds of entries get no event. One without a message was reported by the predecessor. One without a hash has a
+		// newer revision that is still untried, so it keeps the hash of its last event.
+		notified[e.Key] = cmp.Or(e.Hash, r.notified[e.Key])
+		if e.Message == "" || notified[e.Key] == r.notified[e.Key] {
+			continue
+		}
+		r.reportHeld(e)
+	}
+	r.notified = notified
 }
 
 // reportHeld emits the ChangeHeld event. Tenants read the events of their objects, so an error that names an object of

@@ -128,12 +128,17 @@ func (w *TemplateWriter) Sync(ctx context.Context) error {
 			}
 		}
 		if !w.isLeader() {
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			w.desired = slices.DeleteFunc(w.desired, func(c metav1.Condition) bool { return isRemoval(c) && slices.Contains(desired, c) })
+			w.forgetRemovals(desired)
 		}
 		return nil
 	})
+}
+
+// forgetRemovals drops the removals among the synced conditions from w.desired, unless Set has replaced them since.
+func (w *TemplateWriter) forgetRemovals(synced []metav1.Condition) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.desired = slices.DeleteFunc(w.desired, func(c metav1.Condition) bool { return isRemoval(c) && slices.Contains(synced, c) })
 }
 
 // withoutForeignRemovals keeps a replica that does not lead from removing a True condition, which is the leader's.

@@ -1,0 +1,121 @@
+package render
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
+)
+
+// A Snapshot holds unstructured objects, but package ingress and strict mode need typed ones. This file converts them,
+// and caches the results from one render to the next.
+
+// convert returns the typed objects of each watched resource, in the order of their names.
+func (r *Renderer) convert(s Snapshot) (kinds []*typedKind, err error) {
+	converted := make(map[string]*typedKind, len(s))
+	for _, name := range slices.Sorted(maps.Keys(s)) {
+		kind, err := convertKind(s[name], r.typedObjects[name])
+		if err != nil {
+			return nil, err
+		}
+		converted[name] = kind
+		kinds = append(kinds, kind)
+	}
+	r.typedObjects = converted
+	return kinds, nil
+}
+
+// typedKind holds the results of ToTyped for the objects of one watched resource.
+type typedKind struct {
+	source                 Kind
+	objects, waiting, held []any
+	// byObject is keyed by pointer, because an informer replaces an object when it changes.
+	byObject map[*unstructured.Unstructured]any
+}
+
+// convertKind converts only the objects that previous, which may be nil, does not have.
+func convertKind(kind Kind, previous *typedKind) (*typedKind, error) {
+	if previous == nil {
+		previous = &typedKind{}
+	}
+	if kind.equal(previous.source) {
+		return previous, nil
+	}
+	all := slices.Concat(kind.Objects, kind.Waiting, kind.Held)
+	values := make([]any, len(all))
+	byObject := make(map[*unstructured.Unstructured]any, len(all))
+	for i, o := range all {
+		value, known := previous.byObject[o]
+		if !known {
+			var err error
+			value, err = ToTyped(o)
+			isRendered := i < len(kind.Objects)
+			if err != nil && isRendered {
+				return nil, fmt.Errorf("%s %s/%s: %w", o.GetKind(), o.GetNamespace(), o.GetName(), err)
+			}
+			if err != nil {
+				continue // a malformed object that is waiting or held must not fail the render
+			}
+		}
+		values[i] = value
+		byObject[o] = value
+	}
+	// values has the same order as all: rendered, waiting, held.
+	pending := values[len(kind.Objects):]
+	return &typedKind{
+		source: kind, byObject: byObject,
+		objects: values[:len(kind.Objects)], waiting: pending[:len(kind.Waiting)], held: pending[len(kind.Waiting):],
+	}, nil
+}
+
+func addObjects(in *ingress.Objects, values ...any) {
+	for _, value := range values {
+		switch o := value.(type) {
+		case *networkingv1.Ingress:
+			in.Ingresses = append(in.Ingresses, o)
+		case *networkingv1.IngressClass:
+			in.Classes = append(in.Classes, o)
+		case *corev1.Namespace:
+			in.Namespaces = append(in.Namespaces, o)
+		case *corev1.Service:
+			in.Services = append(in.Services, o)
+		case *secrets.Secret:
+			in.Secrets = append(in.Secrets, o)
+		}
+	}
+}
+
+// ToTyped converts an object to the type that package ingress expects. It returns nil for kinds
+// that affect neither routes nor servers.
+func ToTyped(o *unstructured.Unstructured) (any, error) {
+	var out any
+	switch o.GroupVersionKind() {
+	case networkingv1.SchemeGroupVersion.WithKind("Ingress"):
+		out = &networkingv1.Ingress{}
+	case networkingv1.SchemeGroupVersion.WithKind("IngressClass"):
+		out = &networkingv1.IngressClass{}
+	case corev1.SchemeGroupVersion.WithKind("Namespace"):
+		out = &corev1.Namespace{}
+	case corev1.SchemeGroupVersion.WithKind("Service"):
+		out = &corev1.Service{}
+	case discoveryv1.SchemeGroupVersion.WithKind("EndpointSlice"):
+		out = &discoveryv1.EndpointSlice{}
+	case corev1.SchemeGroupVersion.WithKind("Secret"):
+		out = &corev1.Secret{}
+	default:
+		return nil, nil
+	}
+	err := runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, out)
+	if secret, ok := out.(*corev1.Secret); ok && err == nil {
+		return secrets.Parse(secret), nil
+	}
+	return out, err
+}
