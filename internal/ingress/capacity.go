@@ -46,56 +46,10 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	sizes := secretSizes(in.Secrets)
 	maps.DeleteFunc(sizes, func(o model.Object, _ int) bool { return changes.Changed.Has(o) })
 	maps.Copy(sizes, secretSizes(changes.Before.Secrets))
-	ledger := admit.NewLedger(base, sizes, d.Strict)
 
-	roomFor := func(o model.Object) admit.Room {
-		return admit.Room{Routes: d.Options.LimitsOf(o.Namespace).Routes, StoredBytes: storedLimit}
-	}
-	refuseOnError := func(from model.Origin, expendable bool, err error) {
-		if err != nil {
-			outcome := model.Outcome{From: from, State: model.OverCapacity, Problems: []model.Problem{model.NewProblem(from, model.ReasonCapacityExceeded, "%v", err)}}
-			refused = append(refused, Refusal{Outcome: outcome, Expendable: expendable})
-		}
-	}
-
-	resized := slices.DeleteFunc(slices.Clone(in.Secrets), func(s *secrets.Secret) bool { return !changes.Changed.Has(s.Object) })
-	slices.SortFunc(resized, func(a, b *secrets.Secret) int { return cmp.Or(a.Bytes-b.Bytes, a.Compare(b.Object)) })
-	for _, s := range resized {
-		refuseOnError(model.Origin{Object: s.Object}, false, ledger.AdmitSecret(s.Object, s.Bytes, roomFor(s.Object)))
-	}
-
-	// Edits that shrink go first, because they free capacity. Challenges go last, because their hosts must be known.
-	// A namespace that has outgrown its limit must not take the room of the routes that other namespaces serve.
-	const shrinking, served, servedOverLimit, other, challenge = 0, 1, 2, 3, 4
-	outgrown := d.outgrownNamespaces(changed, changes.ServedRoutes)
-	priority := func(i *parse.Ingress) int {
-		switch earlier := before[i.Object]; {
-		case earlier != nil && i.Cost.Routes < earlier.Cost.Routes:
-			return shrinking
-		case earlier == nil && changes.ServedRoutes[i.Object] > 0:
-			if outgrown.Has(i.Namespace) {
-				return servedOverLimit
-			}
-			return served
-		case i.IsACMEChallenge():
-			return challenge
-		}
-
-		return other
-	}
-
-	slices.SortFunc(changed, func(a, b *parse.Ingress) int { return cmp.Or(priority(a)-priority(b), parse.ByAge(a.Source, b.Source)) })
-	// A served TLS name that no Ingress with served routes lists may come from an Ingress that has only spec.tls.
-	unlistedNames := changes.ServedTLSNames.Clone()
-	for _, i := range changed {
-		if p := priority(i); p == served || p == servedOverLimit {
-			unlistedNames.Delete(tlsNamesOf(i)...)
-			refuseOnError(i.Origin, p == servedOverLimit, ledger.AdmitServed(i, roomFor(i.Object)))
-		} else {
-			servesNothing := !unlistedNames.HasAny(tlsNamesOf(i)...)
-			refuseOnError(i.Origin, servesNothing, ledger.AdmitIngress(before[i.Object], i, roomFor(i.Object)))
-		}
-	}
+	a := admission{ledger: admit.NewLedger(base, sizes, d.Strict), options: &d.Options, storedLimit: storedLimit, changes: changes, before: before}
+	a.outgrown = d.outgrownNamespaces(changed, changes.ServedRoutes)
+	refused = append(a.addSecrets(in.Secrets), a.addIngresses(changed)...)
 
 	if len(refused) > 0 {
 		// Decide normally prunes this cache, but it does not run after a refusal.
@@ -105,6 +59,95 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	}
 
 	return refused
+}
+
+// admission is the state of one call of Admit.
+type admission struct {
+	ledger      *admit.Ledger
+	options     *parse.Options
+	storedLimit int
+	changes     Changes
+	// before has the revisions of the changed Ingresses in the base.
+	before map[model.Object]*parse.Ingress
+	// outgrown is the result of outgrownNamespaces.
+	outgrown sets.Set[string]
+}
+
+// priority is the order in which changed Ingresses are admitted.
+type priority int
+
+const (
+	// priorityShrinking is for edits that free capacity.
+	priorityShrinking priority = iota
+	// priorityServed is for Ingresses that are served, although the base lacks them.
+	priorityServed
+	// priorityOutgrown replaces priorityServed in a namespace that has outgrown its limit. It must not take the room of
+	// the routes that other namespaces serve.
+	priorityOutgrown
+	priorityNormal
+	// priorityChallenge is last, because the hosts of ACME challenges must be known.
+	priorityChallenge
+)
+
+func (a *admission) priorityOf(i *parse.Ingress) priority {
+	switch earlier := a.before[i.Object]; {
+	case earlier != nil && i.Cost.Routes < earlier.Cost.Routes:
+		return priorityShrinking
+	case earlier == nil && a.changes.ServedRoutes[i.Object] > 0:
+		if a.outgrown.Has(i.Namespace) {
+			return priorityOutgrown
+		}
+		return priorityServed
+	case i.IsACMEChallenge():
+		return priorityChallenge
+	}
+	return priorityNormal
+}
+
+// addSecrets counts the changed Secrets among all, and returns a refusal for each that does not fit.
+func (a *admission) addSecrets(all []*secrets.Secret) (refused []Refusal) {
+	changed := slices.DeleteFunc(slices.Clone(all), func(s *secrets.Secret) bool { return !a.changes.Changed.Has(s.Object) })
+	slices.SortFunc(changed, func(x, y *secrets.Secret) int { return cmp.Or(x.Bytes-y.Bytes, x.Compare(y.Object)) })
+	for _, s := range changed {
+		if err := a.ledger.AdmitSecret(s.Object, s.Bytes, a.roomFor(s.Namespace)); err != nil {
+			refused = append(refused, Refusal{Outcome: overCapacity(model.Origin{Object: s.Object}, err)})
+		}
+	}
+	return refused
+}
+
+// addIngresses sorts and counts the changed Ingresses, and returns a refusal for each that does not fit.
+func (a *admission) addIngresses(changed []*parse.Ingress) (refused []Refusal) {
+	slices.SortFunc(changed, func(x, y *parse.Ingress) int {
+		return cmp.Or(cmp.Compare(a.priorityOf(x), a.priorityOf(y)), parse.ByAge(x.Source, y.Source))
+	})
+	// A served TLS name that no Ingress with served routes lists may come from an Ingress that has only spec.tls.
+	// An Ingress with such a name is therefore not expendable.
+	unlistedNames := a.changes.ServedTLSNames.Clone()
+	for _, i := range changed {
+		var expendable bool
+		var err error
+		if p := a.priorityOf(i); p == priorityServed || p == priorityOutgrown {
+			unlistedNames.Delete(tlsNamesOf(i)...)
+			expendable = p == priorityOutgrown
+			err = a.ledger.AdmitServed(i, a.roomFor(i.Namespace))
+		} else {
+			expendable = !unlistedNames.HasAny(tlsNamesOf(i)...)
+			err = a.ledger.AdmitIngress(a.before[i.Object], i, a.roomFor(i.Namespace))
+		}
+		if err != nil {
+			refused = append(refused, Refusal{Outcome: overCapacity(i.Origin, err), Expendable: expendable})
+		}
+	}
+	return refused
+}
+
+func (a *admission) roomFor(namespace string) admit.Room {
+	return admit.Room{Routes: a.options.LimitsOf(namespace).Routes, StoredBytes: a.storedLimit}
+}
+
+func overCapacity(from model.Origin, err error) model.Outcome {
+	return model.Outcome{From: from, State: model.OverCapacity, Problems: []model.Problem{model.NewProblem(from, model.ReasonCapacityExceeded, "%v", err)}}
 }
 
 // separateChanges returns the fleet's Ingresses as they were without the changes, the new revisions of the changed

@@ -23,6 +23,7 @@ func reserveHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {
 	if !slices.ContainsFunc(ingresses, func(i *Ingress) bool { return i.Pending != nil }) {
 		return nil
 	}
+	// The hosts of served revisions need no further room.
 	reserved := sets.New[model.NamespaceHost]()
 	for _, i := range ingresses {
 		if !i.Served {
@@ -33,22 +34,11 @@ func reserveHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {
 		}
 	}
 
-	// end is the number of bytes that a namespace needs up to and including a host. Sorting by it makes the namespaces
-	// take turns, so those that ask for the most are cut off first. It is zero for a host that has not been queued.
-	end := map[model.NamespaceHost]int{}
-	needed := map[string]int{}
+	needs := hostNeeds{byNamespace: map[string]int{}, upTo: map[model.NamespaceHost]int{}}
+	urgent, others := pendingHosts(ingresses, reserved)
 	total := 0
-	for _, group := range pendingHosts(ingresses, reserved) {
-		var queue []model.NamespaceHost
-		for _, key := range group {
-			if bytes := needed[key.Namespace] + len(key.Host); end[key] == 0 && bytes <= maxNamespacePendingHostBytes {
-				needed[key.Namespace] = bytes
-				end[key] = bytes
-				queue = append(queue, key)
-			}
-		}
-		slices.SortStableFunc(queue, func(a, b model.NamespaceHost) int { return end[a] - end[b] })
-		for _, key := range queue {
+	for _, group := range [][]model.NamespaceHost{urgent, others} {
+		for _, key := range needs.takeTurns(group) {
 			total += len(key.Host)
 			if total > maxPendingHostBytes {
 				return reserved
@@ -59,10 +49,33 @@ func reserveHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {
 	return reserved
 }
 
-// pendingHosts returns the unserved hosts in two groups. The first has the protected hosts whose requests would fall through
+// hostNeeds counts the bytes of the host names that pending revisions ask for.
+type hostNeeds struct {
+	byNamespace map[string]int
+	// upTo has the bytes that a namespace needs up to and including a host.
+	upTo map[model.NamespaceHost]int
+}
+
+// takeTurns counts hosts, and orders them so that the namespaces that ask for the most are cut off first. For example,
+// a1 a2 a3 b1 becomes a1 b1 a2 a3. It drops repeated hosts, and those beyond the limit of their namespace.
+func (n *hostNeeds) takeTurns(hosts []model.NamespaceHost) (queue []model.NamespaceHost) {
+	for _, key := range hosts {
+		isCounted := n.upTo[key] > 0
+		bytes := n.byNamespace[key.Namespace] + len(key.Host)
+		if isCounted || bytes > maxNamespacePendingHostBytes {
+			continue
+		}
+		n.byNamespace[key.Namespace] = bytes
+		n.upTo[key] = bytes
+		queue = append(queue, key)
+	}
+	slices.SortStableFunc(queue, func(a, b model.NamespaceHost) int { return n.upTo[a] - n.upTo[b] })
+	return queue
+}
+
+// pendingHosts returns the unserved hosts in two groups. urgent has the protected hosts whose requests would fall through
 // to a wildcard or a hostless rule of their namespace.
-func pendingHosts(ingresses []*Ingress, served sets.Set[model.NamespaceHost]) [2][]model.NamespaceHost {
-	var first, others []model.NamespaceHost
+func pendingHosts(ingresses []*Ingress, served sets.Set[model.NamespaceHost]) (urgent, others []model.NamespaceHost) {
 	for _, i := range ingresses {
 		if i.Pending == nil {
 			continue
@@ -74,11 +87,11 @@ func pendingHosts(ingresses []*Ingress, served sets.Set[model.NamespaceHost]) [2
 			}
 			fallsThrough := served.HasAny(own(model.WildcardOf(rule.Host)), own(model.AnyHost))
 			if fallsThrough && i.Pending.Protects() {
-				first = append(first, own(rule.Host))
+				urgent = append(urgent, own(rule.Host))
 			} else {
 				others = append(others, own(rule.Host))
 			}
 		}
 	}
-	return [2][]model.NamespaceHost{first, others}
+	return urgent, others
 }

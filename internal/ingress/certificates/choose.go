@@ -71,7 +71,7 @@ type chooser struct {
 //  1. addOffers picks the best Secret for each name in spec.tls. If a Secret's content is unusable, the certificate
 //     that is already served from it competes instead. Such a certificate is called kept.
 //  2. keepDefault does the same for the hosts that rely on the default certificate.
-//  3. fillGaps replaces certificates that are not valid now with the default one.
+//  3. replaceInvalid and fillGaps use the default certificate in place of invalid and missing ones.
 //  4. addSecondCertificates pairs RSA with ECDSA certificates.
 //  5. groupByCertificate turns the choices into files and crt-list lines.
 func Choose(in Input, problems model.Problems) Result {
@@ -88,6 +88,7 @@ func Choose(in Input, problems model.Problems) Result {
 		d.addOffers(i)
 	}
 	d.keepDefault()
+	d.replaceInvalid()
 	d.fillGaps()
 
 	d.result.Secure = sets.List(d.secure)
@@ -117,16 +118,7 @@ func (d *chooser) addOffers(i *admit.Ingress) {
 		d.secure.Insert(name.Host)
 	}
 	for at, entry := range i.TLS {
-		var secret *secrets.Secret
-		switch {
-		case entry.Secret != "":
-			secret = d.checkSecret(i.Sibling("Secret", entry.Secret), entry.From, "")
-		case d.Options.DefaultCertificate.Name == "":
-			d.report(entry.From, model.ReasonSecretNotFound, "%s has no secretName, and no default certificate is configured", entry.From.Field)
-		case d.fallback.pair == nil:
-			d.report(entry.From, model.ReasonSecretNotFound, "%s has no secretName, and the default certificate is missing or invalid", entry.From.Field)
-		}
-
+		secret := d.secretOf(entry)
 		names := d.ownedNames(entry)
 		if at < parse.MaxSecretsPerName {
 			names = append(names, slices.DeleteFunc(slices.Clone(unlisted), func(n parse.TLSName) bool { return !d.provides(secret, n.Host) })...)
@@ -141,6 +133,20 @@ func (d *chooser) addOffers(i *admit.Ingress) {
 	}
 }
 
+// secretOf returns the Secret of an entry, and reports its problems. It returns nil if the entry names no existing Secret.
+func (d *chooser) secretOf(entry parse.TLSEntry) *secrets.Secret {
+	switch {
+	case entry.Secret != "":
+		return d.checkSecret(entry.From.Sibling("Secret", entry.Secret), entry.From, "")
+	case d.Options.DefaultCertificate.Name == "":
+		d.report(entry.From, model.ReasonSecretNotFound, "%s has no secretName, and no default certificate is configured", entry.From.Field)
+	case d.fallback.pair == nil:
+		d.report(entry.From, model.ReasonSecretNotFound, "%s has no secretName, and the default certificate is missing or invalid", entry.From.Field)
+	}
+	return nil
+}
+
+// provides reports whether a Secret, which may be nil, has a current or a kept certificate for a host.
 func (d *chooser) provides(secret *secrets.Secret, host string) bool {
 	pair := d.candidateFor(secret, host, false).pair
 	return pair != nil && pair.Covers(host)
@@ -151,17 +157,29 @@ func (d *chooser) offer(name parse.TLSName, secret *secrets.Secret) {
 	host := name.Host
 	d.secure.Insert(host)
 	own := d.candidateFor(secret, host, false)
-	switch before := d.best[host]; {
+	switch {
 	case own.pair == nil:
 		isDefaultUnusable := d.fallback.secret != nil && d.fallback.pair == nil
 		if secret != nil || isDefaultUnusable {
 			d.unusable.Insert(host)
 		}
-		if before.pair == nil && d.fallback.pair != nil {
-			d.best[host] = d.defaultFor(host, d.fallback)
+		if d.best[host].pair == nil && d.fallback.pair != nil {
+			d.best[host] = d.defaultFor(host)
 		}
-	case !own.pair.Covers(host):
+	case own.pair.Covers(host):
+		d.rank(host, own)
+	default:
 		d.unusable.Insert(host)
+	}
+
+	if secret != nil && secret.Pair != nil && !secret.Pair.Covers(host) {
+		d.report(name.From, model.ReasonCertificateInvalid, "the certificate of %s is not valid for host %s", secret, host)
+	}
+}
+
+// rank makes a certificate that covers host either its best one or a runner-up. It always displaces the default certificate.
+func (d *chooser) rank(host string, own candidate) {
+	switch before := d.best[host]; {
 	case before.pair == nil || before.isDefault:
 		d.best[host] = own
 	case d.isBetter(own.pair, before.pair):
@@ -169,10 +187,6 @@ func (d *chooser) offer(name parse.TLSName, secret *secrets.Secret) {
 		d.runnersUp[host] = append(d.runnersUp[host], before)
 	case own != before:
 		d.runnersUp[host] = append(d.runnersUp[host], own)
-	}
-
-	if secret != nil && secret.Pair != nil && !secret.Pair.Covers(host) {
-		d.report(name.From, model.ReasonCertificateInvalid, "the certificate of %s is not valid for host %s", secret, host)
 	}
 }
 
@@ -182,7 +196,7 @@ func (d *chooser) keepDefault() {
 	if d.fallback.pair == nil {
 		return
 	}
-	var others []string
+	var onCurrentDefault []string
 	for _, site := range d.Hosts.Sites() {
 		host := site.Host
 		if host == model.AnyHost {
@@ -196,15 +210,15 @@ func (d *chooser) keepDefault() {
 		if best.pair != nil {
 			continue
 		}
-		if c := d.defaultFor(host, d.fallback); c != d.fallback {
+		if c := d.defaultFor(host); c != d.fallback {
 			d.best[host] = c
 		} else {
-			others = append(others, host)
+			onCurrentDefault = append(onCurrentDefault, host)
 		}
 	}
 
 	// A kept certificate for a wildcard would also match the hosts below it, so they need their own entry for the new default.
-	for _, host := range others {
+	for _, host := range onCurrentDefault {
 		isBelowKeptWildcard := d.best[model.WildcardOf(host)].isDefault && d.best[model.WildcardOf(host)] != d.fallback
 		if isBelowKeptWildcard && d.fallback.pair.Covers(host) {
 			d.best[host] = d.fallback
@@ -215,8 +229,9 @@ func (d *chooser) keepDefault() {
 	}
 }
 
-// fillGaps uses the default certificate where a host has no valid one, and the generated one if there is no default.
-func (d *chooser) fillGaps() {
+// replaceInvalid gives a host the default certificate if that is valid now and its own is not. It also requests a render
+// for the time at which a host's choice can change.
+func (d *chooser) replaceInvalid() {
 	for host, first := range d.best {
 		for _, other := range d.runnersUp[host] {
 			d.scheduleSwitch(first.pair, other.pair)
@@ -224,14 +239,17 @@ func (d *chooser) fillGaps() {
 		if first.isDefault {
 			continue
 		}
-		if fallback := d.defaultFor(host, d.fallback); fallback.pair != nil && fallback.pair.Covers(host) {
+		if fallback := d.defaultFor(host); fallback.pair != nil && fallback.pair.Covers(host) {
 			d.scheduleSwitch(first.pair, fallback.pair)
 			if !d.isValidNow(first.pair) && d.isValidNow(fallback.pair) {
 				d.best[host] = fallback
 			}
 		}
 	}
+}
 
+// fillGaps uses the generated certificate if there is no default one, and gives the default to the hosts that need a line.
+func (d *chooser) fillGaps() {
 	if generated := d.Secrets.Current[d.Options.FallbackCertificate]; d.fallback.pair == nil && generated != nil {
 		d.fallback = candidate{secret: generated, pair: generated.Pair, isDefault: true}
 	}
@@ -329,11 +347,11 @@ func (d *chooser) addSecondCertificates() map[string][]candidate {
 }
 
 // defaultFor returns the default certificate, or the earlier one that the host keeps.
-func (d *chooser) defaultFor(host string, fallback candidate) candidate {
-	if c := d.candidateFor(fallback.secret, host, true); c.kept != nil {
+func (d *chooser) defaultFor(host string) candidate {
+	if c := d.candidateFor(d.fallback.secret, host, true); c.kept != nil {
 		return c
 	}
-	return fallback
+	return d.fallback
 }
 
 // checkSecret returns the named Secret, or nil if it is missing. Problems are reported on subject,

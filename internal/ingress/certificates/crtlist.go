@@ -9,6 +9,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 )
 
+// This file turns the chosen certificates of each host into files and crt-list lines. groupByCertificate is the entry point:
+//  1. collectFiles lists the hosts of each certificate, and sniFilter writes the filters for each host.
+//  2. nameFiles names the files. A Secret needs several names if some hosts keep its earlier certificate.
+
 // Dir is the directory of an output's certificate files.
 const Dir = "ssl/"
 
@@ -70,29 +74,8 @@ func (d *chooser) sniFilter(host string, c candidate, chosen map[string][]candid
 	if len(d.Hosts.Below(host)) == 0 {
 		return host
 	}
-	// urgent hosts would get the wildcard's certificate instead of their own, or would get its client CA. foreign hosts
-	// only belong to another namespace.
-	var urgent, foreign []string
-	for _, below := range d.Hosts.Below(host) {
-		// HAProxy looks for each key type separately, so a wildcard's ECDSA certificate beats an exact RSA one.
-		hasType := slices.ContainsFunc(chosen[below], func(own candidate) bool { return own.pair.Algorithm == c.pair.Algorithm })
-		if !hasType && (len(chosen[below]) > 0 || d.ClientCAs[host] != nil) {
-			urgent = append(urgent, below)
-		} else if d.Hosts.OwnerOf(below) != d.Hosts.OwnerOf(host) {
-			foreign = append(foreign, below)
-		}
-	}
-	excluded := slices.Concat(urgent, foreign)
-	// offset is the position of a host's filter among those of its namespace, in bytes. Sorting by it makes the
-	// namespaces take turns.
-	offset := map[string]int{}
-	used := map[string]int{}
-	for _, below := range excluded {
-		owner := d.Hosts.OwnerOf(below)
-		offset[below] = used[owner]
-		used[owner] += len(" !") + len(below)
-	}
-	slices.SortStableFunc(excluded, func(a, b string) int { return cmp.Compare(offset[a], offset[b]) })
+	excluded := d.excludedHosts(host, c, chosen)
+	d.interleaveOwners(excluded)
 	var out strings.Builder
 	out.WriteString(host)
 	for _, below := range excluded {
@@ -103,11 +86,41 @@ func (d *chooser) sniFilter(host string, c candidate, chosen map[string][]candid
 	return out.String()
 }
 
+// excludedHosts returns the hosts below a wildcard that must not get its certificate c, the urgent ones first.
+func (d *chooser) excludedHosts(wildcard string, c candidate, chosen map[string][]candidate) []string {
+	// urgent hosts would get the wildcard's certificate instead of their own, or would get its client CA. foreign hosts
+	// only belong to another namespace.
+	var urgent, foreign []string
+	for _, below := range d.Hosts.Below(wildcard) {
+		// HAProxy looks for each key type separately, so a wildcard's ECDSA certificate beats an exact RSA one.
+		hasType := slices.ContainsFunc(chosen[below], func(own candidate) bool { return own.pair.Algorithm == c.pair.Algorithm })
+		if !hasType && (len(chosen[below]) > 0 || d.ClientCAs[wildcard] != nil) {
+			urgent = append(urgent, below)
+		} else if d.Hosts.OwnerOf(below) != d.Hosts.OwnerOf(wildcard) {
+			foreign = append(foreign, below)
+		}
+	}
+	return slices.Concat(urgent, foreign)
+}
+
+// interleaveOwners reorders hosts so that their namespaces take turns. For example, a1 a2 b1 becomes a1 b1 a2.
+func (d *chooser) interleaveOwners(hosts []string) {
+	// offset is the position of a host's filter among those of its namespace, in bytes.
+	offset := map[string]int{}
+	used := map[string]int{}
+	for _, host := range hosts {
+		owner := d.Hosts.OwnerOf(host)
+		offset[host] = used[owner]
+		used[owner] += len(" !") + len(host)
+	}
+	slices.SortStableFunc(hosts, func(a, b string) int { return cmp.Compare(offset[a], offset[b]) })
+}
+
 // groupByCertificate sets Result.Certificates and Result.ServedCertificates. The default
 // certificate comes first, because HAProxy uses the first entry as its default. It may have no hosts.
 func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback candidate) {
-	order, groups := d.collectFiles(chosen, fallback)
-	all, served := nameFiles(order, groups, fallback, len(chosen))
+	files := d.collectFiles(chosen, fallback)
+	all, served := nameFiles(files, fallback, len(chosen))
 	d.result.ServedCertificates = Served{served}
 	// Sort by file name. The default file gets the empty key, so it comes first.
 	sortKey := func(c *Certificate) string { return strings.TrimPrefix(c.File, defaultFile) }
@@ -118,35 +131,35 @@ func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback can
 	}
 }
 
-// collectFiles returns the candidates in the order of their first use, and their files with hosts and filters.
-// A candidate has one file for each client CA of its hosts.
-func (d *chooser) collectFiles(chosen map[string][]candidate, fallback candidate) ([]candidate, map[candidate][]*Certificate) {
-	groups := make(map[candidate][]*Certificate, len(chosen))
-	order := make([]candidate, 0, len(chosen)+1)
-	add := func(c candidate, host, filter string) {
-		files := groups[c]
-		if files == nil {
-			order = append(order, c)
-		}
-		ca := d.ClientCAs[host]
-		at := slices.IndexFunc(files, func(file *Certificate) bool { return file.ClientCA.Equal(ca) })
-		if at < 0 {
-			at = len(files)
-			files = append(files, &Certificate{Secret: c.secret.Object, KeyPair: c.pair, ClientCA: ca})
-			groups[c] = files
-		}
-		certificate := files[at]
-		if host != "" {
-			certificate.Hosts = append(certificate.Hosts, host)
-		}
-		certificate.addFilter(filter)
-		if c.kept != nil {
-			d.reportKept(c, host)
+// fileSet has the files of each candidate, one for each client CA of its hosts.
+type fileSet struct {
+	byCandidate map[candidate][]*Certificate
+	// order has the candidates in the order of their first use.
+	order []candidate
+}
+
+// fileFor returns the file for a candidate and a client CA, which may be nil. It adds the file if necessary.
+func (s *fileSet) fileFor(c candidate, ca *secrets.ClientCA) *Certificate {
+	files := s.byCandidate[c]
+	for _, file := range files {
+		if file.ClientCA.Equal(ca) {
+			return file
 		}
 	}
+	if files == nil {
+		s.order = append(s.order, c)
+	}
+	file := &Certificate{Secret: c.secret.Object, KeyPair: c.pair, ClientCA: ca}
+	s.byCandidate[c] = append(files, file)
+	return file
+}
+
+// collectFiles returns the files with their hosts and filters, but without names.
+func (d *chooser) collectFiles(chosen map[string][]candidate, fallback candidate) fileSet {
+	files := fileSet{byCandidate: make(map[candidate][]*Certificate, len(chosen)), order: make([]candidate, 0, len(chosen)+1)}
 	if fallback.pair != nil {
 		// Without a filter, HAProxy would serve the default certificate for every name that the certificate contains.
-		add(fallback, "", defaultFilter)
+		d.addToFile(&files, fallback, "", defaultFilter)
 	}
 	// Secure has most keys of chosen and is sorted, which makes the sort below cheap.
 	hosts := slices.Clone(d.result.Secure)
@@ -158,18 +171,30 @@ func (d *chooser) collectFiles(chosen map[string][]candidate, fallback candidate
 	slices.Sort(hosts)
 	for _, host := range hosts {
 		for _, c := range chosen[host] {
-			add(c, host, d.sniFilter(host, c, chosen))
+			d.addToFile(&files, c, host, d.sniFilter(host, c, chosen))
 		}
 	}
-	return order, groups
+	return files
+}
+
+// addToFile adds a host and its filter to the file of c. host is empty for the first line of the default certificate.
+func (d *chooser) addToFile(files *fileSet, c candidate, host, filter string) {
+	file := files.fileFor(c, d.ClientCAs[host])
+	if host != "" {
+		file.Hosts = append(file.Hosts, host)
+	}
+	file.addFilter(filter)
+	if c.kept != nil {
+		d.reportKept(c, host)
+	}
 }
 
 // nameFiles sets the name of each file. It returns all files, and what each host may keep in the next output.
-func nameFiles(order []candidate, groups map[candidate][]*Certificate, fallback candidate, hostCount int) ([]*Certificate, *servedCertificates) {
-	suffixed := suffixedFiles(order, fallback)
+func nameFiles(files fileSet, fallback candidate, hostCount int) ([]*Certificate, *servedCertificates) {
+	suffixed := suffixedFiles(files.order, fallback)
 	served := &servedCertificates{byHost: make(map[string][]*certificateFile, hostCount)}
-	all := make([]*Certificate, 0, len(order))
-	for _, c := range order {
+	all := make([]*Certificate, 0, len(files.order))
+	for _, c := range files.order {
 		hasSuffix := suffixed[c]
 		pair := c.pair
 		name := c.fileStem() + ".pem"
@@ -180,7 +205,7 @@ func nameFiles(order []candidate, groups map[candidate][]*Certificate, fallback 
 		if c == fallback {
 			served.fallback = file
 		}
-		for _, certificate := range groups[c] {
+		for _, certificate := range files.byCandidate[c] {
 			certificate.File = certificate.ClientCA.CertificateFile(name)
 			all = append(all, certificate)
 			for _, host := range certificate.Hosts {
@@ -210,6 +235,7 @@ func suffixedFiles(all []candidate, fallback candidate) map[candidate]bool {
 		isDefault bool
 	}
 	suffixed := map[candidate]bool{}
+	// taken has the plain names that are in use. They go to the default certificate, then to the kept ones, and then to the rest.
 	taken := map[stem]bool{{fallback.secret, true}: true}
 	for _, c := range all {
 		if key := (stem{c.secret, c.isDefault}); c.kept != nil && c != fallback {

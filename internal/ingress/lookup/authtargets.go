@@ -67,7 +67,7 @@ func (f *targetFinder) entriesForRoute(host string) []string {
 		if other.Namespace == f.ingress.Namespace || !other.Names(host) {
 			continue
 		}
-		to, isRoot := cmp.Or(f.declaredPathsOf(other.Namespace)[host], &declaredPaths{}).match(f.url)
+		to, isRoot := f.declaredPathsOn(other.Namespace, host).match(f.url)
 		if isRoot || !to.isDirect() {
 			continue
 		}
@@ -95,7 +95,11 @@ func (f *targetFinder) targets() (map[string]policy.Target, error) {
 		target, err := f.byName(f.url)
 		return map[string]policy.Target{policy.AllHosts: target}, err
 	}
+	return f.targetsByHost()
+}
 
+// targetsByHost implements targets for a URL with $host, which can lead to another Service on each host.
+func (f *targetFinder) targetsByHost() (map[string]policy.Target, error) {
 	hosts := sets.New[string]()
 	for _, rule := range f.ingress.Rules {
 		if !rule.Implicit && rule.Host != "" {
@@ -165,7 +169,7 @@ func (f *targetFinder) trustedRoute(host string) *parse.AuthURL {
 		if service == nil || !f.Hosts.MayUse(name.Namespace, host) {
 			continue
 		}
-		to, isRoot := cmp.Or(f.declaredPathsOf(name.Namespace)[host], &declaredPaths{}).match(f.url)
+		to, isRoot := f.declaredPathsOn(name.Namespace, host).match(f.url)
 		if isRoot || !to.served || !to.isDirect() {
 			continue
 		}
@@ -208,7 +212,7 @@ func (f *targetFinder) byService(from model.Origin, to *networkingv1.IngressServ
 // every path with 200, so a wrong guess would admit everyone.
 func (f *targetFinder) byRoute(host string) (policy.Target, error) {
 	i := f.ingress
-	paths := cmp.Or(f.declaredPathsOf(i.Namespace)[host], &declaredPaths{})
+	paths := f.declaredPathsOn(i.Namespace, host)
 	to, isRoot := paths.match(f.url)
 	if to.Claim == nil || isRoot {
 		if u := f.trustedRoute(host); u != nil {
@@ -237,96 +241,4 @@ func (f *targetFinder) byRoute(host string) (policy.Target, error) {
 		protocol = ""
 	}
 	return f.byService(i.At(parse.AnnotationsField), to.To, protocol)
-}
-
-// declaredPaths are the paths that the Ingresses of one namespace declare for one host.
-type declaredPaths struct {
-	// literal has keys without a host.
-	literal map[model.Key]declaredPath
-	// hasPatterns is true if the host has further paths that are not literal.
-	hasPatterns bool
-	// hasExpressions is true if a path, which may be literal, is read as a regular expression.
-	hasExpressions bool
-}
-
-// declaredPath is a path with the state of its Ingress revision. Claim is nil if there is no such path.
-type declaredPath struct {
-	*parse.Claim
-	served, closed bool
-}
-
-// match returns the path that a request would be routed by, and whether that is the prefix "/". It returns no
-// path if a string prefix may take the request, because that depends on routes that are not known yet.
-func (p declaredPaths) match(u *parse.AuthURL) (found declaredPath, isRoot bool) {
-	path, _, _ := strings.Cut(u.Path, "$")
-	if found, ok := p.literal[model.Key{Kind: model.Exact, Value: path}]; ok {
-		return found, false
-	}
-	for end := len(path); end > 1; end-- {
-		prefix := path[:end] + "/"
-		declared, ok := p.literal[model.Key{Kind: model.Segments, Value: prefix}]
-		if !ok {
-			continue
-		}
-		if end == len(path) || path[end] == '/' {
-			return declared, false
-		}
-		if p.widens(declared.Literal.Widening) {
-			return declaredPath{}, false
-		}
-	}
-	return p.literal[model.Key{Kind: model.Segments, Value: "/"}], true
-}
-
-// widens reports whether a prefix such as /auth also matches /authorize on this host.
-func (p *declaredPaths) widens(mode model.Widening) bool {
-	if mode == model.WidenBesideExpressions {
-		return p.hasPatterns || p.hasExpressions
-	}
-	return mode == model.WidenAlways
-}
-
-// isDirect reports whether the path exists and is open, and neither rewrites nor authenticates its requests.
-func (p declaredPath) isDirect() bool { return p.Claim != nil && !p.closed && !p.Indirect }
-
-// declaredPathsOf returns the paths of a namespace by host. Those of pending revisions are included, so that a shorter
-// path is not mistaken for an authentication server that is not served yet.
-func (r *resolver) declaredPathsOf(namespace string) map[string]*declaredPaths {
-	if hosts, known := r.declared[namespace]; known {
-		return hosts
-	}
-	hosts := map[string]*declaredPaths{}
-	r.declared[namespace] = hosts
-	add := func(revision *parse.Ingress, served, closed bool) {
-		for c := range revision.Claims {
-			if !c.Listed {
-				continue
-			}
-			if hosts[c.Host] == nil {
-				hosts[c.Host] = &declaredPaths{literal: map[model.Key]declaredPath{}}
-			}
-			paths := hosts[c.Host]
-			paths.hasPatterns = paths.hasPatterns || c.Literal.Kind == ""
-			paths.hasExpressions = paths.hasExpressions || c.Path.Kind == model.Expression || c.Err != nil
-			if key := (model.Key{Kind: c.Literal.Kind, Value: c.Literal.Value}); paths.literal[key].Claim == nil {
-				paths.literal[key] = declaredPath{c, served, closed}
-			}
-		}
-	}
-
-	var edits []*parse.Ingress
-	for _, i := range r.Ingresses {
-		if i.Namespace != namespace {
-			continue
-		}
-		add(i.Ingress, i.Served, i.Closed || i.Withdrawn)
-		if i.Served && i.Pending != nil {
-			edits = append(edits, i.Pending)
-		}
-	}
-
-	for _, edit := range edits {
-		add(edit, false, false)
-	}
-	return hosts
 }

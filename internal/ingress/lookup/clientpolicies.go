@@ -11,6 +11,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
+// A client policy is the result of the auth-tls annotations. Clients present certificates before the path is known, so
+// the policy of one Ingress applies to all routes of its namespace on the host. chooseClientPolicies picks the policies,
+// and applyClientPolicy then gives them to each route. A policy without a CA closes the routes.
+
 // maxVerifyDepths bounds the depths with which a namespace uses one Secret, because each needs its own files.
 const maxVerifyDepths = 4
 
@@ -53,19 +57,9 @@ func (r *resolver) chooseClientPolicies() map[*admit.Ingress]error {
 		}
 	}
 
-	// A pending revision closes the hosts whose policy it would add or change. An edit that only waits spares the
-	// hosts of its served revision.
 	for _, i := range r.Ingresses {
-		if i.Pending == nil || i.Pending.Client == nil {
-			continue
-		}
-		for _, key := range r.policyHosts(i.Pending) {
-			if i.Served && !i.Held && i.Names(key.Host) {
-				continue
-			}
-			if current := r.policies[key]; current == nil || i.Pending.Client.Invalid || current.access != i.Pending.Client.ClientAccess {
-				r.policies[key] = newClientPolicy(i.Pending, nil)
-			}
+		if i.Pending != nil && i.Pending.Client != nil {
+			r.closePendingHosts(i)
 		}
 	}
 
@@ -76,6 +70,21 @@ func (r *resolver) chooseClientPolicies() map[*admit.Ingress]error {
 	}
 
 	return failures
+}
+
+// closePendingHosts closes the hosts whose policy the pending revision would add or change. An edit that only waits
+// spares the hosts of its served revision.
+func (r *resolver) closePendingHosts(i *admit.Ingress) {
+	wanted := i.Pending.Client
+	isWaitingEdit := i.Served && !i.Held
+	for _, key := range r.policyHosts(i.Pending) {
+		if isWaitingEdit && i.Names(key.Host) {
+			continue
+		}
+		if current := r.policies[key]; current == nil || wanted.Invalid || current.access != wanted.ClientAccess {
+			r.policies[key] = newClientPolicy(i.Pending, nil)
+		}
+	}
 }
 
 func (r *resolver) policyHosts(i *parse.Ingress) (out []model.NamespaceHost) {

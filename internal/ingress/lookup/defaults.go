@@ -47,10 +47,6 @@ func (f *targetFinder) defaultTargets() (_ map[string]policy.Target, err error) 
 }
 
 // applyDefaults adds the inherited protections to those that a route has. An error closes the route.
-//
-// Normally a client must pass every check. "satisfy: any" makes the allow list and the authentication methods alternatives:
-//   - The fleet's "any" applies unless the Ingress says "all", or has its own authentication or allow list.
-//   - The Ingress's "any" applies unless the default authentication is locked. It never bypasses a locked allow list.
 func (r *resolver) applyDefaults(route *model.Route, in parse.Inheritance) error {
 	if in.Kinds == 0 {
 		return nil
@@ -68,6 +64,19 @@ func (r *resolver) applyDefaults(route *model.Route, in parse.Inheritance) error
 	access.Defaults.Deny = in.Kinds.Has(parse.DenyList)
 	access.Limits = cmp.Or(in.Limits, access.Limits)
 
+	if err := r.inheritAuthentication(access, in); err != nil {
+		return err
+	}
+	return r.reserveNetworks(route.From.Namespace, 0) // reserves nothing, but fails if trustedProxies is invalid
+}
+
+// inheritAuthentication adds the default authentication to a route's access, and decides how it combines with the allow list.
+//
+// Normally a client must pass every check. "satisfy: any" makes the allow list and the authentication methods alternatives:
+//   - The fleet's "any" applies unless the Ingress says "all", or has its own authentication or allow list.
+//   - The Ingress's "any" applies unless the default authentication is locked. It never bypasses a locked allow list.
+func (r *resolver) inheritAuthentication(access *model.Access, in parse.Inheritance) error {
+	d := &r.Options.Defaults
 	const methods = parse.BasicAuth | parse.ExternalAuth
 	own := ptr.Deref(access.Sources, model.Sources{})
 	// The default "satisfy: any" chooses only among the defaults.
@@ -79,15 +88,7 @@ func (r *resolver) applyDefaults(route *model.Route, in parse.Inheritance) error
 		if r.defaultsErr != nil {
 			return r.defaultsErr
 		}
-		base := r.out.Defaults.Route.Access.Authentication
-		merged := ptr.Deref(access.Authentication, model.Authentication{})
-		if in.Kinds.Has(parse.BasicAuth) {
-			merged.Policy.Basic = base.Policy.Basic
-		}
-		if in.Kinds.Has(parse.ExternalAuth) {
-			merged.Policy.External = base.Policy.External
-			merged.AlwaysSetCookie = base.AlwaysSetCookie
-		}
+		merged := r.withDefaultMethods(access.Authentication, in.Kinds)
 		ingressAnyApplies := in.Satisfy == "any" && !d.Locks(methods)
 		merged.Policy.Any = fleetAnyApplies || ingressAnyApplies
 		access.Authentication = &merged
@@ -103,5 +104,19 @@ func (r *resolver) applyDefaults(route *model.Route, in parse.Inheritance) error
 		access.Sources = &own
 		access.Defaults.Allow = false
 	}
-	return r.reserveNetworks(route.From.Namespace, 0) // reserves nothing, but fails if trustedProxies is invalid
+	return nil
+}
+
+// withDefaultMethods returns a copy of own, which may be nil, with the inherited methods of the default authentication.
+func (r *resolver) withDefaultMethods(own *model.Authentication, inherited parse.Kinds) model.Authentication {
+	base := r.out.Defaults.Route.Access.Authentication
+	merged := ptr.Deref(own, model.Authentication{})
+	if inherited.Has(parse.BasicAuth) {
+		merged.Policy.Basic = base.Policy.Basic
+	}
+	if inherited.Has(parse.ExternalAuth) {
+		merged.Policy.External = base.Policy.External
+		merged.AlwaysSetCookie = base.AlwaysSetCookie
+	}
+	return merged
 }

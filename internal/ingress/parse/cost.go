@@ -3,6 +3,7 @@ package parse
 import (
 	"encoding/base64"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -117,17 +118,7 @@ func costOf(i *Ingress, options *Options) Cost {
 	cost.Size = sizeOf(i, i.Rules, cost.Secrets, options)
 	cost.Lasting = cost.Size
 
-	// cert-manager either adds a challenge to an existing Ingress, or creates an Ingress that has nothing else.
-	var lasting []Rule
-	var challenges []string
-	for _, rule := range i.Rules {
-		others := slices.DeleteFunc(slices.Clone(rule.Claims), func(c Claim) bool { return c.IsChallenge() })
-		challenges = append(challenges, slices.Repeat([]string{rule.Host}, len(rule.Claims)-len(others))...)
-		if len(others) > 0 || len(rule.Claims) == 0 || len(rule.Snippets) > 0 {
-			lasting = append(lasting, Rule{Host: rule.Host, Claims: others, Snippets: rule.Snippets})
-		}
-	}
-
+	lasting, challenges := separateChallenges(i.Rules)
 	if len(challenges) == 0 {
 		return cost
 	}
@@ -141,6 +132,19 @@ func costOf(i *Ingress, options *Options) Cost {
 	}
 
 	return cost
+}
+
+// separateChallenges returns the rules without their ACME challenges, and the host of each challenge. cert-manager either
+// adds a challenge to an existing Ingress, or creates an Ingress that has nothing else.
+func separateChallenges(rules []Rule) (lasting []Rule, challenges []string) {
+	for _, rule := range rules {
+		others := slices.DeleteFunc(slices.Clone(rule.Claims), func(c Claim) bool { return c.IsChallenge() })
+		challenges = append(challenges, slices.Repeat([]string{rule.Host}, len(rule.Claims)-len(others))...)
+		if len(others) > 0 || len(rule.Claims) == 0 || len(rule.Snippets) > 0 {
+			lasting = append(lasting, Rule{Host: rule.Host, Claims: others, Snippets: rule.Snippets})
+		}
+	}
+	return lasting, challenges
 }
 
 func secretUses(i *Ingress) []SecretUse {
@@ -189,20 +193,10 @@ func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse, options *Options) Siz
 	backends := sets.New[networkingv1.IngressServiceBackend]()
 	for _, rule := range rules {
 		hosts.Insert(rule.Host)
-		items := 0
+		m.addRule(i, rule)
 		for at := range rule.Claims {
-			c := &rule.Claims[at]
-			m.addClaim(c, i.Protects() || i.Inherited.Kinds != 0)
-			backends.Insert(ptr.Deref(c.To, networkingv1.IngressServiceBackend{}))
-			if c.Path.Kind != model.Fallback {
-				items++
-			}
+			backends.Insert(ptr.Deref(rule.Claims[at].To, networkingv1.IngressServiceBackend{}))
 		}
-
-		for at := range rule.Snippets {
-			m.addClaim(&rule.Snippets[at], i.Protects())
-		}
-		m.items += max(1, items+len(rule.Snippets))
 	}
 
 	m.addSplits(i, rules)
@@ -219,28 +213,57 @@ func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse, options *Options) Siz
 			m.addRows(1, len(host)+len(urlpath.ACME)+m.valueBytes) // the route that closes the ACME directory
 		}
 	}
+	m.addTLSOnlyHosts(i, hosts)
+
+	m.PackedBytes = max(m.StoredBytes-recordBytes(i, backends), outcomeBytes(i, rules), listBytes(i, backends))
+	m.Routes = m.routeUnits(i, secrets)
+	return m.Size
+}
+
+// routeUnits returns how many routes the measured Ingress counts as. The result is the same in strict mode.
+func (m *meter) routeUnits(i *Ingress, secrets []SecretUse) int {
+	total := m.Size
+	for _, use := range secrets {
+		total = total.Add(use.Size(0))
+	}
+	annotated, tls := SecretNames(i.Source)
+	bySecrets := sets.New(annotated...).Insert(tls...).Len()
+	byStoredBytes := 1 + max(total.StoredBytes, total.PackedBytes)/routeStoredBytes
+	byPlanBytes := 1 + total.PlanBytes/routePlanBytes
+	return max(m.items, bySecrets, byStoredBytes, byPlanBytes)
+}
+
+// addRule charges for the paths of a rule, and for the routes of its snippets.
+func (m *meter) addRule(i *Ingress, rule Rule) {
+	items := 0
+	for at := range rule.Claims {
+		c := &rule.Claims[at]
+		m.addClaim(c, i.Protects() || i.Inherited.Kinds != 0)
+		if c.Path.Kind != model.Fallback {
+			items++
+		}
+	}
+
+	for at := range rule.Snippets {
+		m.addClaim(&rule.Snippets[at], i.Protects())
+	}
+	m.items += max(1, items+len(rule.Snippets))
+}
+
+// addTLSOnlyHosts charges for the hosts in spec.tls that have no rule.
+func (m *meter) addTLSOnlyHosts(i *Ingress, ruleHosts sets.Set[string]) {
 	for _, entry := range i.Source.Spec.TLS {
 		for _, host := range entry.Hosts {
-			if !hosts.Has(host) {
+			if !ruleHosts.Has(host) {
 				m.items++
 				m.StoredBytes += 2 * len(host)
 				m.addRows(1, len(host))
 			}
 		}
 	}
-
-	m.PackedBytes = max(m.StoredBytes-recordBytes(i, backends), outcomeBytes(i, rules), listBytes(i, backends))
-
-	// Route units are the same in both modes.
-	annotated, tls := SecretNames(i.Source)
-	total := m.Size
-	for _, use := range secrets {
-		total = total.Add(use.Size(0))
-	}
-	m.Routes = max(m.items, sets.New(annotated...).Insert(tls...).Len(), 1+max(total.StoredBytes, total.PackedBytes)/routeStoredBytes, 1+total.PlanBytes/routePlanBytes)
-	return m.Size
 }
 
+// addAnnotations charges for the implemented annotations. It also sets valueBytes, so it must run first.
 func (m *meter) addAnnotations(i *Ingress) {
 	// These bound the fixed text in a route's row, the flags of one annotation, and the bits of a network.
 	const fixedBytes, flagBytes, networkBytes = 60, 24, 100
@@ -262,6 +285,31 @@ func (m *meter) addAnnotations(i *Ingress) {
 			m.valueBytes += flagBytes
 		}
 	}
+}
+
+// addDefaults counts the flags for the defaults, and the rows in which an Ingress has a copy of one.
+func (m *meter) addDefaults(i *Ingress, d *Defaults) {
+	const flagBytes, escapedBytes = 48, 7
+	for c := range i.Claims {
+		if i.Protects() && d.ExemptionOf(&c.Route) != "" {
+			m.addAnnotations(i) // exempt routes have their own rows
+			break
+		}
+	}
+	hasCORS := slices.ContainsFunc(slices.Collect(maps.Keys(i.Source.Annotations)), func(key string) bool { return strings.Contains(key, "cors") })
+	copied := ClientCertificates
+	if i.Protects() || i.Inherited.Satisfy != "" {
+		copied |= BasicAuth | ExternalAuth
+	}
+	for name, value := range d.Annotations {
+		joinsOwnCORS := hasCORS && strings.Contains(name, "cors")
+		if copied.Has(kindOf(name)) || joinsOwnCORS || strings.HasPrefix(name, "session-cookie-") {
+			m.StoredBytes += len(value)
+			m.PlanBytes += escapedBytes * len(value)
+			m.addRows(len(splitList(string(value))), m.valueBytes)
+		}
+	}
+	m.valueBytes += flagBytes * len(d.Annotations)
 }
 
 // addHost counts the host map, a path map and the TLS map, which a wildcard of another Ingress can put the host into.
@@ -308,8 +356,12 @@ func (m *meter) addClaim(c *Claim, protected bool) {
 	service := ptr.Deref(c.To, networkingv1.IngressServiceBackend{}).Name
 	m.StoredBytes += 2*text + (len(pattern)+c.outerBytes)/2
 	m.addRows(rows, len(c.Host)+c.outerBytes+len(pattern)+strings.Count(pattern, `\`)+m.valueBytes+2*len(service))
+	m.addPathSettings(c)
+}
 
-	// A setting for one path has a digest as its key.
+// addPathSettings charges for the settings that differ between the paths of an Ingress.
+func (m *meter) addPathSettings(c *Claim) {
+	// The key of such a setting has a digest, which is charged like digestRows empty rows.
 	const digestRows, escapedBytes, nameBytes = 5, 6, 253
 	if r := c.Traffic.Rewrite; r != nil {
 		all := r.Path + r.Query + r.Query + r.ForwardedPrefix

@@ -45,55 +45,27 @@ var outrankedBy = map[string]string{
 // An Ingress that only solves ACME challenges gets no traffic defaults, and overrides no protection.
 func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Options) {
 	d := &options.Defaults
-	// own has the implemented annotations, without their prefix.
-	own := map[string]string{}
-	waived := splitList(source.Annotations[AnnotationWaiver])
-	for key, value := range source.Annotations {
-		if isImplemented(key) && !slices.Contains(waived, key) {
-			own[strings.TrimPrefix(key, ingressNginx)] = strings.TrimSpace(value)
-		}
-	}
+	own := implementedValues(source.Annotations)
+	isACMESolver := hasOnlyChallenges(source)
 
+	// 1. Merge the traffic defaults into a copy of the annotations.
 	merged := *source
 	merged.Annotations = map[string]string{}
 	maps.Copy(merged.Annotations, source.Annotations)
-	isACMESolver := hasOnlyChallenges(source)
-	var overruled []string
-	// 1. Drop the annotations that would take precedence over a locked default.
-	for _, locked := range d.Locked {
-		if name := outrankedBy[locked]; own[name] != "" && own[name] != string(d.Annotations[name]) {
-			overruled = append(overruled, name)
-			delete(own, name)
-			delete(merged.Annotations, ingressNginx+name)
-		}
-	}
-	// 2. Copy the traffic defaults, and take them off the waiver list, which would turn them off.
-	for name, value := range d.Annotations {
-		key := ingressNginx + name
-		given, isOwn := own[name]
-		overridesDefault := isOwn && !slices.Contains(d.Locked, name)
-		if isACMESolver || overridesDefault || !trafficDefault.MatchString(name) {
-			continue
-		}
-		if isOwn && given != string(value) {
-			overruled = append(overruled, name)
-		}
-		waived = slices.DeleteFunc(waived, func(other string) bool { return other == key })
-		merged.Annotations[AnnotationWaiver] = strings.Join(waived, ",")
-		merged.Annotations[key] = string(value)
-		if name == "ssl-redirect" {
-			delete(merged.Annotations, key) // the frontend applies this default to whole hosts
-		}
+	overruled := d.dropOutranking(merged.Annotations, own)
+	if !isACMESolver {
+		overruled = append(overruled, d.copyTrafficDefaults(merged.Annotations, own)...)
 	}
 
-	// 3. Parse the result.
+	// 2. Parse the result.
 	p.annotations = parseAnnotations(merged.Annotations, source)
 	p.overruled = overruled
 	p.enforceLockedTimeouts(d)
 	p.completeSnippets(options)
 	p.complete(&merged)
 	p.completeCustomErrors(options.ErrorPages, merged.Annotations[AnnotationCustomErrors] == source.Annotations[AnnotationCustomErrors])
-	// 4. Decide on the protections. Options such as auth-signin cannot modify the default auth-url, so they are dropped.
+
+	// 3. Decide on the protections. Options such as auth-signin cannot modify the default auth-url, so they are dropped.
 	if d.set.Has(ExternalAuth) && p.auth.external.url == nil {
 		p.auth.external = externalAuth{}
 	}
@@ -105,6 +77,56 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Option
 	if !isACMESolver {
 		p.inheritProtections(d, own)
 	}
+}
+
+// implementedValues returns the implemented annotations that are not waived, keyed by their names without the prefix.
+// The functions in this file call the result own.
+func implementedValues(all map[string]string) map[string]string {
+	own := map[string]string{}
+	waived := splitList(all[AnnotationWaiver])
+	for key, value := range all {
+		if isImplemented(key) && !slices.Contains(waived, key) {
+			own[strings.TrimPrefix(key, ingressNginx)] = strings.TrimSpace(value)
+		}
+	}
+	return own
+}
+
+// dropOutranking deletes the annotations that would take precedence over a locked default from both maps, and returns
+// their names.
+func (d *Defaults) dropOutranking(merged, own map[string]string) (overruled []string) {
+	for _, locked := range d.Locked {
+		if name := outrankedBy[locked]; own[name] != "" && own[name] != string(d.Annotations[name]) {
+			overruled = append(overruled, name)
+			delete(own, name)
+			delete(merged, ingressNginx+name)
+		}
+	}
+	return overruled
+}
+
+// copyTrafficDefaults writes the traffic defaults that apply into merged, and takes them off its waiver list, which would
+// turn them off. It returns the names of the annotations whose value a locked default has replaced.
+func (d *Defaults) copyTrafficDefaults(merged, own map[string]string) (overruled []string) {
+	waived := splitList(merged[AnnotationWaiver])
+	for name, value := range d.Annotations {
+		key := ingressNginx + name
+		given, isOwn := own[name]
+		overridesDefault := isOwn && !slices.Contains(d.Locked, name)
+		if overridesDefault || !trafficDefault.MatchString(name) {
+			continue
+		}
+		if isOwn && given != string(value) {
+			overruled = append(overruled, name)
+		}
+		waived = slices.DeleteFunc(waived, func(other string) bool { return other == key })
+		merged[AnnotationWaiver] = strings.Join(waived, ",")
+		merged[key] = string(value)
+		if name == "ssl-redirect" {
+			delete(merged, key) // the frontend applies this default to whole hosts
+		}
+	}
+	return overruled
 }
 
 // enforceLockedTimeouts applies a lock on the read or send timeout to both, because HAProxy uses the longer one for
@@ -130,6 +152,21 @@ func (p *parser) enforceLockedTimeouts(d *Defaults) {
 //     auth-tls-secret is invalid.
 //   - Annotations that would modify an inherited authentication, such as auth-realm, are reported as overruled.
 func (p *parser) inheritProtections(d *Defaults, own map[string]string) {
+	replaced := p.replacedKinds(d, own)
+	overridden := replaced & d.set &^ d.locked
+	in := Inheritance{Kinds: d.set &^ overridden, Overridden: overridden, Limits: d.limitsFor(own), Satisfy: strings.ToLower(own["satisfy"])}
+	in.Deviates = overridden != 0 || d.isRecombinedBy(in)
+	// An Ingress with auth-tls annotations but no auth-tls-secret does not inherit the CA, so its routes are closed.
+	if in.Kinds.Has(ClientCertificates) && (p.out.Client == nil || replaced.Has(ClientCertificates)) {
+		p.out.Client = d.client
+	}
+	p.overruleAuthOptions(d, own, in.Kinds)
+	p.out.Inherited = in
+}
+
+// replacedKinds returns the protections that the Ingress sets itself or turns off. It records an error for each
+// authentication method that conflicts with a locked default.
+func (p *parser) replacedKinds(d *Defaults, own map[string]string) Kinds {
 	var replaced Kinds
 	for _, name := range []string{"allowlist-source-range", "whitelist-source-range", "denylist-source-range", "auth-secret", "auth-url", "auth-tls-secret"} {
 		if own[name] == "" {
@@ -147,31 +184,30 @@ func (p *parser) inheritProtections(d *Defaults, own map[string]string) {
 	if p.client.Mode == "off" {
 		replaced |= ClientCertificates
 	}
+	return replaced
+}
 
-	overridden := replaced & d.set &^ d.locked
-	in := Inheritance{Kinds: d.set &^ overridden, Overridden: overridden, Limits: d.limitsFor(own), Satisfy: strings.ToLower(own["satisfy"])}
+// isRecombinedBy reports whether the annotation satisfy changes how the inherited protections combine. For example, if the
+// fleet requires an allow list and a password, "satisfy: any" lets the listed clients skip the password.
+func (d *Defaults) isRecombinedBy(in Inheritance) bool {
 	defaultIsAny := d.Auth != nil && d.Auth.Policy.Any
-	// An Ingress can deviate without replacing a protection. For example, if the fleet requires an allow list and a
-	// password, "satisfy: any" lets the listed clients skip the password.
-	authIsLocked := d.Locks(BasicAuth | ExternalAuth)
 	tightens := in.Satisfy == "all" && defaultIsAny
-	loosens := in.Satisfy == "any" && !defaultIsAny && !authIsLocked
-	recombines := (tightens || loosens) && in.Kinds.Has(AllowList|BasicAuth|ExternalAuth)
-	in.Deviates = overridden != 0 || recombines
-	// An Ingress with auth-tls annotations but no auth-tls-secret does not inherit the CA, so its routes are closed.
-	if in.Kinds.Has(ClientCertificates) && (p.out.Client == nil || replaced.Has(ClientCertificates)) {
-		p.out.Client = d.client
-	}
+	loosens := in.Satisfy == "any" && !defaultIsAny && !d.Locks(BasicAuth|ExternalAuth)
+	return (tightens || loosens) && in.Kinds.Has(AllowList|BasicAuth|ExternalAuth)
+}
+
+// overruleAuthOptions records the annotations that would weaken a locked authentication, or modify an inherited one.
+func (p *parser) overruleAuthOptions(d *Defaults, own map[string]string, inherited Kinds) {
+	authIsLocked := d.Locks(BasicAuth | ExternalAuth)
 	for name := range own {
 		optsOut := name == "enable-global-auth" && p.auth.optsOut
 		satisfiesAny := name == "satisfy" && p.auth.satisfyAny
 		weakensLocked := authIsLocked && (optsOut || satisfiesAny)
-		configuresInherited := in.Kinds.Has(kindOf(name) & (BasicAuth | ExternalAuth | ClientCertificates))
+		configuresInherited := inherited.Has(kindOf(name) & (BasicAuth | ExternalAuth | ClientCertificates))
 		if weakensLocked || configuresInherited {
 			p.overruled = append(p.overruled, name)
 		}
 	}
-	p.out.Inherited = in
 }
 
 // limitsFor returns the default rate limits with the annotations of an Ingress, which can only lower locked limits.
@@ -215,29 +251,4 @@ func hasOnlyChallenges(i *networkingv1.Ingress) bool {
 	return i.Spec.DefaultBackend == nil && !slices.ContainsFunc(i.Spec.Rules, func(r networkingv1.IngressRule) bool {
 		return slices.ContainsFunc(pathsOf(&r), func(p networkingv1.HTTPIngressPath) bool { return !urlpath.IsChallenge(p.Path) })
 	})
-}
-
-// addDefaults counts the flags for the defaults, and the rows in which an Ingress has a copy of one.
-func (m *meter) addDefaults(i *Ingress, d *Defaults) {
-	const flagBytes, escapedBytes = 48, 7
-	for c := range i.Claims {
-		if i.Protects() && d.ExemptionOf(&c.Route) != "" {
-			m.addAnnotations(i) // exempt routes have their own rows
-			break
-		}
-	}
-	hasCORS := slices.ContainsFunc(slices.Collect(maps.Keys(i.Source.Annotations)), func(key string) bool { return strings.Contains(key, "cors") })
-	copied := ClientCertificates
-	if i.Protects() || i.Inherited.Satisfy != "" {
-		copied |= BasicAuth | ExternalAuth
-	}
-	for name, value := range d.Annotations {
-		joinsOwnCORS := hasCORS && strings.Contains(name, "cors")
-		if copied.Has(kindOf(name)) || joinsOwnCORS || strings.HasPrefix(name, "session-cookie-") {
-			m.StoredBytes += len(value)
-			m.PlanBytes += escapedBytes * len(value)
-			m.addRows(len(splitList(string(value))), m.valueBytes)
-		}
-	}
-	m.valueBytes += flagBytes * len(d.Annotations)
 }

@@ -10,6 +10,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
+// This file turns the rules of snippets, which are their return, rewrite and location directives, into claims. A rule of
+// server-snippet (snippets.server) makes one claim for each host. A rule of configuration-snippet (snippets.location) makes
+// one for each path. Package protect later puts their routes among those of the paths.
+
 // maxSnippetRoutes bounds the product of the paths of an Ingress and the rules of its snippets.
 const maxSnippetRoutes = 2000
 
@@ -20,26 +24,7 @@ func (p *parser) completeSnippets(options *Options) {
 	if server.text == "" && location.text == "" {
 		return
 	}
-	rules := p.out.Source.Spec.Rules
-	shared := len(rules) == 0
-	routes := 0
-	for _, rule := range rules {
-		shared = shared || rule.Host == "" || options.IsShared(RuleHost(rule.Host))
-		routes += len(server.ordered()) + (1+len(pathsOf(&rule)))*len(location.ordered())
-	}
-
-	var err error
-	switch {
-	case shared && slices.ContainsFunc(slices.Concat(server.ordered(), location.ordered()), snippetRule.returnsText):
-		err = errors.New("a snippet has return 200 on a host that other namespaces may use; serve that text from a Service")
-	case shared && (len(server.ordered()) > 0 || location.refuses()):
-		err = errors.New("a snippet has a location, return or rewrite that cannot be enforced on a host that other namespaces may use; give that path an Ingress with a source list or a redirect")
-	case routes > maxSnippetRoutes:
-		err = fmt.Errorf("the location, return and rewrite directives need more than %d routes; split the Ingress", maxSnippetRoutes)
-	case server.deniesRest && p.auth.satisfyAny:
-		err = errors.New("allow and deny in a server-snippet cannot be combined with satisfy: any; use allowlist-source-range")
-	}
-	if err != nil {
+	if err := p.validateSnippets(options); err != nil {
 		p.invalid = append(p.invalid, err)
 		p.invalidForHost = p.invalidForHost || len(server.ordered()) > 0 || server.restricts()
 		p.snippets = snippets{}
@@ -55,6 +40,31 @@ func (p *parser) completeSnippets(options *Options) {
 	if server.restricts() {
 		p.out.HostSources = model.Digest(fmt.Sprint(server.allow, server.deny, server.deniesRest))
 	}
+}
+
+// validateSnippets returns an error if the snippets cannot be enforced with the hosts, paths and annotations of the Ingress.
+func (p *parser) validateSnippets(options *Options) error {
+	server := &p.snippets.server
+	location := &p.snippets.location
+	rules := p.out.Source.Spec.Rules
+	shared := len(rules) == 0
+	routes := 0
+	for _, rule := range rules {
+		shared = shared || rule.Host == "" || options.IsShared(RuleHost(rule.Host))
+		routes += len(server.ordered()) + (1+len(pathsOf(&rule)))*len(location.ordered())
+	}
+
+	switch {
+	case shared && slices.ContainsFunc(slices.Concat(server.ordered(), location.ordered()), snippetRule.returnsText):
+		return errors.New("a snippet has return 200 on a host that other namespaces may use; serve that text from a Service")
+	case shared && (len(server.ordered()) > 0 || location.refuses()):
+		return errors.New("a snippet has a location, return or rewrite that cannot be enforced on a host that other namespaces may use; give that path an Ingress with a source list or a redirect")
+	case routes > maxSnippetRoutes:
+		return fmt.Errorf("the location, return and rewrite directives need more than %d routes; split the Ingress", maxSnippetRoutes)
+	case server.deniesRest && p.auth.satisfyAny:
+		return errors.New("allow and deny in a server-snippet cannot be combined with satisfy: any; use allowlist-source-range")
+	}
+	return nil
 }
 
 // refusals returns the value of Protections.Refusals.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"net/http"
-	"net/netip"
 	"regexp"
 	"slices"
 	"strconv"
@@ -108,6 +107,7 @@ func (b *block) addAll(directives []directive) (first error) {
 	return cmp.Or(first, b.checkTextHeaders())
 }
 
+// add applies one directive. A known name with the wrong number of arguments is reported as unsupported.
 func (b *block) add(d directive) error {
 	switch name, args := d.words[0], d.words[1:]; {
 	case d.isMalformed:
@@ -195,26 +195,9 @@ func (b *block) addRewrite(source, replacement, flag string) error {
 }
 
 // addLocation adds rules for all requests of a location. It inherits no proxy_pass, so none of them reaches a Service.
-func (b *block) addLocation(args []string, directives []directive) (err error) {
-	path := args[len(args)-1]
-	place := model.Snippet{Declared: strings.Join(args, " "), Literal: true}
-	// An exact location comes first, then the regular expressions in their order, and then the longest prefix.
-	precedence := len(path)
-	var inner block
-	switch modifier := strings.Join(args[:len(args)-1], ""); {
-	case modifier == "~", modifier == "~*":
-		place.Literal = false
-		precedence = math.MaxInt - 1
-		inner.scope, err = urlpath.ParseSearch(path, modifier == "~*")
-	case !literalLocation.MatchString(path), !slices.Contains([]string{"", "=", "^~"}, modifier):
-		err = errors.New("expected a plain path or a regular expression")
-	case modifier == "=":
-		precedence = math.MaxInt
-		inner.scope, err = urlpath.ParseSearch("^"+regexp.QuoteMeta(path)+"$", false)
-	default:
-		place.PrefixBytes = len(path)
-		inner.scope, err = urlpath.ParseSearch("^"+regexp.QuoteMeta(path), false)
-	}
+func (b *block) addLocation(args []string, directives []directive) error {
+	head, err := parseLocationHead(args)
+	inner := block{scope: head.match}
 	if err == nil {
 		err = inner.addAll(directives)
 	}
@@ -224,12 +207,49 @@ func (b *block) addLocation(args []string, directives []directive) (err error) {
 		return fmt.Errorf("is unusable: %w", err)
 	}
 
-	// last handles the requests of the location that none of its rewrites matches.
+	last, err := b.lastRuleOf(&inner)
+	if err != nil {
+		return err
+	}
+	for _, rule := range append(inner.rules, last) {
+		rule.Snippet = head.Snippet
+		rule.precedence = head.precedence
+		b.locations = append(b.locations, rule)
+	}
+	return nil
+}
+
+// parseLocationHead parses the arguments of a location, such as "= /health", into a rule without an action.
+func parseLocationHead(args []string) (head snippetRule, err error) {
+	path := args[len(args)-1]
+	head.Snippet = model.Snippet{Declared: strings.Join(args, " "), Literal: true}
+	// An exact location comes first, then the regular expressions in their order, and then the longest prefix.
+	head.precedence = len(path)
+	switch modifier := strings.Join(args[:len(args)-1], ""); {
+	case modifier == "~", modifier == "~*":
+		head.Literal = false
+		head.precedence = math.MaxInt - 1
+		head.match, err = urlpath.ParseSearch(path, modifier == "~*")
+	case !literalLocation.MatchString(path), !slices.Contains([]string{"", "=", "^~"}, modifier):
+		err = errors.New("expected a plain path or a regular expression")
+	case modifier == "=":
+		head.precedence = math.MaxInt
+		head.match, err = urlpath.ParseSearch("^"+regexp.QuoteMeta(path)+"$", false)
+	default:
+		head.PrefixBytes = len(path)
+		head.match, err = urlpath.ParseSearch("^"+regexp.QuoteMeta(path), false)
+	}
+	return head, err
+}
+
+// lastRuleOf returns the rule for those requests of the location inner that none of its rewrites matches. It also
+// updates b.refusesAllowedClients.
+func (b *block) lastRuleOf(inner *block) (snippetRule, error) {
 	last := snippetRule{match: inner.scope, status: http.StatusNotFound}
 	returnsText := inner.returned != nil && inner.returned.returnsText()
 	switch {
 	case returnsText && strings.HasPrefix(inner.scope.Prefix, urlpath.ACME):
-		return errors.New("would answer ACME challenges; route them to a Service")
+		return snippetRule{}, errors.New("would answer ACME challenges; route them to a Service")
 	case returnsText && inner.restricts(): // the author does not want every client to read the text
 		last.status = http.StatusForbidden
 		b.refusesAllowedClients = true
@@ -239,14 +259,9 @@ func (b *block) addLocation(args []string, directives []directive) (err error) {
 		last.status = http.StatusForbidden
 		b.refusesAllowedClients = b.refusesAllowedClients || len(inner.allow) > 0 || !inner.deniesRest
 	case len(inner.rules) == 0:
-		return errors.New("has no deny, return or rewrite")
+		return snippetRule{}, errors.New("has no deny, return or rewrite")
 	}
-	for _, rule := range append(inner.rules, last) {
-		rule.Snippet = place
-		rule.precedence = precedence
-		b.locations = append(b.locations, rule)
-	}
-	return nil
+	return last, nil
 }
 
 // ordered returns the rules in the order of nginx. The rules of the server block come before those of its locations.
@@ -264,57 +279,4 @@ func (b *block) ordered() []snippetRule {
 
 func (b *block) refuses() bool {
 	return slices.ContainsFunc(b.ordered(), func(r snippetRule) bool { return r.status != 0 })
-}
-
-// accessList has allow and deny directives, of which the first match wins.
-type accessList struct {
-	allow, deny []netip.Prefix
-	// ended is true after "allow all" or "deny all", and deniesRest after the latter.
-	ended, deniesRest bool
-}
-
-func (l *accessList) restricts() bool { return l.deniesRest || len(l.deny) > 0 }
-
-func (l *accessList) addAccess(allows bool, clients string) error {
-	if l.ended {
-		return nil // nginx never reaches a directive after "allow all" or "deny all"
-	}
-	switch networks, err := parseNetworks([]string{clients}); {
-	case clients == "all":
-		l.ended = true
-		l.deniesRest = !allows
-	case err != nil:
-		return errors.New("needs an IP address, a CIDR or all")
-	case len(within(networks, slices.Concat(l.allow, l.deny))) > 0:
-		return nil // an earlier directive decides, as in "deny 10.0.0.0/8; allow 10.0.0.1"
-	case allows:
-		l.allow = append(l.allow, networks[0])
-	case len(within(l.allow, networks)) > 0:
-		return errors.New("includes a network that an earlier directive allows; use deny all, or deny only the rest of the network")
-	default:
-		l.deny = append(l.deny, networks[0])
-	}
-	return nil
-}
-
-// narrow restricts s to the clients that the list admits.
-func (l *accessList) narrow(s *model.Sources) {
-	s.Deny = slices.Concat(s.Deny, l.deny)
-	if l.deniesRest {
-		if len(s.Allow) == 0 {
-			s.Allow = model.AllNetworks
-		}
-		s.Allow = sortNetworks(slices.Concat(within(s.Allow, l.allow), within(l.allow, s.Allow)))
-		if len(s.Allow) == 0 {
-			s.Deny = slices.Clone(model.AllNetworks)
-		}
-	}
-	s.Deny = sortNetworks(s.Deny)
-}
-
-// within returns the networks of inner that one of outer contains.
-func within(inner, outer []netip.Prefix) []netip.Prefix {
-	return slices.DeleteFunc(slices.Clone(inner), func(n netip.Prefix) bool {
-		return !slices.ContainsFunc(outer, func(o netip.Prefix) bool { return o.Bits() <= n.Bits() && o.Contains(n.Addr()) })
-	})
 }

@@ -11,6 +11,8 @@ import (
 // maxSnippetBytes bounds the work for one snippet, including its comments.
 const maxSnippetBytes = 16 << 10
 
+const snippetSpace = " \t\r\n"
+
 // snippetWord matches a word in double quotes, in single quotes or without quotes. A word without quotes must not
 // contain a character that nginx could read as syntax.
 var snippetWord = regexp.MustCompile(`^(?s:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|(?:\$\{\w+\}|\\\S|[^\s;{}"'\\#])+)`)
@@ -47,7 +49,6 @@ var errMalformed = errors.New("is malformed, or is an unsupported block")
 // Its errors quote only the names of directives. It continues after a malformed directive, and then returns the
 // directives together with the error, so that the caller can name all that are unusable.
 func parseDirectives(text string) (directives []directive, err error) {
-	const space = " \t\r\n"
 	if len(text) > maxSnippetBytes {
 		return nil, fmt.Errorf("the snippet exceeds %d bytes", maxSnippetBytes)
 	}
@@ -55,47 +56,59 @@ func parseDirectives(text string) (directives []directive, err error) {
 	var words []string
 	list := &directives
 	for {
-		text = strings.TrimLeft(text, space)
+		text = strings.TrimLeft(text, snippetSpace)
 		inLocation := list != &directives
 		mayOpenBlock := words != nil && words[0] == "location" && !inLocation
 		atEnd := text == "" || text[0] == '}'
-		switch {
-		case hasTooManyArguments(words), atEnd && words != nil:
+		if hasTooManyArguments(words) || (atEnd && words != nil) {
 			return nil, cmp.Or(err, fmt.Errorf("directive %d%s %w", len(*list)+1, directiveLabel(words[0]), errNoSemicolon))
-		case text == "" && words == nil && !inLocation:
+		}
+		switch {
+		case text == "" && !inLocation:
 			return directives, err
 		case text == "":
 			return nil, cmp.Or(err, errors.New("the last location does not end with a brace"))
 		case text[0] == '#':
 			_, text, _ = strings.Cut(text, "\n")
-		case text[0] == ';' && words != nil, text[0] == '{' && mayOpenBlock:
+		case text[0] == ';' && words != nil:
 			*list = append(*list, directive{words: words})
-			if text[0] == '{' {
-				list = &directives[len(directives)-1].block
-			}
 			words = nil
 			text = text[1:]
-		case text[0] == '}' && words == nil && inLocation:
+		case text[0] == '{' && mayOpenBlock:
+			directives = append(directives, directive{words: words})
+			list = &directives[len(directives)-1].block
+			words = nil
+			text = text[1:]
+		case text[0] == '}' && inLocation:
 			list = &directives
 			text = text[1:]
 		default:
-			word := snippetWord.FindString(text)
-			text = text[len(word):]
-			isDelimited := text == "" || strings.Contains(space+";{", text[:1])
-			if word == "" || !isDelimited {
-				words = append(words, word)
+			word, rest, ok := cutWord(text)
+			text = rest
+			words = append(words, word)
+			if !ok {
 				*list = append(*list, directive{words: words, isMalformed: true})
 				err = cmp.Or(err, fmt.Errorf("directive %d%s %w", len(*list), directiveLabel(words[0]), errMalformed))
 				words = nil
 				text = skipDirective(text)
-				continue
 			}
-			if word[0] == '"' || word[0] == '\'' {
-				word = word[1 : len(word)-1]
-			}
-			words = append(words, snippetEscapes.Replace(word))
 		}
 	}
+}
+
+// cutWord returns the first word of text without its quotes and escapes, and the text after it. If the word is missing or
+// runs into other text, as in "a"b, ok is false and the word is returned as it was written.
+func cutWord(text string) (word, rest string, ok bool) {
+	word = snippetWord.FindString(text)
+	rest = text[len(word):]
+	isDelimited := rest == "" || strings.Contains(snippetSpace+";{", rest[:1])
+	if word == "" || !isDelimited {
+		return word, rest, false
+	}
+	if word[0] == '"' || word[0] == '\'' {
+		word = word[1 : len(word)-1]
+	}
+	return snippetEscapes.Replace(word), rest, true
 }
 
 // skipDirective returns the text after the semicolon or the block that ends the current directive. It may guess wrong,

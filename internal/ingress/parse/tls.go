@@ -28,44 +28,52 @@ type TLSName struct {
 // A wildcard and an entry without hosts each stand for many hosts, so the work would otherwise be quadratic.
 const MaxSecretsPerName = 16
 
+// tlsOffer is a Secret that an Ingress lists for a TLS name.
+type tlsOffer struct{ secret, name string }
+
+// tlsOffers enforces MaxSecretsPerName for one Ingress.
+type tlsOffers struct {
+	accepted      sets.Set[tlsOffer]
+	countByName   map[string]int
+	exceededLimit bool
+}
+
+// accept records an offer. It returns false for a repeated one, or if the name has reached its limit.
+func (t *tlsOffers) accept(o tlsOffer) bool {
+	if t.accepted.Has(o) {
+		return false
+	}
+	if t.countByName[o.name] == MaxSecretsPerName {
+		t.exceededLimit = true
+		return false
+	}
+	t.accepted.Insert(o)
+	t.countByName[o.name]++
+	return true
+}
+
 // tlsNamesOf returns the names of each entry of spec.tls, without repetitions. An entry without hosts has the hosts
 // of the rules. complete is false if names were left out because of MaxSecretsPerName.
 func tlsNamesOf(spec *networkingv1.IngressSpec) (names [][]string, complete bool) {
-	type offer struct{ secret, name string }
 	// The entries without hosts are counted under this name.
 	const allRules = "*"
-	offers := sets.New[offer]()
-	counts := map[string]int{}
-	complete = true
-	// admit records an offer. It returns false for a repeated one, or if the name has reached its limit.
-	admit := func(o offer) bool {
-		if offers.Has(o) {
-			return false
-		}
-		if counts[o.name] == MaxSecretsPerName {
-			complete = false
-			return false
-		}
-		offers.Insert(o)
-		counts[o.name]++
-		return true
-	}
+	offers := tlsOffers{accepted: sets.New[tlsOffer](), countByName: map[string]int{}}
 	names = make([][]string, len(spec.TLS))
 	for at, entry := range spec.TLS {
 		hosts := entry.Hosts
-		if len(hosts) == 0 && admit(offer{entry.SecretName, allRules}) {
+		if len(hosts) == 0 && offers.accept(tlsOffer{entry.SecretName, allRules}) {
 			hosts = make([]string, len(spec.Rules))
 			for i, rule := range spec.Rules {
 				hosts[i] = rule.Host
 			}
 		}
 		for _, host := range hosts {
-			if name := strings.ToLower(strings.TrimSuffix(host, ".")); admit(offer{entry.SecretName, name}) {
+			if name := strings.ToLower(strings.TrimSuffix(host, ".")); offers.accept(tlsOffer{entry.SecretName, name}) {
 				names[at] = append(names[at], name)
 			}
 		}
 	}
-	return names, complete
+	return names, !offers.exceededLimit
 }
 
 func (i *Ingress) parseTLS() {

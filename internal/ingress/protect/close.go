@@ -11,6 +11,14 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
+// This file keeps open routes from getting the requests for a protected path. It works in two passes:
+//  1. closeBypasses visits each revision of an Ingress, and adds closed routes for the protected paths that have no route.
+//     Where that is not enough, it records a shadow. Where a pending revision has no room, it records an overflow.
+//  2. closeIfShadowed visits each route, and closes it if a shadow or an overflow covers it.
+//
+// A pending revision is one that waits or is held. Its rows take limited room, which spend deducts. See room.go, which
+// also runs the first pass as a dry run, to measure how much room is needed.
+
 const (
 	// maxShadows bounds the shadows of a namespace's served revisions on one site. At the limit, one shadow covers the whole
 	// host. maxPendingBytes bounds the shadows of pending revisions.
@@ -102,13 +110,7 @@ func (c closer) closeHost(rule parse.Rule) {
 func (c closer) protectPath(s *site, claim *parse.Claim) {
 	e := claim.Path.Expression
 	if e != nil && c.isRouted(s, claim.Key()) {
-		if e.MaxPathBytes > 0 && claim.To != nil {
-			s.patterns[claim.Target()] = append(s.patterns[claim.Target()], c.revision.Object)
-		}
-		c.recordProtectedPrefix(s, urlpath.Escape(urlpath.CleanPrefix(e.Prefix+"/")))
-		for _, prefix := range claim.Targets {
-			c.recordProtectedTarget(s, claim, prefix)
-		}
+		c.recordServedExpression(s, claim)
 		return
 	}
 
@@ -135,6 +137,18 @@ func (c closer) protectPath(s *site, claim *parse.Claim) {
 		other := model.Prefix(prefix)
 		other.Unscanned = true
 		c.closePath(s, claim.From, other)
+	}
+}
+
+// recordServedExpression records what the guards of other routes need to know about a protected expression.
+func (c closer) recordServedExpression(s *site, claim *parse.Claim) {
+	e := claim.Path.Expression
+	if e.MaxPathBytes > 0 && claim.To != nil {
+		s.patterns[claim.Target()] = append(s.patterns[claim.Target()], c.revision.Object)
+	}
+	c.recordProtectedPrefix(s, urlpath.Escape(urlpath.CleanPrefix(e.Prefix+"/")))
+	for _, prefix := range claim.Targets {
+		c.recordProtectedTarget(s, claim, prefix)
 	}
 }
 
@@ -188,6 +202,7 @@ func (c closer) overflow(s *site, path model.Path) {
 	s.overflow[c.revision.Namespace] = start
 }
 
+// recordProtectedPrefix lets guard recognize the routes of other Ingresses below a protected prefix.
 func (c closer) recordProtectedPrefix(s *site, prefix string) {
 	prefix = strings.ToLower(prefix)
 	s.prefixes[prefix] = cmp.Or(s.prefixes[prefix], c.revision.Object)
@@ -223,16 +238,7 @@ func (c closer) addShadow(s *site, prefix string, length int) {
 // closeIfShadowed closes a route that a shadow or an overflow covers. ACME challenges stay open, so that certificates are
 // renewed.
 func (p *protector) closeIfShadowed(s *site, r *model.Route) {
-	path := r.Path.Value
-	length := len(strings.TrimSuffix(path, "/"))
-	if r.Path.Kind == model.Exact {
-		path += "/" // the prefix of /admin(/|$) ends with a slash
-	}
-	if e := r.Path.Expression; e != nil {
-		path = e.Prefix
-		length = max(1, len(r.Path.Declared))
-	}
-
+	path, length := shadowKey(r)
 	isChallenge := r.Path.Kind != model.Expression && urlpath.InACME(path)
 	if r.IsClosed() || isChallenge {
 		return
@@ -255,6 +261,20 @@ func (p *protector) closeIfShadowed(s *site, r *model.Route) {
 			return
 		}
 	}
+}
+
+// shadowKey returns the values of a route that are compared with the prefix and the length of a shadow.
+func shadowKey(r *model.Route) (path string, length int) {
+	path = r.Path.Value
+	length = len(strings.TrimSuffix(path, "/"))
+	if r.Path.Kind == model.Exact {
+		path += "/" // the prefix of /admin(/|$) ends with a slash
+	}
+	if e := r.Path.Expression; e != nil {
+		path = e.Prefix
+		length = max(1, len(r.Path.Declared))
+	}
+	return path, length
 }
 
 // reserveChallenges closes the ACME directory of a shared host if a guest's prefix, such as /, would get its requests.

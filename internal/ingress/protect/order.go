@@ -35,30 +35,16 @@ func (p *protector) order(s *site) {
 	isShared := s.Shared || s.Host == model.AnyHost
 	if !s.HasExpressions() && !(isShared && len(s.Snippets) > 0) {
 		slices.SortFunc(s.Routes, func(a, b *model.Route) int {
-			return cmp.Or(kindFirst(model.Exact, a, b), kindFirst(model.Fallback, b, a), len(b.Path.Value)-len(a.Path.Value), model.ByAge(a, b))
+			return cmp.Or(kindFirst(model.Exact, a, b), kindLast(model.Fallback, a, b), len(b.Path.Value)-len(a.Path.Value), model.ByAge(a, b))
 		})
 		return
 	}
 
+	// This order breaks the ties of the stable sorts below.
 	slices.SortFunc(s.Routes, func(a, b *model.Route) int {
-		return cmp.Or(kindFirst(model.Expression, a, b), kindFirst(model.Fallback, b, a), model.ByAge(a, b))
+		return cmp.Or(kindFirst(model.Expression, a, b), kindLast(model.Fallback, a, b), model.ByAge(a, b))
 	})
-	var all []contender
-	var last []*model.Route
-	shadowed := map[string]bool{}
-	for _, r := range s.Routes {
-		if r.Path.Kind == model.Fallback || r.Path.Unscanned {
-			last = append(last, r)
-			continue
-		}
-
-		all = append(all, p.contender(r))
-		if r.Path.Kind == model.Expression && !shadowed[r.From.Namespace] {
-			shadowed[r.From.Namespace] = true
-			all = append(all, p.shadowContenders(s, r.From.Namespace)...)
-		}
-	}
-
+	all, last := p.contenders(s)
 	slices.SortStableFunc(all, byLength)
 	if isShared {
 		p.orderShared(all)
@@ -73,9 +59,30 @@ func (p *protector) order(s *site) {
 	s.Routes = append(s.Routes, last...)
 }
 
+// contenders returns the routes and the shadows that compete in the map of expressions. last has the other routes.
+func (p *protector) contenders(s *site) (all []contender, last []*model.Route) {
+	addedShadows := map[string]bool{}
+	for _, r := range s.Routes {
+		if r.Path.Kind == model.Fallback || r.Path.Unscanned {
+			last = append(last, r)
+			continue
+		}
+
+		all = append(all, p.contender(r))
+		if r.Path.Kind == model.Expression && !addedShadows[r.From.Namespace] {
+			addedShadows[r.From.Namespace] = true
+			all = append(all, p.shadowContenders(s, r.From.Namespace)...)
+		}
+	}
+	return all, last
+}
+
+// kindFirst sorts the routes of a kind before the others, and kindLast after them.
 func kindFirst(kind model.PathKind, a, b *model.Route) int {
 	return trueFirst(a.Path.Kind == kind, b.Path.Kind == kind)
 }
+
+func kindLast(kind model.PathKind, a, b *model.Route) int { return kindFirst(kind, b, a) }
 
 func (p *protector) contender(r *model.Route) contender {
 	c := contender{
@@ -152,16 +159,23 @@ func (r *contender) outranks(other *contender) bool {
 // ingress-nginx, /app(/|$)(.*) hides a protected /app/admin only because it is longer.
 func raiseProtected(all []contender) {
 	for i := range all {
-		raised := all[i]
-		// The paths below the raised one move with it, and so do the expressions that must stay before it.
-		rises := func(r *contender) bool { return strings.HasPrefix(r.prefix, raised.prefix) || r.outranks(&raised) }
-		for first := 0; raised.protected && first < i; first++ {
-			if all[first].encloses(&raised) && !rises(&all[first]) {
-				slices.SortStableFunc(all[first:i+1], func(a, b contender) int {
-					return trueFirst(rises(&a), rises(&b))
-				})
-				break
-			}
+		if all[i].protected {
+			raiseLast(all[:i+1])
+		}
+	}
+}
+
+// raiseLast moves the last of routes before the first expression that hides it, if there is one.
+func raiseLast(routes []contender) {
+	last := len(routes) - 1
+	raised := routes[last]
+	// The paths below the raised one move with it, and so do the expressions that must stay before it.
+	rises := func(r *contender) bool { return strings.HasPrefix(r.prefix, raised.prefix) || r.outranks(&raised) }
+	for at := range last {
+		hides := routes[at].encloses(&raised) && !rises(&routes[at])
+		if hides {
+			slices.SortStableFunc(routes[at:], func(a, b contender) int { return trueFirst(rises(&a), rises(&b)) })
+			return
 		}
 	}
 }
@@ -169,17 +183,29 @@ func raiseProtected(all []contender) {
 // orderShared reorders routes from byLength, so that a namespace cannot take the paths of another with a long
 // expression. The longest prefix wins, and then the namespace that has used that prefix the longest.
 func (p *protector) orderShared(all []contender) {
-	// oldest has the rank of the oldest Ingress for each namespace and prefix. protected has the protected routes so far,
-	// by namespace. The final sort would put a route before an expression that outranks it, so such a route is closed.
-	claim := func(c *contender) [2]string { return [2]string{c.route.From.Namespace, c.prefix} }
-	oldest := map[[2]string]int{}
+	p.closeOutranked(all)
+
+	type namespacePrefix struct{ namespace, prefix string }
+	keyOf := func(c contender) namespacePrefix { return namespacePrefix{c.route.From.Namespace, c.prefix} }
+	oldestRank := map[namespacePrefix]int{}
+	for _, c := range all {
+		if rank, ok := oldestRank[keyOf(c)]; !ok || c.route.Rank < rank {
+			oldestRank[keyOf(c)] = c.route.Rank
+		}
+	}
+	slices.SortStableFunc(all, func(a, b contender) int {
+		return cmp.Or(trueFirst(a.exact, b.exact), len(b.prefix)-len(a.prefix), oldestRank[keyOf(a)]-oldestRank[keyOf(b)])
+	})
+}
+
+// closeOutranked closes each route that an earlier, protected expression of its namespace outranks. orderShared puts
+// such a route first, where it would take the protected requests.
+func (p *protector) closeOutranked(all []contender) {
+	// protected has the protected routes so far, by namespace.
 	protected := map[string][]*contender{}
 	for i := range all {
 		c := &all[i]
 		r := c.route
-		if rank, ok := oldest[claim(c)]; !ok || r.Rank < rank {
-			oldest[claim(c)] = r.Rank
-		}
 		if c.protected {
 			protected[r.From.Namespace] = append(protected[r.From.Namespace], c)
 		}
@@ -189,8 +215,4 @@ func (p *protector) orderShared(all []contender) {
 				"host %s, path %s: requests get 403, because a longer regular expression may protect them; start that expression with a more specific prefix", r.Host, model.Quote(c.prefix))
 		}
 	}
-
-	slices.SortStableFunc(all, func(a, b contender) int {
-		return cmp.Or(trueFirst(a.exact, b.exact), len(b.prefix)-len(a.prefix), oldest[claim(&a)]-oldest[claim(&b)])
-	})
 }

@@ -11,6 +11,13 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
+// Each return, rewrite or location directive of a snippet has its own route. A refusal is such a route that responds with an
+// error, as "location /admin { deny all; }" does. This file has three jobs:
+//   - A server-snippet protects its whole host. protectSnippets records that, even for a revision that is not served, and
+//     closeIfLacksHostSources closes the routes of other Ingresses that lack its allow and deny directives.
+//   - ACME challenges skip snippets, so confineChallenges keeps their routes from serving anything else.
+//   - orderSnippets puts the routes of snippets among the other routes of their site.
+
 // maxSnippetSteps bounds the backtracking for one request among the snippets of one namespace on one host. Each route
 // counts as at least minSnippetSteps, which bounds their number.
 const maxSnippetSteps, minSnippetSteps = 1_000_000, 2000
@@ -31,10 +38,17 @@ func (c closer) protectSnippets(rule parse.Rule, protected bool) {
 	if namespace := c.revision.Namespace; c.revision.HostSources != "" && !rule.Implicit {
 		s.hostSources[namespace] = cmp.Or(s.hostSources[namespace], c.revision)
 	}
+	if protected {
+		c.protectDirectives(s, rule)
+	}
+}
 
+// protectDirectives records the targets of a rule's rewrites. It also adds the refusals of its server-snippet to s.pending,
+// unless the served revision already enforces them.
+func (c closer) protectDirectives(s *site, rule parse.Rule) {
 	served := c.ingresses[c.rank]
 	isEnforced := served.Served && served.Refusals == c.revision.Refusals && served.Names(rule.Host)
-	for at := 0; protected && at < len(rule.Snippets); at++ {
+	for at := range rule.Snippets {
 		claim := &rule.Snippets[at]
 		for _, prefix := range claim.Targets {
 			c.recordProtectedTarget(s, claim, prefix)
@@ -73,6 +87,8 @@ func (p *protector) closeExceptChallenge(s *site, r *model.Route) []*model.Route
 	return []*model.Route{&exact}
 }
 
+// lacksHostSources reports whether another Ingress of the namespace has a source list for the whole host that r's Ingress
+// does not repeat.
 func (p *protector) lacksHostSources(s *site, r *model.Route) bool {
 	source := s.hostSources[r.From.Namespace]
 	if source == nil || r.Rank < 0 {
@@ -107,74 +123,83 @@ func (p *protector) orderSnippets(s *site) {
 	forHost, byPath := groupSnippets(all)
 	guardRefusals(s, all)
 
-	var ordered []*model.Route
-	steps := map[string]int{}
-	placed := map[model.Key]bool{}
-	// place returns false if there is no room for the route.
-	place := func(r *model.Route) bool {
-		if placed[r.Key()] {
-			return true
-		}
-		if !p.chargeSnippet(s, r, steps) {
-			return false
-		}
-		placed[r.Key()] = true
-		ordered = append(ordered, r)
-		return true
-	}
-
-	// placeForHost places the remaining server-snippet routes, except for prefix locations that are shorter than length.
-	// hostFits turns false once one of them finds no room. The later routes are then closed, because they would get its
-	// requests.
-	hostFits := true
-	placeForHost := func(length int) {
-		forHost = slices.DeleteFunc(forHost, func(r *model.Route) bool {
-			isDue := r.Path.Snippet.PrefixBytes == 0 || r.Path.Snippet.PrefixBytes >= length
-			if isDue && hostFits {
-				hostFits = place(r)
-			}
-			return isDue
-		})
-	}
+	o := snippetOrder{protector: p, site: s, forHost: forHost, steps: map[string]int{}, placed: map[model.Key]bool{}}
 	if s.HasExpressions() {
-		placeForHost(0)
+		o.placeForHost(0)
 	}
 	for _, r := range s.Routes {
 		// An exact path and a longer prefix win over a location with a prefix.
 		if r.Path.Kind == model.Exact {
-			placeForHost(urlpath.MaxBytes)
+			o.placeForHost(urlpath.MaxBytes)
 		} else {
-			placeForHost(len(urlpath.Decode(strings.TrimSuffix(r.Path.Value, "/"))))
+			o.placeForHost(len(urlpath.Decode(strings.TrimSuffix(r.Path.Value, "/"))))
 		}
-		if !hostFits {
-			ordered = append(ordered, p.closeExceptChallenge(s, r)...)
-		}
-		for _, rule := range byPath[r.From] {
-			if r.IsClosed() {
-				break
-			}
-			rule.Path.Expression = rule.Path.Expression.Within(rows.ExpressionOf(r.Path))
-			p.guard(s, rule)
-			rule.Access.Guard = cmp.Or(r.Access.Guard, rule.Access.Guard)
-			if !place(rule) {
-				closeRoute(r)
-			}
-		}
-		ordered = append(ordered, r)
+		o.placePath(r, byPath[r.From])
 	}
-	placeForHost(0)
-	s.Routes = ordered
+	o.placeForHost(0)
+	s.Routes = o.ordered
 }
 
-// chargeSnippet adds a route's matching cost to steps, which is keyed by namespace. If that would exceed a limit, it
-// reports a problem and returns false.
-func (p *protector) chargeSnippet(s *site, r *model.Route, steps map[string]int) bool {
-	total := steps[r.From.Namespace] + max(r.Path.Expression.Steps, minSnippetSteps)
+// snippetOrder builds the final list of a site's routes.
+type snippetOrder struct {
+	*protector
+	site    *site
+	ordered []*model.Route
+	// forHost has the routes of server-snippets that are yet to be placed. droppedForHost is true once such a route has
+	// found no room. All later paths are then closed, because they would get its requests.
+	forHost        []*model.Route
+	droppedForHost bool
+	// placed has the routes of snippets in ordered, and steps their matching cost by namespace.
+	placed map[model.Key]bool
+	steps  map[string]int
+}
+
+// placeForHost places the remaining routes of server-snippets, except for prefix locations that are shorter than minPrefixBytes.
+func (o *snippetOrder) placeForHost(minPrefixBytes int) {
+	remaining := o.forHost[:0]
+	for _, r := range o.forHost {
+		if length := r.Path.Snippet.PrefixBytes; length > 0 && length < minPrefixBytes {
+			remaining = append(remaining, r)
+		} else if !o.droppedForHost {
+			o.droppedForHost = !o.place(r)
+		}
+	}
+	o.forHost = remaining
+}
+
+// placePath places the routes of a path's configuration-snippet, and then the path's own route r.
+func (o *snippetOrder) placePath(r *model.Route, snippets []*model.Route) {
+	if o.droppedForHost {
+		o.ordered = append(o.ordered, o.closeExceptChallenge(o.site, r)...)
+	}
+	for _, rule := range snippets {
+		if r.IsClosed() {
+			break
+		}
+		rule.Path.Expression = rule.Path.Expression.Within(rows.ExpressionOf(r.Path))
+		o.guard(o.site, rule)
+		rule.Access.Guard = cmp.Or(r.Access.Guard, rule.Access.Guard)
+		if !o.place(rule) {
+			closeRoute(r)
+		}
+	}
+	o.ordered = append(o.ordered, r)
+}
+
+// place appends the route of a snippet, unless an equal one has been placed. If it would exceed a limit, place reports
+// a problem and returns false.
+func (o *snippetOrder) place(r *model.Route) (fits bool) {
+	if o.placed[r.Key()] {
+		return true
+	}
+	total := o.steps[r.From.Namespace] + max(r.Path.Expression.Steps, minSnippetSteps)
 	if total > maxSnippetSteps || len(r.Path.Expression.Pattern) > rows.MaxScannedPathBytes {
-		p.problems.Report(r.From, model.ReasonPathUnsupported, "host %s: requests get 403, because its snippets take too long to match; use fewer or simpler location and rewrite directives", s.Host)
+		o.problems.Report(r.From, model.ReasonPathUnsupported, "host %s: requests get 403, because its snippets take too long to match; use fewer or simpler location and rewrite directives", o.site.Host)
 		return false
 	}
-	steps[r.From.Namespace] = total
+	o.steps[r.From.Namespace] = total
+	o.placed[r.Key()] = true
+	o.ordered = append(o.ordered, r)
 	return true
 }
 

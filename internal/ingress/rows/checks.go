@@ -8,6 +8,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
+// This file reads access checks back from the maps of an output. A flag in a route's row turns a check on, and the check's
+// data is in rows whose keys start with the route's ID. For example, the flag "allowlist" with 10.0.0.0/8 has this row:
+//
+//	ID|allow|4:00001010 pass
+
 // Checks are the access checks that the Ingress library runs for a route.
 type Checks struct {
 	// Closed means that the route refuses all requests. That is also the case if one of its settings is missing.
@@ -36,6 +41,7 @@ type CheckReader struct {
 	byID map[string][]plan.MapEntry
 }
 
+// rowsOf returns the rows of an ID, with "ID|" removed from their keys. The first call builds the index.
 func (r *CheckReader) rowsOf(id string) []plan.MapEntry {
 	if r.byID == nil {
 		r.byID = map[string][]plan.MapEntry{}
@@ -75,10 +81,11 @@ func (r *CheckReader) networks(id, list, value string) (networks []string) {
 
 // Read is the inverse of addAccess and addClientPolicy, for a route of a site.
 func (r *CheckReader) Read(host string, route Route) Checks {
-	has := func(flag string) bool { return strings.Contains(route.flags, ","+flag+",") }
-	// A redirect is sent before the result of authentication is applied, unless it needs a rewrite.
-	redirects := !has("auth-first") && slices.ContainsFunc([]string{"redirect", "location", "add-www", "remove-www"}, has) && !has("rewrite")
-	c := Checks{Closed: route.Backend == ClosedBackend, HasAllow: has("allowlist") && !(redirects && has("auth-any"))}
+	has := route.hasFlag
+	skipsAuth := route.redirectsBeforeAuth()
+	// With "satisfy: any", the allow list is only an alternative to authentication, so it is skipped too.
+	skipsAllowList := skipsAuth && has("auth-any")
+	c := Checks{Closed: route.Backend == ClosedBackend, HasAllow: has("allowlist") && !skipsAllowList}
 	c.DefaultAllow = has("default-allow")
 	c.DefaultDeny = has("default-deny")
 	hasDefaultList := c.DefaultAllow || c.DefaultDeny
@@ -90,15 +97,28 @@ func (r *CheckReader) Read(host string, route Route) Checks {
 		c.Deny = r.networks(route.ID, "deny|", "deny")
 	}
 
-	if has("auth") && !redirects {
+	if has("auth") && !skipsAuth {
 		var err error
 		c.Policy, err = policy.Decode(r.setting(route.ownerOf("auth"), "auth"))
 		c.Closed = c.Closed || err != nil
 	}
 
-	if !has("client-cert") || has("client-cert-acme") {
-		return c
+	if has("client-cert") && !has("client-cert-acme") {
+		r.readClientPolicy(host, &c)
 	}
+	return c
+}
+
+func (r Route) hasFlag(flag string) bool { return strings.Contains(r.flags, ","+flag+",") }
+
+// redirectsBeforeAuth reports whether the route redirects before the result of authentication is applied.
+func (r Route) redirectsBeforeAuth() bool {
+	redirects := slices.ContainsFunc([]string{"redirect", "location", "add-www", "remove-www"}, r.hasFlag)
+	return redirects && !r.hasFlag("auth-first") && !r.hasFlag("rewrite")
+}
+
+// readClientPolicy adds a host's checks of client certificates to c. A missing policy closes the route.
+func (r *CheckReader) readClientPolicy(host string, c *Checks) {
 	// The row is "CA|POLICY ID|,MODE,OPTION,...,".
 	ca, rest, found := strings.Cut(r.setting(host, "client-cert"), "|")
 	id, options, _ := strings.Cut(rest, "|,")
@@ -112,5 +132,4 @@ func (r *CheckReader) Read(host string, route Route) Checks {
 			c.ClientSubject = subject
 		}
 	}
-	return c
 }

@@ -42,14 +42,9 @@ func expressionKey(host, pattern string) string {
 // addExpressions writes the sites that have expressions. That includes their ordinary paths, which can take precedence.
 func (w *writer) addExpressions(sites []*model.Site) {
 	scanned := map[*model.Site][]*model.Route{}
-	targets := map[string]string{}
 	for _, site := range sites {
 		if slices.ContainsFunc(site.Routes, func(r *model.Route) bool { return r.Path.Kind == model.Expression }) {
 			scanned[site] = slices.DeleteFunc(slices.Clone(site.Routes), func(r *model.Route) bool { return r.Path.Kind == model.Fallback || r.Path.Unscanned })
-		}
-
-		for _, t := range site.ProtectedTargets {
-			targets[fmt.Sprintf("%s|%s|%s|%X", site.Host, t.Service.Namespace, t.Service.Name, t.Prefix)] = fmt.Sprintf("%d|%s", len(t.Prefix), t.Ingress.Name)
 		}
 	}
 
@@ -62,7 +57,17 @@ func (w *writer) addExpressions(sites []*model.Site) {
 		w.add("settings", site.Host+"|regex", number)
 		w.addScan("regex-"+number, site, scanned[site])
 	}
+}
 
+// addProtectedTargets writes the paths to which other Ingresses must not rewrite requests. Each row has the form
+// "HOST|NAMESPACE|SERVICE|HEX_PREFIX PREFIX_LENGTH|INGRESS".
+func (w *writer) addProtectedTargets(sites []*model.Site) {
+	targets := map[string]string{}
+	for _, site := range sites {
+		for _, t := range site.ProtectedTargets {
+			targets[fmt.Sprintf("%s|%s|%s|%X", site.Host, t.Service.Namespace, t.Service.Name, t.Prefix)] = fmt.Sprintf("%d|%s", len(t.Prefix), t.Ingress.Name)
+		}
+	}
 	for _, key := range slices.Sorted(maps.Keys(targets)) {
 		w.add("sources", key, targets[key])
 	}
@@ -89,15 +94,23 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 		add("", urlpath.QuoteLiteral(urlpath.ACME), keepRoute)
 	}
 	hasSnippets := slices.ContainsFunc(routes, func(r *model.Route) bool { return r.Path.Snippet != nil })
+	for _, r := range routes {
+		if r.Path.Kind == model.Expression {
+			continue
+		}
+		if pattern := challengePattern(r.Path, hasSnippets); pattern != "" {
+			add("", pattern, keepRoute)
+		}
+	}
+
 	// Both maps are keyed by namespace, so that one tenant's expressions do not change how another's paths match.
+	// A declared expression makes the namespace's paths ignore case. The expression of a snippet does not.
 	hasExpressions := map[string]bool{}
 	ignoresCase := map[string]bool{}
 	for _, r := range routes {
 		if r.Path.Kind == model.Expression {
 			hasExpressions[r.From.Namespace] = true
 			ignoresCase[r.From.Namespace] = ignoresCase[r.From.Namespace] || r.Path.Snippet == nil
-		} else if pattern := challengePattern(r.Path, hasSnippets); pattern != "" {
-			add("", pattern, keepRoute)
 		}
 	}
 

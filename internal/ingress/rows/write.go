@@ -99,6 +99,7 @@ func Write(f *model.Fleet) Tables {
 	}
 
 	w.addExpressions(f.Sites)
+	w.addProtectedTargets(f.Sites)
 	w.Backends = backendsOf(routes, f.AuthBackends)
 	return w.Tables
 }

@@ -46,6 +46,9 @@ type Expression struct {
 var catchAllSource = regexp.MustCompile(`^\^?[\w/.~(-]*(?:/\|\$\)|\$\|/\)|[()/?]|\.[*+])*\$?$`)
 
 // ParseExpression validates an expression. If exact is true, it must match the whole path.
+//
+// The source is never copied to HAProxy. It is parsed with Go's parser, and the syntax tree is then walked three ways:
+// expressionPrinter prints it for PCRE, startsOf finds its literal prefixes, and backtracking estimates its cost.
 func ParseExpression(source string, exact bool) (*Expression, error) {
 	if len(source) > maxExpressionBytes {
 		return nil, fmt.Errorf("the regular expression is longer than %d bytes; split it into several paths", maxExpressionBytes)
@@ -69,20 +72,27 @@ func ParseExpression(source string, exact bool) (*Expression, error) {
 	}
 	e.Starts, _ = startsOf(tree)
 	e.Prefix = CleanPrefix(CommonPrefix(e.Starts))
-	// If the work is the same for an empty and a long path, paths need no limit. Otherwise take the highest limit that
-	// fits.
+	if err := e.limitWork(tree); err != nil {
+		return nil, err
+	}
+	return e, nil
+}
+
+// limitWork sets Steps and MaxPathBytes. If the work is the same for an empty and a long path, paths need no limit.
+// Otherwise it takes the highest limit that fits.
+func (e *Expression) limitWork(tree *syntax.Regexp) error {
 	if steps := backtracking(tree, matched, 0).steps; steps < maxExpressionSteps && steps == backtracking(tree, matched, pathLimits[0]).steps {
 		e.Steps = steps
-		return e, nil
+		return nil
 	}
 	for _, limit := range pathLimits {
 		e.Steps = backtracking(tree, matched, limit).steps
 		e.MaxPathBytes = limit
 		if e.Steps < maxExpressionSteps {
-			return e, nil
+			return nil
 		}
 	}
-	return nil, errors.New("the regular expression can backtrack too much; replace .* with [^/]* where it stands for one segment")
+	return errors.New("the regular expression can backtrack too much; replace .* with [^/]* where it stands for one segment")
 }
 
 // expressionPrinter prints a syntax tree for PCRE, and rejects what is not in the grammar.

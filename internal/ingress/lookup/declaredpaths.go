@@ -1,0 +1,112 @@
+package lookup
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+)
+
+// An auth-url such as https://$host/oauth2/auth leads to the Service that an Ingress has for that path. The routes do not
+// exist yet when the URL is resolved, so this file predicts the match from the paths that the Ingresses declare.
+
+// declaredPaths are the paths that the Ingresses of one namespace declare for one host.
+type declaredPaths struct {
+	// literal has keys without a host.
+	literal map[model.Key]declaredPath
+	// hasPatterns is true if the host has further paths that are not literal.
+	hasPatterns bool
+	// hasExpressions is true if a path, which may be literal, is read as a regular expression.
+	hasExpressions bool
+}
+
+// declaredPath is a path with the state of its Ingress revision. Claim is nil if there is no such path.
+type declaredPath struct {
+	*parse.Claim
+	revisionState
+}
+
+type revisionState struct{ served, closed bool }
+
+// match returns the path that a request would be routed by, and whether that is the prefix "/". It returns no
+// path if a string prefix may take the request, because that depends on routes that are not known yet.
+func (p declaredPaths) match(u *parse.AuthURL) (found declaredPath, isRoot bool) {
+	path, _, _ := strings.Cut(u.Path, "$")
+	if found, ok := p.literal[model.Key{Kind: model.Exact, Value: path}]; ok {
+		return found, false
+	}
+	for end := len(path); end > 1; end-- {
+		prefix := path[:end] + "/"
+		declared, ok := p.literal[model.Key{Kind: model.Segments, Value: prefix}]
+		if !ok {
+			continue
+		}
+		if end == len(path) || path[end] == '/' {
+			return declared, false
+		}
+		if p.widens(declared.Literal.Widening) {
+			return declaredPath{}, false
+		}
+	}
+	return p.literal[model.Key{Kind: model.Segments, Value: "/"}], true
+}
+
+// widens reports whether a prefix such as /auth also matches /authorize on this host.
+func (p *declaredPaths) widens(mode model.Widening) bool {
+	if mode == model.WidenBesideExpressions {
+		return p.hasPatterns || p.hasExpressions
+	}
+	return mode == model.WidenAlways
+}
+
+// isDirect reports whether the path exists and is open, and neither rewrites nor authenticates its requests.
+func (p declaredPath) isDirect() bool { return p.Claim != nil && !p.closed && !p.Indirect }
+
+// declaredPathsOf returns the paths of a namespace by host. Those of pending revisions are included, so that a shorter
+// path is not mistaken for an authentication server that is not served yet.
+func (r *resolver) declaredPathsOf(namespace string) map[string]*declaredPaths {
+	if hosts, known := r.declared[namespace]; known {
+		return hosts
+	}
+	hosts := map[string]*declaredPaths{}
+	r.declared[namespace] = hosts
+	var edits []*parse.Ingress
+	for _, i := range r.Ingresses {
+		if i.Namespace != namespace {
+			continue
+		}
+		addDeclaredPaths(hosts, i.Ingress, revisionState{served: i.Served, closed: i.Closed || i.Withdrawn})
+		if i.Served && i.Pending != nil {
+			edits = append(edits, i.Pending)
+		}
+	}
+
+	for _, edit := range edits {
+		addDeclaredPaths(hosts, edit, revisionState{served: false})
+	}
+	return hosts
+}
+
+// declaredPathsOn is declaredPathsOf for one host. It never returns nil.
+func (r *resolver) declaredPathsOn(namespace, host string) *declaredPaths {
+	return cmp.Or(r.declaredPathsOf(namespace)[host], &declaredPaths{})
+}
+
+// addDeclaredPaths adds the paths of a revision to hosts. If a path is declared twice, the first one stays.
+func addDeclaredPaths(hosts map[string]*declaredPaths, revision *parse.Ingress, state revisionState) {
+	for c := range revision.Claims {
+		if !c.Listed {
+			continue
+		}
+		if hosts[c.Host] == nil {
+			hosts[c.Host] = &declaredPaths{literal: map[model.Key]declaredPath{}}
+		}
+		paths := hosts[c.Host]
+		paths.hasPatterns = paths.hasPatterns || c.Literal.Kind == ""
+		paths.hasExpressions = paths.hasExpressions || c.Path.Kind == model.Expression || c.Err != nil
+		if key := (model.Key{Kind: c.Literal.Kind, Value: c.Literal.Value}); paths.literal[key].Claim == nil {
+			paths.literal[key] = declaredPath{c, state}
+		}
+	}
+}
