@@ -260,7 +260,7 @@ func TestPreview_CarriesConfigMapOver(t *testing.T) {
 	}
 	values := t.TempDir() + "/values.yaml"
 	write(t, values, out)
-	if got, report := previewSummary(t, objects, "-f", "-", "--values", values); got != "0 a=works" || fmt.Sprint(report.NotCarriedOver) != "[proxy-real-ip-cidr worker-processes]" {
+	if got, report := previewSummary(t, objects, "-f", "-", "--values", values); got != "0 a=works controller=BodySize" || fmt.Sprint(report.NotCarriedOver) != "[proxy-real-ip-cidr worker-processes]" {
 		t.Errorf("with the values: result = %q, not carried over: %q", got, report.NotCarriedOver)
 	}
 }

@@ -15,8 +15,8 @@ const AnnotationCustomErrors = ingressNginx + "custom-http-errors"
 const (
 	// maxErrorPageBytes keeps a page within one of HAProxy's buffers at their default size.
 	maxErrorPageBytes = 16 << 10
-	// maxErrorPages bounds the rules of each profile, and the objects that pages add to each checkpoint.
-	maxErrorPages = 32
+	// MaxErrorPages bounds the rules of each profile, and the objects that pages add to each checkpoint.
+	MaxErrorPages = 32
 )
 
 var (
@@ -29,8 +29,8 @@ var (
 type ErrorPages map[string]string
 
 func (p ErrorPages) validate() error {
-	if len(p) > maxErrorPages {
-		return fmt.Errorf("expected at most %d pages", maxErrorPages)
+	if len(p) > MaxErrorPages {
+		return fmt.Errorf("expected at most %d pages", MaxErrorPages)
 	}
 	for _, status := range slices.Sorted(maps.Keys(p)) {
 		if !errorStatus.MatchString(status) {
@@ -132,8 +132,11 @@ func (s *settings) completeCustomErrors(pages ErrorPages, isOwn bool) {
 		c.notApplied = append(c.notApplied, c.err)
 	}
 	if len(missing) > 0 {
-		c.notApplied = append(c.notApplied, fmt.Errorf("annotation %s has no effect on %s, for which the fleet has no page; ask the operator to add pages to errorPages",
-			AnnotationCustomErrors, formatKeys(missing)))
+		fix := "ask the operator to add pages to errorPages"
+		if len(pages)+len(missing) > MaxErrorPages {
+			fix = fmt.Sprintf("list fewer statuses, because errorPages holds at most %d pages", MaxErrorPages)
+		}
+		c.notApplied = append(c.notApplied, fmt.Errorf("annotation %s has no effect on %s, for which the fleet has no page; %s", AnnotationCustomErrors, formatKeys(missing), fix))
 	}
 	if len(c.kept) > 0 {
 		c.notApplied = append(c.notApplied, fmt.Errorf("annotation %s never replaces redirects or authentication challenges; remove %s", AnnotationCustomErrors, formatKeys(c.kept)))

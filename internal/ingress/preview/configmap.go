@@ -58,7 +58,7 @@ var globalSettings = []globalSetting{
 	{keys: "use-proxy-protocol", harmless: off, fix: "set proxyProtocol"},
 	{keys: "ssl-redirect", harmless: []string{"true"}, fix: sameAnnotation},
 	{keys: "hsts hsts-preload", harmless: off, fix: "set hsts"},
-	{keys: "add-headers proxy-set-headers hide-headers", fix: "include the ConfigMap that it names in the input, or set the supported headers in ingress.defaults"},
+	{keys: "add-headers proxy-set-headers hide-headers", fix: "include the ConfigMap that it names in the input, or set the supported headers in ingress.defaults, within the limits of a header snippet"},
 	{keys: "ssl-protocols ssl-ciphers ssl-ecdh-curve", harmless: []string{"tlsv1.2 tlsv1.3"}, fix: "change the TLS options in the template's global section"},
 	{keys: "limit-req-status-code limit-conn-status-code", harmless: []string{"503"}, fix: "choose one rateLimitStatus"},
 	{keys: keyCustomErrors + " " + keyDisableErrors, harmless: off, fix: sameAnnotation},
@@ -71,6 +71,7 @@ var globalSettings = []globalSetting{
 
 const (
 	sameAnnotation = "set the annotation of the same name on each Ingress that needs it"
+	correctValue   = "the value is invalid or exceeds a limit of the annotation of the same name, so correct or shorten it, and repeat the preview"
 	noSuchSetting  = "Holdfast has no such setting, so check whether the applications depend on it"
 )
 
@@ -104,38 +105,49 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 
 	// In reverse alphabetical order, global-auth-url precedes the keys that are invalid without it.
 	for _, key := range slices.Backward(slices.Sorted(maps.Keys(c.Data))) {
-		s := globalSetting{keys: key}
-		if at := slices.IndexFunc(globalSettings, func(s globalSetting) bool { return slices.Contains(strings.Fields(s.keys), key) }); at >= 0 {
-			s = globalSettings[at]
-		}
-		if !slices.Contains(s.keysIn(c), key) {
+		s := settingOf(key)
+		isHeaderSize := headerSizeIn(c, key) > 0 // see compareHeaderSizes
+		if isHeaderSize || !slices.Contains(s.keysIn(c), key) {
 			continue
-		}
-		if headerSizeIn(c, key) > 0 {
-			continue // see compareHeaderSizes
 		}
 		wanted := p.in.translate(data, key)
 		values := merged(p.report.Values, wanted)
-		if _, err := parse.OptionsFrom(values); err == nil && wanted != nil && data[key] != "" {
+		_, err := parse.OptionsFrom(values)
+		if err != nil && s.fix == sameAnnotation {
+			s.fix = correctValue // err may quote the value, so it is not reported
+		}
+		isTranslated := err == nil && wanted != nil && data[key] != ""
+		if isTranslated {
 			p.report.Values = values
 			s.fix = "install the chart with the file that -o values prints"
-			if includes(p.Settings, wanted) {
-				continue
-			}
-		} else {
+		}
+
+		isInstalled := isTranslated && includes(p.Settings, wanted)
+		isReplaced := s.isReplaced != nil && s.isReplaced(&p.options)
+		if isInstalled || isReplaced {
+			continue
+		}
+		if !isTranslated {
 			p.noteOmitted(key, &s)
 		}
-		if s.fix != "" && (s.isReplaced == nil || !s.isReplaced(&p.options)) {
+		if s.fix != "" {
 			p.reportSetting(c, key, &s)
 		}
 	}
 }
 
+// settingOf returns a copy of the entry of globalSettings for a key. An unknown key gets an entry without a fix.
+func settingOf(key string) globalSetting {
+	for _, s := range globalSettings {
+		if slices.Contains(strings.Fields(s.keys), key) {
+			return s
+		}
+	}
+	return globalSetting{keys: key}
+}
+
 // noteOmitted lists a key that was not translated, according to its consequence.
 func (p *preview) noteOmitted(key string, s *globalSetting) {
-	if s.isReplaced != nil && s.isReplaced(&p.options) {
-		return
-	}
 	switch r := p.report; {
 	case s.protects:
 		r.Omissions = slices.Insert(r.Omissions, 0, fmt.Sprintf("PROTECTION LOST: %s; %s", key, s.fix))

@@ -97,14 +97,8 @@ func (p *preview) compareController() {
 	}
 	p.reportClassless(slices.ContainsFunc(controllers, func(flags map[string]string) bool { return isTrue(flags["--watch-ingress-without-class"]) }))
 
-	named := p.in.ConfigMapNames(&p.Request)
-	configMaps := slices.DeleteFunc(slices.Clone(p.in.ConfigMaps), func(c *corev1.ConfigMap) bool { return !slices.Contains(named, configMapObject(c)) })
-	if len(configMaps) == 0 {
-		configMaps = slices.DeleteFunc(slices.Clone(p.in.ConfigMaps), func(c *corev1.ConfigMap) bool { return !mayConfigureIngressNginx(c) })
-	}
-	if len(configMaps) < max(1, len(named)) {
-		p.notChecked("the ConfigMap of ingress-nginx, because it was not found; a source list or authentication in it would be lost")
-	}
+	configMaps := p.findConfigMaps()
+	p.noteBodyLimits(configMaps)
 	p.compareHeaderSizes(configMaps)
 	p.compareErrorPages(configMaps)
 	bufferSize := ""
@@ -113,6 +107,20 @@ func (p *preview) compareController() {
 		bufferSize = cmp.Or(bufferSize, c.Data["proxy-buffer-size"])
 	}
 	p.compareAuthBuffers(bufferSize, slices.ContainsFunc(configMaps, func(c *corev1.ConfigMap) bool { return c.Data["global-auth-url"] != "" }))
+}
+
+// findConfigMaps returns the ConfigMaps that the workloads of ingress-nginx name or, failing that, the likely ones.
+// It notes in the report if one is missing.
+func (p *preview) findConfigMaps() []*corev1.ConfigMap {
+	named := p.in.ConfigMapNames(&p.Request)
+	configMaps := slices.DeleteFunc(slices.Clone(p.in.ConfigMaps), func(c *corev1.ConfigMap) bool { return !slices.Contains(named, configMapObject(c)) })
+	if len(configMaps) == 0 {
+		configMaps = slices.DeleteFunc(slices.Clone(p.in.ConfigMaps), func(c *corev1.ConfigMap) bool { return !mayConfigureIngressNginx(c) })
+	}
+	if len(configMaps) < max(1, len(named)) {
+		p.notChecked("the ConfigMap of ingress-nginx, because it was not found; a source list or authentication in it would be lost")
+	}
+	return configMaps
 }
 
 func configMapObject(c *corev1.ConfigMap) model.Object {

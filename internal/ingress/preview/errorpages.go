@@ -1,10 +1,13 @@
 package preview
 
 import (
+	"fmt"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 )
 
 const (
@@ -42,6 +45,20 @@ func (p *preview) compareErrorPages(configMaps []*corev1.ConfigMap) {
 		return
 	}
 	message := pagesAreNotFetched + ", but errorPages lacks " + strings.Join(sets.List(missing), ", ")
-	p.addGlobal(Finding{Differs, findingErrorPages, message, howToCopyPages})
-	p.report.Omissions = append(p.report.Omissions, "Differs: "+message+"; "+howToCopyPages)
+	fix := adviseOnPages(len(p.options.ErrorPages), len(missing))
+	p.addGlobal(Finding{Differs, findingErrorPages, message, fix})
+	p.report.Omissions = append(p.report.Omissions, "Differs: "+message+"; "+fix)
+}
+
+// adviseOnPages says how to add the missing pages, and how many of them do not fit beside the present ones.
+func adviseOnPages(present, missing int) string {
+	excess := present + missing - parse.MaxErrorPages
+	if excess <= 0 {
+		return howToCopyPages
+	}
+	advice := fmt.Sprintf("errorPages holds at most %d pages, so remove %d of these statuses from custom-http-errors", parse.MaxErrorPages, excess)
+	if excess == missing {
+		return advice
+	}
+	return advice + "; for the others, " + howToCopyPages
 }

@@ -16,11 +16,20 @@ import (
 )
 
 // noteBodyLimits points out that HAProxy cannot limit every body.
-func (p *preview) noteBodyLimits() {
+func (p *preview) noteBodyLimits(configMaps []*corev1.ConfigMap) {
+	const key = "proxy-body-size"
+	sizes := []string{string(p.options.Defaults.Annotations[key])}
+	for _, c := range configMaps {
+		sizes = append(sizes, strings.TrimSpace(c.Data[key]))
+	}
 	for _, i := range p.ingresses {
-		if size := annotation(i, "proxy-body-size"); size != "" && size[0] != '0' && p.shows(i.Namespace) {
-			p.addGlobal(Finding{Works, findingBodySize, "proxy-body-size limits only the requests that have a Content-Length header, so a larger chunked body reaches the application", ""})
+		if p.shows(i.Namespace) {
+			sizes = append(sizes, annotation(i, key))
 		}
+	}
+	isLimit := func(size string) bool { return strings.ContainsAny(size, "123456789") } // unlike "0m" or "off"
+	if slices.ContainsFunc(sizes, isLimit) {
+		p.addGlobal(Finding{Works, findingBodySize, key + " limits only the requests that have a Content-Length header, so a larger chunked body reaches the application", ""})
 	}
 }
 

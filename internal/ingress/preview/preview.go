@@ -107,12 +107,16 @@ func Run(in *Input, request Request) (*Report, error) {
 	// 2. Compare with ingress-nginx.
 	p.checkExternalNames()
 	p.checkTopology()
-	p.noteBodyLimits()
 	p.notePassthrough()
 	p.compareHosts()
 	p.compareController()
 
 	// 3. Summarize.
+	return p.summarize()
+}
+
+// summarize completes the report with the suggested settings, and the results of the Ingresses that it covers.
+func (p *preview) summarize() (*Report, error) {
 	for option, entries := range p.decision.MissingEntries(p.Namespace) {
 		if err := unstructured.SetNestedStringSlice(p.report.SuggestedSettings, entries, strings.Split(option, ".")...); err != nil {
 			return nil, fmt.Errorf("suggesting %s: %w", option, err)
