@@ -78,29 +78,11 @@ func (a *Access) String() string {
 // newAccess combines a route's checks with the fleet's default source lists.
 func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *Access {
 	a := &Access{Namespace: strings.Clone(route.Namespace), Ingress: strings.Clone(route.Ingress), Level: None, listed: len(c.Allow) + len(c.Deny)}
-	listed := clients{allow: everyone, deny: union(c.Deny)}
-	if c.HasAllow {
-		listed.allow = union(c.Allow)
-	}
-	limit := everyone
-	if c.DefaultAllow {
-		limit = defaults.allow
-		listed.allow = intersection(listed.allow, limit)
-	}
-	if c.DefaultDeny {
-		listed.deny = defaults.deny.plus(listed.deny)
-	}
 	a.revision = strings.Clone(route.Revision())
 	a.suspended = route.IsSuspended()
-	a.admitted = listed
-	switch {
-	case c.Policy == nil:
-		a.exempt = listed
-		// With "satisfy: any", the allow list only says who skips authentication. Other clients may still log in.
-	case c.Policy.Any && c.HasAllow:
-		a.exempt = listed
-		a.admitted.allow = limit
-	}
+	listed, admitted, exempt := clientsOf(&c, defaults)
+	a.admitted = admitted
+	a.exempt = exempt
 	hasBackend := route.Backend != "" && route.Backend != rows.NoRoute
 	if c.Closed || !hasBackend || a.admitted.isEmpty() {
 		return a
@@ -136,6 +118,34 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 	a.addKind("ExternalAuth", p.External != nil && !open)
 	a.addKind("ClientCertificate", c.ClientMode == "on")
 	return a
+}
+
+// clientsOf applies the source lists of a route, and the defaults that it inherits. listed are the clients that pass all
+// lists, admitted are those that may use the route, and exempt are those that may use it without authentication.
+func clientsOf(c *rows.Checks, defaults clients) (listed, admitted, exempt clients) {
+	listed = clients{allow: everyone, deny: union(c.Deny)}
+	if c.HasAllow {
+		listed.allow = union(c.Allow)
+	}
+	limit := everyone
+	if c.DefaultAllow {
+		limit = defaults.allow
+		listed.allow = intersection(listed.allow, limit)
+	}
+	if c.DefaultDeny {
+		listed.deny = defaults.deny.plus(listed.deny)
+	}
+
+	admitted = listed
+	switch {
+	case c.Policy == nil:
+		exempt = listed
+	case c.Policy.Any && c.HasAllow:
+		// With "satisfy: any", the allow list only says who skips authentication. Other clients may still log in.
+		exempt = listed
+		admitted.allow = limit
+	}
+	return listed, admitted, exempt
 }
 
 func (a *Access) addKind(kind string, effective bool) {

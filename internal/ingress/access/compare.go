@@ -101,7 +101,7 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 
 	// 2. Compare the paths of each changed host, and list the Ingresses whose access has changed either way.
 	c.Changed = map[string][]string{}
-	c.noteCanaries(before.Splits(), after.Splits())
+	c.noteCanaries(from.splits(), to.splits())
 	c.compareBothWays(from, to, changed)
 
 	// 3. Compare the most open route of each Ingress and Service, which finds a route that was both moved and weakened.

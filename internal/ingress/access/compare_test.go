@@ -91,6 +91,23 @@ func TestJudge_ExpressionHasAccessOfRoutesBeforeIt(t *testing.T) {
 	}
 }
 
+func TestPossibleRoute_IsUnserved(t *testing.T) {
+	table := New(restrictedSites(1, 0))
+	for name, tc := range map[string]struct {
+		access *Access
+		want   bool
+	}{
+		"unknown host":            {table.Lookup("other.example", "/"), true},
+		"open route":              {table.Lookup("app0.example", "/"), false},
+		"closed route":            {table.access(noSite, rows.ClosedBackend+"|web|closed"), false},
+		"stand-in after maxSteps": {&Access{Level: Public}, false},
+	} {
+		if got := (possibleRoute{Access: tc.access}).isUnserved(); got != tc.want {
+			t.Errorf("%s: got %t, want %t", name, got, tc.want)
+		}
+	}
+}
+
 func BenchmarkCompare_OneOf3000(b *testing.B) {
 	before := restrictedSites(3000, -1)
 	after := restrictedSites(3000, 1500)

@@ -53,7 +53,7 @@ func objectsOf(route rows.Route, splits map[string][]rows.Split) (objects []mode
 // exposureOn returns the exposure that results from the routes of some hosts.
 func (c *comparison) exposureOn(t *Table, hosts map[string]bool) exposure {
 	e := exposure{}
-	splits := t.checks.Maps.Splits()
+	splits := t.splits()
 	for _, host := range slices.Sorted(maps.Keys(hosts)) {
 		s := cmp.Or(t.sites[host], noSite)
 		for _, row := range s.Rows() {
@@ -79,7 +79,7 @@ func (c *comparison) exposures(changed map[string]bool) (before, after exposure)
 	isAffected := func(o model.Object) bool { return before[o] != nil || after[o] != nil }
 
 	output := c.after.checks.Maps
-	splits := output.Splits()
+	splits := c.after.splits()
 	unchanged := map[string]bool{}
 	for host, route := range output.Routes {
 		if !changed[host] && slices.ContainsFunc(objectsOf(route, splits), isAffected) {

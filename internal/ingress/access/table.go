@@ -3,6 +3,7 @@ package access
 import (
 	"cmp"
 	"slices"
+	"sync"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
@@ -14,6 +15,8 @@ type Table struct {
 	sites  map[string]*rows.Site
 	checks rows.CheckReader
 	cache  map[hostRoute]*Access
+	// splits returns the traffic splits by path ID. It reads them only once.
+	splits func() map[string][]rows.Split
 	// defaults has the source lists of the fleet's defaults.
 	defaults         clients
 	defaultsRevision string
@@ -41,7 +44,7 @@ var noSite = &rows.Site{}
 func New(maps rows.Maps) *Table { return newTable(maps, func(string) bool { return true }) }
 
 func newTable(maps rows.Maps, wanted func(host string) bool) *Table {
-	t := &Table{sites: maps.Sites(wanted), checks: rows.CheckReader{Maps: maps}, cache: map[hostRoute]*Access{}}
+	t := &Table{sites: maps.Sites(wanted), checks: rows.CheckReader{Maps: maps}, cache: map[hostRoute]*Access{}, splits: sync.OnceValue(maps.Splits)}
 	revision, allow, deny := t.checks.Defaults()
 	t.defaultsRevision = revision
 	t.defaults = clients{union(allow), union(deny)}
