@@ -120,6 +120,7 @@ func (f *Feed) dropObjects(kind, namespace string) {
 	stored := f.inventoryFor(namespace)
 	for _, name := range stored.Names(kind) {
 		stored.RemoveUnreadable(kind, name)
+		delete(f.renewals, task{namespace, inventory.File{Kind: kind, Name: name}})
 	}
 }
 

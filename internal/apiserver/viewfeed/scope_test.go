@@ -181,6 +181,30 @@ func TestFeed_FallsBackToNamespacesOnlyAfterLastingDenial(t *testing.T) {
 	})
 }
 
+func TestFeed_ForgetsLeasesThatAreNoLongerWatched(t *testing.T) {
+	withFeed(t, serving(namespace), func(p *pipeline) {
+		tracked := func() int {
+			p.feed.mu.Lock()
+			defer p.feed.mu.Unlock()
+			return len(p.feed.renewals)
+		}
+		lease := p.fixture.election.DeepCopy()
+		lease.Spec.RenewTime = &metav1.MicroTime{Time: time.Now()}
+		lease.Spec.LeaseDurationSeconds = new(int32(20))
+		p.put(lease)
+		if tracked() == 0 {
+			p.Error("the renewal of a watched Lease is not tracked")
+		}
+		p.remove(p.fixture.template)
+		p.remove(p.fixture.ordinary)
+		p.remove(p.fixture.checkpoint)
+		advance(time.Minute) // the expiry check is still queued
+		if got := tracked(); got != 0 {
+			p.Errorf("%d renewals are still tracked, want none", got)
+		}
+	})
+}
+
 func TestFeed_BrokenNamespaceAffectsOnlyItself(t *testing.T) {
 	for name, failure := range map[string]error{"forbidden": errDenied, "failing": errors.New("timeout")} {
 		t.Run(name, func(t *testing.T) {
