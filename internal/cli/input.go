@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -354,13 +353,25 @@ func (in *Input) ReadFile(id ObjectKey, budget *checkpoint.Budget) ([]byte, erro
 // ReadRecords returns the verified records file of a checkpoint, or nil if the checkpoint is not packed.
 // That file is part of the packed format (see package pack), and is unrelated to change records.
 func (in *Input) ReadRecords(v *views.RetainedCheckpoint) ([]byte, error) {
-	return inventory.ReadRecords(v, func(object inventory.File, size int64) ([]byte, error) {
-		id := ObjectKey{object.Kind, v.Namespace, object.Name}
-		if in.objects[id] == nil {
-			return nil, errors.New(in.MissingReason(id))
-		}
-		return in.ReadFile(id, checkpoint.NewBudgetWithLimit(size))
-	})
+	f := inventory.RecordsFile(v)
+	if f == nil {
+		return nil, nil
+	}
+	if f.Verdict != string(checkpoint.Verified) || f.Object == nil || f.Size == nil {
+		return nil, fmt.Errorf("file %s is not verified: %s", f.Path, f.Reason)
+	}
+	id := ObjectKey{f.Object.Kind, v.Namespace, f.Object.Name}
+	if in.objects[id] == nil {
+		return nil, fmt.Errorf("reading file %s: %s", f.Path, in.MissingReason(id))
+	}
+	records, err := in.ReadFile(id, checkpoint.NewBudgetWithLimit(*f.Size))
+	if err == nil && checkpoint.FileChecksum(records) != f.Checksum {
+		err = inventory.ErrChanged
+	}
+	if err != nil {
+		return nil, fmt.Errorf("reading file %s: %w", f.Path, err)
+	}
+	return records, nil
 }
 
 // TimeOf returns the time as of which a namespace is judged. For files, that is the newest timestamp in

@@ -207,7 +207,7 @@ func changesBetween(from, to *plan.Plan) []section {
 		}
 	}
 	routes := routing.Diff(routing.New(from, nil, nil), routing.New(to, nil, nil)).Routes
-	changed := changedRoutes(from, to)
+	changed := changedRoutes(from, to) // routes.Changed without the routes that differ only in their guards
 	if others := len(routes.Changed) - len(changed); others > 0 {
 		parts = slices.Insert(parts, 0, fmt.Sprintf("the check for ambiguous paths, on other routes to Services whose protection changes: %d", others))
 	}

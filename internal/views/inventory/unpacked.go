@@ -64,28 +64,8 @@ func VersionOf(f *views.ArtifactStatus) string {
 	return f.Checksum
 }
 
-// ReadRecords returns the verified records file of a complete view, or nil if the checkpoint is not packed. It calls
-// read at most once, with the file's size in bytes.
-func ReadRecords(v *views.RetainedCheckpoint, read func(object File, size int64) ([]byte, error)) ([]byte, error) {
-	f := RecordsFile(v)
-	if f == nil {
-		return nil, nil
-	}
-	if f.Verdict != string(checkpoint.Verified) || f.Object == nil || f.Size == nil {
-		return nil, fmt.Errorf("file %s is not verified: %s", f.Path, f.Reason)
-	}
-	records, err := read(File{f.Object.Kind, f.Object.Name}, *f.Size)
-	if err == nil && checkpoint.FileChecksum(records) != f.Checksum {
-		err = ErrChanged
-	}
-	if err != nil {
-		return nil, fmt.Errorf("reading file %s: %w", f.Path, err)
-	}
-	return records, nil
-}
-
-// UnpackedPlan returns the plan of a checkpoint with its backends. records is the result of ReadRecords. The plan lacks
-// the packed certificates, whose paths are returned instead.
+// UnpackedPlan returns the plan of a checkpoint with its backends. records is the verified content of RecordsFile, or
+// nil if there is none. The plan lacks the packed certificates, whose paths are returned instead.
 func UnpackedPlan(cfg *v1alpha1.HAProxyCfg, records []byte) (p *plan.Plan, certificates []string, err error) {
 	p, err = checkpoint.DecodePlan(cfg.Spec.RetainedPlan)
 	if err != nil || records == nil {
