@@ -82,31 +82,8 @@ func (c *Client) apply(ctx context.Context, target Target, request ApplyRequest,
 	return &result, nil
 }
 
-// encode builds the multipart body, with the manifest first as the agent requires. File contents
-// are referenced rather than copied. Write errors are ignored because all writes go to memory.
-//
-// The multipart writer produces only boundaries and headers, into frame. out alternates between those and the contents.
+// encode builds the multipart body, with the manifest first as the agent requires.
 func (c *Client) encode(request ApplyRequest, shouldSend func(api.File) bool) (out net.Buffers, contentType string) {
-	var frame bytes.Buffer
-	form := multipart.NewWriter(&frame)
-	// proof is the cache key for the compressed content. It is empty for the manifest, which is
-	// not compressed. diff is sent instead of content, unless it is nil.
-	add := func(disposition, proof string, content, diff []byte) {
-		header := textproto.MIMEHeader{}
-		header.Set("Content-Disposition", disposition)
-		header.Set("Content-Type", "application/octet-stream")
-		switch {
-		case diff != nil:
-			header.Set("Content-Encoding", api.EncodingDiff)
-			content = diff
-		case proof != "":
-			header.Set("Content-Encoding", api.EncodingS2)
-			content = c.compressed.get(proof, content)
-		}
-		_, _ = form.CreatePart(header)
-		out = append(out, bytes.Clone(frame.Bytes()), content)
-		frame.Reset()
-	}
 	sent := request.Manifest
 	files := sent.Files
 	var patch api.Patch
@@ -118,19 +95,64 @@ func (c *Client) encode(request ApplyRequest, shouldSend func(api.File) bool) (o
 	}
 	c.compressed.retain(sent.PlanProof, files)
 	manifest, _ := json.Marshal(sent) // Marshaling strings and numbers cannot fail.
-	add(fmt.Sprintf("form-data; name=%q", api.PartManifest), "", manifest, nil)
+	body := newMultipartBody(&c.compressed)
+	body.add(fmt.Sprintf("form-data; name=%q", api.PartManifest), bodyPart{content: manifest})
 	if request.Plan != nil {
-		add(fmt.Sprintf("form-data; name=%q", api.PartPlan), request.Manifest.PlanProof, request.Plan, patch.Plan)
+		body.add(fmt.Sprintf("form-data; name=%q", api.PartPlan), bodyPart{content: request.Plan, proof: sent.PlanProof, diff: patch.Plan})
 	}
 	for _, f := range files {
 		// Skip files whose content the caller did not provide. If the agent lacks them too, it
 		// reports them as missing.
 		if content, ok := request.Parts[f.Path]; ok && shouldSend(f) {
-			add(multipart.FileContentDisposition(api.PartFile, f.Path), f.Proof, content, patch.Parts[f.Path])
+			body.add(multipart.FileContentDisposition(api.PartFile, f.Path), bodyPart{content: content, proof: f.Proof, diff: patch.Parts[f.Path]})
 		}
 	}
-	_ = form.Close()
-	return append(out, bytes.Clone(frame.Bytes())), form.FormDataContentType()
+	return body.finish()
+}
+
+// multipartBody builds a body that references the contents of its parts instead of copying them. Write errors are
+// ignored because all writes go to memory.
+type multipartBody struct {
+	compressed *compressionCache
+	// form writes only boundaries and headers, into frame. buffers alternates between those and the contents.
+	form    *multipart.Writer
+	frame   *bytes.Buffer
+	buffers net.Buffers
+}
+
+// bodyPart is the manifest, the plan or a file.
+type bodyPart struct {
+	content []byte
+	proof   string // the cache key of the compressed content; if empty, content is not compressed
+	diff    []byte // if not nil, it is sent instead of content
+}
+
+func newMultipartBody(compressed *compressionCache) multipartBody {
+	frame := new(bytes.Buffer)
+	return multipartBody{compressed: compressed, form: multipart.NewWriter(frame), frame: frame}
+}
+
+func (b *multipartBody) add(disposition string, part bodyPart) {
+	header := textproto.MIMEHeader{}
+	header.Set("Content-Disposition", disposition)
+	header.Set("Content-Type", "application/octet-stream")
+	content := part.content
+	switch {
+	case part.diff != nil:
+		header.Set("Content-Encoding", api.EncodingDiff)
+		content = part.diff
+	case part.proof != "":
+		header.Set("Content-Encoding", api.EncodingS2)
+		content = b.compressed.get(part.proof, content)
+	}
+	_, _ = b.form.CreatePart(header)
+	b.buffers = append(b.buffers, bytes.Clone(b.frame.Bytes()), content)
+	b.frame.Reset()
+}
+
+func (b *multipartBody) finish() (body net.Buffers, contentType string) {
+	_ = b.form.Close()
+	return append(b.buffers, bytes.Clone(b.frame.Bytes())), b.form.FormDataContentType()
 }
 
 // compressionCache compresses each file once for all pods. It keeps only the files of the most

@@ -56,6 +56,8 @@ func NewSlotPool(d *Disk, l Layout) *SlotPool {
 
 func slotName(i int) string { return fmt.Sprintf("s%d", i) }
 
+func (s *SlotPool) isFree(slot string) bool { return !s.staged[slot] && !s.kept[slot] }
+
 // claim returns the ID for a new set in the free slot with the most leftover files, and those files.
 // It skips slots that cannot be cleaned, for example because a file is mounted into them.
 func (s *SlotPool) claim() (id string, leftovers map[string]api.File, err error) {
@@ -63,14 +65,14 @@ func (s *SlotPool) claim() (id string, leftovers map[string]api.File, err error)
 	defer s.mu.Unlock()
 	var free []string
 	for i := range MaxSlots {
-		if slot := slotName(i); !s.staged[slot] && !s.kept[slot] {
+		if slot := slotName(i); s.isFree(slot) {
 			free = append(free, slot)
 		}
 	}
 	slices.SortStableFunc(free, func(a, b string) int { return len(s.files[b]) - len(s.files[a]) })
 	lastErr := errors.New("no free slot for a file set")
 	for _, slot := range free {
-		err := s.retire(slot, s.files[slot])
+		err := s.retire(slot, s.files[slot]) // keeps all known files
 		if err == nil {
 			err = s.disk.Mkdir(filepath.Join(s.Layout.Slot(slot), FilesDir))
 		}
@@ -103,6 +105,16 @@ func (s *SlotPool) PrepareSpares(committed *Set) error {
 	s.record(committed)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for _, slot := range s.sparesToFill(committed) {
+		if err := s.fill(slot, committed); err != nil {
+			return errors.Join(err, s.empty(slot))
+		}
+	}
+	return nil
+}
+
+// sparesToFill returns the free slots to fill, so that MaxGoodSets other slots have nearly all files of the committed set.
+func (s *SlotPool) sparesToFill(committed *Set) []string {
 	needed := MaxGoodSets
 	var candidates []string
 	for i := range MaxSlots {
@@ -113,16 +125,14 @@ func (s *SlotPool) PrepareSpares(committed *Set) error {
 		switch {
 		case countLacking(s.files[slot], committed) <= MaxLinksPerUpdate:
 			needed--
-		case !s.staged[slot] && !s.kept[slot]:
+		case s.isFree(slot):
 			candidates = append(candidates, slot)
 		}
 	}
-	for _, slot := range candidates[:max(0, min(needed, len(candidates)))] {
-		if err := s.fill(slot, committed); err != nil {
-			return errors.Join(err, s.empty(slot))
-		}
+	if needed <= 0 {
+		return nil
 	}
-	return nil
+	return candidates[:min(needed, len(candidates))]
 }
 
 // countLacking counts the files of a set that are not among held.
@@ -221,6 +231,7 @@ func (s *SlotPool) retire(slot string, keep map[string]api.File) error {
 	return nil
 }
 
+// prune removes a slot's metadata, and its files that are not in keep. It does nothing if the contents are unknown.
 func (s *SlotPool) prune(slot string, keep map[string]api.File) error {
 	if len(s.files[slot]) == 0 {
 		return nil

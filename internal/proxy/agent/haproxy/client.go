@@ -152,32 +152,29 @@ func (c *Client) Reload(ctx context.Context, nonce string) (o ReloadResult) {
 //   - A higher count, and a new worker with the nonce: it has succeeded.
 //   - A higher count, and the master reports a failure: it was rejected.
 //   - A higher count, and neither: the new worker is still starting.
-func (o *ReloadResult) step(ctx context.Context, c *Client, nonce string) bool {
+func (o *ReloadResult) step(ctx context.Context, c *Client, nonce string) (done bool) {
 	seen, err := c.Observe(ctx)
-	hasNewWorker := seen.Reloads > o.Before.Reloads && seen.WorkerID() != o.Before.WorkerID()
-	switch {
-	case seen.MasterPID == 0:
+	if seen.MasterPID == 0 {
 		// The master re-executes itself during a reload and may refuse or reset connections. That
 		// says nothing about the result.
 		o.Err = err
 		return false
-	case seen.MasterPID != o.Before.MasterPID || seen.Reloads < o.Before.Reloads:
-		// This is the first observation, or the master has restarted and may have read its files
-		// at any time. In a container every master has the same PID, so the reload counter is
-		// checked too.
+	}
+	if seen.MasterPID != o.Before.MasterPID || seen.Reloads < o.Before.Reloads {
+		// Start over: this is the first observation, or the master has restarted and may have read its files at any
+		// time. In a container every master has the same PID, so the reload counter is checked too.
 		o.Before = seen
-	case err == nil && seen.Info.Description == nonce && hasNewWorker:
-		o.After = seen
-		o.Err = nil
-		o.Result = api.OutcomeReload
-		return true
 	}
 	o.After = seen
 	o.Err = err
+	hasNewWorker := seen.WorkerID() != o.Before.WorkerID()
 	switch {
 	case seen.Reloads == o.Before.Reloads:
 		return o.send(ctx, c)
-	case seen.Failed > 0 && err == nil:
+	case err == nil && hasNewWorker && seen.Info.Description == nonce:
+		o.Result = api.OutcomeReload
+		return true
+	case err == nil && seen.Failed > 0:
 		// The response to "reload" was lost. The result does not depend on the log.
 		log, _ := c.CLI.Query(ctx, c.MasterSocket, "show startup-logs")
 		o.Log = strings.TrimSpace(log)
@@ -189,7 +186,7 @@ func (o *ReloadResult) step(ctx context.Context, c *Client, nonce string) bool {
 }
 
 // send sends "reload". It returns true only if the response reports a failed reload.
-func (o *ReloadResult) send(ctx context.Context, c *Client) bool {
+func (o *ReloadResult) send(ctx context.Context, c *Client) (rejected bool) {
 	response, err := c.CLI.Query(ctx, c.MasterSocket, "reload")
 	if err != nil {
 		o.Err = err

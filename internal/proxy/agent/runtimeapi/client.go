@@ -41,34 +41,34 @@ const (
 // For an update, the caller sets Changed and ChangedBackends, and calls Run and then VerifyUpdate. To look for drift
 // (changes that the agent did not make), it leaves both nil and calls Compare.
 type Client struct {
-	// crtLists caches the result of readCRTLists.
-	crtLists func() (map[string]crtList, error)
-	// loadedCerts caches the names of the certificates that the worker had before the update.
-	loadedCerts []string
+	// The worker.
+	cli    *haproxy.CLI
+	socket string
+	prefix string // "@!PID " when socket is the master's
+
+	// The file set.
+	Root   *os.Root
+	Files  map[string]api.File // by path
+	output *streamed.Output    // identifies the streamed servers, which are not compared with the configuration
+
 	// Changed limits comparisons to these paths. If it is nil, all files are compared.
 	Changed map[string]bool
 	// ChangedBackends limits comparisons to these backends. If it is nil, all servers are compared.
 	ChangedBackends sets.Set[string]
-	// servers caches the parsed configuration. It returns nil if the servers cannot be determined.
-	servers func() *backendConfig
-	// output identifies the streamed servers, which are not compared with the configuration.
-	output *streamed.Output
-	// committedServers is like servers, for the set that an update starts from.
-	committedServers func() *backendConfig
-	// Draining starts as a copy of the agent's draining objects. Operations update it.
-	Draining     map[string]DrainingObject
-	timeDeleting time.Duration
-	routingWait  time.Duration
-	// addressChanged is true after an operation has set the address of an existing server.
-	addressChanged bool
 
-	cli    *haproxy.CLI
-	socket string
-	prefix string   // "@!PID " when socket is the master's
-	Root   *os.Root // the set's files
-	Files  map[string]api.File
-	Config func() (string, error)
-	mapIDs map[string]string // cached map IDs by path
+	// These are read on first use, and then cached.
+	Config           func() (string, error) // the text of the set's configuration
+	servers          func() *backendConfig  // nil if the servers cannot be determined
+	committedServers func() *backendConfig  // like servers, for the set that an update starts from
+	crtLists         func() (map[string]crtList, error)
+	loadedCerts      []string          // the names of the worker's certificates before the update
+	mapIDs           map[string]string // the IDs of the worker's maps, by path
+
+	// The state of an update.
+	Draining       map[string]DrainingObject // starts as a copy of the agent's, and is changed by operations
+	timeDeleting   time.Duration             // the part of deleteBudget that is used up
+	routingWait    time.Duration
+	addressChanged bool // an operation has set the address of an existing server
 }
 
 // Options names the worker and the file set of a Client.
@@ -250,11 +250,15 @@ func (c *Client) exec(ctx context.Context, command string, successPrefixes ...st
 	if err != nil {
 		return err
 	}
-	worked := len(successPrefixes) == 0 && strings.TrimSpace(response) == ""
-	if !worked && !slices.ContainsFunc(successPrefixes, func(s string) bool { return strings.Contains("\n"+response, "\n"+s) }) {
-		return errRejectedByWorker
+	if len(successPrefixes) == 0 && strings.TrimSpace(response) == "" {
+		return nil
 	}
-	return nil
+	for _, prefix := range successPrefixes {
+		if strings.Contains("\n"+response, "\n"+prefix) {
+			return nil
+		}
+	}
+	return errRejectedByWorker
 }
 
 // addBackend creates and publishes a backend, or publishes a draining one again.

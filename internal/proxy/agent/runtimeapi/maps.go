@@ -212,24 +212,9 @@ func (c *Client) mergeRows(ctx context.Context, id string, content []byte) ([]by
 	}
 	// 2. Collect the rows that only the worker has, and attach them to its next row whose key the file has too.
 	var unplaced []byte
-	err := c.cli.Stream(ctx, c.socket, c.prefix+"show map "+id, func(response io.Reader) error {
-		worker := rowReader{scanner: newLineScanner(response), parse: parseWorkerRow}
-		for {
-			row, more, err := worker.next()
-			if !more && !worker.ended {
-				return cmp.Or(err, io.ErrUnexpectedEOF)
-			}
-			if !more {
-				return err
-			}
-			key, _ := row.cut()
-			if placed, inFile := preceding[string(key)]; !inFile {
-				unplaced = append(append(unplaced, row...), '\n')
-			} else if unplaced != nil {
-				preceding[string(key)] = append(placed, unplaced...)
-				unplaced = nil
-			}
-		}
+	err := c.cli.Stream(ctx, c.socket, c.prefix+"show map "+id, func(response io.Reader) (err error) {
+		unplaced, err = attachWorkerRows(response, preceding)
+		return err
 	})
 	// 3. Print each row of the file after the rows that are attached to it. Unattached rows come last.
 	merged := make([]byte, 0, len(content))
@@ -240,6 +225,29 @@ func (c *Client) mergeRows(ctx context.Context, id string, content []byte) ([]by
 		delete(preceding, string(key))
 	}
 	return append(merged, unplaced...), err
+}
+
+// attachWorkerRows reads a "show map" response. It appends each row whose key is not in preceding to the entry of the
+// next key that is. It returns the rows that no such key follows.
+func attachWorkerRows(response io.Reader, preceding map[string][]byte) ([]byte, error) {
+	var unplaced []byte
+	worker := rowReader{scanner: newLineScanner(response), parse: parseWorkerRow}
+	for {
+		row, more, err := worker.next()
+		if !more && !worker.ended {
+			return unplaced, cmp.Or(err, io.ErrUnexpectedEOF)
+		}
+		if !more {
+			return unplaced, err
+		}
+		key, _ := row.cut()
+		if placed, inFile := preceding[string(key)]; !inFile {
+			unplaced = append(append(unplaced, row...), '\n')
+		} else if unplaced != nil {
+			preceding[string(key)] = append(placed, unplaced...)
+			unplaced = nil
+		}
+	}
 }
 
 // replaceMap fills a new version of a map and commits it atomically.

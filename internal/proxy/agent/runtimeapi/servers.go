@@ -81,66 +81,100 @@ func parseServers(config string) *backendConfig {
 		defaults: make(map[string]string), lateDefaults: make(map[string]bool),
 		conditional: sets.New[string](), profiles: make(map[string]string),
 	}
-	current := ""     // the enclosing backend, if any
-	depth := 0        // the number of enclosing ".if" blocks
-	sectionDepth := 0 // the depth of the line that started the section
-	// sectionUnknown is true after an ".if" branch that started a section. The following lines belong to that section
-	// or to an earlier one, depending on the condition.
-	sectionUnknown := false
-	profile := "" // the last defaults section
+	var at configPosition
 	for line := range strings.Lines(config) {
 		fields := syntax.Fields(line)
 		if len(fields) == 0 {
 			continue
 		}
-		word := fields[0]
-		startsSection := syntax.StartsSection(word)
-		declaresServers := word == "server" || word == "default-server" || word == "server-template"
-		switch {
-		case word == ".if":
-			depth++
-		case word == ".elif" || word == ".else" || word == ".endif":
-			sectionStartedInBlock := depth > 0 && sectionDepth >= depth
-			sectionUnknown = sectionUnknown || sectionStartedInBlock
-			if word == ".endif" {
-				depth = max(0, depth-1)
+		switch word := fields[0]; word {
+		case ".if":
+			at.depth++
+		case ".elif", ".else":
+			at.endBranch()
+		case ".endif":
+			at.endBranch()
+			at.depth = max(0, at.depth-1)
+		case "server", "default-server", "server-template":
+			if at.sectionUnknown {
+				return nil
 			}
-		case declaresServers && sectionUnknown:
-			return nil
-		case word == "server" && current != "" && len(fields) > 2:
-			found.servers[current][fields[1]] = parseServerLine(fields)
-		case (word == "backend" || word == "listen") && len(fields) > 1:
-			current = fields[1]
-			found.servers[current] = map[string]serverConfig{}
-			found.profiles[current] = profile
-			if len(fields) > 3 && fields[2] == "from" {
-				found.profiles[current] = fields[3]
+			found.addServerLine(at, fields)
+		default:
+			if syntax.StartsSection(word) {
+				at.startSection(fields)
+				found.addSection(at, fields)
 			}
-		case word == "defaults":
-			current = ""
-			profile = ""
-			if len(fields) > 1 {
-				profile = fields[1]
-			}
-		case startsSection:
-			current = ""
-		case word == "default-server":
-			found.addDefaults(current, fields[1:])
-		case word == "server-template" && current != "":
-			found.hasTemplate[current] = true
-		}
-		if startsSection {
-			sectionDepth = depth
-			sectionUnknown = false
-		}
-		if depth > 0 && current != "" && (startsSection || declaresServers) {
-			found.conditional.Insert(current)
 		}
 	}
 	for backend := range found.conditional {
 		delete(found.servers, backend)
 	}
 	return found
+}
+
+// configPosition says which section and ".if" blocks enclose a line of a configuration.
+type configPosition struct {
+	backend      string // the name of the "backend" or "listen" section; empty in any other
+	profile      string // the name of the last "defaults" section
+	depth        int    // the number of enclosing ".if" blocks
+	sectionDepth int    // the depth of the line that started the section
+	// sectionUnknown is true after an ".if" branch that started a section. The following lines belong to that section
+	// or to an earlier one, depending on the condition.
+	sectionUnknown bool
+}
+
+// endBranch leaves one branch of an ".if" block.
+func (p *configPosition) endBranch() {
+	if p.depth > 0 && p.sectionDepth >= p.depth {
+		p.sectionUnknown = true
+	}
+}
+
+// startSection enters the section whose first line has these fields.
+func (p *configPosition) startSection(fields []string) {
+	*p = configPosition{profile: p.profile, depth: p.depth, sectionDepth: p.depth}
+	name := ""
+	if len(fields) > 1 {
+		name = fields[1]
+	}
+	switch fields[0] {
+	case "backend", "listen":
+		p.backend = name
+	case "defaults":
+		p.profile = name
+	}
+}
+
+// addSection records the section that has just started, if it is a backend: "backend NAME [from PROFILE]".
+func (b *backendConfig) addSection(at configPosition, fields []string) {
+	if at.backend == "" {
+		return
+	}
+	b.servers[at.backend] = map[string]serverConfig{}
+	b.profiles[at.backend] = at.profile
+	if len(fields) > 3 && fields[2] == "from" {
+		b.profiles[at.backend] = fields[3]
+	}
+	if at.depth > 0 {
+		b.conditional.Insert(at.backend)
+	}
+}
+
+// addServerLine records a "server", "default-server" or "server-template" line.
+func (b *backendConfig) addServerLine(at configPosition, fields []string) {
+	inBackend := at.backend != ""
+	switch word := fields[0]; {
+	case word == "default-server":
+		b.addDefaults(at.backend, fields[1:])
+	case word == "server" && inBackend && len(fields) > 2:
+		b.servers[at.backend][fields[1]] = parseServerLine(fields)
+	case word == "server-template" && inBackend:
+		b.hasTemplate[at.backend] = true
+	}
+	if inBackend && at.depth > 0 {
+		b.conditional.Insert(at.backend)
+	}
 }
 
 // addDefaults records the words of a default-server line.
@@ -221,11 +255,13 @@ func (c *Client) checkServers(response string, requested sets.Set[string]) error
 // serverDifference describes how a worker's server differs from the configuration, or returns "".
 func (c *Client) serverDifference(backend string, got haproxy.Server) string {
 	config := c.servers()
-	want, listed := config.servers[backend][got.Name]
+	if want, listed := config.servers[backend][got.Name]; listed {
+		want.fullyParsed = want.fullyParsed && config.plainDefaults
+		return want.difference(got)
+	}
+	// The configuration does not list the server, so look for another reason why the worker has it.
 	_, draining := c.Draining[backend+"/"+got.Name]
 	switch {
-	case listed:
-		want.fullyParsed = want.fullyParsed && config.plainDefaults
 	case c.output.Owns(backend, got.Name):
 		return "" // streamed.Updater.Audit compares it.
 	case draining && got.State != haproxy.ServerMaintenance:
@@ -234,11 +270,10 @@ func (c *Client) serverDifference(backend string, got haproxy.Server) string {
 		return ""
 	case config.servers[backend] == nil:
 		return "" // The backend is internal, removed, or omitted by parseServers.
-	case !config.hasTemplate[backend]:
-		return "is not in the configuration"
+	case config.hasTemplate[backend]:
+		return serverConfig{}.difference(got) // Compare it with its own initial values.
 	}
-	// The server is listed, or comes from a server-template. In that case want is zero, so its initial values apply.
-	return want.difference(got)
+	return "is not in the configuration"
 }
 
 // difference ignores the changes that health checks, DNS resolvers and agent checks make.

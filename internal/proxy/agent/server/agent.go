@@ -56,22 +56,30 @@ type agent struct {
 	// semaphore so that waiting for it can be canceled.
 	lock *semaphore.Weighted
 
-	journal    *journal
-	lastRepair time.Time      // time of repairWorker's last attempt; zero after it succeeds
-	dirty      bool           // the journal has changes that are not on disk yet
-	current    *filestore.Set // the committed set; nil if its metadata is unreadable
-	filesErr   error
+	// What is on disk. A set is a directory with the files of one output. It is committed once a worker is verified to run it.
+	journal  *journal
+	dirty    bool           // the journal has changes that are not on disk yet
+	current  *filestore.Set // the committed set; nil if its metadata is unreadable
+	filesErr error          // why the files do not match the committed set
+
+	// What HAProxy last reported.
 	observed   haproxy.Observation
 	observeErr error
 	master     masterState // the last master that responded
-	// lastReload is the time of the last reload attempt, successful or not.
-	lastReload     time.Time
-	scheduled      *filestore.Set // the set named by journal.Scheduled
-	wake           wakeup.Signal  // tells the watch loop that a reload was scheduled
-	lastStoppedPID int64          // the last old worker whose sessions were closed
+
+	// Reloads.
+	lastReload time.Time      // time of the last attempt, successful or not
+	lastRepair time.Time      // time of repairWorker's last attempt; zero after it succeeds
+	scheduled  *filestore.Set // the set named by journal.Scheduled
+	wake       wakeup.Signal  // tells the watch loop that a reload was scheduled
+
+	// Old workers and removed servers that still have connections.
+	lastStoppedPID int64 // the last old worker whose sessions were closed
 	lastStoppedAt  time.Time
 	lastEviction   *api.Eviction
-	lastSweep      time.Time              // start of the last sweepDraining
+	lastSweep      time.Time // start of the last sweepDraining
+
+	// Drift.
 	drift          *runtimeapi.DriftError // result of the last comparison with the worker
 	lastDrift      *api.Drift             // last modification by someone else; it outlasts the repair
 	driftAfterLoad *runtimeapi.DriftError // drift found right after the current set was loaded
@@ -79,6 +87,7 @@ type agent struct {
 	// matchedCertificates has the results of the last drift check, by group of files.
 	matchedCertificates [fileGroups]sets.Set[certificateMatch]
 
+	// Streamed endpoints.
 	incoming *filestore.Set              // the set of the apply in progress, or of one that will be retried for its endpoints
 	outputs  map[string]*streamed.Output // by the proof of the configuration
 	tracked  map[string]*streamed.Output // the last argument of endpoints.Track
@@ -117,20 +126,25 @@ func (a *agent) watch(ctx context.Context) {
 			return
 		case <-a.wake:
 		case <-timer.C:
-			if !a.lock.TryAcquire(1) {
-				break // The request that holds the lock observes HAProxy itself.
-			}
-			if s := a.journal.Scheduled; s != nil && untilDue(s.Due, time.Now()) <= 0 {
-				a.runScheduledReload(ctx, s)
-			} else {
-				a.refresh(ctx)
-			}
-			a.maintainEndpoints(ctx)
-			a.publishState()
-			a.lock.Release(1)
+			a.watchOnce(ctx)
 		}
 		timer.Reset(a.nextWatchDelay())
 	}
+}
+
+// watchOnce runs one round of the watch loop, unless the agent is busy.
+func (a *agent) watchOnce(ctx context.Context) {
+	if !a.lock.TryAcquire(1) {
+		return // The request that holds the lock observes HAProxy itself.
+	}
+	defer a.lock.Release(1)
+	if s := a.journal.Scheduled; s != nil && untilDue(s.Due, time.Now()) <= 0 {
+		a.runScheduledReload(ctx, s)
+	} else {
+		a.refresh(ctx)
+	}
+	a.maintainEndpoints(ctx)
+	a.publishState()
 }
 
 // refresh observes the master and the worker. A worker counts as owned if it reports the committed
@@ -176,6 +190,7 @@ func (l masterState) restarted(before masterState) bool {
 	return l.MasterPID != before.MasterPID || l.Reloads < before.Reloads || changedWithoutReload
 }
 
+// recordObservation stores a result of haproxy.Client.Observe, and reports what has changed in logs and metrics.
 func (a *agent) recordObservation(ctx context.Context, seen haproxy.Observation, err error) {
 	before := a.workerStatus()
 	pid := a.observed.Info.PID
@@ -184,15 +199,7 @@ func (a *agent) recordObservation(ctx context.Context, seen haproxy.Observation,
 	after := a.workerStatus()
 	logger := klog.FromContext(ctx)
 	if err == nil {
-		next := masterState{MasterPID: seen.MasterPID, Reloads: seen.Reloads, Worker: seen.Info.PID, WorkerStart: seen.Info.StartTime}
-		if next.restarted(a.master) {
-			a.metrics.masterRestarts.Inc()
-			logger.Info("HAProxy master restarted", "master", next.MasterPID, "worker", next.Worker)
-		}
-		if next != a.master {
-			a.drift = nil // The drift belonged to the previous worker.
-		}
-		a.master = next
+		a.recordMaster(ctx, seen)
 	}
 	old := len(seen.Old)
 	if seen.MasterPID == 0 {
@@ -208,6 +215,19 @@ func (a *agent) recordObservation(ctx context.Context, seen haproxy.Observation,
 	case after == api.WorkerOwned && pid != seen.Info.PID:
 		logger.Info("Worker is running the committed file set", "worker", seen.Info.PID, "set", a.journal.Current)
 	}
+}
+
+// recordMaster notices a restarted master or a new worker in a complete observation.
+func (a *agent) recordMaster(ctx context.Context, seen haproxy.Observation) {
+	next := masterState{MasterPID: seen.MasterPID, Reloads: seen.Reloads, Worker: seen.Info.PID, WorkerStart: seen.Info.StartTime}
+	if next.restarted(a.master) {
+		a.metrics.masterRestarts.Inc()
+		klog.FromContext(ctx).Info("HAProxy master restarted", "master", next.MasterPID, "worker", next.Worker)
+	}
+	if next != a.master {
+		a.drift = nil // The drift belonged to the previous worker.
+	}
+	a.master = next
 }
 
 // nonce returns the nonce that a worker running the committed set reports.

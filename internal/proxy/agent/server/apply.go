@@ -87,6 +87,7 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 	if c := checkTemplate(up.template, a.journal.template()); c != nil {
 		return nil, c
 	}
+	// checkTemplate accepts another UID only from a template that was deleted and recreated under the same name.
 	takeover := a.journal.TemplateUID != "" && a.journal.TemplateUID != up.template.uid
 	if takeover && m.ExpectedPhase == api.PhaseBootstrap {
 		return nil, newConflict(api.ReasonWrongTemplate, "this pod belongs to template %s, and a recovery cannot take it over", a.journal.TemplateUID)
@@ -97,14 +98,8 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 	if a.isRetry(m, up.manifestHash) {
 		return a.journal.LastApply, up.staging.Discard()
 	}
-	// Raise the fence before acting on the request. It is persisted together with the result.
+	a.raiseFence(m, up.term)
 	j := a.journal
-	if j.Fence != m.Token || j.FencePlan != planOf(m) {
-		j.Fence = m.Token
-		j.FencePlan = planOf(m)
-		j.FenceTerm = up.term
-		a.dirty = true
-	}
 	if c := checkBaseline(m, a.phase(), a.appliedPlan(), j.token()); c != nil {
 		a.cancelFencedReload(ctx)
 		return nil, c
@@ -127,6 +122,18 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 	return a.applyOutput(ctx, up, pending)
 }
 
+// raiseFence records the manifest's token as the highest that the pod has seen. It is persisted with the apply's result.
+func (a *agent) raiseFence(m *api.Manifest, term string) {
+	j := a.journal
+	if j.Fence == m.Token && j.FencePlan == planOf(m) {
+		return
+	}
+	j.Fence = m.Token
+	j.FencePlan = planOf(m)
+	j.FenceTerm = term
+	a.dirty = true
+}
+
 // isRetry reports whether this exact manifest was the last successful apply and is still in
 // effect. A client resends a manifest when it has missed the response.
 func (a *agent) isRetry(m *api.Manifest, manifestHash string) bool {
@@ -141,21 +148,40 @@ func (a *agent) isRetry(m *api.Manifest, manifestHash string) bool {
 		a.workerStatus() == api.WorkerOwned && a.phase() == api.PhaseConfigured
 }
 
-// applyOutput applies the upload in the first of these ways that is possible:
-//
-//  1. A no-op, if the pod already has this output.
-//  2. A switch of files, if no file that the worker loads has changed.
-//  3. Runtime operations, if the manifest has them and they succeed.
-//  4. A reload, now or at a scheduled time.
-//
-// The first two require that the worker and the files still match the committed set. If they do not, the agent reloads.
-func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*api.Result, error) {
-	m := &up.manifest
-	// Comparing the worker is expensive, so do it only if that can avoid a reload.
+// applyMethod is a way to make a pod run an output. The methods are listed from the cheapest to the most expensive.
+type applyMethod int
+
+const (
+	methodNoop     applyMethod = iota // the pod already has the output
+	methodFileOnly                    // switch the files, because none that the worker loads has changed
+	methodInPlace                     // run the manifest's runtime operations, and reload if they fail
+	methodReload                      // reload, now or at a scheduled time
+)
+
+// chooseMethod returns the cheapest method that can apply a manifest.
+func (a *agent) chooseMethod(ctx context.Context, m *api.Manifest) applyMethod {
 	same := m.Mode == api.ModeAuto && a.committedPlan() == planOf(m) && a.current.SameFiles(m.Files)
 	fileOnly := m.Mode == api.ModeAuto && !same && a.isFileOnlyChange(m.Files)
-	inSync := (same || fileOnly) && a.isInSync(ctx)
-	if same && inSync {
+	// Before leaving the worker as it is, check that it and the files still match the committed set. If they do not,
+	// only a reload helps, because an in-place update trusts unchanged files.
+	if (same || fileOnly) && !a.isInSync(ctx) {
+		return methodReload
+	}
+	switch {
+	case same:
+		return methodNoop
+	case fileOnly:
+		return methodFileOnly
+	case a.canUpdateInPlace(m):
+		return methodInPlace
+	}
+	return methodReload
+}
+
+// applyOutput applies an upload that is not a canary.
+func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*api.Result, error) {
+	method := a.chooseMethod(ctx, &up.manifest)
+	if method == methodNoop {
 		if err := up.staging.Discard(); err != nil {
 			klog.FromContext(ctx).Error(err, "Failed to remove an unneeded upload")
 		}
@@ -164,29 +190,20 @@ func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*a
 	if a.isStopping() {
 		return nil, errStopping
 	}
-	// An in-place update trusts unchanged files, so it must not follow a failed comparison.
-	outOfSync := (same || fileOnly) && !inSync
-	fileOnly = fileOnly && inSync
-	staged := up.newSet()
-	act := &activation{staged: staged, pending: p, due: a.nextReloadTime(up.reloadInterval)}
-	if fileOnly {
-		staged.Inherit(a.current, a.observed)
-	} else if !outOfSync && a.canUpdateInPlace(m) {
-		result, err := a.updateInPlace(ctx, act, up)
-		if result != nil || err != nil {
-			return result, err
-		}
-		staged.NonceSetID = ""
-		staged.UpdatedWorker = nil // Fall back to a reload, which needs a new nonce.
+	act := &activation{staged: up.newSet(), pending: p, due: a.nextReloadTime(up.reloadInterval)}
+	switch method {
+	case methodFileOnly:
+		return a.applyFileOnly(ctx, act, up)
+	case methodInPlace:
+		return a.applyInPlaceOrReload(ctx, act, up)
 	}
-	if !fileOnly {
-		result, err := a.applyByReload(ctx, act, up)
-		if err != nil && len(act.ops) > 0 {
-			a.distrustWorker() // A failed in-place update has changed it, and no reload follows.
-		}
-		return result, err
-	}
-	if err := a.completeSet(up, staged); err != nil {
+	return a.applyByReload(ctx, act, up)
+}
+
+// applyFileOnly makes the staged set current without changing the worker.
+func (a *agent) applyFileOnly(ctx context.Context, act *activation, up *upload) (*api.Result, error) {
+	act.staged.Inherit(a.current, a.observed)
+	if err := a.completeSet(up, act.staged); err != nil {
 		return nil, err
 	}
 	// As with a reload, canceling the request must not interrupt the switch.
@@ -195,6 +212,22 @@ func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*a
 		return nil, err
 	}
 	return a.commitWithoutReload(ctx, act, api.OutcomeFileOnly), nil
+}
+
+// applyInPlaceOrReload updates the running worker, and falls back to a reload.
+func (a *agent) applyInPlaceOrReload(ctx context.Context, act *activation, up *upload) (*api.Result, error) {
+	result, err := a.updateInPlace(ctx, act, up)
+	if !errors.Is(err, errNeedsReload) {
+		return result, err
+	}
+	// The set has inherited the running worker's nonce. A reload needs a new one.
+	act.staged.NonceSetID = ""
+	act.staged.UpdatedWorker = nil
+	result, err = a.applyByReload(ctx, act, up)
+	if err != nil && len(act.ops) > 0 {
+		a.distrustWorker() // The operations have changed it, and no reload follows.
+	}
+	return result, err
 }
 
 // applyByReload completes the staged set and reloads HAProxy with it, now or at a scheduled time.

@@ -153,7 +153,19 @@ func (d *driftCheck) verifyGroup(ctx context.Context, c *runtimeapi.Client, grou
 			patterns[file.Path] = true
 		}
 	}
-	// The files have just been hashed, so a description that matched one in the last check still does.
+	if err := d.compareCertificates(ctx, c, group, certificates); err != nil {
+		return err
+	}
+	if len(patterns) == 0 {
+		return nil
+	}
+	c.Changed = patterns // limits the comparison to this group
+	return errors.Join(c.ComparePatterns(ctx, "map"), c.ComparePatterns(ctx, "acl"))
+}
+
+// compareCertificates compares the worker with the certificates of one group. Their files have just been hashed, so it
+// skips each pair of a file and a description that matched in the last check. It stores the matches for the next one.
+func (d *driftCheck) compareCertificates(ctx context.Context, c *runtimeapi.Client, group uint64, certificates []string) error {
 	before := d.agent.matchedCertificates[group]
 	matched := make(sets.Set[certificateMatch], len(certificates))
 	d.agent.matchedCertificates[group] = matched
@@ -167,11 +179,7 @@ func (d *driftCheck) verifyGroup(ctx context.Context, c *runtimeapi.Client, grou
 		matched.Insert(match)
 		return nil
 	}
-	if err := c.CompareFingerprints(ctx, certificates, compare); err != nil || len(patterns) == 0 {
-		return err
-	}
-	c.Changed = patterns // limits the comparison to this group
-	return errors.Join(c.ComparePatterns(ctx, "map"), c.ComparePatterns(ctx, "acl"))
+	return c.CompareFingerprints(ctx, certificates, compare)
 }
 
 // spreadOver returns a pause that spreads the steps of a drift check evenly, starting now. It stops waiting when

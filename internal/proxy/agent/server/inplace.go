@@ -27,6 +27,10 @@ const (
 	maxInPlaceTimeout   = 25 * time.Second
 )
 
+// errNeedsReload means that an in-place update was abandoned: an operation failed, its effect is unknown, or the worker
+// does not match the set. The worker may be partially updated.
+var errNeedsReload = errors.New("the output needs a reload")
+
 // canUpdateInPlace reports whether the worker is known to run the plan that the operations start from.
 // The caller has already checked that the committed plan is the one the sender
 // expects, and manifest validation ensures that a manifest with operations names such a plan.
@@ -52,23 +56,12 @@ func (a *agent) loadedPlan() filestore.PlanRef {
 //     reads and reloads.
 //  4. Switch to the set, check that the worker is still the same, and commit.
 //
-// A nil result with a nil error means that the caller must reload: an operation failed, its effect
-// is unknown, or the worker does not match the set. The worker may then be partially updated.
-// After an error, repairWorker reloads the previous set.
+// After errNeedsReload, the caller must reload. After any other error, repairWorker reloads the previous set.
 func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) (*api.Result, error) {
 	staged := act.staged
 	ctx = context.WithoutCancel(ctx)
-	if err := a.reuseUnsentFiles(up); err != nil {
+	if err := a.prepareInPlace(up, staged); err != nil {
 		return nil, err
-	}
-	// Write the metadata first, to detect a full disk before the worker is changed.
-	staged.Inherit(a.current, a.observed)
-	staged.UpdatedWorker = &filestore.UpdatedWorker{WorkerID: a.observed.WorkerID(), Loaded: a.loadedPlan()}
-	if err := up.staging.WriteMetadata(staged); err != nil {
-		return nil, err
-	}
-	if err := a.disk.Symlink(staged.ID, a.layout.OpsMarker()); err != nil {
-		return nil, fmt.Errorf("recording the start of runtime operations: %w", err)
 	}
 
 	a.sweepDraining(ctx) // A stream of applies can keep the watch loop from sweeping.
@@ -80,11 +73,11 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 	defer worker.Close()
 	worker.Changed = a.changedPaths(&up.manifest)
 	worker.ChangedBackends = a.changedBackends(worker, up.manifest.Ops)
-	opsCtx, cancel := context.WithTimeout(ctx, min(inPlaceTimeout+time.Duration(len(up.manifest.Ops))*timeoutPerOperation, maxInPlaceTimeout))
+	timeout := min(inPlaceTimeout+time.Duration(len(up.manifest.Ops))*timeoutPerOperation, maxInPlaceTimeout)
+	opsCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var updateErr error
-	act.ops, updateErr = a.runOps(opsCtx, worker, staged, up.manifest.Ops)
-	act.ops = act.ops[max(0, len(act.ops)-api.MaxOpResults):]
+	results, updateErr := a.runOps(opsCtx, worker, staged, up.manifest.Ops)
+	act.ops = results[max(0, len(results)-api.MaxOpResults):]
 	a.recordDraining(worker.Draining)
 
 	var saving errgroup.Group
@@ -107,14 +100,39 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 	}
 	if updateErr != nil {
 		klog.FromContext(ctx).Info("In-place update failed, falling back to a reload", "plan", staged.PlanID, "operations", len(up.manifest.Ops), "reason", updateErr)
-		// Abandon the prepared switch. The caller reloads or discards the set and then writes the
-		// journal.
-		a.journal.Pending = nil
-		a.dirty = true
-		a.slots.MarkStaged(staged.ID)
-		return nil, nil
+		a.abandonSwitch(staged)
+		return nil, errNeedsReload
 	}
+	return a.finishInPlace(ctx, act)
+}
 
+// prepareInPlace completes the staged set, and leaves the marker that operations have begun.
+func (a *agent) prepareInPlace(up *upload, staged *filestore.Set) error {
+	if err := a.reuseUnsentFiles(up); err != nil {
+		return err
+	}
+	// Write the metadata first, to detect a full disk before the worker is changed.
+	staged.Inherit(a.current, a.observed)
+	staged.UpdatedWorker = &filestore.UpdatedWorker{WorkerID: a.observed.WorkerID(), Loaded: a.loadedPlan()}
+	if err := up.staging.WriteMetadata(staged); err != nil {
+		return err
+	}
+	if err := a.disk.Symlink(staged.ID, a.layout.OpsMarker()); err != nil {
+		return fmt.Errorf("recording the start of runtime operations: %w", err)
+	}
+	return nil
+}
+
+// abandonSwitch undoes prepareSwitch in memory. The journal is written once the set is reloaded or discarded.
+func (a *agent) abandonSwitch(staged *filestore.Set) {
+	a.journal.Pending = nil
+	a.dirty = true
+	a.slots.MarkStaged(staged.ID)
+}
+
+// finishInPlace switches to the set and commits it. It returns errNeedsReload if the updated worker was replaced.
+func (a *agent) finishInPlace(ctx context.Context, act *activation) (*api.Result, error) {
+	staged := act.staged
 	if err := a.executeSwitch(); err != nil {
 		return nil, err
 	}
@@ -124,7 +142,10 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 	if err := a.verifySameWorker(ctx, staged.UpdatedWorker); err != nil {
 		klog.FromContext(ctx).Info("Worker was replaced during the in-place update, falling back to a reload", "plan", staged.PlanID, "reason", err)
 		a.slots.MarkStaged(staged.ID)
-		return nil, a.switchBack()
+		if err := a.switchBack(); err != nil {
+			return nil, err
+		}
+		return nil, errNeedsReload
 	}
 	return a.commitWithoutReload(ctx, act, api.OutcomeRuntime), nil
 }

@@ -64,14 +64,7 @@ func (a *agent) restoreState(ctx context.Context) {
 	if err != nil {
 		klog.FromContext(ctx).Error(err, "Failed to load the journal, marking the pod as disowned")
 		a.metrics.violations.WithLabelValues(violationJournal).Inc()
-		// The journal needs a set ID even if none can be recovered from disk. No worker will ever
-		// report the nonce of this random one.
-		j = &journal{Disowned: true, Current: filestore.NewSetID("s0")}
-		if target, err := os.Readlink(a.layout.Current()); err == nil {
-			if found, err := filestore.ReadSlotMetadata(a.layout, filestore.SlotOfTarget(target)); err == nil {
-				j.Current = found.ID
-			}
-		}
+		j = &journal{Disowned: true, Current: a.setIDOnDisk()}
 	}
 	a.journal = j
 	opsSetID, markerErr := os.Readlink(a.layout.OpsMarker())
@@ -92,6 +85,17 @@ func (a *agent) restoreState(ctx context.Context) {
 	}
 }
 
+// setIDOnDisk returns the ID of the set that the "current" symlink points to. The journal needs an ID even if that is
+// unreadable, so the result is then a random one, whose nonce no worker reports.
+func (a *agent) setIDOnDisk() string {
+	if target, err := os.Readlink(a.layout.Current()); err == nil {
+		if found, err := filestore.ReadSlotMetadata(a.layout, filestore.SlotOfTarget(target)); err == nil {
+			return found.ID
+		}
+	}
+	return filestore.NewSetID("s0")
+}
+
 // resolvePending completes or undoes an apply that was interrupted by a crash. The worker's
 // nonce shows whether HAProxy loaded the new set. If no worker appears within the reload timeout,
 // the previous set is restored, which rescues a container that cannot start with the new one.
@@ -109,9 +113,7 @@ func (a *agent) resolvePending(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	adopted, loadErr := filestore.LoadSet(a.layout, interrupted.Set)
-	reportsNonce := err == nil && loadErr == nil && seen.Info.Description == adopted.Nonce()
-	// A set from an in-place update shares the previous set's nonce, so the worker must also be the updated one.
-	if reportsNonce && (adopted.UpdatedWorker == nil || adopted.UpdatedWorker.Is(seen)) {
+	if err == nil && loadErr == nil && workerRuns(seen, adopted) {
 		err := a.verifySet(adopted)
 		if target, _ := os.Readlink(a.layout.Current()); err == nil && target == filestore.CurrentTarget(interrupted.Set) {
 			logger.Info("Adopting an interrupted apply that HAProxy already loaded", "plan", adopted.PlanID)
@@ -121,6 +123,15 @@ func (a *agent) resolvePending(ctx context.Context) error {
 	}
 	logger.Info("Restoring the previous file set after an interrupted apply")
 	return a.switchBack()
+}
+
+// workerRuns reports whether the observed worker has loaded a set, or was updated to it.
+func workerRuns(seen haproxy.Observation, set *filestore.Set) bool {
+	if seen.Info.Description != set.Nonce() {
+		return false
+	}
+	// A set from an in-place update shares the previous set's nonce, so the worker must also be the updated one.
+	return set.UpdatedWorker == nil || set.UpdatedWorker.Is(seen)
 }
 
 // adopt commits a set that a previous agent process switched to. A new worker with the set's nonce
@@ -146,49 +157,6 @@ func (a *agent) adopt(ctx context.Context, adopted *filestore.Set, p *pendingApp
 	a.recordObservation(ctx, seen, nil)
 	a.recordResult(adopted.PlanID, outcome)
 	return a.persistJournal()
-}
-
-// distrustWorker makes repairWorker replace the current worker.
-func (a *agent) distrustWorker() {
-	a.journal.RestoreWorker = &haproxy.WorkerID{} // No worker has the zero ID.
-	a.dirty = true
-}
-
-// repairWorker reloads HAProxy after a restore if the worker may not match the committed set.
-// That is the case if runtime operations modified the worker, or if it started between the switch
-// and the restore. HAProxy opens its files one by one, so such a worker may run all of the
-// rejected set, or parts of it under the committed set's nonce.
-//
-// journal.RestoreWorker says what to do:
-//
-//   - nil: nothing needs repair.
-//   - The current worker's ID: it predates the switch, so it needs no reload.
-//   - Any other ID, including zero: reload.
-func (a *agent) repairWorker(ctx context.Context) {
-	trusted := a.journal.RestoreWorker
-	if trusted == nil || a.observeErr != nil || a.isStopping() {
-		return
-	}
-	if a.observed.WorkerID() != *trusted {
-		if time.Since(a.lastRepair) < watchInterval {
-			return // Rate-limit retries after a failed reload.
-		}
-		a.lastRepair = time.Now()
-		klog.FromContext(ctx).Info("Reloading because the worker may be running parts of a rejected file set", "worker", a.observed.Info.PID, "set", a.journal.Current)
-		outcome := a.reload(context.WithoutCancel(ctx), a.nonce())
-		if outcome.Result != api.OutcomeReload {
-			a.recordObservation(ctx, outcome.After, outcome.Err)
-			return
-		}
-		a.observed = outcome.After
-		a.lastRepair = time.Time{}
-	}
-	if a.observed.Info.Description != a.nonce() {
-		return // The worker was already foreign before the switch.
-	}
-	a.journal.RestoreWorker = nil
-	a.dirty = true
-	a.recordObservation(ctx, a.observed, nil)
 }
 
 // awaitHAProxy waits until the master lists a current worker and that worker responds.

@@ -3,7 +3,6 @@ package streamed
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -22,6 +21,8 @@ const (
 )
 
 // Run applies endpoint changes until ctx ends.
+// After each event, it queues the backends whose endpoints have changed, and runs a batch: a series of turns, each of
+// which does a bounded amount of work on one queued backend.
 func (u *Updater) Run(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
@@ -75,6 +76,7 @@ func (u *Updater) runBatch(ctx context.Context) error {
 	return nil
 }
 
+// hasReferences reports whether any tracked output has a backend that names a Service port.
 func (u *Updater) hasReferences() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -107,13 +109,17 @@ func (u *Updater) identifyWorker(conn *haproxy.Conn) error {
 	return nil
 }
 
+// runTurn works on the next queued backend. idle is true if there is none.
 func (u *Updater) runTurn(ctx context.Context, conn *haproxy.Conn) (idle bool, _ error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	w := u.worker
 	b := w.queue.pop()
-	if b == nil || w.byName[b.name] != b {
-		return b == nil, nil // The queue is empty, or the backend was removed or replaced after it was queued.
+	if b == nil {
+		return true, nil
+	}
+	if !w.has(b) {
+		return false, nil // The backend was removed or replaced after it was queued.
 	}
 	err := w.reconcile(ctx, conn, b)
 	if err != nil {
@@ -161,20 +167,8 @@ func (u *Updater) tick(ctx context.Context) {
 		u.save(ctx, key)
 	}
 	u.worker.limitDraining()
+	u.worker.queueDue(now)
 	next := *u.report.Load()
-	next.limited = nil
-	for namespace, backends := range u.worker.byNamespace {
-		if slices.ContainsFunc(backends, func(b *backend) bool { return b.want.Omitted > 0 }) {
-			next.limited = append(next.limited, namespace)
-		}
-		for _, b := range backends {
-			if b.avoidance.expire(now) {
-				u.worker.markChanged(b)
-			}
-			if b.isDue(now) {
-				u.worker.queue.push(b)
-			}
-		}
-	}
+	next.limited = u.worker.limitedNamespaces()
 	u.report.Store(&next)
 }

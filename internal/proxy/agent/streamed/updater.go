@@ -153,6 +153,7 @@ func distinct(outputs map[string]*Output) map[*Output]bool {
 	return set
 }
 
+// subscribe asks for the Service ports of the outputs, and deletes the answers and files of all other ports.
 func (u *Updater) subscribe(ctx context.Context, outputs map[*Output]bool) {
 	var references []endpoints.Reference
 	unused := maps.Clone(u.answers)
@@ -254,12 +255,7 @@ func (u *Updater) Audit(ctx context.Context, id haproxy.WorkerID, actual map[str
 	}
 	// actual may be out of date by now, so a turn decides whether a difference is drift.
 	for name, b := range backends {
-		u.mu.Lock()
-		if commands, _ := b.commands(actual[name]); len(commands) > 0 && w.unapplied[b].IsZero() && w.byName[name] == b {
-			w.queue.push(b)
-			w.awaited[b] = true
-		}
-		u.mu.Unlock()
+		u.queueIfDrifted(w, b, actual[name])
 	}
 	if err := u.Sync(ctx, id); err != nil && !errors.Is(err, errRejected) {
 		return "", err
@@ -269,6 +265,17 @@ func (u *Updater) Audit(ctx context.Context, id haproxy.WorkerID, actual map[str
 	drift := w.drift
 	w.drift = ""
 	return drift, nil
+}
+
+// queueIfDrifted queues a backend whose servers differ although no change is waiting, and makes Sync wait for it.
+func (u *Updater) queueIfDrifted(w *worker, b *backend, actual []haproxy.Server) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	commands, _ := b.commands(actual)
+	if len(commands) > 0 && w.unapplied[b].IsZero() && w.has(b) {
+		w.queue.push(b)
+		w.awaited[b] = true
+	}
 }
 
 // receive stores the changed answers, and only then queues their backends.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,6 +23,14 @@ const (
 )
 
 // worker is the state of one HAProxy worker. It is discarded when another worker starts.
+//
+// A backend passes through these steps:
+//
+//  1. markChanged adds it to unapplied and to the queue, because its wanted servers have changed.
+//  2. reconcile gives it a turn, and queues it again while commands remain.
+//  3. finish removes it from unapplied and awaited, once HAProxy has those servers.
+//
+// If a backend differs without being in unapplied, someone else has changed it. That is drift.
 type worker struct {
 	config *Config
 	id     haproxy.WorkerID
@@ -69,8 +78,8 @@ func (w *worker) switchTo(o *Output, answers map[endpoints.Key]endpoints.Answer)
 	previous := w.byName
 	w.output = o
 	w.index = newIndex(o, answers, previous)
-	maps.DeleteFunc(w.unapplied, func(b *backend, _ time.Time) bool { return w.byName[b.name] != b })
-	maps.DeleteFunc(w.awaited, func(b *backend, _ bool) bool { return w.byName[b.name] != b })
+	maps.DeleteFunc(w.unapplied, func(b *backend, _ time.Time) bool { return !w.has(b) })
+	maps.DeleteFunc(w.awaited, func(b *backend, _ bool) bool { return !w.has(b) })
 	for _, backends := range w.byNamespace {
 		w.markChanged(divideLimit(backends)...)
 	}
@@ -94,6 +103,33 @@ func (w *worker) setAnswers(keys []endpoints.Key, answers map[endpoints.Key]endp
 	for namespace := range namespaces {
 		w.markChanged(divideLimit(w.byNamespace[namespace])...)
 	}
+}
+
+// has reports whether b still belongs to the worker's output. switchTo removes and replaces backends.
+func (w *worker) has(b *backend) bool { return w.byName[b.name] == b }
+
+// queueDue queues the backends that have a retry due, or an avoided server that may return.
+func (w *worker) queueDue(now time.Time) {
+	for _, backends := range w.byNamespace {
+		for _, b := range backends {
+			if b.avoidance.expire(now) {
+				w.markChanged(b)
+			}
+			if b.isDue(now) {
+				w.queue.push(b)
+			}
+		}
+	}
+}
+
+// limitedNamespaces returns the namespaces that exceed their limit on servers.
+func (w *worker) limitedNamespaces() (limited []string) {
+	for namespace, backends := range w.byNamespace {
+		if slices.ContainsFunc(backends, func(b *backend) bool { return b.want.Omitted > 0 }) {
+			limited = append(limited, namespace)
+		}
+	}
+	return limited
 }
 
 func (w *worker) markChanged(backends ...*backend) {

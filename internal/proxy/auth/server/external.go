@@ -121,6 +121,24 @@ func newSubrequest(p *policy.External, r *request) (subrequest *http.Request, ok
 		return nil, false
 	}
 
+	header := forwardedHeaders(r)
+	size := len(host) + len(uri)
+	for name, template := range p.RequestHeaders {
+		value, ok := template.Expand(r.Variable)
+		size += len(value)
+		if !ok || size > policy.MaxExpandedBytes {
+			return nil, false
+		}
+		header.Del(name)
+		if value != "" {
+			header.Set(name, value)
+		}
+	}
+	return &http.Request{Method: cmp.Or(p.Method, http.MethodGet), URL: target, Host: host, Header: header}, true
+}
+
+// forwardedHeaders returns the client's headers, and those that describe its request to the authentication server.
+func forwardedHeaders(r *request) http.Header {
 	header := http.Header{"User-Agent": nil} // suppresses Go's default
 	for name, values := range r.Header {
 		// Like nginx, drop names that a server could confuse with others, such as X_Real_IP.
@@ -142,19 +160,7 @@ func newSubrequest(p *policy.External, r *request) (subrequest *http.Request, ok
 	header.Set("X-Forwarded-Method", r.Method)
 	header.Del("X-Forwarded-Uri")
 	header.Set("X-Sent-From", "nginx-ingress-controller")
-	size := len(host) + len(uri)
-	for name, template := range p.RequestHeaders {
-		value, ok := template.Expand(r.Variable)
-		size += len(value)
-		if !ok || size > policy.MaxExpandedBytes {
-			return nil, false
-		}
-		header.Del(name)
-		if value != "" {
-			header.Set(name, value)
-		}
-	}
-	return &http.Request{Method: cmp.Or(p.Method, http.MethodGet), URL: target, Host: host, Header: header}, true
+	return header
 }
 
 // send tries the addresses of a target in turn, starting with a random one.
