@@ -50,10 +50,13 @@ func TestMemory_StaysWithinLimitUnderAbuse(t *testing.T) {
 	s.awaitServing() // the handshakes may have delayed one of the aggregator's availability checks
 	path := checkpointsPath + "/" + checkpoint.ViewName(name) + "/config?path=" + hostsMap
 	statusCounts := map[int]int{}
-	for range slowReaders {
+	for i := range slowReaders {
+		// One user may hold only half of the download budget, so it takes several to fill it.
+		config := impersonate(owncluster.Config(t), fmt.Sprint("reader-", i))
+		config.Impersonate.Groups = append(config.Impersonate.Groups, "system:masters")
 		// Use a new client for each reader. Whatever the aggregator buffers counts against
 		// kube-apiserver's memory, not ours.
-		reader := aggregator(t, owncluster.Config(t))
+		reader := aggregator(t, config)
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, reader.host+path, nil)
 		if err != nil {
 			t.Fatal(err)
