@@ -32,6 +32,9 @@ func testedElsewhere(c docs.Command) bool {
 // changesPin matches the commands that ask for confirmation. The outage tests run them without --dry-run.
 var changesPin = regexp.MustCompile(` retained (pause|rollback|resume)`)
 
+// findsChanges matches the commands that must exit with 1, because ingresses.yaml adds a route.
+var findsChanges = regexp.MustCompile(` retained diff .*-f ingresses\.yaml`)
+
 // mayFailAtFirst matches the commands that the test retries. The status command may not know yet
 // about a pod that just became ready, kube-apiserver lists a group in discovery shortly after it
 // becomes available, and a new RoleBinding takes a moment to apply.
@@ -49,6 +52,9 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 		for _, c := range commands {
 			ran[c.Line] = true
 			c.Line = changesPin.ReplaceAllString(c.Line, "$0 --dry-run")
+			if findsChanges.MatchString(c.Line) {
+				c.Line = "set +e\n" + c.Line + "\ntest $? = 1"
+			}
 			if mayFailAtFirst.MatchString(c.Line) {
 				eventually(t, c.Line, func(ctx context.Context) error { return tryDocumented(ctx, dir, examples.Replace(c.Line)) })
 				continue
@@ -69,16 +75,7 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 	eventually(t, "the newest checkpoint is recoverable", recoverable)
 	fmt.Printf("install: a checkpoint was recoverable %.0f s after the first command\n", time.Since(began).Seconds())
 	examples = exampleReplacer(t)
-	// The migration guide expects an Ingress of ingress-nginx, an overlay with its manifests, and a values file.
-	kube(t, "create", "service", "clusterip", "old", "-n", "default", "--tcp=80")
-	kube(t, "create", "ingress", "old", "-n", "default", "--class=nginx", "--rule=old.example/*=old:80")
-	runDocumented(t, dir, "mkdir -p overlays/production")
-	runDocumented(t, dir, "kubectl get -n default service/old ingress/old -o yaml > overlays/production/old.yaml")
-	runDocumented(t, dir, "echo 'resources: [old.yaml]' > overlays/production/kustomization.yaml")
-	runDocumented(t, dir, "echo 'ingress: {extraContext: {ingress: {class: nginx}}}' > values.yaml")
-	runDocumented(t, dir, "echo '{apiVersion: v1, kind: ConfigMap, metadata: {name: ingress-nginx-controller}}' > nginx.yaml")
-	runDocumented(t, dir, "mkdir -p ingresses")
-	runDocumented(t, dir, "cp overlays/production/old.yaml ingresses/")
+	createExampleInputs(t, dir)
 
 	run(documentedCommands(t, func(c docs.Command) bool {
 		return !testedElsewhere(c) && !full(c) && !removes(c) && !strings.Contains(c.Line, " krew ")
@@ -103,6 +100,31 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 			t.Errorf("no test runs %s", c)
 		}
 	}
+}
+
+// createExampleInputs creates the objects and files that the documents expect their reader to have.
+func createExampleInputs(t *testing.T, dir string) {
+	t.Helper()
+	// The migration guide expects an Ingress of ingress-nginx, an overlay with its manifests, and a values file.
+	kube(t, "create", "service", "clusterip", "old", "-n", "default", "--tcp=80")
+	kube(t, "create", "ingress", "old", "-n", "default", "--class=nginx", "--rule=old.example/*=old:80")
+	runDocumented(t, dir, "mkdir -p overlays/production")
+	runDocumented(t, dir, "kubectl get -n default service/old ingress/old -o yaml > overlays/production/old.yaml")
+	runDocumented(t, dir, "echo 'resources: [old.yaml]' > overlays/production/kustomization.yaml")
+	runDocumented(t, dir, "echo 'ingress: {extraContext: {ingress: {class: nginx}}}' > values.yaml")
+	runDocumented(t, dir, "echo '{apiVersion: v1, kind: ConfigMap, metadata: {name: ingress-nginx-controller}}' > nginx.yaml")
+	runDocumented(t, dir, "mkdir -p ingresses")
+	runDocumented(t, dir, "cp overlays/production/old.yaml ingresses/")
+
+	// The diff command expects the manifests of two branches, a template and a new Ingress.
+	runDocumented(t, dir, "cp -r ingresses main")
+	runDocumented(t, dir, "cp -r ingresses proposed")
+	runDocumented(t, dir, "cp manifests/examples/ingress.yaml template.yaml")
+	runDocumented(t, dir, "kubectl create ingress new -n default --class=holdfast --rule='new.example/*=old:80' --dry-run=client -o yaml > ingresses.yaml")
+
+	// The installed manifests take the place of an earlier release's install files.
+	runDocumented(t, dir, "cp manifests/examples/ingress.yaml install-ingress.yaml")
+	runDocumented(t, dir, "kubectl kustomize manifests/overlays/full > install-full.yaml")
 }
 
 // replaceFleetCA runs the documented command and waits for its effect. The new CA issues a new fallback certificate,
