@@ -54,8 +54,8 @@ type Report struct {
 	// TemplateFailure is the error of the newest template. TemplateHeld means that the base's is used instead.
 	TemplateFailure *build.Failure
 	TemplateHeld    bool
-	// Blocked is set while no proposal passes. BlockedIsOutdated means that the template or the availability of its
-	// inputs has changed since.
+	// Blocked is set while no proposal passes, and in strict mode whenever TemplateFailure is set.
+	// BlockedIsOutdated means that the template or the availability of its inputs has changed since.
 	Blocked           *build.Failure
 	BlockedIsOutdated bool
 	// Degraded is set while the output lacks something that no input's owner can fix: a change gets no verdict, or the
@@ -86,17 +86,17 @@ func (m *Machine) Report() Report {
 	if r.Evaluating {
 		r.Searching = m.cause
 	}
-	if m.blocked != nil {
+	switch {
+	case m.blocked != nil:
 		r.Blocked = new(*m.blocked.failure)
 		r.BlockedIsOutdated = m.blocked.isExpired()
-		if len(m.deleted) > 0 {
-			r.Blocked.Message += "; the deletion of " + listKeys(sortedKeys(m.deleted)) + " has not taken effect"
-		}
+	case r.TemplateFailure != nil && !m.latest.Policy.holdsTemplate():
+		// Strict mode has no earlier template to render, and must not publish once it has reported this failure.
+		// The remaining fallbacks are still tried, and one that passes ends the block.
+		r.Blocked = new(*r.TemplateFailure)
 	}
-	// Strict mode has no earlier template to render. The leader is blocked from the first failure of the newest one,
-	// even though the remaining fallbacks are still being tried.
-	if r.Blocked == nil && !m.latest.Policy.holdsTemplate() {
-		r.Blocked = r.TemplateFailure
+	if r.Blocked != nil && len(m.deleted) > 0 {
+		r.Blocked.Message += "; the deletion of " + listKeys(sortedKeys(m.deleted)) + " has not taken effect"
 	}
 	if m.hasReached(m.pendingRejection.reportAt()) {
 		r.Degraded = m.pendingRejection.failure
