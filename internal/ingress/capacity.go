@@ -33,7 +33,7 @@ type Refusal struct {
 }
 
 // Admit returns a refusal for each change for which there is no room. It renders nothing. storedLimit is the size limit
-// of a checkpoint in bytes. Ingresses that are served go first, and then the oldest.
+// of a checkpoint in bytes.
 //
 //  1. Count the base in a ledger: the unchanged objects, and the earlier revisions of the changed ones.
 //  2. Add the changed Secrets, smallest first.

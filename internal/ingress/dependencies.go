@@ -91,7 +91,9 @@ func Dependencies(ingresses []*networkingv1.Ingress, options *parse.Options) []D
 			}
 		}
 
-		out = append(out, Dependency{Ingress: i.Object, Object: i.Sibling("Service", i.Standby), Port: networkingv1.ServiceBackendPort{Number: 80}}) // any port will do
+		// Standby is the Service of the default-backend annotation. Requests go to its first port, whatever the number,
+		// so 80 is only a placeholder.
+		out = append(out, Dependency{Ingress: i.Object, Object: i.Sibling("Service", i.Standby), Port: networkingv1.ServiceBackendPort{Number: 80}})
 
 		for _, entry := range i.TLS {
 			d := Dependency{Ingress: i.Object, Object: i.Sibling("Secret", entry.Secret)}
@@ -116,5 +118,6 @@ func Dependencies(ingresses []*networkingv1.Ingress, options *parse.Options) []D
 		}
 	}
 
+	// This also drops the references that are not set, because their names are empty.
 	return slices.DeleteFunc(out, func(d Dependency) bool { return !parse.IsValidName(d.Object) })
 }

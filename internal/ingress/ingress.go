@@ -62,7 +62,7 @@ type Decider struct {
 
 type revision struct {
 	*parse.Ingress
-	// lastUse is a value of Decider.decisions.
+	// lastUse is the value that Decider.decisions had when the revision was last requested.
 	lastUse int
 }
 
@@ -123,7 +123,7 @@ func (d *Decider) Decide(in *Input) *Result {
 	}
 }
 
-// parseInput parses all revisions, and drops the others from the cache. rendered is sorted oldest first.
+// parseInput parses the revisions of the input, and drops all others from the cache. rendered is sorted oldest first.
 func (d *Decider) parseInput(in *Input, inFleet func(*networkingv1.Ingress) bool) (rendered, waiting, held []*parse.Ingress) {
 	d.decisions++
 	rendered = d.parseAll(in.Ingresses, inFleet)

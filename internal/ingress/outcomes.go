@@ -11,6 +11,7 @@ import (
 )
 
 // outcomes returns an outcome for each path and TLS name of the served Ingresses, and for each other field with problems.
+// It moves each problem out of problems and into its outcome.
 func outcomes(f *model.Fleet, ingresses []*admit.Ingress, tls *certificates.Listener, problems model.Problems) []model.Outcome {
 	routes := make(map[model.Key]*model.Route, len(ingresses))
 	for r := range f.Routes {
@@ -36,7 +37,7 @@ func outcomes(f *model.Fleet, ingresses []*admit.Ingress, tls *certificates.List
 
 // appendDeclared appends the outcomes for the paths and TLS names of one Ingress. routes has the winner of each path.
 func appendDeclared(out []model.Outcome, i *admit.Ingress, f *model.Fleet, routes map[model.Key]*model.Route, problems model.Problems) []model.Outcome {
-	isTaken := func(host string) bool {
+	ownedByOtherNamespace := func(host string) bool {
 		site := f.Site(host)
 		if site == nil || site.Shared {
 			return false
@@ -46,11 +47,12 @@ func appendDeclared(out []model.Outcome, i *admit.Ingress, f *model.Fleet, route
 
 	for c := range i.Claims {
 		state := model.Served
-		switch r := routes[c.Key()]; {
+		r := routes[c.Key()]
+		lostToOtherIngress := r != nil && r.Rank != i.Rank
+		switch {
 		case c.Err != nil:
 			state = model.Closed
-			// Another namespace has the host, or another Ingress has the path.
-		case r == nil && isTaken(c.Host), r != nil && r.Rank != i.Rank:
+		case r == nil && ownedByOtherNamespace(c.Host), lostToOtherIngress:
 			state = model.Taken
 		case r == nil, r.IsClosed():
 			state = model.Closed
@@ -67,7 +69,7 @@ func appendDeclared(out []model.Outcome, i *admit.Ingress, f *model.Fleet, route
 		}
 		for _, name := range entry.Names {
 			outcome := problems.Take(name.From, secret.State)
-			if len(outcome.Problems) > 0 && isTaken(name.Host) {
+			if len(outcome.Problems) > 0 && ownedByOtherNamespace(name.Host) {
 				outcome.State = model.Taken
 			}
 			out = append(out, outcome)
@@ -77,7 +79,7 @@ func appendDeclared(out []model.Outcome, i *admit.Ingress, f *model.Fleet, route
 	return out
 }
 
-// canaryOutcomes returns an outcome for each path of a canary.
+// canaryOutcomes returns an outcome for each path of a canary Ingress.
 func canaryOutcomes(paths []lookup.CanaryPath, problems model.Problems) (out []model.Outcome) {
 	for _, c := range paths {
 		state := model.Closed

@@ -14,8 +14,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// OwnersOf returns Report.Owners for a stored output, which may be nil. It reads no file that is stored in a Secret.
-// If the output records no owners, they are derived from its routes.
+// OwnersOf returns the namespace that owns each host of a stored output, which may be nil. It reads no file that is
+// stored in a Secret. If the output records no owners, they are derived from its routes.
 func OwnersOf(o *checkpoint.Output) model.Owners {
 	if o == nil {
 		return nil
@@ -48,7 +48,8 @@ func hostsByNamespace(owners model.Owners) map[string][]string {
 	return byNamespace
 }
 
-// recordedOwners returns nil if the first line of the outcomes has no owners, is malformed or is too large.
+// recordedOwners reads the owners from the first line of the file plan.OutcomesPath. It returns nil if that line has
+// no owners, is malformed or is too large.
 func recordedOwners(outcomes []byte) model.Owners {
 	line, _, _ := bytes.Cut(outcomes, []byte("\n"))
 	if countSeparators(string(line)) > maxObjects {

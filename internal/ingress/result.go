@@ -50,8 +50,9 @@ type Report struct {
 	ServedCertificates certificates.Served `json:"-"`
 	// Owners are the owners of this result's hosts. Once it is served, pass them as Input.Owners.
 	Owners model.Owners `json:"-"`
-	// DependsOnServed means that a host may have another owner or an earlier default certificate to keep. Such a result
-	// must not be deployed unless Input.Owners and Input.Served were known.
+	// DependsOnServed means that the output that is being served could change this result: it may give a host to another
+	// owner, or have a default certificate that a host must keep. Such a result must not be deployed unless
+	// Input.Owners and Input.Served were known.
 	DependsOnServed bool `json:"-"`
 	// KeptCertificates are the Secrets whose content is not used for some name, which keeps an earlier
 	// certificate instead. Each has a message that never quotes its data.
@@ -68,6 +69,8 @@ type Report struct {
 	Usage            admit.Usage `json:"-"`
 }
 
+// newFleet combines the results of the stages into a model without outcomes. It sets TLS only on the site of exactly
+// a TLS host, and not on a wildcard site that gets its requests.
 func newFleet(hosts *admit.Hosts, resolved *lookup.Result, tls *certificates.Listener, options *parse.Options) *model.Fleet {
 	f := &model.Fleet{Sites: slices.Clone(hosts.Sites()), AuthBackends: resolved.AuthBackends, ClientPolicies: resolved.ClientPolicies, Defaults: resolved.Defaults}
 	slices.SortFunc(f.Sites, func(a, b *model.Site) int { return strings.Compare(a.Host, b.Host) })
@@ -100,6 +103,7 @@ func (d *Decider) newReport(in *Input, rendered []*parse.Ingress, canaries []loo
 	for _, i := range objects.Ingresses {
 		hasHost[i.Object] = i.HasHost
 	}
+	// A canary Ingress counts as having a host if one of its paths is paired with a route of a main Ingress.
 	for _, c := range canaries {
 		hasHost[c.From.Object] = hasHost[c.From.Object] || len(c.Main) > 0
 	}
@@ -111,6 +115,7 @@ func (d *Decider) newReport(in *Input, rendered []*parse.Ingress, canaries []loo
 			r.Unserved = append(r.Unserved, i)
 		}
 	}
+	// An Ingress with a held edit can be in both lists, so remove duplicates.
 	slices.SortStableFunc(r.Unserved, parse.ByAge)
 	r.Unserved = slices.CompactFunc(r.Unserved, func(a, b *networkingv1.Ingress) bool { return parse.ByAge(a, b) == 0 })
 	return r

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 )
 
-// maxScopeSize bounds the memory of a Scope. A Scope that has reached it includes everything.
+// maxScopeSize bounds the memory of a Scope. A set that has reached this size is treated as including everything.
 const maxScopeSize = 100_000
 
 // Scope is a superset of the objects that can affect a Result. It never shrinks, because an earlier revision of an
@@ -44,7 +44,7 @@ func NewScope(options *parse.Options) *Scope {
 
 // Add adds the objects that an Ingress may use.
 func (s *Scope) Add(i *networkingv1.Ingress) {
-	if s.isFull() {
+	if s.includesAllNamespaces() {
 		return
 	}
 	s.namespaces.Insert(i.Namespace)
@@ -71,10 +71,10 @@ func (s *Scope) reference(o model.Object) {
 
 // MayBeReferenced returns false for a Service or Secret that neither the options nor an Ingress have named.
 func (s *Scope) MayBeReferenced(o model.Object) bool {
-	return s.isFull() || len(s.referenced) >= maxScopeSize || s.referenced.Has(o)
+	return s.includesAllNamespaces() || len(s.referenced) >= maxScopeSize || s.referenced.Has(o)
 }
 
-func (s *Scope) isFull() bool { return len(s.namespaces) >= maxScopeSize }
+func (s *Scope) includesAllNamespaces() bool { return len(s.namespaces) >= maxScopeSize }
 
 // HasClass reports whether an Ingress of a class may be served. That is true without a class, because a served class
 // can become the default.
@@ -83,5 +83,7 @@ func (s *Scope) HasClass(class string) bool {
 }
 
 // HasNamespace reports whether the Services and Secrets of a namespace are in scope. That includes unused ones, so
-// that they have been accepted by the time that an Ingress switches to them.
-func (s *Scope) HasNamespace(namespace string) bool { return s.isFull() || s.namespaces.Has(namespace) }
+// that they are already in the base when an Ingress switches to them.
+func (s *Scope) HasNamespace(namespace string) bool {
+	return s.includesAllNamespaces() || s.namespaces.Has(namespace)
+}

@@ -22,7 +22,8 @@ const (
 	maxProblemBytes = 384 << 10
 	// maxStoredIngresses exceeds the capacity of a fleet.
 	maxStoredIngresses = 20_000
-	// maxObjects bounds the memory for hosts, paths and problems, whose encoding can be as short as "{}".
+	// maxObjects bounds the JSON values that are decoded, as estimated by countSeparators. A limit on bytes would not
+	// bound the memory well, because the encoding of a path or a problem can be as short as "{}".
 	maxObjects = 500_000
 	// requiredFields is the number of fields of a StoredIngress line before the optional JSON.
 	requiredFields = 5
@@ -42,7 +43,7 @@ type StoredTemplate struct {
 	Classes []string
 	// Modified means that the rules are not those of the shipped library. Extended means that there are further snippets.
 	Modified, Extended bool `json:",omitempty"`
-	// ProxyProtocol means that the peer of a connection names the client.
+	// ProxyProtocol means that the fleet takes the client's address from the PROXY protocol header.
 	ProxyProtocol bool `json:",omitempty"`
 }
 
@@ -73,17 +74,17 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 	details := r.storedProblems()
 	r.markDiffering(details)
 
-	// 2. Find out which Ingress has the map row of each path.
-	owners := make(map[model.Key]*model.Route, len(r.rendered))
+	// 2. Find out which Ingress has the map row of each path. The path of a canary Ingress is served without a row of its own.
+	winners := make(map[model.Key]*model.Route, len(r.rendered))
 	hasRows := make(map[model.Object]bool, len(r.rendered))
-	hasSplit := map[model.Origin]bool{}
+	isCanaryPath := map[model.Origin]bool{}
 	for route := range r.Fleet.Routes {
 		for _, split := range route.Action.Splits {
-			hasSplit[split.From] = split.Selector != nil
+			isCanaryPath[split.From] = split.Selector != nil
 		}
 		hasRows[route.From.Object] = true
 		if !route.Path.Shadow {
-			owners[route.Key()] = route
+			winners[route.Key()] = route
 		}
 	}
 
@@ -92,10 +93,10 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 	out = append(slices.Grow(out, 100*len(r.rendered)), '\n')
 	for _, i := range r.rendered {
 		for c := range i.Claims {
-			winner := owners[c.Key()]
+			winner := winners[c.Key()]
 			hasRow := winner != nil && winner.From.Object == i.Object
 			isValid := c.Host != "" && c.Path.Kind != ""
-			if isValid && !hasRow && !hasSplit[c.From] {
+			if isValid && !hasRow && !isCanaryPath[c.From] {
 				d := detailsOf(details, i.Object)
 				d.Unserved = append(d.Unserved, model.Key{Host: c.Host, Kind: c.Path.Kind, Value: c.Path.Value})
 			}
@@ -127,7 +128,7 @@ func (r *Result) markDiffering(details map[model.Object]*StoredIngress) {
 	}
 	for _, o := range r.Fleet.Outcomes {
 		isRoute := strings.Contains(o.From.Field, ".paths[") || o.From.Field == "spec.defaultBackend"
-		reachesService := isRoute && o.State <= model.Differs
+		reachesService := isRoute && (o.State == model.Served || o.State == model.Differs)
 		if d := details[o.From.Object]; d != nil && reachesService {
 			d.Closed = false
 		}
@@ -167,7 +168,7 @@ func (r *Result) storedProblems() map[model.Object]*StoredIngress {
 		case len(d.Problems) < MaxStoredProblems && total <= maxProblemBytes/len(spent):
 			spent[p.Namespace] = total
 			p = p.ForTenant()
-			d.Problems = append(d.Problems, StoredProblem{string(p.Reason), p.Field, p.Message, p.Fix})
+			d.Problems = append(d.Problems, StoredProblem{Reason: string(p.Reason), Field: p.Field, Message: p.Message, Fix: p.Fix})
 		case len(d.Problems) == 0:
 			d.Problems = []StoredProblem{{Reason: string(p.Reason)}}
 		default:

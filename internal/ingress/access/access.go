@@ -52,13 +52,16 @@ type Access struct {
 
 	// revision identifies the protections that the Ingress declares.
 	revision string
-	// suspended is model.Action.Suspended.
+	// suspended is true if the route is closed only until its protections can be enforced, for example until its password
+	// Secret exists.
 	suspended bool
-	// listed is the number of networks in the source lists.
+	// listed is the number of networks in the route's source lists (its allow and deny lists). It estimates the cost of a
+	// comparison.
 	listed int
-	// admitted are the clients that pass the source lists. exempt are the admitted clients that need no authentication.
+	// admitted are the clients whose address may use the route. exempt are the admitted clients that need no authentication.
 	admitted, exempt clients
-	proxies          networks
+	// proxies are trusted to name the client, so they can claim any address.
+	proxies networks
 	// methods has a digest for each authentication method. If either is true, a request must pass only one method.
 	methods []string
 	either  bool
@@ -80,7 +83,7 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 	a := &Access{Namespace: strings.Clone(route.Namespace), Ingress: strings.Clone(route.Ingress), Level: None, listed: len(c.Allow) + len(c.Deny)}
 	a.revision = strings.Clone(route.Revision())
 	a.suspended = route.IsSuspended()
-	listed, admitted, exempt := clientsOf(&c, defaults)
+	passing, admitted, exempt := clientsOf(&c, defaults)
 	a.admitted = admitted
 	a.exempt = exempt
 	hasBackend := route.Backend != "" && route.Backend != rows.NoRoute
@@ -103,49 +106,56 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 	}
 
 	a.AddressForgeable = clients{allow: a.proxies}.arePublic(nil)
-	open := a.exempt.arePublic(a.proxies)
+	publicWithoutLogin := a.exempt.arePublic(a.proxies)
+	requiresCertificate := c.ClientMode == "on"
+	allMustLogIn := a.exempt.isEmpty()
 	switch {
-	case c.ClientMode == "on", a.exempt.isEmpty():
+	case requiresCertificate || allMustLogIn:
 		a.Level = Authenticated
-	case open:
+	case publicWithoutLogin:
 		a.Level = Public
 	default:
 		a.Level = Restricted
 	}
-	a.addKind("AllowList", (c.HasAllow || c.DefaultAllow) && !listed.arePublic(a.proxies))
-	a.addKind("DenyList", len(intersection(a.admitted.allow, listed.deny)) > 0 && !a.AddressForgeable)
-	a.addKind("BasicAuth", p.Basic != nil && !open)
-	a.addKind("ExternalAuth", p.External != nil && !open)
-	a.addKind("ClientCertificate", c.ClientMode == "on")
+
+	// List a protection only if it has an effect. For example, an allow list of 0.0.0.0/0 has none.
+	hasAllowList := c.HasAllow || c.DefaultAllow
+	keepsPublicOut := hasAllowList && !passing.arePublic(a.proxies)
+	deniesAllowedClients := len(intersection(a.admitted.allow, passing.deny)) > 0
+	a.addKind("AllowList", keepsPublicOut)
+	a.addKind("DenyList", deniesAllowedClients && !a.AddressForgeable)
+	a.addKind("BasicAuth", p.Basic != nil && !publicWithoutLogin)
+	a.addKind("ExternalAuth", p.External != nil && !publicWithoutLogin)
+	a.addKind("ClientCertificate", requiresCertificate)
 	return a
 }
 
-// clientsOf applies the source lists of a route, and the defaults that it inherits. listed are the clients that pass all
+// clientsOf applies the source lists of a route, and the defaults that it inherits. passing are the clients that pass all
 // lists, admitted are those that may use the route, and exempt are those that may use it without authentication.
-func clientsOf(c *rows.Checks, defaults clients) (listed, admitted, exempt clients) {
-	listed = clients{allow: everyone, deny: union(c.Deny)}
+func clientsOf(c *rows.Checks, defaults clients) (passing, admitted, exempt clients) {
+	passing = clients{allow: everyone, deny: union(c.Deny)}
 	if c.HasAllow {
-		listed.allow = union(c.Allow)
+		passing.allow = union(c.Allow)
 	}
 	limit := everyone
 	if c.DefaultAllow {
 		limit = defaults.allow
-		listed.allow = intersection(listed.allow, limit)
+		passing.allow = intersection(passing.allow, limit)
 	}
 	if c.DefaultDeny {
-		listed.deny = defaults.deny.plus(listed.deny)
+		passing.deny = defaults.deny.plus(passing.deny)
 	}
 
-	admitted = listed
+	admitted = passing
 	switch {
 	case c.Policy == nil:
-		exempt = listed
+		exempt = passing
 	case c.Policy.Any && c.HasAllow:
 		// With "satisfy: any", the allow list only says who skips authentication. Other clients may still log in.
-		exempt = listed
+		exempt = passing
 		admitted.allow = limit
 	}
-	return listed, admitted, exempt
+	return passing, admitted, exempt
 }
 
 func (a *Access) addKind(kind string, effective bool) {
@@ -187,7 +197,8 @@ func (a *Access) declaresSameAs(other *Access) bool {
 	return a.ingress() == other.ingress() && a.revision == other.revision
 }
 
-// isClosedLike reports whether a is closed, and another closed route can stand for it in later comparisons.
+// isClosedLike reports whether a is closed in the same way as another closed route: both have the same Ingress and
+// declared protections, and both or neither are suspended. Later comparisons can then use either route.
 func (a *Access) isClosedLike(closed *Access) bool {
 	return a.Level == None && a.suspended == closed.suspended && a.declaresSameAs(closed)
 }
@@ -207,25 +218,54 @@ func (a *Access) resumesAs(next *Access) bool {
 // weakenedBy says why next may admit a request that the protected route a refuses. It returns "" if next cannot.
 func (a *Access) weakenedBy(next *Access) string {
 	switch {
-	case next.Level == None, a.resumesAs(next):
+	case next.Level == None || a.resumesAs(next):
 		return ""
 	case a.Level == None:
 		return "Opened"
-	case next.clientMode < a.clientMode, len(next.methods) == 0 && !a.exempt.containsAll(a.admitted) && !a.exempt.containsAll(next.exempt):
-		// Client certificates are checked less strictly, or a required login is gone and more clients get in without one.
+	case next.clientMode < a.clientMode || a.loginDroppedBy(next):
 		return "AuthenticationRemoved"
-	case !a.admitted.containsAll(next.admitted), !a.exempt.containsAll(next.exempt):
+	case a.sourcesWidenedBy(next):
 		return "SourcesWidened"
 	case a.dependsOnSource() && !a.proxies.containsAll(next.proxies):
 		return "TrustedProxiesWidened"
-	case a.clientCA != "" && a.clientCA != next.clientCA, a.clientSubject != "" && a.clientSubject != next.clientSubject,
-		!a.exempt.containsAll(next.admitted) && !a.acceptsUsersOf(next):
-		// Other client certificates may pass, or other credentials of a client that has to log in.
+	case a.credentialsChangedBy(next):
 		return "AuthenticationChanged"
 	}
 	return ""
 }
 
+// loginDroppedBy reports whether a makes some clients log in, while next has no login and lets further clients in without one.
+func (a *Access) loginDroppedBy(next *Access) bool {
+	if len(next.methods) > 0 {
+		return false
+	}
+	someMustLogIn := !a.exempt.containsAll(a.admitted)
+	return someMustLogIn && a.exemptionWidenedBy(next)
+}
+
+// sourcesWidenedBy reports whether next admits or exempts a client that a does not.
+func (a *Access) sourcesWidenedBy(next *Access) bool {
+	admitsNewClients := !a.admitted.containsAll(next.admitted)
+	return admitsNewClients || a.exemptionWidenedBy(next)
+}
+
+// exemptionWidenedBy reports whether some client gets in without a login under next, but not under a.
+func (a *Access) exemptionWidenedBy(next *Access) bool { return !a.exempt.containsAll(next.exempt) }
+
+// credentialsChangedBy reports whether next may accept a client certificate or a login that a refuses.
+func (a *Access) credentialsChangedBy(next *Access) bool {
+	caChanged := a.clientCA != "" && a.clientCA != next.clientCA
+	subjectChanged := a.clientSubject != "" && a.clientSubject != next.clientSubject
+	if caChanged || subjectChanged {
+		return true
+	}
+	if a.exempt.containsAll(next.admitted) {
+		return false // none of the clients of next had to log in before
+	}
+	return !a.acceptsUsersOf(next)
+}
+
+// dependsOnSource reports whether a client's address affects its access.
 func (a *Access) dependsOnSource() bool {
 	admitsOnlySome := len(a.admitted.deny) > 0 || !slices.Equal(a.admitted.allow, everyone)
 	exemptsOnlySome := !a.exempt.isEmpty() && !slices.Equal(a.exempt.allow, everyone)

@@ -16,7 +16,8 @@ type budget struct {
 	total int
 }
 
-// remaining returns the steps that a namespace has left. After maxAllSteps, only small namespaces have any.
+// remaining returns the steps that a namespace has left. The result is negative if it has exceeded its limit. Once the
+// total exceeds maxAllSteps, that limit drops to 1% of maxSteps. Beyond twice that total, no namespace has steps left.
 func (b *budget) remaining(namespace string) int {
 	switch {
 	case b.total > 2*maxAllSteps:
@@ -58,7 +59,8 @@ func (c *comparison) compareWithinBudget(owner, host string) bool {
 	}
 	complete := c.compareHost(host)
 	used := allowed - c.stepsLeft
-	c.budget.spend(owner, min(used, allowed+1)) // used can include work that was refused
+	// used can include steps that were refused and never ran, so charge only enough to exhaust the namespace's budget.
+	c.budget.spend(owner, min(used, allowed+1))
 	return complete
 }
 

@@ -39,7 +39,7 @@ type Removed struct {
 	// object is zero for a path.
 	object     model.Object
 	host, path string
-	// routes are those that a request for the path tried in turn, up to and including the one with the access.
+	// routes are the routes that a request for the path was matched against, in order. access belongs to the last of them.
 	routes []possibleRoute
 }
 
@@ -52,6 +52,7 @@ type Difference struct {
 	// Removed must be passed to the next comparison, which then detects an Ingress that is recreated or reopened with less protection.
 	Removed []Removed
 	// Changed lists, by namespace, the Ingresses whose access may be weaker or stronger. Nil stands for all Ingresses.
+	// The map is nil if the newer output is not from the Ingress library.
 	Changed map[string][]string
 	// Skipped are the namespaces whose comparison exceeded maxSteps.
 	Skipped []string
@@ -164,8 +165,8 @@ func (c *comparison) compareHost(host string) bool {
 		return true
 	}
 	paths := startsOf(before, after)
-	scanned := len(before.Scan) + len(after.Scan)
-	if scanned > 0 {
+	expressions := len(before.Scan) + len(after.Scan)
+	if expressions > 0 {
 		if !c.spend(len(paths) * len(paths)) {
 			return false
 		}
@@ -178,7 +179,7 @@ func (c *comparison) compareHost(host string) bool {
 	for _, start := range paths {
 		// No route contains NUL, so the third path stands for all paths below start that have no route of their own.
 		for _, path := range []string{cmp.Or(strings.TrimSuffix(start, "/"), "/"), start, start + "\x00"} {
-			c.spend(scanned)
+			c.spend(expressions)
 			c.comparePath(host, path, c.before.possibleRoutes(before, path), c.after.possibleRoutes(after, path))
 		}
 		if c.isOutOfSteps() {
@@ -212,11 +213,11 @@ func (c *comparison) compareRemoved(r Removed) {
 	c.compareSuccessors(r, after, unmatched)
 }
 
-// compareSuccessors compares an earlier route with each route in after that can take its requests. unmatched has the
-// keys of the expressions that preceded it. Its requests did not match those, so they are skipped.
+// compareSuccessors compares the earlier route was with each route in after that can take its requests. unmatched has the
+// keys of the expressions that were tried before that route. Its requests did not match them, so they are skipped in after.
 //
-// If the requests now have no route, or a suspended one, their future access is unknown. Unless a weakening was found,
-// the earlier route is then added to Removed, for the next comparison.
+// If the requests now have no route, or one that is suspended (closed until its protections can be enforced), their future
+// access is unknown. Unless a weakening was found, the earlier route is then added to Removed, for the next comparison.
 func (c *comparison) compareSuccessors(was Removed, after []possibleRoute, unmatched map[string]bool) {
 	var isUndecided, isWeakened bool
 	for _, is := range after {
@@ -257,8 +258,9 @@ func (c *comparison) compareRoutes(was, is *Access) bool {
 }
 
 func (c *comparison) report(was, is *Access, reason string) {
-	unchanged := was.ingress() == is.ingress() && (was.revision == is.revision || was.Level == None)
-	c.Weakened = append(c.Weakened, Weakening{was, is, reason, unchanged && c.before.defaultsRevision != c.after.defaultsRevision})
+	ingressUnchanged := was.ingress() == is.ingress() && (was.revision == is.revision || was.Level == None)
+	byDefaults := ingressUnchanged && c.before.defaultsRevision != c.after.defaultsRevision
+	c.Weakened = append(c.Weakened, Weakening{Before: was, After: is, Reason: reason, ByDefaults: byDefaults})
 }
 
 // startsOf returns the paths at which the choice of a route can change.

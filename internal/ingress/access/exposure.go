@@ -12,7 +12,8 @@ import (
 
 const kindIngress, kindService = "Ingress", "Service"
 
-// exposure has the most open route of Ingresses and Services. For a Service, it has only served routes.
+// exposure maps each Ingress and Service to the access of its least protected route. Closed routes, whose level is
+// None, count for an Ingress but not for a Service.
 type exposure map[model.Object]*Access
 
 func (e exposure) add(o model.Object, a *Access) {
@@ -24,6 +25,8 @@ func (e exposure) add(o model.Object, a *Access) {
 	}
 }
 
+// isMoreOpen reports whether a is less protected than b. Of two closed routes, a suspended one is more open, because it
+// is served as soon as its protections can be enforced.
 func isMoreOpen(a, b *Access) bool {
 	if a.Level == b.Level {
 		return a.suspended && !b.suspended
@@ -62,11 +65,11 @@ func (c *comparison) exposureOn(t *Table, hosts map[string]bool) exposure {
 				c.skip(route.Namespace)
 				continue
 			}
-			start := t.checks.Steps
+			stepsBefore := t.checks.Steps
 			for _, o := range objectsOf(route, splits) {
 				e.add(o, t.access(s, row.Route))
 			}
-			c.budget.spend(route.Namespace, t.checks.Steps-start)
+			c.budget.spend(route.Namespace, t.checks.Steps-stepsBefore)
 		}
 	}
 	return e
@@ -78,6 +81,8 @@ func (c *comparison) exposures(changed map[string]bool) (before, after exposure)
 	after = c.exposureOn(c.after, changed)
 	isAffected := func(o model.Object) bool { return before[o] != nil || after[o] != nil }
 
+	// These objects may also have routes on unchanged hosts. Those routes are the same in both outputs, so read them
+	// once and add them to both results.
 	output := c.after.checks.Maps
 	splits := c.after.splits()
 	unchanged := map[string]bool{}
@@ -99,9 +104,11 @@ func (c *comparison) exposures(changed map[string]bool) (before, after exposure)
 	return before, after
 }
 
-// compareExposure finds the openings that no single path shows. For example, one edit renames a host and drops its allow list.
+// compareExposure finds the losses of protection that comparing each path with itself would miss. For example, one edit
+// renames a host and drops its allow list. removed has the last known protections that earlier comparisons remembered.
 func (c *comparison) compareExposure(changed map[string]bool, removed []Removed) {
 	before, after := c.exposures(changed)
+	// A baseline is the earlier access of an Ingress or a Service, either remembered or from the previous output.
 	baselines := slices.DeleteFunc(slices.Clone(removed), Removed.isPath)
 	// Ingresses come first, because their reasons say more than those of Services.
 	byKind := func(a, b model.Object) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), a.Compare(b)) }
@@ -117,7 +124,7 @@ func (c *comparison) compareExposure(changed map[string]bool, removed []Removed)
 	}
 	reported := map[result]bool{}
 	for _, w := range c.Weakened {
-		reported[result{w.After.ingress(), w.After.Level}] = true
+		reported[result{ingress: w.After.ingress(), level: w.After.Level}] = true
 	}
 	for _, r := range baselines {
 		was := r.access
@@ -125,13 +132,13 @@ func (c *comparison) compareExposure(changed map[string]bool, removed []Removed)
 		if !was.isProtected() || slices.Contains(c.Skipped, was.Namespace) {
 			continue
 		}
-		if is == nil || is.Level == None {
+		if is == nil || is.Level == None { // the object is not served now
 			if mustRemember(was, before[was.ingress()], after[was.ingress()]) {
 				c.Removed = append(c.Removed, r)
 			}
 			continue
 		}
-		key := result{is.ingress(), is.Level}
+		key := result{ingress: is.ingress(), level: is.Level}
 		if reason := exposureReason(r.object, was, is); reason != "" && !reported[key] {
 			reported[key] = true
 			c.report(was, is, reason)

@@ -11,6 +11,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
+// unroutedSuffix is appended to a path to get a sample of the longer paths that have no route of their own.
+const unroutedSuffix = "\x00"
+
 // Rows yields the routes of all sites, sorted by host.
 func (t *Table) Rows(yield func(rows.Row) bool) {
 	for _, host := range slices.Sorted(maps.Keys(t.sites)) {
@@ -22,9 +25,12 @@ func (t *Table) Rows(yield func(rows.Row) bool) {
 	}
 }
 
-// Judge returns the most open access of a declared path, and the routes that can take its requests. row.Route is empty if
-// the path is not served. For a literal path, routes with longer paths are ignored. It returns nil if the namespace has used
-// up its budget.
+// Judge determines who can reach a path that an Ingress declares. row.Value is the path or expression, and row.Route is its
+// route, or empty if the path is not served.
+//
+// deciding has the access of each route that can receive the path's requests, and open is the most open access that they
+// give. For a literal path such as /app, routes with longer paths such as /app/admin are ignored. Both results are nil if
+// the namespace has used up its budget.
 func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []*Access) {
 	// possibleRoutes looks up each prefix of the path in a map, which takes quadratic time. The shift scales that to steps.
 	t.budget.spend(namespace, min(maxSteps+1, len(row.Value)*len(row.Value)>>12))
@@ -32,23 +38,24 @@ func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []
 		return nil, nil
 	}
 	s := t.site(row.Host)
-	before := t.checks.Steps
+	stepsBefore := t.checks.Steps
 	var routes []possibleRoute
-	if row.Route != "" {
+	isServed := row.Route != ""
+	if isServed {
 		routes = append(routes, possibleRoute{Access: t.access(s, row.Route)})
 	}
-	isServed := row.Route != ""
+	// The rows in s.Scan, such as regular expressions, take precedence over all other routes.
 	takesAllItsRequests := isServed && len(s.Scan) == 0 && row.Kind != model.Fallback
 	if isServed && row.Kind == model.Expression {
 		routes = append(routes, t.beforeExpression(s, row.Value)...)
 	} else if !takesAllItsRequests {
 		path := row.Value
 		if row.Kind != model.Exact {
-			path = cmp.Or(path, "/") + "\x00" // stands for the longer paths that have no route of their own
+			path = cmp.Or(path, "/") + unroutedSuffix
 		}
 		routes = append(routes, t.possibleRoutes(s, path)...)
 	}
-	t.budget.spend(namespace, t.checks.Steps-before+len(s.Scan))
+	t.budget.spend(namespace, t.checks.Steps-stepsBefore+len(s.Scan))
 	if t.budget.remaining(namespace) < 0 {
 		return nil, nil
 	}
@@ -59,6 +66,8 @@ func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []
 }
 
 // beforeExpression returns the routes that can take requests away from an expression or from a snippet's directive.
+// It evaluates no regular expressions. It routes sample paths that the pattern may match, and collects the routes that
+// are tried before the pattern's own row.
 func (t *Table) beforeExpression(s *rows.Site, pattern string) (found []possibleRoute) {
 	at := slices.IndexFunc(s.Scan, func(r rows.ScanRow) bool { return rows.ReadKey(r.Key) == pattern })
 	if at < 0 {
@@ -66,10 +75,10 @@ func (t *Table) beforeExpression(s *rows.Site, pattern string) (found []possible
 	}
 	own := &s.Scan[at]
 	start := cmp.Or(own.LongestStart(), "/")
-	// An expression that is only a literal path is treated as one. Other expressions may match only longer paths, so the longer
-	// prefixes of the preceding rows are tried too.
+	// If the pattern certainly matches the paths below its literal start, one sample is enough. Otherwise, also sample the
+	// starts of earlier rows that extend it. For example, /api/v[0-9]+ can lose requests to an earlier /api/v1/public.
 	starts := []string{start}
-	_, isLiteral := own.Match(start + "\x00")
+	_, isLiteral := own.Match(start + unroutedSuffix)
 	for i := 0; i < at && !isLiteral; i++ {
 		if other := s.Scan[i].LongestStart(); len(other) >= len(start) && strings.EqualFold(other[:len(start)], start) {
 			starts = append(starts, other, start+other[len(start):]) // either expression may ignore case
@@ -78,7 +87,7 @@ func (t *Table) beforeExpression(s *rows.Site, pattern string) (found []possible
 	slices.Sort(starts)
 	limit := t.checks.Steps + maxSteps
 	for _, start := range slices.Compact(starts) {
-		for _, path := range []string{start + "\x00", start} {
+		for _, path := range []string{start + unroutedSuffix, start} {
 			if possible, _ := own.Match(path); !possible || t.checks.Steps > limit { // Judge discards the result after maxSteps
 				continue
 			}

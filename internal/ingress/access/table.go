@@ -28,7 +28,8 @@ type hostRoute struct {
 	route rows.Route
 }
 
-// possibleRoute is a route that a request may take. key identifies its expression, and is empty for the ordinary route.
+// possibleRoute is a route that a request may take. key identifies its regular expression. It is empty for the
+// ordinary route, which applies if no expression matches.
 type possibleRoute struct {
 	key string
 	*Access
@@ -47,7 +48,7 @@ func newTable(maps rows.Maps, wanted func(host string) bool) *Table {
 	t := &Table{sites: maps.Sites(wanted), checks: rows.CheckReader{Maps: maps}, cache: map[hostRoute]*Access{}, splits: sync.OnceValue(maps.Splits)}
 	revision, allow, deny := t.checks.Defaults()
 	t.defaultsRevision = revision
-	t.defaults = clients{union(allow), union(deny)}
+	t.defaults = clients{allow: union(allow), deny: union(deny)}
 	return t
 }
 
@@ -61,8 +62,8 @@ func (t *Table) withoutChallenges(sites map[string]*rows.Site) *Table {
 	return &other
 }
 
-// Lookup returns the access of a host and a normalized path. Where expressions decide, it returns the most open of the
-// routes that could match, with the kinds that all of them have.
+// Lookup returns the access of a host and a normalized path. If it is uncertain which regular expression matches, it
+// combines the possible routes with mostOpen.
 func (t *Table) Lookup(host, path string) *Access {
 	return mostOpen(t.possibleRoutes(t.site(host), path))
 }
@@ -77,12 +78,13 @@ func mostOpen(routes []possibleRoute) *Access {
 	return &open
 }
 
+// site returns the routes that serve a host: its own, or else those of its wildcard, or else those without a host.
 func (t *Table) site(host string) *rows.Site {
 	return cmp.Or(t.sites[host], t.sites[model.WildcardOf(host)], t.sites[model.AnyHost], noSite)
 }
 
 // possibleRoutes returns at least one route. The first that matches takes the request, and the last one is certain to match.
-// After maxSteps, a public route stands for the remaining ones.
+// If the work exceeds maxSteps, it assumes the worst, and returns one public route in place of the remaining ones.
 func (t *Table) possibleRoutes(s *rows.Site, path string) (found []possibleRoute) {
 	// The ordinary route applies if no expression matches: the exact path, or the longest prefix, or the fallback.
 	ordinary := s.Exact[path]
@@ -95,18 +97,19 @@ func (t *Table) possibleRoutes(s *rows.Site, path string) (found []possibleRoute
 	limit := t.checks.Steps + maxSteps
 	for _, row := range s.Scan {
 		if t.checks.Steps > limit {
-			return append(found, possibleRoute{"", &Access{Level: Public, admitted: clients{allow: everyone}, exempt: clients{allow: everyone}}})
+			return append(found, possibleRoute{Access: &Access{Level: Public, admitted: clients{allow: everyone}, exempt: clients{allow: everyone}}})
 		}
 		if possible, certain := row.Match(decoded); possible {
-			found = append(found, possibleRoute{row.Key, t.access(s, cmp.Or(row.Value, ordinary))})
+			found = append(found, possibleRoute{key: row.Key, Access: t.access(s, cmp.Or(row.Value, ordinary))})
 			if certain {
 				return found
 			}
 		}
 	}
-	return append(found, possibleRoute{"", t.access(s, ordinary)})
+	return append(found, possibleRoute{Access: t.access(s, ordinary)})
 }
 
+// access returns the access of the route in a map value. Routes of a host that differ only in PathID share a cache entry.
 func (t *Table) access(s *rows.Site, value string) *Access {
 	key := hostRoute{s.Host, rows.ReadRoute(value)}
 	key.route.PathID = ""

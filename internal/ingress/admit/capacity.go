@@ -50,7 +50,7 @@ type Usage struct {
 // Fullness returns how full the fleet is by its nearest limit, where 1 is full. storedLimit is in bytes. The result
 // includes the template, and a reserve for the hosts and closed paths of pending revisions.
 func (u *Usage) Fullness(storedLimit int) float64 {
-	// The library alone takes 31 KiB, and can compress less well beside routes.
+	// The Ingress library alone takes 31 KiB. The rest is a margin, because it can compress less well beside routes.
 	const templateBytes = 40 << 10
 	pendingBytes := storedLimit / 20 // 5% of the limit
 	reserve := parse.Size{StoredBytes: templateBytes + pendingBytes, PlanBytes: 512 << 10, SecretBytes: 64 * parse.FileBytes, Files: 64}
@@ -132,7 +132,8 @@ func (l *Ledger) replace(before, after *parse.Ingress) {
 func (l *Ledger) count(i *parse.Ingress, sign int) {
 	size := i.Cost.Size
 	if len(l.ingresses[i.Namespace]) == 0 {
-		// The name is stored in the plan, in the configuration and in the list of files. Its repetitions compress.
+		// The only Ingress of a namespace pays for the namespace's name. That is stored in the plan,
+		// in the configuration and in the list of files. Its repetitions compress.
 		nameBytes := 44 + 4*len(i.Namespace)
 		size.StoredBytes += nameBytes
 		size.PackedBytes += nameBytes
@@ -156,7 +157,8 @@ func (l *Ledger) count(i *parse.Ingress, sign int) {
 func (l *Ledger) resize(secret model.Object, bytes int) {
 	before := l.secretBytes[secret]
 	l.secretBytes[secret] = bytes
-	if probe := (parse.SecretUse{}); probe.Size(before) == probe.Size(bytes) {
+	// Secrets are counted in steps of parse.FileBytes, so a change within one step affects no usage.
+	if anyUse := (parse.SecretUse{}); anyUse.Size(before) == anyUse.Size(bytes) {
 		return
 	}
 	for use, users := range l.uses {
@@ -167,14 +169,16 @@ func (l *Ledger) resize(secret model.Object, bytes int) {
 }
 
 // Room has the limits for one change. Routes is the limit of the namespace, or zero if it has no limit.
+// StoredBytes is the size limit of a checkpoint.
 type Room struct{ Routes, StoredBytes int }
 
-// AdmitSecret counts a new size of a Secret, or explains to its owner why there is no room.
+// AdmitSecret counts a new size of a Secret, or explains to its owner why there is no room. A Secret counts as one more
+// route for each parse.FileBytes of data, so its growth is checked like new routes.
 func (l *Ledger) AdmitSecret(secret model.Object, bytes int, room Room) error {
 	before := l.secretBytes[secret]
-	routes := l.Routes
+	routesBefore := l.Routes
 	l.resize(secret, bytes)
-	if l.Routes <= routes {
+	if l.Routes <= routesBefore {
 		return nil
 	}
 	err := l.checkGrowth(secret, parse.SecretUse{}.Size(bytes).Routes, room)
@@ -196,9 +200,9 @@ func (l *Ledger) AdmitIngress(before, after *parse.Ingress, room Room) (err erro
 	if before != nil {
 		earlier = before.Cost
 	}
-	size := l.Size
+	sizeBefore := l.Size
 	l.replace(before, after)
-	growth := l.Sub(size)
+	growth := l.Sub(sizeBefore)
 	challengeGrowth := after.Cost.ChallengeSize().Sub(earlier.ChallengeSize())
 	// lasting is the growth that remains when the ACME challenges are over. It includes the Secrets.
 	lasting := growth.Sub(challengeGrowth)
@@ -225,7 +229,7 @@ func (l *Ledger) AdmitIngress(before, after *parse.Ingress, room Room) (err erro
 // which may have been lowered, but the Ingress alone may not.
 func (l *Ledger) AdmitServed(i *parse.Ingress, room Room) error {
 	l.replace(nil, i)
-	// The routes may have been admitted before strict mode was turned on.
+	// The routes may have been admitted before strict mode was turned on, so measure them as in the default mode.
 	packed := l.Usage
 	packed.strict = false
 	var err error
@@ -278,7 +282,8 @@ func (l *Ledger) checkGrowth(o model.Object, routes int, room Room) error {
 
 // checkMark returns an error if the fleet is fuller than mark. what names the kind of change in the message.
 func (l *Ledger) checkMark(o model.Object, what string, mark float64, room Room) error {
-	if mark <= editMark && l.fractionOf(l.Namespaces[o.Namespace], room.StoredBytes) > largeFraction {
+	isRouteOrEditMark := mark <= editMark
+	if isRouteOrEditMark && l.fractionOf(l.Namespaces[o.Namespace], room.StoredBytes) > largeFraction {
 		mark -= largeMargin
 	}
 	if l.Fullness(room.StoredBytes) <= mark {

@@ -83,15 +83,17 @@ func (h *Hosts) claim(i *Ingress, revision *parse.Ingress) {
 		if h.oldest[rule.Host] == nil && !isKeptByOther {
 			h.oldest[rule.Host] = i
 		}
-		hasRoom := !isPending || h.reserved.Has(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host})
-		if hasRoom && h.MayUse(i.Namespace, rule.Host) {
+		// Pending revisions may add only a limited number of sites, which reserveHosts has chosen.
+		mayAddSite := !isPending || h.reserved.Has(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host})
+		if mayAddSite && h.MayUse(i.Namespace, rule.Host) {
 			h.addSite(rule.Host)
 		}
 	}
 }
 
-// editMayClaim reports whether a pending edit may reserve a host. For example, *.example.org keeps serving
-// a.example.org while an edit that adds this host waits, unless the edit also protects it.
+// editMayClaim reports whether a pending edit may reserve a host. It may if the host has no owner, or is kept by the
+// edit's namespace. Otherwise the edit must have a protection. For example, *.example.org keeps serving a.example.org
+// while an edit that adds this host waits, unless the edit also protects it.
 func (h *Hosts) editMayClaim(edit *parse.Ingress, host string) bool {
 	if h.OwnerOf(host) == "" || h.kept[host] == edit.Namespace {
 		return true
@@ -117,7 +119,8 @@ func (h *Hosts) addSite(host string) *model.Site {
 func (h *Hosts) admitClaims(i *Ingress, problems model.Problems) {
 	for _, rule := range i.Rules {
 		isEmpty := rule.Implicit && len(rule.Claims) == 0
-		if rule.Host == "" || isEmpty {
+		hasInvalidHost := rule.Host == "" // a rule without a host has model.AnyHost
+		if hasInvalidHost || isEmpty {
 			continue
 		}
 		switch {
@@ -206,10 +209,10 @@ func (h *Hosts) SiteFor(host string) *model.Site {
 	return cmp.Or(h.sites[model.WildcardOf(host)], h.sites[model.AnyHost])
 }
 
-// Sites returns all sites, oldest first.
+// Sites returns all sites: model.AnyHost, those in Options.HostOwners, and then the rest, oldest first.
 func (h *Hosts) Sites() []*model.Site { return h.ordered }
 
-// Below returns the hosts that match a wildcard and have a site, oldest first.
+// Below returns the hosts that match a wildcard and have a site, in the order of Sites.
 func (h *Hosts) Below(wildcard string) []string { return h.below[wildcard] }
 
 // OwnedBelow is Below for the hosts of one namespace.
@@ -234,7 +237,9 @@ func (h *Hosts) ReportWildcardExceptions(problems model.Problems) {
 			continue
 		}
 		for _, host := range slices.Backward(h.below[wildcard]) {
-			if site := h.sites[host]; site.Owner != i.Namespace && h.options.HostOwners[host] == "" && !site.Shared {
+			site := h.sites[host]
+			arrangedByOperator := h.options.HostOwners[host] != "" || site.Shared
+			if site.Owner != i.Namespace && !arrangedByOperator {
 				problems.Add(model.NewProblem(i.At("spec.rules"), model.ReasonHostTaken,
 					"host %s does not get the requests for %s, which belongs to namespace %s; to reserve the domain, ask the operator to add the wildcard to hostOwners",
 					wildcard, host, site.Owner).AsDifference())

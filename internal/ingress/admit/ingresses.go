@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 )
 
-// Ingress is an Ingress of the fleet. Two revisions are never merged.
+// Ingress is an Ingress of the fleet. It has a served revision, a pending revision or both, which are never merged.
 type Ingress struct {
 	// Ingress is the served revision or, if there is none, the same as Pending.
 	*parse.Ingress
@@ -35,11 +35,12 @@ type Ingress struct {
 }
 
 // Revisions pairs each rendered Ingress with its waiting or held revision, and adds the pending Ingresses for which inFleet
-// is true. The result is sorted oldest first. It omits canaries, because an older canary would take over its site.
+// is true. The result is sorted oldest first. It omits canary Ingresses, because one that is older than its main Ingress
+// would win its hosts and paths.
 func Revisions(rendered, waiting, held []*parse.Ingress, inFleet func(*networkingv1.Ingress) bool, problems model.Problems) []*Ingress {
 	all := make([]*Ingress, 0, len(rendered))
 	pending := slices.Concat(held, waiting)
-	// served has only the Ingresses with a pending revision.
+	// served has a key for each Ingress with a pending revision. The value is its served revision, or nil if it has none.
 	served := make(map[model.Object]*Ingress, len(pending))
 	for _, i := range pending {
 		served[i.Object] = nil
@@ -57,21 +58,21 @@ func Revisions(rendered, waiting, held []*parse.Ingress, inFleet func(*networkin
 
 	for at, newest := range pending {
 		isHeld := at < len(held)
-		stays := inFleet(newest.Source) && !newest.Canary
+		staysInFleet := inFleet(newest.Source) && !newest.Canary
 		i := served[newest.Object]
 		if i == nil {
-			if stays {
+			if staysInFleet {
 				all = append(all, &Ingress{Ingress: newest, Pending: newest, Held: isHeld})
 			}
 			continue
 		}
 
-		if stays {
+		if staysInFleet {
 			i.Pending = newest
 		}
 		i.Held = isHeld
 		if isHeld {
-			i.Withdrawn = !stays || removesPath(i.Ingress, newest) || changesProtection(i.Ingress, newest)
+			i.Withdrawn = !staysInFleet || removesPath(i.Ingress, newest) || changesProtection(i.Ingress, newest)
 		}
 		if i.Withdrawn {
 			problems.Report(i.Origin, model.ReasonAccessRuleRejected,
@@ -104,7 +105,8 @@ func removesPath(before, after *parse.Ingress) bool {
 	return false
 }
 
-// changesProtection is false for an edit that only lifts protections, because the served revision is then stricter.
+// changesProtection reports whether an edit adds or changes a protection.
+// It is false for an edit that only lifts protections, because the served revision is then stricter.
 func changesProtection(before, after *parse.Ingress) bool {
 	// With "satisfy: any", the allow list and authentication are alternatives, so removing one locks clients out.
 	hadAllowList := before.Sources != nil && len(before.Sources.Allow) > 0
@@ -118,11 +120,13 @@ func changesProtection(before, after *parse.Ingress) bool {
 	if after.Closed || restoresDefault || changesSatisfy {
 		return true
 	}
-	changesAddressRules := differs(before.Sources, after.Sources) || differs(before.Limits, after.Limits)
-	changesAuthentication := differs(before.Auth, after.Auth) || differs(before.Client, after.Client)
+	changesAddressRules := isAddedOrChanged(before.Sources, after.Sources) || isAddedOrChanged(before.Limits, after.Limits)
+	changesAuthentication := isAddedOrChanged(before.Auth, after.Auth) || isAddedOrChanged(before.Client, after.Client)
 	changesRefusals := after.Refusals != "" && after.Refusals != before.Refusals
 	return changesAddressRules || changesAuthentication || changesRefusals
 }
 
-// differs reports whether a protection was added or changed. Its removal does not count.
-func differs[T any](before, after *T) bool { return after != nil && !reflect.DeepEqual(before, after) }
+// isAddedOrChanged reports whether a protection was added or changed. Its removal does not count.
+func isAddedOrChanged[T any](before, after *T) bool {
+	return after != nil && !reflect.DeepEqual(before, after)
+}

@@ -8,8 +8,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 )
 
-// These limits bound the hosts that appear only in pending revisions. Such a revision may have been refused for its size, so
-// it must not fill the fleet. A host beyond the byte limits keeps its owner, but is routed as if no Ingress named it.
+// These limits bound the hosts that appear only in pending revisions, which are held or queued. Such a revision may have
+// been refused for its size, so it must not fill the fleet. A host beyond the byte limits keeps its owner, but
+// is routed as if no Ingress named it.
 const (
 	maxPendingRules              = 1000
 	maxPendingHostBytes          = 16 << 10

@@ -56,7 +56,8 @@ type chooser struct {
 	Input
 	result   Result
 	problems model.Problems
-	// fallback is the default certificate. Its secret can be set although it has no pair.
+	// fallback is the default certificate. Its pair is nil if its Secret is missing or unusable. fillGaps then replaces
+	// it with the generated certificate that Options.FallbackCertificate names.
 	fallback candidate
 	// best has the preferred certificate of each host, and runnersUp its other usable ones.
 	best      map[string]candidate
@@ -121,7 +122,9 @@ func (d *chooser) addOffers(i *admit.Ingress) {
 		secret := d.secretOf(entry)
 		names := d.ownedNames(entry)
 		if at < parse.MaxSecretsPerName {
-			names = append(names, slices.DeleteFunc(slices.Clone(unlisted), func(n parse.TLSName) bool { return !d.provides(secret, n.Host) })...)
+			// No entry lists these hosts, so any of the first Secrets that covers them can serve them.
+			covered := slices.DeleteFunc(slices.Clone(unlisted), func(n parse.TLSName) bool { return !d.provides(secret, n.Host) })
+			names = append(names, covered...)
 		}
 
 		for _, name := range names {
@@ -191,7 +194,8 @@ func (d *chooser) rank(host string, own candidate) {
 }
 
 // keepDefault lets the routed hosts without a certificate of their own keep the earlier default certificate. For example,
-// shop.example.org has no spec.tls, and the Secret with *.example.org is overwritten with *.example.net.
+// shop.example.org has no spec.tls, and the Secret with *.example.org is overwritten with *.example.net. The host
+// then keeps the certificate for *.example.org.
 func (d *chooser) keepDefault() {
 	if d.fallback.pair == nil {
 		return
@@ -205,7 +209,7 @@ func (d *chooser) keepDefault() {
 		best := d.best[host]
 		hasOwn := best.pair != nil && !best.isDefault && d.isValidNow(best.pair)
 		if !hasOwn && !d.fallback.pair.Covers(host) {
-			d.result.DependsOnServed = true
+			d.result.DependsOnServed = true // only Input.Served can tell whether an earlier default covers the host
 		}
 		if best.pair != nil {
 			continue
@@ -248,7 +252,8 @@ func (d *chooser) replaceInvalid() {
 	}
 }
 
-// fillGaps uses the generated certificate if there is no default one, and gives the default to the hosts that need a line.
+// fillGaps uses the generated certificate if there is no default one, and gives the default to the hosts that verify
+// client certificates.
 func (d *chooser) fillGaps() {
 	if generated := d.Secrets.Current[d.Options.FallbackCertificate]; d.fallback.pair == nil && generated != nil {
 		d.fallback = candidate{secret: generated, pair: generated.Pair, isDefault: true}

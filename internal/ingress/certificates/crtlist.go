@@ -93,8 +93,8 @@ func (d *chooser) excludedHosts(wildcard string, c candidate, chosen map[string]
 	var urgent, foreign []string
 	for _, below := range d.Hosts.Below(wildcard) {
 		// HAProxy looks for each key type separately, so a wildcard's ECDSA certificate beats an exact RSA one.
-		hasType := slices.ContainsFunc(chosen[below], func(own candidate) bool { return own.pair.Algorithm == c.pair.Algorithm })
-		if !hasType && (len(chosen[below]) > 0 || d.ClientCAs[wildcard] != nil) {
+		hasSameKeyType := slices.ContainsFunc(chosen[below], func(own candidate) bool { return own.pair.Algorithm == c.pair.Algorithm })
+		if !hasSameKeyType && (len(chosen[below]) > 0 || d.ClientCAs[wildcard] != nil) {
 			urgent = append(urgent, below)
 		} else if d.Hosts.OwnerOf(below) != d.Hosts.OwnerOf(wildcard) {
 			foreign = append(foreign, below)
@@ -189,7 +189,8 @@ func (d *chooser) addToFile(files *fileSet, c candidate, host, filter string) {
 	}
 }
 
-// nameFiles sets the name of each file. It returns all files, and what each host may keep in the next output.
+// nameFiles sets the name of each file. It returns all files, and the certificates by host, which the next render
+// falls back to if a Secret becomes unusable.
 func nameFiles(files fileSet, fallback candidate, hostCount int) ([]*Certificate, *servedCertificates) {
 	suffixed := suffixedFiles(files.order, fallback)
 	served := &servedCertificates{byHost: make(map[string][]*certificateFile, hostCount)}
@@ -236,15 +237,15 @@ func suffixedFiles(all []candidate, fallback candidate) map[candidate]bool {
 	}
 	suffixed := map[candidate]bool{}
 	// taken has the plain names that are in use. They go to the default certificate, then to the kept ones, and then to the rest.
-	taken := map[stem]bool{{fallback.secret, true}: true}
+	taken := map[stem]bool{{secret: fallback.secret, isDefault: true}: true}
 	for _, c := range all {
-		if key := (stem{c.secret, c.isDefault}); c.kept != nil && c != fallback {
+		if key := (stem{secret: c.secret, isDefault: c.isDefault}); c.kept != nil && c != fallback {
 			suffixed[c] = taken[key] || c.kept.suffixed()
 			taken[key] = taken[key] || !suffixed[c]
 		}
 	}
 	for _, c := range all {
-		if c.kept == nil && c != fallback && taken[stem{c.secret, c.isDefault}] {
+		if c.kept == nil && c != fallback && taken[stem{secret: c.secret, isDefault: c.isDefault}] {
 			suffixed[c] = true
 		}
 	}

@@ -44,7 +44,8 @@ func (d *chooser) candidateFor(secret *secrets.Secret, host string, isDefault bo
 	return candidate{secret: secret, pair: files[at].pair(), isDefault: isDefault, kept: files[at]}
 }
 
-// reportKept records that host keeps an earlier certificate. Only the first host of a Secret is named.
+// reportKept records that host keeps an earlier certificate. A Secret gets one message, for its first such host.
+// If the choice depends on the time, reportKept also schedules a render for when it can change.
 func (d *chooser) reportKept(c candidate, host string) {
 	r := &d.result
 	current := c.secret.Pair
@@ -115,7 +116,8 @@ func (c candidate) isOutdated(held map[model.Object]*secrets.Secret) bool {
 	return c.kept != nil
 }
 
-// reportHeldRenewal uses a message that stays true after the expiry, because no render may happen at that time.
+// reportHeldRenewal reports that an earlier certificate is still served. The message stays true after that certificate
+// expires, because there might be no render to update it.
 func (d *chooser) reportHeldRenewal(subject model.Origin, source string, served *secrets.KeyPair) {
 	d.report(subject, model.ReasonRenewalHeld, "the newest content of %s is not in use; an earlier certificate with the expiry time %s is still served",
 		source, served.NotAfter.UTC().Format(time.RFC3339))

@@ -20,7 +20,8 @@ type Served struct{ *servedCertificates }
 
 type servedCertificates struct {
 	// byHost has several files for a name that has both an RSA and an ECDSA certificate.
-	byHost   map[string][]*certificateFile
+	byHost map[string][]*certificateFile
+	// fallback is the default certificate, or nil.
 	fallback *certificateFile
 }
 
@@ -35,7 +36,7 @@ type certificateFile struct {
 	suffixed func() bool
 }
 
-// Of returns the certificates that an output has from the "ingress" function. o may be nil.
+// Of returns the certificates that the template function "ingress" added to an output. o may be nil.
 func Of(o *checkpoint.Output) Served {
 	if o == nil {
 		return Served{}

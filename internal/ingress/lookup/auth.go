@@ -19,9 +19,11 @@ type authentication struct {
 
 type passwordKey struct {
 	secret *secrets.Secret
-	byKey  bool
+	byKey  bool // the Secret's keys are the user names
 }
 
+// authentication looks up the password file and the authentication servers of an Ingress. It fills in copies of Basic
+// and External, because the parsed Ingress is cached.
 func (r *resolver) authentication(i *admit.Ingress) (_ *authentication, err error) {
 	if i.Auth.Err != nil {
 		return nil, i.Auth.Err
@@ -51,7 +53,8 @@ func (r *resolver) authentication(i *admit.Ingress) (_ *authentication, err erro
 	return a, nil
 }
 
-// applyAuthentication exempts a declared ACME challenge, which cert-manager can add to any Ingress. ingress-nginx does too.
+// applyAuthentication makes a route require the authentication a, which may be nil.
+// It exempts a declared ACME challenge, which cert-manager can add to any Ingress. ingress-nginx does too.
 func (r *resolver) applyAuthentication(route *model.Route, a *authentication) {
 	isChallenge := route.ServesChallenges() && route.Path.Value != urlpath.ACME+"/"
 	if a == nil || isChallenge {
@@ -62,6 +65,7 @@ func (r *resolver) applyAuthentication(route *model.Route, a *authentication) {
 	a.backends = nil // the other routes of the Ingress need not add them again
 }
 
+// passwordFile adds the file for the Ingress's password Secret to the output, and returns its path.
 func (r *resolver) passwordFile(i *admit.Ingress) (string, error) {
 	if !r.Options.MayUsePasswords(i.Namespace, i.Auth.Passwords) {
 		return "", errors.New("expected the name of a Secret in the namespace of the Ingress; copy the Secret, or ask the operator to add it to sharedAuthSecrets")

@@ -20,9 +20,10 @@ import (
 
 var errAuthURLForbidden = errors.New("it is neither a Service nor a route of this namespace; ask the operator to add it to the template's ingress.authURLs")
 
-// targetFinder decides which server an authentication URL leads to. A name that a tenant chose is never looked up in DNS.
+// targetFinder decides which server an authentication URL leads to. A name that a tenant chose is never looked up in DNS,
+// because the tenant could then make the proxy call any address.
 //
-// Otherwise a tenant could make the proxy call any address. For an Ingress in the namespace shop, auth-url can be:
+// For an Ingress in the namespace shop, auth-url can be:
 //
 //	http://sso.shop.svc/verify       a Service of shop, or one in Options.AuthURLs (byService)
 //	https://sso.example.org/verify   another server in Options.AuthURLs, which is called by its name
@@ -67,15 +68,15 @@ func (f *targetFinder) entriesForRoute(host string) []string {
 		if other.Namespace == f.ingress.Namespace || !other.Names(host) {
 			continue
 		}
-		to, isRoot := f.declaredPathsOn(other.Namespace, host).match(f.url)
-		if isRoot || !to.isDirect() {
+		matched, isRoot := f.declaredPathsOn(other.Namespace, host).match(f.url)
+		if isRoot || !matched.isDirect() {
 			continue
 		}
-		if !to.ValidNames || f.Services.Get(to.Target()) == nil {
+		if !matched.ValidNames || f.Services.Get(matched.Target()) == nil {
 			continue
 		}
-		if port := findPort(f.Services.Get(to.Target()), to.To.Port); port != nil {
-			return []string{f.url.EntryFor(to.Target(), port.Port, to.Traffic.Protocol == "HTTPS")}
+		if port := findPort(f.Services.Get(matched.Target()), matched.To.Port); port != nil {
+			return []string{f.url.EntryFor(matched.Target(), port.Port, matched.Traffic.Protocol == "HTTPS")}
 		}
 	}
 	return nil
@@ -169,14 +170,14 @@ func (f *targetFinder) trustedRoute(host string) *parse.AuthURL {
 		if service == nil || !f.Hosts.MayUse(name.Namespace, host) {
 			continue
 		}
-		to, isRoot := f.declaredPathsOn(name.Namespace, host).match(f.url)
-		if isRoot || !to.served || !to.isDirect() {
+		matched, isRoot := f.declaredPathsOn(name.Namespace, host).match(f.url)
+		if isRoot || !matched.served || !matched.isDirect() {
 			continue
 		}
-		if to.Action.Location != nil || to.Target() != name {
+		if matched.Action.Location != nil || matched.Target() != name {
 			continue
 		}
-		if port := findPort(service, to.To.Port); port != nil && int(port.Port) == u.Port {
+		if port := findPort(service, matched.To.Port); port != nil && int(port.Port) == u.Port {
 			return u
 		}
 	}
@@ -208,13 +209,13 @@ func (f *targetFinder) byService(from model.Origin, to *networkingv1.IngressServ
 	return policy.Target{Backend: backend.Name, TLS: slices.Contains(backend.ServerOptions, "ssl")}, nil
 }
 
-// byRoute returns the Service to which an Ingress of the same namespace routes the URL. Many applications answer
-// every path with 200, so a wrong guess would admit everyone.
+// byRoute returns the Service to which an Ingress of the same namespace routes the URL. It returns an error if the route
+// is uncertain: many applications answer every path with 200, so calling the wrong Service would admit everyone.
 func (f *targetFinder) byRoute(host string) (policy.Target, error) {
 	i := f.ingress
 	paths := f.declaredPathsOn(i.Namespace, host)
-	to, isRoot := paths.match(f.url)
-	if to.Claim == nil || isRoot {
+	matched, isRoot := paths.match(f.url)
+	if matched.Claim == nil || isRoot {
 		if u := f.trustedRoute(host); u != nil {
 			return f.byName(u)
 		}
@@ -223,22 +224,22 @@ func (f *targetFinder) byRoute(host string) (policy.Target, error) {
 	ownsHost := !f.Options.IsShared(host) && f.Hosts.OwnerOf(host) == i.Namespace
 	hasHostToItself := ownsHost && !paths.hasPatterns && !i.Names(host)
 	switch {
-	case to.Claim == nil, isRoot && !hasHostToItself:
+	case matched.Claim == nil, isRoot && !hasHostToItself:
 		return policy.Target{}, errors.New("no Ingress of this namespace has a literal path for it; add an Ingress for a path such as /oauth2, name the Service or, " +
 			"if another namespace routes that path, ask the operator to add http://SERVICE.NAMESPACE.svc:PORT/PATH to the template's ingress.authURLs")
 	case f.namesOtherPort():
 		return policy.Target{}, errAuthURLForbidden // Another server may listen on that port.
-	case !to.served:
-		return policy.Target{}, fmt.Errorf("it leads to %s, which is not served; see its events", to.From.Object)
-	case to.Action.Location != nil:
-		return policy.Target{}, fmt.Errorf("it leads to %s, which redirects; name the authentication server itself", to.From.Object)
-	case to.Indirect, to.closed:
-		return policy.Target{}, fmt.Errorf("it leads to %s, which is closed, rewrites paths or requires authentication itself; name the Service instead", to.From.Object)
+	case !matched.served:
+		return policy.Target{}, fmt.Errorf("it leads to %s, which is not served; see its events", matched.From.Object)
+	case matched.Action.Location != nil:
+		return policy.Target{}, fmt.Errorf("it leads to %s, which redirects; name the authentication server itself", matched.From.Object)
+	case matched.Indirect, matched.closed:
+		return policy.Target{}, fmt.Errorf("it leads to %s, which is closed, rewrites paths or requires authentication itself; name the Service instead", matched.From.Object)
 	}
 
-	protocol := to.Traffic.Protocol
+	protocol := matched.Traffic.Protocol
 	if protocol != "HTTP" && protocol != "HTTPS" {
 		protocol = ""
 	}
-	return f.byService(i.At(parse.AnnotationsField), to.To, protocol)
+	return f.byService(i.At(parse.AnnotationsField), matched.To, protocol)
 }

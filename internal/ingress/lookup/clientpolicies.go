@@ -15,7 +15,8 @@ import (
 // the policy of one Ingress applies to all routes of its namespace on the host. chooseClientPolicies picks the policies,
 // and applyClientPolicy then gives them to each route. A policy without a CA closes the routes.
 
-// maxVerifyDepths bounds the depths with which a namespace uses one Secret, because each needs its own files.
+// maxVerifyDepths bounds the values of auth-tls-verify-depth with which a namespace uses one Secret,
+// because each needs its own files.
 const maxVerifyDepths = 4
 
 type clientPolicy struct {
@@ -41,7 +42,7 @@ func newClientPolicy(i *parse.Ingress, ca *secrets.ClientCA) *clientPolicy {
 	if ca != nil {
 		p.CA = ca.ID
 	}
-	return &clientPolicy{p, a.ClientAccess, ca}
+	return &clientPolicy{ClientPolicy: p, access: a.ClientAccess, ca: ca}
 }
 
 // chooseClientPolicies gives each host the policy of its oldest Ingress that has one. It returns an error for each
@@ -72,8 +73,9 @@ func (r *resolver) chooseClientPolicies() map[*admit.Ingress]error {
 	return failures
 }
 
-// closePendingHosts closes the hosts whose policy the pending revision would add or change. An edit that only waits
-// spares the hosts of its served revision.
+// closePendingHosts closes the hosts whose policy would be added or changed by i.Pending, the newest revision, which is
+// not served. If that is an edit that has not failed and only waits for its turn, the hosts of the served revision are
+// left as they are.
 func (r *resolver) closePendingHosts(i *admit.Ingress) {
 	wanted := i.Pending.Client
 	isWaitingEdit := i.Served && !i.Held
@@ -87,6 +89,7 @@ func (r *resolver) closePendingHosts(i *admit.Ingress) {
 	}
 }
 
+// policyHosts returns the hosts in an Ingress's rules that its namespace may use.
 func (r *resolver) policyHosts(i *parse.Ingress) (out []model.NamespaceHost) {
 	for _, rule := range i.Rules {
 		if r.Hosts.MayUse(i.Namespace, rule.Host) {

@@ -18,7 +18,8 @@ const cookieSuffixBytes = 8
 // cookieScope is equal for cookies that overwrite or hide each other in a browser.
 type cookieScope struct {
 	name, path, domain string
-	// namespace is set for a cookie with a Domain. Any tenant can name any domain, which must not rename another's cookie.
+	// namespace is set for a cookie with a Domain. Any tenant can name any domain, so without it one tenant could
+	// cause another tenant's cookie to be renamed.
 	namespace string
 }
 
@@ -39,6 +40,7 @@ func SeparateCookies(in Input) {
 		return cmp.Or(a.Rank-b.Rank, len(a.Path.Declared)-len(b.Path.Declared), a.Sequence-b.Sequence)
 	})
 
+	// The Service port of the first route in each scope keeps the cookie's name.
 	owners := map[cookieScope]string{}
 	for _, route := range routes {
 		scope := widestScope(route, domains)

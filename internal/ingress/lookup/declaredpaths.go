@@ -13,11 +13,11 @@ import (
 
 // declaredPaths are the paths that the Ingresses of one namespace declare for one host.
 type declaredPaths struct {
-	// literal has keys without a host.
+	// literal has the paths, read as plain text and not as regular expressions. The host in its keys is empty.
 	literal map[model.Key]declaredPath
-	// hasPatterns is true if the host has further paths that are not literal.
+	// hasPatterns is true if a path is invalid as plain text, so that match cannot find it.
 	hasPatterns bool
-	// hasExpressions is true if a path, which may be literal, is read as a regular expression.
+	// hasExpressions is true if a path cannot be served, or is read as a regular expression, even a plain one such as /app.
 	hasExpressions bool
 }
 
@@ -27,12 +27,14 @@ type declaredPath struct {
 	revisionState
 }
 
+// revisionState says whether a revision of an Ingress is served, and whether it is closed or withdrawn.
 type revisionState struct{ served, closed bool }
 
 // match returns the path that a request would be routed by, and whether that is the prefix "/". It returns no
-// path if a string prefix may take the request, because that depends on routes that are not known yet.
+// path if a prefix may match within a segment, as /auth may match /authorize, because the result then depends on routes
+// that are not known yet.
 func (p declaredPaths) match(u *parse.AuthURL) (found declaredPath, isRoot bool) {
-	path, _, _ := strings.Cut(u.Path, "$")
+	path, _, _ := strings.Cut(u.Path, "$") // the text from the first variable on is not known yet
 	if found, ok := p.literal[model.Key{Kind: model.Exact, Value: path}]; ok {
 		return found, false
 	}
@@ -60,7 +62,7 @@ func (p *declaredPaths) widens(mode model.Widening) bool {
 	return mode == model.WidenAlways
 }
 
-// isDirect reports whether the path exists and is open, and neither rewrites nor authenticates its requests.
+// isDirect reports whether the path exists and is open, and does not redirect, rewrite or authenticate its requests.
 func (p declaredPath) isDirect() bool { return p.Claim != nil && !p.closed && !p.Indirect }
 
 // declaredPathsOf returns the paths of a namespace by host. Those of pending revisions are included, so that a shorter
@@ -96,7 +98,7 @@ func (r *resolver) declaredPathsOn(namespace, host string) *declaredPaths {
 // addDeclaredPaths adds the paths of a revision to hosts. If a path is declared twice, the first one stays.
 func addDeclaredPaths(hosts map[string]*declaredPaths, revision *parse.Ingress, state revisionState) {
 	for c := range revision.Claims {
-		if !c.Listed {
+		if !c.Listed { // not an element of http.paths
 			continue
 		}
 		if hosts[c.Host] == nil {
@@ -106,7 +108,7 @@ func addDeclaredPaths(hosts map[string]*declaredPaths, revision *parse.Ingress, 
 		paths.hasPatterns = paths.hasPatterns || c.Literal.Kind == ""
 		paths.hasExpressions = paths.hasExpressions || c.Path.Kind == model.Expression || c.Err != nil
 		if key := (model.Key{Kind: c.Literal.Kind, Value: c.Literal.Value}); paths.literal[key].Claim == nil {
-			paths.literal[key] = declaredPath{c, state}
+			paths.literal[key] = declaredPath{Claim: c, revisionState: state}
 		}
 	}
 }

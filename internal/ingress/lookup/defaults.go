@@ -15,6 +15,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
 )
 
+// The operator can set default protections for the whole fleet, such as authentication or an allow list.
+// parse.Inheritance says which of them an Ingress gets. An Ingress cannot opt out of a default that is locked.
+
 // resolveDefaults looks up the default authentication once, and without regard to any Ingress.
 func (r *resolver) resolveDefaults() error {
 	d := &r.Options.Defaults
@@ -29,6 +32,7 @@ func (r *resolver) resolveDefaults() error {
 		err = rows.Validate(&model.Route{Access: model.Access{Authentication: &a.Authentication}})
 	}
 	if err != nil {
+		// Messages have the form "cause; remedy". Replace the remedy, because a tenant cannot change the defaults.
 		cause, _, _ := strings.Cut(err.Error(), "; ")
 		return fmt.Errorf("the fleet's default %s; ask the operator to correct it", cause)
 	}
@@ -78,11 +82,11 @@ func (r *resolver) applyDefaults(route *model.Route, in parse.Inheritance) error
 func (r *resolver) inheritAuthentication(access *model.Access, in parse.Inheritance) error {
 	d := &r.Options.Defaults
 	const methods = parse.BasicAuth | parse.ExternalAuth
-	own := ptr.Deref(access.Sources, model.Sources{})
+	ownSources := ptr.Deref(access.Sources, model.Sources{})
 	// The default "satisfy: any" chooses only among the defaults.
 	// For example, a client on the default allow list still needs the password that an Ingress adds.
 	inheritsAny := d.Auth != nil && d.Auth.Policy.Any && in.Satisfy != "all"
-	hasOwnChecks := access.Authentication != nil || len(own.Allow) > 0
+	hasOwnChecks := access.Authentication != nil || len(ownSources.Allow) > 0
 	fleetAnyApplies := inheritsAny && !hasOwnChecks
 	if in.Kinds.Has(methods) {
 		if r.defaultsErr != nil {
@@ -97,11 +101,11 @@ func (r *resolver) inheritAuthentication(access *model.Access, in parse.Inherita
 
 	// With "satisfy: any", the default allow list becomes the route's own, so that it is an alternative to authentication
 	// instead of an additional check.
-	hasAlternative := access.Authentication != nil && access.Authentication.Policy.Any && len(own.Allow) == 0
+	hasAlternative := access.Authentication != nil && access.Authentication.Policy.Any && len(ownSources.Allow) == 0
 	mayBypassList := fleetAnyApplies || !d.Locks(parse.AllowList)
 	if access.Defaults.Allow && hasAlternative && mayBypassList {
-		own.Allow = d.Parsed.Route.Access.Sources.Allow
-		access.Sources = &own
+		ownSources.Allow = d.Parsed.Route.Access.Sources.Allow
+		access.Sources = &ownSources
 		access.Defaults.Allow = false
 	}
 	return nil

@@ -56,7 +56,7 @@ type resolver struct {
 	used map[string]usage
 	// policies is keyed by namespace too, because a tenant of a shared host must not lock out another's clients.
 	policies map[model.NamespaceHost]*clientPolicy
-	// depths counts toward maxVerifyDepths.
+	// depths counts the values of auth-tls-verify-depth with which a namespace uses a Secret, up to maxVerifyDepths.
 	depths map[secretUse]int
 
 	secretCache   cache[model.Object, *secrets.Secret]
@@ -102,22 +102,26 @@ func Routes(in Input, problems model.Problems) Result {
 	}
 
 	// Client policies come first, because a newer Ingress also protects the routes of older ones.
-	clientErrors := r.chooseClientPolicies()
+	clientCertErrors := r.chooseClientPolicies()
 	for _, i := range in.Ingresses {
 		if i.Served {
-			r.addRoutes(i, clientErrors[i])
+			r.addRoutes(i, clientCertErrors[i])
 		}
 	}
 
 	return r.out
 }
 
-func (r *resolver) addRoutes(i *admit.Ingress, clientErr error) {
-	auth, err := r.protections(i, clientErr)
+// addRoutes turns the admitted claims of an Ingress into routes. clientCertErr says why its client certificate policy
+// cannot be enforced, or is nil.
+func (r *resolver) addRoutes(i *admit.Ingress, clientCertErr error) {
+	auth, err := r.protections(i, clientCertErr)
 	r.reportClosed(i.Origin, err)
 	closed := i.Closed || i.Withdrawn || err != nil
 	for _, claim := range i.Admitted {
-		if closed && !claim.Listed && claim.Action.AppRoot != nil {
+		// A claim that comes from the app-root annotation instead of http.paths has no declared path to close.
+		onlyRedirectsToAppRoot := !claim.Listed && claim.Action.AppRoot != nil
+		if closed && onlyRedirectsToAppRoot {
 			continue
 		}
 		route := &model.Route{From: claim.From, Host: claim.Host, Path: claim.Path, HasSnippets: claim.HasSnippets, Rank: i.Rank, Sequence: len(r.out.Routes)}
@@ -137,6 +141,8 @@ func (r *resolver) addRoutes(i *admit.Ingress, clientErr error) {
 		// If a protected /admin had no route, an open / would get its requests.
 		protectedWithoutBackend := route.Action.Kind == "" && i.Protects()
 		if closed || err != nil || protectedWithoutBackend {
+			// Unless the Ingress or the claim itself is refused, the route is only suspended: it is closed until its
+			// protections can be enforced, for example until its password Secret exists.
 			isRefused := i.Closed || i.Withdrawn || claim.IsClosed()
 			route.Action = model.Action{Kind: model.Close, Suspended: !isRefused, Revision: claim.Access.Revision}
 		}
@@ -150,8 +156,9 @@ func (r *resolver) reportClosed(from model.Origin, err error) {
 	}
 }
 
-// protections returns an error unless all protections of an Ingress can be enforced.
-func (r *resolver) protections(i *admit.Ingress, clientErr error) (auth *authentication, err error) {
+// protections resolves the authentication of an Ingress, and counts its networks toward its namespace's limit. It
+// returns an error unless all protections can be enforced.
+func (r *resolver) protections(i *admit.Ingress, clientCertErr error) (auth *authentication, err error) {
 	if i.Closed {
 		return nil, nil
 	}
@@ -161,7 +168,7 @@ func (r *resolver) protections(i *admit.Ingress, clientErr error) (auth *authent
 	if err == nil && i.Auth != nil {
 		auth, err = r.authentication(i)
 	}
-	err = cmp.Or(err, clientErr)
+	err = cmp.Or(err, clientCertErr)
 	if err == nil && i.Limits != nil {
 		err = r.reserveNetworks(i.Namespace, len(i.Limits.Exempt))
 	}
@@ -182,7 +189,7 @@ func (r *resolver) reserveNetworks(namespace string, count int) error {
 	return nil
 }
 
-// secret returns a Secret with passwords or a CA, and charges its namespace once.
+// secret returns a Secret with passwords or a CA, and counts it once toward its namespace's limits.
 func (r *resolver) secret(name model.Object) (*secrets.Secret, error) {
 	return r.secretCache.get(name, func() (*secrets.Secret, error) {
 		used := r.used[name.Namespace]

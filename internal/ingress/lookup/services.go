@@ -21,7 +21,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// Services has the Services of one decision.
+// Services indexes the Services of one decision. Besides its rendered revision, a Service can have a newer one that
+// is waiting for its turn in the queue, or is held because it has failed.
 type Services struct {
 	rendered map[model.Object]*corev1.Service
 	// annotations covers the rendered and the held revision.
@@ -32,10 +33,16 @@ type Services struct {
 
 // NewServices indexes Services.
 func NewServices(rendered, waiting, held []*corev1.Service) *Services {
-	x := &Services{make(map[model.Object]*corev1.Service, len(rendered)), map[model.Object]parse.Service{}, map[model.Object]bool{}}
+	x := &Services{
+		rendered:    make(map[model.Object]*corev1.Service, len(rendered)),
+		annotations: map[model.Object]parse.Service{},
+		closing:     map[model.Object]bool{},
+	}
 	for at, s := range slices.Concat(rendered, held, waiting) {
 		name := model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name}
-		if at < len(rendered) {
+		isRendered := at < len(rendered)
+		isWaiting := at >= len(rendered)+len(held)
+		if isRendered {
 			x.rendered[name] = s
 		}
 		if len(s.Annotations) == 0 || x.closing[name] {
@@ -43,7 +50,7 @@ func NewServices(rendered, waiting, held []*corev1.Service) *Services {
 		}
 		parsed := parse.NewService(s)
 		x.closing[name] = parsed.Closed
-		if at < len(rendered)+len(held) {
+		if !isWaiting {
 			parsed.Problems = append(parsed.Problems, x.annotations[name].Problems...)
 			x.annotations[name] = parsed
 		}
@@ -142,7 +149,7 @@ func (r *resolver) forward(route *model.Route, to *networkingv1.IngressServiceBa
 	route.Action.Backend = rows.ServiceBackend(route, name, portName, protocol, servers)
 }
 
-// hostHeader returns Traffic.Host without variables.
+// hostHeader returns Traffic.Host with variables such as $service_name replaced by their values.
 func (r *resolver) hostHeader(route *model.Route, to *networkingv1.IngressServiceBackend) string {
 	if route.Traffic.Host == "" || to == nil {
 		return ""
@@ -206,7 +213,8 @@ func (r *resolver) mayUseClusterIP(subject model.Origin, service *corev1.Service
 	return false
 }
 
-// externalServer connects to the address that the library's rules set for each request.
+// externalServer returns the server of an ExternalName Service. With the address 0.0.0.0, HAProxy connects to the
+// destination that the library's rules set for each request.
 func externalServer(port *corev1.ServicePort) plan.Server {
 	number := cmp.Or(port.TargetPort.IntVal, port.Port)
 	return plan.Server{Name: fmt.Sprint("external-", number), Address: "0.0.0.0", Port: int64(number)}

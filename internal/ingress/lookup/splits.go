@@ -22,14 +22,17 @@ type CanaryPath struct {
 // pathName identifies a path as it was declared. It pairs a canary with its main Ingress even if only one has use-regex.
 type pathName struct {
 	namespace, host, path string
-	exact, listed         bool
+	exact                 bool
+	// listed is true for an element of http.paths.
+	listed bool
 }
 
 func nameOf(c *parse.Claim) pathName {
-	return pathName{c.From.Namespace, c.Host, c.Path.Declared, c.Literal.Kind == model.Exact, c.Listed}
+	return pathName{namespace: c.From.Namespace, host: c.Host, path: c.Path.Declared, exact: c.Literal.Kind == model.Exact, listed: c.Listed}
 }
 
-// Splits adds standbys and canaries to the routes that have been placed. A split that cannot be served is left out,
+// Splits adds standbys and canaries to the winning routes. A standby is the Service in the default-backend annotation,
+// which gets the requests of a route without endpoints. A split that cannot be served is left out,
 // so it never closes a route. rendered is sorted oldest first.
 func Splits(in Input, rendered []*parse.Ingress, problems model.Problems) (paths []CanaryPath) {
 	r := &resolver{Input: in, problems: problems}
@@ -60,6 +63,7 @@ func Splits(in Input, rendered []*parse.Ingress, problems model.Problems) (paths
 }
 
 // attachCanary adds a split to the routes of each path of a canary Ingress, and reports what has no effect.
+// i.Selector is nil if the canary's annotations are invalid, which package parse has already reported.
 func (r *resolver) attachCanary(i *parse.Ingress, routes map[pathName][]*model.Route) (paths []CanaryPath) {
 	var main *parse.Ingress
 	for c := range i.Claims {
@@ -110,6 +114,7 @@ func (r *resolver) addStandby(route *model.Route, name string) {
 	r.addSplit(route, model.Split{From: route.From.At(parse.AnnotationsField)}, to)
 }
 
+// addSplit resolves the Service of a split, and adds the split to the route. Only a canary's split has a Selector.
 func (r *resolver) addSplit(route *model.Route, split model.Split, to *networkingv1.IngressServiceBackend) {
 	if route.Action.Kind != model.Forward || urlpath.InACME(route.Path.Value) {
 		return
@@ -124,7 +129,8 @@ func (r *resolver) addSplit(route *model.Route, split model.Split, to *networkin
 	own := route.Action.Backend.Reference
 	samePort := !own.NamesPort() || own.Key.Port == parse.PortName(to.Port)
 	if name == route.Service() && samePort {
-		// Argo Rollouts and Flagger also copy the paths of other Services, which may have canaries of their own.
+		// A split to the route's own Service must not take the place of a real canary. Argo Rollouts and Flagger
+		// create such splits, because they also copy the paths that are not part of the rollout.
 		return
 	}
 	switch {

@@ -58,7 +58,7 @@ type RateLimits struct {
 	Exempt                                             []netip.Prefix `json:",omitempty"`
 }
 
-// Guard rejects the requests whose path a server could read differently than the router does.
+// Guard rejects the requests whose path a server could read differently than HAProxy does, such as /x/..;/admin.
 type Guard struct {
 	// LiteralSegments is the number of leading segments that must be spelled literally.
 	LiteralSegments int `json:",omitempty"`
@@ -66,6 +66,6 @@ type Guard struct {
 	LiteralSeparators bool `json:",omitempty"`
 	// MatchCase keeps the route case-sensitive on a site with expressions.
 	MatchCase bool `json:",omitempty"`
-	// Optional is true if no served revision asks for the guard. A template without guards may then still render.
+	// Optional is true if no served revision of an Ingress asks for the guard. A template without guards may then still render.
 	Optional bool `json:",omitempty"`
 }

@@ -52,9 +52,9 @@ func (s *Site) HasExpressions() bool {
 // TLS names the Secrets whose certificates a site presents. There may be none.
 type TLS struct{ Secrets []Object }
 
-// ProtectedTarget is a path prefix of a Service that Ingress protects. No other Ingress may rewrite a request to it:
-// /public/(.*) with the target /$1 must not serve a protected /admin. A rewrite whose fixed part covers the whole prefix is
-// allowed, because its author chose that path deliberately.
+// ProtectedTarget is a path prefix of a Service that one Ingress protects, and that other Ingresses must not expose through
+// a rewrite. For example, if /admin is protected, a rewrite of /public/(.*) to /$1 must not serve /public/admin. A rewrite
+// to /admin/$1 is allowed: its fixed part covers the whole prefix, so its author chose that path, and not the client.
 type ProtectedTarget struct {
 	Service, Ingress Object
 	Prefix           string

@@ -45,7 +45,7 @@ func (o Origin) MarshalText() ([]byte, error) {
 // NamespaceHost identifies the routes of one namespace on one host.
 type NamespaceHost struct{ Namespace, Host string }
 
-// Owners maps hosts to the namespaces that own them. A wildcard stands only for itself.
+// Owners maps hosts to the namespaces that own them. The entry for *.example.org is not an entry for a.example.org.
 type Owners map[string]string
 
 // WildcardOf returns the wildcard that matches host, such as *.example.org for a.example.org. A
@@ -81,10 +81,10 @@ func Shorten(name string) string {
 }
 
 // Quote quotes at most 80 bytes of a string for use in a message.
-func Quote(path string) string {
+func Quote(text string) string {
 	const maxBytes = 80
-	if len(path) > maxBytes {
-		return fmt.Sprintf("%q…", path[:maxBytes])
+	if len(text) > maxBytes {
+		return fmt.Sprintf("%q…", text[:maxBytes])
 	}
-	return strconv.Quote(path)
+	return strconv.Quote(text)
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// State says whether a declared path, TLS name or other field is served.
+// State says whether a declared path, TLS name or other field is served. A higher value is worse.
 type State uint8
 
 const (
@@ -155,7 +155,7 @@ func (all Problems) Report(from Origin, reason Reason, format string, args ...an
 func (all Problems) Add(problems ...Problem) {
 	for _, p := range problems {
 		if all[p.Object] == nil {
-			all[p.Object] = &objectProblems{map[string][]Problem{}, map[Reason][]string{}, map[string]State{}}
+			all[p.Object] = &objectProblems{byField: map[string][]Problem{}, messages: map[Reason][]string{}, unlisted: map[string]State{}}
 		}
 		own := all[p.Object]
 		if p.Host == "" && !slices.Contains(own.messages[p.Reason], p.Message) {

@@ -83,8 +83,9 @@ func (r *Route) OwnLocation() *Location {
 // PathKind says how a Path is matched.
 type PathKind string
 
-// The kinds of paths. The value of Segments ends with a slash, and that of StringPrefix does not. Fallback matches
-// the requests that no other route of the site does.
+// The kinds of paths. The value of Segments ends with a slash: /app/ matches /app and /app/x. That of StringPrefix does
+// not: /app also matches /apple. Expression is a regular expression. Fallback matches the requests that no other route
+// of the site does.
 const (
 	Exact        PathKind = "Exact"
 	Segments     PathKind = "Segments"
@@ -101,7 +102,7 @@ type Path struct {
 	// Declared is the path as its author wrote it.
 	Declared   string              `json:"-"`
 	Expression *urlpath.Expression `json:",omitempty"`
-	// Widening says when Segments such as /app/ are meant to match /apple too. Widened is true if they do.
+	// Widening says when a Segments path that was declared as /app should match /apple too. Widened is true if it does.
 	Widening Widening `json:"-"`
 	Widened  bool     `json:",omitempty"`
 	// Unscanned marks a closed path that is left out of the map of regular expressions, which HAProxy scans row by row.
@@ -114,7 +115,7 @@ type Path struct {
 	Snippet *Snippet `json:",omitempty"`
 }
 
-// Snippet describes a location, a return or a rewrite.
+// Snippet describes an nginx directive from a snippet annotation: location, return or rewrite.
 type Snippet struct {
 	// Declared is the directive's pattern as its author wrote it, such as "= /health" for a location or "^/old" for a rewrite.
 	// It is empty for a return outside a location.
@@ -153,7 +154,7 @@ func (p Path) Start() string {
 // Widening says when ingress-nginx reads a path as a string prefix.
 type Widening uint8
 
-// A larger Widening applies in more cases.
+// A larger Widening applies in more cases. WidenBesideExpressions applies only on a site that has regular expressions.
 const (
 	WidenNever Widening = iota
 	WidenBesideExpressions

@@ -24,8 +24,9 @@ type Traffic struct {
 	Headers                  *Headers      `json:",omitempty"`
 	CORS                     *CORS         `json:",omitempty"`
 	Affinity                 *Affinity     `json:",omitempty"`
-	// HashBy has the parts of a request that select its endpoint, unless there is an Affinity. The value is the name
-	// of the header, cookie or argument, and empty for other parts.
+	// HashBy has a key for each part of a request that is hashed to select its endpoint, unless there is an Affinity.
+	// For the keys "http", "cookie" and "arg", the value names the header, cookie or query argument. Otherwise it is empty.
+	// For example, upstream-hash-by: $host$cookie_id becomes {"host": "", "cookie": "id"}.
 	HashBy map[string]string `json:",omitempty"`
 	// ReplacedStatuses lists, with commas, the statuses for which the fleet's error pages replace the application's responses.
 	ReplacedStatuses string `json:",omitempty"`

@@ -57,7 +57,7 @@ func parseServiceAnnotations(s *corev1.Service) annotations {
 // A key that is meant for an ingress controller gets the first class that fits:
 //  1. undefined. A misspelled protection, such as auth-ur, qualifies only if it is waived. Otherwise it is unsupported.
 //  2. waived. This precedes the rest, so that a waiver turns off both unsupported and implemented annotations.
-//  3. unsupported. This includes all keys that annotationTable lacks, so the later cases can rely on a group.
+//  3. unsupported. This includes all keys that annotationTable lacks, so group is not nil in the later cases.
 //  4. noticeable, unless its value is harmless.
 //  5. ignored, if it is not implemented or is on a Service.
 //  6. implemented. Its value is parsed, and may turn out to be invalid.
@@ -125,7 +125,7 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 		add(model.ReasonAnnotationInvalid, "requests get 403 because %v", err)
 		out[len(out)-1].Value = valueOf(err)
 	}
-	// An invalid body size closes nothing, because any client can omit Content-Length.
+	// An invalid body size closes nothing, because the limit is no protection: any client can avoid it by omitting Content-Length.
 	for _, err := range slices.Concat(a.cors.invalid, a.customErrors.notApplied, []error{a.bodySize.err}) {
 		if err != nil && !a.closes() {
 			add(model.ReasonAnnotationNotApplied, "%v", err)
@@ -191,5 +191,5 @@ type Service struct {
 // NewService parses the annotations of one revision.
 func NewService(s *corev1.Service) Service {
 	a := parseServiceAnnotations(s)
-	return Service{a.closes(), a.problems(model.Origin{}, model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name})}
+	return Service{Closed: a.closes(), Problems: a.problems(model.Origin{}, model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name})}
 }

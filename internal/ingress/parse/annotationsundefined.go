@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// An annotation is undefined if it is meant for ingress-nginx, but ingress-nginx does not know it. Holdfast ignores it
+// too, unless it resembles a protection, such as the misspelled whitelist-source-rang.
+
 // definedByIngressNginx has the annotations of the last release of ingress-nginx.
 var definedByIngressNginx = strings.Fields(`
 	affinity affinity-canary-behavior affinity-mode alias allowlist-source-range app-root auth-always-set-cookie auth-cache-duration auth-cache-key

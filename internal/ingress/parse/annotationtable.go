@@ -171,6 +171,8 @@ func allowsHTTPOrHasTLS(value string, i *networkingv1.Ingress) bool {
 	return strings.EqualFold(value, "true") || hasTLSForAllHosts(i)
 }
 
+// usesPublicEntryPoints reports whether a list of Traefik entry points has only the usual names for HTTP and HTTPS. If
+// it omits HTTP, all hosts must have TLS.
 func usesPublicEntryPoints(value string, i *networkingv1.Ingress) bool {
 	plain := false
 	for _, name := range splitList(value) {
@@ -189,7 +191,8 @@ func usesPublicEntryPoints(value string, i *networkingv1.Ingress) bool {
 func rewritesNothing(target string, i *networkingv1.Ingress) bool {
 	return i != nil && !slices.ContainsFunc(i.Spec.Rules, func(r networkingv1.IngressRule) bool {
 		return r.HTTP != nil && slices.ContainsFunc(r.HTTP.Paths, func(p networkingv1.HTTPIngressPath) bool {
-			return p.Path != target && (p.Path != "" || target != "/")
+			equalsTarget := p.Path == target || (p.Path == "" && target == "/")
+			return !equalsTarget
 		})
 	})
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
 )
 
-// Auth is a request for authentication. Its policy still lacks the password file and the targets.
+// Auth is the authentication that an Ingress asks for. Package lookup completes its policy from Passwords and URL.
 type Auth struct {
 	model.Authentication
 	// Passwords is the Secret for Policy.Basic. PasswordsByKey is true if its keys are the users.
@@ -24,12 +24,12 @@ type Auth struct {
 	Err error
 }
 
-// authentication has both methods, because holdfast-auth checks a request against one policy.
+// authentication collects the annotations for both basic and external authentication, because they form a single policy.
 type authentication struct {
 	basic      basicAuth
 	external   externalAuth
 	satisfyAny bool
-	// wantsDefault and optsOut mean that enable-global-auth is true or false. Neither is set if it is absent.
+	// wantsDefault means that enable-global-auth is true, and optsOut that it is false. Neither is set if it is absent.
 	wantsDefault, optsOut bool
 }
 

@@ -101,8 +101,8 @@ func (o *Options) TrustedForms(u *AuthURL) (out []*AuthURL) {
 	return out
 }
 
-// Address returns the host and port to connect to. A final dot turns off the DNS search path, in which the
-// Service example of a namespace com would answer for example.com.
+// Address returns the host and port to connect to. A name that contains a dot gets a trailing dot, which turns off the
+// DNS search path. Otherwise example.com could resolve to a Service "example" in a namespace "com".
 func (u *AuthURL) Address() string {
 	host := u.Host
 	if _, err := netip.ParseAddr(host); err != nil && strings.Contains(host, ".") {
@@ -111,7 +111,8 @@ func (u *AuthURL) Address() string {
 	return host + ":" + strconv.Itoa(u.Port)
 }
 
-// Service returns the Service that the URL names, if an Ingress in the namespace may use it.
+// Service returns the Service that the URL names, if an Ingress in the namespace may use it: either
+// Options.AuthURLs allows the URL, or the Service is in that namespace.
 func (u *AuthURL) Service(namespace string, options *Options) (_ model.Object, ok bool) {
 	if options.AllowsAuthURL(u) {
 		service := u.clusterService()
@@ -119,7 +120,8 @@ func (u *AuthURL) Service(namespace string, options *Options) (_ model.Object, o
 	}
 	// The cluster's domain is unknown, so anything may follow "svc".
 	name, domain, _ := strings.Cut(u.Host, ".")
-	return model.Object{Kind: "Service", Namespace: namespace, Name: name}, domain == "" || domain == namespace || strings.HasPrefix(domain+".", namespace+".svc.")
+	inOwnNamespace := domain == "" || domain == namespace || strings.HasPrefix(domain+".", namespace+".svc.")
+	return model.Object{Kind: "Service", Namespace: namespace, Name: name}, inOwnNamespace
 }
 
 func (u *AuthURL) clusterService() model.Object {
@@ -129,7 +131,7 @@ func (u *AuthURL) clusterService() model.Object {
 	return model.Object{}
 }
 
-// Backend returns the URL's port of a Service.
+// Backend returns an Ingress backend with the Service's name and the URL's port.
 func (u *AuthURL) Backend(service model.Object) *networkingv1.IngressServiceBackend {
 	return &networkingv1.IngressServiceBackend{Name: service.Name, Port: networkingv1.ServiceBackendPort{Number: int32(u.Port)}}
 }
@@ -140,7 +142,8 @@ func AuthURLOf(i *networkingv1.Ingress) *AuthURL {
 	return u
 }
 
-// Entry returns the narrowest entry of Options.AuthURLs that would allow the URL.
+// Entry returns the narrowest entry of Options.AuthURLs that would allow the URL. For example, the entry for
+// http://sso/auth/$host is http://sso/auth/.
 func (u *AuthURL) Entry() string {
 	path, _, hasVariable := strings.Cut(strings.ReplaceAll(u.Path, "$request_uri", "/$"), "$")
 	if hasVariable {

@@ -50,7 +50,8 @@ var splitAnnotations = []annotation[string]{
 }
 
 // newCanary parses a canary Ingress. It reads no other annotations and no spec.tls, which Flagger copies from the
-// main Ingress. Its claims only name paths, because Argo Rollouts copies expressions without use-regex.
+// main Ingress. Its paths only identify those of the main Ingress by their declared text, because Argo Rollouts
+// copies regular expressions without the use-regex annotation.
 func newCanary(source *networkingv1.Ingress) *Ingress {
 	bare := *source
 	bare.Annotations = nil
@@ -70,6 +71,7 @@ func newCanary(source *networkingv1.Ingress) *Ingress {
 	return i
 }
 
+// parseSelector reads the annotations that choose a canary's requests. value looks one up by its name without the prefix.
 func parseSelector(value func(name string) string) (*model.Selector, error) {
 	s := &model.Selector{Header: strings.ReplaceAll(value("canary-by-header"), "_", "-"), HeaderValue: value("canary-by-header-value"), Cookie: value("canary-by-cookie")}
 	var numbers [2]int
@@ -106,9 +108,10 @@ func headerPattern(value string) string {
 	if parsed == nil {
 		return ""
 	}
-	// The expression is searched for, so .* at either end only adds work.
+	// The expression may match anywhere in the header, so drop a repetition such as .* at either end. It only adds work.
 	for at, sub := range parsed.Sub {
-		if parsed.Op == syntax.OpConcat && (at == 0 || at == len(parsed.Sub)-1) && sub.Op == syntax.OpStar {
+		isFirstOrLast := at == 0 || at == len(parsed.Sub)-1
+		if parsed.Op == syntax.OpConcat && isFirstOrLast && sub.Op == syntax.OpStar {
 			parsed.Sub[at] = &syntax.Regexp{Op: syntax.OpEmptyMatch}
 		}
 	}
@@ -124,11 +127,18 @@ func (i *Ingress) Overridden(main *Ingress) string {
 	}))
 }
 
-// addSplits counts the rows for a canary or a standby. A canary's cost cannot depend on the snippets of its main Ingress, so
+// addSplits charges for the map rows of a canary, or of a standby, which is the Service in default-backend.
+// A canary's cost cannot depend on the snippets of its main Ingress, so
 // every route from a snippet is charged as if it had a canary.
 func (m *meter) addSplits(i *Ingress, rules []Rule) {
 	// Each row of a route gains two IDs, which can be those of another Ingress. A split's row has a digest as its key.
-	const routeRows, idBytes, storedBytes, splitBytes, longestCanaryBytes = 5, 64, 60, 120, 512
+	const (
+		routeRows          = 5
+		idBytes            = 64
+		storedBytes        = 60
+		splitBytes         = 120
+		longestCanaryBytes = 512
+	)
 	add := func(routes, textBytes int) {
 		m.StoredBytes += routes * storedBytes
 		m.addRows(routes, m.valueBytes+splitBytes+textBytes+routeRows*2*(len(i.Namespace)+idBytes))

@@ -82,7 +82,8 @@ func clientAnnotation(name, description string, parse func(*ClientAuth, string) 
 	}}
 }
 
-// result returns the values with their defaults, or nil if they ask for no certificates.
+// result returns the values with their defaults, or nil if they ask for no certificates. With an invalid value or
+// with match-cn, the result is never nil, so that an intended protection is not silently dropped.
 func (a ClientAuth) result(namespace string) *ClientAuth {
 	isUnset := a.secret == "" && a.Mode == ""
 	isOff := a.Mode == "off" || isUnset

@@ -62,7 +62,7 @@ func (s Size) Plus(times int, other Size) Size {
 }
 
 // SecretUse is one file that is made from a Secret. Form distinguishes the files of one Secret. It is empty for a TLS
-// certificate, and otherwise a text such as "CA 1"; see secretUses.
+// certificate. Otherwise it has the file's purpose and options, such as "CA 1" for a client CA with verification depth 1.
 type SecretUse struct {
 	model.Object
 	Form string
@@ -73,7 +73,7 @@ const (
 	routeStoredBytes = 640
 	routePlanBytes   = 4 << 10
 	// FileBytes is the amount of Secret data that counts as a further route and file. An ordinary certificate is
-	// smaller, so its renewal is never growth.
+	// smaller, so renewing it never needs more capacity.
 	FileBytes = 16 << 10
 	// wordBytes is added for each word of an annotation, because a word can become a row.
 	wordBytes = 8
@@ -86,7 +86,8 @@ var (
 	rowSize     = Size{StoredBytes: 6, PlanBytes: 24}
 	backendSize = Size{StoredBytes: 67, PlanBytes: 800}
 	fileSize    = Size{StoredBytes: 107, PlanBytes: 330, Files: 1}
-	// copySize is a certificate for a client CA. Any Secret can provide it, so this includes the longest name.
+	// copySize is the copy of a host's certificate that is made for a client CA. The certificate can come from any
+	// Secret, so the size allows for the longest Secret name.
 	copySize = Size{StoredBytes: 600, PlanBytes: 400, SecretBytes: certificateBytes, Files: 1}
 )
 
@@ -156,10 +157,10 @@ func secretUses(i *Ingress) []SecretUse {
 	}
 
 	if a := i.Auth; a != nil && a.Passwords.Name != "" {
-		uses.Insert(SecretUse{a.Passwords, fmt.Sprint("passwords ", a.PasswordsByKey)})
+		uses.Insert(SecretUse{Object: a.Passwords, Form: fmt.Sprint("passwords ", a.PasswordsByKey)})
 	}
 	if a := i.Client; a != nil && a.CA.Name != "" {
-		uses.Insert(SecretUse{a.CA, fmt.Sprint("CA ", a.Depth)}, SecretUse{a.CA, fmt.Sprint("CRL ", a.Depth)})
+		uses.Insert(SecretUse{Object: a.CA, Form: fmt.Sprint("CA ", a.Depth)}, SecretUse{Object: a.CA, Form: fmt.Sprint("CRL ", a.Depth)})
 	}
 	return uses.UnsortedList()
 }
@@ -215,6 +216,8 @@ func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse, options *Options) Siz
 	}
 	m.addTLSOnlyHosts(i, hosts)
 
+	// A packed checkpoint is spread over several objects. Charge for the one that grows most: the HAProxyCfg, the
+	// outcomes, or the backend records with the crt-list.
 	m.PackedBytes = max(m.StoredBytes-recordBytes(i, backends), outcomeBytes(i, rules), listBytes(i, backends))
 	m.Routes = m.routeUnits(i, secrets)
 	return m.Size
@@ -269,14 +272,14 @@ func (m *meter) addAnnotations(i *Ingress) {
 	const fixedBytes, flagBytes, networkBytes = 60, 24, 100
 	// A byte can be escaped twice on its way into a plan.
 	const escapedBytes = 7
-	id := len(i.Namespace) + len(i.Name)
-	m.valueBytes = fixedBytes + len(i.Namespace) + 3*id
+	idBytes := len(i.Namespace) + len(i.Name)
+	m.valueBytes = fixedBytes + len(i.Namespace) + 3*idBytes
 	for key, value := range i.Source.Annotations {
 		if group := annotationsByKey[key]; group != nil && group.support == implemented {
 			words := len(splitList(value))
 			m.StoredBytes += len(value) + len(urlpath.Escape(value)) + words*wordBytes
 			m.PlanBytes += escapedBytes * len(value)
-			m.addRows(words, id+fixedBytes)
+			m.addRows(words, idBytes+fixedBytes)
 			mayListSources := i.Sources != nil && strings.HasSuffix(key, "-snippet")
 			if group.restrictsAccess || mayListSources {
 				m.StoredBytes += flagBytes // digests in the keys
@@ -287,7 +290,8 @@ func (m *meter) addAnnotations(i *Ingress) {
 	}
 }
 
-// addDefaults counts the flags for the defaults, and the rows in which an Ingress has a copy of one.
+// addDefaults charges for the fleet's default annotations. Each can add flags to a route's row. Some are also copied into
+// the rows of the Ingress: for example, the CORS defaults are combined with its own CORS annotations.
 func (m *meter) addDefaults(i *Ingress, d *Defaults) {
 	const flagBytes, escapedBytes = 48, 7
 	for c := range i.Claims {
@@ -312,7 +316,8 @@ func (m *meter) addDefaults(i *Ingress, d *Defaults) {
 	m.valueBytes += flagBytes * len(d.Annotations)
 }
 
-// addHost counts the host map, a path map and the TLS map, which a wildcard of another Ingress can put the host into.
+// addHost charges for a host's rows in the host map, a path map and the TLS map, and for its per-host features.
+// The TLS map counts even without spec.tls, because a wildcard of another Ingress can put the host there.
 func (m *meter) addHost(i *Ingress, host string) {
 	m.StoredBytes += 3 * len(host)
 	m.addRows(2, len(host)+len(" no_route"))
@@ -334,7 +339,7 @@ func (m *meter) addHost(i *Ingress, host string) {
 
 // addClaim charges for one path and its settings. If protected is true, that includes the rows that package protect may add.
 func (m *meter) addClaim(c *Claim, protected bool) {
-	text := len(urlpath.Escape(c.Path.Declared))
+	pathBytes := len(urlpath.Escape(c.Path.Declared))
 	pattern := urlpath.QuoteLiteral(c.Path.Value)
 	// Another Ingress can give the host an expression, which gives each route of the host a second row.
 	rows := 2
@@ -347,14 +352,14 @@ func (m *meter) addClaim(c *Claim, protected bool) {
 	if e := c.Path.Expression; e != nil {
 		pattern = e.Pattern
 		rows += 2
-		m.StoredBytes += text // its prefix is repeated in lower case
+		m.StoredBytes += pathBytes // its prefix is repeated in lower case
 	}
 
 	if protected {
 		rows += 1 + max(len(c.Targets), len(urlpath.Respellings(c.Path.Value)))
 	}
 	service := ptr.Deref(c.To, networkingv1.IngressServiceBackend{}).Name
-	m.StoredBytes += 2*text + (len(pattern)+c.outerBytes)/2
+	m.StoredBytes += 2*pathBytes + (len(pattern)+c.outerBytes)/2
 	m.addRows(rows, len(c.Host)+c.outerBytes+len(pattern)+strings.Count(pattern, `\`)+m.valueBytes+2*len(service))
 	m.addPathSettings(c)
 }

@@ -19,7 +19,7 @@ import (
 
 // Defaults apply to all Ingresses of a fleet. See docs/tasks/defaults.md.
 type Defaults struct {
-	// Annotations has the names of ingress-nginx without their prefix.
+	// Annotations is keyed by the names of ingress-nginx annotations without their prefix, such as "auth-url".
 	Annotations map[string]scalar `json:"annotations"`
 	// RequestHeaders and ResponseHeaders replace headers. An empty value removes one.
 	RequestHeaders  map[string]scalar `json:"requestHeaders"`
@@ -98,6 +98,7 @@ func isImplemented(key string) bool {
 	return annotationsByKey[key] != nil && annotationsByKey[key].support == implemented
 }
 
+// complete validates the fields that were decoded from JSON, and derives the others from them.
 func (d *Defaults) complete(pages ErrorPages) error {
 	for _, path := range d.ExemptPaths {
 		if !exemptPath.MatchString(path) {
@@ -113,6 +114,7 @@ func (d *Defaults) complete(pages ErrorPages) error {
 		}
 		d.locked |= kindOf(name)
 		if name == "satisfy" {
+			// Locking how the protections combine also locks those of them that have a default.
 			d.locked |= d.set & (AllowList | BasicAuth | ExternalAuth)
 		}
 	}
@@ -133,7 +135,7 @@ func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 		d.set |= kindOf(name)
 	}
 
-	// Without a namespace, only qualified names of Secrets are valid.
+	// Parse the defaults as the annotations of an empty Ingress. It has no namespace, so Secrets must be named as namespace/name.
 	source := &networkingv1.Ingress{}
 	source.Annotations = all
 	a := parseAnnotations(all, source)
@@ -160,6 +162,7 @@ func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 	return nil
 }
 
+// parseHeaders parses requestHeaders or responseHeaders into out. Both are validated like the request headers of a snippet.
 func (d *Defaults) parseHeaders(field string, given map[string]scalar, out *model.DefaultHeaders) error {
 	var edits headerEdits
 	for _, name := range slices.Sorted(maps.Keys(given)) {

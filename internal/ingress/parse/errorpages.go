@@ -51,7 +51,7 @@ func (p ErrorPages) File(status string) string {
 	return "files/error-page-" + status + ".html"
 }
 
-// MissingFor returns the statuses in a value of custom-http-errors that need a page to be replaced.
+// MissingFor returns the statuses in a value of custom-http-errors that are not replaced only because they have no page.
 func (p ErrorPages) MissingFor(value string) []string {
 	_, missing := p.partition(parseStatusList(value).replaceable)
 	return missing

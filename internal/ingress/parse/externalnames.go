@@ -37,6 +37,7 @@ var (
 	mappedNetwork = netip.MustParsePrefix("::ffff:0:0/96")
 )
 
+// complete validates the settings, applies the defaults, and computes the result of Networks.
 func (e *ExternalNames) complete() error {
 	allowedEntries := e.AllowedNetworks
 	deniedEntries := slices.Concat(e.DeniedNetworks, neverExternal)

@@ -28,8 +28,10 @@ type headerList []editedHeader
 type headerEdits struct {
 	// request replaces headers of the request.
 	request headerList
-	// hidden removes headers that the application sent. replaced also replaces those that annotations added.
-	hidden, replaced      headerList
+	// hidden removes response headers that the application sent. replaced overwrites response headers, whether the
+	// application or an annotation set them.
+	hidden, replaced headerList
+	// added and addedOnSuccess add response headers, and keep existing ones of the same name.
 	added, addedOnSuccess headerList
 	// passesAuthorization keeps the header that basic authentication would remove.
 	passesAuthorization bool
@@ -59,7 +61,8 @@ func (l headerList) lastOfEachName() (out headerList) {
 	return out
 }
 
-// result returns nil if nothing changes. static has the variables that are the same for all requests.
+// result validates the edits and converts them to the model. It returns nil if nothing changes. static has the values
+// of the variables that are the same for all requests.
 func (e *headerEdits) result(static map[string]string) (*model.Headers, error) {
 	switch count := len(slices.Concat(e.request, e.hidden, e.replaced, e.added, e.addedOnSuccess)); {
 	case count == 0 && !e.passesAuthorization:
@@ -81,6 +84,7 @@ func (e *headerEdits) result(static map[string]string) (*model.Headers, error) {
 			return nil, withValue(h.Name, errors.New("a snippet uses an unsupported variable, or combines a variable of the request with other text; set that header in the application"))
 		}
 
+		// A header without a Value comes from a variable of the request, so assume the largest size.
 		size += len(h.Name) + len(": ") + cmp.Or(len(h.Value), maxVariableBytes)
 	}
 
@@ -97,6 +101,8 @@ func (l headerList) names() (out []string) {
 	return out
 }
 
+// expand replaces the static variables in each value, and drops empty headers. A value that is exactly one of
+// snippetVariables, such as "$host", becomes a Header.Variable. Any other variable stays in the text, and result rejects it.
 func (l headerList) expand(static map[string]string) (out []model.Header) {
 	for _, h := range l {
 		value := expandStatic(h.value, static)

@@ -37,7 +37,8 @@ type Ingress struct {
 	Closed, ClosesHosts bool
 	// HostSources is a digest of the allow and deny directives of server-snippet, if they exclude a client.
 	HostSources string
-	// Canary is true if the Ingress asks only for some of another one's requests. Selector is nil if that is invalid.
+	// Canary is true if the Ingress asks only for some of another one's requests. Selector chooses those requests, and
+	// is nil if the canary annotations are invalid.
 	Canary   bool
 	Selector *model.Selector
 	// Standby is the name of a Service for the paths without endpoints. It has not been validated.
@@ -179,7 +180,7 @@ type parser struct {
 // NewIngress parses one revision. If the parser panics, the result is closed, so that other Ingresses are still rendered.
 func NewIngress(source *networkingv1.Ingress, options *Options) (i *Ingress) {
 	defer func() {
-		if recover() != nil { // the value could quote an annotation
+		if recover() != nil { // discard the panic's value, because it could quote an annotation
 			i = newUnparsable(source)
 		}
 	}()
@@ -315,8 +316,8 @@ func (p *parser) listedPath(from model.Origin, host string, given *networkingv1.
 	endsWithSlash := strings.HasSuffix(strings.TrimSuffix(given.Path, "*"), "/")
 	c.Loose = isBelowRoot && !endsWithSlash && ptr.Deref(given.PathType, "") != networkingv1.PathTypePrefix
 	all := p.out.Source.Annotations
-	c.Indirect = cmp.Or(all[ingressNginx+"rewrite-target"], given.Path) != given.Path ||
-		slices.ContainsFunc(indirectAnnotations, func(key string) bool { return all[key] != "" })
+	rewritesPath := cmp.Or(all[ingressNginx+"rewrite-target"], given.Path) != given.Path
+	c.Indirect = rewritesPath || slices.ContainsFunc(indirectAnnotations, func(key string) bool { return all[key] != "" })
 	return c
 }
 
@@ -345,7 +346,7 @@ func (p *parser) claim(from model.Origin, host string, path model.Path) Claim {
 	c.Traffic.AllowHTTP = p.redirects.allowHTTP && !c.Traffic.HTTPSOnly
 	p.rewrite.apply(&c)
 	if path.Challenge() != "" {
-		p.redirects.target().apply(&c, "")
+		p.redirects.target().apply(&c, "") // an ACME challenge ignores the redirects of snippets
 	} else {
 		p.redirect().apply(&c, "")
 	}

@@ -19,7 +19,7 @@ type Inheritance struct {
 	Kinds, Overridden Kinds
 	// Limits combines the default with the annotations. It is nil if nothing is limited.
 	Limits *model.RateLimits
-	// Satisfy is the annotation of the Ingress in lower case.
+	// Satisfy is the value of the Ingress's satisfy annotation in lower case, such as "any" or "all".
 	Satisfy string
 	// Deviates is true if the Ingress overrides a protection, or how the protections combine.
 	Deviates bool
@@ -63,7 +63,8 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Option
 	p.enforceLockedTimeouts(d)
 	p.completeSnippets(options)
 	p.complete(&merged)
-	p.completeCustomErrors(options.ErrorPages, merged.Annotations[AnnotationCustomErrors] == source.Annotations[AnnotationCustomErrors])
+	customErrorsAreOwn := merged.Annotations[AnnotationCustomErrors] == source.Annotations[AnnotationCustomErrors]
+	p.completeCustomErrors(options.ErrorPages, customErrorsAreOwn)
 
 	// 3. Decide on the protections. Options such as auth-signin cannot modify the default auth-url, so they are dropped.
 	if d.set.Has(ExternalAuth) && p.auth.external.url == nil {
@@ -210,7 +211,8 @@ func (p *parser) overruleAuthOptions(d *Defaults, own map[string]string, inherit
 	}
 }
 
-// limitsFor returns the default rate limits with the annotations of an Ingress, which can only lower locked limits.
+// limitsFor returns the default rate limits as modified by the annotations of an Ingress, or nil if there is no default
+// or nothing is limited. If the default is locked, the annotations can only lower the limits.
 func (d *Defaults) limitsFor(own map[string]string) *model.RateLimits {
 	if !d.set.Has(RateLimits) {
 		return nil
@@ -241,7 +243,8 @@ func (d *Defaults) limitsFor(own map[string]string) *model.RateLimits {
 	return new(*l)
 }
 
-// hasOnlyChallenges recognizes the Ingresses that cert-manager creates. A snippet could add other routes.
+// hasOnlyChallenges recognizes the Ingresses that cert-manager creates: all their paths are ACME challenges. Any implemented
+// annotation other than an allow list disqualifies an Ingress, because a snippet, for example, could add other routes.
 func hasOnlyChallenges(i *networkingv1.Ingress) bool {
 	for key := range i.Annotations {
 		if isImplemented(key) && kindOf(strings.TrimPrefix(key, ingressNginx)) != AllowList {

@@ -39,8 +39,8 @@ type Options struct {
 	// certificate.
 	DefaultCertificate model.Object `json:"defaultCertificate"`
 	// FallbackCertificate is a generated Secret, of any type, that is served if DefaultCertificate
-	// is unset or unusable. It may be missing or empty. No client trusts it, so it resolves no
-	// Problem.
+	// is unset or unusable. It may be missing or empty. No client trusts it, so problems with
+	// certificates are still reported.
 	FallbackCertificate model.Object `json:"fallbackCertificate"`
 	// SharedClientCAs are the Secrets, as "namespace/name", that Ingresses of all namespaces may use to verify
 	// client certificates.
@@ -148,15 +148,15 @@ func (o *Options) Complete() error {
 }
 
 func (o *Options) canonicalizeHosts() error {
-	pinned := make(map[string]string, len(o.HostOwners))
+	owners := make(map[string]string, len(o.HostOwners))
 	for given, namespace := range o.HostOwners {
 		host, err := canonicalHost(given)
 		if err != nil || host == "" || namespace == "" {
 			return fmt.Errorf("hostOwners: %q: %q: expected a valid host and a namespace", given, namespace)
 		}
-		pinned[host] = namespace
+		owners[host] = namespace
 	}
-	o.HostOwners = pinned
+	o.HostOwners = owners
 	for i, given := range o.SharedHosts {
 		host, err := canonicalHost(given)
 		if err != nil || host == "" {

@@ -10,9 +10,16 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
-// A packed checkpoint has several objects that grow with the fleet, and all have the same size limit. An Ingress counts
-// the most that it adds to any of them, so the sum bounds each one. The maps need no count, because the plan in the
-// HAProxyCfg repeats them. A byte of a random name takes about one byte after compression and base64.
+// This file estimates how many bytes an Ingress adds to a packed checkpoint (see package pack). Three parts of such a
+// checkpoint grow with the fleet, and all have the same size limit:
+//
+//   - the HAProxyCfg, which takes its unpacked size minus recordBytes
+//   - the outcomes file (outcomeBytes)
+//   - the file of backend records, counted together with the crt-list (listBytes)
+//
+// An Ingress is charged the largest of the three amounts. If the sum of all charges is within the limit, then so is each
+// part. The maps are not counted separately, because the plan in the HAProxyCfg repeats them. Names count with their
+// length, because a byte of a random name takes about one byte after compression and base64.
 
 const (
 	// PackReferenceBytes is the space that one pack takes in the HAProxyCfg.
@@ -31,14 +38,14 @@ func recordBytes(i *Ingress, backends sets.Set[networkingv1.IngressServiceBacken
 	for b := range backends {
 		bytes += fixedBytes + len(b.Name) + len(strings.TrimPrefix(b.Port.Name, "http"))
 		if name := i.Namespace + "_" + b.Name + "_" + b.Port.Name + longestPortNumber; model.Shorten(name) != name {
-			bytes -= 2 * shortenedBytes // the configuration and the maps keep it
+			bytes -= 2 * shortenedBytes // not freed: the name's digest stays in the configuration and in the maps
 		}
 	}
 	return bytes
 }
 
-// outcomeBytes returns the space in the outcomes, which list each path that is not served. It adds half, because
-// a third of that file is reserved for problems.
+// outcomeBytes returns the space that an Ingress can take in the outcomes file. That file lists each path that is not
+// served, so the worst case counts all paths. It adds half, because a third of the file is reserved for problems.
 func outcomeBytes(i *Ingress, rules []Rule) int {
 	// A line has a UID, a digest and a time.
 	const lineBytes = 64

@@ -26,7 +26,7 @@ type redirects struct {
 	permanent, temporal         target
 	permanentCode, temporalCode int
 	appRoot                     *model.Location
-	// redirectTLSHosts and allowHTTP mean that ssl-redirect is true or false. Neither is set if it is absent.
+	// redirectTLSHosts is set if ssl-redirect is true, and allowHTTP if it is false. Neither is set if it is absent.
 	redirectTLSHosts, allowHTTP bool
 	forceHTTPS, www             bool
 }
@@ -136,6 +136,7 @@ func escapeLocation(text string) string {
 	return string(out)
 }
 
+// target sets the status code of the redirect that applies, and returns it. temporal-redirect takes precedence.
 func (s *redirects) target() target {
 	switch {
 	case s.temporal.location != nil:

@@ -73,7 +73,7 @@ type target struct {
 	rewrite  *model.Rewrite
 }
 
-// absolute completes a redirect to a path, as nginx does.
+// absolute prepends the request's scheme and host if a redirect has only a path, as nginx does.
 func absolute(url string) string {
 	if !startsWithPath.MatchString(url) {
 		return url
@@ -85,8 +85,8 @@ func hasGroup(text string) bool {
 	return model.GroupReference.MatchString(text) || bracedGroupReference.MatchString(text)
 }
 
-// parseRedirect parses the URL of a return, which drops the client's query unless the URL includes it. The result for a
-// valid URL always has a location.
+// parseRedirect parses the URL of nginx's return directive, which drops the client's query unless the URL includes it.
+// The result for a valid URL always has a location. An empty URL gives the zero target.
 func parseRedirect(url string, code int) (t target, err error) {
 	if hasGroup(url) && targetOrigin.MatchString(url) {
 		url, keepsQuery := strings.CutSuffix(url, "$is_args$args")
@@ -109,7 +109,7 @@ func parseReplacement(value string, code int) (t target, err error) {
 	// parts has the path and the query after the origin, with ${1} changed to $1. It is nil if they have unsupported text.
 	parts := targetPattern.FindStringSubmatch(bracedGroupReference.ReplaceAllString(value[len(origin):], "$$$1"))
 	url, dropsQuery := strings.CutSuffix(value, "?")
-	// A URL without groups needs no rewrite, so it may use all that a plain redirect can.
+	// A URL without groups needs no rewrite, so parse it as a plain redirect, which allows more variables, such as $uri.
 	if parts == nil && origin != "" && !hasGroup(value) {
 		setsQuery := strings.Contains(url, "request_uri") || strings.ContainsAny(url, "?#") || strings.Contains(url, "$args")
 		if !dropsQuery && !setsQuery {
@@ -122,7 +122,7 @@ func parseReplacement(value string, code int) (t target, err error) {
 	if parts == nil || len(value) > maxTargetBytes || hasInvalidOrigin {
 		return t, withValue(value, fmt.Errorf("expected a path or a URL of up to %d bytes without escapes; use only $1 to $9 in the path, and only $scheme and $host before it", maxTargetBytes))
 	}
-	t, err = parseRedirect(origin, code)
+	t, err = parseRedirect(origin, code) // without an origin, t has no location
 	if err != nil {
 		return target{}, err
 	}
@@ -220,7 +220,8 @@ func (t target) withoutGroups() *model.Location {
 	return l
 }
 
-// targets returns the value of Claim.Targets: fixed, followed by each of starts.
+// targets returns the possible prefixes of the path that the Service receives: fixed, followed by each of starts.
+// They are stored in Claim.Targets, and are unrelated to the type target.
 func targets(fixed string, starts []string) (out []string) {
 	for _, start := range starts {
 		out = append(out, urlpath.CleanPrefix(fixed+start))

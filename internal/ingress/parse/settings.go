@@ -28,7 +28,7 @@ type settings struct {
 	redirects redirects
 	rewrite   rewrite
 	snippets  snippets
-	standby   string
+	standby   string // the Service in the default-backend annotation
 
 	customErrors customErrors
 }
@@ -77,6 +77,7 @@ func restricting(groups []annotationGroup) []annotationGroup {
 func (s *settings) protections(i *networkingv1.Ingress) Protections {
 	p := Protections{Auth: s.auth.result(i.Namespace), Client: s.client.result(i.Namespace), Refusals: s.snippets.refusals()}
 	// cert-manager sets an allow list that covers all addresses on the Ingresses for its ACME challenges.
+	// Such a list does not count as a protection.
 	allowsAll := len(s.sources.Allow) == 0 || sets.New(s.sources.Allow...).HasAll(model.AllNetworks...)
 	if len(s.sources.Deny) > 0 || !allowsAll {
 		p.Sources = new(s.sources)

@@ -47,6 +47,7 @@ func (l *accessList) narrow(s *model.Sources) {
 		if len(s.Allow) == 0 {
 			s.Allow = model.AllNetworks
 		}
+		// Intersect the two allow lists. An empty Allow admits everyone, so an empty intersection must become a denial.
 		s.Allow = sortNetworks(slices.Concat(within(s.Allow, l.allow), within(l.allow, s.Allow)))
 		if len(s.Allow) == 0 {
 			s.Deny = slices.Clone(model.AllNetworks)

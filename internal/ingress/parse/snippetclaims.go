@@ -67,7 +67,7 @@ func (p *parser) validateSnippets(options *Options) error {
 	return nil
 }
 
-// refusals returns the value of Protections.Refusals.
+// refusals returns a digest of the snippets if they refuse some paths, and otherwise "".
 func (s *snippets) refusals() string {
 	if !s.server.refuses() && !s.location.refuses() {
 		return ""
@@ -87,17 +87,20 @@ func (p *parser) addSnippets(rule *Rule) {
 		rule.Snippets = append(rule.Snippets, p.snippetClaim(p.claim(p.out.At(AnnotationsField), rule.Host, model.Prefix("/")), each))
 	}
 	rules := p.snippets.location.ordered()
+	// An indirect path cannot be the target of an auth-url. A rule without a status redirects, rewrites or returns text.
+	makesIndirect := func(r snippetRule) bool { return r.status == 0 || r.match == everyPath }
 	for at := range rule.Claims {
 		c := &rule.Claims[at]
 		if c.Err != nil || c.Action.AppRoot != nil {
 			continue
 		}
 		if c.Path.Challenge() != "" {
+			// An ACME challenge skips the rules. HasSnippets makes package protect close the other paths that its route matches.
 			c.HasSnippets = len(rules) > 0 || p.snippets.redirect().location != nil
 			continue
 		}
 		c.HasSnippets = len(rules) > 0
-		c.Indirect = c.Indirect || slices.ContainsFunc(rules, func(r snippetRule) bool { return r.status == 0 || r.match == everyPath })
+		c.Indirect = c.Indirect || slices.ContainsFunc(rules, makesIndirect)
 		for _, each := range rules {
 			rule.Snippets = append(rule.Snippets, p.snippetClaim(*c, each))
 		}
@@ -106,6 +109,7 @@ func (p *parser) addSnippets(rule *Rule) {
 
 // snippetClaim returns the claim for those requests of c that a rule matches.
 func (p *parser) snippetClaim(c Claim, rule snippetRule) Claim {
+	// The pattern of the enclosing path also takes space in the map row, so keep a bound on its length for the capacity.
 	c.outerBytes = len(urlpath.QuoteLiteral(c.Path.Value))
 	if e := c.Path.Expression; e != nil {
 		c.outerBytes = 2 * len(e.Pattern)

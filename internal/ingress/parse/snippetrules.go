@@ -18,11 +18,13 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
-// snippetRule is a return, a rewrite or the end of a location. The first rule that matches a request decides.
+// snippetRule is a return, a rewrite, or the response to the remaining requests of a location (see lastRuleOf).
+// The first rule that matches a request decides.
 type snippetRule struct {
 	model.Snippet
 	match *urlpath.Expression
-	// Either status is set, or the body of "return 200", or the target of a redirect or a rewrite.
+	// The action is one of: status for a refusal, body for "return 200", or target for a redirect or a rewrite.
+	// target.location is the Location header of a redirect. It is unrelated to nginx's location blocks.
 	status int
 	body   *string
 	target
@@ -87,10 +89,10 @@ func (b *block) parse(text string, inServer bool) error {
 	return nil
 }
 
-// addAll returns the first error, and records the names of all unusable directives.
+// addAll applies all directives. It returns the first error, and records the names of all unusable directives.
 func (b *block) addAll(directives []directive) (first error) {
 	for at, d := range directives {
-		named := len(b.unusable)
+		unusableBefore := len(b.unusable)
 		err := b.add(d)
 		if err == nil {
 			continue
@@ -100,7 +102,7 @@ func (b *block) addAll(directives []directive) (first error) {
 		if !directiveName.MatchString(name) {
 			name = fmt.Sprint("directive ", at+1)
 		}
-		if len(b.unusable) == named { // otherwise, a location has named the directives in it
+		if len(b.unusable) == unusableBefore { // otherwise d is a location, and addLocation has recorded the directives in it
 			b.unusable = append(b.unusable, name)
 		}
 	}
@@ -114,13 +116,13 @@ func (b *block) add(d directive) error {
 		return errMalformed
 	case slices.Contains(ignoredDirectives, name):
 		return b.ignore(name, args)
-	case name == "location" && len(args) > 0 && len(args) < 3:
+	case name == "location" && (len(args) == 1 || len(args) == 2):
 		return b.addLocation(args, d.block)
 	case (name == "allow" || name == "deny") && len(args) == 1:
 		return b.addAccess(name == "allow", args[0])
-	case name == "return" && len(args) > 0 && len(args) < 3:
+	case name == "return" && (len(args) == 1 || len(args) == 2):
 		return b.addReturn(args)
-	case name == "rewrite" && len(args) > 1 && len(args) < 4:
+	case name == "rewrite" && (len(args) == 2 || len(args) == 3):
 		return b.addRewrite(args[0], args[1], strings.Join(args[2:], ""))
 	case name == "default_type" && len(args) == 1:
 		if !plainTextType.MatchString(args[0]) {
@@ -257,18 +259,22 @@ func (b *block) lastRuleOf(inner *block) (snippetRule, error) {
 		last = *inner.returned
 	case inner.restricts():
 		last.status = http.StatusForbidden
-		b.refusesAllowedClients = b.refusesAllowedClients || len(inner.allow) > 0 || !inner.deniesRest
+		admitsSomeClients := len(inner.allow) > 0 || !inner.deniesRest
+		b.refusesAllowedClients = b.refusesAllowedClients || admitsSomeClients
 	case len(inner.rules) == 0:
 		return snippetRule{}, errors.New("has no deny, return or rewrite")
 	}
 	return last, nil
 }
 
-// ordered returns the rules in the order of nginx. The rules of the server block come before those of its locations.
+// ordered returns the rules in the order of nginx. The top-level rules come before the locations in a server-snippet,
+// and after them in a configuration-snippet.
 func (b *block) ordered() []snippetRule {
 	rules := b.rules
-	// A path's own route sends its redirect, because the URL can have the groups of that path.
-	if b.returned != nil && (b.inServer || b.returned.location == nil) {
+	// In a configuration-snippet, a redirect such as "return 301 /new/$1" can refer to the capture groups of the
+	// Ingress's path. The route of that path therefore sends it, and it needs no rule.
+	sentByPathRoute := b.returned != nil && !b.inServer && b.returned.location != nil
+	if b.returned != nil && !sentByPathRoute {
 		rules = append(slices.Clip(rules), *b.returned)
 	}
 	if b.inServer {

@@ -49,6 +49,7 @@ func staticVariables(i *networkingv1.Ingress) map[string]string {
 	return values
 }
 
+// addDirective records one nginx directive that edits headers. inServer is true for a directive of server-snippet.
 func (e *headerEdits) addDirective(name string, args []string, inServer bool) error {
 	editsInput := name == "more_set_input_headers" || name == "more_clear_input_headers"
 	switch {
@@ -67,6 +68,7 @@ func (e *headerEdits) addDirective(name string, args []string, inServer bool) er
 	case (name == "more_set_headers" || name == "more_clear_headers") && len(args) > 0:
 		return e.replaced.addLines(args, name == "more_clear_headers")
 	// In a server block, the directive could protect the host's other Ingresses, for example by clearing X-User.
+	// Header edits apply only to this Ingress, so it is rejected there.
 	case editsInput && len(args) > 0 && !inServer:
 		return e.request.addLines(args, name == "more_clear_input_headers")
 	}
@@ -133,6 +135,7 @@ var directiveName = regexp.MustCompile(`^(allow|deny|return|rewrite|set|expires|
 	`(add|more|proxy|grpc|auth|ssl|limit|client|gzip|sub|error|access|try|real|set|keepalive|large|rewrite|content|header|body|log|default|server|send|chunked|fastcgi|modsecurity|` +
 	`mirror|brotli|http2|underscores|ignore|absolute|port|merge|tcp|opentracing|opentelemetry|uwsgi|lua|charset|valid)_[a-z_]{1,32})$`)
 
+// directiveLabel returns " (WORD)" for an error message, or "" if the word is not safe to quote.
 func directiveLabel(word string) string {
 	if !directiveName.MatchString(word) {
 		return ""

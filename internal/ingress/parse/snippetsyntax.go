@@ -19,7 +19,7 @@ var snippetWord = regexp.MustCompile(`^(?s:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|(
 
 var snippetEscapes = strings.NewReplacer(`\"`, `"`, `\'`, `'`, `\\`, `\`, `\t`, "\t", `\r`, "\r", `\n`, "\n")
 
-// maxArguments has the limits of nginx. A directive that exceeds its limit has run into the next one.
+// maxArguments is the number of arguments that nginx allows for each directive. More arguments suggest a missing semicolon.
 var maxArguments = map[string]int{
 	"allow": 1, "deny": 1, "return": 2, "rewrite": 3, "add_header": 3,
 	"proxy_set_header": 2, "grpc_set_header": 2, "proxy_hide_header": 1, "grpc_hide_header": 1,
@@ -35,7 +35,7 @@ func hasTooManyArguments(words []string) bool {
 	return known && len(words)-1 > limit
 }
 
-// directive has unquoted words. Only a location has a block.
+// directive is one nginx statement. words has its name and arguments, without quotes. Only a location has a block.
 type directive struct {
 	words []string
 	block []directive

@@ -32,16 +32,18 @@ func parseText(text string) (*string, error) {
 
 func (r snippetRule) returnsText() bool { return r.body != nil }
 
-// checkTextHeaders returns an error if the block sets a header that its response would lack. A location has no header
-// edits of its own, and a text is always sent as text/plain.
+// checkTextHeaders returns an error if the block sets a response header that Holdfast would not send:
+//   - The body of "return 200" is always sent as text/plain, so no other Content-Type is allowed with it.
+//   - Headers cannot be set for a single location, so a location may set nothing but that Content-Type.
 func (b *block) checkTextHeaders() error {
 	returnsText := b.returned != nil && b.returned.returnsText()
+	inLocation := b.scope != nil
 	for _, h := range slices.Concat(b.replaced, b.added, b.addedOnSuccess) {
-		isTypeOfText := returnsText && h.name == "content-type"
-		if isTypeOfText && !plainTextType.MatchString(h.value) {
+		isBodyContentType := returnsText && h.name == "content-type"
+		if isBodyContentType && !plainTextType.MatchString(h.value) {
 			return fmt.Errorf("the block with return 200 %w", errNotPlainText)
 		}
-		if b.scope != nil && !isTypeOfText {
+		if inLocation && !isBodyContentType {
 			return withValue(h.name, errors.New("add_header and more_set_headers in a location can set only the Content-Type of return 200"))
 		}
 	}

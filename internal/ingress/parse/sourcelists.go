@@ -40,6 +40,7 @@ func parseNetworks(entries []string) ([]netip.Prefix, error) {
 			return nil, err
 		}
 		if network = network.Masked(); network.Addr().Is4In6() {
+			// For example, ::ffff:192.0.2.0/120 becomes 192.0.2.0/24.
 			network = netip.PrefixFrom(network.Addr().Unmap(), network.Bits()-mappedNetwork.Bits())
 		}
 		out = append(out, network)
@@ -60,6 +61,7 @@ func parseSourceList(value string) ([]netip.Prefix, error) {
 	return parseNetworks(entries)
 }
 
+// parseAllowList runs for allowlist-source-range and then for its alias whitelist-source-range, which must agree with it.
 func parseAllowList(s *model.Sources, value string) error {
 	networks, err := parseSourceList(value)
 	if err == nil && s.Allow != nil && !slices.Equal(s.Allow, networks) {

@@ -104,7 +104,8 @@ func canonicalPath(p *networkingv1.HTTPIngressPath) (path string, exact bool, er
 	return strings.TrimRight(path, "/") + "/", false, nil
 }
 
-// literalPath reads a path that is not a regular expression.
+// literalPath reads a path that is not a regular expression. It also decides when a prefix is widened, which means
+// that /app matches /apple too.
 func literalPath(p *networkingv1.HTTPIngressPath) (model.Path, error) {
 	value, exact, err := canonicalPath(p)
 	path := model.Path{Kind: model.Segments, Value: value}

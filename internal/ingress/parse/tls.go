@@ -61,14 +61,14 @@ func tlsNamesOf(spec *networkingv1.IngressSpec) (names [][]string, complete bool
 	names = make([][]string, len(spec.TLS))
 	for at, entry := range spec.TLS {
 		hosts := entry.Hosts
-		if len(hosts) == 0 && offers.accept(tlsOffer{entry.SecretName, allRules}) {
+		if len(hosts) == 0 && offers.accept(tlsOffer{secret: entry.SecretName, name: allRules}) {
 			hosts = make([]string, len(spec.Rules))
 			for i, rule := range spec.Rules {
 				hosts[i] = rule.Host
 			}
 		}
 		for _, host := range hosts {
-			if name := strings.ToLower(strings.TrimSuffix(host, ".")); offers.accept(tlsOffer{entry.SecretName, name}) {
+			if name := strings.ToLower(strings.TrimSuffix(host, ".")); offers.accept(tlsOffer{secret: entry.SecretName, name: name}) {
 				names[at] = append(names[at], name)
 			}
 		}
@@ -91,10 +91,10 @@ func (i *Ingress) parseTLS() {
 		for _, name := range names[at] {
 			switch host, err := canonicalHost(name); {
 			case host != "":
-				entry.Names = append(entry.Names, TLSName{i.At(entry.From.Field + ".hosts[" + host + "]"), host})
+				entry.Names = append(entry.Names, TLSName{From: i.At(entry.From.Field + ".hosts[" + host + "]"), Host: host})
 			case err == nil:
 				report(entry.From, model.ReasonHostMissing, "spec.tls[%d] has no host; a rule without a host can use only the default certificate", at)
-			case len(given.Hosts) > 0:
+			case len(given.Hosts) > 0: // otherwise the invalid host comes from a rule, and not from this entry
 				report(entry.From, model.ReasonHostInvalid, "spec.tls[%d].hosts: %v", at, err)
 			}
 		}

@@ -16,6 +16,7 @@ import (
 // maxTimeout equals hard-stop-after in the Ingress library.
 const maxTimeout = 24 * time.Hour
 
+// parseTimeout accepts seconds, such as "90", or a duration, such as "5m". It caps the result at maxTimeout.
 func parseTimeout(value string) (time.Duration, error) {
 	timeout, err := time.ParseDuration(value)
 	if seconds, numberErr := strconv.ParseUint(value, 10, 64); numberErr == nil {
@@ -47,7 +48,7 @@ var upstreamVhostPattern = regexp.MustCompile(`^(?:[A-Za-z0-9_.-]|\$(?:service_n
 
 func parseUpstreamVhost(t *model.Traffic, value string) error {
 	if slices.Contains([]string{"", "$host", "$http_host", "$best_http_host"}, value) {
-		return nil
+		return nil // the pods get the request's own Host header
 	}
 	if len(value) > validation.DNS1123SubdomainMaxLength || strings.Count(value, "$") > 4 || !upstreamVhostPattern.MatchString(value) {
 		return errors.New("expected a host name and an optional port; use no variables other than $service_name, $service_port, $namespace and $ingress_name")
@@ -65,20 +66,22 @@ var hashedParts = map[string][]string{
 	"remote_addr": {"client"}, "binary_remote_addr": {"client"}, "http_x_forwarded_for": {"client"}, "proxy_protocol_addr": {"client"},
 }
 
-// parseUpstreamHash drops the order of variables and the text between them, which do not affect whether two keys are equal.
-func parseUpstreamHash(h *model.Traffic, value string) error {
+// parseUpstreamHash sets HashBy to the parts of a request that the variables in value name. For example,
+// "$host-$http_x_user" gives {"host": "", "http": "x-user"}. It drops the order of the variables and the text between
+// them, which do not affect whether two requests have the same hash key.
+func parseUpstreamHash(t *model.Traffic, value string) error {
 	if len(value) > maxHashValueBytes {
 		return errors.New("the value is too long")
 	}
 	if value == "" {
 		return nil
 	}
-	h.HashBy = map[string]string{}
+	t.HashBy = map[string]string{}
 	for _, found := range nginxVariable.FindAllString(value, -1) {
 		variable := strings.ToLower(strings.Trim(found, "${}"))
 		if parts, known := hashedParts[variable]; known {
 			for _, part := range parts {
-				h.HashBy[part] = ""
+				t.HashBy[part] = ""
 			}
 			continue
 		}
@@ -86,11 +89,11 @@ func parseUpstreamHash(h *model.Traffic, value string) error {
 		if part == "http" {
 			name = strings.ReplaceAll(name, "_", "-")
 		}
-		isSecondOfKind := h.HashBy[part] != "" && h.HashBy[part] != name
+		isSecondOfKind := t.HashBy[part] != "" && t.HashBy[part] != name
 		if !slices.Contains([]string{"http", "cookie", "arg"}, part) || name == "" || isSecondOfKind {
 			return withValue(found, errors.New("expected $request_uri, $uri, $args, $host, $remote_addr, and at most one each of $http_NAME, $cookie_NAME and $arg_NAME"))
 		}
-		h.HashBy[part] = name
+		t.HashBy[part] = name
 	}
 	return nil
 }

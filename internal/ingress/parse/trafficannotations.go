@@ -10,6 +10,7 @@ import (
 )
 
 // This file lists the simple annotations that do not affect access. Each key is in one table: implemented, ignorable or noticeable.
+// An ignorable annotation is unsupported if its onlyIf returns false. A noticeable one is ignorable if its harmlessIf returns true.
 
 const corsOptions = "cors-allow-origin cors-allow-methods cors-allow-headers cors-allow-credentials cors-expose-headers cors-max-age"
 

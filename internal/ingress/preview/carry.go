@@ -24,7 +24,8 @@ const gzipTypes = `application/atom+xml application/javascript application/x-jav
 	application/x-font-ttf application/x-web-app-manifest+json application/xhtml+xml application/xml font/opentype image/svg+xml image/x-icon
 	text/css text/javascript text/plain text/x-component`
 
-// validValues has the forms that the Ingress library accepts. Package parse validates the other keys.
+// validValues has, by key of ingress-nginx's ConfigMap, the values that the Ingress library accepts.
+// Package parse validates the other keys.
 var validValues = map[string]*regexp.Regexp{
 	"limit-req-status-code":  regexp.MustCompile(`^[45]\d\d$`),
 	"limit-conn-status-code": regexp.MustCompile(`^[45]\d\d$`),
@@ -34,7 +35,8 @@ var validValues = map[string]*regexp.Regexp{
 	"hsts-max-age":           regexp.MustCompile(`^\d+$`),
 }
 
-// shortServiceURL relies on the DNS search path of a pod. Holdfast would take it for a public name.
+// shortServiceURL matches a URL such as http://auth.shop/, which relies on the DNS search path of a pod. It is not
+// translated, because Holdfast would take its host for a public name.
 var shortServiceURL = regexp.MustCompile(`^https?://[\w-]+\.[\w-]+(:|/|$)`)
 
 func defaultsOf(field string, value any) settings {
@@ -48,7 +50,8 @@ func listOf(text string) (out []any) {
 	return out
 }
 
-// translate returns the settings that replace a key, or nil if there are none. data has only trimmed and valid values.
+// translate returns the settings that replace a key of ingress-nginx's ConfigMap, or nil if there are none.
+// data is the content of that ConfigMap, with only trimmed and valid values.
 func (in *Input) translate(data map[string]string, key string) settings {
 	value := data[key]
 	switch key {
@@ -67,13 +70,15 @@ func (in *Input) translate(data map[string]string, key string) settings {
 	case "service-upstream":
 		return merged(defaultsOf("annotations", settings{key: value}), settings{"ingress": settings{"serviceUpstreamNamespaces": listOf("*")}})
 	case "no-auth-locations":
-		// Exempt paths would skip the source lists too.
-		if data["global-auth-url"] != "" && data["whitelist-source-range"]+data["allowlist-source-range"]+data["denylist-source-range"]+data["block-cidrs"] == "" {
+		// Exempt paths would skip the source lists too, so the key is translated only if there are none.
+		hasSourceLists := data["whitelist-source-range"]+data["allowlist-source-range"]+data["denylist-source-range"]+data["block-cidrs"] != ""
+		if data["global-auth-url"] != "" && !hasSourceLists {
 			return defaultsOf("exemptPaths", listOf(value))
 		}
 	case "add-headers", "proxy-set-headers", "hide-headers":
 		return in.translateHeaders(data, key)
 	case "limit-req-status-code", "limit-conn-status-code":
+		// Holdfast has one status for both limits. If the keys differ, limit-req-status-code wins.
 		if code, _ := strconv.Atoi(value); value == cmp.Or(data["limit-req-status-code"], value) {
 			return settings{"rateLimitStatus": code}
 		}
@@ -82,6 +87,7 @@ func (in *Input) translate(data map[string]string, key string) settings {
 			return settings{"compressedTypes": listOf("text/html " + cmp.Or(data["gzip-types"], gzipTypes))}
 		}
 	case "ssl-protocols":
+		// nginx's TLSv1 is HAProxy's TLSv1.0. The trailing space keeps TLSv1.2 from matching.
 		return settings{"tlsVersions": listOf(strings.ReplaceAll(strings.Join(strings.Fields(value), " ")+" ", "TLSv1 ", "TLSv1.0 "))}
 	case "ssl-ciphers":
 		return settings{"tlsCiphers": value}
@@ -111,18 +117,19 @@ func translateHSTS(data map[string]string) settings {
 	return settings{"hsts": header}
 }
 
-// translateProxies never trusts all addresses, as ingress-nginx does by default, because any client could then pass a source list.
+// translateProxies returns the trustedProxies setting, or nil. ingress-nginx trusts all addresses by default. That is
+// never translated, because any client could then forge its address and pass a source list.
 func translateProxies(data map[string]string) settings {
 	networks := listOf(data["proxy-real-ip-cidr"])
 	for _, each := range networks {
 		text, _ := each.(string)
 		network, _ := netip.ParsePrefix(text)
 		if _, err := netip.ParseAddr(text); err != nil && network.Bits() <= 0 {
-			return nil
+			return nil // the entry is invalid, or covers all addresses
 		}
 	}
 	trustsHeaders := isTrue(data["use-forwarded-headers"]) || isTrue(data["enable-real-ip"])
-	// With the PROXY protocol, the networks are those that may send its header.
+	// With the PROXY protocol, the networks are those that may send its header, so they are not translated.
 	if len(networks) == 0 || isTrue(data["use-proxy-protocol"]) || !trustsHeaders {
 		return nil
 	}
@@ -160,7 +167,7 @@ func (in *Input) headersIn(name string) settings {
 	return headers
 }
 
-// MissingConfigMaps returns the ConfigMaps with headers that the others name.
+// MissingConfigMaps returns the ConfigMaps that add-headers or proxy-set-headers names, but that are not in the input.
 func (in *Input) MissingConfigMaps() (out []model.Object) {
 	for _, c := range in.ConfigMaps {
 		for _, key := range []string{"add-headers", "proxy-set-headers"} {

@@ -55,7 +55,10 @@ func (in *Input) controllers(r *Request) (out []map[string]string) {
 		flags := w.flags()
 		serves := func(class string) bool {
 			at := slices.IndexFunc(in.Classes, func(c *networkingv1.IngressClass) bool { return c.Name == class && c.Spec.Controller != "" })
-			return at < 0 || cmp.Or(flags["--ingress-class"], "nginx") == class || cmp.Or(flags["--controller-class"], "k8s.io/ingress-nginx") == in.Classes[at].Spec.Controller
+			if at < 0 {
+				return true // the controller of the class is unknown, so it could be any installation
+			}
+			return cmp.Or(flags["--ingress-class"], "nginx") == class || cmp.Or(flags["--controller-class"], "k8s.io/ingress-nginx") == in.Classes[at].Spec.Controller
 		}
 		if flags != nil && slices.ContainsFunc(options.Classes(), serves) {
 			out = append(out, flags)
@@ -74,7 +77,8 @@ func (in *Input) ConfigMapNames(r *Request) (out []model.Object) {
 	return out
 }
 
-// mayConfigureIngressNginx recognizes the ConfigMap if no workload names it.
+// mayConfigureIngressNginx guesses from a ConfigMap's name and keys whether it holds the settings of ingress-nginx.
+// A key that protects applications is enough by itself.
 func mayConfigureIngressNginx(c *corev1.ConfigMap) bool {
 	text := c.Namespace + " " + c.Name + " " + c.Labels["app.kubernetes.io/name"]
 	if strings.Contains(text, "nginx") && strings.Contains(text, "ingress") && strings.HasSuffix(c.Name, "controller") {
@@ -141,7 +145,7 @@ func (p *preview) compareFlags(flags map[string]string) {
 	const allNamespaces = "make sure that no other namespace has Ingresses of the class that must stay unserved"
 	for _, flag := range []struct {
 		name, fix string
-		replaced  bool
+		handled   bool // Holdfast already behaves as the flag asks
 	}{
 		{"--default-ssl-certificate", "set defaultCertificate to that Secret", p.options.DefaultCertificate.Name != ""},
 		{"--default-backend-service", "set defaultBackend to that Service, which then serves unknown hosts", p.options.DefaultBackend.Service != ""},
@@ -151,13 +155,14 @@ func (p *preview) compareFlags(flags map[string]string) {
 		{"--watch-namespace-selector", allNamespaces, false},
 		{"--annotations-prefix", "rename the annotations, or their protections may be lost", flags["--annotations-prefix"] == "nginx.ingress.kubernetes.io"},
 	} {
-		if flags[flag.name] != "" && !flag.replaced {
+		if flags[flag.name] != "" && !flag.handled {
 			p.addGlobal(Finding{Differs, findingSetting, fmt.Sprintf("ingress-nginx runs with %s=%s", flag.name, flags[flag.name]), flag.fix})
 		}
 	}
 }
 
-// reportClassless reports the Ingresses without a class that Holdfast would not serve.
+// reportClassless reports the Ingresses without a class that Holdfast would not serve. servedBefore is true if
+// ingress-nginx serves them.
 func (p *preview) reportClassless(servedBefore bool) {
 	skipped := 0
 	for _, i := range p.in.Ingresses {

@@ -45,7 +45,8 @@ func (p *preview) notePassthrough() {
 
 var privateName = regexp.MustCompile(`\.svc(\.|$)|\.(local|internal|lan)\.?$`)
 
-// allowPrivateNetwork is only advice. The values never allow a private network, because of the risk that it names.
+// allowPrivateNetwork is the fix for a private address. The preview never adds it to the suggested chart values,
+// because tenants could then bypass the protections of other Services.
 const allowPrivateNetwork = "move the Ingress to the target's namespace, or add the target's network to ingress.externalNames.allowedNetworks, which replaces the default of all public addresses; " +
 	"the namespaces in externalNames.namespaces can then publish any Service in that network without its protections"
 
@@ -83,6 +84,7 @@ func (p *preview) checkExternalNames() {
 			label = "Note"
 		}
 		result.add(f)
+		// The chart values do not include the fix, so also list it in the comments that are printed with them.
 		omission := fmt.Sprintf("%s: %s; %s", label, f.Message, f.Fix)
 		if f.Fix != "" && p.shows(d.Namespace) && !slices.Contains(p.report.Omissions, omission) {
 			p.report.Omissions = append(p.report.Omissions, omission)
@@ -98,7 +100,8 @@ func (p *preview) checkTopology() {
 		prefersNearby[model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name}] = s.Spec.TrafficDistribution != nil || strings.EqualFold(mode, "auto")
 	}
 	for r := range p.decision.Fleet.Routes {
-		for _, split := range append([]model.Split{{From: r.From, Backend: r.Action.Backend}}, r.Action.Splits...) {
+		primary := model.Split{From: r.From, Backend: r.Action.Backend}
+		for _, split := range append([]model.Split{primary}, r.Action.Splits...) {
 			b := split.Backend
 			ignoresTopology := b != nil && prefersNearby[b.Service] && !b.Reference.Key.ClusterIP
 			if result := p.results[split.From.Object]; result != nil && ignoresTopology {

@@ -75,7 +75,7 @@ type preview struct {
 	report    *Report
 }
 
-// Run returns an error if the settings are invalid or no Ingress matches.
+// Run previews the Ingresses of the requested class. It returns an error if the settings are invalid or no Ingress matches.
 func Run(in *Input, request Request) (*Report, error) {
 	options, err := request.Options()
 	if err != nil {

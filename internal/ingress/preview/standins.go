@@ -38,10 +38,12 @@ func (p *preview) withStandIns() (*ingress.Input, error) {
 		given.Insert(parsed.Object)
 		out.Secrets = append(out.Secrets, parsed)
 	}
+	// needed has the uses of each object that gets a stand-in. shown has, by kind, those objects that the report counts.
 	needed := map[model.Object][]ingress.Dependency{}
 	shown := map[string]sets.Set[model.Object]{"Service": {}, "Secret": {}}
 	for _, d := range ingress.Dependencies(p.ingresses, &p.options) {
-		if given.Has(d.Object) || p.in.IsUnknown == nil || !p.in.IsUnknown(d.Object) {
+		needsStandIn := !given.Has(d.Object) && p.in.IsUnknown != nil && p.in.IsUnknown(d.Object)
+		if !needsStandIn {
 			continue
 		}
 		needed[d.Object] = append(needed[d.Object], d)

@@ -16,14 +16,17 @@ import (
 //     Where that is not enough, it records a shadow. Where a pending revision has no room, it records an overflow.
 //  2. closeIfShadowed visits each route, and closes it if a shadow or an overflow covers it.
 //
-// A pending revision is one that waits or is held. Its rows take limited room, which spend deducts. See room.go, which
-// also runs the first pass as a dry run, to measure how much room is needed.
+// A pending revision is one that waits or is held. Its map rows count against a budget of bytes, called room, from which
+// spend deducts. room.go also runs the first pass as a dry run, to measure how much room is needed.
+//
+// A site holds the routes of one host. If a host has no site of its own, siteFor returns the site that gets its requests
+// instead, whose Host differs. A rank identifies an Ingress, and is lower for an older one.
 
 const (
 	// maxShadows bounds the shadows of a namespace's served revisions on one site. At the limit, one shadow covers the whole
 	// host. maxPendingBytes bounds the shadows of pending revisions.
 	maxShadows = 64
-	// maxTargetBytes bounds the key of a row. A shorter prefix only denies more.
+	// maxTargetBytes bounds the prefix that recordProtectedTarget stores. A shorter prefix only denies more.
 	maxTargetBytes = 64
 )
 
@@ -60,6 +63,7 @@ func (c closer) closeBypasses(protected bool) {
 			claim := &rule.Claims[at]
 			service := claim.Target()
 			if protected && claim.To != nil {
+				// Add the key in any case. Its value says whether a served revision protects the Service.
 				servesProtection := !c.isPending && c.revision.Protects()
 				c.services[service] = c.services[service] || servesProtection
 			}
@@ -75,9 +79,9 @@ func (c closer) protectClaim(rule parse.Rule, claim *parse.Claim, protected bool
 	switch s := c.siteFor(rule.Host); {
 	case s.Host != rule.Host:
 		c.overflow(s, claim.Path) // there was no room to reserve the host
-	case claim.Listed:
+	case claim.Listed: // an element of http.paths
 		c.protectPath(s, claim)
-	case claim.Path.Kind == model.Fallback:
+	case claim.Path.Kind == model.Fallback: // a default backend
 		if protected && !rule.Implicit {
 			c.recordProtectedPrefix(s, "/")
 		}
@@ -219,7 +223,8 @@ func (c closer) recordProtectedTarget(s *site, claim *parse.Claim, prefix string
 	}
 }
 
-// addShadow records a shadow for closeIfShadowed. Served revisions need none beyond maxShadows, which covers the whole host.
+// addShadow records a shadow for closeIfShadowed. For served revisions, the shadow that reaches maxShadows is widened to
+// the whole host, so later ones can be dropped.
 func (c closer) addShadow(s *site, prefix string, length int) {
 	namespace := c.revision.Namespace
 	if !c.isPending {
@@ -228,10 +233,10 @@ func (c closer) addShadow(s *site, prefix string, length int) {
 	switch count := s.servedShadows[namespace]; {
 	case c.isPending, count < maxShadows:
 		if c.spend(s, model.Prefix(prefix), len(prefix)) {
-			s.shadows[namespace] = append(s.shadows[namespace], shadow{c.rank, prefix, length})
+			s.shadows[namespace] = append(s.shadows[namespace], shadow{rank: c.rank, prefix: prefix, length: length})
 		}
 	case count == maxShadows:
-		s.shadows[namespace] = append(s.shadows[namespace], shadow{c.rank, "/", math.MaxInt})
+		s.shadows[namespace] = append(s.shadows[namespace], shadow{rank: c.rank, prefix: "/", length: math.MaxInt})
 	}
 }
 
@@ -278,7 +283,8 @@ func shadowKey(r *model.Route) (path string, length int) {
 }
 
 // reserveChallenges closes the ACME directory of a shared host if a guest's prefix, such as /, would get its requests.
-// The guest could otherwise obtain a certificate for the host. The owner's routes below the directory still apply.
+// A guest is a namespace other than the host's owner, and could otherwise obtain a certificate for the host.
+// The owner's routes below the directory still apply.
 func (p *protector) reserveChallenges(s *site) {
 	if !s.Shared {
 		return

@@ -12,21 +12,23 @@ import (
 // guard gives a Guard to a route whose Service has a protected route anywhere, or that is exempt from the defaults.
 // For example, if / and a protected /admin lead to one Service, the application may read /x/..;/admin as /admin.
 func (p *protector) guard(s *site, r *model.Route) {
-	required, isProtected := p.services[r.Service()]
+	isProtectionServed, isProtected := p.services[r.Service()]
 	isExempt := r.Access.Defaults.Exempt != "" && !r.IsClosed()
 	if !isProtected && !isExempt {
 		return
 	}
-	g := &model.Guard{Optional: !required}
+	g := &model.Guard{Optional: !isProtectionServed}
 	r.Access.Guard = g
 	if r.Traffic.Rewrite != nil {
 		return // the application does not see how the client spelled the path
 	}
 
 	// Many servers match /users/;a/edit and /users/a%2Fb/edit against /users/[^/]+/edit, but the router does not.
+	// Reject such separators if another Ingress protects an expression like that for the same Service.
 	g.LiteralSeparators = slices.ContainsFunc(s.patterns[r.Service()], func(o model.Object) bool { return o != r.From.Object })
 
 	// An application that does not recognize /healthz;x or /HEALTHZ would pass them to its protected handler for /.
+	// A route that is an exception to a protection therefore requires its own segments to be spelled literally.
 	path := r.Path.Value
 	if r.Path.Kind != model.Exact {
 		path = strings.TrimSuffix(path, "/")
@@ -37,14 +39,14 @@ func (p *protector) guard(s *site, r *model.Route) {
 		segments = max(1, strings.Count(strings.TrimSuffix(e.Prefix, "/"), "/"))
 	}
 
-	if isExempt || s.isException(r.From.Object, strings.ToLower(path)) {
+	if isExempt || s.isBelowOthersProtection(r.From.Object, strings.ToLower(path)) {
 		g.LiteralSegments = segments
 		g.MatchCase = isExempt || r.Rank < 0 || !p.ingresses[r.Rank].Protects()
 	}
 }
 
-// isException reports whether a path is below a prefix that another Ingress protects.
-func (s *site) isException(source model.Object, path string) bool {
+// isBelowOthersProtection reports whether a path is below a prefix that another Ingress protects.
+func (s *site) isBelowOthersProtection(source model.Object, path string) bool {
 	for at := range len(path) {
 		if path[at] != '/' {
 			continue
@@ -60,15 +62,15 @@ func (s *site) isException(source model.Object, path string) bool {
 // narrow keeps a path to whole segments if it could otherwise take requests from a protected route, or expose more
 // of a protected Service. For example, /app normally also matches /apple, but not if /apple is protected.
 func (p *protector) narrow(s *site) {
-	var starts []string
+	var protectedStarts []string
 	for _, r := range s.Routes {
 		if !p.isProtected(r) {
 			continue
 		}
 		if r.Path.Kind == model.Exact {
-			starts = append(starts, model.Prefix(r.Path.Value).Start())
+			protectedStarts = append(protectedStarts, model.Prefix(r.Path.Value).Start())
 		} else {
-			starts = append(starts, r.Path.Start())
+			protectedStarts = append(protectedStarts, r.Path.Start())
 		}
 	}
 
@@ -77,13 +79,15 @@ func (p *protector) narrow(s *site) {
 			continue
 		}
 		path := r.Path.Start()
-		takes := func(start string) bool {
+		// A protected path below this one, such as /app/admin, does not count: widening /app does not affect it.
+		takesRequestsFrom := func(start string) bool {
 			return overlap(start, strings.TrimSuffix(path, "/")) && !strings.HasPrefix(start, path)
 		}
-		r.Path.Widened = r.Access.Guard == nil && !r.IsClosed() && !slices.ContainsFunc(starts, takes)
+		r.Path.Widened = r.Access.Guard == nil && !r.IsClosed() && !slices.ContainsFunc(protectedStarts, takesRequestsFrom)
 	}
 }
 
+// listTargets copies s.targets into the model, in sorted order.
 func (s *site) listTargets() {
 	for t, owner := range s.targets {
 		s.ProtectedTargets = append(s.ProtectedTargets, model.ProtectedTarget{Service: t.service, Ingress: owner, Prefix: t.prefix})

@@ -14,7 +14,7 @@ import (
 type contender struct {
 	route      *model.Route
 	expression *urlpath.Expression
-	// prefix is the result of Path.Start.
+	// prefix is the decoded, lower-case start of all paths that the route matches.
 	prefix string
 	// length and name order the routes. name is in lower case, and ends with a slash if it covers whole segments.
 	length           int
@@ -28,12 +28,14 @@ type contender struct {
 //
 // With expressions, HAProxy takes the first route that matches, and the order is built in steps:
 //  1. Set aside the routes that are not in the map of expressions. They go last.
-//  2. Add a closed route for the shadows of each namespace that has an expression.
+//  2. Add a closed route for the shadows of each namespace that has an expression. A shadow stands for a
+//     protected expression that is not served, or for a protection of the whole host.
 //  3. Sort as ingress-nginx does, with the longest declared path first.
 //  4. Correct that order where it would hide a protected path or, on a shared host, the path of another namespace.
 func (p *protector) order(s *site) {
 	isShared := s.Shared || s.Host == model.AnyHost
-	if !s.HasExpressions() && !(isShared && len(s.Snippets) > 0) {
+	firstMatchWins := s.HasExpressions() || (isShared && len(s.Snippets) > 0)
+	if !firstMatchWins {
 		slices.SortFunc(s.Routes, func(a, b *model.Route) int {
 			return cmp.Or(kindFirst(model.Exact, a, b), kindLast(model.Fallback, a, b), len(b.Path.Value)-len(a.Path.Value), model.ByAge(a, b))
 		})
@@ -105,7 +107,8 @@ func (p *protector) contender(r *model.Route) contender {
 	return c
 }
 
-// shadowContenders keep an open expression with a shorter prefix from serving the paths of a namespace's shadows.
+// shadowContenders returns closed routes for the shadows of a namespace, so that an unprotected expression with a
+// shorter prefix does not serve their paths.
 func (p *protector) shadowContenders(s *site, namespace string) (out []contender) {
 	for _, each := range s.shadows[namespace] {
 		if each.prefix == "/" {
@@ -143,8 +146,9 @@ func (r *contender) encloses(other *contender) bool {
 	return len(r.prefix) < len(other.prefix) && strings.HasPrefix(other.prefix, r.prefix)
 }
 
-// outranks reports whether an enclosing expression that ingress-nginx tries first must keep the requests that it shares
-// with other. A rate limit or a deny list on /api must not lift the password on /(api|web)/admin.
+// outranks reports whether r encloses other and must still get the requests that both match, because they would
+// otherwise lose a protection. It assumes that r is currently sorted before other.
+// For example, a rate limit or a deny list on /api must not lift the password on /(api|web)/admin.
 func (r *contender) outranks(other *contender) bool {
 	switch {
 	case !r.encloses(other), other.route.IsClosed():
@@ -152,10 +156,14 @@ func (r *contender) outranks(other *contender) bool {
 	case !other.protected:
 		return r.protected
 	}
-	return r.selectsClients && !(other.selectsClients && r.expression.IsCatchAll)
+	// Both are protected. A catch-all such as /app/(.*) yields to a path below it that selects its own clients.
+	if other.selectsClients && r.expression.IsCatchAll {
+		return false
+	}
+	return r.selectsClients
 }
 
-// raiseProtected moves each protected path, with its exceptions, before the expressions that enclose it. In
+// raiseProtected moves each protected path, with the paths below it, before the expressions that enclose it. In
 // ingress-nginx, /app(/|$)(.*) hides a protected /app/admin only because it is longer.
 func raiseProtected(all []contender) {
 	for i := range all {

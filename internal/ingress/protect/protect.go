@@ -33,7 +33,8 @@ type protector struct {
 	services map[model.Object]bool
 	// overriding has the namespaces in which an Ingress overrides a default protection.
 	overriding map[string]bool
-	// spent has the bytes of the rows for pending revisions, and room their limits.
+	// spent has the bytes of the map rows that close paths for pending revisions, and room has their limits. A pending
+	// revision is the newest revision of an Ingress while it is held or queued.
 	spent, room map[account]int
 	// isDryRun is true if the rows are only counted, and no route changes.
 	isDryRun bool
@@ -55,12 +56,13 @@ type site struct {
 	rewritten map[model.Object]bool
 	// patterns has, by Service, the Ingresses that protect an expression with variable text before its end.
 	patterns map[model.Object][]model.Object
-	// shadows and servedShadows, which counts toward maxShadows, are keyed by namespace.
+	// shadows has, by namespace, the protections that close overlapping routes of other Ingresses; see shadow.
+	// servedShadows counts those of served revisions, which maxShadows limits.
 	shadows       map[string][]shadow
 	servedShadows map[string]int
 	// overflow has, by namespace, the common start of the protected paths for whose rows there was no room.
 	overflow map[string]string
-	// hostSources has, by namespace, the oldest revision with a source list for the whole host.
+	// hostSources has, by namespace, the oldest revision that restricts client addresses for the whole host.
 	hostSources map[string]*parse.Ingress
 	// pending has the closed routes from the server-snippets of unserved revisions.
 	pending []*model.Route
@@ -162,7 +164,8 @@ func (p *protector) isProtected(r *model.Route) bool {
 	return hasIngress && p.protects(p.ingresses[r.Rank].Ingress)
 }
 
-// closeRoute keeps the backend and the settings, so that closing and reopening change only one row.
+// closeRoute makes a route respond with 403. It keeps the backend and the settings, so that closing and reopening
+// change only one row.
 func closeRoute(r *model.Route) {
 	r.Action.Kind = model.Close
 	r.Action.Splits = nil

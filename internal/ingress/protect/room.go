@@ -12,12 +12,12 @@ import (
 // have been refused for its size, so these limits keep those rows within the capacity that package admit reserves.
 const (
 	maxPendingBytes = 32 << 10
-	// rowBytes is added to the names in each row. It includes the revision of a suspended route.
+	// rowBytes is the size that is counted for each row besides its names. It includes model.Action.Revision.
 	rowBytes = 20
 )
 
-// account pays for the rows of a namespace's pending revisions. Sites without routes have a separate account, because
-// a row there only turns 404 into 403.
+// account pays for the rows of a namespace's pending revisions. Sites (hosts) without routes have a separate account
+// with a lower priority, because a row there only turns 404 into 403.
 type account struct {
 	namespace string
 	emptySite bool
@@ -26,6 +26,7 @@ type account struct {
 // divideRoom returns the bytes that each account may spend. Namespaces get equal quotas, and pass on the part that they
 // do not need. Sites without routes get the rest.
 func (p *protector) divideRoom() map[account]int {
+	// Measure what each account needs, by closing the paths in a protector that is then discarded.
 	dryRun := newProtector(p.ingresses, p.hosts, p.serviceProtects, model.Problems{})
 	dryRun.isDryRun = true
 	for _, i := range p.ingresses {
@@ -48,12 +49,14 @@ func (p *protector) divideRoom() map[account]int {
 	return room
 }
 
-// spend reports whether there is room for a row that protects a path. If not, it calls overflow.
+// spend charges a row that protects a path to its account, and reports whether it fits. Only pending revisions are
+// charged. If the row does not fit, overflow records the path, so that the namespace's routes that could get its
+// requests are closed instead.
 func (c closer) spend(s *site, path model.Path, bytes int) bool {
 	if !c.isPending {
 		return true
 	}
-	a := account{c.revision.Namespace, s.wasEmpty}
+	a := account{namespace: c.revision.Namespace, emptySite: s.wasEmpty}
 	room := c.room[a]
 	if c.isDryRun {
 		room = maxPendingBytes

@@ -6,18 +6,23 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 )
 
-// protectSplits guards or removes the canaries and standbys that lead around a protection. Guards are keyed by a route's
-// main Service, so they would miss a protected Service that is also reached through a split.
+// protectSplits guards or removes the traffic splits (canaries and standby Services) that bypass a protection. Guards are
+// keyed by a route's main Service, so they would miss a protected Service that is also reached through a split.
 //
-// For example, a host's protected /admin leads to the Service admin, and its open / to web, with a canary to admin. web then
-// counts as protected, so that / gets a guard. If / also rewrites paths, a guard is not enough, and the canary is removed.
+// For example, a host has these routes:
+//
+//	/admin   protected   Service admin
+//	/        open        Service web, with a canary to Service admin
+//
+// web then counts as protected, so that / gets a guard. If / also rewrites paths, a guard is not enough, and the canary
+// is removed.
 func (p *protector) protectSplits() {
 	// mainServices maps each Service to the main Services of the protected routes that lead to it. Two are enough to find one that
 	// differs from any given Service.
 	mainServices := map[model.Object][]model.Object{}
-	add := func(service, own model.Object) {
-		if len(mainServices[service]) < 2 && !slices.Contains(mainServices[service], own) {
-			mainServices[service] = append(mainServices[service], own)
+	add := func(service, mainService model.Object) {
+		if len(mainServices[service]) < 2 && !slices.Contains(mainServices[service], mainService) {
+			mainServices[service] = append(mainServices[service], mainService)
 		}
 	}
 	for service := range p.services {
@@ -33,16 +38,16 @@ func (p *protector) protectSplits() {
 		}
 	}
 
-	for _, each := range fleet.Sites {
-		for _, r := range each.WithSnippets() {
+	for _, host := range fleet.Sites {
+		for _, r := range host.WithSnippets() {
 			r.Action.Splits = slices.DeleteFunc(r.Action.Splits, func(split model.Split) bool {
-				reachesProtected := slices.ContainsFunc(mainServices[split.Backend.Service], func(own model.Object) bool { return own != r.Service() })
-				if p.opensDetour(each, r, split.Backend.Service, reachesProtected) {
+				reachesProtected := slices.ContainsFunc(mainServices[split.Backend.Service], func(mainService model.Object) bool { return mainService != r.Service() })
+				if p.opensDetour(host, r, split.Backend.Service, reachesProtected) {
 					p.problems.Add(split.Ignored("a rewrite or a regular expression could lead around a protection of its Service; give it a Service of its own"))
 					return true
 				}
 				if reachesProtected {
-					p.services[r.Service()] = true
+					p.services[r.Service()] = true // count it as protected, so that r gets a guard
 				}
 				return false
 			})
@@ -52,11 +57,12 @@ func (p *protector) protectSplits() {
 
 // opensDetour reports whether a split must be removed, because a rewrite or an expression could bypass a guard. reachesProtected is
 // true if a protected route with another main Service also leads to the split's Service.
-func (p *protector) opensDetour(each *model.Site, r *model.Route, service model.Object, reachesProtected bool) bool {
-	s := p.sites[each]
+func (p *protector) opensDetour(host *model.Site, r *model.Route, splitService model.Object, reachesProtected bool) bool {
+	s := p.sites[host]
 	if s == nil || len(s.rewritten)+len(s.patterns) == 0 {
 		return false
 	}
+	// A guard is not enough if the open route rewrites paths, or if the protected paths are a regular expression.
 	evades := func(open, protected *model.Route) bool {
 		return p.isProtected(protected) && (open.Traffic.Rewrite != nil || len(s.patterns[protected.Service()]) > 0)
 	}
@@ -64,8 +70,10 @@ func (p *protector) opensDetour(each *model.Site, r *model.Route, service model.
 		if other.Rank == r.Rank || other.From.Namespace != r.From.Namespace || other.Service() == r.Service() {
 			return false
 		}
+		// The bypass can go either way: r's split reaches a protected Service, or r is protected and the other route
+		// reaches the split's Service directly.
 		routeEvades := reachesProtected && evades(r, other)
-		otherEvades := other.Service() == service && evades(other, r)
+		otherEvades := other.Service() == splitService && evades(other, r)
 		return routeEvades || otherEvades
 	})
 }

@@ -14,7 +14,8 @@ import (
 
 func (s *settings) addAccess(a *model.Access) {
 	s.addAppliedDefaults(a.Defaults)
-	// Both lists have a row for each client that passes, so that a missing list denies.
+	// A client passes a source list only if it matches a "pass" row, so that missing rows deny access. A deny list
+	// therefore also needs "pass" rows for 0.0.0.0/0 and ::/0. The longest matching network wins.
 	if a.Sources != nil && len(a.Sources.Allow) > 0 {
 		s.flag("allowlist")
 		s.setNetworks("allow", a.Sources.Allow, "pass")
@@ -31,7 +32,7 @@ func (s *settings) addAccess(a *model.Access) {
 		s.enable("auth", auth.Policy.Encode())
 		s.flagIf(auth.Policy.Basic != nil, "auth-basic")
 		s.flagIf(auth.Policy.External != nil, "auth-url")
-		s.flagIf(auth.Policy.External != nil, "client")
+		s.flagIf(auth.Policy.External != nil, "client") // the route needs the client's address
 		s.flagIf(auth.AlwaysSetCookie, "auth-cookies")
 		s.flagIf(auth.Policy.Any, "auth-any")
 	}
@@ -57,7 +58,8 @@ func bucket(l *model.RateLimits, limit int64, period time.Duration) string {
 // change it.
 func policyID(p *model.ClientPolicy) string { return model.Digest(p.From.String()) }
 
-// addClientPolicy puts all that decides about a client into one row, so that an update is atomic.
+// addClientPolicy adds the rows for checking client certificates. The CA and the options share one row, so that
+// they are updated atomically.
 func (s *settings) addClientPolicy(p *model.ClientPolicy) {
 	if p == nil {
 		return
@@ -65,7 +67,7 @@ func (s *settings) addClientPolicy(p *model.ClientPolicy) {
 	s.flag("client-cert")
 	s.flagIf(urlpath.InACME(s.route.Path.Value), "client-cert-acme")
 	if p.CA == "" {
-		return
+		return // the policy cannot be enforced, and the flag without a row closes the host
 	}
 	options := "," + p.Mode + ","
 	if p.Subject != "" {

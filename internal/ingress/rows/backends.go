@@ -12,7 +12,8 @@ const (
 	ClosedBackend = "closed_route"
 	// NoRoute is the backend for hosts without a default backend. The template must define it.
 	NoRoute = "no_route"
-	// redirectSuffix follows a namespace. The names of Services' backends have a second underscore.
+	// redirectSuffix follows a namespace, as in shop_redirect. That cannot collide with the backend of a Service, whose
+	// name has two underscores, as in shop_web_80.
 	redirectSuffix = "_redirect"
 )
 
@@ -68,7 +69,7 @@ func ServicePortIn(namespace, backend string) string {
 	return parts[1] + ":" + parts[2]
 }
 
-// RespondsItself reports whether the backend with a name needs no servers.
+// RespondsItself reports whether HAProxy answers the requests of the named backend itself, so that it needs no servers.
 func RespondsItself(backend string) bool {
 	namespace, hasSuffix := strings.CutSuffix(backend, redirectSuffix)
 	redirects := hasSuffix && !strings.Contains(namespace, "_")
@@ -76,7 +77,7 @@ func RespondsItself(backend string) bool {
 }
 
 // ServiceBackend returns the backend that runs the rules for a route's settings. HAProxy cannot change the profile or
-// the protocol of a running backend, so they are part of its name.
+// the protocol of a running backend, so they are part of its name, as in shop_web_80.affinity.https.
 func ServiceBackend(r *model.Route, service model.Object, port, protocol string, servers model.Reference) *model.Backend {
 	b := &model.Backend{
 		Name:    model.Shorten(service.Namespace + "_" + service.Name + "_" + port),
@@ -93,10 +94,12 @@ func ServiceBackend(r *model.Route, service model.Object, port, protocol string,
 		b.Name += ".cluster-ip"
 	}
 	if servers.External != nil {
-		// Only routes whose rules set a destination may reach an external server, also during an update.
+		// Only routes whose rules set a destination may reach an external server. The separate name keeps other routes
+		// away from it, even while the maps are being updated.
 		b.Name += ".external"
 	} else if b.Profile == hashProfile {
-		// By default, the choice of a server depends on the order in which the servers were added.
+		// By default, the choice of a server depends on the order in which the servers were added. Hashing their
+		// addresses makes all proxies choose the same one.
 		b.ServerOptions = slices.Concat(b.ServerOptions, []string{"hash-key addr-port"})
 	}
 

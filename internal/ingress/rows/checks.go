@@ -18,7 +18,7 @@ type Checks struct {
 	// Closed means that the route refuses all requests. That is also the case if one of its settings is missing.
 	Closed bool
 	// Allow and Deny are networks such as "4:00001010": the address family and the leading bits. Allow applies only if
-	// HasAllow is set. Proxies are the networks that may name the client.
+	// HasAllow is set. Proxies are the networks whose X-Forwarded-For header is trusted.
 	Allow, Deny, Proxies []string
 	HasAllow             bool
 	// DefaultAllow and DefaultDeny add the lists of CheckReader.Defaults to all other checks.
@@ -69,9 +69,10 @@ func (r *CheckReader) setting(id, name string) string {
 	return ""
 }
 
-func (r *CheckReader) networks(id, list, value string) (networks []string) {
+// networks returns the networks in the rows of the form "id|keyPrefixNETWORK value".
+func (r *CheckReader) networks(id, keyPrefix, value string) (networks []string) {
 	for _, row := range r.rowsOf(id) {
-		if bits, ok := strings.CutPrefix(row.Key, list); ok && row.Value == value {
+		if bits, ok := strings.CutPrefix(row.Key, keyPrefix); ok && row.Value == value {
 			networks = append(networks, bits)
 		}
 	}
@@ -91,7 +92,7 @@ func (r *CheckReader) Read(host string, route Route) Checks {
 	hasDefaultList := c.DefaultAllow || c.DefaultDeny
 	if c.HasAllow || has("denylist") || hasDefaultList {
 		c.Allow = r.networks(route.ownerOf("allow"), "allow|", "pass")
-		c.Proxies = r.networks("", "", "proxy")
+		c.Proxies = r.networks("", "", "proxy") // the trusted proxies have no ID and no prefix
 	}
 	if has("denylist") {
 		c.Deny = r.networks(route.ID, "deny|", "deny")
@@ -103,7 +104,7 @@ func (r *CheckReader) Read(host string, route Route) Checks {
 		c.Closed = c.Closed || err != nil
 	}
 
-	if has("client-cert") && !has("client-cert-acme") {
+	if has("client-cert") && !has("client-cert-acme") { // ACME challenges need no client certificate
 		r.readClientPolicy(host, &c)
 	}
 	return c

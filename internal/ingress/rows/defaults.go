@@ -25,6 +25,8 @@ func (s *settings) addAppliedDefaults(d model.AppliedDefaults) {
 	s.flagIf(d.Exempt == model.ExemptChallenge, "challenge")
 }
 
+// addDefaults writes the fleet's defaults, if it has any, under DefaultsID. The row "revision" is a digest of d.Revision
+// and the access settings.
 func (w *writer) addDefaults(d *model.Defaults) {
 	if d.Revision == "" {
 		return
@@ -41,9 +43,10 @@ func (w *writer) addDefaults(d *model.Defaults) {
 }
 
 // useDefaultRows drops each setting and allow list that equals the default. It adds the flag _NAME_ instead, which makes the
-// rules read the default's rows.
+// HAProxy rules read the row "_defaults|NAME" instead of the route's own row "ID|NAME". Deny lists are always kept.
 func (s *settings) useDefaultRows(defaults *settings) {
-	if !defaults.isDefault || s.route == nil {
+	fleetHasDefaults := defaults.isDefault // set by addDefaults
+	if !fleetHasDefaults || s.route == nil {
 		return
 	}
 	id := s.id()
@@ -51,6 +54,7 @@ func (s *settings) useDefaultRows(defaults *settings) {
 		name := strings.TrimPrefix(row.Key, id+"|")
 		var equal bool
 		if strings.HasPrefix(name, "origin:") {
+			// The rows of all CORS origins share one flag, so they are dropped together or not at all.
 			name = "origin"
 			equal = reflect.DeepEqual(s.route.Traffic.CORS, defaults.route.Traffic.CORS)
 		} else {
@@ -87,7 +91,7 @@ func (r Route) Revision() string {
 	return parts[2]
 }
 
-// Defaults returns a text that changes with the fleet's defaults, and their source lists.
+// Defaults returns the revision that addDefaults wrote, and the networks of the default allow list and deny list.
 func (r *CheckReader) Defaults() (revision string, allow, deny []string) {
 	return r.setting(DefaultsID, "revision"), r.networks(DefaultsID, "allow|", "pass"), r.networks(DefaultsID, "deny|", "deny")
 }

@@ -13,11 +13,13 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
+// A site is a host with its routes. An expression is a path that is a regular expression, and an ordinary path is a
+// literal one. HAProxy scans a map of expressions row by row; addScan shows an example.
+
 const (
-	// regexMaps is the number of maps among which the sites with expressions are divided. HAProxy tries every row of
-	// such a map in turn.
+	// regexMaps is the number of maps among which the sites with expressions are divided. This keeps each scan short.
 	regexMaps = 8
-	// MaxScannedPathBytes is the longest ordinary path that is printed as an expression.
+	// MaxScannedPathBytes is how much of an ordinary path is written to a map of expressions.
 	MaxScannedPathBytes = 2000
 	ignoreCase          = "(?i)"
 	// rewriteMark separates a route from its rewrite.
@@ -30,7 +32,7 @@ const (
 	keepRoute = "-"
 	// pathTooLong rejects the request.
 	pathTooLong = "!"
-	// copiedRoute precedes the value of a route that has another row.
+	// copiedRoute precedes the value of a route whose own row is in a map for ordinary paths.
 	copiedRoute = "="
 )
 
@@ -103,7 +105,7 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 		}
 	}
 
-	// Both maps are keyed by namespace, so that one tenant's expressions do not change how another's paths match.
+	// These two sets are keyed by namespace, so that one tenant's expressions do not change how another's paths match.
 	// A declared expression makes the namespace's paths ignore case. The expression of a snippet does not.
 	hasExpressions := map[string]bool{}
 	ignoresCase := map[string]bool{}
@@ -138,8 +140,9 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 	add("", "", keepRoute) // matches every path of the site, which ends the scan
 }
 
-// challengePattern returns the pattern for the requests that no expression may take from a path below urlpath.ACME, or "".
-// If the site has routes of snippets, those are only the challenges, and not /TOKEN/shell.php.
+// challengePattern returns the pattern for the requests that stay with p even if an expression matches them, or "".
+// Only a path below urlpath.ACME has such requests. Normally it keeps all of them. If the site has routes from snippets,
+// it keeps only the challenges themselves, so that a snippet still applies to a request for .../TOKEN/shell.php.
 func challengePattern(p model.Path, hasSnippets bool) string {
 	switch {
 	case !urlpath.InACME(p.Value):
@@ -183,11 +186,12 @@ func ordinaryPattern(p model.Path) string {
 	return "(?=" + urlpath.QuoteLiteral(path) + ")"
 }
 
-// markLiterals puts a newline before the characters of a query that are escaped if they come from a group.
+// markLiterals puts a newline before each &, + and ? that the rewrite's query itself contains. HAProxy keeps the marked
+// characters, and escapes those that a group has captured. See library/ingress/features/rewrite.tmpl.
 var markLiterals = strings.NewReplacer("&", `\x0a&`, "+", `\x0a+`, "?", `\x0a?`)
 
-// encodeRewrite returns the end of a row, in which HAProxy expands the groups. Newlines separate its parts, because no
-// group can capture one.
+// encodeRewrite returns the rewrite that follows the route in a row's value. $1 becomes \1, which HAProxy expands, and
+// references to groups that e lacks are dropped. Newlines separate the parts, because no group can capture one.
 func encodeRewrite(r *model.Rewrite, e *urlpath.Expression) string {
 	if r == nil {
 		return ""

@@ -15,7 +15,7 @@ const (
 )
 
 // Route is the value of a route's row: "backend|namespace|ingress|service|ID|flags|path ID". Missing fields are
-// empty.
+// empty. A field for the guard and a rewrite may follow in the row. Route omits both.
 type Route struct {
 	Backend, Namespace, Ingress, Service string
 	// ID starts the keys of the settings of the Ingress, and PathID those of this route alone.
@@ -33,7 +33,7 @@ func ReadRoute(value string) Route {
 	return Route{Backend: fields[0], Namespace: fields[1], Ingress: fields[2], Service: fields[3], ID: fields[4], flags: fields[5], PathID: fields[6]}
 }
 
-// IsSuspended returns model.Action.Suspended.
+// IsSuspended reports whether the route is closed only until its protections can be enforced. See model.Action.Suspended.
 func (r Route) IsSuspended() bool {
 	return r.Backend == ClosedBackend && strings.HasPrefix(r.ID, suspendedID)
 }
@@ -60,7 +60,8 @@ func ReadID(key string) string {
 	return id
 }
 
-// IsSetting reports whether a row of a file is a setting. Tenants choose such values, so they are never routes.
+// IsSetting reports whether a row of a file is a setting. Tenants choose the values of settings, so callers must not
+// read one as a route, even if it looks like one.
 func IsSetting(file, key string) bool {
 	return (file == SettingsMap || file == SourcesMap) && strings.Contains(key, "|")
 }

@@ -10,16 +10,16 @@ import (
 // splits each into a literal start and a rest, so a match can be uncertain. For the pattern /api/v[1-2], the path /web
 // certainly does not match, and /api/v3 possibly does.
 
-// ScanRow is a row of a map of expressions.
+// ScanRow is a row of a map whose keys are regular expressions.
 type ScanRow struct {
-	// Value is empty if the row keeps the ordinary route.
+	// Value is empty if a match keeps the route that the maps of exact paths and prefixes have chosen.
 	Key, Value string
 	// Start begins every decoded path that matches. rest is the remainder of the pattern.
 	Start, rest string
 	ignoresCase bool
-	// copied means that the route also has an ordinary row.
+	// copied means that the route also has a row in one of those maps.
 	copied bool
-	// outer must match too. It is the path or the location around a directive of a snippet.
+	// outer is set for a directive of an nginx snippet. It has the enclosing path or location, which must match too.
 	outer []ScanRow
 }
 
@@ -45,9 +45,11 @@ func (r *ScanRow) LongestStart() string {
 	return start
 }
 
+// matchOwn is like Match, but ignores r.outer.
 func (r *ScanRow) matchOwn(path string) (possible, certain bool) {
 	start := path[:min(len(path), len(r.Start))]
-	if start != r.Start && !(r.ignoresCase && strings.EqualFold(start, r.Start)) {
+	startMatches := start == r.Start || (r.ignoresCase && strings.EqualFold(start, r.Start))
+	if !startMatches {
 		return false, false
 	}
 	// For these few endings of a pattern, the result is certain without evaluating a regular expression.
@@ -62,7 +64,8 @@ func (r *ScanRow) matchOwn(path string) (possible, certain bool) {
 	return true, false
 }
 
-// literalStart matches a result of urlpath.QuoteLiteral, which ordinaryPattern may have put into a lookahead.
+// literalStart captures the literal text at the start of a pattern, as urlpath.QuoteLiteral has escaped it. It skips the
+// "(?=" of a lookahead that ordinaryPattern may have put around the text.
 var literalStart = regexp.MustCompile(`^(?:\(\?=)?((?:[\w/~]|\\[.-]|\\x[0-9a-f]{2})*)`)
 
 func unquoteLiteral(pattern string) string {
@@ -70,10 +73,11 @@ func unquoteLiteral(pattern string) string {
 	return text
 }
 
-// snippetPart matches the start of a result of urlpath.ParseSearch, with the end of the lookahead before it.
+// snippetPart matches the boundary between two parts of a snippet's pattern: the flag "(?i)" or "(?-i)" with which
+// urlpath.ParseSearch starts a part, and any ")" and "(?=" of the lookaheads before that flag. See readScanRow.
 var snippetPart = regexp.MustCompile(`\)?(?:\(\?=)?\(\?-?i\)`)
 
-// IsSnippet reports whether the row with a result of ReadKey stands for a directive of a snippet. Such a row
+// IsSnippet reports whether a row stands for a directive of a snippet. key must come from ReadKey. Such a row
 // disappears when its path is closed.
 func IsSnippet(key string) bool {
 	return strings.HasPrefix(key, "(?s)^") && snippetPart.MatchString(key)
@@ -92,7 +96,7 @@ func readScanRow(key, pattern, value string) ScanRow {
 	}
 	r := readPattern(pattern[start:], ignoresCase)
 	r.outer = outer
-	r.Key = strings.Clone(pattern) // a comparison can keep the key for longer than the output
+	r.Key = strings.Clone(pattern) // copied, so that a comparison that keeps the key does not keep the output in memory
 	if strings.HasPrefix(key, ignoreCase) {
 		r.Key = ignoreCase + pattern
 	}

@@ -43,7 +43,7 @@ type Site struct {
 	Host, Fallback string
 	// Exact and Prefixes are keyed by path. A prefix is compared with the request's path plus a slash.
 	Exact, Prefixes map[string]string
-	// Scan is tried in order, and overrides the other routes.
+	// Scan has the rows of the regex maps. They are tried in order, and a match can override the other routes.
 	Scan []ScanRow
 }
 
@@ -65,13 +65,16 @@ func (s *Site) Rows() (all []Row) {
 		add(model.Exact, path, value)
 	}
 	for path, value := range s.Prefixes {
-		// A widened path has two rows with the same value, /app/ and /app. List only the second.
-		if wider, isSegments := strings.CutSuffix(path, "/"); !isSegments || s.Prefixes[wider] != value {
+		// A prefix /app that is widened to match /apple too has two rows with the same value, /app/ and /app.
+		// List only the second.
+		wider, endsInSlash := strings.CutSuffix(path, "/")
+		hasWiderRow := endsInSlash && s.Prefixes[wider] == value
+		if !hasWiderRow {
 			add(model.Prefix(path).Kind, path, value)
 		}
 	}
 	for _, row := range s.Scan {
-		if !row.copied {
+		if !row.copied { // a copied route is already listed from Exact or Prefixes
 			add(model.Expression, ReadKey(row.Key), row.Value)
 		}
 	}
@@ -92,7 +95,7 @@ func (s *Site) WithoutChallenges() *Site {
 	return other
 }
 
-// IsLibraryMap reports whether Maps needs the file with a path.
+// IsLibraryMap reports whether path is one of the Ingress library's maps that are read through Maps.
 func IsLibraryMap(path string) bool {
 	return slices.Contains(routeMaps, path) || path == SettingsMap || path == SourcesMap || path == subjectsMap
 }
@@ -191,7 +194,8 @@ func changedSettings(before, after Maps) (ids map[string]bool, all bool) {
 	all = len(changedRows(before, after, subjectsMap)) > 0
 	for _, row := range slices.Concat(changedRows(before, after, SettingsMap), changedRows(before, after, SourcesMap)) {
 		ids[ReadID(row.Key)] = true
-		all = all || ids[DefaultsID] || !strings.Contains(row.Key, "|") // a trusted proxy has no ID
+		isTrustedProxy := !strings.Contains(row.Key, "|") // its key has no ID
+		all = all || ids[DefaultsID] || isTrustedProxy
 	}
 	return ids, all
 }

@@ -8,11 +8,13 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 )
 
-// addSplits writes one row for each split, so that a step of a rollout is atomic. The row starts like that of a route.
+// addSplits writes one row for each split, so that a step of a rollout is atomic. The row starts with
+// backend|namespace|Ingress|Service, like that of a route.
 // For a canary, it continues with weight|total|sticky|header|cookie|digest of the header's value|ID of its pattern.
 func (s *settings) addSplits(a *model.Action) {
-	// The backend of a split always has a profile, which names the split in logs and metrics. The route needs none, so
-	// it keeps its backend and its connections. Stored outputs and installed templates know the flag as "share".
+	// The flag for splits is called "share" in stored outputs and installed templates. On the backend of a split, flagIf
+	// also causes a profile, which names the split in logs and metrics. The route that is split gets only the flag,
+	// because a profile would replace its backend and lose that backend's connections.
 	s.flagIf(a.IsSplit, "share")
 	if len(a.Splits) > 0 {
 		s.flags = append(s.flags, "share")
@@ -32,7 +34,8 @@ func (s *settings) addSplits(a *model.Action) {
 	}
 }
 
-// patternID is as long as a policyID, but never equals one. It is empty if the split has no pattern.
+// patternID returns the key prefix of a canary's header pattern in subjects.map, or "" if the split has no pattern.
+// Client certificate policies use the same map, so the ID is as long as a policyID, and "~" keeps the two apart.
 func patternID(s model.Split) string {
 	if s.Selector == nil || s.Selector.HeaderPattern == "" {
 		return ""

@@ -19,7 +19,7 @@ type Tables struct {
 	// Hosts and Backends are sorted by name.
 	Hosts    []Host
 	Backends []model.Backend
-	// Exact and Prefixes are sorted by age, so a new Ingress appends to a map, which HAProxy need not replace for that.
+	// Exact and Prefixes are sorted by age, so a new Ingress only appends rows, and HAProxy need not replace the map.
 	Exact, Prefixes []Path
 	maps            map[string][]plan.MapEntry
 }
@@ -59,6 +59,7 @@ func (t *Tables) Map(name string) (string, error) {
 
 type writer struct {
 	Tables
+	// values has the result of valueOf for each route that was added.
 	values map[*model.Route]string
 	// written has the keys of the settings and the network lists, which routes share.
 	written  map[string]bool
@@ -177,21 +178,26 @@ func (w *writer) addRoute(r *model.Route) {
 	w.values[r] = value
 	isLiteral := r.Path.Kind != model.Expression && r.Path.Kind != model.Fallback
 	if !isLiteral || r.Path.Shadow {
-		return
+		return // its row belongs in the hosts map or in a map of regular expressions
 	}
 	if r.Path.Kind == model.Exact {
-		w.Exact = append(w.Exact, Path{key, BackendOf(r), r.From.Object})
+		w.Exact = append(w.Exact, Path{Match: key, Backend: BackendOf(r), Ingress: r.From.Object})
 		w.add("exact", key, value)
 		return
 	}
-	w.Prefixes = append(w.Prefixes, Path{key, BackendOf(r), r.From.Object})
+	w.Prefixes = append(w.Prefixes, Path{Match: key, Backend: BackendOf(r), Ingress: r.From.Object})
 	w.add("string-prefix", key, value)
 	if r.Path.Widened {
+		// A widened prefix such as /app/ also matches /apple, so it needs a second row without the slash.
 		w.add("string-prefix", strings.TrimSuffix(key, "/"), copiedRoute+value)
 	}
 }
 
-// valueOf returns the text that ReadRoute reads. A guarded route has one more field: its number of literal segments,
+// valueOf returns the text that ReadRoute reads, without empty fields at the end:
+//
+//	backend|namespace|Ingress|Service|ID|,flag,flag,|ID of the path
+//
+// A guarded route has one more field: its number of literal segments,
 // after a "+" if separators must be literal too.
 func valueOf(r *model.Route, s *settings) string {
 	name := r.From.Name
@@ -200,7 +206,7 @@ func valueOf(r *model.Route, s *settings) string {
 	}
 
 	value := BackendOf(r) + "|" + r.From.Namespace + "|" + name + "|" + r.Service().Name
-	fields := "|||"
+	fields := "|||" // the ID, the flags and the ID of the path
 	if len(s.flags) > 0 && !r.IsClosed() {
 		fields = "|" + s.id() + "|," + strings.Join(s.flags, ",") + ",|" + s.pathID
 	}
@@ -221,7 +227,8 @@ func valueOf(r *model.Route, s *settings) string {
 }
 
 // addNetworks adds the rows of a list unless they exist. HAProxy can match an address against only a whole file, so
-// the rows have the bits of the networks as text, after the address family.
+// the rows have the bits of the networks as text, after the address family. For example, the key for 10.0.0.0/8 is
+// list.key + "4:00001010".
 func (w *writer) addNetworks(list networkList) {
 	if w.written[list.key+list.value] {
 		return

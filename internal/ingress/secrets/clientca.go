@@ -92,7 +92,8 @@ func parseClientCA(secret *Secret, depth int) (*ClientCA, error) {
 			return nil, errors.New("too large")
 		}
 		certificate, err := x509.ParseCertificate(der)
-		if err != nil || !bytes.Equal(certificate.RawIssuer, certificate.RawSubject) {
+		isRoot := err == nil && bytes.Equal(certificate.RawIssuer, certificate.RawSubject)
+		if !isRoot {
 			return der, err
 		}
 		hasRoot = true
@@ -133,6 +134,7 @@ func convertPEM(text []byte, kind string, convert func(der []byte) ([]byte, erro
 		}
 		out = append(out, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})...)
 	}
+	// pem.Decode silently skips malformed blocks, so compare the count with the number of BEGIN lines.
 	if len(out) == 0 || blocks != bytes.Count(text, []byte("-----BEGIN ")) {
 		return nil, errors.New("malformed PEM")
 	}
@@ -167,7 +169,7 @@ func limitPathLength(root *x509.Certificate, depth int) ([]byte, error) {
 	constraints, err := asn1.Marshal(struct {
 		IsCA       bool
 		PathLength int
-	}{true, depth})
+	}{IsCA: true, PathLength: depth})
 	if err != nil {
 		return nil, err
 	}

@@ -36,7 +36,8 @@ func ParseKeyPair(text string) (*KeyPair, error) {
 	hasKey := false
 	isCostly := false
 	normalized, wellFormed := reencodePEM(text, func(block *pem.Block) bool {
-		// Go ignores headers and this label, but the agent would have to reload for them.
+		// Remove PEM headers and the word ENCRYPTED in a key's type. Go ignores both, but they would make the agent
+		// reload HAProxy to install the certificate.
 		block.Headers = nil
 		isKey := strings.HasSuffix(block.Type, "PRIVATE KEY")
 		if isKey && strings.Contains(block.Type, "ENCRYPTED") {
@@ -85,6 +86,8 @@ func NormalizePEM(text string) string {
 	return normalized
 }
 
+// reencodePEM encodes the blocks for which keep returns true. keep may modify a block. If text has no blocks or a
+// malformed one, it is returned unchanged.
 func reencodePEM(text string, keep func(*pem.Block) bool) (_ string, wellFormed bool) {
 	var out strings.Builder
 	blocks := 0

@@ -36,7 +36,7 @@ func (s *Secret) Passwords(byKey bool) (Passwords, error) {
 	if err != nil {
 		return Passwords{}, fmt.Errorf("%s %w", s.Object, err)
 	}
-	return Passwords{Dir + s.FileStem() + extension, append([]byte(IDPrefix+s.ID+"\n"), content...), skipped}, nil
+	return Passwords{Path: Dir + s.FileStem() + extension, Content: append([]byte(IDPrefix+s.ID+"\n"), content...), Skipped: skipped}, nil
 }
 
 // HashAdvice is the fix for an unsupported hash.

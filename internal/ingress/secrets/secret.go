@@ -100,7 +100,7 @@ type Index struct {
 
 // NewIndex indexes Secrets, and withholds the key pairs that must not be served.
 func NewIndex(rendered, waiting, held []*Secret, rejected Rejected, options *parse.Options) *Index {
-	x := &Index{make(map[model.Object]*Secret, len(rendered)), map[model.Object]*Secret{}, options, rejected}
+	x := &Index{Current: make(map[model.Object]*Secret, len(rendered)), Held: map[model.Object]*Secret{}, options: options, rejected: rejected}
 	for _, s := range waiting {
 		x.Current[s.Object] = &Secret{Object: s.Object, ID: s.ID, InvalidReason: "has not been checked yet; wait for the next output"}
 	}

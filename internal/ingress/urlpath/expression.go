@@ -34,10 +34,11 @@ type Expression struct {
 	Pattern string
 	// Prefix starts every path that matches, if a slash is appended to the path. It is in lower case.
 	Prefix string
-	// Starts are prefixes. Every match begins with one of them.
+	// Starts are literal prefixes, one of which begins every match. For /(api|web)/.*, they are /api/ and /web/,
+	// and Prefix is /.
 	Starts   []string
 	captures []*syntax.Regexp
-	// Steps bounds the work for a path of up to MaxPathBytes. If that is 0, the work does not depend on the path.
+	// Steps bounds the work for a path of up to MaxPathBytes. If MaxPathBytes is 0, the work does not depend on the path.
 	Steps, MaxPathBytes int
 	// IsCatchAll is true for the usual ways to match everything below a prefix, such as /app(/|$)(.*).
 	IsCatchAll bool
@@ -55,6 +56,7 @@ func ParseExpression(source string, exact bool) (*Expression, error) {
 	}
 	text := strings.ReplaceAll(source, "(?!", "(?P<"+lookaheadName+">")
 	tree, err := syntax.Parse(text, syntax.Perl|syntax.DotNL)
+	// The counts differ if a "(?!" was no lookahead, as in [(?!], or if the source uses lookaheadName itself.
 	if err != nil || strings.Count(strings.Join(tree.CapNames(), " "), lookaheadName) != strings.Count(source, "(?!") {
 		return nil, errors.New("the regular expression is invalid or unsupported; use RE2 syntax")
 	}

@@ -103,7 +103,7 @@ func Respellings(path string) (out []string) {
 		switch {
 		case len(out) == maxRespellings-1:
 			other = "" // the last prefix ends before the character, so it covers all further spellings
-		case other == spelling:
+		case other == spelling: // the character is not escaped
 			other = fmt.Sprintf("%%%02X", spelling[0])
 		}
 		out = append(out, before+other)
@@ -112,7 +112,8 @@ func Respellings(path string) (out []string) {
 }
 
 // LiteralPrefix returns a canonical prefix of all paths that a regular expression can match. It
-// does not end with a slash if the expression can continue its last segment.
+// does not end with a slash if the expression can continue its last segment. For example, it returns /api/ for
+// /api(/|$)(.*), and /app for /apps?.
 func LiteralPrefix(expression string) string {
 	expression = strings.TrimPrefix(expression, "^")
 	// An alternative outside of all groups, as in /a|/b, can start with anything.

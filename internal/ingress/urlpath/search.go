@@ -6,14 +6,15 @@ import (
 	"strings"
 )
 
-// ParseSearch parses an expression of a snippet. Unlike a path, it matches anywhere unless it starts with ^. The
-// pattern starts with (?i) or (?-i), which no other pattern contains.
+// ParseSearch parses a regular expression of an nginx snippet, such as that of "location ~ \.php$". Unlike an Ingress
+// path, it matches anywhere unless it starts with ^. The resulting Pattern starts with (?i) or (?-i), which the patterns
+// of Ingress paths never contain.
 func ParseSearch(source string, ignoreCase bool) (*Expression, error) {
 	source, hasFlag := strings.CutPrefix(source, "(?i)")
 	// For example, (^|/)\.git becomes (/)\.git.
 	source = segmentStart.ReplaceAllString(source, "${1}/${2}")
 	if strings.HasSuffix(source, "(.*)$") {
-		source = strings.TrimSuffix(source, "$") // it has no effect, except on the estimate of the steps
+		source = strings.TrimSuffix(source, "$") // it has no effect, except on Steps, the estimated cost of matching
 	}
 	e, err := ParseExpression(source, false)
 	if err == nil && !needsNoSearch.MatchString(source) {
@@ -31,7 +32,8 @@ func ParseSearch(source string, ignoreCase bool) (*Expression, error) {
 }
 
 var (
-	captureStart = regexp.MustCompile(`\(\??`)
+	// groupStart matches "(", which starts a capturing group, or "(?", which starts any other.
+	groupStart = regexp.MustCompile(`\(\??`)
 	// needsNoSearch matches an expression that starts with ^ or .*, and so needs no leading .*? to match anywhere.
 	needsNoSearch = regexp.MustCompile(`^\^|^(\.\*|\(\.\*\))[^|]*$`)
 	// segmentStart matches (^|/) before a required character. A path starts with a slash, so the ^ never applies.
@@ -42,7 +44,7 @@ var (
 func (e *Expression) Within(outer *Expression) *Expression {
 	both := *e
 	// outer becomes a lookahead whose groups do not capture.
-	both.Pattern = "(?=" + captureStart.ReplaceAllStringFunc(outer.Pattern, func(start string) string {
+	both.Pattern = "(?=" + groupStart.ReplaceAllStringFunc(outer.Pattern, func(start string) string {
 		if start == "(" {
 			return "(?:"
 		}
