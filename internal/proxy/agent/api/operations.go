@@ -63,7 +63,7 @@ func (m *Manifest) ValidateOps() error {
 
 // checkOp returns a description of what is wrong with op, or "" if it is valid. Fields that do not
 // belong to the operation's kind are rejected rather than silently ignored.
-func checkOp(op plan.Operation, files map[string]string) string {
+func checkOp(op plan.Operation, fileKinds map[string]string) string {
 	var expected plan.Operation // op with only the fields that its kind uses
 	problem := ""
 	switch op.Kind {
@@ -93,28 +93,29 @@ func checkOp(op plan.Operation, files map[string]string) string {
 		problem = checkNames(op.Backend, op.Server)
 	case plan.OpMapSet, plan.OpMapAdd:
 		expected = plan.Operation{Path: op.Path, Key: op.Key, Value: op.Value}
-		problem = cmp.Or(checkKind(files[op.Path], plan.FileMap), checkRow(op))
+		problem = cmp.Or(checkKind(fileKinds[op.Path], plan.FileMap), checkRow(op))
 	case plan.OpMapDelete:
 		expected = plan.Operation{Path: op.Path, Key: op.Key}
-		problem = cmp.Or(checkKind(files[op.Path], plan.FileMap), checkRow(op))
+		problem = cmp.Or(checkKind(fileKinds[op.Path], plan.FileMap), checkRow(op))
 	case plan.OpMapReplace, plan.OpMapMerge:
 		expected = plan.Operation{Path: op.Path}
-		problem = checkKind(files[op.Path], plan.FileMap)
+		problem = checkKind(fileKinds[op.Path], plan.FileMap)
 	case plan.OpCertReplace, plan.OpCertAdd:
 		expected = plan.Operation{Path: op.Path}
-		problem = checkKind(files[op.Path], plan.FileCert)
+		problem = checkKind(fileKinds[op.Path], plan.FileCert)
 	case plan.OpCAAdd:
 		expected = plan.Operation{Path: op.Path}
-		problem = checkKind(files[op.Path], plan.FileCA)
+		problem = checkKind(fileKinds[op.Path], plan.FileCA)
 	case plan.OpCertDelete, plan.OpCADelete:
 		expected = plan.Operation{Path: op.Path}
-		if files[op.Path] != "" || ValidatePath(op.Path) != nil {
+		if fileKinds[op.Path] != "" || ValidatePath(op.Path) != nil {
 			problem = "path must be a valid path that is not among the files"
 		}
 	case plan.OpCRTListUpdate:
 		expected = plan.Operation{Path: op.Path}
-		if files[op.Path] != plan.FileGeneral {
-			problem = checkKind(files[op.Path], plan.FileCRTList)
+		// A crt-list may also be declared as a general file.
+		if fileKinds[op.Path] != plan.FileGeneral {
+			problem = checkKind(fileKinds[op.Path], plan.FileCRTList)
 		}
 	default:
 		return "unknown operation kind"

@@ -61,7 +61,8 @@ func NewPatch(base, target Content) *Patch {
 	return p
 }
 
-// diffIfShorter returns nil if compressing target is likely to save more than the difference does.
+// diffIfShorter returns the difference if it is less than half the size of target. Otherwise it returns nil, because
+// compressing target is likely to save more.
 func diffIfShorter(base, target []byte) []byte {
 	if diff := bytediff.Diff(base, target); len(diff) < len(target)/2 {
 		return diff

@@ -59,17 +59,17 @@ var retryBackoff = wait.Backoff{Duration: 100 * time.Millisecond, Factor: 2, Ste
 
 // do sends a request and decodes the response into result, or into the error type for its status.
 // It retries only when that is safe: after a busy response, or after a lost connection unless the
-// request is an apply.
+// request is an apply (a POST).
 func (c *Client) do(ctx context.Context, call call, result any) error {
-	var last error
-	ended := wait.ExponentialBackoffWithContext(ctx, retryBackoff, func(ctx context.Context) (bool, error) {
+	var lastErr error
+	waitErr := wait.ExponentialBackoffWithContext(ctx, retryBackoff, func(ctx context.Context) (bool, error) {
 		lost, err := c.attempt(ctx, call, result)
-		last = err
+		lastErr = err
 		safeToRepeat := lost && call.method != http.MethodPost
 		again := safeToRepeat || isBusy(err)
 		return !again, nil
 	})
-	return cmp.Or(last, ended)
+	return cmp.Or(lastErr, waitErr)
 }
 
 // isBusy reports whether the agent rejected a request without processing it.
@@ -81,6 +81,7 @@ func isBusy(err error) bool {
 // attempt sends the request once. lost is true if the connection broke after it was established,
 // so the agent may or may not have processed the request.
 func (c *Client) attempt(ctx context.Context, call call, result any) (lost bool, err error) {
+	// Once there is a connection, assume that the request may have reached the agent.
 	sent := false
 	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn: func(httptrace.GotConnInfo) { sent = true },

@@ -65,8 +65,8 @@ func (s *Set) ReadFile(l Layout, path string) ([]byte, error) {
 		return nil, err
 	}
 	defer root.Close()
-	path = declaredPath(root.Name(), path)
-	// Opening a FIFO would block.
+	path = declaredPath(root.Name(), path) // for the configuration, the copy without streamed servers
+	// Check the type first, because opening a FIFO would block.
 	if info, err := root.Lstat(path); err != nil || !info.Mode().IsRegular() || info.Size() != declared.Size {
 		return nil, cmp.Or(err, fmt.Errorf("%q was modified", path))
 	}
@@ -240,7 +240,7 @@ func decodeSet(raw []byte) (*Set, error) {
 // hashFile returns the digest, proof, size and permissions of a regular file. It rejects symlinks,
 // whether they point inside or outside root.
 func hashFile(root *os.Root, path string) (api.FileState, fs.FileMode, error) {
-	path = declaredPath(root.Name(), path)
+	path = declaredPath(root.Name(), path) // for the configuration, the copy without streamed servers
 	info, err := root.Lstat(path)
 	if err != nil {
 		return api.FileState{}, 0, err
@@ -316,7 +316,7 @@ func VerifySetLayout(l Layout, s *Set) error {
 		}
 	}
 	missing := ByPath(s.Files)
-	// The walk follows no symlinks. Through an os.Root, it would make a system call for every file.
+	// The walk follows no symlinks. It therefore needs no os.Root, which would cost a system call for every file.
 	err := fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() || path == api.UnfilledConfigPath {
 			return err

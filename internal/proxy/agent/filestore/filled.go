@@ -12,7 +12,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/bounded"
 )
 
-// A set is "filled" if the agent has inserted the servers from the endpoint stream into its haproxy.cfg. The original,
+// A set is a directory with the files of one output.
+// It is "filled" if the agent has inserted the servers from the endpoint stream into its haproxy.cfg. The original,
 // which the manifest declares, is then in api.UnfilledConfigPath. Hashing, sharing and patching use that original.
 
 const (
@@ -42,7 +43,8 @@ func (l Layout) Config(id string) string {
 // ReadFilled returns the configuration that HAProxy loads from a filled set, or nil if the set is not filled.
 func ReadFilled(l Layout, id string) ([]byte, error) {
 	path := filepath.Join(l.Set(id), FilesDir, api.ConfigPath)
-	if l.Config(id) == path {
+	isFilled := l.Config(id) != path
+	if !isFilled {
 		return nil, nil
 	}
 	// Opening a FIFO would block.
@@ -58,7 +60,8 @@ func (d *Disk) WriteFilled(l Layout, id string, content []byte) error {
 	dir := filepath.Join(l.Set(id), FilesDir)
 	path := filepath.Join(dir, api.ConfigPath)
 	temporary := filepath.Join(l.Set(id), fillingFile)
-	if l.Config(id) == path {
+	isFilled := l.Config(id) != path
+	if !isFilled {
 		if err := d.link(path, filepath.Join(dir, api.UnfilledConfigPath)); err != nil {
 			return err
 		}

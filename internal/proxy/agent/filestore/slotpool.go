@@ -145,9 +145,10 @@ func countLacking(held map[string]api.File, set *Set) (count int) {
 	return count
 }
 
-// fill links the files of a set into a free slot. The next set in the slot syncs the directories.
+// fill links the files of a set into a free slot. It does not fsync the directories, because writing the next set in
+// the slot does that.
 func (s *SlotPool) fill(slot string, set *Set) error {
-	// An empty slot has no symlink that could lead the links elsewhere.
+	// Empty the slot first, so that no leftover symlink can redirect the new links to another directory.
 	if err := s.empty(slot); err != nil {
 		return err
 	}

@@ -181,6 +181,7 @@ func parseInfo(response string) (WorkerInfo, error) {
 var shortVersion = regexp.MustCompile(`^[0-9.]*`)
 
 // parseReload parses the response to "reload" into whether the reload failed and the startup log.
+// failed is also false for an unrecognized response, so that does not prove success.
 func parseReload(response string) (failed bool, log string) {
 	head, log, _ := strings.Cut(response, "\n")
 	head = strings.TrimSpace(head)

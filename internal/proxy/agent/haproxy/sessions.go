@@ -46,7 +46,8 @@ func ParseSessions(response io.Reader) ([]Session, error) {
 	return sessions, scanner.Err()
 }
 
-// ListSessions returns the client sessions of the worker that socket and prefix lead to.
+// ListSessions returns the client sessions of the worker that socket and prefix lead to. For prefix, see
+// Client.QueryWorker.
 func ListSessions(ctx context.Context, cli *CLI, socket, prefix string) (sessions []Session, err error) {
 	err = cli.Stream(ctx, socket, prefix+"show sess", func(response io.Reader) (err error) {
 		sessions, err = ParseSessions(response)

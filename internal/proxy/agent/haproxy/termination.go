@@ -45,7 +45,7 @@ func (c *Client) Drain(ctx context.Context, timeout time.Duration) api.DrainRepo
 type announcements struct {
 	// terminating is the PID of the worker whose terminatingVariable is true.
 	terminating int64
-	// replaced has the values of ReplacedVariable, by PID.
+	// replaced has the values of ReplacedVariable, by PID. That variable tells an old worker whether it has a successor.
 	replaced map[int64]bool
 }
 

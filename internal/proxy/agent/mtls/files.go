@@ -219,13 +219,13 @@ func (f *Files) Client(ctx context.Context, serverName string) *tls.Config {
 
 // config returns the TLS configuration for one client or server connection.
 func (f *Files) config(ctx context.Context) *tls.Config {
-	now := f.get(ctx)
+	current := f.get(ctx)
 	return &tls.Config{
 		MinVersion:   tls.VersionTLS13,
 		NextProtos:   []string{"http/1.1"},
-		Certificates: []tls.Certificate{now.certificate},
-		RootCAs:      now.roots,
-		ClientCAs:    now.roots,
+		Certificates: []tls.Certificate{current.certificate},
+		RootCAs:      current.roots,
+		ClientCAs:    current.roots,
 		ClientAuth:   tls.VerifyClientCertIfGiven,
 	}
 }

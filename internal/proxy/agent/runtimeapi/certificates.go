@@ -14,6 +14,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
+// This file compares a worker's certificates with the files in Client.Files ("the set"), and replaces, adds and deletes
+// certificates without a reload.
+
 // CertificatesPerQuery is the number of certificates queried in one CLI line. That many 255-byte
 // paths fit within the line limit.
 const CertificatesPerQuery = 40

@@ -265,7 +265,8 @@ func (c *Client) exec(ctx context.Context, command string, successPrefixes ...st
 func (c *Client) addBackend(ctx context.Context, op plan.Operation) error {
 	publish := func() error { return c.exec(ctx, "publish backend "+op.Backend, "Backend published.") }
 	sameSettings := c.Draining[op.Backend].Settings == c.servers().settings(op.Backend)
-	if c.reclaim(op.Backend) && sameSettings && publish() == nil {
+	wasDraining := c.reclaim(op.Backend)
+	if wasDraining && sameSettings && publish() == nil {
 		return nil
 	}
 	// This fails if a draining backend with other settings has the name.
@@ -298,8 +299,9 @@ func (c *Client) awaitRouting(ctx context.Context, limit time.Duration) {
 		sessions, err := haproxy.ListSessions(ctx, c.cli, c.socket, c.prefix)
 		left := sets.New[string]()
 		for _, s := range sessions {
-			if s.Routing && (waiting == nil || waiting.Has(s.ID+s.Epoch)) {
-				left.Insert(s.ID + s.Epoch)
+			id := s.ID + s.Epoch // HAProxy reuses IDs, so the ID alone could match a later session
+			if s.Routing && (waiting == nil || waiting.Has(id)) {
+				left.Insert(id)
 			}
 		}
 		waiting = left

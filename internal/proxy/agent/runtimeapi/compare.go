@@ -61,7 +61,7 @@ func (c *Client) Compare(ctx context.Context, justLoaded bool) error {
 	return err
 }
 
-// compares reports whether path is a file of the set that comparisons cover.
+// compares reports whether comparisons cover path: it is one of the output's files, and c.Changed does not exclude it.
 func (c *Client) compares(path string) bool {
 	_, ok := c.Files[path]
 	return ok && (c.Changed == nil || c.Changed[path])
@@ -78,7 +78,7 @@ func (c *Client) comparesKind(kind string) bool {
 }
 
 // ComparePatterns compares every map or ACL (kind is "map" or "acl") that the worker loaded from
-// the set. It refers to them by ID, because a path may contain characters that are special to the
+// the output. It refers to them by ID, because a path may contain characters that are special to the
 // CLI.
 func (c *Client) ComparePatterns(ctx context.Context, kind string) error {
 	response, err := c.queryWithRetry(ctx, "show "+kind)
@@ -153,7 +153,7 @@ func (c *Client) CompareServers(ctx context.Context) error {
 // change.
 const addressSettleTimeout = time.Second
 
-// VerifyUpdate compares the updated worker with the set. HAProxy may apply an address change
+// VerifyUpdate compares the updated worker with its files. HAProxy may apply an address change
 // shortly after acknowledging it, so server differences are retried for up to addressSettleTimeout
 // after such a change.
 func (c *Client) VerifyUpdate(ctx context.Context) error {

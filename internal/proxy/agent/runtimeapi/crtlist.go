@@ -158,7 +158,7 @@ func (c *Client) readCRTLists() (map[string]crtList, error) {
 			return nil, err
 		}
 		if lines := parseCRTList(string(content), c.Files); lines != nil {
-			lists[path] = crtList{use, lines, contestedCertificates(lines, c.keyType)}
+			lists[path] = crtList{CRTListUse: use, lines: lines, contested: contestedCertificates(lines, c.keyType)}
 		}
 	}
 	return lists, nil
@@ -268,7 +268,8 @@ func (c *Client) CompareCRTLists(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if !strings.HasPrefix(response, "# ") && c.Changed == nil {
+		comparesAllFiles := c.Changed == nil
+		if !strings.HasPrefix(response, "# ") && comparesAllFiles {
 			continue // The worker has not loaded the list, for example because of a conditional block.
 		}
 		loaded, ok := parseLoadedCRTList(response)

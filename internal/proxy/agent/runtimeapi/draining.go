@@ -73,14 +73,15 @@ func dueDraining(objects map[string]DrainingObject, now time.Time) []string {
 	return slices.DeleteFunc(names, func(name string) bool { return objects[name].nextAttempt.After(now) })
 }
 
-// excessDraining returns the busy servers to close so that no more than limit remain. Each is the oldest
-// server of the owner that then has the most. Backends do not count, because they follow their servers.
+// excessDraining returns the busy servers to close so that no more than limit remain. It takes the oldest servers of the
+// owners (see OwnerOf) that have the most. For example, with a limit of 4, if one owner has five servers and another has one,
+// the first loses its two oldest. Backends do not count, because they can be deleted once their servers are gone.
 func excessDraining(objects map[string]DrainingObject, limit int) []string {
 	servers := slices.DeleteFunc(slices.Sorted(maps.Keys(objects)), func(name string) bool { return !objects[name].busy || !strings.Contains(name, "/") })
 	if len(servers) <= limit {
 		return nil
 	}
-	// Order the servers by their claim to stay: every owner's newest one, then every owner's second newest, and so on.
+	// Order the servers so that those to keep come first: every owner's newest one, then every owner's second newest, and so on.
 	slices.SortStableFunc(servers, func(a, b string) int { return objects[b].Since.Compare(objects[a].Since) })
 	counts := map[string]int{}
 	rank := map[string]int{} // 1 for an owner's newest server

@@ -95,7 +95,8 @@ func (a *agent) load(ctx context.Context, staged *filestore.Set) haproxy.ReloadR
 func (a *agent) reload(ctx context.Context, nonce string) haproxy.ReloadResult {
 	a.trackOutputs(ctx)
 	if nonce == a.nonce() {
-		a.refill(ctx) // prepareSwitch fills any other set.
+		// The committed set is loaded again, so update its streamed servers. prepareSwitch does that for a new set.
+		a.refill(ctx)
 	}
 	began := time.Now()
 	a.haproxy.SetReplaced(ctx, true)

@@ -30,7 +30,7 @@ const (
 )
 
 // watchInterval is how often an idle agent polls HAProxy to detect a restarted master or a foreign
-// worker.
+// worker, which is one that is not known to run the committed files.
 const watchInterval = time.Second
 
 // agent is the state machine of one proxy pod. The fields below lock may be changed only while it
@@ -87,7 +87,7 @@ type agent struct {
 	// matchedCertificates has the results of the last drift check, by group of files.
 	matchedCertificates [fileGroups]sets.Set[certificateMatch]
 
-	// Streamed endpoints.
+	// Streamed endpoints. To fill a configuration is to insert the current endpoints as servers.
 	incoming *filestore.Set              // the set of the apply in progress, or of one that will be retried for its endpoints
 	outputs  map[string]*streamed.Output // by the proof of the configuration
 	tracked  map[string]*streamed.Output // the last argument of endpoints.Track
@@ -148,11 +148,12 @@ func (a *agent) watchOnce(ctx context.Context) {
 }
 
 // refresh observes the master and the worker. A worker counts as owned if it reports the committed
-// set's nonce and the files are intact, regardless of who started it.
+// set's nonce, regardless of who started it. If the agent did not start it, refresh verifies the files.
 func (a *agent) refresh(ctx context.Context) {
 	before := a.master
 	a.observe(ctx)
-	if before.MasterPID != 0 && a.master != before && a.workerStatus() == api.WorkerOwned {
+	hasReloadedOrRestarted := before.MasterPID != 0 && a.master != before
+	if hasReloadedOrRestarted && a.workerStatus() == api.WorkerOwned {
 		// Something else started this worker, because the agent records its own reloads under the
 		// lock. The worker may have loaded modified files.
 		if err := a.verifyFiles(ctx); err != nil {
@@ -239,7 +240,8 @@ func (a *agent) nonce() string {
 }
 
 func (a *agent) workerStatus() api.WorkerStatus {
-	// After a restore, the nonce is not enough. See journal.RestoreWorker.
+	// After a restore, a worker with the right nonce may still hold parts of the rejected set. Only
+	// journal.RestoreWorker is trusted until repairWorker has run.
 	awaitsRepair := a.journal.RestoreWorker != nil && a.observed.WorkerID() != *a.journal.RestoreWorker
 	switch {
 	case a.observeErr != nil || a.observed.Info.PID == 0:
@@ -250,6 +252,7 @@ func (a *agent) workerStatus() api.WorkerStatus {
 	return api.WorkerOwned
 }
 
+// phase returns the pod's phase. A pod is disowned if its files or its worker may not match the committed set.
 func (a *agent) phase() api.Phase {
 	switch {
 	case a.journal.Disowned || a.current == nil || a.filesErr != nil || a.workerStatus() == api.WorkerForeign:

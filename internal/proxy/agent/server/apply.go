@@ -254,6 +254,8 @@ func (a *agent) completeSet(up *upload, staged *filestore.Set) error {
 	return up.staging.Finish(staged)
 }
 
+// collectFiles finds the files that the request omitted. Staging directories are reused, so it first hashes the files
+// that an earlier set left there (the leftovers), and then takes the rest from other sets.
 func (a *agent) collectFiles(up *upload) error {
 	if err := up.staging.VerifyLeftovers(); err != nil {
 		return err
@@ -283,7 +285,7 @@ func (a *agent) reuseUnsentFiles(up *upload) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	a.slots.Distrust() // A file may be missing because it was modified.
+	a.slots.Distrust() // A missing file may have been modified. Sets share files through hard links, so stop reusing leftovers.
 	return &api.Missing{Missing: slices.Sorted(slices.Values(append(missing, sent...)))}
 }
 
@@ -307,8 +309,8 @@ func (a *agent) recordResult(planID string, mode api.Outcome) *api.Result {
 	return a.journal.LastApply
 }
 
-// announce raises the epoch floor. It waits for any apply in progress, so no output from an
-// earlier term is loaded after it returns.
+// announce raises the epoch floor, which is the epoch of the fence. It waits for any apply in progress, so no output
+// from an earlier term is loaded after it returns.
 func (a *agent) announce(ctx context.Context, epoch uint64, term string) (api.Floor, error) {
 	if err := a.lock.Acquire(ctx, 1); err != nil {
 		return api.Floor{}, err

@@ -19,8 +19,8 @@ import (
 //go:embed bootstrap.cfg
 var defaultBootstrap []byte
 
-// Initialize creates the agent's directory layout with the bootstrap set as the current set. If a
-// current set already exists, the pod has been running before, and Initialize keeps that set for
+// Initialize creates the agent's directory layout with the bootstrap configuration as the current file set.
+// If a current set already exists, the pod has been running before, and Initialize keeps that set for
 // HAProxy to start from. An empty bootstrap selects the built-in configuration.
 func Initialize(ctx context.Context, dir string, bootstrap []byte) error {
 	l, err := filestore.NewLayout(dir)
@@ -81,6 +81,7 @@ func freshJournal(l filestore.Layout, id string) *journal {
 	fresh.FenceTerm = old.FenceTerm
 	fresh.AppliedToken = old.AppliedToken
 	fresh.Generation = old.Generation
+	// A pod that has applied an output may still be serving it, so it must not count as a bootstrap pod.
 	fresh.Disowned = old.Disowned || !old.AppliedToken.IsZero()
 	return fresh
 }

@@ -46,7 +46,8 @@ func (f *canaryFailure) detail() *api.ErrorDetail {
 }
 
 // applyCanary loads the upload and commits it only if the probes that passed before still pass. It
-// always reloads, so that a new worker is probed and a single mechanism restores the previous set.
+// always reloads, so that a new worker is probed and a single mechanism restores the previous set of
+// files (filestore.Set).
 func (a *agent) applyCanary(ctx context.Context, up *upload, p pendingApply) (*api.Result, error) {
 	m := &up.manifest
 	if a.isStopping() {
@@ -62,7 +63,7 @@ func (a *agent) applyCanary(ctx context.Context, up *upload, p pendingApply) (*a
 			return nil, err
 		}
 		probe := m.Canary.Probes[i]
-		result := a.rejectCanary(m.PlanID, &canaryFailure{probe.Name, fmt.Errorf("port %d belongs to the agent, not to HAProxy", probe.Port)})
+		result := a.rejectCanary(m.PlanID, &canaryFailure{probe: probe.Name, err: fmt.Errorf("port %d belongs to the agent, not to HAProxy", probe.Port)})
 		a.metrics.applies.WithLabelValues(string(result.Mode)).Inc()
 		a.finishApply(ctx, result)
 		return result, nil
@@ -76,8 +77,8 @@ func (a *agent) applyCanary(ctx context.Context, up *upload, p pendingApply) (*a
 		if a.journal.Scheduled != nil {
 			return nil, errCanaryNotStarted("the scheduled reload cannot run yet")
 		}
-		if c := checkBaseline(m, a.phase(), a.appliedPlan(), a.journal.token()); c != nil {
-			return nil, c
+		if conflict := checkBaseline(m, a.phase(), a.appliedPlan(), a.journal.token()); conflict != nil {
+			return nil, conflict
 		}
 	}
 
@@ -163,7 +164,7 @@ func (a *agent) probeCanary(ctx context.Context, c *canary, loaded haproxy.Reloa
 	case seen.Info.Stopping != 0:
 		return &canaryFailure{err: errors.New("HAProxy is shutting down")}
 	case failed >= 0:
-		return &canaryFailure{c.probes[failed].Name, errs[failed]}
+		return &canaryFailure{probe: c.probes[failed].Name, err: errs[failed]}
 	case err != nil || seen.WorkerID() != loaded.After.WorkerID():
 		return &canaryFailure{err: errors.New("the new worker stopped while it was probed")}
 	}

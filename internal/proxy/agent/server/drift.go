@@ -28,7 +28,8 @@ func (a *agent) reloadMayFixDrift() bool {
 	return a.drift != nil && (a.driftAfterLoad == nil || *a.drift != *a.driftAfterLoad)
 }
 
-// compareCurrent compares an owned worker with the committed set and stores the result in a.drift.
+// compareCurrent compares the worker with the committed file set and stores the result in a.drift. It skips a worker
+// that does not report the set's nonce. If justLoaded is true, it compares only maps and ACLs.
 // It returns an error only if the worker could not be read.
 func (a *agent) compareCurrent(ctx context.Context, justLoaded bool) error {
 	if a.workerStatus() != api.WorkerOwned || a.current == nil || a.filesErr != nil {

@@ -32,7 +32,7 @@ var errNotIntact = errors.New("worker or files do not match the committed set")
 // the worker's files, and compare its servers and crt-lists. Each further step hashes and compares one group of files.
 type driftCheck struct {
 	agent *agent
-	// maxAge is how old an earlier verification may be to replace the steps.
+	// maxAge skips the steps if a verification found no drift at most this long ago. Zero never skips them.
 	maxAge time.Duration
 	// pause is called without the lock after each step, with the fraction of the steps that are done.
 	pause func(ctx context.Context, done float64) error
@@ -43,7 +43,8 @@ type driftCheck struct {
 	listedFor              map[string]api.File
 }
 
-// certificateMatch identifies the content of a certificate file, and a worker's description that agrees with it.
+// certificateMatch identifies the content of a certificate file, and the hash of what the worker showed for that
+// certificate when the two matched.
 type certificateMatch struct {
 	proof       string
 	description [sha256.Size]byte

@@ -21,7 +21,7 @@ import (
 // A backend can name a Service port instead of listing servers. streamed.Updater (a.endpoints) then manages its servers,
 // and this file keeps the Updater in step with applies:
 //
-//   - trackOutputs tells it which sets a worker may run, so that it subscribes to their Service ports.
+//   - trackOutputs tells it which file sets a worker may run, so that it subscribes to their Service ports.
 //   - awaitEndpoints delays an apply until the endpoints of its new Service ports have arrived.
 //   - correctNewWorker waits for it to bring a new worker up to date.
 //   - auditEndpoints has it look for servers that someone else has changed.
@@ -30,6 +30,7 @@ import (
 // serverReloadInterval limits how soon after a reload the agent reloads again because HAProxy rejects a server at runtime.
 const serverReloadInterval = 10 * time.Second
 
+// configProof identifies the content of a set's configuration. It is the key of a.outputs.
 func configProof(s *filestore.Set) string { return s.Index[api.ConfigPath].Proof }
 
 // outputOf returns a set's references: the comments with which its backends name Service ports. It returns nil if
@@ -144,9 +145,10 @@ func (a *agent) awaitEndpoints(ctx context.Context, up *upload) error {
 }
 
 // correctNewWorker waits until a worker has the endpoint changes that arrived while it loaded its files. A failure
-// says nothing about the output, and shows in the age of the endpoints.
+// is not the output's fault, so it is only logged, and the Updater keeps retrying.
 func (a *agent) correctNewWorker(ctx context.Context, loaded haproxy.Observation) {
-	if a.tracked[loaded.Info.Description] == nil {
+	nonce := loaded.Info.Description
+	if a.tracked[nonce] == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, haproxy.CommandTimeout)

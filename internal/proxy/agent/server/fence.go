@@ -21,10 +21,11 @@ type templateRef struct{ uid, name string }
 // A template with the same name and another UID was recreated. It may read the pod's state and
 // announce epochs, and the pod becomes its own when one of its applies is committed.
 func checkTemplate(requested, actual templateRef) *api.Conflict {
+	sameName := actual.name != "" && requested.name == actual.name
 	switch {
 	case requested.uid == "":
 		return newConflict(api.ReasonWrongTemplate, "request has no template UID")
-	case actual.uid == "", requested.uid == actual.uid, actual.name != "" && requested.name == actual.name:
+	case actual.uid == "", requested.uid == actual.uid, sameName:
 		return nil
 	}
 	return newConflict(api.ReasonWrongTemplate, "this pod belongs to template %q (%s), but the request is for %q (%s)",
@@ -47,7 +48,8 @@ func checkEpoch(j *journal, epoch uint64, term string) *api.Conflict {
 	return nil
 }
 
-// checkFence checks that the sender of the manifest is still allowed to change this pod.
+// checkFence checks that the sender of the manifest is still allowed to change this pod. Tokens order the applies
+// by epoch and then by render. The token must not be older than j.Fence, and may be repeated only for the same plan.
 func checkFence(j *journal, m *api.Manifest, term string) *api.Conflict {
 	if c := checkEpoch(j, m.Token.LeaderEpoch, term); c != nil {
 		return c

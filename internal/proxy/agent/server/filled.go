@@ -39,8 +39,8 @@ func (a *agent) fill(s *filestore.Set) error {
 	return nil
 }
 
-// refill brings the servers in the committed set up to date. After a failure, a new worker starts with older servers
-// and is corrected.
+// refill brings the servers in the committed set up to date. After a failure, a new worker starts with older servers,
+// which streamed.Updater then corrects through the runtime API.
 func (a *agent) refill(ctx context.Context) {
 	if a.outputOf(a.current) == nil {
 		return

@@ -19,6 +19,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/bounded"
 )
 
+// An in-place update changes the running HAProxy worker through the runtime API, without a reload. A set holds the files
+// of one output. The committed set (agent.current) is in use, and the staged set is about to replace it.
+
 // inPlaceTimeout limits the runtime operations of one apply and the comparison that follows them.
 // Each operation extends it by timeoutPerOperation, up to maxInPlaceTimeout.
 const (
@@ -38,8 +41,8 @@ func (a *agent) canUpdateInPlace(m *api.Manifest) bool {
 	return m.InPlaceOps && a.scheduled == nil && a.drift == nil && a.workerStatus() == api.WorkerOwned && a.opsCoverChanges(m)
 }
 
-// loadedPlan returns the plan that the current worker loaded at its start. The worker must be
-// owned.
+// loadedPlan returns the plan that the current worker loaded at its start. The worker must have
+// the status api.WorkerOwned. After an in-place update, the result is older than the committed plan.
 func (a *agent) loadedPlan() filestore.PlanRef {
 	committed := a.committedPlan()
 	if committed != (filestore.PlanRef{}) && a.current.UpdatedWorker.Is(a.observed) {
@@ -164,8 +167,8 @@ func (a *agent) verifySameWorker(ctx context.Context, worker *filestore.UpdatedW
 // isFileOnlyChange reports whether the output differs from the committed set only in files that
 // workers do not load: general files without ReloadOnChange.
 func (a *agent) isFileOnlyChange(files []api.File) bool {
-	return a.current != nil && a.allChangesMatch(files, func(was, now api.File) bool { return !isLoadedByWorker(was) && !isLoadedByWorker(now) }) &&
-		!a.current.SameFiles(files)
+	neverLoaded := func(was, now api.File) bool { return !isLoadedByWorker(was) && !isLoadedByWorker(now) }
+	return a.current != nil && a.allChangesMatch(files, neverLoaded) && !a.current.SameFiles(files)
 }
 
 // opsCoverChanges reports whether the runtime operations can cover every changed file. The agent
@@ -212,13 +215,13 @@ func (a *agent) changedPaths(m *api.Manifest) map[string]bool {
 // changedBackends returns the backends to compare with the worker after the operations: those whose
 // text differs from the committed set's, and those that an operation names. It returns nil, which
 // stands for all backends, if a configuration cannot be read.
-func (a *agent) changedBackends(staged *runtimeapi.Client, ops []plan.Operation) sets.Set[string] {
+func (a *agent) changedBackends(worker *runtimeapi.Client, ops []plan.Operation) sets.Set[string] {
 	committed, committedErr := a.committedConfig()
-	config, err := staged.Config()
+	staged, err := worker.Config()
 	if err != nil || committedErr != nil {
 		return nil
 	}
-	changed := runtimeapi.DifferingBackends(committed, config)
+	changed := runtimeapi.DifferingBackends(committed, staged)
 	for _, op := range ops {
 		if op.Backend != "" {
 			changed.Insert(op.Backend)
@@ -239,7 +242,7 @@ func isLoadedByWorker(file api.File) bool {
 }
 
 // allChangesMatch reports whether allowed is true for every file that differs from the committed
-// set.
+// set. was is the zero File for an added file, and now for a removed one.
 func (a *agent) allChangesMatch(files []api.File, allowed func(was, now api.File) bool) bool {
 	for was, now := range a.current.Changes(files) {
 		if !allowed(was, now) {

@@ -18,6 +18,9 @@ const journalVersion = 1
 const maxJournalBytes = api.MaxManifestBytes
 
 // journal is the state that the agent persists across its own restarts.
+//
+// A set is the files of one output (filestore.Set). A switch points the "current" symlink to another set, and the set is
+// committed once a worker is verified to run it.
 type journal struct {
 	Version      int    `json:"version"`
 	TemplateUID  string `json:"template_uid,omitempty"`
@@ -31,7 +34,8 @@ type journal struct {
 	FencePlan    filestore.PlanRef `json:"fence_plan"`
 	FenceTerm    string            `json:"fence_term,omitempty"`
 	AppliedToken api.Token         `json:"applied_token"`
-	Generation   uint64            `json:"generation"`
+	// Generation counts the commits.
+	Generation uint64 `json:"generation"`
 
 	// Current is the ID of the committed set. Good lists the sets that a worker was verified to
 	// run, newest first.
@@ -160,7 +164,7 @@ func (j *journal) sets() []string {
 	return ids
 }
 
-// slots returns the slots of all sets that the journal references.
+// slots returns the slots (reusable directories) of all sets that the journal references.
 func (j *journal) slots() map[string]bool {
 	named := make(map[string]bool)
 	for _, id := range j.sets() {

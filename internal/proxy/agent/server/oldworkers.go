@@ -53,7 +53,8 @@ func (a *agent) makeRoomForReload(ctx context.Context, seen haproxy.Observation)
 // stopOldWorker closes the connections of one old worker. Later calls choose the same worker until it has exited.
 func (a *agent) stopOldWorker(ctx context.Context, old []haproxy.OldWorker) {
 	logger := klog.FromContext(ctx)
-	if !slices.ContainsFunc(old, func(w haproxy.OldWorker) bool { return w.PID == a.lastStoppedPID }) {
+	stillStopping := slices.ContainsFunc(old, func(w haproxy.OldWorker) bool { return w.PID == a.lastStoppedPID })
+	if !stillStopping {
 		sessions := a.haproxy.OldSessions(ctx, old)
 		a.lastStoppedPID = leastNeededWorker(old, sessions)
 		open := len(sessions[a.lastStoppedPID])
@@ -69,8 +70,8 @@ func (a *agent) stopOldWorker(ctx context.Context, old []haproxy.OldWorker) {
 	}
 }
 
-// leastNeededWorker returns the PID of the old worker to close. All owners of backends have the same
-// weight, which is divided among their sessions, so a tenant gains nothing from opening more of them.
+// leastNeededWorker returns the PID of the old worker to close. Each owner of backends (a namespace, in the Ingress
+// library) has the same weight, divided among its sessions, so a tenant gains nothing from opening more of them.
 // The worker with the least weight is chosen, and among equals the oldest. A worker whose sessions are
 // unknown comes last, because it would not respond to the commands that close them either.
 //

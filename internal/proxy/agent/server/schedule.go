@@ -45,10 +45,11 @@ func (a *agent) nextWatchDelay() time.Duration {
 	return max(minWatchDelay, min(watchInterval, untilDue(*at, time.Now())))
 }
 
-// reloadOrSchedule reloads HAProxy with a complete set now if possible, and otherwise schedules
+// reloadOrSchedule reloads HAProxy with a complete file set now if possible, and otherwise schedules
 // the reload. Until a scheduled reload runs, the last verified set remains current.
 func (a *agent) reloadOrSchedule(ctx context.Context, act *activation) (*api.Result, error) {
-	if !act.due.After(time.Now()) && a.makeRoomForReload(ctx, a.observed) {
+	isDue := !act.due.After(time.Now())
+	if isDue && a.makeRoomForReload(ctx, a.observed) {
 		return a.activate(ctx, act)
 	}
 	staged := act.staged
@@ -118,7 +119,7 @@ func (a *agent) cancelFencedReload(ctx context.Context) bool {
 func (a *agent) cancelScheduledReload(ctx context.Context, detail *api.ErrorDetail) {
 	plan := a.journal.Scheduled.Plan.ID
 	if a.journal.workerModified() {
-		a.distrustWorker()
+		a.distrustWorker() // Runtime operations have changed the worker, so it must be replaced anyway.
 	}
 	a.journal.Scheduled = nil
 	a.scheduled = nil

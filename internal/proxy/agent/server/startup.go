@@ -56,7 +56,7 @@ func (a *agent) start(ctx context.Context) error {
 	return nil
 }
 
-// restoreState loads the journal and the sets that it references. A pod with files but no readable
+// restoreState loads the journal and the file sets that it references. A pod with files but no readable
 // journal may be serving traffic, so it is marked as disowned rather than treated as a bootstrap
 // pod.
 func (a *agent) restoreState(ctx context.Context) {
@@ -70,7 +70,8 @@ func (a *agent) restoreState(ctx context.Context) {
 	opsSetID, markerErr := os.Readlink(a.layout.OpsMarker())
 	opsInterrupted := markerErr == nil && opsSetID != j.Current
 	if opsInterrupted && j.Pending == nil && !j.Disowned {
-		j.RestoreWorker = &haproxy.WorkerID{} // The previous process may have run runtime operations.
+		// The previous process may have left the worker partly updated. The zero ID makes repairWorker reload it.
+		j.RestoreWorker = &haproxy.WorkerID{}
 	}
 	a.current, err = filestore.LoadSet(a.layout, j.Current)
 	if err != nil {

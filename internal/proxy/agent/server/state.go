@@ -33,8 +33,8 @@ func (a *agent) publishState() {
 	if a.drift != nil && next.state.InvariantViolation == a.drift.Invariant {
 		next.state.ViolationDetail = a.drift.Detail
 	}
-	// Report the files even for a disowned pod, so that the client can skip sending them. This is
-	// safe because such a pod needs a reload, before which every file is hashed.
+	// Report the files even if they may not match the journal (j.Disowned), so that the client can skip sending them.
+	// This is safe because such a pod needs a reload, before which every file is hashed.
 	accepted := a.current
 	if j.Scheduled != nil {
 		accepted = a.scheduled
@@ -67,6 +67,8 @@ func (a *agent) workerIdentity() api.HAProxy {
 	}
 }
 
+// plans returns the applied, the running and the last known good (LKG) plan. The running plan is the one that the worker
+// loaded at its start. If runtime operations have since updated the worker, WorkerOpsPlanID names their result.
 func (a *agent) plans() api.Plans {
 	applied := a.appliedPlan()
 	plans := api.Plans{AppliedPlanID: applied.ID, AppliedPlanProof: applied.Proof}
@@ -87,6 +89,7 @@ func (a *agent) plans() api.Plans {
 	return plans
 }
 
+// violation returns the name of the consistency check that the pod currently fails, or "".
 func (a *agent) violation() string {
 	switch {
 	case a.filesErr != nil:

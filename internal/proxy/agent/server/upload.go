@@ -98,7 +98,8 @@ func (up *upload) decodeManifest(raw []byte) error {
 	return up.manifest.Validate()
 }
 
-// hashManifest returns a hash that does not depend on how the manifest's files are encoded.
+// hashManifest returns a hash that is the same whether the manifest lists all its files or only edits to the previous
+// list. It replaces either form with the proof of the complete list.
 func hashManifest(m api.Manifest) string {
 	if m.FileEdits == nil {
 		m.FileEdits = &api.FileEdits{Proof: api.FilesProof(m.Files)}
@@ -273,7 +274,9 @@ func (s *sourceReader) Read(p []byte) (int, error) {
 func openMultipart(w http.ResponseWriter, r *http.Request, timeout time.Duration) (*multipart.Reader, error) {
 	control := http.NewResponseController(w)
 	readErr := control.SetReadDeadline(time.Now().Add(timeout))
-	if err := cmp.Or(readErr, control.SetWriteDeadline(time.Now().Add(timeout+2*haproxy.ReloadTimeout+haproxy.CommandTimeout))); err != nil {
+	// The response follows the apply, which may reload twice: to load the output, and to restore the previous one.
+	writeErr := control.SetWriteDeadline(time.Now().Add(timeout + 2*haproxy.ReloadTimeout + haproxy.CommandTimeout))
+	if err := cmp.Or(readErr, writeErr); err != nil {
 		return nil, fmt.Errorf("setting request deadlines: %w", err)
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, api.MaxApplyBytes)

@@ -19,7 +19,7 @@ import (
 // and lowers weights itself:
 //
 //  1. The traffic metrics see a retried request (NoteRetry), which queues its backend (suspect).
-//  2. The backend's next turn reads the counters, and finds the servers that keep failing (count).
+//  2. When the Updater next processes the backend, it reads the counters and finds the servers that keep failing (count).
 //  3. Those get the weight 0 (apply), until avoidTime has passed (expire).
 const (
 	// maxFailures is the number of failed attempts after which a server gets no new sessions for avoidTime.
@@ -27,13 +27,14 @@ const (
 	avoidTime   = 10 * time.Second
 	// countInterval is the minimum time between two reads of a backend's counters.
 	countInterval = 250 * time.Millisecond
-	// maxRetried limits the reports that wait for the Updater. A server that keeps failing causes more of them.
+	// maxRetried limits the queued reports of NoteRetry. Dropping further ones is safe, because a server that keeps
+	// failing is reported again.
 	maxRetried = 256
 )
 
 // avoidance decides which of a backend's servers are avoided.
 type avoidance struct {
-	// suspected means that the next turn reads the counters.
+	// suspected means that the Updater reads the counters when it next processes the backend.
 	suspected bool
 	countedAt time.Time
 	// counted has each server's total failures when it was last avoided. until says when each avoided server returns.
@@ -59,7 +60,7 @@ func (a *avoidance) count(ready []netip.AddrPort, failures map[string]int, now t
 		}
 	}
 	if len(until) == len(ready) {
-		clear(until) // Otherwise the first server to return would get all requests.
+		clear(until) // All servers fail, so avoid none. Otherwise the first to return would get all requests.
 	}
 	*a = avoidance{countedAt: now, counted: counted, until: until}
 	return reached
@@ -102,7 +103,8 @@ func (u *Updater) NoteRetry(backend string) {
 	}
 }
 
-// suspect queues a read of a backend's counters, and reports whether one is due.
+// suspect queues a read of a backend's counters, and reports whether it did. It skips a backend that has no second
+// ready server to use instead, or whose counters were read within countInterval.
 func (u *Updater) suspect(name string) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -17,7 +17,8 @@ import (
 type Output struct {
 	config     []byte
 	references map[string]endpoints.Reference
-	// backends holds the keys of references in the order of config, and offsets has the position of their servers.
+	// backends holds the keys of references in the order of config, and offsets has the byte offset in config at which
+	// the servers of each are inserted.
 	backends []string
 	offsets  []int
 }
@@ -58,7 +59,8 @@ func (o *Output) Has(backend string) bool {
 // Owns reports whether the Updater manages a server while a worker runs this output.
 func (o *Output) Owns(backend, server string) bool { return o.Has(backend) && IsServerName(server) }
 
-// IsServerName reports whether a name can be that of a streamed server. Other servers are configuration.
+// IsServerName reports whether a name can be that of a streamed server. All other servers are written in the output
+// itself.
 func IsServerName(name string) bool { return strings.HasPrefix(name, "srv-") }
 
 // serverLines is the text for one backend. Formatting it is most of the cost of a fill, so it is cached.
@@ -103,7 +105,8 @@ func (o *Output) Derives(filled []byte) bool {
 	return o != nil && bytes.Equal(filled, o.fill(func(backend string) endpoints.Answer { return found[backend] }, map[string]serverLines{}))
 }
 
-// parseFilled returns the streamed servers of a filled configuration, by backend. The answers are Unknown.
+// parseFilled returns the streamed servers of a filled configuration, by backend. The text does not show the state
+// of a Service, so each answer has the state endpoints.Unknown.
 func parseFilled(filled []byte) map[string]endpoints.Answer {
 	found := map[string]endpoints.Answer{}
 	backend := ""

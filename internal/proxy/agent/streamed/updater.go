@@ -51,13 +51,13 @@ type Updater struct {
 	config   Config
 	follower *follower.Follower
 	wake     wakeup.Signal
-	retried  chan string
+	retried  chan string // the backend names passed to NoteRetry
 	report   atomic.Pointer[report]
 	revision atomic.Uint64
 
 	// fillMu guards lines, so that turns do not wait for a fill.
 	fillMu sync.Mutex
-	lines  map[string]serverLines
+	lines  map[string]serverLines // cached between calls of Fill
 
 	// mu is also held during a turn, so a backend gets no more commands once Track has dropped it.
 	mu sync.Mutex
@@ -201,7 +201,7 @@ func (u *Updater) Fill(o *Output) []byte {
 	defer u.fillMu.Unlock()
 	x := newIndex(o, answers, nil)
 	for _, backends := range x.byNamespace {
-		divideLimit(backends)
+		divideLimit(backends) // sets the wanted servers of each backend
 	}
 	return o.fill(func(backend string) endpoints.Answer { return x.byName[backend].want }, u.lines)
 }

@@ -53,12 +53,13 @@ func newWorker(config *Config, info haproxy.WorkerInfo) *worker {
 	}
 }
 
-// start sets the output of a new worker, and queues the backends whose servers differ from the answers.
+// start sets the output of a new worker, and queues the backends whose servers differ from the answers. actual holds
+// the servers that HAProxy reports, by backend.
 func (w *worker) start(o *Output, answers map[endpoints.Key]endpoints.Answer, actual map[string][]haproxy.Server) {
 	w.output = o
 	w.index = newIndex(o, answers, nil)
 	for _, backends := range w.byNamespace {
-		divideLimit(backends)
+		divideLimit(backends) // sets the wanted servers of each backend
 	}
 	for name, b := range w.byName {
 		b.exists = len(actual[name]) > 0
@@ -73,7 +74,7 @@ func (w *worker) start(o *Output, answers map[endpoints.Key]endpoints.Answer, ac
 	}
 }
 
-// switchTo changes the output of a running worker. The servers of backends that lose their reference stay as they are.
+// switchTo changes the output of a running worker. A backend that no longer names a Service port keeps its servers.
 func (w *worker) switchTo(o *Output, answers map[endpoints.Key]endpoints.Answer) {
 	previous := w.byName
 	w.output = o
@@ -108,7 +109,7 @@ func (w *worker) setAnswers(keys []endpoints.Key, answers map[endpoints.Key]endp
 // has reports whether b still belongs to the worker's output. switchTo removes and replaces backends.
 func (w *worker) has(b *backend) bool { return w.byName[b.name] == b }
 
-// queueDue queues the backends that have a retry due, or an avoided server that may return.
+// queueDue queues the backends that have a retry due, or a server that was avoided after failures and may be used again.
 func (w *worker) queueDue(now time.Time) {
 	for _, backends := range w.byNamespace {
 		for _, b := range backends {

@@ -28,8 +28,9 @@ const (
 	batchBytes = 32 << 10
 )
 
-// Receive counts the lines that arrive at the sockets in dir until ctx ends. Whoever can open dir
-// can send lines.
+// Receive counts the log lines that HAProxy sends to the sockets in dir, until ctx ends. A running worker
+// uses the stream socket. A stopping worker closes that connection, and uses the datagram sockets.
+// Whoever can open dir can send lines.
 func (m *Metrics) Receive(ctx context.Context, dir string) error {
 	group, running := errgroup.WithContext(ctx)
 	for i := range datagramSockets {
@@ -127,7 +128,7 @@ func withoutPoller(conn *net.UnixConn) (*os.File, error) {
 // readBatches counts the complete lines of a stream until it ends.
 func (m *Metrics) readBatches(stream io.Reader) error {
 	buffer := make([]byte, batchBytes)
-	incomplete := 0
+	incomplete := 0 // the length of the unfinished line at the start of buffer
 	for incomplete <= maxLineBytes {
 		n, err := stream.Read(buffer[incomplete:])
 		batch := buffer[:incomplete+n]

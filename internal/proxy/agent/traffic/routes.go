@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// pruneInterval is at least the usual scrape interval.
+// pruneInterval is at least the usual scrape interval, so that Prometheus sees the final values of a deleted route.
 const pruneInterval = time.Minute
 
 // PruneDeleted deletes the series of deleted routes until ctx ends. files has HAProxy's current files.
@@ -34,7 +34,8 @@ func (m *Metrics) PruneDeleted(ctx context.Context, files fs.FS) {
 	}
 }
 
-// readOwners returns the owners under which the routes in the maps can be counted.
+// readOwners returns the metric labels (owners) of the routes and traffic splits in HAProxy's maps. It includes the
+// "_other" labels, under which routes beyond the limits on series are counted.
 func readOwners(files fs.FS) (map[owner]bool, error) {
 	routed := map[owner]bool{{other, other, other}: true}
 	names, _ := fs.Glob(files, "maps/*") // The pattern is well-formed.

@@ -12,7 +12,7 @@ const (
 	// Once maxWaiting requests wait, only namespaces with fewer than reservedPerNamespace are admitted.
 	maxWaiting           = 768
 	reservedPerNamespace = 16
-	// A request whose client or host has fewer than maxQuiet waiting requests may exceed both maximums by
+	// A request whose client or site has fewer than maxQuiet waiting requests may exceed both maximums by
 	// reservedForQuiet, so that a flood does not lock it out.
 	maxQuiet         = 8
 	reservedForQuiet = 256
@@ -21,13 +21,13 @@ const (
 	ipv6ClientBits = 64
 )
 
-// admission keeps the requests of one namespace, host or client from displacing those of another. The zero value is
+// admission keeps the requests of one namespace, site or client from displacing those of another. The zero value is
 // ready for use.
 //
 // A request belongs to five groups, one for each scope. (A site is the host or wildcard of the matching rule.)
 // The groups serve two purposes:
 //
-//   - Limits: enter refuses a request if too many of its groups' requests are waiting.
+//   - Limits: enter refuses a request if too many requests of its groups are waiting.
 //   - Fairness: before it hashes a password, a request acquires each group's semaphore, from the narrowest to the widest.
 //     A client with 100 waiting requests thus has only one in the queue that it shares with other clients.
 //     External authentication runs in parallel, and uses only the limits.

@@ -21,12 +21,12 @@ import (
 const maxLineBytes = 1 << 20
 
 // backends reads the addresses of pods from HAProxy's configuration file, which the agent also replaces after updates
-// without a reload, and from the agent's endpoint state. Requests do not go through HAProxy, because it accepts no
-// connections while it drains.
+// without a reload, and from the agent's endpoint state. holdfast-auth calls authentication servers at these addresses
+// directly, because HAProxy accepts no connections while it drains.
 type backends struct {
 	// dir holds HAProxy's current files. Its parent is the agent's directory.
 	dir string
-	// answers is cleared with each new configuration, which bounds it.
+	// answers caches the streamed endpoints of Service ports. It is cleared with each new configuration, to bound its size.
 	answers endpointfiles.Cache
 
 	mu sync.Mutex

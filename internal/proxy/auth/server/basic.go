@@ -71,12 +71,12 @@ func (b *basicAuth) check(ctx context.Context, p *policy.Policy, r *request) ver
 
 	// 3. Acquire the semaphores of the client, the host and the namespace, and then the one that all requests share.
 	groups := groupsOf(p.Namespace, r)
-	turns, ok := b.admission.enter(groups)
+	semaphores, ok := b.admission.enter(groups)
 	if !ok {
 		return overloaded
 	}
 	defer b.admission.leave(groups)
-	for _, semaphore := range turns {
+	for _, semaphore := range semaphores {
 		select {
 		case semaphore <- struct{}{}:
 			defer func() { <-semaphore }()
@@ -96,7 +96,8 @@ func (b *basicAuth) check(ctx context.Context, p *policy.Policy, r *request) ver
 	return accepted
 }
 
-// findHash returns the hash of a user. If the user does not exist, it returns another user's hash.
+// findHash returns the hash of a user. If the user does not exist, it returns another user's hash, so that
+// the caller can spend the usual time on hashing before it denies the request.
 func (b *basicAuth) findHash(path, user string) (hash string, exists bool, err error) {
 	if !filepath.IsLocal(path) {
 		return "", false, errors.New("the path leaves the configuration's directory")

@@ -91,7 +91,8 @@ func (e *externalAuth) check(ctx context.Context, p *policy.Policy, r *request) 
 		return failure(err)
 	}
 	defer response.Body.Close()
-	// After the status 101, the body is the connection itself, which the context does not interrupt.
+	// Drain the body, so that the connection can be reused. Skip that after the status 101: the body is then the
+	// connection itself, and the context would not interrupt the read.
 	if response.StatusCode >= http.StatusOK {
 		defer time.AfterFunc(bodyTimeout, cancel).Stop()
 		_, _ = io.CopyN(io.Discard, response.Body, maxBodyBytes)
@@ -191,7 +192,9 @@ func (e *externalAuth) send(ctx context.Context, target policy.Target, subreques
 		if err == nil {
 			return response, nil
 		}
-		if network, ok := errors.AsType[*net.OpError](err); !ok || network.Op != "dial" {
+		network, ok := errors.AsType[*net.OpError](err)
+		failedToConnect := ok && network.Op == "dial"
+		if !failedToConnect {
 			sends++
 		}
 	}

@@ -110,7 +110,8 @@ type verdict struct {
 	// location belongs to the status 302, and challenge to 401.
 	location, challenge string
 	// spoofed names the client's headers that must not reach the application.
-	spoofed  []string
+	spoofed []string
+	// identity and cookies come from the authentication server's response: its identity headers and Set-Cookie values.
 	identity http.Header
 	cookies  []string
 	// err explains a status of 500 or above. It never quotes a request or a response.

@@ -62,7 +62,7 @@ func (f *frame) encode() []byte {
 // each concurrent request.
 func (s *Server) serveConnection(ctx context.Context, connection io.ReadWriter) (err error) {
 	defer func() {
-		// The library panics on truncated input. The panic's value could quote a request.
+		// The library panics on truncated input. The panic's value could quote a request, so report only the stack.
 		if recover() != nil {
 			err = fmt.Errorf("panic: %s", debug.Stack())
 		}
@@ -114,7 +114,7 @@ func readFrame(in io.Reader) (*frame, error) {
 	return f, nil
 }
 
-// answerHello returns the size in bytes of the largest frame that HAProxy accepts.
+// answerHello responds to a hello frame. It returns the size in bytes of the largest frame that HAProxy accepts.
 func answerHello(out io.Writer, f *frame) (frameLimit int, err error) {
 	var entry encoding.KVEntry
 	for scanner := encoding.NewKVScanner(f.payload, -1); scanner.Next(&entry); {
@@ -129,10 +129,10 @@ func answerHello(out io.Writer, f *frame) (frameLimit int, err error) {
 
 // answerNotify always sends a frame that HAProxy accepts. Otherwise the request would wait for "timeout processing".
 func (s *Server) answerNotify(ctx context.Context, out io.Writer, f *frame, frameLimit int) error {
-	// Without variables, the request gets 503, even if an IP allow list would admit it.
 	ack := frame{kind: frameAck, stream: f.stream, id: f.id}
 	r, err := decodeRequest(f.payload)
 	if err != nil {
+		// An empty ack sets no variables, so the request gets 503, even if an IP allow list would admit it.
 		s.logError(ctx, err, "")
 		_, err = out.Write(ack.encode())
 		return err
@@ -141,7 +141,7 @@ func (s *Server) answerNotify(ctx context.Context, out io.Writer, f *frame, fram
 	ack.payload = v.encode()
 	data := ack.encode()
 	if len(data) > frameLimit {
-		// The spoofed names fit, because they were part of the request's frame.
+		// Keep the names of the client's headers that HAProxy must remove. They fit, because they were part of the request's frame.
 		v = verdict{status: http.StatusInternalServerError, spoofed: v.spoofed, err: fmt.Errorf(
 			"the sign-in URL, identity headers and cookies need %d bytes, but HAProxy accepts %d; raise the template's ingress.authResponseBytes", len(data), frameLimit)}
 		ack.payload = v.encode()
