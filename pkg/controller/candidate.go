@@ -24,7 +24,8 @@ import (
 const reasonNoLeader = string(fleetstatus.ReasonNoLeader)
 
 // headStart is how long a replica that remembers no output leaves the election of a recreated template to the
-// others. The previous leader remembers the served certificates and host owners, whose checkpoints are deleted with the template.
+// others. The previous leader should win: the checkpoints were deleted with the template, but it still remembers the
+// served certificates and host owners.
 const headStart = 3 * time.Second
 
 // candidate takes part in leader election for as long as the template's UID, pin and settings
@@ -113,7 +114,7 @@ func (cand *candidate) run(ctx context.Context) error {
 func (cand *candidate) reportStartFailure(cause error) {
 	cand.mu.Lock()
 	defer cand.mu.Unlock()
-	condition := metav1.Condition{Type: v1alpha1.ConditionLeaderElected}
+	condition := metav1.Condition{Type: v1alpha1.ConditionLeaderElected} // an empty status removes the condition
 	text := ""
 	if cause != nil {
 		text = "No term can begin: " + cause.Error()

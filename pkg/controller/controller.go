@@ -168,8 +168,8 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 	}
 	core, coreErr := kubernetes.NewForConfig(parts.Config)
 	haptic, hapticErr := versioned.NewForConfig(parts.Config)
-	objects, objectsErr := dynamic.NewForConfig(parts.Config)
-	if err := errors.Join(coreErr, hapticErr, objectsErr); err != nil {
+	dynamicClient, dynamicErr := dynamic.NewForConfig(parts.Config)
+	if err := errors.Join(coreErr, hapticErr, dynamicErr); err != nil {
 		return nil, fmt.Errorf("creating API clients: %w", err)
 	}
 	electionRegistry := registry
@@ -181,7 +181,7 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 	metrics := status.NewMetrics(registry)
 	c := &Controller{
 		options: options, agents: parts.Agents, transport: parts.Documents, registry: registry,
-		dynamic: objects, discovery: discovery.ToDiscoveryInterfaceWithContext(core.Discovery()),
+		dynamic: dynamicClient, discovery: discovery.ToDiscoveryInterfaceWithContext(core.Discovery()),
 		rendering: &leader.Rendering{InputsChanged: wakeup.New(), SizeLimit: publish.MaxCheckpointBytes},
 		replica: &replica.Replica{
 			Identity: election.NewIdentity(holder), PodName: options.Identity, Namespace: options.Namespace,
@@ -263,7 +263,7 @@ func (c *Controller) serve(ctx, processCtx context.Context, background *sync.Wai
 }
 
 // startWatches starts the informers and fetchers that outlive terms. They run until processCtx
-// ends. The template's own resources are read only after Inputs.Open.
+// ends. The resources that the template watches or fetches are read only after Inputs.Open.
 func (c *Controller) startWatches(ctx, processCtx context.Context, background *sync.WaitGroup, podsSynced cache.InformerSynced) error {
 	watched := watches.New(processCtx, watches.Config{
 		Client: c.dynamic, Discovery: c.discovery, Namespace: c.options.Namespace, Changed: c.rendering.InputsChanged.Raise,
@@ -273,8 +273,8 @@ func (c *Controller) startWatches(ctx, processCtx context.Context, background *s
 	})
 	c.registry.MustRegister(watched)
 	c.rendering.Inputs = leader.NewInputs(watched, documents)
-	only := fields.OneTermEqualSelector("metadata.name", c.options.Template).String()
-	template := typedinformer.New(c.replica.Haptic.HapticV1alpha1().HAProxyTemplateConfigs(c.options.Namespace), &v1alpha1.HAProxyTemplateConfig{}, only)
+	byName := fields.OneTermEqualSelector("metadata.name", c.options.Template).String()
+	template := typedinformer.New(c.replica.Haptic.HapticV1alpha1().HAProxyTemplateConfigs(c.options.Namespace), &v1alpha1.HAProxyTemplateConfig{}, byName)
 	if _, err := template.AddEventHandler(c.templateHandler(processCtx)); err != nil {
 		return err
 	}

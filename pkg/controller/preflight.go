@@ -41,8 +41,8 @@ const maxSchemaAttempts = 6
 // preflight waits until the CRDs are installed and verifies that they are Holdfast's. It returns a
 // *RefusalError or the context's error.
 func (c *Controller) preflight(ctx context.Context) error {
-	last := ""
-	attempts := 0
+	lastProblem := ""
+	schemaAttempts := 0
 	return wait.PollUntilContextCancel(ctx, preflightInterval, true, func(ctx context.Context) (done bool, err error) {
 		served, err := c.discoverResources(ctx)
 		if err == nil {
@@ -50,13 +50,14 @@ func (c *Controller) preflight(ctx context.Context) error {
 			if _, refused := errors.AsType[*RefusalError](err); err == nil || refused {
 				return true, err
 			}
-			if attempts++; attempts == maxSchemaAttempts || apierrors.IsForbidden(err) {
+			schemaAttempts++
+			if schemaAttempts == maxSchemaAttempts || apierrors.IsForbidden(err) {
 				klog.FromContext(ctx).Info("Starting without verifying that the CRDs are Holdfast's", "err", err)
 				return true, nil
 			}
 		}
-		if problem := err.Error(); problem != last {
-			last = problem
+		if problem := err.Error(); problem != lastProblem {
+			lastProblem = problem
 			c.replica.Health.Set(health.ComponentStart, problem)
 			klog.FromContext(ctx).Info("Waiting for Holdfast's CRDs to be installed", "err", err)
 		}
@@ -185,9 +186,9 @@ func checkCRDSchemas(served []metav1.APIResource, document []byte) error {
 	if err := json.Unmarshal(document, &d); err != nil {
 		return fmt.Errorf("decoding the OpenAPI schemas of the CRDs: %w", err)
 	}
-	var missing, dropping []string
+	var missing, pruning []string
 	for _, resource := range served {
-		if strings.Contains(resource.Name, "/") {
+		if strings.Contains(resource.Name, "/") { // a subresource
 			continue
 		}
 		name := resource.Name + "." + v1alpha1.GroupName
@@ -196,13 +197,13 @@ func checkCRDSchemas(served []metav1.APIResource, document []byte) error {
 		case !known:
 			missing = append(missing, name)
 		case len(places) > 0:
-			dropping = append(dropping, name+" ("+strings.Join(places, ", ")+")")
+			pruning = append(pruning, name+" ("+strings.Join(places, ", ")+")")
 		}
 	}
-	if len(dropping) > 0 {
-		slices.Sort(dropping)
+	if len(pruning) > 0 {
+		slices.Sort(pruning)
 		return &RefusalError{
-			Found:  "the CRDs " + strings.Join(dropping, ", ") + " prune unknown fields in the listed places, like HAPTIC's CRDs",
+			Found:  "the CRDs " + strings.Join(pruning, ", ") + " prune unknown fields in the listed places, like HAPTIC's CRDs",
 			Want:   "but Holdfast's CRDs preserve them",
 			Remedy: remedyInstallation,
 		}

@@ -27,8 +27,8 @@ type Builder struct {
 	StoredSize func(output *checkpoint.Output, exactAbove int) (int, error)
 }
 
-// Render renders an attempt if there is room for its changes. The output has a Check if it differs from a
-// validated one only in ways that cannot make it invalid.
+// Render renders an attempt if its changes fit the fleet's capacity. If the output differs from a validated one only
+// in ways that cannot make it invalid, it inherits that output's Check, and needs no `haproxy -c`.
 func (b Builder) Render(ctx context.Context, renderer *render.Renderer, attempt Attempt) Result {
 	result := b.renderWithinCapacity(ctx, renderer, attempt)
 	output := result.Output
@@ -84,6 +84,7 @@ func (b Builder) Judge(ctx context.Context, renderer *render.Renderer, attempt A
 func (b Builder) judgeRefusal(ctx context.Context, renderer *render.Renderer, attempt Attempt, output *Output, verdict check.Verdict) Result {
 	redact := renderer.Redactor(output.Prepared.Output) // before another render
 	logUnredacted(ctx, verdict.Message)
+	// If HAProxy has rejected files that were not known to be invalid, render again without them.
 	if renderer.Reject(verdict.Rejected) {
 		if again := b.Render(ctx, renderer, attempt); again.Output == nil || again.Output.ID != output.ID {
 			return again
@@ -100,7 +101,8 @@ func (b Builder) judgeRefusal(ctx context.Context, renderer *render.Renderer, at
 		Message:  summary + ": " + redact(verdict.Message),
 		Suspects: KeysOf(suspects, attempt.Objects),
 	}
-	// Locating the template's line takes another render, and the error of a batch that is split is not reported.
+	// Locating the template's line takes another render. Skip it while Searching, because the batch will be split and
+	// this error is not reported.
 	if verdict.File == plan.ConfigPath && !attempt.Searching {
 		if location, ok := renderer.Locate(ctx, attempt.Objects, output.Prepared.Configuration, verdict.Line, options); ok {
 			failure.Message += fmt.Sprintf(" (from %s)", location)

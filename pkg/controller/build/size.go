@@ -25,7 +25,7 @@ import (
 func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Renderer, attempt Attempt) Result {
 	if refused := renderer.Admit(attempt.Objects, attempt.Changes, attempt.servedBeforeTerm(), b.Limit); len(refused) > 0 {
 		if attempt.Served == nil {
-			return Result{NeedsServed: true} // to tell growth from routes that are being served
+			return Result{NeedsServed: true} // Admit needs the served routes to tell them from new ones
 		}
 		return Result{Failure: noRoom(refused)}
 	}

@@ -104,7 +104,7 @@ type Output struct {
 	Prepared *fleet.Prepared
 	// Ingresses is what the output means for the owners of Ingresses.
 	Ingresses ingress.Report
-	// Services are the backends that name a Service port. Reserved is that of the output's Attempt.
+	// Services are the backends that name a Service port. Reserved is copied from Attempt.Reserved.
 	Services render.ServiceBackends
 	Reserved addresses.Reserved
 	// Check is the run of `haproxy -c` that the output relies on. It is nil if the output still
@@ -123,6 +123,6 @@ type Check struct {
 type Result struct {
 	Output  *Output
 	Failure *Failure
-	// NeedsServed asks for the same attempt with Attempt.Served.
+	// NeedsServed asks the caller to set Attempt.Served and repeat the attempt.
 	NeedsServed bool
 }

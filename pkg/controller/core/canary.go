@@ -11,13 +11,16 @@ import (
 
 // HAProxy's check accepts outputs that pods cannot load, and templates that break traffic. A new template, and any
 // part of a batch that pods rejected, therefore go to one pod first. See docs/concepts/canary.md.
+//
+// A template that fails its canary stays rejected until the operator sets the override annotation to Canary.Refusal. It
+// then gets another canary without probes, in which the pod only has to load the output.
 
 // ReasonCanaryFailed means that Ready and Validated are False, because the newest template revision failed
 // on the canary pod.
 const ReasonCanaryFailed = "CanaryFailed"
 
 // maxUndecidedCanaries is how many canaries of a revision may end without a result on pods that were not
-// deleted. The template may be killing them.
+// deleted. The template is then rejected, because it may be what makes the pods crash.
 const maxUndecidedCanaries = 3
 
 // runCanary starts the canary of a proposal, or merges it if it needs none.
@@ -37,10 +40,10 @@ func (m *Machine) runCanary(ev *evaluation) {
 	}
 
 	record := m.newCanaryRecord(ev, testsTemplate)
-	// A template that pods have not rejected needs no canary if it is the only way to give them a configuration.
-	// For example, the stored inputs are lost and all pods are new.
-	isUntried := !slices.Contains(m.Templates(), record.Template)
-	optional := isUntried && m.intended() == nil
+	// An optional canary is skipped if no pod serves traffic. That is allowed for a new template while the term has no
+	// other output to give the pods. For example, the stored inputs are lost and all pods are new.
+	isNewTemplate := !slices.Contains(m.Templates(), record.Template)
+	optional := isNewTemplate && m.intended() == nil
 	ev.pending = true
 	m.sequence += 2 // the second number is for returning the pod to the intended output
 	m.await(StartCanary{Job: ev.job, Canary: record, Output: ev.output, Sequence: m.sequence - 1, Optional: optional})
@@ -67,11 +70,11 @@ func (m *Machine) newCanaryRecord(ev *evaluation, testsTemplate bool) fencing.Ca
 func (m *Machine) onCanaryStarted(e CanaryStarted) {
 	m.canary = cmp.Or(e.Canary, m.canary)
 	switch ev := m.evaluation; {
-	case !ev.is(e.Job):
-		m.record = recordNow // releases the pod
+	case !ev.is(e.Job): // the evaluation has ended in the meantime
+		m.record = recordNow // returns the pod to the intended output
 	case e.Err != nil:
 		m.postpone(ev, "cannot test the changes on a proxy pod: "+e.Err.Error())
-	case e.Canary == nil:
+	case e.Canary == nil: // the canary was skipped
 		m.merge(ev)
 	}
 }
@@ -122,7 +125,8 @@ func (m *Machine) repeatOrRejectCanary(ev *evaluation, result fencing.CanaryResu
 	m.rejectCanary(result)
 }
 
-// rejectCanary marks the template of the last canary as rejected. Only the override lifts that.
+// rejectCanary marks the template of the last canary as rejected. The rejection can be overridden unless that canary
+// already ran without probes.
 func (m *Machine) rejectCanary(result fencing.CanaryResult) {
 	record := *m.canary.OfTemplate()
 	record.Reason = result.Reason

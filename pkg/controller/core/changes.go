@@ -23,13 +23,13 @@ type change struct {
 
 func (c *change) isUntried() bool { return c.failedHash == "" }
 
-// edit notes that a held change deserves another attempt.
+// edit marks a change as edited: it counts as untried again and, if it is held, may be retried early.
 func (c *change) edit() {
 	c.failedHash = ""
 	c.hold.wake()
 }
 
-// update replaces the revisions of a change.
+// update replaces the revisions of a change. A failed change counts as edited only if its content differs.
 func (c *change) update(next render.Change) {
 	replacesFailed := next != c.Change && !c.isUntried()
 	if replacesFailed && ContentHash(next.New) != c.failedHash {
@@ -56,14 +56,15 @@ func (m *Machine) cluster() *Source {
 //
 //   - m.deleted has the deletions that cannot be held, such as that of an Ingress. Every proposal includes them. If
 //     another object has taken the name, it is also a change, without an old revision.
-//   - m.unverified has the edited objects whose old revision is only a stub, so there is nothing to revert to.
+//   - m.unverified has the edited objects whose old revision is only a stub, which has a hash but no content.
+//     There is nothing to revert to, so every proposal includes them too.
 //   - m.changes has the rest. A change that is already known keeps its age and its hold.
 func (m *Machine) syncChanges() {
 	cluster := m.cluster()
 	if cluster == nil || cluster.Objects == nil {
 		return
 	}
-	if m.base.output == nil {
+	if m.base.output == nil { // this term has not rendered the base, which may come from the previous leader
 		m.stubUnlisted(cluster.Objects)
 		m.base.adopt(cluster.Objects)
 	}
@@ -83,7 +84,7 @@ func (m *Machine) syncChanges() {
 		switch {
 		case IsStub(d.Old):
 			m.unverified = append(m.unverified, d.Key)
-		case cmp.Or(d.Old, d.New) != nil:
+		case d.Old != nil || d.New != nil:
 			changes[d.Key] = cmp.Or(known, &change{since: m.now})
 			changes[d.Key].update(d)
 		}
@@ -137,7 +138,7 @@ func (m *Machine) isOutputCurrent() bool {
 	case output == nil, len(m.deleted) > 0, m.hasReached(m.renderAgainAt()):
 		return false
 	case len(output.Services) > 0 && !maps.Equal(output.Reserved, m.latest.Reserved):
-		return false
+		return false // the addresses that must not become servers have changed
 	}
 	return m.areUnmergedRevisionsCurrent()
 }
@@ -179,7 +180,7 @@ func (m *Machine) Superseded() (revisions []*Object) {
 		}
 	}
 	for _, d := range m.base.Objects.Diff(m.proven.Objects) {
-		revisions = append(revisions, d.Old)
+		revisions = append(revisions, d.Old) // the proven revision, which a revert would render
 	}
 	for _, key := range sortedKeys(m.changes) {
 		revisions = append(revisions, m.changes[key].Old)

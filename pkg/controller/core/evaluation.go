@@ -70,6 +70,8 @@ func (ev *evaluation) moveTo(next step) {
 	ev.pending = false
 }
 
+// start begins the evaluation of a batch. The batch also needs a canary if pods have recently rejected an output
+// (m.rejected), or if one of its changes is held because a pod failed to load it.
 func (m *Machine) start(b batch) {
 	ev := &evaluation{batch: b, started: m.now, omitted: map[Key]omission{}}
 	ev.needsCanary = b.needsCanary || m.rejected
@@ -88,7 +90,7 @@ func (m *Machine) start(b batch) {
 func (m *Machine) endEvaluation() {
 	ev := m.evaluation
 	m.evaluation = nil
-	m.record = max(m.record, recordWhenIdle)
+	m.record = max(m.record, recordWhenIdle) // schedule a write of the intent, unless a more urgent one is due
 	if ev.inputsChanged && len(m.queue) == 0 {
 		m.observeAgain(m.now.Sub(ev.started))
 	}
@@ -106,7 +108,7 @@ func (m *Machine) abandonEvaluation() {
 	case ev.step == stepCheck:
 		m.emit(CancelCheck{Job: ev.job})
 	case ev.step == stepCanary:
-		m.record = recordNow // releases the pod
+		m.record = recordNow // removing the canary from the intent releases its pod
 	}
 	if ev.needsCanary {
 		m.requeue(ev)
@@ -178,9 +180,9 @@ func (m *Machine) render(ev *evaluation) {
 // changesToCount returns the differences between the base and a proposal that the capacity check may refuse.
 func (m *Machine) changesToCount(objects render.Snapshot) (changes []render.Change) {
 	for _, c := range objects.Diff(m.base.Objects) {
-		// The base has only a hash of the old revision, so the growth is unknown. An Ingress then counts as new, and so does
-		// an object that may have been refused before. Others are exempt, so that a full fleet still accepts a renewed
-		// certificate.
+		// A stub has only the hash of the old revision, so it is unknown how much the object has grown. An Ingress then
+		// counts as new, and so does an object that may have been refused before. Other objects are not counted, so that
+		// a full fleet still accepts a renewed certificate.
 		if IsStub(c.Old) && c.New != nil {
 			mayBeRefused := m.changes[c.Key] != nil || isUnlisted(c.Old)
 			if !mayBeRefused && c.New.GetKind() != "Ingress" {
@@ -267,8 +269,10 @@ func (m *Machine) undoneChanges(ev *evaluation) map[Key]*Object {
 	return undone
 }
 
-// canRevert reports whether a proposal can do without a change. If the base is lost, any object may be served. A new
-// critical HTTP resource, such as a deny list, has no earlier revision and must not be missing.
+// canRevert reports whether a proposal can do without a change. It cannot in two cases:
+//
+//   - The base's objects are lost. Every object then looks new, so reverting it could remove routes that are served.
+//   - The change adds a critical HTTP resource, such as a deny list. Reverting it would leave that resource out.
 func (m *Machine) canRevert(c *change) bool {
 	if m.base.Objects == nil {
 		return false

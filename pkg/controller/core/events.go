@@ -140,7 +140,7 @@ type ServedRead struct {
 // pod only. CanaryStarted answers it.
 type StartCanary struct {
 	Job JobID
-	// Canary lacks the pod and the plan.
+	// Canary lacks the pod and the plan, which the caller fills in.
 	Canary   fencing.Canary
 	Output   *build.Output
 	Sequence uint64

@@ -22,6 +22,9 @@ import (
 //
 // For example, a new HAProxy rejects an unchanged Ingress, and the error names it. The fallback leaves that Ingress out.
 // If the rest passes the check and the gate, it becomes the base, and the Ingress is held.
+//
+// An edited object is unverified if the base has only a hash of its old revision. The edit cannot be reverted, so the
+// only way to test it is to leave the object out. An object is unlisted if even that hash is unknown (see UnknownHash).
 
 const (
 	// maxDroppedIfUnserved bounds the possibly served objects that one fallback leaves out. If more fail, the cause is elsewhere.
@@ -45,7 +48,8 @@ const (
 
 // omission describes an object that was taken out of a proposal. It is never modified.
 type omission struct {
-	extent  extent
+	extent extent
+	// tried is the revision that was taken out, and failure is the reason.
 	tried   *Object
 	failure *build.Failure
 }
@@ -91,9 +95,10 @@ func (m *Machine) planFallbacks() (fallbacks []batch) {
 	if m.base.Objects != nil {
 		add(preferred, nil)
 	}
-	// 3. The newest template may be the repair, and may need held changes.
+	// 3. The newest template may be the repair, and may need held changes. Skip those that caused a timeout or a failed
+	// reload, because they are costly to retry.
 	add(newest, m.keysWhere(func(c *change) bool { return c.isUntried() || c.hold.isCheap() }))
-	// 4. The held changes may still be invalid.
+	// 4. The held changes may still be invalid, so try the newest template without them.
 	add(newest, untried)
 	// 5. The repair may be a change whose check has timed out.
 	add(newest, m.keysWhere(func(c *change) bool { return c.isUntried() || !c.hold.hasReason(ReasonLoadFailed) }))
@@ -167,6 +172,7 @@ func (m *Machine) omit(ev *evaluation, failure *build.Failure) bool {
 	case ev.kind == fallback:
 		return m.omitNamed(ev, failure) || m.omitGuess(ev, failure)
 	case ev.hasTemplate() && m.latest.Policy.namesRefusal():
+		// The operator has set the override annotation, so the new template may leave out the objects that it fails on.
 		return m.omitNamed(ev, failure)
 	}
 	return false
@@ -229,12 +235,12 @@ func (ev *evaluation) named(failure *build.Failure) []Key {
 func (m *Machine) maxExtent(ev *evaluation) extent {
 	switch {
 	case m.changesKnownTemplate(ev) && m.latest.Policy.namesRefusal():
-		return dropIfUnserved
+		return dropIfUnserved // the operator has set the override annotation
 	case m.changesKnownTemplate(ev) && m.base.Objects != nil:
-		return revertEdit // a typo must not remove every route
+		return revertEdit // a typo in the template must not remove every route
 	}
 	if ev.countDroppedAsInvalid() >= maxDroppedIfUnserved {
-		return dropObject
+		return dropObject // rules out dropIfUnserved, which is the higher extent
 	}
 	return dropIfUnserved
 }
@@ -253,7 +259,8 @@ func (ev *evaluation) countDroppedAsInvalid() (count int) {
 func (m *Machine) extentOf(ev *evaluation, key Key) extent {
 	_, isReverted := ev.omitted[key]
 	isInBatch := m.changes[key] != nil && slices.Contains(ev.keys, key)
-	// Under a new release, the base may fail without the deletion too.
+	// Blame a deletion in the object's own namespace, unless the base comes from another release. The change of release
+	// could then be the cause.
 	followsOwnDeletion := func() bool { return !m.otherRelease && m.namespacesWithDeletions().Has(key.Namespace) }
 	switch {
 	case m.base.Objects == nil:

@@ -35,7 +35,7 @@ func (m *Machine) limitsRemovals(ev *evaluation) bool {
 func (m *Machine) runGate(ev *evaluation) {
 	omitted := map[Key]*Object{}
 	for _, key := range ev.keysForGate() {
-		omitted[key] = nil
+		omitted[key] = nil // makes Objects.With remove the object
 	}
 	served := m.currentlyServed()
 	switch {
@@ -99,7 +99,7 @@ func (m *Machine) refuseOmissions(ev *evaluation, tables Compared) []refusal {
 		return nil
 	}
 	message := fmt.Sprintf("leaving out the invalid objects would remove %s; %s is invalid: %s", loss, keys[0], ev.omitted[keys[0]].failure.Message)
-	return []refusal{{loss.Digest(), message}}
+	return []refusal{{subject: loss.Digest(), message: message}}
 }
 
 // refuseRemovals applies maxRemovedPercent. unusable are the TLS names whose Secret has no valid certificate.
@@ -108,16 +108,17 @@ func refuseRemovals(tables Compared, unusable []string, percent int) []refusal {
 	if excess == nil {
 		return nil
 	}
-	return []refusal{{excess.Subject, excess.Message}}
+	return []refusal{{subject: excess.Subject, message: excess.Message}}
 }
 
 // refuseForTemplate returns the refusal of a new template that fails on objects.
 func refuseForTemplate(keys []Key) refusal {
-	return refusal{fmt.Sprint(keys), "the template would leave out " + listKeys(keys)}
+	return refusal{subject: fmt.Sprint(keys), message: "the template would leave out " + listKeys(keys)}
 }
 
-// offerOverride adds the override to the error of a new template that names objects. The search for all such objects
-// starts only once the operator uses it, because that can take long.
+// offerOverride handles a new template whose failure names objects. It adds the value of the override annotation with which
+// the operator can leave those objects out. More objects may fail, but finding them all can take long, so that search
+// starts only once the annotation is set.
 func (m *Machine) offerOverride(ev *evaluation, failure *build.Failure) *build.Failure {
 	policy := m.latest.Policy
 	if !m.changesKnownTemplate(ev) || policy.namesRefusal() {

@@ -46,7 +46,7 @@ func (h *hold) after(failure *build.Failure, now time.Time) *hold {
 // of the node that HAProxy runs on.
 func isCostly(f *build.Failure) bool { return f.Undecided || f.Reason == ReasonLoadFailed }
 
-// isCheap reports whether something has failed, and a retry harms nobody.
+// isCheap reports whether something has failed, and the failure is not costly to find again.
 func (h *hold) isCheap() bool { return h != nil && !isCostly(h.failure) }
 
 func (h *hold) hasReason(reason string) bool { return h != nil && h.failure.Reason == reason }
@@ -66,14 +66,15 @@ func (h *hold) wakeIfCheap() {
 	}
 }
 
-// begin notes the start of a retry.
+// begin notes the start of a retry. The retry covers all changes so far, so only a later change wakes the hold again.
 func (h *hold) begin() {
 	if h != nil {
 		h.woken = false
 	}
 }
 
-// expire makes the retry due, because the failure was found under other conditions.
+// expire makes the retry due, because the failure was found under other conditions, such as an earlier base.
+// It keeps the failure, and resets its count and time.
 func (h *hold) expire() {
 	if h != nil {
 		*h = hold{failure: h.failure}
@@ -84,8 +85,8 @@ func (h *hold) expire() {
 func (h *hold) isExpired() bool { return h != nil && h.failures == 0 }
 
 // dueAt returns the time at which a held change is tried again.
-// The cases for a woken hold precede those for costly failures, so that a possible fix is tried soon. Without one, a
-// change that pods could not load is never retried.
+// A woken hold is retried soon even if its failure is costly, because the failure may have been fixed. A change that pods
+// could not load is retried only if its hold is woken.
 func (h *hold) dueAt() time.Time {
 	pace := slowBackoff
 	switch {
@@ -95,7 +96,7 @@ func (h *hold) dueAt() time.Time {
 		pace = quickBackoff
 	case h.woken, h.hasReason(ReasonWouldRemoveRoutes): // the gate also depends on endpoints, whose changes do not set woken
 		pace = mediumBackoff
-	case h.failure.Undecided:
+	case h.failure.Undecided: // for example, the check has timed out
 		pace = timeoutBackoff
 	case h.hasReason(ReasonLoadFailed):
 		return never

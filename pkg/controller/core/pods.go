@@ -10,7 +10,8 @@ import (
 )
 
 // `haproxy -c` cannot tell whether a pod can load an output, for example because a port is in use. Inputs therefore
-// become proven only with a pod's receipt.
+// become proven only with a pod's receipt. Until then their version, which is the inputs with their output, waits in
+// m.unproven, oldest first.
 
 // ReasonLoadFailed means that a change is held, or that Validated is False, because the output passed
 // `haproxy -c` but the proxy pods could not load it.
@@ -30,7 +31,7 @@ const maxAwaitedOutputs = 8
 func (m *Machine) intend(before *build.Output) {
 	m.record = recordNow
 	if before == nil {
-		m.unproven = nil // the pods have rejected them
+		m.unproven = nil // without an intended output, any versions left here were rejected by the pods
 	} else if before.ID == m.base.output.ID {
 		// Other inputs gave the same output, for example after an edit of a label. They need no receipt of their own.
 		if len(m.unproven) == 0 {
@@ -94,11 +95,11 @@ func (m *Machine) applyReceipts(pods []fleet.PodResult) {
 // because another may be loading the output. For example, a port may be in use on only one node. A rejection that does
 // not count is kept in m.pendingRejection.
 func (m *Machine) applyRejections(pods []fleet.PodResult) {
-	first := m.unproven[0].sequence
-	awaited := min(m.base.sequence, first+maxAwaitedOutputs)
+	oldestUnproven := m.unproven[0].sequence
+	awaited := min(m.base.sequence, oldestUnproven+maxAwaitedOutputs)
 	answered := !slices.ContainsFunc(pods, func(pod fleet.PodResult) bool { return pod.Ready && pod.Answered < awaited })
 	for _, pod := range pods {
-		if pod.Rejected < first {
+		if pod.Rejected < oldestUnproven {
 			continue
 		}
 		failure := loadFailure(pod.Name+" (HAProxy "+pod.Version+")", pod.Message)
@@ -131,7 +132,7 @@ func (m *Machine) revertToProven(failure *build.Failure) {
 	m.rejected = true
 	m.pendingRejection = nil
 	m.cause = failure
-	m.mainTurns = 1 // the rejected batch goes first, because it may replace a deleted object
+	m.mainTurns = 1 // the rejected batch goes first, because it may contain the replacement for a deleted object; see startNextBatch
 }
 
 // resetBase replaces the base by another version, and forgets what was concluded from the old one.

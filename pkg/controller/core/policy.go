@@ -11,8 +11,11 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// maxOverrides bounds the refusals that one annotation names. One generation can meet three: two by the gate and
-// one by the canary.
+// When the gate or the canary refuses an output, the refusal gets an ID. The operator lifts the refusal by listing
+// that ID in the template's override annotation.
+
+// maxOverrides bounds the IDs in a result of overrideFor. One generation of the template can be refused three
+// times: twice by the gate and once by the canary.
 const maxOverrides = 3
 
 // refusalHashBytes is the length of the hash in a refusal ID, before hexadecimal encoding.
@@ -62,7 +65,7 @@ func (p Policy) refusalID(lastOverride, subject string) string {
 	return fmt.Sprintf("%d-%x", p.Generation, sum[:refusalHashBytes])
 }
 
-// overrideHash identifies the annotation in the intent, which has no room for a value of any length.
+// overrideHash identifies the annotation in the intent. The annotation itself may be too long to store there.
 func (p Policy) overrideHash() string { return fmt.Sprintf("%x", sha256.Sum256([]byte(p.Override))) }
 
 // overrides reports whether the annotation lists every ID in value, which is a result of refusalID or overrideFor.
@@ -78,7 +81,7 @@ func (p Policy) namesRefusal() bool { return len(p.namedRefusals()) > 0 }
 // for this generation.
 func (p Policy) overrideFor(id string) string {
 	earlier := slices.DeleteFunc(p.namedRefusals(), func(named string) bool { return named == id })
-	earlier = earlier[max(0, len(earlier)-maxOverrides+1):]
+	earlier = earlier[max(0, len(earlier)-maxOverrides+1):] // keep the last ones, and leave room for id
 	return strings.Join(append(earlier, id), ",")
 }
 

@@ -12,7 +12,7 @@ import (
 type batchKind int
 
 const (
-	// ordinary is split or held.
+	// An ordinary batch is split, or its changes are held.
 	ordinary batchKind = iota
 	// fallback is not split, because it has no changes or the base may be at fault. It leaves out the objects that
 	// errors name. If it still fails, the next fallback follows. See fallback.go.
@@ -110,7 +110,7 @@ func mainBatch(keys []Key) batch {
 
 // allowedMainTurns returns for how many main batches the queue has to wait. Deletions are in every batch, so a main
 // batch that may replace a deleted object gets a second turn. For example, a tenant renames an Ingress, and its route
-// would otherwise be missing while another tenant's batch is searched.
+// would otherwise be missing while another tenant's batch is split to find its invalid change.
 func (m *Machine) allowedMainTurns(main []Key) int {
 	if len(m.namespacesWithDeletions().Intersection(namespacesOf(main))) > 0 {
 		return 2
@@ -176,7 +176,8 @@ func (m *Machine) scheduleChanges() (main []Key) {
 	return main
 }
 
-// queueRetries queues the held changes that are due. The cheap ones go together, because they may need each other.
+// queueRetries queues the held changes that are due. A retry is costly if the last attempt had no verdict or
+// failed to load on the pods, and it then runs alone. The cheap ones go together, because they may need each other.
 // For example, a template requires two ConfigMaps to agree, and they were edited a minute apart.
 func (m *Machine) queueRetries(held []Key) {
 	if m.intended() == nil {
@@ -186,10 +187,10 @@ func (m *Machine) queueRetries(held []Key) {
 	cheap, costly := partition(held, func(key Key) bool { return m.changes[key].hold.isCheap() })
 	edited, unchanged := partition(cheap, func(key Key) bool { return m.changes[key].isUntried() })
 	if slices.ContainsFunc(edited, isDue) {
-		m.queue = append(m.queue, batch{keys: edited}) // a fix must not wait for a search of the others
+		m.queue = append(m.queue, batch{keys: edited}) // a fix must not wait while a batch with the others is split
 	}
 	if slices.ContainsFunc(unchanged, isDue) {
-		m.queue = append(m.queue, batch{keys: cheap})
+		m.queue = append(m.queue, batch{keys: cheap}) // includes the edited ones, which the others may need
 	}
 	for _, key := range costly {
 		if isDue(key) {

@@ -75,7 +75,8 @@ func (m *Machine) blame(s *suspect) {
 	}
 }
 
-// holdChange holds the change of an object. Call syncChanges afterwards, which finds out if tried is outdated.
+// holdChange holds the change of an object, whose revision tried has failed. Call syncChanges afterwards, because the
+// cluster may already have a newer revision.
 func (m *Machine) holdChange(key Key, tried *Object, failure *build.Failure) {
 	c := cmp.Or(m.changes[key], &change{since: m.now})
 	m.changes[key] = c
@@ -87,6 +88,7 @@ func (m *Machine) holdChange(key Key, tried *Object, failure *build.Failure) {
 	c.hold = c.hold.after(failure, m.now)
 	isRecreated := tried != nil && isGone(c.Change)
 	if isRecreated {
+		// The held object has taken the name of a deleted one, which must still leave the base.
 		m.enqueue(key.Namespace, batch{kind: removal, keys: []Key{key}})
 	}
 }
@@ -124,12 +126,13 @@ func (m *Machine) advanceBase(ev *evaluation) {
 	m.fallbacks = nil
 	m.cause = nil
 	m.blocked = nil
+	// After pods have rejected an output, every batch needs a canary until one batch has passed it.
 	m.rejected = m.rejected && !ev.isCanaryRunning()
 	m.otherRelease = false
 }
 
-// settleChanges forgets the merged changes, and holds those that the proposal has passed without: the omitted objects,
-// or else the suspect.
+// settleChanges forgets the merged changes, and holds the objects that had to be omitted for the proposal to pass.
+// If the proposal tested the base without a suspect, the suspect is held only if nothing had to be omitted.
 func (m *Machine) settleChanges(ev *evaluation) {
 	for _, key := range ev.keys {
 		if _, omitted := ev.omitted[key]; !omitted && ev.kind != removal {
@@ -167,7 +170,7 @@ func (m *Machine) wakeHeld(ev *evaluation) {
 		mayHaveRoom := len(edited) > 0 && c.hold.lacksRoom()
 		switch {
 		case ev.hasTemplate():
-			c.edit()
+			c.edit() // a new template may fix any change, so retry it as if it had been edited
 		case mayBeFixed, mayHaveRoom:
 			c.hold.wakeIfCheap()
 		}

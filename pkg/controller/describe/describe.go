@@ -52,8 +52,8 @@ func setsFields(before, after any) bool {
 		}
 		return false
 	case []any:
-		// Match the new items with the old ones, in order. Any that are left over were added, changed or moved. For example, [a
-		// b c] to [a c] leaves none, and [a b] to [a x] leaves x.
+		// Match the new items with the old ones, in order. Any that are left over were added, changed or moved. For example,
+		// [a b c] to [a c] leaves none, and [a b] to [a x] leaves x.
 		items, _ := before.([]any)
 		for _, item := range items {
 			if len(after) > 0 && !setsFields(item, after[0]) {
@@ -77,7 +77,7 @@ func Cause(c render.Change) fencing.ChangeCause {
 	return cause
 }
 
-// Difference returns a change without causes.
+// Difference summarizes a routing difference as counts and the first few names. The caller adds the causes.
 func Difference(d routing.Difference) *fencing.Change {
 	var backends []string
 	for _, route := range slices.Concat(d.Routes.Changed, d.Routes.Added, d.Routes.Removed) {

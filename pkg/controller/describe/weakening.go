@@ -69,12 +69,13 @@ func attributeEdits(all []access.Weakening, changes []render.Change) []access.We
 	return all
 }
 
-// authorOf returns a field manager only if exactly one of the Ingresses before and after has changed.
+// authorOf returns the field manager whose edit weakened a route. Different Ingresses may serve the route before and
+// after. The result is "" unless exactly one of them has changed.
 func authorOf(w access.Weakening, changes []render.Change) string {
 	var authors []string
 	for _, c := range changes {
-		names := func(a *access.Access) bool { return c.Key.Name == a.Ingress && c.Key.Namespace == a.Namespace }
-		involved := names(w.Before) || names(w.After)
+		isIngressOf := func(a *access.Access) bool { return c.Key.Name == a.Ingress && c.Key.Namespace == a.Namespace }
+		involved := isIngressOf(w.Before) || isIngressOf(w.After)
 		if !involved || IsRoutine(c) {
 			continue
 		}

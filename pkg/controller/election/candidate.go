@@ -235,7 +235,7 @@ func (e *Election) campaign(ctx context.Context) (led bool, err error) {
 	c := &candidate{Election: e, slot: make(chan struct{}, 1), renewed: make(chan struct{})}
 	electorCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	defer context.AfterFunc(e.leases.restored, stop)()
+	defer context.AfterFunc(e.leases.restored, stop)() // a restore of etcd ends the election
 	won := make(chan context.Context, 1)
 	elector, err := leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
 		Lock:          c,

@@ -165,7 +165,8 @@ func (t *Term) Reclaim(ctx context.Context, floor uint64) error {
 	if err := t.raiseEpoch(ctx, floor); err != nil || t.settings.Standalone {
 		return err
 	}
-	// Store the new epoch in the intent before the term starts using it.
+	// Store the new epoch in the intent before the term starts using it. Every write of the intent sets the term's
+	// epoch, so the callback only reads it.
 	var epoch uint64
 	if err := t.amend(ctx, func(i *fencing.Intent) { epoch = i.Epoch }); err != nil {
 		return fmt.Errorf("recording the raised epoch: %w", err)

@@ -63,7 +63,8 @@ func (t *Term) updateLease(ctx context.Context, lease *coordinationv1.Lease) (*c
 	writeCtx, cancel := context.WithTimeout(ctx, t.settings.requestTimeout())
 	defer cancel()
 	stored, err := t.leases.Update(writeCtx, lease, metav1.UpdateOptions{})
-	if err != nil && writeCtx.Err() != nil && ctx.Err() == nil {
+	timedOut := err != nil && writeCtx.Err() != nil && ctx.Err() == nil
+	if timedOut {
 		err = fmt.Errorf("%w: %w", err, t.settings.slowWriteError())
 	}
 	if err != nil {

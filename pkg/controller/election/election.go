@@ -112,26 +112,26 @@ func (e *Election) runTerm(ctx, termCtx context.Context, t *Term) (led bool, err
 		defer close(ended)
 		e.leader.Lead(klog.NewContext(termCtx, logger.WithValues("epoch", t.Epoch())), t)
 	}()
-	end := "lost"
+	outcome := "lost"
 	select {
 	case <-ctx.Done():
 		drainCtx, cancel := context.WithTimeout(termCtx, DrainTimeout)
 		e.leader.Drain(drainCtx, t)
 		cancel()
 		if termCtx.Err() == nil {
-			end = "drained"
+			outcome = "drained"
 		}
 	case <-termCtx.Done():
 	case <-ended:
 	}
 	t.end(errTermEnded)
 	<-ended
-	e.metrics.Terms.WithLabelValues(end).Inc()
+	e.metrics.Terms.WithLabelValues(outcome).Inc()
 	return true, context.Cause(termCtx)
 }
 
-// startTerm claims both Leases and announces the epoch. The end of either context interrupts it. stopped means that
-// ctx has ended, so the term must not lead even if err is nil.
+// startTerm claims the leader-election and retained-state Leases, and announces the epoch. The end of either context
+// interrupts it. stopped means that ctx has ended, so the term must not lead even if err is nil.
 func (e *Election) startTerm(ctx, termCtx context.Context, t *Term) (stopped bool, err error) {
 	startCtx, cancel := context.WithCancel(termCtx)
 	stopStart := context.AfterFunc(ctx, cancel)

@@ -12,7 +12,8 @@ import (
 )
 
 // otherHolder tracks another process that holds the Lease. renewTime comes from that process's
-// clock, so it is only used to detect renewals. since and renewed use the local clock.
+// clock, so it is only used to detect renewals. since is when this holder was first seen, and renewed is when
+// renewTime was last seen to change. Both use the local clock.
 type otherHolder struct {
 	holder         string
 	transitions    int32

@@ -24,7 +24,7 @@ var (
 	defaultRetryPeriod   = metav1.Duration{Duration: 2 * time.Second}
 )
 
-// DrainTimeout limits a drain. The controller pod's terminationGracePeriodSeconds must be longer.
+// DrainTimeout limits Leader.Drain. The controller pod's terminationGracePeriodSeconds must be longer.
 const DrainTimeout = 15 * time.Second
 
 // LeaseClient is the subset of the Lease client that this package uses, for one namespace.
@@ -49,7 +49,7 @@ type Leader interface {
 	Announce(ctx context.Context, term *Term) (floors []uint64)
 	// Lead does the leader's work until ctx is canceled at the end of the term, and returns only
 	// after all of it has stopped. It must not keep state for the next term, such as rendered
-	// outputs, recovery candidates, the publication latch or receipts.
+	// outputs, recovery candidates, receipts, or whether publication is blocked.
 	Lead(ctx context.Context, term *Term)
 	// Drain finishes in-flight work on graceful shutdown. It is called while Lead is still running
 	// and the Lease is still being renewed.
@@ -67,7 +67,7 @@ type Settings struct {
 
 	LeaseDuration, RenewDeadline, RetryPeriod time.Duration
 	// Standalone disables leader election. The process is then fenced only by its claim on the
-	// retained-state Lease.
+	// retained-state Lease, which holds the intent.
 	Standalone bool
 
 	// OnStartFailure, if set, is called with the error that prevents a term from starting. It is

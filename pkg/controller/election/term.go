@@ -21,6 +21,8 @@ const exclusiveWeight = 1 << 20
 
 // Term is one period of leadership. It is safe for concurrent use. When a method returns an error
 // that wraps fencing.ErrFenced, it also ends the term.
+//
+// A term holds two Leases: the leader-election Lease, and the retained-state Lease, which stores the intent.
 type Term struct {
 	settings  Settings
 	leases    LeaseClient
@@ -205,15 +207,15 @@ func (t *Term) writeIntent(ctx context.Context, change func(*fencing.Intent)) er
 		unconfirmed := t.writeUnconfirmed
 		t.mu.Unlock()
 		retained := convert.RetainedLease(lease)
-		intent, write, err := fencing.Amend(election, retained, t.snapshot(), change)
+		intent, needsWrite, err := fencing.Amend(election, retained, t.snapshot(), change)
 		if err != nil {
 			return err
 		}
-		if !write && !unconfirmed {
+		if !needsWrite && !unconfirmed {
 			return nil
 		}
 		next := convert.WithIntent(lease, intent)
-		if !write {
+		if !needsWrite {
 			// The stored intent is already correct, but an unconfirmed earlier write of a
 			// different output could still be applied. Force a new resourceVersion so that it
 			// fails with a conflict.

@@ -42,7 +42,7 @@ type Canary struct {
 // canaryRun is a Canary that has been handed to its pod's worker. Fleet.mu guards result.
 type canaryRun struct {
 	Canary
-	// afterReceipt means that the caller knew of a receipt of this term when it started the canary.
+	// afterReceipt means that Results had already returned a receipt when StartCanary was called. See isOvertaken.
 	afterReceipt bool
 	// afterSchedule means that the pod had a scheduled reload when the canary was sent. Only the pod's worker accesses it.
 	afterSchedule bool
@@ -201,7 +201,9 @@ func (f *Fleet) endCanary() {
 	}
 	if m := f.members[f.canary.Pod.UID]; m != nil {
 		m.pendingCanary = nil
-		if m.failures == 0 { // repeated canaries must not hide a pod whose applies fail
+		// The time spent on a canary does not make a pod overdue. A pod whose applies fail is not excused, because
+		// repeated canaries would hide it.
+		if m.failures == 0 {
 			m.progress.excusedAt = time.Now()
 		}
 		m.wake.Raise()
@@ -219,7 +221,7 @@ func (f *Fleet) isOvertaken(run *canaryRun, w *podWorker, state *api.State) bool
 	f.noteEarlierResults(w, run.Output, state)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.lastLoaded > 0
+	return f.lastLoaded > 0 // some pod has loaded an output of this term
 }
 
 // finishCanary stores the result of a canary. The caller must hold f.mu.
@@ -243,8 +245,9 @@ func (f *Fleet) takeCanary(m *member) *canaryRun {
 	if run == nil {
 		return nil
 	}
-	m.wake.Raise() // either the canary or the deployed output follows
-	if o := f.deployed; o != nil && o != m.output && o.Sequence < run.Output.Sequence {
+	m.wake.Raise() // the worker needs another pass: for the postponed canary, or to sync the pod after the canary
+	deploymentPending := f.deployed != nil && f.deployed != m.output
+	if deploymentPending && f.deployed.Sequence < run.Output.Sequence {
 		return nil
 	}
 	m.pendingCanary = nil

@@ -22,6 +22,9 @@ import (
 //   - Confirmed: the pod has returned a receipt. It is left alone until the next output or drift check.
 //   - Scheduled: the pod will reload later. It is polled until it has.
 //   - Failed: the attempt is repeated after the delay that countFailure chooses.
+//
+// Every apply carries a token: the term's epoch and the output's sequence number. A pod's floor is the highest epoch that
+// it has accepted. It refuses a lower epoch, and reports the floor in its response.
 
 const (
 	// maxAttempts limits the immediate attempts when a pod's state keeps changing between the read
@@ -121,7 +124,7 @@ func (f *Fleet) syncPod(ctx context.Context, w *podWorker) time.Duration {
 		rejected = o
 	}
 	run := f.takeCanary(m)
-	held := f.holdsCanary(pod)
+	keepsCanary := f.holdsCanary(pod)
 	settled := m.confirmed && !changed && !w.needsApply
 	f.mu.Unlock()
 	if run != nil {
@@ -129,7 +132,7 @@ func (f *Fleet) syncPod(ctx context.Context, w *podWorker) time.Duration {
 		f.runCanary(ctx, w, pod, run, rejected)
 		return untilAnnouncement
 	}
-	if o == nil || held {
+	if o == nil || keepsCanary {
 		return untilAnnouncement
 	}
 
@@ -244,7 +247,7 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 		return applyResult{}, err
 	}
 	var lastErr error
-	var before *api.Result // the pod's last apply result before the previous attempt
+	var earlierResult *api.Result // the pod's last apply result before the previous attempt
 	for range maxAttempts {
 		// 1. The pod may already have the output, from an earlier term or from an apply whose
 		//    response was lost.
@@ -262,7 +265,8 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 		violated := hasOutput && !applied.isScheduled() && state.InvariantViolation != ""
 		if hasOutput && !violated {
 			w.repairAttempted = false
-			if err == nil && !applied.isScheduled() && !areMany(state.OldWorkers) {
+			hasReceipt := err == nil && !applied.isScheduled()
+			if hasReceipt && !areMany(state.OldWorkers) {
 				w.lastState = state // saves a request before the next output
 			}
 			return applied, err
@@ -272,7 +276,7 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 		}
 		if awaitsReload || lastErr != nil {
 			// The output was sent before, and HAProxy may have rejected it since.
-			if refusal := o.rejectionFromState(state, before); refusal != nil {
+			if refusal := o.rejectionFromState(state, earlierResult); refusal != nil {
 				return applyResult{}, refusal
 			}
 		}
@@ -300,14 +304,14 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 		}
 		klog.FromContext(ctx).V(2).Info("Pod state changed before the apply, retrying", "pod", pod.Name, "err", err)
 		lastErr = err
-		before = state.LastApply
+		earlierResult = state.LastApply
 		state = nil
 	}
 	return applyResult{}, fmt.Errorf("gave up after %d attempts: %w", maxAttempts, lastErr)
 }
 
 // prepareApply checks that the pod may receive o, and builds the request. It adds a patch and runtime operations if
-// the pod can use them. previous is the last output that was sent to the pod, or nil.
+// the pod can use them. previous is the output of the last attempt for this pod, or nil.
 func (f *Fleet) prepareApply(ctx context.Context, w *podWorker, target client.Target, state *api.State, previous, o *Prepared) (client.ApplyRequest, error) {
 	if err := o.checkStreams(state); err != nil {
 		return client.ApplyRequest{}, err
@@ -437,7 +441,7 @@ func (f *Fleet) recordResult(w *podWorker, report Report, result applyResult, er
 	m.confirmed = err == nil && !result.isScheduled()
 	m.scheduled = err == nil && result.isScheduled()
 	if m.confirmed {
-		m.progress.testedAt = time.Time{}
+		m.progress.testedAt = time.Time{} // the pod is no longer on a canary
 	}
 	report.Entry = result.entry
 	report.Receipt = m.confirmed

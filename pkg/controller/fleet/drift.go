@@ -16,7 +16,8 @@ const eventDrift = "DriftDetected"
 // API server.
 const driftReportedFor = 15 * time.Minute
 
-// noteDrift reports the last drift that a pod's agent has found, unless it is known. The caller must hold f.mu.
+// noteDrift reports the last drift that a pod's agent has found, unless it was already reported, and notes its repair.
+// The caller must hold f.mu.
 func (f *Fleet) noteDrift(m *member, state *api.State) {
 	last := state.LastDrift
 	if last == nil {
@@ -29,7 +30,8 @@ func (f *Fleet) noteDrift(m *member, state *api.State) {
 	if foundAt.After(m.driftFoundAt) && !outdated {
 		m.driftFoundAt = foundAt
 		finding := fleetstatus.Drift{Pod: m.pod.Name, PodUID: m.pod.UID, Reason: TruncateDetail(last.Invariant), Detail: TruncateDetail(last.Detail), Found: foundAt}
-		f.drift = append(f.drift[max(0, len(f.drift)+1-fleetstatus.MaxListed):], finding)
+		excess := max(0, len(f.drift)+1-fleetstatus.MaxListed)
+		f.drift = append(f.drift[excess:], finding)
 		f.deps.Sink.Event(eventDrift, fmt.Sprintf("At %s, pod %s differed from its output (%s): %s", foundAt.Format(time.RFC3339), finding.Pod, finding.Reason, finding.Detail))
 	}
 	if repaired && !foundAt.Before(m.driftFoundAt) {

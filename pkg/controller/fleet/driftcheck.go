@@ -18,7 +18,8 @@ type driftCheck struct {
 	done  chan struct{}
 	state *api.State
 	err   error
-	// verifiedAt is the end of the check, but not later than planned, so that slow responses do not stretch the interval.
+	// verifiedAt is the end of the check, but at most driftSpread after its start, so that a slow response does not
+	// delay the next check.
 	verifiedAt time.Time
 }
 
@@ -41,7 +42,7 @@ func (f *Fleet) syncDriftCheck(ctx context.Context, w *podWorker, pod Pod) (*dri
 		case !check.overlapped, check.sawLastApply(w.lastState):
 			f.noteState(w, check.state)
 			return check, 0
-		case !check.foundNothing() || w.lastState == nil:
+		case !check.passed() || w.lastState == nil:
 			w.lastState = nil // An apply may have repaired the pod since, so read it again.
 			return nil, 0
 		}
@@ -101,8 +102,8 @@ func (c *driftCheck) sawLastApply(predicted *api.State) bool {
 	return c.err == nil && predicted != nil && !c.state.AppliedToken.Before(predicted.AppliedToken)
 }
 
-// foundNothing reports whether the check succeeded and found no drift.
-func (c *driftCheck) foundNothing() bool {
+// passed reports whether the check succeeded and found no drift.
+func (c *driftCheck) passed() bool {
 	return c.err == nil && c.state.InvariantViolation == "" && ownsConfiguredWorker(c.state)
 }
 

@@ -68,7 +68,7 @@ type Fleet struct {
 
 	mu      sync.Mutex
 	members map[string]*member // by UID
-	// drift holds the recent findings of the agents, oldest first.
+	// drift holds the drift that the agents have recently found, oldest first.
 	drift []fleetstatus.Drift
 	// deployed is the output that every pod should run. converged is the last output that all pods
 	// ran at the same time.
@@ -115,9 +115,9 @@ type member struct {
 	progress      progress
 	// driftFoundAt identifies the last drift of the pod that was reported.
 	driftFoundAt time.Time
-	// evictedAt identifies the last closed old worker that was reported.
+	// evictedAt is when the agent last closed an old HAProxy worker to stay within its limit. It prevents duplicate events.
 	evictedAt time.Time
-	// pendingCanary is a canary that the pod's worker has not started yet. inconclusiveCanaries counts the canaries
+	// pendingCanary is a canary that the podWorker has not started yet. inconclusiveCanaries counts the canaries
 	// that gave no verdict about their output.
 	pendingCanary        *canaryRun
 	inconclusiveCanaries int
@@ -288,12 +288,12 @@ func (f *Fleet) isAwaited(m *member) bool {
 	return !withdrawn
 }
 
-// SyncMembers starts and stops workers to match the discovered pods. It returns the pods that
+// SyncMembers starts and stops podWorkers to match the discovered pods. It returns the pods that
 // discovery excluded. ctx must last for the term. While Run runs, only its step may call this.
 func (f *Fleet) SyncMembers(ctx context.Context) (excluded []string) {
 	pods, excluded := f.deps.Pods()
 	present := make(map[string]bool, len(pods))
-	changed := false
+	addedOrRemoved := false
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, pod := range pods {
@@ -302,7 +302,7 @@ func (f *Fleet) SyncMembers(ctx context.Context) (excluded []string) {
 		switch {
 		case !known:
 			f.addMember(ctx, pod)
-			changed = true
+			addedOrRemoved = true
 		case m.pod != pod:
 			m.updatePod(pod)
 			f.PodsChanged.Raise()
@@ -317,10 +317,10 @@ func (f *Fleet) SyncMembers(ctx context.Context) (excluded []string) {
 				f.finishCanary(m.pendingCanary, notStarted(errNoCanaryPod))
 			}
 			delete(f.members, uid)
-			changed = true
+			addedOrRemoved = true
 		}
 	}
-	if changed {
+	if addedOrRemoved {
 		f.deps.Sink.OnPodsChanged(pods)
 		f.PodsChanged.Raise()
 		f.ResultsChanged.Raise()
@@ -329,7 +329,7 @@ func (f *Fleet) SyncMembers(ctx context.Context) (excluded []string) {
 	return excluded
 }
 
-// addMember adds a pod, and starts its worker unless the fleet is read-only. f.mu must be held.
+// addMember adds a pod, and starts its podWorker unless the fleet is read-only. f.mu must be held.
 func (f *Fleet) addMember(ctx context.Context, pod Pod) {
 	m := &member{pod: pod, discoveredAt: time.Now(), statusSeenAt: time.Now(), wake: wakeup.New()}
 	m.ctx, m.cancel = context.WithCancel(ctx)
@@ -344,7 +344,7 @@ func (f *Fleet) addMember(ctx context.Context, pod Pod) {
 	}
 }
 
-// updatePod records a change of the pod, and wakes its worker if necessary. Fleet.mu must be held.
+// updatePod records a change of the pod, and wakes its podWorker if necessary. Fleet.mu must be held.
 func (m *member) updatePod(pod Pod) {
 	if !m.pod.sameAgent(pod) {
 		m.changed = true

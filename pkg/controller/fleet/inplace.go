@@ -35,14 +35,15 @@ func (f *Fleet) cachedPlan(proof string) *plan.Plan {
 // them. Failures are only logged, because a reload is always a correct fallback. previous is the last
 // output that was sent to the pod, or nil.
 func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current *api.State, previous, o *Prepared, m *api.Manifest) {
-	// If only the ID differs, as when an output is first packed, an empty list of operations avoids a reload.
+	// Compare the ID as well as the proof. If only the ID differs, as when an output is first packed, the manifest still
+	// needs an empty list of operations to avoid a reload.
 	isApplied := current.AppliedPlanProof == o.planProof && current.AppliedPlanID == o.PlanID()
 	if !runsAppliedPlan(current) || isApplied || len(current.AgentOps) == 0 {
 		return
 	}
 	from := f.cachedPlan(current.AppliedPlanProof)
 	if from == nil && previous != nil && previous.planProof == current.AppliedPlanProof {
-		from = previous.Plan // the outputs that the pod skipped have evicted it
+		from = previous.Plan // newer plans, which this pod never received, have evicted it from the cache
 	}
 	if from == nil {
 		var err error

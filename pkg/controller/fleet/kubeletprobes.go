@@ -48,13 +48,13 @@ func unusedName(base string, probes []api.Probe) string {
 
 // kubeletProbes returns the probes of a pod's HAProxy container, or of all containers if none has the usual name.
 func (d *Discovery) kubeletProbes(containers []corev1.Container) (probes []api.Probe) {
-	isNamed := slices.ContainsFunc(containers, func(c corev1.Container) bool { return c.Name == haproxyContainer })
+	hasHAProxyContainer := slices.ContainsFunc(containers, func(c corev1.Container) bool { return c.Name == haproxyContainer })
 	var agent corev1.Container
 	for _, c := range containers {
 		if c.Name != haproxyContainer && hasPort(&c, int32(d.Port)) {
 			agent = c
 		}
-		if c.Name == haproxyContainer || !isNamed {
+		if c.Name == haproxyContainer || !hasHAProxyContainer {
 			probes = slices.Concat(probes, convertProbe("kubelet-readiness", &c, c.ReadinessProbe),
 				convertProbe("kubelet-liveness", &c, c.LivenessProbe), convertProbe("kubelet-startup", &c, c.StartupProbe))
 		}
@@ -87,8 +87,9 @@ func convertProbe(name string, c *corev1.Container, from *corev1.Probe) []api.Pr
 			probe.Host, _, _ = strings.Cut(strings.ToLower(header.Value), ":")
 		}
 	}
-	// The kubelet follows redirects and the agent does not, so a path that responds with 200 must continue to do so.
-	// For any other path, the agent ignores the exact probe, because it fails before the change too.
+	// The kubelet follows redirects and the agent does not, so a new redirect could pass the canary and then fail
+	// the kubelet's probe. A second probe therefore requires status 200. If the path already responds with another
+	// status, that probe fails before the change too, and the agent ignores it.
 	exact := probe
 	exact.ExpectedStatus = http.StatusOK
 	return []api.Probe{exact, probe}

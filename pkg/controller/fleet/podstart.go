@@ -78,7 +78,8 @@ func (f *Fleet) Members() map[string]Member {
 	return all
 }
 
-// Start is a request to apply a checkpoint to a bootstrap pod, provided that it still has State.
+// Start is a request to apply a checkpoint to a bootstrap pod, provided that the pod's state has not changed since
+// State was read.
 type Start struct {
 	Pod    Pod
 	State  *api.State
@@ -198,7 +199,7 @@ func (f *Fleet) resolveApply(ctx context.Context, s Start) (applyResult, error) 
 }
 
 // handleStartResult logs the result of startPod and converts an error into a refusal.
-// It raises the term's epoch if the pod reported a floor.
+// If the pod refused the apply because it requires a higher epoch, it raises the term's epoch.
 func (f *Fleet) handleStartResult(ctx context.Context, s Start, err error) *selection.Refusal {
 	pod := s.Pod
 	logger := klog.LoggerWithValues(klog.FromContext(ctx), "pod", pod.Name, "plan", s.Output.PlanID())

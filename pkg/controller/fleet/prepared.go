@@ -28,7 +28,7 @@ type Prepared struct {
 	digests   checkpoint.Digests
 	redact    func(string) string
 	blob      []byte // the encoded plan
-	planProof string
+	planProof string // the SHA-256 checksum of blob
 	files     []api.File
 	states    map[string]api.FileState
 	parts     map[string][]byte // the content of each file, by path
@@ -72,7 +72,8 @@ func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redac
 		o.parts[a.RuntimePath] = a.Content
 	}
 	for _, f := range output.Plan.Files {
-		declared := api.File{Path: f.Path, Kind: f.Kind, ReloadOnChange: f.ReloadOnChange, FileState: o.identify(f.Path, before)}
+		declared := api.File{Path: f.Path, Kind: f.Kind, ReloadOnChange: f.ReloadOnChange, FileState: o.fileState(f.Path, before)}
+		// The plan identifies a sealed file by its seal instead of its digest, so only the size is compared.
 		wrongDigest := f.Seal == "" && declared.Digest != f.Digest
 		if wrongDigest || declared.Size != f.Size {
 			return nil, fmt.Errorf("the content of %s does not match the digest or size in the plan", f.Path)
@@ -96,9 +97,9 @@ func (o *Prepared) WithSequence(sequence uint64) *Prepared {
 	return &renumbered
 }
 
-// identify returns the digests of one of o's files. It hashes the file only if its digests are not
+// fileState returns the digests of one of o's files. It hashes the file only if its digests are not
 // known from o.digests or from before, which may be nil.
-func (o *Prepared) identify(path string, before *Prepared) api.FileState {
+func (o *Prepared) fileState(path string, before *Prepared) api.FileState {
 	content := o.parts[path]
 	if sum := o.digests.Configuration; path == api.ConfigPath && bytes.Equal(content, o.Configuration) {
 		return api.FileState{Digest: sum.PlanDigest, Proof: sum.FileChecksum(), Size: sum.Size}
@@ -138,8 +139,8 @@ func (o *Prepared) newRequest(current *api.State, token api.Token) client.ApplyR
 	}
 }
 
-// patchFor returns the patch for a pod to which previous, which may be nil, was sent last. It returns nil if
-// the pod needs the whole output.
+// patchFor returns the patch from previous to o. previous is the output that was last sent to the pod, or nil.
+// The result is nil if the pod needs the whole output.
 func (o *Prepared) patchFor(current *api.State, previous *Prepared) *api.Patch {
 	if previous == nil || !current.AppliedPlanStored || current.AppliedPlanProof != previous.planProof {
 		return nil
@@ -201,15 +202,15 @@ func workerRunsPlan(s *api.State, id, proof string) bool {
 
 // fileDifference describes the first file, in path order, that differs between the pod and this
 // output. It returns "" if all files match.
-func (o *Prepared) fileDifference(held map[string]api.FileState) string {
-	if maps.Equal(o.states, held) {
+func (o *Prepared) fileDifference(podFiles map[string]api.FileState) string {
+	if maps.Equal(o.states, podFiles) {
 		return ""
 	}
-	paths := slices.Concat(slices.Collect(maps.Keys(o.states)), slices.Collect(maps.Keys(held)))
+	paths := slices.Concat(slices.Collect(maps.Keys(o.states)), slices.Collect(maps.Keys(podFiles)))
 	slices.Sort(paths)
 	for _, path := range paths {
 		want, expected := o.states[path]
-		have, present := held[path]
+		have, present := podFiles[path]
 		switch {
 		case !expected:
 			return fmt.Sprintf("unexpected file %q (%d bytes)", path, have.Size)

@@ -49,7 +49,7 @@ func (p *progress) expect(o *Prepared) {
 		p.unmet[maxUnmet-1].sequence = o.Sequence
 		return
 	}
-	p.unmet = append(p.unmet, unmetDeployment{o.Sequence, time.Now()})
+	p.unmet = append(p.unmet, unmetDeployment{sequence: o.Sequence, at: time.Now()})
 }
 
 // meet notes that the pod has loaded an output, which replaces all earlier ones.
@@ -75,7 +75,7 @@ type PodProgress struct {
 	Loaded uint64
 	// NamesServices means that the pod depends on endpoint streams.
 	NamesServices bool
-	// Behind is the value of fleetstatus.Pod.Behind.
+	// Behind is the time since which the pod has not run the deployed output. It is zero if the pod is up to date.
 	Behind time.Time
 }
 
@@ -170,12 +170,14 @@ func (f *Fleet) noteObserved(uid string, state *api.State) {
 	if state == nil {
 		return
 	}
-	if f.deployed == nil && f.canary == nil { // observedPlan now decides the pod's state
+	// Without a deployment or a canary, observedPlan decides the pod's state, so an earlier canary no longer counts.
+	if f.deployed == nil && f.canary == nil {
 		m.progress.testedAt = time.Time{}
 	}
 	f.noteDrift(m, state)
 	f.noteOldWorkers(m, state)
 	if state.RunningPlanID != "" {
+		// WorkerOpsPlanID is set if runtime operations have changed the plan since HAProxy loaded it.
 		m.progress.observedPlan = cmp.Or(state.WorkerOpsPlanID, state.RunningPlanID)
 		m.progress.recovered = state.AppliedToken.RenderSeq == 0 // renders are numbered from 1
 		m.progress.namesServices = state.Endpoints != nil && state.Endpoints.Subscribed > 0

@@ -10,8 +10,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
-// PodResult summarizes what one pod did with the outputs of the term. The numbers are sequences of
-// outputs, and 0 if there is none.
+// PodResult summarizes what one pod did with the outputs of the term. It identifies an output by its
+// sequence number, and 0 means none.
 type PodResult struct {
 	Name  string
 	Ready bool
@@ -22,8 +22,8 @@ type PodResult struct {
 	Version, Message string
 }
 
-// Results returns the results of all pods, sorted by name, and a last entry without a name that has only the newest
-// receipt. ResultsChanged is raised when they change.
+// Results returns the results of all pods, sorted by name. ResultsChanged is raised when they change.
+// A receipt stays valid after its pod is gone, so an extra last entry without a name has the highest Loaded of the term.
 func (f *Fleet) Results() []PodResult {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -36,7 +36,6 @@ func (f *Fleet) Results() []PodResult {
 		results = append(results, result)
 	}
 	slices.SortFunc(results, func(a, b PodResult) int { return cmp.Compare(a.Name, b.Name) })
-	// A receipt stays valid after its pod is gone, so a last entry without a name carries the newest one.
 	return append(results, PodResult{Loaded: f.lastLoaded})
 }
 
@@ -56,7 +55,8 @@ func (f *Fleet) noteResult(w *podWorker, o *Prepared, err error) {
 		m.failedApplies = 0
 		w.unconfirmed = slices.DeleteFunc(w.unconfirmed, func(sent *Prepared) bool { return sent == o })
 	}
-	if responded || m.failedApplies >= maxFailedApplies || errors.Is(err, context.DeadlineExceeded) {
+	stopWaiting := m.failedApplies >= maxFailedApplies || errors.Is(err, context.DeadlineExceeded)
+	if responded || stopWaiting {
 		m.result.Answered = max(m.result.Answered, o.Sequence)
 	}
 	if err == nil {
@@ -83,7 +83,8 @@ func (m *member) hasRejectedOutput() bool {
 // maxUnconfirmed bounds podWorker.unconfirmed. A few are enough, because the pod's state is read before each is added.
 const maxUnconfirmed = 3
 
-// noteUnconfirmed notes that the pod may load an output from now on.
+// noteUnconfirmed remembers an output that the pod may receive, so that noteEarlierResults can find out later whether
+// the pod has loaded it.
 func (w *podWorker) noteUnconfirmed(o *Prepared) {
 	if slices.Contains(w.unconfirmed, o) {
 		return

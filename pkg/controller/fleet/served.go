@@ -22,7 +22,8 @@ type AppliedPlan struct {
 }
 
 // ServedPlan returns the plan of the configured pod with the newest applied token. A pod that runs the output of canary,
-// which may be nil, is the last resort. Without a plan, it returns an error if a Ready pod did not report one.
+// which may be nil, is the last resort. If no pod has a plan, the result is nil. That is an error only if a Ready pod
+// could not be read, because that pod may be serving an output.
 func (f *Fleet) ServedPlan(ctx context.Context, canary *fencing.Canary) (_ *AppliedPlan, isCanary bool, _ error) {
 	pods := f.readPods(ctx)
 	var trusted, canaries []*podReading

@@ -55,7 +55,7 @@ func recordedFrom(r core.Record) lastRecorded {
 func inheritedFrom(intent fencing.Intent, stored *checkpoint.Output, objects render.Snapshot) lastRecorded {
 	last := lastRecorded{id: intent.Output(), template: intent.Inputs.Template, objects: objects}
 	if _, isPartial := objects[core.UnlistedResource]; isPartial {
-		last.objects = nil // the unlisted objects would look new
+		last.objects = nil // objects that are missing from the snapshot would look new
 	}
 	if stored != nil {
 		last.plan = stored.Plan
@@ -132,7 +132,7 @@ func changedServices(changes []render.Change, routed render.ServiceBackends) (ca
 		spec, _ := o.Object["spec"].(map[string]any)
 		return []any{spec["selector"], spec["ports"], spec["type"]}
 	}
-	isRouted := sync.OnceValue(func() map[[2]string]bool {
+	routedNames := sync.OnceValue(func() map[[2]string]bool {
 		names := make(map[[2]string]bool, len(routed))
 		for _, b := range routed {
 			names[[2]string{b.Key.Namespace, b.Key.Service}] = true
@@ -144,7 +144,7 @@ func changedServices(changes []render.Change, routed render.ServiceBackends) (ca
 			continue
 		}
 		changed := c.Old == nil || !reflect.DeepEqual(target(c.Old), target(c.New))
-		if changed && isRouted()[[2]string{c.Key.Namespace, c.Key.Name}] {
+		if changed && routedNames()[[2]string{c.Key.Namespace, c.Key.Name}] {
 			causes = append(causes, describe.Cause(c))
 		}
 	}

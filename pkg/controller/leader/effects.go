@@ -25,7 +25,7 @@ import (
 //
 // Where a method takes two contexts, ctx lasts for the whole term, and renderCtx ends earlier, when a drain starts.
 
-// compare returns the tables for the gate.
+// compare returns the routing tables that the gate compares, all with the same current endpoints.
 func (l *loop) compare(ctx context.Context, e core.Compare) core.Compared {
 	var reference *routing.Table
 	if e.Reference != nil {
@@ -91,6 +91,7 @@ func agentProbes(spec, previous *v1alpha1.HAProxyTemplateConfigSpec) []api.Probe
 	return probes
 }
 
+// finishCanary reports the result of a canary that has ended, and passes it to the machine.
 func (l *loop) finishCanary(ctx, renderCtx context.Context) {
 	result, ended := l.fleet.CanaryResult()
 	if !ended || l.machine == nil {
@@ -125,8 +126,8 @@ func (l *loop) record(ctx, renderCtx context.Context, e core.Record) core.Record
 	return core.Recorded{Err: err}
 }
 
-// deploy brings the stored inputs, the intent and the fleet up to date. The Secrets are written before the intent
-// that references them, and unreferenced ones are deleted only after it.
+// deploy brings the stored inputs, the intent and the fleet up to date. The Secrets that store the inputs are written
+// before the intent that references them, and unreferenced ones are deleted only after it.
 func (l *loop) deploy(ctx, renderCtx context.Context, e core.Record) error {
 	if e.Output == nil {
 		return nil
@@ -135,7 +136,7 @@ func (l *loop) deploy(ctx, renderCtx context.Context, e core.Record) error {
 	l.revisions.inputs.documents.Accept(e.Objects.Documents())
 	inputs := l.save(renderCtx, e)
 	if err := renderCtx.Err(); err != nil {
-		return err // a canceled Save must not drop references
+		return err // save may have stopped early, and the intent would then lose its references to some inputs
 	}
 	if err := l.intent.sync(ctx, renderCtx, e, inputs, l.store.Key()); err != nil {
 		return fmt.Errorf("recording the intent for plan %s: %w", e.Output.ID.PlanID, err)
@@ -159,7 +160,7 @@ func (l *loop) recoverWhileSearching() {
 
 func (l *loop) report(ctx context.Context) { l.publish(ctx, l.machine.Report()) }
 
-// publish completes the machine's report, and passes it to everything that depends on it.
+// publish completes the machine's report, and passes it to everything that depends on it. It writes no checkpoint.
 func (l *loop) publish(ctx context.Context, report core.Report) {
 	isRecorded := report.Output != nil && l.intent.isCurrent(report.Output)
 	l.updateState(report, isRecorded)
@@ -169,7 +170,7 @@ func (l *loop) publish(ctx context.Context, report core.Report) {
 	}
 }
 
-// isConclusive reports whether the leader is blocked or has recorded its output. Intermediate states are not announced,
+// isConclusive reports whether the state is a result that is worth announcing. Intermediate states are not announced,
 // because each write of the template's status costs three requests.
 func (l *loop) isConclusive(report core.Report, isRecorded bool) bool {
 	if report.BlockedIsOutdated {
@@ -214,6 +215,7 @@ func (l *loop) updateState(report core.Report, isRecorded bool) {
 		s.Deployed = report.Output
 		s.HeldChanges = l.heldChanges(report)
 	}
+	// TemplateSequence identifies the first intent from the newest template. It is 0 until that intent is recorded.
 	if !report.NewestAccepted || s.TemplateHash != l.revisions.newest.hash {
 		s.TemplateHash = l.revisions.newest.hash
 		s.TemplateSequence = 0
@@ -231,7 +233,8 @@ func (l *loop) heldChanges(report core.Report) (list []fleetstatus.HeldChange) {
 	if spec := l.revisions.baseSpec(); spec != nil {
 		documents, _ := l.revisions.inputs.documents.Documents(spec.HTTPResources) // an error is reported as Blocked
 		for _, d := range documents {
-			if key := (core.Key{Resource: render.DocumentResource, Name: d.Name}); d.Restored {
+			if d.Restored {
+				key := core.Key{Resource: render.DocumentResource, Name: d.Name}
 				list = append(list, fleetstatus.HeldChange{Input: key.String(), Reason: string(render.ReasonInputUnavailable), EarlierRevision: true})
 			}
 		}

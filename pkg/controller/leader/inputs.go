@@ -151,7 +151,7 @@ func (in *Inputs) snapshot(ctx context.Context, spec *v1alpha1.HAProxyTemplateCo
 	return objects, nil
 }
 
-// documentObject wraps an HTTP resource as an object, so that its changes are held like those of one.
+// documentObject wraps an HTTP resource as an object, so that the queue can hold its changes like those of a watched object.
 func documentObject(d httpsource.Document) *core.Object {
 	o := render.NewDocument(d.Name, d.Text)
 	if d.Critical {
@@ -175,7 +175,7 @@ func mayRetain(newest *v1alpha1.HAProxyTemplateConfigSpec, name, url string) boo
 }
 
 // restoreDocuments hands the stored bodies of spec's HTTP resources to their fetchers and
-// returns them as objects. A body that is not stored becomes a stub.
+// returns them as objects. A body that is not stored, or may not be retained, becomes a stub: a placeholder that is never rendered.
 func (in *Inputs) restoreDocuments(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, stored map[string]string) (accepted []*core.Object) {
 	for name, resource := range spec.HTTPResources {
 		if text, ok := stored[store.URLHash(resource.URL)]; ok && mayRetain(newest, name, resource.URL) {
@@ -194,7 +194,9 @@ func documentsToStore(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, objects 
 	bodies := map[string]string{}
 	for _, o := range objects[render.DocumentResource].Objects {
 		name := o.GetName()
-		if url := spec.HTTPResources[name].URL; o.GetResourceVersion() != "" && mayRetain(newest, name, url) {
+		url := spec.HTTPResources[name].URL
+		wasFetched := o.GetResourceVersion() != ""
+		if wasFetched && mayRetain(newest, name, url) {
 			bodies[store.URLHash(url)] = texts[name]
 		}
 	}

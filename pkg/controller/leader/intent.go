@@ -29,8 +29,9 @@ type intentWriter struct {
 
 	// current is the output that the fleet was last given, or nil.
 	current *fleet.Prepared
-	// last is what the next change is compared with. templateCause identifies a revision of the template by its hash.
-	last          lastRecorded
+	// last is the previous record, with which the next one is compared for the change log.
+	last lastRecorded
+	// templateCause returns the change log's description of the template revision with this hash.
 	templateCause func(hash string) fencing.ChangeCause
 	// removed are the protected paths that this term has stopped serving.
 	removed []access.Removed
@@ -69,8 +70,8 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 	newKey := !bytes.Equal(key, w.key)
 	changes := w.last.changedObjects(record.Objects)
 	services := changedServices(changes, record.Output.Services)
-	needsWrite := newOutput || newKey || len(services) > 0
-	if !needsWrite && reflect.DeepEqual(inputs, w.inputs) {
+	needsWrite := newOutput || newKey || len(services) > 0 || !reflect.DeepEqual(inputs, w.inputs)
+	if !needsWrite {
 		w.last = recordedFrom(record)
 		return nil
 	}
@@ -162,6 +163,7 @@ func (w *intentWriter) describe(output *fleet.Prepared, inputs fencing.Inputs) f
 		Time:     time.Now(), Outcomes: w.publisher.Outcomes(),
 	}
 	if checksum := w.observer.rejected.Load(); checksum != nil {
+		// max keeps the higher OutcomeAcknowledged if another pod has accepted the output.
 		o.Outcomes[*checksum] = max(o.Outcomes[*checksum], fencing.OutcomeRefused)
 	}
 	return o

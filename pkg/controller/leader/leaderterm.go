@@ -21,7 +21,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
 
-// flushReserve is the part of a drain that is reserved for publishing receipts, so that one hung pod cannot prevent
+// flushReserve is the part of the timeout of Term.Drain that is reserved for publishing receipts, so that one hung pod cannot prevent
 // the receipts of the other pods from being published.
 const flushReserve = 4 * time.Second
 

@@ -86,7 +86,7 @@ func newLoop(t *Term, r *replica.Replica, rendering *Rendering, template types.U
 	return l
 }
 
-// checks are the running checks. Each has a goroutine that sends its result to done.
+// checks are the running validations of outputs with HAProxy. Each has a goroutine that sends its result to done.
 type checks struct {
 	cancel  map[core.JobID]context.CancelFunc
 	done    chan checkResult
@@ -130,7 +130,8 @@ func (l *loop) run(ctx, renderCtx context.Context) {
 			l.noteBusy()
 			answer := l.runEffect(ctx, renderCtx, effect)
 			if _, isRender := effect.(core.Render); isRender {
-				// A search can take many renders, and must not keep new changes and receipts waiting.
+				// Searching a failed batch for the change at fault can take many renders. New changes and
+				// receipts must not wait for all of them.
 				l.poll(ctx, renderCtx)
 			}
 			l.step(renderCtx, answer)
@@ -264,7 +265,8 @@ func (l *loop) observe(ctx, renderCtx context.Context) {
 // scheduleNextRead sets the timer for the changes of the inputs that no notification will announce.
 func (l *loop) scheduleNextRead(observed *core.Observed, loadStarted time.Time) {
 	for _, rev := range []*revision{l.revisions.newest, l.revisions.base} {
-		// A revision whose inputs could not be loaded may have an earlier time.
+		// Wake when the revision's filter releases the objects that it has postponed. If the inputs could not be
+		// loaded, that time may be in the past, and waking for it would cause a busy loop.
 		if at := rev.postponedUntil(); at.After(loadStarted) {
 			l.timer.wakeAt(at)
 		}
@@ -303,13 +305,13 @@ func (l *loop) startCheck(renderCtx context.Context, effect core.Check) {
 			verdict = check.Verdict{Outcome: check.Unknown, Message: err.Error()}
 		}
 		select {
-		case l.checks.done <- checkResult{effect, verdict}:
+		case l.checks.done <- checkResult{Check: effect, verdict: verdict}:
 		case <-ctx.Done():
 		}
 	})
 }
 
-// cancelCheck returns false if the check was already canceled.
+// cancelCheck cancels a check's context and forgets the check. It returns false if that was already done.
 func (l *loop) cancelCheck(job core.JobID) bool {
 	cancel, running := l.checks.cancel[job]
 	if running {

@@ -38,14 +38,16 @@ func newPinnedDriver(t *Term, r *replica.Replica, rendering *Rendering, template
 
 func (d *pinnedDriver) run(ctx, driverCtx context.Context) { d.applier.Run(ctx, driverCtx) }
 
-// OnPinRecorded tells the publisher about the output, so that the first receipt moves its pointer to the first place.
+// OnPinRecorded tells the publisher about the output, so that the first receipt moves the pinned checkpoint's pointer
+// to the front of the pointer list.
 func (d *pinnedDriver) OnPinRecorded(output *fleet.Prepared) {
 	d.publisher.EnqueueOutput(output.Output, output.OutputID(), output.Sequence)
 	d.served.storeCheckpoint(output.Output)
 	d.deployed = &build.Output{ID: output.OutputID(), Prepared: output, Table: routing.Of(output.Output, nil)}
 }
 
-// OnPinResult reports the result for the newest generation, because Helm waits for that while it repairs the template.
+// OnPinResult reports the result for the template's newest generation, although that is not rendered. Otherwise a Helm
+// upgrade that repairs a pinned template would keep waiting for its generation to be observed.
 func (d *pinnedDriver) OnPinResult(result pin.Result) {
 	generation := cmp.Or(d.applier.Replica.Templates.Current(), d.applier.Template).Generation
 	if result == d.result && generation == d.generation {

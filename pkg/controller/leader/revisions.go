@@ -22,12 +22,14 @@ type revisions struct {
 	uid       types.UID
 	templates *replica.TemplateWatch
 	inputs    *Inputs
-	reserved  *atomic.Pointer[addresses.Reserved]
+	// reserved has the administrative ports of the fleet's pods, which strict mode must not list as servers.
+	reserved *atomic.Pointer[addresses.Reserved]
 
 	// template is the object that newest was compiled from.
 	template *v1alpha1.HAProxyTemplateConfig
 	newest   *revision
-	// base is the revision whose inputs are watched beside those of newest. It is nil if it is not known.
+	// base is the revision in the queue's base, or nil if that is not known. It differs from newest while an edit of the
+	// template waits or is held, so the inputs of both are watched.
 	base   *revision
 	byHash map[string]*revision
 }

@@ -29,7 +29,7 @@ type ServedMemory struct {
 // IsEmpty reports whether the process has neither deployed nor inherited an output.
 func (m *ServedMemory) IsEmpty() bool { return m.get.Load() == nil }
 
-// load returns a value without a routing table.
+// load returns the remembered certificates and owners. The other fields of the result are empty.
 func (m *ServedMemory) load() build.Served {
 	if get := m.get.Load(); get != nil {
 		return (*get)()
@@ -79,7 +79,7 @@ func (l *loop) withUndoneOwners(ctx context.Context, served model.Owners) (model
 	for _, entry := range l.undone {
 		output, err := l.recovery.LoadCheckpoint(ctx, fencing.Intent{PlanID: entry.PlanID, Checksum: entry.Checksum})
 		if refusal, ok := errors.AsType[*selection.Refusal](err); ok && refusal.Cause != selection.CauseSnapshotChanged {
-			continue
+			continue // this output has no usable checkpoint; CauseSnapshotChanged only means that the read raced with a write
 		}
 		if err != nil {
 			return nil, fmt.Errorf("reading the checkpoint from before the rollback: %w", err)

@@ -25,7 +25,7 @@ type timer struct {
 	changedSince, readAt, wake time.Time
 	// quiet is the wait that was last asked for, before it was bounded.
 	quiet time.Duration
-	// idleSince and took describe the loop's last work.
+	// idleSince is when the loop's last work ended, and took is its duration.
 	idleSince time.Time
 	took      time.Duration
 }
@@ -46,7 +46,8 @@ func (t *timer) inputsChanged() {
 	t.waitForQuiet(t.quiet)
 }
 
-// waitForQuiet makes the timer fire once the inputs have been unchanged for d.
+// waitForQuiet makes the timer fire once the inputs have been unchanged for d, bounded by MinQuiet and MaxQuiet. If they
+// keep changing, it fires d after the first unread change, bounded by minDelay and maxDelay.
 func (t *timer) waitForQuiet(d time.Duration) {
 	now := time.Now()
 	if t.changedSince.IsZero() {

@@ -59,7 +59,7 @@ type Applier struct {
 	Recovery *recovery.Recovery
 	Store    *store.Store
 	Sink     Sink
-	// Wake repeats the last result. It may be nil.
+	// Wake makes Run report its result again. It may be nil.
 	Wake wakeup.Signal
 
 	// inherited is the authentic part of the predecessor's intent, and pinned the checked checkpoint. They are nil
@@ -114,7 +114,7 @@ func (a *Applier) deploy(ctx, driverCtx context.Context) error {
 		rollback = describeRollback(a.Template, *a.inherited, a.loadReplaced(driverCtx), a.pinned)
 	}
 
-	// 2. The cached template may be outdated. For example, a predecessor may already have resumed.
+	// 2. Confirm the pin, because the cached template may be outdated. For example, a predecessor may already have resumed.
 	if err := a.checkPinIsCurrent(driverCtx); err != nil {
 		return err
 	}
@@ -199,8 +199,9 @@ func (a *Applier) checkPinIsCurrent(ctx context.Context) error {
 	return errors.New("the watch of the template is out of date")
 }
 
-// record stores a rollback, which is nil if the intent already names the pinned output. Either way, it ends a running
-// canary and keeps a rejection.
+// record writes rollback as the new intent. rollback is nil if the intent already names the pinned output. Either way,
+// a running canary is removed from the intent, and the rejected canary of a template stays. If there is nothing to
+// write, record only checks that the term still leads.
 func (a *Applier) record(ctx context.Context, rollback *fencing.Output) error {
 	canary := a.inherited.Canary.OfTemplate()
 	if !canary.IsRejected() {

@@ -56,14 +56,14 @@ func unusable(cause string) string {
 		v1alpha1.AnnotationPin, strings.TrimSuffix(cause, "."))
 }
 
-// WithProgress sets the state of a pin whose checkpoint the intent names. It waits for the Ready pods, or for any pod
-// while none runs the checkpoint.
+// WithProgress sets the state of a pin whose checkpoint the intent names. The pin is pending until every pod runs the
+// checkpoint. Terminating pods are ignored. NotReady pods are ignored too, once at least one pod runs it.
 func WithProgress(pin fleetstatus.Pin, pods []fleet.Pod, runsPinned func(fleet.Pod) bool) fleetstatus.Pin {
-	isServed := slices.ContainsFunc(pods, runsPinned)
+	anyRunsPinned := slices.ContainsFunc(pods, runsPinned)
 	var awaited []string
 	for _, pod := range pods {
-		isExcused := pod.Terminating || (pod.Status.NotReady && isServed)
-		if !isExcused && !runsPinned(pod) {
+		isIgnored := pod.Terminating || (pod.Status.NotReady && anyRunsPinned)
+		if !isIgnored && !runsPinned(pod) {
 			awaited = append(awaited, pod.Name)
 		}
 	}
@@ -76,7 +76,8 @@ func WithProgress(pin fleetstatus.Pin, pods []fleet.Pod, runsPinned func(fleet.P
 	return pin
 }
 
-// deploymentResult describes a pin that has been handed to the fleet.
+// deploymentResult describes a pin that has been handed to the fleet. A PodResult identifies outputs by their sequence
+// numbers. The pinned checkpoint is the term's only output, and its number is the constant sequence.
 func deploymentResult(value string, pinned *recovery.Pinned, pods []fleet.Pod, answers []fleet.PodResult) Result {
 	byName := make(map[string]fleet.PodResult, len(answers))
 	for _, answer := range answers {

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// maxSingleReads is the number of unknown objects up to which reading each is preferred to listing all with their
+	// maxSingleReads is the number of uncached objects up to which reading each is preferred to listing all with their
 	// content. It exceeds the usual number of packs.
 	maxSingleReads = 128
 	// customFileMaxAge is how long the content of files in custom resources is reused. A modified CRD can prune their
@@ -93,7 +93,7 @@ func (s *objectCache) get(listed metav1.Object) *storedObject {
 }
 
 // prune forgets the objects that match the selector of a list but were not found. Unless needed is nil, it also forgets
-// the files of other checkpoints.
+// the checkpoint files that are not in needed.
 func (s *objectCache) prune(selector labels.Selector, found []*storedObject, needed map[objectKey]bool) {
 	names := make(sets.Set[string], len(found))
 	for _, object := range found {

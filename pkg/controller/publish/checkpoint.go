@@ -128,7 +128,7 @@ func (p *Publisher) readOrdinary(ctx context.Context) (*v1alpha1.HAProxyCfg, err
 }
 
 // findCheckpoint returns the stored checkpoint of the output, or nil. A checkpoint's name depends
-// on its compressed payload, so another compressor may have stored the same output under a
+// on its compressed payload (spec.retainedPlan), so another compressor may have stored the same output under a
 // different name. If such a checkpoint is promoted, it is returned, and want is changed to use its
 // name and payload.
 func (p *Publisher) findCheckpoint(ctx context.Context, pointers []checkpoint.Pointer, want *v1alpha1.HAProxyCfg) (*v1alpha1.HAProxyCfg, error) {
@@ -140,8 +140,12 @@ func (p *Publisher) findCheckpoint(ctx context.Context, pointers []checkpoint.Po
 		if err != nil {
 			return nil, err
 		}
-		if cfg == nil || string(cfg.UID) != pointer.UID || p.checkUsable(cfg) != nil ||
-			cfg.Name != checkpoint.CheckpointName(p.settings.Template.Name, want.Spec.Checksum, cfg.Spec.RetainedPlan) {
+		matchesPointer := cfg != nil && string(cfg.UID) == pointer.UID
+		if !matchesPointer || p.checkUsable(cfg) != nil {
+			continue
+		}
+		nameMatchesPayload := cfg.Name == checkpoint.CheckpointName(p.settings.Template.Name, want.Spec.Checksum, cfg.Spec.RetainedPlan)
+		if !nameMatchesPayload {
 			continue
 		}
 		// An unreadable payload does not compare equal, so that checkpoint is not reused and is left to garbage

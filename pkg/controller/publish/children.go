@@ -40,7 +40,8 @@ type childSet struct {
 	// claim. All other children get the new claim, which changes their resourceVersion and so
 	// makes a concurrent deletion fail.
 	committed map[objectKey]bool
-	listed    []*storedObject
+	// listed holds the children that were found in the cluster.
+	listed []*storedObject
 }
 
 // desiredObject pairs the desired state of an object with its stored state.

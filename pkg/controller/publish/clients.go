@@ -55,12 +55,27 @@ func NewClients(haptic versioned.Interface, core kubernetes.Interface, namespace
 		verifier: &verifier{},
 		Strict:   func() bool { return false },
 		Pinned:   func(checkpoint.Pointer) bool { return false },
-		outputs:  &kindClient{v1alpha1.KindCfg, "haproxycfgs", namespace, client, &v1alpha1.HAProxyCfg{}, &v1alpha1.HAProxyCfgList{}, newObjectCache(0), written},
+		outputs: &kindClient{
+			name: v1alpha1.KindCfg, resource: "haproxycfgs", namespace: namespace, client: client, written: written,
+			emptyObject: &v1alpha1.HAProxyCfg{}, emptyList: &v1alpha1.HAProxyCfgList{}, cache: newObjectCache(0),
+		},
 		files: []*kindClient{
-			{v1alpha1.KindMapFile, "haproxymapfiles", namespace, client, &v1alpha1.HAProxyMapFile{}, &v1alpha1.HAProxyMapFileList{}, newObjectCache(customFileMaxAge), written},
-			{v1alpha1.KindGeneralFile, "haproxygeneralfiles", namespace, client, &v1alpha1.HAProxyGeneralFile{}, &v1alpha1.HAProxyGeneralFileList{}, newObjectCache(customFileMaxAge), written},
-			{v1alpha1.KindCRTListFile, "haproxycrtlistfiles", namespace, client, &v1alpha1.HAProxyCRTListFile{}, &v1alpha1.HAProxyCRTListFileList{}, newObjectCache(customFileMaxAge), written},
-			{v1alpha1.KindSecret, "secrets", namespace, secrets, &corev1.Secret{}, &corev1.SecretList{}, newObjectCache(0), written},
+			{
+				name: v1alpha1.KindMapFile, resource: "haproxymapfiles", namespace: namespace, client: client, written: written,
+				emptyObject: &v1alpha1.HAProxyMapFile{}, emptyList: &v1alpha1.HAProxyMapFileList{}, cache: newObjectCache(customFileMaxAge),
+			},
+			{
+				name: v1alpha1.KindGeneralFile, resource: "haproxygeneralfiles", namespace: namespace, client: client, written: written,
+				emptyObject: &v1alpha1.HAProxyGeneralFile{}, emptyList: &v1alpha1.HAProxyGeneralFileList{}, cache: newObjectCache(customFileMaxAge),
+			},
+			{
+				name: v1alpha1.KindCRTListFile, resource: "haproxycrtlistfiles", namespace: namespace, client: client, written: written,
+				emptyObject: &v1alpha1.HAProxyCRTListFile{}, emptyList: &v1alpha1.HAProxyCRTListFileList{}, cache: newObjectCache(customFileMaxAge),
+			},
+			{
+				name: v1alpha1.KindSecret, resource: "secrets", namespace: namespace, client: secrets, written: written,
+				emptyObject: &corev1.Secret{}, emptyList: &corev1.SecretList{}, cache: newObjectCache(0),
+			},
 		},
 	}
 }
@@ -91,7 +106,7 @@ func (c *Clients) GetOutput(ctx context.Context, name string) (*v1alpha1.HAProxy
 
 // listFiles lists file objects from the API server, with concurrent requests for the kinds. Checkpoint files that
 // HAPTIC 0.5 wrote have no label in common, so checkpoints use an empty selector, which lists every file in the namespace.
-// See listCached for needed.
+// Objects that are not in needed may be returned without their content. A nil map means that all are needed.
 func (c *Clients) listFiles(ctx context.Context, selector string, needed map[objectKey]bool) ([]*storedObject, error) {
 	lists := make([][]*storedObject, len(c.files))
 	var group errgroup.Group
@@ -298,12 +313,14 @@ func (c *storedObject) update(ctx context.Context, want metav1.Object) (*storedO
 	return c.kind.write(ctx, c.kind.client.Put().Name(c.GetName()).Body(changed))
 }
 
+// setEntries replaces the object's status.deployedToPods.
 func (c *storedObject) setEntries(ctx context.Context, entries []v1alpha1.PodDeploymentStatus) (*storedObject, error) {
 	changed := c.kind.wrap(c.Object.(runtime.Object).DeepCopyObject())
 	*changed.entries = entries
 	return c.kind.updateStatus(ctx, changed.Object)
 }
 
+// apply patches the object's status with a forced server-side apply.
 func (c *storedObject) apply(ctx context.Context, patch []byte, manager string) (*storedObject, error) {
 	return c.kind.write(ctx, c.kind.client.Patch(types.ApplyPatchType).Name(c.GetName()).SubResource("status").
 		Param("fieldManager", manager).Param("force", "true").Body(patch))

@@ -48,12 +48,12 @@ func (p *Publisher) reportRepair(ctx context.Context, r *checkpointPublication) 
 // promoted earlier. If so, it records the cause in r.
 func (r *checkpointPublication) detectLostPromotion(name string) bool {
 	r.damagedObject = r.ordinary
-	named := slices.ContainsFunc(r.pointers, func(p checkpoint.Pointer) bool { return p.Name == name })
+	hasPointer := slices.ContainsFunc(r.pointers, func(p checkpoint.Pointer) bool { return p.Name == name })
 	switch {
-	case named && r.checkpoint == nil:
+	case hasPointer && r.checkpoint == nil:
 		r.cause = fmt.Sprintf("HAProxyCfg/%s was deleted, but status.retainedConfigs still points to it", name)
 		r.damagedObject = nil
-	case named:
+	case hasPointer:
 		r.cause = fmt.Sprintf("the UID of HAProxyCfg/%s does not match its pointer in status.retainedConfigs", name)
 	case r.receipt.stored:
 		r.cause = fmt.Sprintf("HAProxyCfg/%s: the pointer to %s was removed from status.retainedConfigs", r.ordinary.Name, name)
@@ -67,10 +67,12 @@ func (r *checkpointPublication) detectLostPromotion(name string) bool {
 func (r *checkpointPublication) recordVerifyFailure(verdict *checkpoint.Verdict) {
 	r.cause = fmt.Sprintf("%s: %s", verdict.Reason, verdict.Message)
 	r.damagedObject = r.checkpoint
+	// An intact checkpoint fails if no pod has acknowledged it.
 	if verdict.State == checkpoint.Verified {
 		r.cause = fmt.Sprintf("%s: HAProxyCfg/%s has no receipt", checkpoint.ReasonReceiptMissing, r.checkpoint.Name)
 		return
 	}
+	// If the message is about a file, blame the object of that file instead of the checkpoint.
 	i := slices.IndexFunc(verdict.Artifacts, func(a checkpoint.ArtifactVerdict) bool { return a.Message == verdict.Message })
 	if i < 0 {
 		return

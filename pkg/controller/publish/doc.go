@@ -21,9 +21,12 @@
 // preconditions. An object that the API server rejects permanently is not sent again. CheckSize
 // detects oversized outputs before they become the intent.
 //
-// Outside strict mode, lists read metadata, and then only the content that is needed and has a new
-// UID or resourceVersion. Files in custom resources are also read again after 30 seconds. An
-// unchanged checkpoint is verified once. Rehearsals share both through Clients.
+// # Reads
+//
+// Outside strict mode, list requests return only metadata. An object's content is fetched when it is needed,
+// and cached until its UID or resourceVersion changes.
+// Files in custom resources are also read again after 30 seconds. An
+// unchanged checkpoint is verified once. Rehearsals share the cached content and verdicts through Clients.
 //
 // # Receipts
 //
@@ -40,7 +43,8 @@
 // # Pod entries
 //
 // A pod entry is an item of status.deployedToPods that shows what one pod runs. Entries are
-// collected for a second, and written to the ordinary output in one update, or with its new references. In strict mode, each
+// collected for a second, and written to the ordinary output in one update, or together with the
+// references to a new output's files. In strict mode, each entry
 // is applied separately, and files get their entries in a resync that runs every minute.
 // If an object cannot be read, its entries are applied without comparing them first. Entry
 // writes pause during a drain.

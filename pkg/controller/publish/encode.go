@@ -37,7 +37,8 @@ type encodedOutput struct {
 	largestObjectBytes, podEntryBudget int
 	// checkpointBytes is the stored size of the checkpoint's HAProxyCfg.
 	checkpointBytes int
-	// capacityBytes is the stored size of the largest object that is not a Secret. A full pack does not limit a fleet.
+	// capacityBytes is the size that counts toward the fleet's capacity: that of the largest object that is not a Secret.
+	// Secrets are excluded because certificates can be spread over more packs.
 	capacityBytes int
 }
 
@@ -81,7 +82,8 @@ func encode(o *checkpoint.Output, s Settings, previous *encodedOutput) (*encoded
 		e.fileIndex[a.Descriptor] = i
 	}
 	e.setID = checkpoint.SetID(o.Descriptors(), checksums)
-	e.text, e.compressed = compressToFit(o.Configuration, s.CompressionThreshold, maxPlainBytes-objectOverhead-len(payload)-referenceBytes*len(e.files))
+	roomForConfiguration := maxPlainBytes - objectOverhead - len(payload) - referenceBytes*len(e.files)
+	e.text, e.compressed = compressToFit(o.Configuration, s.CompressionThreshold, roomForConfiguration)
 	return e, e.measure(s.Template.Namespace)
 }
 
@@ -168,7 +170,8 @@ func (e *encodedOutput) estimateMaxSize(o *checkpoint.Output) int {
 		}
 		switch {
 		case a.Family == checkpoint.General && isCompressed && maxCompressedSize(a) <= safeObjectBytes:
-			// The plan does not repeat this file. Counting its lines could overestimate: one line of the outcomes has all hosts.
+			// The plan does not repeat this file, so only its own object grows. estimateGrowth would be far too high
+			// for long lines, such as the line in plan.OutcomesPath that lists all hosts.
 			largestGeneralFile = max(largestGeneralFile, maxCompressedSize(a))
 			size += digestBytesPerLine * growthPerByte
 		case !a.Family.IsSecret():
@@ -288,7 +291,8 @@ func (e *encodedOutput) largestContributor() string {
 	size := len(e.text)
 	for i := range e.files {
 		f := &e.files[i]
-		if listed := f.Family == checkpoint.Map || f.Family == checkpoint.CRTList; listed && len(e.payload) > size && len(f.content) > size {
+		repeatedInPlan := f.Family == checkpoint.Map || f.Family == checkpoint.CRTList
+		if repeatedInPlan && len(e.payload) > size && len(f.content) > size {
 			path = f.Path
 			size = len(f.content)
 		}

@@ -26,13 +26,13 @@ func (p *Publisher) checkUsable(cfg *v1alpha1.HAProxyCfg) error {
 }
 
 // ensureOutput creates or updates a HAProxyCfg, except for its status. current is the stored
-// object, or nil if there is none.
+// object, or nil if there is none. wrote is true if a write was needed, even if it failed.
 func (p *Publisher) ensureOutput(ctx context.Context, current, want *v1alpha1.HAProxyCfg) (stored *v1alpha1.HAProxyCfg, wrote bool, err error) {
 	c := &desiredObject{key: objectKey{kind: v1alpha1.KindCfg, name: want.Name}, want: want}
 	if current != nil {
 		c.stored = p.clients.outputs.wrap(current)
 	}
-	if wrote, err = c.needsWrite(); err != nil || !wrote {
+	if needsWrite, err := c.needsWrite(); err != nil || !needsWrite {
 		return current, false, err
 	}
 	if err := p.writeInBatches(ctx, 1, func(int) error { return p.writeObject(ctx, c) }); err != nil {
@@ -89,11 +89,11 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 	if err != nil {
 		return false, err
 	}
-	before := map[objectKey]bool{}
+	committed := map[objectKey]bool{}
 	if current != nil {
-		before = referencedObjects(current)
+		committed = referencedObjects(current)
 	}
-	found, err := p.clients.listFiles(ctx, ordinaryLabels(want.Name).String(), nil)
+	listed, err := p.clients.listFiles(ctx, ordinaryLabels(want.Name).String(), nil)
 	if err != nil {
 		return false, err
 	}
@@ -104,7 +104,7 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 	name := ordinaryNames(cfg)
 	files, wroteFiles, err := p.ensureChildren(ctx, e, childSet{
 		owner: outputOwner(cfg), labels: ordinaryLabels(cfg.Name), claim: rand.Text(),
-		name: name, committed: before, listed: found,
+		name: name, committed: committed, listed: listed,
 	})
 	if err != nil {
 		return true, err
@@ -112,10 +112,10 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 	refs := e.references(cfg.Namespace, name)
 	changed = wroteSpec || wroteFiles
 	// If only the spec changed, the references are already correct and the status update is skipped. The next
-	// promotion, update of pod entries or periodic verification sets observedGeneration.
+	// promotion, update of status.deployedToPods or periodic verification sets observedGeneration.
 	onlySpecChanged := wroteSpec && reflect.DeepEqual(cfg.Status.AuxiliaryFiles, refs)
 	if !onlySpecChanged {
-		p.statuses.budget = e.podEntryBudget // The entries must fit beside the new spec.
+		p.statuses.budget = e.podEntryBudget // status.deployedToPods must fit into the object beside the new spec.
 		var wroteStatus bool
 		cfg, wroteStatus, err = p.commitReferences(ctx, cfg, refs)
 		changed = changed || wroteStatus
@@ -129,7 +129,7 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 	want.Status.AuxiliaryFiles = refs // cfg may lack lists that an outdated CRD pruned.
 	named := referencedObjects(want)
 	self := outputOwner(cfg)
-	if err := p.deleteChildren(ctx, found, func(c *storedObject) bool {
+	if err := p.deleteChildren(ctx, listed, func(c *storedObject) bool {
 		return !named[c.key()] && isControlledBy(c, self)
 	}); err != nil {
 		return changed, fmt.Errorf("delete files of earlier outputs: %w", err)
@@ -138,7 +138,7 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 }
 
 // commitReferences writes the references of the ordinary output. Each write stores the whole object again, so outside
-// strict mode it also carries the pending pod entries, unless the API server rejects them.
+// strict mode it also carries the pending entries of status.deployedToPods, unless the API server rejects them.
 func (p *Publisher) commitReferences(ctx context.Context, cfg *v1alpha1.HAProxyCfg, refs *v1alpha1.AuxiliaryFileReferences) (stored *v1alpha1.HAProxyCfg, wrote bool, err error) {
 	if !p.clients.Strict() {
 		p.collectEntries(time.Now())

@@ -20,15 +20,23 @@ import (
 )
 
 // This file writes pod entries: the items of status.deployedToPods, which show what each pod runs. podStatusTracker
-// decides which are due. There are two ways to write them:
+// decides which are due. The comments use these terms:
 //
-//   - By default, one status update writes all entries to the ordinary output (updateEntries).
-//   - In strict mode, each entry is a server-side apply of its own (applyEntry), and files get entries too. The default
-//     mode also applies entries one by one if its update is rejected, or if the ordinary output is unread.
+//   - A resync is a pass that also removes and repairs stored entries. It runs every minute, and when the set of pods
+//     changes.
+//   - An object is unread if reading it has failed. A placeholder with its last known name and UID stands for it, which
+//     is enough for a server-side apply, but not for an update.
+//   - A write is rejected if the API server will never accept it as it is (errRejected).
+//   - A pod is visible if its entry fits within the size limit of the objects. The other pods are hidden: they get no
+//     entry.
 //
-// An object is unread if reading it has failed, so that a placeholder with its last known name and UID stands for it. A
-// resync is a pass that also removes and repairs stored entries. It runs every minute, and when the set of pods
-// changes.
+// applyEntries chooses how to write:
+//
+//   - By default, one status update writes all entries to the ordinary output (updateEntries). If the output is unread or
+//     the update is rejected, each entry is written with its own server-side apply instead (applyEntry).
+//   - Strict mode always uses applyEntry. In a resync, it also writes entries to the child objects of the output's files.
+//
+// After an apply to the ordinary output, applyEntry calls updateEntries too, but only to remove leftover fields.
 
 const (
 	// managerPrefix is the prefix of the field managers that apply pod entries. Each pod has its
@@ -43,7 +51,7 @@ const (
 	// fleet reload one after another, and some report twice.
 	entryBatchDelay = time.Second
 	// leaseCheckValidity is how long status.deployedToPods may be written after checking that the
-	// term still holds both Leases.
+	// term still holds the leader election Lease and the Lease that stores the intent.
 	leaseCheckValidity = time.Second
 )
 
@@ -116,9 +124,8 @@ func (p *Publisher) collectEntries(now time.Time) {
 	}
 }
 
-// applyEntries applies the pending entries to the ordinary output. In a resync, it also applies
-// every entry that is missing from the output or its files. It returns errApplyLimit if entries
-// remain after maxAppliesPerStep writes.
+// applyEntries writes the pending entries to the ordinary output. In a resync, it also removes obsolete entries
+// and restores missing ones. It returns errApplyLimit if entries remain after maxAppliesPerStep writes.
 //
 // Files get entries only in strict mode, and only in a resync, so that the number of writes per
 // reload does not depend on the number of changed files.
@@ -141,17 +148,17 @@ func (p *Publisher) applyEntries(ctx context.Context, resync bool) error {
 	if p.clients.Strict() {
 		return p.applyOneByOne(ctx, targets, visible, ordinary, resync)
 	}
-	// Each write stores the whole object again, so one update carries all entries. If that is impossible, they
-	// are applied one by one, so that an invalid entry does not hide the others.
+	// Each write stores the whole object again, so prefer one update that carries all entries.
 	if !output.isUnread() {
 		err := p.updateEntries(ctx, output, visible)
 		if err == nil {
 			clear(p.statuses.dirty)
 		}
 		if !errors.Is(err, errRejected) {
-			return err
+			return err // The update succeeded, or a later pass retries it.
 		}
 	}
+	// The output is unread, or the update was rejected. Applies need no stored copy, and an invalid entry fails alone.
 	return p.applyOneByOne(ctx, []*storedObject{output}, visible, ordinary, resync)
 }
 
@@ -177,7 +184,7 @@ func (p *Publisher) applyOneByOne(ctx context.Context, targets []*storedObject, 
 			}
 		}
 	}
-	clear(p.statuses.dirty) // The remaining entries were rejected or do not fit.
+	clear(p.statuses.dirty) // Pods that are still dirty are hidden or have a rejected entry, so do not retry them.
 	return nil
 }
 
@@ -233,7 +240,7 @@ func (p *Publisher) readEntryFiles(ctx context.Context, ordinary *v1alpha1.HAPro
 	return files
 }
 
-// removeEntries removes the entries of deleted pods, and those that no longer fit, from targets. Outside strict mode,
+// removeEntries removes the entries of deleted and hidden pods from targets. Outside strict mode,
 // it removes all entries from files. It does nothing until the set of pods is known.
 //
 // Checkpoints are never targets, because a receipt must outlive its pod.
@@ -260,18 +267,18 @@ func (p *Publisher) removeEntries(ctx context.Context, targets []*storedObject) 
 	})
 }
 
-// applyEntry writes one entry with server-side apply and records the resulting state of the
-// object. A permanent rejection is logged and recorded, not returned.
+// applyEntry writes one entry with server-side apply. It records the result in the tracker, which uses it to decide
+// whether to apply the entry again. If the apply is rejected, it returns nil, so that the other entries are still written.
 func (p *Publisher) applyEntry(ctx context.Context, target *storedObject, entry v1alpha1.PodDeploymentStatus) error {
 	if err := p.checkLeasesForEntry(ctx, target); err != nil {
 		return err
 	}
 	manager := managerOf(entry.PodName)
 	updated, err := target.apply(ctx, entryPatch(target, entry), manager)
-	known := appliedEntry{uid: target.GetUID(), entry: entry, resync: p.statuses.resyncs}
+	applied := appliedEntry{uid: target.GetUID(), entry: entry, resync: p.statuses.resyncs}
 	switch {
 	case target.isUnread() && apierrors.IsNotFound(err):
-		known.uid = "" // The next verification creates the object again.
+		applied.uid = "" // The object is gone. It needs the entry again once the publisher has recreated it.
 	case err != nil:
 		err = wrapWriteError(err, "apply the entry of pod %s to %s %s", entry.PodName, target.kind.name, target.GetName())
 		if !errors.Is(err, errRejected) {
@@ -279,20 +286,22 @@ func (p *Publisher) applyEntry(ctx context.Context, target *storedObject, entry 
 		}
 		p.metrics.Publishes.WithLabelValues(whatStatus, "refused").Inc()
 		klog.FromContext(ctx).Error(err, "API server rejected a pod status entry, will not retry")
-		known.rejected = true
+		applied.rejected = true
 	default:
 		if target.kind == p.clients.outputs {
 			// An apply cannot remove a field that an update wrote, such as an error from before strict mode was turned on.
+			// updateEntries removes such fields, and writes nothing if there are none.
 			if err := p.updateEntries(ctx, updated, []string{entry.PodName}); err != nil {
 				return err
 			}
 		}
-		known.managed = managedBy(updated, manager)
+		// Remember this manager's metadata.managedFields. If they differ later, the entry is applied again.
+		applied.managed = managedBy(updated, manager)
 		if !target.isUnread() {
 			target.Object = updated.Object
 		}
 	}
-	p.statuses.applied[appliedKey{pod: entry.PodName, object: target.key()}] = known
+	p.statuses.applied[appliedKey{pod: entry.PodName, object: target.key()}] = applied
 	return nil
 }
 

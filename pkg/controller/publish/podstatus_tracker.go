@@ -14,8 +14,8 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// podStatusTracker tracks the desired and the applied pod entries. It is guarded by
-// Publisher.busy. Other goroutines queue their updates in the Publisher.
+// podStatusTracker tracks the desired and the applied pod entries, the items of status.deployedToPods. It is
+// guarded by Publisher.busy. Other goroutines queue their updates in the Publisher.
 //
 // See podstatus.go for an overview, and for the terms "resync" and "unread".
 type podStatusTracker struct {
@@ -173,6 +173,7 @@ func (s *podStatusTracker) entryToApply(target *storedObject, pod, outputChecksu
 	return entry, !was.rejected && (reportedAgain || !was.presentIn(target))
 }
 
+// presentIn reports whether target is the same object, and still has the entry and its managed fields unchanged.
 func (a appliedEntry) presentIn(target *storedObject) bool {
 	if target.GetUID() != a.uid || !reflect.DeepEqual(managedBy(target, managerOf(a.entry.PodName)), a.managed) {
 		return false

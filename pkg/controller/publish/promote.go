@@ -24,7 +24,7 @@ import (
 // changed means that the pointer list was written.
 func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (changed bool, err error) {
 	cfg := pub.checkpoint
-	// Intent also checks the Leases, which the status update below requires.
+	// Reading the intent also verifies that this term still leads, which must precede the status update below.
 	intent, err := p.fence.Intent(ctx)
 	if err != nil {
 		return false, fmt.Errorf("promote checkpoint %s: read the intent: %w", cfg.Name, err)
@@ -99,8 +99,8 @@ func (p *Publisher) notePromoted(r receipt, pointer checkpoint.Pointer, kept []c
 	p.mu.Unlock()
 }
 
-// retiredSecretGrace is how long the predecessor stays although it has a private key that is no longer served. Readers such
-// as the change log need some time to compare it with the newest checkpoint.
+// retiredSecretGrace is how long the previous checkpoint is kept although it has a private key that is no longer served.
+// Readers such as the change log need some time to compare it with the newest checkpoint.
 const retiredSecretGrace = verifyInterval / 2
 
 // hasRetiredSecrets reports whether older checkpoints store keys or other secret files that this one does not.
@@ -146,7 +146,7 @@ func (p *Publisher) writePointers(ctx context.Context, ordinary *v1alpha1.HAProx
 	if err != nil {
 		return wrapWriteError(err, "write the pointers of output %s", ordinary.Name)
 	}
-	// An outdated CRD prunes replacedAt. That only costs the earlier checkpoints, so it is not an error.
+	// An outdated CRD prunes replacedAt. That only shortens the history of earlier checkpoints, so the comparison ignores it.
 	stored, _ := convert.PointersAndPods(c.haproxyCfg())
 	if !slices.EqualFunc(stored, kept, checkpoint.Pointer.SameTarget) {
 		return fmt.Errorf("%w: HAProxyCfg/%s: the API server did not store status.retainedConfigs as written; check that the HAProxyCfg CRD has this field", errNotVerified, ordinary.Name)
@@ -161,9 +161,9 @@ func (p *Publisher) writePointers(ctx context.Context, ordinary *v1alpha1.HAProx
 // the pointer list was deleted. Files that a checkpoint from HAPTIC 0.5 or 0.6 owns are left to
 // the Kubernetes garbage collector.
 //
-// found must have been listed before this call reads the references. A file that was created after that list is then
-// not considered for deletion until the next collection.
-func (p *Publisher) collectGarbage(ctx context.Context, pointers []checkpoint.Pointer, intended string, found []*storedObject) error {
+// files are the candidates for deletion. They must have been listed before this call, so that a file created since
+// is not considered for deletion until the next collection.
+func (p *Publisher) collectGarbage(ctx context.Context, pointers []checkpoint.Pointer, intended string, files []*storedObject) error {
 	stored, err := p.listCheckpoints(ctx)
 	if err != nil {
 		return err
@@ -201,7 +201,7 @@ func (p *Publisher) collectGarbage(ctx context.Context, pointers []checkpoint.Po
 		}
 		maps.Copy(referenced, referencedObjects(cfg))
 	}
-	return p.deleteChildren(ctx, found, func(c *storedObject) bool {
+	return p.deleteChildren(ctx, files, func(c *storedObject) bool {
 		return !referenced[c.key()] && p.isShared(c)
 	})
 }

@@ -47,12 +47,13 @@ type Publisher struct {
 	encodeMu sync.Mutex
 
 	mu sync.Mutex
-	// accepted is the newest accepted output in render order.
+	// accepted is the output with the highest sequence that EnqueueOutput has received.
 	accepted *acceptedOutput
 	receipts receiptQueue
 	// pointers is the committed pointer list as this term last saw it.
 	pointers []checkpoint.Pointer
-	entries  map[string]v1alpha1.PodDeploymentStatus
+	// entries holds the entries for status.deployedToPods, by pod name.
+	entries map[string]v1alpha1.PodDeploymentStatus
 	// pods maps pod names to UIDs. It is nil until SetPods is called.
 	pods    map[string]string
 	blocked bool
@@ -265,8 +266,8 @@ const verifyInterval = time.Minute
 
 // Fence is the leadership term that authorizes a Publisher's writes.
 type Fence interface {
-	// Check returns an error unless the term holds both Leases. The error wraps fencing.ErrFenced
-	// if the term has lost them.
+	// Check returns an error unless the term holds the leader-election Lease and the retained-state Lease.
+	// The error wraps fencing.ErrFenced if the term has lost them.
 	Check(ctx context.Context) error
 	// Intent performs the same check as Check and returns the recorded intent.
 	Intent(ctx context.Context) (fencing.Intent, error)

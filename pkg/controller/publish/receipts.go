@@ -9,7 +9,7 @@ import (
 )
 
 // maxReceipts limits the queue, because each receipt keeps a whole output in memory. There is room
-// for the newest checkpoint, the intended output, the newest receipt, and a fallback in case the
+// for the newest checkpoint, the intended output, the latest receipt, and a fallback in case the
 // API server rejects that receipt's checkpoint.
 const maxReceipts = 4
 
@@ -98,7 +98,7 @@ func (q *receiptQueue) oldestDroppable() int {
 	return oldest
 }
 
-// latest returns the newest receipt in render order that was not rejected, or nil.
+// latest returns the receipt with the highest sequence that was not rejected, or nil.
 func (q *receiptQueue) latest() *receipt {
 	var last *receipt
 	for i := range q.queue {
@@ -109,7 +109,7 @@ func (q *receiptQueue) latest() *receipt {
 	return last
 }
 
-// newestRejected reports whether the newest receipt in the queue was rejected permanently.
+// newestRejected reports whether the receipt with the highest sequence was rejected permanently. It is unrelated to q.newest.
 func (q *receiptQueue) newestRejected() bool {
 	last := q.latest()
 	return slices.ContainsFunc(q.queue, func(r receipt) bool {

@@ -114,8 +114,8 @@ func (p *Publisher) syncCheckpointsIfDue(ctx context.Context) time.Duration {
 	})
 }
 
-// waitAfterCheckpoint returns the wait, at most Interval, after an attempt that wrote this many bytes. A mere verification
-// delays nothing.
+// waitAfterCheckpoint returns the wait, at most Interval, after an attempt that wrote this many bytes. An attempt that
+// wrote nothing causes no wait.
 //
 // The time that the attempt took counts as waiting. Otherwise, with a change every ten seconds, a checkpoint that takes
 // two seconds and then waits for ten would make each of its successors two seconds later.
@@ -139,7 +139,7 @@ func (p *Publisher) reportCheckpointResult(ctx context.Context, now time.Time, e
 		return
 	}
 	if err == nil && newestRejected {
-		return
+		return // success would clear the reported rejection
 	}
 	persists := p.checkpointThrottle.failures > 0 && now.Sub(p.checkpointThrottle.failingSince) >= failureGracePeriod
 	if err == nil || errors.Is(err, errRejected) || persists {
@@ -178,7 +178,7 @@ func (p *Publisher) encodeCached(o *checkpoint.Output) (*encodedOutput, error) {
 }
 
 // encodingFor returns the encoding of o for a publication, and keeps it for the next publication of
-// the same kind.
+// the same kind. what names that kind: the ordinary output or a checkpoint.
 func (p *Publisher) encodingFor(what string, o *checkpoint.Output) (e *encodedOutput, err error) {
 	if e = p.encodings[what]; e == nil || e.output != o {
 		e, err = p.encodeCached(o)

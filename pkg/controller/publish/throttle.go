@@ -36,7 +36,7 @@ func (s *throttle) due(interval time.Duration) time.Time {
 // record notes the end of an attempt. After a failure, it delays the next one with exponential backoff.
 func (s *throttle) record(now time.Time, err error) {
 	if errors.Is(err, errBlocked) {
-		return
+		return // publishing is suspended while rendering fails, which does not count as an attempt
 	}
 	s.last = now
 	if err == nil {

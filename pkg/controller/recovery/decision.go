@@ -59,7 +59,7 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 	}
 
 	// 2. Read the checkpoint, and verify all of its content.
-	others := maxCheckpoints
+	otherCheckpoints := maxCheckpoints
 	var cache Cache
 	prepare := func(output *checkpoint.Output) (*fleet.Prepared, error) { return prepareCheckpoint(output, nil) }
 	validate := r.config.Check
@@ -68,9 +68,9 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 		cache = r.config.Cache
 		prepare = r.rehearsed.prepare
 		validate = r.checkAtBoundedRate
-		others = 0 // other checkpoints cannot change the decision, and only a recovery reports their damage
+		otherCheckpoints = 0 // they cannot change the decision, and only a recovery reports their damage
 	}
-	choice, refusal := r.chooseStored(ctx, intent, others, cache)
+	choice, refusal := r.chooseStored(ctx, intent, otherCheckpoints, cache)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -117,7 +117,8 @@ func (r *Recovery) chooseStored(ctx context.Context, intent fencing.Intent, othe
 	return choice, nil
 }
 
-// prepareCheckpoint reuses the digests of the files that have the same bytes in before, which may be nil.
+// prepareCheckpoint prepares an output for the agents with sequence 0, which marks a recovery. It reuses the digests of
+// the files that have the same bytes in before, which may be nil.
 func prepareCheckpoint(output *checkpoint.Output, before *fleet.Prepared) (*fleet.Prepared, error) {
 	// The template that produced the checkpoint is not known, so none of its text may be quoted.
 	return fleet.Prepare(output, 0, before, func(text string) string { return redact.ForOutput(output).Message(text) })
@@ -195,7 +196,7 @@ func haproxyRefusal(choice *selection.Choice, target *fleet.Prepared, verdict ch
 // the pod is read anyway, because it may have become unreachable.
 //
 // earlier holds the observations from the beginning of the same attempt, if any. A pod that was
-// unreachable and ignored then is not waited for again, unless the pod or the mode has changed.
+// unreachable and ignored then is not waited for again, unless the pod has changed or strict mode is now on.
 func (r *Recovery) observePods(ctx context.Context, maxAge time.Duration, earlier ...observation) (observed []observation) {
 	strict := r.config.Strict()
 	for _, m := range r.fleet.Members() {

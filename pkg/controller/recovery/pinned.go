@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
-// Pinned is a verified checkpoint that a pin names. It has the form and the identity in which it was stored.
+// Pinned is a verified checkpoint that a pin names. Its output keeps the stored content, checksum and plan ID.
 type Pinned struct {
 	*fleet.Prepared
 	// Name is the name of the RetainedCheckpoint.
@@ -32,11 +32,12 @@ func (r *Recovery) LoadPinned(ctx context.Context, pin string, intended checkpoi
 	if refusal != nil {
 		return nil, refusal
 	}
+	// readSnapshot selects checkpoints by an intent, so pass one that has only the pinned checksum.
 	snapshot, err := r.readSnapshot(ctx, fencing.Intent{Checksum: pointer.Checksum}, 0, nil)
 	if err != nil {
 		return nil, err
 	}
-	snapshot.Before = ordinary // the pointers must not have changed since the pin was resolved
+	snapshot.Before = ordinary // makes ChoosePinned refuse if the pointers have changed since the pin was resolved
 	choice, refusal := selection.ChoosePinned(r.config.Template, snapshot, pin, intended)
 	if refusal != nil {
 		return nil, refusal

@@ -181,7 +181,9 @@ func (r *Recovery) SetRenderError(reason, message string) {
 	next := renderError{reason: reason, message: message}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.fleet.RecoveryContext().Err() == nil && (r.renderErr == nil || *r.renderErr != next) {
+	stopped := r.fleet.RecoveryContext().Err() != nil
+	isNewCause := r.renderErr == nil || *r.renderErr != next
+	if !stopped && isNewCause {
 		r.renderErr = &next
 		r.fleet.Wake()
 	}
@@ -227,7 +229,7 @@ func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, renderErr r
 	}
 	bootstrap, refusals := checkAgreement(observed, r.config.Template.UID, nil)
 	if len(bootstrap) == 0 && r.config.Strict() {
-		// ADR-0033 reports that no checkpoint qualifies even if no pod needs one yet.
+		// Strict mode (ADR-0033) reports that no checkpoint qualifies even if no pod needs one yet.
 		_, err := r.selectCheckpoint(recoveryCtx, observed, check.Recovery)
 		if refusal, ok := errors.AsType[*selection.Refusal](err); ok && recoveryCtx.Err() == nil {
 			report(refusal)

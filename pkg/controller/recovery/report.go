@@ -17,7 +17,7 @@ import (
 )
 
 // reportRefusal updates the metrics and health message for a refusal. Unless the refusal is
-// transient, it also emits an event.
+// transient, it also emits an event. excluded lists the selected pods that do not count, each as "name (reason)".
 func (r *Recovery) reportRefusal(ctx context.Context, refusal *selection.Refusal, renderErr renderError, excluded []string) {
 	r.metrics.Refusals.WithLabelValues(string(refusal.Reason())).Inc()
 	r.setHealth(refusal.Error() + formatOtherRefusals(refusal))
@@ -101,7 +101,7 @@ func (r *Recovery) syncActiveRecovery(ctx context.Context) bool {
 }
 
 // finishRecovery clears the active recovery on the Lease after a newly rendered output has
-// converged on all pods.
+// converged on all pods. It returns the delay until the next attempt.
 func (r *Recovery) finishRecovery(ctx context.Context) time.Duration {
 	r.metrics.Active.Set(0)
 	if r.active != nil {

@@ -29,7 +29,7 @@ type Served struct {
 //  2. The newest verified checkpoint.
 //  3. The pod that runs the output of canary.
 //
-// A pod's TLS names are known only as far as Served.Checkpoint has the same files.
+// A pod reports only its plan, so its TLS names are taken from Served.Checkpoint, where that has the same files.
 //
 // It returns an error if the API server cannot be read, or if a Ready pod does not report its plan and nothing else is
 // known. The caller should retry later. Served changes nothing and does not depend on Run.
@@ -86,7 +86,7 @@ func (r *Recovery) readStoredOutputs(ctx context.Context) (stored storedOutputs,
 		return stored, err
 	}
 	owner := convert.ControllerOwner(&ordinary.ObjectMeta)
-	template.UID = owner.UID
+	template.UID = owner.UID // the owner may be a deleted template with the same name
 	pointers, _ := convert.PointersAndPods(ordinary)
 	if len(pointers) == 0 || template.OwnerProblem(owner, ordinary.Namespace) != "" {
 		return stored, nil
@@ -98,7 +98,8 @@ func (r *Recovery) readStoredOutputs(ctx context.Context) (stored storedOutputs,
 	want := intent.Output()
 	for i, pointer := range pointers {
 		mayBeIntended := stored.intended == nil && pointer.Checksum == want.Checksum
-		if !mayBeIntended && (stored.newest != nil || i >= maxCheckpoints) {
+		mayBeNewest := stored.newest == nil && i < maxCheckpoints
+		if !mayBeIntended && !mayBeNewest {
 			continue
 		}
 		cfg, err := r.getHAProxyCfg(ctx, pointer.Name)

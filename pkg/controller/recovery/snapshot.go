@@ -28,7 +28,8 @@ const (
 	// maxCheckpoints limits how many checkpoints are read in addition to those that match the
 	// intent. Holdfast keeps at most this many, but HAPTIC's pointer list is unbounded.
 	maxCheckpoints = checkpoint.MaxPointers
-	// maxNamedSecrets is the number of Secrets up to which each is read by name. It exceeds the packs of two checkpoints.
+	// maxNamedSecrets is the number of Secrets up to which each is read by name. Above it, all are listed.
+	// It is higher than the number of packs that two checkpoints can have.
 	maxNamedSecrets = 256
 	// maxSecretReads limits the concurrent reads by name. One after another, they would time out on a slow API server.
 	maxSecretReads = 32
@@ -177,6 +178,7 @@ func (r *Recovery) listChildren(ctx context.Context) ([]*checkpoint.StoredChild,
 	return r.appendSecrets(ctx, children, fields.Everything())
 }
 
+// listCustomFiles returns the children that are custom resources, which are all except the Secrets.
 func (r *Recovery) listCustomFiles(ctx context.Context) ([]*checkpoint.StoredChild, error) {
 	stored := r.config.Haptic.HapticV1alpha1()
 	namespace := r.config.Template.Namespace

@@ -57,7 +57,8 @@ type Replica struct {
 	RecoveryMetrics *recovery.Metrics
 }
 
-// Announce sends a term's epoch to every discovered agent. It returns the epoch floors of the agents that reject it.
+// Announce sends a term's epoch to every discovered agent. For each agent that rejects it, floors has the highest epoch
+// that the agent has seen.
 func (r *Replica) Announce(ctx context.Context, template *v1alpha1.HAProxyTemplateConfig, term *election.Term) (floors []uint64) {
 	pods, _ := r.Pods.Pods()
 	owner := checkpoint.Template{Namespace: template.Namespace, Name: template.Name, UID: string(template.UID)}
@@ -69,7 +70,8 @@ func (r *Replica) NewPublishClients(template *v1alpha1.HAProxyTemplateConfig) pu
 	clients := publish.NewClients(r.Haptic, r.Kubernetes, template.Namespace)
 	clients.Strict = func() bool { return cmp.Or(r.Templates.Current(), template).Spec.Recovery.Strict }
 	clients.Pinned = func(pointer checkpoint.Pointer) bool {
-		// No intent is needed, because a promotion keeps the intent's checkpoint anyway.
+		// Without the intent's checksum, a pin to the current checkpoint matches nothing. That is harmless, because
+		// a promotion keeps the intent's checkpoint anyway.
 		_, err := selection.ResolvePin(r.Templates.Current().Pin(), []checkpoint.Pointer{pointer}, "")
 		return err == nil
 	}

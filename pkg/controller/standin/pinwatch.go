@@ -19,7 +19,8 @@ type pinWatch struct {
 	standIn *standIn
 
 	mu sync.Mutex
-	// observed is the result of the last comparison. differs means that it found work for a term.
+	// observed is the result of the last comparison. differs means that the intent or a pod does not have the pinned
+	// output, so a term must apply it.
 	observed fleetstatus.Pin
 	differs  bool
 	// failure says why the last term did not apply the pin, or is zero.
@@ -33,7 +34,7 @@ type pinTarget struct {
 	plan   fleet.PlanIdentity
 }
 
-// run works until ctx ends.
+// run periodically compares the fleet with the pinned checkpoint until ctx ends.
 func (w *pinWatch) run(ctx context.Context) {
 	s := w.standIn
 	s.replica.Metrics.Pinned.Set(1)
@@ -100,7 +101,7 @@ func (w *pinWatch) setObserved(observed fleetstatus.Pin, differs bool) {
 	w.differs = differs
 }
 
-// setResult takes the result of a term.
+// setResult records why a term could not apply the pin, or clears the previous failure.
 func (w *pinWatch) setResult(result pin.Result) {
 	var failure fleetstatus.Pin
 	if result.Blocked || result.State == fleetstatus.PinUnusable {

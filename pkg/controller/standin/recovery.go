@@ -37,7 +37,7 @@ type recoveryController struct {
 	// renewals. ledAt is the local time at which it was first read.
 	renewTime *metav1.MicroTime
 	ledAt     time.Time
-	// standIn is nil while a controller leads.
+	// standIn starts bootstrap pods and applies the pin in place of a leader. It is nil while a controller leads.
 	standIn *standIn
 }
 

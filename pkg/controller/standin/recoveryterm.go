@@ -61,7 +61,7 @@ func (r *recoveryTerm) Lead(ctx context.Context, term *election.Term) {
 		}
 		background.Go(func() { r.applyPin(ctx, applier) })
 	}
-	// The pod informer wakes only the fleets of ordinary terms.
+	// The pod informer wakes only the fleets of terms that render, so this term polls.
 	background.Go(func() { wait.Until(f.Wake, recoveryPollInterval, ctx.Done()) })
 	recoverer.Run(ctx)
 }
@@ -106,8 +106,8 @@ func (r *recoveryTerm) Drain(ctx context.Context, _ *election.Term) {
 	}
 }
 
-// Event emits a Warning event on the template and its DeploymentIntent. A lasting refusal also ends the term,
-// because a controller that renders may still start the pods.
+// Event emits a Warning event on the template and its DeploymentIntent. EventUnavailable, a lasting refusal to
+// recover, also ends the term, because a controller that renders may still start the pods.
 func (r *recoveryTerm) Event(reason, note string) {
 	t := r.template
 	r.replica.Events.Event(t, corev1.EventTypeWarning, reason, note)

@@ -45,7 +45,7 @@ type standIn struct {
 	template *v1alpha1.HAProxyTemplateConfig
 	leases   election.LeaseClient
 	intent   storedIntent
-	// fleet and recovery only read.
+	// fleet and recovery run outside of any term, so they only read pods and checkpoints, for example for rehearsals.
 	fleet    *fleet.Fleet
 	recovery *recovery.Recovery
 	pin      pinWatch
@@ -114,7 +114,7 @@ func (s *standIn) leadTerms(ctx context.Context) {
 		if s.template.Pin() != "" {
 			s.fleet.PodsChanged.Raise() // the last rehearsal may be about the replaced intent
 		}
-		// The pause doubles for as long as terms leave pods waiting.
+		// The delay doubles for as long as terms leave pods waiting.
 		if len(s.waitingPods(ctx, nil)) == 0 {
 			delay = minDelay
 		}
@@ -144,7 +144,8 @@ func (s *standIn) hasIntent(ctx context.Context) bool {
 }
 
 // leadOneTerm takes part in the ordinary leader election. It releases the Lease and returns when no pod waits any
-// longer, when the pods have answered for the pin, when the recovery is refused, or at the timeout.
+// longer, when the pods have loaded or rejected the pinned checkpoint or keep failing, when the recovery is refused,
+// or at the timeout.
 func (s *standIn) leadOneTerm(ctx context.Context, settings election.Settings, waiting []string) error {
 	var background sync.WaitGroup
 	defer background.Wait()
@@ -203,8 +204,8 @@ func (s *standIn) readPods(ctx context.Context) ([]fleet.Pod, []*api.State) {
 	return pods, states
 }
 
-// rehearse runs dry runs of recovery until ctx ends. No other sender may be left, so a problem of this process's
-// sender counts as an obstacle.
+// rehearse runs dry runs of recovery until ctx ends. This process may be the only one that still streams endpoints,
+// so a problem of its endpoint sender counts as an obstacle to recovery.
 func (s *standIn) rehearse(ctx context.Context) {
 	checkSender := func() { s.recovery.SetEndpointsProblem(s.replica.Sender.Problem()) }
 	checkSender()

@@ -68,25 +68,25 @@ func (w *addressWriter) update(r ingress.Report) {
 	w.last = r
 	targets := make(map[cache.ObjectName]target, len(r.Served))
 	for _, i := range r.Served {
-		targets[cache.MetaObjectToName(i)] = target{i, stateServed}
+		targets[cache.MetaObjectToName(i)] = target{rendered: i, state: stateServed}
 	}
 	for _, i := range r.Unserved {
-		targets[cache.MetaObjectToName(i)] = target{i, stateUnserved}
+		targets[cache.MetaObjectToName(i)] = target{rendered: i, state: stateUnserved}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for name, before := range w.targets {
 		if _, found := targets[name]; !found {
-			targets[name] = target{before.rendered, stateReleased}
+			targets[name] = target{rendered: before.rendered, state: stateReleased}
 		}
 	}
-	moved := len(r.Addresses) > 0 && (!w.publishing || !reflect.DeepEqual(r.Addresses, w.addresses))
+	addressesChanged := len(r.Addresses) > 0 && (!w.publishing || !reflect.DeepEqual(r.Addresses, w.addresses))
 	w.publishing = len(r.Addresses) > 0
-	if moved {
+	if addressesChanged {
 		w.addresses = r.Addresses
 	}
 	for name, t := range targets {
-		if moved || t != w.targets[name] {
+		if addressesChanged || t != w.targets[name] {
 			w.queue.Add(name)
 		}
 	}

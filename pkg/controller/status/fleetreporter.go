@@ -23,7 +23,8 @@ import (
 )
 
 const (
-	// verdictInterval is the longest time between two evaluations of the verdicts. Deadlines pass without a notification.
+	// verdictInterval is the longest time between two evaluations of the verdicts. A verdict can change merely because
+	// a deadline passes, and nothing calls Wake for that.
 	verdictInterval = 5 * time.Second
 	// MinVerdictInterval bounds the write rate while a verdict or a held input keeps changing.
 	MinVerdictInterval = time.Second
@@ -251,8 +252,8 @@ func setProgress(pod *fleetstatus.Pod, known fleet.PodProgress, discovered bool)
 			pod.State = fleetstatus.PodUnverified
 		}
 	} else {
-		// The API server sees the pod become Ready before the next report. A new pod is current by then, but one
-		// that has been cut off may not be.
+		// holdfast-apiserver may see the pod become Ready before the next report. A new pod runs the current output by
+		// then. A pod with an earlier output and an overdue update may not, so mark it as unverified in advance.
 		if known.Loaded > 0 && known.State == fleetstatus.PodOverdue {
 			pod.State = fleetstatus.PodUnverified
 		}

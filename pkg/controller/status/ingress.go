@@ -45,7 +45,7 @@ type IngressWriter struct {
 	problems  *problemReporter
 }
 
-// NewIngressWriter returns a writer. The caller must call Run, which releases the queue.
+// NewIngressWriter returns a writer. The caller must call Run, which shuts down the writer's workqueue when it ends.
 func NewIngressWriter(config IngressConfig) *IngressWriter {
 	return &IngressWriter{
 		newest:    make(chan ingress.Report, 1),

@@ -103,20 +103,20 @@ func (o *problemReporter) update(r ingress.Report) {
 // reportEnded emits the events about those of o.problems that have ended. It modifies stillPresent.
 func (o *problemReporter) reportEnded(served map[model.Object]*networkingv1.Ingress, stillPresent map[problemKey]bool) {
 	for key, before := range o.problems {
-		now := served[key.Object]
-		wasWarned := now != nil && now.UID == key.uid && !before.sent.IsZero()
+		current := served[key.Object]
+		wasWarned := current != nil && current.UID == key.uid && !before.sent.IsZero()
 		if !wasWarned {
 			continue
 		}
 		i, isIngress := before.object.(*networkingv1.Ingress)
 		hostIsFree := key.Host != "" && !stillPresent[key.hostOnly()]
-		if hostIsFree && isIngress && reflect.DeepEqual(now.Spec, i.Spec) {
-			o.events.Event(now, corev1.EventTypeNormal, eventHostServed, "host "+key.Host+" is now served for this Ingress because no other namespace claims it")
+		if hostIsFree && isIngress && reflect.DeepEqual(current.Spec, i.Spec) {
+			o.events.Event(current, corev1.EventTypeNormal, eventHostServed, "host "+key.Host+" is now served for this Ingress because no other namespace claims it")
 		}
 		reason := key.reasonOnly()
 		if key.Host == "" && !stillPresent[reason] {
 			stillPresent[reason] = true // emit only one event for each reason
-			o.events.Event(now, corev1.EventTypeNormal, eventProblemResolved, "the "+string(key.Reason)+" warning no longer applies")
+			o.events.Event(current, corev1.EventTypeNormal, eventProblemResolved, "the "+string(key.Reason)+" warning no longer applies")
 		}
 	}
 }
@@ -147,7 +147,9 @@ func (o *problemReporter) nextDue() (nextKey problemKey, next *problemState, wai
 			continue
 		}
 		waiting = true
-		if time.Since(problem.since) >= problemGrace && (next == nil || o.lastEvent[key.Namespace].Before(o.lastEvent[nextKey.Namespace])) {
+		isDue := time.Since(problem.since) >= problemGrace
+		hasWaitedLongest := next == nil || o.lastEvent[key.Namespace].Before(o.lastEvent[nextKey.Namespace])
+		if isDue && hasWaitedLongest {
 			next = problem
 			nextKey = key
 		}

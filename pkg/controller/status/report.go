@@ -37,7 +37,7 @@ type ReportWriter struct {
 // DueAt returns the time of the next periodic report.
 func (w *ReportWriter) DueAt() time.Time { return w.writtenAt.Add(fleetstatus.Interval) }
 
-// Sync writes the report if that is due, or if it supersedes the stored one.
+// Sync writes the report if the periodic write is due, or if it has a change that cannot wait, such as a new verdict.
 func (w *ReportWriter) Sync(ctx context.Context, report fleetstatus.Report) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
 	defer cancel()
@@ -48,7 +48,7 @@ func (w *ReportWriter) Sync(ctx context.Context, report fleetstatus.Report) (err
 	if renewed := w.lease.Spec.RenewTime; w.stored != nil && renewed != nil && now.Sub(renewed.Time) > fleetstatus.MaxAge {
 		w.stored.Expire()
 	}
-	report.Succeed(w.stored, now)
+	report.Succeed(w.stored, now) // as its successor, inherit the transition times of the stored report
 	if now.Before(w.DueAt()) && !report.Supersedes(w.stored) {
 		return nil
 	}

@@ -114,9 +114,9 @@ type Reporter struct {
 	lastEvent  map[string]string
 	notified   map[core.Key]string
 	lastOutput *build.Output
-	// limited are the last reported problems about omitted endpoints, which were counted at limitedAt.
-	limited   []model.Problem
-	limitedAt time.Time
+	// endpointProblems are the last reported problems about omitted endpoints.
+	endpointProblems   []model.Problem
+	endpointsCountedAt time.Time
 
 	// blocked is true while the last reported state has no usable output.
 	blocked atomic.Bool
@@ -249,19 +249,19 @@ const minRecountInterval = 10 * time.Second
 // reportIngresses reports the problems of an output and of its current endpoints, if they have changed. Streamed
 // endpoints do not wake the loop, so their problems can take about a minute to appear.
 func (r *Reporter) reportIngresses(output *build.Output) {
-	if output == r.lastOutput && time.Since(r.limitedAt) < minRecountInterval {
+	if output == r.lastOutput && time.Since(r.endpointsCountedAt) < minRecountInterval {
 		return
 	}
-	r.limitedAt = time.Now()
-	omitted, limited := output.Services.Omitted(r.Endpoints)
+	r.endpointsCountedAt = time.Now()
+	omitted, endpointProblems := output.Services.Omitted(r.Endpoints)
 	r.Metrics.OmittedEndpoints.Set(float64(omitted))
-	if output == r.lastOutput && slices.Equal(limited, r.limited) {
+	if output == r.lastOutput && slices.Equal(endpointProblems, r.endpointProblems) {
 		return
 	}
 	r.lastOutput = output
-	r.limited = limited
+	r.endpointProblems = endpointProblems
 	report := output.Ingresses
-	report.Problems = slices.Concat(report.Problems, limited)
+	report.Problems = slices.Concat(report.Problems, endpointProblems)
 	r.Metrics.observeIngressProblems(report)
 	r.Ingresses.Report(report)
 }
@@ -365,8 +365,8 @@ func (r *Reporter) heldCondition(entries []core.Held) metav1.Condition {
 func (r *Reporter) reportNewlyHeld(entries []core.Held) {
 	notified := make(map[core.Key]string, len(entries))
 	for _, e := range entries {
-		// Two kinds of entries get no event. One without a message was reported by the predecessor. One without a hash has a
-		// newer revision that is still untried, so it keeps the hash of its last event.
+		// Two kinds of entries get no event. One without a message was reported by the previous leader. One without a hash
+		// has a newer revision that is still untried, so it keeps the hash of its last event.
 		notified[e.Key] = cmp.Or(e.Hash, r.notified[e.Key])
 		if e.Message == "" || notified[e.Key] == r.notified[e.Key] {
 			continue
@@ -451,7 +451,8 @@ func (r *Reporter) ReportRetention(problem string) {
 	if message == r.retention {
 		return
 	}
-	if problem != "" || r.retention != "" {
+	isInitialSuccess := problem == "" && r.retention == ""
+	if !isInitialSuccess {
 		r.Event(eventType, reason, message)
 	}
 	r.retention = message

@@ -108,8 +108,8 @@ func (w *TemplateWriter) Run(ctx context.Context) {
 	})
 }
 
-// Sync writes the conditions that differ, with a resourceVersion precondition. A drain calls it to
-// wait for the last write.
+// Sync writes the conditions that differ, with a resourceVersion precondition. A term that is shutting down calls it
+// to wait for the last write.
 func (w *TemplateWriter) Sync(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
 	defer cancel()
@@ -215,5 +215,6 @@ func withConditions(stored *v1alpha1.HAProxyTemplateConfig, desired []metav1.Con
 			next.Status.Override = override
 		}
 	}
-	return next, changed || next.Status.ObservedGeneration != stored.Status.ObservedGeneration || next.Status.Override != stored.Status.Override
+	fieldsChanged := next.Status.ObservedGeneration != stored.Status.ObservedGeneration || next.Status.Override != stored.Status.Override
+	return next, changed || fieldsChanged
 }

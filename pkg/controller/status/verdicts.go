@@ -36,7 +36,8 @@ type State struct {
 	// A pod that has loaded this number or a higher one runs that template.
 	TemplateSequence uint64
 	HeldChanges      []fleetstatus.HeldChange
-	// RecordError is the error of the last attempt to write the intent. The others list the failing watches and fetches.
+	// RecordError is the error of the last attempt to write the intent. WatchError and FetchError list the failing watches
+	// and the failing fetches of HTTP resources.
 	RecordError, WatchError, FetchError string
 	// StoreProblems are the parts of the inputs that could not be restored or stored.
 	StoreProblems []string

@@ -53,14 +53,15 @@ func (s *Store) syncKey(ctx context.Context) error {
 	keys := keysOf(secret)
 	switch {
 	case keys.Current == nil:
-		// Never store the key from memory again. It may have been deleted because it was compromised.
+		// Generate a key instead of restoring s.key. The Secret may have been deleted because that key was compromised.
 		keys.Current = newKey()
 		err = s.writeKeys(ctx, secret, keys)
 	case keys.Previous == nil && metav1.HasAnnotation(secret.ObjectMeta, AnnotationRotateKey):
 		keys = fencing.Keys{Current: newKey(), Previous: keys.Current}
 		err = s.writeKeys(ctx, secret, keys)
 	case keys.Previous != nil && bytes.Equal(s.signedWith, keys.Current):
-		// The intent was signed by an earlier call, so no recovery still holds the old signature.
+		// Finish the rotation. This happens one call after the intent was signed with the new key, so that a recovery
+		// that has just read the old signature can still verify it.
 		keys.Previous = nil
 		err = s.writeKeys(ctx, secret, keys)
 	}

@@ -19,6 +19,9 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 )
 
+// The intent references the stored inputs as parts, each in its own Secret. A part holds the template, an HTTP resource,
+// a piece (a group of watched objects), or the index that lists the pieces.
+
 // Inherited is what a term takes over from the previous leader.
 type Inherited struct {
 	// Intent is that leader's intent. If it is not authentic, it has no input references and no canary.
@@ -51,7 +54,7 @@ func (s *Store) Load(ctx context.Context, intent fencing.Intent) (Inherited, err
 		return Inherited{}, l.err
 	}
 
-	// 3. Start Run.
+	// 3. Note which parts are already stored, and unblock Run.
 	s.update(func() { s.stored = sets.KeySet(l.intact) })
 	s.start(intent, keys)
 	return Inherited{Intent: intent, State: state, Problems: l.problems}, nil
@@ -71,7 +74,8 @@ func (s *Store) LoadKey(ctx context.Context, intent fencing.Intent) (fencing.Int
 	return authentic, nil
 }
 
-// keysFor reads the keys. A key that cannot be read matters only if the intent is signed.
+// keysFor reads the keys. It returns an error only if the intent is signed and a retry may help. After any other
+// failure, such as a missing permission, loading continues without keys.
 func (s *Store) keysFor(ctx context.Context, intent fencing.Intent) (fencing.Keys, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -87,6 +91,7 @@ func (s *Store) keysFor(ctx context.Context, intent fencing.Intent) (fencing.Key
 func (s *Store) start(intent fencing.Intent, keys fencing.Keys) {
 	s.term.Trust(intent)
 	s.useKey(keys.Current)
+	// During a key rotation, the intent may be signed with the previous key. An unset signedWith makes Run sign it again.
 	if keys.Previous == nil {
 		s.signedWith = keys.Current
 	}
@@ -182,9 +187,9 @@ func (l *loader) objects(ctx context.Context, index string) (_ render.Snapshot, 
 			}
 			o := &core.Object{}
 			switch {
-			case e.Hash == "": // the entry only records a hold
+			case e.Hash == "": // the entry has a held change, but no revision in use
 				continue
-			case e.Object == "":
+			case e.Object == "": // only the hash of the revision was stored
 				o = core.NewStub(e.key(), e.Kind, e.UID, e.Hash)
 			case !l.unmarshal(what, []byte(e.Object), &o.Object):
 				return nil, nil

@@ -15,7 +15,8 @@ import (
 // maxHTTPResources bounds the references in the intent.
 const maxHTTPResources = 64
 
-// part is the content of one Secret.
+// part is the content of one Secret: a template, an HTTP resource, a piece (a group of watched objects), or an index,
+// which lists the references of the pieces.
 type part struct {
 	// what names the part in messages.
 	what      string
@@ -51,6 +52,7 @@ func encodeParts(state State, previous *parts) *parts {
 	return p
 }
 
+// addInputs adds the parts for one set of inputs, and returns their references. known is the previous State's encoding.
 func (p *parts) addInputs(in Inputs, held []core.Held, known *encoding) fencing.Inputs {
 	refs := fencing.Inputs{Template: p.add(newPart("the template", encode(in.Spec))), HTTPResources: map[string]string{}, Override: in.Override}
 	for i, url := range slices.Sorted(maps.Keys(in.HTTPResources)) {

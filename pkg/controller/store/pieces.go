@@ -25,8 +25,8 @@ import (
 const (
 	// buckets is the number of groups among which namespaces are divided. With shards, it bounds the Secrets and the index.
 	buckets = 32
-	// A bucket with more than maxBucketEntries is divided by name into shards pieces, so that a change in a large
-	// namespace does not rewrite all of its objects.
+	// A bucket with more than maxBucketEntries is divided by object name, into as many pieces as shards says.
+	// A change in a large namespace then does not rewrite all of its objects.
 	maxBucketEntries = 1024
 	shards           = 16
 	// maxPieceBytes bounds the compressed size of a piece, and maxPieceJSONBytes the work to compress it.
@@ -120,7 +120,9 @@ func (c *encoding) entriesByBucket(objects render.Snapshot, held []core.Held, pr
 			if h, isHeld := unmatched[e.key()]; isHeld {
 				delete(unmatched, h.Key)
 				e = withHold(*e, h)
-				if e.Object == "" && h.Old == o { // Old is nil once a Secret has been deleted
+				// The cluster no longer has the revision in use, so store its content even if entryOf omitted it.
+				// A deleted Secret is not stored, because its h.Old is nil.
+				if e.Object == "" && h.Old == o {
 					e.Object = rawJSON(encode(core.Content(o)))
 				}
 			}
@@ -146,7 +148,7 @@ func shard(bucket []*entry) [][]*entry {
 		size += len(e.Object)
 	}
 	if size > maxPieceJSONBytes {
-		return [][]*entry{bucket} // the limit applies to each piece, so shards would let the bucket store many times as much
+		return [][]*entry{bucket} // keep one piece, because each shard could otherwise store up to the limit
 	}
 	return byShard
 }
@@ -164,7 +166,7 @@ func (c *encoding) entryOf(key revisionKey, previous *encoding) *entry {
 		e = &entry{Resource: key.resource, Namespace: o.GetNamespace(), Name: o.GetName(), Kind: o.GetKind(), UID: o.GetUID(), Hash: core.ContentHash(o)}
 		// Secrets are confidential, and endpoints change too often.
 		storesContent := e.Kind != "Secret" && !build.IsEndpointChange(render.Change{New: o})
-		if storesContent && !core.IsStub(o) {
+		if storesContent && !core.IsStub(o) { // a stub has only a hash
 			e.Object = rawJSON(encode(core.Content(o)))
 		}
 	}

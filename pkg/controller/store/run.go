@@ -39,7 +39,7 @@ const (
 var retryBackoff = backoff.Exponential{Initial: 250 * time.Millisecond, Max: 10 * time.Second}
 
 // Run stores, verifies, repairs and deletes Secrets until ctx ends. It starts once Load has
-// succeeded. It maintains the key even if Save is never called, so a leader that cannot render
+// succeeded. It maintains the signing key even if Save is never called, so a leader that cannot render
 // still rotates it.
 func (s *Store) Run(ctx context.Context) {
 	select {
@@ -283,7 +283,7 @@ func (s *Store) release() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.pinned == nil {
-		return nil
+		return nil // until Recorded is called, the intent may reference any Secret
 	}
 	needed := s.pinned.Clone()
 	for _, p := range s.desired.all {

@@ -17,14 +17,14 @@ import (
 const (
 	// contentKey is the key of the gzip-compressed content in a Secret's data.
 	contentKey = "content.gz"
-	// maxContentBytes bounds the decompressed size of one part.
+	// maxContentBytes bounds the decompressed size of one Secret's content.
 	maxContentBytes = 64 << 20
 )
 
 // errDamaged means that a Secret holds content that does not match the checksum in its reference.
 var errDamaged = errors.New("content does not match its checksum")
 
-// secretName returns the name of the Secret for a reference. It depends on the template's
+// secretName returns the name of the Secret for a reference, the SHA-256 of its content. It depends on the template's
 // UID, so a recreated template never reuses Secrets that are being garbage collected.
 func secretName(template *v1alpha1.HAProxyTemplateConfig, reference string) string {
 	return "holdfast-inputs-" + digest([]byte(string(template.UID) + "/" + reference))[:40]

@@ -26,23 +26,28 @@ type Inputs struct {
 
 // State is what a leader stores. See core.Stored.
 type State struct {
+	// Inputs are those of the intended output.
 	Inputs
+	// Proven are the inputs of the newest output with a receipt. It is nil once the intended output has one.
 	Proven *Inputs
 	Held   []core.Held
 }
 
 // DiffersOnlyInObjects reports whether two states have the same output, template, HTTP resources and held changes.
-// The newer one then need not be stored at once, because the next leader renders the same output from either.
+// It compares neither Objects nor Proven, so it is also true for identical states. If it is true, the newer state need
+// not be stored at once, because the next leader renders the same output from either.
 func (s State) DiffersOnlyInObjects(other State) bool {
 	sameHeld := slices.EqualFunc(s.Held, other.Held, func(a, b core.Held) bool {
 		sameChange := a.Key == b.Key && a.Old == b.Old && a.Hash == b.Hash
 		return sameChange && a.Reason == b.Reason
 	})
+	// The leader keeps one Spec for each revision of the template, so comparing the pointers is enough.
 	sameOutput := s.PlanID == other.PlanID && s.Spec == other.Spec && s.Override == other.Override
 	return sameHeld && sameOutput && maps.Equal(s.HTTPResources, other.HTTPResources)
 }
 
-// equal compares pointers, so it is cheap enough to call for every event.
+// equal is DiffersOnlyInObjects plus a comparison of Objects and Proven. It compares them by pointer, so it is cheap
+// enough to call for every event, but a copy counts as different.
 func (s State) equal(other State) bool {
 	sameObjects := maps.EqualFunc(s.Objects, other.Objects, func(a, b render.Kind) bool { return slices.Equal(a.Objects, b.Objects) })
 	return sameObjects && s.Proven == other.Proven && s.DiffersOnlyInObjects(other)

@@ -38,8 +38,8 @@ type Term interface {
 // Store reads and writes the Secrets of one template during one term. Load, Save and Recorded must
 // be called from one goroutine. The other methods are safe for concurrent use.
 //
-// A part is identified by its reference, the SHA-256 of its content. The intent must not reference a missing Secret, so
-// each part passes through these fields:
+// A State is stored as parts, one in each Secret. A part is identified by its reference, the SHA-256 of its content.
+// The intent must not reference a missing Secret, so each part passes through these fields:
 //
 //  1. desired: Save has asked for it.
 //  2. stored: Run has written or verified its Secret. Only now does Save return the reference.
@@ -135,7 +135,7 @@ func (s *Store) Save(ctx context.Context, state State) (refs fencing.Inputs, pro
 	s.slow = s.slow || timedOut
 	s.last = s.currentResult()
 	if s.pinned != nil {
-		// A write of these references can be stored even if it returns an error.
+		// The caller's write of the intent can succeed even if it returns an error, so keep the old and the new parts.
 		s.pinned = s.pinned.Union(s.last.stored)
 	}
 	select {
@@ -163,7 +163,8 @@ func (s *Store) setDesired(state State) <-chan struct{} {
 	return s.attempted
 }
 
-// currentResult requires s.mu and a desired state.
+// currentResult returns which desired parts are stored, and why the others are not. The caller must hold s.mu, and
+// s.desired must not be nil.
 func (s *Store) currentResult() result {
 	r := result{stored: sets.New[string](), problems: slices.Clone(s.desired.problems), key: s.key}
 	reported := sets.New[string]()
