@@ -76,7 +76,7 @@ func newDrillCommand(o *options) *cobra.Command {
 			defer stop()
 			var skipped error
 			if len(args) == 0 {
-				skipped = withoutCheckpoint(report)
+				skipped = skippedTemplatesError(report)
 				if args, err = report.IntendedCheckpoints(); err != nil {
 					return err
 				}
@@ -136,8 +136,9 @@ func validateCheckpoint(ctx context.Context, restored *content.Restored, haproxy
 	return verdict, nil
 }
 
-// withoutCheckpoint names the templates that have no intended checkpoint to validate. It returns nil if there are none.
-func withoutCheckpoint(report *cli.Report) (err error) {
+// skippedTemplatesError names the templates that have no intended checkpoint to validate. It returns nil if there
+// are none.
+func skippedTemplatesError(report *cli.Report) (err error) {
 	for _, intent := range report.Intents {
 		if intent.Status.Checkpoint == "" {
 			err = errors.Join(err, fmt.Errorf("template %q was not validated, because its intent has no checkpoint", intent.Namespace+"/"+intent.Name))

@@ -55,11 +55,11 @@ func newIngressesCommand(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			all, omitted := ingresses.Of(report)
+			all, incompleteErr := ingresses.Of(report)
 			if len(args) > 0 {
 				all = slices.DeleteFunc(all, func(v *views.ServedIngress) bool { return v.Name != args[0] })
 				if len(all) == 0 {
-					omitted = cmp.Or(omitted, fmt.Errorf("no fleet reports an Ingress named %q; check its class, and run the status command to see whether changes wait", args[0]))
+					incompleteErr = cmp.Or(incompleteErr, fmt.Errorf("no fleet reports an Ingress named %q; check its class, and run the status command to see whether changes wait", args[0]))
 				}
 			}
 			if public {
@@ -69,12 +69,12 @@ func newIngressesCommand(o *options) *cobra.Command {
 			if cmd.Flag("expires-within").Changed {
 				all = slices.DeleteFunc(all, func(v *views.ServedIngress) bool { return !ingresses.MayExpireBy(v, now.Add(within)) })
 			}
-			if len(all) == 0 && omitted != nil && display.IsTable(o.output) {
+			if len(all) == 0 && incompleteErr != nil && display.IsTable(o.output) {
 				_, err = fmt.Fprintln(o.Out, "The result is UNKNOWN.")
 			} else {
 				err = ingresses.Print(o.Out, all, o.output, now)
 			}
-			o.warnIfIncomplete(omitted)
+			o.warnIfIncomplete(incompleteErr)
 			return err
 		},
 	}

@@ -21,7 +21,7 @@ type servingCertificate struct {
 }
 
 func certificateOf(config *genericapiserver.Config) servingCertificate {
-	return servingCertificate{config.SecureServing.Cert.CurrentCertKeyContent, time.Now}
+	return servingCertificate{current: config.SecureServing.Cert.CurrentCertKeyContent, now: time.Now}
 }
 
 // expiry returns the certificate's NotAfter time.

@@ -44,8 +44,8 @@ type feed interface {
 	// CheckVerified returns an error until the initial verification of a namespace has finished. An
 	// empty namespace means all namespaces.
 	CheckVerified(namespace string) error
-	// CheckFresh returns an error if the views of a namespace are not ready or may be stale. An
-	// empty namespace means every one of them.
+	// CheckFresh returns an error if the views of a namespace are not ready or may be stale. For an
+	// empty namespace, it fails only if that applies to every namespace.
 	CheckFresh(namespace string) error
 	// OmitUnavailable returns the namespaces for which CheckFresh fails, and omits their views from
 	// requests across all namespaces.
@@ -199,7 +199,7 @@ func run(ctx context.Context, o *Options, reg prometheus.Registerer) error {
 		Views:          caches,
 		Metrics:        metrics,
 	}
-	log, err := o.newRecorder(clientConfig, caches, reg)
+	changeRecorder, err := o.newRecorder(clientConfig, caches, reg)
 	if err != nil {
 		return err
 	}
@@ -208,8 +208,8 @@ func run(ctx context.Context, o *Options, reg prometheus.Registerer) error {
 		return err
 	}
 	feedConfig.Observe = func(namespace, template string, observed *inventory.Observation) {
-		if log != nil {
-			log.Observe(namespace, template, observed)
+		if changeRecorder != nil {
+			changeRecorder.Observe(namespace, template, observed)
 		}
 		if ingresses != nil {
 			ingresses.Observe(namespace, template, observed)
@@ -220,7 +220,8 @@ func run(ctx context.Context, o *Options, reg prometheus.Registerer) error {
 	if err != nil {
 		return err
 	}
-	return (&server{config, caches, feed, o.Namespaces, replica, log, ingresses}).run(ctx)
+	s := &server{config: config, views: caches, feed: feed, namespaces: o.Namespaces, replica: replica, recorder: changeRecorder, ingresses: ingresses}
+	return s.run(ctx)
 }
 
 // newReplica returns nil if active-replica election is disabled.

@@ -181,6 +181,7 @@ func ExportPath(stored string) string {
 // exportedFiles records the checksums of the extracted files in an export that was read. The files
 // are only copies, and are checked against the export's stored objects.
 type exportedFiles struct {
+	// key identifies the exported checkpoint's HAProxyCfg.
 	key ObjectKey
 	// secrets is true if the export includes private keys and CA bundles.
 	secrets bool
@@ -206,11 +207,16 @@ func (in *Input) readExport(t *rawinput.Tree, directory string) error {
 	if manifest.Format != ExportFormat {
 		return fmt.Errorf("%s: %s has unsupported format %s, expected %s", t.Name, ExportManifestFile, display.Quoted(manifest.Format), ExportFormat)
 	}
-	e := &exportedFiles{ObjectKey{v1alpha1.KindCfg, manifest.Namespace, manifest.Checkpoint}, manifest.Secrets, map[string]string{}, manifest.ObservedAt}
+	e := &exportedFiles{
+		key:        ObjectKey{Kind: v1alpha1.KindCfg, Namespace: manifest.Namespace, Name: manifest.Checkpoint},
+		secrets:    manifest.Secrets,
+		checksums:  map[string]string{},
+		ObservedAt: manifest.ObservedAt,
+	}
 	for name := range t.Files {
-		within, inside := strings.CutPrefix(name, directory+"/")
-		inExport := inside || directory == "."
-		isExtracted := inExport && strings.HasPrefix(within, ExportDirectory+"/")
+		relative, hasPrefix := strings.CutPrefix(name, directory+"/")
+		inExport := hasPrefix || directory == "." // names at the root of the tree have no "./" prefix
+		isExtracted := inExport && strings.HasPrefix(relative, ExportDirectory+"/")
 		if !isExtracted {
 			continue
 		}
@@ -218,7 +224,7 @@ func (in *Input) readExport(t *rawinput.Tree, directory string) error {
 		if err != nil {
 			return err
 		}
-		e.checksums[within] = checkpoint.FileChecksum(raw)
+		e.checksums[relative] = checkpoint.FileChecksum(raw)
 	}
 	in.Exports = append(in.Exports, e)
 	if log := path.Join(directory, ExportLogFile); t.Files[log] != nil {

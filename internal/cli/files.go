@@ -25,7 +25,7 @@ type Files struct {
 // Read reads and decodes all paths. It returns an error if the input is malformed or exceeds a
 // size limit.
 func (f *Files) Read() (*Input, error) {
-	in := NewInput(false)
+	in := NewInput(false) // not from a live cluster
 	in.namespace = f.Namespace
 	for i, path := range f.Paths {
 		if path == rawinput.StandardInput && slices.Contains(f.Paths[:i], rawinput.StandardInput) {
@@ -93,7 +93,7 @@ func (in *Input) readFrom(t *rawinput.Tree, file string) error {
 		}
 		return in.ReadTree(nested)
 	}
-	// Skip unrelated files, such as the indexes that backup tools store next to the objects.
+	// While lenient is set, readObjects skips unrelated files, such as the indexes that backup tools store next to the objects.
 	in.lenient = true
 	defer func() { in.lenient = false }()
 	return errors.Join(in.readObjects(content, source), content.Close())

@@ -14,7 +14,8 @@ import (
 )
 
 // Ingresses returns a report for package ingresses. In the namespace of a fleet, it covers all Ingresses that the fleet
-// serves. In any other namespace, it covers the Ingresses of that namespace. It has the same fallback as List.
+// serves. In any other namespace, it covers the Ingresses of that namespace. Like List, it reads the stored objects if
+// the aggregated API is unavailable.
 func (c *Cluster) Ingresses(ctx context.Context) (*Report, error) {
 	report := c.reportFromViews(nil, nil)
 	hasFleet, err := c.hasFleet(ctx)

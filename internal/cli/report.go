@@ -267,13 +267,15 @@ var comparison = regexp.MustCompile(`expected ("[^"]*")(?: from the annotation)?
 // Shorten returns a function that abbreviates a message:
 //   - The name or checksum of a checkpoint becomes the first eight digits of the checksum.
 //   - The name of an object that stores a file becomes the file's path.
-//   - Other digests become digest, a replacement for display.LongDigest. For example, "$2…" keeps eight digits.
+//   - Other digests become digestReplacement, a regexp template for display.LongDigest. For example, "$2…" keeps eight digits.
 //
 // That could turn a mismatch into "expected 4e61de13…, found 4e61de13…". Such a phrase is passed to ambiguous
 // unabbreviated, and is replaced with the result.
-func (r *Report) Shorten(digest string, ambiguous func(string) string) func(string) string {
+func (r *Report) Shorten(digestReplacement string, ambiguous func(string) string) func(string) string {
 	replacer := r.nameShortener()
-	short := func(text string) string { return display.LongDigest.ReplaceAllString(replacer.Replace(text), digest) }
+	short := func(text string) string {
+		return display.LongDigest.ReplaceAllString(replacer.Replace(text), digestReplacement)
+	}
 	return func(text string) string {
 		var out strings.Builder
 		for _, match := range comparison.FindAllStringSubmatch(text, -1) {

@@ -81,7 +81,7 @@ func (o *Options) certificates() (found []certificateSpec, problems []error) {
 			if secret == o.CASecret || slices.ContainsFunc(found, func(c certificateSpec) bool { return c.secret == secret }) {
 				problems = append(problems, fmt.Errorf("%s: Secret %s is specified more than once", kind.flag, secret))
 			}
-			found = append(found, certificateSpec{secret, names, kind.usage})
+			found = append(found, certificateSpec{secret: secret, dnsNames: names, usage: kind.usage})
 		}
 	}
 	if len(found) == 0 && len(problems) == 0 {

@@ -51,9 +51,12 @@ type SetupOptions struct {
 	Deployments []string
 }
 
-// Setup prepares the cluster for a Helm operation. It applies the objects whose deletion would also
-// delete checkpoints. They are not part of the release, so Helm cannot delete them. It then
-// releases the replica counts of the Deployments.
+// Setup prepares the cluster for a Helm operation:
+//
+//  1. It applies the CRDs, Namespaces and templates in options.File. Deleting them would also delete checkpoints, so they
+//     are kept out of the Helm release, where an uninstall could delete them.
+//  2. It removes the field ownership of each Deployment's spec.replicas, so that Helm neither conflicts with
+//     kubectl scale nor resets the count.
 func Setup(ctx context.Context, options SetupOptions) error {
 	config, err := kubeconfig.Load(options.Kubeconfig)
 	if err != nil {

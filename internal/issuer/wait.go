@@ -43,8 +43,8 @@ type WaitOptions struct {
 	Timeout time.Duration
 }
 
-// Wait ends a Helm operation. Helm cannot wait for the templates, because they are not part of the
-// release. Wait returns when all are Ready, or with an error when it finds one rejected.
+// Wait is the last step of a Helm operation. Helm cannot wait for the templates, because they are not
+// part of the release. Wait returns when all are Ready, or with an error when it finds one rejected.
 func Wait(ctx context.Context, options WaitOptions) error {
 	config, err := kubeconfig.Load(options.Kubeconfig)
 	if err != nil {
@@ -93,7 +93,7 @@ func waitForTemplate(ctx context.Context, client dynamic.Interface, name cache.O
 // checkTemplate returns nil if the template is Ready. That includes a pinned fleet, because Helm may be repairing it.
 //
 // Its conditions alone are not enough. The template is applied before the controllers are replaced, so
-// they may be those of the previous release. A condition counts only if the report of an updated
+// the previous release may have written them. A condition counts only if the report of an updated
 // controller agrees with it.
 func checkTemplate(ctx context.Context, client dynamic.Interface, name cache.ObjectName) error {
 	report, err := reportOfUpdatedLeader(ctx, client, name)

@@ -93,45 +93,45 @@ func newBackend(data map[string]any) (*backendSection, error) {
 
 // ingressBackend builds the section for a backend from package ingress, which has already validated it.
 func (r *Renderer) ingressBackend(b *model.Backend) *backendSection {
-	e := &backendSection{
+	section := &backendSection{
 		service: b.Reference,
 		record:  plan.Backend{Name: b.Name, Servers: b.Reference.External, DefaultServer: parseKeywords(b.ServerOptions)},
 	}
 	if r.hasRouteSettings() {
-		e.from = b.Profile
+		section.from = b.Profile
 	} else {
-		e.lines.Body = b.Options
+		section.lines.Body = b.Options
 	}
 	if b.Service.Name != "" {
-		e.lines.Comments = []string{b.Service.String()}
+		section.lines.Comments = []string{b.Service.String()}
 	}
-	return e
+	return section
 }
 
 // complete generates the final text, and adds the digests and the profile (the defaults section that the backend
 // inherits from) to the plan record.
-func (e *backendSection) complete(profile string) (err error) {
-	e.generateText()
-	r := &e.record
+func (section *backendSection) complete(profile string) (err error) {
+	section.generateText()
+	r := &section.record
 	r.Profile = profile
-	r.BodyDigest = plan.LinesDigest(e.lines.Body)
-	r.CommentsDigest = plan.LinesDigest(e.lines.Comments)
-	r.TextDigest = plan.DigestString(e.text)
+	r.BodyDigest = plan.LinesDigest(section.lines.Body)
+	r.CommentsDigest = plan.LinesDigest(section.lines.Comments)
+	r.TextDigest = plan.DigestString(section.text)
 	r.RecordDigest, err = r.ComputeRecordDigest()
 	return err
 }
 
 // generateText generates the section's text and sets the record's shape.
-func (e *backendSection) generateText() {
-	record := &e.record
+func (section *backendSection) generateText() {
+	record := &section.record
 	record.Shape, record.ShapeReason = record.ComputeShape()
 	var text strings.Builder
 	text.WriteString("backend " + record.Name)
-	if e.from != "" {
-		text.WriteString(" from " + e.from)
+	if section.from != "" {
+		text.WriteString(" from " + section.from)
 	}
 	text.WriteString("\n")
-	for _, line := range e.lines.Comments {
+	for _, line := range section.lines.Comments {
 		text.WriteString("    # " + line + "\n")
 	}
 	for _, setting := range [][2]string{{"mode", record.Mode}, {"balance", record.Balance}, {"hash-type", record.HashType}} {
@@ -139,7 +139,7 @@ func (e *backendSection) generateText() {
 			text.WriteString("    " + setting[0] + " " + setting[1] + "\n")
 		}
 	}
-	for _, line := range e.lines.Body {
+	for _, line := range section.lines.Body {
 		text.WriteString("    " + line + "\n")
 	}
 	if len(record.DefaultServer) > 0 {
@@ -148,23 +148,23 @@ func (e *backendSection) generateText() {
 	for _, s := range record.Servers {
 		text.WriteString(s.Line())
 	}
-	e.text = text.String()
+	section.text = text.String()
 }
 
 func newServer(data any) (plan.Server, error) {
-	f := newDictReader(data, "name", "address", "port", "weight", "disabled", "extra")
+	d := newDictReader(data, "name", "address", "port", "weight", "disabled", "extra")
 	s := plan.Server{
-		Name: f.name("name"), Address: f.text("address"), Port: f.number("port", 1, 65535),
-		Disabled: f.flag("disabled"), Extra: parseKeywords(f.lines("extra")),
+		Name: d.name("name"), Address: d.text("address"), Port: d.number("port", 1, 65535),
+		Disabled: d.flag("disabled"), Extra: parseKeywords(d.lines("extra")),
 	}
-	if _, ok := f.data["weight"]; ok {
-		weight := f.number("weight", 0, api.MaxWeight)
+	if _, ok := d.data["weight"]; ok {
+		weight := d.number("weight", 0, api.MaxWeight)
 		s.Weight = &weight
 	}
 	if _, err := netip.ParseAddr(s.Address); err != nil && !hostNamePattern.MatchString(s.Address) {
-		f.fail("address %q is neither an IP address nor a host name", s.Address)
+		d.fail("address %q is neither an IP address nor a host name", s.Address)
 	}
-	return s, f.err
+	return s, d.err
 }
 
 func parseKeywords(lines []string) (out []plan.Keyword) {
@@ -200,44 +200,44 @@ type dictReader struct {
 // silently.
 func newDictReader(data any, known ...string) *dictReader {
 	dict, ok := data.(map[string]any)
-	f := &dictReader{data: dict}
+	d := &dictReader{data: dict}
 	if !ok {
-		f.fail("must be a dict, got %T", data)
+		d.fail("must be a dict, got %T", data)
 	}
 	for _, key := range keys(dict) {
 		if !slices.Contains(known, key) {
-			f.fail("unknown key %q; valid keys are %s", key, strings.Join(known, ", "))
+			d.fail("unknown key %q; valid keys are %s", key, strings.Join(known, ", "))
 		}
 	}
-	return f
+	return d
 }
 
-func (f *dictReader) fail(format string, args ...any) {
-	if f.err == nil {
-		f.err = fmt.Errorf(format, args...)
+func (d *dictReader) fail(format string, args ...any) {
+	if d.err == nil {
+		d.err = fmt.Errorf(format, args...)
 	}
 }
 
 // name reads a required HAProxy identifier.
-func (f *dictReader) name(key string) string {
-	text := f.text(key)
+func (d *dictReader) name(key string) string {
+	text := d.text(key)
 	if !api.NamePattern.MatchString(text) {
-		f.fail("%s %q must be 1 to 128 characters from A-Z a-z 0-9 _ . : -", key, text)
+		d.fail("%s %q must be 1 to 128 characters from A-Z a-z 0-9 _ . : -", key, text)
 	}
 	return text
 }
 
 // text reads a single-line string. It returns "" if the key is absent.
-func (f *dictReader) text(key string) string { return f.line(key, f.data[key]) }
+func (d *dictReader) text(key string) string { return d.line(key, d.data[key]) }
 
-func (f *dictReader) line(key string, value any) string {
+func (d *dictReader) line(key string, value any) string {
 	text, ok := value.(string)
 	if !ok && value != nil {
-		f.fail("%s must be a string, got %T", key, value)
+		d.fail("%s must be a string, got %T", key, value)
 	}
 	text = strings.TrimSpace(text)
 	if hasControl(text) {
-		f.fail("%s must be one line without control characters", key)
+		d.fail("%s must be one line without control characters", key)
 	}
 	return text
 }
@@ -252,28 +252,28 @@ func hasControl(text string) bool {
 	return false
 }
 
-func (f *dictReader) flag(key string) bool {
-	flag, ok := f.data[key].(bool)
-	if !ok && f.data[key] != nil {
-		f.fail("%s must be true or false, got %T", key, f.data[key])
+func (d *dictReader) flag(key string) bool {
+	flag, ok := d.data[key].(bool)
+	if !ok && d.data[key] != nil {
+		d.fail("%s must be true or false, got %T", key, d.data[key])
 	}
 	return flag
 }
 
 // number reads a required integer between low and high, inclusive. The value can have any type
 // that JSON, YAML or a template produces for a number.
-func (f *dictReader) number(key string, low, high int64) int64 {
-	n, err := strconv.ParseInt(fmt.Sprint(f.data[key]), 10, 64)
+func (d *dictReader) number(key string, low, high int64) int64 {
+	n, err := strconv.ParseInt(fmt.Sprint(d.data[key]), 10, 64)
 	if err != nil || n < low || n > high {
-		f.fail("%s %v must be an integer between %d and %d", key, f.data[key], low, high)
+		d.fail("%s %v must be an integer between %d and %d", key, d.data[key], low, high)
 	}
 	return n
 }
 
 // list reads a list. A string is treated as the list of its lines.
-func (f *dictReader) list(key string) []any {
+func (d *dictReader) list(key string) []any {
 	var texts []string
-	switch value := f.data[key].(type) {
+	switch value := d.data[key].(type) {
 	case nil:
 	case []any:
 		return value
@@ -282,7 +282,7 @@ func (f *dictReader) list(key string) []any {
 	case string:
 		texts = strings.Split(value, "\n")
 	default:
-		f.fail("%s must be a list, got %T", key, value)
+		d.fail("%s must be a list, got %T", key, value)
 	}
 	out := make([]any, 0, len(texts))
 	for _, text := range texts {
@@ -292,10 +292,10 @@ func (f *dictReader) list(key string) []any {
 }
 
 // lines reads a list of single-line strings and drops the blank ones.
-func (f *dictReader) lines(key string) []string {
+func (d *dictReader) lines(key string) []string {
 	var out []string
-	for i, value := range f.list(key) {
-		if line := f.line(fmt.Sprintf("%s[%d]", key, i), value); line != "" {
+	for i, value := range d.list(key) {
+		if line := d.line(fmt.Sprintf("%s[%d]", key, i), value); line != "" {
 			out = append(out, line)
 		}
 	}

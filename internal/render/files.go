@@ -16,8 +16,8 @@ import (
 
 // auxiliaryFiles are all files of an output except the configuration.
 type auxiliaryFiles struct {
-	// declared has the contents of the template's own files, the error pages and the outcomes, and certificates has those that the
-	// "certificate" function added. Both are keyed by path.
+	// declared has the contents of the template's own files, the error pages and the file with the Ingresses' outcomes.
+	// certificates has the files that the "certificate" function added. Both are keyed by path.
 	declared, certificates map[string][]byte
 	// bytes is the total size of the contents.
 	bytes int
@@ -36,9 +36,9 @@ func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFile
 		if err != nil {
 			return nil, err
 		}
-		// Skip a map that is unchanged since the last render. The validation of other files can also
-		// depend on the configuration.
-		if family != checkpoint.Map || !bytes.Equal(content, last.declared[path]) {
+		// Only a map stays valid while it is unchanged. The validity of other files can depend on the configuration.
+		isUnchangedMap := family == checkpoint.Map && bytes.Equal(content, last.declared[path])
+		if !isUnchangedMap {
 			if problem := validateFile(path, family, content, configuration); problem != nil {
 				problem.Objects = r.snapshot.likelySources(problem.Value)
 				return nil, problem

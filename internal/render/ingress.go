@@ -51,7 +51,9 @@ func (r *renderState) validateRouteSettings() error {
 	}
 	for i := range r.routes.Backends {
 		b := &r.routes.Backends[i]
-		if section := r.backends[b.Name]; b.Profile != "" && (section == nil || section.record.Profile != b.Profile) {
+		section := r.backends[b.Name]
+		printedWithProfile := section != nil && section.record.Profile == b.Profile
+		if b.Profile != "" && !printedWithProfile {
 			return templateInvalid(configTemplate, "a backend of the ingress function is not printed with its profile; pass its Name and Profile to the backend function")
 		}
 	}
@@ -143,6 +145,7 @@ func (r *Renderer) Admit(s Snapshot, changes []Change, served *routing.Table, st
 	refused := map[ObjectKey]Refusal{}
 	for _, outcome := range r.ingress.Admit(in, counted, storedLimit) {
 		for _, key := range keys[outcome.From.Object] {
+			// Unless the served routes name their Ingresses, any Ingress may be serving traffic, so none is expendable.
 			refused[key] = Refusal{Message: outcome.Problems[0].Text(), Expendable: outcome.Expendable && served.NamesIngresses()}
 		}
 	}

@@ -209,9 +209,12 @@ func (r *renderState) addresses(name string) ([]string, error) {
 			continue
 		}
 		network, prefixErr := netip.ParsePrefix(line)
-		if address, err := netip.ParseAddr(line); prefixErr != nil && (err != nil || address.Zone() != "") {
+		address, addressErr := netip.ParseAddr(line)
+		isAddress := addressErr == nil && address.Zone() == ""
+		if prefixErr != nil && !isAddress {
 			return nil, fmt.Errorf("httpResource %q: line %d: expected an IP address or a CIDR such as 192.0.2.0/24", name, number)
 		}
+		// A single address passes this check: network is then invalid, so it contains nothing and Bits returns -1.
 		coversIPv4 := network.Bits() <= ipv4Mapped.Bits() && network.Contains(ipv4Mapped.Addr())
 		if network.Bits() == 0 || coversIPv4 {
 			return nil, fmt.Errorf("httpResource %q: line %d: the network matches all addresses or all IPv4 addresses; use a narrower one", name, number)

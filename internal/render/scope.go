@@ -26,7 +26,8 @@ const unreferencedDelay = time.Second
 type ChangeFilter struct {
 	// scope is nil if the templates can read any object.
 	scope *ingress.Scope
-	// strict is true if rendering reads the endpoints of the Services that backends name, which can be any.
+	// strict is true in strict mode. A backend may then list the endpoints of any Service, so all Services and
+	// EndpointSlices are in scope.
 	strict bool
 	// ingresses are the Ingresses of the last call of Apply, and previous is its result.
 	ingresses []*unstructured.Unstructured
@@ -43,8 +44,8 @@ func (r *Renderer) NewChangeFilter() *ChangeFilter {
 	return &ChangeFilter{scope: ingress.NewScope(&r.ingress.Options), strict: r.spec.Recovery.Strict}
 }
 
-// Apply returns a snapshot that renders the same output as newest. accepted are the revisions that stand in for
-// held Ingresses.
+// Apply returns a snapshot that renders the same output as newest. accepted are the earlier revisions that stay in
+// use for held Ingresses.
 //
 // For each watched resource, the first matching rule applies. An edit counts as a removal and an addition.
 //
@@ -65,7 +66,7 @@ func (f *ChangeFilter) Apply(newest Snapshot, accepted []*unstructured.Unstructu
 	for name, previous := range f.previous {
 		removed, added := sliceutil.Diff(previous.Objects, newest[name].Objects)
 		if slices.ContainsFunc(added, f.isNeeded) || slices.ContainsFunc(removed, f.isInScope) {
-			continue
+			continue // rule 1: out already has the newest objects
 		}
 		if !slices.ContainsFunc(added, f.isInScope) {
 			out[name] = previous

@@ -52,7 +52,7 @@ type renderState struct {
 	inMainConfig bool
 	// backends are the backends declared so far, keyed by name.
 	backends map[string]*backendSection
-	// services are those of the backends that name a Service port. resolveServices sets them.
+	// services are the backends that name a Service port. resolveServices sets them.
 	services ServiceBackends
 	// addedCerts are the files added by the "certificate" function, keyed by path.
 	addedCerts map[string][]byte
@@ -185,7 +185,7 @@ func (r *renderState) enter(mark string, value any) (string, error) {
 	if err := context.Cause(r.ctx); err != nil {
 		return "", err
 	}
-	r.leave(mark)
+	r.leave(mark) // ends the scope of the previous iteration, if any
 	r.scopes = append(r.scopes, scope{mark: mark, object: refOf(value)})
 	return "", nil
 }

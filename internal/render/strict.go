@@ -92,6 +92,7 @@ func serversOf(answer endpoints.Answer, hasDefaultServer bool) (servers []plan.S
 		servers = append(servers, server)
 	}
 	if answer.NoneReady {
+		// Add a marker that gets no requests. HAProxy's rules can test for it, and prefer another backend.
 		at := endpoints.NoneReadyAddress
 		servers = append(servers, plan.Server{Name: endpoints.NoneReadyServer, Address: at.Addr().String(), Port: int64(at.Port()), Weight: new(int64(0))})
 	}

@@ -51,8 +51,8 @@ func (r *renderState) currentObjects() []ObjectRef {
 // line 0 means the whole file, as for a rejected certificate. This is a heuristic: the result can
 // be empty or wrong.
 //
-// It first asks package ingress which objects produced the name at that place. If there are none, it searches all
-// inputs for the text.
+// It first asks package ingress which objects produced the backend, row or file that the line belongs to. If there are
+// none, it searches all inputs for the line's text.
 func (r *Renderer) Suspects(s Snapshot, output *checkpoint.Output, file string, line int, options Options) []ObjectRef {
 	text, generatedName := textAndNameAt(output, file, line)
 	if routes, err := r.decideRoutes(s, options); err == nil {
@@ -69,7 +69,7 @@ func textAndNameAt(output *checkpoint.Output, file string, line int) (text, gene
 	generatedName = path.Base(file)
 	if file == output.ConfigurationPath {
 		text = lineOf(string(output.Configuration), line)
-		generatedName = backendAt(output, line)
+		generatedName = sectionNameAt(output, line)
 	}
 	for _, a := range output.Artifacts {
 		if a.RuntimePath != file {
@@ -83,9 +83,9 @@ func textAndNameAt(output *checkpoint.Output, file string, line int) (text, gene
 	return text, generatedName
 }
 
-// backendAt returns the name of the plan section that contains a line of the configuration, or ""
+// sectionNameAt returns the name of the plan section that contains a line of the configuration, or ""
 // if that section has no name.
-func backendAt(output *checkpoint.Output, line int) string {
+func sectionNameAt(output *checkpoint.Output, line int) string {
 	rest := output.Configuration
 	for _, section := range output.Plan.Sections {
 		lines := bytes.Count(rest[:section.Length], []byte("\n"))

@@ -43,7 +43,8 @@ type Coverage struct {
 	// Namespaces lists the served namespaces. Empty means all namespaces.
 	Namespaces []string
 	// CheckFresh must return an error while the views of a namespace are not ready or may be
-	// stale; an empty namespace means every one of them. Requests then fail with 503 and open
+	// stale. For an empty namespace, it must do so if that is true of all namespaces.
+	// Requests then fail with 503 and open
 	// watches end, because clients would trust an incomplete or outdated response.
 	CheckFresh func(namespace string) error
 	// OmitUnavailable must return the namespaces for which CheckFresh fails, and make the cache omit

@@ -57,6 +57,7 @@ func (r *Replica) syncEndpoints(ctx context.Context) error {
 
 // createEndpoints creates empty Endpoints that the EndpointSlice owns. Kubernetes deletes Endpoints
 // with their Service, but a replica that stops later during an uninstallation creates them again.
+// The owner reference lets the garbage collector delete those.
 func (r *Replica) createEndpoints(ctx context.Context) (*legacyEndpoints, error) {
 	slice, err := r.Slices.Get(ctx, r.sliceName(), metav1.GetOptions{})
 	if err != nil {

@@ -187,7 +187,7 @@ func (r *Replica) stopLeading(ctx context.Context) {
 
 // becomeStandby records that the EndpointSlice points elsewhere. Once that has been the case for
 // Lag, it turns a former leader into a standby and returns true.
-func (r *Replica) becomeStandby() (retired bool) {
+func (r *Replica) becomeStandby() (becameStandby bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.role != roleFormerLeader {

@@ -65,7 +65,7 @@ type Feed struct {
 	// viewKeys has the key of every view in the cache.
 	viewKeys sets.Set[key]
 	// oldestDeleted maps a namespace to the earliest creation time among its deleted views. If the namespace is newer than
-	// that, the cache's history has views of a previous owner, and must be dropped.
+	// that, the cache's history has views from a deleted namespace of the same name, and must be dropped.
 	oldestDeleted map[string]time.Time
 }
 
@@ -98,7 +98,7 @@ func (f *Feed) Run(ctx context.Context, store Store) {
 	running.Go(func() { runWatch(ctx, &f.namespaces, "namespaces", f.client.CoreV1().Namespaces()) })
 
 	// Each fleet namespace reads its checkpoints in its own goroutine. A slow read then delays neither other namespaces nor
-	// the observations, which withdraw outdated claims about access.
+	// applyObservations, which stops the views from reporting access that may be outdated.
 	var readers []wakeup.Signal
 	for namespace := range f.grants {
 		signal := wakeup.New()

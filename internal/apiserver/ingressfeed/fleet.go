@@ -30,7 +30,7 @@ const readTimeout = 30 * time.Second
 // fleet holds the state of one template. Feed.mu guards it.
 type fleet struct {
 	key
-	// granted is the fleet's entry in Grants.
+	// granted has the namespaces on whose Ingresses the fleet may report. "" stands for all namespaces.
 	granted  sets.Set[string]
 	observed *inventory.Observation
 	// stale is true while the watches of the fleet's namespace fail.
@@ -57,6 +57,7 @@ func (fl *fleet) mayReportOn(namespace string) bool { return fl.granted.HasAny("
 // checkpointToLoad returns the intended checkpoint if it is intact, or else the newest intact one, or nil. If the loaded
 // checkpoint has become damaged, there is no such fallback, because an older checkpoint would lack the newest Ingresses.
 func (fl *fleet) checkpointToLoad() (newest *views.RetainedCheckpoint) {
+	// The list has only intact checkpoints, oldest first.
 	for _, v := range fl.observed.Checkpoints {
 		if v.Name == fl.observed.Status.Checkpoint {
 			return v

@@ -158,6 +158,7 @@ func (f *Feed) view(viewKey key) *views.ServedIngress {
 	if status.State == "" {
 		return nil
 	}
+	// A fleet without a readable checkpoint may serve the Ingress with less protection, so only Public is certain.
 	if hasUnreadFleet && status.Access != views.AccessPublic {
 		status.Access = views.AccessUnknown
 		status.Reason = cmp.Or(status.Reason, served.ReasonFleetUnknown)
@@ -228,7 +229,7 @@ func (f *Feed) classesOf(ingress *object) sets.Set[string] {
 // explainMissingFleet describes an Ingress on which no fleet reports. The result is empty if the Ingress may
 // belong to another controller.
 func (f *Feed) explainMissingFleet(ingress *object, classes sets.Set[string]) views.IngressSummary {
-	foreign := f.classes.objects == nil // IngressClasses are unreadable, so the class may be another controller's
+	mayBeForeign := f.classes.objects == nil // IngressClasses are unreadable, so the class may be another controller's
 	for name := range classes {
 		class := f.classes.objects[key{Name: name}]
 		if class == nil {
@@ -240,9 +241,9 @@ func (f *Feed) explainMissingFleet(ingress *object, classes sets.Set[string]) vi
 				Message: "no fleet of this class has a readable checkpoint and may report on this namespace; ask the operator to check the fleet and --ingress-fleets",
 			}
 		}
-		foreign = true
+		mayBeForeign = true
 	}
-	if foreign {
+	if mayBeForeign {
 		return views.IngressSummary{}
 	}
 	cause := fmt.Sprintf("IngressClass %.253q does not exist", ingress.class)
@@ -265,7 +266,7 @@ func (fl *fleet) markWaiting(k key, status views.IngressFleet, state views.Ingre
 	why := fl.live.WhyPending(k.Namespace, k.Name)
 	wasServed := status.State == views.IngressServed || status.State == views.IngressDegraded
 	isFrozen := why.Reason == served.ReasonFleetBlocked || why.Reason == served.ReasonPinned
-	// If the intent is ahead of the checkpoint, the proxies may have the change already.
+	// If the intent is ahead of the checkpoint, the proxies may have the change already, so the checksums must match.
 	if isFrozen && wasServed && fl.loaded.Status.Checksum == fl.live.Intent.Checksum {
 		why.Message += ", and still serves the earlier revision of this Ingress"
 	}

@@ -117,7 +117,7 @@ func (w *watchStore) fail(err error) bool {
 	if apierrors.IsForbidden(err) {
 		w.objects = nil
 	}
-	w.feed.syncAll("")
+	w.feed.syncAll(metav1.NamespaceAll)
 	return first
 }
 
@@ -160,7 +160,7 @@ func (w *watchStore) Replace(list []any, _ string) error {
 	defer w.feed.mu.Unlock()
 	w.objects = objects
 	w.err = nil
-	w.feed.syncAll("")
+	w.feed.syncAll(metav1.NamespaceAll)
 	return nil
 }
 

@@ -74,7 +74,7 @@ func (c chain) idleSince(t time.Time) bool {
 	return r == nil || !r.Status.Time.After(t)
 }
 
-// has reports whether one of the newest n records states the change.
+// has reports whether one of the newest n records already records the change, with the same time and content.
 func (c chain) has(change views.Change, n int) bool {
 	for r := range c.newestFirst() {
 		if n == 0 {

@@ -74,7 +74,7 @@ type group struct {
 	tail, newest []byte
 }
 
-// versionKey identifies the content of an entry by the entry's time and its checkpoint.
+// versionKey identifies the content of a record by the time of its change and the checksum of its output.
 type versionKey struct {
 	unixMicro int64
 	checksum  string
@@ -169,10 +169,12 @@ func (s *Store) Content(ctx context.Context, r *views.ChangeRecord) ([]byte, err
 		data = append(data, secret.Data[partContent]...)
 	}
 	version, err := changelog.Extract(data, int(ref.Index))
-	switch {
-	case err == nil && changelog.Digest(version) == ref.Digest:
+	if err == nil && changelog.Digest(version) == ref.Digest {
 		return version, nil
-	case r.Status.Link.Sequence <= s.chain(chainID{changelog.FleetOf(r), r.Status.Link.Chain}).cut().Content:
+	}
+	prunedUpTo := s.chain(chainID{changelog.FleetOf(r), r.Status.Link.Chain}).cut().Content
+	switch {
+	case r.Status.Link.Sequence <= prunedUpTo:
 		return nil, fmt.Errorf("%w: it was pruned to keep the log within its limits", ErrNoContent)
 	case len(data) == 0:
 		return nil, fmt.Errorf("%w: it was purged from the log's namespace", ErrNoContent)

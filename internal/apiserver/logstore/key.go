@@ -21,8 +21,8 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// The key is derived from two random parts. One is in a Secret. The other is in a PodTemplate, because
-// that kind has no effect, and the roles view, edit and admin cannot read it.
+// The key that signs the change log is derived from two random parts. One is in a Secret. The other is in a
+// PodTemplate, because that kind starts no pods, and the roles view, edit and admin cannot read it.
 const (
 	keyName    = "signing-key"
 	keyPart    = "part"
@@ -42,7 +42,7 @@ func deriveKey(secretPart []byte, templatePart string) *changelog.Signer {
 }
 
 // loadKey returns the signing key and all public keys. Without a key file, the key that the two parts yield must
-// match the PodTemplate's newest public key. Otherwise both are regenerated, so a writer of Secrets cannot choose a key.
+// match the PodTemplate's newest public key. Otherwise both parts are regenerated, so a writer of Secrets cannot choose a key.
 func (s *Store) loadKey(ctx context.Context) (*changelog.Signer, changelog.Keys, error) {
 	// 1. Read both objects.
 	secret, template, err := s.readKeyObjects(ctx)
@@ -53,15 +53,15 @@ func (s *Store) loadKey(ctx context.Context) (*changelog.Signer, changelog.Keys,
 	keys := s.trustedKeys(templateKeys, secret)
 
 	// 2. Use the key file if there is one. Otherwise use the stored parts, or generate both if they do not match.
-	part := template.Template.Annotations[keyPart]
-	signer := deriveKey(secret.Data[keyPart], part)
+	templatePart := template.Template.Annotations[keyPart]
+	signer := deriveKey(secret.Data[keyPart], templatePart)
 	if s.opts.KeyFile != "" {
-		part = ""
+		templatePart = ""
 		signer, err = readKeyFile(s.opts.KeyFile, keys)
 	} else if !isNewest(templateKeys, signer) {
 		secretPart := []byte(rand.Text())
-		part = rand.Text()
-		signer = deriveKey(secretPart, part)
+		templatePart = rand.Text()
+		signer = deriveKey(secretPart, templatePart)
 		secret, err = s.writeKeySecret(ctx, secret, secretPart, keys)
 	}
 	if err != nil {
@@ -71,7 +71,7 @@ func (s *Store) loadKey(ctx context.Context) (*changelog.Signer, changelog.Keys,
 	// 3. Store the public key in both objects before the key signs anything.
 	keys = signer.Keys().With(keys)
 	if !isNewest(templateKeys, signer) {
-		template.Template.Annotations = map[string]string{keyPart: part, publicKeys: string(keys.PEM())}
+		template.Template.Annotations = map[string]string{keyPart: templatePart, publicKeys: string(keys.PEM())}
 		if err := s.opts.Secrets.WritePodTemplate(ctx, template); err != nil {
 			return nil, nil, fmt.Errorf("writing PodTemplate %s: %w", keyName, err)
 		}
@@ -138,7 +138,8 @@ func newKeySecret() *corev1.Secret {
 	return &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: keyName}, Type: secretType}
 }
 
-// writeKeySecret stores the part and the keys, unless secret has them.
+// writeKeySecret stores the Secret's part of the key and the public keys, unless secret already has them. A Secret that
+// is immutable or has another type is deleted and created again.
 func (s *Store) writeKeySecret(ctx context.Context, secret *corev1.Secret, part []byte, keys changelog.Keys) (*corev1.Secret, error) {
 	data := map[string][]byte{keyPart: part, publicKeys: keys.PEM(), ownUID: []byte(secret.UID)}
 	if maps.EqualFunc(data, secret.Data, bytes.Equal) {
@@ -154,7 +155,7 @@ func (s *Store) writeKeySecret(ctx context.Context, secret *corev1.Secret, part 
 	return write(ctx, s.opts.Secrets, secret)
 }
 
-// keyChange returns the record that a chain needs if it ends with another key than the current one.
+// keyChange returns a KeyChanged record if the chain's last record was not signed with the current key, and otherwise nil.
 func (s *Store) keyChange(id chainID) []views.Change {
 	last := cmp.Or(s.chains[id].newestExcept(views.ChangeUnverified), s.chains[id].newest())
 	if last == nil || len(last.Status.Envelope.Signatures) == 0 {

@@ -37,7 +37,7 @@ const (
 	requestsPerSecond = 100
 )
 
-// Secrets is the client for the log's namespace.
+// Secrets is the client for the log's Secrets, and for the PodTemplate that holds a part of the signing key (see key.go).
 type Secrets interface {
 	List(ctx context.Context, opts metav1.ListOptions) (*metav1.PartialObjectMetadataList, error)
 	Get(ctx context.Context, name string, opts metav1.GetOptions) (*corev1.Secret, error)
@@ -87,7 +87,11 @@ func NewSecrets(config *rest.Config, namespace string) (Secrets, error) {
 	if err != nil {
 		return nil, fmt.Errorf("creating the change log's metadata client: %w", err)
 	}
-	return clusterSecrets{typed.Secrets(namespace), typed.PodTemplates(namespace), partial.Resource(corev1.SchemeGroupVersion.WithResource("secrets")).Namespace(namespace)}, nil
+	return clusterSecrets{
+		SecretInterface: typed.Secrets(namespace),
+		templates:       typed.PodTemplates(namespace),
+		metadata:        partial.Resource(corev1.SchemeGroupVersion.WithResource("secrets")).Namespace(namespace),
+	}, nil
 }
 
 // revision identifies the content of a Secret. It is zero if the Secret does not exist.

@@ -27,7 +27,7 @@ const (
 	segmentPeriod  = 24 * time.Hour
 )
 
-// chainID identifies a chain.
+// chainID identifies one of a fleet's chains: a sequence of records, each of which has the digest of the previous one.
 type chainID struct {
 	fleet changelog.Fleet
 	name  views.Chain
@@ -84,7 +84,7 @@ func parseLine(line []byte) (views.Envelope, bool) {
 // decodeSegment never fails. Anything that does not verify becomes an Unverified record.
 func decodeSegment(secret *corev1.Secret, id chainID, first int64, keys changelog.Keys) *segment {
 	s := &segment{revision: revisionOf(secret), first: first}
-	text, _ := changelog.Unpack(secret.Data[partRecords], 2*segmentBytes) // an error leaves one empty line
+	text, _ := changelog.Unpack(secret.Data[partRecords], 2*segmentBytes) // after an error, text is empty and yields one Unverified record
 	for i, line := range bytes.SplitN(bytes.TrimSuffix(text, []byte("\n")), []byte("\n"), segmentRecords+1) {
 		envelope, readable := parseLine(line)
 		r := keys.OpenAt(envelope, id.fleet, id.name, first+int64(i), secret.CreationTimestamp.Time)
@@ -103,6 +103,7 @@ func RecordsIn(secret *corev1.Secret) []*views.ChangeRecord {
 	if !ok {
 		return nil
 	}
+	// Without keys, every record is an Unverified placeholder. Replace it with the record in its envelope, if possible.
 	records := decodeSegment(secret, id, first, nil).records
 	for i, r := range records {
 		if claimed, err := changelog.DecodeRecord(r.Status.Envelope); err == nil && changelog.FleetOf(claimed) == id.fleet {

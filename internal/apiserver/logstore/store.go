@@ -31,7 +31,7 @@ type Store struct {
 
 	// writing serializes Sync, Append and Prune, and guards the next three fields.
 	writing sync.Mutex
-	// groups holds the group to which each fleet's next content is added.
+	// groups holds the group to which each fleet's next changelog.Content is added.
 	groups map[changelog.Fleet]*group
 	// overtaken holds the fleets whose logs another writer has changed. Their next Append returns ErrConflict.
 	overtaken sets.Set[changelog.Fleet]
@@ -43,7 +43,7 @@ type Store struct {
 	signer *changelog.Signer
 	keys   changelog.Keys
 	chains map[chainID]chain
-	// chunks is keyed by the Secret's name.
+	// chunks describes, by name, the Secrets that store the groups of content.
 	chunks map[string]chunk
 	// strays reports the segments that belong to no chain.
 	strays []changelog.Problem

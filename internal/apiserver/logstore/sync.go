@@ -17,6 +17,8 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// A chain is a sequence of signed records of one fleet. A segment is the part of a chain that one Secret stores.
+//
 // The store keeps all records in memory, and load refreshes them from the Secrets. Signatures alone cannot show that a
 // chain has lost its newest record (its head), for example in a restore of etcd. Two comparisons detect that:
 //   - replaceSegments compares the chain with its previous state in memory.
@@ -35,7 +37,8 @@ func (s *Store) Sync(ctx context.Context) error {
 	}
 	s.overtaken.Clear()
 	for _, id := range s.chainIDs() {
-		// One chain that cannot be written must not make the others unreadable.
+		// Without changes, extend writes only a pending Gap record or a change of key. Its error is only logged, because
+		// one chain that cannot be written must not make the others unreadable.
 		if err := s.extend(ctx, id, changelog.Cut{}); err != nil {
 			klog.FromContext(ctx).Error(err, "Recording a loss of records or a new key of the change log failed, will retry", "template", klog.KRef(id.fleet.Namespace, id.fleet.Template))
 		}
@@ -69,6 +72,7 @@ func (s *Store) load(ctx context.Context) error {
 	s.chunks = chunks
 	s.strays = strays
 	s.mu.Unlock()
+	// Stop adding content to a group of Secrets that are no longer as this process wrote them.
 	maps.DeleteFunc(s.groups, func(_ changelog.Fleet, g *group) bool { return !g.intact(chunks) })
 	s.updateChains(found)
 	return nil
@@ -152,7 +156,7 @@ func (s *Store) compareChains(f changelog.Fleet) {
 		c := s.chains[id]
 		expired := len(c.segments) == 0 && s.isIdle(f)
 		if lost := changelog.LostHead(records, name); lost.Sequence > 0 && c.pendingGap == nil && !expired {
-			c.pendingGap = s.gapForLostRecords(id, lost, c, c)
+			c.pendingGap = s.gapForLostRecords(id, lost, c, c) // no earlier state is known, so the gap begins at the newest remaining record
 			s.setChain(id, c)
 		}
 	}
@@ -162,7 +166,7 @@ func (s *Store) compareChains(f changelog.Fleet) {
 func (s *Store) replaceSegments(id chainID, segments []*segment) {
 	before := s.chains[id]
 	after := chain{segments: segments, pendingGap: before.pendingGap}
-	// Any replica's Prune may remove an idle chain as a whole.
+	// Any replica's Prune may remove an idle chain as a whole, which is not a loss.
 	expired := len(segments) == 0 && before.idleSince(s.opts.Now().Add(-s.opts.Limits.MaxAge))
 	for _, p := range changelog.VerifyChain(id.fleet, id.name, after.records(), before.head()).Problems {
 		if p.Reason != changelog.ReasonRecordsLost {
@@ -172,7 +176,7 @@ func (s *Store) replaceSegments(id chainID, segments []*segment) {
 		}
 	}
 	if before.head() != after.head() {
-		s.overtaken.Insert(id.fleet)
+		s.overtaken.Insert(id.fleet) // see takeOvertaken: another writer has changed the log
 	}
 	s.setChain(id, after)
 

@@ -63,7 +63,7 @@ func clean(text string) string {
 	return textutil.Printable(strings.ToValidUTF8(text[:min(len(text), maxTextBytes)], ""))
 }
 
-// reportedTime replaces a time that clients could not decode.
+// reportedTime truncates a time to seconds. It returns the Unix epoch for a year that clients might not decode.
 func reportedTime(t time.Time) metav1.Time {
 	if year := t.UTC().Year(); year < 1970 || year > 9998 {
 		t = time.Unix(0, 0)
@@ -122,6 +122,7 @@ func isRollback(r *views.ReportedChange) bool {
 	return slices.ContainsFunc(r.Causes, func(cause views.ChangedObject) bool { return cause.Kind == fencing.KindPinned })
 }
 
+// listed returns the first elements, as many as a record may list.
 func listed[T any](all []T) []T { return all[:min(len(all), fencing.MaxChangeNames)] }
 
 func outcomeOf(e *fencing.HistoryEntry) views.HistoryOutcome {

@@ -96,7 +96,7 @@ func (r *contentRequest) readVerified(ctx context.Context, feed Feed, kind, obje
 }
 
 // shapeOf returns a digest that outputs share if they differ only in their servers. It reads the text and not the plan,
-// because a plan is the controller's own description.
+// because the change log must not depend on the controller describing its own output correctly.
 func shapeOf(configuration string, files []views.ArtifactStatus) string {
 	hash := sha256.New()
 	settings := sets.New[string]() // the distinct settings of the current run of server lines

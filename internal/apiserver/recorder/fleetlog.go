@@ -30,7 +30,8 @@ const (
 	contentCachedFor = 5 * time.Minute
 )
 
-// fleetLog records one template during one term. Only one worker uses it at a time.
+// fleetLog records one template during one term, which here is a period in which this API server replica is active.
+// Only one worker uses it at a time.
 //
 // Observations come from inbox. decide turns them into records, which move through waiting and batch to the store.
 // Whenever changes may have been missed, the log says so with a Gap record:
@@ -103,7 +104,8 @@ func (l *fleetLog) sync(ctx context.Context) {
 		l.noteWrite(ctx, l.write(ctx))
 	}
 	if !l.hasUnwritten() && l.watchFailedAt.IsZero() {
-		l.progress.set(l.inbox.template.UID, now.Add(-contentTimeout-streamLag)) // newer records may still be held back
+		// The log is complete only up to this time, because newer records may still wait for a checkpoint or a watch event.
+		l.progress.set(l.inbox.template.UID, now.Add(-contentTimeout-streamLag))
 	}
 }
 
@@ -118,7 +120,7 @@ func (l *fleetLog) start(ctx context.Context) error {
 	gone := apierrors.IsNotFound(err) || apierrors.IsForbidden(err)
 	recreated := err == nil && namespace.CreationTimestamp.After(in.created)
 	if in.isClosed() && (gone || recreated) {
-		l.closed = true // the observations must not reach a later owner of the name
+		l.closed = true // the observations must not be written to the log of a new namespace with the same name
 		return nil
 	}
 	if err != nil {
@@ -137,7 +139,8 @@ func (l *fleetLog) start(ctx context.Context) error {
 	if from.Before(in.created) {
 		from = in.created
 	}
-	if !lastRecord.IsZero() || since.Sub(in.created) > newTemplateAge {
+	isNewTemplate := lastRecord.IsZero() && since.Sub(in.created) <= newTemplateAge
+	if !isNewTemplate {
 		l.add(newGap(gapRecorderStarted, from, since))
 	}
 	return nil

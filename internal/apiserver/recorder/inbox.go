@@ -26,7 +26,7 @@ type inbox struct {
 	queue       []observed
 	queuedBytes int
 	latest      *inventory.Observation
-	// since is when the inbox began to queue. It is zero on a standby, which keeps only the latest observation.
+	// since is when the inbox began to queue. It is zero on a standby replica, which keeps only the latest observation.
 	since time.Time
 	// wake schedules a worker. It is nil on a standby.
 	wake func()
@@ -40,6 +40,7 @@ type observed struct {
 	skippedSince time.Time
 }
 
+// put adds an observation, which is nil if the template was deleted. If the queue is full, it replaces the newest entry.
 func (in *inbox) put(o *inventory.Observation) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -113,6 +114,7 @@ func (in *inbox) recordingSince() time.Time {
 	return in.since
 }
 
+// isClosed reports whether the template was deleted.
 func (in *inbox) isClosed() bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()

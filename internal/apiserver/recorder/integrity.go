@@ -21,7 +21,7 @@ const (
 	// maxFindings is the number of drift findings to remember. It exceeds the number in a report.
 	maxFindings = 4 * fleetstatus.MaxListed
 	// findingsPeriod is the shortest time in which maxFindings are recorded. Anyone who may write the report can
-	// invent findings, and must not push other records out of the chain with them.
+	// invent findings, and must not push other records out of the change log with them.
 	findingsPeriod = 24 * time.Hour
 	// skipNoticeInterval is the time between two Gap records about skipped findings.
 	skipNoticeInterval = time.Hour
@@ -58,7 +58,7 @@ type finding struct {
 	repaired   bool
 }
 
-// resume takes note of a stored record. Call it in the order of the chain.
+// resume rebuilds the state from a stored record, as after a restart. Call it for each record, oldest first.
 func (g *integrity) resume(c *views.Change) {
 	if c.Object == nil {
 		return
@@ -80,6 +80,7 @@ func (g *integrity) resume(c *views.Change) {
 	}
 }
 
+// addFinding remembers a finding, and forgets the oldest one if there are more than maxFindings.
 func (g *integrity) addFinding(f finding) {
 	g.recordedDrift = append(g.recordedDrift[max(0, len(g.recordedDrift)+1-maxFindings):], f)
 }
@@ -113,10 +114,12 @@ func (g *integrity) observeDamage(now time.Time, o *inventory.Observation) (chan
 	return changes
 }
 
-// resumeChecksums makes a new checksumMonitor suspect the current HAProxyCfg if its predecessor had found damage.
-// Otherwise it would accept the first version that it sees, and a restart would count as a repair.
+// resumeChecksums makes a new checksumMonitor suspect the current HAProxyCfg if the records show an unrepaired
+// checksum that no intent had. foundAt is backdated, so that the suspicion counts as damage at once.
+// Otherwise the monitor would accept the first version that it sees, and a restart would count as a repair.
 func (g *integrity) resumeChecksums(now time.Time, o *inventory.Observation) {
-	if g.checksums == (checksumMonitor{}) && slices.ContainsFunc(g.unrepaired, func(d *openDamage) bool { return d.Reason == reasonNotIntended }) {
+	isNewMonitor := g.checksums == checksumMonitor{}
+	if isNewMonitor && slices.ContainsFunc(g.unrepaired, func(d *openDamage) bool { return d.Reason == reasonNotIntended }) {
 		g.checksums = checksumMonitor{suspect: o.Ordinary, foundAt: now.Add(-streamLag)}
 	}
 }

@@ -18,14 +18,16 @@ const reasonNotIntended = "NotIntended"
 // A version with a new checksum is first suspect. It is accepted as soon as the history can explain it, and counts as
 // damage if that takes longer than streamLag.
 type checksumMonitor struct {
-	// accepted is the last version that needed no record. The first one cannot be judged, because its age is unknown.
+	// accepted is the last version whose checksum was not found to be damage. The first version that the monitor sees is
+	// always accepted, because it may be older than the history.
 	accepted *inventory.Ordinary
 	// suspect is a version whose checksum has matched no intent since foundAt, or nil. The Lease's watch may be lagging.
 	suspect *inventory.Ordinary
 	foundAt time.Time
 }
 
-// observe returns the damage of a version whose intent has not arrived in time, even if that version is gone.
+// observe reports the suspect version as damage once no intent has explained it for streamLag. It does so even if that
+// version has been replaced or deleted in the meantime.
 func (d *checksumMonitor) observe(now time.Time, o *inventory.Observation) []inventory.Damage {
 	if o.Ordinary != nil && d.suspect == nil {
 		if d.accepted == nil {
@@ -62,8 +64,11 @@ func mayBeIntended(checksum string, at time.Time, o *inventory.Observation) bool
 		}
 		isSeries := e.Checksum != e.Change.Checksum || e.Last.After(e.First)
 		followsDroppedEntries := i == 0 && e.Change.Number > 1
-		recent := at.Sub(e.Last) < publishLag && (i == 0 || e.First.Sub(at) < streamLag)
-		if recent && (isSeries || followsDroppedEntries) {
+		// An output can be published up to publishLag after it was replaced. The oldest entry also stands for the
+		// dropped ones, so its start is not checked.
+		mayStillBePublished := at.Sub(e.Last) < publishLag
+		hadStarted := i == 0 || e.First.Sub(at) < streamLag
+		if mayStillBePublished && hadStarted && (isSeries || followsDroppedEntries) {
 			return true
 		}
 	}

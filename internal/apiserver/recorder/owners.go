@@ -21,13 +21,15 @@ type NamespaceClient interface {
 }
 
 // owners mirrors the store into the view cache. RBAC knows a namespace only by its name, so the cache gets only the
-// records of the namespace that currently has that name.
+// records of the namespace that currently has that name. Otherwise, the users of a recreated namespace could read the
+// records of the deleted one.
 type owners struct {
 	client NamespaceClient
 	store  *logstore.Store
 	cache  *viewcache.Cache[views.ChangeRecord, *views.ChangeRecord]
 
-	mu   sync.Mutex
+	mu sync.Mutex
+	// uids has the current UID of each namespace, by name.
 	uids map[string]types.UID
 }
 

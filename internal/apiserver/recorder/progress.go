@@ -66,6 +66,8 @@ func (p *progress) sync(ctx context.Context, leases LeaseClient) error {
 	return nil
 }
 
+// merge keeps the later of the stored and the in-memory time of each template, and returns the new annotation.
+// It ignores stored times in the future, which would hide a gap.
 func (p *progress) merge(annotation string, now time.Time) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()

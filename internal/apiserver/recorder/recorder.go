@@ -120,6 +120,7 @@ func (r *Recorder) Observe(namespace, template string, o *inventory.Observation)
 			in.put(o)
 			return
 		}
+		// The template was deleted or recreated, so end the inbox of the old one.
 		in.put(nil)
 		delete(r.inboxes, name)
 	}
@@ -167,6 +168,7 @@ func (r *Recorder) setTerm(t *term) {
 	}
 }
 
+// record starts recording an inbox in this term, with a new fleetLog that the inbox puts on the work queue.
 func (t *term) record(in *inbox) {
 	l := &fleetLog{term: t, inbox: in}
 	in.start(func() { t.queue.Add(l) })
@@ -221,7 +223,8 @@ func (t *term) maintain(ctx context.Context) (loaded bool) {
 		return false
 	}
 
-	// A fleetLog refreshes its own namespace, but a log is also served after its template is gone.
+	// Serving a log requires the current UID of its namespace (see owners). A fleetLog refreshes that UID while the
+	// template exists. Refresh it here for the logs whose template is gone.
 	unrecorded := sets.New[string]()
 	for _, fleet := range t.store.Fleets() {
 		if t.serves(fleet.Namespace) && !t.hasTemplate(fleet) {
@@ -245,7 +248,8 @@ func (t *term) maintain(ctx context.Context) (loaded bool) {
 	return true
 }
 
-// isGone reports whether a fleet is known not to be recorded anymore.
+// isGone reports whether a fleet is no longer recorded: its namespace was recreated or is not served, or its template
+// was deleted. A missing template proves a deletion only while the watches work.
 func (t *term) isGone(fleet changelog.Fleet) bool {
 	uid := t.owners.uidOf(fleet.Namespace)
 	namespaceRecreated := uid != "" && uid != fleet.NamespaceUID

@@ -55,8 +55,8 @@ func (r *Recorder) PublicKeys() ([]byte, error) {
 	return r.store.Keys().PEM(), nil
 }
 
-// Attest signs the current verdict about a checkpoint, together with a digest of the client's choice. It states only
-// what the view shows, so a sealed file has no digest.
+// Attest signs the current verdict about a checkpoint, together with subject, a digest that the client chooses. It states
+// only what the view shows, so a sealed file has no digest.
 func (r *Recorder) Attest(v *views.RetainedCheckpoint, subject string) (views.Envelope, error) {
 	signer := r.store.Signer()
 	if signer == nil {

@@ -13,19 +13,21 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// The leader lists numbered weakenings in the intent's Lease, and this file turns them into records. Tenants can cause any
-// number of them, so each namespace has a rate limit:
+// A weakening is a change with which a route loses a protection. The leader lists weakenings as numbered entries in the
+// intent's Lease, and this file turns them into change records. Tenants can cause any number of them, so
+// each namespace has a rate limit:
 //
 //  1. observe finds the entries that are new.
-//  2. hold merges each one into the pending record of its namespace. Skipped numbers and lost details cause a Gap record.
+//  2. addToPending merges each one into the pending record of its namespace. Skipped numbers and lost details cause a Gap record.
 //  3. takeDue releases that record when the limit allows it.
 //
 // The limit is a token bucket that is stored as a time. Each record moves tenant.restoredAt ahead by weakenedInterval, so
 // a restoredAt that is three intervals away means that three records of the allowance are used.
 
 const (
-	// A namespace has an allowance of records, and regains one per weakenedInterval. It thus needs weeks to displace the
-	// records of others. The first weakenedBurst are written at once, and the rest merge the losses of mergePeriod.
+	// A namespace may write weakenedAllowance records, and regains one per weakenedInterval. It thus needs weeks to push
+	// the records of others out of the log. The first weakenedBurst records are written at once. Later ones are at least
+	// mergePeriod apart, and each combines the weakenings since the previous one.
 	weakenedAllowance = 100
 	weakenedBurst     = 10
 	weakenedInterval  = 15 * time.Minute
@@ -35,9 +37,9 @@ const (
 	droppedKey = "\x00"
 )
 
-// weakenings decides the records of the access chain. A weakening is a change with which a route loses a protection.
+// weakenings decides the records of the change log's access chain.
 type weakenings struct {
-	// tenants is keyed by namespace. Outputs that were not compared have the empty key.
+	// tenants is keyed by namespace. The empty key is for outputs whose access the leader did not compare.
 	tenants map[string]*tenant
 	// number and seenAt belong to the newest known entry of the Lease.
 	number uint64
@@ -49,9 +51,9 @@ type tenant struct {
 	// number and checksum identify the tenant's newest known entry.
 	number   uint64
 	checksum string
-	// restoredAt is when the tenant has its whole allowance again. held is the record that the rate limit delays, or nil.
+	// restoredAt is when the tenant has its whole allowance again. pending is the record that the rate limit delays, or nil.
 	restoredAt time.Time
-	held       *views.Change
+	pending    *views.Change
 	// chargedAt is the time of the last record.
 	chargedAt time.Time
 }
@@ -80,7 +82,7 @@ func (w *weakenings) tenant(key string) *tenant {
 	return w.tenants[key]
 }
 
-// resume takes note of a stored record. Call it in the order of the chain.
+// resume restores a namespace's newest known entry and rate limit from a stored record. Call it in the order of the chain.
 func (w *weakenings) resume(c *views.Change) {
 	if changelog.ChainOf(c) != views.ChainAccess || c.Reported == nil {
 		return
@@ -98,8 +100,8 @@ func (w *weakenings) observe(now time.Time, entries []fencing.Weakening) (due []
 	firstNew := w.firstNewEntries(entries)
 	for i, e := range entries {
 		if namespace := clean(e.Namespace); i >= firstNew[namespace] {
-			firstNew[namespace] = i + 1
-			w.hold(now, w.tenant(namespace), &e)
+			firstNew[namespace] = i + 1 // tells the loop below that the namespace has entries
+			w.addToPending(now, w.tenant(namespace), &e)
 			due = append(due, w.tenant(namespace).takeDue(now)...)
 		}
 	}
@@ -130,15 +132,15 @@ func (w *weakenings) firstNewEntries(entries []fencing.Weakening) map[string]int
 // flush returns all delayed records.
 func (w *weakenings) flush(now time.Time) (due []views.Change) {
 	for _, key := range slices.Sorted(maps.Keys(w.tenants)) {
-		if t := w.tenants[key]; t.held != nil {
+		if t := w.tenants[key]; t.pending != nil {
 			due = append(due, t.take(now))
 		}
 	}
 	return due
 }
 
-// hold merges an entry into the tenant's next record.
-func (w *weakenings) hold(now time.Time, t *tenant, entry *fencing.Weakening) {
+// addToPending merges an entry into the tenant's next record.
+func (w *weakenings) addToPending(now time.Time, t *tenant, entry *fencing.Weakening) {
 	if entry.Number != w.number+1 {
 		w.noteDropped(w.seenAt, now)
 	}
@@ -147,22 +149,22 @@ func (w *weakenings) hold(now time.Time, t *tenant, entry *fencing.Weakening) {
 	t.number = entry.Number
 	t.checksum = clean(entry.Checksum)
 
-	hasEarlierEntry := t.held != nil
+	hasEarlierEntry := t.pending != nil
 	if !hasEarlierEntry {
-		t.held = &views.Change{Reported: &views.ReportedChange{Time: reportedTime(entry.Time), Namespace: clean(entry.Namespace)}}
+		t.pending = &views.Change{Reported: &views.ReportedChange{Time: reportedTime(entry.Time), Namespace: clean(entry.Namespace)}}
 	}
-	reported := t.held.Reported
+	reported := t.pending.Reported
 	mergeWeakening(reported, entry, hasEarlierEntry)
 	if reported.Incomplete {
 		w.noteDropped(reported.Time.Time, now)
 	}
 
-	*t.held = newChange(views.ChangeWeakened, now, "", fmt.Sprintf("access was weakened in namespace %s", reported.Namespace))
+	*t.pending = newChange(views.ChangeWeakened, now, "", fmt.Sprintf("access was weakened in namespace %s", reported.Namespace))
 	if reported.Namespace == "" || len(reported.Weakened) == 0 {
-		*t.held = newGap(gapAccessNotCompared, reported.Time.Time, now)
+		*t.pending = newGap(gapAccessNotCompared, reported.Time.Time, now)
 	}
-	t.held.Checksum = t.checksum
-	t.held.Reported = reported
+	t.pending.Checksum = t.checksum
+	t.pending.Reported = reported
 }
 
 // mergeWeakening adds an entry's Ingresses to a pending record, and marks the record as Incomplete if details are lost.
@@ -186,24 +188,24 @@ func mergeWeakening(reported *views.ReportedChange, entry *fencing.Weakening, ha
 // noteDropped creates or extends the pending Gap record for weakenings that have no record.
 func (w *weakenings) noteDropped(from, now time.Time) {
 	t := w.tenant(droppedKey)
-	if t.held != nil && t.held.Gap.From.Time.Before(from) {
-		from = t.held.Gap.From.Time
+	if t.pending != nil && t.pending.Gap.From.Time.Before(from) {
+		from = t.pending.Gap.From.Time
 	}
-	t.held = new(newGap(gapWeakeningsDropped, from, now))
+	t.pending = new(newGap(gapWeakeningsDropped, from, now))
 }
 
 func (t *tenant) takeDue(now time.Time) []views.Change {
-	if t.held == nil || t.delay(now) > 0 {
+	if t.pending == nil || t.delay(now) > 0 {
 		return nil
 	}
 	return []views.Change{t.take(now)}
 }
 
-// take releases the held record. The record gets the current time, so that a reader who polls for new records finds it.
+// take releases the pending record. The record gets the current time, so that a reader who polls for new records finds it.
 func (t *tenant) take(now time.Time) views.Change {
-	due := *t.held
+	due := *t.pending
 	due.Time = metav1.NewMicroTime(now.UTC().Truncate(time.Microsecond))
-	t.held = nil
+	t.pending = nil
 	t.charge(now)
 	if delay := t.delay(now); delay > mergePeriod {
 		due.Message = fmt.Sprintf("the limit for such records is reached, so the next one is delayed by up to %s", delay.Round(time.Second))

@@ -209,6 +209,7 @@ func (w *watcher[V, P]) sendInitialEvents(ctx context.Context) bool {
 // selection neither before nor after the change.
 func (w *watcher[V, P]) event(step change[V, P]) (watch.Event, bool) {
 	if step.omitted && w.selected.namespace == "" {
+		// Cache.Omit hides the view's namespace from watches across all namespaces.
 		return watch.Event{}, false
 	}
 	had := step.before != nil && w.cache.matches(w.selected, step.before)
@@ -227,8 +228,8 @@ func (w *watcher[V, P]) event(step change[V, P]) (watch.Event, bool) {
 	return watch.Event{}, false
 }
 
-// share returns the object for the event of a change. Changes from before the start of the watch
-// are not shared, because an earlier encoding as a table would show an outdated age.
+// share returns the object for the event of a change. Watchers share that object to reuse its encodings. Changes from
+// before the start of the watch are not shared, because an earlier encoding as a table would show an outdated age.
 func (w *watcher[V, P]) share(version uint64, slot *sharedSlot, view P) runtime.Object {
 	if version <= w.startedAt {
 		return shallowCopy[V, P](view)

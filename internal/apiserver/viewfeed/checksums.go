@@ -13,7 +13,7 @@ import (
 // checksumTask returns the task that computes the content checksum of a checkpoint. Without a
 // name, the task computes the namespace's next batch.
 func checksumTask(namespace, name string) task {
-	return task{namespace, inventory.File{Kind: v1alpha1.KindCfg, Name: name}}
+	return task{namespace: namespace, File: inventory.File{Kind: v1alpha1.KindCfg, Name: name}}
 }
 
 // enqueueChecksum adds a checkpoint to one of the namespace's next batches. The caller must hold
@@ -34,8 +34,10 @@ func (f *Feed) computeNextBatch(ctx context.Context, namespace string) {
 	failed := f.computeChecksums(ctx, namespace, names)
 	for _, name := range names {
 		if err := failed[name]; err != nil {
+			// Another checkpoint of the batch may have caused the error. Retry this one alone, and let the
+			// namespace's initial verification wait for that attempt.
 			f.retry(ctx, checksumTask(namespace, name), err)
-			continue // the cause may be another checkpoint, so only its own task counts as an attempt
+			continue
 		}
 		f.markAttempted(checksumTask(namespace, name))
 	}
@@ -112,7 +114,8 @@ func (f *Feed) computeChecksums(ctx context.Context, namespace string, names []s
 	return failed
 }
 
-// contentChecksum decodes and hashes the files of one checkpoint, one at a time.
+// contentChecksum decodes and hashes the files of one checkpoint, one at a time. It holds decodeMu, which bounds
+// the memory for decoding, except while it fetches a file.
 func contentChecksum(ctx context.Context, request *inventory.ChecksumRequest, reader *batchReader) (string, error) {
 	decodeMu.Lock()
 	defer decodeMu.Unlock()

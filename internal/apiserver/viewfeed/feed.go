@@ -31,7 +31,8 @@ type Config struct {
 }
 
 // Feed keeps the view caches up to date and is their only writer. It applies each watch event and
-// each result of a live read synchronously, under one lock.
+// each result of a live read synchronously, under one lock. A live read fetches an object from
+// kube-apiserver, because the feed keeps only the metadata and digests of watched objects.
 type Feed struct {
 	config Config
 	// served is config.Namespaces as a set.
@@ -46,7 +47,7 @@ type Feed struct {
 	namespaced []inventory.Resource
 	// startSource runs a source in a goroutine that Run owns. Run sets it.
 	startSource func(*source)
-	inventories map[string]*inventory.Namespace
+	inventories map[string]*inventory.Namespace // by namespace
 	// renewals holds the last observed renewal of each Lease, keyed by the task that checks the
 	// Lease for expiry.
 	renewals map[task]*renewal

@@ -18,12 +18,12 @@ import (
 //   - CheckVerified: the reads that their first verdicts need have been attempted. It stays satisfied too.
 //   - CheckFresh: the watches work, so the views are current. It can fail at any time.
 
-// staleAfter is how long a stream may fail before the server stops serving views. It is long
+// staleAfter is how long a watch may fail before the server stops serving views. It is long
 // enough for a restart of kube-apiserver. After that, outdated verdicts must not be presented as
 // current.
 const staleAfter = time.Minute
 
-// minRecovery is how long a watch must stay open before its stream no longer counts as failing.
+// minRecovery is how long a watch must stay open before its source no longer counts as failing.
 // kube-apiserver may accept every watch and then fail it, after waiting up to three seconds for its
 // cache.
 const minRecovery = 5 * time.Second
@@ -57,7 +57,7 @@ func (f *Feed) markHealthy(src *source) {
 // CheckFresh returns an error if the views of a namespace are not ready or may be stale. For the
 // empty namespace, it fails only if that applies to every namespace. See OmitUnavailable.
 //
-// Unlike Ready, it can fail again later: as soon as a required kind is forbidden, or when a stream
+// Unlike Ready, it can fail again later: as soon as a required kind is forbidden, or when a watch
 // has been failing for a minute, for example because kube-apiserver is unreachable. A failure makes
 // the forbidden sources retry early, because a client is waiting for them.
 func (f *Feed) CheckFresh(namespace string) error {
@@ -70,7 +70,7 @@ func (f *Feed) CheckFresh(namespace string) error {
 		if slices.ContainsFunc(f.config.Namespaces, func(served string) bool { return f.checkSources(served) == nil }) {
 			return nil
 		}
-		namespace = f.config.Namespaces[0]
+		namespace = f.config.Namespaces[0] // all of --namespaces are unavailable, so report the first
 	}
 	err := f.checkSources(namespace)
 	if err != nil {
@@ -144,7 +144,7 @@ func (f *Feed) CheckVerified(namespace string) error {
 }
 
 // addInitialRead makes the initial verification of the task's namespace wait for the task, unless
-// it has finished. The caller must hold f.mu.
+// that verification has finished. The caller must hold f.mu.
 func (f *Feed) addInitialRead(t task) {
 	if reads := f.initialReads[t.namespace]; reads != nil {
 		reads.Insert(t)

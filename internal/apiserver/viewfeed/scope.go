@@ -10,8 +10,9 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// This file decides which sources exist. A kind has either one cluster-wide source, or one source
-// in each namespace that needs it. Unless noted otherwise, callers must hold f.mu.
+// A source watches the objects of one kind. This file decides which sources exist: a kind has either one cluster-wide
+// source or, if it is listed in f.namespaced, one in each namespace that needs it.
+// Unless noted otherwise, callers must hold f.mu.
 
 // sourceKey identifies a source. The namespace of a cluster-wide source is empty.
 type sourceKey struct{ kind, namespace string }
@@ -47,7 +48,8 @@ func (f *Feed) addInitialSources() {
 }
 
 // canSplit reports whether a source can be replaced by one source per namespace. Without a list of
-// served namespaces, only the required kinds reveal which namespaces matter. It needs no lock.
+// served namespaces, the required kinds must stay cluster-wide, because the feed discovers namespaces through them.
+// It needs no lock.
 func (f *Feed) canSplit(src *source) bool {
 	return src.namespace == "" && (f.served.Len() > 0 || !src.required)
 }
@@ -97,6 +99,7 @@ func (f *Feed) syncSources(namespace string) {
 func (f *Feed) addSource(resource inventory.Resource, namespace string) {
 	src := &source{Resource: resource, required: isRequired(resource.Kind), namespace: namespace, feed: f, wakeup: wakeup.New()}
 	if f.started && f.checkSources(namespace) == nil {
+		// The namespace is available. Keep it available for a short time while the new source lists its objects.
 		src.syncDeadline = time.Now().Add(maxStreamLag)
 	}
 	f.sources[sourceKey{src.Kind, namespace}] = src

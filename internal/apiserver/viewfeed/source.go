@@ -31,7 +31,7 @@ const (
 	// minWakeupDelay is the part of a delay that retryForbidden cannot skip.
 	minWakeupDelay = 5 * time.Second
 	// splitThreshold is the number of consecutive Forbidden responses after which a cluster-wide
-	// source that has worked is split. A restarting kube-apiserver may briefly deny requests.
+	// source that has worked is replaced by one per namespace. A restarting kube-apiserver may briefly deny requests.
 	splitThreshold = 5
 	// absentThreshold is the number of consecutive NotFound responses after which the objects of a
 	// previously installed kind are removed. A restarting kube-apiserver may briefly not serve all
@@ -70,8 +70,8 @@ type source struct {
 	// stop ends run, and removed is set once it was called.
 	stop    context.CancelFunc
 	removed bool
-	// syncDeadline is set if the source was added to an available namespace. Until then, waiting
-	// for the initial list counts as ordinary lag.
+	// syncDeadline is set if the source was added to an available namespace. Until the deadline, the
+	// namespace stays available although the source has not completed its initial list.
 	syncDeadline time.Time
 	// synced is set once the initial list has completed, or the kind is known to be absent or is
 	// optional and forbidden.
@@ -263,11 +263,11 @@ func (s *source) Add(obj any) error { return s.Update(obj) }
 
 // Update implements cache.ReflectorStore.
 func (s *source) Update(obj any) error {
-	fact, err := s.read(obj)
+	reduced, err := s.read(obj)
 	if err != nil {
 		return err
 	}
-	s.feed.applyEvent(s, fact.Namespace, func(stored *inventory.Namespace) { stored.Put(s.feed.trackRenewal(fact)) })
+	s.feed.applyEvent(s, reduced.Namespace, func(stored *inventory.Namespace) { stored.Put(s.feed.trackRenewal(reduced)) })
 	return nil
 }
 
@@ -285,19 +285,19 @@ func (s *source) Delete(obj any) error {
 
 // Replace implements cache.ReflectorStore.
 func (s *source) Replace(objects []any, _ string) error {
-	facts := make([]*inventory.Object, 0, len(objects))
+	reducedObjects := make([]*inventory.Object, 0, len(objects))
 	for i, obj := range objects {
-		fact, err := s.read(obj)
+		reduced, err := s.read(obj)
 		if err != nil {
 			return err
 		}
-		if s.feed.serves(fact.Namespace) {
-			facts = append(facts, fact)
+		if s.feed.serves(reduced.Namespace) {
+			reducedObjects = append(reducedObjects, reduced)
 		}
 		// Release each object now, so that its content can be garbage collected.
 		objects[i] = nil
 	}
-	s.feed.replace(s, facts, stateStreaming)
+	s.feed.replace(s, reducedObjects, stateStreaming)
 	return nil
 }
 

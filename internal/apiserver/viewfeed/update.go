@@ -121,9 +121,9 @@ func (f *Feed) replace(src *source, objects []*inventory.Object, to streamState)
 			f.syncSources(namespace)
 		}
 	}
-	restored := src.state == stateForbidden
+	wasForbidden := src.state == stateForbidden
 	stateChanged = f.setState(src, to)
-	if restored {
+	if wasForbidden {
 		f.retryForbidden(src.namespace) // one RoleBinding usually grants several kinds
 	}
 	f.flushCovered(src, stateChanged)
@@ -205,7 +205,9 @@ func (f *Feed) setCheckpoint(namespace string, result *inventory.Evaluation) *vi
 		// Two stored names can hash to the same view name. An attacker cannot match an existing
 		// checkpoint's view name, but can search for a colliding pair. Only a promoted checkpoint
 		// may therefore replace the view of another checkpoint.
-		if before.Status.StoredName != result.Name && (result.View == nil || result.View.Status.Position == views.PositionUnpromoted) {
+		collides := before.Status.StoredName != result.Name
+		isPromoted := result.View != nil && result.View.Status.Position != views.PositionUnpromoted
+		if collides && !isPromoted {
 			return result.View
 		}
 		counts.WithLabelValues(string(inventory.StateOf(before))).Dec()
@@ -222,6 +224,7 @@ func (f *Feed) setCheckpoint(namespace string, result *inventory.Evaluation) *vi
 	if result.PendingChecksum != nil {
 		f.enqueueChecksum(namespace, result.Name)
 	}
+	// The cache gets the view with shortened lists. If that omits anything, the inventory keeps the complete view.
 	served.Set(result.ShortView)
 	if !inventory.IsComplete(result.ShortView) {
 		return result.View

@@ -243,9 +243,9 @@ func fetchOutput(ctx context.Context, c *cli.Cluster, v *views.RetainedCheckpoin
 }
 
 // SubstituteCertificates replaces the certificates and CA bundles that the user has no permission
-// to read with a new self-signed certificate, so that HAProxy can validate everything else. It
-// returns the number of replaced files. It returns an error if a secret file of another family is
-// unreadable, because its format is unknown.
+// to read with a new self-signed certificate, so that HAProxy can validate everything else. Secret files that
+// HAProxy does not read become empty. It returns the number of replaced files, or an error if any other
+// secret file is unreadable, because its format is unknown.
 func (r *Restored) SubstituteCertificates() (int, error) {
 	if len(r.unread) == 0 {
 		return 0, nil

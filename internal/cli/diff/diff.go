@@ -18,8 +18,8 @@ import (
 )
 
 // Checkpoints returns a unified diff of two checkpoints, or "" if they are equal. For certificates and CA
-// bundles it reports only that they changed, without content or digest. Those lines come first,
-// after the changed routes if both plans are known.
+// bundles it reports only that they changed, without content or digest. The result starts with the changed routes if
+// both plans are known. The sensitive files follow, and then the diff.
 func Checkpoints(from, to *content.Restored) string {
 	var out, patch strings.Builder
 	if from.Output.Plan != nil && to.Output.Plan != nil {
@@ -52,7 +52,8 @@ func Checkpoints(from, to *content.Restored) string {
 	return out.String() + patch.String()
 }
 
-// describeChange returns the text for two different digests, either of which may be a placeholder.
+// describeChange returns the text for two different digests, either of which may be a placeholder for the
+// content of a Secret that was not read.
 func describeChange(before, after string) string {
 	if !content.ProvesChange(before, after) {
 		return "may have changed (its Secret was not read)"

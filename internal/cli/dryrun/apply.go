@@ -14,7 +14,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/preview"
 )
 
-// applyFiles returns the objects after applying Files, and deleting those that are only in Base.
+// applyFiles returns the objects after applying the new manifests (r.Files), and deleting the objects that only the
+// previous manifests (r.Base) have.
 func (r *run) applyFiles(current map[objectID]*object) inputs {
 	base := map[objectID]*object{}
 	for _, o := range r.Base.Objects {

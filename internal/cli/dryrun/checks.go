@@ -22,7 +22,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// This file repeats the controller's checks on two renderings: before, without the manifests, and after, with them.
+// This file repeats the controller's checks on two renderings: before, without the manifests passed to -f, and after, with them.
 // A finding is a failure (fail), something that could not be checked (Report.skip), or an assumption that does not
 // affect the result (Report.assume).
 

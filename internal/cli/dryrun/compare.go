@@ -63,7 +63,7 @@ func weakeningOf(w access.Weakening) Weakening {
 	return Weakening{Ingress: subject.Namespace + "/" + subject.Name, Before: w.Before.String(), After: w.After.String(), Reason: w.Reason}
 }
 
-// filesOf omits the outcomes, which HAProxy does not read.
+// filesOf returns the content of an output's files by path. It omits the outcomes, which HAProxy does not read.
 func filesOf(o *checkpoint.Output) map[string][]byte {
 	files := map[string][]byte{plan.ConfigPath: o.Configuration}
 	for _, a := range o.Artifacts {

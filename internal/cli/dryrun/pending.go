@@ -39,7 +39,8 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 	}
 	r.report.compareRoutes(r.served, pending.output, onlyBackends)
 	r.report.markClosedRoutes(r.served)
-	// A stand-in never has the real CA, which must not look like a change of access.
+	// The dry run uses generated stand-ins for Secrets, so its client CAs always differ from the served ones.
+	// Leave them out, or they would look like a change of access.
 	before := rows.Maps(r.served.Plan.Maps).WithoutClientCAs()
 	after := rows.Maps(pending.output.Plan.Maps).WithoutClientCAs()
 	r.report.compareAccess(before, after)
@@ -63,7 +64,8 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 	return err
 }
 
-// tightenedAccess describes the Ingresses that may refuse requests that they used to admit.
+// tightenedAccess describes the Ingresses that may refuse requests that they used to admit. It compares in
+// reverse, because a change tightens access if undoing it would weaken access.
 func tightenedAccess(before, after rows.Maps) (lines []string) {
 	for _, w := range access.Compare(after, before, nil).Weakened {
 		reversed := weakeningOf(w)

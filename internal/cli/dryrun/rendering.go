@@ -60,7 +60,7 @@ func (r *run) render(ctx context.Context, in inputs) (*rendering, error) {
 }
 
 // withStandIns returns the objects to render. A dry run reads no Secrets, so each Secret that an Ingress or a setting
-// names gets a stand-in: a generated object that is valid for its uses. In a local run, missing Services get one too.
+// names gets a stand-in: a generated object that is valid for its uses. Without a cluster, missing Services get one too.
 func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
 	objects := maps.Clone(in.objects)
 	maps.DeleteFunc(objects, func(id objectID, _ *object) bool { return id.GroupVersionKind == secretKind })
@@ -86,7 +86,7 @@ func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
 			standIn = preview.StandInService(uses)
 			r.report.assume("The Services that are not in the files exist and are valid.")
 		default:
-			continue
+			continue // the Service does not exist in the cluster
 		}
 		converted, err := runtime.DefaultUnstructuredConverter.ToUnstructured(standIn)
 		if err != nil {

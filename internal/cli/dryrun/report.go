@@ -60,7 +60,8 @@ type Route struct {
 	Key    string `json:"key"`
 	Before string `json:"before,omitempty"`
 	After  string `json:"after,omitempty"`
-	// MayStayClosed means that the served route is closed, and may seem open only because Secrets have stand-ins.
+	// MayStayClosed means that the served route is closed, and may seem open only because the dry run uses
+	// placeholders instead of the real Secrets.
 	MayStayClosed bool `json:"mayStayClosed,omitempty"`
 }
 

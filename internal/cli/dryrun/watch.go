@@ -57,10 +57,10 @@ func (w watch) isPartOf(other watch) bool {
 	if other.resource != w.resource {
 		return false
 	}
-	hasLabels := other.LabelSelector == "" || other.LabelSelector == w.LabelSelector
-	hasFields := other.FieldSelector == "" || other.FieldSelector == w.FieldSelector
+	coversLabels := other.LabelSelector == "" || other.LabelSelector == w.LabelSelector
+	coversFields := other.FieldSelector == "" || other.FieldSelector == w.FieldSelector
 	lacksNamespace := slices.ContainsFunc(w.Namespaces, func(name string) bool { return !other.hasNamespace(name) })
-	return hasLabels && hasFields && !lacksNamespace
+	return coversLabels && coversFields && !lacksNamespace
 }
 
 // filter returns the objects that the API server would send. render.Compile must have validated the selectors.
@@ -68,7 +68,8 @@ func (w watch) filter(objects map[objectID]*object, kind string) (selected []*ob
 	byLabel, _ := labels.Parse(w.LabelSelector)
 	byField := fields.ParseSelectorOrDie(w.FieldSelector).Requirements()
 	if w.isOfSecrets() {
-		// A stand-in has no labels, and is always referenced, so ignore the selectors for both.
+		// The dry run uses generated stand-ins for Secrets. They have no labels, and exist only because something
+		// references them, so ignore the label selector and the "$referenced" field selector.
 		kind = secretKind.Kind
 		byLabel = labels.Everything()
 		byField = slices.DeleteFunc(byField, func(f fields.Requirement) bool { return f.Value == "$referenced" })

@@ -138,8 +138,8 @@ func (p *patchReader) load(ctx context.Context, r *views.ChangeRecord) (*Revisio
 	return p.last, nil
 }
 
-// VerifyLogs checks the signatures and links of the logs, and prints their heads or problems. last
-// is the head of an earlier verification, or nil. It can be used with only one log.
+// VerifyLogs checks the signatures and links of the logs, and prints their heads or problems. A head is the position
+// of the newest record in each chain. last is the head of an earlier verification, or nil. It can be used with only one log.
 func VerifyLogs(out io.Writer, logs []*Log, keys changelog.Keys, last changelog.Head) (cli.Result, error) {
 	if len(logs) > 1 && last != nil {
 		return cli.ResultUnknown, severalLogsError(logs)

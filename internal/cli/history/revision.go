@@ -93,9 +93,9 @@ func findRevision(l *Log, ref string, now time.Time) (*Revision, error) {
 
 // revisionAt selects the last Deployed record up to a time. Records are written after the change, so the next Deployed
 // record matters too. The first of these cases applies:
-//  1. There is none. A very recent change may not be recorded yet, which causes a warning.
-//  2. It has the same output, and the earlier record has no content. It is selected instead.
-//  3. The controller dates it before the requested time. That causes a warning, or an error if the log has a gap then.
+//  1. There is no next record. A very recent change may not be recorded yet, which causes a warning.
+//  2. The next record has the same output, and the earlier record has no content. The next record is selected instead.
+//  3. The controller dates the next change before the requested time. That causes a warning, or an error if the log has a gap then.
 func revisionAt(l *Log, at, now time.Time) (*Revision, error) {
 	current, next, err := deploymentsAround(l, at)
 	if err != nil {

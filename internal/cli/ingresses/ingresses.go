@@ -27,6 +27,7 @@ import (
 // Of returns the ServedIngresses of a report, sorted by namespace and name. Unless the report is from the aggregated API, they
 // are computed from one checkpoint of each fleet. The error says why the result may be incomplete.
 func Of(r *cli.Report) (all []*views.ServedIngress, omitted error) {
+	// IngressSource has stored objects to use instead of r.Ingresses, if that list is incomplete.
 	if r.IngressSource != nil {
 		all, omitted = Of(r.IngressSource)
 		return all, errors.Join(omitted, r.IngressesError)

@@ -42,7 +42,7 @@ type effects struct {
 // notChecked is the title of the risks that could not be assessed.
 const notChecked = "WARNING: not checked"
 
-// addsRiskTo reports whether e has a known risk that shown lacks.
+// addsRiskTo reports whether e has a risk that is not among the effects already shown. It ignores the section notChecked of e.
 func (e *effects) addsRiskTo(shown *effects) bool {
 	var known []string
 	for _, s := range shown.risks {
@@ -91,8 +91,8 @@ func (c *Command) planRollback(ctx context.Context, ref string) (*fleet, *effect
 	}}, nil
 }
 
-// withSecretsVerified returns the aggregated API's view of a checkpoint whose Secrets the user may not read. It returns v if
-// that API is unavailable.
+// withSecretsVerified returns the aggregated API's view of a checkpoint, because that API can verify Secrets that the user
+// may not read. It returns v if v is already verified, or if the request fails.
 func (c *Command) withSecretsVerified(ctx context.Context, v *views.RetainedCheckpoint) *views.RetainedCheckpoint {
 	if inventory.StateOf(v) == checkpoint.Verified {
 		return v
@@ -161,8 +161,8 @@ func returningCredentials(from, to *plan.Plan) (paths []string) {
 		current[f.Path] = f.Digest + f.Seal
 	}
 	for _, f := range to.Files {
-		admitsClients := f.Seal != "" || f.Kind == plan.FileCA
-		if admitsClients && !pack.IsInternal(f.Path) && current[f.Path] != f.Digest+f.Seal {
+		isCredential := f.Seal != "" || f.Kind == plan.FileCA
+		if isCredential && !pack.IsInternal(f.Path) && current[f.Path] != f.Digest+f.Seal {
 			paths = append(paths, f.Path)
 		}
 	}

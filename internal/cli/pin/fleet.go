@@ -38,7 +38,7 @@ func (c *Command) read(ctx context.Context) (*fleet, error) {
 }
 
 func (c *Command) readWithCheckpoints(ctx context.Context) (*fleet, error) {
-	// Verify tolerates a missing permission for templates and Leases, but these commands need them.
+	// Verify tolerates a missing permission for templates and Leases, but these commands need them. read reports it.
 	if _, err := c.read(ctx); err != nil {
 		return nil, err
 	}
@@ -89,7 +89,7 @@ func (f *fleet) isIntended(v *views.RetainedCheckpoint) bool {
 	return v.Name == f.intent.Status.Checkpoint
 }
 
-// checkPausable returns an error if v1alpha1.PinCurrent would be unusable.
+// checkPausable returns an error if the intended output has no usable checkpoint that a pause could pin.
 func (f *fleet) checkPausable() error {
 	if f.intent.Status.State == views.IntentPending {
 		return nil // the leader is storing the checkpoint

@@ -17,11 +17,12 @@ import (
 
 const pollInterval = 500 * time.Millisecond
 
-// awaitResult polls until the fleet has a result for the pin, which is empty after resuming. It prints each new obstacle.
-func (c *Command) awaitResult(ctx context.Context, value string) error {
+// awaitResult polls until the fleet has a result for wantPin, which is empty after resuming. It prints each new
+// reason for waiting.
+func (c *Command) awaitResult(ctx context.Context, wantPin string) error {
 	var last fleetstatus.Verdict
 	err := wait.PollUntilContextTimeout(ctx, pollInterval, c.Timeout, true, func(ctx context.Context) (bool, error) {
-		next := c.readResult(ctx, value)
+		next := c.readResult(ctx, wantPin)
 		isFinal := next.IsTrue() || next.IsFalse()
 		if !isFinal && next.Message != last.Message && ctx.Err() == nil {
 			c.printf("  ... %s", next.Message)
@@ -40,14 +41,14 @@ func (c *Command) awaitResult(ctx context.Context, value string) error {
 }
 
 // readResult returns Unknown while there is a reason to wait.
-func (c *Command) readResult(ctx context.Context, value string) fleetstatus.Verdict {
+func (c *Command) readResult(ctx context.Context, wantPin string) fleetstatus.Verdict {
 	f, err := c.read(ctx)
 	switch {
 	case err != nil:
 		return fleetstatus.Unknown("", "%v", err)
-	case f.pin() != value:
+	case f.pin() != wantPin:
 		return fleetstatus.False("", "someone else has changed the pin to %.253q", f.pin())
-	case value == "":
+	case wantPin == "":
 		return resumeResult(f.intent.Status.Conditions)
 	}
 	return pinResult(f.intent.Status.Pin)

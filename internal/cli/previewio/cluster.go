@@ -68,7 +68,7 @@ func ReadCluster(ctx context.Context, c *cli.Cluster, request *preview.Request) 
 		if o.Kind == "Secret" {
 			return !lookedUp.Has(o)
 		}
-		outOfScope := scope != "" && o.Namespace != scope
+		outOfScope := scope != everywhere && o.Namespace != scope
 		return servicesErr != nil || outOfScope
 	}
 	return in, nil
@@ -84,7 +84,7 @@ func skipForbidden(in *preview.Input, err error, subject string) error {
 }
 
 // readConfigMaps reads the ConfigMaps of ingress-nginx, or all ConfigMaps if their names are unknown. It then reads
-// those that they name for headers.
+// the ConfigMaps with custom headers that their settings refer to.
 func readConfigMaps(ctx context.Context, c *cli.Cluster, request *preview.Request, in *preview.Input) (err error) {
 	configMaps := in.ConfigMapNames(request)
 	if len(configMaps) == 0 {

@@ -48,6 +48,7 @@ type manifestReader struct {
 // ReadFiles reads the objects that a preview needs. Documents that it must skip are listed in Input.Unread.
 func ReadFiles(f *cli.Files) (*preview.Input, error) {
 	r := &manifestReader{namespace: cmp.Or(f.Namespace, metav1.NamespaceDefault), budget: rawinput.NewBudget(), seen: map[model.Object][]byte{}}
+	// Files show only a part of a cluster, so any Service or Secret that they lack may still exist.
 	r.in.IsUnknown = func(model.Object) bool { return true }
 	r.add = r.addTyped
 	r.relevant = mentionsPreviewedKind
@@ -292,6 +293,7 @@ func (r *manifestReader) addTyped(o *unstructured.Unstructured, version, kind, w
 	if err := errors.Join(err, r.budget.Consume(len(raw))); err != nil {
 		return err
 	}
+	// Deployments and DaemonSets are only searched for the flags of ingress-nginx, so equal names are no conflict.
 	isWorkload := version == "apps/v1"
 	if first, seen := r.seen[id]; seen && !isWorkload {
 		if bytes.Equal(first, raw) {

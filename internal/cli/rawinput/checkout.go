@@ -7,9 +7,11 @@ import (
 	"path/filepath"
 )
 
-// OpenCheckout is like OpenTree, for files whose author must not read other local files. No symlink may lead out of a
-// directory, and a path in the working directory must stay in it. Like kubectl, it reads no archives, and does not skip
-// files that are named like macOS metadata.
+// OpenCheckout is like OpenTree, for untrusted files such as the checkout of a pull request. To keep their author from
+// reading other local files, no symlink may lead out of the named directory. If name is in the working directory, it must
+// also resolve to a path in it.
+//
+// Like kubectl, it reads no archives, and does not skip files that are named like macOS metadata.
 func OpenCheckout(name string, stdin io.Reader, budget *Budget) (*Tree, error) {
 	if name != StandardInput {
 		if err := checkNamedPath(name); err != nil {
@@ -27,7 +29,8 @@ func OpenCheckout(name string, stdin io.Reader, budget *Budget) (*Tree, error) {
 	return t, err
 }
 
-// checkNamedPath accepts any path outside the working directory, such as /dev/stdin, because the user chose it.
+// checkNamedPath returns an error if name is in the working directory, but leads out of it through a symlink.
+// It accepts any path outside the working directory, such as /dev/stdin, because the user chose it.
 func checkNamedPath(name string) error {
 	workDir, err := os.Getwd()
 	if err != nil {

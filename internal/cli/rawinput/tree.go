@@ -41,7 +41,7 @@ type Tree struct {
 	budget *Budget
 	// Files maps each relative path to a function that opens the file. The path of a single file is ".".
 	Files map[string]func() (io.ReadCloser, error)
-	// isCheckout applies the rules of OpenCheckout.
+	// isCheckout is set by OpenCheckout. Symlinks must then stay within the tree, and macOS metadata is not skipped.
 	isCheckout bool
 }
 

@@ -74,12 +74,16 @@ func withoutCommands(message string) string { return quotedCommand.ReplaceAllStr
 func podCommandsIn(namespace, message string) []cli.Command {
 	var found []cli.Command
 	for _, match := range quotedCommand.FindAllStringSubmatch(message, maxListedNames) {
-		switch kind, name := match[2], match[3]; match[1] {
+		verb := match[1]
+		kind := match[2]
+		name := match[3]
+		forceFlags := match[4]
+		switch verb {
 		case "describe":
 			found = append(found, describeCommand(namespace, kind, name))
 		case "delete":
 			found = append(found, cli.Command{
-				Line:    fmt.Sprintf("kubectl delete pod -n %s %s%s", namespace, name, match[4]),
+				Line:    fmt.Sprintf("kubectl delete pod -n %s %s%s", namespace, name, forceFlags),
 				Purpose: "delete pod " + name,
 				Needs:   cli.Permission{Verb: "delete", Resource: "pods", Namespace: namespace, Name: name},
 			})
@@ -128,7 +132,7 @@ func patchTemplate(intent *views.DeploymentIntent) cli.Permission {
 	return cli.Permission{Verb: "patch", Group: v1alpha1.GroupName, Resource: "haproxytemplateconfigs", Namespace: intent.Namespace, Name: intent.Name}
 }
 
-// heldEventsCommand covers all namespaces, because the objects are in those of their owners.
+// heldEventsCommand covers all namespaces, because each event is in the namespace of the held object.
 var heldEventsCommand = cli.Command{
 	Line:    "kubectl get events -A --field-selector reason=ChangeHeld",
 	Purpose: "list the ChangeHeld events, which give the causes",

@@ -73,7 +73,8 @@ type ingressRow struct {
 }
 
 // auditIngresses counts the public Ingresses of a fleet. omitted says why the list may be incomplete.
-// fromViews means that the list is from the aggregated API. Only a checkpoint can show that a fleet has no Ingresses.
+// fromViews means that the list is from the aggregated API. An empty list then gets a caveat, because only a
+// checkpoint can show that a fleet has no Ingresses.
 func auditIngresses(intent *views.DeploymentIntent, all []*views.ServedIngress, omitted error, fromViews bool) ingressAudit {
 	a := ingressAudit{byCertificate: map[string][]string{}}
 	isThisFleet := func(f views.IngressFleet) bool { return f.Namespace == intent.Namespace && f.Name == intent.Name }

@@ -77,13 +77,13 @@ func canariesOf(intent *views.DeploymentIntent) []views.Canary {
 func historyOf(in *cli.Input, intent *views.DeploymentIntent, records []*views.ChangeRecord, checkpoints []*views.RetainedCheckpoint) []historyEntry {
 	var found []historyEntry
 	add := func(at time.Time, level severity, what, format string, args ...any) {
-		found = append(found, historyEntry{at, what, fmt.Sprintf(format, args...), level})
+		found = append(found, historyEntry{Time: at, What: what, Text: fmt.Sprintf(format, args...), Severity: level})
 	}
 	recorded := map[string]bool{} // the checksums of the checkpoints that already have an entry
 	for i, r := range slices.Backward(records) {
 		s := &r.Status
 		if listsAllOpenings(s) {
-			continue // the table of openings shows it
+			continue // the report has a separate table for weakened access
 		}
 		if s.Content != nil {
 			recorded[s.Content.Checksum] = true

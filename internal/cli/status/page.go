@@ -41,14 +41,16 @@ type page struct {
 	Templates []pageTemplate
 	// NoTemplate is shown if Templates is empty.
 	NoTemplate string
-	Elsewhere  []string
-	Notices    []cli.Notice
+	// Elsewhere lists the templates in other namespaces if the selected one has none.
+	Elsewhere []string
+	Notices   []cli.Notice
 	// FleetsUnknown is true if fleets may exist that the page does not include.
 	FleetsUnknown bool
 	ExpiryDays    int
 	Style         template.CSS
 }
 
+// pageTemplate is the page's data for one HAProxyTemplateConfig and its fleet.
 type pageTemplate struct {
 	Name         string
 	Health       Health
@@ -100,11 +102,11 @@ func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
 	p.FleetsUnknown = s.Report.TemplatesUnknown
 	p.ExpiryDays = expiryDays
 	p.Style = template.CSS(pageStyle)
-	all, omitted := ingresses.Of(s.Report)
+	all, incompleteErr := ingresses.Of(s.Report)
 	fromViews := s.Report.ViewSource != nil && s.Report.IngressSource == nil
 	var names []string
 	for _, intent := range s.Intents {
-		shown := newPageTemplate(s, intent, auditIngresses(intent, all, omitted, fromViews), now)
+		shown := newPageTemplate(s, intent, auditIngresses(intent, all, incompleteErr, fromViews), now)
 		names = append(names, shown.Name)
 		p.Templates = append(p.Templates, shown)
 	}

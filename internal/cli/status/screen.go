@@ -175,11 +175,11 @@ func (s *screen) addPin() {
 
 // addRollbackAdvice suggests a rollback if new pods can get an output neither from a render nor from the intent's checkpoint.
 func (s *screen) addRollbackAdvice(checkpoints []*views.RetainedCheckpoint) {
-	isTarget := func(c *views.RetainedCheckpoint) bool {
+	isUsable := func(c *views.RetainedCheckpoint) bool {
 		return c != nil && c.Status.Position != views.PositionUnpromoted && c.Status.State != views.CheckpointDamaged
 	}
-	isStuck := !isTarget(s.checkpoint) && intentCondition(s.intent, views.ConditionRendering).Status == metav1.ConditionFalse
-	if isStuck && s.intent.Status.Controller == views.ControllerHoldfast && slices.ContainsFunc(checkpoints, isTarget) {
+	isStuck := !isUsable(s.checkpoint) && intentCondition(s.intent, views.ConditionRendering).Status == metav1.ConditionFalse
+	if isStuck && s.intent.Status.Controller == views.ControllerHoldfast && slices.ContainsFunc(checkpoints, isUsable) {
 		s.add("rollback", "Outside strict mode, returning to an earlier checkpoint lets new proxies start.")
 		s.suggest(pinCommand(s.intent, "rollback", "roll the fleet back"))
 	}
@@ -270,7 +270,7 @@ func (s *screen) addFacts() {
 		s.add("retained", "checkpoint %.8s from %s%s", c.Status.Checksum, c.CreationTimestamp.UTC().Format(screenTime), verified)
 	}
 	if r := status.Routing; r != nil {
-		// Prefer the number in the list of checkpoints. The leader's can be 15 seconds old, and omits handwritten backends.
+		// Prefer the checkpoint's route count. The leader's count can be 15 seconds old, and omits handwritten backends.
 		routes := r.Routes
 		if c := s.checkpoint; c != nil {
 			routes = cmp.Or(c.Status.Routes, routes)

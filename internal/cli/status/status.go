@@ -39,7 +39,7 @@ type Status struct {
 	Report  *cli.Report `json:"-"`
 	// otherTemplates lists the templates in other namespaces if the selected one has none.
 	otherTemplates []string
-	// permitted says which of the suggested commands the user may run. It is nil for files.
+	// permitted says which of the suggested commands the user may run. It is nil if the report was read from files.
 	permitted map[cli.Permission]bool
 }
 
@@ -97,7 +97,9 @@ func isPending(intent *views.DeploymentIntent, c metav1.Condition) bool {
 
 // Read returns the status of the fleets in a cluster.
 func Read(ctx context.Context, c *cli.Cluster) (*Status, error) {
-	report, err := c.Fleets(ctx, func(r *cli.Report) bool { return New(r).Health != Unhealthy })
+	// If Fleets has to verify the stored objects itself, it confirms an unhealthy result by reading them again.
+	isAcceptable := func(r *cli.Report) bool { return New(r).Health != Unhealthy }
+	report, err := c.Fleets(ctx, isAcceptable)
 	if err != nil {
 		return nil, err
 	}

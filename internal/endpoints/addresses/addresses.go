@@ -15,6 +15,8 @@ import (
 
 // Resolve returns the servers for a Service port, up to endpoints.MaxAddresses. service is nil if it does not exist,
 // and from holds its EndpointSlices. If no endpoint is ready, those that are terminating but still serving count as ready.
+//
+// With key.ClusterIP, the cluster IP is the only server, unless it is unusable or could lead to a forbidden address.
 func Resolve(key endpoints.Key, service *corev1.Service, from []*discoveryv1.EndpointSlice, reserved Reserved) endpoints.Answer {
 	absent := endpoints.Answer{State: endpoints.Absent}
 	if service == nil || service.Spec.Type == corev1.ServiceTypeExternalName {
@@ -42,10 +44,10 @@ func resolveSlices(service *corev1.Service, port *corev1.ServicePort, from []*di
 	for _, slice := range from {
 		number := targetPort(slice, port.Name)
 		if len(service.Spec.Ports) == 0 {
-			number = uint16(port.Port)
+			number = uint16(port.Port) // a headless Service without ports; see FindPort
 		}
-		// The API server rejects loopback addresses in IPv4 and IPv6 slices. An FQDN slice can hold any address,
-		// because "127.0.0.1" is a valid DNS name.
+		// The API server rejects loopback addresses in IPv4 and IPv6 slices. Skip FQDN slices, which escape that
+		// check because "127.0.0.1" is a valid DNS name.
 		if number == 0 || slice.AddressType == discoveryv1.AddressTypeFQDN {
 			continue
 		}

@@ -24,7 +24,8 @@ var MetadataNetworks = []netip.Prefix{
 var nat64Network = netip.MustParsePrefix("64:ff9b::/96")
 
 // MayBeServer rejects the addresses of metadata services and disguised addresses of the proxy's
-// own pod. An IPv6 zone is local to a node, and can contain arbitrary text.
+// own pod. An example is ::ffff:127.0.0.1, whereas a plain loopback address is allowed. It also rejects an address
+// with an IPv6 zone, because a zone is local to a node and can contain arbitrary text.
 func MayBeServer(address netip.Addr) bool {
 	if nat64Network.Contains(address) {
 		embedded := netip.AddrFrom4([4]byte(address.AsSlice()[12:]))

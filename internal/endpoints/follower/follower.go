@@ -1,5 +1,7 @@
 // Package follower is the agent's side of the endpoint streams. It follows one sender at a time, and holds the newest
 // answer for each Service port that the pod's outputs name. It does not change HAProxy or write files.
+//
+// A sender is a controller replica, and an answer is the list of addresses that it reports for one Service port.
 package follower
 
 import (
@@ -38,8 +40,8 @@ type Config struct {
 	ConfirmedAt time.Time
 	// UnappliedFor, if set, provides Status.UnappliedFor. It must not block.
 	UnappliedFor func() time.Duration
-	// Limited, if set, returns more namespaces that exceed their limit, for example because several backends name the same
-	// Service port. It must not block.
+	// Limited, if set, returns more namespaces that exceed their limit on servers, for example because several backends
+	// name the same Service port. It must not block.
 	Limited func() []string
 }
 
@@ -68,7 +70,8 @@ func New(config Config) *Follower {
 	return f
 }
 
-// Run ends grace periods and replaces a sender that stays behind, until ctx ends.
+// Run drops the servers of deleted Services after gracePeriod, and replaces a followed sender that lags behind another
+// for maxLag. It returns when ctx ends.
 func (f *Follower) Run(ctx context.Context) {
 	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()

@@ -21,7 +21,7 @@ type sender struct {
 	// so leadSince tells for how long that sender has lagged.
 	lead      stream.Progress
 	leadSince time.Time
-	// outdated has a value if the sender needs a new subscription.
+	// outdated is raised when the sender needs a new subscription.
 	outdated wakeup.Signal
 }
 

@@ -21,11 +21,13 @@ import (
 // scope holds the two watchers for one namespace, or for all.
 type scope struct{ services, slices *watcher }
 
-// catalog answers for Service ports from the watchers' caches, and tells the sessions about changes.
+// catalog looks up the endpoints of Service ports in the watchers' caches, and tells the sessions about changes.
 type catalog struct {
-	// scopes is keyed by namespace, or has the single key "". Neither it nor watchers changes.
+	// scopes is keyed by namespace, or has the single key "" for all namespaces. scopes and watchers are set only by
+	// newCatalog, so they need no lock.
 	scopes   map[string]scope
 	watchers []*watcher
+	// reserved has the administrative ports of the fleet's pods, which must never become servers.
 	reserved atomic.Pointer[addresses.Reserved]
 	// changes counts the calls of notify.
 	changes atomic.Uint64
@@ -59,6 +61,8 @@ func (c *catalog) scopeOf(namespace string) (s scope, watched bool) {
 	return s, watched
 }
 
+// lookup returns the endpoints of a Service port. The answer is Unknown if the namespace is not watched, or if one of
+// its watchers is failing or has not listed its objects yet.
 func (c *catalog) lookup(key endpoints.Key) endpoints.Answer {
 	s, watched := c.scopeOf(key.Namespace)
 	if !watched || !s.services.state().readable() || !s.slices.state().readable() {
@@ -81,6 +85,7 @@ func (c *catalog) resolve(s scope, key endpoints.Key) endpoints.Answer {
 	return addresses.Resolve(key, service, from, *c.reserved.Load())
 }
 
+// progress returns the resource versions that the watchers have reached. It omits the scopes that cannot be read.
 func (c *catalog) progress() stream.Progress {
 	progress := stream.Progress{}
 	for namespace, s := range c.scopes {
@@ -106,6 +111,7 @@ func (c *catalog) problem() (first error) {
 	return first
 }
 
+// setReserved replaces the reserved ports, and notifies the sessions of the Services whose answers may change as a result.
 func (c *catalog) setReserved(after addresses.Reserved) {
 	before := *c.reserved.Swap(&after)
 	if maps.Equal(before, after) {

@@ -35,7 +35,7 @@ type tenant struct {
 	topics []*topic
 }
 
-// topic is one subscribed Service port.
+// topic is one subscribed Service port. Its answer is the message that carries the port's addresses.
 type topic struct {
 	key endpoints.Key
 	// demand is the number of addresses at the last lookup, and sent the number that the limit allowed.

@@ -99,7 +99,7 @@ func (s *Sender) Run(ctx context.Context) {
 // PodsChanged makes Run call Config.Pods again. It does not block.
 func (s *Sender) PodsChanged() { s.podsChanged.Raise() }
 
-// Lookup returns the current servers for a key, without the limit of its namespace.
+// Lookup returns the current servers for a key, without applying its namespace's endpoint limit.
 func (s *Sender) Lookup(key endpoints.Key) endpoints.Answer { return s.catalog.lookup(key) }
 
 // Changes returns a counter that increases after every change of what Lookup returns.

@@ -59,7 +59,7 @@ func (c conn[Out, In]) Receive(ctx context.Context) (message In, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	if err := wsjson.Read(ctx, c.socket, &message); err != nil {
-		// A decoding error can quote the whole message.
+		// A decoding error can quote the whole message, so truncate it.
 		return message, fmt.Errorf("receiving: %.200s", err)
 	}
 	return message, message.Validate()

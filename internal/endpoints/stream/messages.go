@@ -108,7 +108,7 @@ func (u Update) Validate() error {
 	if len(u.Sender) > endpoints.MaxSenderBytes {
 		return errors.New("the sender's name is too long")
 	}
-	// A zone can contain arbitrary text.
+	// Reject IPv6 zones, because they can contain arbitrary text.
 	invalid := func(at netip.AddrPort) bool { return !at.IsValid() || at.Port() == 0 || at.Addr().Zone() != "" }
 	for key, a := range u.Answers {
 		if a.Len() > endpoints.MaxAddresses || slices.ContainsFunc(a.Ready, invalid) || slices.ContainsFunc(a.Terminating, invalid) {
@@ -127,8 +127,9 @@ type Positions struct {
 	EndpointSlices Position `json:"endpoint_slices"`
 }
 
-// Position holds two resourceVersions of a watch. They differ because a list also covers the changes of other
-// resources, so a later list alone does not put one sender ahead of another.
+// Position holds two resourceVersions of a watch. Observed can be higher than Changed, because the resourceVersion of a
+// list also grows with changes to other resources. Behind compares one sender's Observed with the other's Changed, so
+// that a later list alone does not put a sender ahead.
 type Position struct {
 	// Observed is the resourceVersion up to which the sender has seen all changes.
 	Observed uint64 `json:"observed"`
@@ -145,7 +146,8 @@ func (p Progress) Of(namespace string) (Positions, bool) {
 	return positions, ok
 }
 
-// Behind reports whether the other sender can read a namespace, or has seen a change, that this one cannot or has not.
+// Behind reports whether this sender cannot read a namespace that the other one can, or has missed a change that the
+// other one has seen.
 func (p Progress) Behind(other Progress) bool {
 	for namespace, theirs := range other {
 		own, ok := p.Of(namespace)

@@ -43,7 +43,7 @@ var (
 	couplingSetting = regexp.MustCompile(`^(?:\S*ocsp|(?:crt-store|(?:ca|crt|key)-base|issuers-chain-path)\b|(?:bind|ssl-).*(?:maps/|ocsp|generate-certificates))`)
 )
 
-// backendKeywords start the lines of a backend that have no effect on the certificates of a bind line.
+// backendKeywords start the "ordinary" lines of a backend, which have no effect on the certificates of a bind line.
 var backendKeywords = []string{
 	"acl", "balance", "compression", "cookie", "default-server", "description", "dynamic-cookie-key", "hash-type",
 	"http-after-response", "http-check", "http-request", "http-response", "http-reuse", "mode", "no", "option", "redirect", "retries", "retry-on",
@@ -67,7 +67,7 @@ type crtLists struct {
 	output *checkpoint.Output
 	// entries has the lines of each crt-list, by path.
 	entries map[string][]crtListEntry
-	// listedOnly has the paths of the certificates that only crt-lists refer to.
+	// listedOnly is true for the path of a certificate that only crt-lists refer to. A check may omit only those.
 	listedOnly map[string]bool
 	byKey      map[entryKey]crtListEntry
 	files      map[string][]byte
@@ -76,6 +76,7 @@ type crtLists struct {
 	// settings is a hash of everything, apart from a line and its files, that decides whether HAProxy accepts the line.
 	settings [sha256.Size]byte
 	// rest is the output's plan without the crt-lists, and without the files that HAProxy loads only for their lines.
+	// Comparing it between two outputs shows whether anything other than the crt-lists needs a check.
 	rest plan.Plan
 }
 

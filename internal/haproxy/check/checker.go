@@ -182,15 +182,15 @@ func (c *Checker) checkChangedCertificates(ctx context.Context, version string, 
 	return verdict, err
 }
 
-// checkDifference validates an output without the parts that HAProxy has accepted in base. A Refused
-// verdict either has rejected files or comes from a check of the complete output, so that omitting a file never causes
-// an input to be rejected.
+// checkDifference validates an output without the parts that HAProxy has accepted in base. Omitting parts must not
+// make a valid output fail. A Refused verdict therefore either lists the invalid files in Rejected, or comes from a
+// check of the complete output.
 func (c *Checker) checkDifference(ctx context.Context, version string, base acceptedOutput, lists *crtLists) (Verdict, error) {
 	accepted := lists.sharedWith(base.crtLists)
 	reduced, skipped := lists.without(accepted)
 
-	// 1. If only the new crt-list lines can be invalid, check without the routes. Omitting them can itself cause a
-	// warning, so any new warning leads to step 2.
+	// 1. If the rest of the output needs no new validation, check the new crt-list lines without the routes (backends
+	// and map rows). Omitting the routes can itself cause a warning, so any new warning leads to step 2.
 	if plan.InheritsValidation(&base.rest, base.output.Configuration, &lists.rest, lists.output.Configuration) {
 		verdict, err := c.runCached(ctx, version, lists.withoutRoutes(reduced))
 		isNew := func(warning string) bool { return !slices.Contains(base.verdict.Warnings, warning) }

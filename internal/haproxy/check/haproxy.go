@@ -23,8 +23,8 @@ import (
 // killed.
 const killDelay = 2 * time.Second
 
-// version runs haproxy -v, unless the binary's file is the same as in the last call. It can be replaced while the
-// controller is running.
+// version runs haproxy -v, unless the binary's file is the same as in the last call. The file is compared every time,
+// because it can be replaced while the controller is running.
 func (c *Checker) version(ctx context.Context) (string, error) {
 	path, _ := exec.LookPath(c.binary) // running the binary reports these errors
 	file, _ := os.Stat(path)

@@ -162,7 +162,7 @@ func findOutsideConverter(word string) (string, bool) {
 		if strings.HasPrefix(converter, "map") {
 			arguments = arguments[:1] // the second argument is a default value
 		}
-		// A quoted path can contain the characters that end an argument.
+		// A quoted path can contain the characters that end an argument, so also search the whole word for "/../".
 		if slices.ContainsFunc(arguments, isOutside) || strings.Contains(unquote.Replace(word), "/../") {
 			return converter, true
 		}
@@ -201,8 +201,9 @@ func splitWords(line string) (words []string, ok bool) {
 	return words, ok
 }
 
-// expand returns the value and the length of the variable at the start of text. The length is 0 if
-// HAProxy chooses the value, because a configuration can influence it, for example with localpeer.
+// expand returns the value and the length of the variable at the start of text. The length is 0 if the value
+// cannot be predicted: the syntax is unknown, or HAProxy sets the variable itself. For example, a configuration can
+// choose HAPROXY_LOCALPEER with the directive localpeer.
 func expand(text string) (value string, length int) {
 	found := variable.FindStringSubmatch(text)
 	if found == nil {

@@ -13,7 +13,7 @@ import (
 // returns the value and the number of bytes that the value replaces, which must be at least 1.
 func Scan(line string, expand func(text string) (value string, length int), emit func(word string)) string {
 	word := make([]byte, 0, 256)
-	var quote byte
+	var quote byte // the open quotation mark, or 0
 	endWord := func() {
 		if emit != nil && len(word) > 0 {
 			emit(string(word))
@@ -39,7 +39,7 @@ func Scan(line string, expand func(text string) (value string, length int), emit
 		case c == '"' || c == '\'':
 			quote = c
 		case c == '#':
-			line = line[:i]
+			line = line[:i] // drops the comment, which also ends the loop
 		case isSpace(c):
 			endWord()
 		default:

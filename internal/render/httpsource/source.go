@@ -46,6 +46,7 @@ type source struct {
 //   - by every successful download, until one of those two has happened, and
 //   - by checkLoss, when smaller content has been unchanged for acceptAfter.
 type fetchState struct {
+	// validators make the next request conditional, so that the server can respond with 304 Not Modified.
 	validators validators
 	// attempted is true once a fetch has finished, successfully or not.
 	attempted bool
@@ -56,8 +57,8 @@ type fetchState struct {
 	// acceptedSize is the size in bytes of the last accepted content, possibly from an earlier
 	// leader term. It is the baseline for maxLossPercent.
 	acceptedSize int64
-	// hasAccepted is false on a replica that has never led. Such a replica validates no output, so it uses the size of
-	// the last fetched content as acceptedSize.
+	// hasAccepted is true once Sources.Accept or Sources.Restore has set acceptedSize. It stays false on a replica that
+	// has never led.
 	hasAccepted bool
 	// restored is true while latest is the content that a previous leader stored.
 	restored bool

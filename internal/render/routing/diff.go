@@ -51,9 +51,9 @@ func diffRoutes(before, after *Table) (c Changes[Route]) {
 		}
 		for key, backend := range m.backends {
 			if was := before.backendOf(path, key); was == "" {
-				c.Added = append(c.Added, Route{path, key, backend})
+				c.Added = append(c.Added, Route{Map: path, Key: key, Backend: backend})
 			} else if was != backend {
-				c.Changed = append(c.Changed, Route{path, key, backend})
+				c.Changed = append(c.Changed, Route{Map: path, Key: key, Backend: backend})
 			}
 		}
 	}
@@ -63,7 +63,7 @@ func diffRoutes(before, after *Table) (c Changes[Route]) {
 		}
 		for key, backend := range m.backends {
 			if after.backendOf(path, key) == "" {
-				c.Removed = append(c.Removed, Route{path, key, backend})
+				c.Removed = append(c.Removed, Route{Map: path, Key: key, Backend: backend})
 			}
 		}
 	}

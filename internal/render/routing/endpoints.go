@@ -40,7 +40,8 @@ func servicesOf(p *plan.Plan, config []byte, other *Table) map[string]endpoints.
 }
 
 // identify fills in the unidentified entries of services. A backend's Service port is in its comments, so a backend
-// of other with the same name and the same digest of comments has the same port, or likewise none.
+// of other with the same name and the same digest of comments has the same port. If that backend is not streamed, the
+// entry is deleted.
 func identify(services map[string]endpoints.Key, p *plan.Plan, other *Table) {
 	for name, key := range services {
 		if key != unidentified || p.Backends[name].CommentsDigest != other.plan.Backends[name].CommentsDigest {
@@ -55,9 +56,10 @@ func identify(services map[string]endpoints.Key, p *plan.Plan, other *Table) {
 }
 
 // WithEndpoints returns copies of served and of others in which streamed backends have the servers that lookup reports.
-// It looks each Service port up once, so an endpoint change is never a difference between them. Nil tables stay nil.
+// served is the table that the fleet runs, and others are compared with it. Each Service port is looked up once, so an
+// endpoint change is never a difference between the copies. Nil tables stay nil.
 //
-// If a port's endpoints are unknown, it assumes what agents do: a port that served names keeps its servers, and any
+// If a port's endpoints are unknown, it assumes what agents do: a port in the served table keeps its servers, and any
 // other port starts without. A nil lookup knows no endpoints.
 func WithEndpoints(lookup Lookup, served *Table, others ...*Table) (*Table, []*Table) {
 	identified := *served.orEmpty()
@@ -70,7 +72,7 @@ func WithEndpoints(lookup Lookup, served *Table, others ...*Table) (*Table, []*T
 	answers := map[endpoints.Key]endpoints.Answer{unidentified: {}}
 
 	if served != nil {
-		served = identified.withAnswers(answers, lookup, endpoints.Answer{})
+		served = identified.withAnswers(answers, lookup, endpoints.Answer{State: endpoints.Unknown})
 	}
 	resolved := make([]*Table, len(others))
 	for i, other := range others {

@@ -36,7 +36,7 @@ type Loss struct {
 //   - Removing a closed route, which serves nothing. Otherwise a tenant could cause a loss by editing a rejected
 //     Ingress, whose protected paths are closed.
 //   - Ending a traffic split, if its routes have servers of their own. See spareBackends.
-//   - Removing a row for which rows.IsSnippet is true.
+//   - Removing the row of a snippet directive, which disappears when its path is closed. See rows.IsSnippet.
 func Lost(before, after *Table) Loss {
 	before = before.orEmpty()
 	after = after.orEmpty()
@@ -134,7 +134,8 @@ func countCombined(before, after *Table) int {
 	return max(0, len(sources)-len(targets))
 }
 
-// countEndedSplits compares the numbers of split backends and not their names, so that a renamed one does not count as ended.
+// countEndedSplits returns by how much the number of spareBackends with servers has dropped. It compares counts and not
+// names, so that a split whose backend was renamed does not count as ended.
 func countEndedSplits(before, after *Table) int {
 	withServers := func(t *Table) int {
 		return len(filter(spareBackends(t, after).UnsortedList(), func(name string) bool { return t.servers(name) > 0 }))

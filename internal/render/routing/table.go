@@ -19,7 +19,7 @@ type Route struct{ Map, Key, Backend string }
 // *Table is the empty table.
 type Table struct {
 	plan *plan.Plan
-	// maps is keyed by path. Consecutive tables share its values, and tls, if they are unchanged.
+	// maps is keyed by path. An unchanged routeMap or tlsTable is shared with the previous table.
 	maps   map[string]*routeMap
 	tls    *tlsTable
 	counts Counts
@@ -115,7 +115,7 @@ func Of(o *checkpoint.Output, previous *Table) *Table {
 
 func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {
 	m := &routeMap{entries: entries, backends: map[string]string{}}
-	// HAProxy uses the first of several rows with the same key.
+	// HAProxy uses the first of several rows with the same key, so iterate backward and let earlier rows overwrite later ones.
 	for _, entry := range slices.Backward(entries) {
 		if backend := rows.ReadRoute(entry.Value).Backend; !rows.IsSetting(path, entry.Key) && t.hasBackend(backend) {
 			m.backends[rows.ReadKey(entry.Key)] = backend
@@ -174,7 +174,8 @@ func storedRoutes(maps map[string]plan.Map, configuration []byte) *Table {
 }
 
 // ForwardingBackends counts the backends that pass requests on, and names those of them that have no servers and therefore
-// respond with 503. Closed routes, redirects and idle splits need no servers, so their backends are in neither result.
+// respond with 503. An empty backend is in neither result if it needs no servers: that of a closed route, of a redirect, or
+// of a traffic split whose route has servers of its own (see spareBackends).
 func (t *Table) ForwardingBackends() (total int, withoutEndpoints []string) {
 	t = t.orEmpty()
 	spare := spareBackends(t, t)

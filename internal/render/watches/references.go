@@ -88,7 +88,7 @@ type referenceWatch struct {
 	// selector is the fieldSelector that contains referencedName.
 	selector string
 	classes  []string
-	// shared are Options.NamedSecrets, which are always watched.
+	// shared are the Secrets that the template's Ingress options name, as NAMESPACE/NAME. They are always watched.
 	shared []string
 
 	mu      sync.Mutex
@@ -130,6 +130,7 @@ func newReferenceWatch(ctx context.Context, wg *sync.WaitGroup, parent *watch) *
 
 // addTo adds the Secrets that the Ingresses in s and in accepted name, unless s has them already. It returns
 // ErrNotSynced until the Secrets of its first call are read. Later, only the Ingress that names an unread Secret waits.
+// accepted has the earlier revisions of Ingresses that may still be rendered, for example while an edit is held.
 func (r *referenceWatch) addTo(s render.Snapshot, accepted []*unstructured.Unstructured) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -305,7 +306,8 @@ func (r *referenceWatch) stop(name cache.ObjectName) {
 	delete(r.secrets, name)
 }
 
-// stopUnused stops the unused watches, except for the newest ones of each namespace that may still linger.
+// stopUnused stops the watches that have been unused for referenceLinger. If a namespace has more than lookup.MaxSecrets
+// unused watches, those that have been unused the longest stop early.
 func (r *referenceWatch) stopUnused(now time.Time) {
 	var unused []cache.ObjectName
 	for name, w := range r.secrets {
@@ -325,7 +327,7 @@ func (r *referenceWatch) stopUnused(now time.Time) {
 	}
 }
 
-// isPending reports whether it is still unknown if the Secret exists. One that may not be read counts as absent.
+// isPending reports whether it is still unknown if the Secret exists. After a permanent error such as 403, it counts as absent.
 func (w *secretWatch) isPending() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

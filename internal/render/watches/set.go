@@ -145,6 +145,7 @@ func (s *Set) Snapshot(ctx context.Context, resources map[string]v1alpha1.Watche
 	watches := s.watches
 	accepted := s.accepted
 	s.mu.Unlock()
+	// A dependent watch has only the Secrets that Ingresses name, so it is read after the other resources.
 	var dependent []*watch
 	for _, name := range slices.Sorted(maps.Keys(resources)) {
 		w := findWatch(watches, name, resources[name])

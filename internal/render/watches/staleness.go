@@ -88,22 +88,22 @@ func stableError(err error) error {
 func (w *watch) problem(now time.Time) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var longest watchFailure
+	var oldest watchFailure
 	where := ""
 	for _, namespace := range slices.Sorted(maps.Keys(w.failures)) {
-		if t := w.failures[namespace]; t.isReported(now) && (longest.err == nil || t.since.Before(longest.since)) {
-			longest = t
+		if t := w.failures[namespace]; t.isReported(now) && (oldest.err == nil || t.since.Before(oldest.since)) {
+			oldest = t
 			where = ""
 			if namespace != "" {
 				where = " in namespace " + namespace
 			}
 		}
 	}
-	if longest.err == nil {
+	if oldest.err == nil {
 		return ""
 	}
 	return fmt.Sprintf("watched resource %q (%s %s)%s: list or watch failing since %s: %v",
-		w.name, w.resource.APIVersion, w.resource.Resources, where, longest.since.UTC().Format(time.RFC3339), longest.err)
+		w.name, w.resource.APIVersion, w.resource.Resources, where, oldest.since.UTC().Format(time.RFC3339), oldest.err)
 }
 
 // Problems returns a message for each watched resource whose list and watch requests have failed
@@ -138,7 +138,7 @@ func (s *Set) Collect(to chan<- prometheus.Metric) {
 	now := time.Now()
 	stale := map[string]float64{}
 	for _, w := range s.sorted() {
-		value := stale[w.name]
+		value := stale[w.name] // two template revisions can each have a watch with this name
 		if w.problem(now) != "" {
 			value = 1
 		}

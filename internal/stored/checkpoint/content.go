@@ -12,17 +12,17 @@ import (
 )
 
 // ContentChecksum returns the checksum that identifies an output: the first 8 bytes, in hex, of a
-// SHA-256 over the configuration and each artifact's identity and content. A sealed artifact
+// SHA-256 over the configuration and each artifact's name or path and its content. A sealed artifact
 // contributes its seal instead of its content. HAPTIC's format truncates the hash and does not
-// delimit its inputs. Evidence has neither weakness.
+// delimit its inputs. The hash from the Evidence function has neither weakness.
 func ContentChecksum(configuration []byte, artifacts []Artifact) string {
 	return newContentHasher(configuration).checksumWith(artifacts)
 }
 
 // StreamContentChecksum computes the content checksum of a summarized checkpoint while holding one
 // artifact in memory at a time. It calls read for each unsealed artifact in checksum order. If
-// read fails, it stops and returns the wrapped error. The configuration is not needed again, but
-// it must have been readable.
+// read fails, it stops and returns the wrapped error. Hashing resumes from the state that the summary
+// saved after the configuration, so it fails if the configuration was unreadable then.
 func StreamContentChecksum(summary *CheckpointSummary, read func(d Descriptor) ([]byte, error)) (string, error) {
 	order := slices.SortedStableFunc(slices.Values(summary.Descriptors), compareChecksumOrder)
 	hasher, err := resumeContentHasher(summary.hashState)

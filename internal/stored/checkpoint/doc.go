@@ -31,7 +31,7 @@
 //
 // Only the content checksum cannot be computed from summaries, because it hashes all bytes of an
 // output in sequence. Callers of VerifySummary compute it once with StreamContentChecksum, cache
-// it by evidence, and provide it through VerifyInput.ContentChecksum.
+// it under the evidence digest (see below), and provide it through VerifyInput.ContentChecksum.
 //
 // # States
 //

@@ -16,6 +16,8 @@ type payload struct {
 	configuration []byte
 	hasher        contentHasher
 
+	// The payload has two layers of compressed JSON. outer lists the artifacts, and outer.Plan encodes inner, which
+	// holds the plan.
 	outer outerPayload
 	inner innerPayload
 	// decoded is the plan, or nil if it could not be decoded.

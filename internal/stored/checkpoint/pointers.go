@@ -74,13 +74,13 @@ func NextPointers(newest Pointer, previous []Pointer, policy RetentionPolicy) (k
 }
 
 // classify returns the two groups of NextPointers, before their limits are applied. required starts with newest.
-func (k RetentionPolicy) classify(newest Pointer, previous []Pointer) (required, earlier []Pointer) {
+func (r RetentionPolicy) classify(newest Pointer, previous []Pointer) (required, earlier []Pointer) {
 	required = []Pointer{newest}
 	for i, p := range previous {
-		keptAsPredecessor := i == 0 && (!k.DropPredecessor || k.isRecent(p))
-		if keptAsPredecessor || k.Reported[p.Checksum] || k.protects(p) {
+		keptAsPredecessor := i == 0 && (!r.DropPredecessor || r.isRecent(p))
+		if keptAsPredecessor || r.Reported[p.Checksum] || r.protects(p) {
 			required = append(required, p)
-		} else if k.isRecent(p) {
+		} else if r.isRecent(p) {
 			earlier = append(earlier, p)
 		}
 	}
@@ -89,23 +89,23 @@ func (k RetentionPolicy) classify(newest Pointer, previous []Pointer) (required,
 
 // protects reports whether a pointer is pinned or may be the intended one. Pointers have no plan ID, so that is any
 // pointer with the intended checksum.
-func (k RetentionPolicy) protects(p Pointer) bool {
-	if k.Pinned != nil && k.Pinned(p) {
+func (r RetentionPolicy) protects(p Pointer) bool {
+	if r.Pinned != nil && r.Pinned(p) {
 		return true
 	}
-	return k.IntendedChecksum != "" && p.Checksum == k.IntendedChecksum
+	return r.IntendedChecksum != "" && p.Checksum == r.IntendedChecksum
 }
 
 // isRecent reports whether History may keep a pointer. A time far in the future does not count as recent, so that a
 // leader with a wrong clock cannot keep a private key for years.
-func (k RetentionPolicy) isRecent(p Pointer) bool {
-	return k.History.Limit > 0 && !p.ReplacedAt.IsZero() && k.Now.Sub(p.ReplacedAt).Abs() < k.History.MaxAge
+func (r RetentionPolicy) isRecent(p Pointer) bool {
+	return r.History.Limit > 0 && !p.ReplacedAt.IsZero() && r.Now.Sub(p.ReplacedAt).Abs() < r.History.MaxAge
 }
 
 // nextToDrop returns the index of the next pointer to drop. A protected pointer is only dropped if no other remains.
-func (k RetentionPolicy) nextToDrop(kept []Pointer) int {
+func (r RetentionPolicy) nextToDrop(kept []Pointer) int {
 	for i := len(kept) - 1; i >= minKept; i-- {
-		if !k.protects(kept[i]) {
+		if !r.protects(kept[i]) {
 			return i
 		}
 	}

@@ -68,7 +68,9 @@ func SummarizePublishedChild(s *StoredChild, summary *ChildSummary) *PublishedCh
 	}
 	c.list = family.ReferenceList()
 	// Search the whole name for the digest, because a publisher may append a suffix after it.
-	if digest := ContentSuffix(s.Kind, s.Path, checksum, family.IsCA()); c.modified == (Finding{}) && !strings.Contains(s.Name+"-", digest+"-") {
+	digest := ContentSuffix(s.Kind, s.Path, checksum, family.IsCA())
+	nameHasDigest := strings.Contains(s.Name+"-", digest+"-")
+	if c.modified == (Finding{}) && !nameHasDigest {
 		found := findings{object: objectName{s.Kind, s.Name}}
 		found.damaged(CauseChildNameMismatch, "the digest in metadata.name does not match %s", source)
 		c.modified = found.list[0]

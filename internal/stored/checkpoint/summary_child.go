@@ -16,7 +16,7 @@ import (
 // summary. Problems are recorded in the summary and reported by VerifySummary.
 func SummarizeChild(s *StoredChild) *ChildSummary {
 	summary, _ := readChild(s, nil)
-	summary.attrs = unique.Make(summary.attrs.Value())
+	summary.attrs = unique.Make(summary.attrs.Value()) // children with equal attributes share one copy
 	return summary
 }
 
@@ -31,6 +31,7 @@ func readChild(s *StoredChild, budget *Budget) (*ChildSummary, []byte) {
 	}
 	found := findings{object: objectName{s.Kind, s.Name}, list: slices.Clone(s.Problems)}
 	found.checkShape(s)
+	// The summary identifies a secret file by its seal, because a plain checksum would allow guessing the content.
 	sealed := s.Family.IsSealed()
 	summary.Checksum = s.Checksum
 	if sealed {

@@ -14,7 +14,8 @@ type VerifyInput struct {
 	// Pointer is the pointer to the checkpoint, or nil if the checkpoint is not promoted.
 	Pointer *Pointer
 	// ContentChecksum returns the cached result of StreamContentChecksum for the content with this
-	// evidence. If it is nil or has no result, the verdict is Unknown at best.
+	// evidence, which is a digest of the configuration, the plan and the artifacts. If the function is nil
+	// or has no result, the verdict is Unknown at best.
 	ContentChecksum func(evidence string) (checksum string, known bool)
 }
 
@@ -62,7 +63,8 @@ func (v *verifier) run() Verdict {
 }
 
 func (v *verifier) noteUnverifiableSeals() {
-	if slices.ContainsFunc(v.Checkpoint.Descriptors, func(d Descriptor) bool { return d.Family.IsSealed() && !isSalted(d.Seal) }) {
+	hasKeyedSeal := func(d Descriptor) bool { return d.Family.IsSealed() && !isSalted(d.Seal) }
+	if slices.ContainsFunc(v.Checkpoint.Descriptors, hasKeyedSeal) {
 		v.trailingFindings.note(CauseSealUnverifiable, "the seals of secret files cannot be verified without the installation's HMAC key; only their checksums were verified")
 	}
 }
@@ -132,7 +134,8 @@ func (v *verifier) sums() (sums []ArtifactSum, size int64, complete bool) {
 	return sums, size, complete
 }
 
-// detectSetIDForm finds the form in which the files produce the stored set ID. If there is none,
+// detectSetIDForm finds the version of the algorithm (the form) that yields the stored set ID, which
+// is a digest of the auxiliary files. If there is none,
 // either a newer release wrote the set ID or it was modified. No known HAPTIC release loads such a
 // checkpoint.
 func (v *verifier) detectSetIDForm() {

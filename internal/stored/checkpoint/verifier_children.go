@@ -148,28 +148,28 @@ func (v *verifier) checkChild(row *artifactRow) {
 func (v *verifier) checkChildOwner(row *artifactRow) {
 	summary := v.Checkpoint
 	attrs := row.child.attrs.Value()
-	labelled := attrs.retainedFor == v.Template.UID
+	hasTemplateLabel := attrs.retainedFor == v.Template.UID
 	templateProblem := v.Template.OwnerProblem(attrs.owner, attrs.namespace)
-	row.shared = labelled && templateProblem == ""
+	row.shared = hasTemplateLabel && templateProblem == ""
 	if row.shared {
 		return
 	}
 	checkpointLabel := LabelValue(summary.Name)
 	want := expectedOwner{KindCfg, summary.Namespace, summary.Name, summary.UID}
-	owned := slices.ContainsFunc(append([]Owner{attrs.owner}, row.child.owners...), func(o Owner) bool { return ownerProblem(o, attrs.namespace, want) == "" })
-	if owned && attrs.runtimeConfig == checkpointLabel {
+	ownedByCheckpoint := slices.ContainsFunc(append([]Owner{attrs.owner}, row.child.owners...), func(o Owner) bool { return ownerProblem(o, attrs.namespace, want) == "" })
+	if ownedByCheckpoint && attrs.runtimeConfig == checkpointLabel {
 		return
 	}
 	// The child is invalid. Describe the problem in terms of the kind of ownership that it
 	// resembles most. For example, a child with the template's label but no owner is a shared child that lost its owner.
 	namesCheckpoint := attrs.runtimeConfig == checkpointLabel || attrs.owner.Kind == KindCfg
-	row.shared = labelled || !namesCheckpoint
+	row.shared = hasTemplateLabel || !namesCheckpoint
 	switch {
 	case row.shared && templateProblem != "":
 		row.damaged(CauseOwnerMismatch, "%s", templateProblem)
 	case row.shared:
 		row.mismatch(CauseChildLabelMismatch, "label retained-for", v.Template.UID, attrs.retainedFor)
-	case !owned:
+	case !ownedByCheckpoint:
 		row.damaged(CauseOwnerMismatch, "%s", controllerProblem(attrs.owner, attrs.namespace, want))
 	default:
 		row.mismatch(CauseChildLabelMismatch, "label runtime-config", checkpointLabel, attrs.runtimeConfig)

@@ -32,7 +32,8 @@ type bundleVerification struct {
 // Damaged or if some content could not be read.
 func (b Bundle) Verify() (Verdict, *Output) {
 	v := b.read()
-	if v.State == Damaged || v.Evidence == "" {
+	partlyUnread := v.Evidence == "" // this digest needs all of the content
+	if v.State == Damaged || partlyUnread {
 		return v.Verdict, nil
 	}
 	return v.Verdict, v.restore()
@@ -41,6 +42,7 @@ func (b Bundle) Verify() (Verdict, *Output) {
 // VerifyOnly is like Verify but does not restore the output, which avoids copying the content.
 func (b Bundle) VerifyOnly() Verdict { return b.read().Verdict }
 
+// read decodes the bundle and runs the verifier, which calls back for the children and the content checksum.
 func (b Bundle) read() *bundleVerification {
 	v := &bundleVerification{budget: NewBudget(), children: make(map[objectName]*loadedChild, len(b.Children))}
 	for _, child := range b.Children {
@@ -66,6 +68,7 @@ func (v *bundleVerification) child(kind, name string) (*ChildSummary, Presence) 
 	return c.summary, Present
 }
 
+// artifacts returns the files that the checkpoint both declares and references, with their decoded content.
 func (v *bundleVerification) artifacts() []Artifact {
 	artifacts := make([]Artifact, 0, len(v.rows))
 	for i := range v.rows {

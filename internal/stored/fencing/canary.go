@@ -53,7 +53,7 @@ type CanaryResult struct {
 // Canary records the test of an output on one pod. It authorizes an apply of that
 // plan to that pod only. It contains names and reason codes, but never quotes an input.
 type Canary struct {
-	// Template is the hash of the revision, and Generation the template's generation at the start.
+	// Template is the hash of the template revision, and Generation the template's generation at the start.
 	Template   string `json:"template"`
 	Generation int64  `json:"generation"`
 	PlanID     string `json:"planID"`

@@ -5,8 +5,8 @@ import "time"
 const (
 	// MaxChangeNames bounds each list of a Change.
 	MaxChangeNames = 10
-	// changeDetailsFor is how long the history keeps the lists of a Change. They only have to outlast a restart of
-	// the API server, and every deployment writes them again.
+	// changeDetailsFor is how long the intent's history keeps the lists of a Change. They only have to outlast a restart of
+	// holdfast-apiserver. Keeping them longer would enlarge the intent, which every deployment writes.
 	changeDetailsFor = time.Hour
 )
 

@@ -42,7 +42,7 @@ type Output struct {
 	Change   *Change
 	Previous string
 	Time     time.Time
-	// Weakenings need no Number, Time or Checksum.
+	// Weakenings lists where the output weakens access. The caller need not set their Number, Time or Checksum.
 	Weakenings []Weakening
 	// AccessChanged has the Ingresses of each namespace whose access differs from that in Previous. It is nil if that is unknown.
 	AccessChanged map[string][]string
@@ -143,12 +143,12 @@ func (h History) withOutput(o Output, epoch uint64) History {
 	now := o.Time.UTC().Truncate(time.Second)
 	next := HistoryEntry{PlanID: o.PlanID, Checksum: o.Checksum, First: now, Last: now, Epoch: epoch}
 	earlier := h.refreshed(o.Outcomes, now)
-	// The newest output is not the previous one if the response to its write was lost.
 	newest := slices.IndexFunc(earlier, func(e HistoryEntry) bool { return e.Outcome != OutcomeRecovery })
-	continues := newest >= 0 && earlier[newest].Checksum == o.Previous
+	// If a write succeeded but its response was lost, the leader has compared o with an older output than the newest.
+	followsNewest := newest >= 0 && earlier[newest].Checksum == o.Previous
 
 	// Case 2: extend the newest entry.
-	if continues && o.Change == nil {
+	if followsNewest && o.Change == nil {
 		next.First = earlier[newest].First
 		next.Outcome = earlier[newest].Outcome
 		next.Change = earlier[newest].Change
@@ -156,14 +156,14 @@ func (h History) withOutput(o Output, epoch uint64) History {
 	}
 
 	// Case 3: add an entry.
-	if continues && o.Checksum == o.Previous {
+	if followsNewest && o.Checksum == o.Previous {
 		next.Outcome = earlier[newest].Outcome
 	}
 	next.Change = new(*cmp.Or(o.Change, &Change{}))
 	next.Change.Checksum = o.Checksum
 	next.Change.Number = 1
 	if newest >= 0 {
-		next.Change.Incomplete = next.Change.Incomplete || !continues
+		next.Change.Incomplete = next.Change.Incomplete || !followsNewest
 		if last := earlier[newest].Change; last != nil {
 			next.Change.Number = last.Number + 1
 		}

@@ -56,8 +56,8 @@ type Term struct {
 	// Epoch and Claim are the term's fencing tokens.
 	Epoch uint64
 	Claim string
-	// FirstEpoch is the epoch that the term started with, before any pod's floor raised it. It is
-	// 0 until the term has claimed both Leases.
+	// FirstEpoch is the epoch that the term started with, before it was raised to exceed a pod's floor, the
+	// highest epoch that the pod has seen. It is 0 until the term has claimed both Leases.
 	FirstEpoch uint64
 	// Standalone is true if leader election is disabled. There is no leader-election Lease then.
 	Standalone bool

@@ -13,8 +13,8 @@ const (
 	claimReserveBytes = 1 << 10
 )
 
-// fit shortens an intent to at most limit bytes, or returns an error if it must not be written. No term can start
-// from an intent that ParseIntent rejects.
+// fit shortens an intent to at most limit bytes, and returns an error if it is still too large or has only one of
+// planID and checksum. Writing an intent that ParseIntent rejects would keep every later term from starting.
 func (i *Intent) fit(limit int) error {
 	if i.hasPartialOutput() {
 		return errors.New("intent would have only one of planID and checksum")
@@ -31,7 +31,8 @@ func (i *Intent) fit(limit int) error {
 }
 
 // shorten drops the least important detail that only the views and the change log read. It returns false if none is
-// left. The newest change and weakening stay, because their numbers reveal the dropped entries.
+// left. The newest change and weakening stay, because readers detect dropped entries from the gap in the numbering.
+// History and RejectedCanaries are ordered newest first, so they are shortened from the end.
 func (i *Intent) shorten() bool {
 	for at, e := range slices.Backward(i.History) {
 		if e.Change.hasDetails() {

@@ -10,12 +10,12 @@ const (
 	// MaxWeakenings and maxWeakeningBytes limit the list, because it is rewritten with every intent.
 	MaxWeakenings     = 50
 	maxWeakeningBytes = 16 << 10
-	// weakeningsKeptFor is how long an entry waits for the API server.
+	// weakeningsKeptFor is how long an entry is kept, so that the aggregated API server can copy it to the change log.
 	weakeningsKeptFor = 24 * time.Hour
 )
 
 // Weakening reports the Ingresses of one namespace whose access an output has weakened. Without Ingresses, it
-// reports that the namespace, or else the whole output, could not be compared with the previous one.
+// reports that the namespace could not be compared with the previous output. If Namespace is empty too, nothing could.
 type Weakening struct {
 	// Number is one higher than that of the previous entry, so a reader can tell that entries were dropped.
 	Number    uint64    `json:"number"`
@@ -27,7 +27,8 @@ type Weakening struct {
 	Truncated bool              `json:"truncated,omitempty"`
 }
 
-// WeakenedIngress has levels and kinds of protection, but never their settings, a host or a path.
+// WeakenedIngress says how the access of one Ingress has changed.
+// It names levels and kinds of protection, but never their settings, a host or a path.
 type WeakenedIngress struct {
 	Name   string `json:"name"`
 	Before string `json:"before"`
@@ -80,7 +81,7 @@ func (w Weakenings) size() int {
 	return len(raw)
 }
 
-// dropOne removes the oldest entry of the namespace that has the most.
+// dropOne removes the oldest entry of the namespace that has the most entries, so that a busy tenant displaces its own first.
 func (w Weakenings) dropOne() Weakenings {
 	counts := map[string]int{}
 	most := 0

@@ -60,9 +60,10 @@ func firstBackends(names []string) []string {
 		turn[name] = counts[namespace]
 	}
 	slices.SortStableFunc(names, func(a, b string) int { return turn[a] - turn[b] })
-	size := 0
+	// Keep the names until their total size as JSON, with quotes and commas, exceeds the limit, and drop the rest.
+	totalBytes := 0
 	return slices.DeleteFunc(names, func(name string) bool {
-		size += len(name) + len(`"",`)
-		return size > maxBackendBytes
+		totalBytes += len(name) + len(`"",`)
+		return totalBytes > maxBackendBytes
 	})
 }

@@ -83,10 +83,12 @@ type Evidence struct {
 //  4. Any other pod runs its Checksum, or an output since it fell Behind.
 func (e Evidence) With(p *Pod) Evidence {
 	checksum := p.Checksum
+	mayRunAnyOutput := p.State != PodCurrent && p.State != ""
+	listIsFull := len(e.Checksums) >= MaxListed-1 // the last entry is reserved for ""
 	switch {
 	case p.Terminating:
 		return e
-	case p.State != PodCurrent && p.State != "", len(e.Checksums) >= MaxListed-1:
+	case mayRunAnyOutput, listIsFull:
 		checksum = ""
 	case checksum == "" && !p.Ready && !p.Created.IsZero():
 		return e.from(p.Created) // a new pod cannot get an output that was replaced before its creation

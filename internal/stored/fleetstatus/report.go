@@ -19,7 +19,7 @@ const (
 	Annotation = "haproxy-haptic.org/report"
 	// Interval is the longest time between two reports of a leader.
 	Interval = 15 * time.Second
-	// MaxAge is the age from which a report is no longer evidence. It allows for two failed writes.
+	// MaxAge is the age from which a report is too old to be trusted. It allows for two failed writes.
 	MaxAge = 3 * Interval
 
 	// MaxListed bounds the pods and the held inputs of a report or a view.
@@ -55,7 +55,8 @@ type Report struct {
 	OmittedPods int   `json:"omittedPods,omitempty"`
 	ReadyPods   int   `json:"readyPods"`
 	TotalPods   int   `json:"totalPods"`
-	// Evidence covers the omitted pods, and those that are created later. Its time is no later than the reading of Pods.
+	// Evidence says which outputs the omitted pods, and those that are created later, could be running. Its time is no
+	// later than the reading of Pods.
 	Evidence Evidence `json:"evidence,omitzero"`
 	// UnlabeledPods means that some pods lack ProxyLabel, so the API server does not see the whole fleet.
 	UnlabeledPods bool `json:"unlabeledPods,omitempty"`
@@ -193,8 +194,8 @@ func (r *Report) AuthRestarts() string {
 		authContainer, restartMemory.Minutes(), describePods(restarted))
 }
 
-// Expire drops the verdicts of a report that is older than MaxAge. They have been Unknown since, so the next ones are
-// transitions.
+// Expire drops the verdicts of a report that is older than MaxAge. Readers have seen them as Unknown in the meantime,
+// so Succeed must give the next verdicts a new transition time.
 func (r *Report) Expire() {
 	for _, v := range r.verdicts() {
 		*v = Verdict{}

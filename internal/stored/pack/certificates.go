@@ -29,7 +29,7 @@ const (
 // IsPack reports whether a path belongs to a pack.
 func IsPack(path string) bool { return strings.HasPrefix(path, packPrefix) }
 
-// BucketPrefix returns the beginning of the paths of the packs that may have a certificate.
+// BucketPrefix returns the path prefix of the packs that may contain the given certificate, such as "holdfast-pack-07-".
 func BucketPrefix(certificatePath string) string {
 	return fmt.Sprintf("%s%02d-", packPrefix, bucketOf(certificatePath))
 }

@@ -68,6 +68,7 @@ func UnpackRecords(stored *checkpoint.Output) (o *checkpoint.Output, certificate
 	if !isPacked(stored) {
 		return stored, nil, nil
 	}
+	// A packed plan has a single section, whose name is sectionPrefix followed by the ID of the unpacked plan.
 	sections := stored.Plan.Sections
 	if len(sections) != 1 || !strings.HasPrefix(sections[0].Name, sectionPrefix) {
 		return nil, nil, errors.New("the packed form has an unknown version")

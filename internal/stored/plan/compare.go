@@ -74,7 +74,10 @@ func hasCounterparts(servers, others []Server) bool {
 			if !matches(other) {
 				return false
 			}
-		} else if !matches(Server{}) && !slices.ContainsFunc(others, matches) {
+			continue
+		}
+		hasFixedSettings := !matches(Server{})
+		if hasFixedSettings && !slices.ContainsFunc(others, matches) {
 			return false
 		}
 	}

@@ -36,15 +36,15 @@ func formatDigest(sum uint64) string {
 // ComputeID returns the ID that the plan should have, without modifying the plan. The ID does not
 // cover the digest field of sealed files.
 func (p *Plan) ComputeID() (string, error) {
-	named := *p
-	named.Files = slices.Clone(p.Files)
-	for i := range named.Files {
-		if named.Files[i].Seal != "" {
-			named.Files[i].Digest = ""
+	copied := *p
+	copied.Files = slices.Clone(p.Files)
+	for i := range copied.Files {
+		if copied.Files[i].Seal != "" {
+			copied.Files[i].Digest = ""
 		}
 	}
-	_, err := named.AssignID()
-	return named.ID, err
+	_, err := copied.AssignID()
+	return copied.ID, err
 }
 
 // placeholderID has the length of an ID and is overwritten after encoding.

@@ -37,6 +37,7 @@ func InheritsValidation(accepted *Plan, acceptedText []byte, next *Plan, nextTex
 	if !ok {
 		return false
 	}
+	// core is the configuration outside the backends.
 	return bytes.Equal(before.core, after.core) && inheritsFiles(accepted.Files, next.Files, nextText) && inheritsBackends(before, after)
 }
 
@@ -273,7 +274,7 @@ func (c changedBackends) foundIn(text []byte) bool {
 }
 
 // usesTrack reports whether text may use the track keyword. A tracked server must exist and have
-// health checks enabled.
+// health checks enabled, so referencedBy treats any use of the keyword as a reference.
 func usesTrack(text []byte) bool {
 	const keyword = "track"
 	const delimiters = " \t\"'"

@@ -125,7 +125,8 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 		case len(b.servers) > 0: // a setting after a server
 			return b, false
 		default:
-			b.reusable = b.reusable && slices.Contains(reusableKeywords, string(word)) && !bytes.Contains(rest, []byte("srv_"))
+			mayNameServer := bytes.Contains(rest, []byte("srv_")) // a sample fetch such as srv_is_up(a)
+			b.reusable = b.reusable && slices.Contains(reusableKeywords, string(word)) && !mayNameServer
 			settings.Write(line)
 			settings.WriteByte('\n')
 		}

@@ -137,7 +137,7 @@ func (d *differ) add(ops ...Operation) bool {
 }
 
 // onlyBackendsDiffer reports whether the configurations differ at most in backend sections that
-// were generated from records. Changing any other text requires a reload.
+// were generated from records, the entries of Plan.Backends. Changing any other text requires a reload.
 func (d *differ) onlyBackendsDiffer() bool {
 	if !sectionsMatchRecords(d.from) || !sectionsMatchRecords(d.to) {
 		return false

@@ -70,7 +70,7 @@ func unloadOperations(before, after map[string]File) (deletes []Operation) {
 	return deletes
 }
 
-// needsReload reports whether an operation of diffCertificates may not have the effect of a reload. Only a crt-list can
+// needsReload reports whether an operation of diffCertificates must be replaced with a reload. Only a crt-list can
 // start or stop using a file at runtime, so adding or deleting one requires that a crt-list changes too.
 func needsReload(op Operation, crtListChanges bool) bool {
 	switch op.Kind {

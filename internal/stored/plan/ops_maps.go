@@ -15,7 +15,7 @@ const maxRowBytes = 256
 var routeMaps = []string{"regex-*.map", "exact.map", "prefix.map", "hosts.map"}
 
 // precedence returns the position of a map in routeMaps, or -1 for any other map. Routes may refer
-// to the entries of such a map.
+// to the entries of those other maps, so diffMaps grows them first and shrinks them last.
 func precedence(file string) int {
 	return slices.IndexFunc(routeMaps, func(pattern string) bool {
 		matches, _ := path.Match(pattern, path.Base(file)) // The patterns are valid.

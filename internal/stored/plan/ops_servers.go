@@ -191,6 +191,7 @@ func changeServer(backend Backend, before, after Server) ([]Operation, bool) {
 	return ops, defaultsAreSafe && areRuntimeSafe(after.Extra)
 }
 
+// isAddress reports whether a server has a literal IP address without a zone, and a valid port.
 func isAddress(s Server) bool {
 	address, err := netip.ParseAddr(s.Address)
 	hasValidPort := s.Port > 0 && s.Port <= 65535

@@ -47,6 +47,7 @@ func CheckSize(text []byte) (objects int, err error) {
 	// null can also decode into a struct. Searching for "ull" is faster than for "null", because
 	// few words contain a "u".
 	objects = bytes.Count(text, []byte("{")) + bytes.Count(text, []byte("ull"))
+	// Commas approximate the number of values. MaxValues counts an object as three, so add two more for each.
 	if 2*objects+bytes.Count(text, []byte(",")) > MaxValues {
 		return 0, &LimitError{What: "values", Limit: MaxValues}
 	}

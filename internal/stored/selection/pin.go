@@ -14,7 +14,7 @@ import (
 //
 // PinCurrent names the intent's checkpoint only if its pointer is first. A pause is therefore never a rollback, even
 // if it races with a change or someone has written an earlier output into the intent. A pointer has no plan ID, so
-// a caller that deploys must also compare that with the intent.
+// a caller that deploys must also compare the checkpoint's plan ID with the intent's, as ChoosePinned does.
 func ResolvePin(pin string, pointers []checkpoint.Pointer, intendedChecksum string) (checkpoint.Pointer, error) {
 	if pin == v1alpha1.PinCurrent {
 		if len(pointers) == 0 || pointers[0].Checksum != intendedChecksum {

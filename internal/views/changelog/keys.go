@@ -112,6 +112,7 @@ func ParseSigner(text []byte) (*Signer, error) {
 // Keys returns the signer's public key.
 func (s *Signer) Keys() Keys { return Keys{s.key.Public().(ed25519.PublicKey)} }
 
+// seal signs a payload and wraps it in a DSSE envelope. It is unrelated to the seal of a secret file.
 func (s *Signer) seal(payloadType string, payload []byte) views.Envelope {
 	signature := views.Signature{Keyid: keyID(s.Keys()[0]), Sig: ed25519.Sign(s.key, dsse.PAE(payloadType, payload))}
 	return views.Envelope{PayloadType: payloadType, Payload: payload, Signatures: []views.Signature{signature}}

@@ -28,7 +28,7 @@ type Span struct {
 	// Last is the highest sequence number in the span.
 	Last  int64
 	Bytes int64
-	// Records and Newest are set only for a segment.
+	// Records counts the records, and Newest is the time of the newest one. They are set only for a segment.
 	Records int
 	Newest  time.Time
 }

@@ -24,7 +24,7 @@ const (
 	maxNamePrefix = 200
 )
 
-// Chains lists the chains of a fleet.
+// Chains lists the chains of a fleet's log. Each numbers its own records, and links each to the previous one by a digest.
 var Chains = []views.Chain{views.ChainDeployments, views.ChainAccess, views.ChainEvents}
 
 // Fleet identifies a log. A recreated template continues the log, but a recreated namespace does not.
@@ -49,10 +49,11 @@ const (
 
 // ChainOf returns the chain for one of the recorder's records.
 func ChainOf(c *views.Change) views.Chain {
+	isAccessGap := c.Type == views.ChangeGap && (c.Reason == ReasonAccessNotCompared || c.Reason == ReasonWeakeningsDropped)
 	switch {
 	case c.Type == views.ChangeDeployed:
 		return views.ChainDeployments
-	case c.Type == views.ChangeWeakened, c.Type == views.ChangeGap && (c.Reason == ReasonAccessNotCompared || c.Reason == ReasonWeakeningsDropped):
+	case c.Type == views.ChangeWeakened, isAccessGap:
 		return views.ChainAccess
 	}
 	return views.ChainEvents
@@ -119,8 +120,8 @@ func (k Keys) Open(e views.Envelope) (*views.ChangeRecord, error) {
 }
 
 // OpenAt is like Open, but also requires that the record was signed for the place where it was
-// found. If it fails, the result is an Unverified record, which is dated with the argument stored.
-func (k Keys) OpenAt(e views.Envelope, f Fleet, chain views.Chain, sequence int64, stored time.Time) *views.ChangeRecord {
+// found. If it fails, the result is an Unverified record with the time storedAt.
+func (k Keys) OpenAt(e views.Envelope, f Fleet, chain views.Chain, sequence int64, storedAt time.Time) *views.ChangeRecord {
 	r, err := k.Open(e)
 	status := views.ChangeRecordStatus{Link: NextLink(f, chain, nil), Envelope: e}
 	switch {
@@ -136,7 +137,7 @@ func (k Keys) OpenAt(e views.Envelope, f Fleet, chain views.Chain, sequence int6
 	}
 	status.Link.Sequence = sequence
 	status.Change = views.Change{
-		Type: views.ChangeUnverified, Time: metav1.NewMicroTime(stored), Template: views.TemplateReference{Name: f.Template},
+		Type: views.ChangeUnverified, Time: metav1.NewMicroTime(storedAt), Template: views.TemplateReference{Name: f.Template},
 		Summary: "the stored record failed verification",
 	}
 	return newView(status)

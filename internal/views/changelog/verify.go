@@ -109,7 +109,7 @@ func LostHead(chains map[views.Chain][]*views.ChangeRecord, chain views.Chain) P
 		}
 		for _, r := range slices.Backward(chains[other]) {
 			if r.Status.Link.Sequence == headsAtLastWrite[other].Sequence && PositionOf(r) == headsAtLastWrite[other] {
-				break
+				break // r and all older records precede the given chain's newest one
 			}
 			if head, signed := signedHeads(r)[chain]; signed && hasLost(own, head) {
 				return head
@@ -165,7 +165,7 @@ func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, 
 	for _, r := range records {
 		link := r.Status.Link
 		if link.Sequence <= pruned {
-			continue // its deletion was signed, and is in progress
+			continue // an authentic record declares it pruned, but it has not been deleted yet
 		}
 		valid := r.Status.Problem == ""
 		switch {

@@ -31,7 +31,8 @@ const (
 
 // fileCertificates is what one stored file says about certificates. All checkpoints that reference the file share it.
 type fileCertificates struct {
-	// count is the number of certificate files that the file holds or, if it is a records file, lists.
+	// count is the number of certificate files that the file holds. For the records file (pack.RecordsPath), which
+	// is the index of all packs, it is the number that the file lists.
 	count int
 	// parsed holds the certificates that could be parsed.
 	parsed []views.Certificate
@@ -168,7 +169,8 @@ func fleetCertificates(checkpoints []*views.RetainedCheckpoint, intendedName str
 			continue
 		}
 		found := firstCertificates(checkpoints[i].Status.Certificates)
-		if found.Unreadable == 0 || StateOf(checkpoints[i]) != checkpoint.Unknown {
+		mayStillBeLoading := found.Unreadable != 0 && StateOf(checkpoints[i]) == checkpoint.Unknown
+		if !mayStillBeLoading {
 			return found
 		}
 		incomplete = cmp.Or(incomplete, found)

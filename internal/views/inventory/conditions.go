@@ -75,7 +75,7 @@ func keepTransitionTimes(conditions, before []metav1.Condition, now time.Time) {
 		previous := FindCondition(before, c.Type)
 		at := c.LastTransitionTime.Time
 		existed := previous.Type != ""
-		// When a verification ends, the stored objects have not changed. They have only been read.
+		// The end of a verification changes no stored object, so the derived time is kept even if it is old.
 		wasVerifying := previous.Reason == string(checkpoint.ReasonVerifying)
 		lacksTimestamp := !now.IsZero() && now.Sub(at).Abs() > maxWatchDelay
 		if existed && previous.Status == c.Status {

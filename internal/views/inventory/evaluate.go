@@ -129,7 +129,8 @@ func (n *Namespace) evaluate(entry *checkpointEntry) *Evaluation {
 	return result
 }
 
-// maxKeptUnpromoted bounds the verifications of unpromoted checkpoints that are kept for one template.
+// maxKeptUnpromoted is the number of checkpoints of one template up to which the verifications of its unpromoted
+// checkpoints are cached too.
 const maxKeptUnpromoted = 8
 
 // verification is the result of checking a checkpoint against its files, its template and the
@@ -273,12 +274,12 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 	}
 	in := intentInput{leadership: n.leadershipOf(name), Absence: n.absence(v1alpha1.KindCfg, checkpoint.OrdinaryName(name), nil), Now: n.now}
 	for each := range n.checkpointsByTemplate[name] {
-		// Every event evaluates the intent, so leave out the many checkpoints that it cannot depend on.
 		v := n.checkpoints[each].view
 		if v == nil {
 			continue
 		}
-		in.Absence = checkpoint.Missing // checkpoints are readable
+		in.Absence = checkpoint.Missing // HAProxyCfgs are evidently readable, so an absent one does not exist
+		// The intent is evaluated at every event, so pass on only the checkpoints that are promoted or intended.
 		if v.Status.Position != views.PositionUnpromoted || v.Status.Checksum == in.Intent.Intent.Checksum {
 			in.Checkpoints = append(in.Checkpoints, v)
 		}

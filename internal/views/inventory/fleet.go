@@ -30,7 +30,8 @@ func (t *Template) selects(pod *storedPod) bool {
 	return pod != nil && !pod.terminated && len(t.PodSelector) > 0 && labels.SelectorFromValidatedSet(t.PodSelector).Matches(pod.labels)
 }
 
-// proxies are the pods of a fleet, in the order of fleetstatus.SortPods. The counts include the omitted pods.
+// proxies are the pods of a fleet, in the order of fleetstatus.SortPods. omitted is the number of pods that the
+// leader's report had no room to list. ready and total include them.
 type proxies struct {
 	pods                  []fleetstatus.Pod
 	ready, total, omitted int
@@ -51,9 +52,10 @@ func (n *Namespace) proxiesOf(in *leadership, output *Output) *proxies {
 			pods = append(pods, withReportedProgress(stored.Pod, report))
 		}
 	}
-	complete := in.allPodsLabeled(len(pods))
+	// An absent pod counts as Missing only if pods are readable.
+	hasAllPods := in.allPodsLabeled(len(pods)) && n.absence(KindPod, "", nil) == checkpoint.Missing
 	switch {
-	case complete && n.absence(KindPod, "", nil) == checkpoint.Missing: // pods are readable
+	case hasAllPods:
 		fleetstatus.SortPods(pods)
 		ready, total := fleetstatus.Count(pods)
 		return &proxies{pods: pods, ready: ready, total: total}

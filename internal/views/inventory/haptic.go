@@ -84,9 +84,13 @@ func (n *Namespace) currentRecoveryEvent(t *Template, output *Output) (newest *r
 			newest = e
 		}
 	}
-	if newest != nil && output != nil && slices.ContainsFunc(output.Pointers, func(p checkpoint.Pointer) bool {
+	if newest == nil || output == nil {
+		return newest
+	}
+	isNewerThanEvent := func(p checkpoint.Pointer) bool {
 		return n.checkpoints[p.Name] != nil && n.checkpoints[p.Name].Created.After(newest.lastSeen)
-	}) {
+	}
+	if slices.ContainsFunc(output.Pointers, isNewerThanEvent) {
 		return nil
 	}
 	return newest
@@ -126,6 +130,7 @@ func (in *leadership) hapticRendering() fleetstatus.Verdict {
 	return in.unreported()
 }
 
+// hapticInUse returns the verdict on whether the newest template is in use.
 func (in *leadership) hapticInUse() fleetstatus.Verdict {
 	if failure := in.Template.hapticFailure(); failure.IsFalse() {
 		return failure
@@ -133,6 +138,7 @@ func (in *leadership) hapticInUse() fleetstatus.Verdict {
 	return in.unreported()
 }
 
+// hapticObstacle returns the reason why HAPTIC may not start a replacement pod, if one is known.
 func (in *leadership) hapticObstacle() (_ fleetstatus.Verdict, found bool) {
 	const refused = "HAPTIC refused to start pods from the checkpoint"
 	if failure := in.Template.hapticFailure(); failure.Reason == fleetstatus.ReasonLoadGateFailed {
@@ -148,6 +154,7 @@ func (in *leadership) hapticObstacle() (_ fleetstatus.Verdict, found bool) {
 	return conditionFalse(e.reason, refused+". The template's events have the cause", e.lastSeen), true
 }
 
+// hapticSource returns where a new pod would get its output, or "" if that is unknown.
 func (in *leadership) hapticSource() fleetstatus.Source {
 	switch failure := in.Template.hapticFailure(); {
 	case in.RecoveryEvent != nil:

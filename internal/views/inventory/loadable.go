@@ -18,8 +18,9 @@ type verdictSummary struct {
 	// form is the format of the checkpoint's stored set ID, the digest of its auxiliary files.
 	// setIDs holds the set ID that these files have in each known format, and maps it to that
 	// format.
-	form         checkpoint.SetIDForm
-	setIDs       map[string]checkpoint.SetIDForm
+	form   checkpoint.SetIDForm
+	setIDs map[string]checkpoint.SetIDForm
+	// acknowledged is true if the checkpoint has a receipt.
 	acknowledged bool
 }
 
@@ -66,8 +67,10 @@ func (in *loadInput) loadable(since time.Time) fleetstatus.Verdict {
 	running := checkpoint.SetIDForm(0) // the format of the running release, or zero if it is unknown
 	hasEarlyForm := slices.ContainsFunc(in.pointers, func(p verdictSummary) bool { return p.form == checkpoint.SevenListsEarly })
 	for _, p := range in.pointers {
-		if hasEarlyForm && p.form == checkpoint.SevenLists && !slices.Contains(slices.Collect(maps.Values(p.setIDs)), checkpoint.SevenListsEarly) {
-			p.form = checkpoint.SevenListsEarly // the two formats are identical when there are no secret files
+		// Without secret files, SevenLists and SevenListsEarly give the same set ID, which setIDs lists only as SevenLists.
+		fitsBothForms := p.form == checkpoint.SevenLists && !slices.Contains(slices.Collect(maps.Values(p.setIDs)), checkpoint.SevenListsEarly)
+		if hasEarlyForm && fitsBothForms {
+			p.form = checkpoint.SevenListsEarly
 		}
 		if p.rejectedByHAPTIC() {
 			return conditionFalse(fleetstatus.ReasonNotLoadable, "HAPTIC rejects all checkpoints while any promoted checkpoint is damaged or has no receipt", since)

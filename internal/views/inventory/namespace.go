@@ -150,7 +150,7 @@ func (n *Namespace) MarkAll() {
 	n.markForVerification(slices.Collect(maps.Keys(n.checkpoints))...)
 }
 
-// Put adds or updates an object.
+// Put adds or updates an object from a list or watch. It keeps only o.fact, the data that Read has extracted.
 func (n *Namespace) Put(o *Object) {
 	if reflect.DeepEqual(o.fact, n.Previous(o.Kind, o.Name).fact) {
 		return
@@ -298,8 +298,8 @@ func (n *Namespace) deduplicate(fact *storedCheckpoint) {
 	}
 }
 
-// removeCheckpoint removes a checkpoint. It also removes fetched files that are no longer
-// referenced, because no watch event would ever remove them.
+// removeCheckpoint removes a checkpoint. It also removes the files that are no longer referenced and did not
+// come from a list or watch, because no watch event would ever remove them.
 func (n *Namespace) removeCheckpoint(name string) {
 	before := n.checkpoints[name]
 	if before == nil {

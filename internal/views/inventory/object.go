@@ -163,7 +163,7 @@ func ReadUpdate(obj any, previous Previous) (*Object, error) {
 			read.Duration = time.Duration(*spec.LeaseDurationSeconds) * time.Second
 		}
 		if lease.Report != nil {
-			// The Lease's spec cannot extend the life of a report.
+			// A report expires after MaxAge, regardless of the Lease's leaseDurationSeconds.
 			read.Reported = convert.RenewedAt(o)
 			read.Renewed = cmp.Or(read.Renewed, read.Reported, o.CreationTimestamp.Time)
 			read.Duration = fleetstatus.MaxAge

@@ -118,7 +118,8 @@ func (n *Namespace) observeCheckpoint(o *Observation, name string) {
 		if f.Verdict == string(checkpoint.Verified) {
 			continue
 		}
-		// A server without permission for Secrets never verifies their files, and the log does not need them.
+		// An unverified file makes the checkpoint unreadable only if its content can be viewed. The change log does not
+		// need the other files, which a server without permission for Secrets can never verify.
 		readable = readable && !checkpoint.IsContentViewable(f.Family)
 		if f.Verdict == string(checkpoint.Damaged) && f.Object != nil {
 			d := n.damage(File{f.Object.Kind, f.Object.Name}, name, f.Reason, f.Message)

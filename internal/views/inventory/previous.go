@@ -12,26 +12,28 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// Previous is the last version of a HAProxyCfg or a file that was added with Put. The zero value means that there is
-// none. It may be used concurrently with its Namespace.
+// Previous is the last version of a HAProxyCfg or a file that was added with Put. It saves decoding the same content
+// again when the object is updated. The zero value means that there is no such version.
+// It may be used concurrently with its Namespace.
 type Previous struct {
 	kind, uid, resourceVersion string
-	fact                       any
+	// fact is the data extracted from that version: a *storedFile, *storedCheckpoint or *Output.
+	fact any
 }
 
 // Previous returns the last version of an object.
 func (n *Namespace) Previous(kind, name string) Previous {
 	if f := n.files[File{kind, name}]; f.listed() {
-		return Previous{kind, f.child.UID, f.child.ResourceVersion, f.child}
+		return Previous{kind: kind, uid: f.child.UID, resourceVersion: f.child.ResourceVersion, fact: f.child}
 	}
 	if kind != v1alpha1.KindCfg {
 		return Previous{}
 	}
 	if r := n.checkpoints[name]; r != nil {
-		return Previous{kind, r.UID, r.ResourceVersion, r.storedCheckpoint}
+		return Previous{kind: kind, uid: r.UID, resourceVersion: r.ResourceVersion, fact: r.storedCheckpoint}
 	}
 	if o := n.outputs[name]; o != nil {
-		return Previous{kind, o.uid, o.resourceVersion, o}
+		return Previous{kind: kind, uid: o.uid, resourceVersion: o.resourceVersion, fact: o}
 	}
 	return Previous{}
 }

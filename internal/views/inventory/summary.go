@@ -52,12 +52,14 @@ func (in *intentInput) awaitsCheckpoint(recoverable fleetstatus.Verdict) bool {
 	return expectsCheckpoint && !in.Now.IsZero() && in.Now.Before(in.checkpointDueAt())
 }
 
-// checkpointDueAt returns the time by which the intended output should have a checkpoint.
+// checkpointDueAt returns the time by which the intended output should have a checkpoint. The wait normally
+// starts when the intent is recorded.
 func (in *intentInput) checkpointDueAt() time.Time {
 	start := in.recordedAt()
 	if rehearsed, _ := in.rehearsed(start); rehearsed.IsFalse() {
-		// The leader has already waited for a checkpoint. That is normal while outputs keep changing, as long as
-		// checkpoints keep being promoted.
+		// The rehearsal has failed, so the leader has already waited for a checkpoint. That is normal while outputs keep
+		// changing, but only if checkpoints keep being promoted. Count from the newest promoted checkpoint, so that
+		// new intents alone cannot postpone the deadline.
 		start = time.Time{}
 		for _, c := range in.Checkpoints {
 			if c.Status.Position != views.PositionUnpromoted {
@@ -77,7 +79,8 @@ var warningConditions = []string{
 // warnings lists the problems that the conditions in status do not mention.
 func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings []views.Warning) {
 	add := func(reason checkpoint.Reason, message string) {
-		if !slices.ContainsFunc(status.Conditions, func(c metav1.Condition) bool { return message != "" && strings.Contains(c.Message, message) }) {
+		mentioned := message != "" && slices.ContainsFunc(status.Conditions, func(c metav1.Condition) bool { return strings.Contains(c.Message, message) })
+		if !mentioned {
 			warnings = append(warnings, views.Warning{Reason: sanitizeName(string(reason), maxReasonBytes), Message: textutil.Truncate(message, maxMessageBytes)})
 		}
 	}
@@ -91,7 +94,7 @@ func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings 
 	if inUse := in.inUse(); inUse.IsFalse() {
 		add(inUse.Reason, inUse.Message)
 	}
-	// Recoverable names only the first obstacle. Damage would remain after that one is removed.
+	// The Recoverable condition names only the first obstacle, so warn of a damaged checkpoint if it names another one.
 	if intended := in.intendedCheckpoint(); intended != nil && StateOf(intended) == checkpoint.Damaged &&
 		FindCondition(status.Conditions, views.ConditionRecoverable).Reason != string(fleetstatus.ReasonNotVerified) {
 		add(fleetstatus.ReasonNotVerified, FindCondition(intended.Status.Conditions, views.ConditionVerified).Message)
@@ -119,7 +122,7 @@ func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings 
 	return warnings
 }
 
-// listNamespaces formats a list of the report, which is cut at endpoints.MaxListedNamespaces.
+// listNamespaces formats namespaces from the leader's report, whose lists are cut at endpoints.MaxListedNamespaces.
 func listNamespaces(names []string) string {
 	text := strings.Join(names, ", ")
 	if len(names) == endpoints.MaxListedNamespaces {
@@ -129,7 +132,7 @@ func listNamespaces(names []string) string {
 }
 
 // worstReason returns the reason of the worst problem, or "" if there is none. Problems that affect traffic come first,
-// then other failures, missing evidence and warnings.
+// then other failures, missing evidence and warnings. A Ready condition with the reason NotReported comes last.
 func worstReason(status *views.DeploymentIntentStatus) string {
 	ready := FindCondition(status.Conditions, views.ConditionReady)
 	recoverable := FindCondition(status.Conditions, views.ConditionRecoverable)

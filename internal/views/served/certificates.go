@@ -21,7 +21,8 @@ var CertificateUnread = views.IngressProblem{
 	Reason: ReasonCertificateUnread, Message: "the expiry of a certificate is unknown, because the fleet's copy of its Secret was not read",
 }
 
-// unreadCertificate is the placeholder for a certificate whose Secret could not be read.
+// unreadCertificate is the placeholder for a certificate whose Secret could not be read. Its NotAfter is zero,
+// so in a certificateIndex it takes precedence over the other certificates of a name.
 var unreadCertificate = &views.IngressCertificate{}
 
 // certificateIndex has the certificate that expires first for each SNI filter, including exclusions ("!HOST").

@@ -76,7 +76,7 @@ type Checkpoint struct {
 	entries         []loadedEntry
 }
 
-// Reads reports whether Load needs the file with a runtime path.
+// Reads reports whether Load needs a file. path is its runtime path, the one that it has on the proxies.
 func Reads(path string) bool {
 	return rows.IsLibraryMap(path) || path == plan.OutcomesPath || path == crtListPath || path == tlsMapPath
 }
@@ -182,7 +182,8 @@ func (l *loader) loadEntry(outcome *ingress.StoredIngress, paths []rows.Row) loa
 	status := &entry.Status
 	copyOutcome(status, outcome)
 
-	// 2. Describe each path. An unserved path has a row without a route, and counts because another route may take its requests.
+	// 2. Describe each path. An unserved path gets a row whose Route is empty. It affects the access of the Ingress,
+	// because another route may take its requests.
 	for _, key := range outcome.Unserved {
 		paths = append(paths, rows.Row{Key: key})
 	}
@@ -232,11 +233,12 @@ func (l *loader) describeRoutes(entry *loadedEntry, paths []rows.Row) ([]views.I
 		route, deciding := l.describeRoute(entry, row)
 		for _, a := range deciding {
 			if !a.Redirects {
-				withoutRedirects = min(withoutRedirects, a.Level)
+				withoutRedirects = min(withoutRedirects, a.Level) // a lower level is more open
 			}
 		}
-		if row.Route != "" && len(deciding) > 0 {
-			backend := deciding[0].AuthBackend
+		isServed := row.Route != ""
+		if isServed && len(deciding) > 0 {
+			backend := deciding[0].AuthBackend // of the path's own route
 			entry.addForward(backends, forward{backend: backend, service: clean(rows.ServicePortIn(entry.Namespace, backend), maxNameBytes), authenticates: true})
 		}
 		if route.Certificate == unreadCertificate {
@@ -263,8 +265,8 @@ func (e *loadedEntry) addForward(added sets.Set[string], f forward) {
 	}
 }
 
-// summarizeAccess returns the access of an Ingress, whose routes have the most open first. A redirect reaches no pod, so
-// it counts only if the Ingress has no route to a Service.
+// summarizeAccess returns the access of an Ingress. routes must be sorted with the most open first. A redirect reaches
+// no pod, so it counts only if the Ingress has no route to a Service.
 func summarizeAccess(routes []views.IngressRoute, withoutRedirects access.Level) views.Access {
 	hasService := slices.ContainsFunc(routes, func(r views.IngressRoute) bool { return r.Action == string(model.Forward) })
 	hasUnknown := slices.ContainsFunc(routes, func(r views.IngressRoute) bool { return r.Access == views.AccessUnknown })

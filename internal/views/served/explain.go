@@ -10,8 +10,8 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// explain returns a fleet's message with its fix. If the Ingress is closed but has an access, it also says why.
-// access is the most open one of all fleets.
+// explain returns a fleet's message with its fix. If the Ingress is closed but still has an access level such as
+// Public, it also says why. access is the most open level that the Ingress has in any fleet.
 func explain(f *views.IngressFleet, access views.Access) string {
 	text := f.Message
 	if len(f.Problems) > 0 && f.Problems[0].Message == text {

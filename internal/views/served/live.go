@@ -18,8 +18,8 @@ import (
 // the password was deployed. A view must never claim a protection that a proxy may lack, so:
 //
 //  1. runningOutputs lists the outputs that Ready pods may run, starting from the evidence: what the leader last saw them run.
-//  2. unverifiedAccess asks the intent's access trail which Ingresses have changed their access since those outputs, or
-//     since the checkpoint.
+//  2. unverifiedAccess looks up in the intent's fencing.AccessTrail which Ingresses have changed their access since those
+//     outputs, or since the checkpoint.
 //  3. Entries withdraws the protections of those Ingresses, or of all Ingresses if the answer is not known.
 
 const (
@@ -121,8 +121,8 @@ func (f forward) noEndpoints() views.IngressProblem {
 func (c *Checkpoint) SameEntries(a, b Live) bool {
 	changedA, reasonA, causeA := c.unverifiedAccess(&a)
 	changedB, reasonB, causeB := c.unverifiedAccess(&b)
-	sameWait := a.isBlocked() == b.isBlocked() && a.Pinned == b.Pinned
-	return reasonA == reasonB && causeA == causeB && changedA.Equal(changedB) && a.emptyBackends().Equal(b.emptyBackends()) && sameWait
+	sameFleetState := a.isBlocked() == b.isBlocked() && a.Pinned == b.Pinned
+	return reasonA == reasonB && causeA == causeB && changedA.Equal(changedB) && a.emptyBackends().Equal(b.emptyBackends()) && sameFleetState
 }
 
 func (l Live) isBlocked() bool { return l.Report != nil && l.Report.Rendering.IsFalse() }
@@ -150,7 +150,8 @@ func isProtected(r views.IngressRoute) bool {
 	return r.Access != views.AccessPublic || len(r.Protections) > 0
 }
 
-// withdrawProtections removes the listed protections, and sets each access to Unknown unless it equals kept.
+// withdrawProtections removes the listed protections, and sets each access to Unknown unless it equals kept. Keeping
+// AccessPublic is safe, because it claims no protection. With AccessUnknown, nothing is kept.
 func withdrawProtections(s *views.IngressFleet, kept views.Access) {
 	if s.Access != kept {
 		s.Access = views.AccessUnknown
@@ -209,6 +210,7 @@ func (l Live) evidence() fleetstatus.Evidence {
 	return evidence
 }
 
+// mayBeReady reports whether a pod is Ready now, or could be because the list of proxies is missing or truncated.
 func (l Live) mayBeReady(pod string) bool {
 	if l.Proxies == nil {
 		return true
@@ -224,6 +226,7 @@ func (l Live) runningOutputs(evidence fleetstatus.Evidence) sets.Set[string] {
 	outputs := sets.New(evidence.Checksums...)
 	// A pod may run any output that was intended after the pod was last observed. For example, if the intent went from
 	// A to B and back to A, a pod that reported A may be stuck at B.
+	// The history is sorted newest first. Read it back to the output that was intended at the time of the evidence.
 	truncated := false
 	for _, e := range l.Intent.History[:min(len(l.Intent.History), maxHistory)] {
 		if e.Outcome == fencing.OutcomeRecovery {

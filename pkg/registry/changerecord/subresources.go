@@ -70,6 +70,7 @@ func (s *Storage) content(ctx context.Context, name string, _ url.Values) ([]byt
 	return raw, nil
 }
 
+// file returns the recorded file that the query parameter "path" names, by default the HAProxy configuration.
 func (s *Storage) file(ctx context.Context, name string, query url.Values) ([]byte, error) {
 	raw, err := s.content(ctx, name, nil)
 	if err != nil {

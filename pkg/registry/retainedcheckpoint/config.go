@@ -94,6 +94,7 @@ func (s *ConfigStorage) Get(ctx context.Context, name string, options runtime.Ob
 		return s.file(view, &view.Status.StoredFiles[i])
 	}
 	if slices.ContainsFunc(inventory.CertificatesOf(view), func(c views.Certificate) bool { return c.Path == path }) {
+		// A certificate in a pack is not among the stored files. Let file respond with 403 instead of 404.
 		return s.file(view, &views.ArtifactStatus{Family: checkpoint.Certificate.String(), Path: path})
 	}
 	isPathOnDisk := view.Status.Configuration != nil && path == view.Status.Configuration.Path
