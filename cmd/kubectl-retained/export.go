@@ -74,7 +74,7 @@ func newExportCommand(o *options) *cobra.Command {
 				return err
 			}
 			if !o.fromFiles() {
-				if err := attest(ctx, o, x, withLog); err != nil {
+				if err := addLogAndAttest(ctx, o, x, withLog); err != nil {
 					return err
 				}
 			}
@@ -94,9 +94,9 @@ func newExportCommand(o *options) *cobra.Command {
 	return cmd
 }
 
-// attest adds the change log, if requested, and the attestation to an export. A missing attestation
+// addLogAndAttest adds the change log, if requested, and the attestation to an export. A missing attestation
 // is only a warning, because an export must be possible while the aggregated API is down.
-func attest(ctx context.Context, o *options, x *export.Export, withLog bool) error {
+func addLogAndAttest(ctx context.Context, o *options, x *export.Export, withLog bool) error {
 	cluster, err := o.cluster()
 	if err != nil {
 		return err

@@ -14,14 +14,14 @@ import (
 const (
 	// chunkBytes is the size of the writes in which a list is sent.
 	chunkBytes = 64 << 10
-	// minCompressedBytes is the size from which a list is compressed. It matches the library's
-	// threshold.
+	// minCompressedBytes is the size from which a list is compressed. It matches the threshold
+	// of k8s.io/apiserver.
 	minCompressedBytes = 128 << 10
 )
 
 // withBufferedLists buffers and compresses the responses to list requests.
 //
-// The library writes each item separately, and each write costs an HTTP/2 frame and a context
+// k8s.io/apiserver writes each item separately, and each write costs an HTTP/2 frame and a context
 // switch in this server, the aggregator and the client. It also compresses with compress/gzip,
 // which is slower than the implementation used here. The aggregator always requests gzip, so every
 // list pays for that. Replacing both nearly halves the CPU time of a list of 1,000 checkpoints.

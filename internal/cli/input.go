@@ -230,7 +230,7 @@ func (in *Input) absenceInCluster(namespace string) inventory.AbsenceFunc {
 	}
 }
 
-// absenceInFiles allows for incomplete backups. The first of these rules applies:
+// absenceInFiles distinguishes a missing object from one that the backup omits. The first matching rule applies:
 //  1. If the input has no usable object of the kind, or only one page of them, the object is NotInInput.
 //  2. A Pod or an Event is Missing.
 //  3. An object whose content was stripped is NotInInput. So is one that nothing references, unless it is a Lease.

@@ -119,8 +119,8 @@ func (c *Cluster) Contents(ctx context.Context) (*Report, error) {
 	if storedErr != nil && !apierrors.IsForbidden(storedErr) {
 		return nil, storedErr
 	}
-	isLacking := func(o omission) bool { return o.kind != v1alpha1.KindSecret && stored.Input.isUnreadable(o.kind) }
-	canUseStored := storedErr == nil && !slices.ContainsFunc(storedOmissions, isLacking)
+	isNeededButUnreadable := func(o omission) bool { return o.kind != v1alpha1.KindSecret && stored.Input.isUnreadable(o.kind) }
+	canUseStored := storedErr == nil && !slices.ContainsFunc(storedOmissions, isNeededButUnreadable)
 	if canUseStored {
 		// The checksums of packed certificates are known only from their Secrets, which the user may be unable to read.
 		// Let package content ask the aggregated API for them.

@@ -89,6 +89,7 @@ func Limit(answers []Answer, limit int) []Answer {
 
 // Quotas divides a namespace's limit among its backends, and reduces the largest demands first (max-min fairness).
 // Every backend keeps one server, even if that exceeds the limit. A limit of zero means no limit.
+// For example, the demands [2 10 10] with a limit of 11 get [2 5 4].
 func Quotas(demands []int, limit int) []int {
 	// sumUpTo returns the total if no backend gets more than level servers.
 	sumUpTo := func(level int) (sum int) {

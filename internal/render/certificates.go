@@ -18,6 +18,7 @@ func (r *renderState) certificate(name string, content any) (string, error) {
 		return "", fmt.Errorf("certificate can be called only from %s", configTemplate)
 	}
 	path := certsDir + name
+	// The file names of the previous output have already been validated.
 	if _, wasValid := r.lastFiles.certificates[path]; !wasValid {
 		if err := validateFileName(path, name); err != nil {
 			return "", err
@@ -36,6 +37,7 @@ func (r *renderState) certificate(name string, content any) (string, error) {
 		}
 		return path, nil
 	}
+	// Count this certificate too, and leave room for the main configuration.
 	if files := len(r.files) + len(r.addedCerts) + 1; files >= api.MaxFiles {
 		return "", tooLarge("%d files exceed the limit of %d", files+1, api.MaxFiles)
 	}

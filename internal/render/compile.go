@@ -56,7 +56,7 @@ type Renderer struct {
 	rejected secrets.Rejected
 	// lastFiles are the auxiliary files of the previous output. They are empty before the first one.
 	lastFiles *auxiliaryFiles
-	// readsObjects is true if mayReadObjects is true for any template.
+	// readsObjects is true if a template may read watched objects directly, for example with "lookup".
 	readsObjects bool
 }
 
@@ -109,7 +109,7 @@ func (r *Renderer) collectSources(spec *v1alpha1.HAProxyTemplateConfigSpec) erro
 			r.files[path] = group.family
 		}
 	}
-	if len(r.files) >= api.MaxFiles {
+	if len(r.files) >= api.MaxFiles { // the configuration counts as one more file
 		return tooLarge("%d files exceed the limit of %d", len(r.files)+1, api.MaxFiles)
 	}
 	for name, snippet := range spec.TemplateSnippets {

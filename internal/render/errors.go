@@ -73,10 +73,10 @@ func (e *Error) Error() string {
 		fmt.Fprintf(&b, "at <%s>: ", value)
 	}
 	b.WriteString(e.Err.Error())
-	before := " (see "
+	separator := " (see "
 	for _, object := range e.Objects {
-		b.WriteString(before + object.String())
-		before = ", "
+		b.WriteString(separator + object.String())
+		separator = ", "
 	}
 	if len(e.Objects) > 0 {
 		b.WriteByte(')')

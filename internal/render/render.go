@@ -50,17 +50,17 @@ func (r *Renderer) Render(ctx context.Context, snapshot Snapshot, options Option
 	if err == nil {
 		return output, nil
 	}
-	clean := Error{Reason: ReasonRenderFailed, Err: err}
+	redacted := Error{Reason: ReasonRenderFailed, Err: err}
 	if e, ok := errors.AsType[*Error](err); ok {
-		clean = *e
+		redacted = *e
 	}
 	filter := r.errorFilter(snapshot)
-	clean.unredacted = clean.Error()
-	if !clean.isExpression {
-		clean.Value = filter.Quote(clean.Value)
+	redacted.unredacted = redacted.Error()
+	if !redacted.isExpression {
+		redacted.Value = filter.Quote(redacted.Value)
 	}
-	clean.Err = errors.New(filter.Message(clean.Err.Error()))
-	return nil, &clean
+	redacted.Err = errors.New(filter.Message(redacted.Err.Error()))
+	return nil, &redacted
 }
 
 func (r *Renderer) render(ctx context.Context, snapshot Snapshot, options Options) (*Output, error) {

@@ -135,7 +135,8 @@ func serviceOf(key endpoints.Key) model.Object {
 	return model.Object{Kind: "Service", Namespace: key.Namespace, Name: key.Service}
 }
 
-// resolveServices completes the backends that name a Service port. They get a reference or, in strict mode, servers.
+// resolveServices completes the backends that name a Service port. Each gets the reserved comment that tells the agent
+// which endpoints to stream. In strict mode, the endpoints are listed as servers instead.
 func (r *renderState) resolveServices() error {
 	for name, b := range r.backends {
 		if key := b.service.Key; b.service.NamesPort() {

@@ -15,6 +15,9 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// The records of a chain are stored in segments, one per Secret. Their content is stored separately, in groups. Several
+// records can share a group, and each of its Secrets is a chunk. Pruning deletes only whole segments and groups.
+
 // orphanGrace is how long content may wait for the record that another writer is about to append.
 const orphanGrace = 10 * time.Minute
 
@@ -69,7 +72,7 @@ func lastUses(c chain) map[string]int64 {
 func (s *Store) usage(id chainID) changelog.Usage {
 	c := s.chains[id]
 	u := changelog.Usage{Fleet: id.fleet, Chain: id.name}
-	// The newest Deployed record describes what is served now, however old it is.
+	// The newest Deployed record describes what is served now, so keep it however old it is.
 	keep := c.newest()
 	if id.name == views.ChainDeployments {
 		keep = cmp.Or(c.newestExcept(views.ChangePruned, views.ChangeGap, views.ChangeHealth, views.ChangeUnverified), keep)
@@ -135,7 +138,7 @@ func (s *Store) removeUnusedContent(ctx context.Context) error {
 			needed[group] = last > cut.Content
 		}
 	}
-	// Content may belong to records that are damaged now, and that an administrator can restore.
+	// While the log is damaged, keep content without a record for longer, because an administrator may restore the record.
 	grace := orphanGrace
 	if len(s.Problems()) > 0 {
 		grace = s.opts.Limits.MaxAge

@@ -61,6 +61,7 @@ func (out *output) has(checksum string) bool {
 	return out.change.Checksum == checksum || slices.Contains(out.checksums, checksum)
 }
 
+// add remembers the checksum of a later output with the same shape. It keeps the newest maxChecksums.
 func (out *output) add(checksum string) {
 	if checksum = clean(checksum); !out.has(checksum) {
 		out.checksums = append(out.checksums[max(0, len(out.checksums)+1-maxChecksums):], checksum)
@@ -78,7 +79,7 @@ type deployments struct {
 	examined *views.RetainedCheckpoint
 }
 
-// resume takes note of a stored record. Call it in the order of the chain.
+// resume rebuilds the state from a record that is already in the change log. Call it for each record, oldest first.
 func (d *deployments) resume(c *views.Change) {
 	if c.Type != views.ChangeDeployed {
 		return
@@ -100,7 +101,7 @@ func (d *deployments) setCurrent(out *output) {
 	d.outputs = append(d.outputs, out)
 }
 
-// observe takes the new entries of the Lease's history. It returns a Gap record if their numbers do not continue the
+// observe adds an output for each new entry of the Lease's history. It returns a Gap record if their numbers do not continue the
 // known ones. It never copies an entry twice, so rewriting the Lease changes no record.
 func (d *deployments) observe(now time.Time, o *inventory.Observation) (gaps []views.Change) {
 	firstNew := 0
@@ -128,7 +129,7 @@ type contentRequest struct {
 	// output is the output that needs the content. If it is nil, only content of another shape than knownShape matters.
 	output     *output
 	knownShape string
-	// intended means that the intent matches the checkpoint. After a restore of etcd, that can be an earlier output's.
+	// intended means that the intent matches the checkpoint. After a restore of etcd, the intent can name an earlier output.
 	intended bool
 }
 
@@ -187,7 +188,8 @@ func (d *deployments) newestShape() string {
 	return d.writtenShape
 }
 
-// setContent answers a request. content has no files if it has the known shape, or is too large.
+// setContent attaches the content that was read for a request to an output. If no output has asked for it, it is
+// dropped if it has the known shape or is superseded. content has no files if it has the known shape, or is too large.
 func (d *deployments) setContent(now time.Time, request *contentRequest, content *changelog.Content) {
 	superseded := !request.intended && d.isSuperseded(now, request.checkpoint)
 	if request.checkpoint.Status.Position == views.PositionNewest {
@@ -248,7 +250,8 @@ func (d *deployments) isSuperseded(now time.Time, c *views.RetainedCheckpoint) b
 		// The recovery controller does not reorder the pointers, so the checkpoint that it has replaced stays the newest.
 		return true
 	case d.examined == nil && !d.current.captured:
-		// A recorder that has just started does not know all checksums of the earlier outputs.
+		// A recorder that has just started does not know all checksums of the earlier outputs. It therefore assumes that
+		// a checkpoint belongs to one of them, unless it was created at least publishLag after the current output.
 		return c.CreationTimestamp.Sub(d.current.change.Time.Time) < publishLag
 	}
 	return slices.ContainsFunc(d.outputs, func(out *output) bool { return out.has(c.Status.Checksum) && now.Sub(out.replacedAt) < publishLag })

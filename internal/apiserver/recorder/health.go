@@ -39,15 +39,15 @@ func newHealth() health {
 	}
 }
 
-// resume takes note of a stored record. Call it in the order of the chain.
+// resume restores a condition's recorded status from a stored record. Pass the records oldest first.
 func (h health) resume(c *views.Change) {
 	if c.Condition != nil && h[c.Condition.Type] != nil {
 		h[c.Condition.Type].recorded = c.Condition.Status
 	}
 }
 
-// observe returns the records that are due. They omit the messages of conditions, which can quote a template and could
-// never be purged.
+// observe returns the records that are due. They omit the messages of conditions, because a message can quote a
+// template, and could never be purged from a record.
 func (h health) observe(now time.Time, o *inventory.Observation) (changes []views.Change) {
 	changes = h.observePin(now, o.Status.Pin)
 	for _, c := range append([]metav1.Condition{fallbackOf(o.Status)}, o.Status.Conditions...) {
@@ -58,7 +58,7 @@ func (h health) observe(now time.Time, o *inventory.Observation) (changes []view
 		// Recoverable is briefly False after every deployment, until the checkpoint is stored. Do not record that.
 		pending := c.Type == views.ConditionRecoverable && o.Status.State == views.IntentPending
 		if pending && state.recorded != metav1.ConditionTrue {
-			continue
+			continue // keep differsSince, or frequent deployments would prevent the record of the return to True
 		}
 		if pending || c.Status == state.recorded {
 			state.differsSince = time.Time{}
@@ -93,7 +93,8 @@ func (h health) observePin(now time.Time, pin *views.Pin) []views.Change {
 	return []views.Change{change}
 }
 
-// fallbackOf returns the Fallback condition, or the zero value if it is not known.
+// fallbackOf returns the Fallback condition, or the zero value if it is not known. It is True during a recovery from
+// a checkpoint, and while the fleet runs the proven template because the newest one is held.
 func fallbackOf(s *views.DeploymentIntentStatus) metav1.Condition {
 	// Only a held template counts. Otherwise a tenant could flood the log with held objects, and get other records pruned.
 	isTemplate := func(held views.HeldChange) bool { return held.Input == "template" }

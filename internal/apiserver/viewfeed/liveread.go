@@ -15,6 +15,8 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
+// A live read fetches objects from kube-apiserver directly. A stream is the list and watch of one kind.
+
 const (
 	// liveReadWorkers is the number of concurrent live reads. Each holds at most maxBatchBytes and
 	// one list page in memory, and only one of them decodes at a time.
@@ -44,7 +46,7 @@ type task struct {
 func (f *Feed) processTask(ctx context.Context, t task) {
 	defer f.tasks.Done(t)
 	if !f.slots.acquire(t) {
-		return
+		return // the namespace has too many running tasks; release requeues this one
 	}
 	defer f.slots.release(t)
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
@@ -71,7 +73,7 @@ func (f *Feed) retry(ctx context.Context, t task, err error) {
 	f.tasks.AddRateLimited(t)
 }
 
-// runTask performs a live read.
+// runTask does the work for a task's kind (see task). It returns an error if the task must be retried.
 func (f *Feed) runTask(ctx context.Context, t task) error {
 	switch t.Kind {
 	case v1alpha1.KindCfg:
@@ -157,7 +159,8 @@ func (f *Feed) Content(ctx context.Context, namespace, kind, object string, size
 	return content, nil
 }
 
-// errNotWatched fails a live read without a request. Only sources retry forbidden kinds.
+// errNotWatched fails a live read of a forbidden kind without sending a request. Only the kind's watch keeps asking
+// kube-apiserver whether the permission has been granted.
 var errNotWatched = errors.New("the kind is not watched in this namespace")
 
 // fetchObject fetches an object and returns only its metadata and digests.
@@ -230,7 +233,8 @@ func (f *Feed) trackRenewal(o *inventory.Object) *inventory.Object {
 	t := task{o.Namespace, inventory.File{Kind: o.Kind, Name: o.Name}}
 	last := f.renewals[t]
 	if last == nil || !last.at.Equal(o.Renewed) {
-		// A report that was stored before this server started is not fresh just because it has now been listed.
+		// When a Lease with a leader's report is first seen, count the timeout from the time of that report. Otherwise
+		// a restart of this server would make a stale report look fresh.
 		var age time.Duration
 		if last == nil && !o.Reported.IsZero() {
 			age = max(0, time.Since(o.Reported))

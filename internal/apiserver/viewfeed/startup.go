@@ -34,8 +34,9 @@ func (f *Feed) runStartupTimers(ctx context.Context) {
 	}
 }
 
-// advanceStartup evaluates all views for the first time once enough sources have synced. After that,
-// it tracks the namespaces that were too slow. The caller must hold f.mu.
+// advanceStartup evaluates all views for the first time once enough sources have synced. From then on, it removes
+// initialSync from each namespace that no longer waits for a list, and from all after maxVerificationWait.
+// The caller must hold f.mu.
 func (f *Feed) advanceStartup() {
 	switch {
 	case !f.started && f.canStart():
@@ -45,7 +46,7 @@ func (f *Feed) advanceStartup() {
 			stored.MarkAll()
 			f.flush(namespace)
 		}
-		// No client has seen the changes made so far.
+		// No client has seen the changes made so far, so no watch needs to replay them.
 		f.config.Views.Checkpoints.DropHistory()
 		f.config.Views.Intents.DropHistory()
 	case len(f.initialReads) == 0:
@@ -62,7 +63,7 @@ func (f *Feed) advanceStartup() {
 // canStart reports whether the feed can serve views. It never waits for a forbidden namespace, and
 // only briefly for a slow one. Otherwise one tenant could make the API unavailable for all.
 func (f *Feed) canStart() bool {
-	if !f.isSynced("") {
+	if !f.isSynced("") { // the cluster-wide sources
 		return false
 	}
 	namespaces := f.namespaces()

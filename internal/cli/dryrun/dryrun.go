@@ -29,7 +29,8 @@ type Request struct {
 	Cluster *cli.Cluster
 	// Namespace and Template select the fleet. Template may be empty if there is only one.
 	Namespace, Template string
-	// Files are applied. Objects that are only in Base are deleted. Run sets the namespaces of both.
+	// Files are the proposed manifests, and Base are their previous versions. An object that is only in Base counts as
+	// deleted. Run sets the namespaces of the objects in both.
 	Files, Base previewio.Manifests
 	// DefaultNamespace is for manifests without a namespace. It defaults to Namespace.
 	DefaultNamespace string
@@ -48,7 +49,7 @@ type run struct {
 	readWatches []watch
 	// served is the output of the served checkpoint without its Secrets, or nil.
 	served *checkpoint.Output
-	// owners keep their hosts in every render.
+	// owners are the current owners of the hosts. Each render gets them, so that they keep their hosts.
 	owners model.Owners
 	// lacksInputs means that a failure may be caused by objects that were not read.
 	lacksInputs bool
@@ -93,7 +94,8 @@ func (r *run) validateManifests() error {
 func (r *run) predict(ctx context.Context, current, proposed inputs) {
 	r.noteUnreadInputs(current.template, proposed.template)
 
-	// 1. Render the inputs as they are. If that fails, the manifests may not be the cause of another failure.
+	// 1. Render the inputs as they are. If even a cluster's current inputs fail, a failure in step 2 cannot be
+	// blamed on the manifests.
 	before, err := r.render(ctx, current)
 	if err != nil {
 		r.report.skip("changed routes, access and the gate, because the current inputs cannot be rendered: %v", err)

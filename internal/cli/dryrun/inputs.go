@@ -56,7 +56,7 @@ func (in inputs) isDeleted(id objectID) bool {
 	return in.deleted.HasAny(id, objectID{GroupVersionKind: namespaceKind, name: id.namespace})
 }
 
-// load returns the inputs without and with the manifests. If the latter have no template, the report says why.
+// load returns the inputs without and with the manifests. If proposed.template is nil without an error, the report says why.
 func (r *run) load(ctx context.Context) (current, proposed inputs, err error) {
 	read := r.readCluster
 	if r.Cluster == nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
-// gracePeriod is how long a deleted Service keeps its servers. One sync often points a route at a new Service and
+// gracePeriod is how long a deleted Service keeps its servers. One GitOps sync often points a route at a new Service and
 // deletes the old one, and the deletion reaches the pod before the new route does.
 const gracePeriod = 5 * time.Second
 
@@ -26,12 +26,13 @@ type entry struct {
 // table holds the answers for the subscribed keys.
 type table struct {
 	entries map[endpoints.Key]entry
-	// limits is keyed by namespace.
+	// limits has the endpoint limit of each subscribed namespace. Zero means no limit.
 	limits map[string]int
-	// graceEnds has the absent keys that still have addresses.
+	// graceEnds has the time at which each Absent key loses its addresses.
 	graceEnds map[endpoints.Key]time.Time
-	changed   map[endpoints.Key]bool
-	signal    wakeup.Signal
+	// changed has the keys whose answer has changed. signal is raised for each such change.
+	changed map[endpoints.Key]bool
+	signal  wakeup.Signal
 }
 
 func newTable(stored map[endpoints.Key]endpoints.Answer, now time.Time) *table {
@@ -67,8 +68,9 @@ func (t *table) subscribe(references []endpoints.Reference) bool {
 	return !same
 }
 
-// topics returns the topics for a subscription. It omits stored keys until subscribe has provided their limits. Above
-// stream.MaxTopics, it drops keys without an answer first, so that the running output keeps its endpoints.
+// topics returns the topics for a subscription. It omits the keys that newTable has restored until subscribe has provided
+// their limits. Above stream.MaxTopics, it drops keys without an answer first, so that the running output
+// keeps its endpoints.
 func (t *table) topics() stream.Topics {
 	topics := make(stream.Topics, 0, len(t.entries))
 	for _, answered := range []bool{true, false} {

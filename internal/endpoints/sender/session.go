@@ -179,7 +179,8 @@ func (s *session) readinessOf(w *watcher) readiness {
 	return ready
 }
 
-// answer returns false if the answer has to wait. updateReadiness then marks the key again.
+// answer returns the endpoints for a key, or Unknown if its namespace is not watched or cannot be read. It returns false
+// while the scope waits for a list. updateReadiness marks the key again when that wait ends.
 func (s *session) answer(key endpoints.Key) (endpoints.Answer, bool) {
 	sc, watched := s.catalog.scopeOf(key.Namespace)
 	if !watched || s.readiness[sc] == failing {

@@ -153,7 +153,7 @@ func (w *watcher) listAndWatch(ctx context.Context) (stable bool, _ error) {
 	}
 	version := list.(metav1.ListInterface).GetResourceVersion()
 
-	// 2. Open the watch. The list counts only if that is permitted too.
+	// 2. Open the watch. Cache the list only if that succeeds, because nothing else would keep it up to date.
 	timeout := time.AfterFunc(requestTimeout, cancel)
 	events, err := w.watch(ctx, metav1.ListOptions{ResourceVersion: version, AllowWatchBookmarks: true})
 	timeout.Stop()
@@ -205,6 +205,7 @@ func (w *watcher) replace(list runtime.Object, version string) {
 		}
 		return nil
 	}))
+	// Only deleted objects and the old versions of changed ones remain in previous.
 	for _, object := range previous {
 		changed = append(changed, serviceOf(object))
 	}

@@ -9,15 +9,16 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 )
 
-// This file fills Difference.Changed.
+// This file fills Difference.Changed, which lists the Ingresses whose access may have become weaker or stronger.
 
-// noteCanaries notes the canaries that have joined or left a route, because they have the access of their routes.
+// noteCanaries adds the canary Ingresses that have joined or left a route to Changed. A canary gets the protections of
+// that route, so its own access may have changed.
 func (c *comparison) noteCanaries(before, after map[string][]rows.Split) {
-	// Look in both directions, for a canary that pair[0] has and pair[1] lacks.
-	for _, pair := range [][2]map[string][]rows.Split{{before, after}, {after, before}} {
-		for _, id := range slices.Sorted(maps.Keys(pair[0])) {
-			for _, split := range pair[0][id] {
-				if split.IsCanary() && !slices.ContainsFunc(pair[1][id], func(other rows.Split) bool { return other.Ingress == split.Ingress }) {
+	for _, direction := range []struct{ from, to map[string][]rows.Split }{{before, after}, {after, before}} {
+		for _, id := range slices.Sorted(maps.Keys(direction.from)) {
+			for _, split := range direction.from[id] {
+				sameIngress := func(other rows.Split) bool { return other.Ingress == split.Ingress }
+				if split.IsCanary() && !slices.ContainsFunc(direction.to[id], sameIngress) {
 					c.noteChanged(split.Namespace, split.Ingress)
 				}
 			}
@@ -28,14 +29,14 @@ func (c *comparison) noteCanaries(before, after map[string][]rows.Split) {
 // noteRows adds an Ingress to Changed if one of its rows was added, was removed or has other protections. If all is true, it
 // adds every Ingress of the host.
 func (c *comparison) noteRows(before, after *Table, host string, all bool) {
-	type judged struct {
+	type rowAccess struct {
 		model.Key
 		namespace, ingress, access string
 		redirects                  bool
 	}
 	// sides has one bit for each table that has the row.
 	const inBoth = 0b11
-	sides := map[judged]int{}
+	sides := map[rowAccess]int{}
 	for side, t := range []*Table{before, after} {
 		s := cmp.Or(t.sites[host], noSite)
 		for _, row := range s.Rows() {
@@ -44,7 +45,7 @@ func (c *comparison) noteRows(before, after *Table, host string, all bool) {
 				c.noteChanged(route.Namespace, route.Ingress)
 			} else {
 				a := t.access(s, row.Route)
-				sides[judged{row.Key, route.Namespace, route.Ingress, a.String(), a.Redirects}] |= 1 << side
+				sides[rowAccess{row.Key, route.Namespace, route.Ingress, a.String(), a.Redirects}] |= 1 << side
 			}
 		}
 	}

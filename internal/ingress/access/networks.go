@@ -24,6 +24,7 @@ func (n networks) plus(other networks) networks {
 	return union(n, other)
 }
 
+// union returns the addresses of all lists, sorted and merged as the type networks requires.
 func union(lists ...[]string) (set networks) {
 	for _, next := range slices.Sorted(slices.Values(slices.Concat(lists...))) {
 		if len(set) > 0 && strings.HasPrefix(next, set[len(set)-1]) {
@@ -78,9 +79,14 @@ func (c clients) arePublic(proxies networks) bool {
 	denied := intersection(c.allow, c.deny)
 	return slices.ContainsFunc(everyone, func(family string) bool {
 		own := c.allow.share(family) - denied.share(family)
-		if own > publicShare || own+proxies.share(family) <= publicShare {
-			return own > publicShare // avoid the union, which copies the fleet's long lists
+		// Decide the clear cases first, because the union below copies the fleet's long lists.
+		if own > publicShare {
+			return true
 		}
+		if own+proxies.share(family) <= publicShare {
+			return false
+		}
+		// Count each address once. A proxy counts even if its own address is denied.
 		return c.allow.plus(proxies).share(family)-denied.share(family)+intersection(denied, proxies).share(family) > publicShare
 	})
 }

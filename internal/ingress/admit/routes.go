@@ -18,7 +18,7 @@ const (
 )
 
 // PlaceRoutes adds the routes to their sites. If several have the same key, the first wins. Routes without an action are
-// skipped.
+// skipped. The routes of snippets go to Site.Snippets instead, and are closed if they have no action.
 func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 	placed := make(map[model.Key]*model.Route, len(routes))
 	steps := map[model.NamespaceHost]int{}
@@ -61,7 +61,7 @@ func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 	}
 }
 
-// PathTaken returns the problem of a route that loses to another one.
+// PathTaken returns the problem of a route that loses to another one. winner may be nil if the loser is a defaultBackend.
 func PathTaken(loser, winner *model.Route) model.Problem {
 	if loser.Path.Kind == model.Fallback {
 		return model.NewProblem(loser.From, model.ReasonPathTaken, "host %s: defaultBackend is ignored because the host already has one or belongs to another namespace", loser.Host)
@@ -127,8 +127,8 @@ func (h *Hosts) AddAliases(ingresses []*Ingress, problems model.Problems) {
 	}
 }
 
-// isFreeForAlias reports whether no rule is served for a host. For example, another namespace's rule is ignored if
-// hostOwners assigns the host to this one.
+// isFreeForAlias reports whether no rule is served for a host, which must not belong to another namespace. A rule can
+// exist without being served, for example if it is from another namespace and hostOwners assigns the host to this one.
 func (h *Hosts) isFreeForAlias(namespace, host string) bool {
 	first := h.oldest[host]
 	if first == nil {

@@ -16,6 +16,7 @@ import (
 // maxAuthHeaders bounds auth-response-headers, and the directives of auth-snippet.
 const maxAuthHeaders = 32
 
+// externalAuth collects the values of auth-url and its related annotations.
 type externalAuth struct {
 	url                           *AuthURL
 	method, signIn, redirectParam string
@@ -108,7 +109,8 @@ func parseIdentityHeaders(a *authentication, value string) error {
 	return nil
 }
 
-// maySetAuthHeader also protects CDN-Loop, with which the Ingress library breaks request loops.
+// maySetAuthHeader reports whether an annotation may set a header. It excludes transport headers and CDN-Loop,
+// with which the Ingress library breaks request loops.
 func maySetAuthHeader(name string) bool {
 	dashed := strings.ReplaceAll(name, "_", "-")
 	return authName.MatchString(name) && !policy.IsTransportHeader(dashed) && !strings.EqualFold(dashed, "CDN-Loop")
@@ -140,6 +142,7 @@ func parseAuthSnippet(a *authentication, value string) error {
 	return nil
 }
 
+// setHeader validates and records a header for the request to the authentication server.
 func (e *externalAuth) setHeader(name, value string) error {
 	name = textproto.CanonicalMIMEHeaderKey(name)
 	switch {
@@ -159,10 +162,11 @@ func (e *externalAuth) setHeader(name, value string) error {
 	return nil
 }
 
-// isRequested is also true for auth-signin alone, which suggests that the Ingress relied on global-auth-url.
+// isRequested reports whether the Ingress asks for an authentication server. Even auth-signin alone counts, because it
+// suggests that the Ingress relied on global-auth-url.
 func (e *externalAuth) isRequested() bool { return e.url != nil || e.signIn != "" }
 
-// signInTemplate returns auth-signin without aliases, and with a parameter for the requested URL.
+// signInTemplate returns auth-signin with its aliases expanded, and with a parameter for the requested URL.
 func (e *externalAuth) signInTemplate() policy.Template {
 	if e.signIn == "" {
 		return ""

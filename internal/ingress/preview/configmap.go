@@ -17,7 +17,7 @@ type globalSetting struct {
 	// keys are separated by spaces. harmless has the values that match what Holdfast does, besides an empty one.
 	keys     string
 	harmless []string
-	// fix is for a value that cannot be carried over.
+	// fix is the advice for a value that cannot be translated. If it is empty, the key gets no finding.
 	fix string
 	// protects is true if requests that the setting denies could reach the applications.
 	protects bool
@@ -90,16 +90,17 @@ func (s *globalSetting) keysIn(c *corev1.ConfigMap) []string {
 	})
 }
 
-// compareConfigMap translates each key, and reports it unless the operator's settings have the result.
+// compareConfigMap translates each key of ingress-nginx's ConfigMap into Holdfast's settings. It reports the key unless
+// the fleet already has those settings.
 //
 // A key with a harmless value is skipped. Otherwise, its translation is added to Report.Values if the result is valid.
 // For example, "use-proxy-protocol: true" becomes "proxyProtocol: true". The other keys are listed as omitted.
 func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
-	data := map[string]string{}
+	validData := map[string]string{}
 	for key, value := range c.Data {
 		value = strings.TrimSpace(value)
 		if validValues[key] == nil || validValues[key].MatchString(value) {
-			data[key] = value
+			validData[key] = value
 		}
 	}
 
@@ -107,16 +108,17 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 	for _, key := range slices.Backward(slices.Sorted(maps.Keys(c.Data))) {
 		s := settingOf(key)
 		isHeaderSize := headerSizeIn(c, key) > 0 // see compareHeaderSizes
-		if isHeaderSize || !slices.Contains(s.keysIn(c), key) {
+		isHarmless := !slices.Contains(s.keysIn(c), key)
+		if isHeaderSize || isHarmless {
 			continue
 		}
-		wanted := p.in.translate(data, key)
+		wanted := p.in.translate(validData, key)
 		values := merged(p.report.Values, wanted)
 		_, err := parse.OptionsFrom(values)
 		if err != nil && s.fix == sameAnnotation {
 			s.fix = correctValue // err may quote the value, so it is not reported
 		}
-		isTranslated := err == nil && wanted != nil && data[key] != ""
+		isTranslated := err == nil && wanted != nil && validData[key] != ""
 		if isTranslated {
 			p.report.Values = values
 			s.fix = "install the chart with the file that -o values prints"

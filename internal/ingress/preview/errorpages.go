@@ -18,7 +18,8 @@ const (
 		"and install the chart with --set-file ingress.extraContext.ingress.errorPages.404=404.html"
 )
 
-// compareErrorPages says once where pages come from, and which of them the operator must still copy.
+// compareErrorPages adds one finding for the fleet if custom-http-errors is in use. It explains that Holdfast serves
+// static error pages, and lists the statuses whose pages the operator must still copy.
 func (p *preview) compareErrorPages(configMaps []*corev1.ConfigMap) {
 	lists := sets.New(string(p.options.Defaults.Annotations[keyCustomErrors]))
 	for _, c := range configMaps {

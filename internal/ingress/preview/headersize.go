@@ -26,7 +26,8 @@ func headerSizeIn(c *corev1.ConfigMap, key string) int {
 	return parseBufferSize(words[len(words)-1])
 }
 
-// compareHeaderSizes reports where ingress-nginx accepts larger headers than the fleet, and adds maxHeaderBytes to the values.
+// compareHeaderSizes reports where ingress-nginx accepts larger headers than the fleet. If the fleet's limit or the
+// default is too small, it adds a sufficient maxHeaderBytes to the suggested Helm values.
 func (p *preview) compareHeaderSizes(configMaps []*corev1.ConfigMap) {
 	limit, err := strconv.Atoi(fmt.Sprint(p.Settings["maxHeaderBytes"]))
 	if err != nil {
@@ -40,7 +41,7 @@ func (p *preview) compareHeaderSizes(configMaps []*corev1.ConfigMap) {
 		if needed > limit {
 			report(Finding{Differs, findingHeaderSize, message, fmt.Sprintf("set maxHeaderBytes to at least %d, as -o values does, and raise the proxies' memory limit", needed)})
 		} else if size > limit {
-			report(Finding{Works, findingHeaderSize, message, ""}) // no setting allows more
+			report(Finding{Works, findingHeaderSize, message, ""}) // the limit is already at its maximum, so there is no fix
 		}
 	}
 	for _, c := range configMaps {

@@ -76,7 +76,7 @@ func (p *preview) compareHosts() {
 	}
 }
 
-// isStringPrefix reports whether a path such as /app also matches /apple on a canonical host.
+// isStringPrefix reports whether Holdfast lets a path such as /app also match /apple. host is a result of parse.RuleHost.
 func (p *preview) isStringPrefix(host, path string) bool {
 	site := p.decision.Fleet.Site(host)
 	return site != nil && slices.ContainsFunc(site.Routes, func(r *model.Route) bool { return r.Path.Widened && r.Path.Declared == path })
@@ -84,16 +84,18 @@ func (p *preview) isStringPrefix(host, path string) bool {
 
 const lastSlashDifference = "ingress-nginx redirects a request without the last slash, but Holdfast passes it on"
 
+// comparePaths reports the paths of a host that match other requests in ingress-nginx than in Holdfast.
 func (p *preview) comparePaths(host string, locations []location) {
 	if slices.ContainsFunc(locations, location.needsRegex) {
 		p.compareRegexPaths(host, locations)
 		return
 	}
 	for _, l := range locations {
-		if ptr.Deref(l.PathType, "") == networkingv1.PathTypePrefix && l.Path != "/" && strings.HasSuffix(l.Path, "/") {
+		pathType := ptr.Deref(l.PathType, networkingv1.PathTypeImplementationSpecific)
+		if pathType == networkingv1.PathTypePrefix && l.Path != "/" && strings.HasSuffix(l.Path, "/") {
 			p.resultOf(l.owner).add(Finding{Works, findingPathMatching, fmt.Sprintf("Prefix path %.80q: %s, as the Ingress API specifies", l.Path, lastSlashDifference), ""})
 		}
-		if ptr.Deref(l.PathType, networkingv1.PathTypeImplementationSpecific) != networkingv1.PathTypeImplementationSpecific || l.Path == "" || l.Path == "/" {
+		if pathType != networkingv1.PathTypeImplementationSpecific || l.Path == "" || l.Path == "/" {
 			continue
 		}
 		message := fmt.Sprintf("ingress-nginx also matches %.80q, but Holdfast matches whole segments on shared hosts and beside protections", l.Path+"x")
@@ -153,12 +155,12 @@ func (p *preview) reportOverlaps(host string, l location, locations []location) 
 		return
 	}
 	for _, other := range locations {
-		literal := other.Path[:strings.IndexAny(other.Path+"$", `()[]{}|$*+?\`)]
+		literalPrefix := other.Path[:strings.IndexAny(other.Path+"$", `()[]{}|$*+?\`)]
 		isDuplicate := other.Path == l.Path && other.needsRegex() && ptr.Equal(other.PathType, l.PathType)
 		if other.owner == l.owner || isDuplicate {
 			continue
 		}
-		isHidden := len(other.Path) <= len(l.Path) && expression.MatchString(literal)
+		isHidden := len(other.Path) <= len(l.Path) && expression.MatchString(literalPrefix)
 		if !isHidden {
 			continue
 		}
@@ -193,6 +195,8 @@ func (p *preview) compareHostWide(host string, locations []location) {
 		}
 		source := locations[at].owner
 		for _, l := range locations {
+			// Within one namespace, Holdfast also applies auth-tls-secret and a server-snippet to the whole host, so they need
+			// no finding. That does not hold for a snippet's header directives, such as add_header.
 			inheritsSnippet := name == "server-snippet" && annotation(l.owner, name) == "" && !strings.Contains(annotation(source, name), "_header")
 			isInherited := l.owner.Namespace == source.Namespace && (name == "auth-tls-secret" || inheritsSnippet)
 			if !isInherited && annotation(l.owner, name) != annotation(source, name) {
@@ -211,11 +215,12 @@ func (p *preview) compareRedirects(host string, locations []location) {
 		return
 	}
 	for _, l := range locations {
-		redirects, err := strconv.ParseBool(annotation(l.owner, "ssl-redirect"))
+		nginxRedirects, err := strconv.ParseBool(annotation(l.owner, "ssl-redirect"))
 		if err != nil {
-			redirects = !p.options.Defaults.Parsed.AllowHTTP
+			nginxRedirects = !p.options.Defaults.Parsed.AllowHTTP
 		}
-		if redirects && !isTrue(cmp.Or(annotation(l.owner, "force-ssl-redirect"), string(p.options.Defaults.Annotations["force-ssl-redirect"]))) && !strings.HasPrefix(l.Path, acmePrefix) {
+		holdfastRedirects := isTrue(cmp.Or(annotation(l.owner, "force-ssl-redirect"), string(p.options.Defaults.Annotations["force-ssl-redirect"])))
+		if nginxRedirects && !holdfastRedirects && !strings.HasPrefix(l.Path, acmePrefix) {
 			p.resultOf(l.owner).add(Finding{Differs, findingNoRedirect, fmt.Sprintf("host %s: ingress-nginx redirects to HTTPS, but Holdfast serves plain HTTP too", host),
 				"list the host in spec.tls of an Ingress in the namespace that owns it, or set force-ssl-redirect"})
 			if p.shows(l.owner.Namespace) && !p.options.TLSForUnlistedHosts {

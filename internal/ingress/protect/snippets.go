@@ -23,13 +23,15 @@ import (
 const maxSnippetSteps, minSnippetSteps = 1_000_000, 2000
 
 // protectSnippets records the source lists, rewrite targets and refusals of snippets that affect other Ingresses of the
-// host.
+// host. protected says whether the revision has a protection. If not, only its source list is recorded.
 func (c closer) protectSnippets(rule parse.Rule, protected bool) {
 	if len(rule.Snippets) == 0 && c.revision.HostSources == "" {
 		return
 	}
 	s := c.siteFor(rule.Host)
 	if s.Host != rule.Host {
+		// The host has no site of its own that could hold the refusals. For a pending revision, overflow closes the
+		// namespace's routes on the site that gets the host's requests.
 		if protected {
 			c.overflow(s, model.Prefix("/"))
 		}
@@ -73,7 +75,8 @@ func (p *protector) confineChallenges(s *site) {
 	}
 }
 
-// closeExceptChallenge closes a route. For a prefix that names a challenge, it returns an exact route to add to the site.
+// closeExceptChallenge closes a route, unless it matches only the exact path of an ACME challenge. For a prefix that
+// names a challenge, it returns an exact route that keeps the challenge reachable. The caller adds that to the site.
 func (p *protector) closeExceptChallenge(s *site, r *model.Route) []*model.Route {
 	exact := *r
 	exact.Path = model.Path{Kind: model.Exact, Value: r.Path.Challenge(), Declared: r.Path.Declared}
@@ -146,7 +149,7 @@ type snippetOrder struct {
 	site    *site
 	ordered []*model.Route
 	// forHost has the routes of server-snippets that are yet to be placed. droppedForHost is true once such a route has
-	// found no room. All later paths are then closed, because they would get its requests.
+	// exceeded a limit. All later paths are then closed, because they would get its requests.
 	forHost        []*model.Route
 	droppedForHost bool
 	// placed has the routes of snippets in ordered, and steps their matching cost by namespace.
@@ -155,6 +158,7 @@ type snippetOrder struct {
 }
 
 // placeForHost places the remaining routes of server-snippets, except for prefix locations that are shorter than minPrefixBytes.
+// A value of 0 therefore places all of them.
 func (o *snippetOrder) placeForHost(minPrefixBytes int) {
 	remaining := o.forHost[:0]
 	for _, r := range o.forHost {
@@ -172,14 +176,14 @@ func (o *snippetOrder) placePath(r *model.Route, snippets []*model.Route) {
 	if o.droppedForHost {
 		o.ordered = append(o.ordered, o.closeExceptChallenge(o.site, r)...)
 	}
-	for _, rule := range snippets {
+	for _, directive := range snippets {
 		if r.IsClosed() {
 			break
 		}
-		rule.Path.Expression = rule.Path.Expression.Within(rows.ExpressionOf(r.Path))
-		o.guard(o.site, rule)
-		rule.Access.Guard = cmp.Or(r.Access.Guard, rule.Access.Guard)
-		if !o.place(rule) {
+		directive.Path.Expression = directive.Path.Expression.Within(rows.ExpressionOf(r.Path))
+		o.guard(o.site, directive)
+		directive.Access.Guard = cmp.Or(r.Access.Guard, directive.Access.Guard)
+		if !o.place(directive) {
 			closeRoute(r)
 		}
 	}
@@ -216,8 +220,9 @@ func groupSnippets(all []*model.Route) (forHost []*model.Route, byPath map[model
 	return forHost, byPath
 }
 
-// guardRefusals rejects the spellings that nginx or the application could match against a refusal, although the router
-// does not: /admin/..;/x against /admin, and /x;.php against \.php$. A shared site has no refusals.
+// guardRefusals adds a guard to every open route of a site that has refusals. The guard rejects the spellings of a path
+// that nginx or the application could match against a refusal, although HAProxy does not: /admin/..;/x against /admin,
+// and /x;.php against \.php$. A shared site has no refusals, so other namespaces are not affected.
 func guardRefusals(s *site, snippets []*model.Route) {
 	refusals := slices.DeleteFunc(slices.Clone(snippets), func(r *model.Route) bool { return !r.Path.Snippet.Refuses })
 	hasPatterns := slices.ContainsFunc(refusals, func(r *model.Route) bool { return !r.Path.Snippet.Literal })

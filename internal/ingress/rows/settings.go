@@ -20,7 +20,8 @@ const (
 	maxIDNameBytes = 39
 	// accessDigestBytes is the length of the digest in the ID of a protected Ingress.
 	accessDigestBytes = 8
-	// suspendedID starts the ID of a suspended route, which has only a revision, because the route has no settings.
+	// suspendedID starts the ID of a suspended route (see model.Action.Suspended). Only a revision follows it, because
+	// such a route has no settings to look up.
 	suspendedID = "//"
 )
 
@@ -43,10 +44,11 @@ type settings struct {
 	isDefault bool
 	// profile is the defaults section of the route's backend. It is empty for a route that needs no rules there.
 	profile string
-	pathID  string
-	flags   []string
-	rows    []plan.MapEntry
-	lists   []networkList
+	// pathID starts the keys of the rows that apply to this route only. It is empty if there are none.
+	pathID string
+	flags  []string
+	rows   []plan.MapEntry
+	lists  []networkList
 }
 
 func settingsOf(r *model.Route) settings {
@@ -94,6 +96,8 @@ func sourceID(o model.Object) string {
 	return o.Namespace + "/" + o.Name
 }
 
+// id returns the ID that starts the keys of the route's settings. For a protected Ingress it includes a digest of the
+// protections, as in shop/site/1a2b3c4d, so that a request never sees a mixture of old and new rows.
 func (s *settings) id() string {
 	if s.isDefault {
 		return DefaultsID
@@ -142,5 +146,5 @@ func (s *settings) addRow(id, name, value string) {
 // longest network that contains it. A list must not have a network twice.
 func (s *settings) setNetworks(list string, networks []netip.Prefix, value string) {
 	s.flag("client")
-	s.lists = append(s.lists, networkList{s.id() + "|" + list + "|", value, networks})
+	s.lists = append(s.lists, networkList{key: s.id() + "|" + list + "|", value: value, networks: networks})
 }

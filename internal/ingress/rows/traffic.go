@@ -71,8 +71,11 @@ func (s *settings) addRewrite(r *model.Rewrite) {
 	s.flagIf(r.DropQuery, "drop-query")
 }
 
-// addHeaders writes one row, so that an edit is atomic. It has three lists of names to remove, and the constants and
-// the variables of three lists of headers to add.
+// addHeaders writes one row, so that an edit is atomic. The row has nine fields, separated by "|":
+//   - Each of the three lists of removals has one field: the length-prefixed names and a zero byte, in base64.
+//   - Each of the three lists of additions has two. The first has the length-prefixed names and values of the constant
+//     headers and two zero bytes, in base64. The second has a placeholder for each header whose value is a variable.
+//     For example, "<%04x-ip:client>" sets x-ip, a name of 4 bytes, to the variable "client".
 func (s *settings) addHeaders(h *model.Headers) {
 	var fields []string
 	count := 0
@@ -156,6 +159,7 @@ func (s *settings) addAffinity(a *model.Affinity) {
 	s.setForPath("cookie-attributes", attributes)
 }
 
+// addHash encodes model.Traffic.HashBy: a flag for each hashed part of a request, and a setting if the part has a name.
 func (s *settings) addHash(parts map[string]string) {
 	s.profile = hashProfile
 	s.flag("hash")
@@ -181,7 +185,8 @@ func (s *settings) addRedirects(a *model.Action) {
 }
 
 // encodeLocation returns the code, the start, and a field for each of model.LocationVariables. Such a field is empty if
-// the variable is not used, or else has "+" and the text that follows it.
+// the variable is not used, or else has "+" and the text that follows it. Trailing empty fields are omitted.
+// For example, a 301 to https://$host/new becomes "301|https://||+/new", where the empty field is that of $scheme.
 func encodeLocation(l *model.Location) string {
 	fields := make([]string, len(model.LocationVariables))
 	for _, part := range l.Parts {

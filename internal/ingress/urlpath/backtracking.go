@@ -29,7 +29,7 @@ var matched = remainder{certain: true}
 // be in the grammar of expressionPrinter.
 func backtracking(re *syntax.Regexp, rest remainder, length int) remainder {
 	switch re.Op {
-	case syntax.OpEmptyMatch, syntax.OpBeginText:
+	case syntax.OpEmptyMatch, syntax.OpBeginText: // these add no work
 	case syntax.OpConcat:
 		for _, sub := range slices.Backward(re.Sub) {
 			rest = backtracking(sub, rest, length)
@@ -38,7 +38,8 @@ func backtracking(re *syntax.Regexp, rest remainder, length int) remainder {
 		if re.Name != lookaheadName {
 			return backtracking(re.Sub[0], rest, length)
 		}
-		// Unlike the rest, a lookahead may be evaluated again after it has matched.
+		// This group stands for a negative lookahead. The matcher tries both it and rest at the same position, as in a
+		// choice. The lookahead can reject the text, so the result is never certain.
 		rest = either(rest, backtracking(re.Sub[0], remainder{steps: 1, rejectSteps: 1}, length))
 		rest.certain = false
 	case syntax.OpAlternate:
@@ -55,7 +56,7 @@ func backtracking(re *syntax.Regexp, rest remainder, length int) remainder {
 		rest = remainder{steps: 1 + rest.rejectSteps, rejectSteps: 1}
 	case syntax.OpWordBoundary:
 		rest = remainder{steps: 1 + rest.steps, rejectSteps: 1 + rest.rejectSteps, first: rest.first}
-	default:
+	default: // a literal, a character class or a dot
 		rest = remainder{steps: 1 + len(re.Rune)/8 + rest.steps, rejectSteps: 1, first: firstCharacters(re)}
 	}
 	rest.steps = min(rest.steps, maxExpressionSteps)
@@ -73,7 +74,8 @@ func either(a, b remainder) remainder {
 	return out
 }
 
-// repeated implements backtracking for a repeated character.
+// repeated implements backtracking for a repeated character. Whenever rest fails, the matcher retries it with another
+// number of repetitions.
 func repeated(re *syntax.Regexp, rest remainder, length int) remainder {
 	out := remainder{first: firstCharacters(re.Sub[0]), rejectSteps: 1}
 	retries := length
@@ -89,7 +91,8 @@ func repeated(re *syntax.Regexp, rest remainder, length int) remainder {
 		}
 		out.steps += retries * (1 + stepsPerRetry)
 	}
-	if re.Op != syntax.OpPlus && re.Min == 0 {
+	mayMatchEmpty := re.Op != syntax.OpPlus && re.Min == 0
+	if mayMatchEmpty {
 		out.first = out.first.union(rest.first)
 		out.rejectSteps += rest.rejectSteps
 		out.certain = rest.certain

@@ -86,8 +86,8 @@ func checkRedirect(next *http.Request, via []*http.Request, allowedHosts []strin
 	return nil
 }
 
-// credentialsVariable names the environment variable with the passwords of HTTP resources. Unlike a template,
-// auditors cannot read it.
+// credentialsVariable names the environment variable with the passwords of HTTP resources. It keeps them
+// out of the template, which auditors can read.
 const credentialsVariable = "HTTP_RESOURCE_CREDENTIALS"
 
 // authenticate adds the user and password that the environment has for the request's origin, if any. It returns a

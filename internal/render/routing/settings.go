@@ -11,20 +11,20 @@ import (
 
 // reconfigured returns the routes that keep their backend, but whose other fields or settings differ.
 func reconfigured(before, after *Table) (routes []Route) {
-	ids := changedSettings(before, after)
+	changedIDs := changedSettings(before, after)
 	for path, m := range after.maps {
 		was := before.maps[path]
 		if was == nil || len(m.backends) == 0 {
-			continue
+			continue // the map is new, or has no routes
 		}
-		if len(ids) == 0 && slices.Equal(was.entries, m.entries) {
+		if len(changedIDs) == 0 && slices.Equal(was.entries, m.entries) {
 			continue
 		}
 		earlier := valuesOf(was.entries)
 		for key, value := range valuesOf(m.entries) {
 			backend := m.backends[key]
 			keepsBackend := backend != "" && backend == was.backends[key]
-			if keepsBackend && (value != earlier[key] || hasID(value, ids)) {
+			if keepsBackend && (value != earlier[key] || hasID(value, changedIDs)) {
 				routes = append(routes, Route{path, key, backend})
 			}
 		}
@@ -41,6 +41,7 @@ func valuesOf(entries []plan.MapEntry) map[string]string {
 	return values
 }
 
+// hasID reports whether the value of a route's row refers to settings under one of ids.
 func hasID(value string, ids sets.Set[string]) bool {
 	route := rows.ReadRoute(value)
 	return route.ID != "" && ids.HasAny(route.ID, route.PathID)

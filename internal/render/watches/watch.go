@@ -50,8 +50,8 @@ type watch struct {
 	// creatable is true if discovery initially listed the create verb. If the verb disappears
 	// later, the CRD is being deleted along with all its objects.
 	creatable bool
-	// listed is the result of the last call of list, or nil if an object has changed since.
-	listed []*unstructured.Unstructured
+	// cachedList is the result of the last call of list, or nil if an object has changed since.
+	cachedList []*unstructured.Unstructured
 
 	// deleted is true if objects were deleted since the last discovery request.
 	deleted atomic.Bool
@@ -160,7 +160,7 @@ func (w *watch) listWatch(namespace string) *cache.ListWatch {
 		options.FieldSelector = w.resource.FieldSelector
 		return options
 	}
-	// listed is true from a list request until the next watch request.
+	// listed is true from a successful list request until the next watch request.
 	var listed atomic.Bool
 	return &cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
@@ -173,7 +173,7 @@ func (w *watch) listWatch(namespace string) *cache.ListWatch {
 			stream, err := client.Watch(ctx, selected(options))
 			afterList := listed.Swap(false)
 			record := func(err error) {
-				if afterList && isExpired(err) { // listing again will not help
+				if afterList && isExpired(err) { // even a fresh list is too old, so report an error that recordRequest does not ignore
 					err = errListVersionExpired
 				}
 				w.recordRequest(ctx, namespace, err)
@@ -199,7 +199,7 @@ func fallsBackToList(options metav1.ListOptions, err error) bool {
 	return !utilnet.IsConnectionRefused(err) && !apierrors.IsTooManyRequests(err)
 }
 
-// isIngressStatusUpdate reports whether only the status of an Ingress changed. The controller
+// isIngressStatusUpdate reports whether only the status of an Ingress changed, and it has an address. The controller
 // writes the status of every new Ingress, and that must not trigger another render.
 func isIngressStatusUpdate(before, after any) bool {
 	old := before.(*unstructured.Unstructured)
@@ -294,16 +294,16 @@ func (w *watch) objects(ctx context.Context) ([]*unstructured.Unstructured, erro
 func (w *watch) list() []*unstructured.Unstructured {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.listed == nil {
+	if w.cachedList == nil {
 		for _, informer := range w.informers {
 			for _, object := range informer.GetStore().List() {
 				if o := object.(*unstructured.Unstructured); !holdsStoredInputs(o) {
-					w.listed = append(w.listed, o)
+					w.cachedList = append(w.cachedList, o)
 				}
 			}
 		}
 	}
-	return slices.Clip(w.listed)
+	return slices.Clip(w.cachedList)
 }
 
 // holdsStoredInputs reports whether a leader stores its inputs in o. If that were an input too, each write would cause
@@ -316,7 +316,7 @@ func holdsStoredInputs(o *unstructured.Unstructured) bool {
 func (w *watch) forgetList() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.listed = nil
+	w.cachedList = nil
 }
 
 // worstError returns the ongoing failure to report, preferring permanent errors over transient

@@ -143,8 +143,8 @@ func (s *fileSet) addChecksums(descriptors []Descriptor, checksums []string, ord
 // ids returns the set ID in every form that can represent the files.
 func (s *fileSet) ids() map[string]SetIDForm {
 	ids := map[string]SetIDForm{s.id(SevenLists): SevenLists}
-	reads := slices.ContainsFunc(s.secretFiles, func(f setSealedFile) bool { return *f.HAProxyReads })
-	if len(s.sensitiveMapFiles) == 0 && !reads {
+	haproxyReadsSecret := slices.ContainsFunc(s.secretFiles, func(f setSealedFile) bool { return *f.HAProxyReads })
+	if len(s.sensitiveMapFiles) == 0 && !haproxyReadsSecret {
 		ids[s.id(SixLists)] = SixLists
 	}
 	if len(s.secretFiles) > 0 {

@@ -117,7 +117,8 @@ func (c *ChildSummary) path() string { return c.attrs.Value().path }
 
 func (c *ChildSummary) fileName() string { return c.attrs.Value().fileName }
 
-// lacksSeal reports whether the child's seal is empty. Package convert reports that, so checks that need the seal are skipped.
+// lacksSeal reports whether the child's seal is empty. Package convert already reports that as a finding, so the
+// checks that need the seal are skipped.
 func (c *ChildSummary) lacksSeal() bool { return c.Checksum == sealPrefix }
 
 // fileChecksum returns the checksum of the actual content. It reuses the declared checksum if that

@@ -7,6 +7,9 @@ import (
 	"slices"
 )
 
+// A term uses two Leases. It takes its epoch from the leader-election Lease, and then claims the retained-state Lease,
+// which stores the intent. A legacy intent is one that HAPTIC 0.5 or 0.6 left on the leader-election Lease instead.
+
 // Step is the next action required to claim the retained-state Lease.
 type Step uint8
 

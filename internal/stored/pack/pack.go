@@ -13,8 +13,8 @@ import (
 // sectionPrefix and the ID of the full plan form the name of the only section of a packed plan.
 const sectionPrefix = "holdfast-packed-v1:"
 
-// Pack returns a copy of a rendered output with Packed set. The result depends only on o. previous may be nil.
-// Otherwise the result shares the memory of its unchanged packs, which are not hashed again.
+// Pack returns a copy of a rendered output with Packed set. The result depends only on o. previous is an earlier
+// result, or nil. Its unchanged packs are reused, which saves memory and hashing.
 //
 // An output that is already packed is returned as it is. Pack returns an error if the plan does not list the
 // configuration and then the artifacts in canonical order, or if the packed form exceeds a limit of a checkpoint.
@@ -39,16 +39,16 @@ func Pack(o, previous *checkpoint.Output) (*checkpoint.Output, error) {
 		}
 	}
 
-	known := internalFiles(previous)
-	records, err := encodeRecords(o, certificates, len(known[RecordsPath].Content))
+	previousFiles := internalFiles(previous)
+	records, err := encodeRecords(o, certificates, len(previousFiles[RecordsPath].Content))
 	if err != nil {
 		return nil, err
 	}
-	if bytes.Equal(records, known[RecordsPath].Content) {
-		records = known[RecordsPath].Content
+	if bytes.Equal(records, previousFiles[RecordsPath].Content) {
+		records = previousFiles[RecordsPath].Content
 	}
 	packed.Artifacts = append(packed.Artifacts, checkpoint.NewArtifact(checkpoint.General, RecordsPath, records))
-	packed.Artifacts = append(packed.Artifacts, encodePacks(certificates, known)...)
+	packed.Artifacts = append(packed.Artifacts, encodePacks(certificates, previousFiles)...)
 	packed.SortArtifacts()
 
 	packed.Plan = packedPlan(o.Plan, packed.PlanFiles())
@@ -81,6 +81,8 @@ func internalFiles(o *checkpoint.Output) map[string]checkpoint.Artifact {
 	return files
 }
 
+// packedPlan returns the plan of the packed form, in which one section covers the whole configuration. The full plan's
+// sections, backends and profiles are stored in the records file instead.
 func packedPlan(full *plan.Plan, files []plan.File) *plan.Plan {
 	configuration := files[0]
 	return &plan.Plan{

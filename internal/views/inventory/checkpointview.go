@@ -33,7 +33,8 @@ type checkpointInput struct {
 	// explains why.
 	Output        *Output
 	OutputAbsence checkpoint.Presence
-	Load          loadInput
+	// Load is the input of the Loadable condition, which says whether HAPTIC would accept the checkpoint's format.
+	Load loadInput
 }
 
 // view computes the RetainedCheckpoint.
@@ -129,7 +130,7 @@ func (in *checkpointInput) rehearsalRequirement() requirement {
 	return requirement{rehearsed, rehearsed.Reason, "the leader cannot start replacement pods"}
 }
 
-// startRequirement requires that nothing else keeps replacement pods from starting.
+// startRequirement requires that neither the pods nor HAPTIC show a reason why a replacement pod would not start.
 func (in *checkpointInput) startRequirement() requirement {
 	obstacle, found := in.startObstacle()
 	if !found {

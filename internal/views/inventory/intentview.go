@@ -85,6 +85,7 @@ func (in *intentInput) view() *views.DeploymentIntent {
 	return v
 }
 
+// describe fills in the fields that come from the stored intent: its Lease, its output, the canaries and an active recovery.
 func (in *intentInput) describe(status *views.DeploymentIntentStatus) {
 	if in.Intent.Source == fencing.SourceNone {
 		return
@@ -174,6 +175,7 @@ func (in *intentInput) missingCheckpoint() fleetstatus.Verdict {
 	case !in.Intent.Intent.HasPlan():
 		return conditionFalse(fleetstatus.ReasonNoIntent, "no output was ever recorded as intent", in.lastChanged())
 	}
+	// A checkpoint with an unreadable plan has no plan ID. It cannot match the intent, but may still be the intended one.
 	for _, v := range in.Checkpoints {
 		if v.Status.PlanID != "" || v.Status.Checksum != in.Intent.Intent.Checksum {
 			continue

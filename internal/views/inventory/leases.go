@@ -35,7 +35,7 @@ type Lease struct {
 	Retained fencing.RetainedLease
 	// Acquired is when the current leader acquired the leader-election Lease.
 	Acquired time.Time
-	// Expired is when the leader-election Lease expired. It is zero while the Lease is valid.
+	// Expired is when the Lease expired. It is zero while the Lease is valid.
 	Expired time.Time
 	// Recorded is when the retained-state Lease was last written.
 	Recorded time.Time
@@ -76,11 +76,12 @@ func leasesOf(t *Template, stored map[string]*Lease) Leases {
 		leases.Retained = r.Retained
 		leases.Recorded = r.Recorded
 	}
-	if r := stored[checkpoint.ReportLeaseName(t.Name)]; r != nil && r.Report != nil && r.Report.TemplateUID == t.UID {
+	reportsOnTemplate := func(l *Lease) bool { return l != nil && l.Report != nil && l.Report.TemplateUID == t.UID }
+	if r := stored[checkpoint.ReportLeaseName(t.Name)]; reportsOnTemplate(r) {
 		leases.Report = r.Report
 		leases.ReportExpired = r.Expired
 	}
-	if r := stored[checkpoint.RecoveryLeaseName(t.Name)]; r != nil && r.Report != nil && r.Report.TemplateUID == t.UID && r.Expired.IsZero() {
+	if r := stored[checkpoint.RecoveryLeaseName(t.Name)]; reportsOnTemplate(r) && r.Expired.IsZero() {
 		leases.Recovery = r.Report.Rehearsal
 		leases.RecoveryPin = r.Report.Pin
 	}
@@ -142,7 +143,7 @@ func (in *leadership) recordedAt() time.Time {
 // readable reports whether the inventory has all Leases, so that one that it lacks does not exist.
 func (l *Leases) readable() bool { return l.Absence == checkpoint.Missing }
 
-// lastChanged returns when either Lease last changed, ignoring renewals.
+// lastChanged returns when the leader-election or the retained-state Lease last changed, ignoring renewals.
 func (l *Leases) lastChanged() time.Time { return latest(l.Acquired, l.Recorded) }
 
 func (in *leadership) lastChanged() time.Time {
@@ -167,7 +168,8 @@ func (in *leadership) termRefusal() (why fleetstatus.Verdict, refused bool) {
 		return fleetstatus.Verdict{}, false
 	}
 	c := FindCondition(in.Template.Conditions, v1alpha1.ConditionLeaderElected)
-	return conditionFalse(fleetstatus.ReasonNoLeader, c.Message, c.LastTransitionTime.Time), c.Status == metav1.ConditionFalse && !in.leaderHasClaimed()
+	refused = c.Status == metav1.ConditionFalse && !in.leaderHasClaimed()
+	return conditionFalse(fleetstatus.ReasonNoLeader, c.Message, c.LastTransitionTime.Time), refused
 }
 
 // hasLeader is False if the leader-election Lease has expired or no controller can start a term.
@@ -184,7 +186,7 @@ func (in *leadership) hasLeader(since time.Time) fleetstatus.Verdict {
 }
 
 // leaderless reports whether the Leases or the template show that no controller leads right now.
-// Unlike hasLeader, it does not allow time for a handover.
+// Unlike hasLeader, it also counts a Lease that was released for a handover, or that the recovery controller holds.
 func (in *leadership) leaderless() bool {
 	if in.Template == nil {
 		return true

@@ -26,8 +26,8 @@ type publication struct {
 	templateUID string
 	// complete is the last set that passed verification, or nil.
 	complete *views.PublishedSet
-	// verified is the True verdict about the current set, or nil if the set must be verified. Every
-	// write of a Lease evaluates the template, and a set can have thousands of files.
+	// verified is the True verdict about the current set, or nil if the set must be verified. It is cached
+	// because every write of a Lease evaluates the template, and a set can have thousands of files.
 	verified *fleetstatus.Verdict
 	// awaited is a referenced file whose watch event may still arrive. overdue is such a file for
 	// which the caller has stopped waiting. At most one of them is set.
@@ -141,7 +141,8 @@ func (p *publication) acceptedFormat() checkpoint.SetFormat {
 // publishedChildren is the checkpoint.ChildReader for one verification. It uses only objects from
 // lists and watches, and never requests a live read.
 type publishedChildren struct {
-	inventory  *Namespace
+	inventory *Namespace
+	// wasOverdue is publication.overdue from before this verification.
 	wasOverdue File
 
 	// modified is the time of the last write to any file that was looked up.

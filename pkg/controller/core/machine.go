@@ -40,7 +40,7 @@ type version struct {
 	Inputs
 	// output is nil if this term has not rendered the inputs.
 	output *build.Output
-	// sequence numbers output. A receipt for it or for a later number proves the inputs.
+	// sequence is the output's sequence number. A receipt for this or a later output proves the inputs.
 	sequence uint64
 }
 
@@ -61,15 +61,16 @@ type Machine struct {
 	// installing means that nothing is served or recorded yet, so the base is not deployed until the queue is empty.
 	installing bool
 
-	// changes, deleted and unverified are the differences between the base and the cluster. deleted has the deletions
-	// that cannot be held, and when each was seen. unverified are the edited objects of which the base has only a hash.
-	// Neither can be reverted, so both are in every proposal.
-	changes    map[Key]*change
+	// changes are the differences between the base and the cluster that can be tried in batches, and held.
+	changes map[Key]*change
+	// deleted and unverified are the other differences. They cannot be reverted, so they are in every proposal. deleted
+	// has the time at which each deletion was seen. unverified are the edited objects of which the base has only a hash.
 	deleted    map[Key]time.Time
 	unverified []Key
 	// templateHold is set while the newest template is held because an attempt has failed.
 	templateHold *hold
 
+	// queue has the retries, the halves of failed batches and a new template. Other changes form the main batch.
 	queue []batch
 	// mainTurns counts the main batches that have run since a queued batch had its turn. See startNextBatch.
 	mainTurns int
@@ -80,14 +81,15 @@ type Machine struct {
 	// fallbacks are the attempts that are left before the leader is blocked. cause is the failure that has led to them.
 	fallbacks []batch
 	cause     *build.Failure
-	blocked   *hold
+	// blocked is set while the leader finds no valid output.
+	blocked *hold
 
 	// rejected is true after pods have rejected an output. Every batch then goes to one pod first, until one passes there.
 	rejected bool
 	// pendingRejection is a pod's rejection that does not count yet, because other pods have not answered or because that
-	// pod runs another branch of HAProxy.
+	// pod runs another release branch of HAProxy.
 	pendingRejection *hold
-	// canary is stored in the intent. canaryDetail is the message of its rejection, which is not.
+	// canary is stored in the intent. canaryDetail is the message of its rejection, and is kept only in memory.
 	canary       *fencing.Canary
 	canaryDetail string
 
@@ -189,7 +191,7 @@ func (m *Machine) await(effect Effect) {
 	m.emit(effect)
 }
 
-// observeAgain starts no batch before the next Observed event.
+// observeAgain requests an Observed event. No batch starts until it arrives.
 func (m *Machine) observeAgain(quiet time.Duration) {
 	m.observed = false
 	m.emit(Observe{Quiet: quiet})
@@ -207,6 +209,7 @@ func (m *Machine) onObserved(in Observed) {
 	case in.Newest.Template != before.Newest.Template, in.Policy != before.Policy:
 		m.onNewGeneration()
 	case in.Newest.state() != before.Newest.state(), in.Previous.state() != before.Previous.state():
+		// A template's objects have become available or unavailable, or fail to load for another reason.
 		m.blocked.expire()
 	case awaitsRepair && in.hasEditsSince(&before):
 		m.templateHold.wakeIfCheap()

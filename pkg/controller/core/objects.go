@@ -15,7 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
-// ContentHash identifies the content of a revision, which includes its UID. o may be a stub, or nil for a deletion.
+// ContentHash identifies the content of a revision, which includes its UID. o may be a stub (see NewStub), or nil for a deletion.
 func ContentHash(o *Object) string {
 	switch {
 	case o == nil:
@@ -83,7 +83,7 @@ func isGone(c render.Change) bool {
 }
 
 // mayOutliveDeletion reports whether the deletion of an object may be held. Deleting an Ingress or a Secret revokes
-// access, and a stub has no content to keep.
+// access, so it must take effect. The deletion of a stub cannot be held either, because there is no content to keep.
 func mayOutliveDeletion(o *Object) bool {
 	return !IsStub(o) && !slices.Contains([]string{"Ingress", "Secret"}, o.GetKind())
 }

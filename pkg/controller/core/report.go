@@ -51,17 +51,18 @@ type Report struct {
 	// Waiting names the changes that are neither merged nor held, deletions first. It is empty if the base is lost.
 	Waiting []string
 
-	// TemplateFailure is the error of the newest template. TemplateHeld means that the base's is used instead.
+	// TemplateFailure is the error of the newest template. TemplateHeld means that the base's template is used instead.
 	TemplateFailure *build.Failure
 	TemplateHeld    bool
 	// Blocked is set while no proposal passes, and in strict mode whenever TemplateFailure is set.
 	// BlockedIsOutdated means that the template or the availability of its inputs has changed since.
 	Blocked           *build.Failure
 	BlockedIsOutdated bool
-	// Degraded is set while the output lacks something that no input's owner can fix: a change gets no verdict, or the
-	// template cannot render some endpoints.
+	// Degraded is set while the output lacks something that no input's owner can fix: the check of a change did not
+	// finish, or the template cannot render some endpoints. It is also set if a pod's rejection stays unconfirmed for too long.
 	Degraded *build.Failure
-	// Evaluating means that a batch is being tried. Searching is then the failure that has led to it, or nil.
+	// Evaluating means that a batch is being tried. Searching is then the failure that has made the machine try
+	// its fallbacks, or nil.
 	Evaluating bool
 	Searching  *build.Failure
 
@@ -92,7 +93,7 @@ func (m *Machine) Report() Report {
 		r.BlockedIsOutdated = m.blocked.isExpired()
 	case r.TemplateFailure != nil && !m.latest.Policy.holdsTemplate():
 		// Strict mode has no earlier template to render, and must not publish once it has reported this failure.
-		// The remaining fallbacks are still tried, and one that passes ends the block.
+		// The remaining attempts in m.fallbacks still run, and the first that passes ends the block.
 		r.Blocked = new(*r.TemplateFailure)
 	}
 	if r.Blocked != nil && len(m.deleted) > 0 {

@@ -151,9 +151,10 @@ func statusOf(pod *corev1.Pod) (s PodStatus) {
 	if i := slices.IndexFunc(containers, func(c corev1.ContainerStatus) bool { return c.Name == haproxyContainer }); i >= 0 {
 		containers = containers[i : i+1]
 	}
-	s.NeverStarted = len(containers) > 0 && !slices.ContainsFunc(containers, func(c corev1.ContainerStatus) bool {
+	hasStarted := func(c corev1.ContainerStatus) bool {
 		return c.State.Waiting == nil || c.RestartCount > 0 || c.LastTerminationState.Terminated != nil
-	})
+	}
+	s.NeverStarted = len(containers) > 0 && !slices.ContainsFunc(containers, hasStarted)
 	return s
 }
 

@@ -113,16 +113,16 @@ func (f *Fleet) raiseEpoch(ctx context.Context, floor uint64) bool {
 // outranked is true if the term must raise its epoch.
 //
 // A floor equal to the term's epoch comes from another term that used the same number before the
-// counter was reset, because a term never sends tokens out of order. If this term raised its epoch
-// after sending the apply, it is not outranked and the apply only needs to be retried.
+// counter was reset, because a term never sends its tokens (see api.Token) out of order. If this term
+// raised its epoch after sending the apply, it is not outranked and the apply only needs to be retried.
 //
 // For example, the Leases are deleted during epoch 1, and the next term gets epoch 1 again. The pods refuse its
 // tokens until it has raised its epoch to 2.
-func (f *Fleet) floorFromError(err error, sent uint64) (floor uint64, outranked bool) {
+func (f *Fleet) floorFromError(err error, sentEpoch uint64) (floor uint64, outranked bool) {
 	c := ConflictFromError(err)
 	epoch := f.deps.Term.Epoch()
 	tokenRefused := c.Reason == api.ReasonStaleEpoch || c.Reason == api.ReasonTokenReused
-	raisedSince := sent < epoch
+	raisedSince := sentEpoch < epoch
 	return c.EpochFloor, tokenRefused && c.EpochFloor >= epoch && !raisedSince
 }
 

@@ -19,7 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
 
-// This file passes the machine's state from one leader to the next.
+// This file passes the state of the queue (core.Machine) from one leader to the next.
 
 const (
 	// inheritTimeout bounds how long a new leader waits for the intent's checkpoint, and for the pods' plans.
@@ -68,14 +68,15 @@ func (l *loop) restore(ctx context.Context) bool {
 	return true
 }
 
-// restoreInputs compiles a stored template, and hands the stored HTTP resources to their fetchers.
-func (l *loop) restoreInputs(ctx context.Context, stored store.Inputs, template string) core.Inputs {
+// restoreInputs compiles a stored template, and hands the stored HTTP resources to their fetchers. The result has
+// no Template if the stored spec is lost and templateHash is not the hash of the newest template.
+func (l *loop) restoreInputs(ctx context.Context, stored store.Inputs, templateHash string) core.Inputs {
 	r := l.revisions
 	in := core.Inputs{Objects: stored.Objects, Override: stored.Override, PlanID: stored.PlanID}
 	spec := r.newest.spec
-	if stored.Spec != nil || template == r.newest.hash {
-		in.Template = template
-		spec = r.add(stored.Spec, template).spec
+	if stored.Spec != nil || templateHash == r.newest.hash {
+		in.Template = templateHash
+		spec = r.add(stored.Spec, templateHash).spec
 	}
 	if r.base == nil {
 		r.setBase(ctx, in.Template)
@@ -109,6 +110,7 @@ func (l *loop) save(ctx context.Context, e core.Record) fencing.Inputs {
 	}
 	due := l.intent.writtenAt.Add(StoreInterval)
 	if due.After(time.Now()) && state.DiffersOnlyInObjects(l.saved) {
+		// Keep the stored state until StoreInterval has passed.
 		state = l.saved
 		l.timer.wakeAt(due)
 	}

@@ -78,8 +78,8 @@ func (r *Recovery) selects(template *corev1.PodTemplateSpec) bool {
 	return r.config.Selector().Matches(labels.Set(template.Labels))
 }
 
-// PodsDesired is false if the fleet has ReplicaSets or DaemonSets, and none of them asks for a pod. Without any, the
-// podSelector may be wrong, so it is true.
+// PodsDesired reports whether a ReplicaSet or DaemonSet of the fleet asks for a pod. It is also true if the podSelector
+// matches no such workload, so that a wrong selector is not mistaken for a fleet that is scaled to zero.
 func (r *Recovery) PodsDesired(ctx context.Context) (bool, error) {
 	replicaSets, err := r.config.Core.AppsV1().ReplicaSets(r.config.Template.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -159,8 +159,8 @@ func IsStuckInPending(pod *corev1.Pod) bool {
 // DaemonSets.
 func (r *Recovery) checkPendingPods(ctx context.Context) (*selection.Refusal, error) {
 	selector := r.config.Selector()
-	counted, excluded := r.config.Pods()
-	allDiscovered := len(counted) > 0 && len(excluded) == 0
+	discovered, excluded := r.config.Pods()
+	allDiscovered := len(discovered) > 0 && len(excluded) == 0
 	if allDiscovered || labels.MatchesNothing(selector) {
 		return nil, nil
 	}
@@ -182,7 +182,7 @@ func (r *Recovery) checkPendingPods(ctx context.Context) (*selection.Refusal, er
 			Message: fmt.Sprintf("pod %s is stuck in Pending: %s", pod.Name, textutil.Truncate(reason, fleet.MaxVerdictBytes)),
 			Remedy:  "Check its events: kubectl describe pod -n " + pod.Namespace + " " + pod.Name}, nil
 	}
-	if len(counted) > 0 {
+	if len(discovered) > 0 {
 		return nil, nil
 	}
 	if refusal, err := r.checkReplicaSets(ctx, ""); refusal != nil || err != nil {

@@ -132,8 +132,10 @@ func (r *Recovery) rehearseOnce(ctx context.Context) time.Duration {
 	if r.refusedSince.IsZero() {
 		r.refusedSince = time.Now()
 	}
-	if wait := r.untilOverdue(); wait > 0 || refusal.Transient || refusal.Cause == selection.CauseSnapshotChanged {
-		return max(wait, minRehearsalInterval)
+	graceLeft := r.untilOverdue()
+	mayEndByItself := graceLeft > 0 || refusal.Transient || refusal.Cause == selection.CauseSnapshotChanged
+	if mayEndByItself {
+		return max(graceLeft, minRehearsalInterval)
 	}
 	refusal.Remedy = r.rehearsalRemedy(refusal)
 	r.recordRehearsal(refusedResult(refusal), observed, refusal)
@@ -160,7 +162,8 @@ func (r *Recovery) recordRehearsal(result fencing.Rehearsal, observed []observat
 	result.Since = time.Now().UTC().Truncate(time.Second)
 	result.Epoch = r.config.Term.Epoch()
 
-	// The stored objects are checked first, so a refusal because of pods or HAProxy also clears their error.
+	// The stored objects are checked first. A refusal because of pods or HAProxy therefore shows that they are intact,
+	// and clears any earlier error about them.
 	checkedStoredOutput := result.Answer != fencing.RehearsalUnknown && result.Reason != string(fleetstatus.ReasonNoIntent)
 	if refusal != nil && refusal.Unrestorable {
 		r.config.Sink.OnStoredOutputChecked(refusal.Error())
@@ -280,7 +283,7 @@ func (d *decision) findVersionMismatch(observed []observation) (pods []string, t
 		len(pods), len(observed), controllerVersion, pods[0], podVersions[pods[0]])
 }
 
-// SetBlocked reports whether rendering is blocked. Unlike SetRenderError, it also applies to a term that has
+// SetBlocked records whether rendering is blocked. Unlike SetRenderError, it also applies to a term that has
 // deployed. A change triggers a rehearsal.
 func (r *Recovery) SetBlocked(blocked bool) {
 	if r.blocked.Swap(blocked) != blocked {
@@ -305,7 +308,7 @@ func (r *Recovery) rehearsalRemedy(refusal *selection.Refusal) string {
 	return refusal.Remedy
 }
 
-// SetEndpointsProblem reports why no sender can read endpoints, or nil if one can. The beginning and the end of a
+// SetEndpointsProblem records why no sender can read endpoints, or nil if one can. The beginning and the end of a
 // problem trigger a rehearsal. Recovery itself ignores it, and lets each pod try.
 func (r *Recovery) SetEndpointsProblem(problem error) {
 	r.mu.Lock()

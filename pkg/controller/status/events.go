@@ -85,7 +85,7 @@ func NewEventWriter(client typedcorev1.EventsGetter) *EventWriter {
 }
 
 // Event queues an event without blocking.
-func (w *EventWriter) Event(object runtime.Object, kind, reason, message string) {
+func (w *EventWriter) Event(object runtime.Object, eventType, reason, message string) {
 	about, err := reference.GetReference(scheme.Scheme, object)
 	if err != nil {
 		utilruntime.HandleError(err) // the object's type is not registered
@@ -95,7 +95,7 @@ func (w *EventWriter) Event(object runtime.Object, kind, reason, message string)
 	e := &waitingEvent{key: limiterKey{about.UID, reason}, Event: &corev1.Event{
 		// A fixed name makes a retry after a lost response idempotent.
 		ObjectMeta:     metav1.ObjectMeta{Name: util.GenerateEventName(about.Name, rand.Int64()), Namespace: about.Namespace},
-		InvolvedObject: *about, Type: kind, Reason: reason, Message: textutil.Truncate(message, fleet.MaxNoteBytes),
+		InvolvedObject: *about, Type: eventType, Reason: reason, Message: textutil.Truncate(message, fleet.MaxNoteBytes),
 		FirstTimestamp: now, LastTimestamp: now, Count: 1,
 		Source: corev1.EventSource{Component: eventSource}, ReportingController: eventSource,
 	}}

@@ -47,6 +47,8 @@ func (r readiness) conditions() []metav1.Condition {
 	}
 }
 
+// ready computes the Ready condition. A fleet that is scaled to zero has no pod to serve or to run a canary, so neither
+// is required. Its reason is ScaledToZero, unless there is another problem or a pin to report.
 func (r readiness) ready() fleetstatus.Verdict {
 	if !r.scaledToZero {
 		return fleetstatus.Ready(r.report.Rendering, r.report.Serving, r.report.InUse)

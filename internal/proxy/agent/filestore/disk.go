@@ -19,7 +19,7 @@ import (
 // reload.
 const MaxDirBytes = 70
 
-// Layout provides the paths within the agent's directory.
+// Layout provides the paths within the agent's directory. A set is the files of one output with their metadata.
 //
 //	current -> sets/s1/files            what HAProxy loads
 //	nonce.cfg -> current/../nonce.cfg   tells a worker which set it has loaded
@@ -165,10 +165,10 @@ func (d *Disk) Symlink(target, path string) error {
 // Relink atomically points the symlink at path to target, by creating a temporary symlink at the path prepared and
 // renaming it. It skips links that are already correct, so it works on a full disk.
 func (d *Disk) Relink(target, prepared, path string) error {
-	if now, _ := os.Readlink(path); now == target {
+	if existing, _ := os.Readlink(path); existing == target {
 		return nil
 	}
-	if now, _ := os.Readlink(prepared); now != target {
+	if existing, _ := os.Readlink(prepared); existing != target {
 		if err := d.Symlink(target, prepared); err != nil {
 			return err
 		}
@@ -207,7 +207,7 @@ func (d *Disk) unlink(root *os.Root, path string) error {
 	})
 }
 
-// prune removes each of files that differs from its entry in keep, both from root and from files.
+// prune deletes the files below root that have no identical entry in keep. files lists the content of root, and is updated.
 func (d *Disk) prune(root *os.Root, files, keep map[string]api.File) error {
 	for path, file := range files {
 		if keep[path] == file {

@@ -138,9 +138,9 @@ func (c *Client) queryAll(ctx context.Context, commands []string) (string, error
 // TakeOverServers handles backends that no longer name a Service port. Their streamed servers are reused if ops adds
 // a server of the same name. It returns ops with the removal of the others.
 func (c *Client) TakeOverServers(ctx context.Context, backends []string, ops []plan.Operation) ([]plan.Operation, error) {
-	listed := map[string]bool{}
+	addedByOps := map[string]bool{}
 	for _, op := range ops {
-		listed[serverOf(op)] = op.Kind == plan.OpServerAdd
+		addedByOps[serverOf(op)] = op.Kind == plan.OpServerAdd
 	}
 	var removals []plan.Operation
 	for _, backend := range backends {
@@ -149,7 +149,7 @@ func (c *Client) TakeOverServers(ctx context.Context, backends []string, ops []p
 			return nil, err
 		}
 		for _, s := range actual[backend] {
-			if listed[backend+"/"+s.Name] {
+			if addedByOps[backend+"/"+s.Name] {
 				c.Draining[backend+"/"+s.Name] = DrainingObject{Since: time.Now()} // addServers reclaims it.
 			} else if streamed.IsServerName(s.Name) {
 				removals = append(removals, plan.Operation{Kind: plan.OpServerDelete, Backend: backend, Server: s.Name})

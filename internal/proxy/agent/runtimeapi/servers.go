@@ -185,7 +185,9 @@ func (b *backendConfig) addDefaults(backend string, words []string) {
 		b.lateDefaults[backend] = true
 	}
 	isUnsafe := func(word string) bool { return !plan.IsRuntimeSafeKeyword(word) }
-	b.plainDefaults = b.plainDefaults && (!slices.ContainsFunc(words, isUnsafe) || plan.AreProtocolKeywords(keywords))
+	if b.plainDefaults && slices.ContainsFunc(words, isUnsafe) {
+		b.plainDefaults = plan.AreProtocolKeywords(keywords)
+	}
 }
 
 // parseServerLine parses the fields of one "server" line.
@@ -276,8 +278,8 @@ func (c *Client) serverDifference(backend string, got haproxy.Server) string {
 	return "is not in the configuration"
 }
 
-// difference ignores the changes that health checks, DNS resolvers and agent checks make.
-// It returns "" if the server matches.
+// difference describes how a worker's server differs from s, or returns "". It ignores the changes that health checks,
+// DNS resolvers and HAProxy's agent-check option make.
 func (s serverConfig) difference(got haproxy.Server) string {
 	if !s.fullyParsed {
 		s.weight = got.InitialWeight

@@ -115,7 +115,8 @@ func (s *Server) state(_ http.ResponseWriter, r *http.Request) (any, error) {
 	return state, nil
 }
 
-// verify verifies the pod in the way that a state request asks for.
+// verify checks the pod for drift. By default it checks everything at once. With api.QuerySpread it works in small
+// steps, and with api.QueryMaxAge it may reuse a recent result.
 func (s *Server) verify(r *http.Request) (*snapshot, error) {
 	spread, err := millisecondsParam(r, api.QuerySpread, 0, api.MaxSpread)
 	if err != nil {
@@ -170,6 +171,8 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request) (any, error) {
 	return s.agent.apply(r.Context(), up)
 }
 
+// drain serves the preStop hook. It waits for HAProxy to exit, for at most the duration in the parameter "bound". If
+// HAProxy exits, it creates the file that tells the other containers to exit too.
 func (s *Server) drain(w http.ResponseWriter, r *http.Request) (any, error) {
 	bound, err := time.ParseDuration(r.URL.Query().Get("bound"))
 	if err != nil || bound <= 0 || bound > maxDrain {

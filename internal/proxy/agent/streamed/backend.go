@@ -15,7 +15,7 @@ type backend struct {
 	reference endpoints.Reference
 	// answer has all endpoints of the Service port, and want has those that fit into the namespace's limit.
 	answer, want endpoints.Answer
-	// exists is true once the worker has had the backend. It never has one that an ".if" block disables.
+	// exists is true once the worker has had the backend. It stays false for a backend that an ".if" block disables.
 	exists bool
 	// rejections counts the consecutive attempts whose commands had no effect.
 	rejections int
@@ -68,14 +68,14 @@ func (b *backend) commands(actual []haproxy.Server) (commands, removed []string)
 			removals = append(removals, "set server "+b.name+"/"+s.Name+" state maint")
 		}
 	}
-	// Removals follow additions, so that capacity does not drop. But one turn sends only maxCommands, and endpoints that
-	// keep changing must not postpone removals forever. They therefore follow at most maxReplacements additions.
+	// Removals follow additions, so that capacity does not drop. But reconcile sends only maxCommands at a time, and endpoints
+	// that keep changing must not postpone removals forever. At most maxReplacements additions therefore precede them.
 	const commandsPerAddition = 2
 	removalsAt := min(len(commands), commandsPerAddition*maxReplacements)
 	return slices.Insert(commands, removalsAt, removals...), removed
 }
 
-// isDue reports whether the backend needs a turn to retry a deletion or a rejected command.
+// isDue reports whether the backend must be reconciled to retry a deletion or a rejected command.
 func (b *backend) isDue(now time.Time) bool {
 	for _, s := range b.draining {
 		if !now.Before(s.nextAttempt) {

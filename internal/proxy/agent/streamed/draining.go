@@ -24,7 +24,8 @@ const (
 // drainingServer is a removed server that gets no new requests, and cannot be deleted until its open ones end.
 type drainingServer struct {
 	since, nextAttempt time.Time
-	// excess means that the next attempt closes the server's connections.
+	// excess means that the server is beyond its namespace's share of MaxDraining. If the next attempt cannot delete
+	// it, its connections are closed.
 	excess bool
 }
 
@@ -93,7 +94,7 @@ func (w *worker) limitDraining() {
 		}
 	}
 	for i, quota := range endpoints.Quotas(demands, w.config.MaxDraining) {
-		slices.SortFunc(lists[i], func(a, b *drainingServer) int { return b.since.Compare(a.since) })
+		slices.SortFunc(lists[i], func(a, b *drainingServer) int { return b.since.Compare(a.since) }) // newest first
 		for rank, s := range lists[i] {
 			s.excess = rank >= quota
 			if s.excess {

@@ -14,7 +14,8 @@ import (
 const (
 	// tickInterval is how often an idle Updater looks for a new worker and for work that is due.
 	tickInterval = time.Second
-	// retryDelay follows a failure. It also follows a change of the worker, whose predecessor shares the socket briefly.
+	// retryDelay is the delay before another batch runs, after one has failed or has reached a different worker. The old
+	// and the new worker share the socket briefly during a reload, so that batch may have reached the old one.
 	retryDelay = 50 * time.Millisecond
 	// batchTime is the time after which a batch starts no further turn, so that newer changes join the queue.
 	batchTime = 10 * time.Millisecond
@@ -37,7 +38,7 @@ func (u *Updater) Run(ctx context.Context) {
 		case <-ticker.C:
 			u.tick(ctx)
 		case <-u.follower.Changed():
-		case backend := <-u.retried:
+		case backend := <-u.retried: // HAProxy has retried a request, so one of the backend's servers may be unreachable
 			if !u.suspect(backend) {
 				continue
 			}
@@ -72,7 +73,7 @@ func (u *Updater) runBatch(ctx context.Context) error {
 			return err
 		}
 	}
-	u.wake.Raise()
+	u.wake.Raise() // batchTime is used up, so continue in the next batch
 	return nil
 }
 
@@ -88,7 +89,8 @@ func (u *Updater) hasReferences() bool {
 	return false
 }
 
-// identifyWorker starts over if conn leads to another worker than the last connection did.
+// identifyWorker replaces u.worker if conn leads to a different HAProxy worker than the last connection did. The new
+// state starts from the servers that this worker reports.
 func (u *Updater) identifyWorker(conn *haproxy.Conn) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -128,7 +130,7 @@ func (u *Updater) runTurn(ctx context.Context, conn *haproxy.Conn) (idle bool, _
 	return false, err
 }
 
-// publish reports the result of a batch.
+// publish stores the result of a batch in u.report, and wakes the goroutines that wait on u.progress.
 func (u *Updater) publish(ctx context.Context, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
