@@ -161,6 +161,9 @@ func (r *restoreDetector) Update(ctx context.Context, lease *coordinationv1.Leas
 // known before the request was sent, because responses to concurrent requests can arrive in any
 // order.
 func (r *restoreDetector) call(name string, do func() (*coordinationv1.Lease, error)) (*coordinationv1.Lease, error) {
+	if restored := context.Cause(r.restored); restored != nil {
+		return nil, restored
+	}
 	r.mu.Lock()
 	before := r.versions[name]
 	r.mu.Unlock()
