@@ -42,7 +42,7 @@ func (r *UsageReporter) Set(output *build.Output, generation int64) {
 		return
 	}
 	before := r.newest.Swap(&usageRequest{output: output, generation: generation})
-	if before == nil || before.output != output {
+	if before == nil || before.output != output || before.generation != generation {
 		r.changed.Raise()
 	}
 }
