@@ -120,6 +120,6 @@ func historyOf(in *cli.Input, intent *views.DeploymentIntent, records []*views.C
 	slices.SortStableFunc(found, func(a, b historyEntry) int { return b.Time.Compare(a.Time) })
 	// Merge a condition with the Event that reports the same transition.
 	return slices.CompactFunc(found, func(a, b historyEntry) bool {
-		return a.What == b.What && a.Text == b.Text && a.Time.Sub(b.Time) < time.Minute
+		return a.What == b.What && a.Text == b.Text && a.Time.Sub(b.Time).Abs() < time.Minute
 	})
 }

@@ -237,3 +237,18 @@ func TestWriteHTML_ShowsRepairedTamperingOrSaysItCannot(t *testing.T) {
 		})
 	}
 }
+
+func TestWriteHTML_MergesOnlyEntriesWithinAMinute(t *testing.T) {
+	e := newFleet(t)
+	for name, after := range map[string]time.Duration{"first": 5 * time.Hour, "duplicate": 5*time.Hour + time.Second, "recurrence": 6 * time.Hour} {
+		e.Others = append(e.Others, &corev1.Event{
+			TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: inventory.KindEvent}, ObjectMeta: e.Meta(name, name),
+			InvolvedObject: corev1.ObjectReference{Kind: v1alpha1.KindTemplateConfig, Name: clitest.TemplateName},
+			Type:           corev1.EventTypeWarning, Reason: "CheckpointDamaged", Message: "same text", FirstTimestamp: metav1.NewTime(clitest.Created.Add(after)),
+		})
+	}
+	_, text := pageOf(t, New(e.Report(t)))
+	if got := strings.Count(text, "CheckpointDamaged same text"); got != 2 {
+		t.Errorf("the history has %d entries, want 2:\n%s", got, text)
+	}
+}
