@@ -201,3 +201,28 @@ func TestDecide_ClientCertificatesApplyToTheHost(t *testing.T) {
 		})
 	}
 }
+
+func TestDecide_VerifyDepthsAreCountedPerNamespace(t *testing.T) {
+	in := inputOf(t, "1 a/a a.example/; 2 b/b b.example/; 3 b/c c.example/; 4 b/d d.example/; 5 b/e e.example/; 6 b/f f.example/; 7 b/g g.example/")
+	in.Secrets = []*secrets.Secret{clientCASecret("a", "ca", testcerts.NewAuthority(t, "root").PEM)}
+	for at, depth := range []int{1, 1, 2, 3, 4, 5, 4} {
+		in.Ingresses[at].Annotations = annotationsOf(fmt.Sprint("auth-tls-secret=a/ca & auth-tls-verify-depth=", depth))
+	}
+	got := clientAccessOf(decide(t, in, parse.Options{SharedClientCAs: []string{"a/ca"}}))
+	if want := "verified verified verified verified verified closed verified"; got != want {
+		t.Errorf("routes = %q, want %q", got, want)
+	}
+}
+
+func TestDecide_UnservedExpressionsProtectBeyondTheirLimit(t *testing.T) {
+	var unserved strings.Builder
+	for n := range 64 {
+		fmt.Fprintf(&unserved, " ~x.example/p%d/(?=x)", n)
+	}
+	in := inputOf(t, "1 a/a x.example/admin/x"+unserved.String()+"; 2 a/b ~x.example/admin/(?=x)")
+	in.Ingresses[0].Annotations = annotationsOf("use-regex=true & allowlist-source-range=10.0.0.0/8")
+	in.Ingresses[1].Annotations = annotationsOf("use-regex=true & allowlist-source-range=10.0.0.1/32")
+	if got := summary(decide(t, in, parse.Options{})); !strings.Contains(got, "PathTaken a/a") {
+		t.Errorf("result = %q, want PathTaken for a/a", got)
+	}
+}

@@ -3,6 +3,7 @@ package lookup
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/admit"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
@@ -139,16 +140,15 @@ func (r *resolver) clientCA(namespace string, a *parse.ClientAuth) (*secrets.Cli
 	if err != nil {
 		return nil, err
 	}
-	key := caKey{secret, a.Depth}
-	if r.caCache.values[key] == nil {
-		use := secretUse{secret, namespace}
-		if r.depths[use] == maxVerifyDepths {
+	use := secretUse{secret, namespace}
+	if !slices.Contains(r.depths[use], a.Depth) {
+		if len(r.depths[use]) == maxVerifyDepths {
 			return nil, fmt.Errorf("%s is used with more than %d values of auth-tls-verify-depth; use fewer", secret, maxVerifyDepths)
 		}
-		r.depths[use]++
+		r.depths[use] = append(r.depths[use], a.Depth)
 	}
 
-	return r.caCache.get(key, func() (*secrets.ClientCA, error) { return r.Secrets.ClientCA(secret, a.Depth) })
+	return r.caCache.get(caKey{secret, a.Depth}, func() (*secrets.ClientCA, error) { return r.Secrets.ClientCA(secret, a.Depth) })
 }
 
 // applyClientPolicy gives a route the policy of its host. An error closes the route.

@@ -56,8 +56,8 @@ type resolver struct {
 	used map[string]usage
 	// policies is keyed by namespace too, because a tenant of a shared host must not lock out another's clients.
 	policies map[model.NamespaceHost]*clientPolicy
-	// depths counts the values of auth-tls-verify-depth with which a namespace uses a Secret, up to maxVerifyDepths.
-	depths map[secretUse]int
+	// depths has the values of auth-tls-verify-depth with which a namespace uses a Secret, up to maxVerifyDepths.
+	depths map[secretUse][]int
 
 	secretCache   cache[model.Object, *secrets.Secret]
 	passwordCache cache[passwordKey, secrets.Passwords]
@@ -85,7 +85,7 @@ func (c *cache[K, V]) get(key K, compute func() (V, error)) (V, error) {
 func Routes(in Input, problems model.Problems) Result {
 	r := &resolver{
 		Input: in, problems: problems, out: Result{ClientCAs: map[string]*secrets.ClientCA{}, PasswordFiles: map[string][]byte{}},
-		used: map[string]usage{}, policies: map[model.NamespaceHost]*clientPolicy{}, depths: map[secretUse]int{}, declared: map[string]map[string]*declaredPaths{},
+		used: map[string]usage{}, policies: map[model.NamespaceHost]*clientPolicy{}, depths: map[secretUse][]int{}, declared: map[string]map[string]*declaredPaths{},
 	}
 
 	r.defaultsErr = r.resolveDefaults()

@@ -3,6 +3,7 @@ package protect
 import (
 	"cmp"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/admit"
@@ -23,8 +24,8 @@ import (
 // instead, whose Host differs. A rank identifies an Ingress, and is lower for an older one.
 
 const (
-	// maxShadows bounds the shadows of a namespace's served revisions on one site. At the limit, one shadow covers the whole
-	// host. maxPendingBytes bounds the shadows of pending revisions.
+	// maxShadows bounds the shadows of a namespace's served revisions on one site. From the limit on, each Ingress gets one
+	// shadow for the whole host. maxPendingBytes bounds the shadows of pending revisions.
 	maxShadows = 64
 	// maxTargetBytes bounds the prefix that recordProtectedTarget stores. A shorter prefix only denies more.
 	maxTargetBytes = 64
@@ -223,20 +224,21 @@ func (c closer) recordProtectedTarget(s *site, claim *parse.Claim, prefix string
 	}
 }
 
-// addShadow records a shadow for closeIfShadowed. For served revisions, the shadow that reaches maxShadows is widened to
-// the whole host, so later ones can be dropped.
+// addShadow records a shadow for closeIfShadowed. For served revisions, shadows from maxShadows on are widened to the
+// whole host. Each Ingress needs its own, because a shadow spares the routes of its Ingress.
 func (c closer) addShadow(s *site, prefix string, length int) {
 	namespace := c.revision.Namespace
 	if !c.isPending {
 		s.servedShadows[namespace]++
 	}
+	wholeHost := shadow{rank: c.rank, prefix: "/", length: math.MaxInt}
 	switch count := s.servedShadows[namespace]; {
 	case c.isPending, count < maxShadows:
 		if c.spend(s, model.Prefix(prefix), len(prefix)) {
 			s.shadows[namespace] = append(s.shadows[namespace], shadow{rank: c.rank, prefix: prefix, length: length})
 		}
-	case count == maxShadows:
-		s.shadows[namespace] = append(s.shadows[namespace], shadow{rank: c.rank, prefix: "/", length: math.MaxInt})
+	case !slices.Contains(s.shadows[namespace], wholeHost):
+		s.shadows[namespace] = append(s.shadows[namespace], wholeHost)
 	}
 }
 

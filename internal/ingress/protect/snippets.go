@@ -11,7 +11,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
-// Each return, rewrite or location directive of a snippet has its own route. A refusal is such a route that responds with an
+// Each return, rewrite or location directive of a snippet has its own route, except for a redirecting return in a
+// configuration-snippet, which the route of the Ingress's path sends. A refusal is a snippet's route that responds with an
 // error, as "location /admin { deny all; }" does. This file has three jobs:
 //   - A server-snippet protects its whole host. protectSnippets records that, even for a revision that is not served, and
 //     closeIfLacksHostSources closes the routes of other Ingresses that lack its allow and deny directives.

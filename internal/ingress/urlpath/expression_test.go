@@ -78,6 +78,8 @@ func TestLiteralPrefix(t *testing.T) {
 	for expression, want := range map[string]string{
 		"/a(/|$)(.*)": "/a/", "^/a/.*": "/a/", "/a/?(.*)": "/a", "/ab*": "/a", "/a.+": "/a", "/a$": "/a/", "/a|/b": "/", `/a\(|/b`: "/",
 		"(?i)/a": "/", "/a b/(x)": "/a%20b/", "relative": "/", "/a/../b/(x)": "/b/",
+		"/a[(]|/b": "/", "/a[](]|/b": "/", "/a[^](]|/b": "/", "/a[[:alpha:](]|/b": "/", `/a[\](]|/b`: "/", `/a\Q(\E|/b`: "/", "/a(?#()|/b": "/",
+		"/a/[|]": "/a/", "/a(/|$)?x": "/a", "/a($|/)*x": "/a", "/a(/|$){0,1}x": "/a",
 	} {
 		if got := LiteralPrefix(expression); got != want {
 			t.Errorf("literalPrefix(%q) = %q, want %q", expression, got, want)

@@ -111,6 +111,14 @@ func Respellings(path string) (out []string) {
 	return out
 }
 
+var (
+	// inertSyntax matches the parts of a PCRE expression in which parentheses and bars are no operators: quoted text,
+	// escapes, comments and character classes.
+	inertSyntax = regexp.MustCompile(`\\Q.*?\\E|\\c?.|\(\?#[^)]*\)|\[\^?\]?(?:\[:\^?\w+:\]|\\Q.*?\\E|\\c?.|[^\]])*\]`)
+	// segmentEnd matches a leading (/|$) or ($|/), unless a quantifier can make it optional.
+	segmentEnd = regexp.MustCompile(`^\((?:/\|\$|\$\|/)\)(?:[^?*{]|$)`)
+)
+
 // LiteralPrefix returns a canonical prefix of all paths that a regular expression can match. It
 // does not end with a slash if the expression can continue its last segment. For example, it returns /api/ for
 // /api(/|$)(.*), and /app for /apps?.
@@ -118,10 +126,8 @@ func LiteralPrefix(expression string) string {
 	expression = strings.TrimPrefix(expression, "^")
 	// An alternative outside of all groups, as in /a|/b, can start with anything.
 	depth := 0
-	for i := 0; i < len(expression); i++ {
-		switch expression[i] {
-		case '\\':
-			i++
+	for _, c := range inertSyntax.ReplaceAllString(expression, "") {
+		switch c {
 		case '(':
 			depth++
 		case ')':
@@ -141,7 +147,7 @@ func LiteralPrefix(expression string) string {
 	// The last character can be optional, as in /apps?, or a wildcard, as in /app.+.
 	lastCanVary := rest != "" && (strings.Contains("*?{", rest[:1]) || strings.HasSuffix(literal, "."))
 	switch {
-	case strings.HasPrefix(rest, "(/|$)"), strings.HasPrefix(rest, "($|/)"), rest == "$":
+	case segmentEnd.MatchString(rest), rest == "$":
 		literal += "/"
 	case lastCanVary && literal != "":
 		literal = literal[:len(literal)-1]
