@@ -191,14 +191,16 @@ func isStripped(object metav1.Object) bool {
 	return false
 }
 
-// isRedacted reports whether the values of a Secret were removed, all replaced with the same
-// placeholder, or replaced with their lengths as must-gather does.
+// isRedacted reports whether a backup tool has hidden the values of a Secret. An intact Secret has a file's path and its
+// content, which differ. A redacted Secret has one of these forms:
+//   - It has no values.
+//   - It has several values that are all the same placeholder, such as "REDACTED".
+//   - Its values are replaced with their lengths, such as "42 bytes long", as must-gather does.
 func isRedacted(data map[string][]byte) bool {
-	// The Secret of a stored file has the file's path next to its content. Any redaction replaces that value too.
 	path := data[v1alpha1.SecretKeyPath]
 	for _, value := range data {
 		if !bytes.Equal(value, path) {
-			return bytes.HasSuffix(path, []byte(" bytes long")) // as in "42 bytes long"
+			return bytes.HasSuffix(path, []byte(" bytes long")) // the values differ, so only the last form is possible
 		}
 	}
 	// The Secret is empty, or all its values are equal. Equality means nothing if there is only one value.
@@ -230,27 +232,32 @@ func (in *Input) absenceInCluster(namespace string) inventory.AbsenceFunc {
 	}
 }
 
-// absenceInFiles distinguishes a missing object from one that the backup omits. The first matching rule applies:
-//  1. If the input has no usable object of the kind, or only one page of them, the object is NotInInput.
+// absenceInFiles distinguishes an object that the cluster lacked (Missing) from one that the backup omits (NotInInput).
+//
+// A backup covers a kind if it has an unstripped object of that kind, and not just one page of a List. It is then assumed
+// to have all of them. For example, a backup without Secrets says nothing about certificates, but a backup with two of a
+// checkpoint's three Secrets shows that the third is missing.
+//
+// The first matching rule applies:
+//  1. If the backup does not cover the kind, the object is NotInInput.
 //  2. A Pod or an Event is Missing.
-//  3. An object whose content was stripped is NotInInput. So is one that nothing references, unless it is a Lease.
+//  3. A stripped object is NotInInput. So is an object that is neither a Lease nor referenced by a checkpoint.
 //  4. A Lease is Missing.
-//  5. Any other object is Missing, or InconsistentInput if the output changed while the backup was taken.
+//  5. An object that a checkpoint references is Missing, or InconsistentInput if the output changed during the backup.
 func (in *Input) absenceInFiles(namespace string) inventory.AbsenceFunc {
-	// A backup can show that an object is missing only if it has other, unstripped objects of that kind.
-	hasKind := map[string]bool{}
+	coversKind := map[string]bool{}
 	for _, id := range in.keysIn(namespace) {
-		hasKind[id.Kind] = hasKind[id.Kind] || !isStripped(in.objects[id].object)
+		coversKind[id.Kind] = coversKind[id.Kind] || !isStripped(in.objects[id].object)
 	}
 	for kind := range in.partialKinds {
-		hasKind[kind] = false
+		coversKind[kind] = false
 	}
-	isInconsistent := in.isInconsistentSnapshot(namespace, hasKind)
+	isInconsistent := in.isInconsistentSnapshot(namespace, coversKind)
 	return func(kind, name string, referencedBy *checkpoint.Meta) checkpoint.Presence {
-		wasStripped := in.objects[ObjectKey{kind, namespace, name}] != nil // in the input, but not in the inventory
+		wasStripped := in.objects[ObjectKey{kind, namespace, name}] != nil // inventoryOf skips stripped objects, so they count as absent
 		isExpected := kind == inventory.KindLease || referencedBy != nil
 		switch {
-		case !hasKind[kind]:
+		case !coversKind[kind]:
 			return checkpoint.NotInInput
 		case kind == inventory.KindPod, kind == inventory.KindEvent:
 			return checkpoint.Missing
@@ -266,13 +273,13 @@ func (in *Input) absenceInFiles(namespace string) inventory.AbsenceFunc {
 }
 
 // isInconsistentSnapshot reports whether the output changed while the input was being written, so
-// that its objects are from different points in time. hasKind holds the kinds whose absence the input can show.
-func (in *Input) isInconsistentSnapshot(namespace string, hasKind map[string]bool) bool {
+// that its objects are from different points in time. See absenceInFiles for coversKind.
+func (in *Input) isInconsistentSnapshot(namespace string, coversKind map[string]bool) bool {
 	for _, cfg := range ObjectsOf[*v1alpha1.HAProxyCfg](in, namespace) {
 		if convert.IsCheckpoint(cfg) {
 			continue
 		}
-		if in.isOutdated(cfg) || in.disagreesWithFiles(cfg, hasKind) {
+		if in.isOutdated(cfg) || in.disagreesWithFiles(cfg, coversKind) {
 			return true
 		}
 	}
@@ -280,12 +287,12 @@ func (in *Input) isInconsistentSnapshot(namespace string, hasKind map[string]boo
 }
 
 // disagreesWithFiles reports whether an ordinary output references an absent file, or owns one that it does not reference.
-func (in *Input) disagreesWithFiles(cfg *v1alpha1.HAProxyCfg, hasKind map[string]bool) bool {
+func (in *Input) disagreesWithFiles(cfg *v1alpha1.HAProxyCfg, coversKind map[string]bool) bool {
 	referenced := ReferencesOf(cfg)
 	if referenced == nil {
 		return false
 	}
-	isMissing := func(id ObjectKey) bool { return hasKind[id.Kind] && in.objects[id] == nil }
+	isMissing := func(id ObjectKey) bool { return coversKind[id.Kind] && in.objects[id] == nil }
 	isUnreferenced := func(id ObjectKey) bool {
 		owner := metav1.GetControllerOf(in.objects[id].object)
 		return owner != nil && owner.UID == cfg.UID && !slices.Contains(referenced, id)

@@ -39,8 +39,9 @@ type Refusal struct {
 //  2. Add the changed Secrets, smallest first.
 //  3. Add the changed Ingresses, by priority and then by age. A refused change leaves the ledger as it was.
 //
-// An Ingress can be served although the base lacks it. Its served revision is then unknown, and refusing it would remove
-// live routes, so it gets a higher priority and more lenient limits.
+// An Ingress can be served although the base lacks it, for example if a new leader could not restore the stored inputs.
+// Its served revision is then unknown, and refusing it would remove live routes, so it gets a higher priority and more
+// lenient limits.
 func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []Refusal) {
 	base, changed, before := d.separateChanges(in, changes)
 	sizes := secretSizes(in.Secrets)
@@ -121,18 +122,19 @@ func (a *admission) addIngresses(changed []*parse.Ingress) (refused []Refusal) {
 	slices.SortFunc(changed, func(x, y *parse.Ingress) int {
 		return cmp.Or(cmp.Compare(a.priorityOf(x), a.priorityOf(y)), parse.ByAge(x.Source, y.Source))
 	})
-	// A served TLS name that no Ingress with served routes lists may come from an Ingress that has only spec.tls.
-	// An Ingress with such a name is therefore not expendable.
-	unlistedNames := a.changes.ServedTLSNames.Clone()
+	// An Ingress without served routes may still provide a served certificate, if it has only spec.tls. The Ingresses with
+	// served routes come earlier in the order, and remove their TLS names from unexplainedNames. A later Ingress that lists a
+	// remaining name may be its only source, and so is not expendable.
+	unexplainedNames := a.changes.ServedTLSNames.Clone()
 	for _, i := range changed {
 		var expendable bool
 		var err error
 		if p := a.priorityOf(i); p == priorityServed || p == priorityOutgrown {
-			unlistedNames.Delete(tlsNamesOf(i)...)
+			unexplainedNames.Delete(tlsNamesOf(i)...)
 			expendable = p == priorityOutgrown
 			err = a.ledger.AdmitServed(i, a.roomFor(i.Namespace))
 		} else {
-			expendable = !unlistedNames.HasAny(tlsNamesOf(i)...)
+			expendable = !unexplainedNames.HasAny(tlsNamesOf(i)...)
 			err = a.ledger.AdmitIngress(a.before[i.Object], i, a.roomFor(i.Namespace))
 		}
 		if err != nil {

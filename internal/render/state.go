@@ -42,7 +42,7 @@ type renderState struct {
 	shared map[string]any
 	// routes caches the result of the "ingress" function.
 	routes *ingress.Result
-	// lastRead is the object or document that the innermost snippet read last.
+	// lastRead is the object or document that the innermost snippet read last. An error names it as a possible cause.
 	lastRead ObjectRef
 	// scopes is the stack of active range and with actions.
 	scopes []scope
@@ -58,8 +58,9 @@ type renderState struct {
 	addedCerts map[string][]byte
 }
 
-// scope is an active range or with action. object is its current value, if that is a Kubernetes
-// object.
+// scope is an active {{range}} or {{with}} action. Scopes are tracked so that an error can name the object that was
+// being processed. instrumentTree inserts the calls of enter and leave that do this. mark identifies the action, as in
+// "main#1", and object is its current value, if that is a Kubernetes object.
 type scope struct {
 	mark   string
 	object ObjectRef
@@ -165,7 +166,8 @@ func (r *renderState) renderFile(name string) ([]byte, error) {
 	return r.execute(name, runtime.DeepCopyJSON(r.values))
 }
 
-// descend and ascend track the nesting depth of templates.
+// descend and ascend track the nesting depth of templates. Like enter and leave, they return "" because a template
+// prints the result of each call.
 func (r *renderState) descend() (string, error) {
 	r.depth++
 	if r.depth > maxIncludeDepth {

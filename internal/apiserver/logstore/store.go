@@ -26,6 +26,10 @@ type Options struct {
 }
 
 // Store reads and writes the log. It is safe for concurrent use, and starts no goroutines.
+//
+// A fleet's log consists of chains of records, and each chain is stored in Secrets called segments. The files that the
+// records refer to (changelog.Content) are stored separately: successive versions form a group, which is stored in
+// Secrets called chunks.
 type Store struct {
 	opts Options
 
@@ -43,7 +47,7 @@ type Store struct {
 	signer *changelog.Signer
 	keys   changelog.Keys
 	chains map[chainID]chain
-	// chunks describes, by name, the Secrets that store the groups of content.
+	// chunks describes, by name, the chunks of all groups.
 	chunks map[string]chunk
 	// strays reports the segments that belong to no chain.
 	strays []changelog.Problem
@@ -91,7 +95,7 @@ func (s *Store) Records(f changelog.Fleet) []*views.ChangeRecord {
 	return records
 }
 
-// Head returns the head of a fleet's log.
+// Head returns the position of the newest authentic record in each of a fleet's chains. It omits chains without one.
 func (s *Store) Head(f changelog.Fleet) changelog.Head {
 	head := changelog.Head{}
 	for _, name := range changelog.Chains {

@@ -44,11 +44,12 @@ type output struct {
 	checksums []string
 	// replacedAt is when the next reported output was observed, or zero.
 	replacedAt time.Time
-	// captured is true once a checkpoint was read. content is held until the record is written.
-	captured bool
-	shape    string
-	content  *changelog.Content
-	// written is true once takeDue has released the record.
+	// checkpointRead is true once a checkpoint of the output was read. It stays true when content is dropped, which
+	// happens when the record is written, or if too much content is waiting.
+	checkpointRead bool
+	shape          string
+	content        *changelog.Content
+	// written is true once takeDue has released the record. That can happen without checkpointRead, if the wait times out.
 	written bool
 }
 
@@ -73,10 +74,11 @@ type deployments struct {
 	// outputs is ordered oldest first. current is the last one that the controller reported, or nil.
 	outputs []*output
 	current *output
-	// writtenShape is the shape of the last written content, or empty.
+	// writtenShape is the shape of the last written content. It is empty if there is none, or if the recorder could
+	// not load it at its start. For example, an administrator may have deleted the content to remove a leaked password.
 	writtenShape string
-	// examined is the last checkpoint that was compared with the recorded content, or nil.
-	examined *views.RetainedCheckpoint
+	// newestRead is the last checkpoint that was read while it was the fleet's newest. It is nil after a start.
+	newestRead *views.RetainedCheckpoint
 }
 
 // resume rebuilds the state from a record that is already in the change log. Call it for each record, oldest first.
@@ -89,7 +91,7 @@ func (d *deployments) resume(c *views.Change) {
 		d.trim()
 	}
 	if c.Content != nil && d.current != nil {
-		d.current.captured = true
+		d.current.checkpointRead = true
 	}
 }
 
@@ -126,11 +128,13 @@ func (d *deployments) observe(now time.Time, o *inventory.Observation) (gaps []v
 // contentRequest asks for the content of a checkpoint.
 type contentRequest struct {
 	checkpoint *views.RetainedCheckpoint
-	// output is the output that needs the content. If it is nil, only content of another shape than knownShape matters.
+	// output is the output that needs the content. It is nil if the checkpoint is read to detect an unreported change,
+	// which shows as a shape other than knownShape.
 	output     *output
 	knownShape string
-	// intended means that the intent matches the checkpoint. After a restore of etcd, the intent can name an earlier output.
-	intended bool
+	// matchesIntent means that the fleet must run this checkpoint, so it never counts as superseded. For example, after
+	// a restore of etcd, the intent can name an earlier output.
+	matchesIntent bool
 }
 
 // nextRequest returns the next checkpoint to read, or nil. Pass the result of the read to setContent.
@@ -145,7 +149,7 @@ func (d *deployments) nextRequest(o *inventory.Observation) *contentRequest {
 func (d *deployments) requestMissingContent(o *inventory.Observation) *contentRequest {
 	for _, out := range d.outputs {
 		tooLateForContent := out.written && out != d.current
-		if out.captured || tooLateForContent {
+		if out.checkpointRead || tooLateForContent {
 			continue
 		}
 		for _, c := range o.Checkpoints {
@@ -167,21 +171,21 @@ func (d *deployments) requestNewCheckpoint(o *inventory.Observation) *contentReq
 	if newest.Status.Position != views.PositionNewest {
 		return nil
 	}
-	intended := newest.Name == o.Status.Checkpoint
-	if last := d.examined; last != nil {
+	matchesIntent := newest.Name == o.Status.Checkpoint
+	if last := d.newestRead; last != nil {
 		// Removing a pointer makes an older checkpoint the newest one, but does not deploy it.
-		olderAndNotIntended := newest.CreationTimestamp.Before(&last.CreationTimestamp) && !intended
+		olderAndNotIntended := newest.CreationTimestamp.Before(&last.CreationTimestamp) && !matchesIntent
 		if last.Name == newest.Name || olderAndNotIntended {
 			return nil
 		}
 	}
-	return &contentRequest{checkpoint: newest, knownShape: d.newestShape(), intended: intended}
+	return &contentRequest{checkpoint: newest, knownShape: d.newestShape(), matchesIntent: matchesIntent}
 }
 
 // newestShape returns the shape of the newest content, whether it is written or still waiting.
 func (d *deployments) newestShape() string {
 	for _, out := range slices.Backward(d.outputs) {
-		if out.captured && !out.written {
+		if out.checkpointRead && !out.written {
 			return out.shape
 		}
 	}
@@ -191,9 +195,10 @@ func (d *deployments) newestShape() string {
 // setContent attaches the content that was read for a request to an output. If no output has asked for it, it is
 // dropped if it has the known shape or is superseded. content has no files if it has the known shape, or is too large.
 func (d *deployments) setContent(now time.Time, request *contentRequest, content *changelog.Content) {
-	superseded := !request.intended && d.isSuperseded(now, request.checkpoint)
+	// Call isSuperseded before setting newestRead, because it recognizes a start by that field being nil.
+	superseded := !request.matchesIntent && d.isSuperseded(now, request.checkpoint)
 	if request.checkpoint.Status.Position == views.PositionNewest {
-		d.examined = request.checkpoint
+		d.newestRead = request.checkpoint
 	}
 	if request.output == nil && (content.Shape == request.knownShape || superseded) {
 		return
@@ -209,18 +214,19 @@ func (d *deployments) setContent(now time.Time, request *contentRequest, content
 	d.limitWaitingContent()
 }
 
-// captureOutput returns the output whose record gets the content of a request, marked as captured. That is the
+// captureOutput returns the output whose record gets the content of a request, with checkpointRead set. That is the
 // request's own output if its record is not written yet, and otherwise a new one.
 func (d *deployments) captureOutput(now time.Time, request *contentRequest, checksum string) *output {
 	out := request.output
 	if out == nil {
-		contentWasPurged := request.knownShape == "" && d.current != nil
-		if contentWasPurged {
+		// Without earlier content to compare with (see writtenShape), the checkpoint is no evidence of an unreported change.
+		lacksEarlierContent := request.knownShape == "" && d.current != nil
+		if lacksEarlierContent {
 			return d.addUnreported(now, reasonContentAdded, checksum)
 		}
 		return d.addUnreported(now, reasonNotReported, checksum)
 	}
-	out.captured = true
+	out.checkpointRead = true
 	// If the checkpoint arrived before its history entry, it has a pending NotReported record. Withdraw that.
 	d.outputs = slices.DeleteFunc(d.outputs, func(other *output) bool {
 		return !other.written && other.change.Reason == reasonNotReported && other.has(checksum)
@@ -249,17 +255,18 @@ func (d *deployments) isSuperseded(now time.Time, c *views.RetainedCheckpoint) b
 	case isRollback(d.current.change.Reported) && !c.CreationTimestamp.After(d.current.change.Time.Time):
 		// The recovery controller does not reorder the pointers, so the checkpoint that it has replaced stays the newest.
 		return true
-	case d.examined == nil && !d.current.captured:
+	case d.newestRead == nil && !d.current.checkpointRead:
 		// A recorder that has just started does not know all checksums of the earlier outputs. It therefore assumes that
 		// a checkpoint belongs to one of them, unless it was created at least publishLag after the current output.
 		return c.CreationTimestamp.Sub(d.current.change.Time.Time) < publishLag
 	}
+	// An earlier output's checkpoint may simply have been published late. After publishLag, it counts as a real return.
 	return slices.ContainsFunc(d.outputs, func(out *output) bool { return out.has(c.Status.Checksum) && now.Sub(out.replacedAt) < publishLag })
 }
 
 // addUnreported adds an output for a record that has no history entry of its own.
 func (d *deployments) addUnreported(now time.Time, reason, checksum string) *output {
-	out := &output{change: newChange(views.ChangeDeployed, now, reason, summaries[reason]), captured: true}
+	out := &output{change: newChange(views.ChangeDeployed, now, reason, summaries[reason]), checkpointRead: true}
 	out.change.Checksum = checksum
 	d.outputs = append(d.outputs, out)
 	return out
@@ -280,7 +287,7 @@ func (d *deployments) takeDue(now time.Time) (due []logstore.Entry) {
 		due = append(due, out.entry())
 		out.written = true
 		out.content = nil
-		if out.captured {
+		if out.checkpointRead {
 			d.writtenShape = out.shape
 		}
 	}
@@ -302,7 +309,7 @@ func (out *output) isWaiting(now time.Time) bool {
 	switch {
 	case out.change.Reason == reasonNotReported:
 		return age < streamLag
-	case out.captured:
+	case out.checkpointRead:
 		return false
 	case !out.replacedAt.IsZero():
 		return now.Sub(out.replacedAt) < streamLag
@@ -313,7 +320,7 @@ func (out *output) isWaiting(now time.Time) bool {
 func (out *output) entry() logstore.Entry {
 	c := out.change
 	switch {
-	case out.captured:
+	case out.checkpointRead:
 		c.Outcome = views.OutcomeRetained
 	case out.replacedAt.IsZero():
 		c.NoContent = "no checkpoint of the output could be read in time"

@@ -54,9 +54,13 @@ func (d *checksumMonitor) observe(now time.Time, o *inventory.Observation) []inv
 	return []inventory.Damage{damage}
 }
 
-// mayBeIntended reports whether an intent may have had the checksum at the given time. It also returns true if the
-// history is incomplete around that time: an entry that merges a series of outputs has only the first and the last
-// checksum, old entries are dropped, and HAPTIC keeps no history at all.
+// mayBeIntended reports whether an intent may have had the checksum at the given time. That is so if a checkpoint
+// or the history of intents (o.Changes, oldest first) has the checksum, or if the history is incomplete around that time:
+//
+//   - One entry stands for a series of outputs that differ only in their servers. It has only the checksums of the
+//     first (Change.Checksum, recorded at First) and of the last (Checksum, recorded at Last).
+//   - Old entries are dropped.
+//   - HAPTIC keeps no history at all.
 func mayBeIntended(checksum string, at time.Time, o *inventory.Observation) bool {
 	for i, e := range o.Changes {
 		if e.Checksum == checksum || e.Change.Checksum == checksum {

@@ -63,6 +63,9 @@ type Config struct {
 }
 
 // Recorder writes the change log while its replica is active.
+//
+// Observe puts the states of each fleet into that fleet's inbox. A standby keeps only the latest one. On the active
+// replica, each inbox has a fleetLog, which a worker syncs to turn the observations into records.
 type Recorder struct {
 	config   Config
 	store    *logstore.Store
@@ -78,7 +81,7 @@ type Recorder struct {
 	loadErr error
 }
 
-// term is a period in which the replica is active.
+// term is a period in which the replica is active. It is unrelated to the term of a controller.
 type term struct {
 	*Recorder
 	feed  Feed

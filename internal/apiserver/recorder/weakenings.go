@@ -41,7 +41,8 @@ const (
 type weakenings struct {
 	// tenants is keyed by namespace. The empty key is for outputs whose access the leader did not compare.
 	tenants map[string]*tenant
-	// number and seenAt belong to the newest known entry of the Lease.
+	// number and seenAt belong to the newest known entry of the Lease. All namespaces share one sequence of numbers, so
+	// a skipped number does not show whose entry was dropped.
 	number uint64
 	seenAt time.Time
 }
@@ -100,7 +101,7 @@ func (w *weakenings) observe(now time.Time, entries []fencing.Weakening) (due []
 	firstNew := w.firstNewEntries(entries)
 	for i, e := range entries {
 		if namespace := clean(e.Namespace); i >= firstNew[namespace] {
-			firstNew[namespace] = i + 1 // tells the loop below that the namespace has entries
+			firstNew[namespace] = i + 1 // only the key matters from here on; see hasEntries
 			w.addToPending(now, w.tenant(namespace), &e)
 			due = append(due, w.tenant(namespace).takeDue(now)...)
 		}
@@ -108,7 +109,8 @@ func (w *weakenings) observe(now time.Time, entries []fencing.Weakening) (due []
 
 	for _, key := range slices.Sorted(maps.Keys(w.tenants)) {
 		due = append(due, w.tenants[key].takeDue(now)...)
-		// Forget an idle tenant that has no entries, unless the whole list is empty. That may only mean that the Lease has not been read.
+		// Forget a tenant that has its whole allowance again, but only once its entries have left the Lease, or they would be
+		// recorded again. An empty list does not show that, because the Lease may not have been read yet.
 		_, hasEntries := firstNew[key]
 		if len(entries) > 0 && !hasEntries && w.tenants[key].restoredAt.Before(now) {
 			delete(w.tenants, key)
@@ -159,6 +161,7 @@ func (w *weakenings) addToPending(now time.Time, t *tenant, entry *fencing.Weake
 		w.noteDropped(reported.Time.Time, now)
 	}
 
+	// Rebuild the record around the merged report. It becomes a Gap record if it names no namespace or no Ingress.
 	*t.pending = newChange(views.ChangeWeakened, now, "", fmt.Sprintf("access was weakened in namespace %s", reported.Namespace))
 	if reported.Namespace == "" || len(reported.Weakened) == 0 {
 		*t.pending = newGap(gapAccessNotCompared, reported.Time.Time, now)

@@ -10,6 +10,12 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
 
+// The feed starts in two steps:
+//
+//  1. It waits for its sources (its watches) to sync, and then evaluates all views and sets Feed.started.
+//  2. The initial verification attempts the reads from kube-apiserver that this evaluation needs. Feed.initialReads
+//     has the remaining reads of each namespace, and a namespace is finished when it has none.
+
 const (
 	// maxStartupWait is how long a slow namespace can delay the views of the others.
 	maxStartupWait = 10 * time.Second
@@ -50,7 +56,7 @@ func (f *Feed) advanceStartup() {
 		f.config.Views.Checkpoints.DropHistory()
 		f.config.Views.Intents.DropHistory()
 	case len(f.initialReads) == 0:
-		return
+		return // step 2 has not begun, or is finished
 	}
 	for namespace, reads := range f.initialReads {
 		if !f.isWaiting(namespace) || time.Since(f.created) >= maxVerificationWait {

@@ -31,7 +31,7 @@ func (l Level) String() string {
 	return [...]string{"Public", "Restricted", "Authenticated", "None"}[l]
 }
 
-// clientModes is ordered by strictness.
+// clientModes are the modes of client certificate verification, from none to the strictest.
 var clientModes = []string{"", "optional_no_ca", "optional", "on"}
 
 // Access is the effective access of a route. It shares no memory with the output.
@@ -43,7 +43,8 @@ type Access struct {
 	Kinds []string
 	// AllowListSkipsAuth is true if some clients need neither the route's password nor its authentication server.
 	AllowListSkipsAuth bool
-	// AddressForgeable is true if the route has a source list, and the fleet trusts the public to name the client.
+	// AddressForgeable is true if the route has a source list, but the fleet's trusted proxies cover a large part of the
+	// internet. A client there can pass the list with a forged X-Forwarded-For header.
 	AddressForgeable bool
 	// Redirects is true if the route responds with a redirect, so that no request reaches a pod.
 	Redirects bool
@@ -58,9 +59,16 @@ type Access struct {
 	// listed is the number of networks in the route's source lists (its allow and deny lists). It estimates the cost of a
 	// comparison.
 	listed int
-	// admitted are the clients whose address may use the route. exempt are the admitted clients that need no authentication.
+	// admitted are the clients whose address may use the route. exempt are the admitted clients that need no login,
+	// which is a password or the approval of an authentication server. Client certificates affect neither set.
+	// For a route with the allow list 10.0.0.0/8:
+	//
+	//	                              admitted     exempt
+	//	without a login               10.0.0.0/8   10.0.0.0/8
+	//	with a login                  10.0.0.0/8   nobody
+	//	with a login, satisfy: any    everyone     10.0.0.0/8
 	admitted, exempt clients
-	// proxies are trusted to name the client, so they can claim any address.
+	// proxies are the networks whose X-Forwarded-For header is trusted, so they can claim any address.
 	proxies networks
 	// methods has a digest for each authentication method. If either is true, a request must pass only one method.
 	methods []string

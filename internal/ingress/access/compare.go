@@ -12,6 +12,12 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
+// Two outputs are compared by routing sample paths through both. Regular expressions are not run, so a path has a list
+// of possible routes: those of the expressions that may match, in order, and then one that certainly does. The key of a
+// possible route identifies its expression. It is empty for the ordinary route, which applies if no expression matches.
+//
+// The work is counted in steps, one for each route or network that is handled, and is limited for each namespace.
+
 const (
 	// maxRemoved bounds Difference.Removed for each namespace, and maxAllRemoved in total. The oldest paths are forgotten.
 	maxRemoved, maxAllRemoved = 300, 3000
@@ -194,6 +200,7 @@ func (c *comparison) compareHost(host string) bool {
 func (c *comparison) comparePath(host, path string, before, after []possibleRoute) {
 	unmatched := map[string]bool{}
 	for at, was := range before {
+		// The route is not known to be removed yet. compareSuccessors decides whether to keep this value.
 		c.compareSuccessors(Removed{access: was.Access, host: host, path: path, routes: before[:at+1]}, after, unmatched)
 		unmatched[was.key] = true
 	}
@@ -279,7 +286,8 @@ func startsOf(sites ...*rows.Site) []string {
 }
 
 // withOtherCases adds variants of the paths in another letter case. An expression still matches such a variant, whereas
-// ordinary routing sends it to a shorter path. It returns false if there are too many variants.
+// ordinary routing sends it to a shorter path. For example, /app/ and /app/admin/ add /app/ADMIN/.
+// It returns false if there are too many variants.
 func withOtherCases(paths []string) ([]string, bool) {
 	all := slices.Clone(paths)
 	for _, path := range paths {

@@ -12,8 +12,8 @@ import (
 
 const kindIngress, kindService = "Ingress", "Service"
 
-// exposure maps each Ingress and Service to the access of its least protected route. Closed routes, whose level is
-// None, count for an Ingress but not for a Service.
+// exposure maps each Ingress and Service to the access of its least protected route. The levels are ordered
+// Public < Restricted < Authenticated < None. Closed routes have the level None, and count for an Ingress but not for a Service.
 type exposure map[model.Object]*Access
 
 func (e exposure) add(o model.Object, a *Access) {
@@ -146,9 +146,13 @@ func (c *comparison) compareExposure(changed map[string]bool, removed []Removed)
 	}
 }
 
-// mustRemember reports whether an earlier access must be kept for the next comparison, because its Ingress is closed and
-// the rows no longer show that access. before and after are the exposure of that Ingress. If only after is nil, the
-// Ingress is gone, and is forgotten. If both are nil, its hosts have not changed, so the entry is kept.
+// mustRemember reports whether was, the earlier access of an object that is not served now, must be kept for the next
+// comparison. before and after are the exposure of its Ingress:
+//
+//   - If both are nil, the Ingress has no route on a changed host, so the access is kept.
+//   - If only after is nil, the Ingress is gone, so the access is forgotten.
+//   - Otherwise it is kept if the Ingress is closed and its rows no longer show that access. The Ingress could reopen
+//     with less protection.
 func mustRemember(was, before, after *Access) bool {
 	if after == nil {
 		return before == nil

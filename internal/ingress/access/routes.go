@@ -30,7 +30,7 @@ func (t *Table) Rows(yield func(rows.Row) bool) {
 //
 // deciding has the access of each route that can receive the path's requests, and open is the most open access that they
 // give. For a literal path such as /app, routes with longer paths such as /app/admin are ignored. Both results are nil if
-// the namespace has used up its budget.
+// the namespace has used up its budget, which limits the work that its routes can cause (see maxSteps).
 func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []*Access) {
 	// possibleRoutes looks up each prefix of the path in a map, which takes quadratic time. The shift scales that to steps.
 	t.budget.spend(namespace, min(maxSteps+1, len(row.Value)*len(row.Value)>>12))
@@ -44,7 +44,8 @@ func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []
 	if isServed {
 		routes = append(routes, possibleRoute{Access: t.access(s, row.Route)})
 	}
-	// The rows in s.Scan, such as regular expressions, take precedence over all other routes.
+	// Add the other routes that can receive the path's requests. There are none for a served exact path or prefix,
+	// unless the site has regular expressions (s.Scan), which take precedence.
 	takesAllItsRequests := isServed && len(s.Scan) == 0 && row.Kind != model.Fallback
 	if isServed && row.Kind == model.Expression {
 		routes = append(routes, t.beforeExpression(s, row.Value)...)
@@ -78,8 +79,8 @@ func (t *Table) beforeExpression(s *rows.Site, pattern string) (found []possible
 	// If the pattern certainly matches the paths below its literal start, one sample is enough. Otherwise, also sample the
 	// starts of earlier rows that extend it. For example, /api/v[0-9]+ can lose requests to an earlier /api/v1/public.
 	starts := []string{start}
-	_, isLiteral := own.Match(start + unroutedSuffix)
-	for i := 0; i < at && !isLiteral; i++ {
+	_, matchesAllBelow := own.Match(start + unroutedSuffix)
+	for i := 0; i < at && !matchesAllBelow; i++ {
 		if other := s.Scan[i].LongestStart(); len(other) >= len(start) && strings.EqualFold(other[:len(start)], start) {
 			starts = append(starts, other, start+other[len(start):]) // either expression may ignore case
 		}
@@ -97,7 +98,7 @@ func (t *Table) beforeExpression(s *rows.Site, pattern string) (found []possible
 				routes = routes[:end]
 			}
 			found = append(found, routes...)
-			if isLiteral {
+			if matchesAllBelow {
 				return found
 			}
 		}

@@ -35,8 +35,8 @@ type possibleRoute struct {
 	*Access
 }
 
-// isUnserved reports whether the request matches no route. The public stand-in that possibleRoutes adds after maxSteps
-// has no namespace either, but counts as served.
+// isUnserved reports whether the request matches no route. An empty namespace alone does not show that: when
+// possibleRoutes exceeds its work limit, it returns a public placeholder route, which has no namespace either.
 func (r possibleRoute) isUnserved() bool { return r.Namespace == "" && r.Level == None }
 
 var noSite = &rows.Site{}
@@ -83,7 +83,10 @@ func (t *Table) site(host string) *rows.Site {
 	return cmp.Or(t.sites[host], t.sites[model.WildcardOf(host)], t.sites[model.AnyHost], noSite)
 }
 
-// possibleRoutes returns at least one route. The first that matches takes the request, and the last one is certain to match.
+// possibleRoutes returns the routes that a request may take, in the order in which HAProxy tries them. There can be
+// several, because the site's regular expressions (s.Scan) are not run: /api/v[1-2] possibly matches /api/v3, judging
+// by its literal start. The result always ends with a route that is certain to match.
+//
 // If the work exceeds maxSteps, it assumes the worst, and returns one public route in place of the remaining ones.
 func (t *Table) possibleRoutes(s *rows.Site, path string) (found []possibleRoute) {
 	// The ordinary route applies if no expression matches: the exact path, or the longest prefix, or the fallback.
@@ -100,6 +103,7 @@ func (t *Table) possibleRoutes(s *rows.Site, path string) (found []possibleRoute
 			return append(found, possibleRoute{Access: &Access{Level: Public, admitted: clients{allow: everyone}, exempt: clients{allow: everyone}}})
 		}
 		if possible, certain := row.Match(decoded); possible {
+			// A row without a value keeps the ordinary route.
 			found = append(found, possibleRoute{key: row.Key, Access: t.access(s, cmp.Or(row.Value, ordinary))})
 			if certain {
 				return found

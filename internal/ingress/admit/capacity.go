@@ -40,6 +40,9 @@ const (
 )
 
 // Usage is the capacity that the Ingresses of a fleet use, in total and by namespace.
+//
+// A fleet has several limits, such as stored bytes and the number of files. Its nearest limit is the one of which it uses
+// the largest fraction.
 type Usage struct {
 	parse.Size
 	Namespaces map[string]parse.Size
@@ -84,9 +87,9 @@ func (u *Usage) LargestNamespace(storedLimit int) (largest string) {
 type Ledger struct {
 	Usage
 	secretBytes map[model.Object]int
-	// uses counts the Ingresses that need each file.
+	// uses counts the Ingresses that need each file from a Secret. A namespace is charged only once for each file.
 	uses map[fileUse]int
-	// challenges and ingresses are keyed by namespace.
+	// challenges counts the ACME challenge paths of each namespace, and ingresses has its counted revisions.
 	challenges map[string]int
 	ingresses  map[string][]*parse.Ingress
 }
@@ -110,9 +113,10 @@ func NewLedger(base []*parse.Ingress, secretBytes map[model.Object]int, strict b
 	return l
 }
 
-func (l *Ledger) charge(namespace string, times int, size parse.Size) {
-	l.Size = l.Plus(times, size)
-	l.Namespaces[namespace] = l.Namespaces[namespace].Plus(times, size)
+// charge adds size to the usage of the fleet and of a namespace if sign is 1, and subtracts it if sign is -1.
+func (l *Ledger) charge(namespace string, sign int, size parse.Size) {
+	l.Size = l.Plus(sign, size)
+	l.Namespaces[namespace] = l.Namespaces[namespace].Plus(sign, size)
 }
 
 // replace swaps two revisions, either of which may be nil.
@@ -225,8 +229,9 @@ func (l *Ledger) AdmitIngress(before, after *parse.Ingress, room Room) (err erro
 	return err
 }
 
-// AdmitServed admits an Ingress that the fleet already serves in an unknown revision. The namespace may exceed its limit,
-// which may have been lowered, but the Ingress alone may not.
+// AdmitServed admits an Ingress that the fleet already serves in an unknown revision. The marks do not apply, and the
+// namespace may exceed its limit, which may have been lowered since. The Ingress is refused only if the fleet would be more
+// than 100% full, or if this Ingress alone has more routes than the namespace's limit.
 func (l *Ledger) AdmitServed(i *parse.Ingress, room Room) error {
 	l.replace(nil, i)
 	// The routes may have been admitted before strict mode was turned on, so measure them as in the default mode.

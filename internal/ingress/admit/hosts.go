@@ -15,6 +15,10 @@ import (
 
 // Hosts records the owner of each host. Options.HostOwners decides first, then the served output, and then the oldest
 // Ingress that has a rule for the host. A host without a rule belongs to the owner of its wildcard.
+//
+// A site holds the routes of one host. Requests for a host without a site fall through to its wildcard, or else to the
+// rules without a host. A pending revision of an Ingress (one that waits in the queue or is held) serves nothing, but can
+// reserve a host: the host gets a site, so that its requests no longer fall through.
 type Hosts struct {
 	options *parse.Options
 	// kept has the hosts that stay with their owner in the served output, because it still has a rule for them.
@@ -27,7 +31,7 @@ type Hosts struct {
 	below map[string][]string
 	// owned divides the entries of below by owner. OwnedBelow fills it on demand.
 	owned map[string]map[string][]string
-	// reserved has the hosts that waiting and held revisions may reserve. See reserveHosts.
+	// reserved has the hosts that pending revisions may reserve. See reserveHosts.
 	reserved sets.Set[model.NamespaceHost]
 }
 
@@ -48,7 +52,8 @@ func AssignHosts(ingresses []*Ingress, rendered []*parse.Ingress, served model.O
 	for _, i := range ingresses {
 		h.claim(i, i.Ingress)
 	}
-	// Pending edits come last, so that they take no host that is being served.
+	// The loop above covered served revisions, and Ingresses that have only a pending one. Pending edits of served
+	// Ingresses come last, so that they take no host that is being served.
 	for _, i := range ingresses {
 		if i.Served && i.Pending != nil {
 			h.claim(i, i.Pending)
@@ -196,7 +201,8 @@ func (h *Hosts) MayUse(namespace, host string) bool {
 	return h.OwnerOf(host) == namespace || h.options.IsShared(host)
 }
 
-// IsReserved reports whether a path is for ACME challenges, and the host belongs to another namespace.
+// IsReserved reports whether a path is for ACME challenges, and the host belongs to another namespace. It is
+// unrelated to the hosts that pending revisions reserve.
 func (h *Hosts) IsReserved(namespace, host, path string) bool {
 	return strings.HasPrefix(path, urlpath.ACME) && host != model.AnyHost && h.OwnerOf(host) != namespace
 }

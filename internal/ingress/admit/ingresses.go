@@ -88,6 +88,7 @@ func Revisions(rendered, waiting, held []*parse.Ingress, inFleet func(*networkin
 }
 
 // removesPath reports whether an edit removes or narrows a path or a default backend.
+// A path is narrowed if its Widening decreases, for example if /app no longer matches /apple.
 func removesPath(before, after *parse.Ingress) bool {
 	remaining := map[model.Key]model.Widening{}
 	for c := range after.Claims {
@@ -115,6 +116,8 @@ func changesProtection(before, after *parse.Ingress) bool {
 	if hadAlternatives && keepsOnlyOne {
 		return true
 	}
+	// Inherited.Kinds are the fleet's default protections that apply. An edit restores one if it stops overriding it.
+	// Closed means that the edit has an invalid or unsupported annotation, which may be meant as a protection.
 	restoresDefault := before.Inherited.Overridden.Has(after.Inherited.Kinds)
 	changesSatisfy := before.Inherited.Kinds != 0 && before.Inherited.Satisfy != after.Inherited.Satisfy
 	if after.Closed || restoresDefault || changesSatisfy {
@@ -122,6 +125,7 @@ func changesProtection(before, after *parse.Ingress) bool {
 	}
 	changesAddressRules := isAddedOrChanged(before.Sources, after.Sources) || isAddedOrChanged(before.Limits, after.Limits)
 	changesAuthentication := isAddedOrChanged(before.Auth, after.Auth) || isAddedOrChanged(before.Client, after.Client)
+	// Refusals is a digest of the snippets, and is empty unless they deny some paths.
 	changesRefusals := after.Refusals != "" && after.Refusals != before.Refusals
 	return changesAddressRules || changesAuthentication || changesRefusals
 }

@@ -17,9 +17,11 @@ const (
 	maxNamespacePendingHostBytes = 4 << 10
 )
 
-// reserveHosts returns the hosts for which pending revisions may add a site. Protected hosts go first if a wildcard or
-// a hostless rule of their namespace would have to be closed otherwise. Namespaces get equal room.
-// For example, without a site of its own, a held admin.example.org with a password would be served by *.example.org.
+// reserveHosts returns the hosts for which pending revisions may add a site, which holds the routes of one host.
+//
+// The requests for a host without a site fall through to a wildcard or a hostless rule. For example, those for a held
+// admin.example.org with a password would reach *.example.org, whose routes would then have to be closed. Such hosts are
+// urgent, and are reserved before all others. Within each group, the namespaces take turns.
 func reserveHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {
 	if !slices.ContainsFunc(ingresses, func(i *Ingress) bool { return i.Pending != nil }) {
 		return nil

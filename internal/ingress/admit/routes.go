@@ -17,8 +17,10 @@ const (
 	minExpressionSteps = 2000
 )
 
-// PlaceRoutes adds the routes to their sites. If several have the same key, the first wins. Routes without an action are
-// skipped. The routes of snippets go to Site.Snippets instead, and are closed if they have no action.
+// PlaceRoutes adds the routes to their sites. If several have the same key, the first wins, and the others are reported
+// unless they treat requests the same way. Routes without an action are skipped.
+//
+// A route that stands for a directive of an nginx snippet goes to Site.Snippets instead, and is closed if it has no action.
 func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 	placed := make(map[model.Key]*model.Route, len(routes))
 	steps := map[model.NamespaceHost]int{}
@@ -30,9 +32,9 @@ func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 			continue
 		}
 		first := placed[r.Key()]
-		isForeignFallback := r.Path.Kind == model.Fallback && r.Host != model.AnyHost && site.Owner != r.From.Namespace
+		isDefaultBackendOfNonOwner := r.Path.Kind == model.Fallback && r.Host != model.AnyHost && site.Owner != r.From.Namespace
 		isTaken := first != nil && conflict(first, r)
-		if isForeignFallback || isTaken {
+		if isDefaultBackendOfNonOwner || isTaken {
 			problems.Add(PathTaken(r, first))
 			continue
 		}
@@ -88,12 +90,14 @@ func widen(site *model.Site) {
 	if site.Shared || site.Host == model.AnyHost {
 		return
 	}
-	needed := model.WidenAlways
+	// As in ingress-nginx, some paths are always string prefixes, and others only on a host with regular expressions.
+	// WidenAlways is the larger value, so it passes both thresholds.
+	threshold := model.WidenAlways
 	if site.HasExpressions() {
-		needed = model.WidenBesideExpressions
+		threshold = model.WidenBesideExpressions
 	}
 	for _, r := range site.Routes {
-		r.Path.Widened = r.Path.Widening >= needed
+		r.Path.Widened = r.Path.Widening >= threshold
 	}
 }
 
@@ -127,8 +131,9 @@ func (h *Hosts) AddAliases(ingresses []*Ingress, problems model.Problems) {
 	}
 }
 
-// isFreeForAlias reports whether no rule is served for a host, which must not belong to another namespace. A rule can
-// exist without being served, for example if it is from another namespace and hostOwners assigns the host to this one.
+// isFreeForAlias reports whether namespace may use host for a redirect. The caller has checked that no other namespace
+// owns the host. It is free if no Ingress has a rule for it. It also counts as free if the oldest rule is from another
+// namespace and the host is not shared, because that rule is not served. That happens if hostOwners assigns the host.
 func (h *Hosts) isFreeForAlias(namespace, host string) bool {
 	first := h.oldest[host]
 	if first == nil {

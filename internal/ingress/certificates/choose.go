@@ -24,9 +24,10 @@ type Input struct {
 	Secrets   *secrets.Index
 	// ClientCAs is keyed by host.
 	ClientCAs map[string]*secrets.ClientCA
-	Served    Served
-	Options   *parse.Options
-	Now       time.Time
+	// Served has the certificates of the previous output, which a host can keep.
+	Served  Served
+	Options *parse.Options
+	Now     time.Time
 }
 
 // Listener holds the certificates and hosts of a TLS listener. Templates read the fields, so their names are part of the
@@ -52,6 +53,8 @@ type Result struct {
 	DependsOnServed         bool
 }
 
+// chooser is the state of one call of Choose. It compares candidates: a candidate is a Secret together with the key pair
+// to serve from it. A candidate whose pair is nil, such as a missing entry of best, means "no certificate".
 type chooser struct {
 	Input
 	result   Result
@@ -62,8 +65,10 @@ type chooser struct {
 	// best has the preferred certificate of each host, and runnersUp its other usable ones.
 	best      map[string]candidate
 	runnersUp map[string][]candidate
-	// secure has the hosts that ask for TLS. unusable has those whose Secret exists but has no certificate for them, and
-	// those that lose a default certificate that they had kept.
+	// secure has the hosts that ask for TLS.
+	// unusable has the hosts whose Secret exists but has no certificate for them, and those that lose a default
+	// certificate that they had kept. If no other certificate covers such a host, it is listed in
+	// Result.NamesWithoutCertificate, so that the gate does not refuse the output for losing it.
 	secure, unusable sets.Set[string]
 }
 
@@ -155,7 +160,8 @@ func (d *chooser) provides(secret *secrets.Secret, host string) bool {
 	return pair != nil && pair.Covers(host)
 }
 
-// offer considers a Secret, which may be nil, for one name.
+// offer considers a Secret, which may be nil, for one name. If the Secret provides no certificate at all, the name gets
+// the default certificate until another Secret has one for it. A certificate that covers only other hosts is not used.
 func (d *chooser) offer(name parse.TLSName, secret *secrets.Secret) {
 	host := name.Host
 	d.secure.Insert(host)

@@ -15,7 +15,7 @@ type candidate struct {
 	secret    *secrets.Secret
 	pair      *secrets.KeyPair
 	isDefault bool
-	// kept is the served file, if pair is not the Secret's current content.
+	// kept is the file of the previous output from which pair was taken. It is nil if pair is the Secret's current content.
 	kept *certificateFile
 }
 
@@ -27,8 +27,8 @@ func (d *chooser) candidateFor(secret *secrets.Secret, host string, isDefault bo
 		return candidate{}
 	}
 	current := candidate{secret: secret, pair: secret.Pair, isDefault: isDefault}
-	matches := secret.Pair != nil && (host == "" || secret.Pair.Covers(host))
-	if matches && d.isValidNow(secret.Pair) {
+	coversHost := secret.Pair != nil && (host == "" || secret.Pair.Covers(host))
+	if coversHost && d.isValidNow(secret.Pair) {
 		return current
 	}
 	files := d.Served.filesFor(host, isDefault)
@@ -38,7 +38,7 @@ func (d *chooser) candidateFor(secret *secrets.Secret, host string, isDefault bo
 	if at < 0 {
 		return current
 	}
-	if matches && !d.isValidNow(files[at].pair()) {
+	if coversHost && !d.isValidNow(files[at].pair()) {
 		return current // for example, both have expired, so the earlier one is no better
 	}
 	return candidate{secret: secret, pair: files[at].pair(), isDefault: isDefault, kept: files[at]}
@@ -77,12 +77,15 @@ func (r *Result) renderAgainBy(t time.Time) {
 
 // reportHeldRenewals reports each TLS name whose certificate is not the newest content of its Secret. The site still
 // works, so its owner would otherwise notice only when the certificate expires.
+//
+// chosen has the certificates of each host. The default certificate (d.fallback) is also reported on its own Secret.
 func (d *chooser) reportHeldRenewals(chosen map[string][]candidate) {
 	if c := d.fallback; c.pair != nil && c.isOutdated(d.Secrets.Held) {
 		d.reportHeldRenewal(model.Origin{Object: c.secret.Object}, c.secret.String(), c.pair)
 	}
 	for _, site := range d.Hosts.Sites() {
-		// No entry of spec.tls names such a host, so the operator gets the report.
+		// A host can keep a certificate although it does not ask for TLS (d.secure). There is then no entry of spec.tls
+		// to report on, so report on the Secret, which reaches the operator.
 		if c := d.best[site.Host]; c.kept != nil && !d.secure.Has(site.Host) {
 			d.reportHeldRenewal(model.Origin{Object: c.secret.Object}, c.secret.String(), c.pair)
 		}

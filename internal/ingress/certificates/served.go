@@ -32,7 +32,8 @@ type certificateFile struct {
 	pair func() *secrets.KeyPair
 	// isDefault is true if the Secret was used as the default certificate.
 	isDefault bool
-	// suffixed is true if the file's name ends with fileSuffix.
+	// suffixed reports whether the file has a name such as shop_tls_DIGEST.pem instead of shop_tls.pem. The next output
+	// needs this to leave a kept certificate in the same file.
 	suffixed func() bool
 }
 
@@ -70,8 +71,9 @@ func Of(o *checkpoint.Output) Served {
 	return Served{served}
 }
 
-// filesFor returns the files that a host may keep. HAProxy presents the default certificate without a crt-list line, so
-// withDefault adds it for each host that it covers, and for the empty host.
+// filesFor returns the files that a host may keep. The default certificate can be served for a host that no crt-list
+// line names, so byHost may lack it. If withDefault is true, the result includes it if it covers host, or if host is "",
+// which stands for clients whose SNI matches no certificate.
 func (s Served) filesFor(host string, withDefault bool) []*certificateFile {
 	served := s.orEmpty()
 	files := served.byHost[host]

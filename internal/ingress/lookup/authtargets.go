@@ -31,11 +31,13 @@ var errAuthURLForbidden = errors.New("it is neither a Service nor a route of thi
 //	                                 namespace routes to its Service in Options.AuthURLs (trustedRoute)
 //
 // The last form also works with a fixed host. Its Service is called directly, so the route must not redirect, rewrite or
-// authenticate requests.
+// authenticate requests. Routes do not exist yet at this stage, so declaredPaths.match predicts which path gets the URL.
+// Its result isRoot means that nothing more specific than the prefix "/" matches.
 type targetFinder struct {
 	*resolver
 	ingress *admit.Ingress
-	url     *parse.AuthURL
+	// url is the auth-url of ingress. Its Host is empty if the annotation uses $host.
+	url *parse.AuthURL
 	// backends collects the backends of the Services that were found.
 	backends []*model.Backend
 }
@@ -220,7 +222,8 @@ func (f *targetFinder) byRoute(host string) (policy.Target, error) {
 			return f.byName(u)
 		}
 	}
-	// The prefix "/" is certain to lead to the authentication server only if that server has the host to itself.
+	// The prefix "/" is certain to lead to the authentication server only if that server has the host to itself. If the
+	// protected Ingress has a rule for the same host, "/" may be the application.
 	ownsHost := !f.Options.IsShared(host) && f.Hosts.OwnerOf(host) == i.Namespace
 	hasHostToItself := ownsHost && !paths.hasPatterns && !i.Names(host)
 	switch {

@@ -25,9 +25,10 @@ import (
 // is waiting for its turn in the queue, or is held because it has failed.
 type Services struct {
 	rendered map[model.Object]*corev1.Service
-	// annotations covers the rendered and the held revision.
+	// annotations decides whether forward closes a route. It combines the rendered and the held revision, so a
+	// held edit can close routes but cannot open them. A waiting revision does not count.
 	annotations map[model.Object]parse.Service
-	// closing is true for a Service if the annotations of any revision close the routes to it.
+	// closing is like Closed in annotations, but also counts a waiting revision. Package protect reads it through Protects.
 	closing map[model.Object]bool
 }
 
@@ -97,8 +98,10 @@ func declaresBackend(route *model.Route) bool {
 	return route.Path.Kind != model.Fallback || route.From.Field == "spec.defaultBackend"
 }
 
-// forward leads a route to a Service of its own namespace. The backend of a missing Service names no Service port, so
-// its requests fail until the Service's annotations and protocol have been read.
+// forward leads a route to a Service of its own namespace, or closes it if the Service's annotations require that.
+//
+// If the Service or its port is missing, the backend gets no endpoint reference, and so no servers. Otherwise, streamed
+// endpoints would send requests to a new Service before a render has read its annotations and protocol.
 func (r *resolver) forward(route *model.Route, to *networkingv1.IngressServiceBackend) {
 	from := route.From
 	name := from.Sibling("Service", to.Name)

@@ -23,7 +23,7 @@ type CanaryPath struct {
 type pathName struct {
 	namespace, host, path string
 	exact                 bool
-	// listed is true for an element of http.paths.
+	// listed is true for an element of http.paths, and false for spec.defaultBackend, for example.
 	listed bool
 }
 
@@ -33,7 +33,9 @@ func nameOf(c *parse.Claim) pathName {
 
 // Splits adds standbys and canaries to the winning routes. A standby is the Service in the default-backend annotation,
 // which gets the requests of a route without endpoints. A split that cannot be served is left out,
-// so it never closes a route. rendered is sorted oldest first.
+// so it never closes a route. It returns all paths of the canary Ingresses, even those without a main route.
+//
+// The canaries are taken from rendered, which must be sorted oldest first, because the oldest canary of a path wins.
 func Splits(in Input, rendered []*parse.Ingress, problems model.Problems) (paths []CanaryPath) {
 	r := &resolver{Input: in, problems: problems}
 	canaries := slices.DeleteFunc(slices.Clone(rendered), func(i *parse.Ingress) bool { return !i.Canary })
@@ -49,6 +51,7 @@ func Splits(in Input, rendered []*parse.Ingress, problems model.Problems) (paths
 				name.host = route.Host // spec.defaultBackend is one field for all hosts
 				routes[name] = append(routes[name], route)
 			}
+			// Rank is the index of the route's Ingress, or negative if it has none.
 			if route.Rank >= 0 && in.Ingresses[route.Rank].Standby != "" {
 				r.addStandby(route, in.Ingresses[route.Rank].Standby)
 			}
@@ -145,6 +148,7 @@ func (r *resolver) addSplit(route *model.Route, split model.Split, to *networkin
 	case r.Services.annotations[name].Closed:
 		refuse("has unsupported annotations; remove them")
 	default:
+		// Derive the split's backend from a copy of the route, so that it gets the route's settings.
 		other := *route
 		other.From = split.From
 		other.Action = model.Action{IsSplit: true}

@@ -36,6 +36,7 @@ type Ingress struct {
 	// annotation to all Ingresses of a host.
 	Closed, ClosesHosts bool
 	// HostSources is a digest of the allow and deny directives of server-snippet, if they exclude a client.
+	// Package protect closes the namespace's other routes on the host if their Ingress has a different digest.
 	HostSources string
 	// Canary is true if the Ingress asks only for some of another one's requests. Selector chooses those requests, and
 	// is nil if the canary annotations are invalid.
@@ -61,7 +62,7 @@ type Protections struct {
 // Rule has the claims for one host.
 type Rule struct {
 	From model.Origin
-	// Host is a result of RuleHost.
+	// Host is the canonical host name. It is model.AnyHost if the rule has no host, and empty if the host is invalid.
 	Host   string
 	Claims []Claim
 	// Snippets has the claims for the directives of snippets, in order.
@@ -83,11 +84,13 @@ type Claim struct {
 	Literal model.Path
 	// Listed is true for an element of http.paths.
 	Listed bool
-	// Loose is true if other controllers match a path such as /admin against /admin.php too.
+	// Loose is true if other controllers match a path such as /admin against /admin.php too. Closing the path
+	// then closes those requests as well.
 	Loose bool
 	// Targets is set for an expression. Every path that the Service receives starts with one of them. See urlpath.CleanPrefix.
 	Targets []string
 	// Indirect is true if the Ingress is meant to redirect, rewrite or authenticate requests, even if that is waived.
+	// An auth-url that leads to such a path is rejected.
 	Indirect bool
 	// outerBytes is set for a snippet's directive. It bounds the length of the pattern of the enclosing path.
 	outerBytes int
@@ -255,6 +258,8 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Ingress {
 	return i
 }
 
+// addRule adds a rule with a claim for each listed path, a claim for "/" if app-root is set, and a fallback claim if the
+// Ingress has a default backend or redirects the whole host.
 func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
 	rule := Rule{From: from, Host: RuleHost(given.Host)}
 	if rule.Host == "" {
@@ -295,6 +300,8 @@ func (p *parser) fallback(rule model.Origin, host string) Claim {
 	return c
 }
 
+// listedPath returns the claim for an element of http.paths. An invalid path also gets a claim, with Err set, so that
+// later stages can report it, and close it if it is protected.
 func (p *parser) listedPath(from model.Origin, host string, given *networkingv1.HTTPIngressPath) Claim {
 	literal, err := literalPath(given)
 	path := literal

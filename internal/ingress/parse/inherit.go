@@ -13,6 +13,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
+// Kinds is a bit set of protections. Defaults.set has those for which the fleet has a default. Kinds.Has and Defaults.Locks
+// test for any of the given kinds: d.Locks(BasicAuth|ExternalAuth) is true if either is locked.
+
 // Inheritance says how the fleet's default protections apply to an Ingress. Package lookup adds them to each of its routes.
 type Inheritance struct {
 	// Kinds are the default protections that apply. Overridden are the ones that the Ingress replaces or turns off.
@@ -154,10 +157,11 @@ func (p *parser) enforceLockedTimeouts(d *Defaults) {
 //   - Annotations that would modify an inherited authentication, such as auth-realm, are reported as overruled.
 func (p *parser) inheritProtections(d *Defaults, own map[string]string) {
 	replaced := p.replacedKinds(d, own)
-	overridden := replaced & d.set &^ d.locked
+	overridden := replaced & d.set &^ d.locked // replaced, has a default, and is not locked
 	in := Inheritance{Kinds: d.set &^ overridden, Overridden: overridden, Limits: d.limitsFor(own), Satisfy: strings.ToLower(own["satisfy"])}
 	in.Deviates = overridden != 0 || d.isRecombinedBy(in)
-	// An Ingress with auth-tls annotations but no auth-tls-secret does not inherit the CA, so its routes are closed.
+	// Use the default client certificate policy if the Ingress has none, or has tried to replace a locked one. An Ingress
+	// with auth-tls annotations but no auth-tls-secret keeps its own policy, which has no CA, so its routes are closed.
 	if in.Kinds.Has(ClientCertificates) && (p.out.Client == nil || replaced.Has(ClientCertificates)) {
 		p.out.Client = d.client
 	}

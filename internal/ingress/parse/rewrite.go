@@ -89,6 +89,7 @@ func hasGroup(text string) bool {
 // The result for a valid URL always has a location. An empty URL gives the zero target.
 func parseRedirect(url string, code int) (t target, err error) {
 	if hasGroup(url) && targetOrigin.MatchString(url) {
+		// Only a rewrite can fill in $1 to $9. Convert the URL to a replacement, in which a final "?" drops the query.
 		url, keepsQuery := strings.CutSuffix(url, "$is_args$args")
 		if !keepsQuery {
 			url += "?"
@@ -105,11 +106,11 @@ func parseRedirect(url string, code int) (t target, err error) {
 // parseReplacement parses the replacement of a rewrite, which keeps the client's query unless it ends with "?". A URL
 // as the replacement causes a redirect with the status code.
 func parseReplacement(value string, code int) (t target, err error) {
-	origin := targetOrigin.FindString(value)
+	origin := targetOrigin.FindString(value) // the scheme, host and port, or "" if value is only a path
 	// parts has the path and the query after the origin, with ${1} changed to $1. It is nil if they have unsupported text.
 	parts := targetPattern.FindStringSubmatch(bracedGroupReference.ReplaceAllString(value[len(origin):], "$$$1"))
 	url, dropsQuery := strings.CutSuffix(value, "?")
-	// A URL without groups needs no rewrite, so parse it as a plain redirect, which allows more variables, such as $uri.
+	// A rewrite does not support variables such as $uri, but a plain redirect does. Use one if the URL has no $1 to $9.
 	if parts == nil && origin != "" && !hasGroup(value) {
 		setsQuery := strings.Contains(url, "request_uri") || strings.ContainsAny(url, "?#") || strings.Contains(url, "$args")
 		if !dropsQuery && !setsQuery {
@@ -122,7 +123,8 @@ func parseReplacement(value string, code int) (t target, err error) {
 	if parts == nil || len(value) > maxTargetBytes || hasInvalidOrigin {
 		return t, withValue(value, fmt.Errorf("expected a path or a URL of up to %d bytes without escapes; use only $1 to $9 in the path, and only $scheme and $host before it", maxTargetBytes))
 	}
-	t, err = parseRedirect(origin, code) // without an origin, t has no location
+	// A URL redirects to its origin, followed by the rewritten path. Without an origin, t gets no location.
+	t, err = parseRedirect(origin, code)
 	if err != nil {
 		return target{}, err
 	}

@@ -17,7 +17,8 @@ import (
 // maxSnippetRoutes bounds the product of the paths of an Ingress and the rules of its snippets.
 const maxSnippetRoutes = 2000
 
-// completeSnippets checks the snippets against the rest of the Ingress, and applies their source lists.
+// completeSnippets checks the snippets against the rest of the Ingress, and adds their allow and deny directives to its
+// source lists. Snippets that fail the check are dropped, and count as an invalid annotation, which closes the routes.
 func (p *parser) completeSnippets(options *Options) {
 	server := &p.snippets.server
 	location := &p.snippets.location
@@ -26,6 +27,7 @@ func (p *parser) completeSnippets(options *Options) {
 	}
 	if err := p.validateSnippets(options); err != nil {
 		p.invalid = append(p.invalid, err)
+		// In nginx, the rules and the source list of a server-snippet also cover the other Ingresses of the host.
 		p.invalidForHost = p.invalidForHost || len(server.ordered()) > 0 || server.restricts()
 		p.snippets = snippets{}
 		return
@@ -46,18 +48,18 @@ func (p *parser) completeSnippets(options *Options) {
 func (p *parser) validateSnippets(options *Options) error {
 	server := &p.snippets.server
 	location := &p.snippets.location
-	rules := p.out.Source.Spec.Rules
-	shared := len(rules) == 0
+	ingressRules := p.out.Source.Spec.Rules
+	usesSharedHost := len(ingressRules) == 0 // the Ingress has only a defaultBackend, which names no host
 	routes := 0
-	for _, rule := range rules {
-		shared = shared || rule.Host == "" || options.IsShared(RuleHost(rule.Host))
+	for _, rule := range ingressRules {
+		usesSharedHost = usesSharedHost || rule.Host == "" || options.IsShared(RuleHost(rule.Host))
 		routes += len(server.ordered()) + (1+len(pathsOf(&rule)))*len(location.ordered())
 	}
 
 	switch {
-	case shared && slices.ContainsFunc(slices.Concat(server.ordered(), location.ordered()), snippetRule.returnsText):
+	case usesSharedHost && slices.ContainsFunc(slices.Concat(server.ordered(), location.ordered()), snippetRule.returnsText):
 		return errors.New("a snippet has return 200 on a host that other namespaces may use; serve that text from a Service")
-	case shared && (len(server.ordered()) > 0 || location.refuses()):
+	case usesSharedHost && (len(server.ordered()) > 0 || location.refuses()):
 		return errors.New("a snippet has a location, return or rewrite that cannot be enforced on a host that other namespaces may use; give that path an Ingress with a source list or a redirect")
 	case routes > maxSnippetRoutes:
 		return fmt.Errorf("the location, return and rewrite directives need more than %d routes; split the Ingress", maxSnippetRoutes)
@@ -80,14 +82,15 @@ func (s *snippets) redirect() target {
 	return cmp.Or(s.server.returned, s.location.returned, &snippetRule{}).target
 }
 
-// addSnippets derives the claims for the rules of the snippets.
+// addSnippets fills rule.Snippets with the claims that the snippets make on the host of one Ingress rule.
 func (p *parser) addSnippets(rule *Rule) {
 	for _, each := range p.snippets.server.ordered() {
 		each.WholeHost = true
 		rule.Snippets = append(rule.Snippets, p.snippetClaim(p.claim(p.out.At(AnnotationsField), rule.Host, model.Prefix("/")), each))
 	}
 	rules := p.snippets.location.ordered()
-	// An indirect path cannot be the target of an auth-url. A rule without a status redirects, rewrites or returns text.
+	// An auth-url must not lead to a path that is marked Indirect. A path is marked if a rule redirects, rewrites or
+	// returns text (status is 0), or if it refuses every request.
 	makesIndirect := func(r snippetRule) bool { return r.status == 0 || r.match == everyPath }
 	for at := range rule.Claims {
 		c := &rule.Claims[at]

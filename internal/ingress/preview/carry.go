@@ -39,6 +39,7 @@ var validValues = map[string]*regexp.Regexp{
 // translated, because Holdfast would take its host for a public name.
 var shortServiceURL = regexp.MustCompile(`^https?://[\w-]+\.[\w-]+(:|/|$)`)
 
+// defaultsOf returns the settings that set ingress.defaults.FIELD to value.
 func defaultsOf(field string, value any) settings {
 	return settings{"ingress": settings{"defaults": settings{field: value}}}
 }
@@ -66,6 +67,7 @@ func (in *Input) translate(data map[string]string, key string) settings {
 	case "denylist-source-range":
 		return defaultsOf("annotations", settings{key: strings.Trim(value+","+data["block-cidrs"], ",")})
 	case "block-cidrs":
+		// These networks join the default deny list, which is locked so that no Ingress can override it.
 		return merged(in.translate(data, "denylist-source-range"), defaultsOf("locked", listOf("denylist-source-range")))
 	case "service-upstream":
 		return merged(defaultsOf("annotations", settings{key: value}), settings{"ingress": settings{"serviceUpstreamNamespaces": listOf("*")}})
@@ -136,6 +138,9 @@ func translateProxies(data map[string]string) settings {
 	return settings{"trustedProxies": networks}
 }
 
+// translateHeaders returns default headers. The values of add-headers and proxy-set-headers name a ConfigMap with
+// headers, and that of hide-headers lists header names. A hidden header gets an empty value, which removes it, unless
+// add-headers sets it too.
 func (in *Input) translateHeaders(data map[string]string, key string) settings {
 	headers := in.headersIn(data[key])
 	if key == "hide-headers" {

@@ -137,7 +137,11 @@ func (p *preview) regexPathDifference(host string, l location) (message, fix str
 		return "ingress-nginx ignores the type Exact on a host with regular expressions, but Holdfast does not", "change the type if longer paths must match too"
 	}
 	site := p.decision.Fleet.Site(host)
-	// A last slash makes ingress-nginx match whole segments too. On a shared host, only ingress-nginx ignores the case.
+	// ingress-nginx reads /app as the expression ^/app and ignores case, so it also matches /apple and /APP. Holdfast
+	// agrees if the site has expressions, the path has no special characters, and one of these holds:
+	//   - The path ends with a slash, so that both match whole segments. A shared host does not qualify, because another
+	//     namespace's expression does not make Holdfast ignore case.
+	//   - Holdfast also reads the path as a string prefix.
 	matchesSegments := strings.HasSuffix(l.Path, "/") && site != nil && !site.Shared
 	endsAlike := matchesSegments || p.isStringPrefix(host, l.Path)
 	matchesAlike := endsAlike && site.HasExpressions() && !strings.ContainsAny(l.Path, `()[]$+`)
@@ -160,6 +164,7 @@ func (p *preview) reportOverlaps(host string, l location, locations []location) 
 		if other.owner == l.owner || isDuplicate {
 			continue
 		}
+		// ingress-nginx tries longer paths first, so an expression cannot hide a path that is longer than itself.
 		isHidden := len(other.Path) <= len(l.Path) && expression.MatchString(literalPrefix)
 		if !isHidden {
 			continue

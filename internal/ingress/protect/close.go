@@ -50,7 +50,7 @@ type closer struct {
 
 // closeBypasses adds closed routes for the requests that the revision protects, but that its own routes do not match.
 // For example, while a new Ingress with a password for /admin is held, an open route for / must not serve /admin.
-// If protected is false, it handles only the paths whose Service denies requests.
+// protected says whether the Ingress itself has a protection. If not, only the paths whose Service denies requests count.
 func (c closer) closeBypasses(protected bool) {
 	for _, rule := range c.revision.Rules {
 		mayUse := rule.Host != "" && c.hosts.MayUse(c.revision.Namespace, c.hosts.SiteFor(rule.Host).Host)
@@ -64,7 +64,7 @@ func (c closer) closeBypasses(protected bool) {
 			claim := &rule.Claims[at]
 			service := claim.Target()
 			if protected && claim.To != nil {
-				// Add the key in any case. Its value says whether a served revision protects the Service.
+				// Record that a protected Ingress routes to the Service. The value is true once a served revision protects it.
 				servesProtection := !c.isPending && c.revision.Protects()
 				c.services[service] = c.services[service] || servesProtection
 			}
@@ -175,7 +175,8 @@ func (c closer) closePath(s *site, from model.Origin, path model.Path) bool {
 		return false
 	}
 	if c.isDryRun {
-		// On a shared site, each namespace must pay for the row, because the others may have no room for it.
+		// Storing the route makes the path free for later Ingresses, because isRouted then finds it. Do not store a pending
+		// one on a site that several namespaces use: this namespace may get no room, so the others must count the row too.
 		isExclusive := !s.Shared && s.Host != model.AnyHost
 		if !c.isPending || isExclusive {
 			s.byKey[closed.Key()] = closed
@@ -213,7 +214,8 @@ func (c closer) recordProtectedPrefix(s *site, prefix string) {
 	s.prefixes[prefix] = cmp.Or(s.prefixes[prefix], c.revision.Object)
 }
 
-// recordProtectedTarget keeps other Ingresses from rewriting requests to a prefix of the claim's Service.
+// recordProtectedTarget keeps other Ingresses from rewriting requests to a prefix of the claim's Service. For example,
+// if /admin has a password, an open route to the same Service must not rewrite /public/admin to /admin.
 func (c closer) recordProtectedTarget(s *site, claim *parse.Claim, prefix string) {
 	key := target{claim.Target(), prefix[:min(len(prefix), maxTargetBytes)]}
 	if _, known := s.targets[key]; known || prefix == "/" || !s.rewritten[key.service] {

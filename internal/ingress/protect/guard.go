@@ -9,14 +9,16 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
-// guard gives a Guard to a route whose Service has a protected route anywhere, or that is exempt from the defaults.
-// For example, if / and a protected /admin lead to one Service, the application may read /x/..;/admin as /admin.
+// guard gives a Guard to a route whose Service has a protected route anywhere, or that is exempt from the fleet's
+// default protections. For example, if / and a protected /admin lead to one Service, the application may read
+// /x/..;/admin as /admin.
 func (p *protector) guard(s *site, r *model.Route) {
 	isProtectionServed, isProtected := p.services[r.Service()]
 	isExempt := r.Access.Defaults.Exempt != "" && !r.IsClosed()
 	if !isProtected && !isExempt {
 		return
 	}
+	// If only unserved revisions protect the Service, the guard is optional: a template without guards may still render.
 	g := &model.Guard{Optional: !isProtectionServed}
 	r.Access.Guard = g
 	if r.Traffic.Rewrite != nil {
@@ -41,6 +43,8 @@ func (p *protector) guard(s *site, r *model.Route) {
 
 	if isExempt || s.isBelowOthersProtection(r.From.Object, strings.ToLower(path)) {
 		g.LiteralSegments = segments
+		// Keep the route case-sensitive even on a site with expressions, unless it is not exempt and its own Ingress has
+		// protections. A negative Rank means that it has no Ingress.
 		g.MatchCase = isExempt || r.Rank < 0 || !p.ingresses[r.Rank].Protects()
 	}
 }
@@ -87,7 +91,7 @@ func (p *protector) narrow(s *site) {
 	}
 }
 
-// listTargets copies s.targets into the model, in sorted order.
+// listTargets copies the protected paths of the Services that get rewritten requests into the model, in sorted order.
 func (s *site) listTargets() {
 	for t, owner := range s.targets {
 		s.ProtectedTargets = append(s.ProtectedTargets, model.ProtectedTarget{Service: t.service, Ingress: owner, Prefix: t.prefix})

@@ -11,6 +11,7 @@ import (
 )
 
 // contender is a route with its sort keys, on a site with expressions. There, the first matching route wins.
+// route.Rank identifies the route's Ingress: it is the index in protector.ingresses, which is sorted oldest first.
 type contender struct {
 	route      *model.Route
 	expression *urlpath.Expression
@@ -146,8 +147,8 @@ func (r *contender) encloses(other *contender) bool {
 	return len(r.prefix) < len(other.prefix) && strings.HasPrefix(other.prefix, r.prefix)
 }
 
-// outranks reports whether r encloses other and must still get the requests that both match, because they would
-// otherwise lose a protection. It assumes that r is currently sorted before other.
+// outranks reports whether r, which is sorted before other, must stay there although it is less specific. That is the
+// case if the requests that both match would otherwise lose a protection. It does not depend on which Rank is lower.
 // For example, a rate limit or a deny list on /api must not lift the password on /(api|web)/admin.
 func (r *contender) outranks(other *contender) bool {
 	switch {
@@ -188,8 +189,8 @@ func raiseLast(routes []contender) {
 	}
 }
 
-// orderShared reorders routes from byLength, so that a namespace cannot take the paths of another with a long
-// expression. The longest prefix wins, and then the namespace that has used that prefix the longest.
+// orderShared reorders routes that are sorted byLength, so that a namespace cannot take the paths of another with a long
+// expression. An exact path wins, then the longest prefix, and then the namespace with the oldest Ingress for that prefix.
 func (p *protector) orderShared(all []contender) {
 	p.closeOutranked(all)
 

@@ -54,13 +54,15 @@ type site struct {
 	// They are recorded only for the Services in rewritten, which get rewritten requests.
 	targets   map[target]model.Object
 	rewritten map[model.Object]bool
-	// patterns has, by Service, the Ingresses that protect an expression with variable text before its end.
+	// patterns has, by Service, the Ingresses that protect an expression with variable text before its end, such as
+	// /users/[^/]+/edit.
 	patterns map[model.Object][]model.Object
 	// shadows has, by namespace, the protections that close overlapping routes of other Ingresses; see shadow.
 	// servedShadows counts those of served revisions, which maxShadows limits.
 	shadows       map[string][]shadow
 	servedShadows map[string]int
-	// overflow has, by namespace, the common start of the protected paths for whose rows there was no room.
+	// overflow has, by namespace, the common start of the protected paths for whose rows there was no room. The
+	// namespace's routes that overlap it are closed instead.
 	overflow map[string]string
 	// hostSources has, by namespace, the oldest revision that restricts client addresses for the whole host.
 	hostSources map[string]*parse.Ingress
@@ -87,15 +89,15 @@ func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(
 	p.protectSplits()
 	for _, each := range hosts.Sites() {
 		s := cmp.Or(p.sites[each], &site{Site: each})
-		p.confineChallenges(s)
+		p.confineChallenges(s) // an ACME route that skips a snippet serves only its exact path
 		for _, r := range s.Routes {
 			p.closeIfShadowed(s, r)
 			p.closeIfLacksHostSources(s, r)
 			p.guard(s, r)
 		}
 
-		p.narrow(s)
-		p.reserveChallenges(s)
+		p.narrow(s)            // /app must not match a protected /apple
+		p.reserveChallenges(s) // on a shared host, another namespace's / must not get the owner's ACME challenges
 		s.listTargets()
 		p.order(s)
 		p.orderSnippets(s)
@@ -115,6 +117,8 @@ func newProtector(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtect
 	}
 }
 
+// closeBypassesOf handles both the served and the pending revision, so that a new protection closes its paths even while
+// it is held. A Withdrawn revision, which a held edit has closed, counts as protected.
 func (p *protector) closeBypassesOf(i *admit.Ingress) {
 	if i.Served {
 		closer{protector: p, revision: i.Ingress, rank: i.Rank}.closeBypasses(p.protects(i.Ingress) || i.Withdrawn)
@@ -160,7 +164,7 @@ func (p *protector) isProtected(r *model.Route) bool {
 	if r.IsClosed() {
 		return true
 	}
-	hasIngress := r.Rank >= 0
+	hasIngress := r.Rank >= 0 // Rank is an index into p.ingresses, or -1, for example for the fleet's default backend
 	return hasIngress && p.protects(p.ingresses[r.Rank].Ingress)
 }
 

@@ -47,8 +47,10 @@ func (c closer) protectSnippets(rule parse.Rule, protected bool) {
 }
 
 // protectDirectives records the targets of a rule's rewrites. It also adds the refusals of its server-snippet to s.pending,
-// unless the served revision already enforces them.
+// unless the served revision already enforces them. orderSnippets later places s.pending among the site's routes. For
+// example, while an edit that adds "location /admin { deny all; }" is held, requests for /admin are already refused.
 func (c closer) protectDirectives(s *site, rule parse.Rule) {
+	// c.revision may be a pending revision of this Ingress. Refusals is a digest of the snippets.
 	served := c.ingresses[c.rank]
 	isEnforced := served.Served && served.Refusals == c.revision.Refusals && served.Names(rule.Host)
 	for at := range rule.Snippets {
@@ -60,6 +62,7 @@ func (c closer) protectDirectives(s *site, rule parse.Rule) {
 		if isEnforced || !refusesForHost {
 			continue
 		}
+		// The rows of pending revisions have a size budget. If this one does not fit, the overlapping routes are closed instead.
 		if c.spend(s, claim.Path, 2*len(claim.Path.Expression.Pattern)) {
 			c.sequence++
 			s.pending = append(s.pending, &model.Route{From: claim.From, Host: s.Host, Path: claim.Path, Action: claim.Action, Rank: c.rank, Sequence: c.sequence})
@@ -85,6 +88,7 @@ func (p *protector) closeExceptChallenge(s *site, r *model.Route) []*model.Route
 		return nil
 	}
 	closeRoute(r)
+	// Add no route if r names no challenge, if it was closed before this call, or if the exact path has a route.
 	if exact.Path.Value == "" || exact.IsClosed() || p.siteFor(s.Host).byKey[exact.Key()] != nil {
 		return nil
 	}
@@ -95,7 +99,7 @@ func (p *protector) closeExceptChallenge(s *site, r *model.Route) []*model.Route
 // does not repeat.
 func (p *protector) lacksHostSources(s *site, r *model.Route) bool {
 	source := s.hostSources[r.From.Namespace]
-	if source == nil || r.Rank < 0 {
+	if source == nil || r.Rank < 0 { // a negative rank means that the route has no Ingress
 		return false
 	}
 	return source.Object != r.From.Object && source.HostSources != p.ingresses[r.Rank].HostSources

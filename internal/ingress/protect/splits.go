@@ -17,8 +17,9 @@ import (
 // web then counts as protected, so that / gets a guard. If / also rewrites paths, a guard is not enough, and the canary
 // is removed.
 func (p *protector) protectSplits() {
-	// mainServices maps each Service to the main Services of the protected routes that lead to it. Two are enough to find one that
-	// differs from any given Service.
+	// 1. Map each Service to the main Services of the protected routes that lead to it, directly or through a split. In the
+	// example, admin maps to itself. Step 2 only looks for an entry that differs from one Service, so two entries are enough.
+	// The keys of p.services are the Services of protected Ingresses. The splits of protected routes are added to them.
 	mainServices := map[model.Object][]model.Object{}
 	add := func(service, mainService model.Object) {
 		if len(mainServices[service]) < 2 && !slices.Contains(mainServices[service], mainService) {
@@ -38,6 +39,7 @@ func (p *protector) protectSplits() {
 		}
 	}
 
+	// 2. Remove each split that a guard cannot make safe. If a remaining split reaches a protected Service, guard its route.
 	for _, host := range fleet.Sites {
 		for _, r := range host.WithSnippets() {
 			r.Action.Splits = slices.DeleteFunc(r.Action.Splits, func(split model.Split) bool {
@@ -58,6 +60,8 @@ func (p *protector) protectSplits() {
 // opensDetour reports whether a split must be removed, because a rewrite or an expression could bypass a guard. reachesProtected is
 // true if a protected route with another main Service also leads to the split's Service.
 func (p *protector) opensDetour(host *model.Site, r *model.Route, splitService model.Object, reachesProtected bool) bool {
+	// s.rewritten has the Services that get rewritten requests. s.patterns has those with a protected expression such as
+	// /users/[^/]+/edit. Without either, guards are enough.
 	s := p.sites[host]
 	if s == nil || len(s.rewritten)+len(s.patterns) == 0 {
 		return false
@@ -67,6 +71,7 @@ func (p *protector) opensDetour(host *model.Site, r *model.Route, splitService m
 		return p.isProtected(protected) && (open.Traffic.Rewrite != nil || len(s.patterns[protected.Service()]) > 0)
 	}
 	return slices.ContainsFunc(s.WithSnippets(), func(other *model.Route) bool {
+		// Compare only with routes of the same namespace that have another Ingress (Rank) and another main Service.
 		if other.Rank == r.Rank || other.From.Namespace != r.From.Namespace || other.Service() == r.Service() {
 			return false
 		}

@@ -125,14 +125,18 @@ func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
 		switch e := r.Path.Expression; {
 		case e != nil:
 			if e.MaxPathBytes > 0 {
+				// The work to match this expression grows with the path, so an earlier row rejects longer paths.
 				add(ignoreCase, fmt.Sprintf("(?=%s).{%d}", urlpath.QuoteLiteral(e.Prefix), e.MaxPathBytes+1), pathTooLong)
 			}
 			add(flags, e.Pattern, w.values[r]+encodeRewrite(r.Traffic.Rewrite, e))
 		case !hasExpressions[r.From.Namespace]:
+			// The row only ends the scan, so that a later expression of another namespace cannot take the request.
 			add("", ordinaryPattern(r.Path), keepRoute)
 		case len(urlpath.Decode(r.Path.Value)) > MaxScannedPathBytes:
+			// The pattern is truncated and also matches other paths, so it must not select this route.
 			add(flags, ordinaryPattern(r.Path), keepRoute)
 		default:
+			// The row repeats the route, because it may match requests that the literal path does not, such as /APP for /app.
 			add(flags, ordinaryPattern(r.Path), copiedRoute+w.values[r])
 		}
 	}
@@ -171,6 +175,7 @@ func ExpressionOf(p model.Path) *urlpath.Expression {
 }
 
 // ordinaryPattern returns the pattern for a literal path. It never equals the pattern of a declared expression.
+// A string prefix, such as a widened /app that also matches /apple, is written as the lookahead (?=/app).
 func ordinaryPattern(p model.Path) string {
 	path := urlpath.Decode(p.Value)
 	switch {

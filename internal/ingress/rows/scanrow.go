@@ -12,12 +12,13 @@ import (
 
 // ScanRow is a row of a map whose keys are regular expressions.
 type ScanRow struct {
+	// Key is the pattern without the host, and Value is the route.
 	// Value is empty if a match keeps the route that the maps of exact paths and prefixes have chosen.
 	Key, Value string
 	// Start begins every decoded path that matches. rest is the remainder of the pattern.
 	Start, rest string
 	ignoresCase bool
-	// copied means that the route also has a row in one of those maps.
+	// copied means that the route also has a row in the map of exact paths or of prefixes.
 	copied bool
 	// outer is set for a directive of an nginx snippet. It has the enclosing path or location, which must match too.
 	outer []ScanRow
@@ -54,7 +55,7 @@ func (r *ScanRow) matchOwn(path string) (possible, certain bool) {
 	}
 	// For these few endings of a pattern, the result is certain without evaluating a regular expression.
 	switch rest := path[len(start):]; r.rest {
-	case "", ")", ".*", "(.*)":
+	case "", ")", ".*", "(.*)": // anything may follow; ")" ends the lookahead of a string prefix, as in (?=/app)
 		return true, true
 	case `\z`, "$":
 		return rest == "", true

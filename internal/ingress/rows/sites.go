@@ -40,8 +40,10 @@ type Maps map[string]plan.Map
 
 // Site has the routes of one host, as values for ReadRoute.
 type Site struct {
+	// Fallback is the route for the requests that match no path.
 	Host, Fallback string
-	// Exact and Prefixes are keyed by path. A prefix is compared with the request's path plus a slash.
+	// Exact and Prefixes are keyed by path. A prefix is compared with the request's path plus a slash, so the key
+	// /app/ matches /app and /app/x, whereas the key /app also matches /apple.
 	Exact, Prefixes map[string]string
 	// Scan has the rows of the regex maps. They are tried in order, and a match can override the other routes.
 	Scan []ScanRow
@@ -89,6 +91,8 @@ func (s *Site) WithoutChallenges() *Site {
 	maps.DeleteFunc(other.Exact, func(path, _ string) bool { return urlpath.IsChallenge(path) })
 	maps.DeleteFunc(other.Prefixes, func(path, _ string) bool { return isChallenge(path) })
 	other.Scan = slices.DeleteFunc(slices.Clone(s.Scan), func(row ScanRow) bool {
+		// A Scan row stands for a path of Exact or Prefixes if it repeats that path's route (copied), or defers to it
+		// (empty Value). Start is then the path.
 		isLiteral := row.copied || row.Value == ""
 		return isLiteral && isChallenge(row.Start)
 	})
@@ -129,7 +133,7 @@ func (m Maps) Sites(wanted func(host string) bool) map[string]*Site {
 				}
 				continue
 			}
-			if site == nil || value == pathTooLong {
+			if site == nil || value == pathTooLong { // that value rejects long requests, and is not a route
 				continue
 			}
 			switch file {

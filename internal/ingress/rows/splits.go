@@ -8,13 +8,15 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 )
 
-// addSplits writes one row for each split, so that a step of a rollout is atomic. The row starts with
+// addSplits writes one row for each Split of a route, so that a step of a rollout is atomic. The row starts with
 // backend|namespace|Ingress|Service, like that of a route.
 // For a canary, it continues with weight|total|sticky|header|cookie|digest of the header's value|ID of its pattern.
 func (s *settings) addSplits(a *model.Action) {
-	// The flag for splits is called "share" in stored outputs and installed templates. On the backend of a split, flagIf
-	// also causes a profile, which names the split in logs and metrics. The route that is split gets only the flag,
-	// because a profile would replace its backend and lose that backend's connections.
+	// The flag for splits is called "share" in stored outputs and installed templates. Both sides get it:
+	//   - The second backend (a.IsSplit) gets it through flagIf, which also selects a profile. That profile's rules name
+	//     the split in logs and metrics.
+	//   - The route that is split (a.Splits) gets only the flag, because a profile would replace its backend and lose
+	//     that backend's connections.
 	s.flagIf(a.IsSplit, "share")
 	if len(a.Splits) > 0 {
 		s.flags = append(s.flags, "share")

@@ -178,7 +178,7 @@ func (w *writer) addRoute(r *model.Route) {
 	w.values[r] = value
 	isLiteral := r.Path.Kind != model.Expression && r.Path.Kind != model.Fallback
 	if !isLiteral || r.Path.Shadow {
-		return // its row belongs in the hosts map or in a map of regular expressions
+		return // a fallback goes into the hosts map, and an expression or a shadow path into a map of regular expressions
 	}
 	if r.Path.Kind == model.Exact {
 		w.Exact = append(w.Exact, Path{Match: key, Backend: BackendOf(r), Ingress: r.From.Object})
@@ -197,7 +197,12 @@ func (w *writer) addRoute(r *model.Route) {
 //
 //	backend|namespace|Ingress|Service|ID|,flag,flag,|ID of the path
 //
-// A guarded route has one more field: its number of literal segments,
+// The two IDs start the keys of the route's rows in the settings map: the first for the settings of its Ingress, and the
+// second for those of this path alone. A closed route has no settings, and uses these fields differently:
+//   - If a snippet chose its status code, that code is the only flag.
+//   - If it is suspended, that is, closed until its protections can be enforced, the ID names their revision.
+//
+// A guarded route has one more field: the number of leading path segments that a request must spell literally,
 // after a "+" if separators must be literal too.
 func valueOf(r *model.Route, s *settings) string {
 	name := r.From.Name

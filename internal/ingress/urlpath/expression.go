@@ -80,8 +80,9 @@ func ParseExpression(source string, exact bool) (*Expression, error) {
 	return e, nil
 }
 
-// limitWork sets Steps and MaxPathBytes. If the work is the same for an empty and a long path, paths need no limit.
-// Otherwise it takes the highest limit that fits.
+// limitWork sets Steps and MaxPathBytes. backtracking(tree, matched, n) estimates the work of the whole expression on a
+// path of n bytes. If that is the same for an empty and a long path, paths need no limit. Otherwise limitWork takes the
+// highest of pathLimits that keeps the work below maxExpressionSteps.
 func (e *Expression) limitWork(tree *syntax.Regexp) error {
 	if steps := backtracking(tree, matched, 0).steps; steps < maxExpressionSteps && steps == backtracking(tree, matched, pathLimits[0]).steps {
 		e.Steps = steps
@@ -204,7 +205,7 @@ func (p *expressionPrinter) printClass(ranges []rune) {
 	p.WriteString("[")
 	if len(ranges) > 0 && ranges[len(ranges)-1] == unicode.MaxRune {
 		p.WriteString("^")
-		// Turn the ranges into the gaps between them.
+		// The parser stores [^a] as the ranges 0 to a-1 and a+1 to MaxRune. Turn the ranges into the gaps between them.
 		ranges = slices.Concat([]rune{-1}, ranges[:len(ranges)-1])
 		for i := 0; i < len(ranges); i += 2 {
 			ranges[i]++
@@ -260,8 +261,8 @@ func QuoteLiteral(text string) string {
 // maxStarts bounds the result of startsOf.
 const maxStarts = 16
 
-// startsOf returns prefixes such that every match begins with one of them. complete is true if they are whole matches. The
-// end of the path counts as a slash.
+// startsOf returns prefixes such that every match begins with one of them. complete is true if they are whole matches, so
+// that the starts of what follows re can be appended. The end of the path counts as a slash: /app$ gives /app/.
 func startsOf(re *syntax.Regexp) (starts []string, complete bool) {
 	switch re.Op {
 	case syntax.OpEmptyMatch, syntax.OpBeginText, syntax.OpWordBoundary:

@@ -16,6 +16,8 @@ func ParseSearch(source string, ignoreCase bool) (*Expression, error) {
 	if strings.HasSuffix(source, "(.*)$") {
 		source = strings.TrimSuffix(source, "$") // it has no effect, except on Steps, the estimated cost of matching
 	}
+	// An Expression matches only at the start of a path, so a search needs a leading .*?. Validate the source alone
+	// first, because the added group would make an unbalanced one such as "a)(b" valid.
 	e, err := ParseExpression(source, false)
 	if err == nil && !needsNoSearch.MatchString(source) {
 		e, err = ParseExpression(".*?(?:"+source+")", false)
@@ -36,7 +38,8 @@ var (
 	groupStart = regexp.MustCompile(`\(\??`)
 	// needsNoSearch matches an expression that starts with ^ or .*, and so needs no leading .*? to match anywhere.
 	needsNoSearch = regexp.MustCompile(`^\^|^(\.\*|\(\.\*\))[^|]*$`)
-	// segmentStart matches (^|/) before a required character. A path starts with a slash, so the ^ never applies.
+	// segmentStart matches a leading (^|/) or (/|^) before a required dot or word character. A path starts with a slash
+	// and not with that character, so the ^ can be dropped. The two groups capture the text around the alternatives.
 	segmentStart = regexp.MustCompile(`^(\((?:\?:)?)(?:\^\|/|/\|\^)(\)(?:\\\.|\w)(?:[^?*{]|$))`)
 )
 

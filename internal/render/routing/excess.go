@@ -7,13 +7,16 @@ import (
 
 // Excess is a loss beyond spec.rollout.maxRemovedPercent.
 type Excess struct {
-	// Subject identifies what would be lost. Message describes it without route keys, which can be credentials.
+	// Subject identifies the loss. It is hashed into the ID of the refusal, so an override allows only this loss.
+	// Message describes the loss without route keys, which can be credentials.
 	Subject, Message string
 }
 
 // ExcessRemovals is the gate's rule for a new template. It returns nil if the proposal may replace the served table.
 // It compares counts, so that a template may rename its backends and map keys. unusable are the TLS names whose Secret
-// has no valid certificate.
+// has no valid certificate. percent is spec.rollout.maxRemovedPercent.
+//
+// Backends that are merged into another one, or whose traffic split has ended, do not count as removed.
 func ExcessRemovals(served, proposal *Table, unusable []string, percent int) *Excess {
 	before := served.Counts()
 	after := proposal.Counts()

@@ -6,30 +6,33 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 )
 
-// spareBackends returns the backends of before that can be empty or gone without failing a request. Only traffic
-// splits (see model.Split) use such a backend, and in after, each of their routes has servers of its own or is
-// closed.
+// spareBackends returns the backends of before that can be empty or gone without failing a request. A backend is spare if:
+//
+//   - only traffic splits use it (see model.Split), and
+//   - in after, each route with such a split is closed, or has servers in its main backend.
+//
+// For example, the backend of a canary Ingress is spare while the Service of the main Ingress has servers.
 func spareBackends(before, after *Table) sets.Set[string] {
 	splits := rows.Maps(before.plan.Maps).Splits()
 	if len(splits) == 0 {
 		return nil
 	}
-	spare := sets.New[string]()
+	usedBySplits := sets.New[string]()
 	needed := sets.New[string]()
 	for path, m := range before.maps {
 		for _, row := range m.entries {
 			key := rows.ReadKey(row.Key)
 			if m.backends[key] == "" {
-				continue
+				continue // the row is not a route
 			}
 			needed.Insert(m.backends[key])
 			for _, split := range splits[rows.ReadRoute(row.Value).PathID] {
-				spare.Insert(split.Backend)
-				if own := after.backendOf(path, key); own != rows.ClosedBackend && after.servers(own) == 0 {
+				usedBySplits.Insert(split.Backend)
+				if mainBackend := after.backendOf(path, key); mainBackend != rows.ClosedBackend && after.servers(mainBackend) == 0 {
 					needed.Insert(split.Backend)
 				}
 			}
 		}
 	}
-	return spare.Difference(needed)
+	return usedBySplits.Difference(needed)
 }

@@ -10,6 +10,9 @@ import (
 // CheckpointSummary holds the names and digests of a checkpoint that verification needs. It has no
 // content, so it takes a few KiB regardless of the checkpoint's size. It shares no memory with the
 // object it was built from.
+//
+// Below, the payload is spec.retainedPlan. It holds the plan, and declares the artifacts: the output's files other than
+// the configuration.
 type CheckpointSummary struct {
 	Meta
 	TemplateLabel, RetainedFor string
@@ -25,7 +28,8 @@ type CheckpointSummary struct {
 	// Descriptors lists the declared artifacts in canonical order. It is empty if the payload
 	// cannot be decoded.
 	Descriptors []Descriptor
-	// StoredEvidence is the evidence field of the payload, or empty if there is none.
+	// StoredEvidence is the digest of the whole output that the payload declares (see Evidence). It is empty if
+	// there is none, as in HAPTIC's checkpoints.
 	StoredEvidence string
 
 	// hashState is the state of the content checksum after the configuration, which is its first
@@ -38,7 +42,8 @@ type CheckpointSummary struct {
 	planReadable bool
 	planJSON     Sum
 	files        []planFile
-	// blobs holds the digests of the blobs that the configuration refers to.
+	// blobs holds the digests of the blobs that the configuration refers to. A blob is a downloaded file that is not
+	// stored in Kubernetes.
 	blobs []string
 	findings
 }

@@ -33,6 +33,9 @@ type EffectiveIntent struct {
 // Effective returns the intent that the next term would adopt when it claims the retained-state
 // Lease. HAPTIC 0.7 and later recover from the same intent. If the claim would fail, there is no
 // effective intent.
+//
+// There are two candidates: the intent on the retained-state Lease, and the legacy intent that HAPTIC 0.5
+// and 0.6 wrote to the leader-election Lease. inheritedIntent chooses between them.
 func Effective(election ElectionLease, retained RetainedLease, templateUID string) EffectiveIntent {
 	problem := validateStoredIntent("retained-state lease", retained.Intent, templateUID)
 	hasOtherOwner := retained.Exists && retained.Owner.UID != templateUID
@@ -40,7 +43,8 @@ func Effective(election ElectionLease, retained RetainedLease, templateUID strin
 		problem = &ForeignError{Lease: "retained-state lease", Template: retained.Owner}
 	}
 	effective := EffectiveIntent{Problem: errors.Join(problem, validateStoredIntent("legacy intent on the leader-election lease", election.LegacyIntent, templateUID))}
-	// A claim can overwrite the intent of a deleted template, so with a foreign intent, a legacy intent may still apply.
+	// A problem with the retained-state Lease makes the claim fail. The exception is an intent of another template: a
+	// claim overwrites it if that template was deleted, so the legacy intent may still apply.
 	if problem != nil && !retained.Intent.isForeign(templateUID) {
 		return effective
 	}

@@ -7,9 +7,11 @@ type Inputs struct {
 	Template string `json:"template,omitempty"`
 	// HTTPResources references the body of each HTTP resource, by the hash of its URL.
 	HTTPResources map[string]string `json:"httpResources,omitempty"`
-	// Index references the list of the pieces that have the objects and the held changes.
+	// Index references the list of pieces. A piece is a group of watched objects that is stored in one Secret. Together,
+	// the pieces have the rendered objects and the held changes.
 	Index string `json:"index,omitempty"`
-	// Override is an opaque ID of the last override annotation that lifted a refusal.
+	// Override is the hash of the last override annotation with which the operator let an output pass that the gate had
+	// refused. The IDs of later refusals depend on it, so the same annotation does not work twice.
 	Override string `json:"override,omitempty"`
 	// Release is the version of the controller that rendered the output.
 	Release string `json:"release,omitempty"`

@@ -75,12 +75,12 @@ type Evidence struct {
 
 // With returns evidence that also covers a pod. It does not modify e.
 //
-// The first matching rule applies:
+// It widens the evidence by adding a checksum, by moving Since back, or both. The first matching rule applies:
 //
 //  1. A terminating pod is ignored.
-//  2. A pod that is overdue, unverified or a canary could run any output. So could a pod for which the list has no room.
-//  3. A NotReady pod without a known output could get any output since its creation.
-//  4. Any other pod runs its Checksum, or an output since it fell Behind.
+//  2. A pod that is overdue, unverified or a canary could run any output, so it adds "". So does any pod if the list is full.
+//  3. A NotReady pod without a known output only moves Since back to its creation.
+//  4. Any other pod adds its Checksum. If it is Behind, it may have loaded a later output, so Since moves back to that time.
 func (e Evidence) With(p *Pod) Evidence {
 	checksum := p.Checksum
 	mayRunAnyOutput := p.State != PodCurrent && p.State != ""
@@ -197,7 +197,8 @@ func Serving(pods []Pod) Verdict {
 // StartFailure returns a False verdict if Kubernetes cannot start pods of the current pod template. found is false if
 // the pods do not show such a failure.
 //
-// A stuck pod is such a failure, unless a Ready pod shows that a replacement would start. That pod must have:
+// A pod is stuck if it has a StartError and is not terminating. That is such a failure, unless a Ready pod shows that
+// a replacement would start. The Ready pod must have:
 //
 //   - a newer revision, or
 //   - the same revision, and be no older than the stuck pod, or

@@ -134,9 +134,9 @@ func (r *Report) SetPods(pods []Pod) {
 	r.Pods = pods
 }
 
-// Succeed prepares r to replace the stored report, which may be nil. Whatever has not changed keeps its time, and the
-// rest gets now. A leader that has no output or rehearsal yet keeps those of its predecessor. The lists and texts are
-// cut to their bounds.
+// Succeed prepares r to replace the stored report, which may be nil. A verdict with the same status, and an input that
+// is still held, keep their Since. The others get now. A leader that has no output yet keeps the stored Routing,
+// EmptyBackends and Held, and one without a rehearsal keeps the stored one. The lists and texts are cut to their bounds.
 func (r *Report) Succeed(stored *Report, now time.Time) {
 	if stored == nil || stored.TemplateUID != r.TemplateUID {
 		stored = &Report{}
@@ -229,6 +229,7 @@ func (r *Report) bound() {
 	if len(r.Evidence.Checksums) > MaxListed {
 		r.Evidence.Checksums = []string{""} // any output
 	}
+	// Before pods are cut from the list, add the outputs that they could be running to Evidence.
 	for i := MaxListed; i < len(r.Pods); i++ {
 		r.Evidence = r.Evidence.With(&r.Pods[i])
 	}

@@ -22,6 +22,7 @@ import (
 //
 //  1. If referenced files have not been seen, the Evaluation lists them in UnreadFiles, and the caller fetches them.
 //  2. If the content checksum is not cached, the Evaluation has a PendingChecksum, and the caller computes it.
+//     The cache key is the evidence digest, which can be computed from the files' digests without their content.
 //  3. With both, the verdict is final until an object changes.
 //
 // Each result that the caller supplies marks the checkpoint as stale, so the next Update continues.
@@ -129,8 +130,8 @@ func (n *Namespace) evaluate(entry *checkpointEntry) *Evaluation {
 	return result
 }
 
-// maxKeptUnpromoted is the number of checkpoints of one template up to which the verifications of its unpromoted
-// checkpoints are cached too.
+// maxKeptUnpromoted bounds the memory for cached verifications. If a template has more checkpoints than this, only
+// the verifications of promoted checkpoints are cached.
 const maxKeptUnpromoted = 8
 
 // verification is the result of checking a checkpoint against its files, its template and the
@@ -150,8 +151,7 @@ type verification struct {
 // verify verifies a checkpoint, and lists in result the data that the caller must still supply.
 //
 // Every write of a Lease evaluates the checkpoints again, and a checkpoint can have thousands of files. A complete
-// verification is therefore kept until one of its inputs changes. To bound the memory, this applies
-// to unpromoted checkpoints only while the template has few checkpoints.
+// verification is therefore kept until one of its inputs changes. For unpromoted checkpoints, see maxKeptUnpromoted.
 func (n *Namespace) verify(entry *checkpointEntry, template checkpoint.Template, pointer *checkpoint.Pointer, result *Evaluation) *verification {
 	v := &verification{template: template, modified: entry.modified}
 	pendingEvidence := "" // the evidence digest, if its content checksum is not yet known
@@ -198,7 +198,8 @@ func (n *Namespace) verify(entry *checkpointEntry, template checkpoint.Template,
 	return v
 }
 
-// child looks up a file that a checkpoint references.
+// child looks up a file that a checkpoint references. A file that has not been seen is Pending until it is known
+// to be missing or unreadable.
 func (n *Namespace) child(r *checkpointEntry, key File) (*storedFile, checkpoint.Presence) {
 	if f := n.files[key]; f != nil && f.child != nil {
 		return f.child, checkpoint.Present

@@ -196,7 +196,8 @@ func (c *Checkpoint) unverifiedAccess(live *Live) (changed sets.Set[string], rea
 	return changed, "", ""
 }
 
-// evidence returns what the last report says about the pods that may be Ready now.
+// evidence returns what the last report says about the pods that may be Ready now: each runs one of Evidence.Checksums,
+// or an output that was intended or tested since the time Evidence.Since.
 func (l Live) evidence() fleetstatus.Evidence {
 	if l.Report == nil {
 		return fleetstatus.Evidence{}
@@ -244,8 +245,9 @@ func (l Live) runningOutputs(evidence fleetstatus.Evidence) sets.Set[string] {
 	return outputs
 }
 
-// addOutputsFromTrail completes outputs if the history no longer reaches back to the evidence. The access trail is longer
-// but has no times, so all of its outputs count from the first one that a pod has reported. A pod that has reported no
+// addOutputsFromTrail completes outputs if the history no longer reaches back to the evidence. The access trail lists more
+// outputs, oldest first, but has no times. Pods may therefore run the first output that any pod has reported, or any later
+// one. For example, the trail "c1;c2 shop/web;c3;" and a pod that reported c2 add c2 and c3. A pod that has reported no
 // output may run an even older one, which is unknown.
 func (l Live) addOutputsFromTrail(outputs sets.Set[string], evidence fleetstatus.Evidence) {
 	reached := false

@@ -12,6 +12,8 @@ import (
 // HAProxy's check accepts outputs that pods cannot load, and templates that break traffic. A new template, and any
 // part of a batch that pods rejected, therefore go to one pod first. See docs/concepts/canary.md.
 //
+// Once a canary has ended, the next Record effect returns its pod to the intended output. m.record schedules that effect.
+//
 // A template that fails its canary stays rejected until the operator sets the override annotation to Canary.Refusal. It
 // then gets another canary without probes, in which the pod only has to load the output.
 
@@ -50,8 +52,8 @@ func (m *Machine) runCanary(ev *evaluation) {
 }
 
 // newCanaryRecord describes a proposal's canary for the intent, which has room for only one. A canary that tests only
-// objects therefore carries the template's last canary with it. One that tests a template continues from that
-// revision's last canary, if there is one.
+// objects therefore keeps the template's last canary in Displaced, where OfTemplate finds it. A canary that tests a
+// template continues from that revision's last canary, if there is one.
 func (m *Machine) newCanaryRecord(ev *evaluation, testsTemplate bool) fencing.Canary {
 	record := fencing.Canary{Template: ev.attempt.Template, Generation: m.latest.Policy.Generation, Since: m.now.UTC().Truncate(time.Second)}
 	switch last := m.canaryOf(record.Template); {

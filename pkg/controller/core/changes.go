@@ -15,7 +15,7 @@ import (
 type change struct {
 	render.Change
 	since time.Time
-	// hold is nil while the change waits.
+	// hold has the last failure and the schedule of its retry. It is nil while the change waits for a verdict.
 	hold *hold
 	// failedHash is the ContentHash of the revision that has failed. It is empty if the newest revision is untried.
 	failedHash string
@@ -38,8 +38,8 @@ func (c *change) update(next render.Change) {
 	c.Change = next
 }
 
-// cluster returns the objects to compare the base with, or nil if they are not known yet. They are those that the
-// base's template watches, unless only the newest template can be loaded.
+// cluster returns the cluster's current objects, or nil if they are not known yet. Each template revision selects its own
+// objects. The base's template is used, unless it is lost or only the newest template can be loaded.
 func (m *Machine) cluster() *Source {
 	ofBase := m.source(cmp.Or(m.base.Template, m.latest.Newest.Template))
 	switch {
@@ -77,8 +77,8 @@ func (m *Machine) syncChanges() {
 			d.Old = nil
 		}
 		known := m.changes[d.Key]
-		wasRefused := known != nil && known.hold.lacksRoom()
-		if wasRefused && IsStub(d.Old) {
+		heldForCapacity := known != nil && known.hold.lacksRoom()
+		if heldForCapacity && IsStub(d.Old) {
 			d.Old = nil // treat it as new, because an unverified object is in every proposal and would escape its hold
 		}
 		switch {

@@ -138,7 +138,8 @@ func (m *Machine) startFallback() {
 	}
 }
 
-// failFallback handles the failure of a fallback, or of the base alone, which starts the fallbacks.
+// failFallback handles the failure of a batch of the kind fallback. If no fallbacks are planned yet, that batch was
+// the base alone, and its failure starts the search.
 func (m *Machine) failFallback(ev *evaluation, failure *build.Failure) {
 	m.requeue(ev)
 	m.rejected = m.rejected || failure.Reason == ReasonLoadFailed
@@ -152,7 +153,8 @@ func (m *Machine) failFallback(ev *evaluation, failure *build.Failure) {
 	m.dropFallback(ev.batch, failure)
 }
 
-// dropFallback removes a failed fallback, and blocks the leader if it was the last.
+// dropFallback removes a failed fallback, and blocks the leader if it was the last. The leader is blocked with the
+// search's first failure, which m.cause keeps.
 func (m *Machine) dropFallback(b batch, failure *build.Failure) {
 	m.cause = cmp.Or(m.cause, failure)
 	m.fallbacks = slices.DeleteFunc(m.fallbacks, b.repeats)
@@ -179,6 +181,9 @@ func (m *Machine) omit(ev *evaluation, failure *build.Failure) bool {
 }
 
 // omitRefused takes out all changes that the capacity check has refused. It reports whether any of them was still in.
+//
+// A refused change is normally reverted. If the base's objects are lost (nil), there is no revision to revert to, so
+// the object is left out. The gate must then agree, unless the capacity check has marked the object as Expendable.
 func (m *Machine) omitRefused(ev *evaluation, refusals map[Key]*build.Failure) bool {
 	before := len(ev.omitted)
 	for _, c := range ev.attempt.Changes {

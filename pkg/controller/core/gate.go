@@ -31,7 +31,8 @@ func (m *Machine) limitsRemovals(ev *evaluation) bool {
 	return m.latest.Policy.limitsRemovals() && (ev.hasTemplate() || m.otherRelease)
 }
 
-// runGate asks for the tables to compare, unless only valid edits and deletions can have removed something.
+// runGate passes a proposal to which neither rule applies. Otherwise it asks for the routing tables to compare, after
+// first asking what the fleet serves if that is not known yet.
 func (m *Machine) runGate(ev *evaluation) {
 	omitted := map[Key]*Object{}
 	for _, key := range ev.keysForGate() {
@@ -63,8 +64,8 @@ func (m *Machine) onCompared(tables Compared) {
 	}
 	policy := m.latest.Policy
 	refusals := m.refuseOmissions(ev, tables)
-	// Skip the percentage if the first rule has refused, because that refusal already names every loss. For a new template
-	// it may name only the omitted objects, so the percentage still applies.
+	// Skip refuseRemovals if refuseOmissions has refused, so that the operator need not override the same loss twice.
+	// The refusal of a new template may name only the omitted objects and not the loss, so both rules apply to it.
 	if m.limitsRemovals(ev) && (len(refusals) == 0 || m.changesKnownTemplate(ev)) {
 		refusals = append(refusals, refuseRemovals(tables, ev.output.Ingresses.NamesWithoutCertificate, policy.MaxRemovedPercent)...)
 	}
@@ -86,9 +87,12 @@ func (m *Machine) refuseOmissions(ev *evaluation, tables Compared) []refusal {
 	case len(keys) == 0:
 		return nil
 	case m.changesKnownTemplate(ev) && m.base.Objects != nil:
+		// The base's template and objects are both known, so the new template is to blame. It is refused even if the
+		// objects serve nothing.
 		return []refusal{refuseForTemplate(keys)}
 	}
-	// Start with everything that the proposal loses, and subtract the losses that have another cause than the omission.
+	// Start with everything that the proposal loses, and subtract the losses that the omission did not cause: TLS names
+	// whose Secret is unusable, and whatever the reference still has (see runGate).
 	loss := routing.Lost(tables.Served, tables.Proposal).Without(routing.Loss{TLSNames: ev.output.Ingresses.NamesWithoutCertificate})
 	if tables.Reference != nil {
 		loss = loss.Without(loss.KeptBy(tables.Reference))

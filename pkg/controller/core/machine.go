@@ -198,7 +198,8 @@ func (m *Machine) observeAgain(quiet time.Duration) {
 }
 
 // onObserved stores the newest inputs, and schedules retries of the failures that they may have repaired. The cases are
-// ordered from the largest change to the smallest, and only the first match applies.
+// ordered from the largest change to the smallest, and only the first match applies. hold.expire makes a retry
+// due at once, whereas hold.wake only allows an early one.
 func (m *Machine) onObserved(in Observed) {
 	before := m.latest
 	m.latest = in

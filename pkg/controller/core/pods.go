@@ -23,8 +23,9 @@ const (
 	maxUnprovenBytes = 64 << 20
 )
 
-// maxAwaitedOutputs bounds the newer outputs whose answers a rejection waits for. Without a limit, steady changes
-// would postpone the verdict forever.
+// maxAwaitedOutputs limits how long a pod's rejection waits for the other pods. They must have answered (loaded, rejected
+// or failed to apply) the newest output, or one that is this many outputs after the oldest unproven one. Without a
+// limit, steady changes would postpone the verdict forever.
 const maxAwaitedOutputs = 8
 
 // intend makes the base's output the intended one, to be recorded and deployed. before is the previous one, or nil.
@@ -113,6 +114,8 @@ func (m *Machine) applyRejections(pods []fleet.PodResult) {
 }
 
 // revertToProven makes the proven inputs the base, and queues the changes that the pods have rejected.
+// If this term has no output for those inputs, there is nothing to deploy instead. The rejected output then stays the
+// recorded intent, and m.unproven is kept in case a pod loads it after all (see applyReceipts).
 func (m *Machine) revertToProven(failure *build.Failure) {
 	rejected := batch{needsCanary: true}
 	for _, c := range m.base.Objects.Diff(m.proven.Objects) {

@@ -58,11 +58,13 @@ type Report struct {
 	// BlockedIsOutdated means that the template or the availability of its inputs has changed since.
 	Blocked           *build.Failure
 	BlockedIsOutdated bool
-	// Degraded is set while the output lacks something that no input's owner can fix: the check of a change did not
-	// finish, or the template cannot render some endpoints. It is also set if a pod's rejection stays unconfirmed for too long.
+	// Degraded is the first of these problems, which the owner of an input cannot fix, or nil:
+	//   - A pod has rejected an output, and the other pods have not confirmed that within reportRejectionAfter.
+	//   - A change is held because its check did not finish, or because the template cannot render its endpoints.
 	Degraded *build.Failure
 	// Evaluating means that a batch is being tried. Searching is then the failure that has made the machine try
-	// its fallbacks, or nil.
+	// its fallbacks, or nil. Those are the attempts to find a valid output when the base may be at fault; see
+	// fallback.go.
 	Evaluating bool
 	Searching  *build.Failure
 
@@ -124,6 +126,7 @@ func (h Held) degradation() *build.Failure {
 }
 
 func (m *Machine) canaryPhase() CanaryPhase {
+	// batch.waits counts how often a batch was postponed.
 	isPostponedTemplate := func(b batch) bool { return b.hasTemplate() && b.waits > 0 }
 	switch ev := m.evaluation; {
 	case m.canaryFailure() != nil:
@@ -146,7 +149,9 @@ func (m *Machine) heldChanges() (held []Held) {
 	return held
 }
 
-// waitingChanges returns the value for Report.Waiting.
+// waitingChanges returns the value for Report.Waiting. The machine tracks waiting changes in three places: deletions
+// that are part of every proposal (m.deleted), edited objects of which the base has only a hash (m.unverified), and the
+// untried entries of m.changes.
 func (m *Machine) waitingChanges() (names []string) {
 	if m.base.Objects == nil {
 		return nil
@@ -156,12 +161,13 @@ func (m *Machine) waitingChanges() (names []string) {
 	}
 	for _, key := range slices.Concat(m.unverified, m.keysWhere((*change).isUntried)) {
 		switch c := m.changes[key]; {
-		case c == nil, c.Old == nil:
+		case c == nil, c.Old == nil: // an unverified or a new object
 			names = append(names, key.String())
 		case c.New == nil:
 			names = append(names, key.String()+" (deleted)")
 		case m.blocked == nil, ContentHash(c.Old) != ContentHash(c.New):
-			// A blocked leader merges nothing, so even updates of an Ingress's status pile up. Those are not listed.
+			// An edit. A blocked leader merges nothing, so it lists an edit only if the content differs. Otherwise
+			// updates of an Ingress's status would pile up in the list.
 			names = append(names, key.String())
 		}
 	}

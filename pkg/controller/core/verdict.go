@@ -23,7 +23,8 @@ type suspect struct {
 
 // fail ends an evaluation whose proposal has failed a step.
 // An ordinary batch is narrowed down to the change at fault: it is retried if some of its changes no longer exist,
-// split if it has several, and otherwise passed to failSingle. See batchKind for the other kinds.
+// split if it has several, and otherwise passed to failSingle. A fallback batch, which tests or repairs the base, is left
+// to failFallback. A failed removal batch (see holdChange) is dropped, so the old object stays in the base.
 func (m *Machine) fail(ev *evaluation, failure *build.Failure) {
 	defer m.syncChanges()
 	m.endEvaluation()
@@ -48,8 +49,9 @@ func (m *Machine) fail(ev *evaluation, failure *build.Failure) {
 	}
 }
 
-// failSingle holds the only change of a failed batch, or first tries the base alone if that may be at fault. For
-// example, every check times out on an overloaded node.
+// failSingle holds the only change of a failed batch, or first tries the base alone if the change may not be at fault.
+// That is the case if the base is not known to work, or if the failure is costly: a timeout or a failed reload. For
+// example, every check times out on an overloaded node. If the base then passes, settleChanges holds the change.
 func (m *Machine) failSingle(ev *evaluation, b batch, failure *build.Failure) {
 	s := &suspect{batch: b, failure: failure}
 	if !b.hasTemplate() {
@@ -84,7 +86,7 @@ func (m *Machine) holdChange(key Key, tried *Object, failure *build.Failure) {
 		c.New = tried
 		c.failedHash = ContentHash(tried)
 	}
-	c.hold.begin()
+	c.hold.begin() // this attempt satisfies any earlier request for a retry; the hold may be nil
 	c.hold = c.hold.after(failure, m.now)
 	isRecreated := tried != nil && isGone(c.Change)
 	if isRecreated {
@@ -151,7 +153,9 @@ func (m *Machine) settleChanges(ev *evaluation) {
 	}
 }
 
-// wakeHeld schedules the retries of the held changes that a merged batch may have fixed.
+// wakeHeld schedules the retries of the held changes that a merged batch may have fixed. An edit may fix the template
+// and the changes in its own namespace, and may free capacity for any namespace. It does not trigger a retry after a
+// timeout or a failed reload, because those are costly to repeat (see wakeIfCheap).
 func (m *Machine) wakeHeld(ev *evaluation) {
 	edited := sets.New[string]()
 	for _, c := range ev.attempt.Changes {

@@ -33,8 +33,8 @@ var errNoCanaryPod = errors.New("no proxy pod is available for a canary")
 // Canary is the trial of an output on one pod.
 type Canary struct {
 	Pod Pod
-	// Output.Sequence must be above that of the deployed output. The next number is used to reset
-	// the pod, so outputs that are prepared later must skip both.
+	// Output.Sequence must be above that of the deployed output, and the next number is reserved. For example, if the
+	// canary has 7, the pod returns to the deployed output with 8, and the next output has at least 9.
 	Output *Prepared
 	Probes []api.Probe
 }
@@ -42,7 +42,7 @@ type Canary struct {
 // canaryRun is a Canary that has been handed to its pod's worker. Fleet.mu guards result.
 type canaryRun struct {
 	Canary
-	// afterReceipt means that Results had already returned a receipt when StartCanary was called. See isOvertaken.
+	// afterReceipt means that the leader's loop already knew of a receipt in this term when it started the canary. See isOvertaken.
 	afterReceipt bool
 	// afterSchedule means that the pod had a scheduled reload when the canary was sent. Only the pod's worker accesses it.
 	afterSchedule bool
@@ -279,7 +279,9 @@ func (f *Fleet) runCanary(ctx context.Context, w *podWorker, pod Pod, run *canar
 		w.member.inconclusiveCanaries++
 	}
 	if result.Outcome == fencing.CanaryNotStarted || run.reverted {
-		w.member.output = rejected // the pod has not changed, so a rejected output still waits for its retry
+		// takeCanary has cleared the output of the last attempt. The pod has not changed, so restore that output if the
+		// pod had rejected it. It then waits for its retry instead of being sent again at once.
+		w.member.output = rejected
 	}
 	f.finishCanary(run, result)
 }

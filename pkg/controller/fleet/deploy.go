@@ -118,14 +118,15 @@ func (f *Fleet) syncPod(ctx context.Context, w *podWorker) time.Duration {
 	f.mu.Lock()
 	o := f.deployed
 	wait := time.Until(m.nextSync)
-	outdated := changed || m.output != o
+	outdated := changed || m.output != o // the last attempt was for another output, or the pod has changed since
+	// rejected tells runCanary that the pod has rejected the deployed output.
 	var rejected *Prepared
 	if !outdated && m.hasRejectedOutput() {
 		rejected = o
 	}
 	run := f.takeCanary(m)
 	keepsCanary := f.holdsCanary(pod)
-	settled := m.confirmed && !changed && !w.needsApply
+	hasValidReceipt := m.confirmed && !changed && !w.needsApply
 	f.mu.Unlock()
 	if run != nil {
 		w.cancelDriftCheck()
@@ -138,7 +139,7 @@ func (f *Fleet) syncPod(ctx context.Context, w *podWorker) time.Duration {
 
 	// 3. Check a pod that has a receipt for drift, in the background. Any other pod is read again when its retry is due.
 	var checked *driftCheck
-	if settled {
+	if hasValidReceipt {
 		checked, wait = f.syncDriftCheck(ctx, w, pod)
 	} else {
 		w.cancelDriftCheck()
@@ -212,8 +213,8 @@ func (f *Fleet) ensureAnnounced(ctx context.Context, w *podWorker, pod Pod) time
 		if floor == 0 {
 			break // the failure is not about the epoch
 		}
-		// The reported floor may be this term's own epoch, if another pod caused a raise in the meantime. The epoch
-		// need not be raised again in that case.
+		// Raise the epoch if the pod refused it although it equals the floor, or if the floor is still above the term's epoch.
+		// Otherwise another pod's worker has already raised it far enough, and the next iteration announces the new one.
 		outranked := floor == epoch || floor > f.deps.Term.Epoch()
 		if outranked && !f.raiseEpoch(ctx, floor) {
 			break
@@ -267,7 +268,9 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 			w.repairAttempted = false
 			hasReceipt := err == nil && !applied.isScheduled()
 			if hasReceipt && !areMany(state.OldWorkers) {
-				w.lastState = state // saves a request before the next output
+				// This saves a request before the next output. A high count of old workers must be read again
+				// instead, because they may have exited by then.
+				w.lastState = state
 			}
 			return applied, err
 		}

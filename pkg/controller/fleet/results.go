@@ -27,7 +27,7 @@ type PodResult struct {
 func (f *Fleet) Results() []PodResult {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.receiptReported = f.lastLoaded > 0
+	f.receiptReported = f.lastLoaded > 0 // for isOvertaken
 	results := make([]PodResult, 0, len(f.members)+1)
 	for _, m := range f.members {
 		result := m.result
@@ -45,6 +45,10 @@ const maxFailedApplies = 3
 
 // noteResult updates the pod's PodResult after it has loaded an output, or has failed to with err. The
 // caller must hold f.mu.
+//
+// It also updates w.unconfirmed, the outputs that the pod may have received but whose result is unknown. A receipt or a
+// rejection removes o from that list, and a receipt also removes all older outputs. After any other error o stays,
+// because the pod may have loaded it anyway. noteEarlierResults checks that later.
 func (f *Fleet) noteResult(w *podWorker, o *Prepared, err error) {
 	m := w.member
 	before := m.result
@@ -107,6 +111,7 @@ func (f *Fleet) noteEarlierResults(w *podWorker, next *Prepared, state *api.Stat
 		}
 	}
 	for _, o := range slices.Backward(w.unconfirmed) {
+		// The output counts if the worker started with it, even if runtime operations have changed the worker since.
 		reloaded := state.RunningPlanID == o.PlanID() && state.RunningPlanProof == o.planProof
 		loaded := reloaded || workerRunsPlan(state, o.PlanID(), o.planProof)
 		if o != next && loaded && state.InvariantViolation == "" {

@@ -35,8 +35,8 @@ func (l *loop) compare(ctx context.Context, e core.Compare) core.Compared {
 	return core.Compared{Job: e.Job, Served: served, Proposal: others[0], Reference: others[1]}
 }
 
-// readServed takes the served certificates and host owners from the checkpoint. A recreated template has none, but this process may
-// remember them.
+// readServed returns the routing table, certificates and host owners that the fleet serves. The certificates and owners
+// come from the checkpoint. A recreated template has no checkpoint, so those that this process remembers are used.
 func (l *loop) readServed(ctx context.Context, e core.ReadServed) core.ServedRead {
 	found, err := l.recovery.Served(ctx, e.Canary)
 	if err != nil {
@@ -52,7 +52,8 @@ func (l *loop) readServed(ctx context.Context, e core.ReadServed) core.ServedRea
 	return core.ServedRead{Served: served}
 }
 
-// startCanary records a canary in the intent and then hands it to the fleet.
+// startCanary records a canary in the intent and then hands it to the fleet. It skips an optional canary if no pod
+// serves traffic; the answer then has neither a Canary nor an error.
 func (l *loop) startCanary(ctx, renderCtx context.Context, e core.StartCanary) core.CanaryStarted {
 	if e.Optional && l.fleet.ServesNothing(renderCtx) {
 		return core.CanaryStarted{Job: e.Job}
@@ -103,7 +104,8 @@ func (l *loop) finishCanary(ctx, renderCtx context.Context) {
 	l.step(renderCtx, core.CanaryEnded{Result: result})
 }
 
-// record runs a Record effect. ctx is the term's context: a write that has begun is completed during a drain.
+// record records and deploys the output, and updates the canary in the intent. Unless e.HoldsPod is set, it then releases
+// the canary's pod. A write of the intent that has begun is completed during a drain.
 func (l *loop) record(ctx, renderCtx context.Context, e core.Record) core.Recorded {
 	err := l.deploy(ctx, renderCtx, e)
 	if err == nil {
@@ -116,7 +118,7 @@ func (l *loop) record(ctx, renderCtx context.Context, e core.Record) core.Record
 	l.state.RecordError = errorText(err)
 	if err == nil {
 		l.failures = 0
-		l.report(ctx) // during a drain too, because the drain needs an unblocked publisher
+		l.report(ctx) // not renderCtx: reporting unblocks the publisher, which a drain needs for its last checkpoint
 		return core.Recorded{}
 	}
 	if renderCtx.Err() == nil {

@@ -78,6 +78,7 @@ func (l *loop) restoreInputs(ctx context.Context, stored store.Inputs, templateH
 		in.Template = templateHash
 		spec = r.add(stored.Spec, templateHash).spec
 	}
+	// restore passes the base first. A second call, for the proven inputs, must not replace the base's template.
 	if r.base == nil {
 		r.setBase(ctx, in.Template)
 	}
@@ -110,7 +111,7 @@ func (l *loop) save(ctx context.Context, e core.Record) fencing.Inputs {
 	}
 	due := l.intent.writtenAt.Add(StoreInterval)
 	if due.After(time.Now()) && state.DiffersOnlyInObjects(l.saved) {
-		// Keep the stored state until StoreInterval has passed.
+		// The next leader would render the same output from either state, so postpone the write until it is due.
 		state = l.saved
 		l.timer.wakeAt(due)
 	}
@@ -129,6 +130,7 @@ func (l *loop) inputsToStore(in core.Inputs) store.Inputs {
 	}
 }
 
+// loadInherited reads the previous leader's intent, and the stored inputs that it references.
 func (l *loop) loadInherited(ctx context.Context) (store.Inherited, error) {
 	if err := l.checkTemplateIsCurrent(ctx); err != nil {
 		return store.Inherited{}, err

@@ -12,14 +12,16 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
 )
 
-// describeRollback returns the pinned checkpoint as the intent stores it. replaced is the intent's checkpoint, or nil.
+// describeRollback returns the pinned checkpoint as the intent stores it. replaced is the checkpoint of the current
+// intent. If it is nil, there is nothing to compare with, so the change is marked as incomplete.
 //
-// The result has no stored inputs, so a leader that resumes cannot return to the replaced output. It also ends the
-// access trail, because the two outputs may come from different templates.
+// The result has no stored inputs, so a leader that resumes cannot return to the replaced output. It also does not
+// list the Ingresses whose access has changed (AccessChanged), because the two outputs may come from different templates.
 func describeRollback(template *v1alpha1.HAProxyTemplateConfig, intent fencing.Intent, replaced *checkpoint.Output, pinned *recovery.Pinned) *fencing.Output {
 	o := &fencing.Output{
 		PlanID: pinned.PlanID(), Checksum: pinned.Checksum(), Previous: intent.Checksum,
-		// A used override stays used. Otherwise it would allow the loss again that the rollback undoes.
+		// Remember which override annotation was last used. Otherwise, after resuming, the same annotation would again
+		// let the gate accept the loss that this rollback undoes.
 		Inputs: fencing.Inputs{Override: intent.Inputs.Override},
 	}
 	if replaced == nil {

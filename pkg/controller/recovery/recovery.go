@@ -215,6 +215,9 @@ func (r *Recovery) syncRecovery(ctx, recoveryCtx context.Context) time.Duration 
 // attemptRecovery starts bootstrap pods from the checkpoint that matches the intent, or reports
 // why it cannot. It returns the outcome label for Metrics.Attempts and the delay until the next
 // attempt.
+//
+// Its reports name two kinds of pods that do not block recovery. Excluded pods cannot be running, so discovery leaves
+// them out. Ignored pods are read, but need not agree with the checkpoint (see ignore.go).
 func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, renderErr renderError) (outcome string, delay time.Duration) {
 	// 1. Read the state of every pod. If there is no pod to start, skip reading the stored
 	//    objects.

@@ -21,6 +21,9 @@ import (
 //  2. The hash of its namespace assigns the entry to a bucket. A large bucket is divided into shards.
 //  3. Each bucket or shard becomes a piece, the content of one Secret. An unchanged piece is reused.
 //  4. If a piece is too large, newPiece drops content from its largest namespace.
+//
+// An entry describes the revision in use, which is the one that was rendered. While a change is held, the cluster has
+// another revision, so a new leader can get the content only from here.
 
 const (
 	// buckets is the number of groups among which namespaces are divided. With shards, it bounds the Secrets and the index.
@@ -44,7 +47,7 @@ type entry struct {
 	UID    types.UID `json:"uid,omitempty"`
 	Hash   string    `json:"hash,omitempty"`
 	Object rawJSON   `json:"object,omitempty"`
-	// Held and HeldHash are the Reason and the Hash of a core.Held.
+	// Held and HeldHash describe a held change: the reason, and the hash of the revision that failed. See core.Held.
 	Held     string `json:"held,omitempty"`
 	HeldHash string `json:"heldHash,omitempty"`
 }
@@ -66,12 +69,14 @@ func (r *rawJSON) UnmarshalJSON(raw []byte) error {
 // piece is the encoded form of one bucket, or of one of its shards. It is immutable.
 type piece struct {
 	entries []*entry
-	// members holds the same pointers as entries.
+	// members holds the same pointers as entries, so that pieceOf can recognize an unchanged piece without sorting.
 	members sets.Set[*entry]
+	// part is the content of the Secret. Unlike entries, it lacks whatever newPiece had to drop.
 	part
 	// unstored are the inputs with a held change whose revision in use did not fit.
 	unstored []core.Key
-	// unlisted are the namespaces of which not even the hashes fit.
+	// unlisted are the namespaces of which not even the hashes fit. Each is stored as one marker entry, from which a new
+	// leader assumes that the namespace's objects are served in an unknown revision.
 	unlisted []string
 }
 

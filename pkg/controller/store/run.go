@@ -23,7 +23,10 @@ import (
 
 // The inputs are stored in parts, one per Secret. A part's reference is the SHA-256 of its content. Run makes the
 // Secrets match the parts that Save has asked for (Store.desired). It keeps those that the intent may still reference
-// (Store.pinned), and deletes the rest.
+// (Store.pinned, which is unrelated to the template's pin), and deletes the rest.
+//
+// A Secret that exists (Store.listed) is not yet safe to reference, because a request to delete it may be in flight.
+// A part counts as stored (Store.stored) once its Secret is safe from such a request; see createOrClaim.
 
 const (
 	// requestTimeout bounds one read of Load, and each step of Run.
@@ -110,7 +113,7 @@ func (s *Store) syncInputs(ctx context.Context) error {
 	desired := s.desired
 	attempted := s.attempted
 	s.attempted = nil
-	known := s.stored.Clone()
+	alreadyStored := s.stored.Clone()
 	s.mu.Unlock()
 	if desired == nil {
 		return nil
@@ -127,7 +130,7 @@ func (s *Store) syncInputs(ctx context.Context) error {
 	}
 
 	// 2. Write the parts that are new, missing or damaged.
-	written, failures := s.writeParts(ctx, desired, known, hasFreshList)
+	written, failures := s.writeParts(ctx, desired, alreadyStored, hasFreshList)
 	s.update(func() {
 		s.stored = s.stored.Union(written).Difference(sets.KeySet(failures))
 		s.failures = failures
@@ -146,15 +149,15 @@ func (s *Store) syncInputs(ctx context.Context) error {
 }
 
 // writeParts writes the desired parts, except those that are known to be stored. After a fresh list, it verifies those
-// too, and repairs them. known and both results identify parts by reference.
-func (s *Store) writeParts(ctx context.Context, desired *parts, known sets.Set[string], hasFreshList bool) (written sets.Set[string], failures map[string]error) {
+// too, and repairs them. alreadyStored and both results identify parts by reference.
+func (s *Store) writeParts(ctx context.Context, desired *parts, alreadyStored sets.Set[string], hasFreshList bool) (written sets.Set[string], failures map[string]error) {
 	checkTerm := sync.OnceValue(func() error { return s.term.Check(ctx) })
 	written = sets.New[string]()
 	failures = map[string]error{}
 	var forbidden error
 	for _, p := range desired.all {
 		secret := s.listed[secretName(s.template, p.reference)]
-		if known.Has(p.reference) && (!hasFreshList || s.verifyOnce(secret, p.reference)) {
+		if alreadyStored.Has(p.reference) && (!hasFreshList || s.verifyOnce(secret, p.reference)) {
 			continue
 		}
 		err := cmp.Or(forbidden, checkTerm())
@@ -256,9 +259,9 @@ func (s *Store) createOrClaim(ctx context.Context, existing *corev1.Secret, p pa
 	return s.secrets.Create(ctx, secret, metav1.CreateOptions{})
 }
 
-// collect deletes the listed Secrets that are not needed. Following ADR-0031, it checks the term
-// after the list. If any leader has claimed a Secret since the list, the deletion fails its
-// precondition.
+// collect deletes the listed Secrets that are not needed. It cannot delete one that a successor uses (ADR-0031).
+// If the successor claimed the Secret before the list, the term check fails. If it did so afterwards, the deletion
+// fails its precondition.
 func (s *Store) collect(ctx context.Context) error {
 	unneeded := s.release()
 	if len(unneeded) == 0 {

@@ -13,6 +13,7 @@ import (
 )
 
 // To fill a configuration is to insert the servers from the endpoint stream into it, so that a new worker starts with them.
+// A set holds the files of one output, and a.current is the committed set.
 
 // fillInterval is the minimum time between two writes of the filled configuration for endpoint changes alone.
 const fillInterval = 2 * time.Second
@@ -24,7 +25,8 @@ type filledConfig struct {
 	revision uint64
 }
 
-// fill writes a tracked set's configuration with the newest servers.
+// fill writes a set's configuration with the newest servers. It does nothing if the set refers to no Service ports,
+// or has not passed parseOutput.
 func (a *agent) fill(s *filestore.Set) error {
 	output := a.outputOf(s)
 	if output == nil {

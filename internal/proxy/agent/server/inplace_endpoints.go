@@ -16,6 +16,8 @@ import (
 // backends, endpoints, routes, removals. The operations do not mention streamed servers, so ops may be empty if a
 // backend only names another Service port.
 func (a *agent) runOps(ctx context.Context, worker *runtimeapi.Client, staged *filestore.Set, ops []plan.Operation) ([]api.OpResult, error) {
+	// before and after say which backends name a Service port, and so get their servers from the endpoint stream. They
+	// are equal if the configuration is unchanged, or if neither set has such a backend (both are then nil).
 	before := a.outputOf(a.current)
 	after := a.outputOf(staged)
 	if before == after {
@@ -43,14 +45,14 @@ func (a *agent) runOps(ctx context.Context, worker *runtimeapi.Client, staged *f
 		}
 	}
 
-	// 3. Take over the servers of the backends that no longer name a Service port.
+	// 3. Some backends no longer name a Service port. Take their servers over from package streamed.
 	released := slices.DeleteFunc(slices.Clone(before.Backends()), after.Has)
 	rest, err = worker.TakeOverServers(ctx, released, rest)
 	if err != nil {
 		return results, err
 	}
 
-	// 4. Change the listed servers and the routes, and remove what is no longer used.
+	// 4. Change the routes and the servers that the configuration itself lists, and remove what is no longer used.
 	later, err := worker.Run(ctx, rest)
 	return append(results, later...), err
 }

@@ -10,6 +10,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 )
 
+// A set holds the files of one output. To apply an output, the agent switches the "current" symlink to its set. If the
+// apply then fails, the agent restores the committed set, which is the last one that succeeded. A restore changes only
+// the files, so the HAProxy worker may still need a repair.
+
 // distrustWorker makes repairWorker replace the current worker.
 func (a *agent) distrustWorker() {
 	a.journal.RestoreWorker = &haproxy.WorkerID{} // No worker has the zero ID.
@@ -46,7 +50,7 @@ func (a *agent) repairWorker(ctx context.Context) {
 		a.lastRepair = time.Time{}
 	}
 	if a.observed.Info.Description != a.nonce() {
-		return // The worker was already foreign before the switch.
+		return // The worker lacks the committed set's nonce, so it did not run that set even before the switch.
 	}
 	a.journal.RestoreWorker = nil
 	a.dirty = true

@@ -15,6 +15,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 )
 
+// A file set holds the files of one output, and the "current" symlink selects the set that HAProxy loads. The journal is
+// the agent's state on disk. It names the committed set (Current) and the apply in progress (Pending), so that a
+// restarted agent can complete or undo that apply.
+
 // startWait is how long a starting agent waits for HAProxy before it serves requests anyway.
 // HAProxy may be unable to start with its current files and need a new output.
 const startWait = 30 * time.Second
@@ -57,8 +61,8 @@ func (a *agent) start(ctx context.Context) error {
 }
 
 // restoreState loads the journal and the file sets that it references. A pod with files but no readable
-// journal may be serving traffic, so it is marked as disowned rather than treated as a bootstrap
-// pod.
+// journal may be serving traffic, so it is marked as disowned (its files may not match the committed set)
+// rather than treated as a bootstrap pod.
 func (a *agent) restoreState(ctx context.Context) {
 	j, err := loadJournal(a.layout)
 	if err != nil {
@@ -67,6 +71,7 @@ func (a *agent) restoreState(ctx context.Context) {
 		j = &journal{Disowned: true, Current: a.setIDOnDisk()}
 	}
 	a.journal = j
+	// The marker exists while runtime operations update the worker, and names the set that they lead to.
 	opsSetID, markerErr := os.Readlink(a.layout.OpsMarker())
 	opsInterrupted := markerErr == nil && opsSetID != j.Current
 	if opsInterrupted && j.Pending == nil && !j.Disowned {
