@@ -91,6 +91,15 @@ func TestExternalAuth_Targets(t *testing.T) {
 		{"https://y.example/check/x", "1 a/a x.example/; 2 a/login ~y.example/check; 3 a/site ~y.example/ch", own},
 		{"https://y.example:9000/check", "1 a/a x.example/; 2 a/login y.example/", forbidden},
 		{"https://y.example/check", "1 a/a x.example/; 2 a/login y.example/ ~y.example/(check)", noPath},
+		{"https://$host/auth$request_uri", "1 a/a x.example/; 2 a/site =x.example/auth", noPath},
+		{"https://$host/auth/$request_uri", "1 a/a x.example/; 2 a/site =x.example/auth/", noPath},
+		{"https://$host/auth$request_uri", "1 a/a x.example/; 2 a/site =x.example/auth; held 3 a/login x.example/auth", "not served"},
+		{"https://$host/auth${request_uri}", "1 a/a x.example/; 2 a/login x.example/auth; 3 a/site x.example/auth/static", own},
+		{"https://y.example$request_uri", "1 a/a x.example/; 2 a/login y.example/", own},
+		{"https://$host/auth$is_args$args", "1 a/a x.example/; 2 a/login =x.example/auth", own},
+		{"https://$host/auth$host", "1 a/a x.example/; 2 a/site x.example/auth", noPath},
+		{"https://$host/auth/$host", "1 a/a x.example/; 2 a/login x.example/auth", own},
+		{"https://$host/auth/$host", "1 a/a x.example/; 2 a/site x.example/auth; 3 a/login x.example/auth/x.example", noPath},
 	} {
 		t.Run(tc.url+" "+tc.ingresses, func(t *testing.T) {
 			in := inputOf(t, cmp.Or(tc.ingresses, "1 a/a x.example/")+"; 9 b/b b.example/")

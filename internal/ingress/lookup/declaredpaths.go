@@ -30,12 +30,23 @@ type declaredPath struct {
 // revisionState says whether a revision of an Ingress is served, and whether it is closed or withdrawn.
 type revisionState struct{ served, closed bool }
 
-// match returns the path that a request would be routed by, and whether that is the prefix "/". It returns no
-// path if a prefix may match within a segment, as /auth may match /authorize, because the result then depends on routes
-// that are not known yet.
+// variableSpellings gives one spelling to each variable that match looks for.
+var variableSpellings = strings.NewReplacer(
+	"${request_uri}", "$request_uri", "${is_args}", "$is_args", "${args}", "$args", "$query_string", "$args", "${query_string}", "$args",
+)
+
+// match returns the path that a request would be routed by, and whether that is the prefix "/". It returns no path if
+// that is uncertain: a variable may select the path, or a prefix may match within a segment, as /auth may match /authorize.
 func (p declaredPaths) match(u *parse.AuthURL) (found declaredPath, isRoot bool) {
-	path, _, _ := strings.Cut(u.Path, "$") // the text from the first variable on is not known yet
-	if found, ok := p.literal[model.Key{Kind: model.Exact, Value: path}]; ok {
+	withoutQuery := strings.TrimSuffix(variableSpellings.Replace(u.Path), "$is_args$args")
+	path, rest, hasVariable := strings.Cut(withoutQuery, "$")
+	if strings.HasPrefix(rest, "request_uri") {
+		// Its value starts with a slash. Longer paths are ignored, so that a client cannot choose the server.
+		path += "/"
+	} else if hasVariable && p.variableMaySelectPath(path) {
+		return declaredPath{}, false
+	}
+	if found, ok := p.literal[model.Key{Kind: model.Exact, Value: path}]; ok && !hasVariable {
 		return found, false
 	}
 	for end := len(path); end > 1; end-- {
@@ -52,6 +63,18 @@ func (p declaredPaths) match(u *parse.AuthURL) (found declaredPath, isRoot bool)
 		}
 	}
 	return p.literal[model.Key{Kind: model.Segments, Value: "/"}], true
+}
+
+// variableMaySelectPath reports whether a declared path matches only some values of a variable that follows start.
+// For /auth/$host, that is true of /auth/example.org, but not of the prefix /auth.
+func (p declaredPaths) variableMaySelectPath(start string) bool {
+	matchesAllValues := model.Key{Kind: model.Segments, Value: start}
+	for key := range p.literal {
+		if key != matchesAllValues && strings.HasPrefix(key.Value, start) {
+			return true
+		}
+	}
+	return false
 }
 
 // widens reports whether a prefix such as /auth also matches /authorize on this host.
