@@ -75,7 +75,7 @@ type crtLists struct {
 	named map[string]bool
 	// settings is a hash of everything, apart from a line and its files, that decides whether HAProxy accepts the line.
 	settings [sha256.Size]byte
-	// rest is the output's plan without the crt-lists, and without the files that HAProxy loads only for their lines.
+	// rest is the output's plan without its independentFiles.
 	// Comparing it between two outputs shows whether anything other than the crt-lists needs a check.
 	rest plan.Plan
 }
@@ -104,87 +104,22 @@ func parseCRTLists(output *checkpoint.Output, known map[entryKey]crtListEntry) (
 		output: output, files: files, named: named, entries: map[string][]crtListEntry{},
 		listedOnly: make(map[string]bool, len(files)), byKey: make(map[entryKey]crtListEntry, len(known)),
 	}
-	lineFiles, ok := lists.addEntries(listPaths, known)
+	clientCAFiles, ok := lists.addEntries(listPaths, known)
 	if !ok {
 		return nil, false
 	}
 
 	// 3. Treat every other file, except for maps, as a TLS setting. It may be a CA or a key.
-	lists.addOtherFiles(settings, listPaths, lineFiles)
+	independent := lists.independentFiles(listPaths, clientCAFiles)
+	for _, a := range output.Artifacts {
+		if !independent[a.RuntimePath] && !describesRoutes(&a) {
+			hashFields(settings, []byte(a.RuntimePath), a.Content)
+		}
+	}
+	lists.settings = [sha256.Size]byte(settings.Sum(nil))
+	lists.rest = *output.Plan
+	lists.rest.Files = slices.DeleteFunc(slices.Clone(output.Plan.Files), func(f plan.File) bool { return independent[f.Path] })
 	return lists, true
-}
-
-// addOtherFiles completes the hash of the settings, and sets l.settings and l.rest. Both exclude the crt-lists (listPaths).
-// They also exclude the following files, unless the configuration names them:
-//
-//   - the certificates of the crt-lists' lines;
-//   - the CAs and revocation lists of those lines (lineFiles);
-//   - secret files that change without a reload.
-func (l *crtLists) addOtherFiles(settings hash.Hash, listPaths, lineFiles map[string]bool) {
-	excluded := make(map[string]bool, len(l.files))
-	for _, a := range l.output.Artifacts {
-		file := a.RuntimePath
-		isRuntimeSecret := a.Family == checkpoint.SecretFile && !a.ReloadOnChange
-		affectsOnlyItsUsers := (lineFiles[file] || isRuntimeSecret) && !l.named[path.Base(file)]
-		excluded[file] = affectsOnlyItsUsers || listPaths[file] || l.listedOnly[file]
-		if a.Family != checkpoint.Map && file != plan.OutcomesPath && !excluded[file] {
-			hashFields(settings, []byte(file), a.Content)
-		}
-	}
-	l.settings = [sha256.Size]byte(settings.Sum(nil))
-	l.rest = *l.output.Plan
-	l.rest.Files = slices.DeleteFunc(slices.Clone(l.output.Plan.Files), func(f plan.File) bool { return excluded[f.Path] })
-}
-
-// addEntries parses the lines of the crt-lists, and returns the CAs and revocation lists that they name. It returns
-// false if a file is missing, a line is not understood, or the configuration has another use for a list.
-func (l *crtLists) addEntries(listPaths map[string]bool, known map[entryKey]crtListEntry) (lineFiles map[string]bool, _ bool) {
-	lineFiles = map[string]bool{}
-	for list := range listPaths {
-		content, exists := l.files[list]
-		if !exists || l.named[path.Base(list)] {
-			return nil, false
-		}
-		for line := range strings.Lines(string(content)) {
-			key := entryKey{list, line}
-			entry, ok := known[key]
-			if !ok {
-				entry, ok = parseEntry(key)
-			}
-			lacksFile := entry.certificate != "" && l.files[entry.certificate] == nil
-			if !ok || lacksFile {
-				return nil, false
-			}
-			l.byKey[key] = entry
-			if entry.certificate != "" {
-				lineFiles[entry.caFile] = true
-				lineFiles[entry.crlFile] = true
-				l.listedOnly[entry.certificate] = !l.named[path.Base(entry.certificate)]
-			}
-			l.entries[list] = append(l.entries[list], entry)
-		}
-	}
-	return lineFiles, true
-}
-
-// parseEntry fails unless the line is blank, a comment or a plainEntry.
-func parseEntry(key entryKey) (entry crtListEntry, ok bool) {
-	key.line = strings.Clone(key.line) // an entry outlives the text of its crt-list
-	found := plainEntry.FindStringSubmatch(key.line)
-	if found == nil {
-		return crtListEntry{entryKey: key}, key.line == "\n" || key.line[0] == '#'
-	}
-	return crtListEntry{entryKey: key, certificate: found[1], caFile: found[2], crlFile: found[3]}, true
-}
-
-// sharedWith returns a function that is true for those of l's lines that other has too, with the same files and settings.
-func (l *crtLists) sharedWith(other *crtLists) func(crtListEntry) bool {
-	// This takes constant time for the files that consecutive outputs share.
-	same := func(file string) bool { return bytes.Equal(l.files[file], other.files[file]) }
-	return func(e crtListEntry) bool {
-		_, found := other.byKey[e.entryKey]
-		return found && l.settings == other.settings && same(e.certificate) && same(e.caFile) && same(e.crlFile)
-	}
 }
 
 // scanConfiguration writes all lines to settings, except for the ordinary lines of backends. It
@@ -248,6 +183,78 @@ func collectPaths(words []string, listPaths, named map[string]bool) bool {
 // arguments of a converter.
 func endsFileName(r rune) bool { return strings.ContainsRune(`/@(),"'\ `, r) }
 
+// addEntries parses the lines of the crt-lists, and returns the CAs and revocation lists that they name. It returns
+// false if a file is missing, a line is not understood, or the configuration has another use for a list.
+func (l *crtLists) addEntries(listPaths map[string]bool, known map[entryKey]crtListEntry) (clientCAFiles map[string]bool, _ bool) {
+	clientCAFiles = map[string]bool{}
+	for list := range listPaths {
+		content, exists := l.files[list]
+		if !exists || l.named[path.Base(list)] {
+			return nil, false
+		}
+		for line := range strings.Lines(string(content)) {
+			key := entryKey{list, line}
+			entry, ok := known[key]
+			if !ok {
+				entry, ok = parseEntry(key)
+			}
+			lacksFile := entry.certificate != "" && l.files[entry.certificate] == nil
+			if !ok || lacksFile {
+				return nil, false
+			}
+			l.byKey[key] = entry
+			if entry.certificate != "" {
+				clientCAFiles[entry.caFile] = true
+				clientCAFiles[entry.crlFile] = true
+				l.listedOnly[entry.certificate] = !l.named[path.Base(entry.certificate)]
+			}
+			l.entries[list] = append(l.entries[list], entry)
+		}
+	}
+	return clientCAFiles, true
+}
+
+// parseEntry fails unless the line is blank, a comment or a plainEntry.
+func parseEntry(key entryKey) (entry crtListEntry, ok bool) {
+	key.line = strings.Clone(key.line) // an entry outlives the text of its crt-list
+	found := plainEntry.FindStringSubmatch(key.line)
+	if found == nil {
+		return crtListEntry{entryKey: key}, key.line == "\n" || key.line[0] == '#'
+	}
+	return crtListEntry{entryKey: key, certificate: found[1], caFile: found[2], crlFile: found[3]}, true
+}
+
+// independentFiles returns the files that can affect only the crt-list lines that name them or that they contain.
+func (l *crtLists) independentFiles(listPaths, clientCAFiles map[string]bool) map[string]bool {
+	independent := make(map[string]bool, len(l.files))
+	for _, a := range l.output.Artifacts {
+		file := a.RuntimePath
+		if l.named[path.Base(file)] {
+			continue // the configuration may load it for any purpose
+		}
+		isComparedByLine := listPaths[file] || l.listedOnly[file] || clientCAFiles[file] // see sharedWith
+		// A secret file that HAProxy reads has ReloadOnChange. The others, such as password files, are for other programs.
+		isUnreadByHAProxy := a.Family == checkpoint.SecretFile && !a.ReloadOnChange
+		independent[file] = isComparedByLine || isUnreadByHAProxy
+	}
+	return independent
+}
+
+// describesRoutes reports whether a file is a map or the list of outcomes, neither of which can affect a certificate.
+func describesRoutes(a *checkpoint.Artifact) bool {
+	return a.Family == checkpoint.Map || a.RuntimePath == plan.OutcomesPath
+}
+
+// sharedWith returns a function that is true for those of l's lines that other has too, with the same files and settings.
+func (l *crtLists) sharedWith(other *crtLists) func(crtListEntry) bool {
+	// This takes constant time for the files that consecutive outputs share.
+	same := func(file string) bool { return bytes.Equal(l.files[file], other.files[file]) }
+	return func(e crtListEntry) bool {
+		_, found := other.byKey[e.entryKey]
+		return found && l.settings == other.settings && same(e.certificate) && same(e.caFile) && same(e.crlFile)
+	}
+}
+
 // without returns a copy of the output that omits the accepted crt-list lines and the certificates that only those
 // lines use. skipped is the number of omitted lines. The first certificate of each crt-list is always kept, because it
 // is the default certificate. Line numbers do not change.
@@ -284,7 +291,7 @@ func (l *crtLists) without(accepted func(crtListEntry) bool) (reduced *checkpoin
 func (l *crtLists) withoutRoutes(reduced *checkpoint.Output) *checkpoint.Output {
 	out := &checkpoint.Output{Plan: reduced.Plan, Artifacts: slices.Clone(reduced.Artifacts)}
 	for i, a := range out.Artifacts {
-		if a.Family == checkpoint.Map || a.RuntimePath == plan.OutcomesPath {
+		if describesRoutes(&a) {
 			out.Artifacts[i].Content = nil
 		}
 	}

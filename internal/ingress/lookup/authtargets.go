@@ -32,7 +32,6 @@ var errAuthURLForbidden = errors.New("it is neither a Service nor a route of thi
 //
 // The last form also works with a fixed host. Its Service is called directly, so the route must not redirect, rewrite or
 // authenticate requests. Routes do not exist yet at this stage, so declaredPaths.match predicts which path gets the URL.
-// Its result isRoot means that nothing more specific than the prefix "/" matches.
 type targetFinder struct {
 	*resolver
 	ingress *admit.Ingress
@@ -70,8 +69,8 @@ func (f *targetFinder) entriesForRoute(host string) []string {
 		if other.Namespace == f.ingress.Namespace || !other.Names(host) {
 			continue
 		}
-		matched, isRoot := f.declaredPathsOn(other.Namespace, host).match(f.url)
-		if isRoot || !matched.isDirect() {
+		matched := f.declaredPathsOn(other.Namespace, host).match(f.url)
+		if matched.isCatchAll() || !matched.isDirect() {
 			continue
 		}
 		if !matched.ValidNames || f.Services.Get(matched.Target()) == nil {
@@ -172,8 +171,8 @@ func (f *targetFinder) trustedRoute(host string) *parse.AuthURL {
 		if service == nil || !f.Hosts.MayUse(name.Namespace, host) {
 			continue
 		}
-		matched, isRoot := f.declaredPathsOn(name.Namespace, host).match(f.url)
-		if isRoot || !matched.served || !matched.isDirect() {
+		matched := f.declaredPathsOn(name.Namespace, host).match(f.url)
+		if matched.isCatchAll() || !matched.served || !matched.isDirect() {
 			continue
 		}
 		if matched.Action.Location != nil || matched.Target() != name {
@@ -216,8 +215,8 @@ func (f *targetFinder) byService(from model.Origin, to *networkingv1.IngressServ
 func (f *targetFinder) byRoute(host string) (policy.Target, error) {
 	i := f.ingress
 	paths := f.declaredPathsOn(i.Namespace, host)
-	matched, isRoot := paths.match(f.url)
-	if matched.Claim == nil || isRoot {
+	matched := paths.match(f.url)
+	if matched.Claim == nil || matched.isCatchAll() {
 		if u := f.trustedRoute(host); u != nil {
 			return f.byName(u)
 		}
@@ -225,9 +224,9 @@ func (f *targetFinder) byRoute(host string) (policy.Target, error) {
 	// The prefix "/" is certain to lead to the authentication server only if that server has the host to itself. If the
 	// protected Ingress has a rule for the same host, "/" may be the application.
 	ownsHost := !f.Options.IsShared(host) && f.Hosts.OwnerOf(host) == i.Namespace
-	hasHostToItself := ownsHost && !paths.hasPatterns && !i.Names(host)
+	hasHostToItself := ownsHost && !paths.isIncomplete && !i.Names(host)
 	switch {
-	case matched.Claim == nil, isRoot && !hasHostToItself:
+	case matched.Claim == nil, matched.isCatchAll() && !hasHostToItself:
 		return policy.Target{}, errors.New("no Ingress of this namespace has a literal path for it; add an Ingress for a path such as /oauth2, name the Service or, " +
 			"if another namespace routes that path, ask the operator to add http://SERVICE.NAMESPACE.svc:PORT/PATH to the template's ingress.authURLs")
 	case f.namesOtherPort():

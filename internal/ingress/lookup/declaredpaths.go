@@ -15,10 +15,10 @@ import (
 type declaredPaths struct {
 	// literal has the paths, read as plain text and not as regular expressions. The host in its keys is empty.
 	literal map[model.Key]declaredPath
-	// hasPatterns is true if a path is invalid as plain text, so that match cannot find it.
-	hasPatterns bool
-	// hasExpressions is true if a path cannot be served, or is read as a regular expression, even a plain one such as /app.
-	hasExpressions bool
+	// isIncomplete is true if literal lacks a path, such as /(a|b), that is invalid as plain text.
+	isIncomplete bool
+	// mayUseExpressions is false only if every path is certain to be served as plain text.
+	mayUseExpressions bool
 }
 
 // declaredPath is a path with the state of its Ingress revision. Claim is nil if there is no such path.
@@ -35,19 +35,19 @@ var variableSpellings = strings.NewReplacer(
 	"${request_uri}", "$request_uri", "${is_args}", "$is_args", "${args}", "$args", "$query_string", "$args", "${query_string}", "$args",
 )
 
-// match returns the path that a request would be routed by, and whether that is the prefix "/". It returns no path if
-// that is uncertain: a variable may select the path, or a prefix may match within a segment, as /auth may match /authorize.
-func (p declaredPaths) match(u *parse.AuthURL) (found declaredPath, isRoot bool) {
+// match returns the path that a request would be routed by. It returns no path if that is uncertain: a variable may
+// select the path, or a prefix may match within a segment, as /auth may match /authorize.
+func (p declaredPaths) match(u *parse.AuthURL) declaredPath {
 	withoutQuery := strings.TrimSuffix(variableSpellings.Replace(u.Path), "$is_args$args")
 	path, rest, hasVariable := strings.Cut(withoutQuery, "$")
 	if strings.HasPrefix(rest, "request_uri") {
 		// Its value starts with a slash. Longer paths are ignored, so that a client cannot choose the server.
 		path += "/"
 	} else if hasVariable && p.variableMaySelectPath(path) {
-		return declaredPath{}, false
+		return declaredPath{}
 	}
 	if found, ok := p.literal[model.Key{Kind: model.Exact, Value: path}]; ok && !hasVariable {
-		return found, false
+		return found
 	}
 	for end := len(path); end > 1; end-- {
 		prefix := path[:end] + "/"
@@ -56,13 +56,13 @@ func (p declaredPaths) match(u *parse.AuthURL) (found declaredPath, isRoot bool)
 			continue
 		}
 		if end == len(path) || path[end] == '/' {
-			return declared, false
+			return declared
 		}
 		if p.widens(declared.Literal.Widening) {
-			return declaredPath{}, false
+			return declaredPath{}
 		}
 	}
-	return p.literal[model.Key{Kind: model.Segments, Value: "/"}], true
+	return p.literal[model.Key{Kind: model.Segments, Value: "/"}]
 }
 
 // variableMaySelectPath reports whether a declared path matches only some values of a variable that follows start.
@@ -80,9 +80,14 @@ func (p declaredPaths) variableMaySelectPath(start string) bool {
 // widens reports whether a prefix such as /auth also matches /authorize on this host.
 func (p *declaredPaths) widens(mode model.Widening) bool {
 	if mode == model.WidenBesideExpressions {
-		return p.hasPatterns || p.hasExpressions
+		return p.mayUseExpressions
 	}
 	return mode == model.WidenAlways
+}
+
+// isCatchAll reports whether the path is the prefix "/".
+func (p declaredPath) isCatchAll() bool {
+	return p.Claim != nil && p.Literal.Kind == model.Segments && p.Literal.Value == "/"
 }
 
 // isDirect reports whether the path exists and is open, and does not redirect, rewrite or authenticate its requests.
@@ -128,8 +133,13 @@ func addDeclaredPaths(hosts map[string]*declaredPaths, revision *parse.Ingress, 
 			hosts[c.Host] = &declaredPaths{literal: map[model.Key]declaredPath{}}
 		}
 		paths := hosts[c.Host]
-		paths.hasPatterns = paths.hasPatterns || c.Literal.Kind == ""
-		paths.hasExpressions = paths.hasExpressions || c.Path.Kind == model.Expression || c.Err != nil
+		isPlainText := c.Literal.Kind != ""
+		if !isPlainText {
+			paths.isIncomplete = true
+		}
+		if !isPlainText || c.Path.Kind == model.Expression || c.Err != nil {
+			paths.mayUseExpressions = true
+		}
 		if key := (model.Key{Kind: c.Literal.Kind, Value: c.Literal.Value}); paths.literal[key].Claim == nil {
 			paths.literal[key] = declaredPath{Claim: c, revisionState: state}
 		}

@@ -136,7 +136,7 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 	if len(a.overruled) > 0 && !a.closes() {
 		add(model.ReasonAnnotationNotApplied, "the fleet's defaults apply instead of these annotations: %s; remove them", formatKeys(slices.Sorted(slices.Values(a.overruled))))
 	}
-	if a.snippets.server.refusesAllowedClients || a.snippets.location.refusesAllowedClients {
+	if a.snippets.server.refusesAllowedClients || a.snippets.configuration.refusesAllowedClients {
 		add(model.ReasonAnnotationNotApplied, "a snippet's location with allow or deny responds with 403 to all clients, even to the allowed ones; give that path an Ingress with a source list")
 	}
 	if len(a.waived) > 0 {
@@ -146,7 +146,7 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 		add(model.ReasonAnnotationNotApplied, "annotation %s of %s has no effect: %s", key, source, annotationsByKey[key].description)
 		out[len(out)-1].Annotation = key
 	}
-	if names := slices.Concat(a.snippets.server.ignored, a.snippets.location.ignored); len(names) > 0 {
+	if names := slices.Concat(a.snippets.server.ignored, a.snippets.configuration.ignored); len(names) > 0 {
 		add(model.ReasonAnnotationIgnored, "these directives of the snippets have no effect, because the proxies cache nothing and send no version: %s",
 			textutil.List(sets.List(sets.New(names...)), maxListedDirectives))
 	}

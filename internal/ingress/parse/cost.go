@@ -359,8 +359,8 @@ func (m *meter) addClaim(c *Claim, protected bool) {
 		rows += 1 + max(len(c.Targets), len(urlpath.Respellings(c.Path.Value)))
 	}
 	service := ptr.Deref(c.To, networkingv1.IngressServiceBackend{}).Name
-	m.StoredBytes += 2*pathBytes + (len(pattern)+c.outerBytes)/2
-	m.addRows(rows, len(c.Host)+c.outerBytes+len(pattern)+strings.Count(pattern, `\`)+m.valueBytes+2*len(service))
+	m.StoredBytes += 2*pathBytes + (len(pattern)+c.enclosingPatternBytes)/2
+	m.addRows(rows, len(c.Host)+c.enclosingPatternBytes+len(pattern)+strings.Count(pattern, `\`)+m.valueBytes+2*len(service))
 	m.addPathSettings(c)
 }
 

@@ -92,8 +92,8 @@ type Claim struct {
 	// Indirect is true if the Ingress is meant to redirect, rewrite or authenticate requests, even if that is waived.
 	// An auth-url that leads to such a path is rejected.
 	Indirect bool
-	// outerBytes is set for a snippet's directive. It bounds the length of the pattern of the enclosing path.
-	outerBytes int
+	// enclosingPatternBytes is set for a snippet's directive. It bounds the length of the pattern of the enclosing path.
+	enclosingPatternBytes int
 }
 
 // IsACMEChallenge reports whether the Ingress has no routes other than ACME challenges, like those of cert-manager.

@@ -180,6 +180,8 @@ func (s *rewrite) hostRedirect() *model.Location {
 	return t.withoutGroups()
 }
 
+func (t target) isRedirect() bool { return t.location != nil }
+
 // apply sets the claim's redirect or rewrite. If the claim's path is literal, a target with a rewrite must have a location.
 func (t target) apply(c *Claim, forwardedPrefix string) {
 	if t.location != nil {

@@ -23,13 +23,21 @@ import (
 type snippetRule struct {
 	model.Snippet
 	match *urlpath.Expression
-	// The action is one of: status for a refusal, body for "return 200", or target for a redirect or a rewrite.
+	// The action is one of: refusalStatus, body for "return 200", or target for a redirect or a rewrite.
 	// target.location is the Location header of a redirect. It is unrelated to nginx's location blocks.
-	status int
-	body   *string
+	refusalStatus int
+	body          *string
 	target
 	// precedence orders locations, the highest first.
 	precedence int
+}
+
+func (r snippetRule) isRefusal() bool { return r.refusalStatus != 0 }
+
+// makesPathIndirect reports whether the rule sets Claim.Indirect. Every redirect, rewrite and text does.
+func (r snippetRule) makesPathIndirect() bool {
+	refusesOnlySomePaths := r.isRefusal() && r.match != everyPath
+	return !refusesOnlySomePaths
 }
 
 // block is a snippet, or a location in it.
@@ -146,14 +154,14 @@ func (b *block) addReturn(args []string) (err error) {
 	case slices.Contains(redirectCodes, code) && len(args) == 2 && args[1] != "":
 		rule.target, err = parseRedirect(absolute(args[1]), code)
 	case slices.Contains(refusalCodes, code):
-		rule.status = code
+		rule.refusalStatus = code
 	case code == http.StatusOK:
 		rule.body, err = parseText(strings.Join(args[1:], ""))
 		if err != nil {
 			return err
 		}
 	case code == 444: // nginx closes the connection
-		rule.status = http.StatusForbidden
+		rule.refusalStatus = http.StatusForbidden
 	default:
 		return fmt.Errorf("has an unsupported status; use 200 with a text, one of %v with a URL, or one of %v", redirectCodes, refusalCodes)
 	}
@@ -247,18 +255,18 @@ func parseLocationHead(args []string) (head snippetRule, err error) {
 // lastRuleOf returns the rule for those requests of the location inner that none of its rewrites matches. It also
 // updates b.refusesAllowedClients.
 func (b *block) lastRuleOf(inner *block) (snippetRule, error) {
-	last := snippetRule{match: inner.scope, status: http.StatusNotFound}
+	last := snippetRule{match: inner.scope, refusalStatus: http.StatusNotFound}
 	returnsText := inner.returned != nil && inner.returned.returnsText()
 	switch {
 	case returnsText && strings.HasPrefix(inner.scope.Prefix, urlpath.ACME):
 		return snippetRule{}, errors.New("would answer ACME challenges; route them to a Service")
 	case returnsText && inner.restricts(): // the author does not want every client to read the text
-		last.status = http.StatusForbidden
+		last.refusalStatus = http.StatusForbidden
 		b.refusesAllowedClients = true
 	case inner.returned != nil: // nginx returns before it checks access
 		last = *inner.returned
 	case inner.restricts():
-		last.status = http.StatusForbidden
+		last.refusalStatus = http.StatusForbidden
 		admitsSomeClients := len(inner.allow) > 0 || !inner.deniesRest
 		b.refusesAllowedClients = b.refusesAllowedClients || admitsSomeClients
 	case len(inner.rules) == 0:
@@ -284,5 +292,5 @@ func (b *block) ordered() []snippetRule {
 }
 
 func (b *block) refuses() bool {
-	return slices.ContainsFunc(b.ordered(), func(r snippetRule) bool { return r.status != 0 })
+	return slices.ContainsFunc(b.ordered(), snippetRule.isRefusal)
 }

@@ -11,13 +11,13 @@ import (
 
 // snippets has the directives of configuration-snippet and of server-snippet.
 type snippets struct {
-	location, server block
+	configuration, server block
 }
 
 var snippetsAnnotations = []annotation[snippets]{{
 	keys:        keys(ingressNginx, "configuration-snippet"),
 	description: "Only directives for [headers](#header-snippets), and [`allow`, `deny`, `return`, `rewrite` and `location`](snippets.md).",
-	parse:       func(s *snippets, value string) error { return s.location.parse(value, false) },
+	parse:       func(s *snippets, value string) error { return s.configuration.parse(value, false) },
 }, {
 	keys:        keys(ingressNginx, "server-snippet"),
 	description: "Like `configuration-snippet`, but for the whole host. Headers apply only to the paths of this Ingress.",
@@ -27,7 +27,7 @@ var snippetsAnnotations = []annotation[snippets]{{
 // merged applies nginx's rules of inheritance from a server to a location. Request headers are never inherited,
 // because every location of ingress-nginx sets some.
 func (s *snippets) merged() *headerEdits {
-	e := s.location.headerEdits
+	e := s.configuration.headerEdits
 	e.replaced = slices.Concat(s.server.replaced, e.replaced)
 	if len(e.hidden) == 0 {
 		e.hidden = s.server.hidden

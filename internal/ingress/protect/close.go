@@ -23,13 +23,9 @@ import (
 // A site holds the routes of one host. If a host has no site of its own, siteFor returns the site that gets its requests
 // instead, whose Host differs. A rank identifies an Ingress, and is lower for an older one.
 
-const (
-	// maxShadows bounds the shadows of a namespace's served revisions on one site. From the limit on, each Ingress gets one
-	// shadow for the whole host. maxPendingBytes bounds the shadows of pending revisions.
-	maxShadows = 64
-	// maxTargetBytes bounds the prefix that recordProtectedTarget stores. A shorter prefix only denies more.
-	maxTargetBytes = 64
-)
+// maxShadows bounds the shadows of a namespace's served revisions on one site. From the limit on, each Ingress gets one
+// shadow for the whole host. maxPendingBytes bounds the shadows of pending revisions.
+const maxShadows = 64
 
 // shadow stands for a protected expression that is not served, or for a protection of a whole host. It closes the routes
 // of the namespace's other Ingresses that start with prefix and have at most length bytes. Longer paths stay open,
@@ -38,6 +34,19 @@ type shadow struct {
 	rank   int
 	prefix string
 	length int
+}
+
+// closures says which routes of a site closeIfShadowed closes. The keys are namespaces.
+type closures struct {
+	shadows map[string][]shadow
+	// servedShadows counts the shadows of served revisions, which maxShadows limits.
+	servedShadows map[string]int
+	// overflow has the common start of the protected paths for whose rows there was no room.
+	overflow map[string]string
+}
+
+func newClosures() closures {
+	return closures{shadows: map[string][]shadow{}, servedShadows: map[string]int{}, overflow: map[string]string{}}
 }
 
 // closer closes paths for one revision.
@@ -64,15 +73,21 @@ func (c closer) closeBypasses(protected bool) {
 			claim := &rule.Claims[at]
 			service := claim.Target()
 			if protected && claim.To != nil {
-				// Record that a protected Ingress routes to the Service. The value is true once a served revision protects it.
-				servesProtection := !c.isPending && c.revision.Protects()
-				c.services[service] = c.services[service] || servesProtection
+				c.services.raise(service, c.serviceProtection())
 			}
 			if mayUse && (protected || c.serviceProtects(service)) {
 				c.protectClaim(rule, claim, protected)
 			}
 		}
 	}
+}
+
+// serviceProtection returns the level that a protected revision gives to its Services.
+func (c closer) serviceProtection() protectionLevel {
+	if !c.isPending && c.revision.Protects() {
+		return guardRequired
+	}
+	return guardOptional
 }
 
 // protectClaim closes the bypasses of one path. protected is false if only its Service denies requests.
@@ -149,7 +164,7 @@ func (c closer) protectPath(s *site, claim *parse.Claim) {
 func (c closer) recordServedExpression(s *site, claim *parse.Claim) {
 	e := claim.Path.Expression
 	if e.MaxPathBytes > 0 && claim.To != nil {
-		s.patterns[claim.Target()] = append(s.patterns[claim.Target()], c.revision.Object)
+		s.protected.patterns[claim.Target()] = append(s.protected.patterns[claim.Target()], c.revision.Object)
 	}
 	c.recordProtectedPrefix(s, urlpath.Escape(urlpath.CleanPrefix(e.Prefix+"/")))
 	for _, prefix := range claim.Targets {
@@ -174,7 +189,7 @@ func (c closer) closePath(s *site, from model.Origin, path model.Path) bool {
 	if c.hosts.IsReserved(from.Namespace, s.Host, path.Value) || !c.spend(s, path, len(urlpath.QuoteLiteral(path.Value))) {
 		return false
 	}
-	if c.isDryRun {
+	if c.budget.isDryRun {
 		// Storing the route makes the path free for later Ingresses, because isRouted then finds it. Do not store a pending
 		// one on a site that several namespaces use: this namespace may get no room, so the others must count the row too.
 		isExclusive := !s.Shared && s.Host != model.AnyHost
@@ -202,28 +217,16 @@ func (c closer) overflow(s *site, path model.Path) {
 	}
 
 	start := path.Start()
-	if earlier, ok := s.overflow[c.revision.Namespace]; ok {
+	if earlier, ok := s.closures.overflow[c.revision.Namespace]; ok {
 		start = urlpath.CommonPrefix([]string{start, earlier})
 	}
-	s.overflow[c.revision.Namespace] = start
+	s.closures.overflow[c.revision.Namespace] = start
 }
 
 // recordProtectedPrefix lets guard recognize the routes of other Ingresses below a protected prefix.
 func (c closer) recordProtectedPrefix(s *site, prefix string) {
 	prefix = strings.ToLower(prefix)
-	s.prefixes[prefix] = cmp.Or(s.prefixes[prefix], c.revision.Object)
-}
-
-// recordProtectedTarget keeps other Ingresses from rewriting requests to a prefix of the claim's Service. For example,
-// if /admin has a password, an open route to the same Service must not rewrite /public/admin to /admin.
-func (c closer) recordProtectedTarget(s *site, claim *parse.Claim, prefix string) {
-	key := target{claim.Target(), prefix[:min(len(prefix), maxTargetBytes)]}
-	if _, known := s.targets[key]; known || prefix == "/" || !s.rewritten[key.service] {
-		return
-	}
-	if c.spend(s, claim.Path, len(key.service.Name)+2*len(key.prefix)) {
-		s.targets[key] = c.revision.Object
-	}
+	s.protected.prefixes[prefix] = cmp.Or(s.protected.prefixes[prefix], c.revision.Object)
 }
 
 // addShadow records a shadow for closeIfShadowed. For served revisions, shadows from maxShadows on are widened to the
@@ -231,16 +234,16 @@ func (c closer) recordProtectedTarget(s *site, claim *parse.Claim, prefix string
 func (c closer) addShadow(s *site, prefix string, length int) {
 	namespace := c.revision.Namespace
 	if !c.isPending {
-		s.servedShadows[namespace]++
+		s.closures.servedShadows[namespace]++
 	}
 	wholeHost := shadow{rank: c.rank, prefix: "/", length: math.MaxInt}
-	switch count := s.servedShadows[namespace]; {
+	switch count := s.closures.servedShadows[namespace]; {
 	case c.isPending, count < maxShadows:
 		if c.spend(s, model.Prefix(prefix), len(prefix)) {
-			s.shadows[namespace] = append(s.shadows[namespace], shadow{rank: c.rank, prefix: prefix, length: length})
+			s.closures.shadows[namespace] = append(s.closures.shadows[namespace], shadow{rank: c.rank, prefix: prefix, length: length})
 		}
-	case !slices.Contains(s.shadows[namespace], wholeHost):
-		s.shadows[namespace] = append(s.shadows[namespace], wholeHost)
+	case !slices.Contains(s.closures.shadows[namespace], wholeHost):
+		s.closures.shadows[namespace] = append(s.closures.shadows[namespace], wholeHost)
 	}
 }
 
@@ -253,7 +256,7 @@ func (p *protector) closeIfShadowed(s *site, r *model.Route) {
 		return
 	}
 	mayRewrite := r.Traffic.Rewrite != nil || r.HasSnippets
-	start, hasOverflow := s.overflow[r.From.Namespace]
+	start, hasOverflow := s.closures.overflow[r.From.Namespace]
 	if hasOverflow && (mayRewrite || overlap(start, strings.TrimSuffix(r.Path.Start(), "/"))) {
 		p.problems.Report(r.From, model.ReasonAccessRuleRejected, "host %s: requests get 403, because the held or waiting Ingresses of this namespace "+
 			"have too many protected paths to close them individually; correct or delete those Ingresses", s.Host)
@@ -261,7 +264,7 @@ func (p *protector) closeIfShadowed(s *site, r *model.Route) {
 		return
 	}
 
-	for _, each := range s.shadows[r.From.Namespace] {
+	for _, each := range s.closures.shadows[r.From.Namespace] {
 		isCovered := length <= each.length && hasPrefixFold(path, each.prefix)
 		if isCovered && each.rank != r.Rank && r.Path.Kind != model.Fallback {
 			p.problems.Report(r.From, model.ReasonPathTaken, "host %s, path %s: requests get 403, because %s protects them with a regular expression or an annotation for the whole host",

@@ -1,7 +1,6 @@
 package protect
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -9,17 +8,46 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
+// protectionLevel says whether the routes to a Service need guards.
+type protectionLevel int
+
+const (
+	unprotected protectionLevel = iota
+	// guardOptional means that no served revision declares the protection, so a template without guards may still render.
+	guardOptional
+	guardRequired
+)
+
+// protectedServices has the Services that protected Ingresses route to.
+type protectedServices map[model.Object]protectionLevel
+
+func (s protectedServices) raise(service model.Object, level protectionLevel) {
+	s[service] = max(s[service], level)
+}
+
+// protectedPaths has the paths of a site that make the guards of other Ingresses stricter.
+type protectedPaths struct {
+	// prefixes has the oldest Ingress that protects each lower-case prefix.
+	prefixes map[string]model.Object
+	// patterns has, by Service, the Ingresses that protect an expression with variable text before its end, such as
+	// /users/[^/]+/edit.
+	patterns map[model.Object][]model.Object
+}
+
+func newProtectedPaths() protectedPaths {
+	return protectedPaths{prefixes: map[string]model.Object{}, patterns: map[model.Object][]model.Object{}}
+}
+
 // guard gives a Guard to a route whose Service has a protected route anywhere, or that is exempt from the fleet's
 // default protections. For example, if / and a protected /admin lead to one Service, the application may read
 // /x/..;/admin as /admin.
 func (p *protector) guard(s *site, r *model.Route) {
-	isProtectionServed, isProtected := p.services[r.Service()]
+	level := p.services[r.Service()]
 	isExempt := r.Access.Defaults.Exempt != "" && !r.IsClosed()
-	if !isProtected && !isExempt {
+	if level == unprotected && !isExempt {
 		return
 	}
-	// If only unserved revisions protect the Service, the guard is optional: a template without guards may still render.
-	g := &model.Guard{Optional: !isProtectionServed}
+	g := &model.Guard{Optional: level != guardRequired}
 	r.Access.Guard = g
 	if r.Traffic.Rewrite != nil {
 		return // the application does not see how the client spelled the path
@@ -27,7 +55,7 @@ func (p *protector) guard(s *site, r *model.Route) {
 
 	// Many servers match /users/;a/edit and /users/a%2Fb/edit against /users/[^/]+/edit, but the router does not.
 	// Reject such separators if another Ingress protects an expression like that for the same Service.
-	g.LiteralSeparators = slices.ContainsFunc(s.patterns[r.Service()], func(o model.Object) bool { return o != r.From.Object })
+	g.LiteralSeparators = slices.ContainsFunc(s.protected.patterns[r.Service()], func(o model.Object) bool { return o != r.From.Object })
 
 	// An application that does not recognize /healthz;x or /HEALTHZ would pass them to its protected handler for /.
 	// A route that is an exception to a protection therefore requires its own segments to be spelled literally.
@@ -55,7 +83,7 @@ func (s *site) isBelowOthersProtection(source model.Object, path string) bool {
 		if path[at] != '/' {
 			continue
 		}
-		if owner, ok := s.prefixes[path[:at+1]]; ok && owner != source {
+		if owner, ok := s.protected.prefixes[path[:at+1]]; ok && owner != source {
 			return true
 		}
 	}
@@ -89,15 +117,4 @@ func (p *protector) narrow(s *site) {
 		}
 		r.Path.Widened = r.Access.Guard == nil && !r.IsClosed() && !slices.ContainsFunc(protectedStarts, takesRequestsFrom)
 	}
-}
-
-// listTargets copies the protected paths of the Services that get rewritten requests into the model, in sorted order.
-func (s *site) listTargets() {
-	for t, owner := range s.targets {
-		s.ProtectedTargets = append(s.ProtectedTargets, model.ProtectedTarget{Service: t.service, Ingress: owner, Prefix: t.prefix})
-	}
-
-	slices.SortFunc(s.ProtectedTargets, func(a, b model.ProtectedTarget) int {
-		return cmp.Or(a.Service.Compare(b.Service), cmp.Compare(a.Prefix, b.Prefix))
-	})
 }

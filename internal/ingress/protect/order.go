@@ -111,7 +111,7 @@ func (p *protector) contender(r *model.Route) contender {
 // shadowContenders returns closed routes for the shadows of a namespace, so that an unprotected expression with a
 // shorter prefix does not serve their paths.
 func (p *protector) shadowContenders(s *site, namespace string) (out []contender) {
-	for _, each := range s.shadows[namespace] {
+	for _, each := range s.closures.shadows[namespace] {
 		if each.prefix == "/" {
 			continue
 		}

@@ -28,16 +28,11 @@ type protector struct {
 	problems        model.Problems
 	serviceProtects func(model.Object) bool
 
-	sites map[*model.Site]*site
-	// services has the Services that a protected Ingress routes to. The value is false if no such Ingress is served.
-	services map[model.Object]bool
+	sites    map[*model.Site]*site
+	services protectedServices
+	budget   pendingBudget
 	// overriding has the namespaces in which an Ingress overrides a default protection.
 	overriding map[string]bool
-	// spent has the bytes of the map rows that close paths for pending revisions, and room has their limits. A pending
-	// revision is the newest revision of an Ingress while it is held or queued.
-	spent, room map[account]int
-	// isDryRun is true if the rows are only counted, and no route changes.
-	isDryRun bool
 	// sequence numbers the added routes. It starts high, so that they sort after the declared routes of their Ingress.
 	sequence int
 }
@@ -48,37 +43,17 @@ type site struct {
 	byKey map[model.Key]*model.Route
 	// wasEmpty is true if the site had no routes before this stage.
 	wasEmpty bool
-	// prefixes has the oldest Ingress that protects each lower-case prefix.
-	prefixes map[string]model.Object
-	// targets has the protected paths of each Service, with the Ingress that protects them; see model.ProtectedTarget.
-	// They are recorded only for the Services in rewritten, which get rewritten requests.
-	targets   map[target]model.Object
-	rewritten map[model.Object]bool
-	// patterns has, by Service, the Ingresses that protect an expression with variable text before its end, such as
-	// /users/[^/]+/edit.
-	patterns map[model.Object][]model.Object
-	// shadows has, by namespace, the protections that close overlapping routes of other Ingresses; see shadow.
-	// servedShadows counts those of served revisions, which maxShadows limits.
-	shadows       map[string][]shadow
-	servedShadows map[string]int
-	// overflow has, by namespace, the common start of the protected paths for whose rows there was no room. The
-	// namespace's routes that overlap it are closed instead.
-	overflow map[string]string
-	// hostSources has, by namespace, the oldest revision that restricts client addresses for the whole host.
-	hostSources map[string]*parse.Ingress
-	// pending has the closed routes from the server-snippets of unserved revisions.
-	pending []*model.Route
-}
 
-type target struct {
-	service model.Object
-	prefix  string
+	protected      protectedPaths
+	rewrites       rewrites
+	closures       closures
+	serverSnippets serverSnippets
 }
 
 // Apply restricts and orders the routes of all sites. serviceProtects reports whether a Service denies requests itself.
 func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(model.Object) bool, problems model.Problems) {
 	p := newProtector(ingresses, hosts, serviceProtects, problems)
-	p.room = p.divideRoom()
+	p.budget.room = p.divideRoom()
 
 	// 1. Close the protected paths that no route of their own covers.
 	for _, i := range ingresses {
@@ -113,7 +88,7 @@ func newProtector(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtect
 	}
 	return &protector{
 		ingresses: ingresses, hosts: hosts, problems: problems, serviceProtects: serviceProtects, overriding: overriding,
-		sites: map[*model.Site]*site{}, services: map[model.Object]bool{}, spent: map[account]int{}, sequence: math.MaxInt / 2,
+		sites: map[*model.Site]*site{}, services: protectedServices{}, budget: pendingBudget{spent: map[account]int{}}, sequence: math.MaxInt / 2,
 	}
 }
 
@@ -133,20 +108,12 @@ func (p *protector) siteFor(host string) *site {
 	found := p.hosts.SiteFor(host)
 	if p.sites[found] == nil {
 		s := &site{
-			Site: found, wasEmpty: len(found.Routes) == 0, byKey: map[model.Key]*model.Route{}, prefixes: map[string]model.Object{}, targets: map[target]model.Object{},
-			patterns: map[model.Object][]model.Object{}, shadows: map[string][]shadow{}, overflow: map[string]string{}, rewritten: map[model.Object]bool{},
-			servedShadows: map[string]int{}, hostSources: map[string]*parse.Ingress{},
+			Site: found, wasEmpty: len(found.Routes) == 0, byKey: map[model.Key]*model.Route{},
+			protected: newProtectedPaths(), rewrites: newRewrites(found), closures: newClosures(), serverSnippets: newServerSnippets(),
 		}
-
 		for _, r := range found.Routes {
 			s.byKey[r.Key()] = r
 		}
-		for _, r := range found.WithSnippets() {
-			if r.Traffic.Rewrite != nil && r.Action.Kind == model.Forward {
-				s.rewritten[r.Service()] = true
-			}
-		}
-
 		p.sites[found] = s
 	}
 
@@ -168,8 +135,8 @@ func (p *protector) isProtected(r *model.Route) bool {
 	return hasIngress && p.protects(p.ingresses[r.Rank].Ingress)
 }
 
-// closeRoute makes a route respond with 403. It keeps the backend and the settings, so that closing and reopening
-// change only one row.
+// closeRoute makes a route respond with 403. Its backend and its rows in the settings map stay in the output, unused, so
+// that closing and reopening change only the route's own row.
 func closeRoute(r *model.Route) {
 	r.Action.Kind = model.Close
 	r.Action.Splits = nil

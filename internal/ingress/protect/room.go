@@ -23,12 +23,20 @@ type account struct {
 	emptySite bool
 }
 
+// pendingBudget limits the map rows that close paths for pending revisions.
+type pendingBudget struct {
+	// spent has the bytes of the rows so far, and room has their limits.
+	spent, room map[account]int
+	// isDryRun is true if the rows are only counted, and no route changes.
+	isDryRun bool
+}
+
 // divideRoom returns the bytes that each account may spend. Namespaces get equal quotas, and pass on the part that they
 // do not need. Sites without routes get the rest.
 func (p *protector) divideRoom() map[account]int {
 	// Measure what each account needs, by closing the paths in a protector that is then discarded.
 	dryRun := newProtector(p.ingresses, p.hosts, p.serviceProtects, model.Problems{})
-	dryRun.isDryRun = true
+	dryRun.budget.isDryRun = true
 	for _, i := range p.ingresses {
 		if i.Pending != nil {
 			dryRun.closeBypassesOf(i)
@@ -36,7 +44,7 @@ func (p *protector) divideRoom() map[account]int {
 	}
 
 	// room starts as each account's need. The smallest needs are met first, each up to an equal part of what is left.
-	room := dryRun.spent
+	room := dryRun.budget.spent
 	byNeed := slices.SortedFunc(maps.Keys(room), func(a, b account) int { return cmp.Or(room[a]-room[b], cmp.Compare(a.namespace, b.namespace)) })
 	left := maxPendingBytes
 	for _, emptySite := range []bool{false, true} {
@@ -57,15 +65,15 @@ func (c closer) spend(s *site, path model.Path, bytes int) bool {
 		return true
 	}
 	a := account{namespace: c.revision.Namespace, emptySite: s.wasEmpty}
-	room := c.room[a]
-	if c.isDryRun {
+	room := c.budget.room[a]
+	if c.budget.isDryRun {
 		room = maxPendingBytes
 	}
 	bytes += rowBytes + len(s.Host) + len(a.namespace) + len(c.revision.Name)
-	if c.spent[a]+bytes > room {
+	if c.budget.spent[a]+bytes > room {
 		c.overflow(s, path)
 		return false
 	}
-	c.spent[a] += bytes
+	c.budget.spent[a] += bytes
 	return true
 }

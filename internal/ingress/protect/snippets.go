@@ -23,6 +23,16 @@ import (
 // counts as at least minSnippetSteps, which bounds their number.
 const maxSnippetSteps, minSnippetSteps = 1_000_000, 2000
 
+// serverSnippets has the protections that server-snippets impose on a whole site.
+type serverSnippets struct {
+	// sources has, by namespace, the oldest revision that restricts client addresses.
+	sources map[string]*parse.Ingress
+	// pendingRefusals has the closed routes of revisions that are not served.
+	pendingRefusals []*model.Route
+}
+
+func newServerSnippets() serverSnippets { return serverSnippets{sources: map[string]*parse.Ingress{}} }
+
 // protectSnippets records the source lists, rewrite targets and refusals of snippets that affect other Ingresses of the
 // host. protected says whether the revision has a protection. If not, only its source list is recorded.
 func (c closer) protectSnippets(rule parse.Rule, protected bool) {
@@ -39,15 +49,15 @@ func (c closer) protectSnippets(rule parse.Rule, protected bool) {
 		return
 	}
 	if namespace := c.revision.Namespace; c.revision.HostSources != "" && !rule.Implicit {
-		s.hostSources[namespace] = cmp.Or(s.hostSources[namespace], c.revision)
+		s.serverSnippets.sources[namespace] = cmp.Or(s.serverSnippets.sources[namespace], c.revision)
 	}
 	if protected {
 		c.protectDirectives(s, rule)
 	}
 }
 
-// protectDirectives records the targets of a rule's rewrites. It also adds the refusals of its server-snippet to s.pending,
-// unless the served revision already enforces them. orderSnippets later places s.pending among the site's routes. For
+// protectDirectives records the targets of a rule's rewrites. It also records the refusals of its server-snippet,
+// unless the served revision already enforces them. orderSnippets later places them among the site's routes. For
 // example, while an edit that adds "location /admin { deny all; }" is held, requests for /admin are already refused.
 func (c closer) protectDirectives(s *site, rule parse.Rule) {
 	// c.revision may be a pending revision of this Ingress. Refusals is a digest of the snippets.
@@ -65,7 +75,8 @@ func (c closer) protectDirectives(s *site, rule parse.Rule) {
 		// The rows of pending revisions have a size budget. If this one does not fit, the overlapping routes are closed instead.
 		if c.spend(s, claim.Path, 2*len(claim.Path.Expression.Pattern)) {
 			c.sequence++
-			s.pending = append(s.pending, &model.Route{From: claim.From, Host: s.Host, Path: claim.Path, Action: claim.Action, Rank: c.rank, Sequence: c.sequence})
+			refusal := &model.Route{From: claim.From, Host: s.Host, Path: claim.Path, Action: claim.Action, Rank: c.rank, Sequence: c.sequence}
+			s.serverSnippets.pendingRefusals = append(s.serverSnippets.pendingRefusals, refusal)
 		}
 	}
 }
@@ -98,7 +109,7 @@ func (p *protector) closeExceptChallenge(s *site, r *model.Route) []*model.Route
 // lacksHostSources reports whether another Ingress of the namespace has a source list for the whole host that r's Ingress
 // does not repeat.
 func (p *protector) lacksHostSources(s *site, r *model.Route) bool {
-	source := s.hostSources[r.From.Namespace]
+	source := s.serverSnippets.sources[r.From.Namespace]
 	if source == nil || r.Rank < 0 { // a negative rank means that the route has no Ingress
 		return false
 	}
@@ -110,7 +121,7 @@ func (p *protector) closeIfLacksHostSources(s *site, r *model.Route) {
 	if !p.lacksHostSources(s, r) || r.IsClosed() || r.Path.Challenge() != "" {
 		return
 	}
-	source := s.hostSources[r.From.Namespace]
+	source := s.serverSnippets.sources[r.From.Namespace]
 	p.problems.Report(r.From, model.ReasonPathTaken,
 		"host %s: requests get 403, because the server-snippet of %s has allow or deny for the whole host; copy those directives to the server-snippet of this Ingress", s.Host, source.Object)
 	closeRoute(r)
@@ -123,7 +134,7 @@ func (p *protector) closeIfLacksHostSources(s *site, r *model.Route) {
 // configuration-snippet of /api/v1, /api/v1 itself, the location, the configuration-snippet of /, and / itself.
 // If a snippet's route exceeds maxSnippetSteps, it is left out, and the routes that would get its requests are closed.
 func (p *protector) orderSnippets(s *site) {
-	all := slices.Concat(s.Snippets, s.pending)
+	all := slices.Concat(s.Snippets, s.serverSnippets.pendingRefusals)
 	if len(all) == 0 {
 		return
 	}

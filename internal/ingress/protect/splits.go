@@ -34,7 +34,7 @@ func (p *protector) protectSplits() {
 		for _, split := range r.Action.Splits {
 			if p.isProtected(r) {
 				add(split.Backend.Service, r.Service())
-				p.services[split.Backend.Service] = true
+				p.services.raise(split.Backend.Service, guardRequired)
 			}
 		}
 	}
@@ -49,7 +49,7 @@ func (p *protector) protectSplits() {
 					return true
 				}
 				if reachesProtected {
-					p.services[r.Service()] = true // count it as protected, so that r gets a guard
+					p.services.raise(r.Service(), guardRequired)
 				}
 				return false
 			})
@@ -60,15 +60,14 @@ func (p *protector) protectSplits() {
 // opensDetour reports whether a split must be removed, because a rewrite or an expression could bypass a guard. reachesProtected is
 // true if a protected route with another main Service also leads to the split's Service.
 func (p *protector) opensDetour(host *model.Site, r *model.Route, splitService model.Object, reachesProtected bool) bool {
-	// s.rewritten has the Services that get rewritten requests. s.patterns has those with a protected expression such as
-	// /users/[^/]+/edit. Without either, guards are enough.
+	// Without rewrites and protected expressions, guards are enough.
 	s := p.sites[host]
-	if s == nil || len(s.rewritten)+len(s.patterns) == 0 {
+	if s == nil || len(s.rewrites.services)+len(s.protected.patterns) == 0 {
 		return false
 	}
 	// A guard is not enough if the open route rewrites paths, or if the protected paths are a regular expression.
 	evades := func(open, protected *model.Route) bool {
-		return p.isProtected(protected) && (open.Traffic.Rewrite != nil || len(s.patterns[protected.Service()]) > 0)
+		return p.isProtected(protected) && (open.Traffic.Rewrite != nil || len(s.protected.patterns[protected.Service()]) > 0)
 	}
 	return slices.ContainsFunc(s.WithSnippets(), func(other *model.Route) bool {
 		// Compare only with routes of the same namespace that have another Ingress (Rank) and another main Service.

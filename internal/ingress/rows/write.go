@@ -174,7 +174,7 @@ func (w *writer) addRoute(r *model.Route) {
 
 	w.addPatterns(r.Action.Splits)
 	key := Key(r)
-	value := valueOf(r, &s)
+	value := valueOf(r, &s).String()
 	w.values[r] = value
 	isLiteral := r.Path.Kind != model.Expression && r.Path.Kind != model.Fallback
 	if !isLiteral || r.Path.Shadow {
@@ -193,42 +193,51 @@ func (w *writer) addRoute(r *model.Route) {
 	}
 }
 
-// valueOf returns the text that ReadRoute reads, without empty fields at the end:
-//
-//	backend|namespace|Ingress|Service|ID|,flag,flag,|ID of the path
-//
-// The two IDs start the keys of the route's rows in the settings map: the first for the settings of its Ingress, and the
-// second for those of this path alone. A closed route has no settings, and uses these fields differently:
-//   - If a snippet chose its status code, that code is the only flag.
-//   - If it is suspended, that is, closed until its protections can be enforced, the ID names their revision.
-//
-// A guarded route has one more field: the number of leading path segments that a request must spell literally,
-// after a "+" if separators must be literal too.
-func valueOf(r *model.Route, s *settings) string {
-	name := r.From.Name
-	if r.From.Kind == "Service" {
-		name = "" // the operator's default backend
-	}
+// routeValue is the value of a route's row, which ReadRoute reads.
+type routeValue struct {
+	backend, namespace, ingress, service string
+	// id starts the keys of the Ingress's rows in the settings map, and pathID those of this path alone.
+	id, pathID string
+	flags      []string
+	guard      *model.Guard
+}
 
-	value := BackendOf(r) + "|" + r.From.Namespace + "|" + name + "|" + r.Service().Name
-	fields := "|||" // the ID, the flags and the ID of the path
-	if len(s.flags) > 0 && !r.IsClosed() {
-		fields = "|" + s.id() + "|," + strings.Join(s.flags, ",") + ",|" + s.pathID
+// valueOf returns the value of a route's row. Only that of an open route refers to the settings s.
+func valueOf(r *model.Route, s *settings) routeValue {
+	v := routeValue{backend: BackendOf(r), namespace: r.From.Namespace, ingress: r.From.Name, service: r.Service().Name, guard: r.Access.Guard}
+	if r.From.Kind == "Service" {
+		v.ingress = "" // the operator's default backend
 	}
-	if r.Action.Status != 0 {
-		fields = "||," + strconv.Itoa(r.Action.Status) + ",|"
+	switch a := &r.Action; {
+	case a.Suspended:
+		awaitedProtections := a.Revision[:min(len(a.Revision), accessDigestBytes)]
+		v.id = suspendedID + awaitedProtections
+	case a.Status != 0: // a snippet's refusal
+		v.flags = []string{strconv.Itoa(a.Status)}
+	case !r.IsClosed() && len(s.flags) > 0:
+		v.id = s.id()
+		v.flags = s.flags
+		v.pathID = s.pathID
 	}
-	if a := &r.Action; a.Suspended {
-		fields = "|" + suspendedID + a.Revision[:min(len(a.Revision), accessDigestBytes)] + "||"
+	return v
+}
+
+// String returns the following text. It omits empty fields at the end, but never the first four.
+//
+//	backend|namespace|ingress|service|id|,flag,flag,|pathID|guard
+func (v routeValue) String() string {
+	var flags, guard string
+	if len(v.flags) > 0 {
+		flags = "," + strings.Join(v.flags, ",") + ","
 	}
-	switch g := r.Access.Guard; {
-	case g == nil:
-		return value + strings.TrimRight(fields, "|")
-	case g.LiteralSeparators:
-		return value + fields + "|+" + strconv.Itoa(g.LiteralSegments)
-	default:
-		return value + fields + "|" + strconv.Itoa(g.LiteralSegments)
+	if v.guard != nil {
+		guard = strconv.Itoa(v.guard.LiteralSegments)
+		if v.guard.LiteralSeparators {
+			guard = "+" + guard
+		}
 	}
+	optional := "|" + v.id + "|" + flags + "|" + v.pathID + "|" + guard
+	return v.backend + "|" + v.namespace + "|" + v.ingress + "|" + v.service + strings.TrimRight(optional, "|")
 }
 
 // addNetworks adds the rows of a list unless they exist. HAProxy can match an address against only a whole file, so

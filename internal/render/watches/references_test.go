@@ -170,7 +170,7 @@ func TestReferences_AreBoundedPerNamespace(t *testing.T) {
 			synctest.Wait()
 			_, _ = f.Snapshot(t.Context(), f.resources)
 		}
-		if got, want := len(f.sorted()[1].references.secrets), 2*lookup.MaxSecrets+3; got != want {
+		if got, want := len(f.currentWatches()[1].references.secrets), 2*lookup.MaxSecrets+3; got != want {
 			t.Errorf("%d Secrets are watched, want %d", got, want)
 		}
 	})

@@ -177,7 +177,7 @@ func inputUnavailable(name string, resource v1alpha1.WatchedResource, err error)
 // Ingress returns the newest cached revision of an Ingress, or nil if no watch has it. Unlike a
 // rendered revision, it has the current status.
 func (s *Set) Ingress(name cache.ObjectName) *networkingv1.Ingress {
-	for _, w := range s.sorted() {
+	for _, w := range s.currentWatches() {
 		if w.resource.Resources != "ingresses" {
 			continue
 		}

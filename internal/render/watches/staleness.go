@@ -112,7 +112,7 @@ func (w *watch) problem(now time.Time) string {
 func (s *Set) Problems() []string {
 	var out []string
 	now := time.Now()
-	for _, w := range s.sorted() {
+	for _, w := range s.currentWatches() {
 		if problem := w.problem(now); problem != "" {
 			out = append(out, problem)
 		}
@@ -120,7 +120,7 @@ func (s *Set) Problems() []string {
 	return out
 }
 
-func (s *Set) sorted() []*watch {
+func (s *Set) currentWatches() []*watch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.watches
@@ -137,7 +137,7 @@ func (s *Set) Describe(to chan<- *prometheus.Desc) { to <- staleInputs }
 func (s *Set) Collect(to chan<- prometheus.Metric) {
 	now := time.Now()
 	stale := map[string]float64{}
-	for _, w := range s.sorted() {
+	for _, w := range s.currentWatches() {
 		value := stale[w.name] // two template revisions can each have a watch with this name
 		if w.problem(now) != "" {
 			value = 1

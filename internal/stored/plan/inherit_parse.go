@@ -125,8 +125,7 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 		case len(b.servers) > 0: // a setting after a server
 			return b, false
 		default:
-			mayNameServer := bytes.Contains(rest, []byte("srv_")) // a sample fetch such as srv_is_up(a)
-			b.reusable = b.reusable && slices.Contains(reusableKeywords, string(word)) && !mayNameServer
+			b.reusable = b.reusable && slices.Contains(reusableKeywords, string(word)) && !mayNameServer(rest)
 			settings.Write(line)
 			settings.WriteByte('\n')
 		}
@@ -138,6 +137,9 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 	b.settings = settings.String()
 	return b, sawHeader
 }
+
+// mayNameServer reports whether a setting may have a sample fetch such as srv_is_up(a).
+func mayNameServer(arguments []byte) bool { return bytes.Contains(arguments, []byte("srv_")) }
 
 // maxWeight is the highest server weight that HAProxy accepts.
 const maxWeight = 256

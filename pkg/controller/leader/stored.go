@@ -110,7 +110,7 @@ func (l *loop) save(ctx context.Context, e core.Record) fencing.Inputs {
 		state.Proven = new(l.inputsToStore(*e.Proven))
 	}
 	due := l.intent.writtenAt.Add(StoreInterval)
-	if due.After(time.Now()) && state.DiffersOnlyInObjects(l.saved) {
+	if due.After(time.Now()) && state.EqualIgnoringObjects(l.saved) {
 		// The next leader would render the same output from either state, so postpone the write until it is due.
 		state = l.saved
 		l.timer.wakeAt(due)

@@ -33,10 +33,9 @@ type State struct {
 	Held   []core.Held
 }
 
-// DiffersOnlyInObjects reports whether two states have the same output, template, HTTP resources and held changes.
-// It compares neither Objects nor Proven, so it is also true for identical states. If it is true, the newer state need
-// not be stored at once, because the next leader renders the same output from either.
-func (s State) DiffersOnlyInObjects(other State) bool {
+// EqualIgnoringObjects reports whether two states have the same output, template, HTTP resources and held changes.
+// If so, the newer state need not be stored at once, because the next leader renders the same output from either.
+func (s State) EqualIgnoringObjects(other State) bool {
 	sameHeld := slices.EqualFunc(s.Held, other.Held, func(a, b core.Held) bool {
 		sameChange := a.Key == b.Key && a.Old == b.Old && a.Hash == b.Hash
 		return sameChange && a.Reason == b.Reason
@@ -46,11 +45,11 @@ func (s State) DiffersOnlyInObjects(other State) bool {
 	return sameHeld && sameOutput && maps.Equal(s.HTTPResources, other.HTTPResources)
 }
 
-// equal is DiffersOnlyInObjects plus a comparison of Objects and Proven. It compares them by pointer, so it is cheap
+// equal is EqualIgnoringObjects plus a comparison of Objects and Proven. It compares them by pointer, so it is cheap
 // enough to call for every event, but a copy counts as different.
 func (s State) equal(other State) bool {
 	sameObjects := maps.EqualFunc(s.Objects, other.Objects, func(a, b render.Kind) bool { return slices.Equal(a.Objects, b.Objects) })
-	return sameObjects && s.Proven == other.Proven && s.DiffersOnlyInObjects(other)
+	return sameObjects && s.Proven == other.Proven && s.EqualIgnoringObjects(other)
 }
 
 // RenderSpec returns the part of a spec that determines the output, and its hash. The
