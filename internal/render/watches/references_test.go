@@ -132,6 +132,22 @@ func TestReferences_NewLeaderWaitsForTheSecrets(t *testing.T) {
 	})
 }
 
+func TestReferences_FormerLeaderWatchesNoSecrets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newReferences(t, referringIngress(t, "site", "one", "holdfast"))
+		f.expect(time.Second, "a/one")
+		watched := findWatch(f.currentWatches(), "referenced", f.resources["referenced"]).references.secrets
+		f.StopReferences()
+		synctest.Wait()
+		for name, w := range watched {
+			if !w.informers[0].IsStopped() {
+				t.Errorf("Secret %s is still watched", name)
+			}
+		}
+		f.expect(0, "a/one")
+	})
+}
+
 func TestReferences_OnlyTheEditWaitsForItsSecret(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newReferences(t, referringIngress(t, "site", "one", "holdfast"))

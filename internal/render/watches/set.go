@@ -101,12 +101,25 @@ func (s *Set) Update(revisions ...map[string]v1alpha1.WatchedResource) error {
 // Relist discards all caches and starts the watches again. The next complete snapshot is
 // therefore no older than this call, even if a watch had stalled.
 func (s *Set) Relist() {
+	s.restart(func(*watch) bool { return true })
+}
+
+// StopReferences stops watching the Secrets that Ingresses name, until the next snapshot. Otherwise only a snapshot
+// stops such a watch, so a former leader would keep all of them.
+func (s *Set) StopReferences() {
+	s.restart(func(w *watch) bool { return w.references != nil })
+}
+
+// restart replaces the selected watches with new ones, whose caches are empty.
+func (s *Set) restart(isSelected func(*watch) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	restarted := make([]*watch, len(s.watches))
+	restarted := slices.Clone(s.watches)
 	for at, w := range s.watches {
-		w.cancel()
-		restarted[at] = s.start(w.name, w.resource)
+		if isSelected(w) {
+			w.cancel()
+			restarted[at] = s.start(w.name, w.resource)
+		}
 	}
 	s.watches = restarted
 }

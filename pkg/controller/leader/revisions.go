@@ -78,7 +78,10 @@ func (r *revisions) baseSpec() *v1alpha1.HAProxyTemplateConfigSpec {
 }
 
 // stop ends the watches that only the leader needs.
-func (r *revisions) stop(ctx context.Context) { r.inputs.setBase(ctx, nil) }
+func (r *revisions) stop(ctx context.Context) {
+	r.inputs.setBase(ctx, nil)
+	r.inputs.watches.StopReferences()
+}
 
 func (r *revisions) renderer(hash string) *render.Renderer { return r.byHash[hash].renderer }
 
