@@ -23,7 +23,7 @@ const (
 	leaderLease = firstFleet + "-leader"
 	stateLease  = firstFleet + "-retained-state"
 
-	// routineInterval is the time between two disturbances while the first leader is spared.
+	// routineInterval is the time between two disturbances while the leader is spared.
 	routineInterval = 5 * time.Minute
 	// faultRound is the time in which each kind of disturbance occurs once afterwards.
 	faultRound = 10 * time.Minute
@@ -36,23 +36,27 @@ type disturbance struct {
 	at    time.Duration
 }
 
-// scheduleDisturbances spares the leader for two thirds of the run, because a new process or term would hide a leak.
+// scheduleDisturbances starts with a rollback, which ends the leader's term. Until two thirds of the run are over, it
+// then only evicts proxies, because a new process or term would hide a leak.
 // The last third has all kinds of disturbances in random order.
 func scheduleDisturbances(duration time.Duration) (schedule []disturbance) {
-	routine := []disturbance{
-		{name: "Rollback and resume", apply: (*soakRun).measureRollback},
-		{name: "Proxy evicted", apply: (*soakRun).evictProxy},
-	}
-	all := slices.Concat(routine, []disturbance{
+	rollback := disturbance{name: "Rollback and resume", apply: (*soakRun).measureRollback}
+	proxyEviction := disturbance{name: "Proxy evicted", apply: (*soakRun).evictProxy}
+	all := []disturbance{
+		rollback,
+		proxyEviction,
 		{name: "Leader evicted", apply: (*soakRun).evictLeader},
 		{name: "Leader killed", apply: (*soakRun).killLeader},
 		{name: "Agent killed", apply: (*soakRun).killAgent},
 		{name: "Both Leases deleted", apply: (*soakRun).deleteLeases},
 		{name: "Checkpoint tampered with", apply: (*soakRun).tamperWithCheckpoint},
-	})
+	}
 	third := duration / 3
 	for at := routineInterval; at < 2*third; at += routineInterval {
-		next := routine[len(schedule)%len(routine)]
+		next := proxyEviction
+		if len(schedule) == 0 {
+			next = rollback
+		}
 		next.at = at
 		schedule = append(schedule, next)
 	}
