@@ -1,12 +1,10 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"sort"
 	"time"
@@ -15,8 +13,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/util/resourceversion"
-	kjson "sigs.k8s.io/json"
 
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -77,70 +73,15 @@ type inputObject struct {
 // NewInput returns an empty input. See Input.Live for the argument.
 func NewInput(live bool) *Input {
 	return &Input{
-		Budget: rawinput.NewBudget(), Live: live, objects: map[ObjectKey]*inputObject{}, forbiddenKinds: map[string]bool{}, forbiddenObjects: map[ObjectKey]bool{},
-		unsupportedKinds: map[string]int{}, partialKinds: map[string]bool{}, replacedFiles: map[ObjectKey]bool{},
+		Budget:           rawinput.NewBudget(),
+		Live:             live,
+		objects:          map[ObjectKey]*inputObject{},
+		forbiddenKinds:   map[string]bool{},
+		forbiddenObjects: map[ObjectKey]bool{},
+		replacedFiles:    map[ObjectKey]bool{},
+		unsupportedKinds: map[string]int{},
+		partialKinds:     map[string]bool{},
 	}
-}
-
-// add adds an object to the input. If the object is already present, the higher resourceVersion
-// wins. Copies of the same version are merged. It returns an error if the copies conflict and
-// cannot be ordered.
-func (in *Input) add(id ObjectKey, entry *inputObject) error {
-	before := in.objects[id]
-	if before == nil || reflect.DeepEqual(before.object, entry.object) {
-		in.objects[id] = entry
-		return nil
-	}
-	order, err := resourceversion.CompareResourceVersion(before.object.GetResourceVersion(), entry.object.GetResourceVersion())
-	if err == nil && order == 0 && before.object.GetUID() == entry.object.GetUID() {
-		if whole := mergeCopies(before.raw, entry.raw); whole != nil {
-			delete(in.objects, id)
-			return in.decode(whole, ResourceOf(id.Kind), entry.source)
-		}
-	}
-	if err != nil || order == 0 {
-		return fmt.Errorf("%s in namespace %s appears twice with different content: in %s and in %s", id, id.Namespace, before.source, entry.source)
-	}
-	if order < 0 {
-		in.objects[id] = entry
-	}
-	return nil
-}
-
-// mergeCopies merges two copies of the same object version, or returns nil if they conflict.
-// Copies can differ because exports redact fields and kubectl omits managedFields.
-func mergeCopies(a, b json.RawMessage) json.RawMessage {
-	var left, right any
-	if kjson.UnmarshalCaseSensitivePreserveInts(a, &left) != nil || kjson.UnmarshalCaseSensitivePreserveInts(b, &right) != nil {
-		return nil
-	}
-	all, ok := mergeValues(left, right)
-	if !ok {
-		return nil
-	}
-	raw, _ := json.Marshal(all) // decoded JSON can always be encoded
-	return raw
-}
-
-// mergeValues returns the union of two JSON values, and may modify a. ok is false if they disagree about a field.
-func mergeValues(a, b any) (all any, ok bool) {
-	left, leftIsObject := a.(map[string]any)
-	right, rightIsObject := b.(map[string]any)
-	switch {
-	case a == nil:
-		return b, true
-	case b == nil:
-		return a, true
-	case !leftIsObject || !rightIsObject:
-		return a, reflect.DeepEqual(a, b)
-	}
-	for name, value := range right {
-		left[name], ok = mergeValues(left[name], value)
-		if !ok {
-			return nil, false
-		}
-	}
-	return left, true
 }
 
 // sortedKeys returns the keys of all objects, sorted by namespace, kind and name.
@@ -175,142 +116,6 @@ func ObjectsOf[T metav1.Object](in *Input, namespace string) []T {
 		}
 	}
 	return found
-}
-
-// isStripped reports whether essential content was removed from an object: the data of a Secret,
-// the content of a CA bundle, or the status of an ordinary output.
-func isStripped(object metav1.Object) bool {
-	switch o := object.(type) {
-	case *corev1.Secret:
-		return isRedacted(o.Data)
-	case *v1alpha1.HAProxyGeneralFile:
-		return o.Spec.CAFile && o.Spec.Content == "" && !o.Spec.Empty
-	case *v1alpha1.HAProxyCfg:
-		return !convert.IsCheckpoint(o) && reflect.DeepEqual(o.Status, v1alpha1.HAProxyCfgStatus{})
-	}
-	return false
-}
-
-// isRedacted reports whether a backup tool has hidden the values of a Secret. An intact Secret has a file's path and its
-// content, which differ. A redacted Secret has one of these forms:
-//   - It has no values.
-//   - It has several values that are all the same placeholder, such as "REDACTED".
-//   - Its values are replaced with their lengths, such as "42 bytes long", as must-gather does.
-func isRedacted(data map[string][]byte) bool {
-	path := data[v1alpha1.SecretKeyPath]
-	for _, value := range data {
-		if !bytes.Equal(value, path) {
-			return bytes.HasSuffix(path, []byte(" bytes long")) // the values differ, so only the last form is possible
-		}
-	}
-	// The Secret is empty, or all its values are equal. Equality means nothing if there is only one value.
-	return len(data) != 1
-}
-
-// absence returns a function that says why an object is not in the input. Only Missing is evidence of damage.
-// The function's referencedBy is the checkpoint that needs the object, or nil if none does.
-func (in *Input) absence(namespace string) inventory.AbsenceFunc {
-	if in.Live {
-		return in.absenceInCluster(namespace)
-	}
-	return in.absenceInFiles(namespace)
-}
-
-// absenceInCluster treats an object as Missing, unless the user may not read it or it was replaced during the read.
-func (in *Input) absenceInCluster(namespace string) inventory.AbsenceFunc {
-	return func(kind, name string, referencedBy *checkpoint.Meta) checkpoint.Presence {
-		id := ObjectKey{kind, namespace, name}
-		// The files of checkpoints were fetched individually if they could not be listed, so only forbiddenObjects counts for them.
-		hiddenByForbiddenList := in.forbiddenKinds[kind] && (referencedBy == nil || !ResourceOf(kind).StoresFiles())
-		switch {
-		case hiddenByForbiddenList, in.forbiddenObjects[id]:
-			return checkpoint.Forbidden
-		case in.replacedFiles[id] && referencedBy == nil:
-			return checkpoint.Pending
-		}
-		return checkpoint.Missing
-	}
-}
-
-// absenceInFiles distinguishes an object that the cluster lacked (Missing) from one that the backup omits (NotInInput).
-//
-// A backup covers a kind if it has an unstripped object of that kind, and not just one page of a List. It is then assumed
-// to have all of them. For example, a backup without Secrets says nothing about certificates, but a backup with two of a
-// checkpoint's three Secrets shows that the third is missing.
-//
-// The first matching rule applies:
-//  1. If the backup does not cover the kind, the object is NotInInput.
-//  2. A Pod or an Event is Missing.
-//  3. A stripped object is NotInInput. So is an object that is neither a Lease nor referenced by a checkpoint.
-//  4. A Lease is Missing.
-//  5. An object that a checkpoint references is Missing, or InconsistentInput if the output changed during the backup.
-func (in *Input) absenceInFiles(namespace string) inventory.AbsenceFunc {
-	coversKind := map[string]bool{}
-	for _, id := range in.keysIn(namespace) {
-		coversKind[id.Kind] = coversKind[id.Kind] || !isStripped(in.objects[id].object)
-	}
-	for kind := range in.partialKinds {
-		coversKind[kind] = false
-	}
-	isInconsistent := in.isInconsistentSnapshot(namespace, coversKind)
-	return func(kind, name string, referencedBy *checkpoint.Meta) checkpoint.Presence {
-		wasStripped := in.objects[ObjectKey{kind, namespace, name}] != nil // inventoryOf skips stripped objects, so they count as absent
-		isExpected := kind == inventory.KindLease || referencedBy != nil
-		switch {
-		case !coversKind[kind]:
-			return checkpoint.NotInInput
-		case kind == inventory.KindPod, kind == inventory.KindEvent:
-			return checkpoint.Missing
-		case wasStripped, !isExpected:
-			return checkpoint.NotInInput
-		case kind == inventory.KindLease:
-			return checkpoint.Missing
-		case isInconsistent:
-			return checkpoint.InconsistentInput
-		}
-		return checkpoint.Missing
-	}
-}
-
-// isInconsistentSnapshot reports whether the output changed while the input was being written, so
-// that its objects are from different points in time. See absenceInFiles for coversKind.
-func (in *Input) isInconsistentSnapshot(namespace string, coversKind map[string]bool) bool {
-	for _, cfg := range ObjectsOf[*v1alpha1.HAProxyCfg](in, namespace) {
-		if convert.IsCheckpoint(cfg) {
-			continue
-		}
-		if in.isOutdated(cfg) || in.disagreesWithFiles(cfg, coversKind) {
-			return true
-		}
-	}
-	return false
-}
-
-// disagreesWithFiles reports whether an ordinary output references an absent file, or owns one that it does not reference.
-func (in *Input) disagreesWithFiles(cfg *v1alpha1.HAProxyCfg, coversKind map[string]bool) bool {
-	referenced := ReferencesOf(cfg)
-	if referenced == nil {
-		return false
-	}
-	isMissing := func(id ObjectKey) bool { return coversKind[id.Kind] && in.objects[id] == nil }
-	isUnreferenced := func(id ObjectKey) bool {
-		owner := metav1.GetControllerOf(in.objects[id].object)
-		return owner != nil && owner.UID == cfg.UID && !slices.Contains(referenced, id)
-	}
-	return slices.ContainsFunc(referenced, isMissing) || slices.ContainsFunc(in.keysIn(cfg.Namespace), isUnreferenced)
-}
-
-// isOutdated reports whether the intent names a different output than the ordinary HAProxyCfg. The
-// documented kubectl command reads Leases last, so the intent is the newer of the two. This
-// detects a change to the configuration alone, which leaves the file references intact.
-func (in *Input) isOutdated(cfg *v1alpha1.HAProxyCfg) bool {
-	template, _ := convert.TemplateOf(cfg)
-	entry := in.objects[ObjectKey{inventory.KindLease, cfg.Namespace, checkpoint.RetainedStateLeaseName(template)}]
-	if entry == nil || cfg.Name != checkpoint.OrdinaryName(template) {
-		return false
-	}
-	intent := convert.RetainedLease(entry.object.(*coordinationv1.Lease)).Intent.Intent
-	return intent.HasPlan() && intent.Checksum != cfg.Spec.Checksum
 }
 
 // ReferencesOf returns the keys of the objects that store an output's files, or nil if its status

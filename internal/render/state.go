@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"slices"
 	"text/template"
 
 	"k8s.io/apimachinery/pkg/runtime"
@@ -12,19 +11,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress"
 )
 
-const (
-	// maxIncludeDepth stops templates that include themselves.
-	maxIncludeDepth = 64
-	// maxFileBytes limits one rendered file, so that a runaway template cannot exhaust memory. The
-	// limit for storing a file is lower and is enforced later.
-	maxFileBytes = 20 << 20
-
-	// Names of the template functions whose calls instrumentTree inserts.
-	enterFunction   = "holdfastEnter"
-	leaveFunction   = "holdfastLeave"
-	descendFunction = "holdfastDescend"
-	ascendFunction  = "holdfastAscend"
-)
+// maxFileBytes limits one rendered file, so that a runaway template cannot exhaust memory. The
+// limit for storing a file is lower and is enforced later.
+const maxFileBytes = 20 << 20
 
 // renderState is the state of one render. It is not safe for concurrent use.
 type renderState struct {
@@ -44,9 +33,9 @@ type renderState struct {
 	routes *ingress.Result
 	// lastRead is the object or document that the innermost snippet read last. An error names it as a possible cause.
 	lastRead ObjectRef
-	// scopes is the stack of active range and with actions.
-	scopes []scope
-	depth  int
+	// activeBlocks is a stack, with the innermost block last.
+	activeBlocks []activeBlock
+	includeDepth int
 	// inMainConfig is true while haproxyConfig is being rendered. Backends and certificates can be
 	// added only then.
 	inMainConfig bool
@@ -56,14 +45,6 @@ type renderState struct {
 	services ServiceBackends
 	// addedCerts are the files added by the "certificate" function, keyed by path.
 	addedCerts map[string][]byte
-}
-
-// scope is an active {{range}} or {{with}} action. Scopes are tracked so that an error can name the object that was
-// being processed. instrumentTree inserts the calls of enter and leave that do this. mark identifies the action, as in
-// "main#1", and object is its current value, if that is a Kubernetes object.
-type scope struct {
-	mark   string
-	object ObjectRef
 }
 
 // functions returns the template functions that use per-render state. Compile also calls it on an
@@ -108,15 +89,19 @@ func (r *renderState) include(name string, data ...any) (string, error) {
 	if len(data) > 1 {
 		return "", fmt.Errorf("include takes one value, got %d", len(data))
 	}
+	var value any
+	if len(data) == 1 {
+		value = data[0]
+	}
 	if _, err := r.descend(); err != nil {
 		return "", err
 	}
 	defer r.ascend()
-	before := r.lastRead
+	callerLastRead := r.lastRead
 	r.lastRead = ObjectRef{}
-	raw, err := r.execute(name, append(data, nil)[0]) // the optional argument, or nil
+	raw, err := r.execute(name, value)
 	if r.lastRead == (ObjectRef{}) {
-		r.lastRead = before
+		r.lastRead = callerLastRead
 	}
 	return string(raw), err
 }
@@ -127,22 +112,40 @@ func (r *renderState) include(name string, data ...any) (string, error) {
 func (r *renderState) sharedValue(name string) (any, error) {
 	value, ok := r.shared[name]
 	if !ok {
-		inMainConfig := r.inMainConfig
-		// Forbid backends and certificates here: the snippet is not executed again when the cached
-		// value is used.
-		r.inMainConfig = false
-		defer func() { r.inMainConfig = inMainConfig }()
-		text, err := r.include(name, runtime.DeepCopyJSON(r.values))
-		if err != nil {
+		var err error
+		if value, err = r.renderShared(name); err != nil {
 			return nil, err
-		}
-		if value, err = fromJSON(text); err != nil {
-			return nil, fmt.Errorf("snippet %q did not render valid JSON: %w", name, err)
 		}
 		r.shared[name] = value
 	}
 	// Return a copy, because templates can modify their arguments.
 	return runtime.DeepCopyJSONValue(value), nil
+}
+
+func (r *renderState) renderShared(name string) (any, error) {
+	// Forbid backends and certificates here: the snippet is not executed again when the cached
+	// value is used.
+	wasInMainConfig := r.inMainConfig
+	r.inMainConfig = false
+	defer func() { r.inMainConfig = wasInMainConfig }()
+
+	text, err := r.include(name, runtime.DeepCopyJSON(r.values))
+	if err != nil {
+		return nil, err
+	}
+	value, err := fromJSON(text)
+	if err != nil {
+		return nil, fmt.Errorf("snippet %q did not render valid JSON: %w", name, err)
+	}
+	return value, nil
+}
+
+// renderFile renders the template of a file. Each file gets its own copy of the top-level values,
+// because templates can modify them.
+func (r *renderState) renderFile(name string) ([]byte, error) {
+	r.activeBlocks = r.activeBlocks[:0]
+	r.lastRead = ObjectRef{}
+	return r.execute(name, runtime.DeepCopyJSON(r.values))
 }
 
 // execute renders one template, subject to maxFileBytes and the render's deadline.
@@ -156,52 +159,6 @@ func (r *renderState) execute(name string, value any) ([]byte, error) {
 		return nil, execError(name, r.currentObjects(), err)
 	}
 	return out.Bytes(), nil
-}
-
-// renderFile renders the template of a file. Each file gets its own copy of the top-level values,
-// because templates can modify them.
-func (r *renderState) renderFile(name string) ([]byte, error) {
-	r.scopes = r.scopes[:0]
-	r.lastRead = ObjectRef{}
-	return r.execute(name, runtime.DeepCopyJSON(r.values))
-}
-
-// descend and ascend track the nesting depth of templates. Like enter and leave, they return "" because a template
-// prints the result of each call.
-func (r *renderState) descend() (string, error) {
-	r.depth++
-	if r.depth > maxIncludeDepth {
-		return "", fmt.Errorf("templates are nested deeper than %d", maxIncludeDepth)
-	}
-	return "", nil
-}
-
-func (r *renderState) ascend() string {
-	r.depth--
-	return ""
-}
-
-// enter records the current value of a range or with action. It also checks the deadline, which
-// stops loops that print nothing.
-func (r *renderState) enter(mark string, value any) (string, error) {
-	if err := context.Cause(r.ctx); err != nil {
-		return "", err
-	}
-	r.leave(mark) // ends the scope of the previous iteration, if any
-	r.scopes = append(r.scopes, scope{mark: mark, object: refOf(value)})
-	return "", nil
-}
-
-// leave pops the scope with the given mark and all scopes above it. The mark is absent if the
-// range was empty.
-func (r *renderState) leave(mark string) string {
-	for i, at := range slices.Backward(r.scopes) {
-		if at.mark == mark {
-			r.scopes = r.scopes[:i]
-			break
-		}
-	}
-	return ""
 }
 
 // boundedBuffer is a buffer whose Write fails when maxFileBytes is exceeded or ctx is done.

@@ -35,7 +35,7 @@ func refOf(value any) ObjectRef {
 // of the innermost range or with action, and the input that the innermost snippet read last.
 func (r *renderState) currentObjects() []ObjectRef {
 	var out []ObjectRef
-	for _, at := range slices.Backward(r.scopes) {
+	for _, at := range slices.Backward(r.activeBlocks) {
 		if at.object.Kind != "" {
 			out = append(out, at.object)
 			break

@@ -42,7 +42,7 @@ func TestDeployed_BriefRedirectionHasItsOwnRecord(t *testing.T) {
 func TestDeployed_KeepsContentButIgnoresEndpoints(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var want []string
-		for i := range maxOutputs + 5 {
+		for i := range maxDeployments + 5 {
 			backend := fmt.Sprint("v", i)
 			w.intend(backend)
 			w.state.Changes = w.state.Changes[max(0, len(w.state.Changes)-50):]

@@ -24,7 +24,7 @@ func (u *unread) observe(now time.Time, r *contentRequest, err error) {
 		*u = unread{}
 	case err == nil:
 		u.failing = false
-	case r.output == nil && !u.failing && u.checkpoint == "":
+	case r.deployment == nil && !u.failing && u.checkpoint == "":
 		*u = unread{checkpoint: r.checkpoint.Name, since: now, failing: true}
 	}
 }

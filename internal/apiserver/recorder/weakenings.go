@@ -7,6 +7,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
@@ -20,22 +21,10 @@ import (
 //  1. observe finds the entries that are new.
 //  2. addToPending merges each one into the pending record of its namespace. Skipped numbers and lost details cause a Gap record.
 //  3. takeDue releases that record when the limit allows it.
-//
-// The limit is a token bucket that is stored as a time. Each record moves tenant.restoredAt ahead by weakenedInterval, so
-// a restoredAt that is three intervals away means that three records of the allowance are used.
 
-const (
-	// A namespace may write weakenedAllowance records, and regains one per weakenedInterval. It thus needs weeks to push
-	// the records of others out of the log. The first weakenedBurst records are written at once. Later ones are at least
-	// mergePeriod apart, and each combines the weakenings since the previous one.
-	weakenedAllowance = 100
-	weakenedBurst     = 10
-	weakenedInterval  = 15 * time.Minute
-	mergePeriod       = 45 * time.Second
-	// droppedKey is the key in tenants that rate-limits the Gap records for dropped entries. It cannot collide with a
-	// namespace, because clean returns no control characters.
-	droppedKey = "\x00"
-)
+// droppedKey is the key in tenants that rate-limits the Gap records for dropped entries. It cannot collide with a
+// namespace, because clean returns no control characters.
+const droppedKey = "\x00"
 
 // weakenings decides the records of the change log's access chain.
 type weakenings struct {
@@ -49,31 +38,16 @@ type weakenings struct {
 
 // tenant holds the rate limit and the pending record of one namespace.
 type tenant struct {
-	// number and checksum identify the tenant's newest known entry.
+	newestKnown weakeningID
+	limit       rateLimit
+	// pending is the record that the rate limit delays, or nil.
+	pending *views.Change
+}
+
+// weakeningID identifies an entry of the Lease.
+type weakeningID struct {
 	number   uint64
 	checksum string
-	// restoredAt is when the tenant has its whole allowance again. pending is the record that the rate limit delays, or nil.
-	restoredAt time.Time
-	pending    *views.Change
-	// chargedAt is the time of the last record.
-	chargedAt time.Time
-}
-
-// charge counts one record against the rate limit.
-func (t *tenant) charge(now time.Time) {
-	t.restoredAt = now.Add(max(0, t.restoredAt.Sub(now)) + weakenedInterval)
-	t.chargedAt = now
-}
-
-// delay returns how long the next record has to wait. The result can be negative.
-func (t *tenant) delay(now time.Time) time.Duration {
-	used := t.restoredAt.Sub(now)
-	if used <= (weakenedBurst-1)*weakenedInterval {
-		return 0
-	}
-	untilMerged := mergePeriod - now.Sub(t.chargedAt)
-	untilAllowed := used - (weakenedAllowance-1)*weakenedInterval
-	return max(untilMerged, untilAllowed)
 }
 
 func (w *weakenings) tenant(key string) *tenant {
@@ -89,19 +63,20 @@ func (w *weakenings) resume(c *views.Change) {
 		return
 	}
 	t := w.tenant(c.Reported.Namespace)
-	t.number = c.Reported.Number
-	t.checksum = c.Checksum
-	t.charge(c.Time.Time)
-	w.number = max(w.number, t.number)
+	t.newestKnown = weakeningID{number: c.Reported.Number, checksum: c.Checksum}
+	t.limit.charge(c.Time.Time)
+	w.number = max(w.number, c.Reported.Number)
 	w.seenAt = c.Time.Time
 }
 
 // observe takes the new entries of the Lease, and returns the records that are due.
 func (w *weakenings) observe(now time.Time, entries []fencing.Weakening) (due []views.Change) {
 	firstNew := w.firstNewEntries(entries)
+	namespacesInLease := sets.New[string]()
 	for i, e := range entries {
-		if namespace := clean(e.Namespace); i >= firstNew[namespace] {
-			firstNew[namespace] = i + 1 // only the key matters from here on; see hasEntries
+		namespace := clean(e.Namespace)
+		namespacesInLease.Insert(namespace)
+		if i >= firstNew[namespace] {
 			w.addToPending(now, w.tenant(namespace), &e)
 			due = append(due, w.tenant(namespace).takeDue(now)...)
 		}
@@ -111,8 +86,8 @@ func (w *weakenings) observe(now time.Time, entries []fencing.Weakening) (due []
 		due = append(due, w.tenants[key].takeDue(now)...)
 		// Forget a tenant that has its whole allowance again, but only once its entries have left the Lease, or they would be
 		// recorded again. An empty list does not show that, because the Lease may not have been read yet.
-		_, hasEntries := firstNew[key]
-		if len(entries) > 0 && !hasEntries && w.tenants[key].restoredAt.Before(now) {
+		hasLeftLease := len(entries) > 0 && !namespacesInLease.Has(key)
+		if hasLeftLease && w.tenants[key].limit.isFull(now) {
 			delete(w.tenants, key)
 		}
 	}
@@ -124,21 +99,11 @@ func (w *weakenings) observe(now time.Time, entries []fencing.Weakening) (due []
 func (w *weakenings) firstNewEntries(entries []fencing.Weakening) map[string]int {
 	firstNew := map[string]int{}
 	for i, e := range entries {
-		if t := w.tenant(clean(e.Namespace)); t.number == e.Number && t.checksum == clean(e.Checksum) {
+		if known := w.tenant(clean(e.Namespace)).newestKnown; known.number == e.Number && known.checksum == clean(e.Checksum) {
 			firstNew[clean(e.Namespace)] = i + 1
 		}
 	}
 	return firstNew
-}
-
-// flush returns all delayed records.
-func (w *weakenings) flush(now time.Time) (due []views.Change) {
-	for _, key := range slices.Sorted(maps.Keys(w.tenants)) {
-		if t := w.tenants[key]; t.pending != nil {
-			due = append(due, t.take(now))
-		}
-	}
-	return due
 }
 
 // addToPending merges an entry into the tenant's next record.
@@ -148,8 +113,7 @@ func (w *weakenings) addToPending(now time.Time, t *tenant, entry *fencing.Weake
 	}
 	w.number = entry.Number
 	w.seenAt = now
-	t.number = entry.Number
-	t.checksum = clean(entry.Checksum)
+	t.newestKnown = weakeningID{number: entry.Number, checksum: clean(entry.Checksum)}
 
 	hasEarlierEntry := t.pending != nil
 	if !hasEarlierEntry {
@@ -166,7 +130,7 @@ func (w *weakenings) addToPending(now time.Time, t *tenant, entry *fencing.Weake
 	if reported.Namespace == "" || len(reported.Weakened) == 0 {
 		*t.pending = newGap(gapAccessNotCompared, reported.Time.Time, now)
 	}
-	t.pending.Checksum = t.checksum
+	t.pending.Checksum = t.newestKnown.checksum
 	t.pending.Reported = reported
 }
 
@@ -197,8 +161,18 @@ func (w *weakenings) noteDropped(from, now time.Time) {
 	t.pending = new(newGap(gapWeakeningsDropped, from, now))
 }
 
+// flush returns all delayed records.
+func (w *weakenings) flush(now time.Time) (due []views.Change) {
+	for _, key := range slices.Sorted(maps.Keys(w.tenants)) {
+		if t := w.tenants[key]; t.pending != nil {
+			due = append(due, t.take(now))
+		}
+	}
+	return due
+}
+
 func (t *tenant) takeDue(now time.Time) []views.Change {
-	if t.pending == nil || t.delay(now) > 0 {
+	if t.pending == nil || t.limit.delay(now) > 0 {
 		return nil
 	}
 	return []views.Change{t.take(now)}
@@ -209,8 +183,8 @@ func (t *tenant) take(now time.Time) views.Change {
 	due := *t.pending
 	due.Time = metav1.NewMicroTime(now.UTC().Truncate(time.Microsecond))
 	t.pending = nil
-	t.charge(now)
-	if delay := t.delay(now); delay > mergePeriod {
+	t.limit.charge(now)
+	if delay := t.limit.delay(now); delay > mergePeriod {
 		due.Message = fmt.Sprintf("the limit for such records is reached, so the next one is delayed by up to %s", delay.Round(time.Second))
 	}
 	return due

@@ -75,7 +75,7 @@ func diffBackends(before, after *Table) (c Changes[string]) {
 	for name := range after.plan.Backends {
 		if !before.hasBackend(name) {
 			c.Added = append(c.Added, name)
-		} else if before.servers(name) != after.servers(name) {
+		} else if before.serverCount(name) != after.serverCount(name) {
 			c.Changed = append(c.Changed, name)
 		}
 	}

@@ -13,48 +13,6 @@ import (
 // Lookup returns the current endpoints of a Service port.
 type Lookup func(endpoints.Key) endpoints.Answer
 
-// unidentified is the zero Key. In Table.services, it marks a backend that may name a Service port that is not known.
-//
-// A streamed backend lists no servers. It names its Service port in a comment, of which a plan has only the digest. A table
-// that is built without the configuration can therefore learn the port only from another table; see identify.
-var unidentified endpoints.Key
-
-// servicesOf returns the Service ports by backend name. If config is nil or malformed, each backend with comments and
-// without servers is assumed to be streamed, and its port is taken from other if possible.
-func servicesOf(p *plan.Plan, config []byte, other *Table) map[string]endpoints.Key {
-	services := map[string]endpoints.Key{}
-	if references, err := endpoints.References(config); config != nil && err == nil {
-		for name, reference := range references {
-			services[name] = reference.Key
-		}
-		return services
-	}
-	noComments := plan.LinesDigest(nil)
-	for name, b := range p.Backends {
-		if len(b.Servers) == 0 && b.CommentsDigest != "" && b.CommentsDigest != noComments {
-			services[name] = unidentified
-		}
-	}
-	identify(services, p, other)
-	return services
-}
-
-// identify fills in the unidentified entries of services. A backend's Service port is in its comments, so a backend
-// of other with the same name and the same digest of comments has the same port. If that backend is not streamed, the
-// entry is deleted.
-func identify(services map[string]endpoints.Key, p *plan.Plan, other *Table) {
-	for name, key := range services {
-		if key != unidentified || p.Backends[name].CommentsDigest != other.plan.Backends[name].CommentsDigest {
-			continue
-		}
-		if known, streamed := other.services[name]; streamed {
-			services[name] = known
-		} else {
-			delete(services, name)
-		}
-	}
-}
-
 // WithEndpoints returns copies of served and of others in which streamed backends have the servers that lookup reports.
 // served is the table that the fleet runs, and others are compared with it. Each Service port is looked up once, so an
 // endpoint change is never a difference between the copies. Nil tables stay nil.
@@ -65,41 +23,45 @@ func WithEndpoints(lookup Lookup, served *Table, others ...*Table) (*Table, []*T
 	identified := *served.orEmpty()
 	identified.services = maps.Clone(identified.services)
 	for _, other := range others {
-		identify(identified.services, identified.plan, other.orEmpty())
+		identifyPorts(identified.services, identified.plan, other.orEmpty())
 	}
-	// All copies share answers, and the first answer for a port stays. served must therefore be resolved first: its unknown
-	// ports stay Unknown, which counts as one server, and only the remaining unknown ports become Absent.
-	answers := map[endpoints.Key]endpoints.Answer{unidentified: {}}
+	// Resolve served first, so that its unknown ports stay Unknown in all copies. Only the remaining ones become Absent.
+	r := resolver{lookup: lookup, answers: map[endpoints.Key]endpoints.Answer{unidentified: {}}}
 
 	if served != nil {
-		served = identified.withAnswers(answers, lookup, endpoints.Answer{State: endpoints.Unknown})
+		served = r.resolve(&identified, endpoints.Answer{State: endpoints.Unknown})
 	}
 	resolved := make([]*Table, len(others))
 	for i, other := range others {
-		resolved[i] = other.withAnswers(answers, lookup, endpoints.Answer{State: endpoints.Absent})
+		resolved[i] = r.resolve(other, endpoints.Answer{State: endpoints.Absent})
 	}
 	return served, resolved
 }
 
-// withAnswers returns a copy of t that takes its endpoints from answers, or nil if t is nil. It first adds t's missing
-// Service ports to answers. A port that lookup does not know gets ifUnknown.
-func (t *Table) withAnswers(answers map[endpoints.Key]endpoints.Answer, lookup Lookup, ifUnknown endpoints.Answer) *Table {
+// resolver gives several tables the same endpoints. The first answer for a Service port stays.
+type resolver struct {
+	lookup  Lookup
+	answers map[endpoints.Key]endpoints.Answer
+}
+
+// resolve returns a copy of t with endpoints, or nil if t is nil. A new port that lookup does not know gets ifUnknown.
+func (r resolver) resolve(t *Table, ifUnknown endpoints.Answer) *Table {
 	if t == nil {
 		return nil
 	}
 	for _, key := range t.services {
-		if _, done := answers[key]; done {
+		if _, done := r.answers[key]; done {
 			continue
 		}
-		if lookup != nil {
-			answers[key] = lookup(key)
+		if r.lookup != nil {
+			r.answers[key] = r.lookup(key)
 		}
-		if answers[key].State == endpoints.Unknown {
-			answers[key] = ifUnknown
+		if r.answers[key].State == endpoints.Unknown {
+			r.answers[key] = ifUnknown
 		}
 	}
 	resolved := *t
-	resolved.answers = answers
+	resolved.answers = r.answers
 	resolved.countBackendsWithServers()
 	return &resolved
 }
@@ -107,14 +69,14 @@ func (t *Table) withAnswers(answers map[endpoints.Key]endpoints.Answer, lookup L
 func (t *Table) countBackendsWithServers() {
 	t.counts.BackendsWithServers = 0
 	for name := range t.plan.Backends {
-		if t.servers(name) > 0 {
+		if t.serverCount(name) > 0 {
 			t.counts.BackendsWithServers++
 		}
 	}
 }
 
-// servers counts the servers of a backend. Unknown endpoints count as one server.
-func (t *Table) servers(backend string) int {
+// serverCount counts the servers of a backend. Unknown endpoints count as one server.
+func (t *Table) serverCount(backend string) int {
 	key, streamed := t.services[backend]
 	switch {
 	case !streamed:

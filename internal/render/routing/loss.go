@@ -44,13 +44,13 @@ func Lost(before, after *Table) Loss {
 	spare := spareBackends(before, after)
 	loss := Loss{
 		Routes:   filter(diff.Routes.Removed, func(r Route) bool { return r.Backend != rows.ClosedBackend && !rows.IsSnippet(r.Key) }),
-		Backends: filter(diff.Backends.Changed, func(name string) bool { return after.servers(name) == 0 && !spare.Has(name) }),
+		Backends: filter(diff.Backends.Changed, func(name string) bool { return after.serverCount(name) == 0 && !spare.Has(name) }),
 		TLSNames: diff.TLSNames.Removed,
 	}
 	if len(diff.Backends.Removed) > 0 {
 		closed := closedBackends(before, after, diff.Routes.Changed)
 		gone := filter(diff.Backends.Removed, func(name string) bool { return name != rows.ClosedBackend && !closed.Has(name) && !spare.Has(name) })
-		loss.EmptyBackends = filter(gone, func(name string) bool { return before.servers(name) == 0 })
+		loss.EmptyBackends = filter(gone, func(name string) bool { return before.serverCount(name) == 0 })
 		loss.Backends = append(loss.Backends, gone...)
 		slices.Sort(loss.Backends)
 	}
@@ -138,7 +138,7 @@ func countCombined(before, after *Table) int {
 // names, so that a split whose backend was renamed does not count as ended.
 func countEndedSplits(before, after *Table) int {
 	withServers := func(t *Table) int {
-		return len(filter(spareBackends(t, after).UnsortedList(), func(name string) bool { return t.servers(name) > 0 }))
+		return len(filter(spareBackends(t, after).UnsortedList(), func(name string) bool { return t.serverCount(name) > 0 }))
 	}
 	return max(0, withServers(before)-withServers(after))
 }
@@ -162,7 +162,7 @@ func (l Loss) KeptBy(t *Table) Loss {
 	t = t.orEmpty()
 	empty := sets.New(l.EmptyBackends...)
 	keepsBackend := func(name string) bool {
-		return t.servers(name) > 0 || (empty.Has(name) && t.hasBackend(name))
+		return t.serverCount(name) > 0 || (empty.Has(name) && t.hasBackend(name))
 	}
 	return Loss{
 		Routes:        filter(l.Routes, func(r Route) bool { return t.backendOf(r.Map, r.Key) == r.Backend }),

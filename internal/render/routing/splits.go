@@ -13,26 +13,31 @@ import (
 //
 // For example, the backend of a canary Ingress is spare while the Service of the main Ingress has servers.
 func spareBackends(before, after *Table) sets.Set[string] {
-	splits := rows.Maps(before.plan.Maps).Splits()
-	if len(splits) == 0 {
+	splitsByPathID := rows.Maps(before.plan.Maps).Splits()
+	if len(splitsByPathID) == 0 {
 		return nil
 	}
 	usedBySplits := sets.New[string]()
 	needed := sets.New[string]()
-	for path, m := range before.maps {
+	for mapPath, m := range before.maps {
 		for _, row := range m.entries {
 			key := rows.ReadKey(row.Key)
-			if m.backends[key] == "" {
+			mainBackend := m.backends[key]
+			if mainBackend == "" {
 				continue // the row is not a route
 			}
-			needed.Insert(m.backends[key])
-			for _, split := range splits[rows.ReadRoute(row.Value).PathID] {
+			needed.Insert(mainBackend)
+			for _, split := range splitsByPathID[rows.ReadRoute(row.Value).PathID] {
 				usedBySplits.Insert(split.Backend)
-				if mainBackend := after.backendOf(path, key); mainBackend != rows.ClosedBackend && after.servers(mainBackend) == 0 {
+				if after.isOpenWithoutServers(after.backendOf(mapPath, key)) {
 					needed.Insert(split.Backend)
 				}
 			}
 		}
 	}
 	return usedBySplits.Difference(needed)
+}
+
+func (t *Table) isOpenWithoutServers(backend string) bool {
+	return backend != rows.ClosedBackend && t.serverCount(backend) == 0
 }

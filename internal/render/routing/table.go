@@ -180,7 +180,7 @@ func (t *Table) ForwardingBackends() (total int, withoutEndpoints []string) {
 	t = t.orEmpty()
 	spare := spareBackends(t, t)
 	for name := range t.plan.Backends {
-		if t.servers(name) == 0 && !rows.RespondsItself(name) && !spare.Has(name) {
+		if t.serverCount(name) == 0 && !rows.RespondsItself(name) && !spare.Has(name) {
 			withoutEndpoints = append(withoutEndpoints, name)
 		}
 	}

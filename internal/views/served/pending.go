@@ -1,0 +1,70 @@
+package served
+
+import (
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// heldIngressPrefix precedes NAMESPACE/NAME in the input of a held or waiting change.
+const heldIngressPrefix = "ingresses "
+
+// MarkPending marks the Ingresses that the leader reports as held or waiting, and adds those without an entry. It is
+// for callers that cannot read the Ingresses themselves.
+func (l Live) MarkPending(entries []Entry) []Entry {
+	if l.Report == nil {
+		return entries
+	}
+	inputs := sets.New(l.Report.Waiting...)
+	for _, held := range l.Report.Held {
+		inputs.Insert(held.Input)
+	}
+	for _, input := range sets.List(inputs) {
+		key, isIngress := strings.CutPrefix(input, heldIngressPrefix)
+		key, isDeleted := strings.CutSuffix(key, " (deleted)")
+		namespace, name, _ := strings.Cut(key, "/")
+		if !isIngress || !isValidName(namespace, name) {
+			continue
+		}
+		at := slices.IndexFunc(entries, func(e Entry) bool { return e.Namespace == namespace && e.Name == name })
+		if at < 0 {
+			at = len(entries)
+			entries = append(entries, Entry{Namespace: namespace, Name: name})
+			entries[at].Status.Access = views.AccessUnknown
+		}
+		entries[at].Status.State = views.IngressPending
+		if isDeleted {
+			entries[at].Status.State = views.IngressRemoving
+		}
+		prependProblem(&entries[at].Status, l.WhyPending(namespace, name))
+	}
+	return entries
+}
+
+// WhyPending says why the newest revision of an Ingress is not served. It quotes no error, because a rendering error may
+// name other tenants.
+func (l Live) WhyPending(namespace, name string) views.IngressProblem {
+	if l.Pinned {
+		return views.IngressProblem{Reason: ReasonPinned, Message: "the fleet is pinned to a checkpoint", Fix: askToResume}
+	}
+	if l.Report != nil {
+		input := heldIngressPrefix + namespace + "/" + name
+		at := slices.IndexFunc(l.Report.Held, func(h fleetstatus.HeldChange) bool { return h.Input == input })
+		switch {
+		case at >= 0 && l.Report.Held[at].Reason == string(model.ReasonCapacityExceeded):
+			return views.IngressProblem{
+				Reason: l.Report.Held[at].Reason, Message: "the namespace or the fleet has no room for this revision", Fix: "remove routes, or ask the fleet's operator for more",
+			}
+		case at >= 0:
+			return views.IngressProblem{Reason: "ChangeHeld", Message: "this revision is held with the reason " + cleanReason(l.Report.Held[at].Reason), Fix: "see the ChangeHeld event of the Ingress"}
+		case l.isBlocked():
+			return views.IngressProblem{Reason: ReasonFleetBlocked, Message: "the fleet does not deploy changes", Fix: askOperator}
+		}
+	}
+	return views.IngressProblem{Reason: "Progressing", Message: "no verified checkpoint has this change yet", Fix: "if this lasts, see the events of the Ingress"}
+}
