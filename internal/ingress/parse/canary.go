@@ -3,7 +3,6 @@ package parse
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"regexp/syntax"
 	"slices"
 	"strconv"
@@ -53,10 +52,10 @@ var splitAnnotations = []annotation[string]{
 // main Ingress. Its paths only identify those of the main Ingress by their declared text, because Argo Rollouts
 // copies regular expressions without the use-regex annotation.
 func newCanary(source *networkingv1.Ingress) *Ingress {
-	bare := *source
-	bare.Annotations = nil
-	bare.Spec.TLS = nil
-	i := newIngress(&bare, &Options{})
+	routesOnly := *source
+	routesOnly.Annotations = nil
+	routesOnly.Spec.TLS = nil
+	i := newIngress(&routesOnly, &Options{})
 	i.Canary = true
 	var err error
 	i.Selector, err = parseSelector(func(name string) string { return strings.TrimSpace(source.Annotations[ingressNginx+name]) })
@@ -73,17 +72,22 @@ func newCanary(source *networkingv1.Ingress) *Ingress {
 
 // parseSelector reads the annotations that choose a canary's requests. value looks one up by its name without the prefix.
 func parseSelector(value func(name string) string) (*model.Selector, error) {
-	s := &model.Selector{Header: strings.ReplaceAll(value("canary-by-header"), "_", "-"), HeaderValue: value("canary-by-header-value"), Cookie: value("canary-by-cookie")}
-	var numbers [2]int
-	for at, name := range []string{"canary-weight", "canary-weight-total"} {
-		number, err := strconv.ParseUint(value(name), 10, 31) // fits into a signed 32-bit integer
-		if err != nil && value(name) != "" {
-			return nil, fmt.Errorf("%s is invalid; use a whole number that is not negative", name)
-		}
-		numbers[at] = int(number)
+	weight, err := parseWeight("canary-weight", value)
+	if err != nil {
+		return nil, err
 	}
-	s.Total = max(numbers[1], minWeightTotal)
-	s.Weight = min(numbers[0], s.Total)
+	total, err := parseWeight("canary-weight-total", value)
+	if err != nil {
+		return nil, err
+	}
+	total = max(total, minWeightTotal)
+	s := &model.Selector{
+		Header:      strings.ReplaceAll(value("canary-by-header"), "_", "-"),
+		HeaderValue: value("canary-by-header-value"),
+		Cookie:      value("canary-by-cookie"),
+		Weight:      min(weight, total),
+		Total:       total,
+	}
 	// Anyone can forge the affinity cookie, so it must not lead to a canary Ingress with the weight 0.
 	s.Sticky = value("affinity-canary-behavior") != "legacy" && s.Weight > 0
 
@@ -99,6 +103,18 @@ func parseSelector(value func(name string) string) (*model.Selector, error) {
 		}
 	}
 	return s, nil
+}
+
+func parseWeight(name string, value func(name string) string) (int, error) {
+	text := value(name)
+	if text == "" {
+		return 0, nil
+	}
+	weight, err := strconv.ParseUint(text, 10, 31) // fits into a signed 32-bit integer
+	if err != nil {
+		return 0, fmt.Errorf("%s is invalid; use a whole number that is not negative", name)
+	}
+	return int(weight), nil
 }
 
 // headerPattern translates canary-by-header-pattern to PCRE, with the limits of subjectPattern. It returns "" for an
@@ -121,45 +137,13 @@ func headerPattern(value string) string {
 
 // Overridden lists the annotations of a canary whose values differ from those of its main Ingress, or returns "".
 func (i *Ingress) Overridden(main *Ingress) string {
-	own := i.Source.Annotations
-	return formatKeys(slices.DeleteFunc(slices.Sorted(maps.Keys(own)), func(key string) bool {
-		return own[key] == main.Source.Annotations[key] || slices.Contains(canaryKeys, key) || !hasVendorPrefix(key)
-	}))
-}
-
-// addSplits charges for the map rows of a canary, or of a standby, which is the Service in default-backend.
-// A canary's cost cannot depend on the snippets of its main Ingress, so
-// every route from a snippet is charged as if it had a canary.
-func (m *meter) addSplits(i *Ingress, rules []Rule) {
-	// Each row of a route gains two IDs, which can be those of another Ingress. A split's row has a digest as its key.
-	const (
-		routeRows          = 5
-		idBytes            = 64
-		storedBytes        = 60
-		splitBytes         = 120
-		longestCanaryBytes = 512
-	)
-	add := func(routes, textBytes int) {
-		m.StoredBytes += routes * storedBytes
-		m.addRows(routes, m.valueBytes+splitBytes+textBytes+routeRows*2*(len(i.Namespace)+idBytes))
-	}
-	var claims, snippetRoutes int
-	for _, rule := range rules {
-		claims += len(rule.Claims)
-		for at := range rule.Snippets {
-			if rule.Snippets[at].To != nil {
-				snippetRoutes++
-			}
+	var differing []string
+	for key, value := range i.Source.Annotations {
+		isTakenFromMain := hasVendorPrefix(key) && !slices.Contains(canaryKeys, key)
+		if isTakenFromMain && value != main.Source.Annotations[key] {
+			differing = append(differing, key)
 		}
 	}
-	add(snippetRoutes, longestCanaryBytes)
-	if s := i.Selector; s != nil {
-		add(claims, len(s.Header)+len(s.Cookie))
-		m.StoredBytes += splitBytes + 2*(len(s.Header)+len(s.Cookie)+len(s.HeaderPattern))
-		m.addRows(1, idBytes+2*len(s.HeaderPattern))
-	}
-	if i.Standby != "" {
-		add(claims+snippetRoutes, 2*len(i.Standby))
-		m.Size = m.Add(backendSize)
-	}
+	slices.Sort(differing)
+	return formatKeys(differing)
 }

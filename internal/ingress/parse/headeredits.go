@@ -37,30 +37,6 @@ type headerEdits struct {
 	passesAuthorization bool
 }
 
-// snippetVariables maps nginx variables to their names in the Ingress library.
-var snippetVariables = map[string]string{
-	"req_id": "id", "request_id": "id", "remote_addr": "client", "host": "host", "http_host": "authority", "best_http_host": "authority",
-	"scheme": "scheme", "pass_access_scheme": "scheme", "request_method": "method", "http_origin": "origin",
-}
-
-var nginxVariable = regexp.MustCompile(`\$(\{\w+\}|\w*)`)
-
-func expandStatic(value string, static map[string]string) string {
-	return nginxVariable.ReplaceAllStringFunc(value, func(variable string) string {
-		if text, ok := static[strings.Trim(variable, "${}")]; ok {
-			return text
-		}
-		return variable
-	})
-}
-
-func (l headerList) lastOfEachName() (out headerList) {
-	for _, h := range l {
-		out = append(slices.DeleteFunc(out, func(earlier editedHeader) bool { return earlier.name == h.name }), h)
-	}
-	return out
-}
-
 // result validates the edits and converts them to the model. It returns nil if nothing changes. static has the values
 // of the variables that are the same for all requests.
 func (e *headerEdits) result(static map[string]string) (*model.Headers, error) {
@@ -72,24 +48,17 @@ func (e *headerEdits) result(static map[string]string) (*model.Headers, error) {
 	}
 
 	out := &model.Headers{
-		RemoveRequest: e.request.names(), Hide: e.hidden.names(), RemoveResponse: e.replaced.names(), PassAuthorization: e.passesAuthorization,
-		AddRequest:   e.request.lastOfEachName().expand(static),
-		AddResponse:  slices.Concat(e.replaced.lastOfEachName(), e.added).expand(static),
-		AddOnSuccess: e.addedOnSuccess.expand(static),
+		RemoveRequest:     e.request.names(),
+		Hide:              e.hidden.names(),
+		RemoveResponse:    e.replaced.names(),
+		PassAuthorization: e.passesAuthorization,
+		AddRequest:        e.request.lastOfEachName().expand(static),
+		AddResponse:       slices.Concat(e.replaced.lastOfEachName(), e.added).expand(static),
+		AddOnSuccess:      e.addedOnSuccess.expand(static),
 	}
 
-	size := 0
-	for _, h := range slices.Concat(out.AddRequest, out.AddResponse, out.AddOnSuccess) {
-		if strings.Contains(h.Value, "$") || !printableASCII.MatchString(h.Value) {
-			return nil, withValue(h.Name, errors.New("a snippet uses an unsupported variable, or combines a variable of the request with other text; set that header in the application"))
-		}
-
-		// A header without a Value comes from a variable of the request, so assume the largest size.
-		size += len(h.Name) + len(": ") + cmp.Or(len(h.Value), maxVariableBytes)
-	}
-
-	if size > maxEditedHeaderBytes {
-		return nil, fmt.Errorf("the snippets add more than %d bytes of headers; set some of them in the application", maxEditedHeaderBytes)
+	if err := validateAddedHeaders(slices.Concat(out.AddRequest, out.AddResponse, out.AddOnSuccess)); err != nil {
+		return nil, err
 	}
 	return out, nil
 }
@@ -101,12 +70,29 @@ func (l headerList) names() (out []string) {
 	return out
 }
 
+func (l headerList) lastOfEachName() (out headerList) {
+	for _, h := range l {
+		out = append(slices.DeleteFunc(out, func(earlier editedHeader) bool { return earlier.name == h.name }), h)
+	}
+	return out
+}
+
+// perRequestVariables maps nginx variables to their names in the Ingress library.
+var perRequestVariables = map[string]string{
+	"req_id": "id", "request_id": "id", "remote_addr": "client", "host": "host", "http_host": "authority", "best_http_host": "authority",
+	"scheme": "scheme", "pass_access_scheme": "scheme", "request_method": "method", "http_origin": "origin",
+}
+
+var nginxVariable = regexp.MustCompile(`\$(\{\w+\}|\w*)`)
+
 // expand replaces the static variables in each value, and drops empty headers. A value that is exactly one of
-// snippetVariables, such as "$host", becomes a Header.Variable. Any other variable stays in the text, and result rejects it.
+// perRequestVariables, such as "$host", becomes a Header.Variable. Any other variable stays in the text.
 func (l headerList) expand(static map[string]string) (out []model.Header) {
 	for _, h := range l {
 		value := expandStatic(h.value, static)
-		if variable := snippetVariables[strings.Trim(value, "${}")]; variable != "" && nginxVariable.FindString(value) == value {
+		variable := perRequestVariables[strings.Trim(value, "${}")]
+		isSingleVariable := variable != "" && nginxVariable.FindString(value) == value
+		if isSingleVariable {
 			out = append(out, model.Header{Name: h.name, Variable: variable})
 		} else if value != "" {
 			out = append(out, model.Header{Name: h.name, Value: value})
@@ -114,4 +100,30 @@ func (l headerList) expand(static map[string]string) (out []model.Header) {
 	}
 
 	return out
+}
+
+func expandStatic(value string, static map[string]string) string {
+	return nginxVariable.ReplaceAllStringFunc(value, func(variable string) string {
+		if text, ok := static[strings.Trim(variable, "${}")]; ok {
+			return text
+		}
+		return variable
+	})
+}
+
+func validateAddedHeaders(headers []model.Header) error {
+	size := 0
+	for _, h := range headers {
+		if strings.Contains(h.Value, "$") || !printableASCII.MatchString(h.Value) {
+			return withValue(h.Name, errors.New("a snippet uses an unsupported variable, or combines a variable of the request with other text; set that header in the application"))
+		}
+
+		// A header without a Value comes from a variable of the request, so assume the largest size.
+		size += len(h.Name) + len(": ") + cmp.Or(len(h.Value), maxVariableBytes)
+	}
+
+	if size > maxEditedHeaderBytes {
+		return fmt.Errorf("the snippets add more than %d bytes of headers; set some of them in the application", maxEditedHeaderBytes)
+	}
+	return nil
 }

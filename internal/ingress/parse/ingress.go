@@ -275,14 +275,14 @@ func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
 		rule.Claims = append(rule.Claims, p.claim(from.At(AnnotationsField), rule.Host, model.Path{Kind: model.Exact, Value: "/", Declared: "/"}))
 	}
 
-	redirectsHost := given.HTTP == nil && cmp.Or(p.redirect().location, p.rewrite.to.location) != nil
+	redirectsHost := given.HTTP == nil && (p.redirect().isRedirect() || p.rewrite.to.isRedirect())
 	if p.out.Source.Spec.DefaultBackend != nil || redirectsHost {
 		c := p.fallback(from, rule.Host)
 		if redirectsHost && c.Action.Location == nil {
 			c.Action.Location = p.rewrite.hostRedirect()
 		}
 		rule.Claims = append(rule.Claims, c)
-	} else if given.HTTP == nil && p.redirects.appRoot == nil && len(p.snippets.server.ordered()) == 0 {
+	} else if given.HTTP == nil && p.redirects.appRoot == nil && len(p.snippets.server.orderedRules()) == 0 {
 		rule.Claims = append(rule.Claims, Claim{Route: model.Route{From: from, Host: rule.Host}, Err: errors.New("the rule has no paths and the Ingress has no defaultBackend")})
 	}
 
@@ -353,7 +353,7 @@ func (p *parser) claim(from model.Origin, host string, path model.Path) Claim {
 	c.Traffic.AllowHTTP = p.redirects.allowHTTP && !c.Traffic.HTTPSOnly
 	p.rewrite.apply(&c)
 	if path.Challenge() != "" {
-		p.redirects.target().apply(&c, "") // an ACME challenge ignores the redirects of snippets
+		p.redirects.destination().apply(&c, "") // an ACME challenge ignores the redirects of snippets
 	} else {
 		p.redirect().apply(&c, "")
 	}
@@ -364,4 +364,6 @@ func (p *parser) claim(from model.Origin, host string, path model.Path) Claim {
 }
 
 // redirect returns the redirect for all paths, or the zero value.
-func (p *parser) redirect() target { return cmp.Or(p.snippets.redirect(), p.redirects.target()) }
+func (p *parser) redirect() destination {
+	return cmp.Or(p.snippets.redirect(), p.redirects.destination())
+}

@@ -23,7 +23,7 @@ var (
 )
 
 type redirects struct {
-	permanent, temporal         target
+	permanent, temporal         destination
 	permanentCode, temporalCode int
 	appRoot                     *model.Location
 	// redirectTLSHosts is set if ssl-redirect is true, and allowHTTP if it is false. Neither is set if it is absent.
@@ -136,13 +136,13 @@ func escapeLocation(text string) string {
 	return string(out)
 }
 
-// target sets the status code of the redirect that applies, and returns it. temporal-redirect takes precedence.
-func (s *redirects) target() target {
+// destination sets the status code of the redirect that applies, and returns it. temporal-redirect takes precedence.
+func (s *redirects) destination() destination {
 	switch {
-	case s.temporal.location != nil:
-		s.temporal.location.Code = cmp.Or(s.temporalCode, http.StatusFound)
-	case s.permanent.location != nil:
-		s.permanent.location.Code = cmp.Or(s.permanentCode, http.StatusMovedPermanently)
+	case s.temporal.redirectTo != nil:
+		s.temporal.redirectTo.Code = cmp.Or(s.temporalCode, http.StatusFound)
+	case s.permanent.redirectTo != nil:
+		s.permanent.redirectTo.Code = cmp.Or(s.permanentCode, http.StatusMovedPermanently)
 	}
 
 	return cmp.Or(s.temporal, s.permanent)

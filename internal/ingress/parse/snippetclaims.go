@@ -28,7 +28,7 @@ func (p *parser) completeSnippets(options *Options) {
 	if err := p.validateSnippets(options); err != nil {
 		p.invalid = append(p.invalid, err)
 		// In nginx, the rules and the source list of a server-snippet also cover the other Ingresses of the host.
-		p.invalidForHost = p.invalidForHost || len(server.ordered()) > 0 || server.restricts()
+		p.invalidForHost = p.invalidForHost || len(server.orderedRules()) > 0 || server.restricts()
 		p.snippets = snippets{}
 		return
 	}
@@ -53,13 +53,13 @@ func (p *parser) validateSnippets(options *Options) error {
 	routes := 0
 	for _, ingressRule := range ingressRules {
 		usesSharedHost = usesSharedHost || ingressRule.Host == "" || options.IsShared(RuleHost(ingressRule.Host))
-		routes += len(server.ordered()) + (1+len(pathsOf(&ingressRule)))*len(configuration.ordered())
+		routes += len(server.orderedRules()) + (1+len(pathsOf(&ingressRule)))*len(configuration.orderedRules())
 	}
 
 	switch {
-	case usesSharedHost && slices.ContainsFunc(slices.Concat(server.ordered(), configuration.ordered()), snippetRule.returnsText):
+	case usesSharedHost && slices.ContainsFunc(slices.Concat(server.orderedRules(), configuration.orderedRules()), snippetRule.returnsText):
 		return errors.New("a snippet has return 200 on a host that other namespaces may use; serve that text from a Service")
-	case usesSharedHost && (len(server.ordered()) > 0 || configuration.refuses()):
+	case usesSharedHost && (len(server.orderedRules()) > 0 || configuration.refuses()):
 		return errors.New("a snippet has a location, return or rewrite that cannot be enforced on a host that other namespaces may use; give that path an Ingress with a source list or a redirect")
 	case routes > maxSnippetRoutes:
 		return fmt.Errorf("the location, return and rewrite directives need more than %d routes; split the Ingress", maxSnippetRoutes)
@@ -77,14 +77,14 @@ func (s *snippets) refusals() string {
 	return model.Digest(s.server.text, s.configuration.text)
 }
 
-// redirect returns the target of a return for all requests of the Ingress, or the zero value.
-func (s *snippets) redirect() target {
-	return cmp.Or(s.server.returned, s.configuration.returned, &snippetRule{}).target
+// redirect returns the destination of a return for all requests of the Ingress, or the zero value.
+func (s *snippets) redirect() destination {
+	return cmp.Or(s.server.firstReturn, s.configuration.firstReturn, &snippetRule{}).destination
 }
 
 // addSnippets fills host.Snippets with the claims that both snippets make on one host.
 func (p *parser) addSnippets(host *Rule) {
-	for _, rule := range p.snippets.server.ordered() {
+	for _, rule := range p.snippets.server.orderedRules() {
 		rule.WholeHost = true
 		allPaths := p.claim(p.out.At(AnnotationsField), host.Host, model.Prefix("/"))
 		host.Snippets = append(host.Snippets, p.snippetClaim(allPaths, rule))
@@ -94,7 +94,7 @@ func (p *parser) addSnippets(host *Rule) {
 
 // addConfigurationSnippet adds a claim for each path and rule, and marks the paths that snippets affect.
 func (p *parser) addConfigurationSnippet(host *Rule) {
-	rules := p.snippets.configuration.ordered()
+	rules := p.snippets.configuration.orderedRules()
 	for at := range host.Claims {
 		c := &host.Claims[at]
 		if c.Err != nil || c.Action.AppRoot != nil {

@@ -17,11 +17,11 @@ type snippets struct {
 var snippetsAnnotations = []annotation[snippets]{{
 	keys:        keys(ingressNginx, "configuration-snippet"),
 	description: "Only directives for [headers](#header-snippets), and [`allow`, `deny`, `return`, `rewrite` and `location`](snippets.md).",
-	parse:       func(s *snippets, value string) error { return s.configuration.parse(value, false) },
+	parse:       func(s *snippets, value string) error { return s.configuration.parse(value, configurationSnippet) },
 }, {
 	keys:        keys(ingressNginx, "server-snippet"),
 	description: "Like `configuration-snippet`, but for the whole host. Headers apply only to the paths of this Ingress.",
-	parse:       func(s *snippets, value string) error { return s.server.parse(value, true) },
+	parse:       func(s *snippets, value string) error { return s.server.parse(value, serverSnippet) },
 }}
 
 // merged applies nginx's rules of inheritance from a server to a location. Request headers are never inherited,
@@ -49,8 +49,8 @@ func staticVariables(i *networkingv1.Ingress) map[string]string {
 	return values
 }
 
-// addDirective records one nginx directive that edits headers. inServer is true for a directive of server-snippet.
-func (e *headerEdits) addDirective(name string, args []string, inServer bool) error {
+// addHeaderDirective records one nginx directive that edits headers.
+func (e *headerEdits) addHeaderDirective(name string, args []string, in blockKind) error {
 	editsInput := name == "more_set_input_headers" || name == "more_clear_input_headers"
 	switch {
 	case name == "add_header" && len(args) == 2:
@@ -69,7 +69,7 @@ func (e *headerEdits) addDirective(name string, args []string, inServer bool) er
 		return e.replaced.addLines(args, name == "more_clear_headers")
 	// In a server block, the directive could protect the host's other Ingresses, for example by clearing X-User.
 	// Header edits apply only to this Ingress, so it is rejected there.
-	case editsInput && len(args) > 0 && !inServer:
+	case editsInput && len(args) > 0 && in != serverSnippet:
 		return e.request.addLines(args, name == "more_clear_input_headers")
 	}
 	return errors.New("is not supported")

@@ -31,7 +31,7 @@ func TestBlock_NamesMissingSemicolon(t *testing.T) {
 		"add_header A b\nadd_header C d;":    "1 (add_header)",
 	} {
 		want := "directive " + directive + " " + errNoSemicolon.Error()
-		if err := new(block).parse(text, false); err == nil || err.Error() != want {
+		if err := new(block).parse(text, configurationSnippet); err == nil || err.Error() != want {
 			t.Errorf("parse(%q) = %v, want %s", text, err, want)
 		}
 	}

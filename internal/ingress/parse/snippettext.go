@@ -36,14 +36,13 @@ func (r snippetRule) returnsText() bool { return r.body != nil }
 //   - The body of "return 200" is always sent as text/plain, so no other Content-Type is allowed with it.
 //   - Headers cannot be set for a single location, so a location may set nothing but that Content-Type.
 func (b *block) checkTextHeaders() error {
-	returnsText := b.returned != nil && b.returned.returnsText()
-	inLocation := b.scope != nil
+	returnsText := b.firstReturn != nil && b.firstReturn.returnsText()
 	for _, h := range slices.Concat(b.replaced, b.added, b.addedOnSuccess) {
 		isBodyContentType := returnsText && h.name == "content-type"
 		if isBodyContentType && !plainTextType.MatchString(h.value) {
 			return fmt.Errorf("the block with return 200 %w", errNotPlainText)
 		}
-		if inLocation && !isBodyContentType {
+		if b.kind == locationBlock && !isBodyContentType {
 			return withValue(h.name, errors.New("add_header and more_set_headers in a location can set only the Content-Type of return 200"))
 		}
 	}

@@ -18,40 +18,43 @@ type remainder struct {
 	// other character.
 	first       characters
 	rejectSteps int
-	// certain is true if it matches any text, so that the matcher never backtracks out of it.
-	certain bool
+	// The matcher never backtracks out of a remainder that alwaysMatches.
+	alwaysMatches bool
 }
 
-// matched is the remainder at the end of an expression.
-var matched = remainder{certain: true}
+// worstCaseSteps bounds the work of matching the whole expression against a path.
+func worstCaseSteps(tree *syntax.Regexp, pathBytes int) int {
+	end := remainder{alwaysMatches: true}
+	return prepend(tree, end, pathBytes).steps
+}
 
-// backtracking returns the remainder that consists of re followed by rest, for a path of the given length. re must
-// be in the grammar of expressionPrinter.
-func backtracking(re *syntax.Regexp, rest remainder, length int) remainder {
+// prepend returns the remainder that consists of re followed by rest.
+// re must be in the grammar of expressionPrinter.
+func prepend(re *syntax.Regexp, rest remainder, pathBytes int) remainder {
 	switch re.Op {
 	case syntax.OpEmptyMatch, syntax.OpBeginText: // these add no work
 	case syntax.OpConcat:
 		for _, sub := range slices.Backward(re.Sub) {
-			rest = backtracking(sub, rest, length)
+			rest = prepend(sub, rest, pathBytes)
 		}
 	case syntax.OpCapture:
 		if re.Name != lookaheadName {
-			return backtracking(re.Sub[0], rest, length)
+			return prepend(re.Sub[0], rest, pathBytes)
 		}
 		// This group stands for a negative lookahead. The matcher tries both it and rest at the same position, as in a
-		// choice. The lookahead can reject the text, so the result is never certain.
-		rest = either(rest, backtracking(re.Sub[0], remainder{steps: 1, rejectSteps: 1}, length))
-		rest.certain = false
+		// choice. The lookahead can reject the text.
+		rest = either(rest, prepend(re.Sub[0], remainder{steps: 1, rejectSteps: 1}, pathBytes))
+		rest.alwaysMatches = false
 	case syntax.OpAlternate:
 		var all remainder
 		for _, sub := range re.Sub {
-			all = either(all, backtracking(sub, rest, length))
+			all = either(all, prepend(sub, rest, pathBytes))
 		}
 		rest = all
 	case syntax.OpQuest:
-		rest = either(rest, backtracking(re.Sub[0], rest, length))
+		rest = either(rest, prepend(re.Sub[0], rest, pathBytes))
 	case syntax.OpStar, syntax.OpPlus, syntax.OpRepeat:
-		rest = repeated(re, rest, length)
+		rest = prependRepetition(re, rest, pathBytes)
 	case syntax.OpEndText:
 		rest = remainder{steps: 1 + rest.rejectSteps, rejectSteps: 1}
 	case syntax.OpWordBoundary:
@@ -67,23 +70,28 @@ func backtracking(re *syntax.Regexp, rest remainder, length int) remainder {
 // either returns the remainder for a choice between a and b. If they start with different characters, one fails at
 // once.
 func either(a, b remainder) remainder {
-	out := remainder{steps: a.steps + b.steps, rejectSteps: a.rejectSteps + b.rejectSteps, first: a.first.union(b.first), certain: a.certain || b.certain}
+	out := remainder{
+		steps:         a.steps + b.steps,
+		rejectSteps:   a.rejectSteps + b.rejectSteps,
+		first:         a.first.union(b.first),
+		alwaysMatches: a.alwaysMatches || b.alwaysMatches,
+	}
 	if !a.first.overlaps(b.first) {
 		out.steps = max(a.steps+b.rejectSteps, b.steps+a.rejectSteps)
 	}
 	return out
 }
 
-// repeated implements backtracking for a repeated character. Whenever rest fails, the matcher retries it with another
+// prependRepetition handles a repeated character. Whenever rest fails, the matcher retries it with another
 // number of repetitions.
-func repeated(re *syntax.Regexp, rest remainder, length int) remainder {
+func prependRepetition(re *syntax.Regexp, rest remainder, pathBytes int) remainder {
 	out := remainder{first: firstCharacters(re.Sub[0]), rejectSteps: 1}
-	retries := length
+	retries := pathBytes
 	if re.Op == syntax.OpRepeat && re.Max >= 0 {
 		retries = re.Max - re.Min
 	}
 	out.steps = 1 + re.Min + rest.steps
-	if !rest.certain {
+	if !rest.alwaysMatches {
 		// In [a-z]+/x, each retry fails at its first character. In .+/x, each retry may run all of the rest.
 		stepsPerRetry := rest.rejectSteps
 		if out.first.overlaps(rest.first) {
@@ -95,7 +103,7 @@ func repeated(re *syntax.Regexp, rest remainder, length int) remainder {
 	if mayMatchEmpty {
 		out.first = out.first.union(rest.first)
 		out.rejectSteps += rest.rejectSteps
-		out.certain = rest.certain
+		out.alwaysMatches = rest.alwaysMatches
 	}
 	return out
 }
@@ -111,10 +119,13 @@ func (c characters) overlaps(other characters) bool { return c[0]&other[0] != 0 
 
 // firstCharacters returns the characters with which a literal, a class or a dot can start.
 func firstCharacters(re *syntax.Regexp) (set characters) {
-	ranges := re.Rune
-	if re.Op == syntax.OpLiteral {
+	var ranges []rune
+	switch re.Op {
+	case syntax.OpLiteral:
 		ranges = []rune{re.Rune[0], re.Rune[0]}
-	} else if re.Op != syntax.OpCharClass {
+	case syntax.OpCharClass:
+		ranges = re.Rune
+	default:
 		return characters{math.MaxUint64, math.MaxUint64}
 	}
 	for pair := range slices.Chunk(ranges, 2) {

@@ -49,7 +49,7 @@ var catchAllSource = regexp.MustCompile(`^\^?[\w/.~(-]*(?:/\|\$\)|\$\|/\)|[()/?]
 // ParseExpression validates an expression. If exact is true, it must match the whole path.
 //
 // The source is never copied to HAProxy. It is parsed with Go's parser, and the syntax tree is then walked three ways:
-// expressionPrinter prints it for PCRE, startsOf finds its literal prefixes, and backtracking estimates its cost.
+// expressionPrinter prints it for PCRE, startsOf finds its literal prefixes, and worstCaseSteps estimates its cost.
 func ParseExpression(source string, exact bool) (*Expression, error) {
 	if len(source) > maxExpressionBytes {
 		return nil, fmt.Errorf("the regular expression is longer than %d bytes; split it into several paths", maxExpressionBytes)
@@ -80,16 +80,15 @@ func ParseExpression(source string, exact bool) (*Expression, error) {
 	return e, nil
 }
 
-// limitWork sets Steps and MaxPathBytes. backtracking(tree, matched, n) estimates the work of the whole expression on a
-// path of n bytes. If that is the same for an empty and a long path, paths need no limit. Otherwise limitWork takes the
-// highest of pathLimits that keeps the work below maxExpressionSteps.
+// limitWork sets Steps and MaxPathBytes. If the work is the same for an empty and a long path, paths need no limit.
+// Otherwise it takes the highest of pathLimits that keeps the work below maxExpressionSteps.
 func (e *Expression) limitWork(tree *syntax.Regexp) error {
-	if steps := backtracking(tree, matched, 0).steps; steps < maxExpressionSteps && steps == backtracking(tree, matched, pathLimits[0]).steps {
+	if steps := worstCaseSteps(tree, 0); steps < maxExpressionSteps && steps == worstCaseSteps(tree, pathLimits[0]) {
 		e.Steps = steps
 		return nil
 	}
 	for _, limit := range pathLimits {
-		e.Steps = backtracking(tree, matched, limit).steps
+		e.Steps = worstCaseSteps(tree, limit)
 		e.MaxPathBytes = limit
 		if e.Steps < maxExpressionSteps {
 			return nil

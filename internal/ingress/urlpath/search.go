@@ -11,17 +11,7 @@ import (
 // of Ingress paths never contain.
 func ParseSearch(source string, ignoreCase bool) (*Expression, error) {
 	source, hasFlag := strings.CutPrefix(source, "(?i)")
-	// For example, (^|/)\.git becomes (/)\.git.
-	source = segmentStart.ReplaceAllString(source, "${1}/${2}")
-	if strings.HasSuffix(source, "(.*)$") {
-		source = strings.TrimSuffix(source, "$") // it has no effect, except on Steps, the estimated cost of matching
-	}
-	// An Expression matches only at the start of a path, so a search needs a leading .*?. Validate the source alone
-	// first, because the added group would make an unbalanced one such as "a)(b" valid.
-	e, err := ParseExpression(source, false)
-	if err == nil && !needsNoSearch.MatchString(source) {
-		e, err = ParseExpression(".*?(?:"+source+")", false)
-	}
+	e, err := parseUnanchored(dropRedundantAnchors(source))
 	if err != nil {
 		return nil, err
 	}
@@ -33,26 +23,36 @@ func ParseSearch(source string, ignoreCase bool) (*Expression, error) {
 	return e, nil
 }
 
-var (
-	// groupStart matches "(", which starts a capturing group, or "(?", which starts any other.
-	groupStart = regexp.MustCompile(`\(\??`)
-	// needsNoSearch matches an expression that starts with ^ or .*, and so needs no leading .*? to match anywhere.
-	needsNoSearch = regexp.MustCompile(`^\^|^(\.\*|\(\.\*\))[^|]*$`)
-	// segmentStart matches a leading (^|/) or (/|^) before a required dot or word character. A path starts with a slash
-	// and not with that character, so the ^ can be dropped. The two groups capture the text around the alternatives.
-	segmentStart = regexp.MustCompile(`^(\((?:\?:)?)(?:\^\|/|/\|\^)(\)(?:\\\.|\w)(?:[^?*{]|$))`)
-)
+// segmentStart matches a leading (^|/) or (/|^) before a required dot or word character. A path starts with a slash
+// and not with that character, so the ^ can be dropped. The two groups capture the text around the alternatives.
+var segmentStart = regexp.MustCompile(`^(\((?:\?:)?)(?:\^\|/|/\|\^)(\)(?:\\\.|\w)(?:[^?*{]|$))`)
+
+func dropRedundantAnchors(source string) string {
+	// For example, (^|/)\.git becomes (/)\.git.
+	source = segmentStart.ReplaceAllString(source, "${1}/${2}")
+	if strings.HasSuffix(source, "(.*)$") {
+		source = strings.TrimSuffix(source, "$") // it has no effect, except on Steps, the estimated cost of matching
+	}
+	return source
+}
+
+// coversPathStart matches an expression that starts with ^ or .*, and so needs no leading .*? to match anywhere.
+var coversPathStart = regexp.MustCompile(`^\^|^(\.\*|\(\.\*\))[^|]*$`)
+
+// parseUnanchored adds a leading .*? where needed, because an Expression matches only at the start of a path.
+func parseUnanchored(source string) (*Expression, error) {
+	// Validate the source alone first, because the added group would balance one such as "a)(b".
+	e, err := ParseExpression(source, false)
+	if err != nil || coversPathStart.MatchString(source) {
+		return e, err
+	}
+	return ParseExpression(".*?(?:"+source+")", false)
+}
 
 // Within returns an expression for the paths that match both e and outer. It has only the groups of e.
 func (e *Expression) Within(outer *Expression) *Expression {
 	both := *e
-	// outer becomes a lookahead whose groups do not capture.
-	both.Pattern = "(?=" + groupStart.ReplaceAllStringFunc(outer.Pattern, func(start string) string {
-		if start == "(" {
-			return "(?:"
-		}
-		return start
-	}) + ")" + e.Pattern
+	both.Pattern = "(?=" + withoutCaptures(outer.Pattern) + ")" + e.Pattern // outer becomes a lookahead
 	both.Steps += outer.Steps
 	// Take the lower limit, where 0 means none.
 	both.MaxPathBytes = cmp.Or(min(e.MaxPathBytes, outer.MaxPathBytes), e.MaxPathBytes, outer.MaxPathBytes)
@@ -62,4 +62,16 @@ func (e *Expression) Within(outer *Expression) *Expression {
 		both.Prefix = outer.Prefix
 	}
 	return &both
+}
+
+// groupStart matches "(", which starts a capturing group, or "(?", which starts any other.
+var groupStart = regexp.MustCompile(`\(\??`)
+
+func withoutCaptures(pattern string) string {
+	return groupStart.ReplaceAllStringFunc(pattern, func(start string) string {
+		if start == "(" {
+			return "(?:"
+		}
+		return start
+	})
 }
