@@ -100,6 +100,15 @@ func (f *targetFinder) targets() (map[string]policy.Target, error) {
 	return f.targetsByHost()
 }
 
+// defaultTargets returns the server in the default auth-url.
+func (f *targetFinder) defaultTargets() (_ map[string]policy.Target, err error) {
+	target := policy.Target{Address: f.url.Address(), TLS: f.url.Scheme == "https"}
+	if service := f.Options.Defaults.AuthService(); service.Name != "" {
+		target, err = f.byService(model.Origin{Object: service}, f.url.Backend(service), strings.ToUpper(f.url.Scheme))
+	}
+	return map[string]policy.Target{policy.AllHosts: target}, err
+}
+
 // targetsByHost implements targets for a URL with $host, which can lead to another Service on each host.
 func (f *targetFinder) targetsByHost() (map[string]policy.Target, error) {
 	hosts := sets.New[string]()

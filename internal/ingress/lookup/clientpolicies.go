@@ -14,17 +14,24 @@ import (
 
 // A client policy is the result of the auth-tls annotations. Clients present certificates before the path is known, so
 // the policy of one Ingress applies to all routes of its namespace on the host. chooseClientPolicies picks the policies,
-// and applyClientPolicy then gives them to each route. A policy without a CA closes the routes.
+// and applyClientPolicy then gives them to each route. An unenforceable one closes the routes.
 
 // maxVerifyDepths bounds the values of auth-tls-verify-depth with which a namespace uses one Secret,
 // because each needs its own files.
 const maxVerifyDepths = 4
 
-type clientPolicy struct {
-	model.ClientPolicy
-	access parse.ClientAccess
-	// ca is nil if the policy cannot be enforced.
-	ca *secrets.ClientCA
+// clientCerts holds the chosen client policies and their CAs.
+type clientCerts struct {
+	// policies is keyed by namespace too, because a tenant of a shared host must not lock out another's clients.
+	policies map[model.NamespaceHost]*clientPolicy
+	// depths has the values of auth-tls-verify-depth, up to maxVerifyDepths.
+	depths  map[secretUse][]int
+	caCache cache[caKey, *secrets.ClientCA]
+}
+
+type secretUse struct {
+	secret    *secrets.Secret
+	namespace string
 }
 
 type caKey struct {
@@ -32,9 +39,14 @@ type caKey struct {
 	depth  int
 }
 
-type secretUse struct {
-	secret    *secrets.Secret
-	namespace string
+func newClientCerts() clientCerts {
+	return clientCerts{policies: map[model.NamespaceHost]*clientPolicy{}, depths: map[secretUse][]int{}}
+}
+
+type clientPolicy struct {
+	model.ClientPolicy
+	access parse.ClientAccess
+	ca     *secrets.ClientCA
 }
 
 func newClientPolicy(i *parse.Ingress, ca *secrets.ClientCA) *clientPolicy {
@@ -46,6 +58,10 @@ func newClientPolicy(i *parse.Ingress, ca *secrets.ClientCA) *clientPolicy {
 	return &clientPolicy{ClientPolicy: p, access: a.ClientAccess, ca: ca}
 }
 
+func unenforceablePolicy(i *parse.Ingress) *clientPolicy { return newClientPolicy(i, nil) }
+
+func (p *clientPolicy) isEnforceable() bool { return p.ca != nil }
+
 // chooseClientPolicies gives each host the policy of its oldest Ingress that has one. It returns an error for each
 // Ingress whose own policy is not enforced.
 func (r *resolver) chooseClientPolicies() map[*admit.Ingress]error {
@@ -54,7 +70,7 @@ func (r *resolver) chooseClientPolicies() map[*admit.Ingress]error {
 		if !i.Served || i.Client == nil {
 			continue
 		}
-		if err := r.addClientPolicy(i.Ingress); err != nil {
+		if err := r.assignClientPolicy(i.Ingress); err != nil {
 			failures[i] = parse.ClientCAError(err)
 		}
 	}
@@ -65,8 +81,8 @@ func (r *resolver) chooseClientPolicies() map[*admit.Ingress]error {
 		}
 	}
 
-	for key, p := range r.policies {
-		if p.ca != nil {
+	for key, p := range r.clientCerts.policies {
+		if p.isEnforceable() {
 			r.out.ClientCAs[key.Host] = p.ca
 		}
 	}
@@ -74,53 +90,26 @@ func (r *resolver) chooseClientPolicies() map[*admit.Ingress]error {
 	return failures
 }
 
-// closePendingHosts closes the hosts whose policy would be added or changed by i.Pending, the newest revision, which is
-// not served. If that is an edit that has not failed and only waits for its turn, the hosts of the served revision are
-// left as they are.
-func (r *resolver) closePendingHosts(i *admit.Ingress) {
-	wanted := i.Pending.Client
-	isWaitingEdit := i.Served && !i.Held
-	for _, key := range r.policyHosts(i.Pending) {
-		if isWaitingEdit && i.Names(key.Host) {
-			continue
-		}
-		if current := r.policies[key]; current == nil || wanted.Invalid || current.access != wanted.ClientAccess {
-			r.policies[key] = newClientPolicy(i.Pending, nil)
-		}
-	}
-}
-
-// policyHosts returns the hosts in an Ingress's rules that its namespace may use.
-func (r *resolver) policyHosts(i *parse.Ingress) (out []model.NamespaceHost) {
-	for _, rule := range i.Rules {
-		if r.Hosts.MayUse(i.Namespace, rule.Host) {
-			out = append(out, model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host})
-		}
-	}
-
-	return out
-}
-
-// addClientPolicy gives the policy of an Ingress to those of its hosts that have none yet. A policy that cannot be
+// assignClientPolicy gives the policy of an Ingress to those of its hosts that have none yet. A policy that cannot be
 // enforced is recorded too, without a CA, so that applyClientPolicy closes the namespace's routes on those hosts.
-func (r *resolver) addClientPolicy(i *parse.Ingress) error {
+func (r *resolver) assignClientPolicy(i *parse.Ingress) error {
 	ca, err := r.clientCA(i.Namespace, i.Client)
 	p := newClientPolicy(i, ca)
 	isUsed := false
 	for _, key := range r.policyHosts(i) {
-		switch older := r.policies[key]; {
+		switch older := r.clientCerts.policies[key]; {
 		case r.Hosts.OwnerOf(key.Host) != i.Namespace:
-			r.policies[key] = newClientPolicy(i, nil)
+			r.clientCerts.policies[key] = unenforceablePolicy(i)
 			err = errors.New("client certificates need a host that the namespace owns; set such a host in every rule")
 		case older == nil:
-			r.policies[key] = p
+			r.clientCerts.policies[key] = p
 			isUsed = true
 		case older.access != p.access:
 			err = fmt.Errorf("the older %s has other auth-tls annotations for host %s; make them equal", older.From.Object, key.Host)
 		}
 	}
 
-	if isUsed && ca != nil {
+	if isUsed && p.isEnforceable() {
 		r.out.ClientPolicies = append(r.out.ClientPolicies, &p.ClientPolicy)
 	}
 	return err
@@ -140,25 +129,60 @@ func (r *resolver) clientCA(namespace string, a *parse.ClientAuth) (*secrets.Cli
 	if err != nil {
 		return nil, err
 	}
-	use := secretUse{secret, namespace}
-	if !slices.Contains(r.depths[use], a.Depth) {
-		if len(r.depths[use]) == maxVerifyDepths {
-			return nil, fmt.Errorf("%s is used with more than %d values of auth-tls-verify-depth; use fewer", secret, maxVerifyDepths)
+	if err := r.clientCerts.reserveDepth(secretUse{secret: secret, namespace: namespace}, a.Depth); err != nil {
+		return nil, err
+	}
+	return r.clientCerts.caCache.get(caKey{secret, a.Depth}, func() (*secrets.ClientCA, error) { return r.Secrets.ClientCA(secret, a.Depth) })
+}
+
+func (c *clientCerts) reserveDepth(use secretUse, depth int) error {
+	if slices.Contains(c.depths[use], depth) {
+		return nil
+	}
+	if len(c.depths[use]) == maxVerifyDepths {
+		return fmt.Errorf("%s is used with more than %d values of auth-tls-verify-depth; use fewer", use.secret, maxVerifyDepths)
+	}
+	c.depths[use] = append(c.depths[use], depth)
+	return nil
+}
+
+// policyHosts returns the hosts in an Ingress's rules that its namespace may use.
+func (r *resolver) policyHosts(i *parse.Ingress) (out []model.NamespaceHost) {
+	for _, rule := range i.Rules {
+		if r.Hosts.MayUse(i.Namespace, rule.Host) {
+			out = append(out, model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host})
 		}
-		r.depths[use] = append(r.depths[use], a.Depth)
 	}
 
-	return r.caCache.get(caKey{secret, a.Depth}, func() (*secrets.ClientCA, error) { return r.Secrets.ClientCA(secret, a.Depth) })
+	return out
+}
+
+// closePendingHosts closes the hosts whose policy would be added or changed by i.Pending, the newest revision, which is
+// not served. If that is an edit that has not failed and only waits for its turn, the hosts of the served revision are
+// left as they are.
+func (r *resolver) closePendingHosts(i *admit.Ingress) {
+	wanted := i.Pending.Client
+	isWaitingEdit := i.Served && !i.Held
+	for _, key := range r.policyHosts(i.Pending) {
+		if isWaitingEdit && i.Names(key.Host) {
+			continue
+		}
+		current := r.clientCerts.policies[key]
+		changesPolicy := current == nil || wanted.Invalid || current.access != wanted.ClientAccess
+		if changesPolicy {
+			r.clientCerts.policies[key] = unenforceablePolicy(i.Pending)
+		}
+	}
 }
 
 // applyClientPolicy gives a route the policy of its host. An error closes the route.
 func (r *resolver) applyClientPolicy(route *model.Route) error {
-	p := r.policies[model.NamespaceHost{Namespace: route.From.Namespace, Host: route.Host}]
+	p := r.clientCerts.policies[model.NamespaceHost{Namespace: route.From.Namespace, Host: route.Host}]
 	if p == nil {
 		return nil
 	}
 	route.Access.ClientPolicy = &p.ClientPolicy
-	if p.ca == nil && !urlpath.InACME(route.Path.Value) {
+	if !p.isEnforceable() && !urlpath.InACME(route.Path.Value) {
 		return fmt.Errorf("%s requires client certificates on host %s, but they cannot be verified; see its events", p.From.Object, route.Host)
 	}
 

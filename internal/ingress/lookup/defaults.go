@@ -12,7 +12,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
-	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
 )
 
 // The operator can set default protections for the whole fleet, such as authentication or an allow list.
@@ -20,13 +19,13 @@ import (
 
 // resolveDefaults looks up the default authentication once, and without regard to any Ingress.
 func (r *resolver) resolveDefaults() error {
-	d := &r.Options.Defaults
-	r.out.Defaults = d.Parsed
-	if d.Auth == nil {
+	defaults := &r.Options.Defaults
+	r.out.Defaults = defaults.Parsed
+	if defaults.Auth == nil {
 		return nil
 	}
 	// Resolve it like the authentication of an Ingress in the namespace of the default password Secret.
-	owner := &parse.Ingress{Origin: model.Origin{Object: d.Auth.Passwords}, Protections: parse.Protections{Auth: d.Auth}}
+	owner := &parse.Ingress{Origin: model.Origin{Object: defaults.Auth.Passwords}, Protections: parse.Protections{Auth: defaults.Auth}}
 	a, err := r.authentication(&admit.Ingress{Ingress: owner})
 	if err == nil {
 		err = rows.Validate(&model.Route{Access: model.Access{Authentication: &a.Authentication}})
@@ -41,37 +40,28 @@ func (r *resolver) resolveDefaults() error {
 	return nil
 }
 
-// defaultTargets returns the server in the default auth-url.
-func (f *targetFinder) defaultTargets() (_ map[string]policy.Target, err error) {
-	target := policy.Target{Address: f.url.Address(), TLS: f.url.Scheme == "https"}
-	if service := f.Options.Defaults.AuthService(); service.Name != "" {
-		target, err = f.byService(model.Origin{Object: service}, f.url.Backend(service), strings.ToUpper(f.url.Scheme))
-	}
-	return map[string]policy.Target{policy.AllHosts: target}, err
-}
-
 // applyDefaults adds the inherited protections to those that a route has. An error closes the route.
-func (r *resolver) applyDefaults(route *model.Route, in parse.Inheritance) error {
-	if in.Kinds == 0 {
+func (r *resolver) applyDefaults(route *model.Route, inherited parse.Inheritance) error {
+	if inherited.Kinds == 0 {
 		return nil
 	}
-	d := &r.Options.Defaults
+	defaults := &r.Options.Defaults
 	access := &route.Access
-	access.Defaults.Exempt = d.ExemptionOf(route)
+	access.Defaults.Exempt = defaults.ExemptionOf(route)
 	switch {
 	case access.Defaults.Exempt != "":
 		return nil
-	case in.Kinds.Has(parse.ClientCertificates) && urlpath.InACME(route.Path.Value):
+	case inherited.Kinds.Has(parse.ClientCertificates) && urlpath.InACME(route.Path.Value):
 		return fmt.Errorf("the fleet requires client certificates, and %s is not one ACME challenge; use another path", model.Quote(route.Path.Declared))
 	}
-	access.Defaults.Allow = in.Kinds.Has(parse.AllowList)
-	access.Defaults.Deny = in.Kinds.Has(parse.DenyList)
-	access.Limits = cmp.Or(in.Limits, access.Limits)
+	access.Defaults.Allow = inherited.Kinds.Has(parse.AllowList)
+	access.Defaults.Deny = inherited.Kinds.Has(parse.DenyList)
+	access.Limits = cmp.Or(inherited.Limits, access.Limits)
 
-	if err := r.inheritAuthentication(access, in); err != nil {
+	if err := r.inheritAuthentication(access, inherited); err != nil {
 		return err
 	}
-	return r.reserveNetworks(route.From.Namespace, 0) // reserves nothing, but fails if trustedProxies is invalid
+	return r.validateTrustedProxies()
 }
 
 // inheritAuthentication adds the default authentication to a route's access, and decides how it combines with the allow list.
@@ -79,32 +69,32 @@ func (r *resolver) applyDefaults(route *model.Route, in parse.Inheritance) error
 // Normally a client must pass every check. "satisfy: any" makes the allow list and the authentication methods alternatives:
 //   - The fleet's "any" applies unless the Ingress says "all", or has its own authentication or allow list.
 //   - The Ingress's "any" applies unless the default authentication is locked. It never bypasses a locked allow list.
-func (r *resolver) inheritAuthentication(access *model.Access, in parse.Inheritance) error {
-	d := &r.Options.Defaults
-	const methods = parse.BasicAuth | parse.ExternalAuth
+func (r *resolver) inheritAuthentication(access *model.Access, inherited parse.Inheritance) error {
+	defaults := &r.Options.Defaults
+	const authMethods = parse.BasicAuth | parse.ExternalAuth
 	ownSources := ptr.Deref(access.Sources, model.Sources{})
 	// The default "satisfy: any" chooses only among the defaults.
 	// For example, a client on the default allow list still needs the password that an Ingress adds.
-	inheritsAny := d.Auth != nil && d.Auth.Policy.Any && in.Satisfy != "all"
+	inheritsAny := defaults.Auth != nil && defaults.Auth.Policy.Any && inherited.Satisfy != "all"
 	hasOwnChecks := access.Authentication != nil || len(ownSources.Allow) > 0
 	fleetAnyApplies := inheritsAny && !hasOwnChecks
-	if in.Kinds.Has(methods) {
-		if r.defaultsErr != nil {
-			return r.defaultsErr
+	if inherited.Kinds.Has(authMethods) {
+		if r.defaultAuthErr != nil {
+			return r.defaultAuthErr
 		}
-		merged := r.withDefaultMethods(access.Authentication, in.Kinds)
-		ingressAnyApplies := in.Satisfy == "any" && !d.Locks(methods)
+		merged := r.withDefaultMethods(access.Authentication, inherited.Kinds)
+		ingressAnyApplies := inherited.Satisfy == "any" && !defaults.Locks(authMethods)
 		merged.Policy.Any = fleetAnyApplies || ingressAnyApplies
 		access.Authentication = &merged
-		access.Defaults.AuthFirst = d.Locks(methods | parse.AllowList)
+		access.Defaults.AuthFirst = defaults.Locks(authMethods | parse.AllowList)
 	}
 
 	// With "satisfy: any", the default allow list becomes the route's own, so that it is an alternative to authentication
 	// instead of an additional check.
-	hasAlternative := access.Authentication != nil && access.Authentication.Policy.Any && len(ownSources.Allow) == 0
-	mayBypassList := fleetAnyApplies || !d.Locks(parse.AllowList)
-	if access.Defaults.Allow && hasAlternative && mayBypassList {
-		ownSources.Allow = d.Parsed.Route.Access.Sources.Allow
+	authIsAlternative := access.Authentication != nil && access.Authentication.Policy.Any && len(ownSources.Allow) == 0
+	mayBypassAllowList := fleetAnyApplies || !defaults.Locks(parse.AllowList)
+	if access.Defaults.Allow && authIsAlternative && mayBypassAllowList {
+		ownSources.Allow = defaults.Parsed.Route.Access.Sources.Allow
 		access.Sources = &ownSources
 		access.Defaults.Allow = false
 	}

@@ -1,6 +1,7 @@
 package protect
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -38,11 +39,17 @@ func newProtectedPaths() protectedPaths {
 	return protectedPaths{prefixes: map[string]model.Object{}, patterns: map[model.Object][]model.Object{}}
 }
 
+// recordProtectedPrefix lets guard recognize the routes of other Ingresses below a protected prefix.
+func (c closer) recordProtectedPrefix(s *site, prefix string) {
+	prefix = strings.ToLower(prefix)
+	s.protected.prefixes[prefix] = cmp.Or(s.protected.prefixes[prefix], c.revision.Object)
+}
+
 // guard gives a Guard to a route whose Service has a protected route anywhere, or that is exempt from the fleet's
 // default protections. For example, if / and a protected /admin lead to one Service, the application may read
 // /x/..;/admin as /admin.
 func (p *protector) guard(s *site, r *model.Route) {
-	level := p.services[r.Service()]
+	level := p.protectedServices[r.Service()]
 	isExempt := r.Access.Defaults.Exempt != "" && !r.IsClosed()
 	if level == unprotected && !isExempt {
 		return
@@ -72,8 +79,8 @@ func (p *protector) guard(s *site, r *model.Route) {
 	if isExempt || s.isBelowOthersProtection(r.From.Object, strings.ToLower(path)) {
 		g.LiteralSegments = segments
 		// Keep the route case-sensitive even on a site with expressions, unless it is not exempt and its own Ingress has
-		// protections. A negative Rank means that it has no Ingress.
-		g.MatchCase = isExempt || r.Rank < 0 || !p.ingresses[r.Rank].Protects()
+		// protections.
+		g.MatchCase = isExempt || !hasIngress(r) || !p.ingresses[r.Rank].Protects()
 	}
 }
 

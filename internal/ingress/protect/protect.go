@@ -6,11 +6,11 @@
 //
 // Suppose that one Ingress protects /admin, and another serves / from the same Service. These are the bypasses:
 //   - The protected Ingress is not served, so / gets its requests. close.go adds a closed route for /admin, and room.go
-//     limits the space for such routes.
+//     limits the space for such routes. Where one route is not enough, shadows.go closes the overlapping routes.
 //   - A client sends /x/..;/admin, or a rewrite produces /admin. guard.go marks the routes on which HAProxy rejects that.
 //   - A longer regular expression, such as /(.*)(/|$), is tried first. order.go moves /admin before it.
 //
-// snippets.go and splits.go handle the bypasses that involve snippets and traffic splits.
+// snippets.go, splits.go and challenges.go handle the bypasses that involve snippets, traffic splits and ACME challenges.
 package protect
 
 import (
@@ -28,9 +28,9 @@ type protector struct {
 	problems        model.Problems
 	serviceProtects func(model.Object) bool
 
-	sites    map[*model.Site]*site
-	services protectedServices
-	budget   pendingBudget
+	sites             map[*model.Site]*site
+	protectedServices protectedServices
+	budget            pendingBudget
 	// overriding has the namespaces in which an Ingress overrides a default protection.
 	overriding map[string]bool
 	// sequence numbers the added routes. It starts high, so that they sort after the declared routes of their Ingress.
@@ -46,8 +46,9 @@ type site struct {
 
 	protected      protectedPaths
 	rewrites       rewrites
-	closures       closures
 	serverSnippets serverSnippets
+	shadows        shadows
+	overflows      overflows
 }
 
 // Apply restricts and orders the routes of all sites. serviceProtects reports whether a Service denies requests itself.
@@ -66,7 +67,7 @@ func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(
 		s := cmp.Or(p.sites[each], &site{Site: each})
 		p.confineChallenges(s) // an ACME route that skips a snippet serves only its exact path
 		for _, r := range s.Routes {
-			p.closeIfShadowed(s, r)
+			p.closeIfCovered(s, r)
 			p.closeIfLacksHostSources(s, r)
 			p.guard(s, r)
 		}
@@ -88,18 +89,7 @@ func newProtector(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtect
 	}
 	return &protector{
 		ingresses: ingresses, hosts: hosts, problems: problems, serviceProtects: serviceProtects, overriding: overriding,
-		sites: map[*model.Site]*site{}, services: protectedServices{}, budget: pendingBudget{spent: map[account]int{}}, sequence: math.MaxInt / 2,
-	}
-}
-
-// closeBypassesOf handles both the served and the pending revision, so that a new protection closes its paths even while
-// it is held. A Withdrawn revision, which a held edit has closed, counts as protected.
-func (p *protector) closeBypassesOf(i *admit.Ingress) {
-	if i.Served {
-		closer{protector: p, revision: i.Ingress, rank: i.Rank}.closeBypasses(p.protects(i.Ingress) || i.Withdrawn)
-	}
-	if i.Pending != nil {
-		closer{protector: p, revision: i.Pending, rank: i.Rank, isPending: true}.closeBypasses(p.protects(i.Pending))
+		sites: map[*model.Site]*site{}, protectedServices: protectedServices{}, budget: pendingBudget{spent: map[account]int{}}, sequence: math.MaxInt / 2,
 	}
 }
 
@@ -109,7 +99,8 @@ func (p *protector) siteFor(host string) *site {
 	if p.sites[found] == nil {
 		s := &site{
 			Site: found, wasEmpty: len(found.Routes) == 0, byKey: map[model.Key]*model.Route{},
-			protected: newProtectedPaths(), rewrites: newRewrites(found), closures: newClosures(), serverSnippets: newServerSnippets(),
+			protected: newProtectedPaths(), rewrites: newRewrites(found), serverSnippets: newServerSnippets(),
+			shadows: newShadows(), overflows: overflows{},
 		}
 		for _, r := range found.Routes {
 			s.byKey[r.Key()] = r
@@ -119,6 +110,11 @@ func (p *protector) siteFor(host string) *site {
 
 	return p.sites[found]
 }
+
+// standsInFor reports whether s, the result of siteFor, gets the requests for a host that has no site of its own.
+func (s *site) standsInFor(host string) bool { return s.Host != host }
+
+func (s *site) isOpenToSeveralNamespaces() bool { return s.Shared || s.Host == model.AnyHost }
 
 // protects reports whether a revision needs guards. A default protection counts only if another route of the namespace may
 // lack it. For example, if the Ingress for /public turns off the default password, it must not open a way to /admin.
@@ -131,9 +127,11 @@ func (p *protector) isProtected(r *model.Route) bool {
 	if r.IsClosed() {
 		return true
 	}
-	hasIngress := r.Rank >= 0 // Rank is an index into p.ingresses, or -1, for example for the fleet's default backend
-	return hasIngress && p.protects(p.ingresses[r.Rank].Ingress)
+	return hasIngress(r) && p.protects(p.ingresses[r.Rank].Ingress)
 }
+
+// hasIngress reports whether r.Rank is an index into protector.ingresses. The fleet's default backend has no Ingress.
+func hasIngress(r *model.Route) bool { return r.Rank >= 0 }
 
 // closeRoute makes a route respond with 403. Its backend and its rows in the settings map stay in the output, unused, so
 // that closing and reopening change only the route's own row.

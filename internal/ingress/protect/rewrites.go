@@ -41,7 +41,7 @@ func (c closer) recordProtectedTarget(s *site, claim *parse.Claim, prefix string
 	if _, known := s.rewrites.protectedBy[key]; known || prefix == "/" || !s.rewrites.services[key.service] {
 		return
 	}
-	if c.spend(s, claim.Path, len(key.service.Name)+2*len(key.prefix)) {
+	if c.reserveRow(s, claim.Path, len(key.service.Name)+2*len(key.prefix)) {
 		s.rewrites.protectedBy[key] = c.revision.Object
 	}
 }

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
 // A pending revision, which is waiting or held, serves nothing, but needs map rows that close its protected paths. It may
@@ -57,10 +59,10 @@ func (p *protector) divideRoom() map[account]int {
 	return room
 }
 
-// spend charges a row that protects a path to its account, and reports whether it fits. Only pending revisions are
-// charged. If the row does not fit, overflow records the path, so that the namespace's routes that could get its
+// reserveRow charges a row that protects a path to its account, and reports whether it fits. Only pending revisions are
+// charged. If the row does not fit, recordOverflow records the path, so that the namespace's routes that could get its
 // requests are closed instead.
-func (c closer) spend(s *site, path model.Path, bytes int) bool {
+func (c closer) reserveRow(s *site, path model.Path, bytes int) bool {
 	if !c.isPending {
 		return true
 	}
@@ -71,9 +73,33 @@ func (c closer) spend(s *site, path model.Path, bytes int) bool {
 	}
 	bytes += rowBytes + len(s.Host) + len(a.namespace) + len(c.revision.Name)
 	if c.budget.spent[a]+bytes > room {
-		c.overflow(s, path)
+		c.recordOverflow(s, path)
 		return false
 	}
 	c.budget.spent[a] += bytes
 	return true
 }
+
+// overflows has, by namespace, the common start of a site's protected paths for whose rows there was no room.
+type overflows map[string]string
+
+func (c closer) recordOverflow(s *site, path model.Path) {
+	if !c.isPending {
+		return // the host belongs to another namespace
+	}
+
+	start := path.Start()
+	if earlier, ok := s.overflows[c.revision.Namespace]; ok {
+		start = urlpath.CommonPrefix([]string{start, earlier})
+	}
+	s.overflows[c.revision.Namespace] = start
+}
+
+// covers reports whether a route could get the requests for such a path, or could rewrite a request to it.
+func (o overflows) covers(r *model.Route) bool {
+	start, hasOverflow := o[r.From.Namespace]
+	mayRewrite := r.Traffic.Rewrite != nil || r.HasSnippets
+	return hasOverflow && (mayRewrite || overlap(start, strings.TrimSuffix(r.Path.Start(), "/")))
+}
+
+func overlap(a, b string) bool { return strings.HasPrefix(a, b) || strings.HasPrefix(b, a) }
