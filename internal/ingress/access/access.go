@@ -56,26 +56,30 @@ type Access struct {
 	// suspended is true if the route is closed only until its protections can be enforced, for example until its password
 	// Secret exists.
 	suspended bool
-	// listed is the number of networks in the route's source lists (its allow and deny lists). It estimates the cost of a
-	// comparison.
-	listed int
-	// admitted are the clients whose address may use the route. exempt are the admitted clients that need no login,
-	// which is a password or the approval of an authentication server. Client certificates affect neither set.
-	// For a route with the allow list 10.0.0.0/8:
-	//
-	//	                              admitted     exempt
-	//	without a login               10.0.0.0/8   10.0.0.0/8
-	//	with a login                  10.0.0.0/8   nobody
-	//	with a login, satisfy: any    everyone     10.0.0.0/8
-	admitted, exempt clients
-	// proxies are the networks whose X-Forwarded-For header is trusted, so they can claim any address.
-	proxies networks
-	// methods has a digest for each authentication method. If either is true, a request must pass only one method.
-	methods []string
-	either  bool
-	// clientMode is an index of clientModes.
-	clientMode              int
+	// listedNetworks is the size of the allow and deny lists. It estimates the cost of a comparison.
+	listedNetworks int
+	audience
+	// trustedProxies are the networks whose X-Forwarded-For header is trusted, so they can claim any address.
+	trustedProxies networks
+	// loginMethods has a digest for each authentication method.
+	loginMethods      []string
+	oneMethodSuffices bool
+	// clientCertStrictness is an index of clientModes.
+	clientCertStrictness    int
 	clientCA, clientSubject string
+}
+
+// audience says which client addresses may use a route. A login is a password or the approval of an authentication
+// server, but not a client certificate. For a route with the allow list 10.0.0.0/8:
+//
+//	                              admitted     anonymous
+//	without a login               10.0.0.0/8   10.0.0.0/8
+//	with a login                  10.0.0.0/8   nobody
+//	with a login, satisfy: any    everyone     10.0.0.0/8
+type audience struct {
+	admitted clients
+	// anonymous are the admitted clients that need no login.
+	anonymous clients
 }
 
 // String returns a text such as "Authenticated (AllowList, BasicAuth)". It contains no annotation values.
@@ -88,23 +92,22 @@ func (a *Access) String() string {
 
 // newAccess combines a route's checks with the fleet's default source lists.
 func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *Access {
-	a := &Access{Namespace: strings.Clone(route.Namespace), Ingress: strings.Clone(route.Ingress), Level: None, listed: len(c.Allow) + len(c.Deny)}
+	a := &Access{Namespace: strings.Clone(route.Namespace), Ingress: strings.Clone(route.Ingress), Level: None, listedNetworks: len(c.Allow) + len(c.Deny)}
 	a.revision = strings.Clone(route.Revision())
 	a.suspended = route.IsSuspended()
-	passing, admitted, exempt := clientsOf(&c, defaults)
-	a.admitted = admitted
-	a.exempt = exempt
+	passing := clientsPassingLists(&c, defaults)
+	a.audience = audienceOf(&c, passing, defaults)
 	hasBackend := route.Backend != "" && route.Backend != rows.NoRoute
 	if c.Closed || !hasBackend || a.admitted.isEmpty() {
 		return a
 	}
 
 	p := cmp.Or(c.Policy, &policy.Policy{})
-	a.methods = methodsOf(p, host)
-	a.AllowListSkipsAuth = len(a.methods) > 0 && !a.exempt.isEmpty()
-	a.either = p.Any && len(a.methods) > 1
-	a.proxies = union(c.Proxies)
-	a.clientMode = slices.Index(clientModes, c.ClientMode)
+	a.loginMethods = methodsOf(p, host)
+	a.AllowListSkipsAuth = len(a.loginMethods) > 0 && !a.anonymous.isEmpty()
+	a.oneMethodSuffices = p.Any && len(a.loginMethods) > 1
+	a.trustedProxies = union(c.Proxies)
+	a.clientCertStrictness = slices.Index(clientModes, c.ClientMode)
 	a.clientCA = strings.Clone(c.ClientCA)
 	a.clientSubject = strings.Clone(c.ClientSubject)
 
@@ -113,10 +116,10 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 		a.AuthBackend = targetOf(p.External, host).Backend
 	}
 
-	a.AddressForgeable = clients{allow: a.proxies}.arePublic(nil)
-	publicWithoutLogin := a.exempt.arePublic(a.proxies)
+	a.AddressForgeable = clients{allow: a.trustedProxies}.arePublic(nil)
+	publicWithoutLogin := a.anonymous.arePublic(a.trustedProxies)
 	requiresCertificate := c.ClientMode == "on"
-	allMustLogIn := a.exempt.isEmpty()
+	allMustLogIn := a.anonymous.isEmpty()
 	switch {
 	case requiresCertificate || allMustLogIn:
 		a.Level = Authenticated
@@ -128,7 +131,7 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 
 	// List a protection only if it has an effect. For example, an allow list of 0.0.0.0/0 has none.
 	hasAllowList := c.HasAllow || c.DefaultAllow
-	keepsPublicOut := hasAllowList && !passing.arePublic(a.proxies)
+	keepsPublicOut := hasAllowList && !passing.arePublic(a.trustedProxies)
 	deniesAllowedClients := len(intersection(a.admitted.allow, passing.deny)) > 0
 	a.addKind("AllowList", keepsPublicOut)
 	a.addKind("DenyList", deniesAllowedClients && !a.AddressForgeable)
@@ -138,32 +141,34 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 	return a
 }
 
-// clientsOf applies the source lists of a route, and the defaults that it inherits. passing are the clients that pass all
-// lists, admitted are those that may use the route, and exempt are those that may use it without authentication.
-func clientsOf(c *rows.Checks, defaults clients) (passing, admitted, exempt clients) {
-	passing = clients{allow: everyone, deny: union(c.Deny)}
+// clientsPassingLists applies the source lists of a route, and the defaults that it inherits.
+func clientsPassingLists(c *rows.Checks, defaults clients) clients {
+	passing := clients{allow: everyone, deny: union(c.Deny)}
 	if c.HasAllow {
 		passing.allow = union(c.Allow)
 	}
-	limit := everyone
 	if c.DefaultAllow {
-		limit = defaults.allow
-		passing.allow = intersection(passing.allow, limit)
+		passing.allow = intersection(passing.allow, defaults.allow)
 	}
 	if c.DefaultDeny {
 		passing.deny = defaults.deny.plus(passing.deny)
 	}
+	return passing
+}
 
-	admitted = passing
+func audienceOf(c *rows.Checks, passing, defaults clients) audience {
 	switch {
 	case c.Policy == nil:
-		exempt = passing
+		return audience{admitted: passing, anonymous: passing}
 	case c.Policy.Any && c.HasAllow:
-		// With "satisfy: any", the allow list only says who skips authentication. Other clients may still log in.
-		exempt = passing
-		admitted.allow = limit
+		// With "satisfy: any", the route's allow list only says who skips the login.
+		mayLogIn := clients{allow: everyone, deny: passing.deny}
+		if c.DefaultAllow {
+			mayLogIn.allow = defaults.allow
+		}
+		return audience{admitted: mayLogIn, anonymous: passing}
 	}
-	return passing, admitted, exempt
+	return audience{admitted: passing}
 }
 
 func (a *Access) addKind(kind string, effective bool) {
@@ -193,8 +198,8 @@ func (a *Access) isProtected() bool {
 	if a.Namespace == "" {
 		return false
 	}
-	hasSourceList := len(a.exempt.deny) > 0 || !slices.Equal(a.exempt.allow, everyone)
-	return a.Level != Public || a.clientMode > 0 || hasSourceList
+	hasSourceList := len(a.anonymous.deny) > 0 || !slices.Equal(a.anonymous.allow, everyone)
+	return a.Level != Public || a.clientCertStrictness > 0 || hasSourceList
 }
 
 func (a *Access) ingress() model.Object {
@@ -209,85 +214,4 @@ func (a *Access) declaresSameAs(other *Access) bool {
 // declared protections, and both or neither are suspended. Later comparisons can then use either route.
 func (a *Access) isClosedLike(closed *Access) bool {
 	return a.Level == None && a.suspended == closed.suspended && a.declaresSameAs(closed)
-}
-
-// resumesAs reports whether a is suspended, and next serves with the protections that a was waiting for.
-func (a *Access) resumesAs(next *Access) bool {
-	if !a.suspended || !a.declaresSameAs(next) {
-		return false
-	}
-	if next.Level == Public && next.AllowListSkipsAuth {
-		return false // the route waited for credentials that almost nobody needs
-	}
-	// Without protections of its own, the route waited for those of its host or of the defaults.
-	return next.revision != "" || next.isProtected()
-}
-
-// weakenedBy says why next may admit a request that the protected route a refuses. It returns "" if next cannot.
-func (a *Access) weakenedBy(next *Access) string {
-	switch {
-	case next.Level == None || a.resumesAs(next):
-		return ""
-	case a.Level == None:
-		return "Opened"
-	case next.clientMode < a.clientMode || a.loginDroppedBy(next):
-		return "AuthenticationRemoved"
-	case a.sourcesWidenedBy(next):
-		return "SourcesWidened"
-	case a.dependsOnSource() && !a.proxies.containsAll(next.proxies):
-		return "TrustedProxiesWidened"
-	case a.credentialsChangedBy(next):
-		return "AuthenticationChanged"
-	}
-	return ""
-}
-
-// loginDroppedBy reports whether a makes some clients log in, while next has no login and lets further clients in without one.
-func (a *Access) loginDroppedBy(next *Access) bool {
-	if len(next.methods) > 0 {
-		return false
-	}
-	someMustLogIn := !a.exempt.containsAll(a.admitted)
-	return someMustLogIn && a.exemptionWidenedBy(next)
-}
-
-// sourcesWidenedBy reports whether next admits or exempts a client that a does not.
-func (a *Access) sourcesWidenedBy(next *Access) bool {
-	admitsNewClients := !a.admitted.containsAll(next.admitted)
-	return admitsNewClients || a.exemptionWidenedBy(next)
-}
-
-// exemptionWidenedBy reports whether some client gets in without a login under next, but not under a.
-func (a *Access) exemptionWidenedBy(next *Access) bool { return !a.exempt.containsAll(next.exempt) }
-
-// credentialsChangedBy reports whether next may accept a client certificate or a login that a refuses.
-func (a *Access) credentialsChangedBy(next *Access) bool {
-	caChanged := a.clientCA != "" && a.clientCA != next.clientCA
-	subjectChanged := a.clientSubject != "" && a.clientSubject != next.clientSubject
-	if caChanged || subjectChanged {
-		return true
-	}
-	if a.exempt.containsAll(next.admitted) {
-		return false // none of the clients of next had to log in before
-	}
-	return !a.acceptsUsersOf(next)
-}
-
-// dependsOnSource reports whether a client's address affects its access.
-func (a *Access) dependsOnSource() bool {
-	admitsOnlySome := len(a.admitted.deny) > 0 || !slices.Equal(a.admitted.allow, everyone)
-	exemptsOnlySome := !a.exempt.isEmpty() && !slices.Equal(a.exempt.allow, everyone)
-	return admitsOnlySome || exemptsOnlySome
-}
-
-// acceptsUsersOf reports whether every request that passes the authentication of next also passes that of a.
-func (a *Access) acceptsUsersOf(next *Access) bool {
-	sharedMethods := len(slices.DeleteFunc(slices.Clone(a.methods), func(m string) bool { return !slices.Contains(next.methods, m) }))
-	switch {
-	case next.either:
-		return a.either && sharedMethods == len(next.methods)
-	case a.either:
-		return sharedMethods > 0
-	}
-	return sharedMethods == len(a.methods)
 }

@@ -6,9 +6,23 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 )
 
-// maxSteps bounds the work for the hosts of one namespace, which grows faster than their size. A step handles one route or
-// network. Once all namespaces together have used maxAllSteps, budget.remaining lowers the bound.
-const maxSteps, maxAllSteps = 1_000_000, 5_000_000
+// A step is the work to handle one route or network.
+const (
+	// maxSteps bounds the work for the hosts of one namespace, which grows faster than their size.
+	maxSteps = 1_000_000
+	// reducedMaxSteps replaces maxSteps once all namespaces together have exceeded softTotalSteps.
+	reducedMaxSteps = maxSteps / 100
+	softTotalSteps  = 5_000_000
+	hardTotalSteps  = 2 * softTotalSteps
+
+	defaultNetworksPerStep = 4
+)
+
+// prefixLookupSteps is the cost of literalRoute, which hashes each prefix of a path.
+func prefixLookupSteps(path string) int {
+	const bytesPerStep = 4096
+	return min(maxSteps+1, len(path)*len(path)/bytesPerStep)
+}
 
 // budget limits the work that the routes of one namespace can cause. It counts steps; see maxSteps.
 type budget struct {
@@ -16,17 +30,18 @@ type budget struct {
 	total int
 }
 
-// remaining returns the steps that a namespace has left. The result is negative if it has exceeded its limit. Once the
-// total exceeds maxAllSteps, that limit drops to 1% of maxSteps. Beyond twice that total, no namespace has steps left.
+// remaining returns the steps that a namespace has left. The result is negative if it has exceeded its limit.
 func (b *budget) remaining(namespace string) int {
 	switch {
-	case b.total > 2*maxAllSteps:
+	case b.total > hardTotalSteps:
 		return -1
-	case b.total > maxAllSteps:
-		return maxSteps/100 - b.spent[namespace]
+	case b.total > softTotalSteps:
+		return reducedMaxSteps - b.spent[namespace]
 	}
 	return maxSteps - b.spent[namespace]
 }
+
+func (b *budget) isExceeded(namespace string) bool { return b.remaining(namespace) < 0 }
 
 func (b *budget) spend(namespace string, steps int) {
 	if b.spent == nil {
@@ -64,8 +79,8 @@ func (c *comparison) compareWithinBudget(owner, host string) bool {
 	return complete
 }
 
-// spend deducts steps from stepsLeft, and reports whether there were enough.
-func (c *comparison) spend(steps int) bool {
+// takeSteps deducts steps from stepsLeft, and reports whether there were enough.
+func (c *comparison) takeSteps(steps int) bool {
 	c.stepsLeft -= steps
 	return !c.isOutOfSteps()
 }

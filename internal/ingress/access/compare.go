@@ -9,12 +9,10 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
-	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
 // Two outputs are compared by routing sample paths through both. Regular expressions are not run, so a path has a list
-// of possible routes: those of the expressions that may match, in order, and then one that certainly does. The key of a
-// possible route identifies its expression. It is empty for the ordinary route, which applies if no expression matches.
+// of possible routes: those of the expressions that may match, in order, and then one that certainly does.
 //
 // The work is counted in steps, one for each route or network that is handled, and is limited for each namespace.
 
@@ -173,7 +171,7 @@ func (c *comparison) compareHost(host string) bool {
 	paths := startsOf(before, after)
 	expressions := len(before.Scan) + len(after.Scan)
 	if expressions > 0 {
-		if !c.spend(len(paths) * len(paths)) {
+		if !c.takeSteps(len(paths) * len(paths)) {
 			return false
 		}
 		var ok bool
@@ -183,9 +181,8 @@ func (c *comparison) compareHost(host string) bool {
 	}
 
 	for _, start := range paths {
-		// No route contains NUL, so the third path stands for all paths below start that have no route of their own.
-		for _, path := range []string{cmp.Or(strings.TrimSuffix(start, "/"), "/"), start, start + "\x00"} {
-			c.spend(expressions)
+		for _, path := range []string{cmp.Or(strings.TrimSuffix(start, "/"), "/"), start, start + unroutedSuffix} {
+			c.takeSteps(expressions)
 			c.comparePath(host, path, c.before.possibleRoutes(before, path), c.after.possibleRoutes(after, path))
 		}
 		if c.isOutOfSteps() {
@@ -202,7 +199,7 @@ func (c *comparison) comparePath(host, path string, before, after []possibleRout
 	for at, was := range before {
 		// The route is not known to be removed yet. compareSuccessors decides whether to keep this value.
 		c.compareSuccessors(Removed{access: was.Access, host: host, path: path, routes: before[:at+1]}, after, unmatched)
-		unmatched[was.key] = true
+		unmatched[was.pattern] = true
 	}
 }
 
@@ -214,24 +211,24 @@ func (c *comparison) compareRemoved(r Removed) {
 	}
 	unmatched := map[string]bool{}
 	for _, earlier := range r.routes[:len(r.routes)-1] {
-		unmatched[earlier.key] = true
+		unmatched[earlier.pattern] = true
 	}
 	c.stepsLeft = maxSteps
 	c.compareSuccessors(r, after, unmatched)
 }
 
 // compareSuccessors compares the earlier route was with each route in after that can take its requests. unmatched has the
-// keys of the expressions that were tried before that route. Its requests did not match them, so they are skipped in after.
+// patterns of the expressions that were tried before that route. Its requests did not match them, so they are skipped in after.
 //
 // If the requests now have no route, or one that is suspended (closed until its protections can be enforced), their future
 // access is unknown. Unless a weakening was found, the earlier route is then added to Removed, for the next comparison.
 func (c *comparison) compareSuccessors(was Removed, after []possibleRoute, unmatched map[string]bool) {
 	var isUndecided, isWeakened bool
 	for _, is := range after {
-		if !c.spend(1) {
+		if !c.takeSteps(1) {
 			return
 		}
-		if !unmatched[is.key] && was.access.isProtected() {
+		if !unmatched[is.pattern] && was.access.isProtected() {
 			hidesAccess := is.suspended && !was.access.isClosedLike(is.Access)
 			if is.isUnserved() || hidesAccess {
 				isUndecided = true
@@ -239,7 +236,7 @@ func (c *comparison) compareSuccessors(was Removed, after []possibleRoute, unmat
 				isWeakened = true
 			}
 		}
-		if is.key == was.routes[len(was.routes)-1].key {
+		if is.pattern == was.routes[len(was.routes)-1].pattern {
 			break // the same expression still matches, so no later route gets these requests
 		}
 	}
@@ -254,8 +251,8 @@ func (c *comparison) compareSuccessors(was Removed, after []possibleRoute, unmat
 func (c *comparison) compareRoutes(was, is *Access) bool {
 	pair := [2]*Access{was, is}
 	if _, known := c.compared[pair]; !known {
-		c.spend(was.listed + is.listed)
-		reason := was.weakenedBy(is)
+		c.takeSteps(was.listedNetworks + is.listedNetworks)
+		reason := was.weakeningReason(is)
 		c.compared[pair] = reason != ""
 		if reason != "" {
 			c.report(was, is, reason)
@@ -276,7 +273,7 @@ func startsOf(sites ...*rows.Site) []string {
 	for _, s := range sites {
 		paths = slices.AppendSeq(slices.AppendSeq(paths, maps.Keys(s.Exact)), maps.Keys(s.Prefixes))
 		for _, row := range s.Scan {
-			if start := urlpath.Escape(strings.ReplaceAll(row.Start, "%", "%25")); strings.HasPrefix(start, "/") {
+			if start := encodePath(row.Start); strings.HasPrefix(start, "/") {
 				paths = append(paths, start, strings.TrimSuffix(start, "/")+"/")
 			}
 		}
@@ -286,7 +283,7 @@ func startsOf(sites ...*rows.Site) []string {
 }
 
 // withOtherCases adds variants of the paths in another letter case. An expression still matches such a variant, whereas
-// ordinary routing sends it to a shorter path. For example, /app/ and /app/admin/ add /app/ADMIN/.
+// literal routing sends it to a shorter path. For example, /app/ and /app/admin/ add /app/ADMIN/.
 // It returns false if there are too many variants.
 func withOtherCases(paths []string) ([]string, bool) {
 	all := slices.Clone(paths)

@@ -34,45 +34,39 @@ func isMoreOpen(a, b *Access) bool {
 	return a.Level < b.Level
 }
 
-// objectsOf returns the Ingress and the Services of a route. A route that HAProxy answers, such as a redirect,
-// exposes nothing.
-func objectsOf(route rows.Route, splits map[string][]rows.Split) (objects []model.Object) {
-	if route.Service == "" && route.Backend != rows.ClosedBackend {
-		return nil
-	}
-	add := func(kind, name string) {
-		if name != "" {
-			objects = append(objects, model.Object{Kind: kind, Namespace: route.Namespace, Name: name})
-		}
-	}
-	add(kindIngress, route.Ingress)
-	add(kindService, route.Service)
-	for _, split := range splits[route.PathID] {
-		add(kindService, split.Service)
-	}
-	return objects
-}
+// compareExposure finds the losses of protection that comparing each path with itself would miss. For example, one edit
+// renames a host and drops its allow list. removed has the last known protections that earlier comparisons remembered.
+func (c *comparison) compareExposure(changed map[string]bool, removed []Removed) {
+	before, after := c.exposures(changed)
 
-// exposureOn returns the exposure that results from the routes of some hosts.
-func (c *comparison) exposureOn(t *Table, hosts map[string]bool) exposure {
-	e := exposure{}
-	splits := t.splits()
-	for _, host := range slices.Sorted(maps.Keys(hosts)) {
-		s := cmp.Or(t.sites[host], noSite)
-		for _, row := range s.Rows() {
-			route := rows.ReadRoute(row.Route)
-			if c.budget.remaining(route.Namespace) < 0 {
-				c.skip(route.Namespace)
-				continue
+	// An Ingress that already has a weakening with the same result needs no second one.
+	type result struct {
+		ingress model.Object
+		level   Level
+	}
+	reported := map[result]bool{}
+	for _, w := range c.Weakened {
+		reported[result{ingress: w.After.ingress(), level: w.After.Level}] = true
+	}
+	for _, baseline := range baselinesOf(before, removed) {
+		was := baseline.access
+		is := after[baseline.object]
+		if !was.isProtected() || slices.Contains(c.Skipped, was.Namespace) {
+			continue
+		}
+		isUnserved := is == nil || is.Level == None
+		if isUnserved {
+			if mustRemember(was, before, after) {
+				c.Removed = append(c.Removed, baseline)
 			}
-			stepsBefore := t.checks.Steps
-			for _, o := range objectsOf(route, splits) {
-				e.add(o, t.access(s, row.Route))
-			}
-			c.budget.spend(route.Namespace, t.checks.Steps-stepsBefore)
+			continue
+		}
+		key := result{ingress: is.ingress(), level: is.Level}
+		if reason := exposureReason(baseline.object, was, is); reason != "" && !reported[key] {
+			reported[key] = true
+			c.report(was, is, reason)
 		}
 	}
-	return e
 }
 
 // exposures returns the exposure of the objects that have a route on a changed host, in both outputs.
@@ -104,11 +98,49 @@ func (c *comparison) exposures(changed map[string]bool) (before, after exposure)
 	return before, after
 }
 
-// compareExposure finds the losses of protection that comparing each path with itself would miss. For example, one edit
-// renames a host and drops its allow list. removed has the last known protections that earlier comparisons remembered.
-func (c *comparison) compareExposure(changed map[string]bool, removed []Removed) {
-	before, after := c.exposures(changed)
-	// A baseline is the earlier access of an Ingress or a Service, either remembered or from the previous output.
+// exposureOn returns the exposure that results from the routes of some hosts.
+func (c *comparison) exposureOn(t *Table, hosts map[string]bool) exposure {
+	e := exposure{}
+	splits := t.splits()
+	for _, host := range slices.Sorted(maps.Keys(hosts)) {
+		s := cmp.Or(t.sites[host], noSite)
+		for _, row := range s.Rows() {
+			route := rows.ReadRoute(row.Route)
+			if c.budget.isExceeded(route.Namespace) {
+				c.skip(route.Namespace)
+				continue
+			}
+			stepsBefore := t.checks.Steps
+			for _, o := range objectsOf(route, splits) {
+				e.add(o, t.access(s, row.Route))
+			}
+			c.budget.spend(route.Namespace, t.checks.Steps-stepsBefore)
+		}
+	}
+	return e
+}
+
+// objectsOf returns the Ingress and the Services of a route. A route that HAProxy answers, such as a redirect,
+// exposes nothing.
+func objectsOf(route rows.Route, splits map[string][]rows.Split) (objects []model.Object) {
+	if route.Service == "" && route.Backend != rows.ClosedBackend {
+		return nil
+	}
+	add := func(kind, name string) {
+		if name != "" {
+			objects = append(objects, model.Object{Kind: kind, Namespace: route.Namespace, Name: name})
+		}
+	}
+	add(kindIngress, route.Ingress)
+	add(kindService, route.Service)
+	for _, split := range splits[route.PathID] {
+		add(kindService, split.Service)
+	}
+	return objects
+}
+
+// baselinesOf returns the earlier access of each Ingress and Service, either remembered or from the previous output.
+func baselinesOf(before exposure, removed []Removed) []Removed {
 	baselines := slices.DeleteFunc(slices.Clone(removed), Removed.isPath)
 	// Ingresses come first, because their reasons say more than those of Services.
 	byKind := func(a, b model.Object) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), a.Compare(b)) }
@@ -116,48 +148,19 @@ func (c *comparison) compareExposure(changed map[string]bool, removed []Removed)
 		object := model.Object{Kind: o.Kind, Namespace: before[o].Namespace, Name: strings.Clone(o.Name)}
 		baselines = append(baselines, Removed{object: object, access: before[o]})
 	}
-
-	// An Ingress that already has a weakening with the same result needs no second one.
-	type result struct {
-		ingress model.Object
-		level   Level
-	}
-	reported := map[result]bool{}
-	for _, w := range c.Weakened {
-		reported[result{ingress: w.After.ingress(), level: w.After.Level}] = true
-	}
-	for _, r := range baselines {
-		was := r.access
-		is := after[r.object]
-		if !was.isProtected() || slices.Contains(c.Skipped, was.Namespace) {
-			continue
-		}
-		if is == nil || is.Level == None { // the object is not served now
-			if mustRemember(was, before[was.ingress()], after[was.ingress()]) {
-				c.Removed = append(c.Removed, r)
-			}
-			continue
-		}
-		key := result{ingress: is.ingress(), level: is.Level}
-		if reason := exposureReason(r.object, was, is); reason != "" && !reported[key] {
-			reported[key] = true
-			c.report(was, is, reason)
-		}
-	}
+	return baselines
 }
 
-// mustRemember reports whether was, the earlier access of an object that is not served now, must be kept for the next
-// comparison. before and after are the exposure of its Ingress:
-//
-//   - If both are nil, the Ingress has no route on a changed host, so the access is kept.
-//   - If only after is nil, the Ingress is gone, so the access is forgotten.
-//   - Otherwise it is kept if the Ingress is closed and its rows no longer show that access. The Ingress could reopen
-//     with less protection.
-func mustRemember(was, before, after *Access) bool {
-	if after == nil {
-		return before == nil
+// mustRemember reports whether the next comparison needs was, the earlier access of an object that is not served now.
+func mustRemember(was *Access, before, after exposure) bool {
+	ingress := was.ingress()
+	is := after[ingress]
+	if is == nil {
+		ingressIsGone := before[ingress] != nil // otherwise it has no route on a changed host
+		return !ingressIsGone
 	}
-	return after.Level == None && !was.isClosedLike(after)
+	// A closed Ingress whose rows no longer show the earlier access could reopen with less protection.
+	return is.Level == None && !was.isClosedLike(is)
 }
 
 // exposureReason says why an object's most open route is weaker, or returns "". The routes of different Ingresses
@@ -171,7 +174,7 @@ func exposureReason(o model.Object, was, is *Access) string {
 	}
 	isEdited := is.Level == was.Level && is.revision != was.revision
 	if is.Level < was.Level || isEdited {
-		return was.weakenedBy(is)
+		return was.weakeningReason(is)
 	}
 	return ""
 }

@@ -2,7 +2,6 @@ package access
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -14,17 +13,6 @@ import (
 // unroutedSuffix is appended to a path to get a sample of the longer paths that have no route of their own.
 const unroutedSuffix = "\x00"
 
-// Rows yields the routes of all sites, sorted by host.
-func (t *Table) Rows(yield func(rows.Row) bool) {
-	for _, host := range slices.Sorted(maps.Keys(t.sites)) {
-		for _, row := range t.sites[host].Rows() {
-			if !yield(row) {
-				return
-			}
-		}
-	}
-}
-
 // Judge determines who can reach a path that an Ingress declares. row.Value is the path or expression, and row.Route is its
 // route, or empty if the path is not served.
 //
@@ -32,32 +20,15 @@ func (t *Table) Rows(yield func(rows.Row) bool) {
 // give. For a literal path such as /app, routes with longer paths such as /app/admin are ignored. Both results are nil if
 // the namespace has used up its budget, which limits the work that its routes can cause (see maxSteps).
 func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []*Access) {
-	// possibleRoutes looks up each prefix of the path in a map, which takes quadratic time. The shift scales that to steps.
-	t.budget.spend(namespace, min(maxSteps+1, len(row.Value)*len(row.Value)>>12))
-	if t.budget.remaining(namespace) < 0 {
+	t.budget.spend(namespace, prefixLookupSteps(row.Value))
+	if t.budget.isExceeded(namespace) {
 		return nil, nil
 	}
 	s := t.site(row.Host)
 	stepsBefore := t.checks.Steps
-	var routes []possibleRoute
-	isServed := row.Route != ""
-	if isServed {
-		routes = append(routes, possibleRoute{Access: t.access(s, row.Route)})
-	}
-	// Add the other routes that can receive the path's requests. There are none for a served exact path or prefix,
-	// unless the site has regular expressions (s.Scan), which take precedence.
-	takesAllItsRequests := isServed && len(s.Scan) == 0 && row.Kind != model.Fallback
-	if isServed && row.Kind == model.Expression {
-		routes = append(routes, t.beforeExpression(s, row.Value)...)
-	} else if !takesAllItsRequests {
-		path := row.Value
-		if row.Kind != model.Exact {
-			path = cmp.Or(path, "/") + unroutedSuffix
-		}
-		routes = append(routes, t.possibleRoutes(s, path)...)
-	}
+	routes := t.routesReceiving(s, row)
 	t.budget.spend(namespace, t.checks.Steps-stepsBefore+len(s.Scan))
-	if t.budget.remaining(namespace) < 0 {
+	if t.budget.isExceeded(namespace) {
 		return nil, nil
 	}
 	for _, r := range routes {
@@ -66,42 +37,77 @@ func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []
 	return mostOpen(routes), deciding
 }
 
-// beforeExpression returns the routes that can take requests away from an expression or from a snippet's directive.
+// routesReceiving returns the routes that can receive the requests of a declared path, starting with its own.
+func (t *Table) routesReceiving(s *rows.Site, row rows.Row) []possibleRoute {
+	if row.Route == "" {
+		return t.possibleRoutes(s, samplePath(row))
+	}
+	own := []possibleRoute{{Access: t.access(s, row.Route)}}
+	siteHasExpressions := len(s.Scan) > 0
+	switch {
+	case row.Kind == model.Expression:
+		return append(own, t.routesTriedBefore(s, row.Value)...)
+	case row.Kind == model.Fallback || siteHasExpressions:
+		return append(own, t.possibleRoutes(s, samplePath(row))...)
+	}
+	return own
+}
+
+func samplePath(row rows.Row) string {
+	if row.Kind == model.Exact {
+		return row.Value
+	}
+	return cmp.Or(row.Value, "/") + unroutedSuffix
+}
+
+// routesTriedBefore returns the routes that can take requests away from an expression or from a snippet's directive.
 // It evaluates no regular expressions. It routes sample paths that the pattern may match, and collects the routes that
 // are tried before the pattern's own row.
-func (t *Table) beforeExpression(s *rows.Site, pattern string) (found []possibleRoute) {
+func (t *Table) routesTriedBefore(s *rows.Site, pattern string) (found []possibleRoute) {
 	at := slices.IndexFunc(s.Scan, func(r rows.ScanRow) bool { return rows.ReadKey(r.Key) == pattern })
 	if at < 0 {
 		return nil
 	}
 	own := &s.Scan[at]
 	start := cmp.Or(own.LongestStart(), "/")
-	// If the pattern certainly matches the paths below its literal start, one sample is enough. Otherwise, also sample the
-	// starts of earlier rows that extend it. For example, /api/v[0-9]+ can lose requests to an earlier /api/v1/public.
+	_, oneSampleSuffices := own.Match(start + unroutedSuffix) // if the result is certain
 	starts := []string{start}
-	_, matchesAllBelow := own.Match(start + unroutedSuffix)
-	for i := 0; i < at && !matchesAllBelow; i++ {
-		if other := s.Scan[i].LongestStart(); len(other) >= len(start) && strings.EqualFold(other[:len(start)], start) {
-			starts = append(starts, other, start+other[len(start):]) // either expression may ignore case
-		}
+	if !oneSampleSuffices {
+		starts = withLongerStarts(start, s.Scan[:at])
 	}
-	slices.Sort(starts)
 	limit := t.checks.Steps + maxSteps
-	for _, start := range slices.Compact(starts) {
+	for _, start := range starts {
 		for _, path := range []string{start + unroutedSuffix, start} {
 			if possible, _ := own.Match(path); !possible || t.checks.Steps > limit { // Judge discards the result after maxSteps
 				continue
 			}
 			t.checks.Steps += at
-			routes := t.possibleRoutes(s, urlpath.Escape(strings.ReplaceAll(path, "%", "%25")))
-			if end := slices.IndexFunc(routes, func(c possibleRoute) bool { return c.key == own.Key }); end >= 0 {
+			routes := t.possibleRoutes(s, encodePath(path))
+			if end := slices.IndexFunc(routes, func(c possibleRoute) bool { return c.pattern == own.Key }); end >= 0 {
 				routes = routes[:end]
 			}
 			found = append(found, routes...)
-			if matchesAllBelow {
+			if oneSampleSuffices {
 				return found
 			}
 		}
 	}
 	return found
+}
+
+// withLongerStarts returns start, and the starts of the earlier rows that extend it, sorted. For example, /api/v[0-9]+
+// can lose requests to an earlier /api/v1/public.
+func withLongerStarts(start string, earlier []rows.ScanRow) []string {
+	starts := []string{start}
+	for i := range earlier {
+		if other := earlier[i].LongestStart(); len(other) >= len(start) && strings.EqualFold(other[:len(start)], start) {
+			starts = append(starts, other, start+other[len(start):]) // either expression may ignore case
+		}
+	}
+	slices.Sort(starts)
+	return slices.Compact(starts)
+}
+
+func encodePath(decoded string) string {
+	return urlpath.Escape(strings.ReplaceAll(decoded, "%", "%25"))
 }

@@ -2,6 +2,7 @@ package access
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync"
 
@@ -28,15 +29,14 @@ type hostRoute struct {
 	route rows.Route
 }
 
-// possibleRoute is a route that a request may take. key identifies its regular expression. It is empty for the
-// ordinary route, which applies if no expression matches.
+// possibleRoute is a route that a request may take.
 type possibleRoute struct {
-	key string
+	// pattern is the Key of its ScanRow. It is empty for the literalRoute.
+	pattern string
 	*Access
 }
 
-// isUnserved reports whether the request matches no route. An empty namespace alone does not show that: when
-// possibleRoutes exceeds its work limit, it returns a public placeholder route, which has no namespace either.
+// isUnserved reports whether the request matches no route. The level tells that apart from worstCaseAccess.
 func (r possibleRoute) isUnserved() bool { return r.Namespace == "" && r.Level == None }
 
 var noSite = &rows.Site{}
@@ -60,6 +60,17 @@ func (t *Table) withoutChallenges(sites map[string]*rows.Site) *Table {
 		other.sites[host] = s.WithoutChallenges()
 	}
 	return &other
+}
+
+// Rows yields the routes of all sites, sorted by host.
+func (t *Table) Rows(yield func(rows.Row) bool) {
+	for _, host := range slices.Sorted(maps.Keys(t.sites)) {
+		for _, row := range t.sites[host].Rows() {
+			if !yield(row) {
+				return
+			}
+		}
+	}
 }
 
 // Lookup returns the access of a host and a normalized path. If it is uncertain which regular expression matches, it
@@ -87,30 +98,42 @@ func (t *Table) site(host string) *rows.Site {
 // several, because the site's regular expressions (s.Scan) are not run: /api/v[1-2] possibly matches /api/v3, judging
 // by its literal start. The result always ends with a route that is certain to match.
 //
-// If the work exceeds maxSteps, it assumes the worst, and returns one public route in place of the remaining ones.
+// If the work exceeds maxSteps, worstCaseAccess stands in for the remaining routes.
 func (t *Table) possibleRoutes(s *rows.Site, path string) (found []possibleRoute) {
-	// The ordinary route applies if no expression matches: the exact path, or the longest prefix, or the fallback.
-	ordinary := s.Exact[path]
-	for prefix := path + "/"; ordinary == "" && prefix != ""; prefix = prefix[:len(prefix)-1] {
-		ordinary = s.Prefixes[prefix]
-	}
-	ordinary = cmp.Or(ordinary, s.Fallback)
-
+	literal := literalRoute(s, path)
 	decoded := urlpath.Decode(path)
 	limit := t.checks.Steps + maxSteps
 	for _, row := range s.Scan {
 		if t.checks.Steps > limit {
-			return append(found, possibleRoute{Access: &Access{Level: Public, admitted: clients{allow: everyone}, exempt: clients{allow: everyone}}})
+			return append(found, possibleRoute{Access: worstCaseAccess()})
 		}
 		if possible, certain := row.Match(decoded); possible {
-			// A row without a value keeps the ordinary route.
-			found = append(found, possibleRoute{key: row.Key, Access: t.access(s, cmp.Or(row.Value, ordinary))})
+			// A row without a value keeps the literal route.
+			found = append(found, possibleRoute{pattern: row.Key, Access: t.access(s, cmp.Or(row.Value, literal))})
 			if certain {
 				return found
 			}
 		}
 	}
-	return append(found, possibleRoute{Access: t.access(s, ordinary)})
+	return append(found, possibleRoute{Access: t.access(s, literal)})
+}
+
+// literalRoute returns the route that applies if no expression matches.
+func literalRoute(s *rows.Site, path string) string {
+	if route := s.Exact[path]; route != "" {
+		return route
+	}
+	for prefix := path + "/"; prefix != ""; prefix = prefix[:len(prefix)-1] {
+		if route := s.Prefixes[prefix]; route != "" {
+			return route
+		}
+	}
+	return s.Fallback
+}
+
+func worstCaseAccess() *Access {
+	all := clients{allow: everyone}
+	return &Access{Level: Public, audience: audience{admitted: all, anonymous: all}}
 }
 
 // access returns the access of the route in a map value. Routes of a host that differ only in PathID share a cache entry.
@@ -118,8 +141,7 @@ func (t *Table) access(s *rows.Site, value string) *Access {
 	key := hostRoute{s.Host, rows.ReadRoute(value)}
 	key.route.PathID = ""
 	if t.cache[key] == nil {
-		// newAccess goes through the default lists. Four of their networks count as one step.
-		t.checks.Steps += (len(t.defaults.allow) + len(t.defaults.deny)) / 4
+		t.checks.Steps += (len(t.defaults.allow) + len(t.defaults.deny)) / defaultNetworksPerStep
 		t.cache[key] = newAccess(s.Host, key.route, t.checks.Read(s.Host, key.route), t.defaults)
 	}
 	return t.cache[key]

@@ -91,7 +91,7 @@ func (r *CheckReader) Read(host string, route Route) Checks {
 	c.DefaultDeny = has("default-deny")
 	hasDefaultList := c.DefaultAllow || c.DefaultDeny
 	if c.HasAllow || has("denylist") || hasDefaultList {
-		c.Allow = r.networks(route.ownerOf("allow"), "allow|", "pass")
+		c.Allow = r.networks(route.idForSetting("allow"), "allow|", "pass")
 		c.Proxies = r.networks("", "", "proxy") // the trusted proxies have no ID and no prefix
 	}
 	if has("denylist") {
@@ -100,7 +100,7 @@ func (r *CheckReader) Read(host string, route Route) Checks {
 
 	if has("auth") && !skipsAuth {
 		var err error
-		c.Policy, err = policy.Decode(r.setting(route.ownerOf("auth"), "auth"))
+		c.Policy, err = policy.Decode(r.setting(route.idForSetting("auth"), "auth"))
 		c.Closed = c.Closed || err != nil
 	}
 

@@ -31,7 +31,7 @@ func (w *writer) addDefaults(d *model.Defaults) {
 	if d.Revision == "" {
 		return
 	}
-	w.defaults = settings{route: &d.Route, isDefault: true}
+	w.defaults = &settings{route: &d.Route, isDefault: true}
 	w.defaults.addAccess(&d.Route.Access)
 	revision := d.Revision
 	for _, row := range w.defaults.rows {
@@ -39,42 +39,49 @@ func (w *writer) addDefaults(d *model.Defaults) {
 	}
 	w.defaults.set("revision", revision)
 	w.defaults.addTraffic(&d.Route.Traffic)
-	w.addSettings(&w.defaults)
+	w.addSettings(w.defaults)
 }
 
-// useDefaultRows drops each setting and allow list that equals the default. It adds the flag _NAME_ instead, which makes the
+// inheritDefaults drops each setting and allow list that equals the default. It adds the flag _NAME_ instead, which makes the
 // HAProxy rules read the row "_defaults|NAME" instead of the route's own row "ID|NAME". Deny lists are always kept.
-func (s *settings) useDefaultRows(defaults *settings) {
-	fleetHasDefaults := defaults.isDefault // set by addDefaults
-	if !fleetHasDefaults || s.route == nil {
+func (s *settings) inheritDefaults(defaults *settings) {
+	if defaults == nil || s.route == nil {
 		return
 	}
 	id := s.id()
+	s.inheritSettings(id, defaults)
+	s.inheritLists(id, defaults)
+}
+
+func (s *settings) inheritSettings(id string, defaults *settings) {
 	s.rows = slices.DeleteFunc(s.rows, func(row plan.MapEntry) bool {
 		name := strings.TrimPrefix(row.Key, id+"|")
-		var equal bool
+		var equalsDefault bool
 		if strings.HasPrefix(name, "origin:") {
 			// The rows of all CORS origins share one flag, so they are dropped together or not at all.
 			name = "origin"
-			equal = reflect.DeepEqual(s.route.Traffic.CORS, defaults.route.Traffic.CORS)
+			equalsDefault = reflect.DeepEqual(s.route.Traffic.CORS, defaults.route.Traffic.CORS)
 		} else {
-			equal = slices.Contains(defaults.rows, plan.MapEntry{Key: DefaultsID + "|" + name, Value: row.Value})
+			equalsDefault = slices.Contains(defaults.rows, plan.MapEntry{Key: DefaultsID + "|" + name, Value: row.Value})
 		}
-		s.flagIf(equal, "_"+name+"_")
-		return equal
-	})
-	s.lists = slices.DeleteFunc(s.lists, func(list networkList) bool {
-		name := strings.Trim(strings.TrimPrefix(list.key, id), "|")
-		equal := name != "deny" && slices.ContainsFunc(defaults.lists, func(other networkList) bool {
-			return other.key == DefaultsID+"|"+name+"|" && slices.Equal(other.networks, list.networks)
-		})
-		s.flagIf(equal, "_"+name+"_")
-		return equal
+		s.flagIf(equalsDefault, "_"+name+"_")
+		return equalsDefault
 	})
 }
 
-// ownerOf returns the ID under which a setting or a list of the route is stored.
-func (r Route) ownerOf(name string) string {
+func (s *settings) inheritLists(id string, defaults *settings) {
+	s.lists = slices.DeleteFunc(s.lists, func(list networkList) bool {
+		name := strings.Trim(strings.TrimPrefix(list.key, id), "|")
+		equalsDefault := name != "deny" && slices.ContainsFunc(defaults.lists, func(other networkList) bool {
+			return other.key == DefaultsID+"|"+name+"|" && slices.Equal(other.networks, list.networks)
+		})
+		s.flagIf(equalsDefault, "_"+name+"_")
+		return equalsDefault
+	})
+}
+
+// idForSetting returns the ID under which a setting or a list of the route is stored.
+func (r Route) idForSetting(name string) string {
 	if strings.Contains(r.flags, ",_"+name+"_,") {
 		return DefaultsID
 	}
@@ -86,9 +93,11 @@ func (r Route) IsExempt() bool { return strings.Contains(r.flags, ",exempt,") }
 
 // Revision identifies the protections that the route's Ingress declares. It is empty if there are none.
 func (r Route) Revision() string {
-	// The ID is "namespace/name" or "namespace/name/revision". The added slashes guarantee a third part.
-	parts := strings.SplitN(strings.TrimSuffix(r.ID, exemptSuffix)+"//", "/", 4)
-	return parts[2]
+	// The ID is "namespace/name" or "namespace/name/revision".
+	_, afterNamespace, _ := strings.Cut(strings.TrimSuffix(r.ID, exemptSuffix), "/")
+	_, afterName, _ := strings.Cut(afterNamespace, "/")
+	revision, _, _ := strings.Cut(afterName, "/")
+	return revision
 }
 
 // Defaults returns the revision that addDefaults wrote, and the networks of the default allow list and deny list.

@@ -8,46 +8,58 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 )
 
+const (
+	// splitFlag marks both a route that is split and its second backend. Stored outputs and templates depend on its value.
+	splitFlag         = "share"
+	canarySetting     = "canary"
+	standbySetting    = "standby"
+	maxSplitsPerRoute = 2
+)
+
 // addSplits writes one row for each Split of a route, so that a step of a rollout is atomic. The row starts with
 // backend|namespace|Ingress|Service, like that of a route.
 // For a canary, it continues with weight|total|sticky|header|cookie|digest of the header's value|ID of its pattern.
 func (s *settings) addSplits(a *model.Action) {
-	// The flag for splits is called "share" in stored outputs and installed templates. Both sides get it:
-	//   - The second backend (a.IsSplit) gets it through flagIf, which also selects a profile. That profile's rules name
-	//     the split in logs and metrics.
-	//   - The route that is split (a.Splits) gets only the flag, because a profile would replace its backend and lose
-	//     that backend's connections.
-	s.flagIf(a.IsSplit, "share")
+	s.flagIf(a.IsSplit, splitFlag) // also selects the profile that names the split in logs and metrics
 	if len(a.Splits) > 0 {
-		s.flags = append(s.flags, "share")
+		// A profile would replace the backend of the route that is split, and lose its connections.
+		s.flags = append(s.flags, splitFlag)
 	}
 	for _, split := range a.Splits {
-		value := strings.Join([]string{split.Backend.Name, split.From.Namespace, split.From.Name, split.Backend.Service.Name}, "|")
-		selector := split.Selector
-		if selector == nil {
-			s.setForPath("standby", value)
-			continue
+		if split.Selector == nil {
+			s.setForPath(standbySetting, encodeSplitTarget(split))
+		} else {
+			s.setForPath(canarySetting, encodeCanary(split))
 		}
-		digest := ""
-		if selector.HeaderValue != "" {
-			digest = fmt.Sprintf("%X", sha256.Sum256([]byte(selector.HeaderValue)))
-		}
-		s.setForPath("canary", fmt.Sprintf("%s|%d|%d|%t|%s|%s|%s|%s", value, selector.Weight, selector.Total, selector.Sticky, selector.Header, selector.Cookie, digest, patternID(split)))
 	}
 }
 
-// patternID returns the key prefix of a canary's header pattern in subjects.map, or "" if the split has no pattern.
-// Client certificate policies use the same map, so the ID is as long as a policyID, and "~" keeps the two apart.
-func patternID(s model.Split) string {
+func encodeSplitTarget(split model.Split) string {
+	return strings.Join([]string{split.Backend.Name, split.From.Namespace, split.From.Name, split.Backend.Service.Name}, "|")
+}
+
+func encodeCanary(split model.Split) string {
+	selector := split.Selector
+	headerValueDigest := ""
+	if selector.HeaderValue != "" {
+		headerValueDigest = fmt.Sprintf("%X", sha256.Sum256([]byte(selector.HeaderValue)))
+	}
+	return fmt.Sprintf("%s|%d|%d|%t|%s|%s|%s|%s", encodeSplitTarget(split),
+		selector.Weight, selector.Total, selector.Sticky, selector.Header, selector.Cookie, headerValueDigest, headerPatternID(split))
+}
+
+// headerPatternID returns the key prefix of a canary's header pattern in subjects.map, or "" if the split has no pattern.
+// Client certificate policies use the same map, so the ID is as long as a clientPolicyID, and "~" keeps the two apart.
+func headerPatternID(s model.Split) string {
 	if s.Selector == nil || s.Selector.HeaderPattern == "" {
 		return ""
 	}
 	return "~" + model.Digest(s.From.Namespace, s.Selector.HeaderPattern)[1:]
 }
 
-func (w *writer) addPatterns(splits []model.Split) {
+func (w *writer) addHeaderPatterns(splits []model.Split) {
 	for _, split := range splits {
-		if id := patternID(split); id != "" && !w.written[id] {
+		if id := headerPatternID(split); id != "" && !w.written[id] {
 			w.written[id] = true
 			w.add("subjects", "^"+id+split.Selector.HeaderPattern, "always")
 		}
@@ -66,13 +78,24 @@ type Split struct {
 // ReadSplit reads a row of SettingsMap. ok is false if that is not a split.
 func ReadSplit(key, value string) (s Split, ok bool) {
 	id, name, _ := strings.Cut(key, "|")
-	if name != "canary" && name != "standby" {
+	if name != canarySetting && name != standbySetting {
 		return s, false
 	}
-	// See addSplits for the fields. f[6], sticky, is not needed.
-	var f [9]string
-	copy(f[:], strings.SplitN(value, "|", len(f)+1))
-	return Split{Route: Route{Backend: f[0], Namespace: f[1], Ingress: f[2], Service: f[3], PathID: id}, Weight: f[4], Total: f[5], Header: f[7], Cookie: f[8]}, true
+	nextField := func() (field string) {
+		field, value, _ = strings.Cut(value, "|")
+		return field
+	}
+	s.PathID = id
+	s.Backend = nextField()
+	s.Namespace = nextField()
+	s.Ingress = nextField()
+	s.Service = nextField()
+	s.Weight = nextField()
+	s.Total = nextField()
+	nextField() // sticky
+	s.Header = nextField()
+	s.Cookie = nextField()
+	return s, true
 }
 
 // IsCanary is false for a standby.
@@ -82,7 +105,7 @@ func (s Split) IsCanary() bool { return s.Total != "" }
 func (m Maps) Splits() map[string][]Split {
 	splits := map[string][]Split{}
 	for _, row := range m[SettingsMap].Entries {
-		if split, ok := ReadSplit(row.Key, row.Value); ok && len(splits[split.PathID]) < 2 {
+		if split, ok := ReadSplit(row.Key, row.Value); ok && len(splits[split.PathID]) < maxSplitsPerRoute {
 			splits[split.PathID] = append(splits[split.PathID], split)
 		}
 	}

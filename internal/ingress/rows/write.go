@@ -62,8 +62,9 @@ type writer struct {
 	// values has the result of valueOf for each route that was added.
 	values map[*model.Route]string
 	// written has the keys of the settings and the network lists, which routes share.
-	written  map[string]bool
-	defaults settings
+	written map[string]bool
+	// defaults is nil if the fleet has none.
+	defaults *settings
 }
 
 // Write returns the tables of a fleet.
@@ -95,7 +96,7 @@ func Write(f *model.Fleet) Tables {
 
 	for _, p := range f.ClientPolicies {
 		if p.Subject != "" {
-			w.add("subjects", "^"+policyID(p)+p.Subject, "pass")
+			w.add("subjects", "^"+clientPolicyID(p)+p.Subject, "pass")
 		}
 	}
 
@@ -169,10 +170,10 @@ func (w *writer) addRoute(r *model.Route) {
 	if r.Action.Backend != nil {
 		s = settingsOf(r)
 	}
-	s.useDefaultRows(&w.defaults)
+	s.inheritDefaults(w.defaults)
 	w.addSettings(&s)
 
-	w.addPatterns(r.Action.Splits)
+	w.addHeaderPatterns(r.Action.Splits)
 	key := Key(r)
 	value := valueOf(r, &s).String()
 	w.values[r] = value

@@ -1,0 +1,71 @@
+package rows
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// ChangedHosts returns the hosts whose routes or settings may differ.
+func ChangedHosts(before, after Maps) map[string]bool {
+	changes := changedSettings(before, after)
+	hosts := map[string]bool{}
+	for _, file := range routeMaps {
+		for _, row := range changedRows(before, after, file) {
+			host, _ := splitKey(row.Key)
+			hosts[host] = true
+		}
+		if changes.isEmpty() {
+			continue
+		}
+		for _, row := range after[file].Entries {
+			host, _ := splitKey(row.Key)
+			if changes.affect(host, ReadRoute(row.Value)) {
+				hosts[host] = true
+			}
+		}
+	}
+	return hosts
+}
+
+// settingChanges says whose settings may differ between two outputs.
+type settingChanges struct {
+	ids       map[string]bool
+	fleetWide bool
+}
+
+func changedSettings(before, after Maps) settingChanges {
+	changes := settingChanges{ids: map[string]bool{}, fleetWide: len(changedRows(before, after, subjectsMap)) > 0}
+	for _, row := range slices.Concat(changedRows(before, after, SettingsMap), changedRows(before, after, SourcesMap)) {
+		id := ReadID(row.Key)
+		changes.ids[id] = true
+		isTrustedProxy := !strings.Contains(row.Key, "|") // its key has no ID
+		if id == DefaultsID || isTrustedProxy {
+			changes.fleetWide = true
+		}
+	}
+	return changes
+}
+
+func (c settingChanges) isEmpty() bool { return !c.fleetWide && len(c.ids) == 0 }
+
+func (c settingChanges) affect(host string, route Route) bool {
+	return c.fleetWide || c.ids[host] || c.ids[route.ID] || c.ids[route.PathID]
+}
+
+// changedRows returns the rows that were added, removed or moved. After a large insertion, it also returns unchanged rows.
+func changedRows(before, after Maps, file string) (changed []plan.MapEntry) {
+	// lookahead is the largest insertion after which the comparison finds the common rows again.
+	const lookahead = 64
+	rest := after[file].Entries
+	for _, row := range before[file].Entries {
+		if at := slices.Index(rest[:min(len(rest), lookahead)], row); at >= 0 {
+			changed = append(changed, rest[:at]...)
+			rest = rest[at+1:]
+		} else {
+			changed = append(changed, row)
+		}
+	}
+	return append(changed, rest...)
+}

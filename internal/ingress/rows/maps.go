@@ -1,0 +1,70 @@
+package rows
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// The maps that hold routes have these keys:
+//
+//	hosts.map     example.org                  the route for the requests that match no path
+//	exact.map     example.org/app
+//	prefix.map    example.org/app/
+//	regex-N.map   (?s)^example\.org\|PATTERN   see ScanRow
+
+const (
+	hostsMap    = "maps/hosts.map"
+	exactMap    = "maps/exact.map"
+	prefixMap   = "maps/prefix.map"
+	subjectsMap = "maps/subjects.map"
+)
+
+// routeMaps are the maps whose values are routes.
+var routeMaps = append([]string{hostsMap}, pathMaps...)
+
+// pathMaps are the routeMaps whose keys include a request path.
+var pathMaps = func() []string {
+	paths := []string{exactMap, prefixMap}
+	for number := range regexMaps {
+		paths = append(paths, fmt.Sprintf("maps/regex-%d.map", number))
+	}
+	return paths
+}()
+
+// Maps are the maps of a plan, by path.
+type Maps map[string]plan.Map
+
+// IsLibraryMap reports whether path is one of the Ingress library's maps that are read through Maps.
+func IsLibraryMap(path string) bool {
+	return slices.Contains(routeMaps, path) || path == SettingsMap || path == SourcesMap || path == subjectsMap
+}
+
+// AreOfLibrary reports whether the maps have the layout of the Ingress library.
+func (m Maps) AreOfLibrary() bool {
+	return !slices.ContainsFunc([]string{hostsMap, exactMap, prefixMap, SettingsMap, SourcesMap}, func(path string) bool { return m[path].Path == "" })
+}
+
+// Routes yields the host and the route of each row.
+func (m Maps) Routes(yield func(string, Route) bool) {
+	for _, file := range routeMaps {
+		for _, row := range m[file].Entries {
+			host, _ := splitKey(row.Key)
+			if !yield(host, ReadRoute(strings.TrimPrefix(row.Value, copiedRoute))) {
+				return
+			}
+		}
+	}
+}
+
+// splitKey returns the host of a route's key, and its path or pattern.
+func splitKey(key string) (host, path string) {
+	if expression, ok := strings.CutPrefix(ReadKey(key), "(?s)^"); ok {
+		host, path, _ = strings.Cut(expression, `\|`)
+		return unquoteLiteral(host), path
+	}
+	host, _, _ = strings.Cut(key, "/")
+	return host, key[len(host):]
+}
