@@ -43,12 +43,9 @@ type Refusal struct {
 // Its served revision is then unknown, and refusing it would remove live routes, so it gets a higher priority and more
 // lenient limits.
 func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []Refusal) {
-	base, changed, before := d.separateChanges(in, changes)
-	sizes := secretSizes(in.Secrets)
-	maps.DeleteFunc(sizes, func(o model.Object, _ int) bool { return changes.Changed.Has(o) })
-	maps.Copy(sizes, secretSizes(changes.Before.Secrets))
+	base, changed := d.separateChanges(in, changes)
 
-	a := admission{ledger: admit.NewLedger(base, sizes, d.Strict), options: &d.Options, storedLimit: storedLimit, changes: changes, before: before}
+	a := admission{ledger: admit.NewLedger(base, baseSecretSizes(in, changes), d.Strict), options: &d.Options, storedLimit: storedLimit, changes: changes}
 	a.outgrown = d.outgrownNamespaces(changed, changes.ServedRoutes)
 	refused = append(a.addSecrets(in.Secrets), a.addIngresses(changed)...)
 
@@ -62,16 +59,146 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	return refused
 }
 
+// changedIngress is the new revision of an Ingress that was created or edited.
+type changedIngress struct {
+	*parse.Ingress
+	// inBase is the earlier revision, or nil if the base lacks the Ingress.
+	inBase *parse.Ingress
+}
+
+func (i changedIngress) pathCount() (paths int) {
+	for _, rule := range i.Source.Spec.Rules {
+		if rule.HTTP != nil {
+			paths += len(rule.HTTP.Paths)
+		}
+	}
+	return paths
+}
+
+func (i changedIngress) tlsNames() (hosts []string) {
+	for _, entry := range i.TLS {
+		for _, name := range entry.Names {
+			hosts = append(hosts, name.Host)
+		}
+	}
+	return hosts
+}
+
+// separateChanges returns the fleet's Ingresses as they were without the changes, and the changed ones.
+func (d *Decider) separateChanges(in *Input, changes Changes) (base []*parse.Ingress, changed []changedIngress) {
+	inFleet := d.membership(in)
+	before := map[model.Object]*parse.Ingress{}
+	for _, source := range changes.Before.Ingresses {
+		if inFleet(source) {
+			i := parse.NewIngress(source, &d.Options)
+			before[i.Object] = i
+		}
+	}
+
+	for _, i := range d.parseAll(in.Ingresses, inFleet) {
+		if !changes.Changed.Has(i.Object) {
+			base = append(base, i)
+			continue
+		}
+
+		inBase := before[i.Object]
+		changed = append(changed, changedIngress{Ingress: i, inBase: inBase})
+		if inBase != nil {
+			base = append(base, inBase)
+		}
+	}
+
+	return base, changed
+}
+
+func baseSecretSizes(in *Input, changes Changes) map[model.Object]int {
+	sizes := secretSizes(in.Secrets)
+	maps.DeleteFunc(sizes, func(o model.Object, _ int) bool { return changes.Changed.Has(o) })
+	maps.Copy(sizes, secretSizes(changes.Before.Secrets))
+	return sizes
+}
+
+// secretSizes returns the sizes in bytes of the Secrets that are large enough to be charged for their size.
+func secretSizes(all []*secrets.Secret) map[model.Object]int {
+	sizes := map[model.Object]int{}
+	for _, s := range all {
+		if s.Bytes >= parse.FileBytes {
+			sizes[s.Object] = s.Bytes
+		}
+	}
+	return sizes
+}
+
+// outgrownNamespaces returns the namespaces whose served routes are within their limit, but whose served Ingresses now
+// declare more. If the served routes exceed the limit too, the operator has lowered it, which must remove no route.
+// It counts paths and not their cost, because the cost of the served revision is unknown.
+func (d *Decider) outgrownNamespaces(ingresses []changedIngress, servedRoutes map[model.Object]int) sets.Set[string] {
+	type pathCounts struct{ served, declared int }
+	byNamespace := map[string]pathCounts{}
+	for _, i := range ingresses {
+		if routes := servedRoutes[i.Object]; routes > 0 && !i.IsACMEChallenge() {
+			paths := byNamespace[i.Namespace]
+			paths.served += routes
+			paths.declared += i.pathCount()
+			byNamespace[i.Namespace] = paths
+		}
+	}
+	outgrown := sets.New[string]()
+	for namespace, paths := range byNamespace {
+		if limit := d.Options.LimitsOf(namespace).Routes; paths.served <= limit && limit < paths.declared {
+			outgrown.Insert(namespace)
+		}
+	}
+	return outgrown
+}
+
 // admission is the state of one call of Admit.
 type admission struct {
 	ledger      *admit.Ledger
 	options     *parse.Options
 	storedLimit int
 	changes     Changes
-	// before has the revisions of the changed Ingresses in the base.
-	before map[model.Object]*parse.Ingress
 	// outgrown is the result of outgrownNamespaces.
 	outgrown sets.Set[string]
+}
+
+// addSecrets counts the changed Secrets among all, and returns a refusal for each that does not fit.
+func (a *admission) addSecrets(all []*secrets.Secret) (refused []Refusal) {
+	changed := slices.DeleteFunc(slices.Clone(all), func(s *secrets.Secret) bool { return !a.changes.Changed.Has(s.Object) })
+	slices.SortFunc(changed, func(x, y *secrets.Secret) int { return cmp.Or(x.Bytes-y.Bytes, x.Compare(y.Object)) })
+	for _, s := range changed {
+		if err := a.ledger.AdmitSecret(s.Object, s.Bytes, a.roomFor(s.Namespace)); err != nil {
+			refused = append(refused, Refusal{Outcome: overCapacity(model.Origin{Object: s.Object}, err)})
+		}
+	}
+	return refused
+}
+
+// addIngresses sorts and counts the changed Ingresses, and returns a refusal for each that does not fit.
+func (a *admission) addIngresses(changed []changedIngress) (refused []Refusal) {
+	slices.SortFunc(changed, func(x, y changedIngress) int {
+		return cmp.Or(cmp.Compare(a.priorityOf(x), a.priorityOf(y)), parse.ByAge(x.Source, y.Source))
+	})
+	// An Ingress without served routes may still provide a served certificate, if it has only spec.tls. The Ingresses with
+	// served routes come earlier in the order, and remove their TLS names from namesWithoutSource. A later Ingress that lists a
+	// remaining name may be its only source, and so is not expendable.
+	namesWithoutSource := a.changes.ServedTLSNames.Clone()
+	for _, i := range changed {
+		var expendable bool
+		var err error
+		if p := a.priorityOf(i); p == priorityServed || p == priorityOutgrown {
+			namesWithoutSource.Delete(i.tlsNames()...)
+			expendable = p == priorityOutgrown
+			err = a.ledger.AdmitServed(i.Ingress, a.roomFor(i.Namespace))
+		} else {
+			expendable = !namesWithoutSource.HasAny(i.tlsNames()...)
+			err = a.ledger.AdmitIngress(i.inBase, i.Ingress, a.roomFor(i.Namespace))
+		}
+		if err != nil {
+			refused = append(refused, Refusal{Outcome: overCapacity(i.Origin, err), Expendable: expendable})
+		}
+	}
+	return refused
 }
 
 // priority is the order in which changed Ingresses are admitted.
@@ -90,11 +217,11 @@ const (
 	priorityChallenge
 )
 
-func (a *admission) priorityOf(i *parse.Ingress) priority {
-	switch earlier := a.before[i.Object]; {
-	case earlier != nil && i.Cost.Routes < earlier.Cost.Routes:
+func (a *admission) priorityOf(i changedIngress) priority {
+	switch {
+	case i.inBase != nil && i.Cost.Routes < i.inBase.Cost.Routes:
 		return priorityShrinking
-	case earlier == nil && a.changes.ServedRoutes[i.Object] > 0:
+	case i.inBase == nil && a.changes.ServedRoutes[i.Object] > 0:
 		if a.outgrown.Has(i.Namespace) {
 			return priorityOutgrown
 		}
@@ -105,126 +232,10 @@ func (a *admission) priorityOf(i *parse.Ingress) priority {
 	return priorityNormal
 }
 
-// addSecrets counts the changed Secrets among all, and returns a refusal for each that does not fit.
-func (a *admission) addSecrets(all []*secrets.Secret) (refused []Refusal) {
-	changed := slices.DeleteFunc(slices.Clone(all), func(s *secrets.Secret) bool { return !a.changes.Changed.Has(s.Object) })
-	slices.SortFunc(changed, func(x, y *secrets.Secret) int { return cmp.Or(x.Bytes-y.Bytes, x.Compare(y.Object)) })
-	for _, s := range changed {
-		if err := a.ledger.AdmitSecret(s.Object, s.Bytes, a.roomFor(s.Namespace)); err != nil {
-			refused = append(refused, Refusal{Outcome: overCapacity(model.Origin{Object: s.Object}, err)})
-		}
-	}
-	return refused
-}
-
-// addIngresses sorts and counts the changed Ingresses, and returns a refusal for each that does not fit.
-func (a *admission) addIngresses(changed []*parse.Ingress) (refused []Refusal) {
-	slices.SortFunc(changed, func(x, y *parse.Ingress) int {
-		return cmp.Or(cmp.Compare(a.priorityOf(x), a.priorityOf(y)), parse.ByAge(x.Source, y.Source))
-	})
-	// An Ingress without served routes may still provide a served certificate, if it has only spec.tls. The Ingresses with
-	// served routes come earlier in the order, and remove their TLS names from unexplainedNames. A later Ingress that lists a
-	// remaining name may be its only source, and so is not expendable.
-	unexplainedNames := a.changes.ServedTLSNames.Clone()
-	for _, i := range changed {
-		var expendable bool
-		var err error
-		if p := a.priorityOf(i); p == priorityServed || p == priorityOutgrown {
-			unexplainedNames.Delete(tlsNamesOf(i)...)
-			expendable = p == priorityOutgrown
-			err = a.ledger.AdmitServed(i, a.roomFor(i.Namespace))
-		} else {
-			expendable = !unexplainedNames.HasAny(tlsNamesOf(i)...)
-			err = a.ledger.AdmitIngress(a.before[i.Object], i, a.roomFor(i.Namespace))
-		}
-		if err != nil {
-			refused = append(refused, Refusal{Outcome: overCapacity(i.Origin, err), Expendable: expendable})
-		}
-	}
-	return refused
-}
-
 func (a *admission) roomFor(namespace string) admit.Room {
 	return admit.Room{Routes: a.options.LimitsOf(namespace).Routes, StoredBytes: a.storedLimit}
 }
 
 func overCapacity(from model.Origin, err error) model.Outcome {
 	return model.Outcome{From: from, State: model.OverCapacity, Problems: []model.Problem{model.NewProblem(from, model.ReasonCapacityExceeded, "%v", err)}}
-}
-
-// separateChanges returns the fleet's Ingresses as they were without the changes, the new revisions of the changed
-// ones, and their earlier revisions.
-func (d *Decider) separateChanges(in *Input, changes Changes) (base, changed []*parse.Ingress, before map[model.Object]*parse.Ingress) {
-	inFleet := d.membership(in)
-	before = map[model.Object]*parse.Ingress{}
-	for _, source := range changes.Before.Ingresses {
-		if inFleet(source) {
-			i := parse.NewIngress(source, &d.Options)
-			before[i.Object] = i
-		}
-	}
-
-	for _, i := range d.parseAll(in.Ingresses, inFleet) {
-		if !changes.Changed.Has(i.Object) {
-			base = append(base, i)
-			continue
-		}
-
-		changed = append(changed, i)
-		if earlier := before[i.Object]; earlier != nil {
-			base = append(base, earlier)
-		}
-	}
-
-	return base, changed, before
-}
-
-// outgrownNamespaces returns the namespaces whose served routes are within their limit, but whose served Ingresses now
-// declare more. If the served routes exceed the limit too, the operator has lowered it, which must remove no route.
-// It counts paths and not their cost, because the cost of the served revision is unknown.
-func (d *Decider) outgrownNamespaces(ingresses []*parse.Ingress, servedRoutes map[model.Object]int) sets.Set[string] {
-	served := map[string]int{}
-	declared := map[string]int{}
-	for _, i := range ingresses {
-		if routes := servedRoutes[i.Object]; routes > 0 && !i.IsACMEChallenge() {
-			served[i.Namespace] += routes
-			declared[i.Namespace] += pathsOf(i)
-		}
-	}
-	outgrown := sets.New[string]()
-	for namespace := range served {
-		if limit := d.Options.LimitsOf(namespace).Routes; served[namespace] <= limit && limit < declared[namespace] {
-			outgrown.Insert(namespace)
-		}
-	}
-	return outgrown
-}
-
-func pathsOf(i *parse.Ingress) (paths int) {
-	for _, rule := range i.Source.Spec.Rules {
-		if rule.HTTP != nil {
-			paths += len(rule.HTTP.Paths)
-		}
-	}
-	return paths
-}
-
-func tlsNamesOf(i *parse.Ingress) (hosts []string) {
-	for _, entry := range i.TLS {
-		for _, name := range entry.Names {
-			hosts = append(hosts, name.Host)
-		}
-	}
-	return hosts
-}
-
-// secretSizes returns the sizes in bytes of the Secrets that are large enough to be charged for their size.
-func secretSizes(all []*secrets.Secret) map[model.Object]int {
-	sizes := map[model.Object]int{}
-	for _, s := range all {
-		if s.Bytes >= parse.FileBytes {
-			sizes[s.Object] = s.Bytes
-		}
-	}
-	return sizes
 }

@@ -39,45 +39,36 @@ type Ingress struct {
 // would win its hosts and paths.
 func Revisions(rendered, waiting, held []*parse.Ingress, inFleet func(*networkingv1.Ingress) bool, problems model.Problems) []*Ingress {
 	all := make([]*Ingress, 0, len(rendered))
-	pending := slices.Concat(held, waiting)
-	// served has a key for each Ingress with a pending revision. The value is its served revision, or nil if it has none.
-	served := make(map[model.Object]*Ingress, len(pending))
-	for _, i := range pending {
-		served[i.Object] = nil
+	hasPending := make(map[model.Object]bool, len(held)+len(waiting))
+	for _, i := range slices.Concat(held, waiting) {
+		hasPending[i.Object] = true
 	}
+	edited := map[model.Object]*Ingress{}
 	for _, i := range rendered {
 		problems.Add(i.Problems...)
 		if i.Canary {
 			continue
 		}
-		all = append(all, &Ingress{Ingress: i, Served: true})
-		if _, isPending := served[i.Object]; isPending {
-			served[i.Object] = all[len(all)-1]
+		served := &Ingress{Ingress: i, Served: true}
+		all = append(all, served)
+		if hasPending[i.Object] {
+			edited[i.Object] = served
 		}
 	}
 
-	for at, newest := range pending {
-		isHeld := at < len(held)
-		staysInFleet := inFleet(newest.Source) && !newest.Canary
-		i := served[newest.Object]
-		if i == nil {
-			if staysInFleet {
-				all = append(all, &Ingress{Ingress: newest, Pending: newest, Held: isHeld})
-			}
-			continue
+	addPending := func(p pendingRevision) {
+		p.inFleet = inFleet(p.Source) && !p.Canary
+		if served := edited[p.Object]; served != nil {
+			served.addEdit(p, problems)
+		} else if p.inFleet {
+			all = append(all, &Ingress{Ingress: p.Ingress, Pending: p.Ingress, Held: p.held})
 		}
-
-		if staysInFleet {
-			i.Pending = newest
-		}
-		i.Held = isHeld
-		if isHeld {
-			i.Withdrawn = !staysInFleet || removesPath(i.Ingress, newest) || changesProtection(i.Ingress, newest)
-		}
-		if i.Withdrawn {
-			problems.Report(i.Origin, model.ReasonAccessRuleRejected,
-				"requests get 403 because the newest revision is held, and removes a path or adds or changes an access rule; see the ChangeHeld event")
-		}
+	}
+	for _, i := range held {
+		addPending(pendingRevision{Ingress: i, held: true})
+	}
+	for _, i := range waiting {
+		addPending(pendingRevision{Ingress: i})
 	}
 
 	slices.SortFunc(all, func(a, b *Ingress) int { return parse.ByAge(a.Source, b.Source) })
@@ -85,6 +76,26 @@ func Revisions(rendered, waiting, held []*parse.Ingress, inFleet func(*networkin
 		i.Rank = rank
 	}
 	return all
+}
+
+type pendingRevision struct {
+	*parse.Ingress
+	held    bool
+	inFleet bool
+}
+
+func (i *Ingress) addEdit(edit pendingRevision, problems model.Problems) {
+	if edit.inFleet {
+		i.Pending = edit.Ingress
+	}
+	i.Held = edit.held
+	if edit.held {
+		i.Withdrawn = !edit.inFleet || removesPath(i.Ingress, edit.Ingress) || changesProtection(i.Ingress, edit.Ingress)
+	}
+	if i.Withdrawn {
+		problems.Report(i.Origin, model.ReasonAccessRuleRejected,
+			"requests get 403 because the newest revision is held, and removes a path or adds or changes an access rule; see the ChangeHeld event")
+	}
 }
 
 // removesPath reports whether an edit removes or narrows a path or a default backend.
@@ -98,7 +109,10 @@ func removesPath(before, after *parse.Ingress) bool {
 	}
 
 	for c := range before.Claims {
-		if widening, remains := remaining[c.Key()]; c.Err == nil && (!remains || widening < c.Path.Widening) {
+		if c.Err != nil {
+			continue
+		}
+		if widening, remains := remaining[c.Key()]; !remains || widening < c.Path.Widening {
 			return true
 		}
 	}

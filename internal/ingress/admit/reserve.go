@@ -6,6 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 )
 
 // These limits bound the hosts that appear only in pending revisions, which are held or queued. Such a revision may have
@@ -26,54 +27,34 @@ func reserveHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {
 	if !slices.ContainsFunc(ingresses, func(i *Ingress) bool { return i.Pending != nil }) {
 		return nil
 	}
-	// The hosts of served revisions need no further room.
-	reserved := sets.New[model.NamespaceHost]()
+	reserved := servedHosts(ingresses) // these need no further room
+	urgent, others := pendingHosts(ingresses, reserved)
+	queue := hostQueue{queued: sets.New[model.NamespaceHost](), bytesByNamespace: map[string]int{}}
+	queue.addGroup(urgent)
+	queue.addGroup(others)
+
+	totalBytes := 0
+	for _, entry := range queue.entries {
+		totalBytes += len(entry.Host)
+		if totalBytes > maxPendingHostBytes {
+			break
+		}
+		reserved.Insert(entry.NamespaceHost)
+	}
+	return reserved
+}
+
+func servedHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {
+	hosts := sets.New[model.NamespaceHost]()
 	for _, i := range ingresses {
 		if !i.Served {
 			continue
 		}
 		for _, rule := range i.Rules {
-			reserved.Insert(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host})
+			hosts.Insert(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host})
 		}
 	}
-
-	needs := hostNeeds{byNamespace: map[string]int{}, upTo: map[model.NamespaceHost]int{}}
-	urgent, others := pendingHosts(ingresses, reserved)
-	total := 0
-	for _, group := range [][]model.NamespaceHost{urgent, others} {
-		for _, key := range needs.takeTurns(group) {
-			total += len(key.Host)
-			if total > maxPendingHostBytes {
-				return reserved
-			}
-			reserved.Insert(key)
-		}
-	}
-	return reserved
-}
-
-// hostNeeds counts the bytes of the host names that pending revisions ask for.
-type hostNeeds struct {
-	byNamespace map[string]int
-	// upTo has the bytes that a namespace needs up to and including a host.
-	upTo map[model.NamespaceHost]int
-}
-
-// takeTurns counts hosts, and orders them so that the namespaces that ask for the most are cut off first. For example,
-// a1 a2 a3 b1 becomes a1 b1 a2 a3. It drops repeated hosts, and those beyond the limit of their namespace.
-func (n *hostNeeds) takeTurns(hosts []model.NamespaceHost) (queue []model.NamespaceHost) {
-	for _, key := range hosts {
-		isCounted := n.upTo[key] > 0
-		bytes := n.byNamespace[key.Namespace] + len(key.Host)
-		if isCounted || bytes > maxNamespacePendingHostBytes {
-			continue
-		}
-		n.byNamespace[key.Namespace] = bytes
-		n.upTo[key] = bytes
-		queue = append(queue, key)
-	}
-	slices.SortStableFunc(queue, func(a, b model.NamespaceHost) int { return n.upTo[a] - n.upTo[b] })
-	return queue
+	return hosts
 }
 
 // pendingHosts returns the unserved hosts in two groups. urgent has the protected hosts whose requests would fall through
@@ -84,7 +65,7 @@ func pendingHosts(ingresses []*Ingress, served sets.Set[model.NamespaceHost]) (u
 			continue
 		}
 		own := func(host string) model.NamespaceHost { return model.NamespaceHost{Namespace: i.Namespace, Host: host} }
-		for _, rule := range i.Pending.Rules[:min(len(i.Pending.Rules), maxPendingRules)] {
+		for _, rule := range i.pendingRules() {
 			if served.Has(own(rule.Host)) {
 				continue
 			}
@@ -97,4 +78,36 @@ func pendingHosts(ingresses []*Ingress, served sets.Set[model.NamespaceHost]) (u
 		}
 	}
 	return urgent, others
+}
+
+func (i *Ingress) pendingRules() []parse.Rule {
+	return i.Pending.Rules[:min(len(i.Pending.Rules), maxPendingRules)]
+}
+
+// hostQueue has the pending hosts in the order in which they get room.
+type hostQueue struct {
+	entries          []queuedHost
+	queued           sets.Set[model.NamespaceHost]
+	bytesByNamespace map[string]int
+}
+
+type queuedHost struct {
+	model.NamespaceHost
+	// namespaceBytes is the length of this host and of its namespace's earlier hosts.
+	namespaceBytes int
+}
+
+// addGroup appends hosts so that their namespaces take turns. For example, a1 a2 a3 b1 becomes a1 b1 a2 a3.
+func (q *hostQueue) addGroup(hosts []model.NamespaceHost) {
+	groupStart := len(q.entries)
+	for _, key := range hosts {
+		namespaceBytes := q.bytesByNamespace[key.Namespace] + len(key.Host)
+		if q.queued.Has(key) || namespaceBytes > maxNamespacePendingHostBytes {
+			continue
+		}
+		q.queued.Insert(key)
+		q.bytesByNamespace[key.Namespace] = namespaceBytes
+		q.entries = append(q.entries, queuedHost{NamespaceHost: key, namespaceBytes: namespaceBytes})
+	}
+	slices.SortStableFunc(q.entries[groupStart:], func(a, b queuedHost) int { return a.namespaceBytes - b.namespaceBytes })
 }

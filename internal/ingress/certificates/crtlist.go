@@ -70,7 +70,7 @@ func (c *Certificate) addFilter(words string) {
 // sniFilter returns host, followed by a negative filter for each matching host that must not get the certificate. HAProxy
 // applies negative filters only within one line, so filters beyond maxFilterBytes are omitted, starting with the namespace
 // that has the most. Dropping the line instead would let any tenant take a wildcard's certificate away.
-func (d *chooser) sniFilter(host string, c candidate, chosen map[string][]candidate) string {
+func (d *chooser) sniFilter(host string, c choice, chosen map[string][]choice) string {
 	if len(d.Hosts.Below(host)) == 0 {
 		return host
 	}
@@ -87,13 +87,13 @@ func (d *chooser) sniFilter(host string, c candidate, chosen map[string][]candid
 }
 
 // excludedHosts returns the hosts below a wildcard that must not get its certificate c, the urgent ones first.
-func (d *chooser) excludedHosts(wildcard string, c candidate, chosen map[string][]candidate) []string {
+func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]choice) []string {
 	// urgent hosts would get the wildcard's certificate instead of their own, or would get its client CA. foreign hosts
 	// only belong to another namespace.
 	var urgent, foreign []string
 	for _, below := range d.Hosts.Below(wildcard) {
 		// HAProxy looks for each key type separately, so a wildcard's ECDSA certificate beats an exact RSA one.
-		hasSameKeyType := slices.ContainsFunc(chosen[below], func(own candidate) bool { return own.pair.Algorithm == c.pair.Algorithm })
+		hasSameKeyType := slices.ContainsFunc(chosen[below], func(own choice) bool { return own.pair.Algorithm == c.pair.Algorithm })
 		if !hasSameKeyType && (len(chosen[below]) > 0 || d.ClientCAs[wildcard] != nil) {
 			urgent = append(urgent, below)
 		} else if d.Hosts.OwnerOf(below) != d.Hosts.OwnerOf(wildcard) {
@@ -118,9 +118,9 @@ func (d *chooser) interleaveOwners(hosts []string) {
 
 // groupByCertificate sets Result.Certificates and Result.ServedCertificates. The default
 // certificate comes first, because HAProxy uses the first entry as its default. It may have no hosts.
-func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback candidate) {
-	files := d.collectFiles(chosen, fallback)
-	all, served := nameFiles(files, fallback, len(chosen))
+func (d *chooser) groupByCertificate(chosen map[string][]choice, defaultCert choice) {
+	files := d.collectFiles(chosen, defaultCert)
+	all, served := nameFiles(files, defaultCert, len(chosen))
 	d.result.ServedCertificates = Served{served}
 	// Sort by file name. The default file gets the empty key, so it comes first.
 	sortKey := func(c *Certificate) string { return strings.TrimPrefix(c.File, defaultFile) }
@@ -131,16 +131,16 @@ func (d *chooser) groupByCertificate(chosen map[string][]candidate, fallback can
 	}
 }
 
-// fileSet has the files of each candidate, one for each client CA of its hosts.
+// fileSet has the files of each choice, one for each client CA of its hosts.
 type fileSet struct {
-	byCandidate map[candidate][]*Certificate
-	// order has the candidates in the order of their first use.
-	order []candidate
+	byChoice map[choice][]*Certificate
+	// order has the choices in the order of their first use.
+	order []choice
 }
 
-// fileFor returns the file for a candidate and a client CA, which may be nil. It adds the file if necessary.
-func (s *fileSet) fileFor(c candidate, ca *secrets.ClientCA) *Certificate {
-	files := s.byCandidate[c]
+// fileFor returns the file for a choice and a client CA, which may be nil. It adds the file if necessary.
+func (s *fileSet) fileFor(c choice, ca *secrets.ClientCA) *Certificate {
+	files := s.byChoice[c]
 	for _, file := range files {
 		if file.ClientCA.Equal(ca) {
 			return file
@@ -150,21 +150,21 @@ func (s *fileSet) fileFor(c candidate, ca *secrets.ClientCA) *Certificate {
 		s.order = append(s.order, c)
 	}
 	file := &Certificate{Secret: c.secret.Object, KeyPair: c.pair, ClientCA: ca}
-	s.byCandidate[c] = append(files, file)
+	s.byChoice[c] = append(files, file)
 	return file
 }
 
 // collectFiles returns the files with their hosts and filters, but without names.
-func (d *chooser) collectFiles(chosen map[string][]candidate, fallback candidate) fileSet {
-	files := fileSet{byCandidate: make(map[candidate][]*Certificate, len(chosen)), order: make([]candidate, 0, len(chosen)+1)}
-	if fallback.pair != nil {
+func (d *chooser) collectFiles(chosen map[string][]choice, defaultCert choice) fileSet {
+	files := fileSet{byChoice: make(map[choice][]*Certificate, len(chosen)), order: make([]choice, 0, len(chosen)+1)}
+	if defaultCert.exists() {
 		// Without a filter, HAProxy would serve the default certificate for every name that the certificate contains.
-		d.addToFile(&files, fallback, "", defaultFilter)
+		d.addToFile(&files, defaultCert, unknownHost, defaultFilter)
 	}
 	// Secure has most keys of chosen and is sorted, which makes the sort below cheap.
 	hosts := slices.Clone(d.result.Secure)
 	for host := range chosen {
-		if !d.secure.Has(host) {
+		if !d.asksForTLS.Has(host) {
 			hosts = append(hosts, host)
 		}
 	}
@@ -177,10 +177,10 @@ func (d *chooser) collectFiles(chosen map[string][]candidate, fallback candidate
 	return files
 }
 
-// addToFile adds a host and its filter to the file of c. host is empty for the first line of the default certificate.
-func (d *chooser) addToFile(files *fileSet, c candidate, host, filter string) {
+// addToFile adds a host and its filter to the file of c. host is unknownHost for the first line of the default certificate.
+func (d *chooser) addToFile(files *fileSet, c choice, host, filter string) {
 	file := files.fileFor(c, d.ClientCAs[host])
-	if host != "" {
+	if host != unknownHost {
 		file.Hosts = append(file.Hosts, host)
 	}
 	file.addFilter(filter)
@@ -191,8 +191,8 @@ func (d *chooser) addToFile(files *fileSet, c candidate, host, filter string) {
 
 // nameFiles sets the name of each file. It returns all files, and the certificates by host, which the next render
 // falls back to if a Secret becomes unusable.
-func nameFiles(files fileSet, fallback candidate, hostCount int) ([]*Certificate, *servedCertificates) {
-	suffixed := suffixedFiles(files.order, fallback)
+func nameFiles(files fileSet, defaultCert choice, hostCount int) ([]*Certificate, *servedCertificates) {
+	suffixed := suffixedFiles(files.order, defaultCert)
 	served := &servedCertificates{byHost: make(map[string][]*certificateFile, hostCount)}
 	all := make([]*Certificate, 0, len(files.order))
 	for _, c := range files.order {
@@ -203,10 +203,10 @@ func nameFiles(files fileSet, fallback candidate, hostCount int) ([]*Certificate
 			name = c.fileStem() + fileSuffix(pair.PEM)
 		}
 		file := &certificateFile{pair: func() *secrets.KeyPair { return pair }, isDefault: c.isDefault, suffixed: func() bool { return hasSuffix }}
-		if c == fallback {
-			served.fallback = file
+		if c == defaultCert {
+			served.defaultCert = file
 		}
-		for _, certificate := range files.byCandidate[c] {
+		for _, certificate := range files.byChoice[c] {
 			certificate.File = certificate.ClientCA.CertificateFile(name)
 			all = append(all, certificate)
 			for _, host := range certificate.Hosts {
@@ -219,7 +219,7 @@ func nameFiles(files fileSet, fallback candidate, hostCount int) ([]*Certificate
 	return all, served
 }
 
-func (c candidate) fileStem() string {
+func (c choice) fileStem() string {
 	if c.isDefault {
 		return defaultStem
 	}
@@ -230,22 +230,22 @@ func (c candidate) fileStem() string {
 // in its file, so that its hosts are not affected while the agent updates the others.
 //
 // For example, if a renewal drops one of two hosts, that host keeps shop_tls.pem, and the other gets shop_tls_DIGEST.pem.
-func suffixedFiles(all []candidate, fallback candidate) map[candidate]bool {
+func suffixedFiles(all []choice, defaultCert choice) map[choice]bool {
 	type stem struct {
 		secret    *secrets.Secret
 		isDefault bool
 	}
-	suffixed := map[candidate]bool{}
+	suffixed := map[choice]bool{}
 	// taken has the plain names that are in use. They go to the default certificate, then to the kept ones, and then to the rest.
-	taken := map[stem]bool{{secret: fallback.secret, isDefault: true}: true}
+	taken := map[stem]bool{{secret: defaultCert.secret, isDefault: true}: true}
 	for _, c := range all {
-		if key := (stem{secret: c.secret, isDefault: c.isDefault}); c.kept != nil && c != fallback {
+		if key := (stem{secret: c.secret, isDefault: c.isDefault}); c.kept != nil && c != defaultCert {
 			suffixed[c] = taken[key] || c.kept.suffixed()
 			taken[key] = taken[key] || !suffixed[c]
 		}
 	}
 	for _, c := range all {
-		if c.kept == nil && c != fallback && taken[stem{secret: c.secret, isDefault: c.isDefault}] {
+		if c.kept == nil && c != defaultCert && taken[stem{secret: c.secret, isDefault: c.isDefault}] {
 			suffixed[c] = true
 		}
 	}

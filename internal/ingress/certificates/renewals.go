@@ -3,57 +3,22 @@ package certificates
 import (
 	"bytes"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 )
 
-// candidate is a certificate that a host can get. Equal candidates share a file.
-type candidate struct {
-	secret    *secrets.Secret
-	pair      *secrets.KeyPair
-	isDefault bool
-	// kept is the file of the previous output from which pair was taken. It is nil if pair is the Secret's current content.
-	kept *certificateFile
-}
-
-// candidateFor returns the certificate that a Secret provides for host: the served one if the Secret's content is
-// unusable for the host, and otherwise that content. Its pair is nil if there is neither. An empty host stands for
-// clients whose SNI matches no certificate.
-func (d *chooser) candidateFor(secret *secrets.Secret, host string, isDefault bool) candidate {
-	if secret == nil {
-		return candidate{}
-	}
-	current := candidate{secret: secret, pair: secret.Pair, isDefault: isDefault}
-	coversHost := secret.Pair != nil && (host == "" || secret.Pair.Covers(host))
-	if coversHost && d.isValidNow(secret.Pair) {
-		return current
-	}
-	files := d.Served.filesFor(host, isDefault)
-	at := slices.IndexFunc(files, func(f *certificateFile) bool {
-		return f.isDefault == isDefault && f.pair() != nil && f.pair().SecretID == secret.ID
-	})
-	if at < 0 {
-		return current
-	}
-	if coversHost && !d.isValidNow(files[at].pair()) {
-		return current // for example, both have expired, so the earlier one is no better
-	}
-	return candidate{secret: secret, pair: files[at].pair(), isDefault: isDefault, kept: files[at]}
-}
-
 // reportKept records that host keeps an earlier certificate. A Secret gets one message, for its first such host.
 // If the choice depends on the time, reportKept also schedules a render for when it can change.
-func (d *chooser) reportKept(c candidate, host string) {
+func (d *chooser) reportKept(c choice, host string) {
 	r := &d.result
 	current := c.secret.Pair
 	var cause string
 	switch {
 	case current == nil:
 		cause = c.secret.InvalidReason
-	case host != "" && !current.Covers(host):
+	case !suits(current, host):
 		cause = "has a certificate that is not valid for host " + host
 	case d.Now.Before(current.NotBefore):
 		cause = "has a certificate that is not valid before " + current.NotBefore.UTC().Format(time.RFC3339)
@@ -69,24 +34,18 @@ func (d *chooser) reportKept(c candidate, host string) {
 	}
 }
 
-func (r *Result) renderAgainBy(t time.Time) {
-	if r.RenderAgainAt.IsZero() || t.Before(r.RenderAgainAt) {
-		r.RenderAgainAt = t
-	}
-}
-
 // reportHeldRenewals reports each TLS name whose certificate is not the newest content of its Secret. The site still
 // works, so its owner would otherwise notice only when the certificate expires.
 //
-// chosen has the certificates of each host. The default certificate (d.fallback) is also reported on its own Secret.
-func (d *chooser) reportHeldRenewals(chosen map[string][]candidate) {
-	if c := d.fallback; c.pair != nil && c.isOutdated(d.Secrets.Held) {
+// chosen has the certificates of each host. The default certificate is also reported on its own Secret.
+func (d *chooser) reportHeldRenewals(chosen map[string][]choice) {
+	if c := d.defaultCert; c.exists() && c.isOutdated(d.Secrets.Held) {
 		d.reportHeldRenewal(model.Origin{Object: c.secret.Object}, c.secret.String(), c.pair)
 	}
 	for _, site := range d.Hosts.Sites() {
-		// A host can keep a certificate although it does not ask for TLS (d.secure). There is then no entry of spec.tls
+		// A host can keep a certificate although it does not ask for TLS. There is then no entry of spec.tls
 		// to report on, so report on the Secret, which reaches the operator.
-		if c := d.best[site.Host]; c.kept != nil && !d.secure.Has(site.Host) {
+		if c := d.best[site.Host]; c.kept != nil && !d.asksForTLS.Has(site.Host) {
 			d.reportHeldRenewal(model.Origin{Object: c.secret.Object}, c.secret.String(), c.pair)
 		}
 	}
@@ -110,9 +69,9 @@ func (d *chooser) reportHeldRenewals(chosen map[string][]candidate) {
 	}
 }
 
-// isOutdated reports whether the newest revision of the candidate's Secret has other content. Either this package
+// isOutdated reports whether the newest revision of the choice's Secret has other content. Either this package
 // has kept the served certificate, or the controller has replaced a held revision with an earlier one.
-func (c candidate) isOutdated(held map[model.Object]*secrets.Secret) bool {
+func (c choice) isOutdated(held map[model.Object]*secrets.Secret) bool {
 	if newest := held[c.secret.Object]; newest != nil {
 		return newest.Pair == nil || !bytes.Equal(newest.Pair.PEM, c.pair.PEM)
 	}

@@ -21,8 +21,8 @@ type Served struct{ *servedCertificates }
 type servedCertificates struct {
 	// byHost has several files for a name that has both an RSA and an ECDSA certificate.
 	byHost map[string][]*certificateFile
-	// fallback is the default certificate, or nil.
-	fallback *certificateFile
+	// defaultCert may be nil.
+	defaultCert *certificateFile
 }
 
 // certificateFile is one file of an output.
@@ -57,7 +57,7 @@ func Of(o *checkpoint.Output) Served {
 			suffixed:  func() bool { return strings.HasSuffix(name, fileSuffix(a.Content)) },
 		}
 		if name == defaultFile {
-			served.fallback = byName[name]
+			served.defaultCert = byName[name]
 		}
 	}
 	table := routing.Of(o, nil)
@@ -71,19 +71,30 @@ func Of(o *checkpoint.Output) Served {
 	return Served{served}
 }
 
-// filesFor returns the files that a host may keep. The default certificate can be served for a host that no crt-list
-// line names, so byHost may lack it. If withDefault is true, the result includes it if it covers host, or if host is "",
-// which stands for clients whose SNI matches no certificate.
-func (s Served) filesFor(host string, withDefault bool) []*certificateFile {
+// unknownHost stands for the clients whose SNI matches no certificate.
+const unknownHost = ""
+
+// suits reports whether pair, which may be nil, can be presented for host.
+func suits(pair *secrets.KeyPair, host string) bool {
+	return pair != nil && (host == unknownHost || pair.Covers(host))
+}
+
+// earlierFile returns the file that is served for host from the same Secret as current and in the same role, or nil.
+func (s Served) earlierFile(host string, current choice) *certificateFile {
+	hasSameSource := func(f *certificateFile) bool {
+		return f.isDefault == current.isDefault && f.hasPair() && f.pair().SecretID == current.secret.ID
+	}
 	served := s.orEmpty()
-	files := served.byHost[host]
-	if !withDefault || !served.fallback.hasPair() {
-		return files
+	for _, f := range served.byHost[host] {
+		if hasSameSource(f) {
+			return f
+		}
 	}
-	if host == "" || served.fallback.pair().Covers(host) {
-		return append(slices.Clip(files), served.fallback)
+	// The default certificate is also served for hosts that no crt-list line names.
+	if f := served.defaultCert; f != nil && hasSameSource(f) && suits(f.pair(), host) {
+		return f
 	}
-	return files
+	return nil
 }
 
 // hasDefaultOfOtherSecret reports whether a host has a crt-list line for a default certificate that is not from secret.
@@ -100,11 +111,19 @@ func fileSuffix(content []byte) string { return "_" + model.Digest(string(conten
 func (s Served) Equal(other Served) bool {
 	a := s.orEmpty()
 	b := other.orEmpty()
-	return a.fallback.equal(b.fallback) && maps.EqualFunc(a.byHost, b.byHost, sameFiles)
+	return a.defaultCert.equal(b.defaultCert) && maps.EqualFunc(a.byHost, b.byHost, sameFiles)
 }
 
 func sameFiles(a, b []*certificateFile) bool {
-	return len(a) == len(b) && !slices.ContainsFunc(a, func(f *certificateFile) bool { return !slices.ContainsFunc(b, f.equal) })
+	if len(a) != len(b) {
+		return false
+	}
+	for _, f := range a {
+		if !slices.ContainsFunc(b, f.equal) {
+			return false
+		}
+	}
+	return true
 }
 
 func (s Served) orEmpty() servedCertificates {

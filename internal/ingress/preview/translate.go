@@ -2,8 +2,6 @@ package preview
 
 import (
 	"cmp"
-	"fmt"
-	"maps"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -15,9 +13,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
 )
-
-// settings are a part of the template's extraContext, as decoded JSON.
-type settings = map[string]any
 
 // gzipTypes is the default of ingress-nginx, without text/html.
 const gzipTypes = `application/atom+xml application/javascript application/x-javascript application/json application/rss+xml application/vnd.ms-fontobject
@@ -39,29 +34,20 @@ var validValues = map[string]*regexp.Regexp{
 // translated, because Holdfast would take its host for a public name.
 var shortServiceURL = regexp.MustCompile(`^https?://[\w-]+\.[\w-]+(:|/|$)`)
 
-// defaultsOf returns the settings that set ingress.defaults.FIELD to value.
-func defaultsOf(field string, value any) settings {
-	return settings{"ingress": settings{"defaults": settings{field: value}}}
-}
-
-func listOf(text string) (out []any) {
-	for word := range strings.FieldsSeq(strings.ReplaceAll(text, ",", " ")) {
-		out = append(out, word)
-	}
-	return out
-}
-
 // translate returns the settings that replace a key of ingress-nginx's ConfigMap, or nil if there are none.
 // data is the content of that ConfigMap, with only trimmed and valid values.
 func (in *Input) translate(data map[string]string, key string) settings {
 	value := data[key]
 	switch key {
 	case "proxy-body-size", "proxy-read-timeout", "proxy-send-timeout", "upstream-hash-by", "ssl-redirect", "force-ssl-redirect", "whitelist-source-range", "allowlist-source-range",
-		"global-auth-url", "global-auth-method", "global-auth-signin", "global-auth-signin-redirect-param", "global-auth-response-headers",
+		"global-auth-method", "global-auth-signin", "global-auth-signin-redirect-param", "global-auth-response-headers",
 		"global-auth-request-redirect", "global-auth-snippet", "global-auth-always-set-cookie":
-		if key != "global-auth-url" || !shortServiceURL.MatchString(value) {
-			return defaultsOf("annotations", settings{strings.TrimPrefix(key, "global-"): value})
+		return defaultsOf("annotations", settings{strings.TrimPrefix(key, "global-"): value})
+	case "global-auth-url":
+		if shortServiceURL.MatchString(value) {
+			return nil
 		}
+		return defaultsOf("annotations", settings{"auth-url": value})
 	case keyCustomErrors, keyDisableErrors:
 		return defaultsOf("annotations", settings{key: value})
 	case "denylist-source-range":
@@ -77,11 +63,16 @@ func (in *Input) translate(data map[string]string, key string) settings {
 		if data["global-auth-url"] != "" && !hasSourceLists {
 			return defaultsOf("exemptPaths", listOf(value))
 		}
-	case "add-headers", "proxy-set-headers", "hide-headers":
-		return in.translateHeaders(data, key)
+	case "proxy-set-headers":
+		return defaultHeaders("requestHeaders", in.headersIn(value))
+	case "add-headers":
+		return defaultHeaders("responseHeaders", in.headersIn(value))
+	case "hide-headers":
+		return defaultHeaders("responseHeaders", hiddenHeaders(value, in.headersIn(data["add-headers"])))
 	case "limit-req-status-code", "limit-conn-status-code":
 		// Holdfast has one status for both limits. If the keys differ, limit-req-status-code wins.
-		if code, _ := strconv.Atoi(value); value == cmp.Or(data["limit-req-status-code"], value) {
+		if winner := cmp.Or(data["limit-req-status-code"], value); value == winner {
+			code, _ := strconv.Atoi(value)
 			return settings{"rateLimitStatus": code}
 		}
 	case "use-gzip", "gzip-types":
@@ -125,9 +116,8 @@ func translateProxies(data map[string]string) settings {
 	networks := listOf(data["proxy-real-ip-cidr"])
 	for _, each := range networks {
 		text, _ := each.(string)
-		network, _ := netip.ParsePrefix(text)
-		if _, err := netip.ParseAddr(text); err != nil && network.Bits() <= 0 {
-			return nil // the entry is invalid, or covers all addresses
+		if !isAddressOrSubnet(text) {
+			return nil
 		}
 	}
 	trustsHeaders := isTrue(data["use-forwarded-headers"]) || isTrue(data["enable-real-ip"])
@@ -138,25 +128,29 @@ func translateProxies(data map[string]string) settings {
 	return settings{"trustedProxies": networks}
 }
 
-// translateHeaders returns default headers. The values of add-headers and proxy-set-headers name a ConfigMap with
-// headers, and that of hide-headers lists header names. A hidden header gets an empty value, which removes it, unless
-// add-headers sets it too.
-func (in *Input) translateHeaders(data map[string]string, key string) settings {
-	headers := in.headersIn(data[key])
-	if key == "hide-headers" {
-		headers = settings{}
-		added := in.headersIn(data["add-headers"])
-		for name := range strings.FieldsSeq(strings.ToLower(strings.ReplaceAll(data[key], ",", " "))) {
-			headers[name] = cmp.Or[any](added[name], "")
-		}
+// isAddressOrSubnet is false for invalid text, and for a network that covers all addresses.
+func isAddressOrSubnet(text string) bool {
+	if _, err := netip.ParseAddr(text); err == nil {
+		return true
 	}
-	switch {
-	case headers == nil:
+	network, err := netip.ParsePrefix(text)
+	return err == nil && network.Bits() > 0
+}
+
+func defaultHeaders(field string, headers settings) settings {
+	if headers == nil {
 		return nil
-	case key == "proxy-set-headers":
-		return defaultsOf("requestHeaders", headers)
 	}
-	return defaultsOf("responseHeaders", headers)
+	return defaultsOf(field, headers)
+}
+
+// hiddenHeaders gives each of the listed names an empty value, which removes the header, unless added sets it too.
+func hiddenHeaders(names string, added settings) settings {
+	headers := settings{}
+	for name := range strings.FieldsSeq(strings.ToLower(strings.ReplaceAll(names, ",", " "))) {
+		headers[name] = cmp.Or[any](added[name], "")
+	}
+	return headers
 }
 
 // headersIn returns the headers in the ConfigMap "namespace/name", or nil if it is not in the input.
@@ -182,31 +176,4 @@ func (in *Input) MissingConfigMaps() (out []model.Object) {
 		}
 	}
 	return slices.DeleteFunc(out, func(o model.Object) bool { return !parse.IsValidName(o) })
-}
-
-// merged returns a with the entries of b at any depth. It modifies neither.
-func merged(a, b settings) settings {
-	out := settings{}
-	maps.Copy(out, a)
-	for key, value := range b {
-		if inner, ok := value.(settings); ok {
-			earlier, _ := a[key].(settings)
-			value = merged(earlier, inner)
-		}
-		out[key] = value
-	}
-	return out
-}
-
-// includes reports whether have has all the values of want at any depth.
-func includes(have, want any) bool {
-	switch want := want.(type) {
-	case settings:
-		inner, _ := have.(settings)
-		return !slices.ContainsFunc(slices.Collect(maps.Keys(want)), func(key string) bool { return !includes(inner[key], want[key]) })
-	case []any:
-		list, _ := have.([]any)
-		return !slices.ContainsFunc(want, func(entry any) bool { return !slices.Contains(list, entry) })
-	}
-	return fmt.Sprint(have) == fmt.Sprint(want)
 }
