@@ -115,6 +115,9 @@ func (c *pinChecker) onChange(change fakeapi.Change) {
 	term.pins = slices.Compact(append(term.pins, c.w.pinInForce()))
 	before := term.intent
 	term.intent = next
+	if change.Name == retainedName && change.Old == nil {
+		before = fencing.Intent{} // the Lease was deleted, and its output with it
+	}
 	switch {
 	case isRollback(before, next):
 		c.w.counter.Rollbacks++
