@@ -29,6 +29,7 @@ func outcomes(f *model.Fleet, ingresses []*admit.Ingress, tls *certificates.List
 		out = append(out, problems.TakeRest(i.Origin)...)
 	}
 
+	// The remaining problems belong to objects that are not in ingresses. Sorting makes the result deterministic.
 	for _, o := range slices.SortedFunc(maps.Keys(problems), model.Object.Compare) {
 		out = append(out, problems.TakeRest(model.Origin{Object: o})...)
 	}
@@ -62,13 +63,14 @@ func appendDeclared(out []model.Outcome, i *admit.Ingress, f *model.Fleet, route
 	}
 
 	for _, entry := range i.TLS {
-		// The problems of the Secret concern all of its names.
+		// The problems of the Secret concern all of its names. They are reported once, and each name inherits their state.
 		secret := problems.Take(entry.From, model.Served)
 		if len(secret.Problems) > 0 {
 			out = append(out, secret)
 		}
 		for _, name := range entry.Names {
 			outcome := problems.Take(name.From, secret.State)
+			// A name on another namespace's host counts as taken only if a problem was reported for that name.
 			if len(outcome.Problems) > 0 && ownedByOtherNamespace(name.Host) {
 				outcome.State = model.Taken
 			}

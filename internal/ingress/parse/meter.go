@@ -39,6 +39,7 @@ var (
 // maps. The factors are estimates. FuzzCapacity in package build checks that real outputs do not exceed the sum.
 type meter struct {
 	Size
+	// pathsAndBareHosts also counts the routes of snippets.
 	pathsAndBareHosts int
 	// routeValueBytes bounds the value of a route's row, without the name of its Service.
 	routeValueBytes int

@@ -75,13 +75,18 @@ func (s *rewrite) apply(c *Claim) {
 		s.to.apply(c, s.forwardedPrefix)
 		return
 	}
+	// Only a rewrite fills in $1 to $9, so they are empty here.
 	c.Traffic.ForwardedPrefix = model.GroupReference.ReplaceAllString(s.forwardedPrefix, "")
 	if e != nil {
+		// The Service receives the path unchanged. Package protect needs its prefixes to know which paths are protected there.
 		c.Targets = forwardedPathStarts("", e.Starts)
 	}
 }
 
 // hostRedirect returns the redirect for a rule without paths. The target must be a URL.
+//
+// A URL is usually parsed into its origin, d.redirectTo, and its path and query, d.rewrite. This rule has no expression
+// to rewrite with, so the two are joined again. If d.rewrite is nil, d.redirectTo is already the whole URL.
 func (s *rewrite) hostRedirect() *model.Location {
 	d := s.to
 	if d.rewrite == nil {

@@ -107,6 +107,7 @@ func inheritsInHoldfast(i, source *networkingv1.Ingress, name string) bool {
 		return false
 	}
 	if name == "server-snippet" {
+		// Directives such as add_header do not apply to the whole host.
 		hasHeaderDirectives := strings.Contains(annotation(source, name), "_header")
 		return annotation(i, name) == "" && !hasHeaderDirectives
 	}

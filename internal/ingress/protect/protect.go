@@ -7,10 +7,11 @@
 // Suppose that one Ingress protects /admin, and another serves / from the same Service. These are the bypasses:
 //   - The protected Ingress is not served, so / gets its requests. close.go adds a closed route for /admin, and room.go
 //     limits the space for such routes. Where one route is not enough, shadows.go closes the overlapping routes.
-//   - A client sends /x/..;/admin, or a rewrite produces /admin. guard.go marks the routes on which HAProxy rejects that.
+//   - A client sends /x/..;/admin, or a rewrite produces /admin. guard.go marks the routes on which HAProxy rejects that,
+//     and rewrites.go records the paths that rewrites must not produce.
 //   - A longer regular expression, such as /(.*)(/|$), is tried first. order.go moves /admin before it.
 //
-// snippets.go, splits.go and challenges.go handle the bypasses that involve snippets, traffic splits and ACME challenges.
+// snippets.go, snippetorder.go, splits.go and challenges.go handle the bypasses that involve snippets, traffic splits and ACME challenges.
 package protect
 
 import (

@@ -59,7 +59,7 @@ func (t *Tables) Map(name string) (string, error) {
 
 type writer struct {
 	Tables
-	// values has the result of valueOf for each route that was added.
+	// values has the text of the routeValue for each route that was added.
 	values map[*model.Route]string
 	// written has the keys of the settings and the network lists, which routes share.
 	written map[string]bool
@@ -226,6 +226,8 @@ func valueOf(r *model.Route, s *settings) routeValue {
 // String returns the following text. It omits empty fields at the end, but never the first four.
 //
 //	backend|namespace|ingress|service|id|,flag,flag,|pathID|guard
+//
+// guard is the number of literal leading segments, after a + if separators must be literal too.
 func (v routeValue) String() string {
 	var flags, guard string
 	if len(v.flags) > 0 {

@@ -32,7 +32,8 @@ var pathLimits = []int{4096, 1024, 256}
 type Expression struct {
 	// Pattern is printed from the parsed source. It has no white space, and is safe to append to another pattern.
 	Pattern string
-	// Prefix starts every path that matches, if a slash is appended to the path. It is in lower case.
+	// Prefix is the common prefix of Starts, in lower case. Compare it with a path plus a final slash: /app$ matches
+	// /app, and its Prefix is /app/.
 	Prefix string
 	// Starts are literal prefixes, one of which begins every match. For /(api|web)/.*, they are /api/ and /web/,
 	// and Prefix is /.
@@ -41,9 +42,12 @@ type Expression struct {
 	// Steps bounds the work for a path of up to MaxPathBytes. If MaxPathBytes is 0, the work does not depend on the path.
 	Steps, MaxPathBytes int
 	// IsCatchAll is true for the usual ways to match everything below a prefix, such as /app(/|$)(.*).
+	// It depends only on the form of the source, so it is also true for /app$, and for /app parsed as exact.
 	IsCatchAll bool
 }
 
+// catchAllSource matches a plain prefix followed only by (/|$), ($|/), .*, .+, slashes, parentheses and question marks.
+// The anchors ^ and $ are optional.
 var catchAllSource = regexp.MustCompile(`^\^?[\w/.~(-]*(?:/\|\$\)|\$\|/\)|[()/?]|\.[*+])*\$?$`)
 
 // ParseExpression validates an expression. If exact is true, it must match the whole path.
@@ -205,6 +209,8 @@ func (p *expressionPrinter) printClass(ranges []rune) {
 	if len(ranges) > 0 && ranges[len(ranges)-1] == unicode.MaxRune {
 		p.WriteString("^")
 		// The parser stores [^a] as the ranges 0 to a-1 and a+1 to MaxRune. Turn the ranges into the gaps between them.
+		// Prepending -1 pairs the end of each range with the start of the next: (-1, 0) and (a-1, a+1). Shrinking each
+		// pair by one at both ends gives (0, -1), which is empty and skipped below, and (a, a).
 		ranges = slices.Concat([]rune{-1}, ranges[:len(ranges)-1])
 		for i := 0; i < len(ranges); i += 2 {
 			ranges[i]++

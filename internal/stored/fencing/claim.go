@@ -9,6 +9,9 @@ import (
 
 // A term uses two Leases. It takes its epoch from the leader-election Lease, and then claims the retained-state Lease,
 // which stores the intent. A legacy intent is one that HAPTIC 0.5 or 0.6 left on the leader-election Lease instead.
+//
+// A standalone term runs without leader election, so it has only the retained-state Lease. That Lease is orphaned if it
+// has neither a controller owner reference nor a holder. A claim then writes it to restore the owner.
 
 // Step is the next action required to claim the retained-state Lease.
 type Step uint8
@@ -96,6 +99,7 @@ func claimWith(retained RetainedLease, election ElectionLease, t Term) (ClaimSte
 	}
 	// Active is not carried over, because the new term has not started a recovery yet.
 	intent := Intent{UID: t.TemplateUID, Epoch: epoch, Claim: t.Claim, Holder: t.Holder}
+	// The fields that belong to an output come from last, which is the legacy intent if HAPTIC has deployed since.
 	last, _ := inheritedIntent(stored, election.LegacyIntent, t.TemplateUID)
 	intent.PlanID = last.PlanID
 	intent.Checksum = last.Checksum
@@ -106,6 +110,7 @@ func claimWith(retained RetainedLease, election ElectionLease, t Term) (ClaimSte
 	intent.RejectedCanaries = last.RejectedCanaries
 	intent.AccessTrail = last.AccessTrail
 	intent.CanaryEnded = last.CanaryEnded
+	// These two logs span outputs. HAPTIC does not write them, so taking them from a legacy intent would erase them.
 	if stored.isFor(t.TemplateUID) {
 		intent.History = stored.Intent.History
 		intent.Weakenings = stored.Intent.Weakenings

@@ -61,10 +61,12 @@ type intentWriter struct {
 // ctx is the term's context. renderCtx ends earlier, when the term is drained: a write that has begun is completed and
 // its output is deployed.
 func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, inputs fencing.Inputs, key []byte) error {
+	// The same sequence means the same output. Reuse w.current then, so that the pointers can be compared.
 	output := w.current
 	if output == nil || output.Sequence != record.Sequence {
 		output = record.Output.Prepared.WithSequence(record.Sequence)
 	}
+	// A failed write may have stored another output, so even the current one must be recorded again.
 	newOutput := w.unconfirmed || output != w.current
 	// After a change of the key, write every signed field again. The old key may have been used to forge them.
 	newKey := !bytes.Equal(key, w.key)
@@ -83,6 +85,7 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 	described.Canary = record.Canary
 	removed := w.addChangeLog(&described, record, output, changes, services)
 	err := w.term.Record(ctx, described)
+	// A write that fails, for example with a timeout, may still have stored both the output and the canary.
 	w.unconfirmed = err != nil
 	w.canaryUnconfirmed = err != nil
 	if err != nil {
@@ -114,6 +117,7 @@ func (w *intentWriter) deploy(ctx context.Context, output *fleet.Prepared) {
 // value that w.removed must have once the intent is written.
 func (w *intentWriter) addChangeLog(described *fencing.Output, record core.Record, next *fleet.Prepared, changes []render.Change, services []fencing.ChangeCause) []access.Removed {
 	described.Previous = w.last.id.Checksum
+	// An unchanged output changes no access, so the removed paths carry over.
 	difference := access.Difference{Removed: w.removed}
 	if described.Checksum != described.Previous {
 		described.Change = w.last.changeTo(record, changes, w.templateCause(record.Template))

@@ -36,6 +36,8 @@ func newPinnedDriver(t *Term, r *replica.Replica, rendering *Rendering, template
 	return d
 }
 
+// run works until driverCtx ends. ctx is the term's context. It outlasts driverCtx during a drain, so that an intent
+// write that has begun can finish.
 func (d *pinnedDriver) run(ctx, driverCtx context.Context) { d.applier.Run(ctx, driverCtx) }
 
 // OnPinRecorded tells the publisher about the output, so that the first receipt moves the pinned checkpoint's pointer

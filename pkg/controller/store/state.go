@@ -35,6 +35,7 @@ type State struct {
 
 // EqualIgnoringObjects reports whether two states have the same output, template, HTTP resources and held changes.
 // If so, the newer state need not be stored at once, because the next leader renders the same output from either.
+// It compares neither Objects nor Proven.
 func (s State) EqualIgnoringObjects(other State) bool {
 	sameHeld := slices.EqualFunc(s.Held, other.Held, func(a, b core.Held) bool {
 		sameChange := a.Key == b.Key && a.Old == b.Old && a.Hash == b.Hash
