@@ -222,8 +222,9 @@ func checkInstallAndUninstall(t *testing.T, file string, withJob bool) {
 			return err
 		})
 		fmt.Printf("install: %s serves requests %.1f s after kubectl apply\n", filepath.Base(file), time.Since(began).Seconds())
-		// A proxy may take a minute to drain.
-		kube(t, "delete", "--timeout=3m", "-f", file)
+		// A proxy may take a minute to drain. The file starts with the namespaces, so the namespace controller may
+		// delete an object before kubectl does.
+		kube(t, "delete", "--ignore-not-found", "--timeout=3m", "-f", file)
 		checkNamespaceDeletion(t)
 	})
 }
