@@ -181,9 +181,15 @@ func checkWatchOutput(t *testing.T, name, file string) {
 		t.Fatal(err)
 	}
 	defer func() { cancel(); _ = cmd.Wait() }() // always reports that kubectl was killed
+	// kubectl writes a row cell by cell, so the output can end in the middle of one.
+	completeLines := func() []string {
+		text := printed.String()
+		end := max(0, strings.LastIndex(text, "\n"))
+		return strings.Split(text[:end], "\n")
+	}
 	awaitLast := func(verdict string) {
 		eventually(t, "the last line shows "+verdict, settleTimeout, func(context.Context) error {
-			lines := strings.Split(strings.TrimSpace(printed.String()), "\n")
+			lines := completeLines()
 			if !slices.Contains(strings.Fields(lines[len(lines)-1]), verdict) {
 				return fmt.Errorf("the output is:\n%s", printed)
 			}
@@ -195,7 +201,7 @@ func checkWatchOutput(t *testing.T, name, file string) {
 	awaitLast("NotPromoted")
 	tamper(t, file, "tampered 1\n")
 	awaitLast("ContentModified")
-	lines := strings.Split(strings.TrimSpace(printed.String()), "\n")
+	lines := completeLines()
 	const emptyCells = 2 // The checkpoint is neither replaced nor pinned.
 	columns := len(strings.Fields(strings.Replace(lines[0], "STORED NAME", "STORED-NAME", 1))) - emptyCells
 	for i, line := range lines {
