@@ -17,8 +17,8 @@ const (
 	// minJudgedLife and minJudgedSamples are what a series needs to show a leak.
 	minJudgedLife    = 20 * time.Minute
 	minJudgedSamples = 20
-	// minJudgedRun is the shortest run whose leader is spared for well over minJudgedLife.
-	minJudgedRun = 50 * time.Minute
+	// minJudgedRun is the shortest run whose leader is spared for at least minJudgedLife.
+	minJudgedRun = 2 * minJudgedLife
 )
 
 // gauge is a quantity that the soak samples.

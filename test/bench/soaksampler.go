@@ -50,8 +50,6 @@ type soakSampler struct {
 	serverTransport http.RoundTripper
 	// restarts has the previous restart count of each container.
 	restarts map[string]int32
-	// lastEpochs has the last epoch in which each container was seen leading.
-	lastEpochs map[string]float64
 }
 
 func newSoakSampler(ctx context.Context, r *soakRun) (*soakSampler, error) {
@@ -66,7 +64,7 @@ func newSoakSampler(ctx context.Context, r *soakRun) (*soakSampler, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &soakSampler{soakRun: r, metadata: client, serverTransport: transport, restarts: map[string]int32{}, lastEpochs: map[string]float64{}}, nil
+	return &soakSampler{soakRun: r, metadata: client, serverTransport: transport, restarts: map[string]int32{}}, nil
 }
 
 // run takes samples until ctx is done. A missing sample is not a failure, because a pod may just be starting.
@@ -207,16 +205,14 @@ func (s *soakSampler) scrape(ctx context.Context, c *containerMemory) (string, e
 	}
 }
 
-// roleOf returns the subject of a container's samples, and the last epoch in which it led. A standby that has led
-// gets a new series, because it remembers what it served.
+// roleOf returns the subject of a container's samples, and its epoch if it is the leader.
 func (s *soakSampler) roleOf(ctx context.Context, c *containerMemory, metrics string) (subject string, epoch float64, err error) {
 	switch c.part() {
 	case partController:
 		epoch, err := sumMetric(metrics, "holdfast_controller_epoch")
 		if epoch == 0 {
-			return subjectStandby, s.lastEpochs[c.name()], err
+			return subjectStandby, 0, err
 		}
-		s.lastEpochs[c.name()] = epoch
 		return subjectLeader, epoch, nil
 	case partIssuers:
 		return subjectIssuer, 0, nil
