@@ -276,6 +276,7 @@ func (c *Cluster) list(ctx context.Context, version schema.GroupVersion, resourc
 			options.Continue = ""
 			options.Limit = 0
 			items = nil
+			budget = rawinput.NewBudget()
 			continue
 		}
 		if err == nil {
