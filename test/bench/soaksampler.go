@@ -182,9 +182,28 @@ func (s *soakSampler) sampleContainer(ctx context.Context, c *containerMemory) e
 	}
 	if matches := collectionLine.FindAllStringSubmatch(string(log), -1); len(matches) > 0 {
 		heap, _ := strconv.ParseFloat(matches[len(matches)-1][2], 64) // the group has only digits
-		write(heapGauge, heap)
+		if subject == subjectStandby {
+			instance += ", " + leadershipHistory(metrics)
+		}
+		s.journal.writeSample(heapGauge, subject, instance, heap)
 	}
 	return nil
+}
+
+// leadershipHistory says which caches a standby controller has filled. Its first term allocates the compressor and
+// remembers the served certificates, and its first render keeps the last validated output. Later terms must add nothing.
+func leadershipHistory(metrics string) string {
+	// A missing counter counts as zero.
+	renders, _ := sumMetric(metrics, "holdfast_controller_renders_total")
+	terms, _ := sumMetric(metrics, "holdfast_controller_terms_total")
+	switch {
+	case renders > 0:
+		return "has rendered"
+	case terms > 0:
+		return "has led"
+	default:
+		return "has never led"
+	}
 }
 
 // scrape returns the metrics of a container, or "" if it serves none of the Go runtime.
