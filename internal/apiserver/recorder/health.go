@@ -77,7 +77,8 @@ func (h health) observe(now time.Time, o *inventory.Observation) (changes []view
 	return changes
 }
 
-// observePin returns a record if a pin was set or removed. Even a brief pin gets one.
+// observePin returns a record if a pin was set or removed. Even a brief pin gets one. Moving the pin to another checkpoint
+// does not change the condition, so only the resulting deployment is recorded.
 func (h health) observePin(now time.Time, pin *views.Pin) []views.Change {
 	status := metav1.ConditionFalse
 	change := newChange(views.ChangeHealth, now, string(fleetstatus.ReasonAsExpected), "the pin was removed")

@@ -39,7 +39,7 @@ func isMoreOpen(a, b *Access) bool {
 func (c *comparison) compareExposure(changed map[string]bool, removed []Removed) {
 	before, after := c.exposures(changed)
 
-	// An Ingress that already has a weakening with the same result needs no second one.
+	// Report each Ingress at most once for each level to which its protection has dropped.
 	type result struct {
 		ingress model.Object
 		level   Level

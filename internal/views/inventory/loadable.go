@@ -53,6 +53,13 @@ type loadInput struct {
 
 const resolutionHint = "; this resolves once the running release has replaced all promoted checkpoints, normally after two different outputs"
 
+// alsoFitsEarlyForm reports whether a checkpoint in the form SevenLists has the same set ID in SevenListsEarly, which is
+// the case without secret files. setIDs then lists that ID only as SevenLists.
+func (p verdictSummary) alsoFitsEarlyForm() bool {
+	forms := slices.Collect(maps.Values(p.setIDs))
+	return p.form == checkpoint.SevenLists && !slices.Contains(forms, checkpoint.SevenListsEarly)
+}
+
 // loadable computes the Loadable condition. For a checkpoint that HAPTIC wrote, the first matching rule applies:
 //
 //  1. False if a promoted checkpoint is damaged or has no receipt.
@@ -67,9 +74,7 @@ func (in *loadInput) loadable(since time.Time) fleetstatus.Verdict {
 	running := checkpoint.SetIDForm(0) // the format of the running release, or zero if it is unknown
 	hasEarlyForm := slices.ContainsFunc(in.pointers, func(p verdictSummary) bool { return p.form == checkpoint.SevenListsEarly })
 	for _, p := range in.pointers {
-		// Without secret files, SevenLists and SevenListsEarly give the same set ID, which setIDs lists only as SevenLists.
-		fitsBothForms := p.form == checkpoint.SevenLists && !slices.Contains(slices.Collect(maps.Values(p.setIDs)), checkpoint.SevenListsEarly)
-		if hasEarlyForm && fitsBothForms {
+		if hasEarlyForm && p.alsoFitsEarlyForm() {
 			p.form = checkpoint.SevenListsEarly
 		}
 		if p.rejectedByHAPTIC() {

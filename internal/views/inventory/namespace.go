@@ -150,7 +150,7 @@ func (n *Namespace) MarkAll() {
 	n.markForVerification(slices.Collect(maps.Keys(n.checkpoints))...)
 }
 
-// Put adds or updates an object from a list or watch. It keeps only o.fact, the data that Read has extracted.
+// Put adds or updates an object from a list or watch. It does nothing if the fields that views depend on are unchanged.
 func (n *Namespace) Put(o *Object) {
 	if reflect.DeepEqual(o.fact, n.Previous(o.Kind, o.Name).fact) {
 		return

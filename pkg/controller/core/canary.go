@@ -115,7 +115,7 @@ func (m *Machine) onCanaryEnded(result fencing.CanaryResult) {
 
 // repeatOrRejectCanary counts an undecided canary, and rejects the template if that was its last attempt.
 func (m *Machine) repeatOrRejectCanary(ev *evaluation, result fencing.CanaryResult, why string) {
-	// Count on a copy, because earlier effects and reports share the record.
+	// Copy m.canary before changing it, because other goroutines may still read it through an earlier effect or report.
 	m.canary = new(*m.canary)
 	m.canary.Attempts++
 	if m.canary.Attempts < maxUndecidedCanaries {

@@ -62,11 +62,11 @@ type Report struct {
 	//   - A pod has rejected an output, and the other pods have not confirmed that within reportRejectionAfter.
 	//   - A change is held because its check did not finish, or because the template cannot render its endpoints.
 	Degraded *build.Failure
-	// Evaluating means that a batch is being tried. Searching is then the failure that has made the machine try
-	// its fallbacks, or nil. Those are the attempts to find a valid output when the base may be at fault; see
-	// fallback.go.
+	// Evaluating means that a batch is being tried.
 	Evaluating bool
-	Searching  *build.Failure
+	// Searching is the failure that has made the machine try a smaller batch or a fallback (see fallback.go). It is nil
+	// if nothing has failed, or if Evaluating is false.
+	Searching *build.Failure
 
 	CanaryPhase CanaryPhase
 	// Canary is the last canary of a template, or nil.

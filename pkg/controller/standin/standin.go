@@ -114,7 +114,7 @@ func (s *standIn) leadTerms(ctx context.Context) {
 		if s.template.Pin() != "" {
 			s.fleet.PodsChanged.Raise() // the last rehearsal may be about the replaced intent
 		}
-		// The delay doubles for as long as terms leave pods waiting.
+		// Back off exponentially between terms, until no pod waits for a configuration.
 		if len(s.waitingPods(ctx, nil)) == 0 {
 			delay = minDelay
 		}

@@ -39,7 +39,7 @@ const (
 	// burst.
 	maxLimiters = 4096
 	// MaxWaitingEvents bounds the queued events about tenants' objects while the API server is failing.
-	// Events about the template are bounded by their rate limiters.
+	// Events about the template are never dropped. Only their rate is limited.
 	MaxWaitingEvents = 1000
 )
 
@@ -137,11 +137,7 @@ func (w *EventWriter) Run(ctx context.Context) {
 			w.write(ctx, next)
 			continue
 		}
-		select {
-		case <-ctx.Done():
-		case <-w.wake:
-		case <-time.After(delay):
-		}
+		wakeup.Sleep(ctx, delay, w.wake)
 	}
 }
 

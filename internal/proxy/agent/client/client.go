@@ -70,7 +70,6 @@ func New(certDir string) (*Client, error) {
 			}
 			return dialer.DialContext(ctx, network, address)
 		},
-		TLSHandshakeTimeout: dialTimeout,
 		IdleConnTimeout:     idleTimeout,
 		MaxIdleConnsPerHost: 2,
 		DisableCompression:  true,
