@@ -35,7 +35,7 @@ jobs:
 
   unit:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 150 # the race detector makes pkg/controller alone take most of an hour
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:
