@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
 // annotatedYAML returns an Ingress in the namespace shop that routes a path of shop.example to the
@@ -240,7 +241,7 @@ func TestIngressLibrary_TimeoutsApplyPerIngress(t *testing.T) {
 // startReplicas starts an application that responds with the address at which it was reached.
 func startReplicas(t *testing.T, count int) (port int, endpoints []string) {
 	t.Helper()
-	port = freePort(t)
+	port = freeport.Reserve(t)
 	for i := range count {
 		host := fmt.Sprint("127.0.0.", i+1)
 		listener, err := net.Listen("tcp", net.JoinHostPort(host, fmt.Sprint(port)))

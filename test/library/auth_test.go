@@ -23,6 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/agenttest"
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -47,7 +48,7 @@ func startAuthPod(t *testing.T) *authPod {
 	t.Helper()
 	p := &authPod{t: t, edit: unchanged}
 	p.Agent = startAgent(t)
-	p.port = freePort(t)
+	p.port = freeport.Reserve(t)
 	p.startAuth()
 	return p
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/agenttest"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
@@ -41,7 +42,7 @@ func startTLSPod(t *testing.T) *tlsPod {
 	certificate, key := rendertest.KeyPair(t, "fallback")
 	return &tlsPod{
 		Agent: startAgent(t),
-		t:     t, httpPort: freePort(t), httpsPort: freePort(t),
+		t:     t, httpPort: freeport.Reserve(t), httpsPort: freeport.Reserve(t),
 		secrets: map[string]*unstructured.Unstructured{"fallback": rendertest.TLSSecret("edge", "holdfast-fallback-certificate", certificate, key)},
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -145,7 +146,7 @@ func TestDefaults_Traffic(t *testing.T) {
 
 func TestDefaults_TLS(t *testing.T) {
 	p := startAuthPod(t)
-	port := freePort(t)
+	port := freeport.Reserve(t)
 	ca, _ := certificates.NewAuthority(t, "ca").Issue("ca", nil)
 	certificate, key := rendertest.KeyPair(t, "shop.example")
 	p.edit = withDefaults(t, "annotations: {auth-tls-secret: sso/ca}, locked: [auth-tls-secret]", `"httpsPort":8443`, fmt.Sprint(`"httpsPort":`, port),

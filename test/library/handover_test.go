@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -33,8 +34,8 @@ func TestIngressLibrary_IdleConnectionsOfOldWorkerUseCurrentConfiguration(t *tes
 				t.Cleanup(app.Close)
 				objects := strings.Replace(servingYAML(portOf(t, app), "{addresses: [127.0.0.1]}"), "spec: {", "spec: {tls: [{secretName: tls}], ", 1)
 				out := renderObjects(t, objects+annotatedYAML("/admin", annotations), rendertest.TLSSecret("shop", "tls", certificate, key))
-				webPort := freePort(t)
-				securePort := fmt.Sprint(freePort(t))
+				webPort := freeport.Reserve(t)
+				securePort := fmt.Sprint(freeport.Reserve(t))
 				oldSecurePort = cmp.Or(oldSecurePort, securePort)
 				configuration := strings.NewReplacer(
 					handoverSocket, "unix@"+filepath.Join(dir, "h"), `"0.0.0.0:8443,:::8443" v6only`, "127.0.0.1:"+securePort, "dst_port 8443", "dst_port "+oldSecurePort,

@@ -15,6 +15,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/rand"
 	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
 var oauth2Proxy = flag.String("oauth2-proxy", "", "path of the oauth2-proxy to test with")
@@ -33,7 +35,7 @@ func TestIngressLibrary_SignInWithOAuth2Proxy(t *testing.T) {
 		}
 		fmt.Fprintf(w, `{"access_token": %q, "email": "ann@example.org", "groups": ["staff"]}`, token)
 	}))
-	port := freePort(t)
+	port := freeport.Reserve(t)
 	address := fmt.Sprint("127.0.0.1:", port)
 	command := exec.CommandContext(t.Context(), *oauth2Proxy, "--http-address="+address, "--provider=keycloak", "--client-id=id", "--client-secret=secret",
 		"--login-url="+provider+"/authorize", "--redeem-url="+provider+"/token", "--validate-url="+provider+"/user", "--email-domain=*",

@@ -24,6 +24,8 @@ import (
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
 var (
@@ -225,13 +227,13 @@ var realServers = map[string]func(t *testing.T) int{
 		return portOf(t, server)
 	},
 	"Node": func(t *testing.T) int {
-		port := freePort(t)
+		port := freeport.Reserve(t)
 		startServer(t, port, "node", "testdata/pathservers/server.js", strconv.Itoa(port))
 		return port
 	},
 	"Tomcat": func(t *testing.T) int {
 		const jars = "/usr/share/java/tomcat10-embed-core.jar:/usr/share/java/jakarta-annotation-api.jar"
-		port := freePort(t)
+		port := freeport.Reserve(t)
 		startServer(t, port, "java", "-XX:TieredStopAtLevel=1", "-cp", jars, "testdata/pathservers/Server.java", strconv.Itoa(port), t.TempDir())
 		return port
 	},
@@ -240,7 +242,7 @@ var realServers = map[string]func(t *testing.T) int{
 
 // startNginx runs nginx with the given directives in its server blocks, and returns its port.
 func startNginx(t *testing.T, servers ...string) int {
-	port := freePort(t)
+	port := freeport.Reserve(t)
 	directives := strings.Join(servers, fmt.Sprintf("}\nserver { listen 127.0.0.1:%d; ", port))
 	dir := t.TempDir()
 	text, err := os.ReadFile("testdata/pathservers/nginx.conf")

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/agenttest"
 	"github.com/holdfast-project/holdfast/test/framework/echo"
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
@@ -72,8 +73,8 @@ func startProtocolPod(t *testing.T, edits ...string) *protocolPod {
 	p := &protocolPod{t: t, edits: edits, certificate: rendertest.TLSSecret("edge", "tls", certificate, key)}
 	p.Agent = startAgent(t)
 	p.startApps("first")
-	p.httpPort = freePort(t)
-	p.httpsPort = freePort(t)
+	p.httpPort = freeport.Reserve(t)
+	p.httpsPort = freeport.Reserve(t)
 	p.deploy()
 	return p
 }

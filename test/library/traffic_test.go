@@ -24,6 +24,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -250,23 +251,11 @@ func TestIngressLibrary_ListensOnAllAddresses(t *testing.T) {
 	}
 }
 
-func freePort(t *testing.T) int {
-	t.Helper()
-	free, err := net.Listen("tcp", ":0") //nolint:gosec // HAProxy binds this port on all addresses
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := free.Close(); err != nil {
-		t.Fatal(err)
-	}
-	return free.Addr().(*net.TCPAddr).Port
-}
-
 // startOnTCP starts HAProxy with its HTTP frontend on a free TCP port, and returns that port
 // joined with address.
 func startOnTCP(t *testing.T, out *checkpoint.Output, configuration, address string) string {
 	t.Helper()
-	port := freePort(t)
+	port := freeport.Reserve(t)
 	startProxy(t, out, onPort(configuration, port))
 	return net.JoinHostPort(address, fmt.Sprint(port))
 }
@@ -278,7 +267,7 @@ func onPort(configuration string, port int) string {
 // If an endpoint is the proxy itself, a single looping request could use up all of its
 // connections.
 func TestIngressLibrary_BreaksRequestLoops(t *testing.T) {
-	port := freePort(t)
+	port := freeport.Reserve(t)
 	out := renderObjects(t, servingYAML(port, "{addresses: [127.0.0.1]}"))
 	startProxy(t, out.Output, onPort(string(out.Configuration), port))
 	if got := getFrom(t, "127.0.0.1", fmt.Sprint("127.0.0.1:", port), "/").status; got != http.StatusLoopDetected {

@@ -24,6 +24,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -231,7 +232,7 @@ func TestView_AgreesWithRequests(t *testing.T) {
 	protections := append(slices.Clone(accessProtections), verify, verify+";auth-tls-verify-client: optional")
 	random := rand.New(rand.NewPCG(3, 4))
 	p := startAuthPod(t)
-	securePort := freePort(t)
+	securePort := freeport.Reserve(t)
 	p.edit = replaceSetting(`"httpsPort":8443`, fmt.Sprint(`"httpsPort":`, securePort))
 	var names []string
 	for domain := range domains {

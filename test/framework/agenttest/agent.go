@@ -2,7 +2,7 @@ package agenttest
 
 import (
 	"context"
-	"net"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/server"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
 // startTimeout limits the wait for an agent to start. Only failing tests reach it.
@@ -46,7 +47,7 @@ func Start(t testing.TB, haproxy string) *Agent {
 	a := &Agent{t: t, stop: func() {}}
 	a.config = server.Config{
 		Dir: dir, PodName: "edge-0", PodUID: "uid",
-		ListenAddress: freeAddress(t), HealthAddress: "127.0.0.1:0", CertDir: certs,
+		ListenAddress: fmt.Sprint("127.0.0.1:", freeport.Reserve(t)), HealthAddress: "127.0.0.1:0", CertDir: certs,
 		Version: "agenttest", MaxOldWorkers: 16,
 	}
 	controller := filepath.Join(root, "controller")
@@ -101,14 +102,6 @@ func (a *Agent) StartAgent() {
 
 // StopAgent stops the agent without affecting its directory or HAProxy.
 func (a *Agent) StopAgent() { a.stop() }
-
-func freeAddress(t testing.TB) string {
-	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	defer listener.Close()
-	return listener.Addr().String()
-}
 
 func check(t testing.TB, err error) {
 	t.Helper()

@@ -19,6 +19,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
 // canaryPod is a pod that serves "before", with a readiness path and an HTTPS listener.
@@ -53,7 +54,7 @@ func (p *canaryPod) site(body string, edits ...string) output {
 
 // movedHTTPS returns an output whose HTTPS listener is on another port.
 func (p *canaryPod) movedHTTPS() output {
-	return p.site("after", fmt.Sprint(":", p.tlsPort()), fmt.Sprint(":", freePort(p.t)))
+	return p.site("after", fmt.Sprint(":", p.tlsPort()), fmt.Sprint(":", freeport.Reserve(p.t)))
 }
 
 // heldSite returns an output whose readiness path leads to a server that fails the probe, but only
@@ -163,7 +164,7 @@ func TestCanary_CommitsIfNoProbeRegresses(t *testing.T) {
 		if !result.OK || result.Mode != api.OutcomeReload || result.RunningPlanID != result.PlanID || p.served() != body {
 			t.Fatalf("%s: result = %+v, %+v; want a reload", body, result, result.Error)
 		}
-		p.probes = append(p.probes, api.Probe{Name: "closed", Protocol: api.ProtocolTCP, Port: int32(freePort(t))})
+		p.probes = append(p.probes, api.Probe{Name: "closed", Protocol: api.ProtocolTCP, Port: int32(freeport.Reserve(t))})
 	}
 }
 

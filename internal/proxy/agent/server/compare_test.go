@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
 // richOutput returns an output with everything that can drift: a map, an ACL, a certificate and
@@ -27,7 +28,7 @@ backend b
 
 func (p *pod) tlsPort() int {
 	if p.secondPort == 0 {
-		p.secondPort = freePort(p.t)
+		p.secondPort = freeport.Reserve(p.t)
 	}
 	return p.secondPort
 }

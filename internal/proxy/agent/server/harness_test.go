@@ -6,8 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math/rand/v2"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -15,7 +13,6 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,6 +25,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -98,7 +96,7 @@ func newStoppedPodWith(t *testing.T, prepare func(shared string)) *pod {
 	must(t, err)
 	must(t, os.Mkdir(l.Dir, 0o700))
 	prepare(l.Dir)
-	p := &pod{t: t, dir: dir, layout: l, port: freePort(t), certs: newTestCA(t), disk: &filestore.Disk{},
+	p := &pod{t: t, dir: dir, layout: l, port: freeport.Reserve(t), certs: newTestCA(t), disk: &filestore.Disk{},
 		uploadTimeout: uploadTimeout, log: &lockedBuffer{}, logs: t.Context()}
 	issueSecret(t, p.certs, filepath.Join(dir, "agent-tls"), api.AgentName)
 	issueSecret(t, p.certs, filepath.Join(dir, "controller-tls"), api.ControllerName)
@@ -178,8 +176,8 @@ func (p *pod) newServer() *Server {
 // newConfig returns the configuration for a new agent process and points the client at that agent.
 func (p *pod) newConfig() Config {
 	p.t.Helper()
-	p.agentAddr = fmt.Sprintf("127.0.0.1:%d", freePort(p.t))
-	p.healthAddr = fmt.Sprintf("127.0.0.1:%d", freePort(p.t))
+	p.agentAddr = fmt.Sprintf("127.0.0.1:%d", freeport.Reserve(p.t))
+	p.healthAddr = fmt.Sprintf("127.0.0.1:%d", freeport.Reserve(p.t))
 	var err error
 	p.client, err = client.New(filepath.Join(p.dir, "controller-tls"))
 	must(p.t, err)
@@ -314,37 +312,6 @@ func eventually(t *testing.T, what string, condition func() bool) {
 		}
 		must(t, backoff.Sleep(t.Context(), 10*time.Millisecond))
 	}
-}
-
-// nextPort starts at a random offset, so that concurrent test processes rarely collide.
-var nextPort = func() *atomic.Uint32 {
-	var start atomic.Uint32
-	start.Store(rand.Uint32N(12000))
-	return &start
-}()
-
-func freePort(t *testing.T) int {
-	t.Helper()
-	// Use ports below the ephemeral range, and each only once, so that neither an outgoing
-	// connection nor another test takes the port before it is used.
-	for range 100 {
-		port := 20000 + int(nextPort.Add(1))%12000
-		// This abstract socket reserves the port against other processes that run these tests.
-		claim, err := net.Listen("unix", fmt.Sprint("@holdfast-test-port-", port))
-		if err != nil {
-			continue
-		}
-		t.Cleanup(func() { claim.Close() })
-		// Probe by dialing. A test listener could be inherited by a concurrent fork and keep the
-		// port open.
-		conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-		if err != nil {
-			return port
-		}
-		conn.Close()
-	}
-	t.Fatal("no free port found")
-	return 0
 }
 
 // lockedBuffer is a buffer that a test can read while a process writes to it.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
 // For every PEM layout, clients must get the new certificate afterwards, or the previous one if
@@ -20,7 +21,7 @@ import (
 func TestInPlace_CertificateFileLayouts(t *testing.T) {
 	t.Parallel()
 	p := newRecordingPod(t)
-	port := freePort(t)
+	port := freeport.Reserve(t)
 	bind := p.output("tls")[api.ConfigPath] + fmt.Sprintf("    bind 127.0.0.1:%d ssl crt certs\n", port)
 	renew := plan.Operation{Kind: plan.OpCertReplace, Path: "certs/www.pem"}
 	chain := func(length int) (long string) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
 // crtListOutput returns an output whose TLS listener uses a certificate list and requests client
@@ -60,7 +61,7 @@ func (p *pod) mustServeCertificate(port int, o output, name string, from string)
 func TestInPlace_RenewsCertificateFromList(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
-	port := freePort(t)
+	port := freeport.Reserve(t)
 	const list, renewed = "certs/list.crtlist", "certs/two.example.pem"
 	start := p.crtListOutput(port, "default.example", "one.example")
 	p.mustLoad(start)

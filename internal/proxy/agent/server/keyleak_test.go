@@ -27,6 +27,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
 // keyFormat is an encoding of a private key.
@@ -183,7 +184,7 @@ func TestPrivateKeys_DoNotLeakInAnyFormat(t *testing.T) {
 	p := newRecordingPod(t)
 	var keys keyFragments
 	send := p.send
-	start := p.crtListOutput(freePort(t), "default.example", "one.example")
+	start := p.crtListOutput(freeport.Reserve(t), "default.example", "one.example")
 	for _, path := range []string{"certs/default.example.pem", "certs/one.example.pem"} {
 		keys.add(start[path][strings.Index(start[path], "-----BEGIN PRIVATE"):])
 	}
@@ -227,7 +228,7 @@ func TestPrivateKeys_DoNotLeakInAnyFormat(t *testing.T) {
 func TestPrivateKeys_DoNotLeakFromWrongFile(t *testing.T) {
 	t.Parallel()
 	p := newRecordingPod(t)
-	start := p.crtListOutput(freePort(t), "default.example", "one.example")
+	start := p.crtListOutput(freeport.Reserve(t), "default.example", "one.example")
 	p.send(start)
 	var keys keyFragments
 	for i, shape := range keyFormats()[:4] {

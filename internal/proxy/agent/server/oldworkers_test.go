@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
 // tunnels provides long-lived TCP connections through HAProxy to a test backend.
@@ -24,7 +25,7 @@ func (p *pod) tunnels() *tunnels {
 	after, err := net.Listen("tcp", "127.0.0.1:0")
 	must(p.t, err)
 	p.t.Cleanup(func() { after.Close() })
-	return &tunnels{p: p, port: freePort(p.t), backend: after}
+	return &tunnels{p: p, port: freeport.Reserve(p.t), backend: after}
 }
 
 // output returns the standard output plus a TCP listener for the tunnel.
