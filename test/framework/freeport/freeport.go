@@ -5,10 +5,12 @@
 package freeport
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
 	"sync/atomic"
+	"syscall"
 	"testing"
 )
 
@@ -30,17 +32,20 @@ func Reserve(t testing.TB) int {
 	t.Helper()
 	for range portCount {
 		port := firstPort + (offset+int(tried.Add(1)))%portCount
-		// Only one listener can have the name of an abstract socket.
-		claim, err := net.Listen("unix", fmt.Sprint("@holdfast-test-port-", port))
-		if err != nil {
+		// The abstract socket is a lock between test processes. The kernel releases it if its process dies.
+		lock, err := net.Listen("unix", fmt.Sprint("@holdfast-test-port-", port))
+		if errors.Is(err, syscall.EADDRINUSE) {
 			continue
 		}
-		t.Cleanup(func() { claim.Close() })
+		if err != nil {
+			t.Fatalf("locking port %d: %v", port, err)
+		}
+		t.Cleanup(func() { lock.Close() })
 		if !hasListener(port) {
 			return port
 		}
 	}
-	t.Fatal("no port is free")
+	t.Fatalf("all ports from %d to %d are reserved or in use", firstPort, firstPort+portCount-1)
 	return 0
 }
 

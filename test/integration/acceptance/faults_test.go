@@ -3,6 +3,7 @@
 package acceptance
 
 import (
+	"fmt"
 	"io"
 	"maps"
 	"net"
@@ -17,6 +18,7 @@ import (
 	"k8s.io/client-go/util/retry"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
 // editTemplate changes the template's spec and returns a function that restores it.
@@ -71,14 +73,7 @@ func (s *scenario) addSource(name, url string) {
 // breakSource adds a critical HTTP resource whose port is closed. repair opens the port.
 func breakSource(s *scenario) (repair func()) {
 	s.t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	address := listener.Addr().String()
-	if err := listener.Close(); err != nil {
-		s.t.Fatal(err)
-	}
+	address := fmt.Sprint("127.0.0.1:", freeport.Reserve(s.t))
 	s.addSource("unreachable", "http://"+address)
 	return func() {
 		listener, err := net.Listen("tcp", address)
