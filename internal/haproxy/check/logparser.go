@@ -139,7 +139,7 @@ var fileReference = regexp.MustCompile(`line (\d+) (?:of|in) file '([^']+)'|\[([
 // errorLocation returns the file and line that caused a failed check. An alert lists locations
 // from outermost to innermost, for example configuration line, crt-list, certificate. The last
 // file that belongs to the output is therefore the cause. isFile recognizes the auxiliary files.
-// For an alert that names no auxiliary file, the cause is the first line of the main configuration that it names.
+// If an alert lists only lines of the main configuration, the line that is listed first is the cause.
 func errorLocation(alerts []string, isFile func(path string) bool) (file string, line int) {
 	for _, alert := range alerts {
 		for _, found := range fileReference.FindAllStringSubmatch(alert, -1) {

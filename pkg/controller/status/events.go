@@ -39,7 +39,7 @@ const (
 	// burst.
 	maxLimiters = 4096
 	// MaxWaitingEvents bounds the queued events about tenants' objects while the API server is failing.
-	// Events about the template are never dropped. Only their rate is limited.
+	// Events about the template are queued even if the queue is full.
 	MaxWaitingEvents = 1000
 )
 
