@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds all binaries into a directory and reports progress. With an empty build cache this
-# compiles Kubernetes, which takes about ten minutes.
+# compiles Kubernetes, which takes up to 20 minutes on two cores.
 #
 #	hack/build.sh DIRECTORY LINKER-FLAGS
 set -euo pipefail
