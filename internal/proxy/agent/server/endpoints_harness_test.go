@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
-	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/test/framework/fakesender"
 )
 
 func serviceKey(service string) endpoints.Key {
@@ -41,70 +41,11 @@ func unusedAddresses(first, count int) (addresses []netip.AddrPort) {
 // answers is keyed by the name of a Service.
 type answers map[string]endpoints.Answer
 
-// testSender streams answers to a pod. A Service without an answer is unknown.
-type testSender struct {
-	conn stream.SenderEnd
-	// ended is closed when the stream ends.
-	ended chan struct{}
-
-	mu      sync.Mutex
-	serial  uint64
-	answers answers
-}
-
-func (p *pod) connectSender(initial answers) *testSender {
+func (p *pod) connectSender(initial answers) *fakesender.Sender {
 	p.t.Helper()
 	conn, err := p.client.Stream(p.t.Context(), p.target)
 	must(p.t, err)
-	s := &testSender{conn: conn, answers: initial, ended: make(chan struct{})}
-	s.send()
-	go func() {
-		defer close(s.ended)
-		for {
-			request, err := conn.Receive(context.Background())
-			if err != nil {
-				return
-			}
-			s.respond(request.Subscription)
-		}
-	}()
-	p.t.Cleanup(s.disconnect)
-	return s
-}
-
-func (s *testSender) disconnect() {
-	s.conn.Close()
-	<-s.ended
-}
-
-func (s *testSender) respond(subscription *stream.Subscription) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var keys []endpoints.Key
-	if subscription != nil {
-		s.serial = subscription.Serial
-		for _, topic := range subscription.Topics {
-			if topic.Resend {
-				keys = append(keys, topic.Key)
-			}
-		}
-	}
-	s.send(keys...)
-}
-
-func (s *testSender) set(service string, answer endpoints.Answer) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.answers[service] = answer
-	s.send(serviceKey(service))
-}
-
-func (s *testSender) send(keys ...endpoints.Key) {
-	update := stream.Update{Sender: "controller-0", Serial: s.serial, Progress: stream.Progress{"": {}}, Answers: map[endpoints.Key]endpoints.Answer{}}
-	for _, key := range keys {
-		update.Answers[key] = s.answers[key.Service]
-	}
-	_ = s.conn.Send(context.Background(), update) // A failure ends the stream.
+	return fakesender.Start(p.t, conn, serviceKey, initial)
 }
 
 // startApp starts an application that responds with its name.
@@ -144,7 +85,7 @@ frontend main
 }
 
 // newStreamedPod returns a pod whose backend "b" names the Service "shop", which has the application "one".
-func newStreamedPod(t *testing.T) (*pod, *testSender, output) {
+func newStreamedPod(t *testing.T) (*pod, *fakesender.Sender, output) {
 	t.Helper()
 	p := newPod(t)
 	sender := p.connectSender(answers{"shop": readyAt(startApp(t, "one"))})

@@ -33,7 +33,7 @@ func unreachableAddress(t *testing.T) netip.AddrPort {
 
 func TestEndpoints_UnreachablePodIsAvoided(t *testing.T) {
 	t.Parallel()
-	library, err := os.ReadFile("../../../../manifests/examples/ingress.yaml")
+	library, err := os.ReadFile("../../../../test/library/testdata/ingress/haproxy.cfg")
 	must(t, err)
 	logging := "ring traffic\n    format short\n    server agent uxst@%s\nlog-profile traffic\n    " +
 		regexp.MustCompile(`on http-after-res format .*`).FindString(string(library)) + "\n    on any drop\n"
@@ -62,7 +62,7 @@ func TestEndpoints_UnreachablePodIsAvoided(t *testing.T) {
 		})
 		t.Logf("avoided after %d requests", requests)
 	}
-	sender.set("shop", readyAt(startApp(t, "two"), lost))
+	sender.Set("shop", readyAt(startApp(t, "two"), lost))
 	eventually(t, "the new servers", func() bool { return hasWeight(1) && len(p.serversOf("b")) == 2 })
 	awaitAvoidance()
 	p.mustReach("two")
@@ -89,7 +89,7 @@ func TestEndpoints_ReachStoppingWorker(t *testing.T) {
 		return err != nil
 	})
 	two := startApp(t, "two")
-	sender.set("shop", readyAt(two))
+	sender.Set("shop", readyAt(two))
 	eventually(t, "the new server", func() bool {
 		servers, _ := queryCLI(t.Context(), p.layout.MasterSocket(), "@1 show servers state")
 		return strings.Contains(servers, endpoints.ServerName(two))

@@ -30,7 +30,7 @@ func TestEndpoints_ChangeOutsideTheOutput(t *testing.T) {
 	stop := p.keepRequesting()
 	// Reloads, canaries, certificate updates and drift checks hold this lock.
 	p.locked(func(*agent) {
-		sender.set("shop", two)
+		sender.Set("shop", two)
 		p.awaitServing("two")
 	})
 	stop()
@@ -57,9 +57,9 @@ func TestEndpoints_RestartsWithoutSender(t *testing.T) {
 	t.Parallel()
 	p, sender, o := newStreamedPod(t)
 	p.suspendRefills()
-	sender.set("shop", readyAt(startApp(t, "two")))
+	sender.Set("shop", readyAt(startApp(t, "two")))
 	p.awaitServing("two")
-	sender.disconnect()
+	sender.Disconnect()
 	p.restartHAProxy()
 	p.awaitServing("two")
 
@@ -100,7 +100,7 @@ func TestEndpoints_BootstrapPodWaitsForKnowledge(t *testing.T) {
 	mustWait()
 	sender := p.connectSender(answers{})
 	mustWait()
-	sender.set("shop", readyAt(startApp(t, "one")))
+	sender.Set("shop", readyAt(startApp(t, "one")))
 	eventually(t, "the answer", func() bool { return p.state(false).Endpoints.Empty == 1 })
 	p.mustLoad(o)
 	p.mustReach("one")
@@ -110,7 +110,7 @@ func TestEndpoints_InPlaceUpdatesFailNoRequest(t *testing.T) {
 	t.Parallel()
 	p, sender, _ := newStreamedPod(t)
 	two, three, four := startApp(t, "two"), startApp(t, "three"), startApp(t, "four")
-	sender.set("blog", readyAt(two, three))
+	sender.Set("blog", readyAt(two, three))
 	listed := "backend b from services\n"
 	var additions, removals []plan.Operation
 	for _, at := range []netip.AddrPort{three, four} {
@@ -160,7 +160,7 @@ func TestEndpoints_UnchangedConfigurationStaysVerifiable(t *testing.T) {
 	p, sender, o := newStreamedPod(t)
 	for i := range 8 {
 		name := fmt.Sprint("app", i)
-		sender.set("shop", readyAt(startApp(t, name)))
+		sender.Set("shop", readyAt(startApp(t, name)))
 		p.awaitServing(name)
 		next := o.with(routesMap, "all b\n"+name+" b\n")
 		if i%4 == 3 {
@@ -180,8 +180,8 @@ func TestEndpoints_ScheduledReload(t *testing.T) {
 	if result, err := p.client.Apply(t.Context(), p.target, request); err != nil || result.Mode != api.OutcomeScheduled {
 		t.Fatalf("apply = %+v, %v, want a scheduled reload", result, err)
 	}
-	sender.set("blog", readyAt(startApp(t, "blog")))
-	sender.set("shop", readyAt(startApp(t, "two")))
+	sender.Set("blog", readyAt(startApp(t, "blog")))
+	sender.Set("shop", readyAt(startApp(t, "two")))
 	p.awaitServing("two")
 	p.locked(func(a *agent) { a.runScheduledReload(t.Context(), a.journal.Scheduled) })
 	p.mustReach("blog")
@@ -191,9 +191,9 @@ func TestEndpoints_RestoreHasNewestServers(t *testing.T) {
 	t.Parallel()
 	p, sender, o := newStreamedPod(t)
 	two := readyAt(startApp(t, "two"))
-	sender.set("broken", readyAt(startAppWith(t, func(w http.ResponseWriter, r *http.Request) {
+	sender.Set("broken", readyAt(startAppWith(t, func(w http.ResponseWriter, r *http.Request) {
 		revision := p.agent.endpoints.Revision()
-		sender.set("shop", two)
+		sender.Set("shop", two)
 		for p.agent.endpoints.Revision() == revision && r.Context().Err() == nil {
 			time.Sleep(haproxy.PollStart)
 		}
@@ -226,18 +226,18 @@ func TestEndpoints_RemovedServerDrains(t *testing.T) {
 		fmt.Fprint(w, "slow")
 	}))
 	two := readyAt(startApp(t, "two"))
-	sender.set("shop", slow)
+	sender.Set("shop", slow)
 	p.awaitServing("slow")
 	hold.Store(true)
 	response := make(chan string, 1)
 	go func() { response <- p.servedNow() }()
 	eventually(t, "an open request", holding.Load)
 
-	sender.set("shop", two)
+	sender.Set("shop", two)
 	p.awaitServing("two")
-	sender.set("shop", slow)
+	sender.Set("shop", slow)
 	p.awaitServing("slow")
-	sender.set("shop", two)
+	sender.Set("shop", two)
 	p.awaitServing("two")
 	eventually(t, "a draining server", func() bool { return len(p.serversOf("b")) == 2 })
 	p.restartAgent()
@@ -258,7 +258,7 @@ func TestEndpoints_TerminatingPodKeepsItsSessions(t *testing.T) {
 	p.mustLoad(o)
 	p.waitForHandover()
 	old := startApp(t, "old")
-	sender.set("shop", readyAt(old))
+	sender.Set("shop", readyAt(old))
 	p.awaitServing("old")
 	jar, err := cookiejar.New(nil)
 	must(t, err)
@@ -273,14 +273,14 @@ func TestEndpoints_TerminatingPodKeepsItsSessions(t *testing.T) {
 
 	answer := readyAt(startApp(t, "new"))
 	answer.Terminating = []netip.AddrPort{old}
-	sender.set("shop", answer)
+	sender.Set("shop", answer)
 	p.awaitServing("new")
 	wantSession("old")
 	p.mustLoad(o.edit(t, api.ConfigPath, "maxconn 500", "maxconn 501"))
 	p.mustReach("new")
 	wantSession("old")
 
-	sender.set("shop", readyAt(answer.Ready...))
+	sender.Set("shop", readyAt(answer.Ready...))
 	eventually(t, "the move of the session", func() bool { return p.servedTo(browser) == "new" })
 }
 
@@ -290,16 +290,16 @@ func TestEndpoints_RulesSeeThatNoPodIsReady(t *testing.T) {
 	const rule = "http-request return status 200 content-type text/plain string other if { str(b/" + endpoints.NoneReadyServer + "),srv_is_up -m bool }"
 	answer := readyAt(startApp(t, "last"))
 	answer.NoneReady = true
-	sender.set("shop", answer)
+	sender.Set("shop", answer)
 	p.awaitServing("last")
 	p.mustReach("last") // An output without the rule still uses the terminating pod.
 
 	p.mustLoad(o.edit(t, api.ConfigPath, "use_backend", rule+"\n    use_backend"))
 	p.waitForHandover()
 	p.awaitServing("other")
-	sender.set("shop", readyAt(answer.Ready...))
+	sender.Set("shop", readyAt(answer.Ready...))
 	p.awaitServing("last")
-	sender.set("shop", answer)
+	sender.Set("shop", answer)
 	p.awaitServing("other")
 }
 
@@ -350,7 +350,7 @@ func TestEndpoints_ModifiedFilesDisownThePod(t *testing.T) {
 				p.startAgent()
 			}
 			if tc.refill {
-				sender.set("shop", readyAt(startApp(t, "one")))
+				sender.Set("shop", readyAt(startApp(t, "one")))
 				eventually(t, "a refill", func() bool { return !strings.Contains(p.loadedConfig(), tc.to) })
 			}
 			if phase := p.state(true).Phase; phase != api.PhaseDisowned {
@@ -376,9 +376,9 @@ func TestEndpoints_NamespaceLimitCountsEachBackend(t *testing.T) {
 			return slices.Equal(want, []int{len(p.serversOf("a")), len(p.serversOf("b")), len(p.serversOf("c"))})
 		})
 	}
-	sender.set("large", readyAt(unusedAddresses(0, 300)...))
+	sender.Set("large", readyAt(unusedAddresses(0, 300)...))
 	awaitCounts(200, 200, 2)
-	sender.set("small", readyAt(unusedAddresses(500, 102)...))
+	sender.Set("small", readyAt(unusedAddresses(500, 102)...))
 	awaitCounts(150, 150, 102)
 	eventually(t, "the report", func() bool { return slices.Equal(p.state(false).Endpoints.LimitedNamespaces, []string{"web"}) })
 	eventually(t, "the filled configuration", func() bool { return strings.Count(p.loadedConfig(), "    server ") == 402 })
@@ -392,7 +392,7 @@ func TestEndpoints_RejectedServersCauseReload(t *testing.T) {
 	p.mustLoad(o)
 	p.locked(func(a *agent) {
 		a.lastReload = time.Time{}
-		sender.set("shop", readyAt(startApp(t, "two")))
+		sender.Set("shop", readyAt(startApp(t, "two")))
 		eventually(t, "the rejection", a.endpoints.NeedsReload)
 		if p.state(false).Endpoints.UnappliedFor == 0 {
 			t.Error("the rejected change is not reported")
@@ -417,7 +417,7 @@ func TestEndpoints_StreamNeedsControllerAndPod(t *testing.T) {
 	sender := p.connectSender(answers{})
 	issueSecret(t, newTestCA(t), filepath.Join(p.dir, "agent-tls"), api.AgentName)
 	select {
-	case <-sender.ended:
+	case <-sender.Ended:
 	case <-time.After(waitLimit):
 		t.Error("the stream outlived the trust in its CA")
 	}
@@ -442,7 +442,7 @@ func TestEndpoints_ReplacedServersDoNotAccumulate(t *testing.T) {
 	p, sender, _ := newStreamedPod(t)
 	for round := range 12 {
 		addresses := unusedAddresses(round*size, size)
-		sender.set("shop", readyAt(addresses...))
+		sender.Set("shop", readyAt(addresses...))
 		eventually(t, "the first new server", func() bool {
 			servers := p.serversOf("b")
 			if len(servers) > size*3/2 {
