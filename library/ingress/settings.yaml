@@ -87,6 +87,8 @@ spec:
       # Repeat a GET or HEAD request if its pod closes the connection without a response. Every
       # request then gets 3 attempts to reach a pod instead of 11.
       retryUnanswered: false
+      # Avoid a pod that keeps failing while the other pods of its Service succeed. See docs/tasks/overload.md.
+      outlierDetection: true
       # Values for your own snippets. Any other setting that the library does not know is an error.
       custom: {}
   templateSnippets:

@@ -88,6 +88,8 @@ spec:
       # Repeat a GET or HEAD request if its pod closes the connection without a response. Every
       # request then gets 3 attempts to reach a pod instead of 11.
       retryUnanswered: false
+      # Avoid a pod that keeps failing while the other pods of its Service succeed. See docs/tasks/overload.md.
+      outlierDetection: true
       # Values for your own snippets. Any other setting that the library does not know is an error.
       custom: {}
   templateSnippets:
@@ -174,6 +176,27 @@ spec:
         http-request set-var({{ $name }}) {{ $fetch }} if { {{ $fetch }} -m reg '^[^"\\[:^print:]]*\z' }
         http-request set-var({{ $name }}) '{{ $fetch }},json,regsub(\x5c/,/,g)' unless { var({{ $name }}) -m found }
         {{- end }}
+    # Gives a request one of the proxy's slots, or sheds it. The fuller the proxy is, the fewer slots one backend may hold. The
+    # argument is the number of slots, which is also the connection limit. The examples assume 4,790. See docs/tasks/overload.md.
+    admission:
+      template: |
+        # Until a request has a slot, its response must have no body. A client that never reads the body would hold its memory.
+        # Upgrades have a share of their own, so that WebSockets do not displace the requests of their Service.
+        http-request set-var(req.upgrade) str(+upgrade) if { req.fhdr(Upgrade) -m found }
+        # No backend can exceed its share while half of the slots and half of the connections are free.
+        acl crowded str(all),table_conn_cur(requests),neg,add({{ . }}),set-var(req.free) -m int lt {{ div . 2 }}
+        acl crowded fe_conn gt {{ div . 2 }}
+        # held >= free / 8. For example, with 800 free slots, every backend may hold 100.
+        acl over_floor var(txn.backend),concat(,req.upgrade),table_conn_cur(requests),set-var(req.held),mul(8),sub(req.free) -m int ge 0
+        # held >= 7 * (free - slots / 4). For example, a single backend stops at 3,144 requests, with 1,646 slots still free.
+        acl over_share var(req.free),sub({{ div . 4 }}),mul(7),sub(req.held) -m int le 0
+        # held >= 2 * free connections. For example, beside 2,000 idle clients, an HTTP/1.1 backend stops at 1,860 requests.
+        acl over_connections fe_conn,neg,add({{ . }}),mul(2),sub(req.held) -m int le 0
+        acl holds_many var(req.held) -m int ge 64
+        acl mark_shed str(shed),set-var(txn.shed) -m found
+        http-request return status 503 hdr Connection close if crowded over_floor over_share mark_shed || holds_many over_connections mark_shed
+        http-request track-sc1 str(all) table requests
+        http-request track-sc0 var(txn.backend),concat(,req.upgrade) table requests
     # The name and attributes of HAProxy's cookie are fixed, so rules translate to and from the route's cookie.
     affinity:
       template: |
@@ -565,7 +588,7 @@ spec:
         # Expressions match the decoded path. Invalid escapes, NUL and newline stay as they are.
         acl decode_path 'var(txn.path),regsub("%(?![0-9A-F]{2}(?<!00|0A))",%25,g),url_dec,set-var(txn.subject)' -m found
         {{- include "scanPaths" . }}
-        http-request return status 414 {{ include "errorBody" (list 414 "the URL is too long") }} if has_expressions !decode_path || { var(txn.subject) -m found } !scan_paths
+        http-request return status 414 if has_expressions !decode_path || { var(txn.subject) -m found } !scan_paths
         http-request set-var(txn.route) var(txn.match),field(1,>),ltrim(=) if { var(txn.match) -m sub | }
     # rewrite-target, x-forwarded-prefix and upstream-vhost
     rewrite:
@@ -759,6 +782,13 @@ spec:
           {{- range (ingress).ErrorPages }}{{ $usable = max $usable (add (len .) 1024) }}{{ end }}
           tune.bufsize {{ add $usable $reserved }}
           tune.maxrewrite {{ $reserved }}
+          # Otherwise the kernel buffers megabytes for each peer that has stopped reading.
+          tune.notsent-lowat.client 32k
+          tune.notsent-lowat.server 32k
+          # If its client stops reading, one download from an HTTP/2 application can hold this many buffers.
+          tune.h2.be.max-concurrent-streams 10
+          # By default, HAProxy switches to other requests after 50 rules, which could be between checking a share and taking a slot.
+          tune.max-rules-at-once 1000
           # Required by normalize-uri.
           expose-experimental-directives
           {{- $versions := sortAlpha .tlsVersions }}
@@ -795,7 +825,7 @@ spec:
           server agent uxst@/var/lib/holdfast/run/traffic.sock
 
       log-profile traffic
-          on http-after-res format "%ST %ts/%rc %[request_date(ms)] %[date(0,ms)] %[var(txn.route)]"
+          on http-after-res format "%ST %ts,{{ if .outlierDetection }}%s{{ end }},%[var(txn.shed)]/%rc %[request_date(ms)] %[date(0,ms)] %[var(txn.route)]"
           on any drop
 
       log-profile access
@@ -837,6 +867,8 @@ spec:
           option idle-close-on-response
           # Otherwise the kernel holds each small chunk of an HTTP/1.1 stream back for 200 ms.
           option http-no-delay
+          # Limits how long a client can hold a connection without completing its TLS handshake.
+          timeout client-hs 10s
           # Maximum inactivity within a request or response.
           timeout client 60s
           timeout server 60s
@@ -941,7 +973,7 @@ spec:
           unique-id-format %[var(txn.request_id)]
           # Break loops. If an endpoint points back to this proxy, a single request could use up
           # all connections.
-          http-request return status 508 {{ include "errorBody" (list 508 "this request comes back again and again") }} if { req.hdr_cnt(CDN-Loop) gt 10 }
+          http-request return status 508 if { req.hdr_cnt(CDN-Loop) gt 10 }
           http-request add-header CDN-Loop holdfast
           # Remove the forwarding headers that applications trust, so that clients cannot spoof
           # them. Some applications treat _ and . as -. The pattern runs on every header name, so it
@@ -1004,8 +1036,8 @@ spec:
           acl unnamed_host var(txn.site) -m str *
           acl unnamed_host var(txn.host) -m reg '^[0-9.]+$'
           acl health_check var(txn.path) -m str {{ . }}
-          http-request return status 200 content-type text/plain string "ok\n" if health_check unnamed_host !{ stopping } !{ var(proc.terminating) -m bool }
-          http-request return status 503 content-type text/plain string "terminating\n" if health_check unnamed_host
+          http-request return status 200 if health_check unnamed_host !{ stopping } !{ var(proc.terminating) -m bool }
+          http-request return status 503 if health_check unnamed_host
       {{- end }}
           # Select the route: an exact path, then the longest prefix, then the host's default.
           http-request set-var(txn.route) var(txn.site),concat(,txn.path,),map_str({{ mapPath "exact.map" }})
@@ -1015,7 +1047,7 @@ spec:
           http-request set-var(txn.backend) var(txn.route),field(1,|)
           # If an application responded to CONNECT with 200, HAProxy would pass on further requests unchecked. WebSockets
           # over HTTP/2 count as GET.
-          http-request deny deny_status 400 if METH_CONNECT
+          http-request return status 400 if METH_CONNECT
       {{- if not (ingress).Defaults.AllowHTTP }}
           # Redirect the hosts that ask for TLS.
           acl asks_for_tls var(txn.host),map_str({{ mapPath "tls.map" }}) -m found
@@ -1031,14 +1063,7 @@ spec:
           http-request unset-var(txn.secure) if { var(txn.secure) -m found } METH_GET acme_request acme_route
           http-request redirect prefix https://%[var(txn.host)] code 308 if { var(txn.secure) -m found } !{ var(txn.route) -m sub ,allow-http, }
       {{- end }}
-          # Limit concurrent requests. Each needs a server connection, and one HTTP/2 client can
-          # send many.
-          http-request track-sc1 str(all) table requests
-          http-request return status 503 hdr Connection close {{ include "errorBody" (list 503 "too many requests") }} if { sc1_conn_cur(requests) gt {{ $clients }} }
-          # A hanging application must not use up all connections. Once 7/8 are in use, reject
-          # requests for a backend that already has half of them.
-          http-request track-sc0 var(txn.backend) table requests
-          http-request return status 503 hdr Connection close {{ include "errorBody" (list 503 "too many requests wait for this service") }} if { sc1_conn_cur(requests) gt {{ div (mul $clients 7) 8 }} } { sc0_conn_cur(requests) gt {{ div $clients 2 }} }
+          {{- include "admission" $clients | trim | nindent 4 }}
           # ACME challenges are exempt from protections, so their directory accepts only GET and HEAD, without
           # an upgrade or a body. Over HTTP/2, a body needs no header that announces it.
           acl in_acme_directory var(txn.path) -i -m beg /.well-known/acme-challenge/
@@ -1128,7 +1153,7 @@ spec:
           server http2 unix@/var/lib/holdfast/run/handover.sock send-proxy-v2 proto h2 ws h1 weight 0
 
       backend requests
-          stick-table type string len 100 size 10k expire 1m store conn_cur
+          stick-table type string len 160 size 10k expire 1m store conn_cur
 
       backend rate_limits
           stick-table type binary len 20 size 50k expire 10m nopurge store conn_cur,gpt(3)
@@ -1141,6 +1166,6 @@ spec:
       {{- /* A misspelled setting would otherwise be ignored. */}}
       {{- range $name, $_ := omit . "template" "custom" "ingress" "listenAddresses" "statusAddresses" "metricsAddresses"
           "maxHeaderBytes" "hsts" "healthPath" "retryUnanswered" "rateLimitStatus" "compressedTypes" "tlsVersions" "tlsCiphers"
-          "httpPort" "httpsPort" "trustedProxies" "proxyProtocol" "accessLog" "accessLogFormat" "maxConnections" "probeConnections" }}
+          "httpPort" "httpsPort" "trustedProxies" "proxyProtocol" "accessLog" "accessLogFormat" "maxConnections" "probeConnections" "outlierDetection" }}
       {{- fail (printf "templatingSettings.extraContext has the unknown setting %s; correct its name, or move it to extraContext.custom" $name) }}
       {{- end }}

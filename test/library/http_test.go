@@ -134,7 +134,7 @@ func TestIngressLibrary_HealthPathAndTenantsDoNotShadowEachOther(t *testing.T) {
 	objects := startApp(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "tenant") }) +
 		ingressYAML(2, "shop", "addresses", "*.0.2.1", rootToWeb+"}") + ingressYAML(2, "shop", "wildcard", "*.shop.example", rootToWeb+"}")
 	p := serveBothSchemes(t, objects, unchanged)
-	for host, want := range map[string]string{"shop.example": "tenant", "a.shop.example": "tenant", "192.0.2.1:8080": "ok\n", "[2001:db8::1]": "ok\n", "balancer": "ok\n"} {
+	for host, want := range map[string]string{"shop.example": "tenant", "a.shop.example": "tenant", "192.0.2.1:8080": "", "[2001:db8::1]": "", "balancer": ""} {
 		if got, _ := p.get(t, "http://"+host+"/holdfast-healthz"); got != want {
 			t.Errorf("%s: response = %q, want %q", host, got, want)
 		}
