@@ -75,7 +75,7 @@ func (p *meteredPod) gather() (counts map[string]int, seconds map[string]float64
 			if count := int(metric.GetCounter().GetValue()); count > 0 {
 				counts[strings.Join(labels, ",")] = count
 			}
-			seconds[strings.Join(labels, ",")] = metric.GetHistogram().GetSampleSum()
+			seconds[strings.Join(labels, ",")] += metric.GetHistogram().GetSampleSum()
 		}
 	}
 	return counts, seconds

@@ -66,19 +66,23 @@ spec:
         command: [holdfast-agent, init]
         args: [--dir=/var/lib/holdfast]
         env: &env
-        - name: POD_NAME
+        - &name
+          name: POD_NAME
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
-        - name: POD_NAMESPACE
+        - &namespace
+          name: POD_NAMESPACE
           valueFrom:
             fieldRef:
               fieldPath: metadata.namespace
-        - name: POD_UID
+        - &uid
+          name: POD_UID
           valueFrom:
             fieldRef:
               fieldPath: metadata.uid
-        - name: POD_IP
+        - &ip
+          name: POD_IP
           valueFrom:
             fieldRef:
               fieldPath: status.podIP
@@ -165,7 +169,18 @@ spec:
         - --tls-dir=/etc/holdfast/tls
         # The number of old workers that fit into HAProxy's memory limit.
         - --max-old-workers=8
-        env: *env
+        env:
+        # The agent ends stalled streams before HAProxy reaches this limit.
+        - name: HAPROXY_MEMORY_LIMIT
+          valueFrom:
+            resourceFieldRef:
+              containerName: haproxy
+              resource: limits.memory
+              divisor: "1"
+        - *name
+        - *namespace
+        - *uid
+        - *ip
         ports:
         - name: agent
           containerPort: 9444

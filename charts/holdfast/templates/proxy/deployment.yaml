@@ -5,6 +5,11 @@
 {{- if include "holdfast.localMetrics" . }}
 {{- $agentArgs = append $agentArgs "--health-listen=127.0.0.1:9445" }}
 {{- end }}
+{{- $agentEnv := list }}
+{{- if dig "limits" "memory" "" ($v.resources | default dict) }}
+{{- $limit := dict "containerName" "haproxy" "resource" "limits.memory" "divisor" "1" }}
+{{- $agentEnv = list (dict "name" "HAPROXY_MEMORY_LIMIT" "valueFrom" (dict "resourceFieldRef" $limit)) }}
+{{- end }}
 {{- /* After "helm upgrade --reuse-values" from an older chart, proxy.auth is missing. */}}
 {{- $auth := merge (dict "image" $v.agent.image) (deepCopy ($v.auth | default (pick $v.agent "resources" "containerSecurityContext"))) }}
 {{- $podContext := $v.podSecurityContext | default dict }}
@@ -86,7 +91,7 @@ automountServiceAccountToken: false
         {{- with $v.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
       - name: agent
         command: [holdfast-agent, run]
-        {{- include "holdfast.container" (dict "root" $ "image" "agent" "values" $v.agent "args" $agentArgs "fields" $fields) | nindent 8 }}
+        {{- include "holdfast.container" (dict "root" $ "image" "agent" "values" $v.agent "args" $agentArgs "env" $agentEnv "fields" $fields) | nindent 8 }}
         ports:
         - {name: agent, containerPort: 9444}
         - {name: health, containerPort: 9445}

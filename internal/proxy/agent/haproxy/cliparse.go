@@ -139,6 +139,8 @@ type WorkerInfo struct {
 	Description string
 	FullVersion string
 	Connections int64
+	// PoolBytes is the memory that the worker uses for buffers, streams and connections.
+	PoolBytes int64
 	// Stopping is nonzero once the worker has stopped accepting new connections.
 	Stopping int64
 	// Listeners counts the open listeners. UnstoppableJobs is the number of those that connect to the master, which
@@ -150,7 +152,7 @@ func parseInfo(response string) (WorkerInfo, error) {
 	var info WorkerInfo
 	numbers := map[string]*int64{
 		"Pid": &info.PID, "Start_time_sec": &info.StartTime, "CurrConns": &info.Connections, "Stopping": &info.Stopping,
-		"Listeners": &info.Listeners, "Unstoppable Jobs": &info.UnstoppableJobs,
+		"Listeners": &info.Listeners, "Unstoppable Jobs": &info.UnstoppableJobs, "PoolUsed_bytes": &info.PoolBytes,
 	}
 	for line := range strings.SplitSeq(response, "\n") {
 		key, value, ok := strings.Cut(line, ": ")

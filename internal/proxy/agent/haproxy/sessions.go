@@ -16,8 +16,10 @@ import (
 type Session struct {
 	// ID is a memory address, which HAProxy reuses. Epoch tells such sessions apart, because every
 	// "show sess" increments it.
-	ID, Epoch string
-	Backend   string
+	ID, Epoch       string
+	Backend, Server string
+	// Blocked means that HAProxy waits for the server to read more of the request.
+	Blocked bool
 	// Routing is true until HAProxy has run the request's rules and chosen a server.
 	Routing bool
 }
@@ -28,7 +30,7 @@ var sessionID = regexp.MustCompile(`^0x[0-9a-f]+$`)
 // ParseSessions parses a "show sess" response. It omits HAProxy's internal sessions and those of
 // the CLI, which include the agent's own.
 //
-//	0x7f3a5c02e000: proto=tcpv4 src=192.0.2.7:51234 fe=http be=shop srv=<none> ts=00 epoch=0x2 ...
+//	0x7f3a5c02e000: proto=tcpv4 src=192.0.2.7:51234 fe=http be=shop srv=<none> ts=00 epoch=0x2 ... scb=[8,1h,fd=9,rex=,wex=59s] ...
 func ParseSessions(response io.Reader) ([]Session, error) {
 	var sessions []Session
 	scanner := bufio.NewScanner(response)
@@ -40,7 +42,12 @@ func ParseSessions(response io.Reader) ([]Session, error) {
 			return value
 		}
 		if frontend := field(" fe="); sessionID.MatchString(id) && frontend != "GLOBAL" && frontend != "" {
-			sessions = append(sessions, Session{ID: id, Epoch: field(" epoch="), Backend: field(" be="), Routing: field(" srv=") == "<none>"})
+			_, writeTimeout, _ := strings.Cut(strings.TrimSuffix(field(" scb="), "]"), ",wex=")
+			server := field(" srv=")
+			sessions = append(sessions, Session{
+				ID: id, Epoch: field(" epoch="), Backend: field(" be="), Server: server,
+				Blocked: writeTimeout != "", Routing: server == "<none>",
+			})
 		}
 	}
 	return sessions, scanner.Err()

@@ -1,12 +1,16 @@
 package server
 
 import (
+	"context"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/streamed"
 )
 
 // metrics holds the agent's Prometheus metrics.
@@ -74,4 +78,25 @@ func registerEndpointsStatus(reg prometheus.Registerer, status func() endpoints.
 		Namespace: "holdfast", Subsystem: "agent", Name: "endpoints_unreadable_namespaces",
 		Help: "Number of namespaces whose endpoints the pod's sender cannot read, counted up to 10. Their backends keep their servers.",
 	}, func() float64 { return float64(len(status().UnknownNamespaces)) })
+}
+
+func registerOverloadGauges(reg prometheus.Registerer, client *haproxy.Client, updater *streamed.Updater) {
+	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{
+		Namespace: "holdfast", Subsystem: "agent", Name: "request_slots_used",
+		Help: "Number of requests and upgraded connections that HAProxy's current worker has admitted and not finished, or -1 if that cannot be read.",
+	}, func() float64 {
+		used, err := client.UsedSlots(context.Background())
+		if err != nil {
+			return -1
+		}
+		return float64(used)
+	})
+	avoided := prometheus.NewDesc("holdfast_agent_avoided_pods",
+		"Number of Ready pods that get no new sessions because their connections or requests fail. A Service without such pods has no series.",
+		[]string{"ingress_namespace", "ingress_service"}, nil)
+	reg.MustRegister(prometheus.CollectorFunc(func(metrics chan<- prometheus.Metric) {
+		for service, count := range updater.Avoided() {
+			metrics <- prometheus.MustNewConstMetric(avoided, prometheus.GaugeValue, float64(count), service.Namespace, service.Name)
+		}
+	}))
 }

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"strconv"
 	"sync"
 	"time"
 
@@ -24,6 +25,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/memoryguard"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/mtls"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/traffic"
 	"github.com/holdfast-project/holdfast/internal/util/probes"
@@ -49,8 +51,9 @@ type Config struct {
 	CertDir       string
 	PreviousTrust time.Duration
 
-	MinReloadInterval time.Duration
-	MaxOldWorkers     int
+	MinReloadInterval  time.Duration
+	MaxOldWorkers      int
+	HAProxyMemoryLimit int64
 
 	// Version is the agent version reported in the state.
 	Version string
@@ -72,6 +75,9 @@ func (c *Config) AddFlags(flags *pflag.FlagSet, env func(string) string) {
 	flags.DurationVar(&c.MinReloadInterval, "min-reload-interval", defaultInterval, "minimum time between reloads, at most 1m; an earlier reload is deferred until the interval has passed")
 	flags.IntVar(&c.MaxOldWorkers, "max-old-workers", defaultMaxOldWorkers,
 		"maximum number of old HAProxy workers; at the limit, one old worker's connections are closed before the next reload")
+	memoryLimit, _ := strconv.ParseInt(env("HAPROXY_MEMORY_LIMIT"), 10, 64) // The downward API writes a number, or the variable is unset.
+	flags.Int64Var(&c.HAProxyMemoryLimit, "haproxy-memory-limit", memoryLimit,
+		"memory limit of HAProxy's container in bytes; the agent ends stalled HTTP/2 streams to stay below it, unless it is 0 (default from $HAPROXY_MEMORY_LIMIT)")
 }
 
 func (c *Config) validate() error {
@@ -84,6 +90,8 @@ func (c *Config) validate() error {
 		return fmt.Errorf("minimum reload interval %s must be between 0 and %s", c.MinReloadInterval, api.MaxReloadInterval)
 	case c.MaxOldWorkers < 1 || c.MaxOldWorkers > maxOldWorkersLimit:
 		return fmt.Errorf("maximum number of old workers %d must be between 1 and %d", c.MaxOldWorkers, maxOldWorkersLimit)
+	case c.HAProxyMemoryLimit < 0:
+		return fmt.Errorf("HAProxy's memory limit %d must not be negative", c.HAProxyMemoryLimit)
 	case c.Registry == nil:
 		return errors.New("metrics registry is required")
 	}
@@ -113,6 +121,7 @@ type Server struct {
 	agent         *agent
 	certs         *mtls.Files
 	traffic       *traffic.Metrics
+	memory        *memoryguard.Guard
 	uploads       *semaphore.Weighted
 	uploadTimeout time.Duration
 	// stopping is closed when Run begins to shut down.
@@ -134,8 +143,11 @@ func New(config Config) (*Server, error) {
 		return nil, err
 	}
 	certs.RegisterExpiryMetric(config.Registry, "agent")
+	a := newAgent(config, l, &filestore.Disk{})
+	registerOverloadGauges(config.Registry, a.haproxy, a.endpoints)
 	return &Server{
-		agent: newAgent(config, l, &filestore.Disk{}), certs: certs, traffic: traffic.NewMetrics(config.Registry),
+		agent: a, certs: certs, traffic: traffic.NewMetrics(config.Registry),
+		memory:  memoryguard.New(a.haproxy, config.HAProxyMemoryLimit, config.Registry),
 		uploads: semaphore.NewWeighted(filestore.MaxUploads), uploadTimeout: uploadTimeout,
 	}, nil
 }
@@ -178,7 +190,11 @@ func (s *Server) Run(ctx context.Context) error {
 		s.agent.endpoints.Run(ctx)
 		return nil
 	})
-	s.traffic.OnRetry = s.agent.endpoints.NoteRetry
+	group.Go(func() error {
+		s.memory.Run(ctx)
+		return nil
+	})
+	s.traffic.OnOutcomes = s.agent.endpoints.NoteOutcomes
 	group.Go(func() error { return s.traffic.Receive(ctx, s.agent.layout.Run()) })
 	group.Go(func() error {
 		s.traffic.PruneDeleted(ctx, os.DirFS(s.agent.layout.Current()))

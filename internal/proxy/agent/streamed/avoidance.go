@@ -8,28 +8,32 @@ import (
 	"strings"
 	"time"
 
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/traffic"
 )
 
 // Kubernetes lists the pods of a lost node as Ready for most of a minute. HAProxy's "observe layer4" would avoid them,
 // but it also marks the last server down. The Updater therefore reads HAProxy's counters of failed connection attempts,
 // and lowers weights itself:
 //
-//  1. The traffic metrics see a retried request (NoteRetry), which queues its backend (suspect).
+//  1. The traffic metrics see a retried request (NoteOutcomes), which queues its backend (observe).
 //  2. When the Updater next processes the backend, it reads the counters and finds the servers that keep failing (count).
 //  3. Those get the weight 0 (apply), until avoidTime has passed (expire).
+//
+// Servers that accept connections but fail the requests are avoided in the same way. See outliers.
 const (
 	// maxFailures is the number of failed attempts after which a server gets no new sessions for avoidTime.
 	maxFailures = 3
 	avoidTime   = 10 * time.Second
 	// countInterval is the minimum time between two reads of a backend's counters.
 	countInterval = 250 * time.Millisecond
-	// maxRetried limits the queued reports of NoteRetry. Dropping further ones is safe, because a server that keeps
+	// maxOutcomeBatches limits the queue of NoteOutcomes. Dropping further batches is safe, because a server that keeps
 	// failing is reported again.
-	maxRetried = 256
+	maxOutcomeBatches = 128
 )
 
 // avoidance decides which of a backend's servers are avoided.
@@ -37,9 +41,11 @@ type avoidance struct {
 	// suspected means that the Updater reads the counters when it next processes the backend.
 	suspected bool
 	countedAt time.Time
-	// counted has each server's total failures when it was last avoided. until says when each avoided server returns.
+	// counted has each server's total failures when it was last avoided. until says when each unreachable server returns.
 	counted map[netip.AddrPort]int
 	until   map[netip.AddrPort]time.Time
+
+	outliers outliers
 }
 
 // count starts avoiding each server that has maxFailures new failures, and reports whether there was one. failures has
@@ -62,28 +68,50 @@ func (a *avoidance) count(ready []netip.AddrPort, failures map[string]int, now t
 	if len(until) == len(ready) {
 		clear(until) // All servers fail, so avoid none. Otherwise the first to return would get all requests.
 	}
-	*a = avoidance{countedAt: now, counted: counted, until: until}
+	*a = avoidance{countedAt: now, counted: counted, until: until, outliers: a.outliers}
 	return reached
 }
 
 // expire reports whether an avoidance has ended.
 func (a *avoidance) expire(now time.Time) bool {
-	before := len(a.until)
+	before := a.len()
 	maps.DeleteFunc(a.until, func(_ netip.AddrPort, end time.Time) bool { return !now.Before(end) })
-	return len(a.until) < before
+	maps.DeleteFunc(a.outliers.until, func(_ string, end time.Time) bool { return !now.Before(end) })
+	return a.len() < before
 }
 
-// apply treats the avoided addresses like terminating ones, unless no ready address would remain. It avoids at most half of
-// them, rounded up, so that an overloaded application does not lose one server after another.
+func (a *avoidance) len() int { return len(a.until) + len(a.outliers.until) }
+
+// avoided returns the ready servers that get no new sessions. An overloaded application must not lose one server after
+// another, so unreachable servers make up at most half, rounded up, and outliers are added only up to half, rounded down.
+// For example, among three pods, it avoids two unreachable ones, or one outlier if none is unreachable.
+func (a *avoidance) avoided(ready []netip.AddrPort) map[netip.AddrPort]bool {
+	if a.len() == 0 || len(ready) < 2 {
+		return nil
+	}
+	avoided := map[netip.AddrPort]bool{}
+	for _, at := range ready {
+		if _, isUnreachable := a.until[at]; isUnreachable && len(avoided) < (len(ready)+1)/2 {
+			avoided[at] = true
+		}
+	}
+	for _, at := range ready {
+		if _, isOutlier := a.outliers.until[endpoints.ServerName(at)]; isOutlier && len(avoided) < len(ready)/2 {
+			avoided[at] = true
+		}
+	}
+	return avoided
+}
+
+// apply treats the avoided addresses like terminating ones, unless no ready address would remain.
 func (a *avoidance) apply(answer endpoints.Answer) endpoints.Answer {
-	if len(a.until) == 0 {
+	avoided := a.avoided(answer.Ready)
+	if len(avoided) == 0 {
 		return answer
 	}
 	result := endpoints.Answer{State: answer.State, NoneReady: answer.NoneReady, Terminating: slices.Clone(answer.Terminating)}
-	allowed := (len(answer.Ready) + 1) / 2
 	for _, at := range answer.Ready {
-		if _, avoided := a.until[at]; avoided && allowed > 0 {
-			allowed--
+		if avoided[at] {
 			result.Terminating = append(result.Terminating, at)
 		} else {
 			result.Ready = append(result.Ready, at)
@@ -95,26 +123,53 @@ func (a *avoidance) apply(answer endpoints.Answer) endpoints.Answer {
 	return result
 }
 
-// NoteRetry reports that a request to a backend needed more than one attempt. It never blocks.
-func (u *Updater) NoteRetry(backend string) {
+// NoteOutcomes reports how requests have ended, in order. It keeps the slice, and never blocks.
+func (u *Updater) NoteOutcomes(outcomes []traffic.Outcome) {
 	select {
-	case u.retried <- strings.Clone(backend):
+	case u.outcomes <- outcomes:
 	default:
 	}
 }
 
-// suspect queues a read of a backend's counters, and reports whether it did. It skips a backend that has no second
-// ready server to use instead, or whose counters were read within countInterval.
-func (u *Updater) suspect(name string) bool {
+// Avoided returns the number of avoided pods of each Service that has any. The caller must not modify the map.
+func (u *Updater) Avoided() map[types.NamespacedName]int { return u.report.Load().avoided }
+
+// observe queues the backends that have a new outlier, or whose counters must be read. It reports whether there are any.
+func (u *Updater) observe(ctx context.Context, outcomes []traffic.Outcome) (queued bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	b := u.worker.byName[name]
-	if b == nil || len(b.want.Ready) < 2 || time.Since(b.avoidance.countedAt) < countInterval {
-		return false
+	now := time.Now()
+	for _, outcome := range outcomes {
+		b := u.worker.byName[outcome.Backend]
+		if b == nil || len(b.want.Ready) < 2 {
+			continue // There is no other server to use instead.
+		}
+		if outcome.Retried && now.Sub(b.avoidance.countedAt) >= countInterval {
+			b.avoidance.suspected = true
+			u.worker.queue.push(b)
+			queued = true
+		}
+		// With a hash, one failing key would move from pod to pod, and take the other keys of each pod along.
+		detectsOutliers := IsServerName(outcome.Server) && !strings.Contains(b.reference.Settings, "hash-key")
+		if detectsOutliers && b.avoidance.outliers.observe(outcome, len(b.want.Ready), now) {
+			klog.FromContext(ctx).Info("Avoiding a server whose requests fail", "backend", b.name, "server", outcome.Server)
+			u.worker.markChanged(b)
+			queued = true
+		}
 	}
-	b.avoidance.suspected = true
-	u.worker.queue.push(b)
-	return true
+	return queued
+}
+
+// avoidedPods counts the avoided pods by Service. If a Service has several backends, the highest count applies.
+func (w *worker) avoidedPods() map[types.NamespacedName]int {
+	counts := map[types.NamespacedName]int{}
+	for _, b := range w.byName {
+		if count := len(b.avoidance.avoided(b.want.Ready)); count > 0 {
+			service := types.NamespacedName{Namespace: b.reference.Namespace, Name: b.reference.Service}
+			counts[service] = max(counts[service], count)
+		}
+	}
+	return counts
 }
 
 func (w *worker) countFailures(ctx context.Context, conn *haproxy.Conn, b *backend) error {

@@ -38,8 +38,8 @@ func (u *Updater) Run(ctx context.Context) {
 		case <-ticker.C:
 			u.tick(ctx)
 		case <-u.follower.Changed():
-		case backend := <-u.retried: // HAProxy has retried a request, so one of the backend's servers may be unreachable
-			if !u.suspect(backend) {
+		case outcomes := <-u.outcomes:
+			if !u.observe(ctx, outcomes) {
 				continue
 			}
 		case <-u.wake:
@@ -172,5 +172,6 @@ func (u *Updater) tick(ctx context.Context) {
 	u.worker.queueDue(now)
 	next := *u.report.Load()
 	next.limited = u.worker.limitedNamespaces()
+	next.avoided = u.worker.avoidedPods()
 	u.report.Store(&next)
 }

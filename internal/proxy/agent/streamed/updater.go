@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
@@ -25,6 +26,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/endpointfiles"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/traffic"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
@@ -51,7 +53,7 @@ type Updater struct {
 	config   Config
 	follower *follower.Follower
 	wake     wakeup.Signal
-	retried  chan string // the backend names passed to NoteRetry
+	outcomes chan []traffic.Outcome // from NoteOutcomes
 	report   atomic.Pointer[report]
 	revision atomic.Uint64
 
@@ -78,13 +80,14 @@ type report struct {
 	needsReload                  bool
 	// limited names the namespaces that exceed their limit on servers.
 	limited []string
+	avoided map[types.NamespacedName]int
 }
 
 // New returns an Updater with the stored endpoint state. It does nothing until Track is called.
 func New(config Config) *Updater {
 	stored, confirmedAt := config.Files.Load()
 	u := &Updater{
-		config: config, wake: wakeup.New(), retried: make(chan string, maxRetried),
+		config: config, wake: wakeup.New(), outcomes: make(chan []traffic.Outcome, maxOutcomeBatches),
 		lines: map[string]serverLines{}, answers: stored, unsaved: map[endpoints.Key]bool{}, progress: make(chan struct{}),
 	}
 	u.worker = newWorker(&u.config, haproxy.WorkerInfo{})

@@ -160,6 +160,7 @@ func (w *worker) reconcile(ctx context.Context, conn *haproxy.Conn, b *backend) 
 		return err
 	}
 	b.exists = true
+	b.avoidance.outliers.retain(b.want.Ready)
 	if err := w.countFailures(ctx, conn, b); err != nil {
 		return err
 	}

@@ -40,12 +40,28 @@ type response struct {
 	owner   owner
 	class   int
 	latency time.Duration
-	// retriedBackend is the route's backend if the request needed more than one attempt.
-	retriedBackend string
+	// shed means that HAProxy refused the request because its backend held too many others.
+	shed    bool
+	outcome Outcome
 }
 
-// parseResponse reads "STATUS STATE/RETRIES BEGAN NOW ROUTE". STATE is HAProxy's termination state, and the
-// times are in milliseconds. ok is false for interim responses and for HAProxy's other messages.
+// Outcome says how a backend's server handled one request. Its strings point into a batch of lines, so clone them to keep them.
+type Outcome struct {
+	// Server is empty if HAProxy chose none, or if the template does not log it.
+	Backend, Server string
+	Began           time.Time
+	// Failed is true for a 5xx response, including HAProxy's own, and if the client left before the response.
+	Failed bool
+	// Retried means that the request needed more than one attempt. Server had the last one.
+	Retried bool
+}
+
+// parseResponse reads "STATUS STATE,SERVER,SHED/RETRIES BEGAN NOW ROUTE". STATE is HAProxy's termination state, and the
+// times are in milliseconds. The rest of STATE's field is optional. ok is false for interim responses and for HAProxy's
+// other messages.
+//
+//	200 --,srv-10-0-0-5-80,-/0 1767225600000 1767225600012 shop_web_80|shop|site|web
+//	503 LR,<NOSRV>,shed/0 1767225600000 1767225600000 shop_web_80|shop|site|web
 func parseResponse(line string) (r response, ok bool) {
 	if len(line) > maxLineBytes || !utf8.ValidString(line) {
 		return response{}, false
@@ -72,8 +88,17 @@ func parseResponse(line string) (r response, ok bool) {
 		r.class = status / 100
 	}
 	route := rows.ReadRoute(line)
-	if _, retries, _ := strings.Cut(fields[1], "/"); retries != "" && retries != "0" {
-		r.retriedBackend = route.Backend
+	details, retries, _ := strings.Cut(fields[1], "/")
+	_, details, _ = strings.Cut(details, ",")
+	server, mark, _ := strings.Cut(details, ",")
+	r.shed = mark == "shed"
+	r.outcome = Outcome{
+		Backend: route.Backend, Began: time.UnixMilli(began),
+		Failed:  r.class == classAborted || r.class == classServerError,
+		Retried: retries != "" && retries != "0",
+	}
+	if server != "<NOSRV>" {
+		r.outcome.Server = server
 	}
 	r.owner = ownerOf(route)
 	r.latency = max(time.Duration(now-began)*time.Millisecond, 0) // The clock can be set back.

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// Limits on the number of owners (combinations of namespace, Ingress and Service), each of which has up to 19 series.
+// Limits on the number of owners (combinations of namespace, Ingress and Service), each of which has up to 20 series.
 const (
 	// maxPerNamespace keeps one namespace from using up maxNamed.
 	maxPerNamespace = 500
@@ -23,10 +23,11 @@ const other = "_other"
 
 // Metrics aggregates the responses of all HAProxy workers of a pod.
 type Metrics struct {
-	// OnRetry, if set before Receive, is called for each request that needed more than one attempt. It must not block.
-	OnRetry func(backend string)
+	// OnOutcomes, if set before Receive, gets the outcomes of each batch of lines. It may keep the slice, and must not block.
+	OnOutcomes func([]Outcome)
 
 	requests *prometheus.CounterVec
+	shed     *prometheus.CounterVec
 	latency  *prometheus.HistogramVec
 	dropped  prometheus.Counter
 
@@ -38,6 +39,7 @@ type Metrics struct {
 // series has the metrics of one owner.
 type series struct {
 	requests [len(statusClasses)]prometheus.Counter
+	shed     prometheus.Counter
 	latency  prometheus.Observer
 	// used is true if there was a response since the last call of prune.
 	used bool
@@ -52,6 +54,10 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Namespace: "holdfast", Subsystem: "agent", Name: "ingress_requests_total",
 			Help: "Number of responses, including HAProxy's own, by status class: 1xx to 5xx, or aborted if the client left before the response.",
 		}, []string{"ingress_namespace", "ingress", "ingress_service", "status_class"}),
+		shed: in.NewCounterVec(prometheus.CounterOpts{
+			Namespace: "holdfast", Subsystem: "agent", Name: "ingress_shed_requests_total",
+			Help: "Number of requests that got 503 because their Service already held its share of the proxy's request slots or connections.",
+		}, []string{"ingress_namespace", "ingress", "ingress_service"}),
 		latency: in.NewHistogramVec(prometheus.HistogramOpts{
 			Namespace: "holdfast", Subsystem: "agent", Name: "ingress_latency_seconds",
 			Help:    "Time from the first byte of a request to the headers of its response.",
@@ -70,20 +76,25 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 func (m *Metrics) record(lines string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	var outcomes []Outcome
 	for line := range strings.Lines(lines) {
 		line = strings.TrimSuffix(line, "\n")
-		if r, ok := parseResponse(line); ok {
-			m.observe(r)
-		} else {
+		r, ok := parseResponse(line)
+		if !ok {
 			m.dropped.Add(float64(parseDropped(line)))
+			continue
 		}
+		m.observe(r)
+		if r.outcome.Server != "" || r.outcome.Retried {
+			outcomes = append(outcomes, r.outcome)
+		}
+	}
+	if len(outcomes) > 0 && m.OnOutcomes != nil {
+		m.OnOutcomes(outcomes)
 	}
 }
 
 func (m *Metrics) observe(r response) {
-	if r.retriedBackend != "" && m.OnRetry != nil {
-		m.OnRetry(r.retriedBackend)
-	}
 	o := m.withinLimits(r.owner)
 	s := m.owners[o]
 	if s == nil || s.requests[r.class] == nil {
@@ -95,6 +106,9 @@ func (m *Metrics) observe(r response) {
 		s.requests[r.class] = m.requests.WithLabelValues(o.namespace, o.ingress, o.service, statusClasses[r.class])
 	}
 	s.requests[r.class].Inc()
+	if r.shed {
+		s.shed.Inc()
+	}
 	s.latency.Observe(r.latency.Seconds())
 	s.used = true
 }
@@ -114,7 +128,8 @@ func (m *Metrics) withinLimits(o owner) owner {
 
 func (m *Metrics) add(o owner) *series {
 	s := &series{latency: m.latency.WithLabelValues(o.namespace, o.ingress, o.service)}
-	// Export this series as zero from the start. Otherwise rate() would miss the first errors.
+	// Export these series as zero from the start. Otherwise rate() would miss the first errors.
+	s.shed = m.shed.WithLabelValues(o.namespace, o.ingress, o.service)
 	m.requests.WithLabelValues(o.namespace, o.ingress, o.service, statusClasses[classServerError])
 	m.owners[o] = s
 	m.perNamespace[o.namespace]++
@@ -134,6 +149,7 @@ func (m *Metrics) prune(routed map[owner]bool) {
 		for _, class := range statusClasses {
 			m.requests.DeleteLabelValues(o.namespace, o.ingress, o.service, class)
 		}
+		m.shed.DeleteLabelValues(o.namespace, o.ingress, o.service)
 		m.latency.DeleteLabelValues(o.namespace, o.ingress, o.service)
 		delete(m.owners, o)
 		m.perNamespace[o.namespace]--

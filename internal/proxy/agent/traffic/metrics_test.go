@@ -71,6 +71,29 @@ func TestMetrics_CountLinesThatArriveInPieces(t *testing.T) {
 	})
 }
 
+func TestMetrics_ReportOutcomesAndShedRequests(t *testing.T) {
+	registry := prometheus.NewRegistry()
+	m := NewMetrics(registry)
+	var got []Outcome
+	m.OnOutcomes = func(outcomes []Outcome) { got = append(got, outcomes...) }
+	for _, start := range []string{"404 --,a,-/0", "502 SH,a,-/0", "400 CH,b,-/1", "200 --/2", "500 --,,-/0", "503 LR,<NOSRV>,-/0", "503 LR,<NOSRV>,shed/0"} {
+		m.record(start + " 7 7 web|shop|site|web")
+	}
+	began := time.UnixMilli(7)
+	want := []Outcome{
+		{Backend: "web", Server: "a", Began: began},
+		{Backend: "web", Server: "a", Began: began, Failed: true},
+		{Backend: "web", Server: "b", Began: began, Failed: true, Retried: true},
+		{Backend: "web", Began: began, Retried: true},
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("outcomes (-want +got):\n%s", diff)
+	}
+	if shed := gather(t, registry)["site,shop,web"]; shed != 1 {
+		t.Errorf("%v requests are counted as shed, want 1", shed)
+	}
+}
+
 func TestMetrics_OneNamespaceCannotUseUpTheSeries(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	m := NewMetrics(registry)

@@ -1,0 +1,120 @@
+package haproxy
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// loadTimeout limits one reading of a worker's load. The master may never respond if the worker exits meanwhile.
+const loadTimeout = time.Second
+
+// Workers describes the current worker, and then the old ones that respond in time.
+func (c *Client) Workers(ctx context.Context) ([]WorkerInfo, error) {
+	seen, err := c.Observe(ctx)
+	if err != nil {
+		return nil, err
+	}
+	workers := []WorkerInfo{seen.Info}
+	for _, old := range seen.Old {
+		queryCtx, cancel := context.WithTimeout(ctx, loadTimeout)
+		if info, err := c.QueryWorker(queryCtx, c.MasterSocket, fmt.Sprintf("@!%d ", old.PID), old.PID); err == nil {
+			workers = append(workers, info)
+		}
+		cancel()
+	}
+	return workers, nil
+}
+
+// UsedSlots returns the number of requests that the current worker has admitted and not finished. It fails unless the
+// configuration counts them like the Ingress library.
+func (c *Client) UsedSlots(ctx context.Context) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
+	defer cancel()
+	response, err := c.CLI.Query(ctx, c.WorkerSocket, "show table requests key all")
+	if err != nil {
+		return 0, err
+	}
+	if strings.TrimSpace(response) == "" {
+		return 0, nil // The entry of an idle proxy has expired.
+	}
+	_, count, _ := strings.Cut(response, " conn_cur=")
+	return strconv.Atoi(strings.TrimSpace(count))
+}
+
+// spareBuffers is the number of HTTP/2 receive buffers that a stream can hold even if its reader keeps up.
+const spareBuffers = 2
+
+// Backlog is a stream that holds more than two HTTP/2 receive buffers, because its server reads more slowly than its client sends.
+type Backlog struct {
+	// Worker is a PID, and ID is that of Session.
+	Worker      int64
+	ID, Backend string
+	Bytes       int64
+}
+
+// Backlogs returns the backlogs among the given sessions of a worker. The ID "all" stands for every session.
+func (c *Client) Backlogs(ctx context.Context, worker int64, ids ...string) (backlogs []Backlog, err error) {
+	err = c.CLI.Stream(ctx, c.MasterSocket, forSessions(worker, "show sess", ids), func(response io.Reader) (err error) {
+		backlogs, err = parseBacklogs(worker, response)
+		return err
+	})
+	return backlogs, err
+}
+
+// EndSessions aborts sessions of a worker. Their IDs must fit into one of HAProxy's buffers.
+func (c *Client) EndSessions(ctx context.Context, worker int64, ids ...string) error {
+	_, err := c.CLI.Query(ctx, c.MasterSocket, forSessions(worker, "shutdown session", ids))
+	return err
+}
+
+// forSessions returns a line for the master that makes a worker run a command once for each ID.
+func forSessions(worker int64, command string, ids []string) string {
+	return fmt.Sprintf("@@!%d %s %s", worker, command, strings.Join(ids, ";"+command+" "))
+}
+
+// receiveBuffers matches the number of a stream's buffers, and the size of the last one.
+var receiveBuffers = regexp.MustCompile(`\.rxbuf\.c=(\d{1,9}) \.t=\S+/(\d{1,9}) `)
+
+// parseBacklogs parses detailed "show sess" output. HAProxy may change this format, so lines that do not match are
+// ignored. The buffers of the server's side do not count, because ending a stream does not free them.
+//
+//	0x7f3a5c02e000: [31/Dec/2026:10:00:00.000000] id=7 proto=tcpv4 source=192.0.2.7:51234
+//	  backend=shop_web_80 (id=9 mode=http) addr=10.0.0.2:40000
+//	      h2s=0x7f3a5c030000 h2s.id=1 .st=OPN .flg=0x4100 .rxwin=0 .rxbuf.c=88 .t=1024@0x7f3a5d000000+0/32768 .h=...
+func parseBacklogs(worker int64, response io.Reader) ([]Backlog, error) {
+	var backlogs []Backlog
+	var id, backend string
+	scanner := bufio.NewScanner(response)
+	scanner.Buffer(make([]byte, bufio.MaxScanTokenSize), 0) // The response has megabytes, so read it in large parts.
+	for scanner.Scan() {
+		line := scanner.Bytes()
+		if bytes.HasPrefix(line, []byte("0x")) {
+			id, _, _ = strings.Cut(string(line), ":")
+			continue
+		}
+		if rest, found := bytes.CutPrefix(line, []byte("  backend=")); found {
+			backend, _, _ = strings.Cut(string(rest), " ")
+			continue
+		}
+		if bytes.HasPrefix(line, []byte("  scb=")) {
+			id = "" // The remaining lines describe the server's side.
+		}
+		match := receiveBuffers.FindSubmatch(line)
+		if match == nil || !sessionID.MatchString(id) {
+			continue
+		}
+		count, _ := strconv.ParseInt(string(match[1]), 10, 64) // The pattern admits only valid numbers.
+		size, _ := strconv.ParseInt(string(match[2]), 10, 64)
+		if count > spareBuffers {
+			backlogs = append(backlogs, Backlog{Worker: worker, ID: id, Backend: backend, Bytes: count * size})
+		}
+	}
+	return backlogs, scanner.Err()
+}
