@@ -207,6 +207,10 @@ tenants: haproxy ## Check with HAProxy that hostile tenants cannot affect anothe
 	@echo "tenants: generating hostile tenants for $(FOR) from seed $(SEED)"
 	$(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -timeout 0 -v ./test/integration/tenants -for $(FOR) -seed $(SEED)
 
+.PHONY: overload
+overload: haproxy ## Overload a proxy on loopback and print one row for each case. It needs 4 GB of memory. [RUN=regexp]
+	cd test/library && $(GO) test -count=1 $(GOTESTFLAGS) -run '^TestOverload$$/($(RUN))' -full-overload
+
 FUZZTIME ?= 10s
 
 .PHONY: fuzz

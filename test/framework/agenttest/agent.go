@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/server"
@@ -33,7 +34,7 @@ type Agent struct {
 }
 
 // Start creates a pod with the given HAProxy binary, and waits until its agent responds. The pod is stopped when the test ends.
-func Start(t testing.TB, haproxy string) *Agent {
+func Start(t testing.TB, haproxy string, edits ...func(*server.Config)) *Agent {
 	t.Helper()
 	// t.TempDir can exceed the length limit for Unix socket paths.
 	root, err := os.MkdirTemp("", "hfa")
@@ -49,6 +50,9 @@ func Start(t testing.TB, haproxy string) *Agent {
 		Dir: dir, PodName: "edge-0", PodUID: "uid",
 		ListenAddress: fmt.Sprint("127.0.0.1:", freeport.Reserve(t)), HealthAddress: "127.0.0.1:0", CertDir: certs,
 		Version: "agenttest", MaxOldWorkers: 16,
+	}
+	for _, edit := range edits {
+		edit(&a.config)
 	}
 	controller := filepath.Join(root, "controller")
 	ca.Issue(t, controller, api.ControllerName)
@@ -102,6 +106,30 @@ func (a *Agent) StartAgent() {
 
 // StopAgent stops the agent without affecting its directory or HAProxy.
 func (a *Agent) StopAgent() { a.stop() }
+
+// EndpointStream opens the stream over which a controller sends endpoints.
+func (a *Agent) EndpointStream() stream.SenderEnd {
+	a.t.Helper()
+	conn, err := a.client.Stream(a.t.Context(), a.Target())
+	check(a.t, err)
+	return conn
+}
+
+// Metric returns the sum of all series of a counter or a gauge.
+func (a *Agent) Metric(name string) (sum int) {
+	a.t.Helper()
+	families, err := a.config.Registry.Gather()
+	check(a.t, err)
+	for _, family := range families {
+		if family.GetName() != name {
+			continue
+		}
+		for _, series := range family.GetMetric() {
+			sum += int(series.GetCounter().GetValue() + series.GetGauge().GetValue())
+		}
+	}
+	return sum
+}
 
 func check(t testing.TB, err error) {
 	t.Helper()

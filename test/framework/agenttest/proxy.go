@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -125,6 +127,14 @@ func (a *Agent) Terminate() {
 	}
 }
 
+// Workers returns the PIDs of HAProxy's current and old workers.
+func (a *Agent) Workers() (pids []string) {
+	for _, line := range workerLine.FindAllStringSubmatch(a.queryMaster("show proc"), -1) {
+		pids = append(pids, line[1])
+	}
+	return pids
+}
+
 // queryMaster returns the response to a command, or "" if its process has exited.
 func (a *Agent) queryMaster(command string) string {
 	connection, err := new(net.Dialer).DialContext(a.t.Context(), "unix", a.RunDir()+"/master.sock")
@@ -145,4 +155,9 @@ func (a *Agent) Verify() error {
 		return fmt.Errorf("the agent found drift: %s", state.LastDrift.Detail)
 	}
 	return err
+}
+
+// HasServer reports whether the current worker has a streamed server for an address.
+func (a *Agent) HasServer(address netip.AddrPort) bool {
+	return strings.Contains(a.queryMaster("@1 show servers state"), endpoints.ServerName(address)+" ")
 }

@@ -80,6 +80,7 @@ var scenarios = []namedScenario{
 	{"ServiceSwitchedWithOldWorkers", serviceSwitchedWithOldWorkers, fleetReady},
 	{"AdminPortsAsEndpoints", adminPortsAsEndpoints, fleetReady},
 	{"ThousandEndpointChanges", thousandEndpointChanges, fleetReady},
+	{"TenServicesHang", tenServicesHang, fleetReady},
 	{"PortInUse", portInUse, fleetReady},
 	{"CheckHangs", checkHangs, fleetFrozen},
 	{"UnusableRenewals", unusableRenewals, fleetReady},
