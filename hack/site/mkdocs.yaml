@@ -74,6 +74,7 @@ nav:
     - docs/tasks/monitoring.md
     - docs/tasks/access-log.md
     - docs/tasks/flagger.md
+    - docs/tasks/overload.md
     - docs/tasks/capacity.md
     - docs/tasks/upgrade.md
     - docs/tasks/backup-and-restore.md

@@ -45,6 +45,27 @@ spec:
         summary: Ingress {{ $labels.ingress_namespace }}/{{ $labels.ingress }} responds with 5xx
         description: '{{ $value | humanizePercentage }} of its requests through the fleet in {{ $labels.namespace }} fail.'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyingressfailing
+    # A proxy has as many request slots as connections, and either can run out.
+    - alert: HAProxyNearlyFull
+      expr: |-
+        max by (namespace, pod) (holdfast_agent_request_slots_used or haproxy_frontend_current_sessions{proxy="web"})
+        / max by (namespace, pod) (haproxy_frontend_limit_sessions{proxy="web"}) >= 0.75
+      for: 1m
+      labels:
+        severity: warning
+      annotations:
+        summary: Proxy {{ $labels.pod }} in {{ $labels.namespace }} is {{ $value | humanizePercentage }} full
+        description: Its request slots or connections are running out. It sheds the requests of the Services that hold the most.
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynearlyfull
+    - alert: HAProxySheddingRequests
+      expr: sum by (namespace, ingress_namespace, ingress_service) (rate(holdfast_agent_ingress_shed_requests_total[5m])) > 0
+      for: 1m
+      labels:
+        severity: warning
+      annotations:
+        summary: The fleet in {{ $labels.namespace }} sheds requests for {{ with $labels.ingress_service }}Service {{ $labels.ingress_namespace }}/{{ . }}{{ else }}unknown or closed routes{{ end }}
+        description: These requests get 503, because too many others are still open. Usually the application hangs.
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxysheddingrequests
     # The reason is not a label of the alerts, because a change of reason would reset them.
     # max_over_time bridges a change of leader, during which the verdicts are Unknown.
     - alert: HAProxyNotServing

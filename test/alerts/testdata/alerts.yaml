@@ -662,6 +662,47 @@ tests:
         description: 25% of its requests through the fleet in edge fail.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyingressfailing
   - {eval_time: 21m, alertname: HAProxyIngressFailing, exp_alerts: []}
+- name: one proxy runs out of slots and sheds, and another runs out of connections
+  interval: 1m
+  input_series:
+  - series: holdfast_agent_request_slots_used{namespace="edge",pod="a"}
+    values: 100x4 800x5 100x10
+  - series: haproxy_frontend_current_sessions{proxy="web",namespace="edge",pod="a"}
+    values: 50x20
+  - series: haproxy_frontend_limit_sessions{proxy="web",namespace="edge",pod="a"}
+    values: 1000x20
+  - series: holdfast_agent_request_slots_used{namespace="edge",pod="b"}
+    values: 10x20
+  - series: haproxy_frontend_current_sessions{proxy="web",namespace="edge",pod="b"}
+    values: 100x4 800x5 100x10
+  - series: haproxy_frontend_limit_sessions{proxy="web",namespace="edge",pod="b"}
+    values: 1000x20
+  - series: holdfast_agent_ingress_shed_requests_total{namespace="edge",pod="a",ingress_namespace="shop",ingress="site",ingress_service="web"}
+    values: 0x4 60+60x5 360x10
+  alert_rule_test:
+  - {eval_time: 4m, alertname: HAProxyNearlyFull, exp_alerts: []}
+  - eval_time: 8m
+    alertname: HAProxyNearlyFull
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: edge, pod: a}
+      exp_annotations:
+        summary: Proxy a in edge is 80% full
+        description: Its request slots or connections are running out. It sheds the requests of the Services that hold the most.
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynearlyfull
+    - exp_labels: {severity: warning, namespace: edge, pod: b}
+      exp_annotations:
+        summary: Proxy b in edge is 80% full
+        description: Its request slots or connections are running out. It sheds the requests of the Services that hold the most.
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxynearlyfull
+  - eval_time: 8m
+    alertname: HAProxySheddingRequests
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: edge, ingress_namespace: shop, ingress_service: web}
+      exp_annotations:
+        summary: The fleet in edge sheds requests for Service shop/web
+        description: These requests get 503, because too many others are still open. Usually the application hangs.
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxysheddingrequests
+  - {eval_time: 17m, alertname: HAProxySheddingRequests, exp_alerts: []}
 - name: a fleet is pinned across a change of leader, or only briefly
   interval: 1m
   input_series:
@@ -707,6 +748,8 @@ tests:
   input_series: []
   alert_rule_test:
   - {eval_time: 30m, alertname: HAProxyIngressFailing, exp_alerts: []}
+  - {eval_time: 30m, alertname: HAProxyNearlyFull, exp_alerts: []}
+  - {eval_time: 30m, alertname: HAProxySheddingRequests, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyNoReadyProxy, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyNotServing, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyNotRendering, exp_alerts: []}
