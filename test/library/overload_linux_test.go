@@ -186,6 +186,9 @@ func (p *overloadPod) dialSilently(port int) net.Conn {
 func unreadUncountedResponses(p *overloadPod) {
 	p.neverRead(scaled(400), "/holdfast-healthz")
 	p.neverRead(scaled(400), "/", "cdn-loop", strings.Repeat("a,", 11)+"a")
+	if peak := p.peakBytes.Load(); peak > int64(scaled(shippedMemoryLimit))/4 {
+		p.t.Errorf("HAProxy used %d MiB, so it keeps the responses", peak>>20)
+	}
 }
 
 // These uploads exceed 3/8 of the memory limit, but not half of it. So even the WebSockets of their own pod stay open.
