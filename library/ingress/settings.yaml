@@ -54,7 +54,8 @@ spec:
       compressedTypes: []
       # Clients may use the TLS versions from the lowest to the highest of these.
       tlsVersions: [TLSv1.2, TLSv1.3]
-      # The OpenSSL cipher list for TLS 1.2 and older. Empty means OpenSSL's default.
+      # The OpenSSL cipher list for TLS 1.2 and older. Empty means ECDHE+AESGCM:ECDHE+CHACHA20, and also
+      # ECDHE+AES+SHA1 if tlsVersions has TLSv1.0 or TLSv1.1. See docs/reference/http.md.
       tlsCiphers: ""
       # Listen on all addresses of the pod. Remove "::" if the nodes have no IPv6.
       listenAddresses: [0.0.0.0, "::"]

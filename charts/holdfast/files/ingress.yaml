@@ -55,7 +55,8 @@ spec:
       compressedTypes: []
       # Clients may use the TLS versions from the lowest to the highest of these.
       tlsVersions: [TLSv1.2, TLSv1.3]
-      # The OpenSSL cipher list for TLS 1.2 and older. Empty means OpenSSL's default.
+      # The OpenSSL cipher list for TLS 1.2 and older. Empty means ECDHE+AESGCM:ECDHE+CHACHA20, and also
+      # ECDHE+AES+SHA1 if tlsVersions has TLSv1.0 or TLSv1.1. See docs/reference/http.md.
       tlsCiphers: ""
       # Listen on all addresses of the pod. Remove "::" if the nodes have no IPv6.
       listenAddresses: [0.0.0.0, "::"]
@@ -246,6 +247,22 @@ spec:
         acl has_body_size {{ include "setting" "body-size" }},set-var(txn.body_size) -m found
         # Unlike req.hdr_val, the conversion from text does not overflow.
         http-request deny deny_status 413 if {{ include "has" "body-size" }} has_body_size { req.hdr(Content-Length),sub(txn.body_size) -m int gt 0 }
+    # The cipher list for TLS 1.2 and older. TLS 1.0 and 1.1 need a suite with SHA-1, and OpenSSL's security level 0.
+    ciphers:
+      template: |-
+        {{- $modern := "ECDHE+AESGCM:ECDHE+CHACHA20" }}
+        {{- $ciphers := or .tlsCiphers $modern }}
+        {{- if not (regexMatch "^[A-Za-z0-9_:!+@=.-]+$" $ciphers) }}{{ fail "tlsCiphers must be an OpenSSL cipher list with colons" }}{{ end }}
+        {{- if regexMatch "TLSv1[.][01]" (join " " .tlsVersions) }}
+          {{- $ciphers = or .tlsCiphers (print $modern ":ECDHE+AES+SHA1") }}
+          {{- $addsNoOldSuite := regexMatch "^(([!+@-]|[^:]*(GCM|CCM|CHACHA20|SHA256|SHA384|TLSv1[.]2))[^:]*|:)*$" $ciphers }}
+          {{- $forbidsOldSuites := regexMatch "@SECLEVEL=[1-5]|!(SHA1?|CBC)(:|$)" $ciphers }}
+          {{- if or $addsNoOldSuite $forbidsOldSuites }}
+            {{- fail "tlsCiphers must allow a suite such as ECDHE+AES+SHA1 and security level 0, because tlsVersions has TLSv1.0 or TLSv1.1; leave tlsCiphers empty, or remove those versions" }}
+          {{- end }}
+          {{- $ciphers = print $ciphers ":@SECLEVEL=0" }}
+        {{- end }}
+        {{- $ciphers }}
     # Tells the application who the client is. Behind trusted proxies, that is the last address in
     # X-Forwarded-For that is not a trusted proxy. txn.bits is unset if there is no such address.
     forwardedFor:
@@ -764,10 +781,7 @@ spec:
           {{- $versions := sortAlpha .tlsVersions }}
           {{- if not (regexMatch "^(TLSv1[.][0-3] ?)+$" (join " " $versions)) }}{{ fail "tlsVersions must be a list such as [TLSv1.2, TLSv1.3]" }}{{ end }}
           ssl-default-bind-options ssl-min-ver {{ first $versions }} ssl-max-ver {{ last $versions }}
-      {{- with .tlsCiphers }}
-          {{- if not (regexMatch "^[A-Za-z0-9_:!+@=.-]+$" .) }}{{ fail "tlsCiphers must be an OpenSSL cipher list with colons" }}{{ end }}
-          ssl-default-bind-ciphers {{ . }}
-      {{- end }}
+          ssl-default-bind-ciphers {{ include "ciphers" . }}
       {{- with (ingress).Defaults.Revision }}
           # Routes share the rows of the defaults. A reload changes both in one step.
           set-var proc.defaults str({{ . }})

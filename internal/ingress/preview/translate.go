@@ -80,8 +80,7 @@ func (in *Input) translate(data map[string]string, key string) settings {
 			return settings{"compressedTypes": listOf("text/html " + cmp.Or(data["gzip-types"], gzipTypes))}
 		}
 	case "ssl-protocols":
-		// nginx's TLSv1 is HAProxy's TLSv1.0. The trailing space keeps TLSv1.2 from matching.
-		return settings{"tlsVersions": listOf(strings.ReplaceAll(strings.Join(strings.Fields(value), " ")+" ", "TLSv1 ", "TLSv1.0 "))}
+		return translateTLSVersions(value, data["ssl-ciphers"])
 	case "ssl-ciphers":
 		return settings{"tlsCiphers": value}
 	case "hsts", "hsts-max-age", "hsts-include-subdomains", "hsts-preload":
@@ -94,6 +93,30 @@ func (in *Input) translate(data map[string]string, key string) settings {
 		return translateProxies(data)
 	}
 	return nil
+}
+
+// These match the cipher lists that the Ingress library's snippet "ciphers" rejects for TLS 1.0 and 1.1.
+var (
+	addsNoOldSuite   = regexp.MustCompile(`^(([!+@-]|[^:]*(GCM|CCM|CHACHA20|SHA256|SHA384|TLSv1[.]2))[^:]*|:)*$`)
+	forbidsOldSuites = regexp.MustCompile(`@SECLEVEL=[1-5]|!(SHA1?|CBC)(:|$)`)
+)
+
+// translateTLSVersions omits TLS 1.0 and 1.1 if ssl-ciphers rules them out, because they then fail in nginx too.
+func translateTLSVersions(protocols, ciphers string) settings {
+	needsTLS12 := ciphers != "" && (addsNoOldSuite.MatchString(ciphers) || forbidsOldSuites.MatchString(ciphers))
+	var versions []any
+	for version := range strings.FieldsSeq(protocols) {
+		if version == "TLSv1" {
+			version = "TLSv1.0"
+		}
+		if version >= "TLSv1.2" || !needsTLS12 {
+			versions = append(versions, version)
+		}
+	}
+	if len(versions) == 0 {
+		return nil
+	}
+	return settings{"tlsVersions": versions}
 }
 
 func translateHSTS(data map[string]string) settings {
