@@ -80,6 +80,9 @@ spec:
       probeConnections: 200
       # The size limit for the headers of a request or response. Memory per request grows with it.
       maxHeaderBytes: 24576
+      # How long a client's connection may be idle between requests. It must exceed the idle timeout
+      # of an HTTP load balancer in front of the fleet, so that the load balancer closes first.
+      keepAliveSeconds: 65
       # The Strict-Transport-Security header for HTTPS responses that have none, such as "max-age=31536000".
       hsts: ""
       # The path for health checks of load balancers, on the HTTP and HTTPS ports. It does not apply

@@ -147,7 +147,7 @@ func TestIngressLibrary_HealthPathAndTenantsDoNotShadowEachOther(t *testing.T) {
 }
 
 func TestIngressLibrary_RejectsInvalidHTTPSettings(t *testing.T) {
-	for from, value := range map[string]string{`"hsts":""`: "true", `"healthPath":"/holdfast-healthz"`: `"/a b"`, `"maxHeaderBytes":24576`: `"32k"`} {
+	for from, value := range map[string]string{`"hsts":""`: "true", `"healthPath":"/holdfast-healthz"`: `"/a b"`, `"maxHeaderBytes":24576`: `"32k"`, `"keepAliveSeconds":65`: `"5m"`} {
 		name, _, _ := strings.Cut(from, ":")
 		template := loadTemplate(t, ingressTemplate)
 		replaceSetting(from, name+":"+value)(template)

@@ -81,6 +81,9 @@ spec:
       probeConnections: 200
       # The size limit for the headers of a request or response. Memory per request grows with it.
       maxHeaderBytes: 24576
+      # How long a client's connection may be idle between requests. It must exceed the idle timeout
+      # of an HTTP load balancer in front of the fleet, so that the load balancer closes first.
+      keepAliveSeconds: 65
       # The Strict-Transport-Security header for HTTPS responses that have none, such as "max-age=31536000".
       hsts: ""
       # The path for health checks of load balancers, on the HTTP and HTTPS ports. It does not apply
@@ -856,8 +859,10 @@ spec:
           timeout server 60s
           # Limits how long a client that sends headers slowly can hold a connection.
           timeout http-request 10s
-          # Must exceed the 60s idle timeout of load balancers, so that they close first.
-          timeout http-keep-alive 65s
+          # Close an unused connection silently. A client could take a 408 for the response to its first request.
+          option http-ignore-probes
+          {{- if not (regexMatch "^[1-9][0-9]{0,4}$" (toString .keepAliveSeconds)) }}{{ fail "keepAliveSeconds must be between 1 and 99999" }}{{ end }}
+          timeout http-keep-alive {{ .keepAliveSeconds }}s
           # WebSockets may idle for an hour, but only briefly once the client has closed its side.
           timeout tunnel 1h
           timeout client-fin 10s
@@ -1154,7 +1159,7 @@ spec:
           http-request return status 404 {{ include "errorBody" (list 404 "no such host or path") }}
       {{- /* A misspelled setting would otherwise be ignored. */}}
       {{- range $name, $_ := omit . "template" "custom" "ingress" "listenAddresses" "statusAddresses" "metricsAddresses"
-          "maxHeaderBytes" "hsts" "healthPath" "retryUnanswered" "rateLimitStatus" "compressedTypes" "tlsVersions" "tlsCiphers"
+          "maxHeaderBytes" "keepAliveSeconds" "hsts" "healthPath" "retryUnanswered" "rateLimitStatus" "compressedTypes" "tlsVersions" "tlsCiphers"
           "httpPort" "httpsPort" "trustedProxies" "proxyProtocol" "accessLog" "accessLogFormat" "maxConnections" "probeConnections" }}
       {{- fail (printf "templatingSettings.extraContext has the unknown setting %s; correct its name, or move it to extraContext.custom" $name) }}
       {{- end }}

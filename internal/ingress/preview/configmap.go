@@ -62,6 +62,7 @@ var globalSettings = []globalSetting{
 	{keys: "ssl-protocols ssl-ciphers ssl-ecdh-curve", harmless: []string{"tlsv1.2 tlsv1.3"}, fix: "change the TLS options in the template's global section"},
 	{keys: "limit-req-status-code limit-conn-status-code", harmless: []string{"503"}, fix: "choose one rateLimitStatus"},
 	{keys: keyCustomErrors + " " + keyDisableErrors, harmless: off, fix: sameAnnotation},
+	{keys: "keep-alive", harmless: []string{"65"}, fix: "set keepAliveSeconds to a number from 1 to 99999"},
 	{keys: headerSizeKeys},
 	{keys: "disable-access-log", harmless: off},
 	{keys: "no-auth-locations no-tls-redirect-locations", harmless: []string{"/.well-known/acme-challenge"}, fix: "give these paths an Ingress of their own"},

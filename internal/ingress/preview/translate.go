@@ -27,6 +27,7 @@ var validValues = map[string]*regexp.Regexp{
 	"ssl-protocols":          regexp.MustCompile(`^(TLSv1(\.[1-3])?(\s+|$))+$`),
 	"ssl-ciphers":            regexp.MustCompile(`^[\w:!+@=.-]+$`),
 	"gzip-types":             regexp.MustCompile(`^([a-z]+/[a-z0-9.+-]+(\s+|$))+$`),
+	"keep-alive":             regexp.MustCompile(`^[1-9]\d{0,4}$`),
 	"hsts-max-age":           regexp.MustCompile(`^\d+$`),
 }
 
@@ -85,6 +86,9 @@ func (in *Input) translate(data map[string]string, key string) settings {
 		return settings{"tlsCiphers": value}
 	case "hsts", "hsts-max-age", "hsts-include-subdomains", "hsts-preload":
 		return translateHSTS(data)
+	case "keep-alive":
+		seconds, _ := strconv.Atoi(value)
+		return settings{"keepAliveSeconds": seconds}
 	case "use-proxy-protocol":
 		return settings{"proxyProtocol": isTrue(value)}
 	case "disable-access-log":
