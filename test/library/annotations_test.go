@@ -207,7 +207,7 @@ func TestIngressLibrary_SSLRedirectAppliesPerIngress(t *testing.T) {
 }
 
 func TestIngressLibrary_BackendProtocol(t *testing.T) {
-	for protocol, want := range map[string]string{"HTTP": "HTTP/1.1 false", "https": "HTTP/2.0 true", "GRPC": "HTTP/2.0 false", "GRPCS": "HTTP/2.0 true"} {
+	for protocol, want := range map[string]string{"HTTP": "HTTP/1.1 false", "https": "HTTP/1.1 true", "GRPC": "HTTP/2.0 false", "GRPCS": "HTTP/2.0 true"} {
 		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = fmt.Fprint(w, r.Proto, " ", r.TLS != nil) }))
 		if strings.HasSuffix(want, "true") {
 			server.EnableHTTP2 = true

@@ -190,13 +190,13 @@ func formatTCPPorts(service *corev1.Service) string {
 	return "[" + strings.Join(out, " ") + "]"
 }
 
-// protocolOf returns the value of Traffic.Protocol for a port's appProtocol.
+// protocolOf returns the backend's protocol for a port's appProtocol.
 func protocolOf(port *corev1.ServicePort) string {
 	switch strings.ToLower(ptr.Deref(port.AppProtocol, "")) {
 	case "kubernetes.io/h2c", "h2c", "grpc":
 		return "GRPC"
 	case "https", "kubernetes.io/wss":
-		return "HTTPS"
+		return rows.NegotiatedHTTPS
 	}
 	return "HTTP"
 }

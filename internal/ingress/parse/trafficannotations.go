@@ -29,7 +29,7 @@ var trafficAnnotations = []annotation[model.Traffic]{
 	},
 	{
 		keys: keys(ingressNginx, "backend-protocol"), parse: parseProtocol,
-		description: "`HTTP`, `HTTPS`, `GRPC` or `GRPCS`. It overrides the `appProtocol` of the Service. The certificates of pods are not verified.",
+		description: "`HTTP` or `HTTPS` for HTTP/1.1, and `GRPC` or `GRPCS` for HTTP/2. It overrides the `appProtocol` of the Service. The certificates of pods are not verified.",
 	},
 	{
 		keys: keys(ingressNginx, "service-upstream"),

@@ -31,14 +31,19 @@ var closedBackend = &model.Backend{Name: ClosedBackend, Profile: closedProfile, 
 	`http-request return status 403 content-type text/plain string "this route is closed; see the events of its Ingress\n"`,
 }}
 
-// protocolOptions has the HAProxy server keywords for each value of Traffic.Protocol. The Ingress
+// NegotiatedHTTPS is the protocol for "appProtocol: https", which uses HTTP/2 if the pod offers it. The annotation's
+// HTTPS means HTTP/1.1, as in nginx, so that upgrades to protocols such as SPDY work.
+const NegotiatedHTTPS = "HTTPS-H2"
+
+// protocolOptions has the HAProxy server keywords for NegotiatedHTTPS and each value of Traffic.Protocol. The Ingress
 // API provides no CA or server name with which to verify the pods. WebSockets use HTTP/1.1, because
 // few servers accept them over HTTP/2.
 var protocolOptions = map[string][]string{
-	"HTTP":  nil,
-	"GRPC":  {"proto h2", "ws h1"},
-	"HTTPS": {"ssl", "verify none", "alpn h2,http/1.1", "ws h1", "sni req.hdr(host),field(1,:)"},
-	"GRPCS": {"ssl", "verify none", "alpn h2", "ws h1", "sni req.hdr(host),field(1,:)"},
+	"HTTP":          nil,
+	"GRPC":          {"proto h2", "ws h1"},
+	"HTTPS":         {"ssl", "verify none", "alpn http/1.1", "sni req.hdr(host),field(1,:)"},
+	NegotiatedHTTPS: {"ssl", "verify none", "alpn h2,http/1.1", "ws h1", "sni req.hdr(host),field(1,:)"},
+	"GRPCS":         {"ssl", "verify none", "alpn h2", "ws h1", "sni req.hdr(host),field(1,:)"},
 }
 
 // BackendOf returns the backend that a route's row names, or "" if the route has no action.
