@@ -154,6 +154,8 @@ spec:
         {{ include "externalName" . }}
         {{ include "timeouts" . }}
         {{ include "customErrors" . }}
+        # The maps can change while a request waits for its body, so no later rule may read a setting.
+        {{ include "delivery" . }}
         # Keep this rule last. Logs and metrics name a traffic split, but the rules above must see the main route.
         http-request set-var-fmt(txn.route) %[var(txn.split)]|%[var(txn.route),field(5,|,0)] if { var(txn.split) -m found }
     # Text from clients is shortened and escaped, so that it can neither forge nor displace a field.
@@ -425,6 +427,20 @@ spec:
         {{- range .ResponseHeaders.Add }}
         http-after-response add-header {{ .Name }} {{ include "headerValue" . }} unless keeps_{{ .Name }}
         {{- end }}
+    # Waits until the body is complete or fills the buffer. It takes a condition. Streams are exempt, because their
+    # clients may wait for a response before they send more.
+    waitForBody:
+      template: |-
+        acl is_stream var(txn.route) -m sub ,stream-body,
+        acl is_stream var(txn.backend) -m sub .grpc
+        acl is_stream req.fhdr(Upgrade) -m found
+        acl is_stream req.fhdr(Content-Type) -i -m beg application/grpc
+        http-request wait-for-body time 60s if {{ . }} !is_stream
+    # connection-proxy-header and proxy-request-buffering
+    delivery:
+      template: |
+        http-request set-header Connection close if {{ include "has" "close-connection" }} !{ req.fhdr(Upgrade) -m found }
+        {{ if (ingress).Defaults.BufferBody }}{{ include "waitForBody" "TRUE" }}{{ else }}{{ include "waitForBody" (include "has" "buffer-body") }}{{ end }}
     # The arguments that send the operator's page for a status, or nothing if it has none. HAProxy does not interpret the file.
     errorPage:
       template: |-
@@ -1068,6 +1084,11 @@ spec:
           acl exceeds_challenge req.body_len gt 0
           http-request wait-for-body time 1s at-least 1 if in_acme_directory METH_GET !exceeds_challenge
           http-request deny if in_acme_directory exceeds_challenge || !METH_GET in_acme_directory
+      {{- if (ingress).Defaults.BufferBody }}
+          # The profiles with features wait after their access checks, and the proxy's own responses need no body.
+          acl backend_has_rules var(txn.backend) -m reg '[.](?:features|affinity|hash)|^[^_]*_(?:route|redirect)$'
+          {{- include "waitForBody" "!backend_has_rules" | nindent 4 }}
+      {{- end }}
           # The remaining request rules concern only routes that have flags or are guarded.
           http-request allow unless { var(txn.route) -m sub |, ||| }
           {{- include "ambiguousPath" . | trim | nindent 4 }}

@@ -29,6 +29,7 @@ var annotationEdits = [][]string{
 	{"server-snippet: 'location /x { return 200 text; }'"},
 	{"denylist-source-range: '192.0.2.1, 2001:db8::/32'"},
 	{"enable-cors: 'true'", "cors-allow-origin: 'https://*.example'", "proxy-body-size: 8m"},
+	{"connection-proxy-header: close", "proxy-request-buffering: 'on'"},
 	{"force-ssl-redirect: 'true'"},
 	{"permanent-redirect: 'https://new.example$request_uri'"},
 	{"limit-rps: '5'", "limit-connections: '2'", "limit-allowlist: 192.0.2.0/24"},

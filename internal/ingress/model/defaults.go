@@ -6,6 +6,8 @@ type Defaults struct {
 	Revision string
 	// Route holds the values of the default annotations. All routes share its rows.
 	Route Route
+	// BufferBody makes requests wait for their body, unless their route has Traffic.StreamBody.
+	BufferBody bool
 	// AllowHTTP turns off the redirect to HTTPS for the hosts that ask for TLS.
 	AllowHTTP                       bool
 	RequestHeaders, ResponseHeaders DefaultHeaders

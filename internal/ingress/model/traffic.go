@@ -12,6 +12,10 @@ const DefaultReadTimeout = time.Minute
 type Traffic struct {
 	// HTTPSOnly and AllowHTTP override the fleet's redirect to HTTPS.
 	HTTPSOnly, AllowHTTP bool `json:",omitempty"`
+	// BufferBody and StreamBody are set only if they override Defaults.BufferBody.
+	BufferBody, StreamBody bool `json:",omitempty"`
+	// CloseConnection uses each connection to a pod for only one request.
+	CloseConnection bool `json:",omitempty"`
 	// Protocol is HTTP, HTTPS, GRPC or GRPCS. It overrides the Service's appProtocol.
 	Protocol string `json:",omitempty"`
 	// ClusterIP asks for the Service's address instead of its endpoints.

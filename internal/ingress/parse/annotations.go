@@ -126,7 +126,7 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 		out[len(out)-1].Value = valueOf(err)
 	}
 	// An invalid body size closes nothing, because the limit is no protection: any client can avoid it by omitting Content-Length.
-	for _, err := range slices.Concat(a.cors.invalid, a.customErrors.notApplied, []error{a.bodySize.err}) {
+	for _, err := range slices.Concat(a.cors.invalid, a.delivery.invalid, a.customErrors.notApplied, []error{a.bodySize.err}) {
 		if err != nil && !a.closes() {
 			add(model.ReasonAnnotationNotApplied, "%v", err)
 			out[len(out)-1].Value = valueOf(err)
@@ -172,6 +172,7 @@ func (a *annotations) complete(i *networkingv1.Ingress) {
 		return
 	}
 	a.traffic.MaxBodyBytes = a.bodySize.bytes
+	a.traffic.CloseConnection = a.delivery.closesConnection
 	a.traffic.CORS = a.cors.result()
 	var err error
 	a.traffic.Headers, err = a.snippets.merged().result(staticVariables(i))

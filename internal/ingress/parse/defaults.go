@@ -90,7 +90,7 @@ func kindOf(name string) Kinds {
 var (
 	// trafficDefault matches the traffic annotations that can have a default. Those that create or select routes cannot.
 	trafficDefault = regexp.MustCompile(`^((proxy|cors|session-cookie|upstream)-.*|enable-cors|affinity|backend-protocol|service-upstream|x-forwarded-prefix|` +
-		`custom-http-errors|disable-proxy-intercept-errors|(force-)?ssl-redirect)$`)
+		`connection-proxy-header|custom-http-errors|disable-proxy-intercept-errors|(force-)?ssl-redirect)$`)
 	exemptPath = regexp.MustCompile(`^[a-z0-9*.-]*/([\w~.-]+/?)*$`)
 )
 
@@ -143,7 +143,7 @@ func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 	a.completeCustomErrors(pages, false)
 	p := a.protections(source)
 	auth := ptr.Deref(p.Auth, Auth{})
-	switch err := cmp.Or(cmp.Or(a.invalid...), cmp.Or(a.cors.invalid...), a.bodySize.err, a.customErrors.err, auth.Err); {
+	switch err := cmp.Or(cmp.Or(a.invalid...), cmp.Or(a.cors.invalid...), cmp.Or(a.delivery.invalid...), a.bodySize.err, a.customErrors.err, auth.Err); {
 	case err != nil:
 		return err
 	case d.set.Has(BasicAuth) && auth.Passwords.Name == "":
@@ -158,6 +158,7 @@ func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 	d.client = p.Client
 	d.Parsed.Revision = model.Digest(fmt.Sprintf("%q %q %q", all, d.Locked, d.ExemptPaths))
 	d.Parsed.AllowHTTP = a.redirects.allowHTTP
+	d.Parsed.BufferBody = a.delivery.buffers
 	d.Parsed.Route = model.Route{Access: model.Access{Sources: &a.sources, Limits: &a.limits}, Traffic: a.traffic}
 	return nil
 }

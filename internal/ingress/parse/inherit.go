@@ -39,6 +39,8 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Option
 	p.annotations = parseAnnotations(merged.Annotations, source)
 	p.overruled = overruled
 	p.enforceLockedTimeouts(d)
+	p.traffic.BufferBody = p.delivery.buffers && !d.Parsed.BufferBody
+	p.traffic.StreamBody = p.delivery.streams && d.Parsed.BufferBody
 	p.completeSnippets(options)
 	p.complete(&merged)
 	customErrorsAreOwn := merged.Annotations[AnnotationCustomErrors] == source.Annotations[AnnotationCustomErrors]

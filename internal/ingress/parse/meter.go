@@ -129,7 +129,11 @@ func (m *meter) addDefaults(i *Ingress, d *Defaults) {
 			m.addRows(len(splitList(string(value))), m.routeValueBytes)
 		}
 	}
-	m.routeValueBytes += flagBytes * len(d.Annotations)
+	for name := range d.Annotations {
+		if name != requestBuffering { // the template applies it without a flag
+			m.routeValueBytes += flagBytes
+		}
+	}
 }
 
 // addRule charges for the paths of a rule, and for the routes of its snippets.

@@ -25,6 +25,7 @@ type settings struct {
 	affinity  affinity
 	bodySize  bodySize
 	cors      cors
+	delivery  delivery
 	redirects redirects
 	rewrite   rewrite
 	snippets  snippets
@@ -42,6 +43,7 @@ var implementedAnnotations = slices.Concat(
 	into(affinityAnnotations, func(s *settings) *affinity { return &s.affinity }),
 	into(bodySizeAnnotations, func(s *settings) *bodySize { return &s.bodySize }),
 	into(corsAnnotations, func(s *settings) *cors { return &s.cors }),
+	into(deliveryAnnotations, func(s *settings) *delivery { return &s.delivery }),
 	into(customErrorsAnnotations, func(s *settings) *customErrors { return &s.customErrors }),
 	into(rewriteAnnotations, func(s *settings) *rewrite { return &s.rewrite }),
 	into(snippetsAnnotations, func(s *settings) *snippets { return &s.snippets }),

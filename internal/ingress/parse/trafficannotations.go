@@ -56,7 +56,7 @@ var ignorableAnnotations = []annotationGroup{
 	{
 		support: ignorable, description: "Buffering. HAProxy streams bodies of any size.",
 		keys: slices.Concat(
-			keys(ingressNginx, "client-body-buffer-size proxy-buffering proxy-buffers-number proxy-busy-buffers-size proxy-max-temp-file-size proxy-request-buffering"),
+			keys(ingressNginx, "client-body-buffer-size proxy-buffering proxy-buffers-number proxy-busy-buffers-size proxy-max-temp-file-size"),
 			keys(nginx, "client-body-buffer-size proxy-buffering proxy-buffers proxy-busy-buffers-size proxy-max-temp-file-size"), keys(legacy, "proxy-buffering proxy-request-buffering")),
 	},
 	{
@@ -144,8 +144,8 @@ var noticeableAnnotations = []annotationGroup{
 		description: "responses get 502 if their headers exceed the fleet's limit; raise the template's maxHeaderBytes if they do",
 	},
 	{
-		support: noticeable, harmlessIf: isOneOf("1.1", "keep-alive", "upgrade"), keys: keys(ingressNginx, "proxy-http-version connection-proxy-header"),
-		description: "connections to pods are kept open; make sure that the application supports HTTP/1.1",
+		support: noticeable, harmlessIf: isOneOf("1.1"), keys: keys(ingressNginx, "proxy-http-version"),
+		description: "connections to pods are kept open; make sure that the application supports HTTP/1.1, or set connection-proxy-header to close",
 	},
 	{
 		support: noticeable, harmlessIf: isOneOf("error", "error timeout", "3"),

@@ -50,7 +50,7 @@ var globalSettings = []globalSetting{
 	{keys: "block-cidrs block-user-agents block-referers", protects: true, fix: "deny these requests in the template's requestRules"},
 	{keys: "enable-modsecurity enable-owasp-modsecurity-crs", harmless: off, protects: true, fix: "put a web application firewall in front of the fleet"},
 	{keys: "http-snippet server-snippet location-snippet plugins", protects: true, fix: "review it, and move its access rules to the template's requestRules"},
-	{keys: "proxy-body-size", harmless: off, isOverridden: hasAnnotation, fix: sameAnnotation},
+	{keys: "proxy-body-size " + keyRequestBuffering, harmless: off, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "proxy-read-timeout proxy-send-timeout", harmless: []string{"60"}, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "app-root upstream-hash-by", isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "use-forwarded-headers enable-real-ip", harmless: off, isReplaced: trustsProxies, fix: "set trustedProxies, or source lists apply to the load balancer's address"},

@@ -103,6 +103,7 @@ func (p *preview) compareController() {
 
 	configMaps := p.findConfigMaps()
 	p.noteBodyLimits(configMaps)
+	p.suggestBuffering(configMaps)
 	p.compareHeaderSizes(configMaps)
 	p.compareErrorPages(configMaps)
 	bufferSize := ""

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/ingress"
@@ -31,6 +32,24 @@ func (p *preview) noteBodyLimits(configMaps []*corev1.ConfigMap) {
 	if slices.ContainsFunc(sizes, isLimit) {
 		p.addGlobal(Finding{Works, findingBodySize, key + " limits only the requests that have a Content-Length header, so a larger chunked body reaches the application", ""})
 	}
+}
+
+const keyRequestBuffering = "proxy-request-buffering"
+
+// suggestBuffering adds one note for the fleet if an Ingress relies on the default of ingress-nginx, which is "on".
+func (p *preview) suggestBuffering(configMaps []*corev1.ConfigMap) {
+	setsKey := func(c *corev1.ConfigMap) bool { return c.Data[keyRequestBuffering] != "" }
+	isChosen := p.options.Defaults.Annotations[keyRequestBuffering] != "" || slices.ContainsFunc(configMaps, setsKey)
+	usesDefault := func(i *networkingv1.Ingress) bool {
+		return p.shows(i.Namespace) && !hasAnnotation(i, keyRequestBuffering)
+	}
+	if isChosen || !slices.ContainsFunc(p.ingresses, usesDefault) {
+		return
+	}
+	const message = "unlike ingress-nginx, the fleet does not wait for request bodies, so slow clients can occupy all workers of a server such as gunicorn"
+	const fix = "set " + keyRequestBuffering + `: "on" in ingress.defaults.annotations`
+	p.addGlobal(Finding{Works, findingBuffering, message, fix})
+	p.report.Omissions = append(p.report.Omissions, "Note: "+message+"; "+fix)
 }
 
 // notePassthrough warns that removing or waiving ssl-passthrough alone can send plain HTTP to a TLS port.

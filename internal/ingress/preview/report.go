@@ -82,6 +82,7 @@ const (
 	findingAuthResponse  = "AuthResponseSize"
 	findingHeaderSize    = "HeaderSize"
 	findingBodySize      = "BodySize"
+	findingBuffering     = "RequestBuffering"
 	findingErrorPages    = "ErrorPages"
 	findingExternalName  = "ExternalName"
 	findingPassthrough   = "Passthrough"

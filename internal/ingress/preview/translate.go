@@ -40,7 +40,7 @@ var shortServiceURL = regexp.MustCompile(`^https?://[\w-]+\.[\w-]+(:|/|$)`)
 func (in *Input) translate(data map[string]string, key string) settings {
 	value := data[key]
 	switch key {
-	case "proxy-body-size", "proxy-read-timeout", "proxy-send-timeout", "upstream-hash-by", "ssl-redirect", "force-ssl-redirect", "whitelist-source-range", "allowlist-source-range",
+	case "proxy-body-size", keyRequestBuffering, "proxy-read-timeout", "proxy-send-timeout", "upstream-hash-by", "ssl-redirect", "force-ssl-redirect", "whitelist-source-range", "allowlist-source-range",
 		"global-auth-method", "global-auth-signin", "global-auth-signin-redirect-param", "global-auth-response-headers",
 		"global-auth-request-redirect", "global-auth-snippet", "global-auth-always-set-cookie":
 		return defaultsOf("annotations", settings{strings.TrimPrefix(key, "global-"): value})

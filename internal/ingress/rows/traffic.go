@@ -21,13 +21,18 @@ const (
 )
 
 func (s *settings) addTraffic(t *model.Traffic) {
-	// The frontend implements these two flags, so they need no profile.
+	// The frontend implements these three flags, so they need no profile.
 	if t.HTTPSOnly {
 		s.flags = append(s.flags, "https-only")
 	}
 	if t.AllowHTTP {
 		s.flags = append(s.flags, "allow-http")
 	}
+	if t.StreamBody {
+		s.flags = append(s.flags, "stream-body")
+	}
+	s.flagIf(t.BufferBody, "buffer-body")
+	s.flagIf(t.CloseConnection, "close-connection")
 	if t.MaxBodyBytes > 0 {
 		s.enable("body-size", strconv.FormatInt(t.MaxBodyBytes, 10))
 	}
