@@ -14,6 +14,15 @@ import (
 
 const lastSlashDifference = "ingress-nginx redirects a request without the last slash, but Holdfast passes it on"
 
+// noteGuards points out the Ingresses with a route that rejects ambiguous paths.
+func (p *preview) noteGuards() {
+	for r := range p.decision.Fleet.Routes {
+		if result := p.results[r.From.Object]; result != nil && r.Access.Guard != nil && !r.IsClosed() {
+			result.add(Finding{Works, findingPathMatching, "ambiguous paths such as //api/x or /a/../b get 400, because they could lead around a protection", ""})
+		}
+	}
+}
+
 // comparePaths reports the paths of a host that match other requests in ingress-nginx than in Holdfast.
 func (p *preview) comparePaths(host string, locations []location) {
 	if slices.ContainsFunc(locations, location.needsRegex) {

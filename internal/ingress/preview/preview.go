@@ -108,6 +108,7 @@ func Run(in *Input, request Request) (*Report, error) {
 	p.checkExternalNames()
 	p.checkTopology()
 	p.notePassthrough()
+	p.noteGuards()
 	p.compareHosts()
 	p.compareController()
 

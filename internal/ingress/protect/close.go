@@ -48,7 +48,7 @@ func (c closer) closeBypasses() {
 			claim := &rule.Claims[at]
 			service := claim.Target()
 			if c.isProtectedRevision && claim.To != nil {
-				c.protectedServices.raise(service, c.guardLevel())
+				c.protectedServices.raise(service, c.guardLevel(), c.revision.Object)
 			}
 			if mayUseHost && (c.isProtectedRevision || c.serviceProtects(service)) {
 				c.protectClaim(rule, claim)

@@ -20,10 +20,20 @@ const (
 )
 
 // protectedServices has the Services that protected Ingresses route to.
-type protectedServices map[model.Object]protectionLevel
+type protectedServices map[model.Object]protection
 
-func (s protectedServices) raise(service model.Object, level protectionLevel) {
-	s[service] = max(s[service], level)
+type protection struct {
+	level protectionLevel
+	// onlyBy is the Ingress that protects the Service. It is the zero value if there are several, or a traffic split does.
+	onlyBy model.Object
+}
+
+func (s protectedServices) raise(service model.Object, level protectionLevel, by model.Object) {
+	earlier, found := s[service]
+	if found && earlier.onlyBy != by {
+		by = model.Object{}
+	}
+	s[service] = protection{level: max(earlier.level, level), onlyBy: by}
 }
 
 // protectedPaths has the paths of a site that make the guards of other Ingresses stricter.
@@ -49,9 +59,10 @@ func (c closer) recordProtectedPrefix(s *site, prefix string) {
 // default protections. For example, if / and a protected /admin lead to one Service, the application may read
 // /x/..;/admin as /admin.
 func (p *protector) guard(s *site, r *model.Route) {
-	level := p.protectedServices[r.Service()]
+	level := p.protectedServices[r.Service()].level
 	isExempt := r.Access.Defaults.Exempt != "" && !r.IsClosed()
-	if level == unprotected && !isExempt {
+	mayBypass := level != unprotected && !p.enforcesAllProtections(s, r)
+	if !mayBypass && !isExempt {
 		return
 	}
 	g := &model.Guard{Optional: level != guardRequired}
@@ -82,6 +93,21 @@ func (p *protector) guard(s *site, r *model.Route) {
 		// protections.
 		g.MatchCase = isExempt || !hasIngress(r) || !p.ingresses[r.Rank].Protects()
 	}
+}
+
+// enforcesAllProtections reports whether a request on the route passes the same checks however the application reads
+// its path. For example, if the only Ingress of a Service has / and a rate limit, //api/x bypasses nothing.
+func (p *protector) enforcesAllProtections(s *site, r *model.Route) bool {
+	forwardsAllPaths := r.Path.Kind == model.Segments && r.Path.Value == "/" && r.Traffic.Rewrite == nil && !r.HasSnippets
+	isOnlyProtector := p.protectedServices[r.Service()].onlyBy == r.From.Object
+	// An authentication server may decide by the path.
+	asksServer := r.Access.Authentication != nil && r.Access.Authentication.Policy.External != nil
+	// Routes of other namespaces lead to other pods, and must not affect this one.
+	mayBeStricter := func(other *model.Route) bool {
+		hasOtherChecks := other.IsClosed() || (other.From.Object != r.From.Object && p.isProtected(other))
+		return hasOtherChecks && other.From.Namespace == r.From.Namespace
+	}
+	return forwardsAllPaths && isOnlyProtector && !asksServer && !slices.ContainsFunc(s.Routes, mayBeStricter)
 }
 
 // isBelowOthersProtection reports whether a path is below a prefix that another Ingress protects.

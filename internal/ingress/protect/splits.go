@@ -27,7 +27,7 @@ func (p *protector) protectSplits() {
 					return true
 				}
 				if reachesProtected {
-					p.protectedServices.raise(r.Service(), guardRequired)
+					p.protectedServices.raise(r.Service(), guardRequired, model.Object{})
 				}
 				return false
 			})
@@ -47,7 +47,7 @@ func (p *protector) protectSplitServices() mainServices {
 		for _, split := range r.Action.Splits {
 			if p.isProtected(r) {
 				mains.add(split.Backend.Service, r.Service())
-				p.protectedServices.raise(split.Backend.Service, guardRequired)
+				p.protectedServices.raise(split.Backend.Service, guardRequired, model.Object{})
 			}
 		}
 	}
