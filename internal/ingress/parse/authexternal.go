@@ -21,8 +21,9 @@ type externalAuth struct {
 	url                           *AuthURL
 	method, signIn, redirectParam string
 	identityHeaders               []string
+	identitySources               map[string]policy.HeaderSource
 	requestHeaders                map[string]policy.Template
-	// aliases maps the variables that auth-snippet defines to their values.
+	// aliases maps the variables that auth_request_set defines to their values.
 	aliases         map[string]string
 	alwaysSetCookie bool
 }
@@ -189,7 +190,7 @@ func (e *externalAuth) result() (*policy.External, error) {
 	}
 	p := &policy.External{
 		Host: policy.Template(e.url.authority), Path: policy.Template(e.url.Path), Query: policy.Template(e.url.query), Method: e.method,
-		RequestHeaders: map[string]policy.Template{}, IdentityHeaders: e.identityHeaders, SignIn: e.signInTemplate(),
+		RequestHeaders: map[string]policy.Template{}, IdentityHeaders: e.identityHeaders, IdentitySources: e.identitySources, SignIn: e.signInTemplate(),
 	}
 
 	if !p.SignIn.Valid() {

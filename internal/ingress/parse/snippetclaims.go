@@ -33,6 +33,9 @@ func (p *parser) completeSnippets(options *Options) {
 		return
 	}
 
+	if err := p.completeAuthHeaders(); err != nil {
+		p.invalid = append(p.invalid, err)
+	}
 	for _, b := range []*block{server, configuration} {
 		if b.restricts() {
 			b.narrow(&p.sources)

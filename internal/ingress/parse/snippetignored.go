@@ -2,6 +2,7 @@ package parse
 
 import (
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -13,7 +14,25 @@ var (
 	ignoredDirectives = slices.Concat(ignoredWithOneArgument, strings.Fields("proxy_cache_bypass proxy_cache_methods proxy_cache_use_stale proxy_cache_valid proxy_no_cache"))
 )
 
-// ignore records one of ignoredDirectives. If its semicolon is missing, its arguments include the next directive, which
+// These directives set the sizes of nginx's buffers. The fleet's maxHeaderBytes applies instead.
+var (
+	headerBufferDirectives = strings.Fields("client_header_buffer_size large_client_header_buffers http2_max_field_size http2_max_header_size proxy_buffer_size grpc_buffer_size")
+	bufferDirectives       = slices.Concat(headerBufferDirectives, strings.Fields("client_body_buffer_size proxy_buffers proxy_busy_buffers_size fastcgi_buffers fastcgi_buffer_size"))
+	bufferSizes            = regexp.MustCompile(`^(\d+ )?\d+[kKmM]?$`)
+)
+
+// HeaderBufferSizes returns the sizes, such as "16k", that a snippet sets for nginx's header buffers.
+func HeaderBufferSizes(snippet string) (sizes []string) {
+	directives, _ := parseDirectives(snippet) // an error closes the Ingress, and is reported there
+	for _, d := range directives {
+		if slices.Contains(headerBufferDirectives, d.words[0]) {
+			sizes = append(sizes, d.words[len(d.words)-1])
+		}
+	}
+	return sizes
+}
+
+// ignore records a directive that has no effect. If its semicolon is missing, its arguments include the next directive, which
 // could be "deny all".
 func (b *block) ignore(name string, args []string) error {
 	hasTooMany := len(args) > 1 && slices.Contains(ignoredWithOneArgument, name)

@@ -68,6 +68,8 @@ type block struct {
 	// refusesAllowedClients is true if a location responds with 403 even to the clients that its allow and deny
 	// directives admit. The owner then gets a warning.
 	refusesAllowedClients bool
+	// aliases maps the variables that auth_request_set defines to their values.
+	aliases map[string]string
 	// ignored and unusable have the names of directives, including those in locations.
 	ignored, unusable []string
 }
@@ -118,8 +120,12 @@ func (b *block) addAll(directives []directive) (first error) {
 // add applies one directive. A known name with the wrong number of arguments is reported as unsupported.
 func (b *block) add(d directive) error {
 	switch name, args := d.words[0], d.words[1:]; {
-	case d.isMalformed:
-		return errMalformed
+	case d.err != nil:
+		return d.err
+	case name == "auth_request_set" && b.kind == configurationSnippet:
+		return b.addAlias(args)
+	case slices.Contains(bufferDirectives, name) && bufferSizes.MatchString(strings.Join(args, " ")):
+		return b.ignore(name, args)
 	case slices.Contains(ignoredDirectives, name):
 		return b.ignore(name, args)
 	case name == "location" && (len(args) == 1 || len(args) == 2):

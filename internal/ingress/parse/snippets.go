@@ -72,7 +72,7 @@ func (e *headerEdits) addHeaderDirective(name string, args []string, in blockKin
 	case editsInput && len(args) > 0 && in != serverSnippet:
 		return e.request.addLines(args, name == "more_clear_input_headers")
 	}
-	return errors.New("is not supported")
+	return errUnsupported
 }
 
 // defaultRequestHeaders has, in lower case, the proxy_set_header values that only repeat the Ingress library's behavior.

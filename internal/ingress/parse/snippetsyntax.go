@@ -39,11 +39,26 @@ func hasTooManyArguments(words []string) bool {
 type directive struct {
 	words []string
 	block []directive
-	// isMalformed is true if the words are incomplete.
-	isMalformed bool
+	// err is set if the words are incomplete.
+	err error
 }
 
-var errMalformed = errors.New("is malformed, or is an unsupported block")
+var (
+	errMalformed   = errors.New("is malformed")
+	errUnsupported = errors.New("is not supported")
+)
+
+// syntaxError says why a directive cannot be read. rest is the text at which reading stopped.
+func syntaxError(name, rest string) error {
+	_, takesNoBlock := maxArguments[name]
+	opensBlock := name != "" && !takesNoBlock && strings.HasPrefix(rest, "{")
+	// The condition of an if has its own syntax, so reading can stop before the block.
+	isCondition := name == "if" || strings.HasPrefix(name, "if(")
+	if opensBlock || isCondition {
+		return errUnsupported
+	}
+	return errMalformed
+}
 
 // parseDirectives splits an nginx snippet into directives. It rejects all blocks except for one level of locations.
 // Its errors quote only the names of directives. It continues after a malformed directive, and then returns the
@@ -87,8 +102,9 @@ func parseDirectives(text string) (directives []directive, err error) {
 			text = rest
 			words = append(words, word)
 			if !ok {
-				*list = append(*list, directive{words: words, isMalformed: true})
-				err = cmp.Or(err, fmt.Errorf("directive %d%s %w", len(*list), directiveLabel(words[0]), errMalformed))
+				cause := syntaxError(words[0], text)
+				*list = append(*list, directive{words: words, err: cause})
+				err = cmp.Or(err, fmt.Errorf("directive %d%s %w", len(*list), directiveLabel(words[0]), cause))
 				words = nil
 				text = skipDirective(text)
 			}

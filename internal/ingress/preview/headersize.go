@@ -50,8 +50,14 @@ func (p *preview) compareHeaderSizes(configMaps []*corev1.ConfigMap) {
 		}
 	}
 	for _, i := range p.ingresses {
-		if p.shows(i.Namespace) {
-			compare("proxy-buffer-size", parseBufferSize(i.Annotations[parse.AnnotationBufferSize]), p.resultOf(i).add)
+		if !p.shows(i.Namespace) {
+			continue
+		}
+		compare("proxy-buffer-size", parseBufferSize(i.Annotations[parse.AnnotationBufferSize]), p.resultOf(i).add)
+		for _, name := range []string{"server-snippet", "configuration-snippet"} {
+			for _, size := range parse.HeaderBufferSizes(annotation(i, name)) {
+				compare(name, parseBufferSize(size), p.resultOf(i).add)
+			}
 		}
 	}
 	if largest > min(limit, defaultHeaderBytes) {

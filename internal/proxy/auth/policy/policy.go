@@ -39,8 +39,16 @@ type External struct {
 	RequestHeaders map[string]Template `json:"requestHeaders,omitempty"`
 	// IdentityHeaders are copied from the server's response into the request to the application.
 	IdentityHeaders []string `json:"identityHeaders,omitempty"`
+	// IdentitySources has the entries of IdentityHeaders that are not plain copies of a header with the same name.
+	IdentitySources map[string]HeaderSource `json:"identitySources,omitempty"`
 	// SignIn is the URL to which clients are redirected if the server responds with 401.
 	SignIn Template `json:"signIn,omitempty"`
+}
+
+// HeaderSource is a header of the authentication server's response, and a text such as "Bearer " that precedes its value.
+type HeaderSource struct {
+	Name   string `json:"name"`
+	Prefix string `json:"prefix,omitempty"`
 }
 
 // MaxResponseBytes bounds the headers of an authentication server's response.

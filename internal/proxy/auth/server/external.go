@@ -218,11 +218,10 @@ func interpret(p *policy.External, r *request, response *http.Response) verdict 
 	switch {
 	case v.status >= 200 && v.status < 300:
 		v.status = http.StatusOK
-		v.identity = http.Header{}
-		for _, name := range p.IdentityHeaders {
-			if value := strings.Join(response.Header.Values(name), ", "); value != "" {
-				v.identity.Set(name, value)
-			}
+		var err error
+		v.identity, err = identityOf(p, response.Header)
+		if err != nil {
+			return failure(err)
 		}
 	case v.status == http.StatusUnauthorized && p.SignIn != "":
 		r.Response = textproto.MIMEHeader(response.Header)
@@ -238,6 +237,24 @@ func interpret(p *policy.External, r *request, response *http.Response) verdict 
 		return failure(fmt.Errorf("the authentication server responded with status %d; expected 2xx, 401 or 403", v.status))
 	}
 	return v
+}
+
+// identityOf returns the headers for the application. It limits their size, because a policy can copy one header many times.
+func identityOf(p *policy.External, response http.Header) (http.Header, error) {
+	identity := http.Header{}
+	size := 0
+	for _, name := range p.IdentityHeaders {
+		source := p.IdentitySources[name]
+		value := strings.Join(response.Values(cmp.Or(source.Name, name)), ", ")
+		size += len(value)
+		if size > policy.MaxResponseBytes {
+			return nil, fmt.Errorf("the headers for the application exceed %d bytes", policy.MaxResponseBytes)
+		}
+		if value != "" {
+			identity.Set(name, source.Prefix+value)
+		}
+	}
+	return identity, nil
 }
 
 // spellingsOf returns the names of the request's headers that an application could take for one of the given headers.
