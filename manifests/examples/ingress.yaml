@@ -154,7 +154,7 @@ spec:
         {{ include "externalName" . }}
         {{ include "timeouts" . }}
         {{ include "customErrors" . }}
-        # The maps can change while a request waits for its body, so no later rule may read a setting.
+        # Wait for the body only after all checks, so that a refused client need not send it.
         {{ include "delivery" . }}
         # Keep this rule last. Logs and metrics name a traffic split, but the rules above must see the main route.
         http-request set-var-fmt(txn.route) %[var(txn.split)]|%[var(txn.route),field(5,|,0)] if { var(txn.split) -m found }
@@ -265,7 +265,8 @@ spec:
           {{- if or $addsNoOldSuite $forbidsOldSuites }}
             {{- fail "tlsCiphers must allow a suite such as ECDHE+AES+SHA1 and security level 0, because tlsVersions has TLSv1.0 or TLSv1.1; leave tlsCiphers empty, or remove those versions" }}
           {{- end }}
-          {{- $ciphers = print $ciphers ":@SECLEVEL=0" }}
+          {{- /* Level 0 would also allow the suites without authentication or encryption, which a list such as HIGH can include. */}}
+          {{- $ciphers = print $ciphers ":!aNULL:!eNULL:@SECLEVEL=0" }}
         {{- end }}
         {{- $ciphers }}
     # Tells the application who the client is. Behind trusted proxies, that is the last address in
