@@ -63,7 +63,9 @@ func previewSummary(t *testing.T, stdin string, args ...string) (string, *previe
 		}
 	}
 	for _, f := range report.Controller {
-		words = append(words, "controller="+f.Reason)
+		if f.Reason != "RequestBuffering" { // nearly every report has this note
+			words = append(words, "controller="+f.Reason)
+		}
 	}
 	return strings.Join(slices.Compact(words), " "), report
 }
@@ -266,12 +268,36 @@ func TestPreview_CarriesConfigMapOver(t *testing.T) {
 }
 
 func TestPreview_ValuesSayWhatTheyLack(t *testing.T) {
-	objects := plainIngress + webService("type: ExternalName, externalName: web.b.svc") + nginxConfigMap("block-user-agents: a, use-forwarded-headers: 'true', keep-alive: '1'")
+	objects := plainIngress + webService("type: ExternalName, externalName: web.b.svc") + nginxConfigMap("block-user-agents: a, use-forwarded-headers: 'true', worker-processes: '1'")
 	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
-	for _, want := range []string{"# PROTECTION LOST: block-user-agents", "# Differs: use-forwarded-headers; set trustedProxies", "allowedNetworks", "tuning: keep-alive\n"} {
+	for _, want := range []string{"# PROTECTION LOST: block-user-agents", "# Differs: use-forwarded-headers; set trustedProxies", "allowedNetworks", "tuning: worker-processes\n"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the values lack %q:\n%s", want, out)
 		}
+	}
+}
+
+func TestPreview_AdvisesOnConnections(t *testing.T) {
+	const buffering = `proxy-request-buffering: "on"`
+	for _, tc := range []struct {
+		name, objects, output, text string
+		count                       int
+	}{
+		{"suggested buffering", nginxIngress("a/b", "y.example/"), "", buffering, 1},
+		{"translated buffering", nginxConfigMap(buffering), "-o values", buffering, 1},
+		{"unwanted buffering", nginxConfigMap("proxy-request-buffering: 'off'"), "", buffering, 0},
+		{"keep-alive", nginxConfigMap("keep-alive: '620'"), "-o values", "keepAliveSeconds: 620", 1},
+		{"no keep-alive", nginxConfigMap("keep-alive: '0'"), "-o values", "# Differs: keep-alive", 1},
+		{"old TLS", nginxConfigMap("ssl-protocols: TLSv1 TLSv1.2, ssl-ciphers: HIGH"), "-o values", "TLSv1.0", 1},
+		{"old TLS without a cipher", nginxConfigMap("ssl-protocols: TLSv1 TLSv1.2, ssl-ciphers: ECDHE+AESGCM"), "-o values", "TLSv1.", 1},
+		{"guarded routes", nginxIngress("a/b", "x.example/b", "limit-rps: '1'"), "", "//api/x", 2},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			_, out, _ := runPlugin(t, plainIngress+tc.objects, strings.Fields("kubectl-retained preview -f - "+tc.output)...)
+			if strings.Count(out, tc.text) != tc.count {
+				t.Errorf("want %q %d times:\n%s", tc.text, tc.count, out)
+			}
+		})
 	}
 }
 
@@ -279,6 +305,7 @@ func TestPreview_ValuesRaiseHeaderLimit(t *testing.T) {
 	large := nginxIngress("a/a", "x.example/", "proxy-buffer-size: 32k")
 	for _, tc := range []struct{ name, objects, before, bytes string }{
 		{"requests", plainIngress + nginxConfigMap("large-client-header-buffers: 4 64k"), "1 a=works controller=HeaderSize", "65536"},
+		{"snippet", nginxIngress("a/a", "x.example/", "server-snippet: 'large_client_header_buffers 4 64k;'"), "1 a=differs HeaderSize", "65536"},
 		{"responses", large, "1 a=differs HeaderSize", "32768"},
 		{"largest size", large + nginxConfigMap("proxy-buffer-size: 1m, http2-max-header-size: 64k"), "1 a=differs HeaderSize controller=HeaderSize", "262144"},
 	} {
@@ -292,7 +319,7 @@ func TestPreview_ValuesRaiseHeaderLimit(t *testing.T) {
 			}
 			values := t.TempDir() + "/values.yaml"
 			write(t, values, out)
-			if got, report := previewSummary(t, tc.objects, "-f", "-", "--values", values); got[0] != '0' || len(report.Ingresses[0].Findings) > 0 {
+			if got, report := previewSummary(t, tc.objects, "-f", "-", "--values", values); got[0] != '0' || strings.Contains(fmt.Sprint(report.Ingresses[0].Findings), "HeaderSize") {
 				t.Errorf("with the values: result = %q, want it to work without a note", got)
 			}
 		})

@@ -61,7 +61,7 @@ func TestDecide_ClassifiesAnnotations(t *testing.T) {
 		{ingress: "whitelist-source-ranges=x", want: closed},
 		{ingress: "NGINX.ingress.kubernetes.io/Auth-URL=x", want: closed},
 		{ingress: "ingress.kubernetes.io/rewrite-target=/public", want: closed},
-		{ingress: "proxy-request-buffering=on", want: ignored},
+		{ingress: "proxy-buffers-number=4", want: ignored},
 		{ingress: "server-snippet=server_tokens off; & configuration-snippet=proxy_cache auth_cache; proxy_cache_use_stale error timeout;", want: ignored},
 		{ingress: "ssl-passthrough=true", want: closed},
 		{ingress: "nginx.com/jwt-key=x", want: closed},

@@ -19,6 +19,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -190,6 +191,9 @@ func startServer(t *testing.T, port int, name string, arguments ...string) {
 	var output bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), name, arguments...)
 	cmd.Stderr = &output
+	// Let the server stop its workers.
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	cmd.WaitDelay = 5 * time.Second
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -34,6 +34,8 @@ type protocolPod struct {
 	// edits are pairs of old and new text in the library.
 	edits   []string
 	reloads int
+	// defaults are the entries for withDefaults.
+	defaults string
 }
 
 var appProtocols = []echo.Protocol{echo.HTTP, echo.HTTPS, echo.H2C, echo.GRPC}
@@ -94,6 +96,7 @@ func (p *protocolPod) startApps(name string) {
 func (p *protocolPod) deploy() (reloaded bool) {
 	return p.Deploy(renderEdited(p.t, func(template *v1alpha1.HAProxyTemplateConfig) {
 		rendertest.SetIngressOption(p.t, template, `"defaultCertificate":{"namespace":"edge","name":"tls"}`+p.options)
+		withDefaults(p.t, p.defaults)(template)
 		replaceSetting(`"httpsPort":8443`, fmt.Sprint(`"httpsPort":`, p.httpsPort))(template)
 		runLocally(template, p.RunDir(), p.httpPort, p.reloads, p.edits...)
 	}, p.objects, p.certificate).Output)

@@ -1,6 +1,7 @@
 package parse
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -33,6 +34,21 @@ func TestBlock_NamesMissingSemicolon(t *testing.T) {
 		want := "directive " + directive + " " + errNoSemicolon.Error()
 		if err := new(block).parse(text, configurationSnippet); err == nil || err.Error() != want {
 			t.Errorf("parse(%q) = %v, want %s", text, err, want)
+		}
+	}
+}
+
+func TestBlock_TellsUnsupportedFromMalformed(t *testing.T) {
+	for text, want := range map[string]error{
+		"if ($a) { return 403; }":                       errUnsupported,
+		`if ($a = "b") { return 403; }`:                 errUnsupported,
+		"location /a { if ($a ~ 'b') { return 403; } }": errUnsupported,
+		"limit_except GET { deny all; }":                errUnsupported,
+		`add_header A "b"c;`:                            errMalformed,
+		"add_header A {b};":                             errMalformed,
+	} {
+		if err := new(block).parse(text, configurationSnippet); !errors.Is(err, want) {
+			t.Errorf("parse(%q) = %v, want %v", text, err, want)
 		}
 	}
 }
