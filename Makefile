@@ -132,7 +132,7 @@ test: check-system ## Run the unit tests, the simulation and the most important 
 test-all: check-system ## Also run the slower integration tests, the race detector and a part of e2e.
 	@MAKE='$(MAKE)' hack/test.sh \
 		'deps build test-unit helm definitions etcd-tools lint-all acceptance,QUICK=1' \
-		'test-install test-cluster e2e,QUICK=1 outages' 'conformance test-integration test-neighbors test-gitops test-release test-browser' 'test-race tenants sim'
+		'test-install test-cluster e2e,QUICK=1 outages' 'conformance test-integration test-neighbors test-gitops test-release test-browser test-applications' 'test-race tenants sim'
 
 # These processes are short-lived, so trade memory for speed. Pods do not inherit the setting.
 verify helm test-unit test-race test-chart test-release test-integration test-install acceptance outages: export GOGC := 400
@@ -141,7 +141,7 @@ verify helm test-unit test-race test-chart test-release test-integration test-in
 .PHONY: nightly
 nightly: ## Run the tests that make test-all omits, which takes hours. [FROM=built-checkout]
 	@LANES=1 MAKE='$(MAKE)' hack/test.sh 'deps build helm definitions' \
-		'acceptance acceptance,STRICT=1 recovery-churn healthy-churn soak soak-views,SOAK=20s,CHECKPOINTS=20 nightly-sim mutants fuzz path-readings nightly-agent test-plugin test-signing nightly-measure e2e-upgrade,OPTIONAL=1 bench$(if $(FROM), test-upgrade)'
+		'acceptance acceptance,STRICT=1 recovery-churn healthy-churn soak soak-views,SOAK=20s,CHECKPOINTS=20 nightly-sim mutants fuzz path-readings test-protocols nightly-agent test-plugin test-signing nightly-measure e2e-upgrade,OPTIONAL=1 bench$(if $(FROM), test-upgrade)'
 
 .PHONY: ci
 ci: # What .ci/run runs: the static checks, then the stages of "make test".
@@ -352,6 +352,17 @@ test-race: haproxy # Run the unit tests of concurrent packages with the race det
 test-browser: haproxy # Open WebSockets from headless Chromium, which is installed if it is missing.
 	@hack/install-deps.sh browser
 	HOLDFAST_TEST_CHROMIUM=chromium $(GO) test -count=1 $(GOTESTFLAGS) -run Chromium ./test/library
+
+.PHONY: test-applications
+test-applications: haproxy # Serve Debian's Django with gunicorn and uWSGI.
+	@hack/install-deps.sh applications
+	$(GO) test -count=1 $(GOTESTFLAGS) -v -run '^TestDjango_' ./test/library -django
+
+.PHONY: test-protocols
+test-protocols: haproxy # Check the shipped configuration with testssl.sh and h2spec.
+	@hack/install-deps.sh protocols
+	$(GO) -C hack/tools build -p $(JOBS) -o $(BIN)/ github.com/summerwind/h2spec/cmd/h2spec
+	$(GO) test -count=1 $(GOTESTFLAGS) -v -run '^TestScanners_' ./test/library -h2spec $(BIN)/h2spec -testssl testssl
 
 .PHONY: test-neighbors
 test-neighbors: build helm definitions # Test the chart beside cert-manager, Pebble, Prometheus and Flagger. [RUN=regexp]

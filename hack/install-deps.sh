@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the missing Debian packages that the demo and the tests need. With the argument "demo"
 # it installs only what the demo needs. "browser" adds Chromium, and "path-readings" adds Tomcat, Node and nginx.
+# "applications" adds Django, gunicorn and uWSGI, and "protocols" adds testssl.sh.
 # "neighbors" adds Pebble and Prometheus. All other tools are built from Go modules.
 set -euo pipefail
 
@@ -11,6 +12,8 @@ needed=(curl:curl git:git gcc:gcc make:make openssl:openssl patchelf:patchelf)
 [[ $only == demo ]] || needed+=(shellcheck:shellcheck jq:jq)
 [[ $only != browser ]] || needed+=(chromium:chromium)
 [[ $only != neighbors ]] || needed+=(pebble:pebble)
+[[ $only != applications ]] || needed+=(django-admin:python3-django gunicorn:gunicorn uwsgi_python3:uwsgi-plugin-python3)
+[[ $only != protocols ]] || needed+=(testssl:testssl.sh)
 missing=()
 if [[ $only == path-readings ]]; then
 	needed+=(javac:default-jdk-headless node:nodejs nginx:nginx-light)
