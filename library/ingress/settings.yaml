@@ -54,7 +54,8 @@ spec:
       compressedTypes: []
       # Clients may use the TLS versions from the lowest to the highest of these.
       tlsVersions: [TLSv1.2, TLSv1.3]
-      # The OpenSSL cipher list for TLS 1.2 and older. Empty means OpenSSL's default.
+      # The OpenSSL cipher list for TLS 1.2 and older. Empty means ECDHE+AESGCM:ECDHE+CHACHA20, and also
+      # ECDHE+AES+SHA1 if tlsVersions has TLSv1.0 or TLSv1.1. See docs/reference/http.md.
       tlsCiphers: ""
       # Listen on all addresses of the pod. Remove "::" if the nodes have no IPv6.
       listenAddresses: [0.0.0.0, "::"]
@@ -79,6 +80,9 @@ spec:
       probeConnections: 200
       # The size limit for the headers of a request or response. Memory per request grows with it.
       maxHeaderBytes: 24576
+      # How long a client's connection may be idle between requests. It must exceed the idle timeout
+      # of an HTTP load balancer in front of the fleet, so that the load balancer closes first.
+      keepAliveSeconds: 65
       # The Strict-Transport-Security header for HTTPS responses that have none, such as "max-age=31536000".
       hsts: ""
       # The path for health checks of load balancers, on the HTTP and HTTPS ports. It does not apply

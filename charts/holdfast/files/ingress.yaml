@@ -55,7 +55,8 @@ spec:
       compressedTypes: []
       # Clients may use the TLS versions from the lowest to the highest of these.
       tlsVersions: [TLSv1.2, TLSv1.3]
-      # The OpenSSL cipher list for TLS 1.2 and older. Empty means OpenSSL's default.
+      # The OpenSSL cipher list for TLS 1.2 and older. Empty means ECDHE+AESGCM:ECDHE+CHACHA20, and also
+      # ECDHE+AES+SHA1 if tlsVersions has TLSv1.0 or TLSv1.1. See docs/reference/http.md.
       tlsCiphers: ""
       # Listen on all addresses of the pod. Remove "::" if the nodes have no IPv6.
       listenAddresses: [0.0.0.0, "::"]
@@ -80,6 +81,9 @@ spec:
       probeConnections: 200
       # The size limit for the headers of a request or response. Memory per request grows with it.
       maxHeaderBytes: 24576
+      # How long a client's connection may be idle between requests. It must exceed the idle timeout
+      # of an HTTP load balancer in front of the fleet, so that the load balancer closes first.
+      keepAliveSeconds: 65
       # The Strict-Transport-Security header for HTTPS responses that have none, such as "max-age=31536000".
       hsts: ""
       # The path for health checks of load balancers, on the HTTP and HTTPS ports. It does not apply
@@ -152,6 +156,8 @@ spec:
         {{ include "externalName" . }}
         {{ include "timeouts" . }}
         {{ include "customErrors" . }}
+        # Wait for the body only after all checks, so that a refused client need not send it.
+        {{ include "delivery" . }}
         # Keep this rule last. Logs and metrics name a traffic split, but the rules above must see the main route.
         http-request set-var-fmt(txn.route) %[var(txn.split)]|%[var(txn.route),field(5,|,0)] if { var(txn.split) -m found }
     # Text from clients is shortened and escaped, so that it can neither forge nor displace a field.
@@ -269,6 +275,23 @@ spec:
         acl has_body_size {{ include "setting" "body-size" }},set-var(txn.body_size) -m found
         # Unlike req.hdr_val, the conversion from text does not overflow.
         http-request deny deny_status 413 if {{ include "has" "body-size" }} has_body_size { req.hdr(Content-Length),sub(txn.body_size) -m int gt 0 }
+    # The cipher list for TLS 1.2 and older. TLS 1.0 and 1.1 need a suite with SHA-1, and OpenSSL's security level 0.
+    ciphers:
+      template: |-
+        {{- $modern := "ECDHE+AESGCM:ECDHE+CHACHA20" }}
+        {{- $ciphers := or .tlsCiphers $modern }}
+        {{- if not (regexMatch "^[A-Za-z0-9_:!+@=.-]+$" $ciphers) }}{{ fail "tlsCiphers must be an OpenSSL cipher list with colons" }}{{ end }}
+        {{- if regexMatch "TLSv1[.][01]" (join " " .tlsVersions) }}
+          {{- $ciphers = or .tlsCiphers (print $modern ":ECDHE+AES+SHA1") }}
+          {{- $addsNoOldSuite := regexMatch "^(([!+@-]|[^:]*(GCM|CCM|CHACHA20|SHA256|SHA384|TLSv1[.]2))[^:]*|:)*$" $ciphers }}
+          {{- $forbidsOldSuites := regexMatch "@SECLEVEL=[1-5]|!(SHA1?|CBC)(:|$)" $ciphers }}
+          {{- if or $addsNoOldSuite $forbidsOldSuites }}
+            {{- fail "tlsCiphers must allow a suite such as ECDHE+AES+SHA1 and security level 0, because tlsVersions has TLSv1.0 or TLSv1.1; leave tlsCiphers empty, or remove those versions" }}
+          {{- end }}
+          {{- /* Level 0 would also allow the suites without authentication or encryption, which a list such as HIGH can include. */}}
+          {{- $ciphers = print $ciphers ":!aNULL:!eNULL:@SECLEVEL=0" }}
+        {{- end }}
+        {{- $ciphers }}
     # Tells the application who the client is. Behind trusted proxies, that is the last address in
     # X-Forwarded-For that is not a trusted proxy. txn.bits is unset if there is no such address.
     forwardedFor:
@@ -428,6 +451,20 @@ spec:
         {{- range .ResponseHeaders.Add }}
         http-after-response add-header {{ .Name }} {{ include "headerValue" . }} unless keeps_{{ .Name }}
         {{- end }}
+    # Waits until the body is complete or fills the buffer. It takes a condition. Streams are exempt, because their
+    # clients may wait for a response before they send more.
+    waitForBody:
+      template: |-
+        acl is_stream var(txn.route) -m sub ,stream-body,
+        acl is_stream var(txn.backend) -m sub .grpc
+        acl is_stream req.fhdr(Upgrade) -m found
+        acl is_stream req.fhdr(Content-Type) -i -m beg application/grpc
+        http-request wait-for-body time 60s if {{ . }} !is_stream
+    # connection-proxy-header and proxy-request-buffering
+    delivery:
+      template: |
+        http-request set-header Connection close if {{ include "has" "close-connection" }} !{ req.fhdr(Upgrade) -m found }
+        {{ if (ingress).Defaults.BufferBody }}{{ include "waitForBody" "TRUE" }}{{ else }}{{ include "waitForBody" (include "has" "buffer-body") }}{{ end }}
     # The arguments that send the operator's page for a status, or nothing if it has none. HAProxy does not interpret the file.
     errorPage:
       template: |-
@@ -794,10 +831,7 @@ spec:
           {{- $versions := sortAlpha .tlsVersions }}
           {{- if not (regexMatch "^(TLSv1[.][0-3] ?)+$" (join " " $versions)) }}{{ fail "tlsVersions must be a list such as [TLSv1.2, TLSv1.3]" }}{{ end }}
           ssl-default-bind-options ssl-min-ver {{ first $versions }} ssl-max-ver {{ last $versions }}
-      {{- with .tlsCiphers }}
-          {{- if not (regexMatch "^[A-Za-z0-9_:!+@=.-]+$" .) }}{{ fail "tlsCiphers must be an OpenSSL cipher list with colons" }}{{ end }}
-          ssl-default-bind-ciphers {{ . }}
-      {{- end }}
+          ssl-default-bind-ciphers {{ include "ciphers" . }}
       {{- with (ingress).Defaults.Revision }}
           # Routes share the rows of the defaults. A reload changes both in one step.
           set-var proc.defaults str({{ . }})
@@ -874,8 +908,10 @@ spec:
           timeout server 60s
           # Limits how long a client that sends headers slowly can hold a connection.
           timeout http-request 10s
-          # Must exceed the 60s idle timeout of load balancers, so that they close first.
-          timeout http-keep-alive 65s
+          # Close an unused connection silently. A client could take a 408 for the response to its first request.
+          option http-ignore-probes
+          {{- if not (regexMatch "^[1-9][0-9]{0,4}$" (toString .keepAliveSeconds)) }}{{ fail "keepAliveSeconds must be between 1 and 99999" }}{{ end }}
+          timeout http-keep-alive {{ .keepAliveSeconds }}s
           # WebSockets may idle for an hour, but only briefly once the client has closed its side.
           timeout tunnel 1h
           timeout client-fin 10s
@@ -1074,6 +1110,11 @@ spec:
           acl exceeds_challenge req.body_len gt 0
           http-request wait-for-body time 1s at-least 1 if in_acme_directory METH_GET !exceeds_challenge
           http-request deny if in_acme_directory exceeds_challenge || !METH_GET in_acme_directory
+      {{- if (ingress).Defaults.BufferBody }}
+          # The profiles with features wait after their access checks, and the proxy's own responses need no body.
+          acl backend_has_rules var(txn.backend) -m reg '[.](?:features|affinity|hash)|^[^_]*_(?:route|redirect)$'
+          {{- include "waitForBody" "!backend_has_rules" | nindent 4 }}
+      {{- end }}
           # The remaining request rules concern only routes that have flags or are guarded.
           http-request allow unless { var(txn.route) -m sub |, ||| }
           {{- include "ambiguousPath" . | trim | nindent 4 }}
@@ -1165,7 +1206,7 @@ spec:
           http-request return status 404 {{ include "errorBody" (list 404 "no such host or path") }}
       {{- /* A misspelled setting would otherwise be ignored. */}}
       {{- range $name, $_ := omit . "template" "custom" "ingress" "listenAddresses" "statusAddresses" "metricsAddresses"
-          "maxHeaderBytes" "hsts" "healthPath" "retryUnanswered" "rateLimitStatus" "compressedTypes" "tlsVersions" "tlsCiphers"
+          "maxHeaderBytes" "keepAliveSeconds" "hsts" "healthPath" "retryUnanswered" "rateLimitStatus" "compressedTypes" "tlsVersions" "tlsCiphers"
           "httpPort" "httpsPort" "trustedProxies" "proxyProtocol" "accessLog" "accessLogFormat" "maxConnections" "probeConnections" "outlierDetection" }}
       {{- fail (printf "templatingSettings.extraContext has the unknown setting %s; correct its name, or move it to extraContext.custom" $name) }}
       {{- end }}

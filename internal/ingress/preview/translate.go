@@ -27,6 +27,7 @@ var validValues = map[string]*regexp.Regexp{
 	"ssl-protocols":          regexp.MustCompile(`^(TLSv1(\.[1-3])?(\s+|$))+$`),
 	"ssl-ciphers":            regexp.MustCompile(`^[\w:!+@=.-]+$`),
 	"gzip-types":             regexp.MustCompile(`^([a-z]+/[a-z0-9.+-]+(\s+|$))+$`),
+	"keep-alive":             regexp.MustCompile(`^[1-9]\d{0,4}$`),
 	"hsts-max-age":           regexp.MustCompile(`^\d+$`),
 }
 
@@ -39,7 +40,7 @@ var shortServiceURL = regexp.MustCompile(`^https?://[\w-]+\.[\w-]+(:|/|$)`)
 func (in *Input) translate(data map[string]string, key string) settings {
 	value := data[key]
 	switch key {
-	case "proxy-body-size", "proxy-read-timeout", "proxy-send-timeout", "upstream-hash-by", "ssl-redirect", "force-ssl-redirect", "whitelist-source-range", "allowlist-source-range",
+	case "proxy-body-size", keyRequestBuffering, "proxy-read-timeout", "proxy-send-timeout", "upstream-hash-by", "ssl-redirect", "force-ssl-redirect", "whitelist-source-range", "allowlist-source-range",
 		"global-auth-method", "global-auth-signin", "global-auth-signin-redirect-param", "global-auth-response-headers",
 		"global-auth-request-redirect", "global-auth-snippet", "global-auth-always-set-cookie":
 		return defaultsOf("annotations", settings{strings.TrimPrefix(key, "global-"): value})
@@ -80,12 +81,14 @@ func (in *Input) translate(data map[string]string, key string) settings {
 			return settings{"compressedTypes": listOf("text/html " + cmp.Or(data["gzip-types"], gzipTypes))}
 		}
 	case "ssl-protocols":
-		// nginx's TLSv1 is HAProxy's TLSv1.0. The trailing space keeps TLSv1.2 from matching.
-		return settings{"tlsVersions": listOf(strings.ReplaceAll(strings.Join(strings.Fields(value), " ")+" ", "TLSv1 ", "TLSv1.0 "))}
+		return translateTLSVersions(value, data["ssl-ciphers"])
 	case "ssl-ciphers":
 		return settings{"tlsCiphers": value}
 	case "hsts", "hsts-max-age", "hsts-include-subdomains", "hsts-preload":
 		return translateHSTS(data)
+	case "keep-alive":
+		seconds, _ := strconv.Atoi(value)
+		return settings{"keepAliveSeconds": seconds}
 	case "use-proxy-protocol":
 		return settings{"proxyProtocol": isTrue(value)}
 	case "disable-access-log":
@@ -94,6 +97,30 @@ func (in *Input) translate(data map[string]string, key string) settings {
 		return translateProxies(data)
 	}
 	return nil
+}
+
+// These match the cipher lists that the Ingress library's snippet "ciphers" rejects for TLS 1.0 and 1.1.
+var (
+	addsNoOldSuite   = regexp.MustCompile(`^(([!+@-]|[^:]*(GCM|CCM|CHACHA20|SHA256|SHA384|TLSv1[.]2))[^:]*|:)*$`)
+	forbidsOldSuites = regexp.MustCompile(`@SECLEVEL=[1-5]|!(SHA1?|CBC)(:|$)`)
+)
+
+// translateTLSVersions omits TLS 1.0 and 1.1 if ssl-ciphers rules them out, because they then fail in nginx too.
+func translateTLSVersions(protocols, ciphers string) settings {
+	needsTLS12 := ciphers != "" && (addsNoOldSuite.MatchString(ciphers) || forbidsOldSuites.MatchString(ciphers))
+	var versions []any
+	for version := range strings.FieldsSeq(protocols) {
+		if version == "TLSv1" {
+			version = "TLSv1.0"
+		}
+		if version >= "TLSv1.2" || !needsTLS12 {
+			versions = append(versions, version)
+		}
+	}
+	if len(versions) == 0 {
+		return nil
+	}
+	return settings{"tlsVersions": versions}
 }
 
 func translateHSTS(data map[string]string) settings {
