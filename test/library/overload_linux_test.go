@@ -247,16 +247,21 @@ func (p *overloadPod) stallUploads(uploads int) {
 	p.awaitSteadyMemory()
 }
 
-// An application sends over HTTP/2 to clients that stop reading.
+// An application sends over HTTP/2 to clients that stop reading. Their other requests must not be blocked.
 func downloadsStall(p *overloadPod) {
+	var conns []*http.ClientConn
 	for range scaled(600) {
 		conn, err := p.connect(p.load, overHTTP2)
 		p.must(err)
 		response, err := conn.RoundTrip(siteRequest(p.load, "calls", "/download", nil))
 		p.must(err)
 		context.AfterFunc(p.load, func() { _ = response.Body.Close() })
+		conns = append(conns, conn)
 	}
 	p.awaitSteadyMemory()
+	ctx, cancel := context.WithTimeout(p.load, overloadTimeout)
+	defer cancel()
+	p.record(expectOK(conns[0], siteRequest(ctx, "calls", "/", nil)))
 }
 
 func handshakesNeverStart(p *overloadPod) {

@@ -822,8 +822,10 @@ spec:
           # Otherwise the kernel buffers megabytes for each peer that has stopped reading.
           tune.notsent-lowat.client 32k
           tune.notsent-lowat.server 32k
-          # If its client stops reading, one download from an HTTP/2 application can hold this many buffers.
-          tune.h2.be.max-concurrent-streams 10
+          # Each stream to an HTTP/2 application has its own connection, as in nginx. If its client stops
+          # reading, it therefore blocks no other stream, and holds 320 KiB instead of 3 MiB.
+          tune.h2.be.max-concurrent-streams 1
+          tune.h2.be.rxbuf 320k
           # By default, HAProxy switches to other requests after 50 rules, which could be between checking a share and taking a slot.
           tune.max-rules-at-once 1000
           # Required by normalize-uri.

@@ -2,7 +2,6 @@ package haproxy
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -83,38 +82,46 @@ func forSessions(worker int64, command string, ids []string) string {
 var receiveBuffers = regexp.MustCompile(`\.rxbuf\.c=(\d{1,9}) \.t=\S+/(\d{1,9}) `)
 
 // parseBacklogs parses detailed "show sess" output. HAProxy may change this format, so lines that do not match are
-// ignored. The buffers of the server's side do not count, because ending a stream does not free them.
+// ignored. Ending a stream frees only the buffers of the client's side, and only if the server's side (scb) is still open.
 //
 //	0x7f3a5c02e000: [31/Dec/2026:10:00:00.000000] id=7 proto=tcpv4 source=192.0.2.7:51234
 //	  backend=shop_web_80 (id=9 mode=http) addr=10.0.0.2:40000
 //	      h2s=0x7f3a5c030000 h2s.id=1 .st=OPN .flg=0x4100 .rxwin=0 .rxbuf.c=88 .t=1024@0x7f3a5d000000+0/32768 .h=...
+//	  scb=0x7f3a5c031000 flags=0x00000011 state=EST ...
 func parseBacklogs(worker int64, response io.Reader) ([]Backlog, error) {
 	var backlogs []Backlog
-	var id, backend string
+	var stream Backlog
 	scanner := bufio.NewScanner(response)
 	scanner.Buffer(make([]byte, bufio.MaxScanTokenSize), 0) // The response has megabytes, so read it in large parts.
 	for scanner.Scan() {
-		line := scanner.Bytes()
-		if bytes.HasPrefix(line, []byte("0x")) {
-			id, _, _ = strings.Cut(string(line), ":")
-			continue
-		}
-		if rest, found := bytes.CutPrefix(line, []byte("  backend=")); found {
-			backend, _, _ = strings.Cut(string(rest), " ")
-			continue
-		}
-		if bytes.HasPrefix(line, []byte("  scb=")) {
-			id = "" // The remaining lines describe the server's side.
-		}
-		match := receiveBuffers.FindSubmatch(line)
-		if match == nil || !sessionID.MatchString(id) {
-			continue
-		}
-		count, _ := strconv.ParseInt(string(match[1]), 10, 64) // The pattern admits only valid numbers.
-		size, _ := strconv.ParseInt(string(match[2]), 10, 64)
-		if count > spareBuffers {
-			backlogs = append(backlogs, Backlog{Worker: worker, ID: id, Backend: backend, Bytes: count * size})
+		line := scanner.Text()
+		switch {
+		case strings.HasPrefix(line, "0x"):
+			id, _, _ := strings.Cut(line, ":")
+			stream = Backlog{Worker: worker, ID: id}
+		case strings.HasPrefix(line, "  backend="):
+			stream.Backend, _, _ = strings.Cut(strings.TrimPrefix(line, "  backend="), " ")
+		case strings.HasPrefix(line, "  scb="):
+			if stream.Bytes > 0 && sessionID.MatchString(stream.ID) && !strings.Contains(line, " state=CLO") {
+				backlogs = append(backlogs, stream)
+			}
+		default:
+			stream.Bytes += backlogBytes(line)
 		}
 	}
 	return backlogs, scanner.Err()
+}
+
+// backlogBytes returns the size of a line's receive buffers, or 0 unless it has more than spareBuffers.
+func backlogBytes(line string) int64 {
+	match := receiveBuffers.FindStringSubmatch(line)
+	if match == nil {
+		return 0
+	}
+	count, _ := strconv.ParseInt(match[1], 10, 64) // The pattern admits only valid numbers.
+	size, _ := strconv.ParseInt(match[2], 10, 64)
+	if count <= spareBuffers {
+		return 0
+	}
+	return count * size
 }

@@ -16,10 +16,16 @@ const detailedSessions = `0xa1: [31/Dec/2026:10:00:00.000000] id=7 proto=tcpv4 s
 0xa2: [31/Dec/2026:10:00:00.000000] id=8 proto=tcpv4 source=192.0.2.7:51234
   backend=quiet (id=9 mode=http) addr=10.0.0.2:40000
       h2s=0xb3 h2s.id=1 .st=OPN .flg=0x4100 .rxwin=0 .rxbuf.c=2 .t=10@0xc5+0/1000 .h=10@0xc6+0/1000
+  scb=0xd1 flags=0x00000011 state=EST
 0xa3;reload: an ID that must not reach a command
       h2s=0xb4 h2s.id=1 .st=OPN .flg=0x4100 .rxwin=0 .rxbuf.c=80 .t=10@0xc7+0/1000 .h=10@0xc8+0/1000
+  scb=0xd1 flags=0x00000011 state=EST
 0xa4: another format
       h2s=0xb5 h2s.id=1 .rxbuf.count=80
+  scb=0xd1 flags=0x00000011 state=EST
+0xa5: already ended
+      h2s=0xb6 .rxbuf.c=80 .t=10@0xc9+0/1000 .h=10@0xca+0/1000
+  scb=0xd1 flags=0x00000011 state=CLO
 `
 
 func TestParseBacklogs(t *testing.T) {

@@ -147,24 +147,22 @@ func (g *Guard) endBacklogs(ctx context.Context) (time.Duration, error) {
 		return busyInterval, nil
 	}
 	var backlogs []haproxy.Backlog
+	var errs []error
 	for _, w := range workers {
 		found, err := g.haproxy.Backlogs(ctx, w.PID, "all")
-		if err != nil {
-			return busyInterval, err
-		}
+		errs = append(errs, err)
 		backlogs = append(backlogs, found...)
 	}
 	used, _ = g.usage() // The listing can take seconds.
 	chosen := choose(backlogs, used, g.limit)
 	if len(chosen) == 0 {
-		return idleInterval, nil // The listing is costly.
+		return idleInterval, errors.Join(errs...) // The listing is costly.
 	}
 	klog.FromContext(ctx).Info("Ending streams because HAProxy is short of memory", "streams", len(chosen), "backend", chosen[0].Backend, "usedBytes", used)
 	byWorker := map[int64][]string{}
 	for _, b := range chosen {
 		byWorker[b.Worker] = append(byWorker[b.Worker], b.ID)
 	}
-	var errs []error
 	for pid, ids := range byWorker {
 		errs = append(errs, g.endInWorker(ctx, pid, ids))
 	}
