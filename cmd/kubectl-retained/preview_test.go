@@ -289,6 +289,7 @@ func TestPreview_AdvisesOnConnections(t *testing.T) {
 		{"keep-alive", nginxConfigMap("keep-alive: '620'"), "-o values", "keepAliveSeconds: 620", 1},
 		{"no keep-alive", nginxConfigMap("keep-alive: '0'"), "-o values", "# Differs: keep-alive", 1},
 		{"old TLS", nginxConfigMap("ssl-protocols: TLSv1 TLSv1.2, ssl-ciphers: HIGH"), "-o values", "TLSv1.0", 1},
+		{"old TLS with the default ciphers", nginxConfigMap("ssl-protocols: TLSv1 TLSv1.2"), "-o values", "TLSv1.", 1},
 		{"old TLS without a cipher", nginxConfigMap("ssl-protocols: TLSv1 TLSv1.2, ssl-ciphers: ECDHE+AESGCM"), "-o values", "TLSv1.", 1},
 		{"guarded routes", nginxIngress("a/b", "x.example/b", "limit-rps: '1'"), "", "//api/x", 2},
 	} {

@@ -106,8 +106,9 @@ var (
 )
 
 // translateTLSVersions omits TLS 1.0 and 1.1 if ssl-ciphers rules them out, because they then fail in nginx too.
+// The default ciphers of ingress-nginx rule them out.
 func translateTLSVersions(protocols, ciphers string) settings {
-	needsTLS12 := ciphers != "" && (addsNoOldSuite.MatchString(ciphers) || forbidsOldSuites.MatchString(ciphers))
+	needsTLS12 := ciphers == "" || addsNoOldSuite.MatchString(ciphers) || forbidsOldSuites.MatchString(ciphers)
 	var versions []any
 	for version := range strings.FieldsSeq(protocols) {
 		if version == "TLSv1" {
