@@ -4,7 +4,7 @@ SHELL := /usr/bin/env bash
 .DEFAULT_GOAL := help
 
 GO ?= go
-JOBS ?= 2
+export JOBS := $(or $(JOBS),$(shell hack/jobs.sh))
 BIN := $(CURDIR)/bin
 # k8s.io/component-base requires a semantic version.
 VERSION ?= v0.1.0-$(shell git describe --always --dirty 2>/dev/null || echo unknown)
@@ -19,6 +19,9 @@ CONTEXT ?=
 GOTESTFLAGS ?= -vet=off -timeout 50m -ldflags=-w
 # Build static binaries, as in the images. Only the race detector needs cgo.
 export CGO_ENABLED := 0
+# Debug information takes time to compile. Compiler flags are part of the build cache's key, so all targets use the same ones.
+NO_DWARF := -gcflags=all=-dwarf=false
+export GOFLAGS := $(filter-out $(NO_DWARF),$(shell $(GO) env GOFLAGS)) $(NO_DWARF)
 # Debian installs HAProxy in /usr/sbin, which is not on the PATH of ordinary users.
 export PATH := $(PATH):/usr/sbin
 
@@ -49,7 +52,7 @@ demo-down: ## Stop the demo and delete its data. Set CONTEXT if you set it for m
 .PHONY: build
 build: haproxy ## Build all binaries into bin/.
 	@mkdir -p $(BIN)
-	@JOBS=$(JOBS) hack/build.sh $(BIN) '$(LDFLAGS)'
+	@hack/build.sh $(BIN) '$(LDFLAGS)'
 
 .PHONY: generate
 generate: ## Regenerate code, CRDs, the Ingress library and the reference pages.
@@ -261,7 +264,7 @@ bench-docs: # Put the last results of bench-requests, bench-peers, bench-scale a
 
 .PHONY: release
 release: check-push helm ## Build images, chart and install files into _output/release. VERSION=v0.1.0 [REGISTRY=...] [PULL_SECRET=name] [HAPROXY_IMAGE=...]
-	@ARCHS="$(ARCHS)" REGISTRY=$(REGISTRY) JOBS=$(JOBS) hack/release.sh $(VERSION) $(CURDIR)/_output/release
+	@ARCHS="$(ARCHS)" REGISTRY=$(REGISTRY) hack/release.sh $(VERSION) $(CURDIR)/_output/release
 
 # Compiling GoReleaser takes minutes. To use an installed one, set GORELEASER=goreleaser.
 GORELEASER ?= $(GO) run github.com/goreleaser/goreleaser/v2@v2.11.2
@@ -285,7 +288,7 @@ publish: ## Push and sign the images and the chart of the tag VERSION to REGISTR
 
 .PHONY: images
 images: # Build images and SBOMs into _output/images, without Docker. Set REGISTRY to push them.
-	@ARCHS="$(ARCHS)" REGISTRY=$(REGISTRY) JOBS=$(JOBS) hack/images.sh $(VERSION) $(CURDIR)/_output/images
+	@ARCHS="$(ARCHS)" REGISTRY=$(REGISTRY) hack/images.sh $(VERSION) $(CURDIR)/_output/images
 
 .PHONY: man
 man: # Generate the plugin's man pages into bin/man.

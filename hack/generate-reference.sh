@@ -5,11 +5,11 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 readonly tools=$PWD/_output/tools pages=$PWD/docs/reference
-(cd hack/tools && GOBIN=$tools go install -p 2 github.com/elastic/crd-ref-docs)
+(cd hack/tools && GOBIN=$tools go install -p "${JOBS:-2}" github.com/elastic/crd-ref-docs)
 "$tools/crd-ref-docs" --log-level ERROR --config hack/apidocs/config.yaml --renderer markdown \
 	--templates-dir hack/apidocs --source-path ./pkg/apis --output-path "$pages/api.md"
 
 (cd hack/release && go run ./valuesdoc ../../charts/holdfast/values.yaml "$pages/chart-values.md")
 
 # These tests fill in the marked parts of the pages. See test/framework/reference.
-go test -p 2 -count=1 -vet=off -ldflags=-w -run '^TestReference_' ./cmd/... ./internal/ingress/parse ./test/docs -update-reference
+go test -p "${JOBS:-2}" -count=1 -vet=off -ldflags=-w -run '^TestReference_' ./cmd/... ./internal/ingress/parse ./test/docs -update-reference

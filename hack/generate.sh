@@ -12,7 +12,7 @@ header=hack/boilerplate.go.txt
 
 echo "generate: building the generators (first time: about a minute)"
 mkdir -p "$tools"
-(cd hack/tools && GOBIN=$tools go install -p 2 tool)
+(cd hack/tools && GOBIN=$tools go install -p "${JOBS:-2}" tool)
 
 echo "generate: deep copies"
 "$tools/deepcopy-gen" --go-header-file "$header" --output-file zz_generated.deepcopy.go "$stored" "$views"

@@ -16,8 +16,8 @@ shellcheck hack/*.sh .ci/run
 
 echo "lint: building the linters (first time: a few minutes)"
 mkdir -p "$tools"
-GOBIN=$tools go install -p 2 "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$golangci_version"
-(cd hack/tools && GOBIN=$tools go install -p 2 sigs.k8s.io/logtools/logcheck)
+GOBIN=$tools go install -p "${JOBS:-2}" "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$golangci_version"
+(cd hack/tools && GOBIN=$tools go install -p "${JOBS:-2}" sigs.k8s.io/logtools/logcheck)
 
 for module; do
 	echo "lint: golangci-lint in $module"

@@ -8,9 +8,6 @@ on:
 permissions:
   contents: read
 
-env:
-  JOBS: 4
-
 jobs:
   simulation:
     runs-on: ubuntu-24.04

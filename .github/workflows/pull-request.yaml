@@ -11,9 +11,6 @@ on:
 permissions:
   contents: read
 
-env:
-  JOBS: 4
-
 concurrency:
   group: ${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
