@@ -32,7 +32,7 @@ help:
 ##@ Try Holdfast
 
 .PHONY: demo
-demo: $(if $(CONTEXT),,check-system build) ## Start a local cluster with a fleet, and show a checkpoint. [CONTEXT=name REGISTRY=host/path]
+demo: $(if $(CONTEXT),,check-system build-all) ## Start a local cluster with a fleet, and show a checkpoint. [CONTEXT=name REGISTRY=host/path]
 	@VERSION=$(VERSION) hack/demo.sh up
 
 .PHONY: demo-outage
@@ -50,9 +50,20 @@ demo-down: ## Stop the demo and delete its data. Set CONTEXT if you set it for m
 ##@ Develop
 
 .PHONY: build
-build: haproxy ## Build all binaries into bin/.
-	@mkdir -p $(BIN)
-	@hack/build.sh $(BIN) '$(LDFLAGS)'
+build: ## Build Holdfast's binaries into bin/.
+	@echo "build: Holdfast"
+	@hack/build.sh . ./cmd/... $(BIN)/ -ldflags '$(LDFLAGS)'
+
+# devcluster comes before build, so that a wrong CONTROL_PLANE fails before anything is compiled.
+.PHONY: build-all
+build-all: haproxy devcluster build ## Also provide HAProxy and the development cluster. [CONTROL_PLANE=source|conda-forge|directory]
+
+.PHONY: devcluster
+devcluster: # The development cluster and kubectl.
+	@hack/devcluster.sh
+
+# Measurements must be comparable between machines, and the longer levels test the newest Kubernetes.
+test-all nightly bench bench-peers bench-scale soak soak-views: export CONTROL_PLANE := source
 
 .PHONY: generate
 generate: ## Regenerate code, CRDs, the Ingress library and the reference pages.
@@ -71,6 +82,7 @@ lint: ## Run golangci-lint on the main and release modules, logcheck and shellch
 lint-all: lint # Also lint the development cluster, the GitOps tests and the workflows, and compile for macOS and Windows.
 	@hack/lint.sh hack/devcluster test/integration/gitops
 	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+	$(GO) -C hack/devcluster vet -tags=prebuilt ./internal/controlplane
 	GOOS=darwin $(GO) vet ./...
 	GOOS=windows $(GO) build -o /dev/null ./cmd/kubectl-retained
 
@@ -122,7 +134,7 @@ test-unit: haproxy ## Run the tests that need no cluster, with the pinned HAProx
 # The acceptance and outage tests use the shipped timeouts, so they run before the parallel lanes.
 # At most two lanes run a cluster, because more of them starve each other on two cores.
 # The build comes first, because the tests of the manifests and documents skip without bin/kubectl.
-STAGES := build test-unit helm acceptance,QUICK=1 outages,QUICK=1
+STAGES := build-all test-unit helm acceptance,QUICK=1 outages,QUICK=1
 PARALLEL_STAGES := 'conformance,QUICK=1' 'test-integration,QUICK=1 test-chart sim'
 
 .PHONY: test
@@ -134,7 +146,7 @@ test: check-system ## Run the unit tests, the simulation and the most important 
 .PHONY: test-all
 test-all: check-system ## Also run the slower integration tests, the race detector and a part of e2e.
 	@MAKE='$(MAKE)' hack/test.sh \
-		'deps build test-unit helm definitions etcd-tools lint-all acceptance,QUICK=1' \
+		'deps build-all test-unit helm definitions etcd-tools lint-all acceptance,QUICK=1' \
 		'test-install test-cluster e2e,QUICK=1 outages' 'conformance test-integration test-neighbors test-gitops test-release test-browser' 'test-race tenants sim'
 
 # These processes are short-lived, so trade memory for speed. Pods do not inherit the setting.
@@ -143,7 +155,7 @@ verify helm test-unit test-race test-chart test-release test-integration test-in
 # test-upgrade runs only if FROM is set, because it needs a built checkout of the previous release.
 .PHONY: nightly
 nightly: ## Run the tests that make test-all omits, which takes hours. [FROM=built-checkout]
-	@LANES=1 MAKE='$(MAKE)' hack/test.sh 'deps build helm definitions' \
+	@LANES=1 MAKE='$(MAKE)' hack/test.sh 'deps build-all helm definitions' \
 		'acceptance acceptance,STRICT=1 recovery-churn healthy-churn soak soak-views,SOAK=20s,CHECKPOINTS=20 nightly-sim mutants fuzz path-readings nightly-agent test-plugin test-signing nightly-measure e2e-upgrade,OPTIONAL=1 bench$(if $(FROM), test-upgrade)'
 
 .PHONY: ci
@@ -156,12 +168,12 @@ QUICK_OUTAGES := TypoAndRestarts|BadObjectsAmongMany|RejectedRenewal|HTTPResourc
 OUTAGES = cd test/integration/outages && HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -timeout 90m -v
 
 .PHONY: outages
-outages: $(if $(CONTEXT),kubectl-retained,build $(if $(QUICK),,etcd-tools)) ## Cause outages under traffic and print one row for each. [CONTEXT=name]
+outages: $(if $(CONTEXT),kubectl-retained,build-all $(if $(QUICK),,etcd-tools)) ## Cause outages under traffic and print one row for each. [CONTEXT=name]
 	$(OUTAGES) -run '^TestOutages_/($(if $(QUICK),$(QUICK_OUTAGES),$(RUN)))' -context='$(CONTEXT)'
 
 # TestAllAcceptanceParallel repeats the tests that ADR-0033 names, on one cluster.
 .PHONY: acceptance
-acceptance: build ## Run the acceptance tests of ADR-0033. [COUNT=n] [STRICT=1]
+acceptance: build-all ## Run the acceptance tests of ADR-0033. [COUNT=n] [STRICT=1]
 	@echo "test: acceptance with the real manifests, controllers, agents and HAProxy"
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -vet=off -ldflags=-w -timeout $$(( $(COUNT) * 50 ))m -v -count=$(COUNT) ./test/integration/acceptance \
 		$(if $(QUICK),-run,-run '$(RUN)' -skip) '^TestAllAcceptanceParallel$$' $(if $(filter 1,$(STRICT)),-strict)
@@ -170,7 +182,7 @@ API_TESTS := ./test/integration/conformance ./test/integration/aggregation
 
 # QUICK=1 skips the tests that install and uninstall Holdfast many times, apply heavy load, or wait for a minute.
 .PHONY: conformance
-conformance: build helm ## Compare the API server with a built-in resource and test it behind the aggregator.
+conformance: build-all helm ## Compare the API server with a built-in resource and test it behind the aggregator.
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p 1 -count=1 $(GOTESTFLAGS) -v -run '$(RUN)' $(API_TESTS) \
 		$(if $(QUICK),-skip '^Test(Helm|ReleaseManifests|Uninstall|Memory|ManyNamespaces|Partition)_')
 
@@ -178,7 +190,7 @@ conformance: build helm ## Compare the API server with a built-in resource and t
 INSTALLS := ^Test(Install|AuditOnly|FullOverlay|HAPTICReleases)_
 
 .PHONY: test-integration
-test-integration: build $(if $(QUICK),,definitions etcd-tools) ## Run the integration tests against the demo.
+test-integration: build-all $(if $(QUICK),,definitions etcd-tools) ## Run the integration tests against the demo.
 	@echo "test: integration with kube-apiserver, etcd, HAProxy and kubectl"
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -skip '$(INSTALLS)' ./test/integration/demo \
 		-run '$(if $(QUICK),^Test(Tutorials|RBAC|Authentication|FakeAPIServer)_,$(RUN))'
@@ -220,11 +232,11 @@ SOAK ?= 1h
 CHECKPOINTS ?= 100
 
 .PHONY: soak
-soak: build etcd-tools ## Look for leaks and failed requests while 1,000 applications change and faults occur. [SOAK=1h]
+soak: build-all etcd-tools ## Look for leaks and failed requests while 1,000 applications change and faults occur. [SOAK=1h]
 	@hack/bench.sh soak -soak $(SOAK) $(BENCHFLAGS)
 
 .PHONY: soak-views
-soak-views: build # Tampering, deletions and restarts, comparing an informer with the stored objects.
+soak-views: build-all # Tampering, deletions and restarts, comparing an informer with the stored objects.
 	@hack/bench.sh -only soak-views -soak $(SOAK) -checkpoints $(CHECKPOINTS)
 
 .PHONY: path-readings
@@ -235,7 +247,7 @@ path-readings: haproxy # Search for paths that Tomcat, Node, Go or nginx read as
 ##@ Measure
 
 .PHONY: bench
-bench: build ## Run the benchmarks and print one line per performance target.
+bench: build-all ## Run the benchmarks and print one line per performance target.
 	@hack/bench.sh
 	@hack/bench.sh demo
 
@@ -244,11 +256,11 @@ BENCHFLAGS ?=
 WINDOW ?= 1m
 
 .PHONY: bench-peers
-bench-peers: build ## Compare Holdfast with the traefik on PATH. [APPLICATIONS=300,3000]
+bench-peers: build-all ## Compare Holdfast with the traefik on PATH. [APPLICATIONS=300,3000]
 	@hack/bench.sh peers -applications $(APPLICATIONS) -window $(WINDOW) $(BENCHFLAGS)
 
 .PHONY: bench-scale
-bench-scale: build ## Measure 3,000 ordinary applications, up to 50 proxies, ten fleets, and the cost of unserved objects.
+bench-scale: build-all ## Measure 3,000 ordinary applications, up to 50 proxies, ten fleets, and the cost of unserved objects.
 	@hack/bench.sh ordinary -window $(WINDOW) $(BENCHFLAGS)
 	@hack/bench.sh scale -window $(WINDOW) $(BENCHFLAGS)
 
@@ -357,7 +369,7 @@ test-browser: haproxy # Open WebSockets from headless Chromium, which is install
 	HOLDFAST_TEST_CHROMIUM=chromium $(GO) test -count=1 $(GOTESTFLAGS) -run Chromium ./test/library
 
 .PHONY: test-neighbors
-test-neighbors: build helm definitions # Test the chart beside cert-manager, Pebble, Prometheus and Flagger. [RUN=regexp]
+test-neighbors: build-all helm definitions # Test the chart beside cert-manager, Pebble, Prometheus and Flagger. [RUN=regexp]
 	@hack/install-deps.sh neighbors
 	$(GO) -C hack/certmanager build -p $(JOBS) -ldflags='-s -w' -o $(BIN)/certmanager .
 	$(GO) -C hack/flagger build -p $(JOBS) -ldflags='-s -w' -o $(BIN)/flagger github.com/fluxcd/flagger/cmd/flagger
@@ -366,17 +378,17 @@ test-neighbors: build helm definitions # Test the chart beside cert-manager, Peb
 		-flagger-source "$$($(GO) -C hack/flagger list -m -f '{{.Dir}}' github.com/fluxcd/flagger)"
 
 .PHONY: test-gitops
-test-gitops: build # Sync the full overlay with Flux's library, and run the documented Argo CD health check.
+test-gitops: build-all # Sync the full overlay with Flux's library, and run the documented Argo CD health check.
 	HOLDFAST_BIN=$(BIN) $(GO) -C test/integration/gitops test -tags=integration -count=1 $(GOTESTFLAGS) -v
 
 .PHONY: test-cluster
-test-cluster: build # Test the development cluster itself.
+test-cluster: build-all # Test the development cluster itself.
 	@echo "test: development cluster"
 	cd hack/devcluster && $(GO) test -p $(JOBS) $(GOTESTFLAGS) ./internal/...
 	cd hack/devcluster && DEVCLUSTER_BIN=$(BIN)/devcluster $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) ./e2e
 
 .PHONY: test-install
-test-install: build definitions # Test the documented installation steps, on an empty cluster and beside HAPTIC objects.
+test-install: build-all definitions # Test the documented installation steps, on an empty cluster and beside HAPTIC objects.
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -run '$(INSTALLS)' ./test/integration/demo -demo=false
 
 SAMPLE_FOR ?= 5m
@@ -384,17 +396,17 @@ KILLS ?= 20
 KILLS_WITHOUT_PROXIES ?= 5
 
 .PHONY: recovery-churn
-recovery-churn: build # Measure recoverability and kill leaders while endpoints change: make recovery-churn [SAMPLE_FOR=5m] [KILLS=20].
+recovery-churn: build-all # Measure recoverability and kill leaders while endpoints change: make recovery-churn [SAMPLE_FOR=5m] [KILLS=20].
 	$(OUTAGES) -timeout 0 -run '^TestRecovery_' -sample-for $(SAMPLE_FOR) -kills $(KILLS) -kills-without-proxies $(KILLS_WITHOUT_PROXIES)
 
 .PHONY: healthy-churn
-healthy-churn: build # Check that routine operations never make Serving False: make healthy-churn [SAMPLE_FOR=5m].
+healthy-churn: build-all # Check that routine operations never make Serving False: make healthy-churn [SAMPLE_FOR=5m].
 	$(OUTAGES) -timeout 0 -run '^TestServing_' -healthy-for $(SAMPLE_FOR)
 
 TENANT_PAUSE ?= 0s
 
 .PHONY: bystander
-bystander: build # Check that a busy tenant does not harm another: make bystander [SAMPLE_FOR=5m] [TENANT_PAUSE=0s].
+bystander: build-all # Check that a busy tenant does not harm another: make bystander [SAMPLE_FOR=5m] [TENANT_PAUSE=0s].
 	$(OUTAGES) -timeout 0 -run '^TestBystander_' -bystander-for $(SAMPLE_FOR) -tenant-pause $(TENANT_PAUSE)
 
 # The tag of the last release, or a commit until there is one.
@@ -406,7 +418,7 @@ e2e-upgrade: check-push helm # Upgrade from PREVIOUS_RELEASE with Helm and roll 
 	@UPGRADE_FROM='$(PREVIOUS_RELEASE)' hack/e2e.sh $(if $(OPTIONAL),--if-possible) PreviousRelease
 
 .PHONY: test-upgrade
-test-upgrade: build # Test an upgrade under traffic: make test-upgrade FROM=built-checkout.
+test-upgrade: build-all # Test an upgrade under traffic: make test-upgrade FROM=built-checkout.
 	$(if $(FROM),,$(error set FROM to a checkout of the previous release in which you have run make build))
 	rm -rf $(BIN)/previous && mkdir $(BIN)/previous
 	cp '$(FROM)'/bin/holdfast-* $(BIN)/previous
@@ -441,5 +453,5 @@ test-chart: helm # Run the tests of test-release that build no image: the render
 	cd hack/release && HOLDFAST_BIN=$(BIN) $(GO) test -count=1 $(GOTESTFLAGS) -run '^Test(Push|Layer)_' ./images
 
 .PHONY: test-release
-test-release: build helm # Test the release images and compare the chart with the manifests.
+test-release: build-all helm # Test the release images and compare the chart with the manifests.
 	cd hack/release && HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p $(JOBS) -count=1 $(GOTESTFLAGS) -skip '$(SIGNING)' ./...

@@ -21,7 +21,7 @@ say() { printf 'bench: %s\n' "$*"; }
 
 for b in devcluster holdfast-apiserver; do
 	[[ -x $bin/$b ]] || {
-		printf 'bench: %s is missing: run make build\n' "$bin/$b" >&2
+		printf 'bench: %s is missing: run make build-all\n' "$bin/$b" >&2
 		exit 1
 	}
 done

@@ -1,4 +1,4 @@
-// Command devcluster runs a complete Kubernetes cluster from one binary and one state directory,
+// Command devcluster runs a complete Kubernetes cluster in one state directory,
 // for development and integration tests. See README.md.
 package main
 
@@ -10,7 +10,6 @@ import (
 	// When this binary is re-executed to start a container, the init function of package entry
 	// runs the container's command, and main is never reached.
 	_ "github.com/holdfast-project/holdfast/hack/devcluster/internal/process/entry"
-	_ "github.com/holdfast-project/holdfast/hack/devcluster/internal/untranslated"
 )
 
 func main() { os.Exit(cli.Main(context.Background(), os.Args)) }

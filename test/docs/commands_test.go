@@ -73,7 +73,7 @@ func kubectl(t *testing.T) string {
 	}
 	path, err := exec.LookPath("kubectl")
 	if err != nil {
-		t.Skip("kubectl not found; run make build to build bin/kubectl")
+		t.Skip("kubectl not found; run make build-all to build bin/kubectl")
 	}
 	return path
 }

@@ -51,7 +51,9 @@ func SignalComponent(t *testing.T, component string, signal syscall.Signal) {
 	}
 	for _, file := range files {
 		line, _ := os.ReadFile(file) // the process may have exited
-		if strings.HasPrefix(string(line), "devcluster\x00component\x00"+component+"\x00"+StateDir()) {
+		embedded := strings.HasPrefix(string(line), "devcluster\x00component\x00"+component+"\x00"+StateDir())
+		prebuilt := strings.HasPrefix(string(line), component+"\x00") && strings.Contains(string(line), "="+StateDir()+"/pki/")
+		if embedded || prebuilt {
 			pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file)))
 			if err == nil {
 				err = syscall.Kill(pid, signal)

@@ -1,3 +1,5 @@
+//go:build !prebuilt
+
 package controlplane
 
 import (

@@ -4,10 +4,6 @@ import (
 	"fmt"
 	"os"
 
-	"k8s.io/component-base/cli"
-	kubectl "k8s.io/kubectl/pkg/cmd"
-	apiserver "k8s.io/kubernetes/cmd/kube-apiserver/app"
-
 	"github.com/holdfast-project/holdfast/hack/devcluster/internal/netns"
 	"github.com/holdfast-project/holdfast/hack/devcluster/internal/pki"
 	"github.com/holdfast-project/holdfast/hack/devcluster/internal/state"
@@ -20,16 +16,7 @@ func RunAPIServer(dir state.Dir) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
-	cmd := apiserver.NewAPIServerCommand()
-	cmd.SetArgs(append(apiServerFlags(pki.FilesIn(dir.Path("pki"))), audit...))
-	return cli.Run(cmd)
-}
-
-// RunKubectl runs kubectl with args and returns its exit code. It overwrites os.Args.
-func RunKubectl(args []string) int {
-	// kubectl looks for plugins and its own name in os.Args.
-	os.Args = append([]string{"kubectl"}, args...)
-	return cli.Run(kubectl.NewDefaultKubectlCommand())
+	return runAPIServer(append(apiServerFlags(pki.FilesIn(dir.Path("pki"))), audit...))
 }
 
 // apiServerFlags binds kube-apiserver to a single address. All pods share its network namespace,
