@@ -90,6 +90,11 @@ lint-all: lint # Also lint the development cluster, the GitOps tests and the wor
 docs: ## Build the documentation site into _output/docs/site. It needs micromamba and npm.
 	@hack/docs.sh
 
+.PHONY: clean
+clean: ## Stop the local demo, and delete bin/ and _output/.
+	@CONTEXT= hack/demo.sh down
+	rm -rf bin _output
+
 .PHONY: check-system
 check-system: # Say what to do if this system cannot run the demo and the tests.
 	@hack/check-system.sh $(HAPROXY)
@@ -102,9 +107,18 @@ deps: # Debian packages that the tests need.
 # which must be 3.4 or later.
 HAPROXY ?= 3.4
 
+PROVIDE_HAPROXY = $(if $(filter installed,$(HAPROXY)),rm -f $(BIN)/haproxy $(BIN)/containers/haproxy,hack/haproxy.sh $(HAPROXY) $(BIN)/haproxy)
+
 .PHONY: haproxy
-haproxy: # HAProxy, from the pinned Debian packages.
-	@$(if $(filter installed,$(HAPROXY)),rm -f $(BIN)/haproxy $(BIN)/containers/haproxy,hack/haproxy.sh $(HAPROXY) $(BIN)/haproxy)
+haproxy: # HAProxy, from the pinned Debian packages. This also installs the packages that the demo needs.
+	@hack/install-deps.sh demo
+	@$(PROVIDE_HAPROXY)
+
+.PHONY: optional-haproxy
+optional-haproxy: # HAProxy, if that is possible without installing a package.
+	@$(PROVIDE_HAPROXY) || hack/skip.sh "the pinned HAProxy" "it could not be downloaded and unpacked"
+	@PATH="$(BIN):$$PATH" "$${HOLDFAST_TEST_HAPROXY:-haproxy}" -cc 'version_atleast(3.4)' &>/dev/null || \
+		hack/skip.sh "the tests that run HAProxy" "HAProxy 3.4 is not installed"
 
 .PHONY: helm
 helm: # Helm, for releases and the chart tests.
@@ -127,7 +141,7 @@ kubectl-retained: # Only the plugin, for the tests that do not use the developme
 ##@ Test
 
 .PHONY: test-unit
-test-unit: haproxy ## Run the tests that need no cluster, with the pinned HAProxy 3.4.
+test-unit: optional-haproxy ## Run the tests that need no cluster, with the pinned HAProxy 3.4.
 	@echo "test: unit tests (the first build takes several minutes)"
 	$(GO) test -p $(JOBS) $(GOTESTFLAGS) ./...
 

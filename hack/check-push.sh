@@ -14,5 +14,5 @@ for command in cmd/*; do
 done
 repositories=("${commands[@]#cmd/}" holdfast-haproxy "$@")
 echo "registry: checking push access to $REGISTRY"
-CGO_ENABLED=0 go -C hack/release build -ldflags=-w -o "$PWD/_output/tools/" ./checkpush
-_output/tools/checkpush "${repositories[@]/#/$REGISTRY/}"
+CGO_ENABLED=0 go -C hack/release build -ldflags=-w -o "$PWD/bin/tools/" ./checkpush
+bin/tools/checkpush "${repositories[@]/#/$REGISTRY/}"

@@ -30,7 +30,6 @@ kube() { "${kubectl[@]}" "$@"; }
 apply() { kube kustomize "$1" | sed -E "$images" | kube apply --server-side --force-conflicts "${@:2}" -f - >/dev/null; }
 
 require() {
-	hack/install-deps.sh demo
 	[[ -x $bin/haproxy ]] || command -v haproxy >/dev/null || die "bin/haproxy is missing: run make build-all"
 	for b in devcluster holdfast-apiserver holdfast-controller holdfast-agent holdfast-auth holdfast-issuer; do
 		[[ -x $bin/$b ]] || die "bin/$b is missing: run make build-all"

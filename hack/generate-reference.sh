@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-readonly tools=$PWD/_output/tools pages=$PWD/docs/reference
+readonly tools=$PWD/bin/tools pages=$PWD/docs/reference
 (cd hack/tools && GOBIN=$tools go install -p "${JOBS:-2}" github.com/elastic/crd-ref-docs)
 "$tools/crd-ref-docs" --log-level ERROR --config hack/apidocs/config.yaml --renderer markdown \
 	--templates-dir hack/apidocs --source-path ./pkg/apis --output-path "$pages/api.md"

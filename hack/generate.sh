@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 module=github.com/holdfast-project/holdfast
-tools=$PWD/_output/tools
+tools=$PWD/bin/tools
 stored=$module/pkg/apis/haptic/v1alpha1
 views=$module/pkg/apis/retained/v1alpha1
 header=hack/boilerplate.go.txt

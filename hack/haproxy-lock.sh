@@ -2,14 +2,14 @@
 # Pins the newest package of an HAProxy branch, from whichever Debian suite has it, and its runtime
 # libraries. apt verifies the archive's signature.
 #
-#	hack/haproxy-lock.sh 3.4   # writes hack/release/haproxy-3.4.lock
+#	hack/haproxy-lock.sh 3.4 [FILE]   # the default is hack/release/haproxy-3.4.lock
 #
 # Builds run this script when the mirror no longer has a pinned package. Set FROZEN=1 to make them
 # fail instead, so that a release contains only the packages that its commit pins.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-readonly version=${1:?a version of HAProxy, such as 3.4} lock=hack/release/haproxy-$1.lock
+readonly version=${1:?a version of HAProxy, such as 3.4} lock=${2:-hack/release/haproxy-$1.lock}
 # If several suites have the same version, the first one wins.
 readonly suites=(stable stable-security stable-backports testing testing-security unstable experimental)
 if [[ -n ${FROZEN:-} ]]; then

@@ -21,14 +21,15 @@ fail() {
 if [[ -x $file && -x $copy ]] && cmp -s "$lock" "$root/lock"; then
 	exit 0
 fi
-command -v dpkg >/dev/null || fail "dpkg is not installed; install it, or run make with HAPROXY=installed to use the haproxy on PATH"
-hack/install-deps.sh demo
+for program in dpkg curl patchelf; do
+	command -v $program >/dev/null || fail "$program is not installed; install it, or run make with HAPROXY=installed to use the haproxy on PATH"
+done
 arch=$(dpkg --print-architecture)
 grep -q "^$arch " "$lock" || fail "$lock has no packages for $arch"
 
 matches() { [[ -f $1 ]] && sha256sum --check --status <<<"$2  $1"; }
 
-# unpack downloads, verifies and extracts the packages. It returns 1 if the mirror lacks one.
+# unpack LOCK downloads, verifies and extracts the packages. It returns 1 if the mirror lacks one.
 unpack() {
 	local sum path deb status mirror=''
 	rm -rf "$file" "$copy" "$root"
@@ -42,14 +43,14 @@ unpack() {
 			matches "$deb" "$sum" || fail "$path does not have SHA-256 $sum (HTTP status $status)"
 		fi
 		dpkg -x "$deb" "$root" || fail "cannot extract $deb"
-	done < <(grep "^$arch " "$lock" | grep -vE ' (base-files|ca-certificates) ')
+	done < <(grep "^$arch " "$1" | grep -vE ' (base-files|ca-certificates) ')
 }
 
-unpack || {
+unpack "$lock" || {
 	# Mirrors keep only the newest version of a package.
-	hack/haproxy-lock.sh "$version" >&2
-	echo "haproxy: updated the pinned packages; commit $lock" >&2
-	unpack || fail "the mirror lacks a package that its index lists"
+	hack/haproxy-lock.sh "$version" "$cache/current.lock" >&2
+	echo "haproxy: the mirror no longer has the packages of $lock, so newer ones are used" >&2
+	unpack "$cache/current.lock" || fail "the mirror lacks a package that its index lists"
 }
 
 # link OUTPUT ROOT writes a binary that finds its loader and libraries below ROOT.

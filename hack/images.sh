@@ -19,7 +19,7 @@ readonly version=${1:?a version, such as v0.1.0} out=${2:?a directory for the im
 read -ra archs <<<"${ARCHS:-amd64 arm64}"
 hack/check-push.sh
 export CGO_ENABLED=0
-tools=$PWD/_output/tools
+tools=$PWD/bin/tools
 binaries=$(mktemp -d)
 trap 'rm -rf "$binaries"' EXIT
 base=${HAPROXY_IMAGE:-haproxy:$haproxy}

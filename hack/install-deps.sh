@@ -7,8 +7,9 @@ set -euo pipefail
 readonly only=${1:-}
 
 # command:package
-needed=(curl:curl git:git gcc:gcc make:make openssl:openssl patchelf:patchelf)
-[[ $only == demo ]] || needed+=(shellcheck:shellcheck jq:jq)
+needed=(curl:curl git:git make:make openssl:openssl)
+[[ ${HAPROXY:-} == installed ]] || needed+=(patchelf:patchelf)
+[[ $only == demo ]] || needed+=(gcc:gcc shellcheck:shellcheck jq:jq)
 [[ $only != browser ]] || needed+=(chromium:chromium)
 [[ $only != neighbors ]] || needed+=(pebble:pebble)
 missing=()

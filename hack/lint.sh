@@ -8,11 +8,14 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # golangci-lint is installed by version, not through hack/tools, because its authors do
 # not support building it with other versions of its dependencies.
 readonly golangci_version=v2.15.0
-readonly root=$PWD tools=$PWD/_output/tools
+readonly root=$PWD tools=$PWD/bin/tools
 
-hack/install-deps.sh
-echo "lint: shellcheck"
-shellcheck hack/*.sh .ci/run
+if command -v shellcheck >/dev/null; then
+	echo "lint: shellcheck"
+	shellcheck hack/*.sh .ci/run
+else
+	hack/skip.sh "the checks of the shell scripts" "shellcheck is not installed"
+fi
 
 echo "lint: building the linters (first time: a few minutes)"
 mkdir -p "$tools"
