@@ -12,13 +12,19 @@ func TestCheckSystem_SaysWhatToDo(t *testing.T) {
 		kernel            string
 		hasApt, hasMirror bool
 		haproxy           string
+		// commands maps the names of more programs to their scripts.
+		commands map[string]string
 		// wantAdvice is empty if the system is supported.
 		wantAdvice string
 	}{
 		"Debian":                  {kernel: "Linux", hasApt: true, hasMirror: true},
 		"Ubuntu without a mirror": {kernel: "Linux", hasApt: true, wantAdvice: "DEBIAN_MIRROR"},
 		"Fedora":                  {kernel: "Linux", wantAdvice: "HAPROXY=installed"},
-		"Fedora with HAProxy":     {kernel: "Linux", haproxy: "installed"},
+		"Fedora with HAProxy":     {kernel: "Linux", haproxy: "installed", commands: map[string]string{"haproxy": "exit 0"}},
+		"missing HAProxy":         {kernel: "Linux", haproxy: "installed", wantAdvice: "3.4 or later"},
+		"old HAProxy":             {kernel: "Linux", haproxy: "installed", commands: map[string]string{"haproxy": "exit 1"}, wantAdvice: "3.4 or later"},
+		"only user namespaces":    {kernel: "Linux", hasApt: true, hasMirror: true, commands: map[string]string{"unshare": `[ "$1" = --map-root-user ]`}},
+		"forbidden namespaces":    {kernel: "Linux", hasApt: true, hasMirror: true, commands: map[string]string{"unshare": "exit 1"}, wantAdvice: "sysctl"},
 		"macOS with HAProxy":      {kernel: "Darwin", haproxy: "installed", wantAdvice: ".devcontainer"},
 	}
 	command := func(body string) *fstest.MapFile {
@@ -36,6 +42,9 @@ func TestCheckSystem_SaysWhatToDo(t *testing.T) {
 			}
 			if test.hasMirror {
 				files["debian-mirror.sh"] = command("exit 0")
+			}
+			for program, body := range test.commands {
+				files[program] = command(body)
 			}
 			dir := writeFiles(t, files)
 			cmd := exec.CommandContext(t.Context(), dir+"/check-system.sh", test.haproxy)
