@@ -14,6 +14,9 @@ RUN ?= .
 COUNT ?= 1
 # QUICK=1 selects the most important tests of acceptance, outages, conformance, test-integration and e2e.
 QUICK ?=
+# SHORT=0 runs the unit tests without -short, and all schedules of the simulation.
+SHORT ?= 1
+IS_SHORT := $(filter 1,$(SHORT))
 CONTEXT ?=
 # The timeout only catches hangs. The lanes of "make test" share the CPU, which slows each of them severalfold.
 GOTESTFLAGS ?= -vet=off -timeout 50m -ldflags=-w
@@ -140,31 +143,29 @@ kubectl-retained: # Only the plugin, for the tests that do not use the developme
 
 ##@ Test
 
+# The target sim runs TestSchedules.
 .PHONY: test-unit
-test-unit: optional-haproxy ## Run the tests that need no cluster, with the pinned HAProxy 3.4.
+test-unit: optional-haproxy ## Run the tests that need no cluster, with the pinned HAProxy 3.4. [SHORT=0]
 	@echo "test: unit tests (the first build takes several minutes)"
-	$(GO) test -p $(JOBS) $(GOTESTFLAGS) ./...
+	@$(GO) test -p $(JOBS) $(GOTESTFLAGS) $(if $(IS_SHORT),-short) -skip '^TestSchedules$$' ./... | grep --line-buffered -vF '[no test files]'
 
 # The acceptance and outage tests use the shipped timeouts, so they run before the parallel lanes.
 # At most two lanes run a cluster, because more of them starve each other on two cores.
 # The build comes first, because the tests of the manifests and documents skip without bin/kubectl.
-STAGES := build-all test-unit helm acceptance,QUICK=1 outages,QUICK=1
-PARALLEL_STAGES := 'conformance,QUICK=1' 'test-integration,QUICK=1 test-chart sim'
-
 .PHONY: test
-test: check-system ## Run the unit tests, the simulation and the most important integration tests. LANES=1 runs them serially.
-	@MAKE='$(MAKE)' hack/test.sh 'deps $(STAGES)' $(PARALLEL_STAGES)
+test: check-system ## Also run a short simulation, and the tests of ADR-0033 and of the views in a cluster. [SHORT=0] [LANES=1]
+	@MAKE='$(MAKE)' hack/test.sh 'deps build-all test-unit acceptance,QUICK=1' test-views sim,SCHEDULES=$(if $(IS_SHORT),20,$(SCHEDULES))
 
 # Every stage that compiles the dependencies again, with other flags or for another platform, belongs here.
 # The outages come last in their lane, so that they overlap little with the third lane, which needs the most CPU.
 .PHONY: test-all
 test-all: check-system ## Also run the slower integration tests, the race detector and a part of e2e.
 	@MAKE='$(MAKE)' hack/test.sh \
-		'deps build-all test-unit helm definitions etcd-tools lint-all acceptance,QUICK=1' \
+		'deps build-all test-unit,SHORT=0 helm definitions etcd-tools lint-all acceptance,QUICK=1' \
 		'test-install test-cluster e2e,QUICK=1 outages' 'conformance test-integration test-neighbors test-gitops test-release test-browser' 'test-race tenants sim'
 
 # These processes are short-lived, so trade memory for speed. Pods do not inherit the setting.
-verify helm test-unit test-race test-chart test-release test-integration test-install acceptance outages: export GOGC := 400
+verify helm test-unit test-race test-chart test-release test-views test-integration test-install acceptance outages: export GOGC := 400
 
 # test-upgrade runs only if FROM is set, because it needs a built checkout of the previous release.
 .PHONY: nightly
@@ -172,9 +173,9 @@ nightly: ## Run the tests that make test-all omits, which takes hours. [FROM=bui
 	@LANES=1 MAKE='$(MAKE)' hack/test.sh 'deps build-all helm definitions' \
 		'acceptance acceptance,STRICT=1 recovery-churn healthy-churn soak soak-views,SOAK=20s,CHECKPOINTS=20 nightly-sim mutants fuzz path-readings nightly-agent test-plugin test-signing nightly-measure e2e-upgrade,OPTIONAL=1 bench$(if $(FROM), test-upgrade)'
 
-.PHONY: ci
-ci: # What .ci/run runs: the static checks, then the stages of "make test".
-	@MAKE='$(MAKE)' hack/test.sh 'deps verify lint $(STAGES)' $(PARALLEL_STAGES)
+.PHONY: ci-extra
+ci-extra: # The stages that .ci/run adds to "make test".
+	@MAKE='$(MAKE)' hack/test.sh 'deps verify lint build-all helm outages,QUICK=1' conformance,QUICK=1 'test-integration,QUICK=1 test-chart'
 
 ##@ Run one suite with a cluster. RUN=regexp selects tests, and QUICK=1 the most important ones.
 
@@ -192,13 +193,21 @@ acceptance: build-all ## Run the acceptance tests of ADR-0033. [COUNT=n] [STRICT
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -vet=off -ldflags=-w -timeout $$(( $(COUNT) * 50 ))m -v -count=$(COUNT) ./test/integration/acceptance \
 		$(if $(QUICK),-run,-run '$(RUN)' -skip) '^TestAllAcceptanceParallel$$' $(if $(filter 1,$(STRICT)),-strict)
 
+# With QUICK=1, conformance and test-integration omit these tests, because CI runs all three targets.
+VIEWS_KUBECTL := Kubectl|Plugin
+
+.PHONY: test-views
+test-views: build-all ## Test the views behind the aggregator, with kubectl and RBAC.
+	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -run '^Test($(VIEWS_KUBECTL))_' ./test/integration/aggregation
+	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -run '^TestRBAC_' ./test/integration/demo
+
 API_TESTS := ./test/integration/conformance ./test/integration/aggregation
 
 # QUICK=1 skips the tests that install and uninstall Holdfast many times, apply heavy load, or wait for a minute.
 .PHONY: conformance
-conformance: build-all helm ## Compare the API server with a built-in resource and test it behind the aggregator.
+conformance: build-all $(if $(QUICK),,helm) ## Compare the API server with a built-in resource and test it behind the aggregator.
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p 1 -count=1 $(GOTESTFLAGS) -v -run '$(RUN)' $(API_TESTS) \
-		$(if $(QUICK),-skip '^Test(Helm|ReleaseManifests|Uninstall|Memory|ManyNamespaces|Partition)_')
+		$(if $(QUICK),-skip '^Test(Helm|ReleaseManifests|Uninstall|Memory|ManyNamespaces|Partition|$(VIEWS_KUBECTL))_')
 
 # Integration tests that start from an empty cluster instead of the demo.
 INSTALLS := ^Test(Install|AuditOnly|FullOverlay|HAPTICReleases)_
@@ -207,7 +216,7 @@ INSTALLS := ^Test(Install|AuditOnly|FullOverlay|HAPTICReleases)_
 test-integration: build-all $(if $(QUICK),,definitions etcd-tools) ## Run the integration tests against the demo.
 	@echo "test: integration with kube-apiserver, etcd, HAProxy and kubectl"
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -skip '$(INSTALLS)' ./test/integration/demo \
-		-run '$(if $(QUICK),^Test(Tutorials|RBAC|Authentication|FakeAPIServer)_,$(RUN))'
+		-run '$(if $(QUICK),^Test(Tutorials|Authentication|FakeAPIServer)_,$(RUN))'
 
 # Without CONTEXT, e2e creates its own nodes, of Kubernetes version K8S. With QUICK=1, it is skipped if it cannot.
 .PHONY: e2e

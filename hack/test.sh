@@ -6,7 +6,7 @@
 # The first targets run alone, in order, and a failure stops the run. Every other
 # argument is a lane of targets that run in order. Lanes run in parallel, because
 # cluster tests mostly wait. Set LANES=1 on a machine with little memory. A target's
-# output is written to _output/test and printed when the target ends. Variables follow
+# output is written to _output/test and printed if the target fails. Variables follow
 # their target after commas, as in outages,QUICK=1.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -23,16 +23,16 @@ delete_clusters() {
 }
 finish() {
 	delete_clusters
-	record all $SECONDS ""
-	cat "$logs/results"
+	echo "test: ended after $SECONDS s"
+	sed 's/^/test: FAILED: /' "$logs/failed"
 }
 
 export logs=_output/test built=''
 readonly first=$1
 shift
-rm -rf "$logs" && mkdir -p "$logs"
+mkdir -p "$logs"
+: >"$logs/failed"
 
-record() { printf 'test: %-24s %5d s  %s\n' "$@" >>"$logs/results"; }
 trap finish EXIT
 trap 'exit 130' INT
 
@@ -47,23 +47,27 @@ run() {
 lane() {
 	local target began result
 	for target; do
-		echo "test: $target started; output in $logs/$target.log"
 		began=$SECONDS result=ok
-		run "$target" >"$logs/$target.log" 2>&1 || result=FAILED
-		flock "$logs" cat "$logs/$target.log"
-		record "$target" $((SECONDS - began)) $result
+		case ${target%%,*} in
+		# These targets may ask for a password, or print their progress briefly.
+		deps | build-all | test-unit) run "$target" || result=FAILED ;;
+		*)
+			run "$target" >"$logs/$target.log" 2>&1 || result=FAILED
+			[[ $result == ok ]] || flock "$logs" cat "$logs/$target.log"
+			;;
+		esac
+		printf 'test: %-24s %5d s  %s\n' "$target" $((SECONDS - began)) $result
+		[[ $result == ok ]] || echo "$target" >>"$logs/failed"
 	done
 }
-export -f lane record run
+export -f lane run
 
+echo "test: running $first $*; the logs are in $logs"
 for target in $first; do
-	printf '\ntest: %s started (%d s so far)\n' "$target" $SECONDS
-	began=$SECONDS result=ok
-	run "$target" || result=FAILED
-	record "$target" $((SECONDS - began)) $result
-	[[ $result == ok ]] || exit 1
+	lane "$target"
+	[[ ! -s $logs/failed ]] || exit 1
 	built+=" $target"
 done
 # xargs is used because its children stop on Ctrl-C, unlike a script's background jobs.
 printf '%s\n' "$@" | xargs -L 1 -P "${LANES:-0}" bash -c 'lane "$@"' lane
-! grep -q FAILED "$logs/results"
+[[ ! -s $logs/failed ]]
