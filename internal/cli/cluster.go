@@ -313,13 +313,13 @@ func (c *Cluster) listPage(ctx context.Context, version schema.GroupVersion, res
 	result := request.Do(ctx)
 	for _, warning := range result.Warnings() {
 		switch {
-		case strings.Contains(warning.Text, notServedWarning):
+		case strings.Contains(warning.Text, views.NotServedWarning):
 			return nil, fmt.Errorf("%w %s", ErrNotServed, c.Namespace)
-		case strings.HasPrefix(warning.Text, coverageWarning):
-			c.partialListWarning.CompareAndSwap(nil, &warning.Text) // must not replace an omittedWarning, which Omitted reports
-		case strings.HasPrefix(warning.Text, omittedWarning):
+		case strings.HasPrefix(warning.Text, views.CoverageWarning):
+			c.partialListWarning.CompareAndSwap(nil, &warning.Text) // must not replace an OmittedWarning, which Omitted reports
+		case strings.HasPrefix(warning.Text, views.OmittedWarning):
 			c.partialListWarning.Store(&warning.Text)
-		case strings.HasPrefix(warning.Text, verifyingWarning):
+		case strings.HasPrefix(warning.Text, views.VerifyingWarning):
 			c.verifying.Store(true)
 		}
 	}

@@ -39,14 +39,6 @@ const (
 	AggregatedRetries = 1
 )
 
-// Parts of the aggregated API's Warning headers. Warnings have no machine-readable code.
-const (
-	notServedWarning = "is not served by holdfast-apiserver"
-	coverageWarning  = "holdfast-apiserver serves only these namespaces"
-	omittedWarning   = "holdfast-apiserver cannot read these namespaces"
-	verifyingWarning = "holdfast-apiserver is still verifying checkpoints"
-)
-
 // ErrNotServed means that the aggregated API works, but does not serve the selected namespace.
 var ErrNotServed = errors.New("the aggregated API does not serve namespace")
 
@@ -80,7 +72,7 @@ func (c *Cluster) Intents(ctx context.Context) (*Report, error) {
 // Omitted returns an error if a list has omitted namespaces that the aggregated API should serve, but cannot read.
 func (c *Cluster) Omitted() error {
 	warning := c.partialListWarning.Load()
-	if warning == nil || !strings.HasPrefix(*warning, omittedWarning) {
+	if warning == nil || !strings.HasPrefix(*warning, views.OmittedWarning) {
 		return nil
 	}
 	return errors.New(display.Printable(*warning))

@@ -19,6 +19,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // Resource describes an API resource whose objects have the type V.
@@ -56,13 +57,11 @@ type Coverage struct {
 	CheckVerified func(namespace string) error
 }
 
-// verifyingWarning is the Warning header during the initial verification. The kubectl plugin
-// recognizes it by its beginning.
-const verifyingWarning = "holdfast-apiserver is still verifying checkpoints after its start; those with the reason Verifying have no verdict yet"
+// verifyingWarning is the Warning header during the initial verification.
+const verifyingWarning = views.VerifyingWarning + " after its start; those with the reason Verifying have no verdict yet"
 
-// omittedWarning is the format of the Warning header that names the omitted namespaces. The kubectl
-// plugin recognizes it by its beginning.
-const omittedWarning = "holdfast-apiserver cannot read these namespaces, so their views are omitted: %s; request one of them to see the cause"
+// omittedWarning is the format of the Warning header that names the omitted namespaces.
+const omittedWarning = views.OmittedWarning + ", so their views are omitted: %s; request one of them to see the cause"
 
 // maxNamedNamespaces keeps a warning readable.
 const maxNamedNamespaces = 10
@@ -74,16 +73,16 @@ func formatNamespaces(namespaces []string) string {
 }
 
 // warning returns the Warning header for a request that includes namespaces that are not served,
-// or "". The kubectl plugin recognizes both texts by their beginning.
+// or "".
 func (c Coverage) warning(namespace string) string {
 	switch {
 	case len(c.Namespaces) == 0 || slices.Contains(c.Namespaces, namespace):
 		return ""
 	case namespace == "":
-		return "holdfast-apiserver serves only these namespaces: " + formatNamespaces(c.Namespaces)
+		return views.CoverageWarning + ": " + formatNamespaces(c.Namespaces)
 	}
 	// Do not name the other namespaces, because the client may not be allowed to see them.
-	return fmt.Sprintf("namespace %q is not served by holdfast-apiserver; add it to --namespaces to see its checkpoints", namespace)
+	return fmt.Sprintf("namespace %q %s; add it to --namespaces to see its checkpoints", namespace, views.NotServedWarning)
 }
 
 // Storage serves get, list and watch requests for one resource from a view cache.
