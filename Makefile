@@ -26,7 +26,7 @@ export CGO_ENABLED := 0
 NO_DWARF := -gcflags=all=-dwarf=false
 export GOFLAGS := $(filter-out $(NO_DWARF),$(shell $(GO) env GOFLAGS)) $(NO_DWARF)
 # Debian installs HAProxy in /usr/sbin, which is not on the PATH of ordinary users.
-export PATH := $(PATH):/usr/sbin
+export PATH := $(PATH):/usr/sbin:$(BIN)/tools
 
 .PHONY: help
 help:

@@ -3,8 +3,10 @@
 # it installs only what the demo needs. "browser" adds Chromium, and "path-readings" adds Tomcat, Node and nginx.
 # "neighbors" adds Pebble and Prometheus. All other tools are built from Go modules.
 set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-readonly only=${1:-}
+readonly only=${1:-} tools=$PWD/bin/tools
+PATH+=:$tools
 
 # command:package
 needed=(curl:curl git:git make:make openssl:openssl)
@@ -29,7 +31,7 @@ if ! command -v go >/dev/null 2>&1; then
 	echo "install: go is missing: install Go 1.26 or later and put it in PATH" >&2
 	exit 1
 fi
-# extract COMMAND PACKAGE installs one binary of a package that would also set up a system service.
+# extract COMMAND PACKAGE copies one binary of a package to bin/tools. Installing the package would set up a system service.
 extract() {
 	command -v "$1" >/dev/null 2>&1 && return
 	command -v apt-get >/dev/null 2>&1 || return 0
@@ -37,7 +39,7 @@ extract() {
 	dir=$(mktemp -d)
 	if (cd "$dir" && apt-get download -qq "$2" && dpkg-deb -x ./*.deb .) >/dev/null 2>&1; then
 		echo "install: $1"
-		"${sudo[@]}" install -m 0755 "$dir/usr/bin/$1" "/usr/local/bin/$1" || true
+		install -D -m 0755 "$dir/usr/bin/$1" "$tools/$1"
 	else
 		echo "install: $1 could not be installed, so the tests that need it cannot run" >&2
 	fi

@@ -18,8 +18,7 @@ import (
 // the shipped version that "make haproxy" puts into bin, and otherwise the one on PATH. A version before 3.4 counts as missing.
 func HAProxy(t testing.TB) string {
 	t.Helper()
-	_, source, _, _ := runtime.Caller(0)
-	shipped, _ := exec.LookPath(filepath.Join(filepath.Dir(source), "../../../bin/haproxy")) // empty if it is missing
+	shipped := findInBin("haproxy")
 	path, err := exec.LookPath(cmp.Or(os.Getenv("HOLDFAST_TEST_HAPROXY"), shipped, "haproxy"))
 	if err == nil && (path == shipped || exec.Command(path, "-cc", "version_atleast(3.4)").Run() == nil) {
 		return path
@@ -32,16 +31,23 @@ func HAProxy(t testing.TB) string {
 	return ""
 }
 
-// Program returns the path of the named program.
+// Program returns the path of the named program, in bin/tools or on PATH.
 func Program(t testing.TB, name string) string {
 	t.Helper()
-	path, err := exec.LookPath(name)
+	path, err := exec.LookPath(cmp.Or(findInBin("tools/"+name), name))
 	if err == nil {
 		return path
 	}
 	if os.Getenv("CI") != "" {
 		t.Fatalf("%s is required in CI: %v", name, err)
 	}
-	t.Skipf("%s is not on PATH; run hack/install-deps.sh to install it", name)
+	t.Skipf("%s is missing; run make deps", name)
 	return ""
+}
+
+// findInBin returns the path of a program below the checkout's bin directory, or "" if it is missing.
+func findInBin(name string) string {
+	_, source, _, _ := runtime.Caller(0)
+	path, _ := exec.LookPath(filepath.Join(filepath.Dir(source), "../../../bin", name))
+	return path
 }
