@@ -16,6 +16,21 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  ci:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+    - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      with:
+        persist-credentials: false
+    - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+      with:
+        go-version: 1.26.x
+        cache-dependency-path: '**/go.sum'
+    # The development cluster needs user namespaces.
+    - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+    - run: bash .ci/run
+
   lint:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
@@ -27,10 +42,9 @@ jobs:
       with:
         go-version: 1.26.x
         cache-dependency-path: '**/go.sum'
-    - run: make verify
-    - run: make lint-all
+    - run: make deps lint-all
 
-  unit:
+  race:
     runs-on: ubuntu-24.04
     timeout-minutes: 150 # the race detector makes pkg/controller alone take most of an hour
     steps:
@@ -41,11 +55,7 @@ jobs:
       with:
         go-version: 1.26.x
         cache-dependency-path: '**/go.sum'
-    # The tests of the manifests and documents need bin/kubectl.
-    - run: make deps build
-    - run: make test-unit
-    - run: make test-chart
-    - run: make test-race
+    - run: make deps test-race
 
   # The runner provides Docker, kind and kubectl.
   e2e:
