@@ -14,7 +14,6 @@ jobs:
     permissions:
       contents: write # to create the release
     env:
-      JOBS: 4
       VERSION: ${{ github.ref_name }}
       REGISTRY: ${{ vars.REGISTRY }}
     steps:

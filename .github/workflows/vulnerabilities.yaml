@@ -9,9 +9,6 @@ on:
 permissions:
   contents: read
 
-env:
-  JOBS: 4
-
 jobs:
   govulncheck:
     runs-on: ubuntu-24.04
