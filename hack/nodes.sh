@@ -203,7 +203,7 @@ node_main() {
 		evictionHard: {nodefs.available: 0%}
 	END
 	# A node cannot reach the host, so it serves the host's registry storage at the same loopback address.
-	[[ ! -f registry.yml ]] || daemon docker-registry serve registry.yml
+	[[ ! -f registry.yml ]] || PATH=$state daemon docker-registry serve registry.yml
 	PATH=/run/iptables:$PATH daemon containerd -c /run/containerd.toml
 	if [[ $node == n1 ]]; then start_control_plane; else await api_ready; fi
 	await ctr -n k8s.io images import pause.tar
@@ -254,7 +254,10 @@ up() {
 	[[ -z $missing ]] || die "missing prerequisites:"$'\n'"$missing"
 	download
 	mkdir -m700 "$state" || die "run $0 down first"
-	[[ -z ${1:-} ]] || cp "$1/config.yml" "$state/registry.yml"
+	if [[ -n ${1:-} ]]; then
+		cp "$1/config.yml" "$state/registry.yml"
+		cp "$(command -v docker-registry)" "$state" # it may be in the clone
+	fi
 	cd "$state"
 	mkdir log && touch cgroups && echo "$version" >version
 	trap 'tail -n 5 log/* >&2; down' EXIT
