@@ -37,7 +37,7 @@ var kubectlCommands = map[string]string{
 	"get-json":           "get rckpt -n edge -o json",
 	"get-yaml":           "get rckpt -n edge -o yaml",
 	"get-jsonpath":       `get rckpt -n edge -o jsonpath={range.items[*]}{.status.checksum}={.status.conditions[?(@.type=="Verified")].reason}{"\n"}{end}`,
-	"describe":           "describe rckpt -n edge",
+	"describe":           "describe rckpt -n edge --show-events=false", // the default for several objects depends on the version of kubectl
 	"explain":            "explain rckpt",
 	"explain-recursive":  "explain rckpt --recursive",
 	"explain-status":     "explain rckpt.status",
