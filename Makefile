@@ -65,8 +65,8 @@ build-all: haproxy devcluster build ## Also provide HAProxy and the development 
 devcluster: # The development cluster and kubectl.
 	@hack/devcluster.sh
 
-# Measurements must be comparable between machines, and the longer levels test the newest Kubernetes.
-test-all nightly bench bench-peers bench-scale soak soak-views: export CONTROL_PLANE := source
+# Measurements must be comparable between machines. The longer levels compare the fake API server with the same release of Kubernetes.
+ci-extra test-all nightly bench bench-peers bench-scale soak soak-views: export CONTROL_PLANE := source
 
 .PHONY: generate
 generate: ## Regenerate code, CRDs, the Ingress library and the reference pages.

@@ -4,11 +4,14 @@ package demo
 
 import (
 	"context"
+	"os"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"k8s.io/client-go/discovery"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
+	"k8s.io/component-base/version"
 
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -16,6 +19,14 @@ import (
 // TestFakeAPIServer_MatchesRealServer sends the same requests to the fake API server and to
 // kube-apiserver. The simulation relies on the fake, so their responses must be equal.
 func TestFakeAPIServer_MatchesRealServer(t *testing.T) {
+	server, err := discovery.NewDiscoveryClientForConfigOrDie(realConfig(t)).ServerVersion()
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Other releases have different errors, schemas and managedFields. CI must not pass by skipping.
+	if server.Major+"."+server.Minor != version.DefaultKubeBinaryVersion && os.Getenv("CI") == "" {
+		t.Skipf("the fake contains code of Kubernetes %s, not %s; run make with CONTROL_PLANE=source", version.DefaultKubeBinaryVersion, server)
+	}
 	const namespace = "fakeapi-contract"
 	kube(t, "create", "namespace", namespace)
 	t.Cleanup(func() {
