@@ -1,0 +1,34 @@
+package apis
+
+import (
+	"math/rand"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/api/apitesting/fuzzer"
+	"k8s.io/apimachinery/pkg/api/apitesting/roundtrip"
+	metafuzzer "k8s.io/apimachinery/pkg/apis/meta/fuzzer"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/serializer"
+	"sigs.k8s.io/randfill"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// TestTypes_SurviveRoundTrip fills every kind with random values, and checks that copying, encoding and decoding lose nothing.
+func TestTypes_SurviveRoundTrip(t *testing.T) {
+	scheme := runtime.NewScheme()
+	builder := runtime.NewSchemeBuilder(v1alpha1.AddToScheme, views.AddToScheme)
+	if err := builder.AddToScheme(scheme); err != nil {
+		t.Fatal(err)
+	}
+	codecs := serializer.NewCodecFactory(scheme)
+	filler := fuzzer.FuzzerFor(metafuzzer.Funcs, rand.NewSource(rand.Int63()), codecs).NilChance(0.2).Funcs(
+		func(r *v1alpha1.AuxiliaryFileReferences, c randfill.Continue) {
+			c.FillNoCustom(r)
+			r.Unsupported = nil // it is never serialized
+		},
+		func(r *runtime.RawExtension, _ randfill.Continue) { r.Raw = []byte(`{"key":"value"}`) },
+	)
+	roundtrip.RoundTripExternalTypesWithoutProtobuf(t, scheme, codecs, filler, nil)
+}
