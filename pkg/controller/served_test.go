@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
 )
 
@@ -47,7 +48,7 @@ func (s *tenants) countRejections() func() []int {
 }
 
 func TestPodRejection_ObjectAffectsOnlyItself(t *testing.T) {
-	for _, proxies := range []int{1, 3} {
+	for _, proxies := range effort.Choose([]int{1, 3}, []int{3}) {
 		t.Run(fmt.Sprint("proxies=", proxies), func(t *testing.T) {
 			inBothModes(t, func(t *testing.T, s *tenants) {
 				for len(s.proxies) < proxies {
@@ -68,7 +69,7 @@ func TestPodRejection_ObjectAffectsOnlyItself(t *testing.T) {
 				s.addSites("wiki")
 				s.expectUp(promptly, "wiki")
 				s.passWithChurn(10 * time.Second)
-				pass(20 * time.Minute)
+				pass(effort.Choose(20*time.Minute, 2*time.Minute))
 				if after := rejections(); !slices.Equal(before, after) {
 					t.Errorf("rejections by pod rose from %v to %v, although the object is unchanged", before, after)
 				}
@@ -149,7 +150,7 @@ func TestPodRejection_NewLeaderFindsObject(t *testing.T) {
 }
 
 func TestPodRejection_SuccessorFinishesInterruptedSearch(t *testing.T) {
-	for _, after := range []time.Duration{500, 1500, 2500, 3500} {
+	for _, after := range effort.Choose([]time.Duration{500, 1500, 2500, 3500}, []time.Duration{1500}) {
 		t.Run(fmt.Sprint("crash after ", after*time.Millisecond), func(t *testing.T) {
 			runTenants(t, func(_ *testing.T, s *tenants) {
 				s.addProxy()
@@ -188,7 +189,7 @@ func TestPodRejection_FaultOfPodBlamesNoObject(t *testing.T) {
 			s.occupyPort(s.proxies...)
 		},
 	}
-	for name, breakPods := range tests {
+	for name, breakPods := range effort.Cases(tests) {
 		t.Run(name, func(t *testing.T) {
 			runTenants(t, func(_ *testing.T, s *tenants) {
 				s.addProxy()
@@ -349,7 +350,7 @@ func presents(host, certificate string) func(files) bool {
 }
 
 func TestServedCertificate_SurvivesUnusableRenewal(t *testing.T) {
-	for name, renew := range unusableRenewals {
+	for name, renew := range effort.Cases(unusableRenewals) {
 		t.Run(name, func(t *testing.T) {
 			runTenants(t, func(_ *testing.T, s *tenants) {
 				s.spec.Recovery.Strict = name == "expired" // one kind also covers strict mode
@@ -370,7 +371,7 @@ func TestServedCertificate_SurvivesUnusableRenewal(t *testing.T) {
 }
 
 func TestServedCertificate_SurvivesRenewalBetweenLeaders(t *testing.T) {
-	for name, renew := range unusableRenewals {
+	for name, renew := range effort.Cases(unusableRenewals) {
 		t.Run(name, func(t *testing.T) {
 			runTenants(t, func(_ *testing.T, s *tenants) {
 				served := s.enableTLS("shop")
@@ -396,7 +397,7 @@ func TestServedCertificate_SurvivesRenewalBetweenLeaders(t *testing.T) {
 // An operator may recreate the template to repair a leader that has never been able to deploy.
 func TestServedCertificate_SurvivesRecreationBeforeFirstDeployment(t *testing.T) {
 	mistakes := map[string]string{"syntax error": "{{ if }}", "render fails": `{{ fail "broken" }}`}
-	for name, mistake := range mistakes {
+	for name, mistake := range effort.Cases(mistakes) {
 		t.Run(name, func(t *testing.T) {
 			forEach(t, []disruption{lostInputs, lostLeases}, func(_ *testing.T, s *tenants, d disruption) {
 				served := s.enableTLS("shop")
@@ -452,7 +453,7 @@ func TestServedCertificate_CanBeRevoked(t *testing.T) {
 		},
 		"the Ingress no longer names it": func(s *tenants) { s.setTag("shop", "") },
 	}
-	for name, revoke := range tests {
+	for name, revoke := range effort.Cases(tests) {
 		for _, betweenLeaders := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, "/betweenLeaders=", betweenLeaders), func(t *testing.T) {
 				runTenants(t, func(t *testing.T, s *tenants) {
@@ -606,7 +607,7 @@ func TestRemovalLimit_RefusesTemplateThatEmptiesFleet(t *testing.T) {
 			*config = strings.Replace(*config, "certificates (ingress).Certificates", "certificates (slice (ingress).Certificates 0 1)", 1)
 		},
 	}
-	for name, mistake := range mistakes {
+	for name, mistake := range effort.Cases(mistakes) {
 		t.Run(name, func(t *testing.T) {
 			all := []disruption{sameLeader, newLeader, crashedLeader, lostLeases, recreatedTemplate, recreatedBetweenLeaders}
 			forEach(t, all, func(_ *testing.T, s *tenants, d disruption) {
@@ -864,7 +865,7 @@ func TestDormantObject_LosesNoRouteWhenItBecomesActive(t *testing.T) {
 			return "", unbindable
 		},
 	}
-	for name, prepare := range tests {
+	for name, prepare := range effort.Cases(tests) {
 		t.Run(name, func(t *testing.T) {
 			forEach(t, []disruption{sameLeader, newLeader}, func(_ *testing.T, s *tenants, d disruption) {
 				fields, service := prepare(s)

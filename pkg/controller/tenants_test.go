@@ -22,6 +22,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // This file has the fixture of the tests that judge the controller only by what the pods serve and
@@ -231,10 +232,10 @@ var (
 	recreatedBetweenLeaders = disruption{"template recreated between leaders", func(s *tenants) { s.restart(s.deleteTemplate) }}
 )
 
-// forEach runs a test once for each disruption.
+// forEach runs a test once for each disruption, or with -short only for the last.
 func forEach(t *testing.T, disruptions []disruption, test func(t *testing.T, s *tenants, d disruption)) {
 	t.Helper()
-	for _, d := range disruptions {
+	for _, d := range effort.Choose(disruptions, disruptions[len(disruptions)-1:]) {
 		t.Run(d.name, func(t *testing.T) {
 			runTenants(t, func(t *testing.T, s *tenants) { test(t, s, d) })
 		})

@@ -7,13 +7,15 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // runConverged runs a test on a converged system with tenants. The seeds cover the test's random
 // choices.
 func runConverged(t *testing.T, strict bool, test func(*schedule) bool) {
 	t.Helper()
-	for seed := range uint64(4) {
+	for seed := range uint64(effort.Choose(4, 1)) {
 		runSeed(t, seed, strict, test)
 	}
 }
@@ -92,7 +94,7 @@ func TestSecretDeletion_HarmsOnlyItsNamespace(t *testing.T) {
 }
 
 func TestSecretDeletion_IsReportedWhileBlocked(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range uint64(effort.Choose(4, 1)) {
 		runWithCertificates(t, seed, (*schedule).testRevocationWhileBlocked)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func TestRenewal_UnusableCertificateKeepsServedOne(t *testing.T) {
@@ -44,7 +46,7 @@ func TestNarrowTemplate_MayRemoveOneRoute(t *testing.T) {
 func TestIsolation_NoNamespaceDelaysAnother(t *testing.T) {
 	for _, d := range disturbances() {
 		t.Run(d.name, func(t *testing.T) {
-			for seed := range uint64(2) {
+			for seed := range uint64(effort.Choose(2, 1)) {
 				runSeed(t, seed, false, func(s *schedule) bool { return s.runIsolation(d) })
 			}
 		})
@@ -56,7 +58,7 @@ func TestOverride_DeploysRefusedTemplate(t *testing.T) {
 }
 
 func TestOverride_PermitsOneRefusalOnce(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range uint64(effort.Choose(4, 1)) {
 		runWithCertificates(t, seed, (*schedule).testSpentOverride)
 	}
 }

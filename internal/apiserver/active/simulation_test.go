@@ -22,6 +22,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 var (
@@ -58,7 +59,7 @@ func TestSimulation_InformersConvergeAcrossReplicas(t *testing.T) {
 		runSimulation(t, *oneRound)
 		return
 	}
-	for round := range uint64(*rounds) {
+	for round := range uint64(effort.Choose(*rounds, 50)) {
 		runSimulation(t, round+1)
 		if t.Failed() {
 			t.Fatalf("failed in round %d; replay with -active.round=%d", round+1, round+1)

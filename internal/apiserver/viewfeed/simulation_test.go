@@ -21,6 +21,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 var (
@@ -76,7 +77,7 @@ func TestSimulation_ReplicasAndClientsConverge(t *testing.T) {
 	metrics := NewMetrics(prometheus.NewRegistry())
 	began := time.Now()
 	first := uint64(1)
-	last := uint64(*propertySeeds)
+	last := uint64(effort.Choose(*propertySeeds, 20))
 	if *propertySeed != 0 {
 		first = *propertySeed
 		last = *propertySeed

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // fixDelay is how long a fix may wait for its retry.
@@ -371,7 +372,7 @@ func TestMachine_FlappingObjectsDoNotDelayValidChange(t *testing.T) {
 // TestMachine_RandomFaultsSpareOtherNamespaces interleaves attempts with faults of two
 // tenants, template errors and leader changes.
 func TestMachine_RandomFaultsSpareOtherNamespaces(t *testing.T) {
-	for seed := range uint64(300) {
+	for seed := range uint64(effort.Choose(300, 30)) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		pick := func(from ...string) string { return from[random.IntN(len(from))] }
 		h := newHarness(t, "victim/route:x", "victim/ep:0")

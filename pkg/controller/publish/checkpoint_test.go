@@ -57,7 +57,7 @@ func TestCheckpoint_IdenticalReceiptWritesNothing(t *testing.T) {
 func TestCheckpoint_PointersSurviveInterruptionAtAnyWrite(t *testing.T) {
 	t.Parallel()
 	step := 1
-	if raceEnabled {
+	if sampleOnly() {
 		step = 4
 	}
 	for _, lost := range []bool{false, true} {
@@ -298,3 +298,7 @@ func TestCheckpoint_KeepsFirstReceipt(t *testing.T) {
 		t.Errorf("entries %v, want the first receipt", got)
 	}
 }
+
+// sampleOnly reports whether tests run only a sample of similar cases. The race detector is ten times
+// slower, and any one of the cases would expose the same races.
+func sampleOnly() bool { return raceEnabled || testing.Short() }

@@ -127,7 +127,7 @@ func TestDamage_IsRepairedAndReported(t *testing.T) {
 	t.Parallel()
 	tried := 0
 	for name, damage := range damages {
-		if tried++; raceEnabled && tried > 8 {
+		if tried++; sampleOnly() && tried > 8 {
 			break // Map order is random, so each run covers different cases.
 		}
 		t.Run(name, func(t *testing.T) {

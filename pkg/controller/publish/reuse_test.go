@@ -86,7 +86,7 @@ func TestGC_ReusedObjectsSurvivePausedCollector(t *testing.T) {
 	}
 	for name, at := range points {
 		for _, fenced := range []bool{false, true} {
-			if raceEnabled && !fenced {
+			if sampleOnly() && !fenced {
 				continue
 			}
 			whose := map[bool]string{false: ", both leading", true: ", collector fenced"}[fenced]
@@ -227,7 +227,7 @@ func (s *requestScheduler) next() (released bool) {
 func TestGC_RandomInterleavingKeepsCheckpointsComplete(t *testing.T) {
 	t.Parallel()
 	steps := 2000
-	if raceEnabled {
+	if sampleOnly() {
 		steps = 500
 	}
 	randomHistory(t, steps, 16)

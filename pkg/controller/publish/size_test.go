@@ -52,7 +52,7 @@ func TestCheckSize_AcceptsOnlyStorableOutputs(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			if raceEnabled && len(tc.content) > 1<<20 && tc.refused == "" {
+			if sampleOnly() && len(tc.content) > 1<<20 && tc.refused == "" {
 				return
 			}
 			o := newOutput(t, "global\n", map[string]string{tc.file: tc.content})
@@ -61,8 +61,8 @@ func TestCheckSize_AcceptsOnlyStorableOutputs(t *testing.T) {
 			err := p.checkSize(o)
 			if tc.refused == "" {
 				must(t, err)
-				if raceEnabled && len(tc.content) > 500*kB && tc.content[0] != line[0] {
-					return // Large objects take seconds under the race detector.
+				if sampleOnly() && len(tc.content) > 500*kB && tc.content[0] != line[0] {
+					return // Large objects take seconds.
 				}
 				must(t, p.outputNow(t, o))
 				must(t, p.checkpointNow(t, o))

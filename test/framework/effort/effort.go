@@ -1,0 +1,22 @@
+// Package effort scales tests down for "go test -short", so that they need not be skipped.
+package effort
+
+import (
+	"maps"
+	"slices"
+	"testing"
+)
+
+// Choose returns short with -short, and otherwise full.
+func Choose[T any](full, short T) T {
+	if testing.Short() {
+		return short
+	}
+	return full
+}
+
+// Cases returns all cases of a table test, or with -short the one whose name sorts first.
+func Cases[T any](cases map[string]T) map[string]T {
+	first := slices.Min(slices.Collect(maps.Keys(cases)))
+	return Choose(cases, map[string]T{first: cases[first]})
+}
