@@ -8,10 +8,30 @@ issues:
 linters:
   # errcheck, govet, ineffassign, staticcheck and unused.
   default: standard
-  enable: [depguard]
+  enable: [bodyclose, depguard, gosec, misspell]
   exclusions:
     # Do not require checking the errors of Close, Flush, fmt.Fprint and os.Remove.
     presets: [std-error-handling]
+    rules:
+    # These linters check only product code.
+    - linters: [bodyclose, gosec]
+      path: ^(hack|test)/|_test\.go$
+    # These rules report mostly correct code: names such as "Secret" (G101), what errcheck covers (G104), every integer
+    # conversion (G115), stored cancel functions (G118), programs and paths from flags (G204, G304, G703), the modes of
+    # directories and sockets (G302), and jitter (G404).
+    - linters: [gosec]
+      text: ^G(101|104|115|118|204|302|304|404|703)
+    # These files deliberately use unsafe (G103), embed a style sheet (G203), or accept any certificate of a pod (G402).
+    - linters: [gosec]
+      text: ^G(103|203|402)
+      path: (checkpoint/zerocopy|status/page|agent/server/probe|auth/server/external)\.go$
+    # The callers of these functions close the whole connection.
+    - linters: [bodyclose]
+      source: websocket\.Dial|http\.ReadResponse
+    # Tests use these typos as input.
+    - linters: [misspell]
+      text: '`(strat|balanse)`'
+      path: _test\.go$
   settings:
     staticcheck:
       # The default checks, without the optional quick fixes.
