@@ -13,6 +13,8 @@ import (
 	"testing/fstest"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
 // suites maps a Debian suite to its version of HAProxy.
@@ -21,6 +23,9 @@ type suites map[string]string
 func TestHAProxyLock_ChoosesNewestOfBranch(t *testing.T) {
 	if _, err := os.Stat("/usr/share/keyrings/debian-archive-keyring.gpg"); err != nil {
 		t.Skip("needs apt and debian-archive-keyring")
+	}
+	for _, program := range []string{"apt-get", "dpkg", "curl"} {
+		requires.Program(t, program)
 	}
 	tests := map[string]struct {
 		suites suites
