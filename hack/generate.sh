@@ -5,14 +5,14 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 module=github.com/holdfast-project/holdfast
-tools=$PWD/_output/tools
+tools=$PWD/bin/tools
 stored=$module/pkg/apis/haptic/v1alpha1
 views=$module/pkg/apis/retained/v1alpha1
 header=hack/boilerplate.go.txt
 
 echo "generate: building the generators (first time: about a minute)"
 mkdir -p "$tools"
-(cd hack/tools && GOBIN=$tools go install -p 2 tool)
+(cd hack/tools && GOBIN=$tools go install -p "${JOBS:-2}" tool)
 
 echo "generate: deep copies"
 "$tools/deepcopy-gen" --go-header-file "$header" --output-file zz_generated.deepcopy.go "$stored" "$views"
