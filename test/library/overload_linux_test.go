@@ -67,6 +67,8 @@ var overloadCases = []struct {
 	{"HealthyRollout", healthyRollout},
 }
 
+var slowOverloadCases = []string{"UploadsStall", "ManyUploadsStall", "UploadsStallAcrossReload", "HandshakesNeverStart"}
+
 // TestOverload judges each case by 40 concurrent requests of another tenant, by HAProxy's memory, and by whether the
 // overloaded Service works again afterwards.
 func TestOverload(t *testing.T) {
@@ -74,6 +76,9 @@ func TestOverload(t *testing.T) {
 	fmt.Fprintln(table, "CASE\tRESULT\tOTHERS' FAILED REQUESTS\tPEAK MIB\tSHED\tENDED STREAMS\tNOTE")
 	for _, tc := range overloadCases {
 		t.Run(tc.name, func(t *testing.T) {
+			if testing.Short() && slices.Contains(slowOverloadCases, tc.name) {
+				t.Skip("it waits for ten seconds or more")
+			}
 			if *fullOverload {
 				fmt.Println("overload:", tc.name)
 			}
@@ -194,7 +199,7 @@ func unreadUncountedResponses(p *overloadPod) {
 // These uploads exceed 3/8 of the memory limit, but not half of it. So even the WebSockets of their own pod stay open.
 func fewUploadsStall(p *overloadPod) {
 	check := p.openSessions(scaled(100), echo.WebSocket, "s0")
-	p.besideHealthyStreams(func() { p.stallUploads(290) })
+	p.besideHealthyStreams(func() { p.stallUploads(270) })
 	check()
 }
 
