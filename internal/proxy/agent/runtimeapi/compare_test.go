@@ -46,6 +46,16 @@ func TestCompareRows(t *testing.T) {
 	}
 }
 
+func TestCompareRows_TruncatedResponseIsNoDrift(t *testing.T) {
+	const response = "0x1 first one\n0x2 second two\n\n"
+	for size := range len(response) {
+		err := compareRows(strings.NewReader("first one\nsecond two\n"), strings.NewReader(response[:size]))
+		if !errors.Is(err, io.ErrUnexpectedEOF) {
+			t.Errorf("response %q: got %v, want a read error", response[:size], err)
+		}
+	}
+}
+
 // checkTable compares a configuration with a table of servers, whose rows omit the columns that are not compared.
 func checkTable(config, rows string) error {
 	want := parseServers(config)

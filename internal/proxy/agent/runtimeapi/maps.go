@@ -77,7 +77,7 @@ func parseWorkerRow(line []byte) (mapRow, bool) {
 // map lookups. Errors identify rows only by number, since values may be confidential.
 func compareRows(file, worker io.Reader) error {
 	fileRows := rowReader{scanner: newLineScanner(file), parse: parseFileRow}
-	workerRows := rowReader{scanner: newLineScanner(worker), parse: parseWorkerRow}
+	workerRows := newWorkerRowReader(worker)
 	for number := 1; ; number++ {
 		want, moreInFile, err := fileRows.next()
 		if err != nil {
@@ -112,6 +112,20 @@ type rowReader struct {
 	scanner *bufio.Scanner
 	parse   func([]byte) (mapRow, bool)
 	ended   bool // the last line read was empty
+}
+
+// newWorkerRowReader reads a "show map" response. A response that ends within a row is an error, because the partial
+// row would look like drift.
+func newWorkerRowReader(response io.Reader) rowReader {
+	scanner := newLineScanner(response)
+	scanner.Split(func(data []byte, atEOF bool) (int, []byte, error) {
+		endsWithinRow := atEOF && len(data) > 0 && bytes.IndexByte(data, '\n') < 0
+		if endsWithinRow {
+			return 0, nil, io.ErrUnexpectedEOF
+		}
+		return bufio.ScanLines(data, atEOF)
+	})
+	return rowReader{scanner: scanner, parse: parseWorkerRow}
 }
 
 // newLineScanner returns a line scanner with a large read buffer.
@@ -231,7 +245,7 @@ func (c *Client) mergeRows(ctx context.Context, id string, content []byte) ([]by
 // next key that is. It returns the rows that no such key follows.
 func attachWorkerRows(response io.Reader, preceding map[string][]byte) ([]byte, error) {
 	var unplaced []byte
-	worker := rowReader{scanner: newLineScanner(response), parse: parseWorkerRow}
+	worker := newWorkerRowReader(response)
 	for {
 		row, more, err := worker.next()
 		if !more && !worker.ended {
