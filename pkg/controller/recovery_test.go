@@ -116,6 +116,25 @@ func TestRecoveryController_StartsPodsWhileNoControllerLeads(t *testing.T) {
 	}
 }
 
+func TestRecoveryController_WaitsForDeadLeaseOnce(t *testing.T) {
+	for downtime, limit := range map[time.Duration]time.Duration{0: 21 * time.Second, time.Minute: 2 * time.Second} {
+		runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
+			s.crashLeader()
+			dead := s.lease(tplName + "-leader").Spec
+			pass(downtime)
+			pod := s.addPod()
+			pass(limit)
+			if len(pod.loaded()) != 1 {
+				t.Fatalf("a pod that was added %s after the crash has not started within %s", downtime, limit)
+			}
+			waited := s.intent().Active.Since.Sub(dead.RenewTime.Truncate(time.Second))
+			if waited < time.Duration(*dead.LeaseDurationSeconds)*time.Second {
+				t.Errorf("the recovery began %s after the last renewal, want a whole lease duration", waited)
+			}
+		})
+	}
+}
+
 func TestRecoveryController_WritesNothing(t *testing.T) {
 	tests := map[string]func(s *recoveryScenario){
 		"a controller leads": func(*recoveryScenario) {},

@@ -145,6 +145,11 @@ func (c *candidate) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord
 		return nil, nil, err
 	}
 	found := resourcelock.LeaseSpecToLeaderElectionRecord(&c.lease.Spec)
+	heldByOther := found.HolderIdentity != c.settings.Identity
+	if heldByOther && c.settings.HasExpired != nil && c.settings.HasExpired(c.lease) {
+		// The elector acquires a Lease without a holder at once. Its write conflicts with any later renewal.
+		found.HolderIdentity = ""
+	}
 	raw, err := json.Marshal(found)
 	return found, raw, err
 }

@@ -70,6 +70,10 @@ type Settings struct {
 	// retained-state Lease, which holds the intent.
 	Standalone bool
 
+	// HasExpired, if set, reports whether this process has already seen this version of the Lease for a whole lease
+	// duration. The election then does not wait for it again. It must not block.
+	HasExpired func(*coordinationv1.Lease) bool
+
 	// OnStartFailure, if set, is called with the error that prevents a term from starting. It is
 	// called with nil once another process has held the Lease long enough to be a working leader.
 	// It must not block.

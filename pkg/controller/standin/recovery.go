@@ -32,6 +32,7 @@ const (
 type recoveryController struct {
 	replica *replica.Replica
 	leases  election.LeaseClient
+	clock   leaseClock
 
 	// renewTime is the last renewal by a controller. It comes from that controller's clock, so it only detects
 	// renewals. ledAt is the local time at which it was first read.
@@ -80,7 +81,7 @@ func (r *recoveryController) sync(ctx context.Context) error {
 	case !leaderless:
 		r.stopStandIn()
 	case r.standIn == nil && permitsStandIn(template):
-		r.standIn = startStandIn(ctx, r.replica, template, r.leases)
+		r.standIn = startStandIn(ctx, r.replica, template, r.leases, &r.clock)
 	}
 	return nil
 }
@@ -98,6 +99,7 @@ func (r *recoveryController) isLeaderless(ctx context.Context, settings election
 	holder := ""
 	lease, err := r.leases.Get(ctx, settings.LeaseName, metav1.GetOptions{})
 	if err == nil {
+		r.clock.observe(lease)
 		holder = ptr.Deref(lease.Spec.HolderIdentity, "")
 	} else if !apierrors.IsNotFound(err) {
 		return false, err

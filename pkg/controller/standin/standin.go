@@ -44,6 +44,7 @@ type standIn struct {
 	replica  *replica.Replica
 	template *v1alpha1.HAProxyTemplateConfig
 	leases   election.LeaseClient
+	clock    *leaseClock
 	intent   storedIntent
 	// fleet and recovery run outside of any term, so they only read pods and checkpoints, for example for rehearsals.
 	fleet    *fleet.Fleet
@@ -59,10 +60,10 @@ type standIn struct {
 }
 
 // startStandIn starts a standIn. The caller must stop it.
-func startStandIn(ctx context.Context, process *replica.Replica, template *v1alpha1.HAProxyTemplateConfig, leases election.LeaseClient) *standIn {
+func startStandIn(ctx context.Context, process *replica.Replica, template *v1alpha1.HAProxyTemplateConfig, leases election.LeaseClient, clock *leaseClock) *standIn {
 	klog.FromContext(ctx).Info("No controller leads, so new pods will be started from the checkpoint")
 	s := &standIn{
-		replica: process, template: template, leases: leases,
+		replica: process, template: template, leases: leases, clock: clock,
 		intent: storedIntent{leases: leases, template: template}, reportChanged: wakeup.New(),
 	}
 	s.fleet, s.recovery = process.NewFleet(template, s.intent, s, process.NewPublishClients(template), nil)
@@ -87,6 +88,7 @@ func (s *standIn) stop() {
 // it leaves the Lease free for long enough that a controller can acquire it.
 func (s *standIn) leadTerms(ctx context.Context) {
 	settings := election.SettingsFor(s.template, s.replica.Identity)
+	settings.HasExpired = s.clock.hasExpired
 	minDelay := max(leaderlessDelay, 3*settings.RetryPeriod) // with jitter, a candidate waits for up to 2.2 retry periods
 	delay := minDelay
 	// The pin has its own backoff, so that an unusable one does not delay new pods.
