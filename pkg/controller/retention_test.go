@@ -3,6 +3,7 @@ package controller
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"strings"
@@ -10,12 +11,15 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
 // Damage is repaired within a minute, after which only the events show that it happened.
@@ -139,5 +143,32 @@ func TestRetention_CheckpointsKeepUpWithFrequentEdits(t *testing.T) {
 				t.Errorf("adding %s changed the intent from %s to %s, and the newest checkpoint is %s", site, before, intended, stored)
 			}
 		}
+	})
+}
+
+func TestRetention_RenewalsFitIntoQuota(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.useIngressLibrary("{}", "[{hosts: [shop.example], secretName: tls}]")
+		s.setCertificate("shop/tls", true)
+		s.restart()
+		limitSecrets := func(limit int) {
+			s.failRequests(apierrors.NewForbidden(corev1.Resource("secrets"), "", errors.New("exceeded quota: few-secrets")), func(c fakeapi.Call) bool {
+				return c.Verb == "create" && c.Resource == "secrets" && len(s.server.Objects("secrets")) >= limit
+			})
+		}
+		limitSecrets(len(s.server.Objects("secrets")) + 4)
+		for i := range 7 {
+			certificate := s.setCertificate("shop/tls", true)
+			pass(time.Minute)
+			s.expectServed(certificate)
+			if status := s.verify().Intents[0].Status; status.Checkpoint != s.firstCheckpoint() {
+				t.Fatalf("renewal %d has no checkpoint: %+v", i+1, status.Conditions)
+			}
+			s.expectCondition(v1alpha1.ConditionInputsStored, "True")
+		}
+		limitSecrets(0)
+		s.setCertificate("shop/tls", true)
+		pass(time.Minute)
+		s.expectCondition(v1alpha1.ConditionRetained, "False", "few-secrets")
 	})
 }

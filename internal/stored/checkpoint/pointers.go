@@ -73,6 +73,19 @@ func NextPointers(newest Pointer, previous []Pointer, policy RetentionPolicy) (k
 	return kept, dropped
 }
 
+// WithoutOldest returns a copy of pointers without the oldest one that only a rollback could need. It never removes the
+// first pointer, or one that is protected or reported by a pod.
+func WithoutOldest(pointers []Pointer, policy RetentionPolicy) []Pointer {
+	kept := slices.Clone(pointers)
+	for i, p := range slices.Backward(pointers) {
+		isNeeded := i == 0 || policy.protects(p) || policy.Reported[p.Checksum]
+		if !isNeeded {
+			return slices.Delete(kept, i, i+1)
+		}
+	}
+	return kept
+}
+
 // classify returns the two groups of NextPointers, before their limits are applied. required starts with newest.
 func (r RetentionPolicy) classify(newest Pointer, previous []Pointer) (required, earlier []Pointer) {
 	required = []Pointer{newest}

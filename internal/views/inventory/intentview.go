@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -212,5 +213,9 @@ func (in *intentInput) recoverable(intended *views.RetainedCheckpoint) fleetstat
 	}
 	condition := meta.FindStatusCondition(intended.Status.Conditions, views.ConditionRecoverable)
 	message := fmt.Sprintf("checkpoint %s: %s", intended.Name, condition.Message)
+	retained := FindCondition(in.Template.Conditions, v1alpha1.ConditionRetained)
+	if condition.Reason == string(fleetstatus.ReasonNotPromoted) && retained.Status == metav1.ConditionFalse {
+		message = fmt.Sprintf("checkpoint %s is not promoted: %s", intended.Name, retained.Message)
+	}
 	return fleetstatus.Verdict{Status: condition.Status, Reason: checkpoint.Reason(condition.Reason), Message: message, Since: condition.LastTransitionTime.Time}
 }

@@ -94,6 +94,9 @@ func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *e
 	}
 	// 3. Write what is missing or differs.
 	if err := p.storeCheckpoint(ctx, r, want); err != nil {
+		if isQuotaExceeded(err) && !p.clients.Strict() {
+			err = fmt.Errorf("%w; %w", err, p.makeRoom(ctx, r))
+		}
 		return true, err
 	}
 	// 4. Verify and promote what was stored.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -32,15 +33,10 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 
 	// 1. Build the list of all pointers, newest first.
 	previous, entries := convert.PointersAndPods(pub.ordinary)
-	policy := checkpoint.RetentionPolicy{IntendedChecksum: intent.Checksum, Reported: p.reportedChecksums(entries)}
+	policy := p.retentionPolicy(intent, entries)
 	dated := slices.Clone(previous)
-	if !p.clients.Strict() {
-		policy.Pinned = p.clients.Pinned
-		policy.History = p.settings.History
-		policy.Now = time.Now().UTC().Truncate(time.Second)
-		if len(dated) > 0 {
-			dated[0].ReplacedAt = policy.Now // NextPointers clears it if the pointer stays first.
-		}
+	if len(dated) > 0 && !p.clients.Strict() {
+		dated[0].ReplacedAt = policy.Now // NextPointers clears it if the pointer stays first.
 	}
 	pointer, others := takePointer(dated, cfg)
 	p.mu.Lock()
@@ -74,6 +70,16 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	}
 	p.gcPending = false
 	return changed, nil
+}
+
+func (p *Publisher) retentionPolicy(intent fencing.Intent, entries []checkpoint.PodEntry) checkpoint.RetentionPolicy {
+	policy := checkpoint.RetentionPolicy{IntendedChecksum: intent.Checksum, Reported: p.reportedChecksums(entries)}
+	if !p.clients.Strict() {
+		policy.Pinned = p.clients.Pinned
+		policy.History = p.settings.History
+		policy.Now = time.Now().UTC().Truncate(time.Second)
+	}
+	return policy
 }
 
 // takePointer returns the pointer to cfg, and the pointers with other names. A pointer that is already listed keeps its

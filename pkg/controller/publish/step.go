@@ -130,7 +130,7 @@ func (s Settings) waitAfterCheckpoint(written int64, took time.Duration) time.Du
 
 // reportCheckpointResult passes the result of syncCheckpoints to the Sink. A transient error is
 // reported only after failureGracePeriod. A permanent rejection is reported immediately, and is
-// not cleared until a newer output is stored.
+// not cleared until a newer output is stored. A quota that leaves no room is also reported immediately.
 func (p *Publisher) reportCheckpointResult(ctx context.Context, now time.Time, err error) {
 	p.mu.Lock()
 	newestRejected := p.receipts.newestRejected()
@@ -142,7 +142,7 @@ func (p *Publisher) reportCheckpointResult(ctx context.Context, now time.Time, e
 		return // success would clear the reported rejection
 	}
 	persists := p.checkpointThrottle.failures > 0 && now.Sub(p.checkpointThrottle.failingSince) >= failureGracePeriod
-	if err == nil || errors.Is(err, errRejected) || persists {
+	if err == nil || errors.Is(err, errRejected) || errors.Is(err, errNoRoom) || persists {
 		p.sink.OnCheckpointResult(err)
 	}
 }

@@ -44,6 +44,9 @@ func (s *throttle) record(now time.Time, err error) {
 		s.next = now
 		return
 	}
+	if errors.Is(err, errMadeRoom) {
+		s.failures = 0 // the attempt has made progress
+	}
 	delay := retryBackoff.Delay(s.failures + 1)
 	switch {
 	case s.failures == 0:
