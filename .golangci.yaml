@@ -25,6 +25,7 @@ linters:
           files:
           - "**/internal/stored/plan/*.go"
           - "**/internal/stored/pack/*.go"
+          - "**/internal/stored/delta/*.go"
           - "**/internal/stored/checkpoint/*.go"
           - "**/internal/stored/fencing/*.go"
           - "**/internal/proxy/agent/api/*.go"

@@ -34,6 +34,8 @@ type RetentionPolicy struct {
 	Reported map[string]bool
 	// Pinned reports whether the template pins a checkpoint. It may be nil.
 	Pinned func(Pointer) bool
+	// Parents holds the checksums of the checkpoints that a delta needs, or may be about to.
+	Parents []string
 	// DropPredecessor keeps the second pointer only if another field selects it.
 	DropPredecessor bool
 	// History is applied as of Now.
@@ -44,7 +46,7 @@ type RetentionPolicy struct {
 // NextPointers returns the pointer list after newest is promoted. kept starts with newest, without its ReplacedAt,
 // followed by two groups of pointers in their existing order:
 //
-//   - Required pointers, up to maxRequired: the predecessor, and those that are intended, pinned or reported by a pod.
+//   - Required pointers, up to maxRequired: the predecessor, and those that are intended, pinned, parents or reported by a pod.
 //   - Earlier pointers, up to History.Limit: other recent ones, which are kept only for rollbacks. See thin.
 //
 // dropped holds the required pointers for which there is no room. The oldest are dropped first, and intended or
@@ -100,10 +102,13 @@ func (r RetentionPolicy) classify(newest Pointer, previous []Pointer) (required,
 	return required, earlier
 }
 
-// protects reports whether a pointer is pinned or may be the intended one. Pointers have no plan ID, so that is any
-// pointer with the intended checksum.
+// protects reports whether a pointer is pinned, or may be a parent or the intended one. Pointers have no plan ID, so that is any
+// pointer with such a checksum.
 func (r RetentionPolicy) protects(p Pointer) bool {
 	if r.Pinned != nil && r.Pinned(p) {
+		return true
+	}
+	if slices.Contains(r.Parents, p.Checksum) {
 		return true
 	}
 	return r.IntendedChecksum != "" && p.Checksum == r.IntendedChecksum

@@ -105,6 +105,7 @@ func claimWith(retained RetainedLease, election ElectionLease, t Term) (ClaimSte
 	intent.Checksum = last.Checksum
 	intent.Inputs = last.Inputs
 	intent.Recorded = last.Recorded
+	intent.Origin = last.Origin
 	intent.HMAC = last.HMAC // a claim never signs, so a forged intent stays invalid
 	intent.Canary = last.Canary
 	intent.RejectedCanaries = last.RejectedCanaries

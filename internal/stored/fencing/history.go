@@ -37,6 +37,8 @@ type Output struct {
 	PlanID, Checksum string
 	// Position is the output's render sequence, with the epoch that the term sends to pods.
 	Position Position
+	// Origin needs no HMAC.
+	Origin Origin
 	// Change describes how the output differs from the one with the checksum Previous. It is nil if they differ only
 	// in servers, and no routed Service has changed. The history sets its Number and Checksum.
 	Change   *Change
@@ -212,7 +214,9 @@ func (h History) withRecovery(previous, current *ActiveRecovery, epoch uint64, n
 	next := HistoryEntry{Checksum: current.Checksum, First: current.Since, Last: current.Since, Epoch: epoch, Outcome: OutcomeRecovery, Cause: current.Cause}
 	if i := slices.IndexFunc(h, func(e HistoryEntry) bool { return e.Checksum == current.Checksum }); i >= 0 {
 		next.PlanID = h[i].PlanID
-		h[i].Outcome = max(h[i].Outcome, OutcomeRetained) // recovery only uses retained outputs
+		if !current.Rebuilt {
+			h[i].Outcome = max(h[i].Outcome, OutcomeRetained)
+		}
 	}
 	return append(History{next}, h...).truncate()
 }

@@ -39,6 +39,8 @@ type Intent struct {
 	// Epoch, it does not change when a new term claims the Lease. It is zero in records written by
 	// HAPTIC.
 	Recorded Position `json:"recorded,omitzero"`
+	// Origin must be authenticated before it is acted on.
+	Origin Origin `json:"origin,omitzero"`
 	// Canary is the running or rejected canary of the newest template revision, or nil.
 	Canary *Canary `json:"canary,omitempty"`
 	// CanaryEnded is when a canary was last rejected, replaced or removed. Its pod may run the tested output for longer.
@@ -65,6 +67,8 @@ type ActiveRecovery struct {
 	Since    time.Time `json:"since"`
 	// Cause is the render error. It is stored only in the history.
 	Cause string `json:"-"`
+	// Rebuilt means that the output may have no checkpoint, so the history must not show it as retained.
+	Rebuilt bool `json:"-"`
 }
 
 // HasPlan reports whether the intent records an output in addition to a claim.
@@ -202,6 +206,7 @@ func (i *Intent) Record(o Output) {
 	i.Checksum = o.Checksum
 	i.Inputs = o.Inputs
 	i.Recorded = o.Position
+	i.Origin = o.Origin
 	i.SetCanary(o.Canary)
 }
 

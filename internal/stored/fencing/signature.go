@@ -32,8 +32,9 @@ type Keys struct{ Current, Previous []byte }
 
 // Authenticate returns the intent without the fields that need a signature, unless one of the keys
 // has signed them. The error says why they were removed. An intent that only names an output, such
-// as one of HAPTIC, needs no signature.
+// as one of HAPTIC, needs no signature. An Origin that is not authentic is removed without an error.
 func (i Intent) Authenticate(keys Keys) (Intent, error) {
+	i.Origin = i.AuthenticOrigin(keys)
 	switch {
 	case !i.needsSignature(), i.isSignedWith(keys.Current), i.isSignedWith(keys.Previous):
 		return i, nil
@@ -57,12 +58,12 @@ func (i Intent) withoutSignedFields() Intent {
 }
 
 func (i Intent) isSignedWith(key []byte) bool {
-	return len(key) > 0 && hmac.Equal([]byte(i.HMAC), []byte(i.computeHMAC(key)))
+	return len(key) > 0 && hmac.Equal([]byte(i.HMAC), []byte(computeHMAC(key, i.signedContent())))
 }
 
-func (i Intent) computeHMAC(key []byte) string {
+func computeHMAC(key, content []byte) string {
 	mac := hmac.New(sha256.New, key)
-	_, _ = mac.Write(i.signedContent()) // writes to a hash never fail
+	_, _ = mac.Write(content) // writes to a hash never fail
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
@@ -86,24 +87,37 @@ type Signer struct {
 	// trusted has the digests of the last intents that the term inherited or wrote, newest first. When
 	// the key changes, only these are signed again. A valid signature by the old key is not enough,
 	// because that key may be compromised.
-	trusted [][sha256.Size]byte
+	trusted digests
+	// trustedOrigins does the same for their origins.
+	trustedOrigins digests
 }
+
+// digests remembers the last maxTrusted contents.
+type digests [][sha256.Size]byte
+
+func (d *digests) add(content []byte) {
+	digest := sha256.Sum256(content)
+	others := slices.DeleteFunc(*d, func(other [sha256.Size]byte) bool { return other == digest })
+	*d = slices.Insert(others[:min(len(others), maxTrusted-1)], 0, digest)
+}
+
+func (d *digests) has(content []byte) bool { return slices.Contains(*d, sha256.Sum256(content)) }
 
 // Trust marks an intent as authentic.
 func (s *Signer) Trust(i Intent) {
-	digest := sha256.Sum256(i.signedContent())
-	s.trusted = slices.DeleteFunc(s.trusted, func(other [sha256.Size]byte) bool { return other == digest })
-	s.trusted = slices.Insert(s.trusted[:min(len(s.trusted), maxTrusted-1)], 0, digest)
+	s.trusted.add(i.signedContent())
+	s.trustedOrigins.add(i.originContent())
 }
 
 func (s *Signer) trusts(i Intent) bool {
-	return i.isSignedWith(s.Key) || slices.Contains(s.trusted, sha256.Sum256(i.signedContent()))
+	return i.isSignedWith(s.Key) || s.trusted.has(i.signedContent())
 }
 
 // Record calls Intent.Record, which replaces every signed field, and signs the result.
 func (s *Signer) Record(i *Intent, o Output) {
 	i.Record(o)
 	s.sign(i)
+	s.signOrigin(i)
 }
 
 // SetCanary calls Intent.SetCanary and signs the result. If the stored intent is not authentic, it
@@ -121,13 +135,16 @@ func (s *Signer) SignAgain(i *Intent) {
 	if s.trusts(*i) {
 		s.sign(i)
 	}
+	if s.trustsOrigin(*i) {
+		s.signOrigin(i)
+	}
 }
 
 func (s *Signer) sign(i *Intent) {
-	s.Trust(*i)
+	s.trusted.add(i.signedContent())
 	i.HMAC = ""
 	if s.Key == nil || !i.needsSignature() {
 		return
 	}
-	i.HMAC = i.computeHMAC(s.Key)
+	i.HMAC = computeHMAC(s.Key, i.signedContent())
 }

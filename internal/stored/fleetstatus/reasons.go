@@ -10,6 +10,9 @@ const (
 	ReasonReady checkpoint.Reason = "Ready"
 	// ReasonRecoverable means that a replacement pod would start.
 	ReasonRecoverable checkpoint.Reason = "Recoverable"
+	// ReasonDeltaStored means that a replacement pod would start, although the intended output has no checkpoint yet.
+	// It would be rebuilt from an earlier checkpoint and a delta.
+	ReasonDeltaStored checkpoint.Reason = "DeltaStored"
 	// ReasonScaledToZero means that the template is Ready without proxies, because none are desired.
 	ReasonScaledToZero checkpoint.Reason = "ScaledToZero"
 	// ReasonProgressing means that a new leader is taking over, or that the template's current generation is still
@@ -77,13 +80,14 @@ const (
 const (
 	// ReasonNoIntent means that no deployment was ever recorded.
 	ReasonNoIntent checkpoint.Reason = "NoIntent"
-	// ReasonNoCheckpoint means that no promoted checkpoint holds the intended output. This is normal for a few seconds
-	// after a change. Recovery never falls back to an older checkpoint.
+	// ReasonNoCheckpoint means that no promoted checkpoint holds the intended output, and that it has no usable delta. This is
+	// normal for a few seconds after the first or a very large change, and after every change in strict mode.
+	// Recovery never falls back to an older checkpoint.
 	ReasonNoCheckpoint checkpoint.Reason = "NoCheckpoint"
 	// ReasonStoreUnreadable means that the controller could not read the Leases, the checkpoints or their files.
 	ReasonStoreUnreadable checkpoint.Reason = "StoreUnreadable"
-	// ReasonCheckpointDamaged means that the leader found the intended checkpoint, or the HAProxyCfg that lists it,
-	// modified or deleted.
+	// ReasonCheckpointDamaged means that the leader found the intended checkpoint, the HAProxyCfg that lists it, or the
+	// delta or its parent modified or deleted.
 	ReasonCheckpointDamaged checkpoint.Reason = "CheckpointDamaged"
 	// ReasonRetrying means that a pod or a stored object was changing, or that an attempt to start a pod did not
 	// finish.

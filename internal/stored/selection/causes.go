@@ -16,7 +16,7 @@ func (c Cause) Reason() checkpoint.Reason {
 		return fleetstatus.ReasonNoCheckpoint
 	case CauseStoreUnreadable, CauseIntentUnreadable:
 		return fleetstatus.ReasonStoreUnreadable
-	case CauseCheckpointDamaged, CausePointerUntrusted:
+	case CauseCheckpointDamaged, CausePointerUntrusted, CauseDeltaDamaged:
 		return fleetstatus.ReasonCheckpointDamaged
 	case CauseCheckpointUnknown:
 		return fleetstatus.ReasonNotVerified
@@ -67,6 +67,8 @@ const (
 	CauseSnapshotChanged Cause = "SnapshotChanged"
 	// CauseCheckpointDamaged means that the stored data of the intended checkpoint was modified or is missing.
 	CauseCheckpointDamaged Cause = "CheckpointDamaged"
+	// CauseDeltaDamaged means that the intended output has no checkpoint, and that its delta is missing or was modified.
+	CauseDeltaDamaged Cause = "DeltaDamaged"
 	// CauseCheckpointUnknown means that the intended checkpoint could not be fully verified.
 	CauseCheckpointUnknown Cause = "CheckpointUnknown"
 	// CauseCheckpointUnacknowledged means that the intended checkpoint has no receipt, so no pod is known to have run

@@ -30,6 +30,8 @@ type Choice struct {
 	Name string
 	// Output is the intended output.
 	Output *checkpoint.Output
+	// Rebuilt means that Output comes from a delta, and that Name is its parent. No pod may have run such an output.
+	Rebuilt bool
 	// Damaged lists the other checkpoints in the pointer list that are damaged, as "name
 	// (reason)". They do not block this recovery but could block a later one.
 	Damaged []string
