@@ -209,6 +209,9 @@ func (c *Cluster) read(ctx context.Context) (*Input, error) {
 	if now := c.now.Load(); now != nil {
 		in.now = *now
 	}
+	if err := c.readDeltas(ctx, in); err != nil {
+		return nil, err
+	}
 	if err := c.findReplacedFiles(ctx, in); err != nil {
 		return nil, err
 	}

@@ -41,7 +41,7 @@ type Input struct {
 	// the objects that the user has no permission to get.
 	forbiddenKinds   map[string]bool
 	forbiddenObjects map[ObjectKey]bool
-	// replacedFiles are files of an ordinary output that was replaced while the cluster was read.
+	// replacedFiles are the deltas, and the files of ordinary outputs, that were replaced while the cluster was read.
 	replacedFiles map[ObjectKey]bool
 	// Ignored counts the objects that are irrelevant to verification. unsupportedKinds counts
 	// those in the HAPTIC API group, by apiVersion and kind.

@@ -22,7 +22,7 @@ import (
 
 // Verify verifies all objects in the input, using the same logic as the aggregated API server.
 func Verify(in *Input) (*Report, error) {
-	r := &Report{Input: in, Leases: map[*views.DeploymentIntent]served.Live{}}
+	r := &Report{Input: in, Leases: map[*views.DeploymentIntent]served.Live{}, AwaitsCheckpoint: map[*views.DeploymentIntent]bool{}}
 	var namespaces []string
 	for _, id := range in.sortedKeys() {
 		namespaces = append(namespaces, id.Namespace)
@@ -71,16 +71,24 @@ func (r *Report) verifyNamespace(namespace string) error {
 	}
 	inv.Update(setCheckpoint, setIntent)
 
-	// 3. Add the results to the report.
+	// 3. Verify the deltas, which need the verdicts of their parents.
+	templates := ObjectsOf[*unstructured.Unstructured](r.Input, namespace)
+	for _, template := range templates {
+		r.verifyDelta(inv, intents[template.GetName()])
+	}
+	inv.Update(setCheckpoint, setIntent)
+
+	// 4. Add the results to the report.
 	byViewName := func(a, b *inventory.Evaluation) int {
 		return cmp.Or(cmp.Compare(a.View.Name, b.View.Name), cmp.Compare(a.Name, b.Name))
 	}
 	for _, result := range slices.SortedFunc(maps.Values(checkpoints), byViewName) {
 		r.Checkpoints = append(r.Checkpoints, Checkpoint{result.View, result.Verdict, r.Input.CheckpointIn(namespace, result.Name).DeletionTimestamp != nil})
 	}
-	for _, template := range ObjectsOf[*unstructured.Unstructured](r.Input, namespace) {
+	for _, template := range templates {
 		intent := intents[template.GetName()]
 		r.Intents = append(r.Intents, intent)
+		r.AwaitsCheckpoint[intent] = inv.AwaitsCheckpoint(intent.Name)
 		if o := inv.Observe(intent); o != nil {
 			r.Leases[intent] = served.LiveOf(o)
 		}

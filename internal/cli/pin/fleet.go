@@ -91,7 +91,7 @@ func (f *fleet) isIntended(v *views.RetainedCheckpoint) bool {
 
 // checkPausable returns an error if the intended output has no usable checkpoint that a pause could pin.
 func (f *fleet) checkPausable() error {
-	if f.intent.Status.State == views.IntentPending {
+	if f.report.AwaitsCheckpoint[f.intent] {
 		return nil // the leader is storing the checkpoint
 	}
 	all := f.promoted()

@@ -178,11 +178,15 @@ func (s *screen) addRollbackAdvice(checkpoints []*views.RetainedCheckpoint) {
 	isUsable := func(c *views.RetainedCheckpoint) bool {
 		return c != nil && c.Status.Position != views.PositionUnpromoted && c.Status.State != views.CheckpointDamaged
 	}
-	isStuck := !isUsable(s.checkpoint) && intentCondition(s.intent, views.ConditionRendering).Status == metav1.ConditionFalse
+	isStuck := !isUsable(s.checkpoint) && !s.reliesOnDelta() && intentCondition(s.intent, views.ConditionRendering).Status == metav1.ConditionFalse
 	if isStuck && s.intent.Status.Controller == views.ControllerHoldfast && slices.ContainsFunc(checkpoints, isUsable) {
 		s.add("rollback", "Outside strict mode, returning to an earlier checkpoint lets new proxies start.")
 		s.suggest(pinCommand(s.intent, "rollback", "roll the fleet back"))
 	}
+}
+
+func (s *screen) reliesOnDelta() bool {
+	return intentCondition(s.intent, views.ConditionRecoverable).Reason == string(fleetstatus.ReasonDeltaStored)
 }
 
 // addCanary adds the canary of the newest template, and the override of a refusal by the canary or the gate.
@@ -262,7 +266,9 @@ func (s *screen) addFacts() {
 	if status.Leader != "" {
 		s.add("leader", "%s", podOf(status.Leader))
 	}
-	if c := s.checkpoint; c != nil {
+	if s.reliesOnDelta() {
+		s.add("retained", "an earlier checkpoint and a delta, until the newest checkpoint is stored")
+	} else if c := s.checkpoint; c != nil {
 		verified := ""
 		if cli.ConditionOf(c, views.ConditionVerified).Status == metav1.ConditionTrue {
 			verified = ", fully verified"

@@ -149,13 +149,19 @@ func (in *checkpointInput) caveats(loadable *fleetstatus.Verdict) string {
 	if loadable.Status == metav1.ConditionUnknown {
 		text = CaveatSeparator + loadable.Message
 	}
-	if in.Leases.readable() && in.leaderless() && in.recoveryRehearsal() == nil {
-		text += CaveatSeparator + "only a leader can start pods, and no controller holds the Lease"
-	}
+	text += in.leaderCaveat()
 	if len(in.Verdict.Blobs) > 0 {
 		text += fmt.Sprintf(CaveatSeparator+"only while a running pod or the original source has the blobs that are not stored in Kubernetes (%d in total)", len(in.Verdict.Blobs))
 	}
 	return text
+}
+
+// leaderCaveat returns a caveat if no controller of either kind is known to start pods, and otherwise "".
+func (in *leadership) leaderCaveat() string {
+	if in.Leases.readable() && in.leaderless() && in.recoveryRehearsal() == nil {
+		return CaveatSeparator + "only a leader can start pods, and no controller holds the Lease"
+	}
+	return ""
 }
 
 func (in *checkpointInput) position() views.Position {

@@ -288,6 +288,8 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 	slices.SortFunc(in.Checkpoints, func(a, b *views.RetainedCheckpoint) int { return strings.Compare(a.Name, b.Name) })
 	published, set := n.published(t)
 	in.Published = published
+	in.Output, _ = n.outputOf(checkpoint.Template{Namespace: n.name, Name: t.Name, UID: t.UID})
+	in.DeltaProblem = n.deltaProblems[name]
 	v := in.view()
 	v.Status.Published = set
 	v.Status.Certificates = fleetCertificates(in.Checkpoints, v.Status.Checkpoint)
@@ -295,8 +297,11 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 	if before := n.intents[name]; before.templateUID == t.UID {
 		keepTransitionTimes(v.Status.Conditions, before.conditions, n.now)
 	}
-	entry := intentEntry{templateUID: t.UID, conditions: v.Status.Conditions}
-	if v.Status.State == views.IntentPending {
+	entry := intentEntry{templateUID: t.UID, conditions: v.Status.Conditions, neededDelta: in.neededDelta()}
+	isPending := v.Status.State == views.IntentPending
+	hasRecentDelta := entry.neededDelta != nil && in.isBeforeCheckpointDue()
+	entry.awaitsCheckpoint = isPending || (hasRecentDelta && in.expectsCheckpoint())
+	if isPending || hasRecentDelta {
 		entry.deadline = in.checkpointDueAt()
 	}
 	n.intents[name] = entry

@@ -254,6 +254,9 @@ func (in *leadership) describeFleet(status *views.DeploymentIntentStatus) {
 	status.Override = in.Template.Override
 	status.Leader = in.leaderName()
 	status.Pin = in.pinView()
+	if r := in.recoveryRehearsal(); r != nil {
+		status.IgnoredPods = r.Ignored
+	}
 	report := in.Leases.Report
 	if report == nil || status.Controller == views.ControllerHAPTIC {
 		status.ObservedGeneration = in.Template.validated().ObservedGeneration

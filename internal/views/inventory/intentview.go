@@ -25,6 +25,9 @@ type intentInput struct {
 	// whether they are missing or unavailable.
 	Checkpoints []*views.RetainedCheckpoint
 	Absence     checkpoint.Presence
+	// Output is the ordinary HAProxyCfg, and DeltaProblem the argument of SetDeltaProblem. Either may be nil.
+	Output       *Output
+	DeltaProblem *fleetstatus.Verdict
 	// Published is the verdict about the files of the template's ordinary (non-checkpoint) HAProxyCfg.
 	Published fleetstatus.Verdict
 	// Now is the time of the evaluation. It is zero if that is not known.
@@ -196,7 +199,7 @@ func (in *intentInput) missingCheckpoint() fleetstatus.Verdict {
 }
 
 // recoverable reports False if no term or no pod can start, or if the leader's
-// rehearsal failed. Otherwise it copies the Recoverable condition of the intended checkpoint.
+// rehearsal failed. Otherwise it judges the delta, or copies the Recoverable condition of the intended checkpoint.
 func (in *intentInput) recoverable(intended *views.RetainedCheckpoint) fleetstatus.Verdict {
 	if refusal, refused := in.termRefusal(); refused {
 		return refusal
@@ -206,6 +209,9 @@ func (in *intentInput) recoverable(intended *views.RetainedCheckpoint) fleetstat
 	}
 	if r, _ := in.rehearsed(in.lastChanged()); r.Status == metav1.ConditionFalse {
 		return conditionFalse(r.Reason, "the leader cannot start replacement pods: "+r.Message, r.Since)
+	}
+	if d := in.neededDelta(); d != nil {
+		return in.recoverableFromDelta(d)
 	}
 	if intended == nil {
 		missing := in.ifLeasesKnown(in.missingCheckpoint())

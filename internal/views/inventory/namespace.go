@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -32,6 +33,8 @@ type Namespace struct {
 	publications map[string]*publication
 	// intents maps a template name to the state of its last view.
 	intents map[string]intentEntry
+	// deltaProblems holds the arguments of SetDeltaProblem.
+	deltaProblems map[string]*fleetstatus.Verdict
 	// now is the time from SetTime.
 	now time.Time
 	// staleCheckpoints and staleTemplates hold the names that the next Update evaluates.
@@ -54,6 +57,7 @@ func New(name string, absence AbsenceFunc) *Namespace {
 		pods:                  map[string]*storedPod{},
 		events:                map[string]*recoveryEvent{},
 		intents:               map[string]intentEntry{},
+		deltaProblems:         map[string]*fleetstatus.Verdict{},
 		files:                 map[File]*file{},
 		checkpoints:           map[string]*checkpointEntry{},
 		checkpointsByTemplate: map[string]sets.Set[string]{},
@@ -69,6 +73,9 @@ type intentEntry struct {
 	conditions  []metav1.Condition
 	// deadline is when the view changes even if no object does. It is zero if there is no such time.
 	deadline time.Time
+	// neededDelta and awaitsCheckpoint are the results of the methods of the same names.
+	neededDelta      *Delta
+	awaitsCheckpoint bool
 }
 
 // SetTime sets the time of the next Update. For a backup, pass its newest timestamp.

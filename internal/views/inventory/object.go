@@ -236,7 +236,7 @@ func readTemplate(o *unstructured.Unstructured) *Template {
 		Created: o.GetCreationTimestamp().Time, Labels: ViewLabels(o.GetLabels()),
 		Standalone: err == nil && stated && !enabled, ElectionName: leaseName,
 		Generation: o.GetGeneration(), PodSelector: selector, PublishInterval: interval, Override: override, Conditions: StoredConditions(o),
-		Pin: readPin(o),
+		Pin: readPin(o), Strict: IsStrict(o),
 	}
 }
 
@@ -297,6 +297,8 @@ type Template struct {
 	PodSelector  map[string]string
 	// PublishInterval is spec.dataplane.configPublishInterval, or zero if that is not set.
 	PublishInterval time.Duration
+	// Strict is spec.recovery.strict.
+	Strict bool
 	// Pin is the pin annotation, or empty in strict mode.
 	Pin string
 	// Override and Conditions are from the template's status.

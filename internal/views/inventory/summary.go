@@ -46,10 +46,18 @@ func (in *intentInput) state(recoverable fleetstatus.Verdict) views.IntentState 
 // awaitsCheckpoint reports whether the only obstacle to a recovery is a checkpoint that is not due yet.
 func (in *intentInput) awaitsCheckpoint(recoverable fleetstatus.Verdict) bool {
 	missing := recoverable.Reason == fleetstatus.ReasonNoCheckpoint || recoverable.Reason == fleetstatus.ReasonNotPromoted
+	return missing && in.expectsCheckpoint()
+}
+
+// expectsCheckpoint reports whether a working leader still has time to store the intended checkpoint.
+func (in *intentInput) expectsCheckpoint() bool {
 	storeFails := FindCondition(in.Template.Conditions, v1alpha1.ConditionRetained).Status == metav1.ConditionFalse
 	working := !in.leaderless() && !in.rendering().IsFalse() && !in.serving().IsFalse() && !storeFails
-	expectsCheckpoint := missing && working && in.Intent.Intent.HasPlan()
-	return expectsCheckpoint && !in.Now.IsZero() && in.Now.Before(in.checkpointDueAt())
+	return working && in.Intent.Intent.HasPlan() && in.isBeforeCheckpointDue()
+}
+
+func (in *intentInput) isBeforeCheckpointDue() bool {
+	return !in.Now.IsZero() && in.Now.Before(in.checkpointDueAt())
 }
 
 // checkpointDueAt returns the time by which the intended output should have a checkpoint. The wait normally
