@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -125,7 +126,7 @@ func TestIntent_RecordingCostsOneLeaseWrite(t *testing.T) {
 			got = append(got, request)
 		}
 		want := []string{
-			"get leases " + retainedName, "get leases web-leader", "create secrets", "create secrets", // one piece and the index
+			"get leases " + retainedName, "get leases web-leader", "create secrets", "create secrets", "create secrets", // one piece, the index and the delta
 			"get leases web-leader", "get leases " + retainedName, "update leases " + retainedName, "get leases web-leader",
 		}
 		if diff := cmp.Diff(want, got[:min(len(got), len(want))]); diff != "" {
@@ -143,12 +144,19 @@ func TestRecovery_NeedsNoKey(t *testing.T) {
 	})
 }
 
-// ADR-0033 refuses to recover if the newest output has no checkpoint.
+// ADR-0033 refuses to recover if the newest output has no checkpoint. The default mode refuses if it also has no delta.
 func TestRecovery_ListedServersNeedCheckpoint(t *testing.T) {
 	for _, strict := range []bool{true, false} {
 		runChurnScenario(t, strict, func(t *testing.T, s *churnScenario) {
 			s.churn(3)
 			s.crashLeader()
+			if !strict {
+				s.expectRecovered(s.recoverPod())
+				s.crashLeader()
+				s.removeDeltaReference()
+			} else if origin := s.intent().Origin; origin != (fencing.Origin{}) {
+				t.Errorf("strict mode recorded the origin %+v", origin)
+			}
 			if status := s.verify().Intents[0].Status; !meta.IsStatusConditionFalse(status.Conditions, views.ConditionRecoverable) {
 				t.Errorf("the view's state is %s, want Recoverable to be False", status.State)
 			}

@@ -190,6 +190,7 @@ func TestPin_RecoveryControllerRollsBackIntentWithoutCheckpoint(t *testing.T) {
 		s.setSite("a/a", "two")
 		pass(5 * time.Second)
 		s.crashLeader()
+		s.removeDeltaReference()
 		waiting := s.addPod()
 		pass(3 * time.Minute)
 		s.expectRehearsal(fleetstatus.ReasonNoCheckpoint)

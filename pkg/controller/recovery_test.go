@@ -248,6 +248,7 @@ func TestRecoveryController_RefusesOlderCheckpoint(t *testing.T) {
 		s.setSite("a/a", "two")
 		pass(5 * time.Second)
 		s.crashLeader()
+		s.removeDeltaReference()
 		pod := s.addPod()
 		pass(2 * time.Minute)
 		if len(pod.loaded()) > 0 {

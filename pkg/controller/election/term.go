@@ -11,6 +11,7 @@ import (
 	coordinationv1 "k8s.io/api/coordination/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 )
@@ -119,6 +120,14 @@ func (t *Term) Record(ctx context.Context, o fencing.Output) error {
 func (t *Term) SetCanary(ctx context.Context, canary *fencing.Canary) error {
 	if err := t.amendSigned(ctx, func(i *fencing.Intent) { t.signer.SetCanary(i, canary) }); err != nil {
 		return fmt.Errorf("recording the canary in the intent: %w", err)
+	}
+	return nil
+}
+
+// DropDelta removes the reference to an output's delta from the intent. That output must have a promoted checkpoint.
+func (t *Term) DropDelta(ctx context.Context, output checkpoint.OutputID) error {
+	if err := t.amendSigned(ctx, func(i *fencing.Intent) { t.signer.DropDelta(i, output) }); err != nil {
+		return fmt.Errorf("removing the delta from the intent: %w", err)
 	}
 	return nil
 }

@@ -136,11 +136,13 @@ func (l *loop) deploy(ctx, renderCtx context.Context, e core.Record) error {
 	}
 	l.revisions.follow(ctx, l.machine)
 	l.revisions.inputs.documents.Accept(e.Objects.Documents())
+	strict := l.revisions.policy().Strict
+	l.deltas.prepare(ctx, e.Output.Prepared, strict)
 	inputs := l.save(renderCtx, e)
 	if err := renderCtx.Err(); err != nil {
 		return err // save may have stopped early, and the intent would then lose its references to some inputs
 	}
-	if err := l.intent.sync(ctx, renderCtx, e, inputs, l.store.Key()); err != nil {
+	if err := l.intent.sync(ctx, renderCtx, e, inputs, l.store.Key(), strict); err != nil {
 		return fmt.Errorf("recording the intent for plan %s: %w", e.Output.ID.PlanID, err)
 	}
 	l.store.Recorded()

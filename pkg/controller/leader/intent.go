@@ -26,6 +26,7 @@ type intentWriter struct {
 	fleet     *fleet.Fleet
 	publisher *publish.Publisher
 	observer  *observer
+	deltas    *deltaKeeper
 
 	// current is the output that the fleet was last given, or nil.
 	current *fleet.Prepared
@@ -41,6 +42,8 @@ type intentWriter struct {
 	writtenAt time.Time
 	// key signed the last confirmed intent. It is nil until this term has signed one.
 	key []byte
+	// strict means that the last confirmed intent was written in strict mode, without an origin.
+	strict bool
 	// unconfirmed means that the last write failed but may have been stored.
 	unconfirmed bool
 	// canary is the canary in the last confirmed intent. canaryUnconfirmed means that a later write
@@ -53,14 +56,14 @@ type intentWriter struct {
 // the term's current signing key, or nil. The intent is written, together with the record's canary, only if:
 //
 //   - the output is new, or the last write is unconfirmed;
-//   - the key or the references have changed; or
+//   - the key, the mode or the references have changed; or
 //   - a routed Service has changed, which the change log must show.
 //
 // Only the first case also deploys.
 //
 // ctx is the term's context. renderCtx ends earlier, when the term is drained: a write that has begun is completed and
 // its output is deployed.
-func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, inputs fencing.Inputs, key []byte) error {
+func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, inputs fencing.Inputs, key []byte, strict bool) error {
 	// The same sequence means the same output. Reuse w.current then, so that the pointers can be compared.
 	output := w.current
 	if output == nil || output.Sequence != record.Sequence {
@@ -72,7 +75,8 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 	newKey := !bytes.Equal(key, w.key)
 	changes := w.last.changedObjects(record.Objects)
 	services := changedServices(changes, record.Output.Services)
-	needsWrite := newOutput || newKey || len(services) > 0 || !reflect.DeepEqual(inputs, w.inputs)
+	newOrigin := strict != w.strict || !w.deltas.isRecorded()
+	needsWrite := newOutput || newKey || newOrigin || len(services) > 0 || !reflect.DeepEqual(inputs, w.inputs)
 	if !needsWrite {
 		w.last = recordedFrom(record)
 		return nil
@@ -83,6 +87,9 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 	}
 	described := w.describe(output, inputs)
 	described.Canary = record.Canary
+	if !strict {
+		described.Origin = w.deltas.origin(described.Position)
+	}
 	removed := w.addChangeLog(&described, record, output, changes, services)
 	err := w.term.Record(ctx, described)
 	// A write that fails, for example with a timeout, may still have stored both the output and the canary.
@@ -97,6 +104,8 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 	w.canary = described.Canary
 	w.writtenAt = time.Now()
 	w.key = key
+	w.strict = strict
+	w.deltas.onRecorded(described.Origin.Delta)
 	if newOutput {
 		w.deploy(ctx, output)
 	}

@@ -51,6 +51,7 @@ type driver interface {
 type Term struct {
 	driver        driver
 	intent        *intentWriter
+	deltas        *deltaKeeper
 	fleet         *fleet.Fleet
 	recovery      *recovery.Recovery
 	publisher     *publish.Publisher
@@ -85,7 +86,8 @@ func NewTerm(ctx context.Context, r *replica.Replica, rendering *Rendering, temp
 
 	t.store = store.New(r.Kubernetes.CoreV1().Secrets(template.Namespace), template, term)
 	t.fleet, t.recovery = r.NewFleet(template, term, observer, clients, t.publisher.Promoted)
-	t.intent = &intentWriter{term: term, fleet: t.fleet, publisher: t.publisher, observer: observer}
+	t.deltas = newDeltaKeeper(term, t.store, t.publisher)
+	t.intent = &intentWriter{term: term, fleet: t.fleet, publisher: t.publisher, observer: observer, deltas: t.deltas}
 
 	t.fleetReporter = status.NewFleetReporter(status.FleetConfig{
 		Holder: r.Identity, PodName: r.PodName, Pods: r.Pods, Fleet: t.fleet, Recovery: t.recovery,
@@ -134,7 +136,7 @@ func (t *Term) Run(ctx context.Context) {
 }
 
 // Drain stops the driver and recovery, waits for the last deployment as long as time allows,
-// and publishes the newest receipt.
+// publishes the newest receipt, and drops the delta.
 func (t *Term) Drain(ctx context.Context) {
 	logger := klog.FromContext(ctx)
 	waitCtx, cancel := context.WithTimeout(ctx, election.DrainTimeout-flushReserve)
@@ -153,6 +155,11 @@ func (t *Term) Drain(ctx context.Context) {
 	if err := t.publisher.Flush(ctx); err != nil {
 		logger.Error(err, "Could not publish the newest receipt")
 		return
+	}
+	select {
+	case <-t.driverDone:
+		t.deltas.dropAndDelete(ctx)
+	default: // the driver may still be writing the intent
 	}
 	logger.Info("Drained the term")
 }

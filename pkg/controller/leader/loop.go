@@ -41,6 +41,7 @@ type loop struct {
 	checker        replica.Checker
 	store          *store.Store
 	intent         *intentWriter
+	deltas         *deltaKeeper
 	fleet          *fleet.Fleet
 	recovery       *recovery.Recovery
 	pods           *fleet.Discovery
@@ -75,7 +76,7 @@ type loop struct {
 func newLoop(t *Term, r *replica.Replica, rendering *Rendering, template types.UID) *loop {
 	l := &loop{
 		templateClient: r.TemplateClient, checker: r.Checker, pods: r.Pods, endpoints: r.Sender.Lookup,
-		store: t.store, intent: t.intent, fleet: t.fleet, recovery: t.recovery, publisher: t.publisher,
+		store: t.store, intent: t.intent, deltas: t.deltas, fleet: t.fleet, recovery: t.recovery, publisher: t.publisher,
 		reporter: t.reporter, fleetReporter: t.fleetReporter,
 		served: &rendering.Served, changed: rendering.InputsChanged, started: time.Now(),
 		revisions: &revisions{uid: template, templates: r.Templates, inputs: rendering.Inputs, reserved: &rendering.Reserved, byHash: map[string]*revision{}},
@@ -189,6 +190,10 @@ func (l *loop) receive(ctx, renderCtx context.Context) {
 		case <-l.timer.C:
 			l.observe(ctx, renderCtx)
 			return
+		case <-l.deltas.timer.C:
+			if l.deltas.isDue() {
+				l.deltas.drop(renderCtx)
+			}
 		case result := <-l.checks.done:
 			l.finishCheck(renderCtx, result)
 			return

@@ -3,8 +3,10 @@ package leader
 import (
 	"cmp"
 	"context"
+	"sync"
 
 	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
@@ -19,6 +21,9 @@ type pinnedDriver struct {
 	*observer
 	applier *pin.Applier
 	served  *ServedMemory
+	deltas  *deltaKeeper
+	// recorded is closed when the intent names the pinned checkpoint.
+	recorded chan struct{}
 	// deployed is nil until the intent names the pinned checkpoint.
 	deployed *build.Output
 	// result and generation are what was last reported.
@@ -27,7 +32,7 @@ type pinnedDriver struct {
 }
 
 func newPinnedDriver(t *Term, r *replica.Replica, rendering *Rendering, template *v1alpha1.HAProxyTemplateConfig, term *election.Term) *pinnedDriver {
-	d := &pinnedDriver{observer: t.intent.observer, served: &rendering.Served}
+	d := &pinnedDriver{observer: t.intent.observer, served: &rendering.Served, deltas: t.deltas, recorded: make(chan struct{})}
 	d.applier = &pin.Applier{
 		Replica: r, Template: template, Term: term, Fleet: t.fleet, Recovery: t.recovery, Store: t.store,
 		Sink: d, Wake: rendering.InputsChanged,
@@ -38,7 +43,38 @@ func newPinnedDriver(t *Term, r *replica.Replica, rendering *Rendering, template
 
 // run works until driverCtx ends. ctx is the term's context. It outlasts driverCtx during a drain, so that an intent
 // write that has begun can finish.
-func (d *pinnedDriver) run(ctx, driverCtx context.Context) { d.applier.Run(ctx, driverCtx) }
+func (d *pinnedDriver) run(ctx, driverCtx context.Context) {
+	var background sync.WaitGroup
+	background.Go(func() { d.dropInheritedDelta(driverCtx) })
+	d.applier.Run(ctx, driverCtx)
+	background.Wait()
+}
+
+// dropInheritedDelta removes the delta of a predecessor that did not drain, once the pinned checkpoint is the newest.
+func (d *pinnedDriver) dropInheritedDelta(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+		return
+	case <-d.recorded:
+	}
+	origin := d.applier.InheritedOrigin()
+	if origin.Delta == "" {
+		return
+	}
+	// The intent itself protects the parent for as long as it names it.
+	d.deltas.set(d.deployed.ID, checkpoint.OutputID{}, nil)
+	d.deltas.onRecorded(origin.Delta)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-d.deltas.timer.C:
+		}
+		if d.deltas.isDue() {
+			d.deltas.dropAndDelete(ctx)
+		}
+	}
+}
 
 // OnPinRecorded tells the publisher about the output, so that the first receipt moves the pinned checkpoint's pointer
 // to the front of the pointer list.
@@ -46,6 +82,7 @@ func (d *pinnedDriver) OnPinRecorded(output *fleet.Prepared) {
 	d.publisher.EnqueueOutput(output.Output, output.OutputID(), output.Sequence)
 	d.served.storeCheckpoint(output.Output)
 	d.deployed = &build.Output{ID: output.OutputID(), Prepared: output, Table: routing.Of(output.Output, nil)}
+	close(d.recorded)
 }
 
 // OnPinResult reports the result for the template's newest generation, although that is not rendered. Otherwise a Helm

@@ -70,6 +70,7 @@ func (l *loop) rememberCheckpoint(output *checkpoint.Output) {
 	l.knowsServed = true
 	if output != nil {
 		l.served.storeCheckpoint(output)
+		l.publisher.InheritParent(output)
 	}
 }
 

@@ -62,6 +62,9 @@ func (l *loop) restore(ctx context.Context) bool {
 	l.undone = intent.Undone()
 	l.machine = core.New(stored)
 	l.intent.inherit(intent, acknowledged, stored.Objects)
+	if state.Delta != nil {
+		l.deltas.set(intent.Output(), intent.Origin.Parent, state.Delta)
+	}
 	l.failures = 0
 	l.state.StoreProblems = inherited.Problems
 	l.reporter.ReportRestoreProblems(inherited.Problems)
@@ -116,6 +119,7 @@ func (l *loop) save(ctx context.Context, e core.Record) fencing.Inputs {
 		l.timer.wakeAt(due)
 	}
 	l.saved = state
+	state.Delta = l.deltas.content
 	refs, problems := l.store.Save(ctx, state)
 	refs.Release = release.Get().GitVersion
 	l.state.StoreProblems = problems

@@ -154,6 +154,9 @@ func (a *Applier) inherit(ctx context.Context) error {
 	return nil
 }
 
+// InheritedOrigin returns the authentic origin of the predecessor's intent. It may be called after Sink.OnPinRecorded.
+func (a *Applier) InheritedOrigin() fencing.Origin { return a.inherited.Origin }
+
 // load reads and checks the pinned checkpoint, unless that has been done.
 func (a *Applier) load(ctx context.Context) error {
 	if a.pinned != nil {
@@ -211,6 +214,7 @@ func (a *Applier) record(ctx context.Context, rollback *fencing.Output) error {
 	case rollback != nil:
 		rollback.Canary = canary
 		rollback.Position = fencing.Position{Epoch: a.Term.Epoch(), Sequence: sequence}
+		rollback.Origin = fencing.Origin{Position: rollback.Position}
 		rollback.Time = time.Now()
 		return a.Term.Record(ctx, *rollback)
 	case !canary.Equal(a.inherited.Canary):

@@ -76,6 +76,7 @@ func (p *Publisher) retentionPolicy(intent fencing.Intent, entries []checkpoint.
 	policy := checkpoint.RetentionPolicy{IntendedChecksum: intent.Checksum, Reported: p.reportedChecksums(entries)}
 	if !p.clients.Strict() {
 		policy.Pinned = p.clients.Pinned
+		policy.Parents = p.parentChecksums(intent)
 		policy.History = p.settings.History
 		policy.Now = time.Now().UTC().Truncate(time.Second)
 	}
@@ -99,6 +100,7 @@ func (p *Publisher) notePromoted(r receipt, pointer checkpoint.Pointer, kept []c
 	p.mu.Lock()
 	if kept[0].SameTarget(pointer) && p.receipts.newest != r.key {
 		p.promotedAt = time.Now()
+		p.nextParent = &Parent{ID: r.key, Output: r.output}
 	}
 	p.receipts.markPromoted(r, pointer.Name, kept)
 	p.pointers = kept

@@ -52,6 +52,11 @@ type Publisher struct {
 	receipts receiptQueue
 	// pointers is the committed pointer list as this term last saw it.
 	pointers []checkpoint.Pointer
+	// promotedAt is when the newest checkpoint became the first in the pointer list.
+	promotedAt time.Time
+	// nextParent is what HoldParent returns, and heldParents has the checksums of the held checkpoints.
+	nextParent  *Parent
+	heldParents []string
 	// entries holds the entries for status.deployedToPods, by pod name.
 	entries map[string]v1alpha1.PodDeploymentStatus
 	// pods maps pod names to UIDs. It is nil until SetPods is called.
@@ -73,8 +78,6 @@ type Publisher struct {
 	// last output that was rejected permanently.
 	publishedOutput *acceptedOutput
 	rejectedOutput  checkpoint.OutputID
-	// promotedAt is when the newest checkpoint became the first in the pointer list.
-	promotedAt time.Time
 	// encodings holds the encoding that the ordinary output and the checkpoint each used last, so
 	// that a periodic verification does not encode again.
 	encodings map[string]*encodedOutput

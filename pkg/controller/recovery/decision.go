@@ -31,12 +31,14 @@ type decision struct {
 	choice *selection.Choice
 	// canary is the intent's canary. It is nil if there is none, or if the intent is not authentic.
 	canary *fencing.Canary
+	// position is where the intent was recorded. It is zero unless that is authentic.
+	position fencing.Position
 	// haproxyVersion is the version of the HAProxy binary that accepted the checkpoint.
 	haproxyVersion string
 }
 
-// selectCheckpoint returns the checkpoint that a bootstrap pod would be started from now. Its only
-// side effect is to mark observed pods as ignored. The error is a *selection.Refusal if no
+// selectCheckpoint returns the checkpoint that a bootstrap pod would be started from now. It marks
+// observed pods as ignored, and changes nothing in the cluster. The error is a *selection.Refusal if no
 // checkpoint qualifies, or wraps fencing.ErrFenced.
 //
 // Stored objects are checked before pods, so that an operator is told to delete a pod only if that
@@ -58,7 +60,7 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 			Message: "the retained-state lease does not record a deployed output"}
 	}
 
-	// 2. Read the checkpoint, and verify all of its content.
+	// 2. Read the checkpoint, or else the delta and its parent, and verify all content.
 	otherCheckpoints := maxCheckpoints
 	var cache Cache
 	prepare := func(output *checkpoint.Output) (*fleet.Prepared, error) { return prepareCheckpoint(output, nil) }
@@ -70,9 +72,13 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 		validate = r.checkAtBoundedRate
 		otherCheckpoints = 0 // they cannot change the decision, and only a recovery reports their damage
 	}
-	choice, refusal := r.chooseStored(ctx, intent, otherCheckpoints, cache)
+	authentic := r.authenticate(ctx, intent)
+	choice, refusal := r.chooseOrRebuild(ctx, authentic, otherCheckpoints, cache)
 	if refusal != nil {
 		return nil, refusal
+	}
+	if priority == check.Rehearsal {
+		r.rehearsed.rebuilt = choice.Rebuilt
 	}
 	target, err := prepare(choice.Output)
 	if err != nil {
@@ -81,7 +87,9 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 	}
 
 	// 3. Verify that every configured pod runs exactly this checkpoint, or may be ignored.
-	canary := r.authenticCanary(ctx, intent)
+	canary := authentic.Canary
+	position := authentic.Origin.Position
+	ignorePodsBehind(observed, r.config.Template.UID, target.PlanID(), position)
 	ignoreCanaryPod(observed, r.config.Template.UID, canary)
 	if _, refusals := checkAgreement(observed, r.config.Template.UID, target); len(refusals) > 0 {
 		return nil, mergeRefusals(refusals)
@@ -93,7 +101,7 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 	if refusal := haproxyRefusal(choice, target, verdict, err); refusal != nil {
 		return nil, refusal
 	}
-	return &decision{Prepared: target, choice: choice, canary: canary, haproxyVersion: verdict.Version}, nil
+	return &decision{Prepared: target, choice: choice, canary: canary, position: position, haproxyVersion: verdict.Version}, nil
 }
 
 // chooseStored reads the stored objects, and returns the verified checkpoint that matches the intent. It also checks
@@ -129,6 +137,7 @@ func prepareCheckpoint(output *checkpoint.Output, before *fleet.Prepared) (*flee
 // applies. It returns the bootstrap pods.
 func (r *Recovery) confirmDecision(ctx context.Context, observed []observation, d *decision) ([]observation, error) {
 	target := d.Prepared
+	ignorePodsBehind(observed, r.config.Template.UID, target.PlanID(), d.position)
 	ignoreCanaryPod(observed, r.config.Template.UID, d.canary)
 	bootstrap, refusals := checkAgreement(observed, r.config.Template.UID, target)
 	if len(refusals) > 0 {
@@ -175,6 +184,9 @@ func haproxyRefusal(choice *selection.Choice, target *fleet.Prepared, verdict ch
 		verdict = check.Verdict{Outcome: check.Unknown, Message: "the check was canceled"}
 	}
 	object := v1alpha1.KindCfg + "/" + choice.Name
+	if choice.Rebuilt {
+		object += " with the intent's delta"
+	}
 	switch verdict.Outcome {
 	case check.Valid:
 		return nil
@@ -228,19 +240,4 @@ func (r *Recovery) observePods(ctx context.Context, maxAge time.Duration, earlie
 	}
 	_ = group.Wait()
 	return observed
-}
-
-// authenticCanary returns the intent's canary. It returns nil in strict mode, and if the signature cannot be verified.
-func (r *Recovery) authenticCanary(ctx context.Context, intent fencing.Intent) *fencing.Canary {
-	if intent.Canary == nil || r.config.Strict() {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	keys, keyErr := r.config.Keys(ctx)
-	authentic, err := intent.Authenticate(keys)
-	if err != nil {
-		klog.FromContext(ctx).V(2).Info("Ignoring the canary in the intent", "err", errors.Join(err, keyErr))
-	}
-	return authentic.Canary
 }

@@ -5,8 +5,9 @@
 //
 //   - The term holds both Leases, and the recorded intent matches the checkpoint.
 //   - The checkpoint was read from the API server, passes full verification, and has a receipt.
+//     Outside strict mode, an output without a checkpoint is rebuilt from such a checkpoint and the intent's signed delta.
 //   - Every configured pod reports that it runs exactly that plan with exactly its files.
-//     Outside strict mode, pods that serve no traffic or run the output of a canary are ignored.
+//     Outside strict mode, pods that serve no traffic, are behind the intent or run the output of a canary are ignored.
 //   - The controller's current HAProxy binary accepts the output.
 //   - The pod has never received an output.
 //
@@ -22,5 +23,5 @@
 // # Limitations
 //
 // Recovery repairs no stored objects. Recovered routes and certificates are as old as the checkpoint.
-// There is no override if the intent is newer than every checkpoint.
+// There is no override if the intent is newer than every checkpoint and has no delta.
 package recovery

@@ -27,6 +27,7 @@ const (
 	ignoredNeverStarted = "HAProxy never started"
 	ignoredUnreachable  = "unreachable and not Ready"
 	ignoredCanary       = "runs the output of a canary"
+	ignoredBehind       = "behind the intent"
 )
 
 // isUnreachable reports whether the agent neither returned its state nor said that it belongs to
@@ -89,6 +90,23 @@ func ignoreCanaryPod(observed []observation, templateUID string, record *fencing
 		mayIgnore := record != nil && !o.strict && o.pod.UID == record.PodUID
 		if mayIgnore && o.validate(templateUID) == nil && o.state.AppliedPlanID == record.PlanID {
 			o.ignored = ignoredCanary
+		}
+	}
+}
+
+// ignorePodsBehind marks the pods as ignored that the intended plan has not reached. position must be authentic or zero.
+// A pod that got another plan at or after that position still blocks recovery, because the intent is then outdated.
+// For example, etcd was restored, or someone has replayed an earlier intent.
+func ignorePodsBehind(observed []observation, templateUID, planID string, position fencing.Position) {
+	recorded := api.Token{LeaderEpoch: position.Epoch, RenderSeq: position.Sequence}
+	for i := range observed {
+		o := &observed[i]
+		if o.strict || o.validate(templateUID) != nil {
+			continue
+		}
+		runsOtherPlan := !o.state.IsBootstrap() && o.state.AppliedPlanID != planID
+		if runsOtherPlan && o.state.AppliedToken.Before(recorded) {
+			o.ignored = ignoredBehind
 		}
 	}
 }

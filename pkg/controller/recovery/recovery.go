@@ -106,7 +106,7 @@ type Config struct {
 	// Strict returns spec.recovery.strict of the newest template, so its result can change during a
 	// term. It must not block.
 	Strict func() bool
-	// Keys reads the keys that authenticate the intent's canary.
+	// Keys reads the keys that authenticate the intent's canary and origin.
 	Keys func(ctx context.Context) (fencing.Keys, error)
 }
 
@@ -288,7 +288,7 @@ func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, renderErr r
 
 	// 5. Report the recovery only now, because the recheck could have refused it.
 	if launched {
-		r.reportRecoveryActive(ctx, checkpointInUse{checksum: d.Checksum(), damaged: d.choice.Damaged}, observed, renderErr, excluded)
+		r.reportRecoveryActive(ctx, checkpointInUse{checksum: d.Checksum(), damaged: d.choice.Damaged, rebuilt: d.choice.Rebuilt}, observed, renderErr, excluded)
 	}
 	return "scheduled", recoveryRetryDelay
 }
@@ -354,7 +354,7 @@ func (r *Recovery) resumeRecovery(ctx context.Context, observed []observation, r
 		return false
 	}
 	if checksum := recoveredChecksum(recovered, intent); checksum != "" {
-		r.reportRecoveryActive(ctx, checkpointInUse{checksum: checksum}, observed, renderErr, excluded)
+		r.reportRecoveryActive(ctx, checkpointInUse{checksum: checksum, rebuilt: intent.Origin.Delta != ""}, observed, renderErr, excluded)
 	}
 	return true
 }

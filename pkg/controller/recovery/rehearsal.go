@@ -46,6 +46,8 @@ const (
 // rehearsed holds the results that a rehearsal passes to the next one.
 type rehearsed struct {
 	target *fleet.Prepared
+	// rebuilt means that the last output that was restored came from a delta.
+	rebuilt bool
 	// verdict is that of the last check that was not preempted.
 	verdict   check.Verdict
 	nextCheck time.Time
@@ -124,6 +126,11 @@ func (r *Recovery) rehearseOnce(ctx context.Context) time.Duration {
 	if !refused {
 		r.refusedSince = time.Time{}
 		r.recordRehearsal(result, observed, nil)
+		isBehind := func(o observation) bool { return o.ignored == ignoredBehind }
+		isMidChange := r.rehearsed.rebuilt || slices.ContainsFunc(observed, isBehind)
+		if wait := r.untilCheckpointDue(); isMidChange && wait > 0 {
+			return min(wait, r.config.DriftInterval)
+		}
 		return r.config.DriftInterval
 	}
 
@@ -167,8 +174,10 @@ func (r *Recovery) recordRehearsal(result fencing.Rehearsal, observed []observat
 	checkedStoredOutput := result.Answer != fencing.RehearsalUnknown && result.Reason != string(fleetstatus.ReasonNoIntent)
 	if refusal != nil && refusal.Unrestorable {
 		r.config.Sink.OnStoredOutputChecked(refusal.Error())
-	} else if checkedStoredOutput {
+	} else if checkedStoredOutput && !r.rehearsed.rebuilt {
 		r.config.Sink.OnStoredOutputChecked("")
+	} else if checkedStoredOutput && r.untilCheckpointDue() <= 0 {
+		r.config.Sink.OnStoredOutputChecked(string(fleetstatus.ReasonNoCheckpoint) + ": the intended output is stored only as a delta. " + selection.RemedyFixRendering)
 	}
 	switch result.Answer {
 	case fencing.RehearsalTrue:
@@ -194,9 +203,14 @@ func (r *Recovery) maxStateAge() time.Duration {
 // reported. That period ends when the last deployment should have reached the pods and been stored as a checkpoint. If
 // deployments keep arriving, it ends once rehearsals have been refused for the same length of time.
 func (r *Recovery) untilOverdue() time.Duration {
-	deployedAt, _ := r.fleet.LastDeployment()
 	grace := r.config.PublishInterval + checkpointGrace
-	return min(time.Until(deployedAt.Add(grace)), time.Until(r.refusedSince.Add(grace)))
+	return min(r.untilCheckpointDue(), time.Until(r.refusedSince.Add(grace)))
+}
+
+// untilCheckpointDue returns the time until the term's last deployment should have a checkpoint.
+func (r *Recovery) untilCheckpointDue() time.Duration {
+	deployedAt, _ := r.fleet.LastDeployment()
+	return time.Until(deployedAt.Add(r.config.PublishInterval + checkpointGrace))
 }
 
 // dryRunRecovery returns a positive result if a replacement pod would start now. The message lists
@@ -211,6 +225,9 @@ func (r *Recovery) dryRunRecovery(ctx context.Context, observed []observation) (
 		return fencing.Rehearsal{}, refusal
 	}
 	observed = slices.DeleteFunc(slices.Clone(observed), func(o observation) bool { return o.state == nil }) // ignored pods
+	if refusal := d.checkRebuiltLoads(observed); refusal != nil {
+		return fencing.Rehearsal{}, refusal
+	}
 	// Any pod can serve as a model for the replacement. Taking the last name keeps the message stable.
 	samplePod := ""
 	for _, o := range observed {
@@ -226,7 +243,11 @@ func (r *Recovery) dryRunRecovery(ctx context.Context, observed []observation) (
 		return fencing.Rehearsal{}, refusal
 	}
 	result := fencing.Rehearsal{Answer: fencing.RehearsalTrue, Reason: string(fleetstatus.ReasonRecoverable), Checksum: d.Checksum(), Pods: pendingPods}
-	result.Message = "Replacement pods would be started from checkpoint " + checkpoint.ViewName(d.choice.Name) + caveat
+	result.Message = "Replacement pods would be started from checkpoint " + checkpoint.ViewName(d.choice.Name)
+	if d.choice.Rebuilt {
+		result.Message += " and the intent's delta"
+	}
+	result.Message += caveat
 	if pods, text := d.findVersionMismatch(observed); len(pods) > 0 {
 		result.Reason = string(fleetstatus.ReasonHAProxyDiffers)
 		result.Pods = pods

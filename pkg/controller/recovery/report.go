@@ -38,6 +38,8 @@ type checkpointInUse struct {
 	checksum string
 	// damaged names other checkpoints that failed verification.
 	damaged []string
+	// rebuilt means that the output may have only a delta.
+	rebuilt bool
 }
 
 // reportRecoveryActive publishes that a verified checkpoint is now in use, through the metric, the
@@ -49,6 +51,7 @@ func (r *Recovery) reportRecoveryActive(ctx context.Context, c checkpointInUse, 
 		r.activeDirty = true
 		r.active = &fencing.ActiveRecovery{
 			Checksum: checksum, Since: time.Now().UTC().Truncate(time.Second), Cause: textutil.Truncate(renderErr.reason+": "+renderErr.message, maxCauseBytes),
+			Rebuilt: c.rebuilt,
 		}
 	}
 	// Include the ignored pods in the deduplication key, so that a newly ignored pod causes a new event. Leave out

@@ -6,7 +6,9 @@
 // spec, the body of each HTTP resource, a piece with the objects of each bucket of namespaces, and the index of those
 // pieces. The intent references the parts by SHA-256 and is signed, so they are fenced and authenticated like it.
 //
+// The delta of the intended output is stored as one more part.
+//
 // A term calls Load once. It then calls Save before each intent write, Recorded after it, and both
-// again when Changed is raised. Run sends every request except those of Load and ReadKeys. Save waits
+// again when Changed is raised. Run sends every request except those of Load, ReadKeys and DeleteDelta. Save waits
 // for up to two seconds until Run has stored new content. docs/design/stored-format.md describes the format.
 package store

@@ -14,6 +14,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
@@ -50,6 +51,9 @@ func (s *Store) Load(ctx context.Context, intent fencing.Intent) (Inherited, err
 
 	// 2. Read the parts.
 	state := l.state(ctx, intent.Inputs)
+	if intent.Origin.Delta != "" {
+		state.Delta, _ = l.read(ctx, "the delta", intent.Origin.Delta)
+	}
 	if l.err != nil {
 		return Inherited{}, l.err
 	}
@@ -140,12 +144,12 @@ func (l *loader) read(ctx context.Context, what, reference string) (content []by
 	name := secretName(l.store.template, reference)
 	secret, err := l.store.secrets.Get(ctx, name, metav1.GetOptions{})
 	if err == nil {
-		content, err = verifiedContent(secret, reference)
+		content, err = convert.InputContent(secret, reference, maxContentBytes)
 	}
 	if err == nil {
 		l.intact[reference] = content
 	}
-	isLost := errors.Is(err, errDamaged) || apierrors.IsNotFound(err) || apierrors.IsForbidden(err)
+	isLost := errors.Is(err, convert.ErrInputDamaged) || apierrors.IsNotFound(err) || apierrors.IsForbidden(err)
 	if isLost {
 		l.problems = append(l.problems, fmt.Sprintf("cannot restore %s from Secret %s: %v", what, name, err))
 	} else if err != nil {

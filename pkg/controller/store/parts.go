@@ -15,7 +15,7 @@ import (
 // maxHTTPResources bounds the references in the intent.
 const maxHTTPResources = 64
 
-// part is the content of one Secret: a template, an HTTP resource, a piece (a group of watched objects), or an index,
+// part is the content of one Secret: a template, an HTTP resource, a delta, a piece (a group of watched objects), or an index,
 // which lists the references of the pieces.
 type part struct {
 	// what names the part in messages.
@@ -36,6 +36,8 @@ type parts struct {
 	// maps the reference of each index to those of the pieces that it lists.
 	refs    fencing.Inputs
 	indexes map[string][]string
+	// deltaReference is empty if the State has no delta.
+	deltaReference string
 	// problems describes the content that exceeds a limit and is left out.
 	problems []string
 }
@@ -48,6 +50,9 @@ func encodeParts(state State, previous *parts) *parts {
 	if state.Proven != nil {
 		p.refs.Proven = new(p.addInputs(*state.Proven, state.Held, known))
 		p.refs.Proven.PlanID = state.Proven.PlanID
+	}
+	if state.Delta != nil {
+		p.deltaReference = p.add(newPart("the delta", state.Delta))
 	}
 	return p
 }

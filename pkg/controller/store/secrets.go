@@ -3,31 +3,21 @@ package store
 import (
 	"bytes"
 	"compress/gzip"
-	"errors"
 	"fmt"
-	"io"
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-const (
-	// contentKey is the key of the gzip-compressed content in a Secret's data.
-	contentKey = "content.gz"
-	// maxContentBytes bounds the decompressed size of one Secret's content.
-	maxContentBytes = 64 << 20
-)
+// maxContentBytes bounds the decompressed size of one Secret's content.
+const maxContentBytes = 64 << 20
 
-// errDamaged means that a Secret holds content that does not match the checksum in its reference.
-var errDamaged = errors.New("content does not match its checksum")
-
-// secretName returns the name of the Secret for a reference, the SHA-256 of its content. It depends on the template's
-// UID, so a recreated template never reuses Secrets that are being garbage collected.
 func secretName(template *v1alpha1.HAProxyTemplateConfig, reference string) string {
-	return "holdfast-inputs-" + digest([]byte(string(template.UID) + "/" + reference))[:40]
+	return convert.InputSecretName(string(template.UID), reference)
 }
 
 // compressors holds gzip writers for reuse, because each allocates almost a megabyte.
@@ -60,21 +50,8 @@ func newSecret(template *v1alpha1.HAProxyTemplateConfig, content []byte) (*corev
 		},
 		Type:      corev1.SecretTypeOpaque,
 		Immutable: new(true),
-		Data:      map[string][]byte{contentKey: compressed},
+		Data:      map[string][]byte{convert.InputSecretKey: compressed},
 	}, nil
-}
-
-// verifiedContent returns the content of a Secret, or errDamaged.
-func verifiedContent(secret *corev1.Secret, reference string) ([]byte, error) {
-	r, err := gzip.NewReader(bytes.NewReader(secret.Data[contentKey]))
-	if err != nil {
-		return nil, errDamaged
-	}
-	content, err := io.ReadAll(io.LimitReader(r, maxContentBytes))
-	if err != nil || digest(content) != reference {
-		return nil, errDamaged
-	}
-	return content, nil
 }
 
 // unchanged returns the options for deleting exactly this revision of a Secret.
@@ -83,6 +60,6 @@ func unchanged(secret *corev1.Secret) metav1.DeleteOptions {
 }
 
 func isIntact(secret *corev1.Secret, reference string) bool {
-	_, err := verifiedContent(secret, reference)
+	_, err := convert.InputContent(secret, reference, maxContentBytes)
 	return err == nil && secret.DeletionTimestamp == nil
 }

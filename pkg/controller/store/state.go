@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -31,11 +32,13 @@ type State struct {
 	// Proven are the inputs of the newest output with a receipt. It is nil once the intended output has one.
 	Proven *Inputs
 	Held   []core.Held
+	// Delta is the delta of the intended output, or nil.
+	Delta []byte
 }
 
 // EqualIgnoringObjects reports whether two states have the same output, template, HTTP resources and held changes.
 // If so, the newer state need not be stored at once, because the next leader renders the same output from either.
-// It compares neither Objects nor Proven.
+// It compares neither Objects, Proven nor Delta.
 func (s State) EqualIgnoringObjects(other State) bool {
 	sameHeld := slices.EqualFunc(s.Held, other.Held, func(a, b core.Held) bool {
 		sameChange := a.Key == b.Key && a.Old == b.Old && a.Hash == b.Hash
@@ -46,11 +49,11 @@ func (s State) EqualIgnoringObjects(other State) bool {
 	return sameHeld && sameOutput && maps.Equal(s.HTTPResources, other.HTTPResources)
 }
 
-// equal is EqualIgnoringObjects plus a comparison of Objects and Proven. It compares them by pointer, so it is cheap
+// equal is EqualIgnoringObjects plus a comparison of Objects, Proven and Delta. It compares the first two by pointer, so it is cheap
 // enough to call for every event, but a copy counts as different.
 func (s State) equal(other State) bool {
 	sameObjects := maps.EqualFunc(s.Objects, other.Objects, func(a, b render.Kind) bool { return slices.Equal(a.Objects, b.Objects) })
-	return sameObjects && s.Proven == other.Proven && s.EqualIgnoringObjects(other)
+	return sameObjects && s.Proven == other.Proven && bytes.Equal(s.Delta, other.Delta) && s.EqualIgnoringObjects(other)
 }
 
 // RenderSpec returns the part of a spec that determines the output, and its hash. The

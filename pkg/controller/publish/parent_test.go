@@ -1,0 +1,32 @@
+package publish
+
+import (
+	"testing"
+
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+)
+
+func TestParent_IsKeptWithoutHistory(t *testing.T) {
+	t.Parallel()
+	for _, inherited := range []bool{false, true} {
+		api := newAPI(t)
+		fence := &fakeFence{}
+		p := newPublisher(api, fence)
+		must(t, p.checkpointNow(t, sampleOutput(t, "a")))
+		parent := p.HoldParent()
+		if inherited {
+			fence.intent.Origin = fencing.Origin{Parent: parent.ID, Delta: "delta"}
+			p = newPublisher(api, fence)
+		}
+		for _, version := range []string{"b", "c", "d"} {
+			must(t, p.checkpointNow(t, sampleOutput(t, version)))
+		}
+		wantPointers(t, api, "d", "c", "a")
+
+		fence.intent.Origin = fencing.Origin{}
+		p.ReleaseParents(checkpoint.OutputID{})
+		must(t, p.checkpointNow(t, sampleOutput(t, "d")))
+		wantPointers(t, api, "d", "c")
+	}
+}
