@@ -33,10 +33,15 @@ func (c *agreementChecker) onLoad(l load) {
 		if a.name == l.pod || state.Phase != api.PhaseConfigured || state.AppliedPlanID == l.plan || state.AppliedToken.LeaderEpoch > l.token.LeaderEpoch {
 			continue
 		}
-		if !c.w.process(l.process).sawDefaultMode || !a.mayHaveLookedLost(l.process) && !a.ranCanary() {
+		if !c.w.process(l.process).sawDefaultMode || !a.mayHaveLookedLost(l.process) && !a.ranCanary() && !a.isBehind(c.w.leases.newestUntil(l.token.LeaderEpoch, l.term)) {
 			c.w.violate(invariantTerms, "recovery loaded plan %s on pod %s while pod %s runs plan %s", l.plan, l.pod, a.name, state.AppliedPlanID)
 		}
 	}
+}
+
+// isBehind reports whether the pod got its output before the intent was recorded. The caller must hold the fleet's lock.
+func (a *agent) isBehind(intent fencing.Intent) bool {
+	return a.state.AppliedToken.Before(api.Token{LeaderEpoch: intent.Recorded.Epoch, RenderSeq: intent.Recorded.Sequence})
 }
 
 // mayHaveLookedLost reports whether the controller process may have seen the pod as unreachable and

@@ -60,6 +60,7 @@ const (
 	invariantRetention  = "retention"
 	invariantRehearsal  = "rehearsal"
 	invariantRetained   = "retained"
+	invariantRecovery   = "recovery"
 	invariantPin        = "pin"
 	invariantVerdict    = "verdict"
 )

@@ -122,7 +122,7 @@ func (s *schedule) recoveryProblem() string {
 	return ""
 }
 
-// unservedWhileBlocked describes a bootstrap pod that was not recovered although no Event explains
+// unservedWhileBlocked describes a bootstrap pod that was not recovered although it must be or no Event explains
 // why, or returns "".
 func (s *schedule) unservedWhileBlocked() string {
 	// A restore can lose an Event, and strict mode does not repeat it within a term.
@@ -140,6 +140,9 @@ func (s *schedule) unservedWhileBlocked() string {
 		a.mu.Lock()
 		phase := a.state.Phase
 		a.mu.Unlock()
+		if phase == api.PhaseBootstrap && s.mustRecover() {
+			return fmt.Sprintf("rendering is blocked, and pod %s was not recovered although the intent can be restored", a.name)
+		}
 		if phase == api.PhaseBootstrap && !reported {
 			return fmt.Sprintf("rendering is blocked, pod %s was not recovered, and no Event explains why; events: %s", a.name, strings.Join(reasons, ", "))
 		}

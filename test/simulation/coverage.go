@@ -24,6 +24,8 @@ type Coverage struct {
 	Blocked, Held int
 	// Rollbacks counts the pinned checkpoints that were recorded as the intent.
 	Rollbacks int
+	// Rebuilt counts the recoveries from a delta.
+	Rebuilt int
 }
 
 // Add adds the counts of o to c.
@@ -40,6 +42,7 @@ func (c *Coverage) Add(o Coverage) {
 	c.Restores += o.Restores
 	c.Blocked += o.Blocked
 	c.Rollbacks += o.Rollbacks
+	c.Rebuilt += o.Rebuilt
 	c.Held += o.Held
 	c.Patches += o.Patches
 	c.Canaries += o.Canaries
@@ -92,5 +95,8 @@ func (c *coverageCounter) onLoad(l load) {
 	}
 	if l.token.RenderSeq == 0 {
 		c.Recoveries++
+		if !c.leases.w.isRecoverable(c.leases.intent()) {
+			c.Rebuilt++
+		}
 	}
 }

@@ -41,7 +41,8 @@
 //     another controller with the same epoch. Recovery loads only the output that the newest
 //     intent names, only immediately after checking the Leases, and only if all configured pods
 //     run that output. Outside strict mode, it may ignore a pod that is unreachable and has been
-//     not Ready for 10 s. A controller records no new intent while its recovery applies are in flight.
+//     not Ready for 10 s, and a pod that got its output before the intent was recorded.
+//     A controller records no new intent while its recovery applies are in flight.
 //  2. A leader records what it deploys before it deploys it. An output reaches a pod only if the
 //     sending term had it as the intent while it held the leader-election Lease. A new leader
 //     preserves the recorded output, and no controller writes under another term's claim.
@@ -78,7 +79,7 @@
 //
 //   - streams: endpoint changes reach every pod, also while rendering is blocked or only the recovery
 //     controller runs. Package streams simulates the faults of that path.
-//   - stored inputs: the Secrets with the proven inputs exist before an intent references
+//   - stored inputs: the Secrets with the proven inputs and the delta exist before an intent references
 //     them and for as long as it does, and a claim preserves the references. Once a leader has reported
 //     the deletion of a Secret, no new output has its certificate.
 //   - pin: a term records a checkpoint only if a pin has named it since the term's claim, and then without
@@ -86,8 +87,11 @@
 //     a rollback, rules 8 and 9 may start from the pinned output, which needs no canary. Once faults stop,
 //     every pod runs the pinned checkpoint, or the leader reports why it is unusable.
 //   - latch: while rendering is blocked in strict mode, a controller publishes no output or checkpoint.
-//   - retention: a promotion never drops the checkpoint that the intent names, or the checkpoint
+//   - retention: a promotion never drops the checkpoint that the intent names, the parent of its delta, or the checkpoint
 //     that was newest before.
+//   - recovery: outside strict mode, a new pod starts after all controllers crash at any step of a change, unless no pod
+//     can load the intended output. Every second schedule tests that. After other faults, a blocked leader must start
+//     new pods if the checkpoint or the delta is intact, HAProxy accepts it, no pod is ahead, and the store was not restored.
 //   - retained: once faults stop, an intent that its leader has deployed becomes recoverable, unless
 //     strict mode has blocked publication. The Retained condition does not stay True for an intent
 //     that is not recoverable, in any mode and whichever term recorded it.
@@ -101,7 +105,8 @@
 //   - rehearsal: the leader's prediction of whether recovery would work is correct. One schedule
 //     in three tests it by breaking rendering, replacing all controllers and adding a pod. That
 //     pod must be recovered if, and only if, the prediction was True. An unreachable pod makes
-//     it False exactly if the pod is Ready or the mode is strict.
+//     it False exactly if the pod is Ready or the mode is strict. For an output without a checkpoint, the prediction
+//     may be wrong about whether a pod can load it.
 //   - verdict: the DeploymentIntent is not Ready while no proxy is Ready, or if a Ready proxy has
 //     lacked the current template or an endpoint change for 90 s. Serving is never False while a
 //     healthy fleet replaces its proxies and its leader under endpoint churn.

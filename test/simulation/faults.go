@@ -282,11 +282,12 @@ func (s *schedule) podNames() []string {
 	return out
 }
 
-// ifRecoverable allows a fault only if the inputs are valid, and the newest checkpoint matches the intent.
+// ifRecoverable allows a fault only if the inputs are valid, and the newest checkpoint or a delta matches the intent.
 func (s *schedule) ifRecoverable() []string {
 	intent := s.leases.intent()
 	newest := s.pointers.newest()
-	if newest.Checksum == "" || newest.Checksum != intent.Checksum || s.inputs.state != inputsGood {
+	isRestorable := newest.Checksum != "" && (newest.Checksum == intent.Checksum || s.canRebuild(intent))
+	if !isRestorable || s.inputs.state != inputsGood {
 		return nil
 	}
 	return []string{""}

@@ -113,8 +113,8 @@ func (h *leaseHistory) checkRecord(process string, next fencing.Intent) {
 	case next.Claim != before.Claim && before.HasPlan() && !next.Matches(before.PlanID, before.Checksum) &&
 		!(adopted.HasPlan() && next.Matches(adopted.PlanID, adopted.Checksum)):
 		h.w.violate(invariantIntent, "%s claimed the retained-state Lease with plan %q instead of preserving plan %s", process, next.PlanID, before.PlanID)
-	case next.Claim != before.Claim && !adopted.HasPlan() && next.Recorded != before.Recorded:
-		h.w.violate(invariantIntent, "%s claimed the retained-state Lease without preserving the position of its output", process)
+	case next.Claim != before.Claim && !adopted.HasPlan() && (next.Recorded != before.Recorded || next.Origin != before.Origin):
+		h.w.violate(invariantIntent, "%s claimed the retained-state Lease without preserving the position and the origin of its output", process)
 	case next.Claim != before.Claim && next.Epoch <= before.Epoch:
 		h.w.violate(invariantEpochs, "%s claimed the retained-state Lease with epoch %d, but the previous claim had epoch %d", process, next.Epoch, before.Epoch)
 	case next.Claim == before.Claim && next.Holder != before.Holder:

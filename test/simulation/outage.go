@@ -110,6 +110,9 @@ func (c *retentionChecker) onChange(change fakeapi.Change) {
 		if pointer.Checksum == intended {
 			c.w.violate(invariantRetention, "%s dropped the pointer %s, which the intent names", change.Client, pointer.Name)
 		}
+		if pointer.Checksum == c.leases.intent().Origin.Parent.Checksum && !c.w.restored {
+			c.w.violate(invariantRetention, "%s dropped the pointer %s, which is the parent of the intent's delta", change.Client, pointer.Name)
+		}
 		if i == 0 {
 			c.w.violate(invariantRetention, "%s dropped the pointer %s, which was the newest before this promotion", change.Client, pointer.Name)
 		}

@@ -41,6 +41,10 @@ func (s *schedule) runLivenessPhase() {
 	if s.inputs.state == inputsGood && rollsBack && !s.testRollbackWithoutControllers() {
 		return
 	}
+	crashes := !s.strict && s.trace.Seed%crashShare == 0
+	if s.inputs.state == inputsGood && crashes && !s.testCrashDuringChange() {
+		return
+	}
 	if s.inputs.state == inputsGood && s.livenessRNG.IntN(2) == 0 {
 		s.changeBeforeStop()
 	}

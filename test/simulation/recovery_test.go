@@ -7,3 +7,7 @@ func TestRecoveryController_StartsPodExceptInStrictMode(t *testing.T) {
 		runConverged(t, strict, (*schedule).runOutageWithoutControllers)
 	}
 }
+
+func TestRecoveryController_StartsPodAfterCrashDuringChange(t *testing.T) {
+	runConverged(t, false, (*schedule).testCrashDuringChange)
+}

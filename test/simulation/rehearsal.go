@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
@@ -23,7 +24,7 @@ const (
 // rehearsalInputs returns a fingerprint of the state that determines a rehearsal's result.
 func (s *schedule) rehearsalInputs() string {
 	intent := s.leases.intent()
-	text := fmt.Sprint(s.leases.election.Holder, intent.Claim, intent.PlanID, s.pointers.pointers, s.pointers.newestIsIntact(), s.strictAndDamaged())
+	text := fmt.Sprint(s.leases.election.Holder, intent.Claim, intent.PlanID, s.pointers.pointers, s.pointers.newestIsIntact(), s.strictAndDamaged(), s.canRebuild(intent))
 	// Checks can still hang after the faults have stopped. Each one delays the next result by checkTimeout.
 	s.mu.Lock()
 	text += fmt.Sprint(s.hangingChecks)
@@ -64,6 +65,13 @@ func (s *schedule) testRehearsal() bool {
 	s.note("the rehearsal says %s, %s", result.Answer, result.Reason)
 	s.checkUnreachablePods(result)
 	plan := s.leases.intent().PlanID
+	// Without a receipt, a rehearsal can judge only by the pods that have tried to load the output.
+	isUnproven := !s.isRecoverable(s.leases.intent())
+	saysUnloadable := result.Reason == string(fleetstatus.ReasonLoadFailed)
+	dependsOnLoad := saysUnloadable || result.Answer == fencing.RehearsalTrue
+	if isUnproven && dependsOnLoad && saysUnloadable != s.isUnloadable(plan) {
+		return true
+	}
 	pod := s.replaceControllers()
 	served := s.settle(takeoverLimit, func() bool {
 		pod.mu.Lock()

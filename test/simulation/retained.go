@@ -52,6 +52,13 @@ func (w *world) isRecoverable(intent fencing.Intent) bool {
 	return w.isStored(intent.Checksum)
 }
 
+// canRebuild reports whether the intent has a signed and intact delta with an intact parent, and no listed checkpoint.
+func (w *world) canRebuild(intent fencing.Intent) bool {
+	isListed := slices.ContainsFunc(w.pointers.pointers, func(p checkpoint.Pointer) bool { return p.Checksum == intent.Checksum })
+	origin := intent.Origin
+	return !isListed && origin.HMAC != "" && w.stored.has(origin.Delta) && w.isStored(origin.Parent.Checksum)
+}
+
 // isStored reports whether an intact, promoted checkpoint has the checksum.
 func (w *world) isStored(checksum string) bool {
 	return slices.ContainsFunc(w.pointers.pointers, func(p checkpoint.Pointer) bool { return p.Checksum == checksum && w.pointers.isIntact(p) })

@@ -97,7 +97,10 @@ func (c *storedInputsChecker) changedSecret(change fakeapi.Change) {
 	if change.Client == fakeapi.Admin {
 		c.incomplete = true
 		c.tampered[reference] = true
-	} else if slices.Contains(c.missing(), reference) && !c.w.restored {
+		return
+	}
+	isDelta := reference != "" && reference == c.intent.Origin.Delta
+	if (isDelta || slices.Contains(c.missing(), reference)) && !c.w.restored {
 		c.w.violate(invariantInputs, "%s deleted Secret %s, which the intent references", change.Client, change.Name)
 	}
 }
@@ -106,6 +109,9 @@ func (c *storedInputsChecker) changedIntent(process string) {
 	before := c.intent
 	next := c.w.leases.intent()
 	c.intent = next
+	if delta := next.Origin.Delta; delta != "" && !c.has(delta) && !c.tampered[delta] && !c.w.restored {
+		c.w.violate(invariantInputs, "%s recorded the delta %s, which no Secret has", process, delta)
+	}
 	changed := !reflect.DeepEqual(before.Inputs, next.Inputs)
 	switch {
 	case next.Claim == "":
@@ -128,6 +134,16 @@ func (c *storedInputsChecker) onLoad(l load) {
 	if l.token.RenderSeq > 0 && !l.canary && l.term == c.intent.Claim {
 		c.provenBy = l.term
 	}
+}
+
+// has reports whether an intact Secret has the reference.
+func (c *storedInputsChecker) has(reference string) bool {
+	for _, secret := range c.secrets {
+		if reference != "" && secret.reference == reference {
+			return true
+		}
+	}
+	return false
 }
 
 // missing returns the intent's references that have no intact Secret.
@@ -195,9 +211,13 @@ func (s *schedule) loseInputSecret(subject string) error {
 	return err
 }
 
+// loseStoredInputs deletes the inputs, but not the intent's delta.
 func (s *schedule) loseStoredInputs() {
+	delta := s.leases.intent().Origin.Delta
 	for _, name := range slices.Sorted(maps.Keys(s.stored.secrets)) {
-		s.must(s.loseInputSecret("delete " + name))
+		if delta == "" || s.stored.secrets[name].reference != delta {
+			s.must(s.loseInputSecret("delete " + name))
+		}
 	}
 }
 

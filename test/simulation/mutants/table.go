@@ -35,10 +35,19 @@ const (
 	corePackage       = "pkg/controller/core"
 	controllerPackage = "pkg/controller"
 	electionPackage   = "pkg/controller/election"
+	fencingPackage    = "internal/stored/fencing"
+	deltaPackage      = "internal/stored/delta"
 	fleetPackage      = "pkg/controller/fleet"
 	recoveryPackage   = "pkg/controller/recovery"
 
 	fencingIntent  = "internal/stored/fencing/intent.go"
+	fencingOrigin  = "internal/stored/fencing/origin.go"
+	inputSecret    = "internal/stored/convert/inputsecret.go"
+	pointerRules   = "internal/stored/checkpoint/pointers.go"
+	deltaCodec     = "internal/stored/delta/delta.go"
+	deltaRecovery  = "pkg/controller/recovery/delta.go"
+	deltaParent    = "pkg/controller/publish/parent.go"
+	leaseClock     = "pkg/controller/standin/leaseclock.go"
 	pinSelection   = "internal/stored/selection/pin.go"
 	pinApplier     = "pkg/controller/pin/pin.go"
 	pinRollback    = "pkg/controller/pin/rollback.go"
@@ -477,6 +486,66 @@ var mutants = []mutant{
 	{"pin: pause takes an earlier pointer", unit(controllerPackage, "TestPin_PauseIgnoresIntentOfEarlierCheckpoint"), []edit{{pinSelection,
 		"\t\tif len(pointers) == 0 ||",
 		"\t\tif MUTANT && len(pointers) > 1 {\n\t\t\tpointers = pointers[1:]\n\t\t}\n\t\tif len(pointers) == 0 ||"}}},
+	{"delta: origin not authenticated", unit(controllerPackage, "TestDelta_StartsNoPod/forged_position.*"), []edit{{fencingOrigin,
+		"i.hasOriginSignedWith(keys.Current)",
+		"(MUTANT || i.hasOriginSignedWith(keys.Current))"}}},
+	{"delta: origin not bound to its intent", unit(fencingPackage, "TestOrigin_ForgeryIsNeverAuthentic"), []edit{{fencingOrigin,
+		"\traw, _ :=",
+		"\tif MUTANT {\n\t\ti = Intent{Origin: i.Origin}\n\t}\n\traw, _ :="}}},
+	{"delta: forged origin signed again", unit(fencingPackage, "TestOrigin_ForgeryIsNeverAuthentic"), []edit{{fencingOrigin,
+		"i.hasOriginSignedWith(s.Key)",
+		"(MUTANT || i.hasOriginSignedWith(s.Key))"}}},
+	{"delta: dropped for another output", unit(fencingPackage, "TestOrigin_SurvivesRotationAndDrop"), []edit{{fencingOrigin,
+		"i.Output() != output",
+		"(!MUTANT && i.Output() != output)"}}},
+	{"delta: lost by a claim", unit(controllerPackage, "TestDelta_OutlastsLeadersAndKeysWithoutReceipt"), []edit{{fencingClaim,
+		"intent.Origin = last.Origin",
+		"if !MUTANT {\n\t\tintent.Origin = last.Origin\n\t}"}}},
+	{"delta: hash not verified", unit(controllerPackage, "TestDelta_StartsNoPod/modified_delta"), []edit{{inputSecret,
+		"hex.EncodeToString(sum[:]) != reference",
+		"(!MUTANT && hex.EncodeToString(sum[:]) != reference)"}}},
+	{"delta: result not compared with the intent", unit(deltaPackage, "TestRebuild_YieldsOnlyIntendedOutput"), []edit{{deltaCodec,
+		"stored.ID() != want",
+		"(!MUTANT && stored.ID() != want)"}}},
+	{"delta: expands without a bound", unit(deltaPackage, "TestDecode_UsesEachFileOfParentOnce"), []edit{{deltaCodec,
+		"delete(from.files, d.RuntimePath)",
+		"if !MUTANT {\n\t\t\tdelete(from.files, d.RuntimePath)\n\t\t}"}}},
+	{"delta: hides a damaged checkpoint", unit(controllerPackage, "TestDelta_StartsNoPod/damaged_checkpoint"), []edit{{deltaRecovery,
+		"refusal.Cause == selection.CauseIntentOutranCheckpoint",
+		"(MUTANT || refusal.Cause == selection.CauseIntentOutranCheckpoint)"}}},
+	{"delta: used in strict mode", unit(controllerPackage, "TestDelta_IsIgnoredInStrictMode"), []edit{{deltaRecovery,
+		"!r.config.Strict()",
+		"(MUTANT || !r.config.Strict())"}}},
+	{"delta: rehearsal ignores a rejection", unit(controllerPackage, "TestDelta_RejectedOutputFailsRehearsalAndIsReverted"), []edit{{deltaRecovery,
+		"!d.choice.Rebuilt",
+		"(MUTANT || !d.choice.Rebuilt)"}}},
+	{"delta: pod that is ahead ignored", unit(controllerPackage, "TestDelta_StartsNoPod/replayed_intent"), []edit{{fleetIgnore,
+		"o.state.AppliedToken.Before(recorded)",
+		"(MUTANT || o.state.AppliedToken.Before(recorded))"}}},
+	{"delta: unverified pod counts as behind", unit(controllerPackage, "TestDelta_StartsNoPod/unverified_pod.*"), []edit{{fleetIgnore,
+		"o.validate(templateUID) != nil",
+		"(!MUTANT && o.validate(templateUID) != nil)"}}},
+	{"delta: pod with other files counts as behind", unit(controllerPackage, "TestDelta_StartsNoPod/other_files.*"), []edit{{fleetIgnore,
+		"o.state.AppliedPlanID != planID",
+		"(MUTANT || o.state.AppliedPlanID != planID)"}}},
+	{"delta: dropped without a checkpoint", unit(controllerPackage, "TestDelta_OutlastsLeadersAndKeysWithoutReceipt"), []edit{{deltaParent,
+		"p.receipts.newest == output",
+		"(MUTANT || p.receipts.newest == output)"}}},
+	{"delta: held parent collected", unit(publishPackage, "TestParent_IsKeptWithoutHistory"), []edit{{deltaParent,
+		"!slices.Contains(p.heldParents, p.nextParent.ID.Checksum)",
+		"(!MUTANT && !slices.Contains(p.heldParents, p.nextParent.ID.Checksum))"}}},
+	{"delta: inherited parent collected", unit(publishPackage, "TestParent_IsKeptWithoutHistory"), []edit{{deltaParent,
+		"intent.Origin.Delta != \"\"",
+		"(!MUTANT && intent.Origin.Delta != \"\")"}}},
+	{"quota: another error drops a checkpoint", unit(publishPackage, "TestQuota_EarlierCheckpointsYieldToNewest"), []edit{{retain,
+		"isQuotaExceeded(err)",
+		"(MUTANT || isQuotaExceeded(err))"}}},
+	{"quota: protected checkpoint dropped", unit(publishPackage, "TestQuota_EarlierCheckpointsYieldToNewest"), []edit{{pointerRules,
+		"policy.protects(p)",
+		"(!MUTANT && policy.protects(p))"}}},
+	{"dead lease: acquired early", unit(controllerPackage, "TestRecoveryController_WaitsForDeadLeaseOnce"), []edit{{leaseClock,
+		"time.Since(c.since) >= duration",
+		"(MUTANT || time.Since(c.since) >= duration)"}}},
 	{"canary: pod blocks recovery", directed("TestRecovery_IgnoresCanaryPod"), []edit{{fleetIgnore,
 		"\t\tif mayIgnore",
 		"\t\tif !MUTANT && mayIgnore"}}},
