@@ -69,6 +69,7 @@ pods() { kube -n "${2:-$fleet}" get pods -l "$1" -o 'jsonpath={range .items[*]}{
 condition_is() { [[ $(condition "$1" status) == "$2" ]]; }
 intent_is() { [[ $(field deploymentintent "$template" "{.status.conditions[?(@.type==\"$1\")].status}") == "$2" ]]; }
 state_is() { [[ $(field deploymentintent "$template" '{.status.state}') == "$1" ]]; }
+has_checkpoint() { [[ $(field deploymentintent "$template" '{.status.conditions[?(@.type=="Recoverable")].reason}') == Recoverable ]]; }
 template_is_held() { [[ $(field deploymentintent "$template" '{.status.held[?(@.input=="template")].earlierRevision}') == true ]]; }
 pod_count_is() { [[ $(pods "$1" | wc -l) == "$2" ]]; }
 pod_is_ready() { [[ $(field pod "$1" '{.status.conditions[?(@.type=="Ready")].status}') == True ]]; }
@@ -143,7 +144,7 @@ site_is_served() {
 
 is_healthy() {
 	two_are_ready proxy "$proxies" && two_are_ready holdfast-controller "$controllers" &&
-		condition_is Validated True && gauge_is 0 && intent_is Ready True && state_is Recoverable
+		condition_is Validated True && gauge_is 0 && intent_is Ready True && state_is Recoverable && has_checkpoint
 }
 
 # edit_template OLD NEW replaces text in the template. It fails if it conflicts with a status update.
@@ -291,7 +292,7 @@ act_three() {
 	kube -n "$web" delete ingress shop >/dev/null
 	await "the site to go down" route_is_gone
 	say "http://$host/ responds with 404"
-	await "the deletion to have a checkpoint" state_is Recoverable
+	await "the deletion to have a checkpoint" has_checkpoint
 	retained rollback
 	rollback_at=$(now)
 	retained rollback "$checkpoint" --yes

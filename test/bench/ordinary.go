@@ -22,9 +22,12 @@ import (
 
 const (
 	shippedProxies = 2
-	// The times between two changes of the small fleet, and of the larger ones.
-	fastChangeInterval = 3 * time.Second
-	slowChangeInterval = 10 * time.Second
+	// The times between two changes in the rows recoverable-small, recoverable-large and cpu.
+	smallChangeInterval = time.Second
+	largeChangeInterval = 3 * time.Second
+	slowChangeInterval  = 10 * time.Second
+	// minRecoverablePercent is the target of the first two.
+	minRecoverablePercent = 99
 	// viewInterval is the time between two reads of the Recoverable condition.
 	viewInterval = 100 * time.Millisecond
 
@@ -42,6 +45,7 @@ type ordinarySettings struct {
 	small, medium, large       int
 	manyProxies, memoryChanges int
 	memoryInterval, cpuBefore  time.Duration
+	latencyBefore              time.Duration
 }
 
 func (s *ordinarySettings) addFlags() {
@@ -67,6 +71,7 @@ func (s *ordinarySettings) addFlags() {
 	flag.IntVar(&s.memoryChanges, "memory-changes", 300, "number of changes in the row memory")
 	flag.DurationVar(&s.memoryInterval, "memory-interval", time.Second, "time between two changes in the row memory")
 	flag.DurationVar(&s.cpuBefore, "cpu-before", 0, "result of the row cpu for commit ff1d04a6 on this machine; the target is half of it")
+	flag.DurationVar(&s.latencyBefore, "latency-before", 0, "median latency of a new application in the row latency for commit 508f90c8 on this machine; the target is at most 10% more")
 }
 
 // ordinaryRow is a measurement of a fleet with size applications.
@@ -80,14 +85,14 @@ type ordinaryRow struct {
 func (s *ordinarySettings) allRows() []ordinaryRow {
 	return []ordinaryRow{
 		{"recoverable-small", s.small, func(r *ordinaryRun, ctx context.Context) error {
-			return r.measureRecoverable(ctx, fastChangeInterval, 85)
+			return r.measureRecoverable(ctx, smallChangeInterval)
 		}},
 		{"cpu", s.medium, (*ordinaryRun).measureCPU},
 		{"served", s.large, (*ordinaryRun).reportServed},
 		{"view", s.large, (*ordinaryRun).measureView},
 		{"etcd", s.large, func(r *ordinaryRun, ctx context.Context) error { return r.measureEtcd(ctx, shippedProxies, 1) }},
 		{"recoverable-large", s.large, func(r *ordinaryRun, ctx context.Context) error {
-			return r.measureRecoverable(ctx, slowChangeInterval, 75)
+			return r.measureRecoverable(ctx, largeChangeInterval)
 		}},
 		{"latency", s.large, (*ordinaryRun).measureLatency},
 		{"memory", s.large, (*ordinaryRun).measureMemory},
@@ -240,7 +245,7 @@ func (r *ordinaryRun) measureView(ctx context.Context) error {
 }
 
 // measureRecoverable records the share of the window in which the DeploymentIntent is Recoverable.
-func (r *ordinaryRun) measureRecoverable(ctx context.Context, interval time.Duration, minPercent float64) error {
+func (r *ordinaryRun) measureRecoverable(ctx context.Context, interval time.Duration) error {
 	if err := r.holdfast().settle(ctx); err != nil {
 		return err
 	}
@@ -261,7 +266,7 @@ func (r *ordinaryRun) measureRecoverable(ctx context.Context, interval time.Dura
 		return err
 	}
 	percent := 100 * spent[retained.ConditionRecoverable].Seconds() / total.Seconds()
-	r.record(target{name: "recoverable-every-" + interval.String(), value: percent, bound: minPercent, unit: "%", relation: floor})
+	r.record(target{name: "recoverable-every-" + interval.String(), value: percent, bound: minRecoverablePercent, unit: "%", relation: floor})
 	return nil
 }
 
@@ -330,6 +335,9 @@ func (r *ordinaryRun) measureLatency(ctx context.Context) error {
 	}
 	logf("    renewals: %.0f ms, new applications: %.0f ms", renewals, additions)
 	r.record(target{name: "new-application-to-renewal", value: median(additions) / median(renewals), bound: 1.2, unit: "x", relation: ceiling})
+	if before := r.ordinary.latencyBefore; before > 0 {
+		r.record(target{name: "new-application", value: median(additions), bound: 1.1 * float64(before.Milliseconds()), unit: "ms", relation: ceiling})
+	}
 	return nil
 }
 

@@ -56,7 +56,7 @@ func (c cluster) testPrometheus(t *testing.T) {
 				awaitAlerts(t, alerts...)
 			})
 			awaitAlerts(t)
-			await(t, edge, "condition=Recoverable", "deploymentintent/edge")
+			await(t, edge, `jsonpath={.status.conditions[?(@.type=="Recoverable")].reason}=Recoverable`, "deploymentintent/edge")
 		})
 	}
 	outage("TypoAndFailingApplication", func(t *testing.T) {

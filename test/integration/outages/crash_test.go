@@ -7,11 +7,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -112,6 +114,77 @@ func controllersKilledAfterChange(s *scenario) (repair func()) {
 		s.addProxyWithoutLeader()
 	})
 	return func() {}
+}
+
+// Both controllers die at the moment when the first proxy enforces a new allow list. A new proxy must enforce it too.
+func controllersKilledDuringChange(s *scenario) (repair func()) {
+	s.requireSignals()
+	s.crashWhileClosing(s.newClosingSite("admin"), "True", func() {})
+	return func() {}
+}
+
+// This is the worst case of controllersKilledDuringChange: the change has no checkpoint, and has missed one proxy.
+func controllersKilledWithPodBehind(s *scenario) (repair func()) {
+	s.requireSignals()
+	admin := s.newClosingSite("admin")
+	allowCheckpoints := s.denyCheckpoints()
+	proxies, err := s.readyPods(s.t.Context(), proxySelector)
+	must(s.t, err)
+	behind := &proxies[0]
+	resumeChurn := sync.OnceFunc(s.churn.pause()) // a frozen agent follows no endpoints
+	defer resumeChurn()
+	s.awaitLiveEndpoints()
+	must(s.t, signalContainer(behind, "agent", syscall.SIGSTOP))
+	// If the agent continued, it would apply the request that waits in its socket.
+	restartAgent := sync.OnceFunc(func() { must(s.t, signalContainer(behind, "agent", syscall.SIGKILL)) })
+	defer restartAgent()
+	s.crashWhileClosing(admin, "True/DeltaStored", func() {
+		restartAgent()
+		allowCheckpoints()
+		s.awaitVerdict(verdict{views.ConditionRendering: "False/NoLeader", views.ConditionRehearsed: "True"})
+		resumeChurn()
+		must(s.t, s.client.checkProtection(s.t.Context(), behind, protectionCheck{site: admin.site, status: http.StatusOK}))
+		if out, err := s.plugin("verify"); err != nil || !strings.Contains(out, "DeltaStored") {
+			s.t.Errorf("verify returned %v, want it to verify the delta", err)
+		}
+		if out, _ := s.plugin("status"); !strings.Contains(out, behind.Name+" (behind") {
+			s.t.Error("the status does not name the proxy that is behind")
+		}
+	})
+	return func() {}
+}
+
+// crashWhileClosing applies a site's allow list, and kills the controllers as soon as one proxy enforces it. After
+// afterCrash, it adds a proxy and expects the verdict recoverable. The controllers then return, and all proxies must converge.
+func (s *scenario) crashWhileClosing(admin *closingSite, recoverable string, afterCrash func()) {
+	s.t.Helper()
+	defer admin.stopRequests()
+	ctx := s.t.Context()
+	controllers, err := s.readyPods(ctx, controllerSelector)
+	must(s.t, err)
+	old, err := s.readyPods(ctx, proxySelector)
+	must(s.t, err)
+	s.put(ingresses, admin.manifest())
+	select {
+	case <-admin.closed:
+	case <-time.After(*waitLimit):
+		s.t.Fatal("no proxy applied the allow list")
+	}
+	s.killWithoutReplacement(controllers)
+
+	s.restartControllers(func() {
+		afterCrash()
+		s.addProxyWithoutLeader()
+		s.awaitVerdict(verdict{views.ConditionRendering: "False/NoLeader", views.ConditionRecoverable: recoverable})
+		must(s.t, s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
+			if slices.ContainsFunc(old, func(o corev1.Pod) bool { return o.UID == proxy.UID }) {
+				return nil
+			}
+			denied := protectionCheck{site: admin.site, status: http.StatusForbidden}
+			return errors.Join(s.client.checkProtection(ctx, proxy, denied), s.checkAppliedIntent(ctx, proxy))
+		}))
+	})
+	s.keepServing(admin.site)
 }
 
 // killWithoutReplacement kills the controllers, and leaves their Deployment at zero replicas.

@@ -102,7 +102,7 @@ func rollbackOfValidTemplate(s *scenario) (repair func()) {
 	}
 }
 
-// The controllers crash after a change has reached the proxies, but before it has a checkpoint, so no proxy can start.
+// The controllers crash after a change has reached the proxies, but before it has a checkpoint. Its delta is lost, so no proxy can start.
 // The recovery controller applies a rollback by itself.
 func rollbackWithoutControllers(s *scenario) (repair func()) {
 	s.requireSignals()
@@ -117,6 +117,10 @@ func rollbackWithoutControllers(s *scenario) (repair func()) {
 	must(s.t, err)
 	s.killWithoutReplacement(controllers)
 	allowCheckpoints()
+	must(s.t, s.core.Secrets(fleetNamespace).DeleteCollection(s.t.Context(), metav1.DeleteOptions{}, metav1.ListOptions{LabelSelector: v1alpha1.LabelInputsFor}))
+	if out, err := s.plugin("verify"); err == nil || !strings.Contains(out, "delta") {
+		s.t.Errorf("verify returned %v, want an error about the delta", err)
+	}
 
 	s.restartControllers(func() {
 		must(s.t, s.scale(s.t.Context(), proxyDeployment, proxyReplicas+1))
@@ -125,7 +129,7 @@ func rollbackWithoutControllers(s *scenario) (repair func()) {
 			s.t.Error("the status does not suggest a rollback")
 		}
 		if s.checkRolledOut(s.t.Context(), proxyDeployment) == nil {
-			s.t.Error("a proxy started although the intent has no checkpoint")
+			s.t.Error("a proxy started although the intent has no checkpoint and no delta")
 		}
 		s.rollBack(good, func(ctx context.Context) error {
 			return errors.Join(s.checkRolledOut(ctx, proxyDeployment), s.served(shop)(ctx))
@@ -311,7 +315,7 @@ func (s *scenario) currentCheckpoint() (name string) {
 				return errors.New("the view is out of date")
 			}
 			name = status.Checkpoint
-			return verdict{views.ConditionRecoverable: "True"}.check(status)
+			return verdict{views.ConditionRecoverable: "True/Recoverable"}.check(status)
 		})
 	})
 	return name

@@ -65,6 +65,8 @@ var scenarios = []namedScenario{
 	{"ControllersCrashInLoop", controllersCrashInLoop, fleetReady},
 	{"NoControllerRuns", noControllerRuns, fleetReady},
 	{"ControllersKilledAfterChange", controllersKilledAfterChange, fleetReady},
+	{"ControllersKilledDuringChange", controllersKilledDuringChange, fleetReady},
+	{"ControllersKilledWithPodBehind", controllersKilledWithPodBehind, fleetReady},
 	{"RollbackAfterPrune", rollbackAfterPrune, fleetPinned},
 	{"RollbackOfValidTemplate", rollbackOfValidTemplate, fleetPinned},
 	{"RollbackWithoutControllers", rollbackWithoutControllers, fleetPinned},
