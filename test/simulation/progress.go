@@ -121,7 +121,8 @@ func (w *world) reportsBlocked() bool {
 // a pod has rejected, and confirm the deletions that the gate charges to a template if it has no base to compare with.
 func (s *schedule) actAsOperator() {
 	// A harmful template renders every route too. Only its canary shows the harm, and the gate comes first.
-	rendersAll := s.inputs.state == inputsGood || s.inputs.state == inputsHarmful
+	// So does a template whose typo only large backends trigger, while there are none.
+	rendersAll := s.inputs.state == inputsGood || s.inputs.state == inputsHarmful || (s.inputs.state == inputsLargeTypo && !s.large)
 	if rendersAll && string(s.leases.report.Rendering.Reason) == core.ReasonWouldRemoveRoutes && s.baseMayFail() && !s.mayBeBlocked() {
 		value := s.offeredOverride()
 		if value != "" && !slices.ContainsFunc(s.overrides, func(o *override) bool { return o.value == value }) {
