@@ -353,6 +353,9 @@ func TestDelta_KeepsBusyLibraryFleetRecoverable(t *testing.T) {
 			s.expectRecoverable("True")
 		}
 		s.expectRecoverable("True/DeltaStored")
+		if report := s.verify(); !report.AwaitsCheckpoint[report.Intents[0]] {
+			t.Error("a pause would be refused, although the leader is storing the checkpoint")
+		}
 		s.crashLeader()
 		s.start(recoveryName, recoveryOnly)
 		s.expectNewPodRuns(s.intent().PlanID)

@@ -111,6 +111,12 @@ func (k *deltaKeeper) isDue() bool {
 	return isNewest
 }
 
+func (k *deltaKeeper) dropIfDue(ctx context.Context) {
+	if k.isDue() {
+		k.drop(ctx)
+	}
+}
+
 // drop removes the delta from the intent, and then releases its Secret and its parent. It reports whether it did.
 // k.output must have a promoted checkpoint.
 func (k *deltaKeeper) drop(ctx context.Context) bool {

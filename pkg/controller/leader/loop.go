@@ -188,12 +188,11 @@ func (l *loop) receive(ctx, renderCtx context.Context) {
 		case <-l.store.Changed():
 			l.timer.inputsChanged()
 		case <-l.timer.C:
+			l.deltas.dropIfDue(renderCtx) // both timers can fire together, and a fixed order keeps the simulation repeatable
 			l.observe(ctx, renderCtx)
 			return
 		case <-l.deltas.timer.C:
-			if l.deltas.isDue() {
-				l.deltas.drop(renderCtx)
-			}
+			l.deltas.dropIfDue(renderCtx)
 		case result := <-l.checks.done:
 			l.finishCheck(renderCtx, result)
 			return
