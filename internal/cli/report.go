@@ -47,7 +47,7 @@ type Report struct {
 	Ingresses      []*views.ServedIngress
 	IngressesError error
 	Leases         map[*views.DeploymentIntent]served.Live
-	// AwaitsCheckpoint says whose checkpoint a working leader is still storing. It is only set if the stored objects were read.
+	// AwaitsCheckpoint has the intents whose checkpoint a working leader is still storing. It is only set if the stored objects were read.
 	AwaitsCheckpoint map[*views.DeploymentIntent]bool
 	// IngressSource, if set, has stored objects that replace an incomplete list in Ingresses.
 	IngressSource *Report
