@@ -46,12 +46,14 @@ func TestRecovery_IgnoresLostAndStuckPodsUnlessStrict(t *testing.T) {
 	}
 }
 
-func TestRecovery_LaggingPodBlocks(t *testing.T) {
-	runConverged(t, false, func(s *schedule) bool {
-		s.must(s.modifyAgent(s.addConfiguredPod().name, func(a *agent) { a.rejects = 1000 }))
-		s.moveEndpoint()
-		return s.wantRecovery(false)
-	})
+func TestRecovery_LaggingPodBlocksOnlyInStrictMode(t *testing.T) {
+	for _, strict := range []bool{false, true} {
+		runConverged(t, strict, func(s *schedule) bool {
+			s.must(s.modifyAgent(s.addConfiguredPod().name, func(a *agent) { a.rejects = 1000 }))
+			s.moveEndpoint()
+			return s.wantRecovery(!strict)
+		})
+	}
 }
 
 func TestRecovery_PodAheadOfRestoredStoreBlocks(t *testing.T) {
