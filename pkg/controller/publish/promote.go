@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -32,15 +33,10 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 
 	// 1. Build the list of all pointers, newest first.
 	previous, entries := convert.PointersAndPods(pub.ordinary)
-	policy := checkpoint.RetentionPolicy{IntendedChecksum: intent.Checksum, Reported: p.reportedChecksums(entries)}
+	policy := p.retentionPolicy(intent, entries)
 	dated := slices.Clone(previous)
-	if !p.clients.Strict() {
-		policy.Pinned = p.clients.Pinned
-		policy.History = p.settings.History
-		policy.Now = time.Now().UTC().Truncate(time.Second)
-		if len(dated) > 0 {
-			dated[0].ReplacedAt = policy.Now // NextPointers clears it if the pointer stays first.
-		}
+	if len(dated) > 0 && !p.clients.Strict() {
+		dated[0].ReplacedAt = policy.Now // NextPointers clears it if the pointer stays first.
 	}
 	pointer, others := takePointer(dated, cfg)
 	p.mu.Lock()
@@ -76,6 +72,17 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	return changed, nil
 }
 
+func (p *Publisher) retentionPolicy(intent fencing.Intent, entries []checkpoint.PodEntry) checkpoint.RetentionPolicy {
+	policy := checkpoint.RetentionPolicy{IntendedChecksum: intent.Checksum, Reported: p.reportedChecksums(entries)}
+	if !p.clients.Strict() {
+		policy.Pinned = p.clients.Pinned
+		policy.Parents = p.parentChecksums(intent)
+		policy.History = p.settings.History
+		policy.Now = time.Now().UTC().Truncate(time.Second)
+	}
+	return policy
+}
+
 // takePointer returns the pointer to cfg, and the pointers with other names. A pointer that is already listed keeps its
 // ReplacedAt. It modifies the list.
 func takePointer(list []checkpoint.Pointer, cfg *v1alpha1.HAProxyCfg) (pointer checkpoint.Pointer, others []checkpoint.Pointer) {
@@ -93,6 +100,7 @@ func (p *Publisher) notePromoted(r receipt, pointer checkpoint.Pointer, kept []c
 	p.mu.Lock()
 	if kept[0].SameTarget(pointer) && p.receipts.newest != r.key {
 		p.promotedAt = time.Now()
+		p.nextParent = &Parent{ID: r.key, Output: r.output}
 	}
 	p.receipts.markPromoted(r, pointer.Name, kept)
 	p.pointers = kept
