@@ -55,7 +55,11 @@ func (r *Report) verifyDelta(inv *inventory.Namespace, intent *views.DeploymentI
 	template := checkpoint.Template{Namespace: intent.Namespace, Name: intent.Name, UID: string(intent.Status.Template.UID)}
 	id := ObjectKey{v1alpha1.KindSecret, template.Namespace, convert.InputSecretName(template.UID, d.Reference)}
 	state, reason, message := r.Input.checkDelta(template, id, d)
-	r.AddNotice(template.Namespace, state, reason, "the delta of template %s in %s: %s", template.Name, id, message)
+	severity := state
+	if state == checkpoint.Unknown && len(r.Input.Exports) > 0 {
+		severity = checkpoint.Note // An export never has the delta, and its checkpoint is complete without it.
+	}
+	r.AddNotice(template.Namespace, severity, reason, "the delta of template %s in %s: %s", template.Name, id, message)
 	switch state {
 	case checkpoint.Damaged:
 		inv.SetDeltaProblem(template.Name, fleetstatus.False(reason, "%s: %s", id, message))
@@ -93,6 +97,9 @@ func (in *Input) explainAbsentDelta(id ObjectKey) (checkpoint.State, checkpoint.
 	storesInputs := func(other ObjectKey) bool { return strings.HasPrefix(other.Name, convert.InputSecretPrefix) }
 	if !in.Live && !slices.ContainsFunc(in.keysIn(id.Namespace), storesInputs) {
 		presence = checkpoint.NotInInput // the backup may have selected only the Secrets of checkpoints
+	}
+	if presence == checkpoint.Missing && !in.Live {
+		return checkpoint.Damaged, checkpoint.ReasonObjectMissing, "the Secret does not exist in the backup; if the fleet was changing, take the backup again"
 	}
 	if presence == checkpoint.Missing {
 		return checkpoint.Damaged, checkpoint.ReasonObjectMissing, "the Secret does not exist"

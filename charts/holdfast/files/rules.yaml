@@ -210,6 +210,19 @@ spec:
         summary: Replacement proxies in {{ $labels.namespace }} might not start if rendering failed now
         description: 'The recovery rehearsal failed or has no result. For the cause and the fix, run: kubectl retained status -n {{ $labels.namespace }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyrecoverynotready
+    # A fleet that keeps changing relies on deltas too, but also keeps storing checkpoints.
+    - alert: HAProxyCheckpointNotStored
+      expr: |-
+        max by (template_namespace, template) (max_over_time(holdfast_apiserver_intent_condition{condition="Recoverable", reason="DeltaStored"}[3m]))
+        unless on (template_namespace) label_replace(increase(holdfast_controller_publishes_total{what="checkpoint", outcome="stored"}[5m]) > 0,
+          "template_namespace", "$1", "namespace", "(.+)")
+      for: 10m
+      labels:
+        severity: warning
+      annotations:
+        summary: The current configuration of {{ $labels.template_namespace }}/{{ $labels.template }} has no checkpoint
+        description: 'New proxies can start from its delta, but you cannot pause at it or roll back to it. For the cause, run: kubectl retained status -n {{ $labels.template_namespace }}'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycheckpointnotstored
     # Unlike HAProxyNotServing, this also covers new pods that never become Ready.
     - alert: HAProxyPodsRefuseOutput
       expr: max by (namespace) (max_over_time(holdfast_controller_failing_pods[3m])) > 0

@@ -85,7 +85,8 @@ func (s *Store) keysFor(ctx context.Context, intent fencing.Intent) (fencing.Key
 	defer cancel()
 	keys, err := s.ReadKeys(ctx)
 	isTransient := err != nil && !apierrors.IsForbidden(err)
-	if isTransient && intent.HMAC != "" {
+	isSigned := intent.HMAC != "" || intent.Origin.HMAC != ""
+	if isTransient && isSigned {
 		return fencing.Keys{}, err
 	}
 	return keys, nil

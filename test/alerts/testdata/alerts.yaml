@@ -703,6 +703,23 @@ tests:
         description: These requests get 503, because too many others are still open. Usually the application hangs.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxysheddingrequests
   - {eval_time: 17m, alertname: HAProxySheddingRequests, exp_alerts: []}
+- name: a fleet keeps changing, and then stops storing checkpoints
+  interval: 1m
+  input_series:
+  - series: holdfast_apiserver_intent_condition{template_namespace="edge",template="edge",condition="Recoverable",status="True",reason="DeltaStored"}
+    values: 1x40
+  - series: holdfast_controller_publishes_total{namespace="edge",pod="c-0",what="checkpoint",outcome="stored"}
+    values: 0+5x20 100x19
+  alert_rule_test:
+  - {eval_time: 20m, alertname: HAProxyCheckpointNotStored, exp_alerts: []}
+  - eval_time: 38m
+    alertname: HAProxyCheckpointNotStored
+    exp_alerts:
+    - exp_labels: {severity: warning, template_namespace: edge, template: edge}
+      exp_annotations:
+        summary: The current configuration of edge/edge has no checkpoint
+        description: 'New proxies can start from its delta, but you cannot pause at it or roll back to it. For the cause, run: kubectl retained status -n edge'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxycheckpointnotstored
 - name: a fleet is pinned across a change of leader, or only briefly
   interval: 1m
   input_series:
@@ -749,6 +766,7 @@ tests:
   alert_rule_test:
   - {eval_time: 30m, alertname: HAProxyIngressFailing, exp_alerts: []}
   - {eval_time: 30m, alertname: HAProxyNearlyFull, exp_alerts: []}
+  - {eval_time: 30m, alertname: HAProxyCheckpointNotStored, exp_alerts: []}
   - {eval_time: 30m, alertname: HAProxySheddingRequests, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyNoReadyProxy, exp_alerts: []}
   - {eval_time: 60m, alertname: HAProxyNotServing, exp_alerts: []}
