@@ -4,7 +4,7 @@ SHELL := /usr/bin/env bash
 .DEFAULT_GOAL := help
 
 GO ?= go
-JOBS ?= 2
+export JOBS := $(or $(JOBS),$(shell hack/jobs.sh))
 BIN := $(CURDIR)/bin
 # k8s.io/component-base requires a semantic version.
 VERSION ?= v0.1.0-$(shell git describe --always --dirty 2>/dev/null || echo unknown)
@@ -14,13 +14,19 @@ RUN ?= .
 COUNT ?= 1
 # QUICK=1 selects the most important tests of acceptance, outages, conformance, test-integration and e2e.
 QUICK ?=
+# SHORT=0 runs the unit tests without -short, and all schedules of the simulation.
+SHORT ?= 1
+IS_SHORT := $(filter 1,$(SHORT))
 CONTEXT ?=
 # The timeout only catches hangs. The lanes of "make test" share the CPU, which slows each of them severalfold.
 GOTESTFLAGS ?= -vet=off -timeout 50m -ldflags=-w
 # Build static binaries, as in the images. Only the race detector needs cgo.
 export CGO_ENABLED := 0
+# Debug information takes time to compile. Compiler flags are part of the build cache's key, so all targets use the same ones.
+NO_DWARF := -gcflags=all=-dwarf=false
+export GOFLAGS := $(filter-out $(NO_DWARF),$(shell $(GO) env GOFLAGS)) $(NO_DWARF)
 # Debian installs HAProxy in /usr/sbin, which is not on the PATH of ordinary users.
-export PATH := $(PATH):/usr/sbin
+export PATH := $(PATH):/usr/sbin:$(BIN)/tools
 
 .PHONY: help
 help:
@@ -29,7 +35,7 @@ help:
 ##@ Try Holdfast
 
 .PHONY: demo
-demo: $(if $(CONTEXT),,check-system build) ## Start a local cluster with a fleet, and show a checkpoint. [CONTEXT=name REGISTRY=host/path]
+demo: $(if $(CONTEXT),,check-system build-all) ## Start a local cluster with a fleet, and show a checkpoint. [CONTEXT=name REGISTRY=host/path]
 	@VERSION=$(VERSION) hack/demo.sh up
 
 .PHONY: demo-outage
@@ -47,9 +53,20 @@ demo-down: ## Stop the demo and delete its data. Set CONTEXT if you set it for m
 ##@ Develop
 
 .PHONY: build
-build: haproxy ## Build all binaries into bin/.
-	@mkdir -p $(BIN)
-	@JOBS=$(JOBS) hack/build.sh $(BIN) '$(LDFLAGS)'
+build: ## Build Holdfast's binaries into bin/.
+	@echo "build: Holdfast"
+	@hack/build.sh . ./cmd/... $(BIN)/ -ldflags '$(LDFLAGS)'
+
+# devcluster comes before build, so that a wrong CONTROL_PLANE fails before anything is compiled.
+.PHONY: build-all
+build-all: haproxy devcluster build ## Also provide HAProxy and the development cluster. [CONTROL_PLANE=source|conda-forge|directory]
+
+.PHONY: devcluster
+devcluster: # The development cluster and kubectl.
+	@hack/devcluster.sh
+
+# Measurements must be comparable between machines. The longer levels compare the fake API server with the same release of Kubernetes.
+ci-extra test-all nightly bench bench-peers bench-scale soak soak-views: export CONTROL_PLANE := source
 
 .PHONY: generate
 generate: ## Regenerate code, CRDs, the Ingress library and the reference pages.
@@ -68,12 +85,18 @@ lint: ## Run golangci-lint on the main and release modules, logcheck and shellch
 lint-all: lint # Also lint the development cluster, the GitOps tests and the workflows, and compile for macOS and Windows.
 	@hack/lint.sh hack/devcluster test/integration/gitops
 	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+	$(GO) -C hack/devcluster vet -tags=prebuilt ./internal/controlplane
 	GOOS=darwin $(GO) vet ./...
 	GOOS=windows $(GO) build -o /dev/null ./cmd/kubectl-retained
 
 .PHONY: docs
 docs: ## Build the documentation site into _output/docs/site. It needs micromamba and npm.
 	@hack/docs.sh
+
+.PHONY: clean
+clean: ## Stop the local demo, and delete bin/ and _output/.
+	@CONTEXT= hack/demo.sh down
+	rm -rf bin _output
 
 .PHONY: check-system
 check-system: # Say what to do if this system cannot run the demo and the tests.
@@ -87,9 +110,18 @@ deps: # Debian packages that the tests need.
 # which must be 3.4 or later.
 HAPROXY ?= 3.4
 
+PROVIDE_HAPROXY = $(if $(filter installed,$(HAPROXY)),rm -f $(BIN)/haproxy $(BIN)/containers/haproxy,hack/haproxy.sh $(HAPROXY) $(BIN)/haproxy)
+
 .PHONY: haproxy
-haproxy: # HAProxy, from the pinned Debian packages.
-	@$(if $(filter installed,$(HAPROXY)),rm -f $(BIN)/haproxy $(BIN)/containers/haproxy,hack/haproxy.sh $(HAPROXY) $(BIN)/haproxy)
+haproxy: # HAProxy, from the pinned Debian packages. This also installs the packages that the demo needs.
+	@hack/install-deps.sh demo
+	@$(PROVIDE_HAPROXY)
+
+.PHONY: optional-haproxy
+optional-haproxy: # HAProxy, if that is possible without installing a package.
+	@$(PROVIDE_HAPROXY) || hack/skip.sh "the pinned HAProxy" "it could not be downloaded and unpacked"
+	@PATH="$(BIN):$$PATH" "$${HOLDFAST_TEST_HAPROXY:-haproxy}" -cc 'version_atleast(3.4)' &>/dev/null || \
+		hack/skip.sh "the tests that run HAProxy" "HAProxy 3.4 is not installed"
 
 .PHONY: helm
 helm: # Helm, for releases and the chart tests.
@@ -111,41 +143,39 @@ kubectl-retained: # Only the plugin, for the tests that do not use the developme
 
 ##@ Test
 
+# The target sim runs TestSchedules.
 .PHONY: test-unit
-test-unit: haproxy ## Run the tests that need no cluster, with the pinned HAProxy 3.4.
+test-unit: optional-haproxy ## Run the tests that need no cluster, with the pinned HAProxy 3.4. [SHORT=0]
 	@echo "test: unit tests (the first build takes several minutes)"
-	$(GO) test -p $(JOBS) $(GOTESTFLAGS) ./...
+	@$(GO) test -p $(JOBS) $(GOTESTFLAGS) $(if $(IS_SHORT),-short) -skip '^TestSchedules$$' ./... | grep --line-buffered -vF '[no test files]'
 
 # The acceptance and outage tests use the shipped timeouts, so they run before the parallel lanes.
 # At most two lanes run a cluster, because more of them starve each other on two cores.
 # The build comes first, because the tests of the manifests and documents skip without bin/kubectl.
-STAGES := build test-unit helm acceptance,QUICK=1 outages,QUICK=1
-PARALLEL_STAGES := 'conformance,QUICK=1' 'test-integration,QUICK=1 test-chart sim'
-
 .PHONY: test
-test: check-system ## Run the unit tests, the simulation and the most important integration tests. LANES=1 runs them serially.
-	@MAKE='$(MAKE)' hack/test.sh 'deps $(STAGES)' $(PARALLEL_STAGES)
+test: check-system ## Also run a short simulation, and the tests of ADR-0033 and of the views in a cluster. [SHORT=0] [LANES=1]
+	@MAKE='$(MAKE)' hack/test.sh 'deps build-all test-unit acceptance,QUICK=1' test-views sim,SCHEDULES=$(if $(IS_SHORT),20,$(SCHEDULES))
 
 # Every stage that compiles the dependencies again, with other flags or for another platform, belongs here.
 # The outages come last in their lane, so that they overlap little with the third lane, which needs the most CPU.
 .PHONY: test-all
 test-all: check-system ## Also run the slower integration tests, the race detector and a part of e2e.
 	@MAKE='$(MAKE)' hack/test.sh \
-		'deps build test-unit helm definitions etcd-tools lint-all acceptance,QUICK=1' \
+		'deps build-all test-unit,SHORT=0 helm definitions etcd-tools lint-all acceptance,QUICK=1' \
 		'test-install test-cluster e2e,QUICK=1 outages' 'conformance test-integration test-neighbors test-gitops test-release test-browser test-applications' 'test-race tenants sim'
 
 # These processes are short-lived, so trade memory for speed. Pods do not inherit the setting.
-verify helm test-unit test-race test-chart test-release test-integration test-install acceptance outages: export GOGC := 400
+verify helm test-unit test-race test-chart test-release test-views test-integration test-install acceptance outages: export GOGC := 400
 
 # test-upgrade runs only if FROM is set, because it needs a built checkout of the previous release.
 .PHONY: nightly
 nightly: ## Run the tests that make test-all omits, which takes hours. [FROM=built-checkout]
-	@LANES=1 MAKE='$(MAKE)' hack/test.sh 'deps build helm definitions' \
-		'acceptance acceptance,STRICT=1 recovery-churn healthy-churn soak soak-views,SOAK=20s,CHECKPOINTS=20 nightly-sim mutants fuzz path-readings test-protocols nightly-agent test-plugin test-signing nightly-measure e2e-upgrade,OPTIONAL=1 bench$(if $(FROM), test-upgrade)'
+	@LANES=1 MAKE='$(MAKE)' hack/test.sh 'deps build-all helm definitions' \
+		'acceptance acceptance,STRICT=1 recovery-churn healthy-churn soak soak-views,SOAK=20s,CHECKPOINTS=20 nightly-sim mutants fuzz path-readings overload test-protocols nightly-agent test-plugin test-signing nightly-measure e2e-upgrade,OPTIONAL=1 bench$(if $(FROM), test-upgrade)'
 
-.PHONY: ci
-ci: # What .ci/run runs: the static checks, then the stages of "make test".
-	@MAKE='$(MAKE)' hack/test.sh 'deps verify lint $(STAGES)' $(PARALLEL_STAGES)
+.PHONY: ci-extra
+ci-extra: # The stages that .ci/run adds to "make test".
+	@MAKE='$(MAKE)' hack/test.sh 'deps verify lint build-all helm outages,QUICK=1' conformance,QUICK=1 'test-integration,QUICK=1 test-chart'
 
 ##@ Run one suite with a cluster. RUN=regexp selects tests, and QUICK=1 the most important ones.
 
@@ -153,32 +183,40 @@ QUICK_OUTAGES := TypoAndRestarts|BadObjectsAmongMany|RejectedRenewal|HTTPResourc
 OUTAGES = cd test/integration/outages && HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -timeout 90m -v
 
 .PHONY: outages
-outages: $(if $(CONTEXT),kubectl-retained,build $(if $(QUICK),,etcd-tools)) ## Cause outages under traffic and print one row for each. [CONTEXT=name]
+outages: $(if $(CONTEXT),kubectl-retained,build-all $(if $(QUICK),,etcd-tools)) ## Cause outages under traffic and print one row for each. [CONTEXT=name]
 	$(OUTAGES) -run '^TestOutages_/($(if $(QUICK),$(QUICK_OUTAGES),$(RUN)))' -context='$(CONTEXT)'
 
 # TestAllAcceptanceParallel repeats the tests that ADR-0033 names, on one cluster.
 .PHONY: acceptance
-acceptance: build ## Run the acceptance tests of ADR-0033. [COUNT=n] [STRICT=1]
+acceptance: build-all ## Run the acceptance tests of ADR-0033. [COUNT=n] [STRICT=1]
 	@echo "test: acceptance with the real manifests, controllers, agents and HAProxy"
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -vet=off -ldflags=-w -timeout $$(( $(COUNT) * 50 ))m -v -count=$(COUNT) ./test/integration/acceptance \
 		$(if $(QUICK),-run,-run '$(RUN)' -skip) '^TestAllAcceptanceParallel$$' $(if $(filter 1,$(STRICT)),-strict)
+
+# With QUICK=1, conformance and test-integration omit these tests, because CI runs all three targets.
+VIEWS_KUBECTL := Kubectl|Plugin
+
+.PHONY: test-views
+test-views: build-all ## Test the views behind the aggregator, with kubectl and RBAC.
+	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -run '^Test($(VIEWS_KUBECTL))_' ./test/integration/aggregation
+	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -run '^TestRBAC_' ./test/integration/demo
 
 API_TESTS := ./test/integration/conformance ./test/integration/aggregation
 
 # QUICK=1 skips the tests that install and uninstall Holdfast many times, apply heavy load, or wait for a minute.
 .PHONY: conformance
-conformance: build helm ## Compare the API server with a built-in resource and test it behind the aggregator.
+conformance: build-all $(if $(QUICK),,helm) ## Compare the API server with a built-in resource and test it behind the aggregator.
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p 1 -count=1 $(GOTESTFLAGS) -v -run '$(RUN)' $(API_TESTS) \
-		$(if $(QUICK),-skip '^Test(Helm|ReleaseManifests|Uninstall|Memory|ManyNamespaces|Partition)_')
+		$(if $(QUICK),-skip '^Test(Helm|ReleaseManifests|Uninstall|Memory|ManyNamespaces|Partition|$(VIEWS_KUBECTL))_')
 
 # Integration tests that start from an empty cluster instead of the demo.
 INSTALLS := ^Test(Install|AuditOnly|FullOverlay|HAPTICReleases)_
 
 .PHONY: test-integration
-test-integration: build $(if $(QUICK),,definitions etcd-tools) ## Run the integration tests against the demo.
+test-integration: build-all $(if $(QUICK),,definitions etcd-tools) ## Run the integration tests against the demo.
 	@echo "test: integration with kube-apiserver, etcd, HAProxy and kubectl"
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -skip '$(INSTALLS)' ./test/integration/demo \
-		-run '$(if $(QUICK),^Test(Tutorials|RBAC|Authentication|FakeAPIServer)_,$(RUN))'
+		-run '$(if $(QUICK),^Test(Tutorials|Authentication|FakeAPIServer)_,$(RUN))'
 
 # Without CONTEXT, e2e creates its own nodes, of Kubernetes version K8S. With QUICK=1, it is skipped if it cannot.
 .PHONY: e2e
@@ -208,7 +246,7 @@ tenants: haproxy ## Check with HAProxy that hostile tenants cannot affect anothe
 	$(GO) test -p $(JOBS) -count=1 $(GOTESTFLAGS) -timeout 0 -v ./test/integration/tenants -for $(FOR) -seed $(SEED)
 
 .PHONY: overload
-overload: haproxy ## Overload a proxy on loopback and print one row for each case. It needs 4 GB of memory. [RUN=regexp]
+overload: deps haproxy ## Overload a proxy on loopback and print one row for each case. It needs 4 GB of memory. [RUN=regexp]
 	cd test/library && $(GO) test -count=1 $(GOTESTFLAGS) -run '^TestOverload$$/($(RUN))' -full-overload
 
 FUZZTIME ?= 10s
@@ -221,11 +259,11 @@ SOAK ?= 1h
 CHECKPOINTS ?= 100
 
 .PHONY: soak
-soak: build etcd-tools ## Look for leaks and failed requests while 1,000 applications change and faults occur. [SOAK=1h]
+soak: build-all etcd-tools ## Look for leaks and failed requests while 1,000 applications change and faults occur. [SOAK=1h]
 	@hack/bench.sh soak -soak $(SOAK) $(BENCHFLAGS)
 
 .PHONY: soak-views
-soak-views: build # Tampering, deletions and restarts, comparing an informer with the stored objects.
+soak-views: build-all # Tampering, deletions and restarts, comparing an informer with the stored objects.
 	@hack/bench.sh -only soak-views -soak $(SOAK) -checkpoints $(CHECKPOINTS)
 
 .PHONY: path-readings
@@ -236,7 +274,7 @@ path-readings: haproxy # Search for paths that Tomcat, Node, Go or nginx read as
 ##@ Measure
 
 .PHONY: bench
-bench: build ## Run the benchmarks and print one line per performance target.
+bench: build-all ## Run the benchmarks and print one line per performance target.
 	@hack/bench.sh
 	@hack/bench.sh demo
 
@@ -245,11 +283,11 @@ BENCHFLAGS ?=
 WINDOW ?= 1m
 
 .PHONY: bench-peers
-bench-peers: build ## Compare Holdfast with the traefik on PATH. [APPLICATIONS=300,3000]
+bench-peers: build-all ## Compare Holdfast with the traefik on PATH. [APPLICATIONS=300,3000]
 	@hack/bench.sh peers -applications $(APPLICATIONS) -window $(WINDOW) $(BENCHFLAGS)
 
 .PHONY: bench-scale
-bench-scale: build ## Measure 3,000 ordinary applications, up to 50 proxies, ten fleets, and the cost of unserved objects.
+bench-scale: build-all ## Measure 3,000 ordinary applications, up to 50 proxies, ten fleets, and the cost of unserved objects.
 	@hack/bench.sh ordinary -window $(WINDOW) $(BENCHFLAGS)
 	@hack/bench.sh scale -window $(WINDOW) $(BENCHFLAGS)
 
@@ -265,7 +303,7 @@ bench-docs: # Put the last results of bench-requests, bench-peers, bench-scale a
 
 .PHONY: release
 release: check-push helm ## Build images, chart and install files into _output/release. VERSION=v0.1.0 [REGISTRY=...] [PULL_SECRET=name] [HAPROXY_IMAGE=...]
-	@ARCHS="$(ARCHS)" REGISTRY=$(REGISTRY) JOBS=$(JOBS) hack/release.sh $(VERSION) $(CURDIR)/_output/release
+	@ARCHS="$(ARCHS)" REGISTRY=$(REGISTRY) hack/release.sh $(VERSION) $(CURDIR)/_output/release
 
 # Compiling GoReleaser takes minutes. To use an installed one, set GORELEASER=goreleaser.
 GORELEASER ?= $(GO) run github.com/goreleaser/goreleaser/v2@v2.11.2
@@ -289,7 +327,7 @@ publish: ## Push and sign the images and the chart of the tag VERSION to REGISTR
 
 .PHONY: images
 images: # Build images and SBOMs into _output/images, without Docker. Set REGISTRY to push them.
-	@ARCHS="$(ARCHS)" REGISTRY=$(REGISTRY) JOBS=$(JOBS) hack/images.sh $(VERSION) $(CURDIR)/_output/images
+	@ARCHS="$(ARCHS)" REGISTRY=$(REGISTRY) hack/images.sh $(VERSION) $(CURDIR)/_output/images
 
 .PHONY: man
 man: # Generate the plugin's man pages into bin/man.
@@ -369,7 +407,7 @@ test-protocols: haproxy # Check the shipped configuration with testssl.sh and h2
 	$(GO) test -count=1 $(GOTESTFLAGS) -v -run '^TestScanners_' ./test/library -h2spec $(BIN)/h2spec -testssl testssl
 
 .PHONY: test-neighbors
-test-neighbors: build helm definitions # Test the chart beside cert-manager, Pebble, Prometheus and Flagger. [RUN=regexp]
+test-neighbors: build-all helm definitions # Test the chart beside cert-manager, Pebble, Prometheus and Flagger. [RUN=regexp]
 	@hack/install-deps.sh neighbors
 	$(GO) -C hack/certmanager build -p $(JOBS) -ldflags='-s -w' -o $(BIN)/certmanager .
 	$(GO) -C hack/flagger build -p $(JOBS) -ldflags='-s -w' -o $(BIN)/flagger github.com/fluxcd/flagger/cmd/flagger
@@ -378,17 +416,17 @@ test-neighbors: build helm definitions # Test the chart beside cert-manager, Peb
 		-flagger-source "$$($(GO) -C hack/flagger list -m -f '{{.Dir}}' github.com/fluxcd/flagger)"
 
 .PHONY: test-gitops
-test-gitops: build # Sync the full overlay with Flux's library, and run the documented Argo CD health check.
+test-gitops: build-all # Sync the full overlay with Flux's library, and run the documented Argo CD health check.
 	HOLDFAST_BIN=$(BIN) $(GO) -C test/integration/gitops test -tags=integration -count=1 $(GOTESTFLAGS) -v
 
 .PHONY: test-cluster
-test-cluster: build # Test the development cluster itself.
+test-cluster: build-all # Test the development cluster itself.
 	@echo "test: development cluster"
 	cd hack/devcluster && $(GO) test -p $(JOBS) $(GOTESTFLAGS) ./internal/...
 	cd hack/devcluster && DEVCLUSTER_BIN=$(BIN)/devcluster $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) ./e2e
 
 .PHONY: test-install
-test-install: build definitions # Test the documented installation steps, on an empty cluster and beside HAPTIC objects.
+test-install: build-all definitions # Test the documented installation steps, on an empty cluster and beside HAPTIC objects.
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -run '$(INSTALLS)' ./test/integration/demo -demo=false
 
 SAMPLE_FOR ?= 5m
@@ -396,17 +434,17 @@ KILLS ?= 20
 KILLS_WITHOUT_PROXIES ?= 5
 
 .PHONY: recovery-churn
-recovery-churn: build # Measure recoverability and kill leaders while endpoints change: make recovery-churn [SAMPLE_FOR=5m] [KILLS=20].
+recovery-churn: build-all # Measure recoverability and kill leaders while endpoints change: make recovery-churn [SAMPLE_FOR=5m] [KILLS=20].
 	$(OUTAGES) -timeout 0 -run '^TestRecovery_' -sample-for $(SAMPLE_FOR) -kills $(KILLS) -kills-without-proxies $(KILLS_WITHOUT_PROXIES)
 
 .PHONY: healthy-churn
-healthy-churn: build # Check that routine operations never make Serving False: make healthy-churn [SAMPLE_FOR=5m].
+healthy-churn: build-all # Check that routine operations never make Serving False: make healthy-churn [SAMPLE_FOR=5m].
 	$(OUTAGES) -timeout 0 -run '^TestServing_' -healthy-for $(SAMPLE_FOR)
 
 TENANT_PAUSE ?= 0s
 
 .PHONY: bystander
-bystander: build # Check that a busy tenant does not harm another: make bystander [SAMPLE_FOR=5m] [TENANT_PAUSE=0s].
+bystander: build-all # Check that a busy tenant does not harm another: make bystander [SAMPLE_FOR=5m] [TENANT_PAUSE=0s].
 	$(OUTAGES) -timeout 0 -run '^TestBystander_' -bystander-for $(SAMPLE_FOR) -tenant-pause $(TENANT_PAUSE)
 
 # The tag of the last release, or a commit until there is one.
@@ -418,7 +456,7 @@ e2e-upgrade: check-push helm # Upgrade from PREVIOUS_RELEASE with Helm and roll 
 	@UPGRADE_FROM='$(PREVIOUS_RELEASE)' hack/e2e.sh $(if $(OPTIONAL),--if-possible) PreviousRelease
 
 .PHONY: test-upgrade
-test-upgrade: build # Test an upgrade under traffic: make test-upgrade FROM=built-checkout.
+test-upgrade: build-all # Test an upgrade under traffic: make test-upgrade FROM=built-checkout.
 	$(if $(FROM),,$(error set FROM to a checkout of the previous release in which you have run make build))
 	rm -rf $(BIN)/previous && mkdir $(BIN)/previous
 	cp '$(FROM)'/bin/holdfast-* $(BIN)/previous
@@ -453,5 +491,5 @@ test-chart: helm # Run the tests of test-release that build no image: the render
 	cd hack/release && HOLDFAST_BIN=$(BIN) $(GO) test -count=1 $(GOTESTFLAGS) -run '^Test(Push|Layer)_' ./images
 
 .PHONY: test-release
-test-release: build helm # Test the release images and compare the chart with the manifests.
+test-release: build-all helm # Test the release images and compare the chart with the manifests.
 	cd hack/release && HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p $(JOBS) -count=1 $(GOTESTFLAGS) -skip '$(SIGNING)' ./...
