@@ -97,13 +97,17 @@ func (s *scenario) expectRecoverable(want string) {
 }
 
 func TestDelta_NewPodStartsAfterCrashAtEveryRequest(t *testing.T) {
+	stride := 1
+	if testing.Short() {
+		stride = 11
+	}
 	for updated := range 3 {
 		t.Run(fmt.Sprint(updated, " pods updated"), func(t *testing.T) {
 			requests := 0
-			for crashed := true; crashed && !t.Failed(); requests++ {
+			for crashed := true; crashed && !t.Failed(); requests += stride {
 				runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) { crashed = crashDuringChange(t, s, updated, requests) })
 			}
-			t.Logf("crashed at %d requests", requests)
+			t.Logf("crashed at %d requests", requests/stride)
 		})
 	}
 }

@@ -14,6 +14,8 @@ import (
 // canary's intent write, status write and event, and the term check for writing Ready.
 func TestRequests_ReloadScalesWithPods(t *testing.T) {
 	const pods, maps, most = 10, 20, 10 + 8 + 4 + 6 + 2
+	// Dropping the delta reads the Leases three times, and the term check for deleting its Secret twice.
+	const mostReads = most + 3 + 2
 	spec := func(v int) v1alpha1.HAProxyTemplateConfigSpec {
 		s := version(v)
 		s.Files = nil
@@ -52,9 +54,9 @@ func TestRequests_ReloadScalesWithPods(t *testing.T) {
 			// race with that work, whose requests could then be counted as the change's.
 			pass(7 * time.Second)
 			in.set(spec(v))
-			if writes, reads, what := countRequests(); writes-periodic > most || reads-idle > most {
-				t.Errorf("change %d: %d writes and %d reads of Leases, want at most %d:\n%s",
-					v, writes-periodic, reads-idle, most, strings.Join(what, "\n"))
+			if writes, reads, what := countRequests(); writes-periodic > most || reads-idle > mostReads {
+				t.Errorf("change %d: %d writes and %d reads of Leases, want at most %d and %d:\n%s",
+					v, writes-periodic, reads-idle, most, mostReads, strings.Join(what, "\n"))
 			}
 		}
 	})
