@@ -242,6 +242,10 @@ func TestStoredInputs_CollectsUnreferencedSecrets(t *testing.T) {
 		s.remove("ConfigMap", "a/site")
 		s.repairTemplate()
 		pass(leader.StoreInterval)
+		if got := len(s.inputSecrets()); got != 5 || s.deltaSecret(s.intent()) == nil || s.stores(`"a1"`) {
+			t.Errorf("got %d input Secrets, want only the newest inputs and the delta", got)
+		}
+		pass(15 * time.Second) // the checkpoint replaces the delta
 		if got := len(s.inputSecrets()); got != 4 || !s.stores("maxconn 10") || s.stores(`"a1"`) {
 			t.Errorf("got %d input Secrets, want only the newest template, the index and the pieces of two namespaces", got)
 		}
