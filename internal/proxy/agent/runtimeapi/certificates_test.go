@@ -18,29 +18,33 @@ import (
 
 // While another certificate command runs, HAProxy responds with a "locked" message. It must not be
 // mistaken for an empty certificate list.
-func TestCompareCertificates_RetriesWhileLocked(t *testing.T) {
-	t.Parallel()
+// startFakeWorker returns a socket that gives the responses in order, and then repeats the last one.
+func startFakeWorker(t *testing.T, responses ...string) string {
+	t.Helper()
 	socket := filepath.Join(t.TempDir(), "worker.sock")
 	listener, err := net.Listen("unix", socket)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer listener.Close()
+	t.Cleanup(func() { listener.Close() })
 	go func() {
 		for n := 0; ; n++ {
 			conn, err := listener.Accept()
 			if err != nil {
 				return
 			}
-			response := "Can't show!\nOperations on certificates are currently locked!\n\n"
-			if n > 1 {
-				response = "# transaction\n*x.pem\n\n"
-			}
 			_, _ = io.Copy(io.Discard, conn)
-			_, _ = io.WriteString(conn, response)
+			_, _ = io.WriteString(conn, responses[min(n, len(responses)-1)])
 			conn.Close()
 		}
 	}()
+	return socket
+}
+
+func TestCompareCertificates_RetriesWhileLocked(t *testing.T) {
+	t.Parallel()
+	const locked = "Can't show!\nOperations on certificates are currently locked!\n\n"
+	socket := startFakeWorker(t, locked, locked, "# transaction\n*x.pem\n\n")
 	c := Client{cli: &haproxy.CLI{}, socket: socket, Files: map[string]api.File{"x.pem": {Path: "x.pem"}}}
 	var drift *DriftError
 	if err := c.compareCertificates(t.Context()); !errors.As(err, &drift) {

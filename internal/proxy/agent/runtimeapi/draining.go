@@ -2,6 +2,7 @@ package runtimeapi
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -105,6 +106,15 @@ func OwnerOf(name string) string {
 // tryDelete deletes a server that is in maintenance or a backend that is unpublished. It returns
 // false if the object is still in use.
 func (c *Client) tryDelete(ctx context.Context, name string) (bool, error) {
+	deleted, err := c.sendDelete(ctx, name)
+	if errors.Is(err, errRejectedByWorker) {
+		// HAProxy omits its confirmation if earlier messages have filled its buffer of 1 KiB. A second attempt then finds no object.
+		return c.sendDelete(ctx, name)
+	}
+	return deleted, err
+}
+
+func (c *Client) sendDelete(ctx context.Context, name string) (bool, error) {
 	command := "del backend "
 	success := "Backend deleted."
 	if strings.Contains(name, "/") {
