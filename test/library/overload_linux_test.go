@@ -21,8 +21,10 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/go-logr/logr"
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/test/framework/echo"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
@@ -72,6 +74,10 @@ var slowOverloadCases = []string{"UploadsStall", "ManyUploadsStall", "UploadsSta
 // TestOverload judges each case by 40 concurrent requests of another tenant, by HAProxy's memory, and by whether the
 // overloaded Service works again afterwards.
 func TestOverload(t *testing.T) {
+	if *fullOverload {
+		klog.SetLogger(logr.Discard()) // gRPC would log each aborted stream.
+		defer klog.ClearLogger()
+	}
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(table, "CASE\tRESULT\tOTHERS' FAILED REQUESTS\tPEAK MIB\tSHED\tENDED STREAMS\tNOTE")
 	for _, tc := range overloadCases {
