@@ -56,7 +56,7 @@ var overloadCases = []struct {
 	{"UnreadUncountedResponses", unreadUncountedResponses},
 	{"FewUploadsStall", fewUploadsStall},
 	{"UploadsStall", func(p *overloadPod) { p.besideHealthyStreams(func() { p.stallUploads(600) }) }},
-	{"ManyUploadsStall", func(p *overloadPod) { p.stallUploads(1500) }},
+	{"UploadsStallRepeatedly", uploadsStallRepeatedly},
 	{"UploadsStallAcrossReload", uploadsStallAcrossReload},
 	{"DownloadsStall", downloadsStall},
 	{"HandshakesNeverStart", handshakesNeverStart},
@@ -69,7 +69,7 @@ var overloadCases = []struct {
 	{"HealthyRollout", healthyRollout},
 }
 
-var slowOverloadCases = []string{"UploadsStall", "ManyUploadsStall", "UploadsStallAcrossReload", "HandshakesNeverStart"}
+var slowOverloadCases = []string{"UploadsStall", "UploadsStallRepeatedly", "UploadsStallAcrossReload", "HandshakesNeverStart"}
 
 // TestOverload judges each case by 40 concurrent requests of another tenant, by HAProxy's memory, and by whether the
 // overloaded Service works again afterwards.
@@ -209,6 +209,12 @@ func fewUploadsStall(p *overloadPod) {
 	check()
 }
 
+func uploadsStallRepeatedly(p *overloadPod) {
+	for range 3 {
+		p.stallUploads(500)
+	}
+}
+
 func uploadsStallAcrossReload(p *overloadPod) {
 	p.besideHealthyStreams(func() {
 		p.stallUploads(240)
@@ -252,9 +258,11 @@ func (p *overloadPod) stallUploads(uploads int) {
 		args = append(args, "--rate=1", "--rate-period=50ms") // Otherwise the smaller limit would be reached five times as fast.
 	}
 	client := exec.CommandContext(p.load, requires.Program(p.t, "h2load"), append(args, fmt.Sprint("https://127.0.0.1:", p.httpsPort))...)
+	endedBefore := p.Metric(endedMetric)
 	p.must(client.Start())
 	p.clients.Go(func() { _ = client.Wait() })
-	p.await("the uploads", func() bool { return int(c.held.Load())+p.Metric(endedMetric) >= scaled(uploads) })
+	// The agent can end an upload before it reaches the application.
+	p.await("the uploads", func() bool { return int(c.held.Load())+p.Metric(endedMetric)-endedBefore >= scaled(uploads) })
 	p.awaitSteadyMemory()
 }
 
