@@ -9,6 +9,7 @@ import (
 
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
@@ -38,7 +39,7 @@ func (c *Cluster) readDeltas(ctx context.Context, in *Input) error {
 		}
 		// The delta is missing only if the intent still references it.
 		raw, err := c.GetRaw(ctx, coordinationv1.SchemeGroupVersion, lease.Namespace, "leases", lease.Name)
-		if err != nil {
+		if err != nil && !apierrors.IsNotFound(err) {
 			return fmt.Errorf("reading Lease %s: %w", lease.Name, err)
 		}
 		in.replacedFiles[id] = !bytes.Contains(raw, []byte(intent.Origin.Delta))

@@ -165,6 +165,26 @@ func TestDelta_StartsNoPod(t *testing.T) {
 			s.writeIntent(earlier)
 		}
 	}
+	// replayUndone restores the intent of a change that was undone before it reached the pod.
+	replayUndone := func(undo func(*scenario)) func(*scenario) {
+		return func(s *scenario) {
+			s.failRequests(nil, func(fakeapi.Call) bool { return false })
+			pass(20 * time.Second)
+			s.pod.setDelay(time.Hour)
+			undone := s.changeWithoutCheckpoint("three")
+			secret := s.deltaSecret(undone)
+			undo(s)
+			pass(time.Second)
+			s.pod.setDelay(0)
+			pass(2 * time.Minute)
+			s.crashLeader()
+			s.setPin("")
+			if s.deltaSecret(undone) == nil {
+				s.createSecret(secret)
+			}
+			s.writeIntent(undone)
+		}
+	}
 	tests := map[string]struct {
 		fault       func(*scenario)
 		want        checkpoint.Reason
@@ -209,6 +229,8 @@ func TestDelta_StartsNoPod(t *testing.T) {
 			s.removeDeltaReference()
 		}},
 		"replayed intent":          {want: fleetstatus.ReasonPodDiffers, fault: replay(func(*fencing.Intent) {})},
+		"replay after a revert":    {want: fleetstatus.ReasonPodDiffers, fault: replayUndone(func(s *scenario) { s.setSite("a/a", "two") })},
+		"replay after a rollback":  {want: fleetstatus.ReasonPodDiffers, fault: replayUndone(func(s *scenario) { s.setPin(s.firstCheckpoint()) })},
 		"forged position":          {want: fleetstatus.ReasonNoCheckpoint, fault: replay(func(i *fencing.Intent) { i.Origin.Position.Epoch++ })},
 		"forged unsigned position": {want: fleetstatus.ReasonPodDiffers, fault: replay(func(i *fencing.Intent) { i.Recorded.Epoch++ })},
 		"forged position of a checkpoint": {want: fleetstatus.ReasonPodDiffers, fault: replay(func(i *fencing.Intent) {

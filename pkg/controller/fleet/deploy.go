@@ -231,7 +231,7 @@ func (f *Fleet) ensureAnnounced(ctx context.Context, w *podWorker, pod Pod) time
 //
 // Each attempt first looks at the pod's state, and sends nothing in these cases:
 //
-//   - The pod runs the output or has scheduled it, and neither w.needsApply nor a takeover forces an apply.
+//   - The pod runs the output or has scheduled it, and needs neither a new owner nor a higher token.
 //   - The pod runs the output but violates an invariant, and one repair has already been attempted.
 //   - The pod has rejected the output after a scheduled reload or an earlier attempt.
 //   - The output has been withdrawn.
@@ -259,10 +259,9 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 		}
 		w.noteUnconfirmed(o)
 		applied, found, err := o.resultFromState(pod, state)
-		// A pod of a deleted template changes its owner only through an apply, even if it already
-		// runs the output.
-		needsTakeover := isTakeover(state, target) && !applied.isScheduled()
-		hasOutput := found && !w.needsApply && !needsTakeover
+		// Only an apply changes a pod's owner or token, even if the pod already runs the output.
+		isStale := (isTakeover(state, target) || o.missedReplaced(state)) && !applied.isScheduled()
+		hasOutput := found && !w.needsApply && !isStale
 		violated := hasOutput && !applied.isScheduled() && state.InvariantViolation != ""
 		if hasOutput && !violated {
 			w.repairAttempted = false

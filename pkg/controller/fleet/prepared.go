@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 )
 
 // errTooLarge means that the output exceeds the limits of the agent API.
@@ -24,6 +25,9 @@ type Prepared struct {
 	// Sequence numbers the renders of a term, starting at 1. A checkpoint has sequence 0, so every
 	// render of the term supersedes it.
 	Sequence uint64
+	// Replaces is the position of the other output that this one has replaced as the intent, or zero. Set it only on a
+	// copy from WithSequence.
+	Replaces fencing.Position
 
 	digests   checkpoint.Digests
 	redact    func(string) string
@@ -95,6 +99,13 @@ func (o *Prepared) WithSequence(sequence uint64) *Prepared {
 	renumbered := *o
 	renumbered.Sequence = sequence
 	return &renumbered
+}
+
+// missedReplaced reports whether a pod has applied nothing since the output that o replaces was recorded. For example,
+// that output was rolled back before it reached the pod. If its intent were replayed, the pod would count as behind, and
+// would not block a recovery.
+func (o *Prepared) missedReplaced(state *api.State) bool {
+	return state.AppliedToken.Before(api.Token{LeaderEpoch: o.Replaces.Epoch, RenderSeq: o.Replaces.Sequence})
 }
 
 // fileState returns the digests of one of o's files. It hashes the file only if its digests are not

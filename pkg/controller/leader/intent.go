@@ -32,6 +32,8 @@ type intentWriter struct {
 	current *fleet.Prepared
 	// last is the previous record, with which the next one is compared for the change log.
 	last lastRecorded
+	// position is the signed position of the last confirmed intent, or zero.
+	position fencing.Position
 	// templateCause returns the change log's description of the template revision with this hash.
 	templateCause func(hash string) fencing.ChangeCause
 	// removed are the protected paths that this term has stopped serving.
@@ -68,6 +70,9 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 	output := w.current
 	if output == nil || output.Sequence != record.Sequence {
 		output = record.Output.Prepared.WithSequence(record.Sequence)
+		if !strict && output.OutputID() != w.last.id {
+			output.Replaces = w.position
+		}
 	}
 	// A failed write may have stored another output, so even the current one must be recorded again.
 	newOutput := w.unconfirmed || output != w.current
@@ -99,6 +104,7 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 		return err
 	}
 	w.last = recordedFrom(record)
+	w.position = described.Origin.Position
 	w.removed = removed
 	w.inputs = inputs
 	w.canary = described.Canary
@@ -163,6 +169,7 @@ func (w *intentWriter) syncCanary(ctx context.Context, canary *fencing.Canary) e
 func (w *intentWriter) inherit(intent fencing.Intent, stored *checkpoint.Output, objects render.Snapshot) {
 	w.inputs = intent.Inputs
 	w.canary = intent.Canary
+	w.position = intent.Origin.Position
 	w.last = inheritedFrom(intent, stored, objects)
 }
 

@@ -64,7 +64,7 @@ func (d *pinnedDriver) dropInheritedDelta(ctx context.Context) {
 	// The intent itself protects the parent for as long as it names it.
 	d.deltas.set(d.deployed.ID, checkpoint.OutputID{}, nil)
 	d.deltas.onRecorded(origin.Delta)
-	for {
+	for d.deltas.recorded != "" {
 		select {
 		case <-ctx.Done():
 			return

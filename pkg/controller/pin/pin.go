@@ -112,6 +112,7 @@ func (a *Applier) deploy(ctx, driverCtx context.Context) error {
 	var rollback *fencing.Output
 	if a.inherited.Output() != output.OutputID() {
 		rollback = describeRollback(a.Template, *a.inherited, a.loadReplaced(driverCtx), a.pinned)
+		output.Replaces = a.inherited.Origin.Position
 	}
 
 	// 2. Confirm the pin, because the cached template may be outdated. For example, a predecessor may already have resumed.

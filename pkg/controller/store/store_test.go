@@ -241,6 +241,17 @@ func TestStore_ChangeWritesOnlyItsPieceAndTheIndex(t *testing.T) {
 	})
 }
 
+// Without the key, a signed position would be discarded as forged.
+func TestStore_RetriesUnreadableKeyForSignedOrigin(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		f.server.Hooks(fakeapi.Hooks{Before: func(context.Context, fakeapi.Call) error { return errors.New("unavailable") }})
+		s := New(kubernetes.NewForConfigOrDie(f.server.Config("leader")).CoreV1().Secrets(template.Namespace), template, leadingTerm{})
+		if _, err := s.LoadKey(t.Context(), fencing.Intent{Origin: fencing.Origin{HMAC: "signed"}}); err == nil {
+			t.Error("LoadKey succeeded without the key")
+		}
+	})
+}
+
 // Until the store has a key, the intent is unsigned, and a successor would ignore the stored inputs.
 func TestStore_GetsTheKeySoonAfterBriefOutage(t *testing.T) {
 	run(t, func(t *testing.T, f *fixture) {
