@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"maps"
@@ -20,6 +21,8 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
@@ -139,6 +142,18 @@ func TestExport_RoundTrip(t *testing.T) {
 }
 
 // The verdict for a sealed file holds a seal instead of a checksum.
+func TestExport_OfParentVerifiesWithoutDelta(t *testing.T) {
+	e := clitest.New(t)
+	intent := convert.RetainedLease(e.Retained).Intent.Intent
+	origin := fencing.Origin{Parent: intent.Output(), Delta: strings.Repeat("d", 64), HMAC: "signed"}
+	intent.Record(fencing.Output{PlanID: strings.Repeat("a", 16), Checksum: strings.Repeat("b", 16), Origin: origin, Time: clitest.Created.Time})
+	e.Retained = convert.WithIntent(e.Retained, intent)
+	report := clitest.VerifyPath(t, writeExport(t, exportOf(t, e, e.Newest.Name, true), "checkpoint"))
+	if report.Result() != cli.ResultVerified || !strings.Contains(fmt.Sprint(report.Notices), "the delta of template") {
+		t.Errorf("result %d with %v, want a verified export with a note about the delta", report.Result(), report.Notices)
+	}
+}
+
 func TestExport_IncludesSealedFilesWithSecrets(t *testing.T) {
 	for _, release := range []string{"11-secret-file-0.10.yaml", "19-main-early-commits.json"} {
 		before := clitest.VerifyPath(t, "../../stored/convert/testdata/exports/"+release)
