@@ -19,12 +19,14 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
+	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
 // The preview does not read the Ingress library. For random clusters, it must still report the problems of a render,
 // and refuse exactly the Ingresses whose requests do not reach their Service through HAProxy. The only exception
 // is a reported overlap with a regular expression.
 func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
+	requires.HAProxy(t)
 	verdicts := map[preview.Verdict]int{}
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
