@@ -862,6 +862,7 @@ spec:
 
       log-profile traffic
           on http-after-res format "%ST %ts,{{ if .outlierDetection }}%s{{ end }},%[var(txn.shed)]/%rc %[request_date(ms)] %[date(0,ms)] %[var(txn.route)]"
+          on error format "error %[fc_err_name] %ts"
           on any drop
 
       log-profile access

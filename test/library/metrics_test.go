@@ -18,6 +18,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/traffic"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
 // meteredPod runs workers and the agent's receiver with one directory for their sockets.
@@ -25,6 +26,7 @@ type meteredPod struct {
 	t        *testing.T
 	dir      string
 	registry *prometheus.Registry
+	history  *traffic.History
 }
 
 func newMeteredPod(t *testing.T) *meteredPod {
@@ -40,6 +42,7 @@ func newMeteredPod(t *testing.T) *meteredPod {
 func (p *meteredPod) startAgent() (stop func()) {
 	p.registry = prometheus.NewRegistry()
 	metrics := traffic.NewMetrics(p.registry)
+	p.history = &metrics.History
 	ctx, cancel := context.WithCancel(p.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -143,6 +146,55 @@ func TestIngressLibrary_MetricsNameTheTenant(t *testing.T) {
 			if _, seconds := pod.gather(); seconds["slow,shop,web"] < 0.9 || seconds["posts,blog,web"] > took.Seconds() {
 				t.Errorf("latencies = %v, want 1s for the timeout, and at most %s for the request on an idle connection", seconds, took)
 			}
+		})
+	}
+}
+
+func TestIngressLibrary_LinesTellForwardedFromRefused(t *testing.T) {
+	for _, accessLog := range []string{"true", "false"} {
+		t.Run("accessLog="+accessLog, func(t *testing.T) {
+			t.Parallel()
+			pod := newMeteredPod(t)
+			objects := startApp(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }) +
+				annotatedYAML("/listed", "allowlist-source-range: 192.0.2.0/24") + annotatedYAML("/moved", "permanent-redirect: 'https://example.org'") +
+				ingressYAML(1, "blog", "posts", "blog.example", rootToWeb+"}")
+			certificate, key := rendertest.KeyPair(t, "shop.example")
+			if err := os.WriteFile(pod.dir+"/pem", append(certificate, key...), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			pod.startAgent()
+			p := pod.startWorker(renderEdited(t, replaceSetting(`"accessLog":true`, `"accessLog":`+accessLog), objects),
+				"frontend web\n", fmt.Sprintf("frontend web\n    bind unix@%[1]s/tls ssl crt %[1]s/pem\n", pod.dir))
+
+			const shop = " HTTP/1.1\r\nHost: shop.example\r\n"
+			var want traffic.Counts
+			for _, tc := range []struct {
+				name, socket, request string
+				forwarded, refused    int
+			}{
+				{name: "no PROXY header", socket: pod.dir + "/handover.sock", request: "GET /" + shop},
+				{name: "the application's 403", socket: p.web, request: "GET /" + shop, forwarded: 1},
+				{name: "allow list", socket: p.web, request: "GET /listed" + shop, refused: 1},
+				{name: "redirect", socket: p.web, request: "GET /moved" + shop, refused: 1},
+				{name: "unknown host", socket: p.web, request: "GET / HTTP/1.1\r\nHost: unknown\r\n", refused: 1},
+				{name: "malformed request", socket: p.web, request: "\x01\r\n", refused: 1},
+				{name: "failed handshake", socket: pod.dir + "/tls", request: "GET /" + shop, refused: 1},
+				{name: "no pods", socket: p.web, request: "GET / HTTP/1.1\r\nHost: blog.example\r\n", forwarded: 1},
+			} {
+				_ = dial(t, tc.socket).Close() // a load balancer's health check counts as nothing
+				connection := dial(t, tc.socket)
+				_, _ = io.WriteString(connection, tc.request+"Connection: close\r\n\r\n")
+				_, _ = io.Copy(io.Discard, connection)
+				_ = connection.Close()
+				want.Forwarded += tc.forwarded
+				want.Refused += tc.refused
+				for deadline := time.Now().Add(20 * time.Second); pod.history.Total() != want; time.Sleep(20 * time.Millisecond) {
+					if time.Now().After(deadline) {
+						t.Fatalf("%s: total = %+v, want %+v", tc.name, pod.history.Total(), want)
+					}
+				}
+			}
+			pod.awaitCounts(map[string]int{"shop,shop,web,4xx": 1, "listed,shop,web,4xx": 1, "moved,shop,,3xx": 1, ",,,4xx": 1, "posts,blog,web,5xx": 1})
 		})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"regexp"
+	"time"
 )
 
 // StageProbe in a Result means that a probe of a canary failed after HAProxy loaded the output, or
@@ -11,12 +12,39 @@ import (
 // because HAProxy stopped, the stage is StageUnresolved.
 const StageProbe = "probe"
 
+// StageTraffic in a Result means that HAProxy refused most of its usual traffic while it ran the output of a canary.
+const StageTraffic = "traffic"
+
+// ObservationTime is how long a canary observes traffic that shows no harm.
+const ObservationTime = 10 * time.Second
+
 // Canary makes an apply conditional. The agent runs the probes before and after it loads the output, and commits the
 // apply only if every probe that passed before also passes afterwards. Otherwise, and if the agent restarts before the
 // commit, it restores the previous file set with a reload. A canary is never deferred: it reloads immediately,
 // whatever the manifest's mode and operations are, or fails with StageBusy before any of its files is loaded.
 type Canary struct {
 	Probes []Probe `json:"probes"`
+	// Observe makes the commit also depend on the pod's real traffic, for up to ObservationTime after the probes. If the
+	// request is canceled meanwhile, the agent restores the previous set. Agents that do not report State.Busy reject it.
+	Observe bool `json:"observe,omitempty"`
+	// Earlier is the usual traffic in an earlier trial of the same template. A pod that is not busy compares with it.
+	Earlier UsualTraffic `json:"earlier,omitzero"`
+}
+
+// UsualTraffic describes the requests that a pod forwarded to applications before a trial.
+type UsualTraffic struct {
+	// Share is their part, from 0 to 1, of the requests that HAProxy forwarded or refused.
+	Share float64 `json:"share"`
+	// Rate is their number per second.
+	Rate float64 `json:"rate"`
+}
+
+// Observation describes the traffic during a canary.
+type Observation struct {
+	Usual UsualTraffic `json:"usual"`
+	// Requests counts those that HAProxy forwarded or refused. Share is the forwarded part, or 1 without requests.
+	Requests int     `json:"requests"`
+	Share    float64 `json:"share"`
 }
 
 // Protocol is the kind of request that a probe sends.

@@ -136,6 +136,8 @@ type State struct {
 
 	// Endpoints is nil if the agent does not accept endpoint streams.
 	Endpoints *endpoints.Status `json:"endpoints,omitempty"`
+	// Busy is true if the pod has enough traffic for Canary.Observe. It is nil if the agent cannot observe traffic.
+	Busy *bool `json:"busy,omitempty"`
 
 	// Verified is true if the request had verify=1.
 	Verified           bool    `json:"verified"`
@@ -231,6 +233,8 @@ type Result struct {
 	ReloadPendingAt *time.Time `json:"reload_pending_at,omitempty"`
 	// FailedProbe is the name of the probe that failed. It is set only for StageProbe.
 	FailedProbe string `json:"failed_probe,omitempty"`
+	// Observation is set if a canary has observed traffic until it had a verdict.
+	Observation *Observation `json:"observation,omitempty"`
 	// InvariantViolation is the pod's invariant violation after the apply, if any. It means that
 	// the worker loaded the plan but does not match its files. Such a result does not prove that
 	// the output runs, and retrying the apply does not fix it.

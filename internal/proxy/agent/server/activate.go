@@ -37,7 +37,7 @@ type activation struct {
 // that an apply never stops halfway.
 //
 //  1. switchToSet records the set in the journal as pending, and points the "current" symlink to it.
-//  2. load reloads HAProxy, and probeCanary runs the probes, if any.
+//  2. load reloads HAProxy, and testCanary runs the probes and the observation, if any.
 //  3. commit accepts the set, or switchBack points the symlink to the previous one.
 //  4. finishApply writes the result to the journal. After a crash between steps 1 and 4, resolvePending takes over.
 //
@@ -54,7 +54,7 @@ func (a *agent) activate(ctx context.Context, act *activation) (*api.Result, err
 	var result *api.Result
 	if outcome.Result != api.OutcomeReload {
 		result = a.rejectReload(ctx, act.staged, outcome)
-	} else if failure := a.probeCanary(ctx, act.canary, outcome); failure != nil {
+	} else if failure := a.testCanary(ctx, act.canary, outcome); failure != nil {
 		result = a.restoreAfterCanary(ctx, act.staged, failure)
 	} else {
 		a.commit(act.staged, &act.pending)
@@ -63,6 +63,9 @@ func (a *agent) activate(ctx context.Context, act *activation) (*api.Result, err
 		result = a.recordResult(act.staged.PlanID, api.OutcomeReload)
 	}
 	result.OpResults = act.ops
+	if act.canary != nil {
+		result.Observation = act.canary.seen
+	}
 	a.metrics.applies.WithLabelValues(string(result.Mode)).Inc()
 	a.finishApply(ctx, result)
 	if result.OK {

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/streamed"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/traffic"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
@@ -42,6 +43,7 @@ type agent struct {
 	slots   *filestore.SlotPool
 	haproxy *haproxy.Client
 	metrics *metrics
+	traffic *traffic.Metrics
 	// endpoints changes the streamed servers on its own goroutine, without the lock.
 	endpoints *streamed.Updater
 	// probeTimeout limits one attempt of a canary's probe. The canary's other timeouts are derived from it.
@@ -102,7 +104,7 @@ func newAgent(config Config, l filestore.Layout, d *filestore.Disk) *agent {
 		config: config, layout: l, disk: d, slots: filestore.NewSlotPool(d, l),
 		haproxy: &haproxy.Client{MasterSocket: l.MasterSocket(), WorkerSocket: l.WorkerSocket(), ReloadTimeout: haproxy.ReloadTimeout},
 		metrics: newMetrics(config.Registry), probeTimeout: probeTimeout, maxDraining: maxDraining, routingWait: runtimeapi.DefaultRoutingWait,
-		lock: semaphore.NewWeighted(1), wake: wakeup.New(),
+		lock: semaphore.NewWeighted(1), wake: wakeup.New(), traffic: traffic.NewMetrics(config.Registry),
 		outputs: map[string]*streamed.Output{}, filled: map[string]filledConfig{},
 	}
 	a.endpoints = streamed.New(streamed.Config{

@@ -41,6 +41,8 @@ type upload struct {
 	// local is the address on which the request arrived. Probes are sent to its IP, because that IP always belongs to
 	// this pod and, unlike the loopback address, is the one that clients connect to.
 	local netip.AddrPort
+	// shutdown is closed when the agent begins to stop.
+	shutdown <-chan struct{}
 }
 
 // newSet describes the set that the upload is staged as.

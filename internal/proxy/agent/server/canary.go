@@ -22,23 +22,28 @@ func errCanaryNotStarted(reason string) error {
 	return &requestError{http.StatusServiceUnavailable, api.StageBusy, errors.New("cannot start the canary: " + reason)}
 }
 
-// canary holds the probes that must pass before a canary apply is committed.
+// canary holds the tests that must pass before a canary apply is committed.
 type canary struct {
 	client probeClient
 	// probes are the required probes, and those that passed before the output was loaded.
 	probes []api.Probe
 	// handoverTimeout limits the wait for the previous worker to close its listeners.
 	handoverTimeout time.Duration
+	// observation is nil if only the probes decide. seen is its result.
+	observation *observation
+	seen        *api.Observation
 }
 
-// canaryFailure says why a canary is not committed. probe is empty if the probes were
-// inconclusive.
+// canaryFailure says why a canary is not committed. probe is empty unless a probe has failed.
 type canaryFailure struct {
 	probe string
 	err   error
 }
 
 func (f *canaryFailure) detail() *api.ErrorDetail {
+	if errors.Is(f.err, errLocksOut) {
+		return &api.ErrorDetail{Stage: api.StageTraffic, Message: f.err.Error()}
+	}
 	if f.probe == "" {
 		return &api.ErrorDetail{Stage: api.StageUnresolved, Message: sanitizeMessage(fmt.Sprintf("could not probe the output: %v", f.err))}
 	}
@@ -97,7 +102,13 @@ func (a *agent) applyCanary(ctx context.Context, up *upload, p pendingApply) (*a
 		return nil, err
 	}
 	p.Canary = true
-	return a.activate(ctx, &activation{staged: staged, pending: p, canary: c})
+	before := a.traffic.History.LastMinute()
+	c.observation = newObservation(ctx, up, before)
+	result, err := a.activate(ctx, &activation{staged: staged, pending: p, canary: c})
+	if err == nil && !result.OK {
+		a.traffic.History.Rewind(before)
+	}
+	return result, err
 }
 
 // isOwnPort reports whether one of the agent's listeners uses the port.
@@ -146,9 +157,9 @@ func (a *agent) probeBaseline(ctx context.Context, p probeClient, probes []api.P
 	return c, nil
 }
 
-// probeCanary probes the worker that a successful reload started. It returns nil if the output may
+// testCanary probes the worker that a successful reload started, and then observes its traffic. It returns nil if the output may
 // be committed, which is always the case for an apply without a canary.
-func (a *agent) probeCanary(ctx context.Context, c *canary, loaded haproxy.ReloadResult) *canaryFailure {
+func (a *agent) testCanary(ctx context.Context, c *canary, loaded haproxy.ReloadResult) *canaryFailure {
 	if c == nil {
 		return nil
 	}
@@ -167,6 +178,12 @@ func (a *agent) probeCanary(ctx context.Context, c *canary, loaded haproxy.Reloa
 		return &canaryFailure{probe: c.probes[failed].Name, err: errs[failed]}
 	case err != nil || seen.WorkerID() != loaded.After.WorkerID():
 		return &canaryFailure{err: errors.New("the new worker stopped while it was probed")}
+	case c.observation == nil:
+		return nil
+	}
+	c.seen, err = a.observeTraffic(ctx, c.observation, loaded.After)
+	if err != nil {
+		return &canaryFailure{err: err}
 	}
 	return nil
 }

@@ -108,6 +108,7 @@ func (s *Server) state(_ http.ResponseWriter, r *http.Request) (any, error) {
 	state := published.state
 	state.Files = published.accepted.FileStates()
 	state.Endpoints = new(s.agent.endpoints.Status())
+	state.Busy = new(s.agent.traffic.History.LastMinute().IsBusy())
 	state.Verified = verify
 	if !withPlan {
 		state.AppliedPlan = nil
@@ -157,7 +158,7 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	up := &upload{template: requestTemplate(r), term: r.Header.Get(api.HeaderTerm)}
+	up := &upload{template: requestTemplate(r), term: r.Header.Get(api.HeaderTerm), shutdown: s.stopping}
 	if local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr); ok {
 		up.local = netip.AddrPortFrom(local.AddrPort().Addr().Unmap(), local.AddrPort().Port())
 	}

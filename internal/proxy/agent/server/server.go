@@ -27,7 +27,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/memoryguard"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/mtls"
-	"github.com/holdfast-project/holdfast/internal/proxy/agent/traffic"
 	"github.com/holdfast-project/holdfast/internal/util/probes"
 )
 
@@ -120,7 +119,6 @@ const (
 type Server struct {
 	agent         *agent
 	certs         *mtls.Files
-	traffic       *traffic.Metrics
 	memory        *memoryguard.Guard
 	uploads       *semaphore.Weighted
 	uploadTimeout time.Duration
@@ -146,7 +144,7 @@ func New(config Config) (*Server, error) {
 	a := newAgent(config, l, &filestore.Disk{})
 	registerOverloadGauges(config.Registry, a.haproxy, a.endpoints)
 	return &Server{
-		agent: a, certs: certs, traffic: traffic.NewMetrics(config.Registry),
+		agent: a, certs: certs,
 		memory:  memoryguard.New(a.haproxy, config.HAProxyMemoryLimit, config.Registry),
 		uploads: semaphore.NewWeighted(filestore.MaxUploads), uploadTimeout: uploadTimeout,
 	}, nil
@@ -194,10 +192,10 @@ func (s *Server) Run(ctx context.Context) error {
 		s.memory.Run(ctx)
 		return nil
 	})
-	s.traffic.OnOutcomes = s.agent.endpoints.NoteOutcomes
-	group.Go(func() error { return s.traffic.Receive(ctx, s.agent.layout.Run()) })
+	s.agent.traffic.OnOutcomes = s.agent.endpoints.NoteOutcomes
+	group.Go(func() error { return s.agent.traffic.Receive(ctx, s.agent.layout.Run()) })
 	group.Go(func() error {
-		s.traffic.PruneDeleted(ctx, os.DirFS(s.agent.layout.Current()))
+		s.agent.traffic.PruneDeleted(ctx, os.DirFS(s.agent.layout.Current()))
 		return nil
 	})
 	group.Go(func() error {

@@ -43,6 +43,7 @@ type response struct {
 	// shed means that HAProxy refused the request because its backend held too many others.
 	shed    bool
 	outcome Outcome
+	counts  Counts
 }
 
 // Outcome says how a backend's server handled one request. Its strings point into a batch of lines, so clone them to keep them.
@@ -89,9 +90,12 @@ func parseResponse(line string) (r response, ok bool) {
 	}
 	route := rows.ReadRoute(line)
 	details, retries, _ := strings.Cut(fields[1], "/")
-	_, details, _ = strings.Cut(details, ",")
+	state, details, _ := strings.Cut(details, ",")
 	server, mark, _ := strings.Cut(details, ",")
 	r.shed = mark == "shed"
+	if !r.shed {
+		r.counts = countResponse(status, state)
+	}
 	r.outcome = Outcome{
 		Backend: route.Backend, Began: time.UnixMilli(began),
 		Failed:  r.class == classAborted || r.class == classServerError,
@@ -103,6 +107,35 @@ func parseResponse(line string) (r response, ok bool) {
 	r.owner = ownerOf(route)
 	r.latency = max(time.Duration(now-began)*time.Millisecond, 0) // The clock can be set back.
 	return r, true
+}
+
+// countResponse classifies a response by its termination state. The first letter says who ended the request: P or L
+// for HAProxy's rules. The second is R, or T for a tarpit, if that happened before a server was chosen.
+func countResponse(status int, state string) Counts {
+	if !strings.HasSuffix(state, "R") && !strings.HasSuffix(state, "T") {
+		return Counts{Forwarded: 1}
+	}
+	byRule := state[0] == 'P' || state[0] == 'L'
+	if byRule && status >= http.StatusMultipleChoices {
+		return Counts{Refused: 1}
+	}
+	return Counts{}
+}
+
+// countError classifies the line "error NAME STATE" of a connection that failed before any rule saw a request. NAME is
+// HAProxy's fc_err_name. Clients that leave or time out count as nothing, as do errors of the PROXY protocol and all other lines.
+//
+//	error SSL_HANDSHAKE PR
+//	error - PR
+func countError(line string) Counts {
+	rest, isError := strings.CutPrefix(line, levelInfo+"error ")
+	name, state, _ := strings.Cut(rest, " ")
+	failedHandshake := name == "SSL_HANDSHAKE" || name == "SSL_CA_FAIL" || name == "SSL_CRT_FAIL"
+	failedParsing := name == "-" && state == "PR"
+	if isError && (failedHandshake || failedParsing) {
+		return Counts{Refused: 1}
+	}
+	return Counts{}
 }
 
 // parseDropped returns the number in the message with which HAProxy reports that its ring was

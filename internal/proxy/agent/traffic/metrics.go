@@ -25,6 +25,8 @@ const other = "_other"
 type Metrics struct {
 	// OnOutcomes, if set before Receive, gets the outcomes of each batch of lines. It may keep the slice, and must not block.
 	OnOutcomes func([]Outcome)
+	// History counts the requests of the current worker. Those of old workers say nothing about its configuration.
+	History History
 
 	requests *prometheus.CounterVec
 	shed     *prometheus.CounterVec
@@ -72,8 +74,8 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	}
 }
 
-// record counts a batch of lines.
-func (m *Metrics) record(lines string) {
+// record adds a batch of lines to the metrics, and returns its counts.
+func (m *Metrics) record(lines string) (counts Counts) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var outcomes []Outcome
@@ -82,9 +84,11 @@ func (m *Metrics) record(lines string) {
 		r, ok := parseResponse(line)
 		if !ok {
 			m.dropped.Add(float64(parseDropped(line)))
+			counts.add(countError(line))
 			continue
 		}
 		m.observe(r)
+		counts.add(r.counts)
 		if r.outcome.Server != "" || r.outcome.Retried {
 			outcomes = append(outcomes, r.outcome)
 		}
@@ -92,6 +96,7 @@ func (m *Metrics) record(lines string) {
 	if len(outcomes) > 0 && m.OnOutcomes != nil {
 		m.OnOutcomes(outcomes)
 	}
+	return counts
 }
 
 func (m *Metrics) observe(r response) {

@@ -133,7 +133,8 @@ func (m *Metrics) readBatches(stream io.Reader) error {
 		n, err := stream.Read(buffer[incomplete:])
 		batch := buffer[:incomplete+n]
 		end := bytes.LastIndexByte(batch, '\n') + 1
-		m.record(string(batch[:end]))
+		counts := m.record(string(batch[:end]))
+		m.History.Add(counts)
 		incomplete = copy(buffer, batch[end:])
 		switch {
 		case errors.Is(err, io.EOF):
