@@ -54,6 +54,8 @@ ingress:
   earlierCheckpoints: null
   # How long to keep an earlier checkpoint, with its private keys, after it was replaced. Null means `24h`.
   earlierCheckpointsMaxAge: null
+  # Deploy changed settings even if the canary proxy then refuses most of its traffic. Set it only for an intended restriction.
+  ignoreTraffic: false
   # Settings that are merged into the template's `extraContext`, such as `trustedProxies`,
   # `ingress.defaults`, `ingress.errorPages` or `ingress.defaultCertificate`. See `files/ingress.yaml`. Unknown settings are
   # errors, so put values for your own snippets under `custom`.

@@ -282,7 +282,7 @@ func schema_pkg_apis_retained_v1alpha1_Canary(ref common.ReferenceCallback) comm
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "reason says why the revision was rejected: ProbeFailed, LoadFailed or NoResult.",
+							Description: "reason says why the revision was rejected: ProbeFailed, TrafficRefused, LoadFailed or NoResult.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -1305,6 +1305,13 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 						SchemaProps: spec.SchemaProps{
 							Description: "canary is the running or rejected canary of the newest template revision. Its output is not the intent.",
 							Ref:         ref(v1alpha1.Canary{}.OpenAPIModelName()),
+						},
+					},
+					"ignoreTraffic": {
+						SchemaProps: spec.SchemaProps{
+							Description: "ignoreTraffic is the template's spec.rollout.ignoreTraffic. While it is true, a canary does not notice a template that locks visitors out.",
+							Type:        []string{"boolean"},
+							Format:      "",
 						},
 					},
 					"rejectedCanaries": {

@@ -194,12 +194,17 @@ func (in *installation) failRequests(err error, matches func(fakeapi.Call) bool)
 // addPod adds a proxy pod that runs the bootstrap configuration.
 func (in *installation) addPod() *proxyPod {
 	in.t.Helper()
+	return in.addPodWithImage("haproxy")
+}
+
+func (in *installation) addPodWithImage(image string) *proxyPod {
+	in.t.Helper()
 	in.pods++
 	name := fmt.Sprintf("p%d", in.pods)
 	ip := fmt.Sprintf("10.244.0.%d", in.pods)
 	pod, err := in.core.CoreV1().Pods(namespace).Create(in.t.Context(), &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: namespace, Labels: map[string]string{"app": "proxy"}},
-		Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "haproxy", Image: "haproxy"}}},
+		Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "haproxy", Image: image}}},
 	}, metav1.CreateOptions{})
 	in.must(err)
 	p := newProxyPod(name, string(pod.UID))

@@ -57,6 +57,13 @@ func TestChart_AcceptsAllLibrarySettings(t *testing.T) {
 	}
 }
 
+func TestChart_SetsIgnoreTraffic(t *testing.T) {
+	spec := render(t, "ingress: {ignoreTraffic: true}")[template]["spec"].(map[string]any)
+	if rollout := spec["rollout"].(map[string]any); rollout["ignoreTraffic"] != true || rollout["probes"] == nil {
+		t.Errorf("rollout = %v, want ignoreTraffic and the probes", rollout)
+	}
+}
+
 func TestChart_SetsRetention(t *testing.T) {
 	spec := render(t, "ingress: {earlierCheckpoints: 0, earlierCheckpointsMaxAge: 1h}")[template]["spec"].(map[string]any)
 	got, err := yaml.Marshal(spec["controller"].(map[string]any)["configPublishing"])

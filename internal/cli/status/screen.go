@@ -196,6 +196,9 @@ func (s *screen) addCanary() {
 	if c := status.Canary; c != nil && c.Generation == s.intent.Generation && !s.hasShown(c.Message) {
 		s.add("canary", "%s: %s", c.State, c.Message)
 	}
+	if status.IgnoreTraffic {
+		s.add("canary", "spec.rollout.ignoreTraffic is set, so a template that locks visitors out would reach all proxies.")
+	}
 	if safeArgument.MatchString(status.Override) {
 		s.add("override", "The refused change can be forced onto all proxies, at the risk of an outage.")
 		s.suggest(overrideCommand(s.intent))

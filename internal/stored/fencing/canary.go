@@ -2,6 +2,7 @@ package fencing
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 )
@@ -17,6 +18,8 @@ const (
 	CanaryProbeFailed CanaryReason = "ProbeFailed"
 	// CanaryLoadFailed means that HAProxy in the pod did not load the output.
 	CanaryLoadFailed CanaryReason = "LoadFailed"
+	// CanaryTrafficRefused means that, in two trials, HAProxy refused more than half of the traffic that it forwarded before.
+	CanaryTrafficRefused CanaryReason = "TrafficRefused"
 	// CanaryNoResult means that several canaries in a row had no result, for example because the
 	// agent restarted.
 	CanaryNoResult CanaryReason = "NoResult"
@@ -29,9 +32,9 @@ type CanaryOutcome string
 const (
 	// CanaryPassed means that the pod proved that it runs the output and that the probes passed.
 	CanaryPassed CanaryOutcome = "passed"
-	// CanaryRejected means that HAProxy did not load the output, or that a probe failed.
+	// CanaryRejected means that HAProxy did not load the output, that a probe failed, or that traffic was refused again.
 	CanaryRejected CanaryOutcome = "rejected"
-	// CanaryUndecided means that the apply may have begun, but has no result.
+	// CanaryUndecided means that the apply may have begun, but has no result, or that traffic was refused in a first trial.
 	CanaryUndecided CanaryOutcome = "undecided"
 	// CanaryNotStarted means that the apply provably never began, so another pod may be tried.
 	CanaryNotStarted CanaryOutcome = "not_started"
@@ -43,12 +46,30 @@ type CanaryResult struct {
 	// Reason and Probe are set for CanaryRejected. See Canary.
 	Reason CanaryReason
 	Probe  string
+	// Lockout is set if the pod has refused its traffic. Reason is then set for CanaryUndecided too.
+	Lockout Lockout
 	// Detail is a redacted message for operators. It is not stored in the intent.
 	Detail string
 	// Version is the pod's HAProxy version. PodDeleted means that the pod is terminating or gone.
 	Version    string
 	PodDeleted bool
 }
+
+// Lockout describes a trial in which a pod refused most of its usual traffic.
+type Lockout struct {
+	PodUID string `json:"podUID"`
+	// UsualShare and Share are the forwarded parts of the requests before and during the trial, from 0 to 1.
+	UsualShare float64 `json:"usualShare"`
+	Share      float64 `json:"share"`
+	// UsualRate is the number of forwarded requests per second before the trial.
+	UsualRate float64 `json:"usualRate"`
+}
+
+// IsZero reports whether no trial has failed.
+func (l Lockout) IsZero() bool { return l == Lockout{} }
+
+// percent converts a share. It limits the result, because the views show Leases that they cannot authenticate.
+func percent(share float64) int { return int(math.Round(100 * min(max(share, 0), 1))) }
 
 // Canary records the test of an output on one pod. It authorizes an apply of that
 // plan to that pod only. It contains names and reason codes, but never quotes an input.
@@ -75,6 +96,10 @@ type Canary struct {
 	OfObjects bool `json:"search,omitempty"`
 	// Displaced is the template's canary that a canary of objects has replaced, so that a rejection stays in force.
 	Displaced *Canary `json:"displaced,omitempty"`
+
+	// Observed means that the pod watches its traffic. Lockout is the revision's last trial that failed by that.
+	Observed bool    `json:"observed,omitempty"`
+	Lockout  Lockout `json:"lockout,omitzero"`
 }
 
 // OfTemplate returns the last canary of a template revision, or nil. c may be nil.
@@ -107,13 +132,27 @@ func (c *Canary) Describe() string {
 	cause := "its result is unknown after several attempts, so the template may be stopping the pods"
 	switch c.Reason {
 	case "":
-		return fmt.Sprintf("Generation %d is being tested on pod %s", c.Generation, c.PodName)
+		return c.describeRunning()
+	case CanaryTrafficRefused:
+		cause = fmt.Sprintf("HAProxy forwarded %d%% of the requests instead of %d%%, and refused the others, so the change is not in force",
+			percent(c.Lockout.Share), percent(c.Lockout.UsualShare))
 	case CanaryProbeFailed:
 		cause = fmt.Sprintf("probe %q failed", c.Probe)
 	case CanaryLoadFailed:
 		cause = "HAProxy did not load it"
 	}
 	return fmt.Sprintf("Generation %d was rejected by its canary on pod %s: %s", c.Generation, c.PodName, cause)
+}
+
+func (c *Canary) describeRunning() string {
+	text := fmt.Sprintf("Generation %d is being tested on pod %s", c.Generation, c.PodName)
+	if c.Observed {
+		text += ", which observes its traffic"
+	}
+	if !c.Lockout.IsZero() {
+		text += "; most requests were refused in the first trial"
+	}
+	return text
 }
 
 // SetCanary replaces the canary, or removes it if canary is nil. A rejection is also added to

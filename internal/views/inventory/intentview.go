@@ -56,7 +56,8 @@ func (in *intentInput) view() *views.DeploymentIntent {
 			Labels:            in.Template.Labels,
 		},
 		Status: views.DeploymentIntentStatus{
-			Template: views.TemplateReference{Name: in.Template.Name, UID: types.UID(in.Template.UID)},
+			Template:      views.TemplateReference{Name: in.Template.Name, UID: types.UID(in.Template.UID)},
+			IgnoreTraffic: in.Template.IgnoreTraffic,
 		},
 	}
 	in.describe(&v.Status)

@@ -227,6 +227,7 @@ func readTemplate(o *unstructured.Unstructured) *Template {
 	selector, _, _ := unstructured.NestedStringMap(o.Object, "spec", "podSelector", "matchLabels")
 	intervalText, _, _ := unstructured.NestedString(o.Object, "spec", "dataplane", "configPublishInterval")
 	interval, _ := time.ParseDuration(intervalText)
+	ignoreTraffic, _, _ := unstructured.NestedBool(o.Object, "spec", "rollout", "ignoreTraffic")
 	override, _, _ := unstructured.NestedString(o.Object, "status", "override")
 	if strings.Trim(override, "0123456789abcdef,-") != "" {
 		override = "" // a backup has not passed the CRD's validation, and the value is printed in a shell command
@@ -236,7 +237,7 @@ func readTemplate(o *unstructured.Unstructured) *Template {
 		Created: o.GetCreationTimestamp().Time, Labels: ViewLabels(o.GetLabels()),
 		Standalone: err == nil && stated && !enabled, ElectionName: leaseName,
 		Generation: o.GetGeneration(), PodSelector: selector, PublishInterval: interval, Override: override, Conditions: StoredConditions(o),
-		Pin: readPin(o), Strict: IsStrict(o),
+		Pin: readPin(o), Strict: IsStrict(o), IgnoreTraffic: ignoreTraffic,
 	}
 }
 
@@ -299,6 +300,8 @@ type Template struct {
 	PublishInterval time.Duration
 	// Strict is spec.recovery.strict.
 	Strict bool
+	// IgnoreTraffic is spec.rollout.ignoreTraffic.
+	IgnoreTraffic bool
 	// Pin is the pin annotation, or empty in strict mode.
 	Pin string
 	// Override and Conditions are from the template's status.

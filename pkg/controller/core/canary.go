@@ -65,6 +65,7 @@ func (m *Machine) newCanaryRecord(ev *evaluation, testsTemplate bool) fencing.Ca
 	case last != nil:
 		record.WithoutProbes = last.WithoutProbes
 		record.Attempts = last.Attempts
+		record.Lockout = last.Lockout
 	}
 	return record
 }
@@ -87,8 +88,9 @@ func (m *Machine) onCanaryStarted(e CanaryStarted) {
 //  2. If it did not start or its pod was deleted, the batch is postponed.
 //  3. If the pod cannot load the output, and runs the HAProxy branch that checked it, the batch fails.
 //  4. Any other load failure postpones the batch. So does any other result of a canary that tests only objects.
-//  5. An undecided canary is repeated, up to maxUndecidedCanaries attempts in all.
-//  6. Otherwise, the template is rejected.
+//  5. The first trial in which the pod refuses its traffic is repeated, after the changes that have waited for it.
+//  6. Any other undecided canary is repeated, up to maxUndecidedCanaries attempts in all.
+//  7. Otherwise, the template is rejected.
 func (m *Machine) onCanaryEnded(result fencing.CanaryResult) {
 	ev := m.evaluation
 	if !ev.isCanaryRunning() {
@@ -105,6 +107,10 @@ func (m *Machine) onCanaryEnded(result fencing.CanaryResult) {
 		m.fail(ev, loadFailure(m.canary.PodName, result.Detail))
 	case result.Reason == fencing.CanaryLoadFailed, m.canary.OfObjects:
 		m.postpone(ev, noResult)
+	case result.Outcome == fencing.CanaryUndecided && result.Reason == fencing.CanaryTrafficRefused:
+		m.canary = new(*m.canary) // other goroutines may still read the old one
+		m.canary.Lockout = result.Lockout
+		m.postpone(ev, m.canary.Describe())
 	case result.Outcome == fencing.CanaryUndecided:
 		m.repeatOrRejectCanary(ev, result, noResult)
 	default:
@@ -133,6 +139,7 @@ func (m *Machine) rejectCanary(result fencing.CanaryResult) {
 	record := *m.canary.OfTemplate()
 	record.Reason = result.Reason
 	record.Probe = result.Probe
+	record.Lockout = result.Lockout
 	if !record.WithoutProbes {
 		policy := m.latest.Policy
 		record.Refusal = policy.overrideFor(policy.refusalID(m.base.Override, "canary "+record.Template+" "+string(record.Reason)+" "+record.Probe))

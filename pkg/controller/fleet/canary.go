@@ -37,9 +37,13 @@ type Canary struct {
 	// canary has 7, the pod returns to the deployed output with 8, and the next output has at least 9.
 	Output *Prepared
 	Probes []api.Probe
+	// Unobserved says why the pod must not observe its traffic. If it is empty, a busy pod does.
+	Unobserved string
+	// Earlier is the template's failed trial, or zero.
+	Earlier fencing.Lockout
 }
 
-// canaryRun is a Canary that has been handed to its pod's worker. Fleet.mu guards result.
+// canaryRun is a Canary that has been handed to its pod's worker. Fleet.mu guards observed, interrupt and result.
 type canaryRun struct {
 	Canary
 	// afterReceipt means that the leader's loop already knew of a receipt in this term when it started the canary. See isOvertaken.
@@ -48,6 +52,9 @@ type canaryRun struct {
 	afterSchedule bool
 	// reverted means that the pod has rejected the output and is intact. Only the pod's worker accesses it.
 	reverted bool
+	// observed is closed when an apply that observes traffic has ended, and interrupt ends it. Both are nil without one.
+	observed  <-chan struct{}
+	interrupt context.CancelFunc
 	// result is nil until the canary has ended.
 	result *fencing.CanaryResult
 }
@@ -59,13 +66,13 @@ type canaryRun struct {
 // If the term has deployed an output, only pods that have responded to it qualify. A bootstrap pod,
 // or the canary pod of an earlier term, therefore runs that output before it is probed.
 func (f *Fleet) ChooseCanaryPod(ctx context.Context) (Pod, error) {
-	pods, deployed := f.rankCanaryPods()
-	for _, pod := range pods {
+	ranked, deployed := f.rankCanaryPods()
+	for _, c := range ranked {
 		if deployed {
-			return pod, nil
+			return c.pod, nil
 		}
-		if state, err := f.stateForCanary(ctx, pod); err == nil && state.Phase != api.PhaseBootstrap {
-			return pod, nil
+		if state, err := f.stateForCanary(ctx, c.pod); err == nil && state.Phase != api.PhaseBootstrap {
+			return c.pod, nil
 		}
 	}
 	return Pod{}, errNoCanaryPod
@@ -89,13 +96,12 @@ func (f *Fleet) ServesNothing(ctx context.Context) bool {
 
 // rankCanaryPods returns the pods to consider, best first. deployed reports whether the term has deployed an output.
 // If it has, the pods that have responded to it qualify. Otherwise the Ready pods do. Terminating pods never qualify.
-func (f *Fleet) rankCanaryPods() (pods []Pod, deployed bool) {
+func (f *Fleet) rankCanaryPods() (ranked []rankedPod, deployed bool) {
 	// Discovery is used instead of the members, which a new term may not have created yet.
-	pods, _ = f.deps.Pods()
+	pods, _ := f.deps.Pods()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	deployed = f.deployed != nil
-	var ranked []rankedPod
 	awaitsReadyPod := false
 	for _, pod := range pods {
 		if pod.Terminating {
@@ -115,15 +121,9 @@ func (f *Fleet) rankCanaryPods() (pods []Pod, deployed bool) {
 		}
 	}
 	slices.SortStableFunc(ranked, rankedPod.compare)
-	pods = nil
-	for _, c := range ranked {
-		// Skip pods that are not Ready while a Ready pod has yet to respond to the deployed output. On a pod that is
-		// not Ready, most probes already fail before the canary and are ignored, so the canary would prove little.
-		if !c.pod.Status.NotReady || !awaitsReadyPod {
-			pods = append(pods, c.pod)
-		}
-	}
-	return pods, deployed
+	// Skip pods that are not Ready while a Ready pod has yet to respond to the deployed output. On a pod that is
+	// not Ready, most probes already fail before the canary and are ignored, so the canary would prove little.
+	return slices.DeleteFunc(ranked, func(c rankedPod) bool { return c.pod.Status.NotReady && awaitsReadyPod }), deployed
 }
 
 type rankedPod struct {
@@ -187,7 +187,7 @@ func (f *Fleet) CanaryResult() (result fencing.CanaryResult, ok bool) {
 }
 
 // EndCanary returns the canary pod, if there is one, to the deployed output. An apply that has
-// begun is completed first.
+// begun is completed first, but its observation of traffic is interrupted.
 func (f *Fleet) EndCanary() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -198,6 +198,9 @@ func (f *Fleet) EndCanary() {
 func (f *Fleet) endCanary() {
 	if f.canary == nil {
 		return
+	}
+	if f.canary.interrupt != nil {
+		f.canary.interrupt()
 	}
 	if m := f.members[f.canary.Pod.UID]; m != nil {
 		m.pendingCanary = nil
@@ -275,7 +278,12 @@ func (f *Fleet) runCanary(ctx context.Context, w *podWorker, pod Pod, run *canar
 	result.PodDeleted = ctx.Err() != nil || w.member.pod.Terminating
 	// A canary of the deployed output is a control experiment. If the pod rejects it, the pod itself is at fault.
 	failedControl := result.Outcome == fencing.CanaryRejected && f.deployed != nil && f.deployed.OutputID() == run.Output.OutputID()
-	if result.Outcome == fencing.CanaryNotStarted || result.Outcome == fencing.CanaryUndecided || failedControl {
+	wasObserved := run.observed != nil
+	switch {
+	case wasObserved && f.canary != run: // an interruption is not the pod's fault
+	case wasObserved && (result.Outcome == fencing.CanaryPassed || !result.Lockout.IsZero()):
+		w.member.inconclusiveCanaries = 0 // earlier faults must not keep trials away from a busy pod
+	case result.Outcome == fencing.CanaryNotStarted, result.Outcome == fencing.CanaryUndecided, failedControl:
 		w.member.inconclusiveCanaries++
 	}
 	if result.Outcome == fencing.CanaryNotStarted || run.reverted {
@@ -299,14 +307,18 @@ func (f *Fleet) applyCanary(ctx context.Context, w *podWorker, pod Pod, run *can
 	if err := o.checkStreams(state); err != nil {
 		return f.postponeCanary(pod, err)
 	}
+	instructions, err := run.instructions(state)
+	if err != nil {
+		return f.postponeCanary(pod, err)
+	}
 	target := f.target(pod)
-	applyCtx, cancel := context.WithTimeout(ctx, f.settings.Timeout)
+	applyCtx, cancel := f.canaryContext(ctx, run, instructions.Observe)
 	defer cancel()
 	if err := f.verifyTakeover(applyCtx, state, target); err != nil {
 		return notStarted(err)
 	}
 	request := f.newApplyRequest(o, state, f.CurrentEpoch(applyCtx))
-	request.Manifest.Canary = &api.Canary{Probes: run.Probes}
+	request.Manifest.Canary = instructions
 	run.afterSchedule = state.ReloadPendingAt != nil
 	w.version = state.HAProxy.Version
 	// The agent refuses older tokens, so the apply that later resets the pod needs a higher sequence.
@@ -314,7 +326,7 @@ func (f *Fleet) applyCanary(ctx context.Context, w *podWorker, pod Pod, run *can
 	response, err := f.sendApply(applyCtx, target, request)
 	if err == nil {
 		run.reverted = !response.OK && response.InvariantViolation == ""
-		return o.canaryResult(pod, response)
+		return run.resultOf(pod, response)
 	}
 	if lacksEndpoints(err) {
 		return f.postponeCanary(pod, err)
@@ -326,7 +338,7 @@ func (f *Fleet) applyCanary(ctx context.Context, w *podWorker, pod Pod, run *can
 		return notStarted(err)
 	}
 
-	if result, known := f.canaryResultFromState(ctx, pod, o, request.Manifest.Token, state, err); known {
+	if result, known := f.canaryResultFromState(ctx, pod, run, request.Manifest.Token, state, err); known {
 		return result
 	}
 	w.needsApply = true // the request may still arrive
@@ -335,7 +347,7 @@ func (f *Fleet) applyCanary(ctx context.Context, w *podWorker, pod Pod, run *can
 
 // canaryResultFromState reads the pod to learn the result of a canary whose request ended with applyErr. token is that
 // of the request, and before is the pod's state before it.
-func (f *Fleet) canaryResultFromState(ctx context.Context, pod Pod, o *Prepared, token api.Token, before *api.State, applyErr error) (_ fencing.CanaryResult, known bool) {
+func (f *Fleet) canaryResultFromState(ctx context.Context, pod Pod, run *canaryRun, token api.Token, before *api.State, applyErr error) (_ fencing.CanaryResult, known bool) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	after, err := f.deps.Agents.State(ctx, f.target(pod), verifiedState)
@@ -343,11 +355,11 @@ func (f *Fleet) canaryResultFromState(ctx context.Context, pod Pod, o *Prepared,
 		return fencing.CanaryResult{}, false
 	}
 	switch {
-	case after.AppliedToken == token && o.runsOn(after) && after.InvariantViolation == "":
-		// The agent commits a canary only after its probes have passed.
-		return fencing.CanaryResult{Outcome: fencing.CanaryPassed}, true
-	case o.rejectionFromState(after, before.LastApply) != nil:
-		return o.canaryResult(pod, after.LastApply), true
+	case after.AppliedToken == token && run.Output.runsOn(after) && after.InvariantViolation == "":
+		// The agent commits a canary only after it has passed.
+		return run.passed(ptr.Deref(after.LastApply, api.Result{}).Observation), true
+	case run.Output.rejectionFromState(after, before.LastApply) != nil:
+		return run.resultOf(pod, after.LastApply), true
 	case isStatusError(applyErr) && after.HAProxy == before.HAProxy && after.AppliedToken == before.AppliedToken:
 		return notStarted(applyErr), true // the agent failed before the reload, for example on a full disk
 	}
@@ -372,18 +384,22 @@ func isStatusError(err error) bool {
 	return ok
 }
 
-// canaryResult converts the agent's response to a canary.
-func (o *Prepared) canaryResult(pod Pod, response *api.Result) fencing.CanaryResult {
+// resultOf converts the agent's response to a canary.
+func (c *Canary) resultOf(pod Pod, response *api.Result) fencing.CanaryResult {
+	o := c.Output
 	applied, err := o.parseResponse(pod, response)
 	result := fencing.CanaryResult{Outcome: fencing.CanaryUndecided}
 	if err == nil {
 		if applied.isScheduled() { // no probe has run
 			return result
 		}
-		return fencing.CanaryResult{Outcome: fencing.CanaryPassed}
+		return c.passed(response.Observation)
 	}
 	result.Detail = textutil.Truncate(o.redact(err.Error()), maxErrorBytes)
 	detail := ptr.Deref(response.Error, api.ErrorDetail{})
+	if detail.Stage == api.StageTraffic && response.Observation != nil {
+		return c.lockedOut(response.Observation)
+	}
 	if detail.Stage == api.StageProbe {
 		// The message is built from the probe and a status code, so it quotes no output.
 		result.Outcome = fencing.CanaryRejected

@@ -24,6 +24,8 @@ type Pod struct {
 	Address string
 	// Incarnation is an opaque value that changes whenever a container of the pod restarts.
 	Incarnation string
+	// Images lists the images of the containers, separated by spaces.
+	Images string
 	// Created is the pod's creation time, in UTC.
 	Created time.Time
 	// Terminating is true if the pod is being deleted.
@@ -77,6 +79,7 @@ func (d *Discovery) Pods() (counted []Pod, excluded []string) {
 			Namespace: pod.Namespace, Name: pod.Name, UID: string(pod.UID),
 			Address:     net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(d.Port)),
 			Incarnation: incarnation(pod),
+			Images:      imagesOf(pod),
 			Created:     pod.CreationTimestamp.UTC(),
 			Terminating: pod.DeletionTimestamp != nil,
 			Status:      statusOf(pod),
@@ -166,6 +169,14 @@ func incarnation(pod *corev1.Pod) string {
 	}
 	slices.Sort(parts)
 	return strings.Join(parts, " ")
+}
+
+func imagesOf(pod *corev1.Pod) string {
+	var images []string
+	for _, c := range pod.Spec.Containers {
+		images = append(images, c.Image)
+	}
+	return strings.Join(images, " ")
 }
 
 // TrimPod is an informer transform that saves memory by dropping the largest pod fields that

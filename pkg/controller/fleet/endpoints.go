@@ -15,7 +15,7 @@ import (
 // fleet when a sender is back.
 const EndpointsRetryDelay = 2 * time.Second
 
-// eventCanaryPostponed means that a canary is tried again later, because its pod cannot get the endpoints of the output.
+// eventCanaryPostponed means that a canary is tried again later, because its pod cannot get the endpoints of the output, or cannot observe traffic.
 const eventCanaryPostponed = "CanaryPostponed"
 
 // RemedyEndpoints is the advice for pods that get no endpoints.
@@ -38,7 +38,7 @@ func lacksEndpoints(err error) bool {
 	return ok && refused.Detail.Stage == api.StageEndpoints
 }
 
-// postponeCanary returns the result for a canary whose pod gets no endpoints. It also emits an event, because the pod
+// postponeCanary returns the result for a canary whose pod lacks something that it needs. It also emits an event, because the pod
 // looks healthy in the fleet's status if its current output needs no endpoints.
 func (f *Fleet) postponeCanary(pod Pod, err error) fencing.CanaryResult {
 	result := notStarted(err)

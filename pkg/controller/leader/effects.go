@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"k8s.io/klog/v2"
 
@@ -59,7 +60,11 @@ func (l *loop) startCanary(ctx, renderCtx context.Context, e core.StartCanary) c
 		return core.CanaryStarted{Job: e.Job}
 	}
 	record := e.Canary
+	unobserved := l.whyUnobserved(e)
 	pod, err := l.fleet.ChooseCanaryPod(renderCtx)
+	if err == nil && unobserved == "" {
+		pod, record.Observed = l.fleet.PreferBusyPod(renderCtx, pod, record.Lockout)
+	}
 	if err == nil {
 		record.PlanID = e.Output.ID.PlanID
 		record.PodName = pod.Name
@@ -70,13 +75,31 @@ func (l *loop) startCanary(ctx, renderCtx context.Context, e core.StartCanary) c
 		klog.FromContext(ctx).V(2).Info("Could not start a canary, will retry", "err", err)
 		return core.CanaryStarted{Job: e.Job, Err: err}
 	}
-	canary := fleet.Canary{Pod: pod, Output: e.Output.Prepared.WithSequence(e.Sequence)}
+	canary := fleet.Canary{Pod: pod, Output: e.Output.Prepared.WithSequence(e.Sequence), Unobserved: unobserved, Earlier: record.Lockout}
 	if !record.OfObjects && !record.WithoutProbes {
 		canary.Probes = l.pods.AppendKubeletProbes(agentProbes(l.revisions.newest.spec, l.revisions.baseSpec()))
+	}
+	if record.Observed {
+		l.observedUntil = time.Now().Add(api.ObservationTime)
 	}
 	l.fleet.StartCanary(canary)
 	klog.FromContext(ctx).Info("Started a canary", "generation", record.Generation, "plan", record.PlanID, "pod", record.PodName, "ofObjects", record.OfObjects)
 	return core.CanaryStarted{Job: e.Job, Canary: &record}
+}
+
+// whyUnobserved returns why a canary must not be judged by traffic, or "" if it may be.
+func (l *loop) whyUnobserved(e core.StartCanary) string {
+	switch {
+	case e.Canary.OfObjects:
+		return "the template is unchanged"
+	case e.Canary.WithoutProbes:
+		return "its rejection was overridden"
+	case l.revisions.newest.spec.Rollout.IgnoreTraffic:
+		return "spec.rollout.ignoreTraffic is set"
+	case e.Output.Prepared.ChangesProxyProtocol(l.intent.current):
+		return "it turns the PROXY protocol on or off"
+	}
+	return ""
 }
 
 // agentProbes returns the probes of a new template. Those that the previous template lacks must pass even if they

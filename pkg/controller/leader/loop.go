@@ -10,6 +10,7 @@ import (
 
 	hapticv1alpha1 "github.com/holdfast-project/holdfast/generated/clientset/versioned/typed/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
@@ -71,6 +72,8 @@ type loop struct {
 	// started is the start of the term, and state what the loop last passed to fleetReporter.
 	started time.Time
 	state   status.State
+	// observedUntil is the expected end of the last canary that observes traffic.
+	observedUntil time.Time
 }
 
 func newLoop(t *Term, r *replica.Replica, rendering *Rendering, template types.UID) *loop {
@@ -152,7 +155,12 @@ func (l *loop) waitingSince() time.Time {
 	if l.intent.current == nil {
 		return l.started
 	}
-	return l.machine.WaitingSince()
+	since := l.machine.WaitingSince()
+	if since.IsZero() || !since.Before(l.observedUntil) {
+		return since
+	}
+	// An observation of traffic does not make a change late. Only the last one is excused, so that a series is reported.
+	return since.Add(min(l.observedUntil.Sub(since), api.ObservationTime))
 }
 
 // noteBusy tells the reporter that changes are waiting. Call it before a call that can block, so that a hang is reported.

@@ -228,6 +228,7 @@ func (r *Recovery) observePods(ctx context.Context, maxAge time.Duration, earlie
 			continue
 		}
 		group.Go(func() error {
+			r.fleet.AwaitObservation(ctx, o.pod)
 			ctx, cancel := context.WithTimeout(ctx, o.stateTimeout())
 			defer cancel()
 			o.state, o.err = r.fleet.ReadState(ctx, o.pod, maxAge)

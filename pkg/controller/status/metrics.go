@@ -45,7 +45,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Help:    "Duration of a render, including haproxy -c.",
 			Buckets: prometheus.ExponentialBuckets(0.005, 2, 13),
 		}),
-		Canaries:         counter("canaries_total", "Number of canaries of new template revisions, by outcome: passed, rejected, undecided (no result) or not_started. The last two are retried."),
+		Canaries:         counter("canaries_total", "Number of canaries of new template revisions, by outcome: passed, rejected, undecided (no result, or refused traffic in a first trial) or not_started. The last two are retried."),
 		InputsNotStored:  gauge("inputs_not_stored", "1 while a part of the inputs is not stored for the next leader, otherwise 0."),
 		CapacityUsed:     gauge("capacity_used_ratio", "Stored size of the deployed output's checkpoint as a fraction of the size limit. New routes are refused from about 0.95. Only the leader reports it."),
 		OmittedEndpoints: gauge("omitted_endpoints", "Number of endpoints that get no requests because their namespace exceeds its limit. Only the leader reports it."),

@@ -56,7 +56,7 @@ const (
 	// EventChangesHeld means that the output uses an earlier revision of the inputs in the message. It is
 	// also emitted on the DeploymentIntent.
 	EventChangesHeld = "ChangesHeld"
-	// EventCanaryPassed means that a new template revision passed its probes on the canary pod.
+	// EventCanaryPassed means that a new template revision passed its canary. The message says how many requests were observed.
 	EventCanaryPassed = "CanaryPassed"
 	// EventChangeHeld means that the newest revision of an input has failed and is held.
 	// It is emitted on that object. If the input is an HTTP resource, or the error involves another namespace,
@@ -304,13 +304,21 @@ func describeFailure(s State, failure *build.Failure) string {
 		message += ". The proven template also fails: " + textutil.Truncate(blocked.Message, MaxMessageBytes)
 	}
 	if override := s.override(); override != "" {
-		advice := ". Fix the input, or accept this loss: "
-		if failure.Reason == core.ReasonCanaryFailed {
-			advice = ". Fix the template or its probes, or repeat the canary without probes: "
-		}
-		message += advice + v1alpha1.OverrideCommand(s.Template, override)
+		message += ". " + overrideAdvice(s, failure) + ": " + v1alpha1.OverrideCommand(s.Template, override)
 	}
 	return message
+}
+
+func overrideAdvice(s State, failure *build.Failure) string {
+	switch {
+	case s.isLockout(failure) && s.Deployed == nil: // for example, the fleet was resumed after a rollback
+		return "The trial included all waiting changes of Ingresses. Fix the template, or if an Ingress is the cause, override the canary"
+	case s.isLockout(failure):
+		return "If you intend this, set spec.rollout.ignoreTraffic (ingress.ignoreTraffic in the chart), or override the canary"
+	case failure.Reason == core.ReasonCanaryFailed:
+		return "Fix the template or its probes, or repeat the canary without probes"
+	}
+	return "Fix the input, or accept this loss"
 }
 
 // documentsCondition returns the HTTPResourcesCurrent condition. It is False while cached content is used because a
@@ -420,9 +428,9 @@ func (r *Reporter) storeCondition(s State) metav1.Condition {
 // ReportCanaryResult counts the result of a template's canary.
 func (r *Reporter) ReportCanaryResult(ctx context.Context, record *fencing.Canary, result fencing.CanaryResult) {
 	r.Metrics.Canaries.WithLabelValues(string(result.Outcome)).Inc()
-	klog.FromContext(ctx).Info("Canary ended", "generation", record.Generation, "pod", record.PodName, "outcome", result.Outcome, "detail", result.Detail)
+	klog.FromContext(ctx).Info("Canary ended", "generation", record.Generation, "pod", record.PodName, "outcome", result.Outcome, "reason", result.Reason, "detail", result.Detail)
 	if result.Outcome == fencing.CanaryPassed {
-		r.Event(corev1.EventTypeNormal, EventCanaryPassed, fmt.Sprintf("Generation %d passed its canary on pod %s", record.Generation, record.PodName))
+		r.Event(corev1.EventTypeNormal, EventCanaryPassed, fmt.Sprintf("Generation %d passed its canary on pod %s: %s", record.Generation, record.PodName, result.Detail))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -81,9 +82,18 @@ func (s *State) templateFailure() *build.Failure {
 	return s.Blocked
 }
 
+// isLockout reports whether a failure, which may be nil, is the rejection of the template by its traffic.
+func (s *State) isLockout(failure *build.Failure) bool {
+	byCanary := failure != nil && failure.Reason == core.ReasonCanaryFailed
+	return byCanary && s.Canary != nil && s.Canary.Reason == fencing.CanaryTrafficRefused
+}
+
 // inUse says whether the proxies run the newest template. loaded is the lowest sequence that a Ready pod has loaded.
 func (s *State) inUse(loaded uint64) fleetstatus.Verdict {
 	switch failure := s.templateFailure(); {
+	case s.isLockout(failure):
+		// An intended restriction may be urgent, so Helm and the views also show how to enforce it.
+		return fleetstatus.False(fleetstatus.ReasonCanaryFailed, "%s", describeFailure(*s, failure))
 	case failure.Outcome() == build.Invalid:
 		return fleetstatus.False(checkpoint.Reason(failure.Reason), "%s", textutil.Truncate(failure.Message, MaxMessageBytes))
 	case failure.Outcome() == build.Undecided:

@@ -93,6 +93,8 @@ type Behavior struct {
 	PacesRejections bool
 	// FailsProbes reports whether all probes of a canary fail while HAProxy runs an output.
 	FailsProbes func(Output) bool
+	// RefusesTraffic reports whether an output fails the observation of a canary. Set State.Busy too.
+	RefusesTraffic func(Output) bool
 	// CrashInCanary is the step of the next canary at which the agent crashes and restarts.
 	CrashInCanary CanaryStep
 

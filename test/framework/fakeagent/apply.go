@@ -57,7 +57,11 @@ func (a *Agent) ApplyLocked(ctx context.Context, target client.Target, request c
 		a.DropApplies--
 		return nil, a.noResponse(errReset)
 	}
-	if err := a.sleep(ctx, a.Delay); err != nil {
+	delay := a.Delay
+	if m.Canary != nil && m.Canary.Observe {
+		delay += api.ObservationTime
+	}
+	if err := a.sleep(ctx, delay); err != nil {
 		return nil, err
 	}
 	done, err := a.awaitEndpoints(ctx, &request)
@@ -248,6 +252,11 @@ func (a *Agent) runCanary(up *upload) (*api.Result, error) {
 		a.replaceWorker()
 		result := a.reject(up.manifest, api.StageProbe, "GET /ready responded with 503")
 		result.FailedProbe = probes[0].Name
+		return result, nil
+	case up.manifest.Canary.Observe && a.RefusesTraffic(up.Output):
+		a.replaceWorker()
+		result := a.reject(up.manifest, api.StageTraffic, "most requests are refused")
+		result.Observation = &api.Observation{Usual: api.UsualTraffic{Share: 0.9, Rate: 30}, Requests: 150, Share: 0.02}
 		return result, nil
 	}
 	a.CanaryPlan = up.PlanID

@@ -96,6 +96,7 @@ const (
 	storeLoad      = "pkg/controller/store/load.go"
 	storePieces    = "pkg/controller/store/pieces.go"
 	stored         = "pkg/controller/leader/stored.go"
+	fleetObserve   = "pkg/controller/fleet/observation.go"
 	fleetCanary    = "pkg/controller/fleet/canary.go"
 )
 
@@ -438,6 +439,18 @@ var mutants = []mutant{
 	{"canary: repeated although it may have begun", directed("TestCanary_TemplateThatKillsAgentsIsRejected"), []edit{{fleetCanary,
 		"\tif !mayHaveBegun(err) {",
 		"\tif !mayHaveBegun(err) || MUTANT {"}}},
+	{"traffic: first trial forgotten", unit(controllerPackage, "TestObservation_RejectsAfterTwoTrials"), []edit{{coreCanary,
+		"\t\trecord.Lockout = last.Lockout\n",
+		"\t\tif !MUTANT {\n\t\t\trecord.Lockout = last.Lockout\n\t\t}\n"}}},
+	{"traffic: first trial rejects", unit(controllerPackage, "TestObservation_OneFailureDoesNotReject"), []edit{{fleetObserve,
+		"if c.Earlier.IsZero() {",
+		"if c.Earlier.IsZero() && !MUTANT {"}}},
+	{"traffic: repeat not observed", unit(controllerPackage, "TestObservation_SuccessorRepeats.*"), []edit{{fleetObserve,
+		"case c.Earlier.IsZero():",
+		"case c.Earlier.IsZero() || MUTANT:"}}},
+	{"traffic: rollback waits", unit(controllerPackage, "TestObservation_DoesNotDelayRollback"), []edit{{fleetCanary,
+		"f.canary.interrupt != nil",
+		"f.canary.interrupt != nil && !MUTANT"}}},
 	{"canary: late apply not fenced", unit(controllerPackage, "TestCanary_TimeoutTriesAnotherPodAndFencesLateApply"), []edit{{fleetCanary,
 		"\tw.needsApply = true //",
 		"\tw.needsApply = !MUTANT //"}}},

@@ -304,6 +304,12 @@ spec:
                   rollout configures how a change to this template is tested on one pod, the canary, before
                   the other pods receive it.
                 properties:
+                  ignoreTraffic:
+                    description: |-
+                      ignoreTraffic skips the canary's observation of real traffic. Without it, a changed template is
+                      rejected if HAProxy refuses more than half of the traffic that it forwarded before. Set it for an
+                      intended restriction, and remove it afterwards. The probes still run.
+                    type: boolean
                   maxRemovedPercent:
                     description: |-
                       maxRemovedPercent is how far a changed template may lower the number of routes, of backends

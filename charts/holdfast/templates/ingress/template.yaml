@@ -14,6 +14,9 @@
 {{- $_ := set $context.ingress.fallbackCertificate "namespace" $namespace }}
 {{- include "holdfast.setListeners" (dict "root" $ "spec" $template.spec) }}
 {{- $_ := mergeOverwrite $context (pick $.Values.proxy "proxyProtocol" "maxConnections" "accessLog" "accessLogFormat") (deepCopy ($.Values.ingress.extraContext | default dict)) }}
+{{- if $.Values.ingress.ignoreTraffic }}
+{{- $_ := set $template.spec.rollout "ignoreTraffic" true }}
+{{- end }}
 {{- range $field, $value := pick $.Values.ingress "earlierCheckpoints" "earlierCheckpointsMaxAge" }}
 {{- if not (kindIs "invalid" $value) }}
 {{- $_ := mergeOverwrite $template.spec (dict "controller" (dict "configPublishing" (dict $field $value))) }}

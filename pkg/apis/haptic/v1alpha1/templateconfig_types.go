@@ -138,6 +138,11 @@ type Rollout struct {
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=16
 	Probes []RolloutProbe `json:"probes,omitempty"`
+	// ignoreTraffic skips the canary's observation of real traffic. Without it, a changed template is
+	// rejected if HAProxy refuses more than half of the traffic that it forwarded before. Set it for an
+	// intended restriction, and remove it afterwards. The probes still run.
+	// +optional
+	IgnoreTraffic bool `json:"ignoreTraffic,omitempty"`
 	// maxRemovedPercent is how far a changed template may lower the number of routes, of backends
 	// with servers, or of TLS names, compared with the proven template for the same objects.
 	// A template that removes more is refused. One removal is always allowed, unless it is the last.

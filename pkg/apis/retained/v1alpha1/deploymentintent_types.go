@@ -144,6 +144,10 @@ type DeploymentIntentStatus struct {
 	// the intent.
 	// +optional
 	Canary *Canary `json:"canary,omitempty"`
+	// ignoreTraffic is the template's spec.rollout.ignoreTraffic. While it is true, a canary does not
+	// notice a template that locks visitors out.
+	// +optional
+	IgnoreTraffic bool `json:"ignoreTraffic,omitempty"`
 	// rejectedCanaries lists the last five canaries that failed, newest first. They remain after
 	// the template has been corrected.
 	// +optional
@@ -304,7 +308,7 @@ type Canary struct {
 	Pod string `json:"pod,omitempty"`
 	// since is when the canary started.
 	Since metav1.Time `json:"since"`
-	// reason says why the revision was rejected: ProbeFailed, LoadFailed or NoResult.
+	// reason says why the revision was rejected: ProbeFailed, TrafficRefused, LoadFailed or NoResult.
 	// +optional
 	Reason string `json:"reason,omitempty"`
 	// probe is the name of the probe that failed, if the reason is ProbeFailed.

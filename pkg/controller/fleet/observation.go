@@ -1,0 +1,154 @@
+package fleet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"sync"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+)
+
+// The canary of a template also observes real traffic, if a pod has enough of it. See docs/concepts/canary.md.
+
+// busyStateTimeout limits the search for a busy pod, so that an agent that hangs hardly delays a canary.
+const busyStateTimeout = time.Second
+
+// errCannotObserve means that a trial cannot be repeated on this pod.
+var errCannotObserve = errors.New("the pod's agent is too old to observe traffic")
+
+// PreferBusyPod returns the pod for a canary that should observe traffic. best is the result of ChooseCanaryPod, and
+// earlier is the template's failed trial, or zero. observes is false if the pod is not expected to have enough traffic.
+//
+// A repeat goes to another busy pod if there is one, and otherwise to the same pod.
+func (f *Fleet) PreferBusyPod(ctx context.Context, best Pod, earlier fencing.Lockout) (_ Pod, observes bool) {
+	ranked, _ := f.rankCanaryPods()
+	pods := substitutesFor(best, ranked)
+	ctx, cancel := context.WithTimeout(ctx, busyStateTimeout)
+	defer cancel()
+	busy := make([]bool, len(pods))
+	var reads sync.WaitGroup
+	for i, pod := range pods {
+		reads.Go(func() {
+			state, err := f.stateForCanary(ctx, pod)
+			busy[i] = err == nil && ptr.Deref(state.Busy, false)
+		})
+	}
+	reads.Wait()
+	for i, pod := range pods {
+		if pod.UID == earlier.PodUID {
+			best = pod
+		} else if busy[i] {
+			return pod, true
+		}
+	}
+	return best, !earlier.IsZero()
+}
+
+// substitutesFor returns best and the pods that are about as suitable. They have its images, which a new template may
+// need. One more inconclusive canary is tolerated, so that a brief fault does not move the trial to an idle pod.
+func substitutesFor(best Pod, ranked []rankedPod) (pods []Pod) {
+	index := slices.IndexFunc(ranked, func(c rankedPod) bool { return c.pod.UID == best.UID })
+	if index < 0 {
+		return nil
+	}
+	first := ranked[index]
+	for _, c := range ranked[index:] {
+		asHealthy := c.pod.Status.NotReady == first.pod.Status.NotReady && c.failing == first.failing
+		if asHealthy && c.pod.Images == best.Images && c.inconclusive <= first.inconclusive+1 {
+			pods = append(pods, c.pod)
+		}
+	}
+	return pods
+}
+
+// proxyProtocolBind matches a TCP listener that expects the PROXY protocol.
+var proxyProtocolBind = regexp.MustCompile(`bind[ \t]+\S*:\S+[^#\n]* accept-proxy`)
+
+// ChangesProxyProtocol reports whether o turns the PROXY protocol on or off, compared with before, which may be nil.
+// Such a change fails requests until the load balancer follows, and rejecting it would prolong that outage.
+func (o *Prepared) ChangesProxyProtocol(before *Prepared) bool {
+	return before != nil && proxyProtocolBind.Match(o.Configuration) != proxyProtocolBind.Match(before.Configuration)
+}
+
+// instructions returns the canary for the manifest. A repeat is observed even if the pod is no longer busy, because the
+// first trial may have driven its clients away.
+func (c *Canary) instructions(state *api.State) (*api.Canary, error) {
+	instructions := &api.Canary{Probes: c.Probes}
+	switch {
+	case c.Unobserved != "":
+	case c.Earlier.IsZero():
+		instructions.Observe = ptr.Deref(state.Busy, false)
+	case state.Busy == nil:
+		return nil, errCannotObserve
+	default:
+		instructions.Observe = true
+		instructions.Earlier = api.UsualTraffic{Share: c.Earlier.UsualShare, Rate: c.Earlier.UsualRate}
+	}
+	return instructions, nil
+}
+
+// canaryContext returns the context for the apply of a canary. An observation gets extra time, and EndCanary cancels it,
+// so that neither a rollback nor the next edit waits.
+func (f *Fleet) canaryContext(ctx context.Context, run *canaryRun, observes bool) (context.Context, context.CancelFunc) {
+	if !observes {
+		return context.WithTimeout(ctx, f.settings.Timeout)
+	}
+	ctx, cancel := context.WithTimeout(ctx, f.settings.Timeout+api.ObservationTime)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	run.observed = ctx.Done()
+	run.interrupt = cancel
+	if f.canary != run {
+		cancel()
+	}
+	return ctx, cancel
+}
+
+// AwaitObservation returns when the pod is not observing traffic for this term, or when ctx ends. Its agent does not
+// verify its state during that time, so ReadState could time out.
+func (f *Fleet) AwaitObservation(ctx context.Context, pod Pod) {
+	var observed <-chan struct{}
+	f.mu.Lock()
+	if f.canary != nil && f.canary.Pod.UID == pod.UID {
+		observed = f.canary.observed
+	}
+	f.mu.Unlock()
+	if observed == nil {
+		return
+	}
+	select {
+	case <-observed:
+	case <-ctx.Done():
+	}
+}
+
+// passed returns the result of a canary that the agent has committed. seen is nil if it has not observed traffic.
+func (c *Canary) passed(seen *api.Observation) fencing.CanaryResult {
+	result := fencing.CanaryResult{Outcome: fencing.CanaryPassed, Detail: "no requests were observed, because the pod has reported too little traffic"}
+	if seen != nil {
+		result.Detail = fmt.Sprintf("%d requests were observed", seen.Requests)
+	} else if c.Unobserved != "" {
+		result.Detail = "no requests were observed, because " + c.Unobserved
+	}
+	return result
+}
+
+// lockedOut returns the result of a trial in which the pod refused its traffic. Only the second one rejects the template,
+// because traffic can also change by chance.
+func (c *Canary) lockedOut(seen *api.Observation) fencing.CanaryResult {
+	result := fencing.CanaryResult{
+		Outcome: fencing.CanaryRejected, Reason: fencing.CanaryTrafficRefused,
+		Lockout: fencing.Lockout{PodUID: c.Pod.UID, UsualShare: seen.Usual.Share, UsualRate: seen.Usual.Rate, Share: seen.Share},
+	}
+	if c.Earlier.IsZero() {
+		result.Outcome = fencing.CanaryUndecided
+	}
+	return result
+}
