@@ -124,7 +124,7 @@ func (s *scenario) rejectByCanary(shop *site, edit harmfulEdit) {
 			s.t.Error(err)
 		}
 	})
-	stopRequests := s.requestEveryProxy(edit.breaks)
+	stopRequests := s.requestEveryProxy(canaryRequestInterval, edit.breaks)
 	s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
 		spec.HAProxyConfig.Template = strings.ReplaceAll(spec.HAProxyConfig.Template, edit.from, edit.to)
 	})
@@ -186,7 +186,7 @@ type requestLog struct {
 
 // requestEveryProxy repeats a request for each proxy that is Ready now, even if it becomes NotReady.
 // The returned function stops that and returns the results by pod name.
-func (s *scenario) requestEveryProxy(request proxyRequest) (stop func() map[string]*requestLog) {
+func (s *scenario) requestEveryProxy(interval time.Duration, request proxyRequest) (stop func() map[string]*requestLog) {
 	s.t.Helper()
 	// An earlier scenario may have added a proxy, which must not be removed during the requests.
 	s.await("the number of proxies is stable", func(ctx context.Context) error { return s.checkRolledOut(ctx, proxyDeployment) })
@@ -203,7 +203,7 @@ func (s *scenario) requestEveryProxy(request proxyRequest) (stop func() map[stri
 				wait.UntilWithContext(ctx, func(ctx context.Context) {
 					began := time.Now()
 					logs[proxies[i].Name].record(began, request(context.WithoutCancel(ctx), &proxies[i]))
-				}, canaryRequestInterval)
+				}, interval)
 			})
 		}
 		clients.Wait()

@@ -12,6 +12,7 @@ var (
 	releaseScenarios = []namedScenario{
 		{"Installation", installation, fleetReady},
 		{"HelmUpgrade", helmUpgrade, fleetReady},
+		{"HelmLockout", helmLockout, templateRejected},
 		{"HelmKeepsPin", helmKeepsPin, fleetPinned},
 		{"RollingRestart", rollingRestart, fleetReady},
 		{"WrongImageTag", wrongImageTag, fleetReady},

@@ -26,9 +26,13 @@ type helmClient string
 // run runs a Helm command in the release's namespace. It also works in cleanup functions.
 func (h helmClient) run(t *testing.T, args ...string) {
 	t.Helper()
-	args = append(args, "--kube-context", *kubeContext, "--namespace", systemNamespace, "--wait", "--timeout", (2 * setupLimit).String())
-	_, err := owncluster.Output(exec.CommandContext(context.Background(), string(h), args...))
+	_, err := owncluster.Output(h.command(args...))
 	must(t, err)
+}
+
+func (h helmClient) command(args ...string) *exec.Cmd {
+	args = append(args, "--kube-context", *kubeContext, "--namespace", systemNamespace, "--wait", "--timeout", (2 * setupLimit).String())
+	return exec.CommandContext(context.Background(), string(h), args...)
 }
 
 // uninstall removes the release and everything that it leaves behind, except the namespaces.

@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/x509"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
@@ -15,7 +14,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -218,12 +216,7 @@ func typoForLargeBackends(s *scenario) (repair func()) {
 func classTypo(s *scenario) (repair func()) {
 	shop := s.newSite(bystander, "shop")
 	s.serve(shop, s.newSite(tenant, "wiki"))
-	s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
-		var values map[string]any
-		must(s.t, json.Unmarshal(spec.TemplatingSettings.ExtraContext.Raw, &values))
-		must(s.t, unstructured.SetNestedField(values, "holdfst", "ingress", "class"))
-		spec.TemplatingSettings.ExtraContext.Raw = []byte(object(values).String())
-	})
+	s.editTemplate(s.withSetting("holdfst", "ingress", "class"))
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "WouldRemoveRoutes", v1alpha1.AnnotationOverride+"=")
 	s.rollOut(shop)
 	s.restartControllers(nil)

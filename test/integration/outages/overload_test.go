@@ -14,16 +14,22 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 )
 
-// tenServicesHang sends each proxy more requests for hanging Services than it has slots, and then adds a route.
-func tenServicesHang(s *scenario) (repair func()) {
-	s.requireDevCluster("the hanging application runs in the test's process")
+// startLocalApplication serves on s.backendIP until the scenario ends, and returns the port.
+func (s *scenario) startLocalApplication(handler http.HandlerFunc) int {
+	s.requireDevCluster("an application runs in the test's process")
 	listener, err := net.Listen("tcp", net.JoinHostPort(s.backendIP, "0"))
 	must(s.t, err)
-	hanging := &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })}
+	server := &http.Server{Handler: handler}
 	inBackground(s.t, func(ctx context.Context) {
-		context.AfterFunc(ctx, func() { _ = hanging.Close() })
-		_ = hanging.Serve(listener)
+		context.AfterFunc(ctx, func() { _ = server.Close() })
+		_ = server.Serve(listener)
 	})
+	return listener.Addr().(*net.TCPAddr).Port
+}
+
+// tenServicesHang sends each proxy more requests for hanging Services than it has slots, and then adds a route.
+func tenServicesHang(s *scenario) (repair func()) {
+	hangingPort := s.startLocalApplication(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	var sites []*site
 	for i := range 10 {
 		name := fmt.Sprint("hanging-", i)
@@ -32,7 +38,7 @@ func tenServicesHang(s *scenario) (repair func()) {
 	}
 	s.await("the sites are served", s.served(sites...))
 	for _, site := range sites {
-		s.put(endpointSlices, site.app.endpointSlice(site.name, s.backendIP, listener.Addr().(*net.TCPAddr).Port))
+		s.put(endpointSlices, site.app.endpointSlice(site.name, s.backendIP, hangingPort))
 	}
 
 	proxies, err := s.readyPods(s.t.Context(), proxySelector)

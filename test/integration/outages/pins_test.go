@@ -231,7 +231,7 @@ func (s *scenario) newClosingSite(name string) *closingSite {
 		}
 		return nil
 	}
-	stop := s.requestEveryProxy(func(ctx context.Context, proxy *corev1.Pod) error {
+	stop := s.requestEveryProxy(canaryRequestInterval, func(ctx context.Context, proxy *corev1.Pod) error {
 		s.traffic.record(check(ctx, proxy))
 		return nil
 	})

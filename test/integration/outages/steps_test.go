@@ -377,7 +377,7 @@ func (s *scenario) moveApplication() time.Duration {
 // the scenario's traffic.
 func (s *scenario) requestWithoutFailures(site *site) (stop func()) {
 	s.t.Helper()
-	stopRequests := s.requestEveryProxy(func(ctx context.Context, proxy *corev1.Pod) error {
+	stopRequests := s.requestEveryProxy(canaryRequestInterval, func(ctx context.Context, proxy *corev1.Pod) error {
 		s.traffic.record(s.client.check(ctx, proxy, site, 0))
 		return nil
 	})

@@ -1,0 +1,245 @@
+//go:build integration
+
+package outages
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// This file has the scenarios in which a canary is judged by real traffic.
+
+const (
+	// visitorInterval gives each proxy about 30 requests a second.
+	visitorInterval = 30 * time.Millisecond
+	// warmUp is the time after which a proxy with traffic is busy.
+	warmUp  = 32 * time.Second
+	denyAll = "http-request deny if TRUE"
+)
+
+type templateEdit = func(*v1alpha1.HAProxyTemplateConfigSpec)
+
+func withRule(rule string) templateEdit {
+	return func(spec *v1alpha1.HAProxyTemplateConfigSpec) { addRequestRules(spec, "\n    "+rule) }
+}
+
+// withSetting sets a field below extraContext.
+func (s *scenario) withSetting(value string, path ...string) templateEdit {
+	return func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
+		var values map[string]any
+		must(s.t, json.Unmarshal(spec.TemplatingSettings.ExtraContext.Raw, &values))
+		must(s.t, unstructured.SetNestedField(values, value, path...))
+		spec.TemplatingSettings.ExtraContext.Raw = []byte(object(values).String())
+	}
+}
+
+// startVisitors replaces the scenario's traffic with requests that may fail.
+func (s *scenario) startVisitors() (stop func() map[string]*requestLog) {
+	s.stopTraffic()
+	return s.requestEveryProxy(visitorInterval, func(ctx context.Context, proxy *corev1.Pod) error {
+		return s.client.check(ctx, proxy, s.background, 0)
+	})
+}
+
+func (s *scenario) awaitObservation() {
+	s.t.Helper()
+	s.awaitView("a pod observes its traffic", func(status *views.DeploymentIntentStatus) error {
+		if status.Canary == nil || !strings.Contains(status.Canary.Message, "observes") {
+			return fmt.Errorf("the canary is %+v", status.Canary)
+		}
+		return nil
+	})
+}
+
+func (s *scenario) awaitLockoutRejected() {
+	s.t.Helper()
+	s.awaitCondition(v1alpha1.ConditionReady, metav1.ConditionFalse, "CanaryFailed", "not in force", v1alpha1.AnnotationOverride+"=")
+}
+
+// expectTwoTrials checks that each of two proxies has failed for less than ten seconds, one after the other.
+func (s *scenario) expectTwoTrials(logs map[string]*requestLog) {
+	s.t.Helper()
+	trials := slices.SortedFunc(maps.Values(logs), func(a, b *requestLog) int { return a.firstFailure.Compare(b.firstFailure) })
+	for i, trial := range trials {
+		took := trial.lastFailure.Sub(trial.firstFailure)
+		s.report("trial %d failed %d of the proxy's %d requests, for %.1f s", i+1, trial.failed, trial.sent, took.Seconds())
+		if trial.failed == 0 || took >= api.ObservationTime {
+			s.t.Errorf("trial %d failed requests for %s: %v", i+1, took, trial.err)
+		}
+		if i > 0 && trial.firstFailure.Before(trials[i-1].lastFailure) {
+			s.t.Error("two proxies failed together")
+		}
+	}
+}
+
+// rejectByTraffic makes an edit that passes the probes and locks all visitors out. It creates an Ingress meanwhile.
+func (s *scenario) rejectByTraffic(edit templateEdit) {
+	s.t.Helper()
+	added := s.newSite(bystander, "added")
+	stopVisitors := s.startVisitors()
+	time.Sleep(warmUp)
+	s.editTemplate(edit)
+	s.awaitObservation()
+	created := time.Now()
+	s.put(ingresses, added.manifest())
+	s.awaitLockoutRejected()
+	s.keepServing(added)
+	if took := time.Since(created); took > 30*time.Second {
+		s.t.Errorf("the new Ingress was served after %s", took)
+	}
+	s.expectTwoTrials(stopVisitors())
+	s.startTraffic()
+}
+
+// forceAndRepair checks that force deploys a rejected template that denies everything, and that the repair then passes its canary.
+func (s *scenario) forceAndRepair(force func()) {
+	s.t.Helper()
+	stopVisitors := s.startVisitors()
+	force()
+	s.awaitStatus(s.background, http.StatusForbidden)
+	s.restoreTemplate()
+	s.awaitObservation()
+	s.awaitNormal("the repair is deployed")
+	stopVisitors()
+	time.Sleep(trafficInterval) // see keepServing
+	s.startTraffic()
+}
+
+func lockoutByRule(s *scenario) (repair func()) {
+	s.rejectByTraffic(withRule(denyAll))
+	_, _ = s.plugin("status") // for the log
+	s.restartControllers(nil)
+	s.serve(s.newSite(bystander, "later"))
+	s.awaitLockoutRejected()
+	return func() {
+		s.forceAndRepair(func() {
+			template, err := s.templates.Get(s.t.Context(), templateName, metav1.GetOptions{})
+			must(s.t, err)
+			kubectl(s.t, "", strings.Fields(v1alpha1.OverrideCommand(template, template.Status.Override))[1:]...)
+		})
+	}
+}
+
+func lockoutByAllowList(s *scenario) (repair func()) {
+	wrongNetwork := s.withSetting("192.0.2.0/24", "ingress", "defaults", "annotations", "allowlist-source-range")
+	s.rejectByTraffic(wrongNetwork)
+	_, _ = s.plugin("status") // for the log
+	return func() {
+		s.forceAndRepair(func() {
+			s.editTemplate(wrongNetwork, func(spec *v1alpha1.HAProxyTemplateConfigSpec) { spec.Rollout.IgnoreTraffic = true })
+		})
+	}
+}
+
+func lockoutByAuthURL(s *scenario) (repair func()) {
+	login := s.newApplication(s.t, tenant, "login")
+	s.put(endpointSlices, login.endpointSlice(login.name, s.backendIP, 1)) // nothing listens there
+	s.rejectByTraffic(s.withSetting("http://login."+tenant+".svc/auth", "ingress", "defaults", "annotations", "auth-url"))
+	return s.restoreTemplate
+}
+
+func lockoutByRedirect(s *scenario) (repair func()) {
+	s.rejectByTraffic(withRule("http-request redirect location /login if TRUE"))
+	return s.restoreTemplate
+}
+
+// Twenty harmless changes, and one that blocks a tenth of the requests, each pass their first trial. Meanwhile, a scanner
+// requests unknown hosts, one application responds with 500, and one has no pods.
+func harmlessChangesAmidErrors(s *scenario) (repair func()) {
+	failing := s.newSite(tenant, "failing")
+	empty := s.newSite(tenant, "empty")
+	port := s.startLocalApplication(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) })
+	s.put(endpointSlices, failing.app.endpointSlice(failing.name, s.backendIP, port))
+	s.remove(endpointSlices, tenant, empty.name)
+	s.put(ingresses, failing.manifest())
+	s.put(ingresses, empty.manifest())
+	s.awaitStatus(failing, http.StatusInternalServerError)
+	s.awaitStatus(empty, http.StatusServiceUnavailable)
+	for _, target := range []*site{failing, empty, {name: "unknown"}} {
+		s.requestEveryProxy(2*visitorInterval, func(ctx context.Context, proxy *corev1.Pod) error {
+			_, err := s.client.get(ctx, proxy, target, "/")
+			return err
+		})
+	}
+	stopVisitors := s.startVisitors()
+	s.startTraffic()
+	time.Sleep(warmUp)
+
+	pass := func(rule string) {
+		before := s.countCanaries()
+		s.editTemplate(withRule(rule))
+		s.awaitObservation()
+		s.awaitCondition(v1alpha1.ConditionReady, metav1.ConditionTrue)
+		if trials := s.countCanaries() - before; trials != 1 {
+			s.t.Fatalf("%q needed %v trials, want 1", rule, trials)
+		}
+	}
+	for i := range 20 {
+		pass(fmt.Sprint("http-request set-header X-Change ", i))
+	}
+	s.stopTraffic()
+	pass("http-request deny if { src_port,crc32,mod(10) eq 0 }")
+	pass("http-request set-header X-Change last")
+	stopVisitors()
+	s.t.Log(kubectl(s.t, "", "-n", fleetNamespace, "get", "events", "--field-selector=reason=CanaryPassed"))
+	s.startTraffic()
+	return s.restoreTemplate
+}
+
+func rollbackDuringObservation(s *scenario) (repair func()) {
+	shop := s.newSite(tenant, "shop")
+	s.put(ingresses, shop.manifest())
+	s.await("the site is served", s.served(shop))
+	good := s.currentCheckpoint()
+	s.remove(ingresses, tenant, shop.name)
+	s.awaitStatus(shop, http.StatusNotFound)
+	time.Sleep(warmUp)
+
+	began := time.Now()
+	s.editTemplate(withRule("http-request set-header X-Change 1"))
+	s.awaitObservation()
+	must(s.t, s.setPin(s.t.Context(), &good))
+	s.await("the rollback is served", s.served(shop))
+	took := time.Since(began)
+	s.report("the rollback was served %.1f s after the edit of the template", took.Seconds())
+	if took >= api.ObservationTime {
+		s.t.Error("the rollback has waited for the observation")
+	}
+	return func() {
+		s.put(ingresses, shop.manifest())
+		s.restoreTemplate()
+		s.resume()
+	}
+}
+
+// Helm reports the rejection of a harmful value that replaces no proxy.
+func helmLockout(s *scenario) (repair func()) {
+	stopVisitors := s.startVisitors()
+	time.Sleep(time.Minute)
+	output, err := builtHelm().command("upgrade", "holdfast", *chart, "--reuse-values",
+		"--set", "ingress.extraContext.ingress.defaults.annotations.allowlist-source-range=192.0.2.0/24").CombinedOutput()
+	s.t.Logf("helm upgrade:\n%s", output)
+	if err == nil || !containsAll(string(output), "not in force", v1alpha1.AnnotationOverride) {
+		s.t.Errorf("helm upgrade ended with %v, want a failure with the canary's message", err)
+	}
+	s.expectTwoTrials(stopVisitors())
+	s.startTraffic()
+	return func() {
+		builtHelm().run(s.t, "rollback", "holdfast")
+		s.restoreTemplate()
+	}
+}
