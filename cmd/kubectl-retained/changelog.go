@@ -13,7 +13,7 @@ import (
 )
 
 const timeHelp = `A time is written as 2026-03-01T12:00:00Z, as a duration before now such as 90m,
-or as now.`
+as now, or as a time in the last day: 14:02 is local time, and 14:02Z is UTC.`
 
 // readLogs returns the change log of a template, or of all templates if the name is empty.
 func (o *options) readLogs(ctx context.Context, template string) ([]*history.Log, error) {

@@ -115,7 +115,7 @@ func pluginCommands(text string) []string {
 	var found []string
 	for line := range strings.Lines(text) {
 		line, _, _ = strings.Cut(line, " #")
-		for part := range strings.SplitSeq(strings.NewReplacer("&&", "|", "||", "|").Replace(line), "|") {
+		for part := range strings.SplitSeq(strings.NewReplacer("&&", "|", "||", "|", "kubectl-retained diff", "kubectl retained diff").Replace(line), "|") {
 			command, isOurs := strings.CutPrefix(strings.TrimSpace(part), "kubectl retained ")
 			if !isOurs {
 				continue

@@ -22,6 +22,9 @@ Secrets in which the log is stored.
 
 ` + timeHelp + `
 
+--ingress keeps the records that name the Ingress or the template, and the gaps
+and incomplete records. It omits changes of the Ingress's Services and Secrets.
+
 With --verify, the command checks every signature and link, and prints the head
 of the log. Pass that head to the next audit, to detect that the newest records
 were removed or that an older log was restored.
@@ -35,6 +38,9 @@ Exit codes:
 const historyExamples = `  # Show what happened in the last day
   %[1]s history -n edge --since 24h
 
+  # Show who changed an Ingress
+  %[1]s history -n edge --ingress web/shop
+
   # Show the changes for one template as a colored diff in a pager
   %[1]s history web -n edge -p --color=always | less -R
 
@@ -45,6 +51,7 @@ type historyOptions struct {
 	*options
 	patch, verify, weakened bool
 	since, until, key, head string
+	ingress                 string
 }
 
 func newHistoryCommand(o *options) *cobra.Command {
@@ -57,7 +64,7 @@ func newHistoryCommand(o *options) *cobra.Command {
 		Args:    cobra.MaximumNArgs(1),
 
 		ValidArgsFunction: o.completeTemplates(),
-		PreRunE:           rejectEmpty("key", "head"),
+		PreRunE:           rejectEmpty("key", "head", "ingress"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			template := "" // all templates
 			if len(args) > 0 {
@@ -72,6 +79,7 @@ func newHistoryCommand(o *options) *cobra.Command {
 	flags := cmd.Flags()
 	flags.BoolVarP(&h.patch, "patch", "p", false, "Show the changes in each output as a diff.")
 	flags.BoolVar(&h.weakened, "weakened", false, "Show only the losses of protection, and the gaps that could hide one.")
+	flags.StringVar(&h.ingress, "ingress", "", "Show only the records about this Ingress, given as NAMESPACE/NAME.")
 	flags.StringVar(&h.since, "since", "", "Omit records before this time.")
 	flags.StringVar(&h.until, "until", "", "Omit records after this time.")
 	flags.BoolVar(&h.verify, "verify", false, "Verify the whole log instead of printing it.")
@@ -79,7 +87,7 @@ func newHistoryCommand(o *options) *cobra.Command {
 	flags.StringVar(&h.head, "head", "", "Head that an earlier --verify printed. The log must still contain it.")
 	o.color.addFlag(cmd)
 	o.addFlags(cmd, "Show", "table", "json")
-	for _, name := range []string{"patch", "weakened", "since", "until", "output"} {
+	for _, name := range []string{"patch", "weakened", "ingress", "since", "until", "output"} {
 		cmd.MarkFlagsMutuallyExclusive("verify", name)
 	}
 	return cmd
@@ -91,6 +99,10 @@ func (h *historyOptions) runPrint(ctx context.Context, template string) error {
 	}
 	if h.patch && h.output == "json" {
 		return errors.New("--patch cannot be used with -o json")
+	}
+	namespace, name, _ := strings.Cut(h.ingress, "/")
+	if h.ingress != "" && (namespace == "" || name == "") {
+		return errors.New("--ingress must have the form NAMESPACE/NAME")
 	}
 	since, sinceErr := optionalTime(h.since)
 	until, untilErr := optionalTime(h.until)
@@ -108,7 +120,7 @@ func (h *historyOptions) runPrint(ctx context.Context, template string) error {
 		h.warnIfIncomplete(errors.New("there is no change log; check that -n names the fleet's namespace"))
 	}
 	var text strings.Builder
-	if err := history.Print(ctx, &text, logs, history.Options{Since: since, Until: until, Patch: h.patch, Weakened: h.weakened, Format: h.output}); err != nil {
+	if err := history.Print(ctx, &text, logs, history.Options{Since: since, Until: until, Patch: h.patch, Weakened: h.weakened, Ingress: h.ingress, Format: h.output}); err != nil {
 		return err
 	}
 	_, err = io.WriteString(h.Out, h.color.formatDiff(text.String(), h.Out))

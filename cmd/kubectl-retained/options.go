@@ -222,7 +222,7 @@ const completionTimeout = 3 * time.Second
 func (o *options) completeCheckpoints(maxArgs int) cobra.CompletionFunc {
 	return o.completeFromReport(maxArgs, (*cli.Cluster).List, func(r *cli.Report) (names []string) {
 		for _, c := range r.Checkpoints {
-			names = append(names, cobra.CompletionWithDesc(c.View.Name, string(c.View.Status.State)))
+			names = append(names, cobra.CompletionWithDesc(r.ID(c.View.Name), string(c.View.Status.State)))
 		}
 		return names
 	})

@@ -17,8 +17,8 @@ import (
 
 const pinHelp = `
 
-Requires the retained-auditor role and permission to patch the template, but not
-the aggregated API. Without a terminal, pass --yes. Strict mode has no pins.
+Requires the retained-previewer role and permission to patch the template, but
+not the aggregated API. Without a terminal, pass --yes. Strict mode ignores pins.
 
 Exit codes:
   0  done, or there was nothing to do
@@ -31,9 +31,10 @@ resume, all changes wait, including revocations and certificate renewals.
 Streamed endpoints stay current, and new proxies start.` + pinHelp
 
 const rollbackHelp = `Return a fleet to an earlier checkpoint, and pin it there until you resume.
-Without CHECKPOINT, list the checkpoints and when each was replaced.
+Without CHECKPOINT or --before, list the checkpoints, when each was replaced,
+and the Ingresses that differ from the next one.
 
-Specify a checkpoint by its name or a prefix of its checksum. The command shows
+Specify a checkpoint by its ID, such as 4e61de13, or its name. The command shows
 what would change, beginning with reopened paths, returning passwords, expired
 certificates and old listed servers. It then asks, and waits for the proxies.
 It also works if only the recovery controller runs.
@@ -45,13 +46,16 @@ The controller deploys the cluster as it is now, so repair the cause first.
 Before it asks, the command shows how routes, access and global settings differ.` + pinHelp
 
 const pauseExamples = `  # Stop deploying changes
-  %[1]s pause -n edge`
+  %[1]s pause -n edge --reason=INC-4711`
 
 const rollbackExamples = `  # List the checkpoints
   %[1]s rollback -n edge
 
   # Show everything that a rollback would change
   %[1]s rollback -n edge 4e61de13 --dry-run
+
+  # Return to the configuration of 15 minutes ago
+  %[1]s rollback -n edge --before 15m --reason=INC-4711
 
   # Roll back without a question
   %[1]s rollback -n edge 4e61de13 --yes`
@@ -61,20 +65,36 @@ const resumeExamples = `  # Deploy changes again
 
 func newPauseCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{Use: "pause", Short: "Stop deploying changes to a fleet", Long: pauseHelp, Example: pauseExamples, Args: cobra.NoArgs}
-	return withPinFlags(cmd, o, func(ctx context.Context, c *pin.Command, _ []string) error { return c.Pause(ctx) })
+	reason := addReasonFlag(cmd)
+	return withPinFlags(cmd, o, func(ctx context.Context, c *pin.Command, _ []string) error {
+		c.Reason = *reason
+		return c.Pause(ctx)
+	})
+}
+
+func addReasonFlag(cmd *cobra.Command) *string {
+	return cmd.Flags().String("reason", "", "Why the fleet is pinned. The status command shows it to all viewers until you resume.")
 }
 
 func newRollbackCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rollback [CHECKPOINT]", Short: "Return a fleet to an earlier checkpoint", Long: rollbackHelp, Example: rollbackExamples,
-		Args: cobra.MaximumNArgs(1), ValidArgsFunction: o.completeCheckpoints(1),
+		Args: cobra.MaximumNArgs(1), ValidArgsFunction: o.completeCheckpoints(1), PreRunE: rejectEmpty("before"),
 	}
+	reason := addReasonFlag(cmd)
+	before := cmd.Flags().String("before", "", "Choose the newest checkpoint that was in use before this time, such as 15m, 14:02 (local time) or 14:02Z (UTC).")
 	return withPinFlags(cmd, o, func(ctx context.Context, c *pin.Command, args []string) error {
-		if len(args) > 0 {
+		c.Reason = *reason
+		switch {
+		case len(args) > 0 && *before != "":
+			return errors.New("specify a checkpoint or --before, not both")
+		case *before != "":
+			return c.RollbackBefore(ctx, *before)
+		case len(args) > 0:
 			return c.Rollback(ctx, args[0])
 		}
 		if c.Confirm == nil { // --yes was passed; an unset variable in a script must not look like a successful rollback
-			return errors.New("--yes requires the name of a checkpoint")
+			return errors.New("--yes requires a checkpoint or --before")
 		}
 		return c.List(ctx)
 	})

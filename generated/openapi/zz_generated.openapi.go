@@ -2048,6 +2048,13 @@ func schema_pkg_apis_retained_v1alpha1_Pin(ref common.ReferenceCallback) common.
 							Format:      "",
 						},
 					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reason is the operator's explanation, from the --reason flag of pause or rollback.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 					"state": {
 						SchemaProps: spec.SchemaProps{
 							Description: "state is Pending, Applied or Unusable. Applied means that every Ready proxy runs the checkpoint.",

@@ -136,7 +136,7 @@ func TestTable_ColumnsAndCells(t *testing.T) {
 		columns = append(columns, fmt.Sprintf("%s/%d", column.Name, column.Priority))
 	}
 	want := []string{
-		"Name/0", "State/0", "Checksum/0", "Routes/0", "Replaced/0", "Pinned/0", "Reason/0", "Age/0",
+		"Name/0", "State/0", "ID/0", "Routes/0", "Replaced/0", "Pinned/0", "Reason/0", "Age/0",
 		"Files/1", "Template/1", "Position/1", "Plan/1", "Stored Name/1",
 	}
 	if diff := cmp.Diff(want, columns); diff != "" {
@@ -147,7 +147,7 @@ func TestTable_ColumnsAndCells(t *testing.T) {
 		t.Errorf("age = %v", age)
 	}
 	cells[7] = "AGE"
-	wantCells := []any{"x", "Recoverable", "0123456789abcdef", "14", "5h", "True", "", "AGE", "2/3", "web", "Newest", "fedcba9876543210", "stored-x"}
+	wantCells := []any{"x", "Recoverable", "01234567", "14", "5h", "True", "", "AGE", "2/3", "web", "Newest", "fedcba9876543210", "stored-x"}
 	if diff := cmp.Diff(wantCells, cells); diff != "" {
 		t.Errorf("cells (-want +got):\n%s", diff)
 	}

@@ -188,6 +188,20 @@ func (r *Report) Find(ref string) (*Checkpoint, error) {
 	return nil, fmt.Errorf("%w: %q is ambiguous and matches %s", ErrNoUniqueCheckpoint, ref, strings.Join(names, ", "))
 }
 
+// ID returns the short ID of the checkpoint with a name, such as "4e61de13": the first eight digits of its checksum.
+// It returns the name if Find would not select that checkpoint by the ID, for example because another has the same checksum.
+func (r *Report) ID(name string) string {
+	named, err := r.Find(name)
+	if err != nil {
+		return name
+	}
+	id := fmt.Sprintf("%.8s", named.View.Status.Checksum)
+	if found, _ := r.Find(id); found != named {
+		return name
+	}
+	return display.Printable(id)
+}
+
 func (r *Report) matching(matches func(*views.RetainedCheckpoint) bool) (found []*Checkpoint) {
 	for i := range r.Checkpoints {
 		if matches(r.Checkpoints[i].View) {

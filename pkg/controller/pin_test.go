@@ -434,7 +434,7 @@ func TestPin_StrictModeIgnoresIt(t *testing.T) {
 		epoch := s.intent().Epoch
 		s.setPin(s.firstCheckpoint())
 		pass(5 * time.Second)
-		s.expectWarning(string(fleetstatus.ReasonPinUnusable), "spec.recovery.strict")
+		s.expectWarning(string(fleetstatus.ReasonPinIgnored), "spec.recovery.strict")
 		s.setSite("a/a", "two")
 		pass(20 * time.Second)
 		s.expectTags("two")

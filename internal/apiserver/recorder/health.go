@@ -49,7 +49,7 @@ func (h health) resume(c *views.Change) {
 // observe returns the records that are due. They omit the messages of conditions, because a message can quote a
 // template, and could never be purged from a record.
 func (h health) observe(now time.Time, o *inventory.Observation) (changes []views.Change) {
-	changes = h.observePin(now, o.Status.Pin)
+	changes = h.observePin(now, o)
 	for _, c := range append([]metav1.Condition{fallbackOf(o.Status)}, o.Status.Conditions...) {
 		state := h[c.Type]
 		if state == nil {
@@ -79,12 +79,12 @@ func (h health) observe(now time.Time, o *inventory.Observation) (changes []view
 
 // observePin returns a record if a pin was set or removed. Even a brief pin gets one. Moving the pin to another checkpoint
 // does not change the condition, so only the resulting deployment is recorded.
-func (h health) observePin(now time.Time, pin *views.Pin) []views.Change {
+func (h health) observePin(now time.Time, o *inventory.Observation) []views.Change {
 	status := metav1.ConditionFalse
 	change := newChange(views.ChangeHealth, now, string(fleetstatus.ReasonAsExpected), "the pin was removed")
-	if pin != nil {
+	if o.Status.Pin != nil {
 		status = metav1.ConditionTrue
-		change = newChange(views.ChangeHealth, now, string(fleetstatus.ReasonPinned), "the pin was set to "+pin.Value)
+		change = newChange(views.ChangeHealth, now, string(fleetstatus.ReasonPinned), "the pin was set to "+describePin(o))
 	}
 	if h[changelog.ConditionPinned].recorded == status {
 		return nil
@@ -92,6 +92,16 @@ func (h health) observePin(now time.Time, pin *views.Pin) []views.Change {
 	h[changelog.ConditionPinned].recorded = status
 	change.Condition = &views.ChangedCondition{Type: changelog.ConditionPinned, Status: status}
 	return []views.Change{change}
+}
+
+// describePin returns the ID of the checkpoint that the pin names, or else the pin's value.
+func describePin(o *inventory.Observation) string {
+	for _, v := range o.Checkpoints {
+		if v.Name == o.Status.Pin.Value {
+			return fmt.Sprintf("%.8s", v.Status.Checksum)
+		}
+	}
+	return o.Status.Pin.Value
 }
 
 // fallbackOf returns the Fallback condition, or the zero value if it is not known. It is True during a recovery from

@@ -30,6 +30,8 @@ type Options struct {
 	Patch bool
 	// Weakened selects only the records about lost protections (the access chain), and the Gap records of all chains.
 	Weakened bool
+	// Ingress, as NAMESPACE/NAME, selects only the records that name this Ingress or may have omitted it.
+	Ingress string
 	// Format is "table" or "json".
 	Format string
 }
@@ -38,6 +40,9 @@ type Options struct {
 // counts if its gap or change began by Until. An unverified record matches any period, because its time is unknown.
 func (o *Options) includes(r *views.ChangeRecord) bool {
 	if o.Weakened && r.Status.Link.Chain != views.ChainAccess && r.Status.Type != views.ChangeGap {
+		return false
+	}
+	if o.Ingress != "" && !mayConcern(&r.Status, o.Ingress) {
 		return false
 	}
 	if r.Status.Type == views.ChangeUnverified {

@@ -62,6 +62,23 @@ func outlineOf(r *views.ReportedChange) *fencing.Change {
 	return c
 }
 
+// mayConcern reports whether a record names an Ingress, given as NAMESPACE/NAME, or may have omitted it.
+func mayConcern(s *views.ChangeRecordStatus, ingress string) bool {
+	if s.Type == views.ChangeGap || s.Type == views.ChangeUnverified {
+		return true
+	}
+	r := s.Reported
+	if r == nil {
+		return false
+	}
+	isCause := slices.ContainsFunc(r.Causes, func(o views.ChangedObject) bool {
+		affectsAll := o.Kind == v1alpha1.KindTemplateConfig // an edit, a rollback or a resume
+		return affectsAll || o.Kind == "Ingress" && o.Namespace+"/"+o.Name == ingress
+	})
+	isWeakened := slices.ContainsFunc(r.Weakened, func(w views.WeakenedIngress) bool { return r.Namespace+"/"+w.Name == ingress })
+	return isCause || isWeakened || r.Incomplete || r.OmittedCauses > 0
+}
+
 // RecordDetails returns what a record states beyond its summary. earlier has the records before it, oldest first.
 func RecordDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord) []string {
 	var lines detailLines
@@ -103,6 +120,10 @@ func reportedDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord)
 	}
 	for _, cause := range causes {
 		cause.FieldManager = cmp.Or(cause.FieldManager, unknownAuthor)
+		if cause.Kind == fencing.KindPinned {
+			lines.add("cause: ", fmt.Sprintf("rollback to %.8s", s.Checksum))
+			continue
+		}
 		lines.add("cause: ", describeObject(&cause))
 	}
 	if r.OmittedCauses > 0 {

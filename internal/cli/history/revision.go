@@ -30,7 +30,8 @@ type Revision struct {
 	content  *changelog.Content
 }
 
-// ParseTime parses an RFC 3339 time, a duration before now, or "now".
+// ParseTime parses an RFC 3339 time, a duration before now, "now", or a time of day. 14:02 is the most recent such
+// time in the zone of now, and 14:02Z in UTC.
 func ParseTime(text string, now time.Time) (time.Time, error) {
 	if text == "now" {
 		return now, nil
@@ -38,9 +39,23 @@ func ParseTime(text string, now time.Time) (time.Time, error) {
 	if ago, err := time.ParseDuration(text); err == nil && ago > 0 {
 		return now.Add(-ago), nil
 	}
+	for _, layout := range []string{"15:04", "15:04:05", "15:04Z", "15:04:05Z"} {
+		clock, err := time.Parse(layout, text)
+		if err != nil {
+			continue
+		}
+		if strings.HasSuffix(layout, "Z") {
+			now = now.UTC()
+		}
+		at := time.Date(now.Year(), now.Month(), now.Day(), clock.Hour(), clock.Minute(), clock.Second(), 0, now.Location())
+		if at.After(now) {
+			at = at.AddDate(0, 0, -1)
+		}
+		return at, nil
+	}
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		return at, fmt.Errorf("time %q is invalid: use a time such as 2026-03-01T12:00:00Z, a duration such as 90m, or now", text)
+		return at, fmt.Errorf("time %q is invalid: use a time such as 14:02 or 2026-03-01T12:00:00Z, a duration such as 90m, or now", text)
 	}
 	return at, nil
 }

@@ -1,8 +1,9 @@
-// Package pin implements the pause, rollback and resume commands. They write only the template's pin annotation, and
+// Package pin implements the pause, rollback and resume commands. They write only the template's pin annotations, and
 // do not depend on the aggregated API.
 package pin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -32,7 +34,9 @@ type Command struct {
 	Cluster *cli.Cluster
 	// Template may be empty if the namespace has only one.
 	Template string
-	DryRun   bool
+	// Reason explains a pause or a rollback. If it is empty, a pinned fleet keeps its reason.
+	Reason string
+	DryRun bool
 	// Timeout limits the wait for the result. Zero means not to wait.
 	Timeout time.Duration
 	// Confirm returns an error unless the user agrees. If it is nil, nobody is asked.
@@ -47,7 +51,11 @@ func (c *Command) Pause(ctx context.Context) error {
 		return err
 	}
 	if f.pin() != "" {
-		c.printf("%s is already pinned to %s (%s).", f, f.pin(), f.intent.Status.Pin.State)
+		c.printf("%s is already pinned to %s (%s).", f, f.report.ID(f.pin()), f.intent.Status.Pin.State)
+		c.printReason(f)
+		if c.Reason != "" {
+			c.printf("Your reason was not recorded.")
+		}
 		return nil
 	}
 	if err := f.checkPausable(); err != nil {
@@ -63,17 +71,18 @@ func (c *Command) Pause(ctx context.Context) error {
 
 const whilePinned = "Until you resume, all changes wait, including revocations and renewals. Streamed endpoints stay current."
 
-// Rollback pins the fleet to the checkpoint with a name or a checksum prefix.
+// Rollback pins the fleet to the checkpoint with an ID or a name.
 func (c *Command) Rollback(ctx context.Context, ref string) error {
 	f, shown, err := c.planRollback(ctx, ref)
 	if err != nil {
 		return err
 	}
-	c.printf("Rolling back %s to %s.", f, shown.target)
+	c.printf("Rolling back %s to %s.", f, f.report.ID(shown.target))
+	c.printReason(f)
 	c.printSections(shown.risks)
 	c.printSections(shown.changes)
 	if shown.running != "" && shown.running != shown.target {
-		c.printf("To see the lines that differ, run: kubectl retained diff -n %s %s %s", f.intent.Namespace, shown.running, shown.target)
+		c.printf("To see the lines that differ, run: kubectl retained diff -n %s %s %s", f.intent.Namespace, f.report.ID(shown.running), f.report.ID(shown.target))
 	}
 	c.printf(whilePinned)
 	if proceed, err := c.approve(ctx, f, shown.target, "Roll back"); !proceed {
@@ -102,7 +111,11 @@ func (c *Command) Resume(ctx context.Context, preview func(ctx context.Context, 
 		c.printf("%s is not pinned.", f)
 		return nil
 	}
-	c.printf("%s is pinned to %s. Resuming deploys the cluster as it is now, so an unrepaired cause returns.", f, f.pin())
+	if inventory.IsStrict(f.template) {
+		return c.removeIgnoredPin(ctx, f)
+	}
+	c.printf("%s is pinned to %s. Resuming deploys the cluster as it is now, so an unrepaired cause returns.", f, c.pinID(ctx, f))
+	c.printReason(f)
 	if f.intent.Status.Leader == "" {
 		c.printf("No controller leads, so nothing is deployed until one does.")
 	}
@@ -113,6 +126,31 @@ func (c *Command) Resume(ctx context.Context, preview func(ctx context.Context, 
 		return err
 	}
 	return c.apply(ctx, f, "")
+}
+
+// removeIgnoredPin resumes a fleet in strict mode, where that deploys nothing.
+func (c *Command) removeIgnoredPin(ctx context.Context, f *fleet) error {
+	c.printf("%s is pinned to %s, which strict mode ignores. Removing the pin deploys nothing.", f, c.pinID(ctx, f))
+	c.printReason(f)
+	if proceed, err := c.approve(ctx, f, "", "Resume"); !proceed {
+		return err
+	}
+	return c.apply(ctx, f, "")
+}
+
+// pinID returns the ID of the pinned checkpoint. It returns the pin's value if the checkpoints cannot be read, which must not prevent a resume.
+func (c *Command) pinID(ctx context.Context, f *fleet) string {
+	report, err := c.Cluster.VerifyWithoutSecrets(ctx, f.intent.Namespace)
+	if err != nil {
+		return f.pin()
+	}
+	return report.ID(f.pin())
+}
+
+func (c *Command) printReason(f *fleet) {
+	if f.reason() != "" {
+		c.printf("Reason for the current pin: %s", f.reason())
+	}
 }
 
 // approve reports whether the pin should be written. It tries the write first, so that nobody confirms a change that
@@ -142,7 +180,7 @@ func (c *Command) apply(ctx context.Context, f *fleet, value string) error {
 	} else {
 		c.printf("Set the pin. To remove it, run: kubectl retained resume -n %s --template %s", f.intent.Namespace, f.intent.Name)
 	}
-	if c.Timeout == 0 {
+	if c.Timeout == 0 || inventory.IsStrict(f.template) {
 		return nil
 	}
 	return c.awaitResult(ctx, value)
@@ -154,9 +192,11 @@ const fieldManager = "holdfast-pin"
 // write patches the annotation, provided that the template and its pin are still those that the user has seen. A pause
 // therefore never replaces someone else's rollback.
 func (c *Command) write(ctx context.Context, seen *fleet, value string, dryRun bool) error {
-	annotations := map[string]any{v1alpha1.AnnotationPin: value}
+	annotations := map[string]any{v1alpha1.AnnotationPin: value, v1alpha1.AnnotationPinReason: nil}
 	if value == "" {
 		annotations[v1alpha1.AnnotationPin] = nil
+	} else if reason := cmp.Or(c.Reason, seen.reason()); reason != "" {
+		annotations[v1alpha1.AnnotationPinReason] = reason
 	}
 	return retry.RetryOnConflict(retry.DefaultRetry, func() error {
 		f, err := c.read(ctx)
@@ -165,6 +205,9 @@ func (c *Command) write(ctx context.Context, seen *fleet, value string, dryRun b
 		}
 		if f.template.GetUID() != seen.template.GetUID() || f.pin() != seen.pin() {
 			return fmt.Errorf("someone else has changed the pin of %s, or recreated the template; run the command again", f)
+		}
+		if inventory.IsStrict(f.template) != inventory.IsStrict(seen.template) {
+			return fmt.Errorf("someone else has turned strict mode on or off for %s; run the command again", f)
 		}
 		patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"resourceVersion": f.template.GetResourceVersion(), "annotations": annotations}})
 		if err != nil {

@@ -90,7 +90,7 @@ func TestRollback(t *testing.T) {
 		"rejected":          {func(w *world) { w.result = fleetstatus.PinUnusable }, ErrFailed.Error(), 1},
 		"timeout":           {func(w *world) { w.Timeout = time.Nanosecond }, ErrUnconfirmed.Error(), 1},
 		"dry run":           {func(w *world) { w.DryRun = true }, "on purpose (1):\n  old.example -> app", 0},
-		"names the diff":    {func(w *world) { w.DryRun = true }, "run: kubectl retained diff -n edge web-", 0},
+		"names the diff":    {func(w *world) { w.DryRun = true }, "run: kubectl retained diff -n edge ", 0},
 		"forbidden":         {func(w *world) { w.patchCodes = []int{http.StatusForbidden} }, "permission to patch", 0},
 		"no Secrets":        {func(w *world) { w.server.Failures = map[string]int{"list secrets": 403, "get secrets": 403} }, "expiry of 1 certificates", 1},
 		"strict":            {func(w *world) { w.Fixture.Template.Spec.Recovery.Strict = true }, "strict mode", 0},
@@ -98,6 +98,7 @@ func TestRollback(t *testing.T) {
 		"damaged intent":    {func(w *world) { w.Newest.Spec.Content += "#" }, "no usable checkpoint", 1},
 		"declined":          {func(w *world) { w.Confirm = func(string) error { return errors.New("declined") } }, "declined", 0},
 		"pinned meanwhile":  {func(w *world) { w.whileAsking(func() { w.setPin("other") }) }, "someone else", 0},
+		"strict meanwhile":  {func(w *world) { w.whileAsking(func() { w.Fixture.Template.Spec.Recovery.Strict = true }) }, "strict mode", 0},
 		"dropped meanwhile": {func(w *world) { w.whileAsking(func() { w.Ordinary.Status.RetainedConfigs = nil }) }, "NotPromoted", 0},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -37,6 +37,7 @@ func (c *Command) read(ctx context.Context) (*fleet, error) {
 	return c.selectFleet(ctx, report)
 }
 
+// readWithCheckpoints returns a fleet that can be pinned.
 func (c *Command) readWithCheckpoints(ctx context.Context) (*fleet, error) {
 	// Verify tolerates a missing permission for templates and Leases, but these commands need them. read reports it.
 	if _, err := c.read(ctx); err != nil {
@@ -46,10 +47,14 @@ func (c *Command) readWithCheckpoints(ctx context.Context) (*fleet, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.selectFleet(ctx, report)
+	f, err := c.selectFleet(ctx, report)
+	if err == nil && inventory.IsStrict(f.template) {
+		return nil, fmt.Errorf("%s sets spec.recovery.strict, and strict mode ignores pins; undo the change in the cluster instead", f)
+	}
+	return f, err
 }
 
-// selectFleet returns the fleet that the user means, or an error if it cannot have a pin.
+// selectFleet returns the fleet that the user means, or an error if Holdfast does not manage it.
 func (c *Command) selectFleet(ctx context.Context, report *cli.Report) (*fleet, error) {
 	var f *fleet
 	var names []string
@@ -65,8 +70,6 @@ func (c *Command) selectFleet(ctx context.Context, report *cli.Report) (*fleet, 
 		return nil, fmt.Errorf("namespace %s has no matching HAProxyTemplateConfig; check -n and --template (visible templates: %s)", c.Cluster.Namespace, others)
 	case len(names) > 1:
 		return nil, fmt.Errorf("namespace %s has several templates; choose one with --template: %s", c.Cluster.Namespace, strings.Join(names, ", "))
-	case inventory.IsStrict(f.template):
-		return nil, fmt.Errorf("%s sets spec.recovery.strict, and strict mode ignores pins; undo the change in the cluster instead", f)
 	case f.intent.Status.Controller == views.ControllerHAPTIC:
 		return nil, fmt.Errorf("%s is managed by HAPTIC, which ignores pins; undo the change in the cluster instead", f)
 	}
@@ -76,6 +79,14 @@ func (c *Command) selectFleet(ctx context.Context, report *cli.Report) (*fleet, 
 func (f *fleet) String() string { return f.intent.Namespace + "/" + f.intent.Name }
 
 func (f *fleet) pin() string { return f.template.GetAnnotations()[v1alpha1.AnnotationPin] }
+
+// reason returns the explanation of the pin. It ignores one that was left behind when a pin was removed by hand.
+func (f *fleet) reason() string {
+	if f.pin() == "" {
+		return ""
+	}
+	return f.template.GetAnnotations()[v1alpha1.AnnotationPinReason]
+}
 
 // now returns the time of kube-apiserver.
 func (f *fleet) now() time.Time { return f.report.Input.TimeOf(f.intent.Namespace) }
@@ -107,7 +118,7 @@ func checkUsable(v *views.RetainedCheckpoint) error {
 	for _, conditionType := range []string{views.ConditionPromoted, views.ConditionVerified, views.ConditionAcknowledged} {
 		c := cli.ConditionOf(v, conditionType)
 		if c.Status != metav1.ConditionTrue && c.Reason != string(checkpoint.ReasonNotPermitted) {
-			return fmt.Errorf("checkpoint %s is unusable: %s: %s", v.Name, c.Reason, display.Printable(c.Message))
+			return fmt.Errorf("checkpoint %.8s is unusable: %s: %s", display.Printable(v.Status.Checksum), c.Reason, display.Printable(c.Message))
 		}
 	}
 	return nil

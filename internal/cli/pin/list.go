@@ -29,16 +29,16 @@ func (c *Command) List(ctx context.Context) error {
 		return nil
 	}
 	table := tabwriter.NewWriter(c.Out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(table, "NAME\tCHECKSUM\tROUTES\tSTATE\tREPLACED\tNEXT CHANGE")
+	fmt.Fprintln(table, "ID\tROUTES\tSTATE\tREPLACED\tNEXT CHANGE")
 	for _, v := range all {
 		replaced := "-"
 		if at := v.Status.ReplacedAt; at != nil {
 			replaced = fmt.Sprintf("%sZ (%s ago)", at.UTC().Format(time.TimeOnly), duration.HumanDuration(max(0, f.now().Sub(at.Time))))
 		}
 		next := describeChangeAfter(f.report.Leases[f.intent].Intent.History, v.Status.Checksum)
-		fmt.Fprintf(table, "%s\t%.8s\t%d\t%s\t%s\t%s\n", v.Name, display.Printable(v.Status.Checksum), v.Status.Routes, stateOf(f, v), replaced, display.Printable(next))
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", f.report.ID(v.Name), v.Status.Routes, stateOf(f, v), replaced, display.Printable(next))
 	}
-	fmt.Fprintf(table, "\nChoose the checkpoint that was replaced when the problem began, and add its name to this command.\n")
+	fmt.Fprintf(table, "\nAdd the ID of the checkpoint that was replaced when the problem began, or pass that time as --before.\n")
 	return table.Flush()
 }
 

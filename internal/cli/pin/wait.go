@@ -50,6 +50,8 @@ func (c *Command) readResult(ctx context.Context, wantPin string) fleetstatus.Ve
 		return fleetstatus.False("", "someone else has changed the pin to %.253q", f.pin())
 	case wantPin == "":
 		return resumeResult(f.intent.Status.Conditions)
+	case f.intent.Status.Pin == nil:
+		return fleetstatus.False("", "someone has turned on strict mode, which ignores the pin")
 	}
 	return pinResult(f.intent.Status.Pin)
 }

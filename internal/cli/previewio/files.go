@@ -69,7 +69,7 @@ type Manifests struct {
 func ReadManifests(f *cli.Files) (Manifests, error) {
 	var objects []*unstructured.Unstructured
 	r := &manifestReader{budget: rawinput.NewBudget(), relevant: mayMentionKind}
-	r.add = func(o *unstructured.Unstructured, version, kind, _ string) error {
+	r.add = func(o *unstructured.Unstructured, version, kind, where string) error {
 		if kind == "" || o.Object["metadata"] == nil {
 			return nil // for example a kubeconfig, which no template may read
 		}
@@ -78,10 +78,50 @@ func ReadManifests(f *cli.Files) (Manifests, error) {
 			return err
 		}
 		objects = append(objects, decoded)
+		if kind == "ConfigMap" {
+			return r.readEmbedded(decoded, where)
+		}
 		return nil
 	}
 	err := r.readPaths(f, rawinput.OpenCheckout)
 	return Manifests{Objects: objects, Unread: r.in.Unread}, err
+}
+
+// mentionsTemplate matches the manifest of a template.
+var mentionsTemplate = regexp.MustCompile(`(?m)(^|[{,])\s*["']?kind["']?\s*:\s*["']?HAProxyTemplateConfig\b`)
+
+// readEmbedded reads the objects that the chart's setup Job applies from its ConfigMap. A template in any other
+// ConfigMap is listed in r.in.Unread, because it is unknown whether something applies it.
+func (r *manifestReader) readEmbedded(configMap *unstructured.Unstructured, where string) error {
+	data, _ := configMap.Object["data"].(map[string]any)
+	objects, hasObjects := data["objects.yaml"].(string)
+	if hasObjects && strings.Contains(configMap.GetName(), "holdfast-setup") {
+		return r.readSetupObjects(objects)
+	}
+	for _, value := range data {
+		if text, _ := value.(string); mentionsTemplate.MatchString(text) {
+			r.in.Unread = append(r.in.Unread, fmt.Sprintf("the template inside ConfigMap %s in %s", display.Printable(configMap.GetName()), where))
+			break
+		}
+	}
+	return nil
+}
+
+// readSetupObjects accepts only the kinds that the Job does. Otherwise an author could hide the deletion of an Ingress by moving it here.
+func (r *manifestReader) readSetupObjects(objects string) error {
+	add := r.add
+	defer func() { r.add = add }()
+	r.add = func(o *unstructured.Unstructured, version, kind, where string) error {
+		switch kind {
+		case "CustomResourceDefinition", "Namespace", "HAProxyTemplateConfig":
+			return add(o, version, kind, where)
+		}
+		return errors.New("has a kind that the setup Job refuses")
+	}
+	if err := r.readFile([]byte(objects), "objects.yaml", true); err != nil {
+		return fmt.Errorf("is invalid: %w", err)
+	}
+	return nil
 }
 
 // normalizeManifest returns an object with its apiVersion and kind set. Of a Secret, it keeps only the name and

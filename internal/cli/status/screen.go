@@ -68,6 +68,9 @@ func newScreen(status *Status, intent *views.DeploymentIntent) *screen {
 	s.addCanary()
 	for _, w := range intent.Status.Warnings {
 		s.addProblem("warning", w.Reason, w.Message)
+		if w.Reason == string(fleetstatus.ReasonPinIgnored) {
+			s.suggest(pinCommand(intent, "resume", "remove the pin"))
+		}
 	}
 	s.addHeld()
 	s.addWaiting()
@@ -167,6 +170,9 @@ func (s *screen) addPin() {
 		return
 	}
 	s.add("pinned", "to %s (%s). Changes, revocations and renewals wait until the fleet is resumed.", pin.Value, pin.State)
+	if pin.Reason != "" {
+		s.add("reason", "%s", pin.Reason)
+	}
 	if pin.Message != "" && !s.hasShown(pin.Message) {
 		s.add("why", "%s", pin.Message)
 	}

@@ -32,7 +32,7 @@ func (p Pin) Verdicts() (rendering, inUse Verdict) {
 	rendering = False(ReasonPinned, "the fleet is pinned to %.253q, so no change is deployed; run `kubectl retained resume` to remove the pin", p.Value)
 	switch p.State {
 	case PinApplied:
-		return rendering, True(ReasonPinned, "the proxies run the pinned checkpoint %s; the template is untested, and no change is deployed", p.Checkpoint)
+		return rendering, True(ReasonPinned, "the proxies run the pinned checkpoint %.8s; the template is untested, and no change is deployed", p.Checksum)
 	case PinUnusable:
 		return False(ReasonPinUnusable, "%s", p.Message), Unknown(ReasonPinUnusable, "%s", p.Message)
 	}

@@ -44,8 +44,10 @@ const (
 	// while the proxies run the pinned checkpoint, although the template is untested.
 	ReasonPinned checkpoint.Reason = "Pinned"
 	// ReasonPinUnusable means that the pinned checkpoint is missing or damaged, or that HAProxy rejects it. The
-	// proxies keep their output. In strict mode, an event with this reason says that the pin is ignored.
+	// proxies keep their output.
 	ReasonPinUnusable checkpoint.Reason = "PinUnusable"
+	// ReasonPinIgnored means that a template in strict mode has a pin, which takes effect when strict mode is turned off.
+	ReasonPinIgnored checkpoint.Reason = "PinIgnored"
 	// ReasonNoReadyProxy means that no proxy pod is Ready, so no request is served.
 	ReasonNoReadyProxy checkpoint.Reason = "NoReadyProxy"
 	// ReasonProxiesOverdue means that a Ready proxy has not loaded an output that was recorded more than 30 seconds

@@ -237,7 +237,8 @@ func readTemplate(o *unstructured.Unstructured) *Template {
 		Created: o.GetCreationTimestamp().Time, Labels: ViewLabels(o.GetLabels()),
 		Standalone: err == nil && stated && !enabled, ElectionName: leaseName,
 		Generation: o.GetGeneration(), PodSelector: selector, PublishInterval: interval, Override: override, Conditions: StoredConditions(o),
-		Pin: readPin(o), Strict: IsStrict(o), IgnoreTraffic: ignoreTraffic,
+		Pin: readAnnotation(o, v1alpha1.AnnotationPin), PinReason: readAnnotation(o, v1alpha1.AnnotationPinReason),
+		Strict: IsStrict(o), IgnoreTraffic: ignoreTraffic,
 	}
 }
 
@@ -302,8 +303,8 @@ type Template struct {
 	Strict bool
 	// IgnoreTraffic is spec.rollout.ignoreTraffic.
 	IgnoreTraffic bool
-	// Pin is the pin annotation, or empty in strict mode.
-	Pin string
+	// Pin and PinReason are the annotations, even if the pin is not in force.
+	Pin, PinReason string
 	// Override and Conditions are from the template's status.
 	Override   string
 	Conditions []metav1.Condition

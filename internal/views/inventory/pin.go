@@ -5,7 +5,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
-	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -15,16 +14,13 @@ func IsStrict(template *unstructured.Unstructured) bool {
 	return strict
 }
 
-func readPin(template *unstructured.Unstructured) string {
-	if IsStrict(template) {
-		return ""
-	}
-	return textutil.Truncate(template.GetAnnotations()[v1alpha1.AnnotationPin], maxMessageBytes)
+func readAnnotation(template *unstructured.Unstructured, key string) string {
+	return textutil.Truncate(template.GetAnnotations()[key], maxMessageBytes)
 }
 
-// pin returns the pin that is in force, or "". HAPTIC ignores the annotation.
+// pin returns the pin that is in force, or "". Strict mode and HAPTIC ignore the annotation.
 func (in *leadership) pin() string {
-	if in.Template == nil || in.controller() == views.ControllerHAPTIC {
+	if in.Template == nil || in.Template.Strict || in.controller() == views.ControllerHAPTIC {
 		return ""
 	}
 	return in.Template.Pin
@@ -35,7 +31,7 @@ func (in *leadership) pinView() *views.Pin {
 	if in.pin() == "" {
 		return nil
 	}
-	v := &views.Pin{Value: in.pin(), State: string(fleetstatus.PinPending), Message: "the leader has not reported on the pin yet"}
+	v := &views.Pin{Value: in.pin(), Reason: in.Template.PinReason, State: string(fleetstatus.PinPending), Message: "the leader has not reported on the pin yet"}
 	var result fleetstatus.Pin
 	if in.leaderless() {
 		result = in.Leases.RecoveryPin

@@ -115,6 +115,13 @@ func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings 
 			add(checkpoint.Reason(c.Reason), c.Message)
 		}
 	}
+	if t := in.Template; t.Strict && t.Pin != "" && status.Controller != views.ControllerHAPTIC {
+		message := fmt.Sprintf("the template is pinned to %.253q, which strict mode ignores; turning strict mode off would freeze the fleet", t.Pin)
+		if t.PinReason != "" {
+			message += fmt.Sprintf(" (reason for the pin: %q)", t.PinReason)
+		}
+		add(fleetstatus.ReasonPinIgnored, message)
+	}
 	if restarts := in.freshReport().AuthRestarts(); restarts != "" {
 		add(fleetstatus.ReasonAuthRestarted, restarts)
 	}

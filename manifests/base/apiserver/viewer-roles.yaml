@@ -56,3 +56,33 @@ rules:
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [get, list, watch]
+---
+# Allows the previews of "kubectl retained diff", "rollback" and "resume", and the status and history
+# commands. It needs a ClusterRoleBinding, because the previews read the inputs of all tenants.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: retained-previewer
+rules:
+- apiGroups: [retained.haproxy-haptic.org]
+  resources: [retainedcheckpoints, deploymentintents, changerecords]
+  verbs: [get, list]
+- apiGroups: [retained.haproxy-haptic.org]
+  resources: [retainedcheckpoints/files, changerecords/content, deploymentintents/publickey]
+  verbs: [get]
+- apiGroups: [haproxy-haptic.org]
+  resources: [haproxytemplateconfigs, haproxycfgs, haproxymapfiles, haproxygeneralfiles, haproxycrtlistfiles]
+  verbs: [get, list]
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [list]
+- apiGroups: [networking.k8s.io]
+  resources: [ingresses, ingressclasses]
+  verbs: [list]
+- apiGroups: [""]
+  resources: [services, namespaces]
+  verbs: [list]
+# Strict mode renders the endpoints.
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [list]

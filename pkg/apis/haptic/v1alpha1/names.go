@@ -63,6 +63,9 @@ func OverrideCommand(template metav1.Object, value string) string {
 // that checkpoint's HAProxyCfg, or PinCurrent.
 const AnnotationPin = "haproxy-haptic.org/pin"
 
+// AnnotationPinReason is the operator's explanation of AnnotationPin. Controllers ignore it.
+const AnnotationPinReason = "haproxy-haptic.org/pin-reason"
+
 // PinCurrent is the value of AnnotationPin that pauses a fleet at its intended output.
 const PinCurrent = "current"
 

@@ -181,6 +181,9 @@ const (
 type Pin struct {
 	// value is the name of a checkpoint, or "current" for a pause.
 	Value string `json:"value"`
+	// reason is the operator's explanation, from the --reason flag of pause or rollback.
+	// +optional
+	Reason string `json:"reason,omitempty"`
 	// state is Pending, Applied or Unusable. Applied means that every Ready proxy runs the checkpoint.
 	State string `json:"state"`
 	// message says what a pending pin waits for, or why the pin is unusable.

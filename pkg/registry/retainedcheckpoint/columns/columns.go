@@ -22,7 +22,7 @@ const wide = 1
 var Definitions = []metav1.TableColumnDefinition{
 	{Name: "Name", Type: "string", Format: "name", Description: "Name of the object."},
 	{Name: "State", Type: "string", Description: "Recoverable, Superseded, Unrecoverable, Damaged or Unknown."},
-	{Name: "Checksum", Type: "string", Description: "Content checksum of the configuration and files."},
+	{Name: "ID", Type: "string", Description: "ID for kubectl retained: the first eight digits of the content checksum."},
 	{Name: "Routes", Type: "string", Description: "Number of routes."},
 	{Name: "Replaced", Type: "string", Description: "Time since another checkpoint became the newest."},
 	{Name: "Pinned", Type: "string", Description: "True if the template's pin names the checkpoint."},
@@ -50,7 +50,7 @@ func Cells(v *views.RetainedCheckpoint, age string) []any {
 		pinned = "True"
 	}
 	return []any{
-		v.Name, string(s.State), s.Checksum, routes, replaced, pinned, s.Reason, age,
+		v.Name, string(s.State), fmt.Sprintf("%.8s", s.Checksum), routes, replaced, pinned, s.Reason, age,
 		files, s.Template.Name, string(s.Position), s.PlanID, s.StoredName,
 	}
 }

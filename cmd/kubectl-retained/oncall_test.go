@@ -1,0 +1,241 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	rbacv1 "k8s.io/api/rbac/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/docs"
+	"github.com/holdfast-project/holdfast/test/framework/clitest"
+)
+
+// onCall is a fleet with the Ingress library. Its user has only the role and the grant that the task page names.
+type onCall struct {
+	*clitest.Fixture
+	t     *testing.T
+	url   string
+	rules []rbacv1.PolicyRule
+	mu    sync.Mutex
+}
+
+func newOnCall(t *testing.T) *onCall {
+	c := &onCall{Fixture: clitest.New(t), t: t}
+	var library v1alpha1.HAProxyTemplateConfig
+	if err := yaml.Unmarshal([]byte(libraryTemplate(t)), &library); err != nil {
+		t.Fatal(err)
+	}
+	c.Template.Spec = library.Spec
+	page := read(t, "../../docs/tasks/roll-back.md")
+	for document := range strings.SplitSeq(read(t, "../../manifests/base/apiserver/viewer-roles.yaml"), "\n---\n") {
+		var role rbacv1.ClusterRole
+		if err := yaml.Unmarshal([]byte(document), &role); err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(page, role.Name) {
+			c.rules = append(c.rules, role.Rules...)
+		}
+	}
+	for _, grant := range regexp.MustCompile(`--verb=(\w+) --resource=(\w+)\.(\S+)`).FindAllStringSubmatch(page, -1) {
+		c.rules = append(c.rules, rbacv1.PolicyRule{Verbs: grant[1:2], Resources: grant[2:3], APIGroups: grant[3:4]})
+	}
+	server := httptest.NewServer(c)
+	t.Cleanup(server.Close)
+	c.url = server.URL
+	return c
+}
+
+// resourcePath matches the group, resource, name and subresource of a request.
+var resourcePath = regexp.MustCompile(`^/(?:api|apis/([^/]+))/[^/]+(?:/namespaces/[^/]+)?/([^/]+)(/[^/]+)?(/[^/]+)?$`)
+
+var libraryResources = []metav1.APIResource{
+	{Name: "ingresses", Kind: "Ingress", Namespaced: true}, {Name: "ingressclasses", Kind: "IngressClass"},
+	{Name: "services", Kind: "Service", Namespaced: true}, {Name: "namespaces", Kind: "Namespace"},
+	{Name: "endpointslices", Kind: "EndpointSlice", Namespaced: true},
+}
+
+func (c *onCall) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	w.Header().Set("Content-Type", "application/json")
+	match := resourcePath.FindStringSubmatch(r.URL.Path)
+	if match == nil {
+		_ = json.NewEncoder(w).Encode(metav1.APIResourceList{APIResources: libraryResources})
+		return
+	}
+	resource := match[2] + match[4]
+	verb := strings.ToLower(r.Method)
+	if verb == "get" && match[3] == "" {
+		verb = "list"
+	}
+	allows := func(rule rbacv1.PolicyRule) bool {
+		return slices.Contains(rule.APIGroups, match[1]) && slices.Contains(rule.Resources, resource) && slices.Contains(rule.Verbs, verb)
+	}
+	switch {
+	case resource != "selfsubjectaccessreviews" && !slices.ContainsFunc(c.rules, allows):
+		// Verification asks for these, and works without them.
+		if !slices.Contains([]string{"secrets", "pods", "events"}, resource) {
+			c.t.Errorf("the role does not allow %s %s", verb, resource)
+		}
+		w.WriteHeader(http.StatusForbidden)
+	case verb == "patch":
+		c.patch(r)
+	case resource == "namespaces":
+		fmt.Fprint(w, `{"items": []}`)
+	default:
+		c.WithAPI(c.t).ServeHTTP(w, r)
+	}
+}
+
+func (c *onCall) patch(r *http.Request) {
+	var patch struct {
+		Metadata struct{ Annotations map[string]*string }
+	}
+	if err := json.NewDecoder(r.Body).Decode(&patch); err != nil {
+		c.t.Error(err)
+	}
+	if r.URL.Query().Has("dryRun") {
+		return
+	}
+	for key, value := range patch.Metadata.Annotations {
+		delete(c.Template.Annotations, key)
+		if value != nil {
+			metav1.SetMetaDataAnnotation(&c.Template.ObjectMeta, key, *value)
+		}
+	}
+}
+
+// expect runs a command. Its output must have each text, except those that begin with "!".
+func (c *onCall) expect(command string, texts ...string) {
+	c.t.Helper()
+	_, out, errOut := runPlugin(c.t, plainIngress, strings.Fields("kubectl-retained "+command+" -n edge --server "+c.url)...)
+	for _, text := range texts {
+		part, unwanted := strings.CutPrefix(text, "!")
+		if strings.Contains(strings.Join(strings.Fields(out+errOut), " "), part) == unwanted {
+			c.t.Errorf("%s: want %q in:\n%s%s", command, text, out, errOut)
+		}
+	}
+}
+
+const unattended = " --yes --timeout=0"
+
+func TestOnCall_RoleAllowsAllPreviews(t *testing.T) {
+	c := newOnCall(t)
+	earlier := c.Predecessor.Spec.Checksum[:8]
+	c.expect("diff "+earlier+" "+c.Newest.Spec.Checksum[:8], "+shop.example")
+	c.expect("diff -f -", "x.example")
+	c.expect("history", "No change records")
+	c.expect("rollback "+earlier+unattended, "Set the pin")
+	c.expect("resume"+unattended, "Removed the pin", "!could not be previewed")
+	c.Template.Spec.Recovery.Strict = true
+	c.expect("diff -f -", "x.example")
+}
+
+func TestOnCall_OneID(t *testing.T) {
+	c := newOnCall(t)
+	id := c.Predecessor.Spec.Checksum[:8]
+	name := checkpointNames(t)[0]
+	c.expect("list", " "+id+" ")
+	for _, command := range []string{"rollback", "rollback " + id + unattended, "pause", "status", "verify", "resume" + unattended} {
+		c.expect(command, id, "!"+name, "!"+c.Predecessor.Spec.Checksum)
+	}
+}
+
+func TestOnCall_Reason(t *testing.T) {
+	c := newOnCall(t)
+	rollback := "rollback " + c.Predecessor.Spec.Checksum + unattended
+	c.expect("pause --reason=INC-1\x1b"+unattended, "Set the pin")
+	c.expect("pause --reason=other"+unattended, "INC-1?", "not recorded")
+	c.expect(rollback, "Set the pin")
+	c.expect("status", "reason INC-1?")
+	c.expect(rollback+" --reason=INC-2", "Set the pin")
+	c.expect("resume"+unattended, "INC-2")
+	if len(c.Template.Annotations) > 0 {
+		t.Errorf("annotations remain: %v", c.Template.Annotations)
+	}
+}
+
+func TestOnCall_PinInStrictMode(t *testing.T) {
+	c := newOnCall(t)
+	c.Template.Annotations = map[string]string{v1alpha1.AnnotationPin: v1alpha1.PinCurrent}
+	c.Template.Spec.Recovery.Strict = true
+	c.expect("status", "PinIgnored", "remove the pin")
+	c.expect("pause --yes", "strict mode ignores pins")
+	c.expect("resume --yes", "Removed the pin", "!error")
+	c.expect("status", "!PinIgnored")
+	c.expect("resume --yes", "is not pinned")
+}
+
+func TestOnCall_RollbackBefore(t *testing.T) {
+	c := newOnCall(t)
+	ago := func(minutes time.Duration) metav1.Time { return metav1.NewTime(time.Now().Add(-minutes * time.Minute)) }
+	c.Predecessor.CreationTimestamp = ago(320)
+	c.Ordinary.Status.RetainedConfigs[1].ReplacedAt = new(ago(20))
+	c.Newest.CreationTimestamp = ago(10)
+	toEarlier := "to " + c.Predecessor.Spec.Checksum[:8]
+	const command = "rollback --dry-run --before="
+	c.expect(command+"15m", toEarlier, "It is 5h", "already been replaced")
+	c.expect(command+ago(30).Format("15:04"), toEarlier, "!already been replaced")
+	c.expect(command+ago(30).UTC().Format("15:04:05Z"), toEarlier)
+	c.expect(command+"5m", "is the current checkpoint")
+	c.expect(command+"6h", "no usable checkpoint")
+	c.expect(command+"2999-01-01T00:00:00Z", "future")
+	c.expect(command, "empty")
+	c.expect(command+"5m abc", "not both")
+
+	// The fleet has returned to the older of its checkpoints.
+	c.Newest.CreationTimestamp = ago(600)
+	c.expect(command+"30m", toEarlier)
+	c.expect(command+"5m", "is the current checkpoint")
+}
+
+func TestHistory_FiltersByIngress(t *testing.T) {
+	l := newFakeLog(t)
+	l.append(51, views.Change{Type: views.ChangeDeployed, Summary: "many edits", Reported: &views.ReportedChange{OmittedCauses: 3}})
+	l.append(52, views.Change{Type: views.ChangeWeakened, Reported: &views.ReportedChange{Namespace: "a", Weakened: []views.WeakenedIngress{{Name: "pay"}}}})
+	l.expect("history --ingress web/pay", 0, "Ingress web/pay")
+	l.expect("history --ingress pay", exitError, "NAMESPACE/NAME")
+	out := l.expect("history --ingress a/pay", 0, "Ingress a/pay")
+	clitest.WantText(t, out, "many edits", "nothing was recorded")
+	if strings.Contains(out, "web/pay") || strings.Contains(out, "Tampered") {
+		t.Errorf("unrelated records in:\n%s", out)
+	}
+}
+
+func TestDiffManifests_ReadsTemplateOfSetupJob(t *testing.T) {
+	wrap := func(name, objects string) string {
+		return fmt.Sprintf("---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: %s}, data: {objects.yaml: %q}}\n", name, objects)
+	}
+	library := libraryTemplate(t)
+	typo := strings.Replace(library, "class: nginx", "class: typo", 1)
+	chart := wrap("holdfast-setup", library)
+	expectLocalDiff(t, chart+plainIngress, chart+plainIngress, 0, "NoChange")
+	expectLocalDiff(t, chart+plainIngress, wrap("holdfast-setup-edge", typo)+plainIngress, 4, "the gate would refuse")
+	expectLocalDiff(t, library, library+wrap("other", typo), 2, "inside ConfigMap other")
+	expectLocalDiff(t, chart, wrap("holdfast-setup", library+plainIngress), exitError, "setup Job")
+	expectLocalDiff(t, chart, wrap("holdfast-setup", "{hunter2"), exitError, "objects.yaml")
+}
+
+// kubectl exits with 1 if it finds no plugin, which is also the exit code for differences.
+func TestDocumentedDiffs_FailWithoutPlugin(t *testing.T) {
+	isScripted := regexp.MustCompile(`retained diff.*(\|\||\| jq)`)
+	for _, c := range docs.Find(t, func(c docs.Command) bool { return isScripted.MatchString(c.Line) }) {
+		script := "kubectl() { return 1; }; kubectl-retained() { return 127; }; " + c.Line
+		if exec.CommandContext(t.Context(), "bash", "-c", script).Run() == nil {
+			t.Errorf("%s succeeds", c)
+		}
+	}
+}
