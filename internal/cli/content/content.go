@@ -30,6 +30,8 @@ type Restored struct {
 	unread []string
 	// ShortChecksum is the first eight digits of the checkpoint's checksum.
 	ShortChecksum string
+	// Fingerprints has those of the certificates that could be read, by path.
+	Fingerprints map[string]string
 }
 
 // Restore returns the content of the checkpoint with the given name or checksum prefix. It returns
@@ -49,9 +51,14 @@ func Restore(ctx context.Context, r *cli.Report, ref string) (*Restored, error) 
 	case r.ViewSource != nil:
 		restored.Output, err = fetchOutput(ctx, r.ViewSource, c.View)
 	case lacksOnlySecrets(c.View):
-		restored.Output, restored.unread, err = outputWithoutSecrets(r.Input, withServedCertificates(ctx, r.CertificateSource, c))
+		c = withServedCertificates(ctx, r.CertificateSource, c)
+		restored.Output, restored.unread, err = outputWithoutSecrets(r.Input, c)
 	default:
 		restored.Output, err = storedOutput(r.Input, c.View)
+	}
+	restored.Fingerprints = map[string]string{}
+	for _, certificate := range inventory.CertificatesOf(c.View) {
+		restored.Fingerprints[certificate.Path] = certificate.Fingerprint
 	}
 	return restored, err
 }

@@ -1,0 +1,213 @@
+package compare
+
+import (
+	"cmp"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// The files in which the Ingress library lists its certificates and the hosts that ask for TLS.
+const crtListPath, tlsMapPath = "files/certificates.txt", "maps/tls.map"
+
+// fleet takes the place of an Ingress's name for everything that belongs to no Ingress.
+const fleet = ""
+
+// index divides an output among its Ingresses. Whatever it does not recognize stays in texts, and belongs to the fleet.
+type index struct {
+	*Output
+	rows.Description
+	maps rows.Maps
+	// routes is keyed by Ingress and name.
+	routes map[string]*rows.DescribedRoute
+	byHost map[string][]*rows.DescribedRoute
+	// users has the Ingresses that depend on a backend or a secret file.
+	users map[string]sets.Set[string]
+	// backends has the lines of the backends with users, and texts has the rest of each file.
+	backends, texts map[string]string
+}
+
+// secretDigest matches the part of a file's name that depends on the content of a Secret.
+var secretDigest = regexp.MustCompile(`(?:_trust)?_[0-9a-f]{16,32}\b`)
+
+// newIndex indexes an output. With withoutSecrets, it drops the digests of Secrets from rows and file names.
+func newIndex(o *Output, withoutSecrets bool) *index {
+	x := &index{
+		Output: o, maps: rows.Maps{}, routes: map[string]*rows.DescribedRoute{}, byHost: map[string][]*rows.DescribedRoute{},
+		users: map[string]sets.Set[string]{}, backends: map[string]string{}, texts: map[string]string{},
+	}
+	for name, text := range o.Files {
+		x.texts[name] = string(text)
+		if strings.HasPrefix(name, "maps/") || path.Ext(name) == ".map" {
+			x.maps[name] = plan.Map{Path: name, Entries: plan.MapEntries(text)}
+		}
+	}
+	delete(x.texts, plan.OutcomesPath) // HAProxy does not read it
+	if withoutSecrets {
+		x.maps = x.maps.WithoutClientCAs()
+	}
+	otherMaps := maps.Clone(x.maps)
+	if x.maps.AreOfLibrary() {
+		x.addLibrary(withoutSecrets)
+		maps.DeleteFunc(otherMaps, func(name string, _ plan.Map) bool { return rows.IsLibraryMap(name) })
+	}
+	for _, r := range routing.ListRoutes(otherMaps, o.Files[plan.ConfigPath]) {
+		x.Routes = append(x.Routes, &rows.DescribedRoute{Name: "route " + r.Key + " in " + r.Map, Target: r.Backend})
+	}
+	for _, r := range x.Routes {
+		key := r.Ingress + " " + r.Name
+		for x.routes[key] != nil {
+			key += " " // two patterns can have the same readable form
+		}
+		x.routes[key] = r
+		x.use(r.Ingress, slices.Concat(r.Backends, r.Files))
+	}
+	x.splitConfiguration()
+	return x
+}
+
+func (x *index) use(ingress string, parts []string) {
+	for _, part := range parts {
+		if x.users[part] == nil {
+			x.users[part] = sets.New[string]()
+		}
+		x.users[part].Insert(ingress)
+	}
+}
+
+func (x *index) addLibrary(withoutSecrets bool) {
+	x.Description = x.maps.Describe()
+	covered := map[string][]*rows.DescribedRoute{} // by wildcard
+	for _, r := range x.Routes {
+		x.byHost[r.Host] = append(x.byHost[r.Host], r)
+		covered[model.WildcardOf(r.Host)] = append(covered[model.WildcardOf(r.Host)], r)
+	}
+	for host := range x.Scans {
+		if x.byHost[host] == nil {
+			x.Fleet.Add("host "+host, "no routes", "")
+		}
+	}
+	// set gives a setting to the routes that a TLS name can reach, or else to the fleet.
+	set := func(host, name string, value rows.Value, files []string, skip func(host string) bool) {
+		routes := x.byHost[host]
+		if strings.HasPrefix(host, "*.") {
+			routes = slices.DeleteFunc(slices.Clone(covered[host]), func(r *rows.DescribedRoute) bool { return r.Host != host && skip(r.Host) })
+		}
+		if len(routes) == 0 {
+			x.Fleet.Add(name+" for "+host, value.Shown, value.Exact)
+			x.use(fleet, files)
+		}
+		for _, r := range routes {
+			if r.Settings[name] != value {
+				r.Settings.Add(name, value.Shown, value.Exact)
+			}
+			x.use(r.Ingress, files)
+		}
+	}
+	secure := sets.New[string]()
+	for _, row := range x.maps[tlsMapPath].Entries {
+		secure.Insert(row.Key)
+		set(row.Key, "spec.tls", rows.Value{Shown: "on", Exact: row.Value}, nil, secure.Has)
+	}
+	for line := range strings.Lines(x.texts[crtListPath]) {
+		for _, entry := range routing.ParseCRTList(line) {
+			value, files := readCertificate(entry.Cert, line, withoutSecrets)
+			isExcluded := func(host string) bool { return slices.Contains(entry.SNIFilters, "!"+host) }
+			for host := range strings.FieldsSeq(cmp.Or(strings.Join(entry.SNIFilters, " "), entry.Cert)) {
+				if !strings.HasPrefix(host, "!") {
+					set(host, "certificate", value, files, isExcluded)
+				}
+			}
+		}
+	}
+	maps.DeleteFunc(x.texts, func(name, _ string) bool {
+		return rows.IsLibraryMap(name) || name == crtListPath || name == tlsMapPath
+	})
+}
+
+// readCertificate returns the setting for a line of the crt-list, and the words that may name files.
+func readCertificate(file, line string, withoutSecrets bool) (rows.Value, []string) {
+	_, options, _ := strings.Cut(line, "[")
+	options, _, _ = strings.Cut(options, "]")
+	exact := file + " " + options
+	files := strings.Fields(exact)
+	if withoutSecrets {
+		exact, _, _ = strings.Cut(secretDigest.ReplaceAllString(exact, ""), " crl-file ")
+	}
+	return rows.Value{Shown: secretOf(file), Exact: exact}, files
+}
+
+// secretOf returns "Secret shop/tls" for the library's file ssl/shop_tls.pem.
+func secretOf(file string) string {
+	stem := secretDigest.ReplaceAllString(strings.TrimSuffix(path.Base(file), path.Ext(file)), "")
+	if namespace, name, found := strings.Cut(stem, "_"); found && namespace != "" {
+		return "Secret " + namespace + "/" + name
+	}
+	return secretDigest.ReplaceAllString(file, "")
+}
+
+// sectionStart matches the lines that can end a generated backend.
+var sectionStart = regexp.MustCompile(`^(?:\S|\s+(?:global|defaults|frontend|backend|listen|userlist|resolvers|peers|cache|http-errors)\b)`)
+
+// splitConfiguration moves the backends with users out of the configuration, and drops comments and indentation.
+func (x *index) splitConfiguration() {
+	lines := map[string][]string{}
+	backend := ""
+	for line := range strings.Lines(x.texts[plan.ConfigPath]) {
+		text := strings.TrimSpace(line)
+		if text == "" || (text[0] == '#' && !strings.HasPrefix(text, serviceComment)) {
+			continue
+		}
+		if sectionStart.MatchString(line) {
+			backend = ""
+			if words := strings.Fields(text); len(words) > 1 && words[0] == "backend" && x.users[words[1]] != nil {
+				backend = words[1]
+			}
+		}
+		lines[backend] = append(lines[backend], text+"\n")
+	}
+	x.texts[plan.ConfigPath] = strings.Join(lines[""], "")
+	delete(lines, "")
+	for name, all := range lines {
+		x.backends[name] = strings.Join(all, "")
+	}
+}
+
+// rivalsOf returns the routes that may get the requests of r, which this output lacks.
+func (x *index) rivalsOf(r *rows.DescribedRoute) (rivals []*rows.DescribedRoute) {
+	if x.Scans[r.Host] == nil {
+		return slices.Concat(x.byHost[model.WildcardOf(r.Host)], x.byHost[model.AnyHost])
+	}
+	start := strings.ToLower(r.Start)
+	for _, other := range x.byHost[r.Host] {
+		otherStart := strings.ToLower(strings.TrimSuffix(other.Start, "/"))
+		hasExpression := r.Kind == model.Expression || other.Kind == model.Expression
+		if strings.HasPrefix(start, otherStart) || (hasExpression && strings.HasPrefix(otherStart, start)) {
+			rivals = append(rivals, other)
+		}
+	}
+	return rivals
+}
+
+// namespacesOf returns the namespaces that have routes on a host.
+func (x *index) namespacesOf(host string) []string {
+	namespaces := sets.New[string]()
+	for _, r := range x.byHost[host] {
+		namespaces.Insert(namespaceOf(r.Ingress))
+	}
+	return sets.List(namespaces.Delete(fleet))
+}
+
+func namespaceOf(ingress string) string {
+	namespace, _, _ := strings.Cut(ingress, "/")
+	return namespace
+}

@@ -1,0 +1,77 @@
+package compare
+
+import (
+	"cmp"
+	"strings"
+	"sync"
+
+	"github.com/holdfast-project/holdfast/internal/cli/content"
+	"github.com/holdfast-project/holdfast/internal/haproxy/redact"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// Output is one side of a comparison. The zero value serves nothing.
+type Output struct {
+	// Files has the configuration and the files that are not secret, by path.
+	Files map[string][]byte
+	// Versions has a value for each secret file, which is never printed. See content.ProvesChange.
+	Versions map[string]string
+	// Fingerprints has those of the certificates that are known, by path or by TLS name.
+	Fingerprints map[string]string
+	// HasStandIns means that the output was rendered with generated Secrets.
+	HasStandIns bool
+	// filter is nil if lines are printed as they are.
+	filter func() *redact.Filter
+}
+
+// Of returns the output of a checkpoint, whose lines are printed as they are.
+func Of(r *content.Restored) *Output {
+	o := &Output{Files: map[string][]byte{plan.ConfigPath: r.Output.Configuration}, Versions: map[string]string{}, Fingerprints: r.Fingerprints}
+	for _, a := range r.Output.Artifacts {
+		if path := cmp.Or(a.RuntimePath, a.Path); content.IsSensitive(&a) {
+			o.Versions[path] = string(a.Content)
+		} else {
+			o.Files[path] = a.Content
+		}
+	}
+	return o
+}
+
+// Redacted returns an output whose lines keep only the words of a template's text, because a template can copy a Secret
+// into any file. template is an unstructured HAProxyTemplateConfig.
+func Redacted(output *checkpoint.Output, template map[string]any) *Output {
+	o := Of(&content.Restored{Output: output})
+	o.filter = sync.OnceValue(func() *redact.Filter {
+		spec, _ := template["spec"].(map[string]any)
+		return redact.ForOutput(output, textsOf(spec["haproxyConfig"], spec["templateSnippets"], spec["maps"], spec["files"])...)
+	})
+	return o
+}
+
+// textsOf returns the values of all fields named "template".
+func textsOf(values ...any) (texts []string) {
+	for _, value := range values {
+		fields, _ := value.(map[string]any)
+		if text, ok := fields["template"].(string); ok {
+			texts = append(texts, text)
+		}
+		for _, field := range fields {
+			texts = append(texts, textsOf(field)...)
+		}
+	}
+	return texts
+}
+
+// serviceComment starts the only comment that has an effect.
+const serviceComment = "# holdfast:service "
+
+func (o *Output) show(line string) string {
+	if reference, ok := strings.CutPrefix(line, serviceComment); ok {
+		return "endpoints of Service " + reference
+	}
+	if o.filter == nil {
+		return line
+	}
+	return o.filter().Message(line)
+}

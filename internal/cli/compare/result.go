@@ -1,0 +1,163 @@
+package compare
+
+import (
+	"fmt"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
+)
+
+// maxListed bounds the names in one line, and maxLineBytes a line that Text may shorten.
+const maxListed, maxLineBytes = 5, 300
+
+// Result is the difference between two outputs. Its strings are untrusted.
+type Result struct {
+	// Warnings is keyed by the kind of risk. Weakened repeats one kind, for programs.
+	Warnings map[string][]string `json:"warnings"`
+	Weakened []Weakening         `json:"weakened"`
+	// NotChecked names everything that could not be compared, except the tenants' Secrets.
+	NotChecked []string `json:"notChecked"`
+	// Ingresses is keyed by "namespace/name". Fleet has the changes that belong to no Ingress, and can affect all.
+	Ingresses map[string][]*Change `json:"ingresses"`
+	Fleet     []*Change            `json:"fleet"`
+
+	from, to *index
+	// known has the changes by Ingress and text.
+	known map[[2]string]*Change
+}
+
+// Change is one difference. For a setting, Paths are the hosts and paths to which it applies.
+type Change struct {
+	Text  string   `json:"text"`
+	Paths []string `json:"paths,omitempty"`
+}
+
+func (c *Change) String() string {
+	if len(c.Paths) == 0 {
+		return c.Text
+	}
+	return c.Text + ", on " + textutil.List(c.Paths, maxListed)
+}
+
+// Weakening is a change that may admit requests that were refused. Ingress is "*/*" for the fleet's defaults.
+type Weakening struct {
+	Ingress string `json:"ingress"`
+	Before  string `json:"before"`
+	After   string `json:"after"`
+	Reason  string `json:"reason"`
+}
+
+// NewResult returns a result without differences.
+func NewResult() *Result {
+	return &Result{
+		Warnings: map[string][]string{}, Weakened: []Weakening{}, NotChecked: []string{},
+		Ingresses: map[string][]*Change{}, Fleet: []*Change{}, known: map[[2]string]*Change{},
+	}
+}
+
+// add records a change of an Ingress or of the fleet. route may be empty.
+func (r *Result) add(owner, route, text string) {
+	key := [2]string{owner, text}
+	if r.known[key] == nil {
+		r.known[key] = &Change{Text: text}
+		if owner == fleet {
+			r.Fleet = append(r.Fleet, r.known[key])
+		} else {
+			r.Ingresses[owner] = append(r.Ingresses[owner], r.known[key])
+		}
+	}
+	if route != "" {
+		r.known[key].Paths = append(r.known[key].Paths, route)
+	}
+}
+
+// Warn adds risks of one kind.
+func (r *Result) Warn(kind string, lines ...string) {
+	if len(lines) > 0 {
+		r.Warnings[kind] = append(r.Warnings[kind], lines...)
+	}
+}
+
+// Skip names something that could not be compared.
+func (r *Result) Skip(format string, args ...any) {
+	r.NotChecked = append(r.NotChecked, fmt.Sprintf(format, args...))
+}
+
+// UsersOf returns a text such as "Ingress shop/web" for a backend or a secret file of the second output, or "" if no Ingress uses it.
+func (r *Result) UsersOf(part string) string {
+	users := sets.List(r.to.users[part].Clone().Delete(fleet))
+	if len(users) == 0 {
+		return ""
+	}
+	return "Ingress " + strings.Join(users, ", ")
+}
+
+// Describe names a secret file of the second output by its Secret and its Ingresses, if those are known.
+func (r *Result) Describe(file string) string {
+	if users := r.UsersOf(file); users != "" {
+		return secretOf(file) + " of " + users
+	}
+	return file
+}
+
+// IsEmpty reports whether everything was compared, and nothing differs.
+func (r *Result) IsEmpty() bool {
+	return len(r.Warnings)+len(r.NotChecked)+len(r.Ingresses)+len(r.Fleet) == 0
+}
+
+// Text returns the preview. A positive limit bounds the lines under each heading, but every kind of warning, everything that
+// was not checked and every Ingress is named.
+func (r *Result) Text(limit int) string {
+	var text strings.Builder
+	for _, kind := range cli.KeysOf(r.Warnings, nil) {
+		WriteSection(&text, fmt.Sprintf("WARNING: %s (%d)", kind, len(r.Warnings[kind])), r.Warnings[kind], limit)
+	}
+	WriteSection(&text, "WARNING: not checked", r.NotChecked, 0)
+	text.WriteString(r.summary() + "\n")
+	for _, name := range cli.KeysOf(r.Ingresses, nil) {
+		WriteSection(&text, "Ingress "+name, r.Ingresses[name], limit)
+	}
+	WriteSection(&text, "The fleet's settings", r.Fleet, limit)
+	text.WriteString("The tenants' Secrets were not read, so their current content was not checked.\n")
+	return text.String()
+}
+
+func (r *Result) summary() string {
+	if r.IsEmpty() {
+		return "Nothing changes."
+	}
+	namespaces := sets.New[string]()
+	for name := range r.Ingresses {
+		namespaces.Insert(namespaceOf(name))
+	}
+	text := fmt.Sprintf("Affected Ingresses: %d, namespaces: %d.", len(r.Ingresses), len(namespaces))
+	if len(r.Fleet) > 0 {
+		text += " The fleet's settings change, which can affect every route."
+	}
+	if len(r.NotChecked) > 0 {
+		text += " The comparison is incomplete."
+	}
+	return text
+}
+
+// WriteSection writes a list unless it is empty. It starts no line with untrusted text, which a CI system could take for a command.
+func WriteSection[T any](text *strings.Builder, title string, items []T, limit int) {
+	if len(items) > 0 {
+		text.WriteString(display.Printable(title) + ":\n")
+	}
+	for i, item := range items {
+		line := display.Printable(fmt.Sprint(item))
+		if limit > 0 && i == limit {
+			fmt.Fprintf(text, "  * %s; --dry-run lists all\n", textutil.AndMore(len(items)-i))
+			return
+		}
+		if limit > 0 {
+			line = textutil.Truncate(line, maxLineBytes)
+		}
+		fmt.Fprintf(text, "  * %s\n", line)
+	}
+}
