@@ -18,23 +18,22 @@ const diffHelp = `Show what manifests would change, or compare two moments or ch
 
 Without FROM and TO, -f names manifests: Ingresses, Services, a template, or the
 output of helm template. The command renders the inputs of the fleet in the
-namespace with and without them. It prints the routes that differ, weakened
-access, new problems, refusals, and what it could not check. It writes nothing,
+namespace with and without them. It prints refusals, warnings, and the changes
+of each Ingress and of the fleet's settings. It writes nothing,
 reads no Secret and fetches no URL. It runs haproxy -c if HAProxy is installed.
 It needs the retained-auditor role, and permission to list what the installed
 template watches, except Secrets. With --local, it needs no cluster.
 
 With FROM and TO, it compares two moments in the change log, or two checkpoints,
-and -f names a backup to read them from. The output begins with the routes and
-certificates that changed, followed by a unified diff of the configuration and
+and -f names a backup to read them from. The output begins with the same
+list of changes, followed by a unified diff of the configuration and
 files. Certificates and CA bundles are never printed.
 
 Specify a moment by a time or by the name of a ChangeRecord.
 ` + timeHelp + `
 
 Specify a checkpoint by its name, its stored name or a prefix of its checksum.
-Damaged checkpoints are rejected. Requires the retained-config-reader role. To
-list the routes of checkpoints, it needs the retained-auditor role.
+Damaged checkpoints are rejected. Requires the retained-config-reader role.
 
 Output to a terminal is colored unless NO_COLOR is set. Use --color=always with
 a pager. Redirected output is a plain patch.

@@ -35,15 +35,15 @@ Without CHECKPOINT or --before, list the checkpoints, when each was replaced,
 and the Ingresses that differ from the next one.
 
 Specify a checkpoint by its ID, such as 4e61de13, or its name. The command shows
-what would change, beginning with reopened paths, returning passwords, expired
-certificates and old listed servers. It then asks, and waits for the proxies.
+the affected Ingresses, after warnings of reopened paths, returning credentials,
+missing Services and held inputs. It then asks, and waits for the proxies.
 It also works if only the recovery controller runs.
 
 A rollback restores the proxies' configuration, not the cluster's objects.` + pinHelp
 
 const resumeHelp = `Remove the pin of a pause or a rollback, and wait until the fleet is Ready.
 The controller deploys the cluster as it is now, so repair the cause first.
-Before it asks, the command shows how routes, access and global settings differ.` + pinHelp
+Before it asks, the command shows the affected Ingresses and the gate's verdict.` + pinHelp
 
 const pauseExamples = `  # Stop deploying changes
   %[1]s pause -n edge --reason=INC-4711`

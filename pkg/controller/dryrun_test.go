@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -114,23 +113,21 @@ func (s *scenario) templateManifest() string {
 	return string(text)
 }
 
-// backendsByRoute reads the routes from a pod's files.
-func (f files) backendsByRoute() map[string]string {
-	routes := map[string]string{}
+// targetsByRoute reads the routes from a pod's files.
+func (f files) targetsByRoute() map[string]string {
+	all := rows.Maps{}
 	for name, content := range f {
-		if !strings.HasPrefix(name, "maps/") {
-			continue
-		}
-		for _, entry := range slices.Backward(plan.MapEntries(content)) {
-			backend := rows.ReadRoute(entry.Value).Backend
-			isBackend := regexp.MustCompile(`(?m)^backend ` + regexp.QuoteMeta(backend) + `\s`).Match(f[plan.ConfigPath])
-			if isBackend && backend != "no_route" && !rows.IsSetting(name, entry.Key) {
-				routes[name+" "+rows.ReadKey(entry.Key)] = backend
-			}
-		}
+		all[name] = plan.Map{Entries: plan.MapEntries(content)}
+	}
+	routes := map[string]string{}
+	for _, route := range all.Describe().Routes {
+		routes[route.Ingress+" "+route.Name] = route.Target
 	}
 	return routes
 }
+
+// routeChange captures the verb, the name and the target in the text for an added, removed or changed route.
+var routeChange = regexp.MustCompile(`^(added|removed|) *(\S+\.example.*?)(?:: .*)? -> (.*)$`)
 
 // randomManifest returns an Ingress or a Service. Few names make conflicts likely.
 func randomManifest(random *rand.Rand) (kind, key, text string) {
@@ -161,7 +158,7 @@ func TestDryRun_PredictsServedRoutes(t *testing.T) {
 		s.restart()
 		random := rand.New(rand.NewPCG(1, 2))
 		applied := map[string]string{}
-		seen := sets.New[dryrun.Change]()
+		seen := sets.New[string]()
 		for step := range 40 {
 			if testing.Short() && len(seen) == 3 {
 				break // each kind of change has been predicted
@@ -172,12 +169,18 @@ func TestDryRun_PredictsServedRoutes(t *testing.T) {
 				text = ""
 			}
 			report := s.dryRun(text, base)
-			want := s.pod.current().backendsByRoute()
-			for _, route := range report.Routes {
-				want[route.Map+" "+route.Key] = route.After
-				seen.Insert(route.Change)
+			want := s.pod.current().targetsByRoute()
+			for name, changes := range report.Ingresses {
+				for _, change := range changes {
+					if found := routeChange.FindStringSubmatch(change.Text); found != nil {
+						seen.Insert(found[1])
+						want[name+" "+found[2]] = found[3]
+						if found[1] == "removed" {
+							delete(want, name+" "+found[2])
+						}
+					}
+				}
 			}
-			maps.DeleteFunc(want, func(_, backend string) bool { return backend == "" })
 
 			applied[kind+key] = text
 			if text == "" {
@@ -186,7 +189,7 @@ func TestDryRun_PredictsServedRoutes(t *testing.T) {
 				s.putYAML(kind, key, text)
 			}
 			pass(15 * time.Second)
-			if diff := cmp.Diff(want, s.pod.current().backendsByRoute()); diff != "" || len(report.NotChecked) > 0 {
+			if diff := cmp.Diff(want, s.pod.current().targetsByRoute()); diff != "" || len(report.NotChecked) > 0 {
 				t.Fatalf("step %d: routes (-predicted +served):\n%s\nbase: %s\nfile: %s\nreport: %+v", step, diff, base, text, report)
 			}
 			if step%5 == 0 {
@@ -218,7 +221,7 @@ func TestDryRun_AgreesWithGate(t *testing.T) {
 
 		settings := &s.spec.TemplatingSettings.ExtraContext.Raw
 		*settings = bytes.Replace(*settings, []byte(`"class":"holdfast"`), []byte(`"class":"typo"`), 1)
-		const refusal = "the template would remove 2 of 2 routes, 2 of 2 backends with servers"
+		const refusal = "the new configuration would remove 2 of 2 routes, 2 of 2 backends with servers"
 		s.expectDryRun(s.dryRun(s.templateManifest(), ""), dryrun.WouldFail, refusal)
 		s.apply()
 		pass(time.Minute)
@@ -255,7 +258,7 @@ func TestDryRun_PrintsPendingRoutes(t *testing.T) {
 		pass(time.Minute)
 		var text strings.Builder
 		s.must(dryrun.PrintPending(t.Context(), &text, s.pluginCluster(""), namespace, tplName))
-		const want = ":\n  * removed blog.example/ (prefix) -> blog_web_80\n  * added   wiki.example/ (prefix) -> wiki_web_80\n\n"
+		const want = ":\n  * removed blog.example/ -> Service web:80\nIngress wiki/web:\n  * added   wiki.example/ -> Service web:80\n"
 		if !strings.Contains(text.String(), want) {
 			t.Errorf("want %q in:\n%s", want, &text)
 		}
@@ -263,6 +266,41 @@ func TestDryRun_PrintsPendingRoutes(t *testing.T) {
 			t.Error("unreadable Ingresses were reported as removed")
 		}
 	})
+}
+
+func TestDryRun_PredictsGateOnResume(t *testing.T) {
+	for _, rollsBack := range []bool{false, true} {
+		t.Run(fmt.Sprint("rollback=", rollsBack), func(t *testing.T) {
+			runTenants(t, func(t *testing.T, s *tenants) {
+				s.addSites("wiki", "news", "bank")
+				s.restart()
+				pass(time.Minute)
+				pin := v1alpha1.PinCurrent
+				if rollsBack {
+					pin = s.firstCheckpoint()
+					s.addSites("bad")
+					pass(time.Minute)
+				}
+				s.setPin(pin)
+				pass(time.Minute)
+				for _, site := range []string{"wiki", "news", "bank"} {
+					s.remove("Ingress", site+"/web")
+				}
+				var text strings.Builder
+				s.must(dryrun.PrintPending(t.Context(), &text, s.pluginCluster(""), namespace, tplName))
+				if strings.Contains(text.String(), "the gate will refuse") != rollsBack {
+					t.Errorf("wrong prediction:\n%s", &text)
+				}
+				s.setPin("")
+				pass(2 * time.Minute)
+				if rollsBack {
+					s.expectCondition(v1alpha1.ConditionValidated, "False WouldRemoveRoutes", "the new configuration would remove 2 of 5 routes")
+				} else {
+					s.expectPrefixRows("wiki.example/ ", 0)
+				}
+			})
+		})
+	}
 }
 
 func TestDryRun_PrintsPendingSettingsAndAccess(t *testing.T) {
@@ -298,7 +336,7 @@ func TestDryRun_PrintsPendingSettingsAndAccess(t *testing.T) {
 		s.setPin(v1alpha1.PinCurrent)
 		pass(time.Minute)
 		s.expectPrefixRows(",client-cert,", 1)
-		expect("Access that", "frontends stay the same", "was closed_route; uncertain")
+		expect("WARNING", "Affected Ingresses: 1, namespaces: 1.\n", "closed -> Service web:80", "uncertain")
 		s.expectDryRun(s.dryRun(manifest("wiki", password+", "+allowList), ""), dryrun.Changes, "uncertain: it stays closed")
 
 		annotate("shop", allowList)
@@ -309,6 +347,6 @@ func TestDryRun_PrintsPendingSettingsAndAccess(t *testing.T) {
 		s.apply()
 		pass(time.Minute)
 		expect("hunter2", "added   ssl-default-bind-options ssl-min-ver TLSv1.3", "userlist admins",
-			"tightened:\n  * Ingress shop/web: Public -> Restricted (AllowList)", "weakened:\n  * Ingress blog/web: Authenticated (BasicAuth) -> Public")
+			"Ingress shop/web:\n  * allowlist-source-range: (none) -> 10.0.0.0/8", "protection (1):\n  * Ingress blog/web: Authenticated (BasicAuth) -> Public")
 	})
 }

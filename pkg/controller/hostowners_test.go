@@ -61,7 +61,7 @@ func TestServedHost_KeepsOwnerAfterRollbacks(t *testing.T) {
 		s.expectDryRun(s.dryRunOn(s.pluginCluster("leases"), edit, ""), dryrun.NotChecked, "owners")
 		var preview strings.Builder
 		s.must(dryrun.PrintPending(s.t.Context(), &preview, s.pluginCluster(""), namespace, tplName))
-		if want := "wiki.example/ (prefix) -> wiki_web_80"; !strings.Contains(preview.String(), want) {
+		if want := "Ingress wiki/web:\n  * added   wiki.example/ -> Service web:80"; !strings.Contains(preview.String(), want) {
 			s.t.Errorf("want %q in:\n%s", want, &preview)
 		}
 

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/content"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/ingress/access"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
@@ -27,78 +28,98 @@ import (
 const maxChangedLines = 200
 
 // Outputs compares two outputs.
-func Outputs(from, to *Output) *Result {
-	r := changesBetween(from, to)
-	r.compareAccess()
-	for _, host := range cli.KeysOf(r.from.byHost, nil) {
-		was := r.from.namespacesOf(host)
-		is := r.to.namespacesOf(host)
+func Outputs(from, to *Output) *Comparison {
+	c := changesBetween(from, to)
+	c.compareAccess()
+	for _, host := range cli.KeysOf(c.from.byHost, nil) {
+		was := c.from.namespacesOf(host)
+		is := c.to.namespacesOf(host)
 		if len(was) > 0 && len(is) > 0 && !slices.Equal(was, is) {
-			r.Warn("hosts that change namespace", fmt.Sprintf("%s: %s -> %s", host, strings.Join(was, ", "), strings.Join(is, ", ")))
+			c.Warn("hosts that change namespace", fmt.Sprintf("%s: %s -> %s", host, strings.Join(was, ", "), strings.Join(is, ", ")))
 		}
 	}
-	return r
+	return c
 }
 
 // Ingresses returns the sorted names, such as "shop/web", of the Ingresses that differ, and whether the fleet's settings
 // may differ. It is cheaper than Outputs, because it does not judge access.
 func Ingresses(from, to *Output) (names []string, fleetDiffers bool) {
-	r := changesBetween(from, to)
-	return cli.KeysOf(r.Ingresses, nil), len(r.Fleet)+len(r.NotChecked) > 0
+	c := changesBetween(from, to)
+	return cli.KeysOf(c.Ingresses, nil), len(c.Fleet)+len(c.NotChecked) > 0
 }
 
-func changesBetween(from, to *Output) *Result {
+func changesBetween(from, to *Output) *Comparison {
 	withoutSecrets := from.HasStandIns != to.HasStandIns
-	r := NewResult()
-	r.from = newIndex(from, withoutSecrets)
-	r.to = newIndex(to, withoutSecrets)
-	r.compareRoutes()
-	r.compareSettings(fleet, "", r.from.Fleet, r.to.Fleet)
-	r.compareSecretFiles()
-	r.compareTexts()
+	c := New()
+	c.from = newIndex(from, withoutSecrets)
+	c.to = newIndex(to, withoutSecrets)
+	c.compareRoutes()
+	c.compareSettings(fleet, "", c.from.Fleet, c.to.Fleet)
+	c.compareSecretFiles()
+	c.compareTexts()
 	if withoutSecrets {
-		r.compareRevisions()
-	} else if r.IsEmpty() {
-		for _, name := range cli.KeysOf(from.Files, to.Files) {
-			if name != plan.OutcomesPath && !bytes.Equal(from.Files[name], to.Files[name]) {
-				r.add(fleet, "", name+": differs, for example in comments or in the order of its lines")
-			}
+		c.compareRevisions()
+	} else if c.IsEmpty() {
+		c.compareBytes()
+	}
+	return c
+}
+
+// compareBytes ensures that different outputs are never reported as equal.
+func (c *Comparison) compareBytes() {
+	for _, name := range cli.KeysOf(c.from.Files, c.to.Files) {
+		if name != plan.OutcomesPath && !bytes.Equal(c.from.Files[name], c.to.Files[name]) {
+			c.add(fleet, "", name+": differs, for example in comments or in the order of its lines")
 		}
 	}
-	return r
+	for _, name := range cli.KeysOf(c.from.Versions, c.to.Versions) {
+		if c.from.Versions[name] != c.to.Versions[name] {
+			c.add(fleet, "", name+": changed")
+		}
+	}
 }
 
-func (r *Result) compareRoutes() {
-	for _, key := range cli.KeysOf(r.from.routes, r.to.routes) {
-		was := r.from.routes[key]
-		is := r.to.routes[key]
+func (c *Comparison) compareRoutes() {
+	for _, key := range cli.KeysOf(c.from.routes, c.to.routes) {
+		was := c.from.routes[key]
+		is := c.to.routes[key]
 		switch {
+		case c.followsHost(cmp.Or(was, is)):
 		case is == nil:
-			r.add(was.Ingress, "", fmt.Sprintf("removed %s -> %s", was.Name, was.Target))
-			r.addRivals(was, r.to, "may get the requests for ")
+			c.add(was.Ingress, "", fmt.Sprintf("removed %s -> %s", was.Name, was.Target))
+			c.addRivals(was, c.to, "may get the requests for ")
 		case was == nil:
-			r.add(is.Ingress, "", fmt.Sprintf("added   %s -> %s", is.Name, is.Target))
-			r.compareSettings(is.Ingress, is.Name, nil, is.Settings)
-			r.addRivals(is, r.from, "may lose the requests for ")
+			c.add(is.Ingress, "", fmt.Sprintf("added   %s -> %s", is.Name, is.Target))
+			c.compareSettings(is.Ingress, is.Name, nil, is.Settings)
+			c.addRivals(is, c.from, "may lose the requests for ")
 		default:
 			if was.Target != is.Target {
-				r.add(is.Ingress, "", fmt.Sprintf("%s: %s -> %s", is.Name, was.Target, is.Target))
+				c.add(is.Ingress, "", fmt.Sprintf("%s: %s -> %s", is.Name, was.Target, is.Target))
 			}
-			r.compareSettings(is.Ingress, is.Name, was.Settings, is.Settings)
+			c.compareSettings(is.Ingress, is.Name, was.Settings, is.Settings)
 			if was.Settings[rows.AlsoMatches] != is.Settings[rows.AlsoMatches] {
-				r.addRivals(is, r.to, "may get or lose requests that resemble ")
+				c.addRivals(is, c.to, "may get or lose requests that resemble ")
 			}
 		}
 	}
-	for _, host := range cli.KeysOf(r.to.Scans, nil) {
-		was := r.from.Scans[host]
-		is := r.to.Scans[host]
+	for _, host := range cli.KeysOf(c.to.Scans, nil) {
+		was := c.from.Scans[host]
+		is := c.to.Scans[host]
 		if !slices.Equal(common(was, is), common(is, was)) {
-			for _, route := range r.to.byHost[host] {
-				r.add(route.Ingress, "", "the paths of "+host+" are tried in another order")
+			for _, route := range c.to.byHost[host] {
+				c.add(route.Ingress, "", "the paths of "+host+" are tried in another order")
 			}
 		}
 	}
+}
+
+// followsHost reports whether a route is the fleet's default backend on a host that an Ingress adds or removes.
+func (c *Comparison) followsHost(route *rows.DescribedRoute) bool {
+	isInOneOutput := c.from.Scans[route.Host] == nil || c.to.Scans[route.Host] == nil
+	if route.Ingress != fleet || route.Kind != model.Fallback || !isInOneOutput {
+		return false
+	}
+	return len(c.from.namespacesOf(route.Host))+len(c.to.namespacesOf(route.Host)) > 0
 }
 
 // common returns the items that others has too.
@@ -108,18 +129,18 @@ func common(items, others []string) []string {
 }
 
 // addRivals names the other Ingresses that a route affects. For example, a new path /api takes requests from the path /.
-func (r *Result) addRivals(route *rows.DescribedRoute, other *index, effect string) {
+func (c *Comparison) addRivals(route *rows.DescribedRoute, other *index, effect string) {
 	for _, rival := range other.rivalsOf(route) {
 		if rival.Ingress != route.Ingress && rival.Ingress != fleet {
-			r.add(rival.Ingress, "", effect+route.Name)
+			c.add(rival.Ingress, "", effect+route.Name)
 		}
 	}
 }
 
-func (r *Result) compareSettings(owner, route string, from, to rows.Values) {
+func (c *Comparison) compareSettings(owner, route string, from, to rows.Values) {
 	for _, name := range cli.KeysOf(from, to) {
 		if from[name] != to[name] {
-			r.add(owner, route, name+": "+transition(from[name].Shown, to[name].Shown))
+			c.add(owner, route, name+": "+transition(from[name].Shown, to[name].Shown))
 		}
 	}
 }
@@ -131,48 +152,48 @@ func transition(was, is string) string {
 	return cmp.Or(was, "(none)") + " -> " + cmp.Or(is, "(none)")
 }
 
-func (r *Result) compareSecretFiles() {
-	for _, name := range cli.KeysOf(r.from.Versions, r.to.Versions) {
-		was, existed := r.from.Versions[name]
-		is, exists := r.to.Versions[name]
-		users := r.from.users[name].Union(r.to.users[name])
+func (c *Comparison) compareSecretFiles() {
+	for _, name := range cli.KeysOf(c.from.Versions, c.to.Versions) {
+		was, existed := c.from.Versions[name]
+		is, exists := c.to.Versions[name]
+		users := c.from.users[name].Union(c.to.users[name])
 		isFromSecret := len(users) > 0
 		switch {
 		case existed == exists && was == is:
-		case isFromSecret && (r.to.HasStandIns || existed != exists): // the settings of its users name the Secret
+		case isFromSecret && (c.to.HasStandIns || existed != exists): // the settings of its users name the Secret
 		case !existed:
-			r.add(fleet, "", name+": added")
+			c.add(fleet, "", name+": added")
 		case !exists:
-			r.add(fleet, "", name+": removed")
-		case r.from.HasStandIns != r.to.HasStandIns || !content.ProvesChange(was, is):
-			r.Skip("%s: may have changed (its Secret was not read)", r.Describe(name))
+			c.add(fleet, "", name+": removed")
+		case c.from.HasStandIns != c.to.HasStandIns || !content.ProvesChange(was, is):
+			c.Skip("%s: may have changed (its Secret was not read)", c.Describe(name))
 		case isFromSecret:
 			for user := range users {
-				r.add(user, "", secretOf(name)+": changed"+r.fingerprints(name))
+				c.add(user, "", secretOf(name)+": changed"+c.fingerprints(name))
 			}
 		default:
-			r.add(fleet, "", name+": changed"+r.fingerprints(name))
+			c.add(fleet, "", name+": changed"+c.fingerprints(name))
 		}
 	}
 	// The change log has fingerprints by TLS name.
-	for _, host := range cli.KeysOf(r.from.Fingerprints, r.to.Fingerprints) {
-		change := r.fingerprints(host)
-		if _, isFile := r.to.Versions[host]; isFile || change == "" {
+	for _, host := range cli.KeysOf(c.from.Fingerprints, c.to.Fingerprints) {
+		change := c.fingerprints(host)
+		if _, isFile := c.to.Versions[host]; isFile || change == "" {
 			continue
 		}
-		if r.to.byHost[host] == nil {
-			r.add(fleet, "", "certificate for "+host+": changed"+change)
+		if c.to.byHost[host] == nil {
+			c.add(fleet, "", "certificate for "+host+": changed"+change)
 		}
-		for _, route := range r.to.byHost[host] {
-			r.add(route.Ingress, "", "certificate for "+host+": changed"+change)
+		for _, route := range c.to.byHost[host] {
+			c.add(route.Ingress, "", "certificate for "+host+": changed"+change)
 		}
 	}
 }
 
 // fingerprints returns "" unless both fingerprints of a certificate are known, and differ.
-func (r *Result) fingerprints(name string) string {
-	was := r.from.Fingerprints[name]
-	is := r.to.Fingerprints[name]
+func (c *Comparison) fingerprints(name string) string {
+	was := c.from.Fingerprints[name]
+	is := c.to.Fingerprints[name]
 	if was == "" || is == "" || was == is {
 		return ""
 	}
@@ -181,53 +202,56 @@ func (r *Result) fingerprints(name string) string {
 
 // compareRevisions names the edited Ingresses whose change the stand-ins for Secrets can hide. For example,
 // auth-tls-verify-depth changes only the CA file.
-func (r *Result) compareRevisions() {
+func (c *Comparison) compareRevisions() {
 	digests := func(x *index) map[string]string {
 		found := map[string]string{}
 		text, exists := x.Files[plan.OutcomesPath]
 		_, all, err := ingress.DecodeOutcomes(string(text))
 		if err != nil && exists {
-			r.Skip("the revisions of the Ingresses: %v", err)
+			c.Skip("the revisions of the Ingresses: %v", err)
 		}
 		for _, i := range all {
 			found[i.Namespace+"/"+i.Name] = i.Digest
 		}
 		return found
 	}
-	was := digests(r.from)
-	is := digests(r.to)
-	for file := range r.to.Versions {
-		for user := range r.to.users[file] {
-			if was[user] != is[user] && r.Ingresses[user] == nil {
-				r.add(user, "", "was edited; any effect depends on the content of its Secrets")
+	was := digests(c.from)
+	is := digests(c.to)
+	for file := range c.to.Versions {
+		for user := range c.to.users[file] {
+			if was[user] != is[user] && c.Ingresses[user] == nil {
+				c.add(user, "", "was edited; any effect depends on the content of its Secrets")
 			}
 		}
 	}
 }
 
-func (r *Result) compareTexts() {
-	for _, name := range cli.KeysOf(r.from.backends, nil) {
-		if r.to.backends[name] == "" {
+func (c *Comparison) compareTexts() {
+	for _, name := range cli.KeysOf(c.from.backends, nil) {
+		if c.to.backends[name] == "" {
 			continue // the routes that led to it have changed
 		}
-		for _, line := range r.changedLines(r.from.backends[name], r.to.backends[name]) {
-			for user := range r.to.users[name] {
-				r.add(user, "", "backend: "+line)
+		for _, line := range c.changedLines(c.from.backends[name], c.to.backends[name]) {
+			for user := range c.to.users[name] {
+				c.add(user, "", "backend: "+line)
 			}
 		}
 	}
-	for _, name := range cli.KeysOf(r.from.texts, r.to.texts) {
-		if len(r.from.Files[plan.ConfigPath]) == 0 && r.to.texts[name] != "" {
-			r.add(fleet, "", name+": added")
+	for _, name := range cli.KeysOf(c.from.texts, c.to.texts) {
+		if c.from.Versions[name] != "" || c.to.Versions[name] != "" {
+			continue // it is secret in one output, so compareSecretFiles has reported it
+		}
+		if len(c.from.Files[plan.ConfigPath]) == 0 && c.to.texts[name] != "" {
+			c.add(fleet, "", name+": added")
 			continue
 		}
-		for _, line := range r.changedLines(r.from.texts[name], r.to.texts[name]) {
-			r.Fleet = append(r.Fleet, &Change{Text: name + ": " + line})
+		for _, line := range c.changedLines(c.from.texts[name], c.to.texts[name]) {
+			c.Fleet = append(c.Fleet, &Change{Text: name + ": " + line})
 		}
 	}
 }
 
-func (r *Result) changedLines(was, is string) (lines []string) {
+func (c *Comparison) changedLines(was, is string) (lines []string) {
 	if was == is {
 		return nil
 	}
@@ -240,9 +264,9 @@ func (r *Result) changedLines(was, is string) (lines []string) {
 		case len(lines) == maxChangedLines:
 			omitted++
 		case line[0] == '-':
-			lines = append(lines, "removed "+r.from.show(text))
+			lines = append(lines, "removed "+c.from.show(text))
 		default:
-			lines = append(lines, "added   "+r.to.show(text))
+			lines = append(lines, "added   "+c.to.show(text))
 		}
 	}
 	if omitted > 0 {
@@ -251,32 +275,32 @@ func (r *Result) changedLines(was, is string) (lines []string) {
 	return lines
 }
 
-func (r *Result) compareAccess() {
-	d := access.Compare(r.from.maps, r.to.maps, nil)
+func (c *Comparison) compareAccess() {
+	d := access.Compare(c.from.maps, c.to.maps, nil)
 	for _, w := range d.Weakened {
 		subject := w.Subject()
 		weakening := Weakening{Ingress: subject.Namespace + "/" + subject.Name, Before: w.Before.String(), After: w.After.String(), Reason: w.Reason}
-		if !slices.Contains(r.Weakened, weakening) {
-			r.Weakened = append(r.Weakened, weakening)
-			r.Warn("paths that reopen or lose protection", fmt.Sprintf("Ingress %s: %s -> %s: %s", weakening.Ingress, w.Before, w.After, w.Reason))
+		if !slices.Contains(c.Weakened, weakening) {
+			c.Weakened = append(c.Weakened, weakening)
+			c.Warn("paths that reopen or lose protection", fmt.Sprintf("Ingress %s: %s -> %s: %s", weakening.Ingress, w.Before, w.After, w.Reason))
 		}
 	}
 	for _, namespace := range d.Skipped {
-		r.Skip("the access to the routes of namespace %s, because they are too many to compare", namespace)
+		c.Skip("the access to the routes of namespace %s, because they are too many to compare", namespace)
 	}
 	if d.Incomplete {
-		r.Skip("the access to routes, because the template no longer has the maps of the Ingress library")
+		c.Skip("the access to routes, because the template no longer has the maps of the Ingress library")
 	}
 }
 
 // MarkClosed warns of the changed Ingresses whose routes are closed in served, and may seem open only because of a stand-in.
-func (r *Result) MarkClosed(served *Output) {
+func (c *Comparison) MarkClosed(served *Output) {
 	routes := newIndex(served, false).routes
 	for _, key := range cli.KeysOf(routes, nil) {
-		is := r.to.routes[key]
-		seemsOpen := is != nil && is.Target != rows.ClosedTarget && r.Ingresses[is.Ingress] != nil
+		is := c.to.routes[key]
+		seemsOpen := is != nil && is.Target != rows.ClosedTarget && c.Ingresses[is.Ingress] != nil
 		if seemsOpen && routes[key].Target == rows.ClosedTarget {
-			r.add(is.Ingress, is.Name, "uncertain: it stays closed if it needs a Secret that is missing or invalid")
+			c.add(is.Ingress, is.Name, "uncertain: it stays closed if it needs a Secret that is missing or invalid")
 		}
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// The files in which the Ingress library lists its certificates and the hosts that ask for TLS.
-const crtListPath, tlsMapPath = "files/certificates.txt", "maps/tls.map"
+// CRTListPath and tlsMapPath are the files in which the Ingress library lists its certificates and the hosts that ask for TLS.
+const CRTListPath, tlsMapPath = "files/certificates.txt", "maps/tls.map"
 
 // fleet takes the place of an Ingress's name for everything that belongs to no Ingress.
 const fleet = ""
@@ -118,7 +118,7 @@ func (x *index) addLibrary(withoutSecrets bool) {
 		secure.Insert(row.Key)
 		set(row.Key, "spec.tls", rows.Value{Shown: "on", Exact: row.Value}, nil, secure.Has)
 	}
-	for line := range strings.Lines(x.texts[crtListPath]) {
+	for line := range strings.Lines(x.texts[CRTListPath]) {
 		for _, entry := range routing.ParseCRTList(line) {
 			value, files := readCertificate(entry.Cert, line, withoutSecrets)
 			isExcluded := func(host string) bool { return slices.Contains(entry.SNIFilters, "!"+host) }
@@ -130,7 +130,7 @@ func (x *index) addLibrary(withoutSecrets bool) {
 		}
 	}
 	maps.DeleteFunc(x.texts, func(name, _ string) bool {
-		return rows.IsLibraryMap(name) || name == crtListPath || name == tlsMapPath
+		return rows.IsLibraryMap(name) || name == CRTListPath || name == tlsMapPath
 	})
 }
 

@@ -52,7 +52,7 @@ func TestDiff_ShowsTextAndHidesCertificates(t *testing.T) {
 	key := string(secret.Content)
 	secret.Content = append([]byte("other\n"), secret.Content...)
 	patch = diff.Checkpoints(older, newer)
-	if !strings.Contains(patch, secret.Path+": changed\n") {
+	if !strings.Contains(patch, secret.RuntimePath+": changed\n") {
 		t.Errorf("diff does not report a change to %s:\n%s", secret.Path, patch)
 	}
 	for line := range strings.Lines(key) {

@@ -1,32 +1,23 @@
-// Package diff compares checkpoints, plans and routes.
+// Package diff prints the patch between two checkpoints, and lists the parts of two plans that differ.
 package diff
 
 import (
-	"bytes"
-	"cmp"
 	"fmt"
 	"strings"
 
 	"github.com/aymanbagabas/go-udiff"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/content"
-	"github.com/holdfast-project/holdfast/internal/cli/display"
-	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// Checkpoints returns a unified diff of two checkpoints, or "" if they are equal. For certificates and CA
-// bundles it reports only that they changed, without content or digest. The result starts with the changed routes if
-// both plans are known. The sensitive files follow, and then the diff.
+// Checkpoints returns the comparison of two checkpoints followed by a unified diff, or "" if they are equal. The diff
+// omits certificates, CA bundles and other secret files.
 func Checkpoints(from, to *content.Restored) string {
-	var out, patch strings.Builder
-	if from.Output.Plan != nil && to.Output.Plan != nil {
-		// Compared with nothing, all routes of a plan count as added.
-		routes := func(p *plan.Plan) []routing.Route { return routing.Diff(nil, routing.New(p, nil, nil)).Routes.Added }
-		Routes(&out, routes(from.Output.Plan), routes(to.Output.Plan))
-	}
+	var patch strings.Builder
 	addPatch := func(path string, was, is []byte) {
 		patch.WriteString(udiff.Unified(from.ShortChecksum+":"+path, to.ShortChecksum+":"+path, string(was), string(is)))
 	}
@@ -38,18 +29,19 @@ func Checkpoints(from, to *content.Restored) string {
 		is, exists := after[path]
 		wasSensitive := existed && content.IsSensitive(&was)
 		isSensitive := exists && content.IsSensitive(&is)
-		switch {
-		case !wasSensitive && !isSensitive:
+		if !wasSensitive && !isSensitive {
 			addPatch(path, was.Content, is.Content)
-		case !existed:
-			fmt.Fprintf(&out, "%s %s: added\n", is.Family, path)
-		case !exists:
-			fmt.Fprintf(&out, "%s %s: removed\n", was.Family, path)
-		case !bytes.Equal(was.Content, is.Content):
-			fmt.Fprintf(&out, "%s %s: %s\n", is.Family, path, describeChange(string(was.Content), string(is.Content)))
 		}
 	}
-	return out.String() + patch.String()
+	return WithPatch(compare.Outputs(compare.Of(from), compare.Of(to)), patch.String())
+}
+
+// WithPatch returns the text of a comparison followed by a patch, or "" if both are empty.
+func WithPatch(result *compare.Comparison, patch string) string {
+	if result.IsEmpty() && patch == "" {
+		return ""
+	}
+	return result.Text(0) + patch
 }
 
 // describeChange returns the text for two different digests, either of which may be a placeholder for the
@@ -67,27 +59,6 @@ func artifactsOf(r *content.Restored) map[string]checkpoint.Artifact {
 		found[a.Path] = a
 	}
 	return found
-}
-
-// Routes lists the routes whose backends differ.
-func Routes(out *strings.Builder, from, to []routing.Route) {
-	backends := func(routes []routing.Route) map[string]string {
-		found := make(map[string]string, len(routes))
-		for _, r := range routes {
-			found[r.Key+" in "+r.Map] = r.Backend
-		}
-		return found
-	}
-	Values(out, "route %s: %s -> %s\n", backends(from), backends(to))
-}
-
-// Values formats the key and both values of each entry that differs.
-func Values(out *strings.Builder, format string, from, to map[string]string) {
-	for _, key := range cli.KeysOf(from, to) {
-		if from[key] != to[key] {
-			fmt.Fprintf(out, format, display.Printable(key), display.Printable(cmp.Or(from[key], "(none)")), display.Printable(cmp.Or(to[key], "(none)")))
-		}
-	}
 }
 
 // Change describes a backend, profile or file that differs between two outputs.
@@ -153,13 +124,4 @@ func rowChanges(from, to plan.Map) string {
 		removed += max(-n, 0)
 	}
 	return fmt.Sprintf(", rows added: %d, removed: %d", added, removed)
-}
-
-// Backends returns the backend of each route of a table, by the route's map and key.
-func Backends(t *routing.Table) map[[2]string]string {
-	backends := map[[2]string]string{}
-	for _, route := range routing.Diff(nil, t).Routes.Added {
-		backends[[2]string{route.Map, route.Key}] = route.Backend
-	}
-	return backends
 }

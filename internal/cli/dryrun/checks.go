@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/ingress/admit"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
@@ -23,14 +24,14 @@ import (
 )
 
 // This file repeats the controller's checks on two renderings: before, without the manifests passed to -f, and after, with them.
-// A finding is a failure (fail), something that could not be checked (Report.skip), or an assumption that does not
+// A finding is a failure (fail), something that could not be checked (Report.Skip), or an assumption that does not
 // affect the result (Report.assume).
 
 // fail reports a failure that missing inputs could explain. If some inputs were not read, it is listed under NotChecked
 // instead. A failure that counts regardless of missing inputs is appended to Report.Failures directly.
 func (r *run) fail(message string) {
 	if r.lacksInputs {
-		r.report.skip("whether this also happens with the complete inputs: %s", message)
+		r.report.Skip("whether this also happens with the complete inputs: %s", message)
 		return
 	}
 	r.report.Failures = append(r.report.Failures, message)
@@ -64,7 +65,7 @@ func (r *run) checkWithHAProxy(ctx context.Context, before, after *rendering) {
 		return
 	}
 	if verdict.Outcome == check.Unknown {
-		r.report.skip("the configuration, because haproxy -c did not finish: %s", verdict.Message)
+		r.report.Skip("the configuration, because haproxy -c did not finish: %s", verdict.Message)
 		return
 	}
 	message := r.describeRejection(ctx, after, verdict)
@@ -72,7 +73,7 @@ func (r *run) checkWithHAProxy(ctx context.Context, before, after *rendering) {
 	// rejected here too, the rejection says nothing about the manifests.
 	if r.Cluster != nil && before != nil {
 		if earlier := r.validate(ctx, before); earlier.Outcome == check.Refused && earlier.Unsafe == verdict.Unsafe {
-			r.report.skip("the configuration, because it also fails here without the files: %s", message)
+			r.report.Skip("the configuration, because it also fails here without the files: %s", message)
 			return
 		}
 	}
@@ -143,11 +144,14 @@ func (r *run) checkGate(ctx context.Context, before, after *rendering) {
 	if err != nil {
 		reference = before // the old template cannot render these objects, so the current output stays
 	}
-	percent := int(ptr.Deref(spec.Rollout.MaxRemovedPercent, v1alpha1.DefaultMaxRemovedPercent))
 	served := routing.Of(reference.output, nil)
-	if excess := routing.ExcessRemovals(served, routing.Of(after.output, served), after.NamesWithoutCertificate, percent); excess != nil {
+	if excess := routing.ExcessRemovals(served, routing.Of(after.output, served), after.NamesWithoutCertificate, after.maxRemovedPercent()); excess != nil {
 		r.fail("the gate would refuse it: " + excess.Message)
 	}
+}
+
+func (r *rendering) maxRemovedPercent() int {
+	return int(ptr.Deref(r.template.Spec.Rollout.MaxRemovedPercent, v1alpha1.DefaultMaxRemovedPercent))
 }
 
 // compareProblems reports the new problems. A problem that only moves to another field is not new.
@@ -192,9 +196,7 @@ func (r *run) noteUnservedInputs(current *rendering) {
 	if r.served == nil {
 		return
 	}
-	var drift Report
-	drift.compareRoutes(r.served, current.output, onlyBackends)
-	if count := len(drift.Routes); count > 0 {
-		r.report.assume("The cluster's inputs are served. The checkpoint differs in %d of their routes, for example because a change is held or a Secret is missing.", count)
+	if names, _ := compare.Ingresses(redacted(r.served, nil), current.forComparison()); len(names) > 0 {
+		r.report.assume("The cluster's inputs are served. The checkpoint differs for %s, for example because a change is held or a Secret is missing.", textutil.List(names, maxListed))
 	}
 }

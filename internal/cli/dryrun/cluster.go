@@ -44,13 +44,13 @@ func (r *run) readCluster(ctx context.Context) (id objectID, current inputs, err
 			continue
 		}
 		if err := r.readWatch(ctx, w, current.objects); err != nil {
-			r.report.skip("watched resource %q: %v", w.name, err)
+			r.report.Skip("watched resource %q: %v", w.name, err)
 			r.lacksInputs = true
 		}
 		r.readWatches = append(r.readWatches, w)
 	}
 	if err := r.readServed(ctx, current.template); err != nil {
-		r.report.skip("the served routes and the owners of their hosts: %v", err)
+		r.report.Skip("the served routes and the owners of their hosts: %v", err)
 		r.lacksInputs = true
 	}
 	return id, current, nil
@@ -113,9 +113,11 @@ func (r *run) readServed(ctx context.Context, template *v1alpha1.HAProxyTemplate
 			return err
 		}
 		r.served = restored.Output
+		r.servedIsIntended = intent.Status.Checkpoint != ""
+		r.rolledBack = stored.Leases[intent].Intent.Inputs.Release == ""
 		undone, err := undoneOwners(ctx, stored, intent, template.Pin() != "")
 		if err != nil {
-			r.report.skip("the owners of the hosts that a rollback has removed: %v", err)
+			r.report.Skip("the owners of the hosts that a rollback has removed: %v", err)
 			r.lacksInputs = true
 		}
 		r.owners = model.Owners{}
@@ -155,6 +157,6 @@ func (r *run) noteStatus(installed *v1alpha1.HAProxyTemplateConfig) {
 	}
 	validated := meta.FindStatusCondition(installed.Status.Conditions, v1alpha1.ConditionValidated)
 	if validated != nil && validated.Status == metav1.ConditionFalse {
-		r.report.skip("the effect on the running configuration, because the installed template is not validated (%s)", validated.Reason)
+		r.report.Skip("the effect on the running configuration, because the installed template is not validated (%s)", validated.Reason)
 	}
 }

@@ -10,6 +10,7 @@ package dryrun
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/previewio"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -51,6 +53,10 @@ type run struct {
 	served *checkpoint.Output
 	// owners are the current owners of the hosts. Each render gets them, so that they keep their hosts.
 	owners model.Owners
+	// servedIsIntended is false if the intended output has no checkpoint yet, so that served is older.
+	servedIsIntended bool
+	// rolledBack means that the served output is from a rollback, so the controller no longer has its inputs.
+	rolledBack bool
 	// lacksInputs means that a failure may be caused by objects that were not read.
 	lacksInputs bool
 }
@@ -72,14 +78,13 @@ func Run(ctx context.Context, request Request) (*Report, error) {
 	if proposed.template != nil {
 		r.predict(ctx, current, proposed)
 	}
-	r.report.markClosedRoutes(r.served)
 	r.report.conclude()
 	return r.report, ctx.Err()
 }
 
 func (r *run) validateManifests() error {
 	for _, unread := range slices.Concat(r.Files.Unread, r.Base.Unread) {
-		r.report.skip("%s", unread)
+		r.report.Skip("%s", unread)
 		r.lacksInputs = true
 	}
 	if len(r.Files.Objects)+len(r.Base.Objects) == 0 && !r.lacksInputs {
@@ -98,7 +103,7 @@ func (r *run) predict(ctx context.Context, current, proposed inputs) {
 	// blamed on the manifests.
 	before, err := r.render(ctx, current)
 	if err != nil {
-		r.report.skip("changed routes, access and the gate, because the current inputs cannot be rendered: %v", err)
+		r.report.Skip("changed routes, access and the gate, because the current inputs cannot be rendered: %v", err)
 		r.lacksInputs = r.lacksInputs || r.Cluster != nil
 	} else if r.served == nil {
 		r.owners = before.Owners
@@ -115,7 +120,7 @@ func (r *run) predict(ctx context.Context, current, proposed inputs) {
 	r.checkWithHAProxy(ctx, before, after)
 	if before == nil {
 		if r.served != nil {
-			r.report.compareRoutes(r.served, after.output, onlyBackends)
+			r.compare(redacted(r.served, current.template), after)
 		}
 		return
 	}
@@ -124,8 +129,19 @@ func (r *run) predict(ctx context.Context, current, proposed inputs) {
 	}
 	r.checkCapacity(before, after)
 	r.checkGate(ctx, before, after)
-	r.report.compareOutputs(before.output, after.output)
+	r.compare(before.forComparison(), after)
 	r.compareProblems(before.Problems, after.Problems)
 	r.noteUnservedInputs(before)
 	r.noteOtherIngresses(after)
+}
+
+// compare adds the differences to the report.
+func (r *run) compare(before *compare.Output, after *rendering) {
+	earlier := r.report.Comparison
+	r.report.Comparison = compare.Outputs(before, after.forComparison())
+	r.report.NotChecked = slices.Insert(r.report.NotChecked, 0, earlier.NotChecked...)
+	maps.Copy(r.report.Warnings, earlier.Warnings)
+	if r.served != nil {
+		r.report.MarkClosed(redacted(r.served, nil))
+	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -166,7 +167,7 @@ func (r *run) noteConflictingFiles() {
 	for _, o := range r.Files.Objects {
 		id := idOf(o)
 		if earlier := seen[id]; earlier != nil && relevant.Has(id.Kind) && !equality.Semantic.DeepEqual(earlier, o) {
-			r.report.skip("an earlier manifest of %s, because a later one differs; pass only one", id)
+			r.report.Skip("an earlier manifest of %s, because a later one differs; pass only one", id)
 		}
 		seen[id] = o
 	}
@@ -176,11 +177,20 @@ func (r *run) noteConflictingFiles() {
 // current may be nil.
 func (r *run) noteUnrenderedSettings(current, proposed *v1alpha1.HAProxyTemplateConfig) {
 	if pin := proposed.Pin(); pin != "" && pin != current.Pin() {
-		r.report.skip("the annotation %s, which would pause or roll back the fleet; use the pause or rollback command instead", v1alpha1.AnnotationPin)
+		r.report.Skip("the annotation %s, which would pause or roll back the fleet; use the pause or rollback command instead", v1alpha1.AnnotationPin)
+	}
+	if current != nil && defaultSecretsOf(current) != defaultSecretsOf(proposed) {
+		r.report.Warn("the default certificate", "the template names another Secret for it")
 	}
 	if current != nil && !equality.Semantic.DeepEqual(current.Spec.PodSelector, proposed.Spec.PodSelector) {
-		r.report.skip("the new spec.podSelector, which decides which pods get the configuration and its keys")
+		r.report.Skip("the new spec.podSelector, which decides which pods get the configuration and its keys")
 	}
+}
+
+// defaultSecretsOf returns the Secrets whose names are not part of the output.
+func defaultSecretsOf(template *v1alpha1.HAProxyTemplateConfig) [2]model.Object {
+	options := render.IngressOptions(&template.Spec)
+	return [2]model.Object{options.DefaultCertificate, options.FallbackCertificate}
 }
 
 // noteIgnoredFiles reports the manifests that may matter to the fleet, but are not rendered.
@@ -194,11 +204,10 @@ func (r *run) noteIgnoredFiles(template objectID) {
 		watched := versions[id.Kind]
 		switch {
 		case id.Kind == templateKind.Kind && id != template:
-			r.report.skip("%s, because it is not this fleet's template", id)
-		case id.GroupVersionKind == secretKind:
-			r.report.assume("The Secrets in the files are valid. Their content is not compared.")
+			r.report.Skip("%s, because it is not this fleet's template", id)
+		case id.GroupVersionKind == secretKind: // every preview says that Secrets are not checked
 		case len(watched) > 0 && !slices.Contains(watched, o.GetAPIVersion()):
-			r.report.skip("%s, because its apiVersion is not %s", id, slices.Min(watched))
+			r.report.Skip("%s, because its apiVersion is not %s", id, slices.Min(watched))
 		}
 	}
 }

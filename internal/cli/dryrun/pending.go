@@ -8,21 +8,20 @@ import (
 	"strings"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
-	"github.com/holdfast-project/holdfast/internal/ingress/access"
-	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/preview"
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
-	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
-// maxSettingLines and maxSettingBytes bound the removed lines that are shown, and the added ones.
-const maxSettingLines, maxSettingBytes = 5, 200
-
-// PrintPending prints how the cluster's current inputs would change the routes, their access and the global settings,
-// compared with the served checkpoint. For a pinned fleet, that is the effect of resuming.
+// PrintPending compares the served checkpoint with the output for the cluster's current inputs. For a pinned fleet, that is
+// the effect of resuming.
 func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, namespace, template string) error {
 	r := newRun(Request{Cluster: cluster, Namespace: namespace, Template: template, Now: time.Now()})
 	_, current, err := r.readCluster(ctx)
@@ -37,99 +36,51 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 	if err != nil {
 		return fmt.Errorf("rendering the cluster's inputs: %s", display.Printable(err.Error()))
 	}
-	r.report.compareRoutes(r.served, pending.output, onlyBackends)
-	r.report.markClosedRoutes(r.served)
-	// The dry run uses generated stand-ins for Secrets, so its client CAs always differ from the served ones.
-	// Leave them out, or they would look like a change of access.
-	before := rows.Maps(r.served.Plan.Maps).WithoutClientCAs()
-	after := rows.Maps(pending.output.Plan.Maps).WithoutClientCAs()
-	r.report.compareAccess(before, after)
-	settings := changedSettings(r.served, pending)
-
-	var text strings.Builder
-	if len(r.report.Routes) == 0 {
-		text.WriteString("The cluster's current inputs add and remove no routes.\n")
+	r.compare(redacted(r.served, current.template), pending)
+	if len(current.template.Spec.HTTPResources) > 0 {
+		r.report.Skip("the content of the HTTP resources, because nothing is fetched")
 	}
-	printSection(&text, "The cluster's current inputs change these routes", r.report.Routes)
-	printSection(&text, "Access that may be weakened", r.report.Weakened)
-	printSection(&text, "Access that may be tightened", tightenedAccess(before, after))
-	if len(settings) == 0 {
-		text.WriteString("The global settings and frontends stay the same.\n")
+	if secret := render.IngressOptions(&current.template.Spec).DefaultCertificate; secret.Name != "" {
+		r.report.Skip("whether the checkpoint's default certificate is from %s", secret)
 	}
-	printSection(&text, "The global settings and frontends would differ from the checkpoint", settings)
-	printSection(&text, "No room (after a rollback, these can lose their routes)", pending.refusals(nil, routing.Of(r.served, nil)))
-	printSection(&text, "Not checked", r.report.NotChecked)
-	printSection(&text, "Assumed", r.report.Assumed)
-	_, err = io.WriteString(out, text.String())
+	if !r.servedIsIntended {
+		r.report.Skip("the running configuration, which has no checkpoint; the newest checkpoint was compared instead")
+	}
+	r.report.Warn("no room; after a rollback, these can lose their routes", pending.refusals(nil, routing.Of(r.served, nil))...)
+	r.warnOfGate(pending)
+	_, err = io.WriteString(out, r.report.text())
 	return err
 }
 
-// tightenedAccess describes the Ingresses that may refuse requests that they used to admit. It compares in
-// reverse, because a change tightens access if undoing it would weaken access.
-func tightenedAccess(before, after rows.Maps) (lines []string) {
-	for _, w := range access.Compare(after, before, nil).Weakened {
-		reversed := weakeningOf(w)
-		lines = append(lines, fmt.Sprintf("Ingress %s: %s -> %s", reversed.Ingress, reversed.After, reversed.Before))
+// warnOfGate predicts the gate's verdict on resuming. After a pause, only the removals by a new template count. After a
+// rollback all do, because the controller cannot tell them from deleted Ingresses.
+func (r *run) warnOfGate(pending *rendering) {
+	excess := routing.ExcessRemovals(r.tableOf(r.served), r.tableOf(pending.output), pending.NamesWithoutCertificate, pending.maxRemovedPercent())
+	if excess == nil {
+		return
 	}
-	slices.Sort(lines)
-	return slices.Compact(lines)
+	kind := "the gate will refuse this, and block all changes until you restore the routes or set the override that status then shows"
+	if !r.rolledBack {
+		kind = "many removals, which the gate allows only if edited or deleted objects cause them"
+	}
+	r.report.Warn(kind, excess.Message)
 }
 
-// changedSettings returns a few of the lines that differ outside of the generated backends, or nil if none does.
-// They are redacted, because a template can copy a Secret into the configuration.
-func changedSettings(served *checkpoint.Output, pending *rendering) (lines []string) {
-	was := settingsOf(served)
-	is := settingsOf(pending.output)
-	if slices.Equal(was, is) {
-		return nil
+// tableOf returns the table of an output whose certificates were not read. It assumes that each covers its SNI filters.
+func (r *run) tableOf(o *checkpoint.Output) *routing.Table {
+	files := redacted(o, nil).Files
+	uses := map[string][]ingress.Dependency{}
+	for _, entry := range routing.ParseCRTList(string(files[compare.CRTListPath])) {
+		hosts := slices.DeleteFunc(entry.SNIFilters, func(filter string) bool { return strings.HasSuffix(filter, ".invalid") })
+		uses[entry.Cert] = append(uses[entry.Cert], ingress.Dependency{Hosts: hosts})
 	}
-	add := func(change Change, all []string, redact func(string) string) {
-		for i, line := range all {
-			if i == maxSettingLines {
-				lines = append(lines, textutil.AndMore(len(all)-i))
-				break
-			}
-			lines = append(lines, fmt.Sprintf("%-7s %s", change, textutil.Truncate(redact(line), maxSettingBytes)))
-		}
-	}
-	add(Removed, subtract(was, is), pending.renderer.Redactor(served))
-	add(Added, subtract(is, was), pending.renderer.Redactor(pending.output))
-	if len(lines) == 0 {
-		return []string{"the order of the lines"}
-	}
-	return lines
-}
-
-// settingsOf returns the directives outside of the generated backends.
-func settingsOf(o *checkpoint.Output) (lines []string) {
-	rest := string(o.Configuration)
-	for _, s := range o.Plan.Sections {
-		text := rest[:min(max(s.Length, 0), int64(len(rest)))]
-		rest = rest[len(text):]
-		if s.Kind == plan.SectionBackend {
+	for path := range uses {
+		secret, err := preview.StandInSecret(uses[path], r.Now)
+		if err != nil {
+			r.report.Skip("the TLS names of %s: %v", path, err)
 			continue
 		}
-		for line := range strings.Lines(text) {
-			line = strings.TrimSpace(line)
-			if line != "" && !strings.HasPrefix(line, "#") {
-				lines = append(lines, line)
-			}
-		}
+		files[path] = secret.Data[corev1.TLSCertKey]
 	}
-	return lines
-}
-
-// subtract returns lines without one occurrence for each item of others.
-func subtract(lines, others []string) (rest []string) {
-	count := map[string]int{}
-	for _, line := range others {
-		count[line]++
-	}
-	for _, line := range lines {
-		count[line]--
-		if count[line] < 0 {
-			rest = append(rest, line)
-		}
-	}
-	return rest
+	return routing.New(o.Plan, func(path string) []byte { return files[path] }, nil)
 }

@@ -12,6 +12,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
@@ -30,6 +31,18 @@ type rendering struct {
 	inputs
 	renderer *render.Renderer
 	snapshot render.Snapshot
+}
+
+func (r *rendering) forComparison() *compare.Output {
+	o := redacted(r.output, r.template)
+	o.HasStandIns = true
+	return o
+}
+
+// redacted prepares an output for a comparison. template may be nil.
+func redacted(output *checkpoint.Output, template *v1alpha1.HAProxyTemplateConfig) *compare.Output {
+	fields, _ := runtime.DefaultUnstructuredConverter.ToUnstructured(template) // without them, more is redacted
+	return compare.Redacted(output, fields)
 }
 
 // render runs the controller's renderer. It returns an empty output for inputs without a template.
@@ -81,7 +94,6 @@ func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
 				secret.Type = corev1.SecretTypeOpaque
 			}
 			standIn = secret
-			r.report.assume("The Secrets with certificates and passwords exist and are valid.")
 		case r.Cluster == nil:
 			standIn = preview.StandInService(uses)
 			r.report.assume("The Services that are not in the files exist and are valid.")
@@ -128,18 +140,18 @@ func dependenciesOf(objects map[objectID]*object, options *parse.Options) map[mo
 func (r *run) noteUnreadInputs(current, proposed *v1alpha1.HAProxyTemplateConfig) {
 	for _, w := range watchesOf(proposed) {
 		if r.Cluster != nil && !w.isOfSecrets() && !slices.ContainsFunc(r.readWatches, w.isPartOf) {
-			r.report.skip("the cluster's objects for watched resource %q, because the installed template does not watch all of them", w.name)
+			r.report.Skip("the cluster's objects for watched resource %q, because the installed template does not watch all of them", w.name)
 			r.lacksInputs = true
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(proposed.Spec.HTTPResources)) {
 		if current != nil && current.Spec.HTTPResources[name].URL != proposed.Spec.HTTPResources[name].URL {
-			r.report.skip("the new URL of HTTP resource %q, because nothing is fetched", name)
+			r.report.Skip("the new URL of HTTP resource %q, because nothing is fetched", name)
 		}
 		r.report.assume("The HTTP resources are empty.")
 	}
 	if readsSecrets(proposed) {
-		r.report.skip("the parts of the template that read Secrets")
+		r.report.Skip("the parts of the template that read Secrets")
 		r.lacksInputs = true
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/aymanbagabas/go-udiff"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -215,17 +216,18 @@ func (r *Revision) File(path string) ([]byte, error) {
 	return text, nil
 }
 
-// DiffRevisions lists the routes, certificates and secret files that differ, followed by a unified diff of
-// the other files. It returns "" if there is no difference.
+// DiffRevisions returns the comparison of two revisions, followed by a unified diff of
+// their files. It returns "" if there is no difference.
 func DiffRevisions(from, to *Revision) string {
 	was := from.content
 	is := to.content
 	var out strings.Builder
-	diff.Routes(&out, was.Routes, is.Routes)
-	diff.Values(&out, "certificate for %s: %.16s -> %.16s\n", was.Certificates, is.Certificates)
-	diff.Values(&out, "file %s: version %.8s -> %.8s\n", was.Versions, is.Versions)
 	for _, path := range cli.KeysOf(was.Files, is.Files) {
 		out.WriteString(udiff.Unified(fmt.Sprintf("%.8s:%s", was.Checksum, path), fmt.Sprintf("%.8s:%s", is.Checksum, path), string(was.Files[path]), string(is.Files[path])))
 	}
-	return out.String()
+	return diff.WithPatch(compare.Outputs(from.output(), to.output()), out.String())
+}
+
+func (r *Revision) output() *compare.Output {
+	return &compare.Output{Files: r.content.Files, Versions: r.content.Versions, Fingerprints: r.content.Certificates}
 }

@@ -17,7 +17,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
-	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -79,8 +78,7 @@ func (c *Command) Rollback(ctx context.Context, ref string) error {
 	}
 	c.printf("Rolling back %s to %s.", f, f.report.ID(shown.target))
 	c.printReason(f)
-	c.printSections(shown.risks)
-	c.printSections(shown.changes)
+	fmt.Fprint(c.Out, shown.Text(c.lineLimit()))
 	if shown.running != "" && shown.running != shown.target {
 		c.printf("To see the lines that differ, run: kubectl retained diff -n %s %s %s", f.intent.Namespace, f.report.ID(shown.running), f.report.ID(shown.target))
 	}
@@ -236,17 +234,9 @@ func (c *Command) printf(format string, args ...any) {
 // maxLines bounds a section, so that the risks stay on the screen. A dry run prints all lines.
 const maxLines = 8
 
-func (c *Command) printSections(sections []section) {
-	for _, s := range sections {
-		if len(s.lines) > 0 {
-			c.printf("%s (%d):", s.title, len(s.lines))
-		}
-		for i, line := range s.lines {
-			if i == maxLines && !c.DryRun {
-				c.printf("  %s; --dry-run lists all", textutil.AndMore(len(s.lines)-i))
-				break
-			}
-			c.printf("  %s", line)
-		}
+func (c *Command) lineLimit() int {
+	if c.DryRun {
+		return 0
 	}
+	return maxLines
 }

@@ -12,7 +12,10 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -89,7 +92,7 @@ func TestRollback(t *testing.T) {
 		"conflict":          {func(w *world) { w.patchCodes = []int{http.StatusConflict} }, "Done", 1},
 		"rejected":          {func(w *world) { w.result = fleetstatus.PinUnusable }, ErrFailed.Error(), 1},
 		"timeout":           {func(w *world) { w.Timeout = time.Nanosecond }, ErrUnconfirmed.Error(), 1},
-		"dry run":           {func(w *world) { w.DryRun = true }, "on purpose (1):\n  old.example -> app", 0},
+		"dry run":           {func(w *world) { w.DryRun = true }, "added   route old.example in ", 0},
 		"names the diff":    {func(w *world) { w.DryRun = true }, "run: kubectl retained diff -n edge ", 0},
 		"forbidden":         {func(w *world) { w.patchCodes = []int{http.StatusForbidden} }, "permission to patch", 0},
 		"no Secrets":        {func(w *world) { w.server.Failures = map[string]int{"list secrets": 403, "get secrets": 403} }, "expiry of 1 certificates", 1},
@@ -156,31 +159,19 @@ func TestRisks(t *testing.T) {
 	to := build(",", "old", "192.0.2.1")
 	now := clitest.Created.Add(time.Second)
 	certificates := []views.Certificate{{Path: "old", NotAfter: clitest.Created}, {Path: "valid", NotAfter: metav1.NewTime(now.Add(time.Hour))}}
-	weakened, gaps := weakenedAccess(from, to)
-	got := slices.Concat(weakened, gaps, returningCredentials(from, to), expiredCertificates(certificates, now), returningServers(from, to))
+	unreadable := &fleet{report: &cli.Report{}, template: &unstructured.Unstructured{}} // so only the plans are compared
+	before, _ := unreadable.outputOf(t.Context(), "a", from)
+	after, _ := unreadable.outputOf(t.Context(), "b", to)
+	all := &effects{Comparison: compare.Outputs(before, after)}
+	got := slices.Concat(all.Warnings["paths that reopen or lose protection"], all.NotChecked, returningCredentials(from, to), expiredCertificates(certificates, now), returningServers(from, to))
 	want := []string{"Ingress shop/admin: Restricted (AllowList) -> Public: SourcesWidened", "users", "old: expired at 2026-03-01T12:00:00Z", "backend app: 192.0.2.1 port 80"}
 	if !slices.Equal(want, got) {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	all := &effects{risks: []section{{lines: got}}}
-	some := &effects{risks: []section{{lines: got[1:]}}}
+	some := &effects{Comparison: compare.New()}
 	if !all.addsRiskTo(some) || some.addsRiskTo(all) {
 		t.Error("only an additional risk must need a new confirmation")
 	}
-}
-
-func TestChangesBetween_FoldsRoutesThatOnlyLoseGuard(t *testing.T) {
-	build := func(text string) *plan.Plan {
-		return &plan.Plan{
-			Maps:     map[string]plan.Map{"maps/prefix.map": {Entries: plan.MapEntries([]byte(text))}},
-			Backends: map[string]plan.Backend{"x": {}, "x.features": {}},
-		}
-	}
-	from := build("a/ x.features|n|a|x|n/a|,allowlist,||0\nb/ x|n|b|x||||0\nc/ x.features|n|c|x|n/c|,cors,||0\n")
-	to := build("a/ x|n|a|x\nb/ x|n|b|x\nc/ x.features|n|c|x|n/c|,vhost,\n")
-	var out strings.Builder
-	(&Command{Out: &out}).printSections(changesBetween(from, to))
-	clitest.WantText(t, out.String(), "Routes that change (2)", "a/ -> x, instead of x.features", "c/ -> x.features, with other settings", "protection changes: 1")
 }
 
 func TestDescribeChangeAfter(t *testing.T) {

@@ -3,53 +3,47 @@ package pin
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/content"
-	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
-	"github.com/holdfast-project/holdfast/internal/ingress/access"
+	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
-	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// section is a list of effects of one kind. It may be empty.
-type section struct {
-	title string
-	lines []string
-}
-
 // effects describes a rollback.
 type effects struct {
+	*compare.Comparison
 	// target is the name of the RetainedCheckpoint.
-	target         string
-	risks, changes []section
+	target string
 	// running is the name of the checkpoint with which target was compared, or empty.
 	running string
 }
 
-// notChecked is the title of the risks that could not be assessed.
-const notChecked = "WARNING: not checked"
-
-// addsRiskTo reports whether e has a risk that is not among the effects already shown. It ignores the section notChecked of e.
+// addsRiskTo reports whether e has a warning that is not among the effects already shown.
 func (e *effects) addsRiskTo(shown *effects) bool {
-	var known []string
-	for _, s := range shown.risks {
-		known = append(known, s.lines...)
+	for kind, lines := range e.Warnings {
+		if !sets.New(shown.Warnings[kind]...).HasAll(lines...) {
+			return true
+		}
 	}
-	isNew := func(line string) bool { return !slices.Contains(known, line) }
-	return slices.ContainsFunc(e.risks, func(s section) bool { return s.title != notChecked && slices.ContainsFunc(s.lines, isNew) })
+	return false
 }
 
 // planRollback finds a usable checkpoint, and compares it with the one that the fleet runs.
@@ -78,17 +72,110 @@ func (c *Command) planRollback(ctx context.Context, ref string) (*fleet, *effect
 		return nil, nil, fmt.Errorf("reading checkpoint %s: %w", target.Name, err)
 	}
 	from, running, unchecked := runningPlan(f)
-	if certificates := served.Status.Certificates; certificates != nil && certificates.Unreadable > 0 {
-		unchecked = append(unchecked, fmt.Sprintf("the expiry of %d certificates that could not be read", certificates.Unreadable))
+	f.report.CertificateSource = c.Cluster
+	before, beforeErr := f.outputOf(ctx, running, from)
+	after, afterErr := f.outputOf(ctx, target.Name, to)
+	e := &effects{Comparison: compare.Outputs(before, after), target: target.Name, running: running}
+	e.NotChecked = append(e.NotChecked, unchecked...)
+	if err := cmp.Or(beforeErr, afterErr); err != nil {
+		e.Skip("the configuration, Services, certificates and files: %v", err)
 	}
-	weakened, uncheckedAccess := weakenedAccess(from, to)
-	return f, &effects{target: target.Name, running: running, changes: changesBetween(from, to), risks: []section{
-		{"WARNING: paths that reopen or lose protection", weakened},
-		{"WARNING: earlier passwords and CA bundles that return", returningCredentials(from, to)},
-		{"WARNING: expired certificates", expiredCertificates(inventory.CertificatesOf(served), f.now())},
-		{"WARNING: listed servers that return, whose addresses may have new owners", returningServers(from, to)},
-		{notChecked, append(unchecked, uncheckedAccess...)},
-	}}, nil
+	if certificates := served.Status.Certificates; certificates != nil && certificates.Unreadable > 0 {
+		e.Skip("the expiry of %d certificates that could not be read", certificates.Unreadable)
+	}
+	if !rows.Maps(to.Maps).AreOfLibrary() {
+		e.Skip("access, because the checkpoint is not from the Ingress library")
+	} else if !slices.Equal(coreDigests(from), coreDigests(to)) {
+		e.Skip("access rules in the global settings and frontends, which differ")
+	}
+	for _, path := range returningCredentials(from, to) {
+		e.Warn("earlier passwords and CA bundles that return", e.Describe(path))
+	}
+	e.warnOfKeys(before, after, to)
+	e.warnOfHeldInputs(&f.intent.Status)
+	e.Warn("expired certificates", expiredCertificates(inventory.CertificatesOf(served), f.now())...)
+	e.Warn("listed servers that return, whose addresses may have new owners", returningServers(from, to)...)
+	if err := e.warnOfMissingServices(ctx, c.Cluster, after); err != nil {
+		e.Skip("whether the checkpoint's Services still exist: %v", err)
+	}
+	return f, e, nil
+}
+
+// outputOf returns the output of a checkpoint, or an empty one if name is empty. If its files cannot be read, it returns the maps
+// of its plan together with the error, because that must not prevent a rollback.
+func (f *fleet) outputOf(ctx context.Context, name string, p *plan.Plan) (*compare.Output, error) {
+	if name == "" {
+		return &compare.Output{}, nil
+	}
+	restored, err := content.Restore(ctx, f.report, name)
+	if err != nil {
+		restored = &content.Restored{Output: &checkpoint.Output{}}
+		for path, m := range p.Maps {
+			a := checkpoint.Artifact{Descriptor: checkpoint.Descriptor{Family: checkpoint.Map, RuntimePath: path}}
+			for _, row := range m.Entries {
+				a.Content = fmt.Appendln(a.Content, row.Key, row.Value)
+			}
+			restored.Output.Artifacts = append(restored.Output.Artifacts, a)
+		}
+	}
+	o := compare.Redacted(restored.Output, f.template.Object)
+	o.Fingerprints = restored.Fingerprints
+	return o, err
+}
+
+// warnOfKeys names the certificates that were replaced or removed since the checkpoint, or may have been.
+func (e *effects) warnOfKeys(before, after *compare.Output, target *plan.Plan) {
+	for _, f := range target.Files {
+		if f.Kind == plan.FileCert && before.Versions[f.Path] != after.Versions[f.Path] {
+			e.Warn("earlier certificates and keys that may return, even if they were leaked or revoked", e.Describe(f.Path))
+		}
+	}
+}
+
+func (e *effects) warnOfHeldInputs(status *views.DeploymentIntentStatus) {
+	const kind = "held inputs, whose working revisions a rollback discards; repair them before you resume"
+	for _, held := range status.Held {
+		effect := "it is not served after you resume, or the gate blocks all changes"
+		if held.Input == "template" {
+			effect = "all changes are blocked after you resume"
+		}
+		e.Warn(kind, fmt.Sprintf("%s (%s): %s", held.Input, held.Reason, effect))
+	}
+	if status.OmittedHeld > 0 {
+		e.Warn(kind, textutil.AndMore(int(status.OmittedHeld)))
+	}
+}
+
+// warnOfMissingServices names the Service ports of an output for which the cluster can no longer have endpoints.
+func (e *effects) warnOfMissingServices(ctx context.Context, cluster *cli.Cluster, target *compare.Output) error {
+	references, err := endpoints.References(target.Files[plan.ConfigPath])
+	if err != nil || len(references) == 0 {
+		return err
+	}
+	items, err := cluster.ListRaw(ctx, corev1.SchemeGroupVersion, corev1.NamespaceAll, "services")
+	if err != nil {
+		return fmt.Errorf("listing services: %w", err)
+	}
+	existing := sets.New[[3]string]()
+	for _, item := range items {
+		var s corev1.Service
+		if err := json.Unmarshal(item, &s); err != nil {
+			return fmt.Errorf("decoding a Service: %w", err)
+		}
+		if s.Spec.Type == corev1.ServiceTypeExternalName {
+			continue
+		}
+		for _, port := range s.Spec.Ports {
+			existing.Insert([3]string{s.Namespace, s.Name, port.Name}, [3]string{s.Namespace, s.Name, fmt.Sprint(port.Port)})
+		}
+	}
+	for _, backend := range slices.Sorted(maps.Keys(references)) {
+		if r := references[backend]; !existing.Has([3]string{r.Namespace, r.Service, r.Port}) {
+			users := cmp.Or(e.UsersOf(backend), "backend "+backend)
+			e.Warn("routes that get 503 from missing Services or ports", fmt.Sprintf("Service %s/%s:%s: %s", r.Namespace, r.Service, r.Port, users))
+		}
+	}
+	return nil
 }
 
 // withSecretsVerified returns the aggregated API's view of a checkpoint, because that API can verify Secrets that the user
@@ -123,24 +210,6 @@ func runningPlan(f *fleet) (p *plan.Plan, name string, unchecked []string) {
 		return p, v.Name, unchecked
 	}
 	return &plan.Plan{}, "", []string{"the current configuration, which has no usable checkpoint"}
-}
-
-// weakenedAccess describes the routes that would lose protection, and what could not be compared.
-func weakenedAccess(from, to *plan.Plan) (lines, unchecked []string) {
-	d := access.Compare(from.Maps, to.Maps, nil)
-	for _, w := range d.Weakened {
-		lines = append(lines, fmt.Sprintf("Ingress %s/%s: %s -> %s: %s", w.Before.Namespace, w.Before.Ingress, w.Before, w.After, w.Reason))
-	}
-	for _, namespace := range d.Skipped {
-		unchecked = append(unchecked, fmt.Sprintf("access in namespace %s, whose routes take too long to compare", namespace))
-	}
-	if d.Changed == nil {
-		unchecked = append(unchecked, "access, because the checkpoint is not from the Ingress library")
-	} else if !slices.Equal(coreDigests(from), coreDigests(to)) {
-		unchecked = append(unchecked, "access rules in the global settings and frontends, which differ")
-	}
-	slices.Sort(lines)
-	return slices.Compact(lines), unchecked
 }
 
 // coreDigests returns the digests of the global settings and frontends.
@@ -189,50 +258,6 @@ func returningServers(from, to *plan.Plan) (lines []string) {
 				lines = append(lines, fmt.Sprintf("backend %s: %s port %d", name, s.Address, s.Port))
 			}
 		}
-	}
-	return lines
-}
-
-func changesBetween(from, to *plan.Plan) []section {
-	describe := func(routes []routing.Route) (lines []string) {
-		for _, r := range routes {
-			lines = append(lines, fmt.Sprintf("%s -> %s (%s)", r.Key, r.Backend, path.Base(r.Map)))
-		}
-		return lines
-	}
-	var parts []string
-	for _, change := range diff.Plans(from, to) {
-		if change.Part != plan.OutcomesPath {
-			parts = append(parts, change.Part+": "+change.How)
-		}
-	}
-	routes := routing.Diff(routing.New(from, nil, nil), routing.New(to, nil, nil)).Routes
-	changed := changedRoutes(from, to) // routes.Changed without the routes that differ only in their guards
-	if others := len(routes.Changed) - len(changed); others > 0 {
-		parts = slices.Insert(parts, 0, fmt.Sprintf("the check for ambiguous paths, on other routes to Services whose protection changes: %d", others))
-	}
-	return []section{
-		{"Routes that return, even if they were deleted on purpose", describe(routes.Added)},
-		{"Routes that are removed", describe(routes.Removed)},
-		{"Routes that change", changed},
-		{"Sections and files that differ", parts},
-	}
-}
-
-// changedRoutes describes the routes whose backend or settings differ. It ignores their guards, because protecting
-// one route adds a guard to every route of the same Service.
-func changedRoutes(from, to *plan.Plan) (lines []string) {
-	withoutGuards := func(p *plan.Plan) *routing.Table {
-		return routing.New(&plan.Plan{Backends: p.Backends, Maps: rows.Maps(p.Maps).WithoutGuards()}, nil, nil)
-	}
-	before := withoutGuards(from)
-	current := diff.Backends(before)
-	for _, r := range routing.Diff(before, withoutGuards(to)).Routes.Changed {
-		detail := "with other settings"
-		if backend := current[[2]string{r.Map, r.Key}]; backend != r.Backend {
-			detail = "instead of " + backend
-		}
-		lines = append(lines, fmt.Sprintf("%s -> %s, %s (%s)", r.Key, r.Backend, detail, path.Base(r.Map)))
 	}
 	return lines
 }

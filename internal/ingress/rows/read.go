@@ -74,27 +74,6 @@ func BelongsTo(key string, r *model.Route) bool {
 	return strings.HasPrefix(ReadID(key)+"/", sourceID(r.From.Object)+"/") && HasSettings(r)
 }
 
-// WithoutGuards returns a copy of the maps in which no route has the field for its model.Guard.
-func (m Maps) WithoutGuards() Maps {
-	const guardField = 7
-	stripped := maps.Clone(m)
-	for _, file := range routeMaps {
-		content, found := m[file]
-		if !found {
-			continue
-		}
-		content.Entries = slices.Clone(content.Entries)
-		for i, row := range content.Entries {
-			route, _, _ := strings.Cut(row.Value, rewriteMark)
-			fields := strings.Split(route, "|")
-			kept := strings.Join(fields[:min(len(fields), guardField)], "|")
-			content.Entries[i].Value = strings.TrimRight(kept, "|") + row.Value[len(route):]
-		}
-		stripped[file] = content
-	}
-	return stripped
-}
-
 // WithoutClientCAs returns a copy of the maps without the IDs of client CAs, which are digests of their Secrets.
 func (m Maps) WithoutClientCAs() Maps {
 	content, found := m[SettingsMap]

@@ -50,7 +50,7 @@ func ExcessRemovals(served, proposal *Table, unusable []string, percent int) *Ex
 	if len(excess) == 0 {
 		return nil
 	}
-	message := fmt.Sprintf("the template would remove %s, but spec.rollout.maxRemovedPercent is %d", strings.Join(excess, ", "), percent)
+	message := fmt.Sprintf("the new configuration would remove %s, but spec.rollout.maxRemovedPercent is %d", strings.Join(excess, ", "), percent)
 	if loss.IsEmpty() {
 		return &Excess{Subject: message, Message: message}
 	}

@@ -78,7 +78,7 @@ func TestChangeLog_AnswersAnAuditor(t *testing.T) {
 	})
 	wantIn(t, a.run("kubectl retained history -n edge --since "+redirection.Status.Time.Format(time.RFC3339Nano)), "1 route changed", "Ingress web/pay (kubectl-patch)", "blog")
 	if redirection.Status.Content != nil {
-		wantIn(t, a.run("kubectl retained diff -n edge "+before.Name+" "+redirection.Name+" || test $? = 1"), "route pay.example/")
+		wantIn(t, a.run("kubectl retained diff -n edge "+before.Name+" "+redirection.Name+" || test $? = 1"), "Affected Ingresses: ", "pay.example/")
 	}
 
 	// 3. Tamper with a proxy and a stored map, and then with the Lease.

@@ -14,8 +14,8 @@ import (
 // maxListed bounds the names in one line, and maxLineBytes a line that Text may shorten.
 const maxListed, maxLineBytes = 5, 300
 
-// Result is the difference between two outputs. Its strings are untrusted.
-type Result struct {
+// Comparison is the difference between two outputs. Its strings are untrusted.
+type Comparison struct {
 	// Warnings is keyed by the kind of risk. Weakened repeats one kind, for programs.
 	Warnings map[string][]string `json:"warnings"`
 	Weakened []Weakening         `json:"weakened"`
@@ -51,45 +51,45 @@ type Weakening struct {
 	Reason  string `json:"reason"`
 }
 
-// NewResult returns a result without differences.
-func NewResult() *Result {
-	return &Result{
+// New returns a comparison without differences.
+func New() *Comparison {
+	return &Comparison{
 		Warnings: map[string][]string{}, Weakened: []Weakening{}, NotChecked: []string{},
 		Ingresses: map[string][]*Change{}, Fleet: []*Change{}, known: map[[2]string]*Change{},
 	}
 }
 
 // add records a change of an Ingress or of the fleet. route may be empty.
-func (r *Result) add(owner, route, text string) {
+func (c *Comparison) add(owner, route, text string) {
 	key := [2]string{owner, text}
-	if r.known[key] == nil {
-		r.known[key] = &Change{Text: text}
+	if c.known[key] == nil {
+		c.known[key] = &Change{Text: text}
 		if owner == fleet {
-			r.Fleet = append(r.Fleet, r.known[key])
+			c.Fleet = append(c.Fleet, c.known[key])
 		} else {
-			r.Ingresses[owner] = append(r.Ingresses[owner], r.known[key])
+			c.Ingresses[owner] = append(c.Ingresses[owner], c.known[key])
 		}
 	}
 	if route != "" {
-		r.known[key].Paths = append(r.known[key].Paths, route)
+		c.known[key].Paths = append(c.known[key].Paths, route)
 	}
 }
 
 // Warn adds risks of one kind.
-func (r *Result) Warn(kind string, lines ...string) {
+func (c *Comparison) Warn(kind string, lines ...string) {
 	if len(lines) > 0 {
-		r.Warnings[kind] = append(r.Warnings[kind], lines...)
+		c.Warnings[kind] = append(c.Warnings[kind], lines...)
 	}
 }
 
 // Skip names something that could not be compared.
-func (r *Result) Skip(format string, args ...any) {
-	r.NotChecked = append(r.NotChecked, fmt.Sprintf(format, args...))
+func (c *Comparison) Skip(format string, args ...any) {
+	c.NotChecked = append(c.NotChecked, fmt.Sprintf(format, args...))
 }
 
 // UsersOf returns a text such as "Ingress shop/web" for a backend or a secret file of the second output, or "" if no Ingress uses it.
-func (r *Result) UsersOf(part string) string {
-	users := sets.List(r.to.users[part].Clone().Delete(fleet))
+func (c *Comparison) UsersOf(part string) string {
+	users := sets.List(c.to.users[part].Clone().Delete(fleet))
 	if len(users) == 0 {
 		return ""
 	}
@@ -97,48 +97,48 @@ func (r *Result) UsersOf(part string) string {
 }
 
 // Describe names a secret file of the second output by its Secret and its Ingresses, if those are known.
-func (r *Result) Describe(file string) string {
-	if users := r.UsersOf(file); users != "" {
+func (c *Comparison) Describe(file string) string {
+	if users := c.UsersOf(file); users != "" {
 		return secretOf(file) + " of " + users
 	}
 	return file
 }
 
 // IsEmpty reports whether everything was compared, and nothing differs.
-func (r *Result) IsEmpty() bool {
-	return len(r.Warnings)+len(r.NotChecked)+len(r.Ingresses)+len(r.Fleet) == 0
+func (c *Comparison) IsEmpty() bool {
+	return len(c.Warnings)+len(c.NotChecked)+len(c.Ingresses)+len(c.Fleet) == 0
 }
 
 // Text returns the preview. A positive limit bounds the lines under each heading, but every kind of warning, everything that
 // was not checked and every Ingress is named.
-func (r *Result) Text(limit int) string {
+func (c *Comparison) Text(limit int) string {
 	var text strings.Builder
-	for _, kind := range cli.KeysOf(r.Warnings, nil) {
-		WriteSection(&text, fmt.Sprintf("WARNING: %s (%d)", kind, len(r.Warnings[kind])), r.Warnings[kind], limit)
+	for _, kind := range cli.KeysOf(c.Warnings, nil) {
+		WriteSection(&text, fmt.Sprintf("WARNING: %s (%d)", kind, len(c.Warnings[kind])), c.Warnings[kind], limit)
 	}
-	WriteSection(&text, "WARNING: not checked", r.NotChecked, 0)
-	text.WriteString(r.summary() + "\n")
-	for _, name := range cli.KeysOf(r.Ingresses, nil) {
-		WriteSection(&text, "Ingress "+name, r.Ingresses[name], limit)
+	WriteSection(&text, "WARNING: not checked", c.NotChecked, 0)
+	text.WriteString(c.summary() + "\n")
+	for _, name := range cli.KeysOf(c.Ingresses, nil) {
+		WriteSection(&text, "Ingress "+name, c.Ingresses[name], limit)
 	}
-	WriteSection(&text, "The fleet's settings", r.Fleet, limit)
+	WriteSection(&text, "The fleet's settings", c.Fleet, limit)
 	text.WriteString("The tenants' Secrets were not read, so their current content was not checked.\n")
 	return text.String()
 }
 
-func (r *Result) summary() string {
-	if r.IsEmpty() {
+func (c *Comparison) summary() string {
+	if c.IsEmpty() {
 		return "Nothing changes."
 	}
 	namespaces := sets.New[string]()
-	for name := range r.Ingresses {
+	for name := range c.Ingresses {
 		namespaces.Insert(namespaceOf(name))
 	}
-	text := fmt.Sprintf("Affected Ingresses: %d, namespaces: %d.", len(r.Ingresses), len(namespaces))
-	if len(r.Fleet) > 0 {
+	text := fmt.Sprintf("Affected Ingresses: %d, namespaces: %d.", len(c.Ingresses), len(namespaces))
+	if len(c.Fleet) > 0 {
 		text += " The fleet's settings change, which can affect every route."
 	}
-	if len(r.NotChecked) > 0 {
+	if len(c.NotChecked) > 0 {
 		text += " The comparison is incomplete."
 	}
 	return text
