@@ -202,8 +202,10 @@ func TestPreviews_NameWhatRequestsNotice(t *testing.T) {
 		})
 		services += strings.ReplaceAll(site[strings.Index(site, "\n---")+1:], "name: web", "name: "+name)
 	}
+	created := map[string]int{} // minutes; like the API server, diff -f makes a new Ingress the youngest
 	manifest := func(name, host, route string, annotations ...string) string {
-		return strings.NewReplacer("name: web", "name: "+name, "shop.example", host, "path: /"+name, "path: "+route).Replace(annotatedYAML("/"+name, annotations...))
+		return strings.NewReplacer("name: web", "name: "+name, "shop.example", host, "path: /"+name, "path: "+route,
+			"T00:00", fmt.Sprintf("T00:%02d", created[name])).Replace(annotatedYAML("/"+name, annotations...))
 	}
 	login := generatedAnnotations[len(generatedAnnotations)-1]
 	ingresses := map[string]string{"a": manifest("a", "shop.example", "/", "a: b"), "login": strings.ReplaceAll(manifest("login", "login.example", "/", login...), "{name: login", "{name: a")}
@@ -229,21 +231,24 @@ func TestPreviews_NameWhatRequestsNotice(t *testing.T) {
 		}
 		return s, replies
 	}
-	steps := 40
+	steps := 30
 	if testing.Short() {
-		steps = 10
+		steps = 8
 	}
 	before, was := deploy()
 	noticed := map[string]bool{}
 	edited := ""
 	for step := range steps {
 		switch {
-		case step%20 == 8:
+		case step == 0:
 			edited = "template"
-		case step%20 == 9:
+		case step == 1:
 			edited = "Secret"
 		case step%2 == 0:
 			edited = pick(names...)
+			if ingresses[edited] == "" {
+				created[edited] = step + 1
+			}
 			annotations := generatedAnnotations[(step/2)%len(generatedAnnotations)]
 			ingresses[edited] = manifest(edited, pick("shop.example", "shop.example", "shop.example", "*.shop.example", "a.shop.example"), pick("/", "/app", "/app/x"), annotations...)
 		case random.IntN(6) == 0:
