@@ -17,6 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/docs"
@@ -154,6 +155,23 @@ func TestOnCall_OneID(t *testing.T) {
 	}
 }
 
+// The fixture's intent has no history, as if many later edits had pushed the change out.
+func TestOnCall_ListNamesIngressesThatDiffer(t *testing.T) {
+	c := newOnCall(t)
+	mapsFor := func(service string) []checkpoint.Artifact {
+		routes := fmt.Sprintf("a.example/ app|a|same|web\nb.example/ b_%[1]s_80|b|bad|%[1]s\nc.example/ c_%[1]s_80|c|busy|%[1]s\n", service)
+		files := []checkpoint.Artifact{clitest.Artifact(checkpoint.Map, "maps/prefix.map", routes)}
+		for _, name := range []string{"exact", "settings", "sources"} {
+			files = append(files, clitest.Artifact(checkpoint.Map, "maps/"+name+".map", ""))
+		}
+		return files
+	}
+	c.Fixture = clitest.WithFiles(t, mapsFor("old"), mapsFor("new"))
+	c.expect("rollback", "b/bad, c/busy", "!a/same", "!settings")
+	c.Newest.Spec.Content += "#"
+	c.expect("rollback", "Earlier - not compared")
+}
+
 func TestOnCall_Reason(t *testing.T) {
 	c := newOnCall(t)
 	rollback := "rollback " + c.Predecessor.Spec.Checksum + unattended
@@ -224,6 +242,10 @@ func TestDiffManifests_ReadsTemplateOfSetupJob(t *testing.T) {
 	chart := wrap("holdfast-setup", library)
 	expectLocalDiff(t, chart+plainIngress, chart+plainIngress, 0, "NoChange")
 	expectLocalDiff(t, chart+plainIngress, wrap("holdfast-setup-edge", typo)+plainIngress, 4, "the gate would refuse")
+	inNamespace := func(name string) string {
+		return strings.Replace(customTemplate("", ""), "name: edge", "name: edge, namespace: "+name, 1)
+	}
+	expectLocalDiff(t, "", wrap("holdfast-setup", inNamespace("one")+inNamespace("two")), 2, "Result for two/edge", "-n", "two")
 	expectLocalDiff(t, library, library+wrap("other", typo), 2, "inside ConfigMap other")
 	expectLocalDiff(t, chart, wrap("holdfast-setup", library+plainIngress), exitError, "setup Job")
 	expectLocalDiff(t, chart, wrap("holdfast-setup", "{hunter2"), exitError, "objects.yaml")

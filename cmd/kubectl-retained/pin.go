@@ -18,7 +18,7 @@ import (
 const pinHelp = `
 
 Requires the retained-previewer role and permission to patch the template, but
-not the aggregated API. Without a terminal, pass --yes. Strict mode ignores pins.
+not the aggregated API. Without a terminal, pass --yes. Strict mode has no pins.
 
 Exit codes:
   0  done, or there was nothing to do

@@ -111,6 +111,11 @@ func (r *run) readBase(context.Context) (id objectID, base inputs, err error) {
 }
 
 func (r *run) chooseTemplate(objects []*object, source string) (*object, error) {
+	// The chart gives the templates of all fleets the same name, so prefer those in the selected namespace.
+	isElsewhere := func(o *object) bool { return o.GroupVersionKind() != templateKind || o.GetNamespace() != r.Namespace }
+	if local := slices.DeleteFunc(slices.Clone(objects), isElsewhere); len(local) > 0 {
+		objects = local
+	}
 	var chosen *object
 	for _, o := range objects {
 		hasOtherName := r.Template != "" && o.GetName() != r.Template
@@ -118,7 +123,7 @@ func (r *run) chooseTemplate(objects []*object, source string) (*object, error) 
 			continue
 		}
 		if chosen != nil && idOf(chosen) != idOf(o) {
-			return nil, fmt.Errorf("found several templates in %s; select one with --template", source)
+			return nil, fmt.Errorf("found several templates in %s; select one with -n or --template", source)
 		}
 		chosen = o
 	}

@@ -27,11 +27,11 @@ func isLate(s *views.ChangeRecordStatus) bool {
 	return s.Reported != nil && s.Time.Sub(s.Reported.Time.Time) > reportingDelay
 }
 
-// EndsRollback reports whether next is the resume that followed the rollback previous. Either may be nil.
+// endsRollback reports whether next is the resume that followed the rollback previous. Either may be nil.
 //
 // A rollback stores no inputs, so a leader that resumes reports an incomplete change, and names the template even if
 // nobody has edited it. If resuming leaves the output as it was, next is a later edit, whose causes are complete.
-func EndsRollback(previous, next *fencing.Change) bool {
+func endsRollback(previous, next *views.ReportedChange) bool {
 	if previous == nil || next == nil || next.Number != previous.Number+1 {
 		return false
 	}
@@ -47,19 +47,10 @@ func isResume(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord) bool {
 	}
 	for _, r := range slices.Backward(earlier) {
 		if r.Status.Type == views.ChangeDeployed && r.Status.Reported != nil {
-			return EndsRollback(outlineOf(r.Status.Reported), outlineOf(s.Reported))
+			return endsRollback(r.Status.Reported, s.Reported)
 		}
 	}
 	return false
-}
-
-// outlineOf returns the fields of a reported change that identify a rollback or a resume.
-func outlineOf(r *views.ReportedChange) *fencing.Change {
-	c := &fencing.Change{Number: r.Number, Incomplete: r.Incomplete}
-	for _, cause := range r.Causes {
-		c.Causes = append(c.Causes, fencing.ChangeCause{Kind: cause.Kind})
-	}
-	return c
 }
 
 // mayConcern reports whether a record names an Ingress, given as NAMESPACE/NAME, or may have omitted it.

@@ -13,7 +13,6 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -181,29 +180,4 @@ func TestChangesBetween_FoldsRoutesThatOnlyLoseGuard(t *testing.T) {
 	var out strings.Builder
 	(&Command{Out: &out}).printSections(changesBetween(from, to))
 	clitest.WantText(t, out.String(), "Routes that change (2)", "a/ -> x, instead of x.features", "c/ -> x.features, with other settings", "protection changes: 1")
-}
-
-func TestDescribeChangeAfter(t *testing.T) {
-	template := []fencing.ChangeCause{{Kind: v1alpha1.KindTemplateConfig, Name: "web"}}
-	rollback := []fencing.ChangeCause{{Kind: fencing.KindPinned, Name: "web-1"}, template[0]}
-	const edit = "haproxytemplateconfig web"
-	for name, tc := range map[string]struct {
-		previous, next []fencing.ChangeCause
-		incomplete     bool
-		want           string
-	}{
-		"rollback":                           {template, rollback, false, "rollback to web-1"},
-		"second rollback":                    {rollback, rollback, true, "rollback to web-1"},
-		"resume":                             {rollback, template, true, "resume"},
-		"edit after a resume without effect": {rollback, template, false, edit},
-		"edit under a new leader":            {template, template, true, edit},
-	} {
-		entries := fencing.History{
-			{Checksum: "b", Change: &fencing.Change{Number: 2, Causes: tc.next, Incomplete: tc.incomplete}},
-			{Checksum: "a", Change: &fencing.Change{Number: 1, Causes: tc.previous}},
-		}
-		if got := describeChangeAfter(entries, "a"); got != tc.want {
-			t.Errorf("%s: got %q, want %q", name, got, tc.want)
-		}
-	}
 }

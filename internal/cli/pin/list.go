@@ -1,18 +1,18 @@
 package pin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"path"
-	"strings"
+	"slices"
 	"text/tabwriter"
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/duration"
 
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
+	"github.com/holdfast-project/holdfast/internal/cli/content"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
-	"github.com/holdfast-project/holdfast/internal/cli/history"
-	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -28,14 +28,26 @@ func (c *Command) List(ctx context.Context) error {
 		c.printf("%s has no checkpoints.", f)
 		return nil
 	}
+	if c.Cluster.ProbeAggregatedAPI(ctx) == nil { // otherwise each row would wait for a timeout
+		f.report.CertificateSource = c.Cluster
+	}
 	table := tabwriter.NewWriter(c.Out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(table, "ID\tROUTES\tSTATE\tREPLACED\tNEXT CHANGE")
-	for _, v := range all {
+	var newer *content.Restored
+	for i, v := range all {
 		replaced := "-"
 		if at := v.Status.ReplacedAt; at != nil {
 			replaced = fmt.Sprintf("%sZ (%s ago)", at.UTC().Format(time.TimeOnly), duration.HumanDuration(max(0, f.now().Sub(at.Time))))
 		}
-		next := describeChangeAfter(f.report.Leases[f.intent].Intent.History, v.Status.Checksum)
+		restored, err := content.Restore(ctx, f.report, v.Name)
+		if err != nil {
+			restored = nil // the other rows are still useful
+		}
+		next := "-"
+		if i > 0 {
+			next = describeDifference(restored, newer)
+		}
+		newer = restored
 		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", f.report.ID(v.Name), v.Status.Routes, stateOf(f, v), replaced, display.Printable(next))
 	}
 	fmt.Fprintf(table, "\nAdd the ID of the checkpoint that was replaced when the problem began, or pass that time as --before.\n")
@@ -54,36 +66,17 @@ func stateOf(f *fleet, v *views.RetainedCheckpoint) string {
 	return "Earlier"
 }
 
-// describeChangeAfter describes the change that last replaced an output. It returns "" if the history does not have it.
-// The history is sorted newest first, so that change belongs to the entry before the match.
-func describeChangeAfter(entries fencing.History, checksum string) string {
-	var next *fencing.Change
-	for _, e := range entries {
-		if e.Outcome == fencing.OutcomeRecovery {
-			continue
-		}
-		if e.Checksum == checksum {
-			if history.EndsRollback(e.Change, next) {
-				return "resume"
-			}
-			return describeCauses(next)
-		}
-		next = e.Change
-	}
-	return ""
-}
+// maxNamedIngresses bounds a row, because a change of the fleet's defaults can affect every Ingress.
+const maxNamedIngresses = 10
 
-func describeCauses(change *fencing.Change) string {
-	if change == nil || len(change.Causes) == 0 {
-		return ""
+// describeDifference names the Ingresses that differ between two checkpoints. A checkpoint that cannot be read is nil.
+func describeDifference(older, newer *content.Restored) string {
+	if older == nil || newer == nil {
+		return "not compared"
 	}
-	first := change.Causes[0]
-	if first.Kind == fencing.KindPinned {
-		return "rollback to " + first.Name
+	names, fleetDiffers := compare.Ingresses(compare.Of(older), compare.Of(newer))
+	if fleetDiffers {
+		names = slices.Insert(names, 0, "fleet settings or files")
 	}
-	text := strings.ToLower(first.Kind) + " " + path.Join(first.Namespace, first.Name)
-	if first.Deleted {
-		text += " (deleted)"
-	}
-	return textutil.PartialList([]string{text}, 1, len(change.Causes)+change.OmittedCauses)
+	return cmp.Or(textutil.List(names, maxNamedIngresses), "no Ingress")
 }

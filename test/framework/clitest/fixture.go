@@ -128,6 +128,12 @@ func Artifact(family checkpoint.Family, path, content string) checkpoint.Artifac
 	return checkpoint.Artifact{Descriptor: d, Content: []byte(content)}
 }
 
+// WithFiles stores two outputs that differ only in some additional files.
+func WithFiles(t testing.TB, older, newer []checkpoint.Artifact) *Fixture {
+	t.Helper()
+	return Of(t, output(t, "shop.example app\n", older...), output(t, "shop.example app\n", newer...))
+}
+
 // New stores two outputs in the same way as the controller's publisher.
 func New(t testing.TB, extra ...checkpoint.Artifact) *Fixture {
 	t.Helper()
