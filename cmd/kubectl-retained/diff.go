@@ -21,7 +21,7 @@ output of helm template. The command renders the inputs of the fleet in the
 namespace with and without them. It prints refusals, warnings, and the changes
 of each Ingress and of the fleet's settings. It writes nothing,
 reads no Secret and fetches no URL. It runs haproxy -c if HAProxy is installed.
-It needs the retained-auditor role, and permission to list what the installed
+It needs the retained-previewer role, and permission to list what else a custom
 template watches, except Secrets. With --local, it needs no cluster.
 
 With FROM and TO, it compares two moments in the change log, or two checkpoints,
@@ -32,7 +32,7 @@ files. Certificates and CA bundles are never printed.
 Specify a moment by a time or by the name of a ChangeRecord.
 ` + timeHelp + `
 
-Specify a checkpoint by its name, its stored name or a prefix of its checksum.
+Specify a checkpoint by its ID, such as 4e61de13, its name or its stored name.
 Damaged checkpoints are rejected. Requires the retained-config-reader role.
 
 Output to a terminal is colored unless NO_COLOR is set. Use --color=always with

@@ -172,3 +172,12 @@ func TestRisks(t *testing.T) {
 		t.Error("only an additional risk must need a new confirmation")
 	}
 }
+
+func TestID_IsNameIfChecksumIsAmbiguous(t *testing.T) {
+	report := clitest.New(t).Report(t)
+	v := report.Checkpoints[0].View
+	report.Checkpoints[1].View.Status.Checksum = v.Status.Checksum
+	if got := report.ID(v.Name); got != v.Name {
+		t.Errorf("got %s, want %s", got, v.Name)
+	}
+}

@@ -54,11 +54,11 @@ func (c *Command) planRollback(ctx context.Context, ref string) (*fleet, *effect
 	}
 	found, err := f.report.Find(ref)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%w; omit the name to list the checkpoints", err)
+		return nil, nil, fmt.Errorf("%w; omit the ID to list the checkpoints", err)
 	}
 	target := found.View
 	if target.Status.Template.UID != f.template.GetUID() || found.Terminating {
-		return nil, nil, fmt.Errorf("checkpoint %s does not belong to %s, or is being deleted", target.Name, f)
+		return nil, nil, fmt.Errorf("checkpoint %s does not belong to %s, or is being deleted", f.report.ID(target.Name), f)
 	}
 	if err := checkUsable(target); err != nil {
 		return nil, nil, err
@@ -69,7 +69,7 @@ func (c *Command) planRollback(ctx context.Context, ref string) (*fleet, *effect
 	}
 	to, err := content.Plan(f.report.Input, target)
 	if err != nil {
-		return nil, nil, fmt.Errorf("reading checkpoint %s: %w", target.Name, err)
+		return nil, nil, fmt.Errorf("reading checkpoint %s: %w", f.report.ID(target.Name), err)
 	}
 	from, running, unchecked := runningPlan(f)
 	f.report.CertificateSource = c.Cluster
@@ -205,7 +205,7 @@ func runningPlan(f *fleet) (p *plan.Plan, name string, unchecked []string) {
 			continue
 		}
 		if !f.isIntended(v) {
-			unchecked = append(unchecked, fmt.Sprintf("the changes since %s, which have no usable checkpoint; any protection that they added is lost", v.Name))
+			unchecked = append(unchecked, fmt.Sprintf("the changes since %s, which have no usable checkpoint; any protection that they added is lost", f.report.ID(v.Name)))
 		}
 		return p, v.Name, unchecked
 	}
