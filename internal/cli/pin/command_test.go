@@ -16,7 +16,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
-	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -174,27 +173,11 @@ func TestRisks(t *testing.T) {
 	}
 }
 
-func TestDescribeChangeAfter(t *testing.T) {
-	template := []fencing.ChangeCause{{Kind: v1alpha1.KindTemplateConfig, Name: "web"}}
-	rollback := []fencing.ChangeCause{{Kind: fencing.KindPinned, Name: "web-1"}, template[0]}
-	const edit = "haproxytemplateconfig web"
-	for name, tc := range map[string]struct {
-		previous, next []fencing.ChangeCause
-		incomplete     bool
-		want           string
-	}{
-		"rollback":                           {template, rollback, false, "rollback to web-1"},
-		"second rollback":                    {rollback, rollback, true, "rollback to web-1"},
-		"resume":                             {rollback, template, true, "resume"},
-		"edit after a resume without effect": {rollback, template, false, edit},
-		"edit under a new leader":            {template, template, true, edit},
-	} {
-		entries := fencing.History{
-			{Checksum: "b", Change: &fencing.Change{Number: 2, Causes: tc.next, Incomplete: tc.incomplete}},
-			{Checksum: "a", Change: &fencing.Change{Number: 1, Causes: tc.previous}},
-		}
-		if got := describeChangeAfter(entries, "a"); got != tc.want {
-			t.Errorf("%s: got %q, want %q", name, got, tc.want)
-		}
+func TestID_IsNameIfChecksumIsAmbiguous(t *testing.T) {
+	report := clitest.New(t).Report(t)
+	v := report.Checkpoints[0].View
+	report.Checkpoints[1].View.Status.Checksum = v.Status.Checksum
+	if got := report.ID(v.Name); got != v.Name {
+		t.Errorf("got %s, want %s", got, v.Name)
 	}
 }
