@@ -50,5 +50,5 @@ func TestDiff_ReportsASecretFileBetweenTwoMoments(t *testing.T) {
 		record := l.append(57+i, views.Change{Type: views.ChangeDeployed, Content: &views.RecordedContent{Digest: changelog.Digest(raw)}})
 		l.contents[record.Name] = raw
 	}
-	l.expect("diff 2025-03-01T12:57:30Z now", 1, "file users: version old -> new")
+	l.expect("diff 2025-03-01T12:57:30Z now", 1, "* users: changed")
 }

@@ -242,7 +242,7 @@ func (c *Comparison) compareTexts() {
 			continue // it is secret in one output, so compareSecretFiles has reported it
 		}
 		if len(c.from.Files[plan.ConfigPath]) == 0 && c.to.texts[name] != "" {
-			c.add(fleet, "", name+": added")
+			c.add(fleet, "", name+": added") // there is no earlier output, so every line would be listed
 			continue
 		}
 		for _, line := range c.changedLines(c.from.texts[name], c.to.texts[name]) {

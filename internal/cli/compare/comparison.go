@@ -2,6 +2,7 @@ package compare
 
 import (
 	"fmt"
+	"io"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -135,6 +136,9 @@ func (c *Comparison) summary() string {
 		namespaces.Insert(namespaceOf(name))
 	}
 	text := fmt.Sprintf("Affected Ingresses: %d, namespaces: %d.", len(c.Ingresses), len(namespaces))
+	if len(c.Ingresses) == 0 && (c.to == nil || !c.to.maps.AreOfLibrary()) {
+		text = "Affected Ingresses: unknown."
+	}
 	if len(c.Fleet) > 0 {
 		text += " The fleet's settings change, which can affect every route."
 	}
@@ -145,19 +149,19 @@ func (c *Comparison) summary() string {
 }
 
 // WriteSection writes a list unless it is empty. It starts no line with untrusted text, which a CI system could take for a command.
-func WriteSection[T any](text *strings.Builder, title string, items []T, limit int) {
+func WriteSection[T any](out io.Writer, title string, items []T, limit int) {
 	if len(items) > 0 {
-		text.WriteString(display.Printable(title) + ":\n")
+		fmt.Fprintf(out, "%s:\n", display.Printable(title))
 	}
 	for i, item := range items {
 		line := display.Printable(fmt.Sprint(item))
 		if limit > 0 && i == limit {
-			fmt.Fprintf(text, "  * %s; --dry-run lists all\n", textutil.AndMore(len(items)-i))
+			fmt.Fprintf(out, "  * %s; --dry-run lists all\n", textutil.AndMore(len(items)-i))
 			return
 		}
 		if limit > 0 {
 			line = textutil.Truncate(line, maxLineBytes)
 		}
-		fmt.Fprintf(text, "  * %s\n", line)
+		fmt.Fprintf(out, "  * %s\n", line)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/util/retry"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -61,6 +62,7 @@ func (c *Command) Pause(ctx context.Context) error {
 		return fmt.Errorf("%s cannot be paused: %w; use the rollback command to choose a checkpoint", f, err)
 	}
 	c.printf("%s keeps its current configuration.", f)
+	compare.WriteSection(c.Out, "WARNING: if you go on to roll back, repair these held inputs before you resume", heldInputs(&f.intent.Status), 0)
 	c.printf(whilePinned)
 	if proceed, err := c.approve(ctx, f, v1alpha1.PinCurrent, "Pause"); !proceed {
 		return err

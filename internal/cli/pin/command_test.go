@@ -181,3 +181,11 @@ func TestID_IsNameIfChecksumIsAmbiguous(t *testing.T) {
 		t.Errorf("got %s, want %s", got, v.Name)
 	}
 }
+
+func TestHeldInputs_AreNamedBeforeThePinHidesThem(t *testing.T) {
+	w := newWorld(t)
+	w.setPin("")
+	w.LeaderReport.Held = []fleetstatus.HeldChange{{Input: "ingresses blog/web", Reason: "Invalid"}}
+	err := errors.Join(w.Pause(t.Context()), w.Rollback(t.Context(), w.Predecessor.Name))
+	clitest.WantText(t, fmt.Sprint(w.out.String(), err), "ingresses blog/web (Invalid)", "held inputs, which a pinned fleet does not report")
+}

@@ -92,7 +92,12 @@ func (c *Command) planRollback(ctx context.Context, ref string) (*fleet, *effect
 		e.Warn("earlier passwords and CA bundles that return", e.Describe(path))
 	}
 	e.warnOfKeys(before, after, to)
-	e.warnOfHeldInputs(&f.intent.Status)
+	e.Warn(heldWarning, heldInputs(&f.intent.Status)...)
+	if f.pin() != "" {
+		e.Skip("held inputs, which a pinned fleet does not report; the command that pinned it has listed any, and they must be repaired before you resume")
+	} else if f.intent.Status.Leader == "" {
+		e.Skip("inputs that would be held, because no controller leads")
+	}
 	e.Warn("expired certificates", expiredCertificates(inventory.CertificatesOf(served), f.now())...)
 	e.Warn("listed servers that return, whose addresses may have new owners", returningServers(from, to)...)
 	if err := e.warnOfMissingServices(ctx, c.Cluster, after); err != nil {
@@ -132,18 +137,21 @@ func (e *effects) warnOfKeys(before, after *compare.Output, target *plan.Plan) {
 	}
 }
 
-func (e *effects) warnOfHeldInputs(status *views.DeploymentIntentStatus) {
-	const kind = "held inputs, whose working revisions a rollback discards; repair them before you resume"
+const heldWarning = "held inputs, whose working revisions a rollback discards; repair them before you resume"
+
+// heldInputs describes what happens to each held input after a rollback.
+func heldInputs(status *views.DeploymentIntentStatus) (lines []string) {
 	for _, held := range status.Held {
 		effect := "it is not served after you resume, or the gate blocks all changes"
 		if held.Input == "template" {
 			effect = "all changes are blocked after you resume"
 		}
-		e.Warn(kind, fmt.Sprintf("%s (%s): %s", held.Input, held.Reason, effect))
+		lines = append(lines, fmt.Sprintf("%s (%s): %s", held.Input, held.Reason, effect))
 	}
 	if status.OmittedHeld > 0 {
-		e.Warn(kind, textutil.AndMore(int(status.OmittedHeld)))
+		lines = append(lines, textutil.AndMore(int(status.OmittedHeld)))
 	}
+	return lines
 }
 
 // warnOfMissingServices names the Service ports of an output for which the cluster can no longer have endpoints.
