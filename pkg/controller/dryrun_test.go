@@ -336,7 +336,7 @@ func TestDryRun_PrintsPendingSettingsAndAccess(t *testing.T) {
 		s.setPin(v1alpha1.PinCurrent)
 		pass(time.Minute)
 		s.expectPrefixRows(",client-cert,", 1)
-		expect("WARNING", "Affected Ingresses: 1, namespaces: 1.\n", "closed -> Service web:80", "uncertain")
+		expect("lose protection", "Affected Ingresses: 1, namespaces: 1. The comparison", "default certificate", "closed -> Service web:80", "uncertain")
 		s.expectDryRun(s.dryRun(manifest("wiki", password+", "+allowList), ""), dryrun.Changes, "uncertain: it stays closed")
 
 		annotate("shop", allowList)

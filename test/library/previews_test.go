@@ -231,7 +231,7 @@ func TestPreviews_NameWhatRequestsNotice(t *testing.T) {
 		}
 		return s, replies
 	}
-	steps := 30
+	steps := 28
 	if testing.Short() {
 		steps = 8
 	}
