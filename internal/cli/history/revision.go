@@ -12,6 +12,7 @@ import (
 	"github.com/aymanbagabas/go-udiff"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -30,7 +31,8 @@ type Revision struct {
 	content  *changelog.Content
 }
 
-// ParseTime parses an RFC 3339 time, a duration before now, or "now".
+// ParseTime parses an RFC 3339 time, a duration before now, "now", or a time of day. 14:02 is the most recent such
+// time in the zone of now, and 14:02Z in UTC.
 func ParseTime(text string, now time.Time) (time.Time, error) {
 	if text == "now" {
 		return now, nil
@@ -38,9 +40,23 @@ func ParseTime(text string, now time.Time) (time.Time, error) {
 	if ago, err := time.ParseDuration(text); err == nil && ago > 0 {
 		return now.Add(-ago), nil
 	}
+	for _, layout := range []string{"15:04", "15:04:05", "15:04Z", "15:04:05Z"} {
+		clock, err := time.Parse(layout, text)
+		if err != nil {
+			continue
+		}
+		if strings.HasSuffix(layout, "Z") {
+			now = now.UTC()
+		}
+		at := time.Date(now.Year(), now.Month(), now.Day(), clock.Hour(), clock.Minute(), clock.Second(), 0, now.Location())
+		if at.After(now) {
+			at = at.AddDate(0, 0, -1)
+		}
+		return at, nil
+	}
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		return at, fmt.Errorf("time %q is invalid: use a time such as 2026-03-01T12:00:00Z, a duration such as 90m, or now", text)
+		return at, fmt.Errorf("time %q is invalid: use a time such as 14:02 or 2026-03-01T12:00:00Z, a duration such as 90m, or now", text)
 	}
 	return at, nil
 }
@@ -200,17 +216,18 @@ func (r *Revision) File(path string) ([]byte, error) {
 	return text, nil
 }
 
-// DiffRevisions lists the routes, certificates and secret files that differ, followed by a unified diff of
-// the other files. It returns "" if there is no difference.
+// DiffRevisions returns the comparison of two revisions, followed by a unified diff of
+// their files. It returns "" if there is no difference.
 func DiffRevisions(from, to *Revision) string {
 	was := from.content
 	is := to.content
 	var out strings.Builder
-	diff.Routes(&out, was.Routes, is.Routes)
-	diff.Values(&out, "certificate for %s: %.16s -> %.16s\n", was.Certificates, is.Certificates)
-	diff.Values(&out, "file %s: version %.8s -> %.8s\n", was.Versions, is.Versions)
 	for _, path := range cli.KeysOf(was.Files, is.Files) {
 		out.WriteString(udiff.Unified(fmt.Sprintf("%.8s:%s", was.Checksum, path), fmt.Sprintf("%.8s:%s", is.Checksum, path), string(was.Files[path]), string(is.Files[path])))
 	}
-	return out.String()
+	return diff.WithPatch(compare.Outputs(from.output(), to.output()), out.String())
+}
+
+func (r *Revision) output() *compare.Output {
+	return &compare.Output{Files: r.content.Files, Versions: r.content.Versions, Fingerprints: r.content.Certificates}
 }

@@ -1,0 +1,306 @@
+// Package compare describes the difference between two outputs in terms of Ingresses, for diff, rollback and resume.
+//
+// Each row, backend, file and line of an output belongs to the Ingresses that depend on it, or else to the fleet. A
+// difference that the package does not understand is therefore reported as a change of the fleet's settings.
+package compare
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/aymanbagabas/go-udiff"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/content"
+	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/ingress/access"
+	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
+)
+
+// maxChangedLines bounds the lines that are listed for one file or backend, because redacting them is slow.
+const maxChangedLines = 200
+
+// Outputs compares two outputs.
+func Outputs(from, to *Output) *Comparison {
+	c := changesBetween(from, to)
+	c.compareAccess()
+	for _, host := range cli.KeysOf(c.from.byHost, nil) {
+		was := c.from.namespacesOf(host)
+		is := c.to.namespacesOf(host)
+		if len(was) > 0 && len(is) > 0 && !slices.Equal(was, is) {
+			c.Warn("hosts that change namespace", fmt.Sprintf("%s: %s -> %s", host, strings.Join(was, ", "), strings.Join(is, ", ")))
+		}
+	}
+	return c
+}
+
+// Ingresses returns the sorted names, such as "shop/web", of the Ingresses that differ, and whether the fleet's settings
+// may differ. It is cheaper than Outputs, because it does not judge access.
+func Ingresses(from, to *Output) (names []string, fleetDiffers bool) {
+	c := changesBetween(from, to)
+	return cli.KeysOf(c.Ingresses, nil), len(c.Fleet)+len(c.NotChecked) > 0
+}
+
+func changesBetween(from, to *Output) *Comparison {
+	withoutSecrets := from.HasStandIns != to.HasStandIns
+	c := New()
+	c.from = newIndex(from, withoutSecrets)
+	c.to = newIndex(to, withoutSecrets)
+	c.compareRoutes()
+	c.compareSettings(fleet, "", c.from.Fleet, c.to.Fleet)
+	c.compareSecretFiles()
+	c.compareTexts()
+	if withoutSecrets {
+		c.compareRevisions()
+	} else if c.IsEmpty() {
+		c.compareBytes()
+	}
+	return c
+}
+
+// compareBytes ensures that different outputs are never reported as equal.
+func (c *Comparison) compareBytes() {
+	for _, name := range cli.KeysOf(c.from.Files, c.to.Files) {
+		if name != plan.OutcomesPath && !bytes.Equal(c.from.Files[name], c.to.Files[name]) {
+			c.add(fleet, "", name+": differs, for example in comments or in the order of its lines")
+		}
+	}
+	for _, name := range cli.KeysOf(c.from.Versions, c.to.Versions) {
+		if c.from.Versions[name] != c.to.Versions[name] {
+			c.add(fleet, "", name+": changed")
+		}
+	}
+}
+
+func (c *Comparison) compareRoutes() {
+	for _, key := range cli.KeysOf(c.from.routes, c.to.routes) {
+		was := c.from.routes[key]
+		is := c.to.routes[key]
+		switch {
+		case c.followsHost(cmp.Or(was, is)):
+		case is == nil:
+			c.add(was.Ingress, "", fmt.Sprintf("removed %s -> %s", was.Name, was.Target))
+			c.addRivals(was, c.to, "may get the requests for ")
+		case was == nil:
+			c.add(is.Ingress, "", fmt.Sprintf("added   %s -> %s", is.Name, is.Target))
+			c.compareSettings(is.Ingress, is.Name, nil, is.Settings)
+			c.addRivals(is, c.from, "may lose the requests for ")
+		default:
+			if was.Target != is.Target {
+				c.add(is.Ingress, "", fmt.Sprintf("%s: %s -> %s", is.Name, was.Target, is.Target))
+			}
+			c.compareSettings(is.Ingress, is.Name, was.Settings, is.Settings)
+			if was.Settings[rows.AlsoMatches] != is.Settings[rows.AlsoMatches] {
+				c.addRivals(is, c.to, "may get or lose requests that resemble ")
+			}
+		}
+	}
+	for _, host := range cli.KeysOf(c.to.Scans, nil) {
+		was := c.from.Scans[host]
+		is := c.to.Scans[host]
+		if !slices.Equal(common(was, is), common(is, was)) {
+			for _, route := range c.to.byHost[host] {
+				c.add(route.Ingress, "", "the paths of "+host+" are tried in another order")
+			}
+		}
+	}
+}
+
+// followsHost reports whether a route is the fleet's default backend on a host that an Ingress adds or removes.
+func (c *Comparison) followsHost(route *rows.DescribedRoute) bool {
+	isInOneOutput := c.from.Scans[route.Host] == nil || c.to.Scans[route.Host] == nil
+	if route.Ingress != fleet || route.Kind != model.Fallback || !isInOneOutput {
+		return false
+	}
+	return len(c.from.namespacesOf(route.Host))+len(c.to.namespacesOf(route.Host)) > 0
+}
+
+// common returns the items that others has too.
+func common(items, others []string) []string {
+	set := sets.New(others...)
+	return slices.DeleteFunc(slices.Clone(items), func(item string) bool { return !set.Has(item) })
+}
+
+// addRivals names the other Ingresses that a route affects. For example, a new path /api takes requests from the path /.
+func (c *Comparison) addRivals(route *rows.DescribedRoute, other *index, effect string) {
+	for _, rival := range other.rivalsOf(route) {
+		if rival.Ingress != route.Ingress && rival.Ingress != fleet {
+			c.add(rival.Ingress, "", effect+route.Name)
+		}
+	}
+}
+
+func (c *Comparison) compareSettings(owner, route string, from, to rows.Values) {
+	for _, name := range cli.KeysOf(from, to) {
+		if from[name] != to[name] {
+			c.add(owner, route, name+": "+transition(from[name].Shown, to[name].Shown))
+		}
+	}
+}
+
+func transition(was, is string) string {
+	if was == is {
+		return "changed"
+	}
+	return cmp.Or(was, "(none)") + " -> " + cmp.Or(is, "(none)")
+}
+
+func (c *Comparison) compareSecretFiles() {
+	for _, name := range cli.KeysOf(c.from.Versions, c.to.Versions) {
+		was, existed := c.from.Versions[name]
+		is, exists := c.to.Versions[name]
+		users := c.from.users[name].Union(c.to.users[name])
+		isFromSecret := len(users) > 0
+		switch {
+		case existed == exists && was == is:
+		case isFromSecret && (c.to.HasStandIns || existed != exists): // the settings of its users name the Secret
+		case !existed:
+			c.add(fleet, "", name+": added")
+		case !exists:
+			c.add(fleet, "", name+": removed")
+		case c.from.HasStandIns != c.to.HasStandIns || !content.ProvesChange(was, is):
+			c.Skip("%s: may have changed (its Secret was not read)", c.Describe(name))
+		case isFromSecret:
+			for user := range users {
+				c.add(user, "", secretOf(name)+": changed"+c.fingerprints(name))
+			}
+		default:
+			c.add(fleet, "", name+": changed"+c.fingerprints(name))
+		}
+	}
+	// The change log has fingerprints by TLS name.
+	for _, host := range cli.KeysOf(c.from.Fingerprints, c.to.Fingerprints) {
+		change := c.fingerprints(host)
+		if _, isFile := c.to.Versions[host]; isFile || change == "" {
+			continue
+		}
+		if c.to.byHost[host] == nil {
+			c.add(fleet, "", "certificate for "+host+": changed"+change)
+		}
+		for _, route := range c.to.byHost[host] {
+			c.add(route.Ingress, "", "certificate for "+host+": changed"+change)
+		}
+	}
+}
+
+// fingerprints returns "" unless both fingerprints of a certificate are known, and differ.
+func (c *Comparison) fingerprints(name string) string {
+	was := c.from.Fingerprints[name]
+	is := c.to.Fingerprints[name]
+	if was == "" || is == "" || was == is {
+		return ""
+	}
+	return fmt.Sprintf(", fingerprint %.16s -> %.16s", was, is)
+}
+
+// compareRevisions names the edited Ingresses whose change the stand-ins for Secrets can hide. For example,
+// auth-tls-verify-depth changes only the CA file.
+func (c *Comparison) compareRevisions() {
+	digests := func(x *index) map[string]string {
+		found := map[string]string{}
+		text, exists := x.Files[plan.OutcomesPath]
+		_, all, err := ingress.DecodeOutcomes(string(text))
+		if err != nil && exists {
+			c.Skip("the revisions of the Ingresses: %v", err)
+		}
+		for _, i := range all {
+			found[i.Namespace+"/"+i.Name] = i.Digest
+		}
+		return found
+	}
+	was := digests(c.from)
+	is := digests(c.to)
+	for file := range c.to.Versions {
+		for user := range c.to.users[file] {
+			if was[user] != is[user] && c.Ingresses[user] == nil {
+				c.add(user, "", "was edited; any effect depends on the content of its Secrets")
+			}
+		}
+	}
+}
+
+func (c *Comparison) compareTexts() {
+	for _, name := range cli.KeysOf(c.from.backends, nil) {
+		if c.to.backends[name] == "" {
+			continue // the routes that led to it have changed
+		}
+		for _, line := range c.changedLines(c.from.backends[name], c.to.backends[name]) {
+			for user := range c.to.users[name] {
+				c.add(user, "", "backend: "+line)
+			}
+		}
+	}
+	for _, name := range cli.KeysOf(c.from.texts, c.to.texts) {
+		if c.from.Versions[name] != "" || c.to.Versions[name] != "" {
+			continue // it is secret in one output, so compareSecretFiles has reported it
+		}
+		if len(c.from.Files[plan.ConfigPath]) == 0 && c.to.texts[name] != "" {
+			c.add(fleet, "", name+": added") // there is no earlier output, so every line would be listed
+			continue
+		}
+		for _, line := range c.changedLines(c.from.texts[name], c.to.texts[name]) {
+			c.Fleet = append(c.Fleet, &Change{Text: name + ": " + line})
+		}
+	}
+}
+
+func (c *Comparison) changedLines(was, is string) (lines []string) {
+	if was == is {
+		return nil
+	}
+	omitted := 0
+	_, hunks, _ := strings.Cut(udiff.Unified("a", "b", was, is), "\n@")
+	for line := range strings.Lines(hunks) {
+		text := strings.TrimSpace(line[1:])
+		switch {
+		case line[0] != '-' && line[0] != '+':
+		case len(lines) == maxChangedLines:
+			omitted++
+		case line[0] == '-':
+			lines = append(lines, "removed "+c.from.show(text))
+		default:
+			lines = append(lines, "added   "+c.to.show(text))
+		}
+	}
+	if omitted > 0 {
+		lines = append(lines, textutil.AndMore(omitted))
+	}
+	return lines
+}
+
+func (c *Comparison) compareAccess() {
+	d := access.Compare(c.from.maps, c.to.maps, nil)
+	for _, w := range d.Weakened {
+		subject := w.Subject()
+		weakening := Weakening{Ingress: subject.Namespace + "/" + subject.Name, Before: w.Before.String(), After: w.After.String(), Reason: w.Reason}
+		if !slices.Contains(c.Weakened, weakening) {
+			c.Weakened = append(c.Weakened, weakening)
+			c.Warn("paths that reopen or lose protection", fmt.Sprintf("Ingress %s: %s -> %s: %s", weakening.Ingress, w.Before, w.After, w.Reason))
+		}
+	}
+	for _, namespace := range d.Skipped {
+		c.Skip("the access to the routes of namespace %s, because they are too many to compare", namespace)
+	}
+	if d.Incomplete {
+		c.Skip("the access to routes, because the template no longer has the maps of the Ingress library")
+	}
+}
+
+// MarkClosed warns of the changed Ingresses whose routes are closed in served, and may seem open only because of a stand-in.
+func (c *Comparison) MarkClosed(served *Output) {
+	routes := newIndex(served, false).routes
+	for _, key := range cli.KeysOf(routes, nil) {
+		is := c.to.routes[key]
+		seemsOpen := is != nil && is.Target != rows.ClosedTarget && c.Ingresses[is.Ingress] != nil
+		if seemsOpen && routes[key].Target == rows.ClosedTarget {
+			c.add(is.Ingress, is.Name, "uncertain: it stays closed if it needs a Secret that is missing or invalid")
+		}
+	}
+}
