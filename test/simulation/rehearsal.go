@@ -69,7 +69,8 @@ func (s *schedule) testRehearsal() bool {
 	isUnproven := !s.isRecoverable(s.leases.intent())
 	saysUnloadable := result.Reason == string(fleetstatus.ReasonLoadFailed)
 	dependsOnLoad := saysUnloadable || result.Answer == fencing.RehearsalTrue
-	if isUnproven && dependsOnLoad && saysUnloadable != s.isUnloadable(plan) {
+	couldNotKnow := func() bool { return isUnproven && dependsOnLoad && saysUnloadable != s.isUnloadable(plan) }
+	if couldNotKnow() {
 		return true
 	}
 	pod := s.replaceControllers()
@@ -81,7 +82,8 @@ func (s *schedule) testRehearsal() bool {
 	if len(s.currentViolations()) > 0 {
 		return false
 	}
-	if served != (result.Answer == fencing.RehearsalTrue) {
+	// Ask again, because the simulation sees the content of an output only when it is checked or sent to a pod.
+	if served != (result.Answer == fencing.RehearsalTrue) && !couldNotKnow() {
 		s.violate(invariantRehearsal, "the rehearsal result was %s (%s), but pod %s recovered = %t", result.Answer, result.Reason, pod.name, served)
 		return false
 	}
