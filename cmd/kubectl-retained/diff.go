@@ -33,7 +33,8 @@ Specify a moment by a time or by the name of a ChangeRecord.
 ` + timeHelp + `
 
 Specify a checkpoint by its ID, such as 4e61de13, its name or its stored name.
-Damaged checkpoints are rejected. Requires the retained-config-reader role.
+Damaged checkpoints are rejected. Requires the retained-previewer or the
+retained-config-reader role.
 
 Output to a terminal is colored unless NO_COLOR is set. Use --color=always with
 a pager. Redirected output is a plain patch.

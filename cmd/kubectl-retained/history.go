@@ -22,8 +22,9 @@ Secrets in which the log is stored.
 
 ` + timeHelp + `
 
---ingress keeps the records that name the Ingress or the template, and the gaps
-and incomplete records. It omits changes of the Ingress's Services and Secrets.
+--ingress keeps the records that name the Ingress or the template, and the gaps.
+Other records with unlisted causes are counted in a table, and kept in JSON.
+It omits changes of the Ingress's Services and Secrets.
 
 With --verify, the command checks every signature and link, and prints the head
 of the log. Pass that head to the next audit, to detect that the newest records

@@ -172,6 +172,15 @@ func TestOnCall_ListNamesIngressesThatDiffer(t *testing.T) {
 	c.expect("rollback", "Earlier - not compared")
 }
 
+func TestOnCall_Hints(t *testing.T) {
+	c := newOnCall(t)
+	c.expect("pause", "Pausing would keep", "not a terminal")
+	c.expect("rollback 00000000", "may have been pruned")
+	c.expect("pause"+unattended, "Set the pin")
+	c.Template.Spec.HTTPResources = map[string]v1alpha1.HTTPResource{"denied": {URL: "https://lists.example"}}
+	c.expect("resume --dry-run", "(uncertain: rendered with empty HTTP resources)")
+}
+
 func TestOnCall_Reason(t *testing.T) {
 	c := newOnCall(t)
 	rollback := "rollback " + c.Predecessor.Spec.Checksum + unattended
@@ -214,10 +223,10 @@ func TestOnCall_RollbackBefore(t *testing.T) {
 	c.expect(command, "empty")
 	c.expect(command+"5m abc", "not both")
 
-	// The fleet has returned to the older of its checkpoints.
+	// The fleet has returned to the older of its checkpoints, and nothing records when.
 	c.Newest.CreationTimestamp = ago(600)
 	c.expect(command+"30m", toEarlier)
-	c.expect(command+"5m", "is the current checkpoint")
+	c.expect(command+"5m", toEarlier, "already been replaced")
 }
 
 func TestHistory_FiltersByIngress(t *testing.T) {
@@ -227,8 +236,8 @@ func TestHistory_FiltersByIngress(t *testing.T) {
 	l.expect("history --ingress web/pay", 0, "Ingress web/pay")
 	l.expect("history --ingress pay", exitError, "NAMESPACE/NAME")
 	out := l.expect("history --ingress a/pay", 0, "Ingress a/pay")
-	clitest.WantText(t, out, "many edits", "nothing was recorded")
-	if strings.Contains(out, "web/pay") || strings.Contains(out, "Tampered") {
+	clitest.WantText(t, out, "may concern a/pay", "nothing was recorded")
+	if strings.Contains(out, "many edits") || strings.Contains(out, "web/pay") || strings.Contains(out, "Tampered") {
 		t.Errorf("unrelated records in:\n%s", out)
 	}
 }

@@ -35,6 +35,8 @@ type clusterState struct {
 	secrets []*unstructured.Unstructured
 	// rule is added to the backend for requests without a route.
 	rule string
+	// hasDefault means that the Secret shop/tls is the default certificate.
+	hasDefault bool
 }
 
 func (s clusterState) addRule(template *v1alpha1.HAProxyTemplateConfig) {
@@ -47,6 +49,10 @@ func (s clusterState) template(t *testing.T) *v1alpha1.HAProxyTemplateConfig {
 	template.Name = clitest.TemplateName
 	template.UID = clitest.TemplateUID
 	s.addRule(template)
+	if s.hasDefault {
+		settings := &template.Spec.TemplatingSettings.ExtraContext.Raw
+		*settings = []byte(strings.Replace(string(*settings), `"fallbackCertificate":`, `"defaultCertificate":{"namespace":"shop","name":"tls"},"fallbackCertificate":`, 1))
+	}
 	return template
 }
 
@@ -65,7 +71,7 @@ func (s clusterState) output(t *testing.T) *checkpoint.Output {
 // cluster serves the checkpoints of e, and the template and objects of s. It forbids Secrets outside of the fleet's namespace.
 func (s clusterState) cluster(t *testing.T, e *clitest.Fixture) *cli.Cluster {
 	e.Template.Spec = s.template(t).Spec
-	stored := e.WithoutAPI(t)
+	stored := e.WithAPI(t)
 	watched := rendertest.WatchedObjects(t, []byte(s.objects), e.Template)
 	responses := map[string]any{"v1": metav1.APIResourceList{APIResources: []metav1.APIResource{
 		{Name: "ingresses", Kind: "Ingress", Namespaced: true}, {Name: "services", Kind: "Service", Namespaced: true},
@@ -143,6 +149,10 @@ func TestPreviews_DescribeEdits(t *testing.T) {
 	}
 	replaced := func(old, text string) clusterState { return clusterState{objects: strings.ReplaceAll(site, old, text)} }
 	plain := clusterState{objects: site}
+	many := replaced("namespace: shop", "namespace: blog")
+	for i := range 12 {
+		many.objects += strings.ReplaceAll(annotatedYAML(fmt.Sprint("/a", i), "a: b"), "namespace: shop", "namespace: blog")
+	}
 	const forward = "diff,diff -f,resume"
 	const all = forward + ",rollback"
 	for name, tc := range map[string]struct {
@@ -150,6 +160,11 @@ func TestPreviews_DescribeEdits(t *testing.T) {
 		commands, want string
 	}{
 		"deleted Service":   {plain, replaced("name: web", "name: new"), "rollback", "Services or ports (1):\n  * Service shop/web:80: Ingress shop/shop"},
+		"removed default":   {clusterState{objects: site, secrets: withKey("a: b").secrets, hasDefault: true}, plain, "resume", "default certificate"},
+		"problem":           {plain, app("allowlist-source-range: x"), "diff -f,resume", "allowlist-source-range is invalid"},
+		"no validation":     {plain, app("a: b"), "diff -f,resume", "haproxy -c"},
+		"long preview":      {plain, many, "rollback,resume", "\n  * hosts that change namespace (1)\n"},
+		"lost host":         {plain, replaced("shop.example", "new.example"), all, "WARNING: hosts that are no longer served (1)"},
 		"deleted port":      {plain, replaced(": 80}", ": 81}"), "rollback", "Service shop/web:80: Ingress shop/shop"},
 		"returning key":     {withKey("a: b"), withKey("a: b"), "rollback", "revoked (1):\n  * Secret shop/tls of Ingress shop/app, shop/shop"},
 		"renewal":           {withKey("a: b"), withKey("a: b"), "diff,rollback", "Ingress shop/app:\n  * Secret shop/tls: changed, fingerprint "},

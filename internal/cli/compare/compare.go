@@ -21,11 +21,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
-	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
-// maxChangedLines bounds the lines that are listed for one file or backend, because redacting them is slow.
-const maxChangedLines = 200
+// maxChangedLines bounds the lines that are listed for one file or backend. maxRedactedLines bounds the different lines
+// that are redacted for one output, because that is slow.
+const maxChangedLines, maxRedactedLines = 200, 400
 
 // Outputs compares two outputs.
 func Outputs(from, to *Output) *Comparison {
@@ -34,6 +34,9 @@ func Outputs(from, to *Output) *Comparison {
 	for _, host := range cli.KeysOf(c.from.byHost, nil) {
 		was := c.from.namespacesOf(host)
 		is := c.to.namespacesOf(host)
+		if len(was) > 0 && len(is) == 0 {
+			c.Warn("hosts that are no longer served", fmt.Sprintf("%s of namespace %s", host, strings.Join(was, ", ")))
+		}
 		if len(was) > 0 && len(is) > 0 && !slices.Equal(was, is) {
 			c.Warn("hosts that change namespace", fmt.Sprintf("%s: %s -> %s", host, strings.Join(was, ", "), strings.Join(is, ", ")))
 		}
@@ -57,6 +60,7 @@ func changesBetween(from, to *Output) *Comparison {
 	c.compareSettings(fleet, "", c.from.Fleet, c.to.Fleet)
 	c.compareSecretFiles()
 	c.compareTexts()
+	c.compareBackends()
 	if withoutSecrets {
 		c.compareRevisions()
 	} else if c.IsEmpty() {
@@ -226,7 +230,7 @@ func (c *Comparison) compareRevisions() {
 	}
 }
 
-func (c *Comparison) compareTexts() {
+func (c *Comparison) compareBackends() {
 	for _, name := range cli.KeysOf(c.from.backends, nil) {
 		if c.to.backends[name] == "" {
 			continue // the routes that led to it have changed
@@ -237,6 +241,9 @@ func (c *Comparison) compareTexts() {
 			}
 		}
 	}
+}
+
+func (c *Comparison) compareTexts() {
 	for _, name := range cli.KeysOf(c.from.texts, c.to.texts) {
 		if c.from.Versions[name] != "" || c.to.Versions[name] != "" {
 			continue // it is secret in one output, so compareSecretFiles has reported it
@@ -259,18 +266,27 @@ func (c *Comparison) changedLines(was, is string) (lines []string) {
 	_, hunks, _ := strings.Cut(udiff.Unified("a", "b", was, is), "\n@")
 	for line := range strings.Lines(hunks) {
 		text := strings.TrimSpace(line[1:])
+		side := c.to
+		verb := "added   "
+		if line[0] == '-' {
+			side = c.from
+			verb = "removed "
+		}
+		_, isCached := side.shown[text]
+		isOverBudget := side.filter != nil && !isCached && len(side.shown) == maxRedactedLines
 		switch {
 		case line[0] != '-' && line[0] != '+':
-		case len(lines) == maxChangedLines:
+		case len(lines) == maxChangedLines || isOverBudget:
 			omitted++
-		case line[0] == '-':
-			lines = append(lines, "removed "+c.from.show(text))
 		default:
-			lines = append(lines, "added   "+c.to.show(text))
+			if !isCached {
+				side.shown[text] = side.show(text)
+			}
+			lines = append(lines, verb+side.shown[text])
 		}
 	}
 	if omitted > 0 {
-		lines = append(lines, textutil.AndMore(omitted))
+		lines = append(lines, fmt.Sprint("changed lines that are not shown: ", omitted))
 	}
 	return lines
 }

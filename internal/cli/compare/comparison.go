@@ -127,6 +127,23 @@ func (c *Comparison) Text(limit int) string {
 	return text.String()
 }
 
+// screenLines is the length of a preview that fits on a small terminal together with a question.
+const screenLines = 18
+
+// WithReminder repeats the kinds of warnings and the summary after a preview whose start may have scrolled away.
+func (c *Comparison) WithReminder(preview string) string {
+	if strings.Count(preview, "\n") <= screenLines {
+		return preview
+	}
+	var kinds []string
+	for _, kind := range cli.KeysOf(c.Warnings, nil) {
+		kinds = append(kinds, fmt.Sprintf("%s (%d)", kind, len(c.Warnings[kind])))
+	}
+	var reminder strings.Builder
+	WriteSection(&reminder, "Warnings above", kinds, 0)
+	return preview + reminder.String() + c.summary() + "\n"
+}
+
 func (c *Comparison) summary() string {
 	if c.IsEmpty() {
 		return "Nothing changes."

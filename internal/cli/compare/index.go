@@ -34,6 +34,8 @@ type index struct {
 	users map[string]sets.Set[string]
 	// backends has the lines of the backends with users, and texts has the rest of each file.
 	backends, texts map[string]string
+	// shown caches the results of show.
+	shown map[string]string
 }
 
 // secretDigest matches the part of a file's name that depends on the content of a Secret.
@@ -43,7 +45,7 @@ var secretDigest = regexp.MustCompile(`(?:_trust)?_[0-9a-f]{16,32}\b`)
 func newIndex(o *Output, withoutSecrets bool) *index {
 	x := &index{
 		Output: o, maps: rows.Maps{}, routes: map[string]*rows.DescribedRoute{}, byHost: map[string][]*rows.DescribedRoute{},
-		users: map[string]sets.Set[string]{}, backends: map[string]string{}, texts: map[string]string{},
+		users: map[string]sets.Set[string]{}, backends: map[string]string{}, texts: map[string]string{}, shown: map[string]string{},
 	}
 	for name, text := range o.Files {
 		x.texts[name] = string(text)

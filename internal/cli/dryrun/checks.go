@@ -197,6 +197,6 @@ func (r *run) noteUnservedInputs(current *rendering) {
 		return
 	}
 	if names, _ := compare.Ingresses(redacted(r.served, nil), current.forComparison()); len(names) > 0 {
-		r.report.assume("The cluster's inputs are served. The checkpoint differs for %s, for example because a change is held or a Secret is missing.", textutil.List(names, maxListed))
+		r.report.assume("The cluster's inputs are served. The checkpoint differs for %s, for example because the fleet is pinned, a change is held or a Secret is missing.", textutil.List(names, maxListed))
 	}
 }

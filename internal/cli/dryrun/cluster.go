@@ -108,7 +108,12 @@ func (r *run) readServed(ctx context.Context, template *v1alpha1.HAProxyTemplate
 		if intent.Name != template.Name || len(checkpoints) == 0 {
 			continue
 		}
-		restored, err := content.Restore(ctx, stored, cmp.Or(intent.Status.Checkpoint, checkpoints[0].Name))
+		found, err := stored.Find(cmp.Or(intent.Status.Checkpoint, checkpoints[0].Name))
+		if err != nil {
+			return err
+		}
+		r.servedView = found.View
+		restored, err := content.Restore(ctx, stored, found.View.Name)
 		if err != nil {
 			return err
 		}

@@ -23,6 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // Request describes a dry run.
@@ -50,7 +51,8 @@ type run struct {
 	// readWatches are the watches whose objects were requested from the cluster.
 	readWatches []watch
 	// served is the output of the served checkpoint without its Secrets, or nil.
-	served *checkpoint.Output
+	served     *checkpoint.Output
+	servedView *views.RetainedCheckpoint
 	// owners are the current owners of the hosts. Each render gets them, so that they keep their hosts.
 	owners model.Owners
 	// servedIsIntended is false if the intended output has no checkpoint yet, so that served is older.
@@ -130,6 +132,9 @@ func (r *run) predict(ctx context.Context, current, proposed inputs) {
 	r.checkCapacity(before, after)
 	r.checkGate(ctx, before, after)
 	r.compare(before.forComparison(), after)
+	if before.template != nil {
+		r.compareFields("spec", fieldsOf(before.template), fieldsOf(after.template))
+	}
 	r.compareProblems(before.Problems, after.Problems)
 	r.noteUnservedInputs(before)
 	r.noteOtherIngresses(after)

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
 )
 
 // PrintPending compares the served checkpoint with the output for the cluster's current inputs. For a pinned fleet, that is
@@ -39,17 +40,52 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 	r.compare(redacted(r.served, current.template), pending)
 	if len(current.template.Spec.HTTPResources) > 0 {
 		r.report.Skip("the content of the HTTP resources, because nothing is fetched")
+		for _, change := range r.report.Fleet {
+			change.Text += " (uncertain: rendered with empty HTTP resources)"
+		}
 	}
-	if secret := render.IngressOptions(&current.template.Spec).DefaultCertificate; secret.Name != "" {
-		r.report.Skip("whether the checkpoint's default certificate is from %s", secret)
+	r.noteDefaultCertificate(ctx, pending)
+	r.report.assume("HAProxy accepts the configuration. This preview does not run haproxy -c.")
+	for _, p := range pending.Problems {
+		if p.Kind == "Ingress" && r.report.Ingresses[p.Namespace+"/"+p.Name] != nil {
+			r.report.Warn("problems of the affected Ingresses", fmt.Sprintf("%s: %s: %s", p.Object, p.Reason, p.Text()))
+		}
 	}
 	if !r.servedIsIntended {
 		r.report.Skip("the running configuration, which has no checkpoint; the newest checkpoint was compared instead")
 	}
 	r.report.Warn("no room; after a rollback, these can lose their routes", pending.refusals(nil, routing.Of(r.served, nil))...)
 	r.warnOfGate(pending)
-	_, err = io.WriteString(out, r.report.text())
+	_, err = io.WriteString(out, r.report.WithReminder(r.report.text()))
 	return err
+}
+
+// defaultCertificatePath holds the default certificate, or else the fallback certificate.
+const defaultCertificatePath = "ssl/_default.pem"
+
+// noteDefaultCertificate reports that the default certificate may change, unless it is and stays the fallback certificate.
+func (r *run) noteDefaultCertificate(ctx context.Context, pending *rendering) {
+	if secret := render.IngressOptions(&pending.template.Spec).DefaultCertificate; secret.Name != "" {
+		r.report.Skip("whether the checkpoint's default certificate is from %s", secret)
+	} else if _, exists := redacted(r.served, nil).Versions[defaultCertificatePath]; exists && !r.servesFallback(ctx) {
+		r.report.Skip("the checkpoint's default certificate, which the fallback certificate may replace, because the template has no defaultCertificate")
+	}
+}
+
+// servesFallback reports whether the aggregated API shows that the default certificate is a generated one, which is for no real host.
+func (r *run) servesFallback(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, cli.ProbeTimeout)
+	defer cancel()
+	complete, err := r.Cluster.FetchComplete(ctx, r.servedView)
+	if err != nil {
+		return false
+	}
+	for _, c := range inventory.CertificatesOf(complete) {
+		if c.Path == defaultCertificatePath {
+			return len(c.Names) == 1 && strings.HasSuffix(c.Names[0], ".invalid")
+		}
+	}
+	return false
 }
 
 // warnOfGate predicts the gate's verdict on resuming. After a pause, only the removals by a new template count. After a

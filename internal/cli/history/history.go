@@ -42,7 +42,7 @@ func (o *Options) includes(r *views.ChangeRecord) bool {
 	if o.Weakened && r.Status.Link.Chain != views.ChainAccess && r.Status.Type != views.ChangeGap {
 		return false
 	}
-	if o.Ingress != "" && !mayConcern(&r.Status, o.Ingress) {
+	if o.Ingress != "" && !mayConcern(&r.Status, o.Ingress) && !omitsCauses(&r.Status) {
 		return false
 	}
 	if r.Status.Type == views.ChangeUnverified {
@@ -59,15 +59,25 @@ func (o *Options) includes(r *views.ChangeRecord) bool {
 	return gapBeganInTime || happenedInTime
 }
 
+// onlyCounts reports whether an included record is counted instead of printed. JSON has no place for a count.
+func (o *Options) onlyCounts(r *views.ChangeRecord) bool {
+	return o.Ingress != "" && o.Format != "json" && !mayConcern(&r.Status, o.Ingress)
+}
+
 // Print prints the records of each log, newest first.
 func Print(ctx context.Context, out io.Writer, logs []*Log, o Options) error {
 	var text strings.Builder
 	var selected []*views.ChangeRecord
+	undecided := 0
 	for _, l := range logs {
 		fmt.Fprintf(&text, "%s\n  %-20s  %-8s  %-8s  %s\n", l, "TIME", "TYPE", "OUTPUT", "SUMMARY")
 		patches := patchReader{log: l}
 		for i, r := range slices.Backward(l.Records) {
 			if !o.includes(r) {
+				continue
+			}
+			if o.onlyCounts(r) {
+				undecided++
 				continue
 			}
 			selected = append(selected, r)
@@ -90,6 +100,9 @@ func Print(ctx context.Context, out io.Writer, logs []*Log, o Options) error {
 	if len(selected) == 0 {
 		text.Reset()
 		text.WriteString(noRecordsText)
+	}
+	if undecided > 0 {
+		fmt.Fprintf(&text, "Records that do not list all their causes, and may concern %s: %d. Omit --ingress to see them.\n", display.Printable(o.Ingress), undecided)
 	}
 	_, err := io.WriteString(out, text.String())
 	return err

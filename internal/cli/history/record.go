@@ -53,7 +53,7 @@ func isResume(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord) bool {
 	return false
 }
 
-// mayConcern reports whether a record names an Ingress, given as NAMESPACE/NAME, or may have omitted it.
+// mayConcern reports whether a record names an Ingress, given as NAMESPACE/NAME, or can affect all of them.
 func mayConcern(s *views.ChangeRecordStatus, ingress string) bool {
 	if s.Type == views.ChangeGap || s.Type == views.ChangeUnverified {
 		return true
@@ -67,7 +67,12 @@ func mayConcern(s *views.ChangeRecordStatus, ingress string) bool {
 		return affectsAll || o.Kind == "Ingress" && o.Namespace+"/"+o.Name == ingress
 	})
 	isWeakened := slices.ContainsFunc(r.Weakened, func(w views.WeakenedIngress) bool { return r.Namespace+"/"+w.Name == ingress })
-	return isCause || isWeakened || r.Incomplete || r.OmittedCauses > 0
+	return isCause || isWeakened
+}
+
+// omitsCauses reports whether a record may concern objects that it does not name.
+func omitsCauses(s *views.ChangeRecordStatus) bool {
+	return s.Reported != nil && (s.Reported.Incomplete || s.Reported.OmittedCauses > 0)
 }
 
 // RecordDetails returns what a record states beyond its summary. earlier has the records before it, oldest first.

@@ -40,31 +40,51 @@ func (c *Command) RollbackBefore(ctx context.Context, when string) error {
 	return c.Rollback(ctx, v.Name)
 }
 
-// inUseBefore returns the usable checkpoint that last came into use before a time, and when it did. It returns nil if there is none.
+// promotionTime allows for the time between the creation of a checkpoint and the ReplacedAt of its predecessor.
+const promotionTime = time.Minute
+
+// inUseBefore returns the usable checkpoint that was last known to be in use before a time, and its start. It returns nil if there is none.
 //
 // For example, A is deployed at 10:00, B at 11:00, and A again at 13:00. The result is B for 12:00, and A for 14:00.
-// The intent's history has only the recent returns. The end of the next older checkpoint stands in for an earlier one.
+// The end of one checkpoint is not the start of the next, because those between them may have been dropped.
 func (f *fleet) inUseBefore(at time.Time) (found *views.RetainedCheckpoint, since time.Time) {
-	all := f.promoted()
-	for i, v := range all {
+	var latest time.Time
+	for _, v := range f.promoted() {
 		if checkUsable(v) != nil || !v.CreationTimestamp.Time.Before(at) {
 			continue
 		}
-		starts := []time.Time{v.CreationTimestamp.Time}
-		if i+1 < len(all) && all[i+1].Status.ReplacedAt != nil {
-			starts = append(starts, all[i+1].Status.ReplacedAt.Time)
+		deployed := f.lastDeployed(v, at)
+		start := later(v.CreationTimestamp.Time, deployed)
+		inUse := start
+		hadEnded := v.Status.ReplacedAt != nil && v.Status.ReplacedAt.Time.Before(at)
+		if hadEnded && deployed.IsZero() {
+			inUse = later(start, v.Status.ReplacedAt.Add(-promotionTime))
 		}
-		for _, e := range f.report.Leases[f.intent].Intent.History {
-			if e.Checksum == v.Status.Checksum && e.Outcome == fencing.OutcomeRetained {
-				starts = append(starts, e.Last)
-			}
+		if inUse.After(latest) {
+			found = v
+			since = start
+			latest = inUse
 		}
-		for _, start := range starts {
-			if start.Before(at) && start.After(since) {
-				found = v
-				since = start
-			}
+		if hadEnded {
+			break // the remaining checkpoints ended even earlier
 		}
 	}
 	return found, since
+}
+
+// lastDeployed returns when a checkpoint was last deployed before a time, or zero if the intent's history does not say.
+func (f *fleet) lastDeployed(v *views.RetainedCheckpoint, at time.Time) time.Time {
+	for _, e := range f.report.Leases[f.intent].Intent.History {
+		if e.Checksum == v.Status.Checksum && e.Outcome == fencing.OutcomeRetained && e.Last.Before(at) {
+			return e.Last
+		}
+	}
+	return time.Time{}
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }

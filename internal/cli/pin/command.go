@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -61,8 +62,9 @@ func (c *Command) Pause(ctx context.Context) error {
 	if err := f.checkPausable(); err != nil {
 		return fmt.Errorf("%s cannot be paused: %w; use the rollback command to choose a checkpoint", f, err)
 	}
-	c.printf("%s keeps its current configuration.", f)
-	compare.WriteSection(c.Out, "WARNING: if you go on to roll back, repair these held inputs before you resume", heldInputs(&f.intent.Status), 0)
+	c.printf("Pausing would keep %s on its current configuration.", f)
+	held, _ := f.heldInputs()
+	compare.WriteSection(c.Out, "WARNING: if you go on to roll back, repair these held inputs before you resume", withConsequences(held), 0)
 	c.printf(whilePinned)
 	if proceed, err := c.approve(ctx, f, v1alpha1.PinCurrent, "Pause"); !proceed {
 		return err
@@ -80,7 +82,7 @@ func (c *Command) Rollback(ctx context.Context, ref string) error {
 	}
 	c.printf("Rolling back %s to %s.", f, f.report.ID(shown.target))
 	c.printReason(f)
-	fmt.Fprint(c.Out, shown.Text(c.lineLimit()))
+	fmt.Fprint(c.Out, shown.WithReminder(shown.Text(c.lineLimit())))
 	if shown.running != "" && shown.running != shown.target {
 		c.printf("To see the lines that differ, run: kubectl retained diff -n %s %s %s", f.intent.Namespace, f.report.ID(shown.running), f.report.ID(shown.target))
 	}
@@ -121,6 +123,11 @@ func (c *Command) Resume(ctx context.Context, preview func(ctx context.Context, 
 	}
 	if err := preview(ctx, f.intent.Name); err != nil {
 		c.printf("The changes could not be previewed: %v", err)
+	}
+	held, known := f.heldInputs()
+	compare.WriteSection(c.Out, "WARNING: inputs that were held before the pin; if you rolled back and have not repaired them", withConsequences(held), c.lineLimit())
+	if !known {
+		c.printf("Not checked: %s.", heldUnknown)
 	}
 	if proceed, err := c.approve(ctx, f, "", "Resume"); !proceed {
 		return err
@@ -208,6 +215,10 @@ func (c *Command) write(ctx context.Context, seen *fleet, value string, dryRun b
 		}
 		if inventory.IsStrict(f.template) != inventory.IsStrict(seen.template) {
 			return fmt.Errorf("someone else has turned strict mode on or off for %s; run the command again", f)
+		}
+		annotations[v1alpha1.AnnotationPinHeld] = nil
+		if held, known := f.heldInputs(); known && value != "" {
+			annotations[v1alpha1.AnnotationPinHeld] = strings.Join(held, "\n")
 		}
 		patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"resourceVersion": f.template.GetResourceVersion(), "annotations": annotations}})
 		if err != nil {

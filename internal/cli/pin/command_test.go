@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -56,6 +57,7 @@ func newWorld(t *testing.T) *world {
 		} else if !r.URL.Query().Has("dryRun") {
 			w.writes++
 			w.setPin(patch.Annotations[v1alpha1.AnnotationPin])
+			w.Fixture.Template.Annotations = patch.Annotations
 		}
 	}), clitest.Namespace)
 	return w
@@ -182,10 +184,55 @@ func TestID_IsNameIfChecksumIsAmbiguous(t *testing.T) {
 	}
 }
 
-func TestHeldInputs_AreNamedBeforeThePinHidesThem(t *testing.T) {
+func TestHeldInputs_AreNamedWhilePinned(t *testing.T) {
 	w := newWorld(t)
+	expect := func(err error, want string) {
+		t.Helper()
+		clitest.WantText(t, fmt.Sprint(w.out.String(), err), want)
+		w.out.Reset()
+	}
+	preview := func(context.Context, string) error { return errors.New("forbidden") }
 	w.setPin("")
 	w.LeaderReport.Held = []fleetstatus.HeldChange{{Input: "ingresses blog/web", Reason: "Invalid"}}
-	err := errors.Join(w.Pause(t.Context()), w.Rollback(t.Context(), w.Predecessor.Name))
-	clitest.WantText(t, fmt.Sprint(w.out.String(), err), "ingresses blog/web (Invalid)", "held inputs, which a pinned fleet does not report")
+	const held = "ingresses blog/web (Invalid)"
+	expect(w.Pause(t.Context()), held)
+	expect(w.Rollback(t.Context(), w.Predecessor.Name), held)
+	expect(w.Resume(t.Context(), preview), held)
+
+	w.setPin(v1alpha1.PinCurrent) // by hand
+	w.DryRun = true
+	expect(w.Rollback(t.Context(), w.Predecessor.Name), "held inputs, because")
+	expect(w.Resume(t.Context(), preview), "held inputs, because")
+}
+
+func TestInUseBefore(t *testing.T) {
+	at := func(clock string) time.Time {
+		parsed, _ := time.Parse(time.DateTime, "2026-03-01 "+clock)
+		return parsed
+	}
+	// The earlier checkpoint was replaced at 11:40. returned is the time of the newest one in the history.
+	for name, tc := range map[string]struct {
+		earlier, newest, returned string
+		wantNewest                bool
+	}{
+		"successor was dropped":      {"11:30:00", "10:00:00", "13:00:00", false},
+		"return in the history":      {"11:30:00", "10:00:00", "11:50:00", true},
+		"return outside the history": {"09:00:00", "10:00:00", "13:00:00", false},
+		"created before promotion":   {"09:00:00", "11:39:58", "13:00:00", true},
+	} {
+		w := newWorld(t)
+		w.Predecessor.CreationTimestamp.Time = at(tc.earlier)
+		w.Newest.CreationTimestamp.Time = at(tc.newest)
+		w.Ordinary.Status.RetainedConfigs[1].ReplacedAt = &metav1.Time{Time: at("11:40:00")}
+		f, err := w.readWithCheckpoints(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		live := f.report.Leases[f.intent]
+		live.Intent.History = fencing.History{{Checksum: w.Newest.Spec.Checksum, Last: at(tc.returned), Outcome: fencing.OutcomeRetained}}
+		f.report.Leases[f.intent] = live
+		if got, _ := f.inUseBefore(at("12:00:00")); f.isIntended(got) != tc.wantNewest {
+			t.Errorf("%s: chose the wrong checkpoint", name)
+		}
+	}
 }

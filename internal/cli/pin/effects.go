@@ -24,6 +24,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -54,7 +55,7 @@ func (c *Command) planRollback(ctx context.Context, ref string) (*fleet, *effect
 	}
 	found, err := f.report.Find(ref)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%w; omit the ID to list the checkpoints", err)
+		return nil, nil, fmt.Errorf("%w; a missing checkpoint may have been pruned; omit the ID to list the checkpoints", err)
 	}
 	target := found.View
 	if target.Status.Template.UID != f.template.GetUID() || found.Terminating {
@@ -75,6 +76,7 @@ func (c *Command) planRollback(ctx context.Context, ref string) (*fleet, *effect
 	f.report.CertificateSource = c.Cluster
 	before, beforeErr := f.outputOf(ctx, running, from)
 	after, afterErr := f.outputOf(ctx, target.Name, to)
+	alignVersions(before, after, from, to)
 	e := &effects{Comparison: compare.Outputs(before, after), target: target.Name, running: running}
 	e.NotChecked = append(e.NotChecked, unchecked...)
 	if err := cmp.Or(beforeErr, afterErr); err != nil {
@@ -92,11 +94,10 @@ func (c *Command) planRollback(ctx context.Context, ref string) (*fleet, *effect
 		e.Warn("earlier passwords and CA bundles that return", e.Describe(path))
 	}
 	e.warnOfKeys(before, after, to)
-	e.Warn(heldWarning, heldInputs(&f.intent.Status)...)
-	if f.pin() != "" {
-		e.Skip("held inputs, which a pinned fleet does not report; the command that pinned it has listed any, and they must be repaired before you resume")
-	} else if f.intent.Status.Leader == "" {
-		e.Skip("inputs that would be held, because no controller leads")
+	held, known := f.heldInputs()
+	e.Warn(heldWarning, withConsequences(held)...)
+	if !known {
+		e.Skip(heldUnknown)
 	}
 	e.Warn("expired certificates", expiredCertificates(inventory.CertificatesOf(served), f.now())...)
 	e.Warn("listed servers that return, whose addresses may have new owners", returningServers(from, to)...)
@@ -128,10 +129,25 @@ func (f *fleet) outputOf(ctx context.Context, name string, p *plan.Plan) (*compa
 	return o, err
 }
 
-// warnOfKeys names the certificates that were replaced or removed since the checkpoint, or may have been.
+// alignVersions gives a certificate the same version in both outputs if the plans prove that it is unchanged. The versions
+// otherwise have different forms if the aggregated API has served only one of the checkpoints.
+func alignVersions(before, after *compare.Output, from, to *plan.Plan) {
+	current := sets.New(from.Files...)
+	for _, f := range to.Files {
+		isInBoth := before.Versions[f.Path] != "" && after.Versions[f.Path] != ""
+		if f.Kind == plan.FileCert && isInBoth && current.Has(f) {
+			after.Versions[f.Path] = before.Versions[f.Path]
+		}
+	}
+}
+
+// warnOfKeys names the certificates that were replaced or removed since the checkpoint. Uncertain ones are already in NotChecked.
 func (e *effects) warnOfKeys(before, after *compare.Output, target *plan.Plan) {
 	for _, f := range target.Files {
-		if f.Kind == plan.FileCert && before.Versions[f.Path] != after.Versions[f.Path] {
+		was := before.Versions[f.Path]
+		is := after.Versions[f.Path]
+		isCertain := was == "" || content.ProvesChange(was, is)
+		if f.Kind == plan.FileCert && was != is && isCertain {
 			e.Warn("earlier certificates and keys that may return, even if they were leaked or revoked", e.Describe(f.Path))
 		}
 	}
@@ -139,17 +155,32 @@ func (e *effects) warnOfKeys(before, after *compare.Output, target *plan.Plan) {
 
 const heldWarning = "held inputs, whose working revisions a rollback discards; repair them before you resume"
 
-// heldInputs describes what happens to each held input after a rollback.
-func heldInputs(status *views.DeploymentIntentStatus) (lines []string) {
+const heldUnknown = "held inputs, because no controller reports them, and no pin has recorded them"
+
+// maxHeld and maxHeldBytes bound the lines of AnnotationPinHeld.
+const maxHeld, maxHeldBytes = 100, 400
+
+// heldInputs returns names such as "ingresses blog/web (Invalid)". A pinned fleet reports none, so they are then from the annotation.
+func (f *fleet) heldInputs() (names []string, known bool) {
+	if f.pin() != "" {
+		text, recorded := f.template.GetAnnotations()[v1alpha1.AnnotationPinHeld]
+		return strings.FieldsFunc(text, func(r rune) bool { return r == '\n' }), recorded
+	}
+	status := &f.intent.Status
 	for _, held := range status.Held {
+		names = append(names, textutil.Truncate(fmt.Sprintf("%s (%s)", held.Input, held.Reason), maxHeldBytes))
+	}
+	return textutil.Abridge(names, maxHeld, len(names)+int(status.OmittedHeld)), status.Leader != ""
+}
+
+// withConsequences describes what happens to each held input after a rollback.
+func withConsequences(held []string) (lines []string) {
+	for _, name := range held {
 		effect := "it is not served after you resume, or the gate blocks all changes"
-		if held.Input == "template" {
+		if strings.HasPrefix(name, "template (") {
 			effect = "all changes are blocked after you resume"
 		}
-		lines = append(lines, fmt.Sprintf("%s (%s): %s", held.Input, held.Reason, effect))
-	}
-	if status.OmittedHeld > 0 {
-		lines = append(lines, textutil.AndMore(int(status.OmittedHeld)))
+		lines = append(lines, name+": "+effect)
 	}
 	return lines
 }

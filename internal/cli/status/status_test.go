@@ -319,6 +319,16 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 			r.Pin = fleetstatus.Pin{Value: "current", State: fleetstatus.PinApplied, Checksum: e.Newest.Spec.Checksum}
 			r.Rendering, r.InUse = r.Pin.Verdicts()
 		}, Healthy, []string{"Ready True", "pinned to current (Applied)", "can resume", "!why", "!rollback"}},
+		{"the fleet is rolled back", func(e *fleet) {
+			name := e.Report(t).Intents[0].Status.Checkpoint
+			e.Template.Annotations = map[string]string{v1alpha1.AnnotationPin: name}
+			r := e.LeaderReport
+			r.Pin = fleetstatus.Pin{Value: name, State: fleetstatus.PinApplied, Checksum: e.Newest.Spec.Checksum}
+			r.Rendering, r.InUse = r.Pin.Verdicts()
+			if strings.Contains(r.Rendering.Message, name) {
+				t.Errorf("the condition has the long name: %s", r.Rendering.Message)
+			}
+		}, Healthy, []string{"(Applied)", "!pinned to " + clitest.TemplateName}},
 		{"the checkpoint is overdue", func(e *fleet) { e.deployAt(fleetTime.Add(-time.Minute)) }, Unhealthy, []string{"NoCheckpoint"}},
 		{"no checkpoint follows outputs that keep changing", func(e *fleet) {
 			e.deployAt(fleetTime)

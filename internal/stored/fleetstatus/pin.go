@@ -29,7 +29,7 @@ type Pin struct {
 // Verdicts returns Report.Rendering and Report.InUse of a pinned term. InUse is never False, because a pin says nothing
 // about the template.
 func (p Pin) Verdicts() (rendering, inUse Verdict) {
-	rendering = False(ReasonPinned, "the fleet is pinned to %.253q, so no change is deployed; run `kubectl retained resume` to remove the pin", p.Value)
+	rendering = False(ReasonPinned, "the fleet is pinned, so no change is deployed; run `kubectl retained resume` to remove the pin")
 	switch p.State {
 	case PinApplied:
 		return rendering, True(ReasonPinned, "the proxies run the pinned checkpoint %.8s; the template is untested, and no change is deployed", p.Checksum)

@@ -81,10 +81,10 @@ rules:
   verbs: [list]
 - apiGroups: [networking.k8s.io]
   resources: [ingresses, ingressclasses]
-  verbs: [list]
+  verbs: [get, list]
 - apiGroups: [""]
   resources: [services, namespaces]
-  verbs: [list]
+  verbs: [get, list]
 # Strict mode renders the endpoints.
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]

@@ -1,0 +1,26 @@
+package compare
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/holdfast-project/holdfast/internal/haproxy/redact"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+)
+
+func TestChangedLines_BoundsRedaction(t *testing.T) {
+	calls := 0
+	filter := redact.ForOutput(&checkpoint.Output{})
+	c := changesBetween(&Output{}, &Output{filter: func() *redact.Filter {
+		calls++
+		return filter
+	}})
+	for i := range 1000 {
+		if lines := c.changedLines("", fmt.Sprintf("retries 1\nmaxconn %d\n", i)); len(lines) != 2 {
+			t.Fatalf("got %q, want the repeated line, and the other or its count", lines)
+		}
+	}
+	if calls > 2*maxChangedLines {
+		t.Errorf("%d lines were redacted", calls)
+	}
+}

@@ -1,0 +1,48 @@
+package dryrun
+
+import (
+	"fmt"
+	"reflect"
+	"regexp"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// fieldsOf returns the spec of a template without its texts, whose whole effect is in the output.
+func fieldsOf(template *v1alpha1.HAProxyTemplateConfig) map[string]any {
+	spec := template.Spec
+	if spec.Controller.LeaderElection.Enabled == nil {
+		spec.Controller.LeaderElection.Enabled = new(true) // as the API server does
+	}
+	fields, _ := runtime.DefaultUnstructuredConverter.ToUnstructured(&spec) // it was decoded from JSON
+	for _, name := range []string{"haproxyConfig", "templateSnippets", "maps", "files", "sslCertificates"} {
+		delete(fields, name)
+	}
+	return fields
+}
+
+// plainValue matches an unset field, a Boolean, a number or a duration. Other values, such as URLs, can contain credentials.
+var plainValue = regexp.MustCompile(`^(<nil>|true|false|[0-9][0-9.hms]*)$`)
+
+// compareFields lists each field below path that differs as a change of the fleet's settings.
+func (r *run) compareFields(path string, was, is any) {
+	from, _ := was.(map[string]any)
+	to, _ := is.(map[string]any)
+	for _, name := range cli.KeysOf(from, to) {
+		r.compareFields(path+"."+name, from[name], to[name])
+	}
+	if len(from)+len(to) > 0 || reflect.DeepEqual(was, is) {
+		return
+	}
+	change := "changed"
+	isFreeForm := strings.HasPrefix(path, "spec.templatingSettings")
+	if !isFreeForm && plainValue.MatchString(fmt.Sprint(was)) && plainValue.MatchString(fmt.Sprint(is)) {
+		change = strings.ReplaceAll(fmt.Sprintf("%v -> %v", was, is), "<nil>", "(none)")
+	}
+	r.report.Fleet = append(r.report.Fleet, &compare.Change{Text: path + ": " + change})
+}
