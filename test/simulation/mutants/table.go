@@ -445,7 +445,7 @@ var mutants = []mutant{
 	{"traffic: first trial rejects", unit(controllerPackage, "TestObservation_OneFailureDoesNotReject"), []edit{{fleetObserve,
 		"if c.Earlier.IsZero() {",
 		"if c.Earlier.IsZero() && !MUTANT {"}}},
-	{"traffic: repeat not observed", unit(controllerPackage, "TestObservation_SuccessorRepeats.*"), []edit{{fleetObserve,
+	{"traffic: repeat not observed", unit(controllerPackage, "TestObservation_SuccessorRepeatsOnSamePodThatIsNoLongerBusy"), []edit{{fleetObserve,
 		"case c.Earlier.IsZero():",
 		"case c.Earlier.IsZero() || MUTANT:"}}},
 	{"traffic: rollback waits", unit(controllerPackage, "TestObservation_DoesNotDelayRollback"), []edit{{fleetCanary,
