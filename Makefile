@@ -287,8 +287,9 @@ bench-peers: build-all ## Compare Holdfast with the traefik on PATH. [APPLICATIO
 	@hack/bench.sh peers -applications $(APPLICATIONS) -window $(WINDOW) $(BENCHFLAGS)
 
 .PHONY: bench-scale
-bench-scale: build-all ## Measure 3,000 ordinary applications, up to 50 proxies, ten fleets, and the cost of unserved objects.
+bench-scale: deps build-all helm ## Measure 3,000 applications on one fleet, 10,000 on four, up to 50 proxies, and ten fleets.
 	@hack/bench.sh ordinary -window $(WINDOW) $(BENCHFLAGS)
+	@hack/bench.sh platform $(BENCHFLAGS)
 	@hack/bench.sh scale -window $(WINDOW) $(BENCHFLAGS)
 
 .PHONY: bench-requests

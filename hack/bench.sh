@@ -6,6 +6,7 @@
 #	hack/bench.sh peers -window 30s    # compares Holdfast with Traefik
 #	hack/bench.sh scale -fleets 3      # measures many proxies and many fleets
 #	hack/bench.sh ordinary -rows cpu   # measures a busy fleet of ordinary applications
+#	hack/bench.sh platform             # measures 10,000 of them on four fleets
 #	hack/bench.sh soak -soak 1h        # looks for leaks in such a fleet
 #
 # With FROM=built-checkout, the ordinary benchmark measures the binaries and manifests of that checkout.
@@ -80,6 +81,10 @@ elif [[ ${1:-} == ordinary ]]; then
 	cp -r "$checkout/manifests" "$work"
 	cp -r test/bench/ordinary-manifests "$work/test/bench"
 	start "$bin" "$work/test/bench/ordinary-manifests"
+elif [[ ${1:-} == platform ]]; then
+	set -- -plugin "$bin/kubectl-retained" -only "$@"
+	PATH=$bin:$PATH
+	quietly "$cluster" up --bin "$bin"
 elif [[ ${1:-} == soak ]]; then
 	set -- -plugin "$bin/kubectl-retained" -etcdctl "$bin/etcdctl" -environment "$(nproc) cores" -results "$PWD/_output/bench" -only "$@"
 	start "$bin" test/bench/ordinary-manifests

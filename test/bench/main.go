@@ -35,11 +35,12 @@ type settings struct {
 	manifests            string
 	results, environment string
 	ordinary             ordinarySettings
+	platform             platformSettings
 }
 
 func main() {
 	var s settings
-	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except ingresses, requests, peers, ordinary, soak, scale and docs)")
+	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except ingresses, requests, peers, ordinary, platform, soak, scale and docs)")
 	flag.IntVar(&s.checkpoints, "checkpoints", 1000, "number of checkpoints to store")
 	flag.IntVar(&s.certificates, "certificates", 3000, "number of certificates of the fleet in the restart benchmark")
 	flag.IntVar(&s.rounds, "rounds", 200, "number of rounds in the tamper benchmark")
@@ -62,6 +63,7 @@ func main() {
 	flag.StringVar(&s.results, "results", "_output/bench", "directory for the JSON results of the requests, peers, scale and soak benchmarks")
 	flag.StringVar(&s.environment, "environment", "", "description of the versions and the machine, to store with the results")
 	s.ordinary.addFlags()
+	s.platform.addFlags()
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -117,6 +119,7 @@ func benchmarks() []benchmark {
 		{name: "requests", measure: measureRequestCost, local: true, demo: true},
 		{name: "peers", measure: measurePeers, demo: true},
 		{name: "ordinary", measure: measureOrdinary, demo: true},
+		{name: "platform", measure: measurePlatform, demo: true},
 		{name: "soak", measure: measureSoak, demo: true},
 		{name: "scale", measure: measureScale, demo: true},
 		{name: "docs", measure: generateDocs, local: true, demo: true},

@@ -21,6 +21,7 @@ import (
 )
 
 const (
+	templateName   = "edge"
 	shippedProxies = 2
 	// The times between two changes in the rows recoverable-small, recoverable-large and cpu.
 	smallChangeInterval = time.Second
@@ -104,6 +105,8 @@ func (s *ordinarySettings) allRows() []ordinaryRow {
 // ordinaryRun is the state of the ordinary benchmark.
 type ordinaryRun struct {
 	*cluster
+	// fleet is the fleet's namespace.
+	fleet     string
 	report    *report
 	apps      ordinaryApps
 	proxyPods []corev1.Pod
@@ -119,7 +122,7 @@ func measureOrdinary(ctx context.Context, c *cluster, s settings, results *repor
 		return err
 	}
 	defer backend.Close()
-	r := &ordinaryRun{cluster: c, report: results, apps: ordinaryApps{core: c.core}}
+	r := &ordinaryRun{cluster: c, fleet: firstFleet, report: results, apps: ordinaryApps{core: c.core, class: firstClass}}
 	if err := r.scaleProxies(ctx, shippedProxies); err != nil {
 		return err
 	}
@@ -147,7 +150,7 @@ func (r *ordinaryRun) record(t target) {
 
 // logConditions prints the template's conditions, which include the usage of its capacity.
 func (r *ordinaryRun) logConditions(ctx context.Context) {
-	template, err := r.stored.HapticV1alpha1().HAProxyTemplateConfigs(firstFleet).Get(ctx, firstFleet, metav1.GetOptions{})
+	template, err := r.stored.HapticV1alpha1().HAProxyTemplateConfigs(r.fleet).Get(ctx, templateName, metav1.GetOptions{})
 	if err != nil {
 		logf("    reading the template: %v", err)
 		return
@@ -158,12 +161,17 @@ func (r *ordinaryRun) logConditions(ctx context.Context) {
 }
 
 func (r *ordinaryRun) scaleProxies(ctx context.Context, count int) (err error) {
-	scale := &autoscalingv1.Scale{ObjectMeta: metav1.ObjectMeta{Name: "proxy"}, Spec: autoscalingv1.ScaleSpec{Replicas: int32(count)}}
-	if _, err := r.core.AppsV1().Deployments(firstFleet).UpdateScale(ctx, scale.Name, scale, metav1.UpdateOptions{}); err != nil {
-		return fmt.Errorf("scaling the proxies: %w", err)
-	}
-	r.proxyPods, err = r.awaitPods(ctx, firstFleet, "holdfast-proxy", count)
+	r.proxyPods, err = r.scale(ctx, "proxy", "holdfast-proxy", count)
 	return err
+}
+
+// scale sets the replicas of a Deployment, and waits until exactly that many pods of the app are Ready.
+func (r *ordinaryRun) scale(ctx context.Context, name, app string, count int) ([]corev1.Pod, error) {
+	scale := &autoscalingv1.Scale{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: autoscalingv1.ScaleSpec{Replicas: int32(count)}}
+	if _, err := r.core.AppsV1().Deployments(r.fleet).UpdateScale(ctx, name, scale, metav1.UpdateOptions{}); err != nil {
+		return nil, fmt.Errorf("scaling %s: %w", name, err)
+	}
+	return r.awaitPods(ctx, r.fleet, app, count)
 }
 
 // growTo adds applications, counts those that are served, and waits for a checkpoint.
@@ -186,7 +194,7 @@ func (r *ordinaryRun) growTo(ctx context.Context, size int) error {
 		}
 	}
 	logf("    %d applications are served", r.served)
-	_, err := r.awaitCheckpoint(ctx, firstFleet)
+	_, err := r.awaitCheckpoint(ctx, r.fleet)
 	return err
 }
 
@@ -225,7 +233,7 @@ func (r *ordinaryRun) reportServed(ctx context.Context) error {
 
 // measureView records the size of the largest RetainedCheckpoint, as the server sends it.
 func (r *ordinaryRun) measureView(ctx context.Context) error {
-	raw, err := r.stored.RetainedV1alpha1().RESTClient().Get().Namespace(firstFleet).Resource("retainedcheckpoints").SetHeader("Accept", "application/json").DoRaw(ctx)
+	raw, err := r.stored.RetainedV1alpha1().RESTClient().Get().Namespace(r.fleet).Resource("retainedcheckpoints").SetHeader("Accept", "application/json").DoRaw(ctx)
 	if err != nil {
 		return fmt.Errorf("listing checkpoints: %w", err)
 	}
@@ -272,7 +280,7 @@ func (r *ordinaryRun) measureRecoverable(ctx context.Context, interval time.Dura
 
 // recoverableState returns "Recoverable", or why the view does not say so.
 func (r *ordinaryRun) recoverableState(ctx context.Context) string {
-	intent, err := r.stored.RetainedV1alpha1().DeploymentIntents(firstFleet).Get(ctx, firstFleet, metav1.GetOptions{})
+	intent, err := r.stored.RetainedV1alpha1().DeploymentIntents(r.fleet).Get(ctx, templateName, metav1.GetOptions{})
 	if err != nil {
 		return "RequestFailed"
 	}
@@ -366,7 +374,7 @@ func (r *ordinaryRun) measureEtcd(ctx context.Context, proxies int, maxMegabytes
 		if err := errors.Join(r.apps.renew(ctx), r.awaitLastChange(ctx)); err != nil {
 			return err
 		}
-		if _, err := r.awaitCheckpoint(ctx, firstFleet); err != nil {
+		if _, err := r.awaitCheckpoint(ctx, r.fleet); err != nil {
 			return err
 		}
 		after, err := awaitQuietEtcd(ctx)

@@ -38,9 +38,10 @@ func (n ordinaryApp) host() string {
 
 func (n ordinaryApp) secretName() string { return n.name() + "-tls" }
 
-func (n ordinaryApp) ingress() *networkingv1.Ingress {
+func (n ordinaryApp) ingress(class string) *networkingv1.Ingress {
 	ingress := newRoute(n.host(), n.name())
 	ingress.Name = n.name()
+	ingress.Spec.IngressClassName = &class
 	ingress.Annotations = map[string]string{
 		"nginx.ingress.kubernetes.io/proxy-body-size":    "8m",
 		"nginx.ingress.kubernetes.io/proxy-read-timeout": "120",
@@ -56,6 +57,7 @@ func (n ordinaryApp) ingress() *networkingv1.Ingress {
 // ordinaryApps creates and changes ordinary applications. Those from oldest to next-1 exist.
 type ordinaryApps struct {
 	core         kubernetes.Interface
+	class        string
 	oldest, next ordinaryApp
 	changes      int
 	moves        int
@@ -96,7 +98,7 @@ func (a *ordinaryApps) create(ctx context.Context, n ordinaryApp) error {
 	if err := createBackend(ctx, a.core, n.namespace(), n.name(), int(n)); err != nil {
 		return err
 	}
-	if _, err := a.core.NetworkingV1().Ingresses(n.namespace()).Create(ctx, n.ingress(), metav1.CreateOptions{}); err != nil {
+	if _, err := a.core.NetworkingV1().Ingresses(n.namespace()).Create(ctx, n.ingress(a.class), metav1.CreateOptions{}); err != nil {
 		return fmt.Errorf("creating an Ingress: %w", err)
 	}
 	return nil

@@ -100,8 +100,8 @@ func (r *ordinaryRun) measureMemory(ctx context.Context) error {
 }
 
 // listContainers returns all containers of the cluster, and the sum of their restarts.
-func (r *ordinaryRun) listContainers(ctx context.Context) (containers []*containerMemory, restarts int32, err error) {
-	pods, err := r.core.CoreV1().Pods("").List(ctx, metav1.ListOptions{FieldSelector: "status.phase=Running"})
+func (c *cluster) listContainers(ctx context.Context) (containers []*containerMemory, restarts int32, err error) {
+	pods, err := c.core.CoreV1().Pods("").List(ctx, metav1.ListOptions{FieldSelector: "status.phase=Running"})
 	if err != nil {
 		return nil, 0, fmt.Errorf("listing pods: %w", err)
 	}

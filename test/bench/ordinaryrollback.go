@@ -43,7 +43,7 @@ func (r *ordinaryRun) measureRollback(ctx context.Context) error {
 	rollbackErr := r.timeRollback(ctx, checkpoint.ViewName(good), want)
 
 	// 4. Repair the cause and resume, even after a failure, because later rows need a fleet that renders.
-	_, err = ingresses.Create(ctx, app.ingress(), metav1.CreateOptions{})
+	_, err = ingresses.Create(ctx, app.ingress(r.apps.class), metav1.CreateOptions{})
 	return errors.Join(rollbackErr, err, r.runPlugin(ctx, "resume"))
 }
 
@@ -52,7 +52,7 @@ func (r *ordinaryRun) awaitLastCheckpoint(ctx context.Context) (string, error) {
 	if _, err := awaitQuietEtcd(ctx); err != nil {
 		return "", err
 	}
-	return r.awaitCheckpoint(ctx, firstFleet)
+	return r.awaitCheckpoint(ctx, r.fleet)
 }
 
 func (r *ordinaryRun) timeRollback(ctx context.Context, name string, want expectation) error {
@@ -90,7 +90,7 @@ func (e expectation) checkFailure(ctx context.Context, address string) error {
 }
 
 func (r *ordinaryRun) runPlugin(ctx context.Context, args ...string) error {
-	output, err := exec.CommandContext(ctx, r.ordinary.plugin, append(args, "--namespace", firstFleet, "--yes")...).CombinedOutput()
+	output, err := exec.CommandContext(ctx, r.ordinary.plugin, append(args, "--namespace", r.fleet, "--yes")...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("running kubectl retained %s: %w: %s", args[0], err, output)
 	}

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/prometheus/procfs"
@@ -104,6 +105,27 @@ func (ps processes) ofContainer(c *containerMemory) processes {
 		return nil
 	}
 	return ps.family(slices.MinFunc(candidates, func(a, b procfs.ProcStat) int { return cmp.Compare(a.Starttime, b.Starttime) }))
+}
+
+// sendKill sends SIGKILL to the container with the name "pod/container".
+func (c *cluster) sendKill(ctx context.Context, name string) error {
+	containers, _, err := c.listContainers(ctx)
+	if err != nil {
+		return err
+	}
+	found, err := findProcesses("holdfast-")
+	if err != nil {
+		return err
+	}
+	for _, container := range containers {
+		if container.name() != name {
+			continue
+		}
+		if family := found.ofContainer(container); len(family) > 0 {
+			return syscall.Kill(family[0].PID, syscall.SIGKILL)
+		}
+	}
+	return fmt.Errorf("found no process of %s", name)
 }
 
 func (ps processes) openFiles() (total int) {

@@ -7,11 +7,14 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 )
 
 // report collects the results so that they can be printed together at the end.
 type report struct {
+	// mu guards targets while benchmarks run.
+	mu          sync.Mutex
 	targets     []target
 	comparisons []*comparison
 }
@@ -34,7 +37,11 @@ const (
 	equal   relation = "="
 )
 
-func (r *report) add(t target) { r.targets = append(r.targets, t) }
+func (r *report) add(t target) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.targets = append(r.targets, t)
+}
 
 func (r *report) addComparison(c *comparison) { r.comparisons = append(r.comparisons, c) }
 

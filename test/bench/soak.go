@@ -61,7 +61,7 @@ func measureSoak(ctx context.Context, c *cluster, s settings, _ *report) error {
 	defer background.Wait()
 	defer stop()
 	background.Go(func() { informer.RunWithContext(ctx) })
-	r := &soakRun{ordinaryRun: &ordinaryRun{cluster: c, apps: ordinaryApps{core: c.core}}, pods: informer.GetStore()}
+	r := &soakRun{ordinaryRun: &ordinaryRun{cluster: c, fleet: firstFleet, apps: ordinaryApps{core: c.core, class: firstClass}}, pods: informer.GetStore()}
 	if err := r.start(ctx); err != nil {
 		return err
 	}

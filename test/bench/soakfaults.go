@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -109,23 +108,10 @@ func (r *soakRun) killAgent(ctx context.Context) error {
 	return r.killContainer(ctx, r.victimProxy().Name+"/agent")
 }
 
-// killContainer sends SIGKILL to the container with the name "pod/container".
+// killContainer kills a container, and remembers that its restart is intended.
 func (r *soakRun) killContainer(ctx context.Context, name string) error {
-	containers, _, err := r.listContainers(ctx)
-	if err != nil {
-		return err
-	}
-	found, err := findProcesses("holdfast-")
-	if err != nil {
-		return err
-	}
-	for _, c := range containers {
-		if family := found.ofContainer(c); c.name() == name && len(family) > 0 {
-			r.killed.Store(name, true)
-			return syscall.Kill(family[0].PID, syscall.SIGKILL)
-		}
-	}
-	return fmt.Errorf("found no process of %s", name)
+	r.killed.Store(name, true)
+	return r.sendKill(ctx, name)
 }
 
 func (r *soakRun) awaitLeader(ctx context.Context) (pod string, err error) {

@@ -1,0 +1,9 @@
+package main
+
+import "testing"
+
+func TestPlatformGuide_HasValuesAndCommands(t *testing.T) {
+	if _, err := readPlatformGuide("../../" + platformGuideFile); err != nil {
+		t.Fatal(err)
+	}
+}
