@@ -12,6 +12,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/agenttest"
 	"github.com/holdfast-project/holdfast/test/framework/echo"
@@ -94,12 +95,16 @@ func (p *protocolPod) startApps(name string) {
 }
 
 func (p *protocolPod) deploy() (reloaded bool) {
-	return p.Deploy(renderEdited(p.t, func(template *v1alpha1.HAProxyTemplateConfig) {
+	return p.Deploy(p.render())
+}
+
+func (p *protocolPod) render() *checkpoint.Output {
+	return renderEdited(p.t, func(template *v1alpha1.HAProxyTemplateConfig) {
 		rendertest.SetIngressOption(p.t, template, `"defaultCertificate":{"namespace":"edge","name":"tls"}`+p.options)
 		withDefaults(p.t, p.defaults)(template)
 		replaceSetting(`"httpsPort":8443`, fmt.Sprint(`"httpsPort":`, p.httpsPort))(template)
 		runLocally(template, p.RunDir(), p.httpPort, p.reloads, p.edits...)
-	}, p.objects, p.certificate).Output)
+	}, p.objects, p.certificate).Output
 }
 
 func (p *protocolPod) changeEndpoints() {

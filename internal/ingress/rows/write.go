@@ -79,9 +79,7 @@ func Write(f *model.Fleet) Tables {
 	}
 	w.addNetworks(networkList{value: "proxy", networks: f.TrustedProxies})
 	w.addDefaults(&f.Defaults)
-	for _, r := range routes {
-		w.addRoute(r)
-	}
+	w.addRoutes(routes)
 	for _, site := range f.Sites {
 		host := Host{Name: site.Host}
 		value := NoRoute
@@ -162,6 +160,21 @@ func (w *writer) addSettings(s *settings) {
 
 	for _, list := range s.lists {
 		w.addNetworks(list)
+	}
+}
+
+// addRoutes adds routes that are sorted by age. It puts the longest prefixes of each Ingress first, because only then
+// can they be appended to a running HAProxy one by one: /admin must be there before / is.
+func (w *writer) addRoutes(routes []*model.Route) {
+	start := 0 // the first prefix of the current Ingress
+	for i, r := range routes {
+		w.addRoute(r)
+		isLastOfIngress := i == len(routes)-1 || routes[i+1].Rank != r.Rank
+		if isLastOfIngress {
+			prefixes := w.maps["string-prefix"]
+			slices.SortStableFunc(prefixes[start:], func(a, b plan.MapEntry) int { return len(b.Key) - len(a.Key) })
+			start = len(prefixes)
+		}
 	}
 }
 

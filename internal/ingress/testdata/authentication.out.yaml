@@ -96,8 +96,8 @@ Sites:
       Name: s
       Namespace: a
 string-prefix.map: |
-  x.example/ a_web_80.features|a|a|web|a/a/bf9421b1|,auth,auth-url,client,||0
   x.example/.well-known/acme-challenge/ a_web_80.features|a|a|web|a/a/bf9421b1|,auth,auth-url,client,||0
+  x.example/ a_web_80.features|a|a|web|a/a/bf9421b1|,auth,auth-url,client,||0
   x.example/oauth2/ a_login_80|a|login|login
   y.example/ a_web_80.features|a|b|web|a/b/b27b1c0e|,auth,auth-basic,client-cert,||0
 settings.map: |

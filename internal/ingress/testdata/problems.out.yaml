@@ -142,7 +142,7 @@ Sites:
   TLS:
     Secrets: null
 string-prefix.map: |
-  x.example/ a_absent_80|a|a|absent
   x.example/a/ a_web_8080|a|a|web
+  x.example/ a_absent_80|a|a|absent
   y.example/ b_web_80|b|b|web
   y.example/external/ b_external_80|b|c|external

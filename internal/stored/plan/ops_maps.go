@@ -3,13 +3,26 @@ package plan
 import (
 	"cmp"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 )
 
-// maxRowBytes is the longest map entry allowed in an operation. Longer entries are loaded from the map's file.
-const maxRowBytes = 256
+const (
+	// maxRowBytes is the longest map entry allowed in an operation. Longer entries are loaded from the map's file.
+	maxRowBytes = 1024
+	// maxAppends limits the entries appended to one map. Each takes a command, whereas a replacement sends them in batches.
+	maxAppends = 16
+)
+
+// appendableMaps has the names of the maps that may gain several entries one by one. In other maps, a lookup that
+// misses may be repeated with another key. For example, if hosts.map gained *.example before shop.example, the
+// wildcard would briefly serve the shop's requests.
+var appendableMaps = []string{"exact.map", "prefix.map", "settings.map"}
+
+// networkKey matches the keys that may be IP addresses or networks.
+var networkKey = regexp.MustCompile(`^[0-9A-Fa-f:.]+(/[0-9.]+)?$`)
 
 // routeMaps has the names of the maps that choose a request's route, in order of precedence.
 var routeMaps = []string{"regex-*.map", "exact.map", "prefix.map", "hosts.map"}
@@ -41,7 +54,7 @@ func (d *differ) diffMaps() bool {
 	for i, file := range d.changedMaps {
 		before, known := d.from.Maps[file]
 		after, alsoKnown := d.to.Maps[file]
-		update := Operation{Kind: OpMapReplace, Path: file}
+		update := []Operation{{Kind: OpMapReplace, Path: file}}
 		// gains means that entries are added, changed or reordered, and loses that keys disappear. If a plan does not
 		// list the entries, assume both.
 		gains := true
@@ -56,9 +69,9 @@ func (d *differ) diffMaps() bool {
 		}
 		switch {
 		case !gains:
-			shrink = append(shrink, update)
+			shrink = append(shrink, update...)
 		case !loses || i == len(d.changedMaps)-1: // the last map to grow is the first to shrink, so one step does both
-			grow = append(grow, update)
+			grow = append(grow, update...)
 		default:
 			grow = append(grow, Operation{Kind: OpMapMerge, Path: file})
 			shrink = append(shrink, Operation{Kind: OpMapReplace, Path: file})
@@ -85,30 +98,64 @@ func losesKeys(before, after []MapEntry) bool {
 	return slices.ContainsFunc(before, func(row MapEntry) bool { return !kept[row.Key] })
 }
 
-// mapUpdate returns one operation that produces exactly the new entries in the new order. Between
-// several operations, requests would see a mixture such as a deny list with a gap.
+// mapUpdate returns the operations that produce exactly the new entries in the new order. After each operation, every
+// lookup has either its old or its new result, so requests never see a mixture such as a deny list with a gap.
 //
-// That is OpMapAdd, OpMapDelete or OpMapSet if one short entry is appended, removed or changed, and otherwise OpMapReplace.
-func mapUpdate(file string, before, after []MapEntry) Operation {
-	op, ok := entryUpdate(file, before, after)
-	fitsCommand := isPlainText(op.Key) && isPlainText(op.Value) && len(op.Key)+len(op.Value) <= maxRowBytes
-	if !ok || !fitsCommand {
-		return Operation{Kind: OpMapReplace, Path: file}
+// Short entries are appended with OpMapAdd, and a single one is removed or changed with OpMapDelete or OpMapSet.
+// Any other change is one OpMapReplace.
+func mapUpdate(file string, before, after []MapEntry) []Operation {
+	replace := []Operation{{Kind: OpMapReplace, Path: file}}
+	onlyAppends := len(after) >= len(before) && slices.Equal(before, after[:len(before)])
+	if !onlyAppends {
+		op, ok := entryUpdate(file, before, after)
+		if !ok || !fitsCommand(op) {
+			return replace
+		}
+		return []Operation{op}
 	}
-	return op
+
+	added := after[len(before):]
+	if len(added) > 1 && !canAppendOneByOne(file, added) {
+		return replace
+	}
+	ops := make([]Operation, len(added))
+	for i, row := range added {
+		ops[i] = Operation{Kind: OpMapAdd, Path: file, Key: row.Key, Value: row.Value}
+		if !fitsCommand(ops[i]) {
+			return replace
+		}
+	}
+	return ops
 }
 
-// entryUpdate returns the operation on a single entry that turns before into after. ok is false if there is none.
+// canAppendOneByOne reports whether no added entry can take a lookup away from an entry that is added before it.
+// For example, example.org/admin/ may precede example.org/. In the other order, the route for / would briefly serve /admin.
+//
+// A plan does not show how a map is matched. HAProxy prefers a later entry only if it is a longer prefix or a smaller
+// network, so both are ruled out.
+func canAppendOneByOne(file string, added []MapEntry) bool {
+	if len(added) > maxAppends || !slices.Contains(appendableMaps, path.Base(file)) {
+		return false
+	}
+	for i, row := range added {
+		extendsEarlierKey := slices.ContainsFunc(added[:i], func(earlier MapEntry) bool { return strings.HasPrefix(row.Key, earlier.Key) })
+		if extendsEarlierKey || networkKey.MatchString(row.Key) {
+			return false
+		}
+	}
+	return true
+}
+
+func fitsCommand(op Operation) bool {
+	return isPlainText(op.Key) && isPlainText(op.Value) && len(op.Key)+len(op.Value) <= maxRowBytes
+}
+
+// entryUpdate returns the OpMapDelete or OpMapSet that turns before into after. ok is false if there is none.
+// after must not start with all of before.
 func entryUpdate(file string, before, after []MapEntry) (op Operation, ok bool) {
 	at := 0 // the first difference
 	for at < len(before) && at < len(after) && before[at] == after[at] {
 		at++
-	}
-	if at == len(before) {
-		if len(after) != at+1 {
-			return Operation{}, false
-		}
-		return Operation{Kind: OpMapAdd, Path: file, Key: after[at].Key, Value: after[at].Value}, true
 	}
 
 	key := before[at].Key

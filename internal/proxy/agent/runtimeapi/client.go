@@ -145,7 +145,9 @@ func (c *Client) Run(ctx context.Context, ops []plan.Operation) ([]api.OpResult,
 		i := len(results)
 		op := ops[i]
 		changesRoutes := plan.IsRouteMap(op.Path)
+		continuesAppending := i > 0 && op.Kind == plan.OpMapAdd && ops[i-1].Path == op.Path
 		switch {
+		case continuesAppending: // The rows are one change of the map.
 		case rerouted && changesRoutes:
 			c.awaitRouting(ctx, lookupWait)
 		case rerouted:
