@@ -9,43 +9,28 @@ import (
 	"strings"
 )
 
-// quantity is one row of the comparison with other products, together with Holdfast's target.
+// quantity is one row of the comparison with other products.
 type quantity struct {
 	Title string `json:"title"`
-	// Bound is the highest value that meets the target, or nil if there is no target. If Peer is set, it is a ratio
-	// to the value of that product.
-	Bound *float64 `json:"bound,omitempty"`
-	Peer  string   `json:"peer,omitempty"`
-	// Origin explains a bound that comes from another run.
-	Origin string `json:"origin,omitempty"`
-}
-
-func atMost(title string, bound float64, peer string) quantity {
-	return quantity{Title: title, Bound: &bound, Peer: peer}
-}
-
-// belowEarlier returns a quantity whose target is a share of the figure that was recorded for commit d3896e3c.
-func belowEarlier(title string, share, recorded float64) quantity {
-	q := atMost(title, share*recorded, "")
-	q.Origin = fmt.Sprintf(" (%s of %s, from another run)", formatRatio(share), formatFigure(recorded))
-	return q
+	// Peer is the product by whose value Holdfast's is divided. If it is empty, the row has no ratio.
+	Peer string `json:"peer,omitempty"`
 }
 
 // of returns the row for one part of Holdfast. The summary omits all rows whose title has a colon.
 func (q quantity) of(part string) quantity { return quantity{Title: q.Title + ": " + part} }
 
 var (
-	endpointLatency              = atMost("Endpoint change served, ms", 1.0/200, traefik)
-	endpointLatencyDuringRenewal = atMost("Endpoint change during a renewal, ms", 1.0/200, traefik)
-	hostLatency                  = atMost("New TLS host for a known backend, ms", 1.0/30, traefik)
-	hostReloads                  = atMost("Reloads for these new hosts", 0, "")
-	renewalLatency               = atMost("Certificate renewal, ms", 1.0/30, traefik)
-	applicationLatency           = atMost("New application, ms", 1.0/30, traefik)
-	idleCPU                      = belowEarlier("CPU when idle, % of a core", 1.0/3, 5.85)
-	isolatedCPU                  = belowEarlier("CPU per isolated change, ms", 1.0/10, 9000)
-	churnCPU                     = atMost("CPU under churn, % of a core", 1.0/20, traefik)
-	etcdWrites                   = atMost("etcd writes under churn, MB a minute", 3, "")
-	peakMemory                   = atMost("Peak memory of the controller, MiB", 0.8, traefik)
+	endpointLatency              = quantity{Title: "Endpoint change served, ms", Peer: traefik}
+	endpointLatencyDuringRenewal = quantity{Title: "Endpoint change during a renewal, ms", Peer: traefik}
+	hostLatency                  = quantity{Title: "New TLS host for a known backend, ms", Peer: traefik}
+	hostReloads                  = quantity{Title: "Reloads for these new hosts"}
+	renewalLatency               = quantity{Title: "Certificate renewal, ms", Peer: traefik}
+	applicationLatency           = quantity{Title: "New application, ms", Peer: traefik}
+	idleCPU                      = quantity{Title: "CPU when idle, % of a core"}
+	isolatedCPU                  = quantity{Title: "CPU per isolated change, ms"}
+	churnCPU                     = quantity{Title: "CPU under churn, % of a core", Peer: traefik}
+	etcdWrites                   = quantity{Title: "etcd writes under churn, MB a minute"}
+	peakMemory                   = quantity{Title: "Peak memory of the controller, MiB", Peer: traefik}
 	proxyMemory                  = quantity{Title: "Peak memory of the proxy pod, MiB", Peer: traefik}
 	totalMemory                  = quantity{Title: "Peak memory of all processes, MiB", Peer: traefik}
 	partMemory                   = quantity{Title: "Peak memory, MiB"}
@@ -142,14 +127,14 @@ func formatCell(values map[string]float64, product string) string {
 // printRows writes a table with a column for each product.
 func printRows(w io.Writer, heading string, products []string, rows []comparisonRow) {
 	fmt.Fprintln(w)
-	printRow(w, slices.Concat([]string{heading}, products, []string{"Ratio", "Target", "Met"})...)
-	fmt.Fprintf(w, "|---|%s--:|---|---|\n", strings.Repeat("--:|", len(products)))
+	printRow(w, slices.Concat([]string{heading}, products, []string{"Ratio"})...)
+	fmt.Fprintf(w, "|---|%s--:|\n", strings.Repeat("--:|", len(products)))
 	for _, row := range rows {
 		cells := []string{row.Title}
 		for _, product := range products {
 			cells = append(cells, formatCell(row.Values, product))
 		}
-		printRow(w, append(cells, row.ratio(), row.target(), row.verdict())...)
+		printRow(w, append(cells, row.ratio())...)
 	}
 }
 
@@ -179,35 +164,4 @@ func (r comparisonRow) ratio() string {
 		return ""
 	}
 	return formatRatio(value / r.Values[r.Peer])
-}
-
-func (q quantity) target() string {
-	switch {
-	case q.Bound == nil:
-		return ""
-	case q.Peer == "":
-		return "≤ " + formatFigure(*q.Bound) + q.Origin
-	default:
-		return fmt.Sprintf("≤ %s × %s", formatRatio(*q.Bound), q.Peer)
-	}
-}
-
-// verdict says whether Holdfast meets the target.
-func (r comparisonRow) verdict() string {
-	value, measured := r.Values[holdfast]
-	base := 1.0
-	hasBase := true
-	if r.Peer != "" {
-		base, hasBase = r.Values[r.Peer]
-	}
-	switch {
-	case r.Bound == nil:
-		return ""
-	case !measured || !hasBase:
-		return "unknown"
-	case value <= *r.Bound*base:
-		return "yes"
-	default:
-		return "no"
-	}
 }

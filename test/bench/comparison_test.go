@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestComparison_PrintsMetMissedAndUnknownTargets(t *testing.T) {
+func TestComparison_PrintsRatioOnlyIfPeerWasMeasured(t *testing.T) {
 	c := newComparison(300)
 	c.set(endpointLatency, holdfast, 20.44)
 	c.set(endpointLatency, traefik, 5000)
@@ -19,13 +19,13 @@ func TestComparison_PrintsMetMissedAndUnknownTargets(t *testing.T) {
 	var got strings.Builder
 	c.print(&got)
 	const want = `
-| 300 applications | Holdfast | Traefik | Ratio | Target | Met |
-|---|--:|--:|--:|---|---|
-| Endpoint change served, ms | 20.4 | 5000 | 1/245 | ≤ 1/200 × Traefik | yes |
-| Certificate renewal, ms | 500 | 2000 | 1/4 | ≤ 1/30 × Traefik | no |
-| Reloads for these new hosts | 0 | | | ≤ 0 | yes |
-| CPU when idle, % of a core | 0 | | | ≤ 1.95 (1/3 of 5.85, from another run) | yes |
-| CPU under churn, % of a core | 5 | | | ≤ 1/20 × Traefik | unknown |
+| 300 applications | Holdfast | Traefik | Ratio |
+|---|--:|--:|--:|
+| Endpoint change served, ms | 20.4 | 5000 | 1/245 |
+| Certificate renewal, ms | 500 | 2000 | 1/4 |
+| Reloads for these new hosts | 0 | | |
+| CPU when idle, % of a core | 0 | | |
+| CPU under churn, % of a core | 5 | | |
 `
 	if diff := cmp.Diff(want, got.String()); diff != "" {
 		t.Errorf("table (-want +got):\n%s", diff)
@@ -42,9 +42,9 @@ func TestComparison_PrintsProcessesAndDetailsBelowTheSummary(t *testing.T) {
 	var got strings.Builder
 	c.print(&got)
 	const want = `
-| 300 applications | Holdfast | Ratio | Target | Met |
-|---|--:|--:|---|---|
-| Memory when idle, MiB | 4 | | | |
+| 300 applications | Holdfast | Ratio |
+|---|--:|--:|
+| Memory when idle, MiB | 4 | |
 
 | Process | Memory when idle, MiB | Peak memory, MiB |
 |---|--:|--:|
@@ -56,9 +56,9 @@ func TestComparison_PrintsProcessesAndDetailsBelowTheSummary(t *testing.T) {
 | API server | | |
 | both issuers | | |
 
-| Details | Holdfast | Ratio | Target | Met |
-|---|--:|--:|---|---|
-| Routes: added | 50 | | | |
+| Details | Holdfast | Ratio |
+|---|--:|--:|
+| Routes: added | 50 | |
 `
 	if diff := cmp.Diff(want, got.String()); diff != "" {
 		t.Errorf("tables (-want +got):\n%s", diff)

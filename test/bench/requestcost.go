@@ -59,9 +59,9 @@ func requestRows(results *requestResults) []requestRow {
 	product := func(title string) quantity { return quantity{Title: title, Peer: minimalHAProxy} }
 	feature := func(title string) quantity { return quantity{Title: title, Peer: withoutFeature} }
 	return []requestRow{
-		{results.Products, atMost("CPU per request, HTTP, µs", 1.5, minimalHAProxy), smallResponses, logging},
-		{results.Products, atMost("The same without access logs, µs", 1.5, minimalHAProxy), smallResponses, products(false)},
-		{results.Products, atMost("CPU per request, HTTPS, µs", 1.5, minimalHAProxy), smallResponses.overHTTPS(), logging},
+		{results.Products, product("CPU per request, HTTP, µs"), smallResponses, logging},
+		{results.Products, product("The same without access logs, µs"), smallResponses, products(false)},
+		{results.Products, product("CPU per request, HTTPS, µs"), smallResponses.overHTTPS(), logging},
 		{results.Products, product("p99 latency at 1,000 requests/s, HTTP, ms"), fixedRate, logging},
 		{results.Products, product("p99 latency at 1,000 requests/s, HTTPS, ms"), fixedRate.overHTTPS(), logging},
 		{results.Products, product("Large responses, HTTP, MiB/s"), largeResponses, logging},
@@ -69,7 +69,7 @@ func requestRows(results *requestResults) []requestRow {
 		{results.Features, feature("Traffic metrics, CPU per request, µs"), smallResponses, without(trafficMetricsLines)},
 		{results.Features, feature("`option http-no-delay`, CPU per request, µs"), smallResponses, delayed},
 		{results.Features, feature("`option http-no-delay`, large responses, MiB/s"), largeResponses, delayed},
-		{results.Features, atMost("3,000 more routes with annotations, CPU per request, µs", 1.05, withoutFeature), smallResponses, crowded},
+		{results.Features, feature("3,000 more routes with annotations, CPU per request, µs"), smallResponses, crowded},
 	}
 }
 
