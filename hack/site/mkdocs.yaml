@@ -1,6 +1,6 @@
 # Build the site with "make docs", which collects the pages in docs_dir first.
 site_name: Holdfast
-site_description: A Kubernetes ingress controller for HAProxy that keeps serving when nothing can be rendered
+site_description: An HAProxy ingress controller that keeps its last known good configuration
 site_url: https://holdfast-project.github.io/holdfast/
 docs_dir: ../../_output/docs/pages
 site_dir: ../../_output/docs/site
@@ -39,6 +39,7 @@ validation:
 nav:
 - Home:
   - Overview: README.md
+  - docs/choosing.md
   - docs/getting-started.md
   - All pages: docs/README.md
 - Concepts:
