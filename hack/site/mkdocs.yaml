@@ -118,12 +118,18 @@ nav:
   - ARCHITECTURE.md
   - docs/design/invariants.md
   - docs/design/threat-model.md
+  - docs/design/checkpoints.md
+  - docs/design/queue.md
+  - docs/design/recovery.md
+  - docs/design/endpoints.md
+  - docs/design/access.md
   - docs/design/api-server.md
   - docs/design/change-log.md
   - docs/design/agent.md
   - docs/design/route-settings.md
   - docs/design/stored-format.md
   - docs/design/conformance.md
+  - docs/design/glossary.md
 - Project:
   - CONTRIBUTING.md
   - Development cluster: hack/devcluster/README.md

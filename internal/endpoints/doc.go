@@ -8,7 +8,7 @@
 //   - stream carries subscriptions and answers between a sender and an agent.
 //   - follower runs in the agent. It chooses a sender and holds the newest answers.
 //
-// See docs/concepts/endpoints.md for the rules.
+// See docs/concepts/endpoints.md and docs/design/endpoints.md for the rules.
 //
 // This group must work while rendering fails, so it imports only stored/plan and util.
 package endpoints

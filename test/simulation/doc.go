@@ -5,8 +5,8 @@
 // The controllers are the real code, including client-go's leader election, clientsets and
 // informers. Their environment is simulated: the API server (package fakeapi), the agents,
 // HAProxy's configuration check, and the network. Every request, response and watch event waits on
-// the network until the simulation delivers or drops it. docs/concepts/glossary.md defines output,
-// receipt, checkpoint, pointer, intent, term, epoch and claim.
+// the network until the simulation delivers or drops it. docs/design/glossary.md defines output,
+// receipt, pointer, term, epoch and claim.
 //
 // # Schedules, traces and scenarios
 //

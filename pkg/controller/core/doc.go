@@ -1,4 +1,4 @@
-// Package core decides what a fleet runs. It is a merge queue, whose rules are in docs/concepts/queue.md.
+// Package core decides what a fleet runs. It is a merge queue, whose rules are in docs/design/queue.md.
 //
 // It is a pure state machine: Machine.Step takes an event and returns effects as data. It performs no I/O, reads no
 // clock and starts no goroutines. The leader's loop runs the effects, and passes their results back.
