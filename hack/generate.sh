@@ -43,6 +43,14 @@ rm -rf generated/clientset
 "$tools/client-gen" --go-header-file "$header" --clientset-name versioned \
 	--input-base "" --input "$stored" --input "$views" \
 	--output-dir generated/clientset --output-pkg "$module/generated/clientset"
+
+echo "generate: listers and informers of the views"
+rm -rf generated/listers generated/informers
+"$tools/lister-gen" --go-header-file "$header" \
+	--output-dir generated/listers --output-pkg "$module/generated/listers" "$views"
+"$tools/informer-gen" --go-header-file "$header" \
+	--versioned-clientset-package "$module/generated/clientset/versioned" --listers-package "$module/generated/listers" \
+	--output-dir generated/informers --output-pkg "$module/generated/informers" "$views"
 gofmt -l -w generated >/dev/null
 
 echo "generate: reference pages"
