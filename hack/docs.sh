@@ -31,7 +31,7 @@ checksum=sha512-$(openssl dgst -sha512 -binary "$mermaid" | openssl base64 -A)
 # The pages keep their paths in the repository, so that the links between them work unchanged.
 rm -rf "$pages"
 mkdir -p "$pages/assets"
-tar -cf - ./*.md docs {charts/holdfast,hack/devcluster,library/ingress}/README.md | tar -xf - -C "$pages"
+tar -cf - ./*.md docs {charts/holdfast,examples,hack/devcluster,library/ingress}/README.md | tar -xf - -C "$pages"
 tar -xzOf "$mermaid" package/dist/mermaid.min.js >"$pages/assets/mermaid.min.js"
 tar -xzOf "$mermaid" package/LICENSE >"$pages/assets/mermaid-license.txt"
 cp hack/site/site.css "$pages/assets"

@@ -40,6 +40,7 @@ nav:
 - Home:
   - Overview: README.md
   - docs/getting-started.md
+  - examples/README.md
   - All pages: docs/README.md
 - Concepts:
   - docs/concepts/checkpoints-and-intents.md
@@ -59,15 +60,20 @@ nav:
     - docs/tasks/verify-a-release.md
     - docs/tasks/migrate-from-ingress-nginx.md
     - docs/tasks/expose.md
-    - docs/tasks/tls.md
     - docs/tasks/defaults.md
     - docs/tasks/error-pages.md
-    - docs/tasks/authentication.md
-    - docs/tasks/client-certificates.md
     - docs/tasks/external-names.md
     - docs/tasks/custom-templates.md
     - docs/tasks/gitops.md
     - docs/tasks/check-changes.md
+  - Serve an application:
+    - docs/tasks/tls.md
+    - docs/tasks/authentication.md
+    - docs/tasks/client-certificates.md
+    - docs/tasks/allow-list.md
+    - docs/tasks/rewrite.md
+    - docs/tasks/grpc.md
+    - docs/tasks/split-traffic.md
   - Operate it:
     - docs/tasks/roll-back.md
     - docs/tasks/kubectl-plugin.md
@@ -86,6 +92,7 @@ nav:
     - docs/tasks/audit-a-fleet.md
     - docs/tasks/manage-the-change-log.md
     - docs/tasks/audit-haptic.md
+    - docs/tasks/go-client.md
 - Troubleshooting:
   - docs/troubleshooting/README.md
   - docs/troubleshooting/changes.md

@@ -1,8 +1,10 @@
 package docs
 
 import (
+	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -110,6 +112,35 @@ func TestManifests_APIServerUsesKubeletPort(t *testing.T) {
 		}
 		if c := o.Spec.Template.Spec.Containers[0]; c.Ports[0].ContainerPort != 10250 || !slices.Contains(c.Args, "--secure-port=10250") {
 			t.Errorf("ports are %v and arguments %v, want port 10250 in both", c.Ports, c.Args)
+		}
+	}
+}
+
+// TestManifests_MatchDocumentedRequests compares the table of pods in install.md with the full overlay.
+func TestManifests_MatchDocumentedRequests(t *testing.T) {
+	var want []string
+	var totalPods, totalMilliCPU, totalMiB int64
+	for _, o := range buildOverlay(t, "../../manifests/overlays/full") {
+		if o.Kind != "Deployment" {
+			continue
+		}
+		var milliCPU, mib int64
+		for _, c := range o.Spec.Template.Spec.Containers {
+			milliCPU += c.Resources.Requests.Cpu().MilliValue()
+			mib += c.Resources.Requests.Memory().Value() >> 20
+		}
+		pods := int64(o.Spec.Replicas)
+		want = append(want, fmt.Sprintf("| `%s` | `%s` | %d | %dm | %dMi |", o.Metadata.Name, o.Metadata.Namespace, pods, milliCPU, mib))
+		totalPods += pods
+		totalMilliCPU += pods * milliCPU
+		totalMiB += pods * mib
+	}
+	want = append(want, fmt.Sprintf("the %d pods request %dm of CPU and %dMi of memory", totalPods, totalMilliCPU, totalMiB))
+
+	page := repositoryFile(t, "docs/tasks/install.md")
+	for _, text := range want {
+		if !strings.Contains(page, text) {
+			t.Errorf("install.md does not contain %q", text)
 		}
 	}
 }

@@ -26,6 +26,9 @@ func testedElsewhere(c docs.Command) bool {
 	if usesChangeLog(c) {
 		return true // TestChangeLog_AnswersAnAuditor
 	}
+	if docs.InExample(c) {
+		return true // TestExamples_WorkAsDocumented
+	}
 	return inTutorial(c) // TestTutorials_DocumentedCommandsWork
 }
 
@@ -105,6 +108,9 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 // createExampleInputs creates the objects and files that the documents expect their reader to have.
 func createExampleInputs(t *testing.T, dir string) {
 	t.Helper()
+	// Some commands impersonate the auditor of the examples.
+	kube(t, "apply", "-f", "../../../examples/auditor.yaml")
+
 	// The migration guide expects an Ingress of ingress-nginx, an overlay with its manifests, and a values file.
 	kube(t, "create", "service", "clusterip", "old", "-n", "default", "--tcp=80")
 	kube(t, "create", "ingress", "old", "-n", "default", "--class=nginx", "--rule=old.example/*=old:80")

@@ -15,13 +15,13 @@ import (
 
 // inTutorial reports whether the command belongs to a tutorial that uses the demo's applications.
 func inTutorial(c docs.Command) bool {
-	return c.Document == "getting-started.md" || c.Heading == "Check your Ingress" || c.Document == "tls.md" && c.Heading == "Serve an Ingress over HTTPS"
+	return c.Document == "getting-started.md" || c.Heading == "Check your Ingress"
 }
 
 // TestTutorials_DocumentedCommandsWork follows the tutorials in the running demo. It repeats a
 // command until it succeeds, because the fleet needs a moment to act on the previous one.
 func TestTutorials_DocumentedCommandsWork(t *testing.T) {
-	defer kube(t, "-n", web, "delete", "--ignore-not-found", "ingress/hello", "ingress/secure", "secret/secure-tls")
+	defer kube(t, "-n", web, "delete", "--ignore-not-found", "ingress/hello")
 	dir := t.TempDir()
 	functions := ""
 	for _, c := range docs.Find(t, inTutorial) {
