@@ -144,14 +144,12 @@ func TestConfigAt_RefusesAPeriodWhoseRecordsWereLost(t *testing.T) {
 }
 
 func TestHistory_VerifyFailsForRecordsLostSinceTheLastAudit(t *testing.T) {
-	for _, reason := range []string{changelog.ReasonRecordsLost, "LogRolledBack"} { // older records have the second name
-		l := newFakeLog(t)
-		before := l.head()
-		l.append(55, views.Change{Type: views.ChangeGap, Reason: reason, Gap: &views.Period{To: metav1.NewTime(minute(55))}})
-		l.expect("history --verify --key KEY", 1, "head "+l.head())
-		l.expect("history --verify --key KEY --head "+before, 1, "records were removed")
-		l.expect("history --verify --key KEY --head "+l.head(), 0, reason)
-	}
+	l := newFakeLog(t)
+	before := l.head()
+	l.append(55, views.Change{Type: views.ChangeGap, Reason: changelog.ReasonRecordsLost, Gap: &views.Period{To: metav1.NewTime(minute(55))}})
+	l.expect("history --verify --key KEY", 1, "head "+l.head())
+	l.expect("history --verify --key KEY --head "+before, 1, "records were removed")
+	l.expect("history --verify --key KEY --head "+l.head(), 0, changelog.ReasonRecordsLost)
 }
 
 func TestConfigAt_WarnsIfNoProxyRanTheOutputYet(t *testing.T) {

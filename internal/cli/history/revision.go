@@ -164,12 +164,9 @@ func isInGap(l *Log, at time.Time) bool {
 	})
 }
 
-// legacyReasonRecordsLost is the former name of changelog.ReasonRecordsLost. Signed records keep it.
-const legacyReasonRecordsLost = "LogRolledBack"
-
 // reportsLostRecords reports whether a record states that the records before it were lost.
 func reportsLostRecords(r *views.ChangeRecord) bool {
-	return r.Status.Type == views.ChangeGap && (r.Status.Reason == changelog.ReasonRecordsLost || r.Status.Reason == legacyReasonRecordsLost)
+	return r.Status.Type == views.ChangeGap && r.Status.Reason == changelog.ReasonRecordsLost
 }
 
 // deploymentsAround returns the last Deployed record up to a time, and the next one if there is

@@ -142,20 +142,3 @@ const (
 	// ReasonHAProxyValidationFailed means that HAProxy rejected HAPTIC's newest output.
 	ReasonHAProxyValidationFailed checkpoint.Reason = "HAProxyValidationFailed"
 )
-
-// formerReasons translates the codes in an earlier release's rehearsal on which the state of a fleet depends. Any other
-// stored code is shown unchanged.
-var formerReasons = map[string]checkpoint.Reason{
-	"IntentOutranCheckpoint": ReasonNoCheckpoint,
-	"PodRejected":            ReasonLoadFailed,
-	"QuotaExceeded":          ReasonPodsCannotStart,
-	"ReplicaFailure":         ReasonPodsCannotStart,
-}
-
-// storedReason returns the reason for a code that was read from a Lease.
-func storedReason(code string) checkpoint.Reason {
-	if reason, found := formerReasons[code]; found {
-		return reason
-	}
-	return checkpoint.Reason(code)
-}

@@ -10,6 +10,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
@@ -329,7 +330,7 @@ func (r *Report) isValid() bool {
 
 // RehearsalVerdict converts the result of a rehearsal.
 func RehearsalVerdict(r *fencing.Rehearsal) Verdict {
-	return Verdict{Status: metav1.ConditionStatus(r.Answer), Reason: storedReason(r.Reason), Message: r.Message, Since: r.Since}
+	return Verdict{Status: metav1.ConditionStatus(r.Answer), Reason: checkpoint.Reason(r.Reason), Message: r.Message, Since: r.Since}
 }
 
 // isEncodable reports whether RFC 3339 can express the time in UTC.
