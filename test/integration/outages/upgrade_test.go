@@ -70,7 +70,7 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 
 	// This is Helm's order, with a pause in each state that its rollouts can pass through.
 	suite.run(t, "LibraryFirst", func(s *scenario) (repair func()) {
-		shop, repairSecret, repair := s.serveUpgradeSites()
+		shop, repair := s.serveUpgradeSites()
 		s.useLibrary(current)
 		s.rollOut(shop)
 		s.useWorkloads(current.controlPlane)
@@ -79,7 +79,6 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 		s.awaitLibraryServed(shop)
 		s.servePasswordSite("vault")
 
-		repairSecret()
 		s.useLibrary(previous)
 		s.rollOut(shop)
 		s.useWorkloads(previous.controlPlane + previous.proxies)
@@ -89,7 +88,7 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 
 	// Controllers may be unable to render the other release's library. Endpoints must stay live, and new proxies must start.
 	suite.run(t, "LibraryLast", func(s *scenario) (repair func()) {
-		shop, repairSecret, repair := s.serveUpgradeSites()
+		shop, repair := s.serveUpgradeSites()
 		switchTo := func(r releaseManifests) {
 			// After a rollout, the terminating leader could still configure the new proxies.
 			s.restartControllers(func() { applyManifests(s.t, r.controlPlane) })
@@ -100,7 +99,6 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 		}
 		switchTo(current)
 		s.servePasswordSite("vault")
-		repairSecret()
 		switchTo(previous)
 		return repair
 	})
@@ -155,9 +153,7 @@ func withPath(t *testing.T, deployment, path string) string {
 
 // serveUpgradeSites serves one site whose source list admits the clients, and one whose list does not. It also gets two
 // objects held, of which only one was served before.
-//
-// Call repairSecret before a downgrade, as docs/tasks/upgrade.md says. Commit ff1d04a6 cannot read a kept certificate from a pack.
-func (s *scenario) serveUpgradeSites() (shop *site, repairSecret, repair func()) {
+func (s *scenario) serveUpgradeSites() (shop *site, repair func()) {
 	const prefix = "nginx.ingress.kubernetes.io/"
 	shop = s.newSite(bystander, "shop")
 	shop.annotations = map[string]string{prefix + "denylist-source-range": "192.0.2.0/24", prefix + "proxy-read-timeout": "120"}
@@ -176,12 +172,9 @@ func (s *scenario) serveUpgradeSites() (shop *site, repairSecret, repair func())
 	s.put(ingresses, never.manifest())
 	s.renewWithWeakKey(kiosk)
 	s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, kiosk.secret, never.name)
-	repairSecret = func() {
+	return shop, func() {
 		s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, kiosk.secret, never.name)
 		s.renew(kiosk)
-	}
-	return shop, repairSecret, func() {
-		s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, never.name)
 		never.annotations = nil
 		s.serve(never)
 	}
