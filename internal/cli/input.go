@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -201,7 +202,7 @@ func (in *Input) TimeOf(namespace string) time.Time {
 	for _, id := range in.keysIn(namespace) {
 		times = append(times, timestampsOf(in.objects[id].object)...)
 	}
-	return slices.MaxFunc(times, time.Time.Compare)
+	return timeutil.Latest(times...)
 }
 
 // timestampsOf returns the times at which an object was written. It omits deletionTimestamp, which can

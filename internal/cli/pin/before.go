@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -54,11 +55,11 @@ func (f *fleet) inUseBefore(at time.Time) (found *views.RetainedCheckpoint, sinc
 			continue
 		}
 		deployed := f.lastDeployed(v, at)
-		start := later(v.CreationTimestamp.Time, deployed)
+		start := timeutil.Latest(v.CreationTimestamp.Time, deployed)
 		inUse := start
 		hadEnded := v.Status.ReplacedAt != nil && v.Status.ReplacedAt.Time.Before(at)
 		if hadEnded && deployed.IsZero() {
-			inUse = later(start, v.Status.ReplacedAt.Add(-promotionTime))
+			inUse = timeutil.Latest(start, v.Status.ReplacedAt.Add(-promotionTime))
 		}
 		if inUse.After(latest) {
 			found = v
@@ -80,11 +81,4 @@ func (f *fleet) lastDeployed(v *views.RetainedCheckpoint, at time.Time) time.Tim
 		}
 	}
 	return time.Time{}
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }

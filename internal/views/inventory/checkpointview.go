@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -310,7 +311,7 @@ func (in *checkpointInput) intended() fleetstatus.Verdict {
 	case !intent.Matches(in.Verdict.PlanID, in.Verdict.Checksum):
 		return conditionFalse(fleetstatus.ReasonNotIntended, fmt.Sprintf("the intent names plan %s with checksum %s", intent.PlanID, intent.Checksum), in.Modified)
 	}
-	return conditionTrue(fleetstatus.ReasonAsExpected, "the checkpoint matches the intent", latest(in.Meta.Created, in.recordedAt()))
+	return conditionTrue(fleetstatus.ReasonAsExpected, "the checkpoint matches the intent", timeutil.Latest(in.Meta.Created, in.recordedAt()))
 }
 
 // templateExists requires the template to exist, because recovery only uses objects that are owned

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/intern"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 )
 
 // The limits that Kubernetes sets on the message and the reason of a condition.
@@ -83,7 +84,7 @@ func keepTransitionTimes(conditions, before []metav1.Condition, now time.Time) {
 		} else if existed && !wasVerifying && lacksTimestamp {
 			at = now
 		}
-		c.LastTransitionTime = transitionTime(latest(at, previous.LastTransitionTime.Time))
+		c.LastTransitionTime = transitionTime(timeutil.Latest(at, previous.LastTransitionTime.Time))
 	}
 }
 
@@ -102,7 +103,7 @@ type requirement struct {
 func combineRequirements(requirements []requirement, reason checkpoint.Reason, message string) fleetstatus.Verdict {
 	var newest time.Time
 	for _, r := range requirements {
-		newest = latest(newest, r.Since)
+		newest = timeutil.Latest(newest, r.Since)
 		if r.Status == metav1.ConditionFalse {
 			return conditionFalse(r.unmetReason, r.explain(), r.Since)
 		}

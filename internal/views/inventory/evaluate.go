@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -162,7 +163,7 @@ func (n *Namespace) verify(entry *checkpointEntry, template checkpoint.Template,
 		Child: func(kind, name string) (*checkpoint.ChildSummary, checkpoint.Presence) {
 			child, presence := n.child(entry, File{kind, name})
 			if child != nil {
-				v.modified = latest(v.modified, child.modified)
+				v.modified = timeutil.Latest(v.modified, child.modified)
 				return &child.ChildSummary, presence
 			}
 			if presence == checkpoint.Pending {

@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -150,7 +151,7 @@ func (in *leadership) unreported() fleetstatus.Verdict {
 		return unknownFromPresence(l.Absence, "Leases", in.Template.Created)
 	}
 	message := fmt.Sprintf("no leader has written the Lease %s in the last %s", checkpoint.ReportLeaseName(in.Template.Name), fleetstatus.MaxAge)
-	return conditionUnknown(fleetstatus.ReasonReportMissing, message, latest(in.Template.Created, l.ReportExpired))
+	return conditionUnknown(fleetstatus.ReasonReportMissing, message, timeutil.Latest(in.Template.Created, l.ReportExpired))
 }
 
 // rendering says whether a leader turns changes into deployments.

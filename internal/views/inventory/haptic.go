@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -47,7 +48,7 @@ func (t *Template) hapticFailure() fleetstatus.Verdict {
 	if hapticFailures[reason] == "" {
 		reason = fleetstatus.ReasonConfigInvalid // a later release of HAPTIC may have more reasons
 	}
-	return conditionFalse(reason, hapticFailures[reason]+". The template's Validated condition has the error", latest(t.Created, c.LastTransitionTime.Time))
+	return conditionFalse(reason, hapticFailures[reason]+". The template's Validated condition has the error", timeutil.Latest(t.Created, c.LastTransitionTime.Time))
 }
 
 // recoveryEvent is an event about a recovery. HAPTIC emits those only while rendering fails.
@@ -65,9 +66,9 @@ func readEvent(e *corev1.Event) *recoveryEvent {
 		return nil
 	}
 	// The two Event APIs use different fields.
-	lastSeen := latest(e.FirstTimestamp.Time, e.LastTimestamp.Time, e.EventTime.Time)
+	lastSeen := timeutil.Latest(e.FirstTimestamp.Time, e.LastTimestamp.Time, e.EventTime.Time)
 	if e.Series != nil {
-		lastSeen = latest(lastSeen, e.Series.LastObservedTime.Time)
+		lastSeen = timeutil.Latest(lastSeen, e.Series.LastObservedTime.Time)
 	}
 	return &recoveryEvent{template: about.Name, templateUID: string(about.UID), reason: checkpoint.Reason(e.Reason), lastSeen: lastSeen}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -144,10 +145,10 @@ func (in *leadership) recordedAt() time.Time {
 func (l *Leases) readable() bool { return l.Absence == checkpoint.Missing }
 
 // lastChanged returns when the leader-election or the retained-state Lease last changed, ignoring renewals.
-func (l *Leases) lastChanged() time.Time { return latest(l.Acquired, l.Recorded) }
+func (l *Leases) lastChanged() time.Time { return timeutil.Latest(l.Acquired, l.Recorded) }
 
 func (in *leadership) lastChanged() time.Time {
-	return latest(in.Template.Created, in.Leases.lastChanged())
+	return timeutil.Latest(in.Template.Created, in.Leases.lastChanged())
 }
 
 // leaderHasClaimed reports whether the intent was written in the term of the current leader.
@@ -236,7 +237,7 @@ func (in *leadership) rehearsed(since time.Time) (state fleetstatus.Verdict, cur
 	case r == nil:
 		return conditionUnknown(fleetstatus.ReasonNotRehearsed, "no leader has recorded a recovery rehearsal", since), false
 	case in.leaderless():
-		return conditionUnknown(fleetstatus.ReasonNoLeader, "no controller leads, so the last rehearsal may be out of date", latest(since, in.Leases.Expired)), false
+		return conditionUnknown(fleetstatus.ReasonNoLeader, "no controller leads, so the last rehearsal may be out of date", timeutil.Latest(since, in.Leases.Expired)), false
 	case in.freshReport() == nil:
 		return in.unreported(), true
 	case r.Answer == fencing.RehearsalTrue && r.Checksum != intent.Checksum:

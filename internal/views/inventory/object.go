@@ -357,6 +357,3 @@ func (o *Output) pointerTo(name, uid, checksum string) *checkpoint.Pointer {
 	}
 	return &o.Pointers[i]
 }
-
-// latest returns the latest of the given times.
-func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -158,7 +159,7 @@ func (c *publishedChildren) Child(kind, name string) *checkpoint.PublishedChild 
 	if !f.listed() {
 		return nil
 	}
-	c.modified = latest(c.modified, f.child.modified)
+	c.modified = timeutil.Latest(c.modified, f.child.modified)
 	return f.child.asPublished()
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -71,7 +72,7 @@ func (in *intentInput) checkpointDueAt() time.Time {
 		start = time.Time{}
 		for _, c := range in.Checkpoints {
 			if c.Status.Position != views.PositionUnpromoted {
-				start = latest(start, c.CreationTimestamp.Time)
+				start = timeutil.Latest(start, c.CreationTimestamp.Time)
 			}
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 )
 
 // driftCheck asks an agent to verify that its files and HAProxy still match the output. It has its own goroutine, so
@@ -34,7 +35,7 @@ type driftCheck struct {
 func (f *Fleet) syncDriftCheck(ctx context.Context, w *podWorker, pod Pod) (*driftCheck, time.Duration) {
 	if check := w.takeFinishedCheck(); check != nil {
 		if check.err == nil {
-			w.verifiedAt = laterOf(w.verifiedAt, check.verifiedAt)
+			w.verifiedAt = timeutil.Latest(w.verifiedAt, check.verifiedAt)
 		}
 		switch {
 		case !check.overlapped && check.err != nil:

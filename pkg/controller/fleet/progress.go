@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 )
 
 // maxUnmet bounds the deployments that are remembered for a pod. Further ones are merged into the last.
@@ -105,9 +106,9 @@ func (f *Fleet) stateOf(m *member) fleetstatus.PodState {
 	p := &m.progress
 	neverLoaded := p.running == checkpoint.OutputID{}
 	if len(p.unmet) > 0 {
-		since := laterOf(p.unmet[0].at, p.excusedAt)
+		since := timeutil.Latest(p.unmet[0].at, p.excusedAt)
 		if neverLoaded {
-			since = laterOf(since, m.statusSeenAt) // a pod that was slow to start is not late when it becomes Ready
+			since = timeutil.Latest(since, m.statusSeenAt) // a pod that was slow to start is not late when it becomes Ready
 		}
 		deadline := fleetstatus.Deadline
 		if m.scheduled {
@@ -134,13 +135,6 @@ func (m *member) progressWithoutDeployment(recorded checkpoint.OutputID) fleetst
 		return fleetstatus.Progress{State: fleetstatus.PodOverdue}
 	}
 	return fleetstatus.Progress{State: fleetstatus.PodUnverified}
-}
-
-func laterOf(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }
 
 // ReadState asks a pod for its verified state, and notes it for Progress and Drift. The agent may rely on a
