@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // AnnotationCustomErrors lists the statuses for which the fleet's pages replace an application's responses.
@@ -53,20 +55,11 @@ func (p ErrorPages) File(status string) string {
 
 // MissingFor returns the statuses in a value of custom-http-errors that are not replaced only because they have no page.
 func (p ErrorPages) MissingFor(value string) []string {
-	_, missing := p.partition(parseStatusList(value).replaceable)
+	_, missing := sliceutil.Partition(parseStatusList(value).replaceable, p.has)
 	return missing
 }
 
-func (p ErrorPages) partition(statuses []string) (present, missing []string) {
-	for _, status := range statuses {
-		if p[status] != "" {
-			present = append(present, status)
-		} else {
-			missing = append(missing, status)
-		}
-	}
-	return present, missing
-}
+func (p ErrorPages) has(status string) bool { return p[status] != "" }
 
 // statusList is a value of custom-http-errors. Its lists are sorted.
 type statusList struct {
@@ -123,7 +116,7 @@ func (s *settings) completeCustomErrors(pages ErrorPages, isOwn bool) {
 	if c.disabled {
 		return
 	}
-	present, missing := pages.partition(c.replaceable)
+	present, missing := sliceutil.Partition(c.replaceable, pages.has)
 	s.traffic.ReplacedStatuses = strings.Join(present, ",")
 	if !isOwn {
 		return

@@ -1,4 +1,4 @@
-// Package sliceutil compares immutable slices that usually have most of their elements in common.
+// Package sliceutil compares and splits slices without modifying them.
 package sliceutil
 
 // Diff returns the elements that only before has, and those that only after has. It ignores their order, but is
@@ -30,4 +30,16 @@ func Diff[T comparable](before, after []T) (removed, added []T) {
 		}
 	}
 	return removed, added
+}
+
+// Partition separates the elements that match from the others, and keeps their order.
+func Partition[T any](all []T, matches func(T) bool) (matching, others []T) {
+	for _, element := range all {
+		if matches(element) {
+			matching = append(matching, element)
+		} else {
+			others = append(others, element)
+		}
+	}
+	return matching, others
 }

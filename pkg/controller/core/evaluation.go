@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
@@ -239,7 +240,7 @@ func (m *Machine) proposal(ev *evaluation, cluster render.Snapshot) render.Snaps
 	objects := cluster.With(m.undoneChanges(ev))
 	for resource, kind := range objects {
 		// Snapshot.With has put all replaced revisions into Held. Those that have not failed are only waiting.
-		kind.Held, kind.Waiting = partition(kind.Held, func(o *Object) bool { return held.Has(render.KeyOf(resource, o)) })
+		kind.Held, kind.Waiting = sliceutil.Partition(kind.Held, func(o *Object) bool { return held.Has(render.KeyOf(resource, o)) })
 		objects[resource] = kind
 	}
 	return objects

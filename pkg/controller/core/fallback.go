@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
@@ -232,7 +233,7 @@ func (m *Machine) mayOmit(key Key, o omission) bool {
 
 // named returns the objects of the proposal that a failure names.
 func (ev *evaluation) named(failure *build.Failure) []Key {
-	named, _ := partition(failure.Suspects, func(key Key) bool { return find(ev.attempt.Objects, key) != nil })
+	named, _ := sliceutil.Partition(failure.Suspects, func(key Key) bool { return find(ev.attempt.Objects, key) != nil })
 	return named
 }
 

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // batchKind says what follows if a batch fails.
@@ -124,7 +126,7 @@ func (m *Machine) namespacesWithDeletions() sets.Set[string] {
 
 // enqueue ends the turn of a namespace: its batches move to the end of the queue, where they follow the given ones.
 func (m *Machine) enqueue(owner string, first ...batch) {
-	own, others := partition(m.queue, func(b batch) bool { return b.owner() == owner })
+	own, others := sliceutil.Partition(m.queue, func(b batch) bool { return b.owner() == owner })
 	m.queue = slices.Concat(others, first, own)
 }
 
@@ -159,7 +161,7 @@ func (m *Machine) scheduleChanges() (main []Key) {
 	}
 
 	for _, namespace := range slices.Sorted(maps.Keys(byNamespace)) {
-		held, fresh := partition(byNamespace[namespace], func(key Key) bool { return m.changes[key].hold != nil })
+		held, fresh := sliceutil.Partition(byNamespace[namespace], func(key Key) bool { return m.changes[key].hold != nil })
 		isHealthy := len(held) == 0 && !busy.Has(namespace)
 		switch {
 		case isHealthy, deleting.Has(namespace):
@@ -184,8 +186,8 @@ func (m *Machine) queueRetries(held []Key) {
 		return // the term's first output must not wait for retries
 	}
 	isDue := func(key Key) bool { return m.hasReached(m.changes[key].hold.dueAt()) }
-	cheap, costly := partition(held, func(key Key) bool { return m.changes[key].hold.isCheap() })
-	edited, unchanged := partition(cheap, func(key Key) bool { return m.changes[key].isUntried() })
+	cheap, costly := sliceutil.Partition(held, func(key Key) bool { return m.changes[key].hold.isCheap() })
+	edited, unchanged := sliceutil.Partition(cheap, func(key Key) bool { return m.changes[key].isUntried() })
 	if slices.ContainsFunc(edited, isDue) {
 		m.queue = append(m.queue, batch{keys: edited}) // a fix must not wait while a batch with the others is split
 	}

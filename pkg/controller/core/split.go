@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // split divides a failed batch of several changes, to find those that are at fault. The first rule that fits applies:
@@ -23,7 +25,7 @@ func (m *Machine) split(b batch, named []Key) []batch {
 	if namespaces := sets.List(namespacesOf(b.keys)); len(namespaces) > 1 {
 		_, later := halve(namespaces, namespacesOf(named).Has)
 		isLater := sets.New(later...).Has
-		second, first = partition(b.keys, func(key Key) bool { return isLater(key.Namespace) })
+		second, first = sliceutil.Partition(b.keys, func(key Key) bool { return isLater(key.Namespace) })
 	} else {
 		first, second = halve(slices.SortedFunc(slices.Values(b.keys), m.compareChanges), sets.New(named...).Has)
 	}
@@ -32,23 +34,11 @@ func (m *Machine) split(b batch, named []Key) []batch {
 
 // halve divides at least two elements into two parts that are not empty. If it can, it puts the named ones second.
 func halve[T any](all []T, isNamed func(T) bool) (first, second []T) {
-	second, first = partition(all, isNamed)
+	second, first = sliceutil.Partition(all, isNamed)
 	if len(first) == 0 || len(second) == 0 {
 		return all[:len(all)/2], all[len(all)/2:]
 	}
 	return first, second
-}
-
-// partition keeps the order of the elements.
-func partition[T any](all []T, matches func(T) bool) (matching, others []T) {
-	for _, element := range all {
-		if matches(element) {
-			matching = append(matching, element)
-		} else {
-			others = append(others, element)
-		}
-	}
-	return matching, others
 }
 
 // compareChanges orders the changes of a namespace so that an Ingress never lacks a Service or a Secret that exists

@@ -7,6 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
@@ -35,7 +36,7 @@ func (m *Machine) fail(ev *evaluation, failure *build.Failure) {
 	}
 	m.cause = failure
 	b := batch{template: ev.template, needsCanary: ev.needsCanary}
-	b.keys, _ = partition(ev.keys, func(key Key) bool { return m.changes[key] != nil })
+	b.keys, _ = sliceutil.Partition(ev.keys, func(key Key) bool { return m.changes[key] != nil })
 	if ev.kind == removal || b.size() == 0 {
 		return
 	}
