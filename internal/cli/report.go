@@ -146,7 +146,7 @@ func ConditionOf(v *views.RetainedCheckpoint, conditionType string) metav1.Condi
 
 // DisplayName identifies a checkpoint in messages, for example "edge/web 2df82c0a".
 func DisplayName(v *views.RetainedCheckpoint) string {
-	return fmt.Sprintf("%s/%s %.8s", v.Namespace, v.Status.Template.Name, v.Status.Checksum)
+	return fmt.Sprintf("%s/%s %s", v.Namespace, v.Status.Template.Name, checkpoint.ShortID(v.Status.Checksum))
 }
 
 // StoredAs returns the checkpoint that is stored under the given key, or nil.
@@ -195,7 +195,7 @@ func (r *Report) ID(name string) string {
 	if err != nil {
 		return name
 	}
-	id := fmt.Sprintf("%.8s", named.View.Status.Checksum)
+	id := checkpoint.ShortID(named.View.Status.Checksum)
 	if found, _ := r.Find(id); found != named {
 		return name
 	}
@@ -310,7 +310,7 @@ func (r *Report) nameShortener() *strings.Replacer {
 	var names []string
 	for i := range r.Checkpoints {
 		v := r.Checkpoints[i].View
-		checksum := fmt.Sprintf("%.8s", v.Status.Checksum)
+		checksum := checkpoint.ShortID(v.Status.Checksum)
 		// Each pair is a long name and its replacement.
 		names = append(names,
 			v1alpha1.KindCfg+"/"+v.Status.StoredName, "checkpoint "+checksum,

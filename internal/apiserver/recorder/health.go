@@ -7,6 +7,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
@@ -98,7 +99,7 @@ func (h health) observePin(now time.Time, o *inventory.Observation) []views.Chan
 func describePin(o *inventory.Observation) string {
 	for _, v := range o.Checkpoints {
 		if v.Name == o.Status.Pin.Value {
-			return fmt.Sprintf("%.8s", v.Status.Checksum)
+			return checkpoint.ShortID(v.Status.Checksum)
 		}
 	}
 	return o.Status.Pin.Value

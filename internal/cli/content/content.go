@@ -46,7 +46,7 @@ func Restore(ctx context.Context, r *cli.Report, ref string) (*Restored, error) 
 	if err != nil {
 		return nil, err
 	}
-	restored := &Restored{DisplayName: cli.DisplayName(c.View), ShortChecksum: fmt.Sprintf("%.8s", c.View.Status.Checksum)}
+	restored := &Restored{DisplayName: cli.DisplayName(c.View), ShortChecksum: checkpoint.ShortID(c.View.Status.Checksum)}
 	switch {
 	case r.ViewSource != nil:
 		restored.Output, err = fetchOutput(ctx, r.ViewSource, c.View)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -117,7 +118,7 @@ func reportedDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord)
 	for _, cause := range causes {
 		cause.FieldManager = cmp.Or(cause.FieldManager, unknownAuthor)
 		if cause.Kind == fencing.KindPinned {
-			lines.add("cause: ", fmt.Sprintf("rollback to %.8s", s.Checksum))
+			lines.add("cause: ", "rollback to "+checkpoint.ShortID(s.Checksum))
 			continue
 		}
 		lines.add("cause: ", describeObject(&cause))

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -201,7 +202,7 @@ func deploymentsAround(l *Log, at time.Time) (current, next *views.ChangeRecord,
 }
 
 func (r *Revision) String() string {
-	return display.Printable(fmt.Sprintf("record %s, checkpoint %.8s", r.Record.Name, r.content.Checksum))
+	return display.Printable(fmt.Sprintf("record %s, checkpoint %s", r.Record.Name, checkpoint.ShortID(r.content.Checksum)))
 }
 
 // File returns the file at path, or the configuration if path is empty.
@@ -220,7 +221,7 @@ func DiffRevisions(from, to *Revision) string {
 	is := to.content
 	var out strings.Builder
 	for _, path := range cli.KeysOf(was.Files, is.Files) {
-		out.WriteString(udiff.Unified(fmt.Sprintf("%.8s:%s", was.Checksum, path), fmt.Sprintf("%.8s:%s", is.Checksum, path), string(was.Files[path]), string(is.Files[path])))
+		out.WriteString(udiff.Unified(checkpoint.ShortID(was.Checksum)+":"+path, checkpoint.ShortID(is.Checksum)+":"+path, string(was.Files[path]), string(is.Files[path])))
 	}
 	return diff.WithPatch(compare.Outputs(from.output(), to.output()), out.String())
 }

@@ -118,7 +118,7 @@ func checkUsable(v *views.RetainedCheckpoint) error {
 	for _, conditionType := range []string{views.ConditionPromoted, views.ConditionVerified, views.ConditionAcknowledged} {
 		c := cli.ConditionOf(v, conditionType)
 		if c.Status != metav1.ConditionTrue && c.Reason != string(checkpoint.ReasonNotPermitted) {
-			return fmt.Errorf("checkpoint %.8s is unusable: %s: %s", display.Printable(v.Status.Checksum), c.Reason, display.Printable(c.Message))
+			return fmt.Errorf("checkpoint %s is unusable: %s: %s", checkpoint.ShortID(display.Printable(v.Status.Checksum)), c.Reason, display.Printable(c.Message))
 		}
 	}
 	return nil

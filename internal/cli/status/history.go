@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -92,7 +93,7 @@ func historyOf(in *cli.Input, intent *views.DeploymentIntent, records []*views.C
 	}
 	for _, v := range checkpoints {
 		if !recorded[v.Status.Checksum] {
-			add(v.CreationTimestamp.Time, routine, "Checkpoint", "%.8s was stored", v.Status.Checksum)
+			add(v.CreationTimestamp.Time, routine, "Checkpoint", "%s was stored", checkpoint.ShortID(v.Status.Checksum))
 		}
 	}
 	for _, conditionType := range shownConditions {

@@ -115,7 +115,7 @@ func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
 	// short secret.
 	shorten := s.Report.Shorten("…", func(string) string { return "does not have the expected value" })
 	plain := func(text string) string { return shorten(withoutCommands(text)) }
-	parsed, err := template.New("page").Funcs(template.FuncMap{"plain": plain, "about": func(path, text string) string {
+	parsed, err := template.New("page").Funcs(template.FuncMap{"plain": plain, "shortID": checkpoint.ShortID, "about": func(path, text string) string {
 		return strings.TrimPrefix(plain(text), path+": ")
 	}}).Parse(pageText)
 	if err != nil {

@@ -282,7 +282,7 @@ func (s *screen) addFacts() {
 		if cli.ConditionOf(c, views.ConditionVerified).Status == metav1.ConditionTrue {
 			verified = ", fully verified"
 		}
-		s.add("retained", "checkpoint %.8s from %s%s", c.Status.Checksum, c.CreationTimestamp.UTC().Format(screenTime), verified)
+		s.add("retained", "checkpoint %s from %s%s", checkpoint.ShortID(c.Status.Checksum), c.CreationTimestamp.UTC().Format(screenTime), verified)
 	}
 	if r := status.Routing; r != nil {
 		// Prefer the checkpoint's route count. The leader's count can be 15 seconds old, and omits handwritten backends.

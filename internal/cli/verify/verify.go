@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -52,7 +53,7 @@ func printVerdicts(out io.Writer, report *cli.Report) error {
 			acknowledged = "NOT ACKNOWLEDGED by any pod"
 		}
 		fmt.Fprintf(&text, "%s/%s %s    %s: %s, %s\n", display.Printable(v.Namespace), display.Printable(v.Status.Template.Name),
-			display.Printable(fmt.Sprintf("%.8s", v.Status.Checksum)), position, c.Verdict.State, acknowledged)
+			display.Printable(checkpoint.ShortID(v.Status.Checksum)), position, c.Verdict.State, acknowledged)
 		if promoted.Status == metav1.ConditionUnknown {
 			display.Wrap(&text, "unknown", short(promoted.Reason+": "+promoted.Message))
 		}

@@ -9,6 +9,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -31,7 +32,7 @@ var columns = []metav1.TableColumnDefinition{
 // cells returns a table row in the order of columns.
 func cells(v *views.ChangeRecord, _ string) []any {
 	s := &v.Status
-	return []any{v.Name, s.Time.UTC().Format(time.RFC3339), string(s.Type), s.Summary, cmp.Or(causeOf(&s.Change), "<none>"), s.Reason, fmt.Sprintf("%.8s", s.Checksum), string(s.Outcome)}
+	return []any{v.Name, s.Time.UTC().Format(time.RFC3339), string(s.Type), s.Summary, cmp.Or(causeOf(&s.Change), "<none>"), s.Reason, checkpoint.ShortID(s.Checksum), string(s.Outcome)}
 }
 
 func causeOf(c *views.Change) string {

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -52,7 +53,7 @@ func cells(v *views.DeploymentIntent, age string) []any {
 	if s.Pin != nil {
 		reason = strings.TrimPrefix(reason+",Pinned", ",")
 	}
-	output := fmt.Sprintf("%.8s", ptr.Deref(s.Intent, views.Intent{}).Checksum)
+	output := checkpoint.ShortID(ptr.Deref(s.Intent, views.Intent{}).Checksum)
 	checkpoint := ""
 	if s.Checkpoint != "" {
 		checkpoint = output

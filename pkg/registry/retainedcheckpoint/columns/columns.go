@@ -9,6 +9,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 
@@ -50,7 +51,7 @@ func Cells(v *views.RetainedCheckpoint, age string) []any {
 		pinned = "True"
 	}
 	return []any{
-		v.Name, string(s.State), fmt.Sprintf("%.8s", s.Checksum), routes, replaced, pinned, s.Reason, age,
+		v.Name, string(s.State), checkpoint.ShortID(s.Checksum), routes, replaced, pinned, s.Reason, age,
 		files, s.Template.Name, string(s.Position), s.PlanID, s.StoredName,
 	}
 }
