@@ -80,11 +80,13 @@ func TestRun_NotesChunkedBodiesForEverySourceOfLimit(t *testing.T) {
 	}
 }
 
-func TestHeaderSizes_MatchIngressLibrary(t *testing.T) {
+func TestSizesAndCipherPatterns_MatchIngressLibrary(t *testing.T) {
 	for _, tc := range []struct{ file, want string }{
 		{"settings.yaml", fmt.Sprintf("maxHeaderBytes: %d\n", defaultHeaderBytes)},
 		{"haproxy.cfg.tmpl", fmt.Sprintf("(gt (int .maxHeaderBytes) %d)", largestHeaderBytes)},
 		{"haproxy.cfg.tmpl", fmt.Sprintf("$reserved := max %d ", defaultReservedBytes)},
+		{"features/ciphers.tmpl", fmt.Sprintf("$addsNoOldSuite := regexMatch %q", addsNoOldSuite)},
+		{"features/ciphers.tmpl", fmt.Sprintf("$forbidsOldSuites := regexMatch %q", forbidsOldSuites)},
 	} {
 		text, err := os.ReadFile("../../../library/ingress/" + tc.file)
 		if err != nil {
