@@ -17,8 +17,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 )
 
-// storedIntent is an intent with what was read to act on it.
-type storedIntent struct {
+// intentWithDelta is an intent with what was read to act on it.
+type intentWithDelta struct {
 	// Intent has a canary and an origin only if they are authentic, and never in strict mode.
 	fencing.Intent
 	// deltaSecret is nil if there is none. readErr says why it or the signing key could not be read.
@@ -28,7 +28,7 @@ type storedIntent struct {
 
 // authenticate verifies the signatures of an intent, and reads its delta. It does so before the checkpoints are read,
 // because the next change deletes the delta. A failure does not matter to a recovery that needs neither.
-func (r *Recovery) authenticate(ctx context.Context, intent fencing.Intent) (s storedIntent) {
+func (r *Recovery) authenticate(ctx context.Context, intent fencing.Intent) (s intentWithDelta) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var keys fencing.Keys
@@ -61,7 +61,7 @@ func (r *Recovery) readDeltaSecret(ctx context.Context, reference string) (*core
 
 // chooseOrRebuild is like chooseStored, but rebuilds the output from its delta if no checkpoint of it is listed. A listed
 // checkpoint that is damaged still refuses the recovery.
-func (r *Recovery) chooseOrRebuild(ctx context.Context, intent storedIntent, others int, cache Cache) (*selection.Choice, *selection.Refusal) {
+func (r *Recovery) chooseOrRebuild(ctx context.Context, intent intentWithDelta, others int, cache Cache) (*selection.Choice, *selection.Refusal) {
 	choice, refusal := r.chooseStored(ctx, intent.Intent, others, cache)
 	isUnlisted := refusal != nil && refusal.Cause == selection.CauseIntentOutranCheckpoint
 	if isUnlisted && intent.readErr != nil {
@@ -85,7 +85,7 @@ func (r *Recovery) chooseOrRebuild(ctx context.Context, intent storedIntent, oth
 }
 
 // rebuild verifies the parent and the delta, and returns the intended output.
-func (r *Recovery) rebuild(ctx context.Context, intent storedIntent, cache Cache) (*selection.Choice, *selection.Refusal) {
+func (r *Recovery) rebuild(ctx context.Context, intent intentWithDelta, cache Cache) (*selection.Choice, *selection.Refusal) {
 	origin := intent.Origin
 	damaged := func(err error) *selection.Refusal {
 		return &selection.Refusal{Cause: selection.CauseDeltaDamaged, Unrestorable: true, Remedy: "Fix rendering, or roll back to a checkpoint",

@@ -45,7 +45,7 @@ type standIn struct {
 	template *v1alpha1.HAProxyTemplateConfig
 	leases   election.LeaseClient
 	clock    *leaseClock
-	intent   storedIntent
+	intent   readOnlyTerm
 	// fleet and recovery run outside of any term, so they only read pods and checkpoints, for example for rehearsals.
 	fleet    *fleet.Fleet
 	recovery *recovery.Recovery
@@ -64,7 +64,7 @@ func startStandIn(ctx context.Context, process *replica.Replica, template *v1alp
 	klog.FromContext(ctx).Info("No controller leads, so new pods will be started from the checkpoint")
 	s := &standIn{
 		replica: process, template: template, leases: leases, clock: clock,
-		intent: storedIntent{leases: leases, template: template}, reportChanged: wakeup.New(),
+		intent: readOnlyTerm{leases: leases, template: template}, reportChanged: wakeup.New(),
 	}
 	s.fleet, s.recovery = process.NewFleet(template, s.intent, s, process.NewPublishClients(template), nil)
 	s.pin.standIn = s
@@ -262,8 +262,8 @@ func (s *standIn) writeReport(ctx context.Context, rehearsal *fencing.Rehearsal,
 	return err
 }
 
-// storedIntent is the recovery.Term of a process that does not lead. It has no epoch, and only reads the intent.
-type storedIntent struct {
+// readOnlyTerm is the recovery.Term of a process that does not lead. It has no epoch, and only reads the intent.
+type readOnlyTerm struct {
 	leases   election.LeaseClient
 	template *v1alpha1.HAProxyTemplateConfig
 }
@@ -271,7 +271,7 @@ type storedIntent struct {
 var errNotLeading = errors.New("this process does not lead")
 
 // Intent returns the template's intent, or the zero value if there is none.
-func (s storedIntent) Intent(ctx context.Context) (fencing.Intent, error) {
+func (s readOnlyTerm) Intent(ctx context.Context) (fencing.Intent, error) {
 	ctx, cancel := context.WithTimeout(ctx, recoveryRequestTimeout)
 	defer cancel()
 	lease, err := s.leases.Get(ctx, checkpoint.RetainedStateLeaseName(s.template.Name), metav1.GetOptions{})
@@ -288,12 +288,12 @@ func (s storedIntent) Intent(ctx context.Context) (fencing.Intent, error) {
 	return stored.Intent, nil
 }
 
-func (storedIntent) Epoch() uint64 { return 0 }
+func (readOnlyTerm) Epoch() uint64 { return 0 }
 
-func (storedIntent) Claim() string { return "" }
+func (readOnlyTerm) Claim() string { return "" }
 
-func (storedIntent) Reclaim(context.Context, uint64) error { return errNotLeading }
+func (readOnlyTerm) Reclaim(context.Context, uint64) error { return errNotLeading }
 
-func (storedIntent) SetActiveRecovery(context.Context, *fencing.ActiveRecovery) error {
+func (readOnlyTerm) SetActiveRecovery(context.Context, *fencing.ActiveRecovery) error {
 	return errNotLeading
 }
