@@ -27,7 +27,7 @@ func (r *Result) MissingEntries(namespace string) map[string][]string {
 		if namespace != "" && i.Namespace != namespace {
 			continue
 		}
-		for c := range i.Claims {
+		for c := range i.Drafts {
 			isRefused := c.Host != "" && !r.objects.Hosts.MayUse(i.Namespace, c.Host)
 			addIf(isRefused && c.Host == model.AnyHost, "hostlessNamespaces", i.Namespace)
 			addIf(isRefused && c.Host != model.AnyHost, "sharedHosts", c.Host)
@@ -85,7 +85,7 @@ func Dependencies(ingresses []*networkingv1.Ingress, options *parse.Options) []D
 	}
 	for _, source := range ingresses {
 		i := parse.NewIngress(source, options)
-		for c := range i.Claims {
+		for c := range i.Drafts {
 			if c.To != nil {
 				out = append(out, Dependency{Ingress: i.Object, Object: c.Target(), Port: c.To.Port})
 			}

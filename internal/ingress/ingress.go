@@ -68,7 +68,7 @@ type revision struct {
 
 // Decide computes the routes, backends and certificates of all Ingresses. Errors in objects become problems.
 //
-// A revision is "rendered" if it is in Input.Objects and belongs to this fleet. It makes a claim for each of its paths,
+// A revision is "rendered" if it is in Input.Objects and belongs to this fleet. It makes a draft for each of its paths,
 // which is "admitted" if the namespace may use the host. The "served output" is the one that the proxies have now.
 //
 // The stages share two values that they modify: hosts, which holds the routes of each host, and problems.
@@ -76,15 +76,15 @@ func (d *Decider) Decide(in *Input) *Result {
 	options := &d.Options
 	problems := model.Problems{}
 
-	// 1. Parse each revision into claims.
+	// 1. Parse each revision into draft routes.
 	inFleet := d.membership(in)
 	rendered, waiting, held := d.parseInput(in, inFleet)
 
-	// 2. Pair the revisions of each Ingress, and give each host an owner. AssignHosts stores the admitted claims in ingresses.
+	// 2. Pair the revisions of each Ingress, and give each host an owner. AssignHosts stores the admitted drafts in ingresses.
 	ingresses := admit.Revisions(rendered, waiting, held, inFleet, problems)
 	hosts := admit.AssignHosts(ingresses, rendered, in.Owners, options, problems)
 
-	// 3. Resolve the admitted claims into routes, and add one route for each path to hosts.
+	// 3. Resolve the admitted drafts into routes, and add one route for each path to hosts.
 	objects := lookup.Input{
 		Ingresses: ingresses, Hosts: hosts, Options: options,
 		Services: lookup.NewServices(in.Services, in.Waiting.Services, in.Held.Services),

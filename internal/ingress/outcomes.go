@@ -46,7 +46,7 @@ func appendDeclared(out []model.Outcome, i *admit.Ingress, f *model.Fleet, route
 		return site.Owner != "" && site.Owner != i.Namespace
 	}
 
-	for c := range i.Claims {
+	for c := range i.Drafts {
 		state := model.Served
 		r := routes[c.Key()]
 		lostToOtherIngress := r != nil && r.Rank != i.Rank

@@ -92,7 +92,7 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 	out, _ := json.Marshal(storedHeader{StoredTemplate: template, Hosts: hostsByNamespace(r.Owners)}) // these types always encode
 	out = append(slices.Grow(out, 100*len(r.rendered)), '\n')
 	for _, i := range r.rendered {
-		for c := range i.Claims {
+		for c := range i.Drafts {
 			winner := winners[c.Key()]
 			hasRow := winner != nil && winner.From.Object == i.Object
 			isValid := c.Host != "" && c.Path.Kind != ""

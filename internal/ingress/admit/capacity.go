@@ -101,7 +101,7 @@ func (l *Ledger) isRenewal(i *parse.Ingress) bool {
 	}
 	usedHosts := sets.New[string]()
 	for _, other := range l.ingresses[i.Namespace] {
-		for c := range other.Claims {
+		for c := range other.Drafts {
 			if !c.IsChallenge() {
 				usedHosts.Insert(c.Host)
 			}

@@ -33,7 +33,7 @@ type Hosts struct {
 	reserved sets.Set[model.NamespaceHost]
 }
 
-// AssignHosts gives each host an owner, and sets the admitted claims of each served Ingress. Unlike ingresses, rendered
+// AssignHosts gives each host an owner, and sets the admitted drafts of each served Ingress. Unlike ingresses, rendered
 // includes the canary Ingresses. served has the owners of the served output, and may be nil.
 func AssignHosts(ingresses []*Ingress, rendered []*parse.Ingress, served model.Owners, options *parse.Options, problems model.Problems) *Hosts {
 	h := &Hosts{
@@ -63,7 +63,7 @@ func AssignHosts(ingresses []*Ingress, rendered []*parse.Ingress, served model.O
 
 	for _, i := range ingresses {
 		if i.Served {
-			h.admitClaims(i, problems)
+			h.admitDrafts(i, problems)
 		}
 	}
 

@@ -27,8 +27,8 @@ type Ingress struct {
 	Withdrawn bool
 	// Rank is the index among all Ingresses, oldest first.
 	Rank int
-	// Admitted are the claims on hosts that the namespace may use. HasHost is true if there is such a host.
-	Admitted []*parse.Claim
+	// Admitted are the drafts on hosts that the namespace may use. HasHost is true if there is such a host.
+	Admitted []*parse.Draft
 	HasHost  bool
 	// Aliases maps hosts to the names that redirect to them.
 	Aliases map[string]string
@@ -102,13 +102,13 @@ func (i *Ingress) addEdit(edit pendingRevision, problems model.Problems) {
 // A path is narrowed if its Widening decreases, for example if /app no longer matches /apple.
 func removesPath(before, after *parse.Ingress) bool {
 	remaining := map[model.Key]model.Widening{}
-	for c := range after.Claims {
+	for c := range after.Drafts {
 		if c.Err == nil {
 			remaining[c.Key()] = max(remaining[c.Key()], c.Path.Widening)
 		}
 	}
 
-	for c := range before.Claims {
+	for c := range before.Drafts {
 		if c.Err != nil {
 			continue
 		}

@@ -225,7 +225,7 @@ func (f *targetFinder) byRoute(host string) (policy.Target, error) {
 	i := f.ingress
 	paths := f.declaredPathsOn(i.Namespace, host)
 	matched := paths.match(f.url)
-	if matched.Claim == nil || matched.isCatchAll() {
+	if matched.Draft == nil || matched.isCatchAll() {
 		if u := f.trustedRoute(host); u != nil {
 			return f.byName(u)
 		}
@@ -235,7 +235,7 @@ func (f *targetFinder) byRoute(host string) (policy.Target, error) {
 	ownsHost := !f.Options.IsShared(host) && f.Hosts.OwnerOf(host) == i.Namespace
 	hasHostToItself := ownsHost && !paths.isIncomplete && !i.Names(host)
 	switch {
-	case matched.Claim == nil, matched.isCatchAll() && !hasHostToItself:
+	case matched.Draft == nil, matched.isCatchAll() && !hasHostToItself:
 		return policy.Target{}, errors.New("no Ingress of this namespace has a literal path for it; add an Ingress for a path such as /oauth2, name the Service or, " +
 			"if another namespace routes that path, ask the operator to add http://SERVICE.NAMESPACE.svc:PORT/PATH to the template's ingress.authURLs")
 	case f.namesOtherPort():

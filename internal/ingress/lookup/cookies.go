@@ -47,7 +47,7 @@ func SeparateCookies(in Input) {
 		target := in.Services.portID(route.Action.Backend)
 		owners[scope] = cmp.Or(owners[scope], target)
 		if owners[scope] != target {
-			cookie := *route.Traffic.Affinity // the original belongs to a cached claim
+			cookie := *route.Traffic.Affinity // the original belongs to a cached draft
 			cookie.NameSuffix = "-" + model.Digest(target)[:cookieSuffixBytes]
 			route.Traffic.Affinity = &cookie
 		}

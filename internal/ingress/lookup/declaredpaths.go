@@ -21,9 +21,9 @@ type declaredPaths struct {
 	mayUseExpressions bool
 }
 
-// declaredPath is a path with the state of its Ingress revision. Claim is nil if there is no such path.
+// declaredPath is a path with the state of its Ingress revision. Draft is nil if there is no such path.
 type declaredPath struct {
-	*parse.Claim
+	*parse.Draft
 	revisionState
 }
 
@@ -87,11 +87,11 @@ func (p *declaredPaths) widens(mode model.Widening) bool {
 
 // isCatchAll reports whether the path is the prefix "/".
 func (p declaredPath) isCatchAll() bool {
-	return p.Claim != nil && p.Literal.Kind == model.Segments && p.Literal.Value == "/"
+	return p.Draft != nil && p.Literal.Kind == model.Segments && p.Literal.Value == "/"
 }
 
 // isDirect reports whether the path exists and is open, and does not redirect, rewrite or authenticate its requests.
-func (p declaredPath) isDirect() bool { return p.Claim != nil && !p.closed && !p.Indirect }
+func (p declaredPath) isDirect() bool { return p.Draft != nil && !p.closed && !p.Indirect }
 
 // declaredPathsOf returns the paths of a namespace by host. Those of pending revisions are included, so that a shorter
 // path is not mistaken for an authentication server that is not served yet.
@@ -125,7 +125,7 @@ func (r *resolver) declaredPathsOn(namespace, host string) *declaredPaths {
 
 // addDeclaredPaths adds the paths of a revision to hosts. If a path is declared twice, the first one stays.
 func addDeclaredPaths(hosts map[string]*declaredPaths, revision *parse.Ingress, state revisionState) {
-	for c := range revision.Claims {
+	for c := range revision.Drafts {
 		if !c.Listed { // not an element of http.paths
 			continue
 		}
@@ -140,8 +140,8 @@ func addDeclaredPaths(hosts map[string]*declaredPaths, revision *parse.Ingress, 
 		if !isPlainText || c.Path.Kind == model.Expression || c.Err != nil {
 			paths.mayUseExpressions = true
 		}
-		if key := (model.Key{Kind: c.Literal.Kind, Value: c.Literal.Value}); paths.literal[key].Claim == nil {
-			paths.literal[key] = declaredPath{Claim: c, revisionState: state}
+		if key := (model.Key{Kind: c.Literal.Kind, Value: c.Literal.Value}); paths.literal[key].Draft == nil {
+			paths.literal[key] = declaredPath{Draft: c, revisionState: state}
 		}
 	}
 }

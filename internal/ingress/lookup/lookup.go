@@ -1,4 +1,4 @@
-// Package lookup turns admitted claims into routes. It looks up their Services, Secrets and authentication
+// Package lookup turns admitted drafts into routes. It looks up their Services, Secrets and authentication
 // servers. A protection that cannot be enforced closes its routes.
 package lookup
 
@@ -49,7 +49,7 @@ type resolver struct {
 	declared map[string]map[string]*declaredPaths
 }
 
-// Routes resolves the operator's default backend, and the admitted claims of all served Ingresses.
+// Routes resolves the operator's default backend, and the admitted drafts of all served Ingresses.
 func Routes(in Input, problems model.Problems) Result {
 	r := &resolver{
 		Input: in, problems: problems, out: Result{ClientCAs: map[string]*secrets.ClientCA{}, PasswordFiles: map[string][]byte{}},
@@ -85,40 +85,40 @@ func (r *resolver) addDefaultBackend() {
 	r.out.Routes = append(r.out.Routes, route)
 }
 
-// addRoutes turns the admitted claims of an Ingress into routes. clientCertErr says why its client certificate policy
+// addRoutes turns the admitted drafts of an Ingress into routes. clientCertErr says why its client certificate policy
 // cannot be enforced, or is nil.
 func (r *resolver) addRoutes(i *admit.Ingress, clientCertErr error) {
 	auth, ingressErr := r.resolveProtections(i, clientCertErr)
 	r.reportClosed(i.Origin, ingressErr)
 	isIngressRefused := i.Closed || i.Withdrawn
 	closesAllRoutes := isIngressRefused || ingressErr != nil
-	for _, claim := range i.Admitted {
-		// A claim that comes from the app-root annotation instead of http.paths has no declared path to close.
-		onlyRedirectsToAppRoot := !claim.Listed && claim.Action.AppRoot != nil
+	for _, draft := range i.Admitted {
+		// A draft that comes from the app-root annotation instead of http.paths has no declared path to close.
+		onlyRedirectsToAppRoot := !draft.Listed && draft.Action.AppRoot != nil
 		if closesAllRoutes && onlyRedirectsToAppRoot {
 			continue
 		}
-		route := &model.Route{From: claim.From, Host: claim.Host, Path: claim.Path, HasSnippets: claim.HasSnippets, Rank: i.Rank, Sequence: len(r.out.Routes)}
+		route := &model.Route{From: draft.From, Host: draft.Host, Path: draft.Path, HasSnippets: draft.HasSnippets, Rank: i.Rank, Sequence: len(r.out.Routes)}
 		var routeErr error
 		if !closesAllRoutes {
-			route.Access = claim.Access
-			route.Traffic = claim.Traffic
-			route.Action = claim.Action
+			route.Access = draft.Access
+			route.Traffic = draft.Traffic
+			route.Action = draft.Action
 			r.applyAuthentication(route, auth)
 			routeErr = cmp.Or(r.applyClientPolicy(route), r.applyDefaults(route, i.Inherited))
 		}
 
 		// This also reports the problems of a closed route's Service.
-		r.setAction(route, claim.To, claim.ValidNames)
+		r.setAction(route, draft.To, draft.ValidNames)
 		routeErr = cmp.Or(routeErr, rows.Validate(route))
 		r.reportClosed(route.From, routeErr)
 		// If a protected /admin had no route, an open / would get its requests.
 		protectedWithoutBackend := route.Action.Kind == "" && i.Protects()
 		if closesAllRoutes || routeErr != nil || protectedWithoutBackend {
-			// Unless the Ingress or the claim itself is refused, the route is only suspended: it is closed until its
+			// Unless the Ingress or the draft itself is refused, the route is only suspended: it is closed until its
 			// protections can be enforced, for example until its password Secret exists.
-			isRefused := isIngressRefused || claim.IsClosed()
-			route.Action = model.Action{Kind: model.Close, Suspended: !isRefused, Revision: claim.Access.Revision}
+			isRefused := isIngressRefused || draft.IsClosed()
+			route.Action = model.Action{Kind: model.Close, Suspended: !isRefused, Revision: draft.Access.Revision}
 		}
 		r.out.Routes = append(r.out.Routes, route)
 	}

@@ -15,7 +15,7 @@ import (
 
 // CanaryPath is a path of a canary Ingress. Main has the routes of the same path in the main Ingress.
 type CanaryPath struct {
-	*parse.Claim
+	*parse.Draft
 	Main []*model.Route
 }
 
@@ -27,7 +27,7 @@ type pathName struct {
 	listed bool
 }
 
-func nameOf(c *parse.Claim) pathName {
+func nameOf(c *parse.Draft) pathName {
 	return pathName{namespace: c.From.Namespace, host: c.Host, path: c.Path.Declared, exact: c.Literal.Kind == model.Exact, listed: c.Listed}
 }
 
@@ -69,8 +69,8 @@ func Splits(in Input, rendered []*parse.Ingress, problems model.Problems) (paths
 // i.Selector is nil if the canary's annotations are invalid, which package parse has already reported.
 func (r *resolver) attachCanary(i *parse.Ingress, routes map[pathName][]*model.Route) (paths []CanaryPath) {
 	var main *parse.Ingress
-	for c := range i.Claims {
-		path := CanaryPath{Claim: c}
+	for c := range i.Drafts {
+		path := CanaryPath{Draft: c}
 		if i.Selector != nil {
 			path.Main = routes[nameOf(c)]
 		}
@@ -102,7 +102,7 @@ func pathNames(ingresses []*admit.Ingress, canaries []*parse.Ingress) map[model.
 		if !hasCanary[i.Namespace] {
 			continue
 		}
-		for c := range i.Claims {
+		for c := range i.Drafts {
 			names[c.From] = nameOf(c)
 		}
 	}

@@ -89,8 +89,8 @@ func (u SecretUse) Size(bytes int) Size {
 	return size
 }
 
-// IsChallenge reports whether the claim answers one ACME HTTP-01 challenge.
-func (c *Claim) IsChallenge() bool { return urlpath.IsChallenge(c.Path.Declared) }
+// IsChallenge reports whether the draft answers one ACME HTTP-01 challenge.
+func (c *Draft) IsChallenge() bool { return urlpath.IsChallenge(c.Path.Declared) }
 
 // costOf measures an Ingress with and without its ACME challenges, because package admit lets challenges exceed some
 // limits. Challenges that cost more than maxChallengeRoutes each get no such privilege, and count as ordinary paths.
@@ -119,11 +119,11 @@ func costOf(i *Ingress, options *Options) Cost {
 // adds a challenge to an existing Ingress, or creates an Ingress that has nothing else.
 func separateChallenges(rules []Rule) (lastingRules []Rule, challenges []string) {
 	for _, rule := range rules {
-		others := slices.DeleteFunc(slices.Clone(rule.Claims), func(c Claim) bool { return c.IsChallenge() })
-		challenges = append(challenges, slices.Repeat([]string{rule.Host}, len(rule.Claims)-len(others))...)
-		onlyChallenges := len(rule.Claims) > 0 && len(others) == 0 && len(rule.Snippets) == 0
+		others := slices.DeleteFunc(slices.Clone(rule.Drafts), func(c Draft) bool { return c.IsChallenge() })
+		challenges = append(challenges, slices.Repeat([]string{rule.Host}, len(rule.Drafts)-len(others))...)
+		onlyChallenges := len(rule.Drafts) > 0 && len(others) == 0 && len(rule.Snippets) == 0
 		if !onlyChallenges {
-			lastingRules = append(lastingRules, Rule{Host: rule.Host, Claims: others, Snippets: rule.Snippets})
+			lastingRules = append(lastingRules, Rule{Host: rule.Host, Drafts: others, Snippets: rule.Snippets})
 		}
 	}
 	return lastingRules, challenges

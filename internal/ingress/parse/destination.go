@@ -108,8 +108,8 @@ func absoluteURL(url string) string {
 	return "$scheme://${http_host}" + url
 }
 
-// apply sets the claim's redirect or rewrite. If the claim's path is literal, a rewrite must come with a redirect.
-func (d destination) apply(c *Claim, forwardedPrefix string) {
+// apply sets the draft's redirect or rewrite. If the draft's path is literal, a rewrite must come with a redirect.
+func (d destination) apply(c *Draft, forwardedPrefix string) {
 	if d.redirectTo != nil {
 		c.Action.Location = d.redirectTo
 		c.Traffic.Rewrite = nil

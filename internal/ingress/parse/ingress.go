@@ -1,4 +1,4 @@
-// Package parse turns one Ingress into claims, and reads the operator's options. No other stage reads annotations.
+// Package parse turns one Ingress into draft routes, and reads the operator's options. No other stage reads annotations.
 //
 // It fails closed: an annotation that annotationTable neither implements nor allows to be ignored closes all routes
 // of its Ingress. See docs/reference/annotations.md.
@@ -59,26 +59,26 @@ type Protections struct {
 	Refusals string
 }
 
-// Rule has the claims for one host.
+// Rule has the drafts for one host.
 type Rule struct {
 	From model.Origin
 	// Host is the canonical host name. It is model.AnyHost if the rule has no host, and empty if the host is invalid.
 	Host   string
-	Claims []Claim
-	// Snippets has the claims for the directives of snippets, in order.
-	Snippets []Claim
+	Drafts []Draft
+	// Snippets has the drafts for the directives of snippets, in order.
+	Snippets []Draft
 	// Implicit marks the hostless rule that is added to an Ingress without rules.
 	Implicit bool
 }
 
-// Claim is a route that has been neither admitted nor resolved.
-type Claim struct {
+// Draft is a route that has been neither admitted nor resolved.
+type Draft struct {
 	model.Route
 	// To is nil if the backend is not a Service.
 	To *networkingv1.IngressServiceBackend
 	// ValidNames is the result of HasValidNames for To.
 	ValidNames bool
-	// Err says why the claim cannot be served. Path is then a prefix of all paths that the author could have meant.
+	// Err says why the draft cannot be served. Path is then a prefix of all paths that the author could have meant.
 	Err error
 	// Literal is the path when read literally instead of as an expression. Its Kind is empty if that reading is invalid.
 	Literal model.Path
@@ -111,8 +111,8 @@ func HasValidNames(s *networkingv1.IngressServiceBackend) bool {
 	return s.Port.Name == "" || len(validation.IsValidPortName(s.Port.Name)) == 0
 }
 
-// Target returns the Service that the claim names, or the zero value.
-func (c *Claim) Target() model.Object {
+// Target returns the Service that the draft names, or the zero value.
+func (c *Draft) Target() model.Object {
 	if c.To == nil {
 		return model.Object{}
 	}
@@ -122,9 +122,9 @@ func (c *Claim) Target() model.Object {
 // Protects reports whether the Ingress denies some or all requests.
 func (i *Ingress) Protects() bool { return i.Closed || i.Protections != Protections{} }
 
-// AccessRevision returns the model.Access.Revision that all claims share.
+// AccessRevision returns the model.Access.Revision that all drafts share.
 func (i *Ingress) AccessRevision() string {
-	for c := range i.Claims {
+	for c := range i.Drafts {
 		return c.Access.Revision
 	}
 	return ""
@@ -139,11 +139,11 @@ func (i *Ingress) Names(host string) bool {
 	return slices.ContainsFunc(i.Rules, func(r Rule) bool { return r.Host == host })
 }
 
-// Claims yields the claims of all rules.
-func (i *Ingress) Claims(yield func(*Claim) bool) {
+// Drafts yields the drafts of all rules.
+func (i *Ingress) Drafts(yield func(*Draft) bool) {
 	for _, rule := range i.Rules {
-		for at := range rule.Claims {
-			if !yield(&rule.Claims[at]) {
+		for at := range rule.Drafts {
+			if !yield(&rule.Drafts[at]) {
 				return
 			}
 		}
@@ -172,7 +172,7 @@ const AnnotationsField = "metadata.annotations"
 // maxExpressions bounds the work for one Ingress, which is parsed even if it is refused for its size.
 const maxExpressions = 2000
 
-// parser holds what the claims of one Ingress share.
+// parser holds what the drafts of one Ingress share.
 type parser struct {
 	annotations
 	out         *Ingress
@@ -245,7 +245,7 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Ingress {
 	if len(source.Spec.Rules) == 0 {
 		i.Rules = []Rule{{From: i.At("spec.defaultBackend"), Host: model.AnyHost, Implicit: true}}
 		if source.Spec.DefaultBackend != nil {
-			i.Rules[0].Claims = []Claim{p.fallback(i.Rules[0].From, model.AnyHost)}
+			i.Rules[0].Drafts = []Draft{p.fallback(i.Rules[0].From, model.AnyHost)}
 		}
 	}
 
@@ -258,7 +258,7 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Ingress {
 	return i
 }
 
-// addRule adds a rule with a claim for each listed path, a claim for "/" if app-root is set, and a fallback claim if the
+// addRule adds a rule with a draft for each listed path, a draft for "/" if app-root is set, and a fallback draft if the
 // Ingress has a default backend or redirects the whole host.
 func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
 	rule := Rule{From: from, Host: RuleHost(given.Host)}
@@ -268,11 +268,11 @@ func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
 	}
 
 	for at, path := range pathsOf(given) {
-		rule.Claims = append(rule.Claims, p.listedPath(from.At(fmt.Sprintf("%s.http.paths[%d]", from.Field, at)), rule.Host, &path))
+		rule.Drafts = append(rule.Drafts, p.listedPath(from.At(fmt.Sprintf("%s.http.paths[%d]", from.Field, at)), rule.Host, &path))
 	}
 
 	if p.redirects.appRoot != nil {
-		rule.Claims = append(rule.Claims, p.claim(from.At(AnnotationsField), rule.Host, model.Path{Kind: model.Exact, Value: "/", Declared: "/"}))
+		rule.Drafts = append(rule.Drafts, p.draft(from.At(AnnotationsField), rule.Host, model.Path{Kind: model.Exact, Value: "/", Declared: "/"}))
 	}
 
 	redirectsHost := given.HTTP == nil && (p.redirect().isRedirect() || p.rewrite.to.isRedirect())
@@ -281,17 +281,17 @@ func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
 		if redirectsHost && c.Action.Location == nil {
 			c.Action.Location = p.rewrite.hostRedirect()
 		}
-		rule.Claims = append(rule.Claims, c)
+		rule.Drafts = append(rule.Drafts, c)
 	} else if given.HTTP == nil && p.redirects.appRoot == nil && len(p.snippets.server.orderedRules()) == 0 {
-		rule.Claims = append(rule.Claims, Claim{Route: model.Route{From: from, Host: rule.Host}, Err: errors.New("the rule has no paths and the Ingress has no defaultBackend")})
+		rule.Drafts = append(rule.Drafts, Draft{Route: model.Route{From: from, Host: rule.Host}, Err: errors.New("the rule has no paths and the Ingress has no defaultBackend")})
 	}
 
 	p.out.Rules = append(p.out.Rules, rule)
 }
 
-// fallback returns the claim for the requests that match no path of a rule's host.
-func (p *parser) fallback(rule model.Origin, host string) Claim {
-	c := p.claim(rule, host, model.Path{Kind: model.Fallback, Value: "/"})
+// fallback returns the draft for the requests that match no path of a rule's host.
+func (p *parser) fallback(rule model.Origin, host string) Draft {
+	c := p.draft(rule, host, model.Path{Kind: model.Fallback, Value: "/"})
 	if backend := p.out.Source.Spec.DefaultBackend; backend != nil {
 		c.From = p.out.At("spec.defaultBackend")
 		c.To = backend.Service
@@ -300,9 +300,9 @@ func (p *parser) fallback(rule model.Origin, host string) Claim {
 	return c
 }
 
-// listedPath returns the claim for an element of http.paths. An invalid path also gets a claim, with Err set, so that
+// listedPath returns the draft for an element of http.paths. An invalid path also gets a draft, with Err set, so that
 // later stages can report it, and close it if it is protected.
-func (p *parser) listedPath(from model.Origin, host string, given *networkingv1.HTTPIngressPath) Claim {
+func (p *parser) listedPath(from model.Origin, host string, given *networkingv1.HTTPIngressPath) Draft {
 	literal, err := literalPath(given)
 	path := literal
 	if p.rewrite.isExpression(cmp.Or(given.Path, "/")) {
@@ -313,7 +313,7 @@ func (p *parser) listedPath(from model.Origin, host string, given *networkingv1.
 	}
 	path.Declared = given.Path
 
-	c := p.claim(from, host, path)
+	c := p.draft(from, host, path)
 	c.To = given.Backend.Service
 	c.ValidNames = HasValidNames(c.To)
 	c.Err = err
@@ -339,9 +339,9 @@ func (p *parser) expressionPath(given *networkingv1.HTTPIngressPath) (model.Path
 	return model.Path{Kind: model.Expression, Value: urlpath.LiteralPrefix(given.Path), Expression: e}, err
 }
 
-// claim applies the annotations to one path.
-func (p *parser) claim(from model.Origin, host string, path model.Path) Claim {
-	c := Claim{Route: model.Route{From: from, Host: host, Path: path, Traffic: p.traffic}}
+// draft applies the annotations to one path.
+func (p *parser) draft(from model.Origin, host string, path model.Path) Draft {
+	c := Draft{Route: model.Route{From: from, Host: host, Path: path, Traffic: p.traffic}}
 	if p.out.Protections != (Protections{}) {
 		c.Access = model.Access{Sources: p.out.Sources, Limits: p.out.Limits, Revision: p.accessDigest}
 	}

@@ -57,8 +57,8 @@ func sizeOf(i *Ingress, rules []Rule, secrets []SecretUse, options *Options) Siz
 	for _, rule := range rules {
 		hosts.Insert(rule.Host)
 		m.addRule(i, rule)
-		for at := range rule.Claims {
-			backends.Insert(ptr.Deref(rule.Claims[at].To, networkingv1.IngressServiceBackend{}))
+		for at := range rule.Drafts {
+			backends.Insert(ptr.Deref(rule.Drafts[at].To, networkingv1.IngressServiceBackend{}))
 		}
 	}
 
@@ -110,7 +110,7 @@ func (m *meter) addAnnotations(i *Ingress) {
 // the rows of the Ingress: for example, the CORS defaults are combined with its own CORS annotations.
 func (m *meter) addDefaults(i *Ingress, d *Defaults) {
 	const flagBytes, escapedBytes = 48, 7
-	for c := range i.Claims {
+	for c := range i.Drafts {
 		if i.Protects() && d.ExemptionOf(&c.Route) != "" {
 			m.addAnnotations(i) // exempt routes have their own rows
 			break
@@ -139,22 +139,22 @@ func (m *meter) addDefaults(i *Ingress, d *Defaults) {
 // addRule charges for the paths of a rule, and for the routes of its snippets.
 func (m *meter) addRule(i *Ingress, rule Rule) {
 	paths := 0
-	for at := range rule.Claims {
-		c := &rule.Claims[at]
-		m.addClaim(c, i.Protects() || i.Inherited.Kinds != 0)
+	for at := range rule.Drafts {
+		c := &rule.Drafts[at]
+		m.addDraft(c, i.Protects() || i.Inherited.Kinds != 0)
 		if c.Path.Kind != model.Fallback {
 			paths++
 		}
 	}
 
 	for at := range rule.Snippets {
-		m.addClaim(&rule.Snippets[at], i.Protects())
+		m.addDraft(&rule.Snippets[at], i.Protects())
 	}
 	m.pathsAndBareHosts += max(1, paths+len(rule.Snippets))
 }
 
-// addClaim charges for one path and its settings. If protected is true, that includes the rows that package protect may add.
-func (m *meter) addClaim(c *Claim, protected bool) {
+// addDraft charges for one path and its settings. If protected is true, that includes the rows that package protect may add.
+func (m *meter) addDraft(c *Draft, protected bool) {
 	pathBytes := len(urlpath.Escape(c.Path.Declared))
 	pattern := urlpath.QuoteLiteral(c.Path.Value)
 	if e := c.Path.Expression; e != nil {
@@ -168,7 +168,7 @@ func (m *meter) addClaim(c *Claim, protected bool) {
 	m.addPathSettings(c)
 }
 
-func maxRouteRows(c *Claim, protected bool) int {
+func maxRouteRows(c *Draft, protected bool) int {
 	// Another Ingress can give the host an expression, which gives each route of the host a second row.
 	rows := 2
 	if c.Loose || c.Path.Widening != model.WidenNever {
@@ -188,7 +188,7 @@ func maxRouteRows(c *Claim, protected bool) int {
 }
 
 // addPathSettings charges for the settings that differ between the paths of an Ingress.
-func (m *meter) addPathSettings(c *Claim) {
+func (m *meter) addPathSettings(c *Draft) {
 	const escapedBytes, nameBytes = 6, 253
 	if r := c.Traffic.Rewrite; r != nil {
 		all := r.Path + r.Query + r.Query + r.ForwardedPrefix
@@ -237,9 +237,9 @@ func (m *meter) addSplits(i *Ingress, rules []Rule) {
 		m.StoredBytes += routes * storedBytes
 		m.addRows(routes, m.routeValueBytes+splitBytes+textBytes+routeRows*2*(len(i.Namespace)+idBytes))
 	}
-	var claims, snippetRoutes int
+	var drafts, snippetRoutes int
 	for _, rule := range rules {
-		claims += len(rule.Claims)
+		drafts += len(rule.Drafts)
 		for at := range rule.Snippets {
 			if rule.Snippets[at].To != nil {
 				snippetRoutes++
@@ -248,12 +248,12 @@ func (m *meter) addSplits(i *Ingress, rules []Rule) {
 	}
 	addSplitRoutes(snippetRoutes, longestCanaryBytes)
 	if s := i.Selector; s != nil {
-		addSplitRoutes(claims, len(s.Header)+len(s.Cookie))
+		addSplitRoutes(drafts, len(s.Header)+len(s.Cookie))
 		m.StoredBytes += splitBytes + 2*(len(s.Header)+len(s.Cookie)+len(s.HeaderPattern))
 		m.addRows(1, idBytes+2*len(s.HeaderPattern))
 	}
 	if i.Standby != "" {
-		addSplitRoutes(claims+snippetRoutes, 2*len(i.Standby))
+		addSplitRoutes(drafts+snippetRoutes, 2*len(i.Standby))
 		m.Size = m.Add(backendSize)
 	}
 }

@@ -52,8 +52,8 @@ func outcomeBytes(i *Ingress, rules []Rule) int {
 	bytes := lineBytes + len(i.Name)
 	for _, rule := range rules {
 		bytes += len(rule.Host)
-		for at := range rule.Claims {
-			bytes += rowSize.StoredBytes + len(urlpath.Escape(rule.Claims[at].Path.Declared))
+		for at := range rule.Drafts {
+			bytes += rowSize.StoredBytes + len(urlpath.Escape(rule.Drafts[at].Path.Declared))
 		}
 	}
 	return bytes * 3 / 2

@@ -68,8 +68,8 @@ func (s *rewrite) isExpression(path string) bool {
 	return !isChallenge && (s.rewrites(path) || asksForRegex)
 }
 
-// apply applies rewrite-target and x-forwarded-prefix to a claim.
-func (s *rewrite) apply(c *Claim) {
+// apply applies rewrite-target and x-forwarded-prefix to a draft.
+func (s *rewrite) apply(c *Draft) {
 	e := c.Path.Expression
 	if e != nil && s.rewrites(cmp.Or(c.Path.Declared, "/")) {
 		s.to.apply(c, s.forwardedPrefix)

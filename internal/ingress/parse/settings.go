@@ -20,7 +20,7 @@ type settings struct {
 	auth    authentication
 	client  ClientAuth
 
-	// traffic is copied to every route. The fields below it need further steps: see annotations.complete and parser.claim.
+	// traffic is copied to every route. The fields below it need further steps: see annotations.complete and parser.draft.
 	traffic   model.Traffic
 	affinity  affinity
 	bodySize  bodySize

@@ -33,7 +33,7 @@ var everyPath, _ = urlpath.ParseSearch("^", false)
 
 func (r snippetRule) isRefusal() bool { return r.refusalStatus != 0 }
 
-// makesPathIndirect reports whether the rule sets Claim.Indirect. Every redirect, rewrite and text does.
+// makesPathIndirect reports whether the rule sets Draft.Indirect. Every redirect, rewrite and text does.
 func (r snippetRule) makesPathIndirect() bool {
 	return !r.isRefusal() || r.match == everyPath
 }

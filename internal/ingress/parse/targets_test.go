@@ -27,11 +27,11 @@ func TestNewIngress_RedirectsOrCloses(t *testing.T) {
 			for _, regex := range []string{"true", "false"} {
 				source.Annotations = map[string]string{ingressNginx + name: fmt.Sprintf(format, url), ingressNginx + "use-regex": regex}
 				i := newIngress(source, &Options{})
-				claims := i.Rules[0].Claims
+				drafts := i.Rules[0].Drafts
 				if name == "server-snippet" {
-					claims = i.Rules[0].Snippets
+					drafts = i.Rules[0].Snippets
 				}
-				if !i.Closed && claims[0].Action.Location == nil {
+				if !i.Closed && drafts[0].Action.Location == nil {
 					t.Errorf("%v neither redirects nor closes", source.Annotations)
 				}
 			}
@@ -50,7 +50,7 @@ func TestNewIngress_PanicClosesTheIngress(t *testing.T) {
 	for name, closesHosts := range map[string]bool{"auth-url": false, "server-snippet": true} {
 		source := ingressWith("/admin", map[string]string{ingressNginx + name: "x"})
 		i := NewIngress(source, nil) // the parser dereferences the options
-		if !i.Closed || i.ClosesHosts != closesHosts || len(i.Problems) != 1 || i.Digest != Digest(source) || i.Rules[0].Claims[0].Path.Value != "/admin/" {
+		if !i.Closed || i.ClosesHosts != closesHosts || len(i.Problems) != 1 || i.Digest != Digest(source) || i.Rules[0].Drafts[0].Path.Value != "/admin/" {
 			t.Errorf("%s: got %+v, want a closed path and one problem", name, i)
 		}
 	}

@@ -44,14 +44,14 @@ func (c closer) closeBypasses() {
 		if mayUseHost {
 			c.protectSnippets(rule)
 		}
-		for at := range rule.Claims {
-			claim := &rule.Claims[at]
-			service := claim.Target()
-			if c.isProtectedRevision && claim.To != nil {
+		for at := range rule.Drafts {
+			draft := &rule.Drafts[at]
+			service := draft.Target()
+			if c.isProtectedRevision && draft.To != nil {
 				c.protectedServices.raise(service, c.guardLevel(), c.revision.Object)
 			}
 			if mayUseHost && (c.isProtectedRevision || c.serviceProtects(service)) {
-				c.protectClaim(rule, claim)
+				c.protectDraft(rule, draft)
 			}
 		}
 	}
@@ -80,19 +80,19 @@ func (c closer) guardLevel() protectionLevel {
 	return guardOptional
 }
 
-// protectClaim closes the bypasses of one path.
-func (c closer) protectClaim(rule parse.Rule, claim *parse.Claim) {
+// protectDraft closes the bypasses of one path.
+func (c closer) protectDraft(rule parse.Rule, draft *parse.Draft) {
 	switch s := c.siteFor(rule.Host); {
 	case s.standsInFor(rule.Host):
-		c.recordOverflow(s, claim.Path) // there was no room to reserve the host
-	case claim.Listed: // an element of http.paths
-		c.protectPath(s, claim)
-	case claim.Path.Kind == model.Fallback: // a default backend
+		c.recordOverflow(s, draft.Path) // there was no room to reserve the host
+	case draft.Listed: // an element of http.paths
+		c.protectPath(s, draft)
+	case draft.Path.Kind == model.Fallback: // a default backend
 		if c.isProtectedRevision && !rule.Implicit {
 			c.recordProtectedPrefix(s, "/")
 		}
 		if c.isPending && (s.Owner == c.revision.Namespace || s.Host == model.AnyHost) {
-			c.closePath(s, claim.From, claim.Path)
+			c.closePath(s, draft.From, draft.Path)
 		}
 	}
 }
@@ -102,23 +102,23 @@ func (c closer) protectClaim(rule parse.Rule, claim *parse.Claim) {
 //   - the path itself, or the literal prefix of an expression or of an invalid path;
 //   - its string prefix, if other controllers would match /admin against /admin.php too;
 //   - its other spellings, such as /%40 for /@me.
-func (c closer) protectPath(s *site, claim *parse.Claim) {
-	isExpression := claim.Path.Expression != nil
-	if isExpression && c.hasOwnOrOlderRoute(s, claim.Key()) {
-		c.recordServedExpression(s, claim)
+func (c closer) protectPath(s *site, draft *parse.Draft) {
+	isExpression := draft.Path.Expression != nil
+	if isExpression && c.hasOwnOrOlderRoute(s, draft.Key()) {
+		c.recordServedExpression(s, draft)
 		return
 	}
 
-	path := model.Path{Kind: claim.Path.Kind, Value: claim.Path.Value}
-	if isExpression || claim.Err != nil {
+	path := model.Path{Kind: draft.Path.Kind, Value: draft.Path.Value}
+	if isExpression || draft.Err != nil {
 		path = model.Prefix(path.Value)
-		c.shadowUnservedPath(s, claim, path.Value)
-	} else if claim.Loose {
-		c.closePath(s, claim.From, model.Prefix(strings.TrimSuffix(path.Value, "/")))
+		c.shadowUnservedPath(s, draft, path.Value)
+	} else if draft.Loose {
+		c.closePath(s, draft.From, model.Prefix(strings.TrimSuffix(path.Value, "/")))
 	}
 
-	if c.closePath(s, claim.From, path) {
-		c.recordProtectedTarget(s, claim, path.Start())
+	if c.closePath(s, draft.From, path) {
+		c.recordProtectedTarget(s, draft, path.Start())
 	}
 	if path.Kind != model.Exact {
 		c.recordProtectedPrefix(s, path.Value)
@@ -126,29 +126,29 @@ func (c closer) protectPath(s *site, claim *parse.Claim) {
 	for _, prefix := range urlpath.Respellings(path.Value) {
 		other := model.Prefix(prefix)
 		other.Unscanned = true
-		c.closePath(s, claim.From, other)
+		c.closePath(s, draft.From, other)
 	}
 }
 
 // recordServedExpression records what the guards of other routes need to know about a protected expression.
-func (c closer) recordServedExpression(s *site, claim *parse.Claim) {
-	e := claim.Path.Expression
-	if e.MaxPathBytes > 0 && claim.To != nil {
-		s.protected.patterns[claim.Target()] = append(s.protected.patterns[claim.Target()], c.revision.Object)
+func (c closer) recordServedExpression(s *site, draft *parse.Draft) {
+	e := draft.Path.Expression
+	if e.MaxPathBytes > 0 && draft.To != nil {
+		s.protected.patterns[draft.Target()] = append(s.protected.patterns[draft.Target()], c.revision.Object)
 	}
 	c.recordProtectedPrefix(s, urlpath.Escape(urlpath.CleanPrefix(e.Prefix+"/")))
-	for _, prefix := range claim.Targets {
-		c.recordProtectedTarget(s, claim, prefix)
+	for _, prefix := range draft.Targets {
+		c.recordProtectedTarget(s, draft, prefix)
 	}
 }
 
 // shadowUnservedPath covers everything that an unserved expression or an invalid path could match.
-func (c closer) shadowUnservedPath(s *site, claim *parse.Claim, literalPrefix string) {
-	c.addShadow(s, literalPrefix, len(claim.Path.Declared))
-	for _, prefix := range claim.Targets {
-		c.recordProtectedTarget(s, claim, prefix)
+func (c closer) shadowUnservedPath(s *site, draft *parse.Draft, literalPrefix string) {
+	c.addShadow(s, literalPrefix, len(draft.Path.Declared))
+	for _, prefix := range draft.Targets {
+		c.recordProtectedTarget(s, draft, prefix)
 	}
-	c.problems.Report(claim.From, model.ReasonPathUnsupported, "host %s: requests that could match the protected path %s get 403", s.Host, model.Quote(claim.Path.Declared))
+	c.problems.Report(draft.From, model.ReasonPathUnsupported, "host %s: requests that could match the protected path %s get 403", s.Host, model.Quote(draft.Path.Declared))
 }
 
 // closePath adds a closed route, which replaces that of a newer Ingress. It reports whether the path is now routed.

@@ -34,14 +34,14 @@ func newRewrites(s *model.Site) rewrites {
 	return rewrites{services: services, protectedBy: map[target]model.Object{}}
 }
 
-// recordProtectedTarget keeps other Ingresses from rewriting requests to a prefix of the claim's Service. For example,
+// recordProtectedTarget keeps other Ingresses from rewriting requests to a prefix of the draft's Service. For example,
 // if /admin has a password, an open route to the same Service must not rewrite /public/admin to /admin.
-func (c closer) recordProtectedTarget(s *site, claim *parse.Claim, prefix string) {
-	key := target{claim.Target(), prefix[:min(len(prefix), maxTargetBytes)]}
+func (c closer) recordProtectedTarget(s *site, draft *parse.Draft, prefix string) {
+	key := target{draft.Target(), prefix[:min(len(prefix), maxTargetBytes)]}
 	if _, known := s.rewrites.protectedBy[key]; known || prefix == "/" || !s.rewrites.services[key.service] {
 		return
 	}
-	if c.reserveRow(s, claim.Path, len(key.service.Name)+2*len(key.prefix)) {
+	if c.reserveRow(s, draft.Path, len(key.service.Name)+2*len(key.prefix)) {
 		s.rewrites.protectedBy[key] = c.revision.Object
 	}
 }

@@ -50,13 +50,13 @@ func (c closer) protectSnippets(rule parse.Rule) {
 func (c closer) protectDirectives(s *site, rule parse.Rule) {
 	isEnforced := c.areRefusalsServed(rule.Host)
 	for at := range rule.Snippets {
-		claim := &rule.Snippets[at]
-		for _, prefix := range claim.Targets {
-			c.recordProtectedTarget(s, claim, prefix)
+		draft := &rule.Snippets[at]
+		for _, prefix := range draft.Targets {
+			c.recordProtectedTarget(s, draft, prefix)
 		}
-		refusesForHost := claim.IsClosed() && claim.Path.Snippet.WholeHost
+		refusesForHost := draft.IsClosed() && draft.Path.Snippet.WholeHost
 		if refusesForHost && !isEnforced {
-			c.addPendingRefusal(s, claim)
+			c.addPendingRefusal(s, draft)
 		}
 	}
 }
@@ -67,10 +67,10 @@ func (c closer) areRefusalsServed(host string) bool {
 	return current.Served && current.Refusals == c.revision.Refusals && current.Names(host)
 }
 
-func (c closer) addPendingRefusal(s *site, claim *parse.Claim) {
-	if c.reserveRow(s, claim.Path, 2*len(claim.Path.Expression.Pattern)) {
+func (c closer) addPendingRefusal(s *site, draft *parse.Draft) {
+	if c.reserveRow(s, draft.Path, 2*len(draft.Path.Expression.Pattern)) {
 		c.sequence++
-		refusal := &model.Route{From: claim.From, Host: s.Host, Path: claim.Path, Action: claim.Action, Rank: c.rank, Sequence: c.sequence}
+		refusal := &model.Route{From: draft.From, Host: s.Host, Path: draft.Path, Action: draft.Action, Rank: c.rank, Sequence: c.sequence}
 		s.serverSnippets.pendingRefusals = append(s.serverSnippets.pendingRefusals, refusal)
 	}
 }

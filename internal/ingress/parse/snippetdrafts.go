@@ -10,8 +10,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
-// This file turns the rules of snippets, which are their return, rewrite and location directives, into claims. A rule of
-// server-snippet makes one claim for each host. A rule of configuration-snippet makes one for each path. Package protect
+// This file turns the rules of snippets, which are their return, rewrite and location directives, into drafts. A rule of
+// server-snippet makes one draft for each host. A rule of configuration-snippet makes one for each path. Package protect
 // later puts their routes among those of the paths.
 
 // maxSnippetRoutes bounds the product of the paths of an Ingress and the rules of its snippets.
@@ -85,21 +85,21 @@ func (s *snippets) redirect() destination {
 	return cmp.Or(s.server.firstReturn, s.configuration.firstReturn, &snippetRule{}).destination
 }
 
-// addSnippets fills host.Snippets with the claims that both snippets make on one host.
+// addSnippets fills host.Snippets with the drafts that both snippets make on one host.
 func (p *parser) addSnippets(host *Rule) {
 	for _, rule := range p.snippets.server.orderedRules() {
 		rule.WholeHost = true
-		allPaths := p.claim(p.out.At(AnnotationsField), host.Host, model.Prefix("/"))
-		host.Snippets = append(host.Snippets, p.snippetClaim(allPaths, rule))
+		allPaths := p.draft(p.out.At(AnnotationsField), host.Host, model.Prefix("/"))
+		host.Snippets = append(host.Snippets, p.snippetDraft(allPaths, rule))
 	}
 	p.addConfigurationSnippet(host)
 }
 
-// addConfigurationSnippet adds a claim for each path and rule, and marks the paths that snippets affect.
+// addConfigurationSnippet adds a draft for each path and rule, and marks the paths that snippets affect.
 func (p *parser) addConfigurationSnippet(host *Rule) {
 	rules := p.snippets.configuration.orderedRules()
-	for at := range host.Claims {
-		c := &host.Claims[at]
+	for at := range host.Drafts {
+		c := &host.Drafts[at]
 		if c.Err != nil || c.Action.AppRoot != nil {
 			continue
 		}
@@ -111,13 +111,13 @@ func (p *parser) addConfigurationSnippet(host *Rule) {
 		c.HasSnippets = len(rules) > 0
 		c.Indirect = c.Indirect || slices.ContainsFunc(rules, snippetRule.makesPathIndirect)
 		for _, rule := range rules {
-			host.Snippets = append(host.Snippets, p.snippetClaim(*c, rule))
+			host.Snippets = append(host.Snippets, p.snippetDraft(*c, rule))
 		}
 	}
 }
 
-// snippetClaim returns the claim for those requests of c that a rule matches.
-func (p *parser) snippetClaim(c Claim, rule snippetRule) Claim {
+// snippetDraft returns the draft for those requests of c that a rule matches.
+func (p *parser) snippetDraft(c Draft, rule snippetRule) Draft {
 	c.enclosingPatternBytes = maxLookaheadBytes(c.Path)
 	rule.Refuses = rule.isRefusal()
 	c.Path = model.Path{Kind: model.Expression, Value: c.Path.Value, Declared: cmp.Or(rule.Declared, c.Path.Declared, "/"), Expression: rule.match, Snippet: &rule.Snippet}

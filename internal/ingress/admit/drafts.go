@@ -8,9 +8,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/urlpath"
 )
 
-func (h *Hosts) admitClaims(i *Ingress, problems model.Problems) {
+func (h *Hosts) admitDrafts(i *Ingress, problems model.Problems) {
 	for _, rule := range i.Rules {
-		isEmpty := rule.Implicit && len(rule.Claims) == 0
+		isEmpty := rule.Implicit && len(rule.Drafts) == 0
 		hasInvalidHost := rule.Host == "" // a rule without a host has model.AnyHost
 		if hasInvalidHost || isEmpty {
 			continue
@@ -18,11 +18,11 @@ func (h *Hosts) admitClaims(i *Ingress, problems model.Problems) {
 		switch {
 		case h.MayUse(i.Namespace, rule.Host):
 			i.HasHost = true
-			for at := range rule.Claims {
-				h.admitClaim(i, &rule.Claims[at], problems)
+			for at := range rule.Drafts {
+				h.admitDraft(i, &rule.Drafts[at], problems)
 			}
 			for at := range rule.Snippets {
-				h.admitClaim(i, &rule.Snippets[at], problems)
+				h.admitDraft(i, &rule.Snippets[at], problems)
 			}
 		case rule.Host == model.AnyHost:
 			problems.Report(rule.From, model.ReasonHostMissing, "rules without a host are not allowed in namespace %s; set a host, or add the namespace to hostlessNamespaces", i.Namespace)
@@ -32,7 +32,7 @@ func (h *Hosts) admitClaims(i *Ingress, problems model.Problems) {
 	}
 }
 
-func (h *Hosts) admitClaim(i *Ingress, c *parse.Claim, problems model.Problems) {
+func (h *Hosts) admitDraft(i *Ingress, c *parse.Draft, problems model.Problems) {
 	switch {
 	case c.Err != nil && !c.Listed:
 		problems.Report(c.From, model.ReasonPathUnsupported, "host %s: %v", c.Host, c.Err)
