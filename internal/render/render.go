@@ -21,9 +21,9 @@ const Timeout = 30 * time.Second
 
 var errTimeout = fmt.Errorf("rendering took longer than %s", Timeout)
 
-// Output is a rendered output. If a template called the "ingress" function, Report holds the
+// RenderedOutput is a rendered output. If a template called the "ingress" function, Report holds the
 // problems and addresses to publish on the Ingresses.
-type Output struct {
+type RenderedOutput struct {
 	*checkpoint.Output
 	ingress.Report
 	Services ServiceBackends
@@ -43,7 +43,7 @@ type Options struct {
 // Render renders a snapshot. Equal arguments produce equal outputs, regardless of the order of
 // the objects. Every error is an *Error that quotes only the template's own text and the names
 // of objects. Outputs share memory, so they must not be modified.
-func (r *Renderer) Render(ctx context.Context, snapshot Snapshot, options Options) (*Output, error) {
+func (r *Renderer) Render(ctx context.Context, snapshot Snapshot, options Options) (*RenderedOutput, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, Timeout, errTimeout)
 	defer cancel()
 	output, err := r.render(ctx, snapshot, options)
@@ -63,7 +63,7 @@ func (r *Renderer) Render(ctx context.Context, snapshot Snapshot, options Option
 	return nil, &redacted
 }
 
-func (r *Renderer) render(ctx context.Context, snapshot Snapshot, options Options) (*Output, error) {
+func (r *Renderer) render(ctx context.Context, snapshot Snapshot, options Options) (*RenderedOutput, error) {
 	state := r.newRenderState(ctx, snapshot, options)
 	state.inMainConfig = true
 	text, err := state.renderFile(configTemplate)
@@ -95,7 +95,7 @@ func (r *Renderer) render(ctx context.Context, snapshot Snapshot, options Option
 		return nil, err
 	}
 	r.lastFiles = files
-	out := &Output{Output: output, Services: state.services}
+	out := &RenderedOutput{Output: output, Services: state.services}
 	if state.routes != nil {
 		out.Report = state.routes.Report
 	}

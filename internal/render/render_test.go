@@ -98,7 +98,7 @@ func mustCompile(t *testing.T, template *v1alpha1.HAProxyTemplateConfig) *Render
 	return r
 }
 
-func mustRender(t *testing.T, r *Renderer, snapshot Snapshot, options Options) *Output {
+func mustRender(t *testing.T, r *Renderer, snapshot Snapshot, options Options) *RenderedOutput {
 	t.Helper()
 	out, err := r.Render(t.Context(), snapshot, options)
 	if err != nil {

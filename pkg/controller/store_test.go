@@ -172,7 +172,7 @@ func TestSignature_OnlyAuthenticCanaryExemptsPodFromAgreement(t *testing.T) {
 			if authentic {
 				signer.Key = s.signingKey()
 			}
-			signer.Record(&intent, fencing.Output{
+			signer.Record(&intent, fencing.IntentUpdate{
 				PlanID: earlier.PlanID, Checksum: earlier.Checksum, Canary: &fencing.Canary{PlanID: intent.PlanID, PodUID: s.podUID("p1")},
 			})
 			s.update(convert.WithIntent(s.lease(retainedName), intent))

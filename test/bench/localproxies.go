@@ -42,7 +42,7 @@ var applicationObjects = map[string]string{
 }
 
 // renderLibrary renders the Ingress library for the proxy's address and directory.
-func renderLibrary(ctx context.Context, p *localProxy) (*render.Output, error) {
+func renderLibrary(ctx context.Context, p *localProxy) (*render.RenderedOutput, error) {
 	library, err := os.ReadFile(libraryFile)
 	if err != nil {
 		return nil, err

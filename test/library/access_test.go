@@ -197,7 +197,7 @@ func TestIngressLibrary_Weakenings(t *testing.T) {
 
 func TestAccess_OwnersChallengeDoesNotWeakenGuest(t *testing.T) {
 	var s regexSite
-	render := func() *render.Output {
+	render := func() *render.RenderedOutput {
 		app := servingYAML(80, "")
 		share := func(template *v1alpha1.HAProxyTemplateConfig) {
 			rendertest.SetIngressOption(t, template, `"sharedHosts":["shared"]`)

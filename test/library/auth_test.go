@@ -68,7 +68,7 @@ func (p *authPod) startAuth() {
 	p.t.Cleanup(p.stopAuth)
 }
 
-func (p *authPod) render(objects string, secrets ...*unstructured.Unstructured) *render.Output {
+func (p *authPod) render(objects string, secrets ...*unstructured.Unstructured) *render.RenderedOutput {
 	return renderEdited(p.t, func(template *v1alpha1.HAProxyTemplateConfig) {
 		p.edit(template)
 		runLocally(template, p.RunDir(), p.port, p.generation, "/var/lib/holdfast-auth", p.RunDir())

@@ -61,7 +61,7 @@ func TestIngressLibrary_AnnotationEditsNeedNoReload(t *testing.T) {
 }
 
 func TestIngressLibrary_EditsOfSettingsAreChangedRoutes(t *testing.T) {
-	render := func(annotations ...string) *render.Output {
+	render := func(annotations ...string) *render.RenderedOutput {
 		return renderObjects(t, servingYAML(8000, "{addresses: [192.0.2.1]}")+annotatedYAML("/app", annotations...))
 	}
 	for _, tc := range []struct {

@@ -57,7 +57,7 @@ func mustCompile(t *testing.T, template *v1alpha1.HAProxyTemplateConfig) *render
 	return r
 }
 
-func mustRender(t *testing.T, r *render.Renderer, snapshot render.Snapshot, options render.Options) *render.Output {
+func mustRender(t *testing.T, r *render.Renderer, snapshot render.Snapshot, options render.Options) *render.RenderedOutput {
 	t.Helper()
 	out, err := r.Render(t.Context(), snapshot, options)
 	if err != nil {

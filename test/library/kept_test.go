@@ -90,7 +90,7 @@ func TestIngressLibrary_NamesKeepServedCertificates(t *testing.T) {
 			}
 			snapshot := readObjects(t, []byte(twoHostsYAML(secret)), template)
 			r := mustCompile(t, template)
-			out := &render.Output{}
+			out := &render.RenderedOutput{}
 			for i, step := range tc.steps {
 				snapshot["certificates"] = step
 				before := out
@@ -136,7 +136,7 @@ func TestIngressLibrary_KeptCertificateEndsOnTime(t *testing.T) {
 		template := loadTemplate(t, ingressTemplate)
 		snapshot := readObjects(t, []byte(tlsIngressYAML("shop", "a.example", "tls")), template)
 		r := mustCompile(t, template)
-		out := &render.Output{}
+		out := &render.RenderedOutput{}
 		for _, from := range []time.Duration{-1, 1} {
 			snapshot["certificates"] = render.Kind{Objects: []*unstructured.Unstructured{secretVersion(t, "any", from, 9, "a.example")}}
 			out = mustRender(t, r, snapshot, render.Options{Certificates: out.ServedCertificates})

@@ -57,7 +57,7 @@ func (p *meteredPod) startAgent() (stop func()) {
 	}
 }
 
-func (p *meteredPod) startWorker(out *render.Output, edits ...string) ingressProxy {
+func (p *meteredPod) startWorker(out *render.RenderedOutput, edits ...string) ingressProxy {
 	return startProxy(p.t, out.Output, strings.NewReplacer(append(edits, "/var/lib/holdfast/run", p.dir)...).Replace(string(out.Configuration)))
 }
 

@@ -25,7 +25,7 @@ func TestIngressLibrary_TLSHostsChangeWithoutReload(t *testing.T) {
 	update := plan.Operation{Kind: plan.OpCRTListUpdate, Path: list}
 	tests := []struct {
 		name     string
-		from, to *render.Output
+		from, to *render.RenderedOutput
 		want     []plan.Operation // without those for maps
 	}{
 		{"new host", one, two, []plan.Operation{{Kind: plan.OpCertAdd, Path: added}, update}},

@@ -29,7 +29,7 @@ import (
 )
 
 // renderObjects renders the Ingress library with the given YAML objects and Secrets.
-func renderObjects(t *testing.T, objects string, secrets ...*unstructured.Unstructured) *render.Output {
+func renderObjects(t *testing.T, objects string, secrets ...*unstructured.Unstructured) *render.RenderedOutput {
 	t.Helper()
 	return renderEdited(t, unchanged, objects, secrets...)
 }
@@ -37,7 +37,7 @@ func renderObjects(t *testing.T, objects string, secrets ...*unstructured.Unstru
 const heldMarker = "# held\n"
 
 // renderEdited is like renderObjects, but calls edit on the template first. The Ingresses after heldMarker are held.
-func renderEdited(t *testing.T, edit func(*v1alpha1.HAProxyTemplateConfig), objects string, secrets ...*unstructured.Unstructured) *render.Output {
+func renderEdited(t *testing.T, edit func(*v1alpha1.HAProxyTemplateConfig), objects string, secrets ...*unstructured.Unstructured) *render.RenderedOutput {
 	t.Helper()
 	template := loadTemplate(t, ingressTemplate)
 	edit(template)

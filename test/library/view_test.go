@@ -29,7 +29,7 @@ import (
 )
 
 // loadView evaluates an output, after applying the pairs of old and new texts to its files.
-func loadView(t *testing.T, out *render.Output, replacements ...string) *served.Checkpoint {
+func loadView(t *testing.T, out *render.RenderedOutput, replacements ...string) *served.Checkpoint {
 	t.Helper()
 	files := map[string][]byte{}
 	var all []views.Certificate
@@ -47,12 +47,12 @@ func loadView(t *testing.T, out *render.Output, replacements ...string) *served.
 }
 
 // liveAfter describes a fleet that has recorded some outputs, and whose pod runs one of them.
-func liveAfter(running *render.Output, outputs ...*render.Output) served.Live {
+func liveAfter(running *render.RenderedOutput, outputs ...*render.RenderedOutput) served.Live {
 	pod := fleetstatus.Pod{Ready: true, Progress: fleetstatus.Progress{State: fleetstatus.PodCurrent, Checksum: running.Checksum()}}
 	live := served.Live{Intent: fencing.Intent{Checksum: outputs[0].Checksum()}, Report: &fleetstatus.Report{Pods: []fleetstatus.Pod{pod}}}
 	for i, next := range outputs[1:] {
 		changed := access.Compare(outputs[i].Plan.Maps, next.Plan.Maps, nil).Changed
-		live.Intent.Record(fencing.Output{Checksum: next.Checksum(), Previous: live.Intent.Checksum, AccessChanged: changed})
+		live.Intent.Record(fencing.IntentUpdate{Checksum: next.Checksum(), Previous: live.Intent.Checksum, AccessChanged: changed})
 	}
 	return live
 }
@@ -183,7 +183,7 @@ func TestView_UnknownAccess(t *testing.T) {
 	objects := other + accessYAML("a", "a.example", "/", fromOffice)
 	first := renderObjects(t, objects)
 	open := renderObjects(t, other+accessYAML("a", "a.example", "/", unprotected))
-	withSnippet := func(name string) *render.Output {
+	withSnippet := func(name string) *render.RenderedOutput {
 		return renderEdited(t, func(c *v1alpha1.HAProxyTemplateConfig) {
 			c.Spec.TemplateSnippets[name] = v1alpha1.Template{Template: "\n# own"}
 		}, objects)
@@ -193,7 +193,7 @@ func TestView_UnknownAccess(t *testing.T) {
 	drifting := liveAfter(first, first)
 	drifting.Report.Drift = []fleetstatus.Drift{{}}
 	for name, tc := range map[string]struct {
-		stored *render.Output
+		stored *render.RenderedOutput
 		live   served.Live
 		want   string
 	}{
@@ -268,7 +268,7 @@ func TestView_AgreesWithRequests(t *testing.T) {
 		return level
 	}
 	confirmed := map[string]int{}
-	check := func(situation string, stored *render.Output, live served.Live) {
+	check := func(situation string, stored *render.RenderedOutput, live served.Live) {
 		// The pod's template differs from the library in its sockets.
 		for _, e := range loadView(t, stored, `"Modified":true`, `"Modified":false`).Entries(live) {
 			for _, r := range e.Status.Routes {
@@ -297,7 +297,7 @@ func TestView_AgreesWithRequests(t *testing.T) {
 	}
 
 	ingresses := make([]string, domains*len(accessRoutes))
-	var outputs []*render.Output
+	var outputs []*render.RenderedOutput
 	for round := range rounds {
 		held := heldMarker
 		for i := range ingresses {

@@ -15,7 +15,7 @@ func (w *world) weaken(tenant string, ingress int) {
 	intent := fencing.Intent{Weakenings: w.state.Weakenings}
 	entry := fencing.Weakening{Namespace: tenant, Ingresses: []fencing.WeakenedIngress{{Name: fmt.Sprint(ingress)}}}
 	for range 2 {
-		intent.Record(fencing.Output{PlanID: "plan", Checksum: checksumOf(tenant, ingress), Time: time.Now(), Weakenings: []fencing.Weakening{entry}})
+		intent.Record(fencing.IntentUpdate{PlanID: "plan", Checksum: checksumOf(tenant, ingress), Time: time.Now(), Weakenings: []fencing.Weakening{entry}})
 	}
 	w.state.Weakenings = intent.Weakenings
 }

@@ -28,7 +28,7 @@ import (
 const maxChangedLines, maxRedactedLines = 200, 400
 
 // Outputs compares two outputs.
-func Outputs(from, to *Output) *Comparison {
+func Outputs(from, to *Side) *Comparison {
 	c := changesBetween(from, to)
 	c.compareAccess()
 	for _, host := range cli.KeysOf(c.from.byHost, nil) {
@@ -46,12 +46,12 @@ func Outputs(from, to *Output) *Comparison {
 
 // Ingresses returns the sorted names, such as "shop/web", of the Ingresses that differ, and whether the fleet's settings
 // may differ. It is cheaper than Outputs, because it does not judge access.
-func Ingresses(from, to *Output) (names []string, fleetDiffers bool) {
+func Ingresses(from, to *Side) (names []string, fleetDiffers bool) {
 	c := changesBetween(from, to)
 	return cli.KeysOf(c.Ingresses, nil), len(c.Fleet)+len(c.NotChecked) > 0
 }
 
-func changesBetween(from, to *Output) *Comparison {
+func changesBetween(from, to *Side) *Comparison {
 	withoutSecrets := from.HasStandIns != to.HasStandIns
 	c := New()
 	c.from = newIndex(from, withoutSecrets)
@@ -310,7 +310,7 @@ func (c *Comparison) compareAccess() {
 }
 
 // MarkClosed warns of the changed Ingresses whose routes are closed in served, and may seem open only because of a stand-in.
-func (c *Comparison) MarkClosed(served *Output) {
+func (c *Comparison) MarkClosed(served *Side) {
 	routes := newIndex(served, false).routes
 	for _, key := range cli.KeysOf(routes, nil) {
 		is := c.to.routes[key]

@@ -11,7 +11,7 @@ import (
 func TestChangedLines_BoundsRedaction(t *testing.T) {
 	calls := 0
 	filter := redact.ForOutput(&checkpoint.Output{})
-	c := changesBetween(&Output{}, &Output{filter: func() *redact.Filter {
+	c := changesBetween(&Side{}, &Side{filter: func() *redact.Filter {
 		calls++
 		return filter
 	}})

@@ -24,7 +24,7 @@ const fleet = ""
 
 // index divides an output among its Ingresses. Whatever it does not recognize stays in texts, and belongs to the fleet.
 type index struct {
-	*Output
+	*Side
 	rows.Description
 	maps rows.Maps
 	// routes is keyed by Ingress and name.
@@ -42,9 +42,9 @@ type index struct {
 var secretDigest = regexp.MustCompile(`(?:_trust)?_[0-9a-f]{16,32}\b`)
 
 // newIndex indexes an output. With withoutSecrets, it drops the digests of Secrets from rows and file names.
-func newIndex(o *Output, withoutSecrets bool) *index {
+func newIndex(o *Side, withoutSecrets bool) *index {
 	x := &index{
-		Output: o, maps: rows.Maps{}, routes: map[string]*rows.DescribedRoute{}, byHost: map[string][]*rows.DescribedRoute{},
+		Side: o, maps: rows.Maps{}, routes: map[string]*rows.DescribedRoute{}, byHost: map[string][]*rows.DescribedRoute{},
 		users: map[string]sets.Set[string]{}, backends: map[string]string{}, texts: map[string]string{}, shown: map[string]string{},
 	}
 	for name, text := range o.Files {

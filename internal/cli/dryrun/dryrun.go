@@ -141,7 +141,7 @@ func (r *run) predict(ctx context.Context, current, proposed inputs) {
 }
 
 // compare adds the differences to the report.
-func (r *run) compare(before *compare.Output, after *rendering) {
+func (r *run) compare(before *compare.Side, after *rendering) {
 	earlier := r.report.Comparison
 	r.report.Comparison = compare.Outputs(before, after.forComparison())
 	r.report.NotChecked = slices.Insert(r.report.NotChecked, 0, earlier.NotChecked...)

@@ -33,14 +33,14 @@ type rendering struct {
 	snapshot render.Snapshot
 }
 
-func (r *rendering) forComparison() *compare.Output {
+func (r *rendering) forComparison() *compare.Side {
 	o := redacted(r.output, r.template)
 	o.HasStandIns = true
 	return o
 }
 
 // redacted prepares an output for a comparison. template may be nil.
-func redacted(output *checkpoint.Output, template *v1alpha1.HAProxyTemplateConfig) *compare.Output {
+func redacted(output *checkpoint.Output, template *v1alpha1.HAProxyTemplateConfig) *compare.Side {
 	fields, _ := runtime.DefaultUnstructuredConverter.ToUnstructured(template) // without them, more is redacted
 	return compare.Redacted(output, fields)
 }

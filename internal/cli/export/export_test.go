@@ -146,7 +146,7 @@ func TestExport_OfParentVerifiesWithoutDelta(t *testing.T) {
 	e := clitest.New(t)
 	intent := convert.RetainedLease(e.Retained).Intent.Intent
 	origin := fencing.Origin{Parent: intent.Output(), Delta: strings.Repeat("d", 64), HMAC: "signed"}
-	intent.Record(fencing.Output{PlanID: strings.Repeat("a", 16), Checksum: strings.Repeat("b", 16), Origin: origin, Time: clitest.Created.Time})
+	intent.Record(fencing.IntentUpdate{PlanID: strings.Repeat("a", 16), Checksum: strings.Repeat("b", 16), Origin: origin, Time: clitest.Created.Time})
 	e.Retained = convert.WithIntent(e.Retained, intent)
 	report := clitest.VerifyPath(t, writeExport(t, exportOf(t, e, e.Newest.Name, true), "checkpoint"))
 	if report.Result() != cli.ResultVerified || !strings.Contains(fmt.Sprint(report.Notices), "the delta of template") {

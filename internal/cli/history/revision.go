@@ -226,6 +226,6 @@ func DiffRevisions(from, to *Revision) string {
 	return diff.WithPatch(compare.Outputs(from.output(), to.output()), out.String())
 }
 
-func (r *Revision) output() *compare.Output {
-	return &compare.Output{Files: r.content.Files, Versions: r.content.Versions, Fingerprints: r.content.Certificates}
+func (r *Revision) output() *compare.Side {
+	return &compare.Side{Files: r.content.Files, Versions: r.content.Versions, Fingerprints: r.content.Certificates}
 }

@@ -109,9 +109,9 @@ func (c *Command) planRollback(ctx context.Context, ref string) (*fleet, *effect
 
 // outputOf returns the output of a checkpoint, or an empty one if name is empty. If its files cannot be read, it returns the maps
 // of its plan together with the error, because that must not prevent a rollback.
-func (f *fleet) outputOf(ctx context.Context, name string, p *plan.Plan) (*compare.Output, error) {
+func (f *fleet) outputOf(ctx context.Context, name string, p *plan.Plan) (*compare.Side, error) {
 	if name == "" {
-		return &compare.Output{}, nil
+		return &compare.Side{}, nil
 	}
 	restored, err := content.Restore(ctx, f.report, name)
 	if err != nil {
@@ -131,7 +131,7 @@ func (f *fleet) outputOf(ctx context.Context, name string, p *plan.Plan) (*compa
 
 // alignVersions gives a certificate the same version in both outputs if the plans prove that it is unchanged. The versions
 // otherwise have different forms if the aggregated API has served only one of the checkpoints.
-func alignVersions(before, after *compare.Output, from, to *plan.Plan) {
+func alignVersions(before, after *compare.Side, from, to *plan.Plan) {
 	current := sets.New(from.Files...)
 	for _, f := range to.Files {
 		isInBoth := before.Versions[f.Path] != "" && after.Versions[f.Path] != ""
@@ -142,7 +142,7 @@ func alignVersions(before, after *compare.Output, from, to *plan.Plan) {
 }
 
 // warnOfKeys names the certificates that were replaced or removed since the checkpoint. Uncertain ones are already in NotChecked.
-func (e *effects) warnOfKeys(before, after *compare.Output, target *plan.Plan) {
+func (e *effects) warnOfKeys(before, after *compare.Side, target *plan.Plan) {
 	for _, f := range target.Files {
 		was := before.Versions[f.Path]
 		is := after.Versions[f.Path]
@@ -186,7 +186,7 @@ func withConsequences(held []string) (lines []string) {
 }
 
 // warnOfMissingServices names the Service ports of an output for which the cluster can no longer have endpoints.
-func (e *effects) warnOfMissingServices(ctx context.Context, cluster *cli.Cluster, target *compare.Output) error {
+func (e *effects) warnOfMissingServices(ctx context.Context, cluster *cli.Cluster, target *compare.Side) error {
 	references, err := endpoints.References(target.Files[plan.ConfigPath])
 	if err != nil || len(references) == 0 {
 		return err

@@ -13,8 +13,8 @@ func TestKeys_WarnOnlyOfKnownDifferences(t *testing.T) {
 	file := func(path, digest string) plan.File { return plan.File{Path: path, Kind: plan.FileCert, Digest: digest} }
 	from := &plan.Plan{Files: []plan.File{file("same", "packs:1"), file("unknown", "packs:2")}}
 	to := &plan.Plan{Files: []plan.File{file("same", "packs:1"), file("unknown", "packs:3"), file("removed", "packs:3")}}
-	before := &compare.Output{Versions: map[string]string{"same": "sha256:a", "unknown": "sha256:b"}}
-	after := &compare.Output{Versions: map[string]string{"same": "packs:1", "unknown": "packs:3", "removed": "packs:3"}}
+	before := &compare.Side{Versions: map[string]string{"same": "sha256:a", "unknown": "sha256:b"}}
+	after := &compare.Side{Versions: map[string]string{"same": "packs:1", "unknown": "packs:3", "removed": "packs:3"}}
 	alignVersions(before, after, from, to)
 	e := &effects{Comparison: compare.Outputs(before, after)}
 	e.warnOfKeys(before, after, to)

@@ -37,7 +37,7 @@ func withDelta(t *testing.T) *clitest.Fixture {
 	}
 	origin := fencing.Origin{Parent: parent.ID(), Delta: fmt.Sprintf("%x", sha256.Sum256(content)), HMAC: "signed"}
 	intent := convert.RetainedLease(e.Retained).Intent.Intent
-	intent.Record(fencing.Output{PlanID: output.PlanID(), Checksum: output.Checksum(), Origin: origin, Time: clitest.Created.Add(-time.Hour)})
+	intent.Record(fencing.IntentUpdate{PlanID: output.PlanID(), Checksum: output.Checksum(), Origin: origin, Time: clitest.Created.Add(-time.Hour)})
 	e.Retained = convert.WithIntent(e.Retained, intent)
 	e.Others[0] = &corev1.Secret{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"},

@@ -20,7 +20,7 @@ type AccessTrail string
 
 // withOutput returns the trail after o has replaced the output with the checksum previous. If the
 // difference between the two is unknown, the trail is emptied, so that readers assume that any access has changed.
-func (t AccessTrail) withOutput(o Output, previous string) AccessTrail {
+func (t AccessTrail) withOutput(o IntentUpdate, previous string) AccessTrail {
 	if o.Checksum == previous {
 		return t
 	}

@@ -25,7 +25,7 @@ func TestAccessChangedSince(t *testing.T) {
 		"response lost": {"a", map[string][]string{}, "[] false"},
 	} {
 		i := Intent{Checksum: "b", AccessTrail: "a x/one;"}
-		i.Record(Output{Checksum: "c", Previous: tc.previous, AccessChanged: tc.changed})
+		i.Record(IntentUpdate{Checksum: "c", Previous: tc.previous, AccessChanged: tc.changed})
 		if got := fmt.Sprint(i.AccessChangedSince("a")); got != tc.want {
 			t.Errorf("%s: got %s, want %s", name, got, tc.want)
 		}
@@ -36,7 +36,7 @@ func TestAccessTrail_RepeatedEditsDisplaceNoSteps(t *testing.T) {
 	i := Intent{Checksum: "b", AccessTrail: "a x/one;"}
 	for n := range 250 {
 		changed := map[string][]string{"y": {fmt.Sprint(strings.Repeat("w", 100), n)}, "z": {"web"}}
-		i.Record(Output{Checksum: fmt.Sprintf("%016d", n), Previous: i.Checksum, AccessChanged: changed})
+		i.Record(IntentUpdate{Checksum: fmt.Sprintf("%016d", n), Previous: i.Checksum, AccessChanged: changed})
 	}
 	names, known := i.AccessChangedSince("a")
 	for _, want := range []string{"x/one", "y/", "z/web"} {

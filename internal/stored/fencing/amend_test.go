@@ -59,7 +59,7 @@ func TestRecord(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			got, write, err := Amend(electionLease(), tc.retained, term(), func(i *Intent) { i.Record(Output{PlanID: "p2", Checksum: "s2"}) })
+			got, write, err := Amend(electionLease(), tc.retained, term(), func(i *Intent) { i.Record(IntentUpdate{PlanID: "p2", Checksum: "s2"}) })
 			wantError(t, "Record()", err, nil)
 			if write != tc.write {
 				t.Errorf("Record() write = %v, want %v", write, tc.write)

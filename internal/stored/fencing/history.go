@@ -32,8 +32,8 @@ const (
 	OutcomeRecovery
 )
 
-// Output identifies an output to record as the intent, with the details kept in the history.
-type Output struct {
+// IntentUpdate identifies an output to record as the intent, with the details kept in the history.
+type IntentUpdate struct {
 	PlanID, Checksum string
 	// Position is the output's render sequence, with the epoch that the term sends to pods.
 	Position Position
@@ -137,7 +137,7 @@ func (i Intent) Undone() (undone History) {
 //  2. o follows the newest output, and differs only in servers. It extends that output's entry.
 //  3. Otherwise o gets a new entry with the next change number. If o was compared with another output than the newest
 //     one, the change is marked Incomplete.
-func (h History) withOutput(o Output, epoch uint64) History {
+func (h History) withOutput(o IntentUpdate, epoch uint64) History {
 	same := len(h) > 0 && h[0].PlanID == o.PlanID && h[0].Checksum == o.Checksum
 	if same && !o.addsCausesTo(h[0].Change) {
 		return h // the same output was recorded again, possibly by the next term
@@ -188,7 +188,7 @@ func (h History) refreshed(outcomes map[string]DeploymentOutcome, now time.Time)
 
 // addsCausesTo reports whether o has a change that left the output as it was, and that is not the recorded one.
 // For example, a new selector of a Service sends requests to other pods.
-func (o Output) addsCausesTo(recorded *Change) bool {
+func (o IntentUpdate) addsCausesTo(recorded *Change) bool {
 	if o.Change == nil || o.Checksum != o.Previous {
 		return false
 	}

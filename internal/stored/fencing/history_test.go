@@ -32,27 +32,29 @@ func TestHistory_WithOutput(t *testing.T) {
 		long = append(long, entry(n))
 	}
 	wide := History{entry(2, func(e *HistoryEntry) { e.PlanID = strings.Repeat("p", maxHistoryBytes/2) }), entry(1, func(e *HistoryEntry) { e.PlanID = strings.Repeat("p", maxHistoryBytes/2) })}
-	output := func(n int, edits ...func(*Output)) Output {
+	output := func(n int, edits ...func(*IntentUpdate)) IntentUpdate {
 		e := entry(n)
-		o := Output{PlanID: e.PlanID, Checksum: e.Checksum, Previous: entry(n - 1).Checksum, Change: &Change{}, Time: e.First.Add(time.Millisecond)}
+		o := IntentUpdate{PlanID: e.PlanID, Checksum: e.Checksum, Previous: entry(n - 1).Checksum, Change: &Change{}, Time: e.First.Add(time.Millisecond)}
 		for _, edit := range edits {
 			edit(&o)
 		}
 		return o
 	}
-	onlyServers := func(o *Output) { o.Change = nil }
+	onlyServers := func(o *IntentUpdate) { o.Change = nil }
 	old := func(e *HistoryEntry) { e.First = noon.Add(-changeDetailsFor) }
-	outcomes := func(known map[string]DeploymentOutcome) func(*Output) { return func(o *Output) { o.Outcomes = known } }
+	outcomes := func(known map[string]DeploymentOutcome) func(*IntentUpdate) {
+		return func(o *IntentUpdate) { o.Outcomes = known }
+	}
 	tests := []struct {
 		name   string
 		before History
-		output Output
+		output IntentUpdate
 		want   History
 	}{
 		{"first output", nil, output(1), History{entry(1)}},
 		{"second output", History{entry(1)}, output(2), History{entry(2), entry(1)}},
 		{"recording the latest output again changes nothing", History{entry(1)}, output(1, outcomes(map[string]DeploymentOutcome{"s1": OutcomeRetained})), History{entry(1)}},
-		{"returning to an older output adds an entry", History{entry(2), entry(1)}, output(1, func(o *Output) { o.Previous = "s2" }),
+		{"returning to an older output adds an entry", History{entry(2), entry(1)}, output(1, func(o *IntentUpdate) { o.Previous = "s2" }),
 			History{entry(1, func(e *HistoryEntry) { e.Change.Number = 3 }), entry(2), entry(1)}},
 		{
 			"outcomes of earlier outputs are updated", History{entry(3), entry(2, withOutcome(OutcomeAcknowledged)), entry(1, withOutcome(OutcomeRetained))},
@@ -69,7 +71,7 @@ func TestHistory_WithOutput(t *testing.T) {
 			}), entry(1)},
 		},
 		{
-			"an endpoint change is not merged into an unconfirmed output", History{entry(2), entry(1)}, output(3, onlyServers, func(o *Output) { o.Previous = "s1" }),
+			"an endpoint change is not merged into an unconfirmed output", History{entry(2), entry(1)}, output(3, onlyServers, func(o *IntentUpdate) { o.Previous = "s1" }),
 			History{entry(3, func(e *HistoryEntry) { e.Change.Incomplete = true }), entry(2), entry(1)},
 		},
 		{
@@ -106,7 +108,7 @@ func TestHistory_KeepsEndedRecovery(t *testing.T) {
 		t.Errorf("history after the recovery started (-want +got):\n%s", diff)
 	}
 	next := entry(2)
-	recorded := began.withOutput(Output{PlanID: next.PlanID, Checksum: next.Checksum, Previous: "s1", Change: &Change{}, Time: next.First}, 7)
+	recorded := began.withOutput(IntentUpdate{PlanID: next.PlanID, Checksum: next.Checksum, Previous: "s1", Change: &Change{}, Time: next.First}, 7)
 	ended := recorded.withRecovery(second, nil, 7, noon.Add(5*time.Minute))
 	recovery.Last = noon.Add(5 * time.Minute)
 	if diff := cmp.Diff(History{next, recovery, entry(1, withOutcome(OutcomeRetained))}, ended); diff != "" {
@@ -192,7 +194,7 @@ func TestIntent_UndoneSkipsEarlierRollbacks(t *testing.T) {
 	now := time.Unix(0, 0)
 	record := func(checksum, cause string) (undone string) {
 		now = now.Add(2 * changeDetailsFor)
-		intent.Record(Output{PlanID: checksum, Checksum: checksum, Time: now, Change: &Change{Causes: []ChangeCause{{Kind: cause}}}})
+		intent.Record(IntentUpdate{PlanID: checksum, Checksum: checksum, Time: now, Change: &Change{Causes: []ChangeCause{{Kind: cause}}}})
 		for _, e := range intent.Undone() {
 			undone += e.Checksum
 		}

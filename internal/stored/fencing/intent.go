@@ -196,7 +196,7 @@ func Amend(election ElectionLease, retained RetainedLease, t Term, change func(*
 
 // Record sets the output that the fleet should run. The intent must be stored before the output is
 // first applied.
-func (i *Intent) Record(o Output) {
+func (i *Intent) Record(o IntentUpdate) {
 	i.History = i.History.withOutput(o, i.Epoch)
 	if !i.Matches(o.PlanID, o.Checksum) { // otherwise an earlier attempt was stored
 		i.Weakenings = i.Weakenings.withOutput(o)

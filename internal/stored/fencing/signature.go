@@ -114,7 +114,7 @@ func (s *Signer) trusts(i Intent) bool {
 }
 
 // Record calls Intent.Record, which replaces every signed field, and signs the result.
-func (s *Signer) Record(i *Intent, o Output) {
+func (s *Signer) Record(i *Intent, o IntentUpdate) {
 	i.Record(o)
 	s.sign(i)
 	s.signOrigin(i)

@@ -13,7 +13,7 @@ var oldKey, newKey = []byte("old"), []byte("new")
 
 func signedIntent(s *Signer) Intent {
 	i := Intent{UID: "uid"}
-	s.Record(&i, Output{
+	s.Record(&i, IntentUpdate{
 		PlanID: "plan", Checksum: "sum",
 		Inputs: Inputs{Template: "a", Proven: &Inputs{Index: "c"}}, Canary: &Canary{Template: "b"},
 	})
@@ -93,7 +93,7 @@ func TestSigner_SignsNoForgery(t *testing.T) {
 	s := &Signer{Key: oldKey}
 	forged := signedIntent(s)
 	thief := &Signer{Key: oldKey}
-	thief.Record(&forged, Output{PlanID: "plan", Checksum: "sum", Inputs: Inputs{Template: "forged"}})
+	thief.Record(&forged, IntentUpdate{PlanID: "plan", Checksum: "sum", Inputs: Inputs{Template: "forged"}})
 	s.Key = newKey
 
 	intent := forged

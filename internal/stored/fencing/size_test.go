@@ -10,7 +10,7 @@ import (
 )
 
 // largestOutput fills every list. Names that Kubernetes does not restrict have a character that takes six bytes in JSON.
-func largestOutput(n int) Output {
+func largestOutput(n int) IntentUpdate {
 	hash := fmt.Sprintf("%064d", n)
 	name := strings.Repeat("n", 253)
 	escaped := strings.Repeat("<", 253)
@@ -22,7 +22,7 @@ func largestOutput(n int) Output {
 	names := slices.Repeat([]string{escaped}, MaxChangeNames)
 	causes := slices.Repeat([]ChangeCause{{Kind: hash, Namespace: hash, Name: name, FieldManager: escaped[:128]}}, MaxChangeNames)
 	weakened := slices.Repeat([]WeakenedIngress{{Name: name, FieldManager: escaped[:128]}}, MaxChangeNames)
-	return Output{
+	return IntentUpdate{
 		PlanID: hash, Checksum: hash, Previous: fmt.Sprintf("%064d", n-1), Inputs: inputs,
 		Change:        &Change{BackendNames: names, Certificates: names, Causes: causes},
 		Weakenings:    []Weakening{{Namespace: hash, Ingresses: weakened}},

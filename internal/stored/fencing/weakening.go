@@ -52,7 +52,7 @@ func (w *Weakenings) UnmarshalJSON(raw []byte) error {
 }
 
 // withOutput returns the list after recording o. It does not modify w. The newest entry always stays.
-func (w Weakenings) withOutput(o Output) Weakenings {
+func (w Weakenings) withOutput(o IntentUpdate) Weakenings {
 	w = slices.Clone(w)
 	for _, next := range o.Weakenings {
 		next.Time = o.Time.UTC().Truncate(time.Second)

@@ -32,7 +32,7 @@ type checkpointInput struct {
 	TemplateAbsence checkpoint.Presence
 	// Output is the template's ordinary (non-checkpoint) HAProxyCfg. If it is nil, OutputAbsence
 	// explains why.
-	Output        *Output
+	Output        *OrdinaryCfg
 	OutputAbsence checkpoint.Presence
 	// Load is the input of the Loadable condition, which says whether HAPTIC would accept the checkpoint's format.
 	Load loadInput

@@ -238,7 +238,7 @@ func (n *Namespace) loadInput(r *checkpointEntry, t checkpoint.Template, acquire
 
 // outputOf returns the ordinary (non-checkpoint) HAProxyCfg of a template. An object that has the
 // right name but is not owned by the template counts as missing.
-func (n *Namespace) outputOf(t checkpoint.Template) (*Output, checkpoint.Presence) {
+func (n *Namespace) outputOf(t checkpoint.Template) (*OrdinaryCfg, checkpoint.Presence) {
 	name := checkpoint.OrdinaryName(t.Name)
 	output := n.outputs[name]
 	switch {

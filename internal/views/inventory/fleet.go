@@ -40,7 +40,7 @@ type proxies struct {
 
 // proxiesOf returns the pods of a fleet, or nil if they are not known. The readiness comes from the pods themselves
 // if the inventory has all of them, and otherwise from the leader's report. output may be nil.
-func (n *Namespace) proxiesOf(in *leadership, output *Output) *proxies {
+func (n *Namespace) proxiesOf(in *leadership, output *OrdinaryCfg) *proxies {
 	report := in.freshReport()
 	var pods []fleetstatus.Pod
 	for _, stored := range n.pods {

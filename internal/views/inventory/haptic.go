@@ -75,7 +75,7 @@ func readEvent(e *corev1.Event) *recoveryEvent {
 
 // currentRecoveryEvent returns the template's newest event about a recovery, or nil. HAPTIC emits no event when
 // rendering works again, so an event is current until a newer checkpoint is promoted. output may be nil.
-func (n *Namespace) currentRecoveryEvent(t *Template, output *Output) (newest *recoveryEvent) {
+func (n *Namespace) currentRecoveryEvent(t *Template, output *OrdinaryCfg) (newest *recoveryEvent) {
 	for _, e := range n.events {
 		hasOtherUID := e.templateUID != "" && e.templateUID != t.UID
 		if e.template != t.Name || hasOtherUID {
@@ -98,7 +98,7 @@ func (n *Namespace) currentRecoveryEvent(t *Template, output *Output) (newest *r
 }
 
 // withHAPTICProgress adds what the pod's entry in the ordinary HAProxyCfg says. output may be nil.
-func withHAPTICProgress(pod fleetstatus.Pod, output *Output, intent *fencing.Intent) fleetstatus.Pod {
+func withHAPTICProgress(pod fleetstatus.Pod, output *OrdinaryCfg, intent *fencing.Intent) fleetstatus.Pod {
 	if !pod.Ready {
 		return pod
 	}

@@ -26,7 +26,7 @@ type intentInput struct {
 	Checkpoints []*views.RetainedCheckpoint
 	Absence     checkpoint.Presence
 	// Output is the ordinary HAProxyCfg, and DeltaProblem the argument of SetDeltaProblem. Either may be nil.
-	Output       *Output
+	Output       *OrdinaryCfg
 	DeltaProblem *fleetstatus.Verdict
 	// Published is the verdict about the files of the template's ordinary (non-checkpoint) HAProxyCfg.
 	Published fleetstatus.Verdict

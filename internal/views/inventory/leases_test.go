@@ -72,7 +72,7 @@ func TestReadLease_Times(t *testing.T) {
 }
 
 func TestPointerTo(t *testing.T) {
-	o := &Output{Pointers: []checkpoint.Pointer{{Name: "a"}, {Name: "b", UID: "2"}, {Name: "b", UID: "3", Checksum: "c"}}}
+	o := &OrdinaryCfg{Pointers: []checkpoint.Pointer{{Name: "a"}, {Name: "b", UID: "2"}, {Name: "b", UID: "3", Checksum: "c"}}}
 	if got := o.pointerTo("b", "3", "c"); got == nil || got.UID != "3" {
 		t.Errorf("pointerTo(b) = %+v, want the exact match", got)
 	}
@@ -82,7 +82,7 @@ func TestPointerTo(t *testing.T) {
 	if got := o.pointerTo("c", "", ""); got != nil {
 		t.Errorf("pointerTo(c): %+v, want none", got)
 	}
-	if got := (*Output)(nil).pointerTo("a", "", ""); got != nil {
+	if got := (*OrdinaryCfg)(nil).pointerTo("a", "", ""); got != nil {
 		t.Errorf("pointerTo without an output: %+v, want none", got)
 	}
 }

@@ -21,7 +21,7 @@ type Namespace struct {
 	name        string
 	absence     AbsenceFunc
 	templates   map[string]*Template
-	outputs     map[string]*Output
+	outputs     map[string]*OrdinaryCfg
 	leases      map[string]*Lease
 	pods        map[string]*storedPod
 	events      map[string]*recoveryEvent
@@ -52,7 +52,7 @@ func New(name string, absence AbsenceFunc) *Namespace {
 		name:                  name,
 		absence:               absence,
 		templates:             map[string]*Template{},
-		outputs:               map[string]*Output{},
+		outputs:               map[string]*OrdinaryCfg{},
 		leases:                map[string]*Lease{},
 		pods:                  map[string]*storedPod{},
 		events:                map[string]*recoveryEvent{},
@@ -166,7 +166,7 @@ func (n *Namespace) Put(o *Object) {
 	case *Template:
 		n.templates[o.Name] = fact
 		n.markTemplate(o.Name)
-	case *Output:
+	case *OrdinaryCfg:
 		n.removeCheckpoint(o.Name)
 		n.removeOutput(o.Name) // the previous version may belong to another template
 		n.outputs[o.Name] = fact

@@ -86,7 +86,7 @@ type Object struct {
 	Duration time.Duration
 	// Reported is when kube-apiserver stored a report Lease. It is zero for other objects.
 	Reported time.Time
-	// fact is the data extracted from the object: a *Template, *Output, *Lease, *storedCheckpoint,
+	// fact is the data extracted from the object: a *Template, *OrdinaryCfg, *Lease, *storedCheckpoint,
 	// *storedFile, *storedPod or *recoveryEvent.
 	fact any
 }
@@ -242,13 +242,13 @@ func readTemplate(o *unstructured.Unstructured) *Template {
 	}
 }
 
-// readCfg returns a *storedCheckpoint, or an *Output for the ordinary HAProxyCfg.
+// readCfg returns a *storedCheckpoint, or an *OrdinaryCfg for the ordinary HAProxyCfg.
 func readCfg(o *v1alpha1.HAProxyCfg, previous Previous) any {
 	spec := hashSpec(o)
 	if !convert.IsCheckpoint(o) {
 		pointers, pods := convert.PointersAndPods(o)
 		set := checkpoint.NewPublishedSet(convert.Checkpoint(o))
-		return &Output{
+		return &OrdinaryCfg{
 			set: set, files: referencedFiles(set), content: previous.reuseOrReadContent(o, spec),
 			uid: string(o.UID), resourceVersion: o.ResourceVersion, spec: spec,
 			Pointers: pointers, Pods: pods, Terminating: o.DeletionTimestamp != nil,
@@ -315,10 +315,10 @@ func (t *Template) validated() metav1.Condition {
 	return FindCondition(t.Conditions, v1alpha1.ConditionValidated)
 }
 
-// Output holds the fields of a template's ordinary HAProxyCfg that views need. The ordinary
+// OrdinaryCfg holds the fields of a template's ordinary HAProxyCfg that views need. The ordinary
 // HAProxyCfg is the one that is not a checkpoint: it holds the current output, and its status
 // points to the promoted checkpoints.
-type Output struct {
+type OrdinaryCfg struct {
 	// Pointers are the committed checkpoint pointers, newest first.
 	Pointers []checkpoint.Pointer
 	// Pods are the per-pod status entries.
@@ -344,7 +344,7 @@ type Output struct {
 // pointerTo returns the pointer to the named checkpoint. If several pointers have that name, it
 // prefers the one whose UID and checksum match, as recovery does. It returns nil if there is no
 // such pointer or o is nil.
-func (o *Output) pointerTo(name, uid, checksum string) *checkpoint.Pointer {
+func (o *OrdinaryCfg) pointerTo(name, uid, checksum string) *checkpoint.Pointer {
 	if o == nil {
 		return nil
 	}

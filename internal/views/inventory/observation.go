@@ -70,7 +70,7 @@ func (n *Namespace) Observe(v *views.DeploymentIntent) *Observation {
 	leases := leasesOf(t, n.leases)
 	output, _ := n.outputOf(checkpoint.Template{Namespace: n.name, Name: t.Name, UID: t.UID})
 	if output == nil {
-		output = &Output{}
+		output = &OrdinaryCfg{}
 	}
 	o := &Observation{Status: &v.Status, Created: t.Created, Intact: map[string]bool{}}
 	if leases.Report != nil {
@@ -139,7 +139,7 @@ func (n *Namespace) observeCheckpoint(o *Observation, name string) {
 }
 
 // observeOrdinary adds the ordinary HAProxyCfg to o, with the damage that the Published condition reports.
-func (n *Namespace) observeOrdinary(o *Observation, name string, output *Output) {
+func (n *Namespace) observeOrdinary(o *Observation, name string, output *OrdinaryCfg) {
 	published := FindCondition(o.Status.Conditions, views.ConditionPublished)
 	o.Intact[name] = isIntact(published)
 	object := File{v1alpha1.KindCfg, name}

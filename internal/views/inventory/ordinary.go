@@ -16,7 +16,7 @@ type ordinaryContent struct {
 // OmitContent declares that the configuration text was removed from a copy of an ordinary HAProxyCfg, so that its
 // absence is not damage. It has no effect on other objects.
 func (o *Object) OmitContent() {
-	if output, ok := o.fact.(*Output); ok {
+	if output, ok := o.fact.(*OrdinaryCfg); ok {
 		output.content.omitted = true
 	}
 }
@@ -31,7 +31,7 @@ func readOrdinaryContent(o *v1alpha1.HAProxyCfg) ordinaryContent {
 
 // verifyOrdinaryContent compares the configuration of the ordinary output with that of a checkpoint that has the same
 // checksum. Computing the checksum itself would read every file again. found is false if no damage is known.
-func (n *Namespace) verifyOrdinaryContent(t *Template, output *Output) (_ fleetstatus.Verdict, found bool) {
+func (n *Namespace) verifyOrdinaryContent(t *Template, output *OrdinaryCfg) (_ fleetstatus.Verdict, found bool) {
 	if output.content.omitted {
 		return fleetstatus.Verdict{}, false
 	}

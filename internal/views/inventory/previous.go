@@ -17,7 +17,7 @@ import (
 // It may be used concurrently with its Namespace.
 type Previous struct {
 	kind, uid, resourceVersion string
-	// fact is the data extracted from that version: a *storedFile, *storedCheckpoint or *Output.
+	// fact is the data extracted from that version: a *storedFile, *storedCheckpoint or *OrdinaryCfg.
 	fact any
 }
 
@@ -64,7 +64,7 @@ func (p Previous) reuseOrSummarize(o *v1alpha1.HAProxyCfg, spec specHash) (summa
 }
 
 func (p Previous) reuseOrReadContent(o *v1alpha1.HAProxyCfg, spec specHash) ordinaryContent {
-	if before, ok := p.fact.(*Output); ok && before.spec == spec {
+	if before, ok := p.fact.(*OrdinaryCfg); ok && before.spec == spec {
 		return before.content
 	}
 	return readOrdinaryContent(o)

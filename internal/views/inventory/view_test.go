@@ -43,7 +43,7 @@ func validInput() *checkpointInput {
 			Receipt: &checkpoint.PodEntry{PodName: "p1", PodUID: "pu", PodRuntimeID: "r", Mode: "reload"},
 		},
 		leadership: validLeadership(),
-		Output:     &Output{Pointers: []checkpoint.Pointer{{Name: "c0"}, {Name: "c1", UID: "u1", Checksum: checksum}}},
+		Output:     &OrdinaryCfg{Pointers: []checkpoint.Pointer{{Name: "c0"}, {Name: "c1", UID: "u1", Checksum: checksum}}},
 		Load:       loadInput{writtenByHoldfast: true},
 	}
 }

@@ -136,7 +136,7 @@ func (f *filler) add(a application) {
 }
 
 // fill adds applications until some are refused. It holds those, and builds the rest.
-func (f *filler) fill(next func(n int) application) (*Output, Usage) {
+func (f *filler) fill(next func(n int) application) (*BuiltOutput, Usage) {
 	var refused map[render.ObjectKey]render.Refusal
 	for n := 0; len(refused) == 0; {
 		for end := n + n/3 + 8; n < end; n++ {
@@ -319,7 +319,7 @@ func TestRender_OnlyANewLeaderTakesAnIngressAsServed(t *testing.T) {
 	output, _ := f.fill(numberedApplications("app-", 1, false))
 	f.builder.Limit -= 2 << 10
 	f.attempt.Served.Table = output.Table
-	for _, intended := range []*Output{nil, output} {
+	for _, intended := range []*BuiltOutput{nil, output} {
 		f.attempt.Intended = intended
 		if failure := f.builder.Render(t.Context(), f.renderer, f.attempt).Failure; (failure == nil) != (intended == nil) {
 			t.Errorf("new leader = %t: failure = %v", intended == nil, failure)

@@ -40,12 +40,12 @@ func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Rend
 }
 
 // completeOutput prepares a rendered output for the agents and adds its routing table. It fails if the output is too large.
-func (b Builder) completeOutput(renderer *render.Renderer, attempt Attempt, rendered *render.Output) Result {
+func (b Builder) completeOutput(renderer *render.Renderer, attempt Attempt, rendered *render.RenderedOutput) Result {
 	var previous *fleet.Prepared
 	if attempt.Intended != nil {
 		previous = attempt.Intended.Prepared
 	}
-	output := &Output{Ingresses: rendered.Report, Services: rendered.Services, Reserved: attempt.Reserved}
+	output := &BuiltOutput{Ingresses: rendered.Report, Services: rendered.Services, Reserved: attempt.Reserved}
 	// Build the routing table concurrently, because that takes about as long as hashing the output.
 	var table sync.WaitGroup
 	table.Go(func() { output.Table = routing.Of(rendered.Output, attempt.servedTable()) })
@@ -137,7 +137,7 @@ type Usage struct {
 const warningFraction = 0.9
 
 // Usage measures an output.
-func (b Builder) Usage(output *Output) (Usage, error) {
+func (b Builder) Usage(output *BuiltOutput) (Usage, error) {
 	o := output.Prepared.Output
 	stored, err := b.StoredSize(o, 0)
 	if err != nil {

@@ -78,7 +78,7 @@ type Attempt struct {
 	Searching bool
 
 	// Intended is the output that the fleet should run now. It is nil until the term has one.
-	Intended *Output
+	Intended *BuiltOutput
 	// Served describes what the fleet serves. It is nil if that has not been read yet.
 	Served *Served
 	// Certificates may be kept for TLS names whose Secret has become unusable.
@@ -86,7 +86,7 @@ type Attempt struct {
 	// Reserved are the addresses that strict mode never lists as servers.
 	Reserved addresses.Reserved
 	// Validated are outputs that HAProxy has accepted. Nil elements are ignored.
-	Validated []*Output
+	Validated []*BuiltOutput
 }
 
 // Served describes what the fleet serves.
@@ -96,8 +96,8 @@ type Served struct {
 	Owners       model.Owners
 }
 
-// Output is a rendered output that fits into the fleet. It is never modified.
-type Output struct {
+// BuiltOutput is a rendered output that fits into the fleet. It is never modified.
+type BuiltOutput struct {
 	ID    checkpoint.OutputID
 	Table *routing.Table
 	// Prepared is the output as agents receive it. Its sequence is not set.
@@ -121,7 +121,7 @@ type Check struct {
 
 // Result is the result of one step. Exactly one field is set.
 type Result struct {
-	Output  *Output
+	Output  *BuiltOutput
 	Failure *Failure
 	// NeedsServed asks the caller to set Attempt.Served and repeat the attempt.
 	NeedsServed bool

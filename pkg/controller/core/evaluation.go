@@ -45,7 +45,7 @@ type evaluation struct {
 	// job and attempt are those of the last render, and output is its result.
 	job     JobID
 	attempt build.Attempt
-	output  *build.Output
+	output  *build.BuiltOutput
 	// omitted are the objects that were taken out of the proposal. They are held if it passes.
 	omitted map[Key]omission
 	// guesses drives a search by trial and error, for a failure that names no object to leave out. Each element is a
@@ -170,7 +170,7 @@ func (m *Machine) render(ev *evaluation) {
 	ev.attempt.Changes = m.changesToCount(objects)
 	ev.attempt.Searching = ev.kind == ordinary && ev.size() > 1
 	if !m.mustRunCheck(ev) {
-		ev.attempt.Validated = []*build.Output{m.base.output, m.checked}
+		ev.attempt.Validated = []*build.BuiltOutput{m.base.output, m.checked}
 	}
 	m.jobs++
 	ev.job = m.jobs

@@ -99,7 +99,7 @@ type Rendered struct {
 type Check struct {
 	Job     JobID
 	Attempt build.Attempt
-	Output  *build.Output
+	Output  *build.BuiltOutput
 }
 
 // Checked answers Check.
@@ -142,7 +142,7 @@ type StartCanary struct {
 	Job JobID
 	// Canary lacks the pod and the plan, which the caller fills in.
 	Canary   fencing.Canary
-	Output   *build.Output
+	Output   *build.BuiltOutput
 	Sequence uint64
 	// Optional asks to skip the canary if no pod serves traffic that it could protect.
 	Optional bool
@@ -162,7 +162,7 @@ type CanaryEnded struct{ Result fencing.CanaryResult }
 // already stored. Recorded answers it.
 type Record struct {
 	// Output is nil if the term has none yet. Only Canary is recorded then.
-	Output *build.Output
+	Output *build.BuiltOutput
 	// Sequence numbers the outputs of a term. Receipts refer to it.
 	Sequence uint64
 	Stored

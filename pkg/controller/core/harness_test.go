@@ -413,9 +413,9 @@ func (h *harness) build(attempt build.Attempt) (modelOutput, build.Result) {
 		return output, build.Result{Failure: failure}
 	}
 
-	built := &build.Output{ID: checkpoint.OutputID{PlanID: output.describe(true)}, Table: output.table(), Prepared: &fleet.Prepared{Output: &checkpoint.Output{Plan: &plan.Plan{}}}}
+	built := &build.BuiltOutput{ID: checkpoint.OutputID{PlanID: output.describe(true)}, Table: output.table(), Prepared: &fleet.Prepared{Output: &checkpoint.Output{Plan: &plan.Plan{}}}}
 	h.outputs[built.ID] = output
-	inherits := slices.ContainsFunc(attempt.Validated, func(other *build.Output) bool {
+	inherits := slices.ContainsFunc(attempt.Validated, func(other *build.BuiltOutput) bool {
 		return other != nil && h.outputs[other.ID].describe(false) == output.describe(false)
 	})
 	if inherits || (!output.has("slow") && !output.has("hangs")) {

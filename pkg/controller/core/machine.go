@@ -39,7 +39,7 @@ type Stored struct {
 type version struct {
 	Inputs
 	// output is nil if this term has not rendered the inputs.
-	output *build.Output
+	output *build.BuiltOutput
 	// sequence is the output's sequence number. A receipt for this or a later output proves the inputs.
 	sequence uint64
 }
@@ -76,7 +76,7 @@ type Machine struct {
 	mainTurns int
 	// evaluation is nil unless a batch is being tried. checked is the last output that passed `haproxy -c`.
 	evaluation *evaluation
-	checked    *build.Output
+	checked    *build.BuiltOutput
 
 	// fallbacks are the attempts that are left before the leader is blocked. cause is the failure that has led to them.
 	fallbacks []batch
@@ -255,7 +255,7 @@ func (m *Machine) source(template string) *Source {
 }
 
 // intended returns the output that the fleet should run, or nil if the term has none.
-func (m *Machine) intended() *build.Output {
+func (m *Machine) intended() *build.BuiltOutput {
 	if m.installing {
 		return nil
 	}

@@ -29,7 +29,7 @@ const (
 const maxAwaitedOutputs = 8
 
 // intend makes the base's output the intended one, to be recorded and deployed. before is the previous one, or nil.
-func (m *Machine) intend(before *build.Output) {
+func (m *Machine) intend(before *build.BuiltOutput) {
 	m.record = recordNow
 	if before == nil {
 		m.unproven = nil // without an intended output, any versions left here were rejected by the pods
@@ -159,6 +159,6 @@ var branch = regexp.MustCompile(`^\d+\.\d+`)
 
 // sameHAProxy reports whether a pod's HAProxy is from the same branch as the one that checked an output. Only then
 // does the pod's rejection show that an input is at fault.
-func sameHAProxy(podVersion string, output *build.Output) bool {
+func sameHAProxy(podVersion string, output *build.BuiltOutput) bool {
 	return branch.FindString(podVersion) == branch.FindString(output.Check.Version)
 }

@@ -43,7 +43,7 @@ const (
 // Report is the machine's state, from which all conditions, events and metrics are derived.
 type Report struct {
 	// Output is the intended output. It is nil until the term has one.
-	Output *build.Output
+	Output *build.BuiltOutput
 	// NewestAccepted means that Output is from the newest template.
 	NewestAccepted bool
 	// Held is sorted by key. It includes the Secrets whose served certificate is kept.

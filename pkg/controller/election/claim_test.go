@@ -223,7 +223,7 @@ func TestAnnounce_RaisesEpochBeforeLeading(t *testing.T) {
 		if diff := cmp.Diff([]uint64{1, 31}, announced); diff != "" {
 			t.Errorf("announced epochs (-want +got):\n%s", diff)
 		}
-		if err := term.Record(t.Context(), fencing.Output{PlanID: "p1", Checksum: "s1"}); err != nil {
+		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p1", Checksum: "s1"}); err != nil {
 			t.Fatal(err)
 		}
 		if got := storedRetained(store).Intent.Intent.Epoch; got != 31 {
@@ -274,10 +274,12 @@ func TestRecord_PausedLeaderCannotOverwriteSuccessor(t *testing.T) {
 			return nil
 		}, nil)
 		recorded := make(chan error, 1)
-		go func() { recorded <- term.Record(context.Background(), fencing.Output{PlanID: "old", Checksum: "s"}) }()
+		go func() {
+			recorded <- term.Record(context.Background(), fencing.IntentUpdate{PlanID: "old", Checksum: "s"})
+		}()
 		b := startProcess(t, settings("pod-2_b"), store, &fakeLeader{}, nil)
 		next := b.waitForTerm(t, 1, time.Minute)
-		if err := next.Record(t.Context(), fencing.Output{PlanID: "new", Checksum: "s"}); err != nil {
+		if err := next.Record(t.Context(), fencing.IntentUpdate{PlanID: "new", Checksum: "s"}); err != nil {
 			t.Fatal(err)
 		}
 		close(thaw)

@@ -99,7 +99,7 @@ func TestElection_ClaimsRecordsAndReleases(t *testing.T) {
 			t.Errorf("Epoch() = %d, want 1", term.Epoch())
 		}
 		store.takeCalls()
-		if err := term.Record(t.Context(), fencing.Output{PlanID: "p1", Checksum: "s1"}); err != nil {
+		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p1", Checksum: "s1"}); err != nil {
 			t.Fatal(err)
 		}
 		want := []call{
@@ -146,7 +146,7 @@ func TestDeploymentIntentWritesNeverFailALeaseRenewal(t *testing.T) {
 				return nil
 			}
 			recorded++
-			return term.Record(context.Background(), fencing.Output{PlanID: fmt.Sprintf("p%d", recorded), Checksum: "s"})
+			return term.Record(context.Background(), fencing.IntentUpdate{PlanID: fmt.Sprintf("p%d", recorded), Checksum: "s"})
 		}, nil)
 		time.Sleep(renewals*2*time.Second + time.Second)
 		store.setHooks(nil, nil)
@@ -194,7 +194,7 @@ func TestElection_SurvivesForeignLeaseUpdates(t *testing.T) {
 			})
 			time.Sleep(time.Second)
 		}
-		if err := term.Record(t.Context(), fencing.Output{PlanID: "p1", Checksum: "s1"}); err != nil {
+		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p1", Checksum: "s1"}); err != nil {
 			t.Errorf("Record() = %v", err)
 		}
 		if got := storedElection(store); p.termCount() != 1 || got.Epoch != 1 || store.read(electionLeaseName).Labels["tracked"] != "119" {
@@ -226,14 +226,14 @@ func TestTerm_EndsWhenElectionLeaseChanges(t *testing.T) {
 			p := startProcess(t, settings("pod-1_a"), store, &fakeLeader{}, nil)
 			term := p.waitForTerm(t, 1, 20*time.Second)
 			change(store)
-			if err := term.Record(t.Context(), fencing.Output{PlanID: "p1", Checksum: "s1"}); !errors.Is(err, fencing.ErrFenced) {
+			if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p1", Checksum: "s1"}); !errors.Is(err, fencing.ErrFenced) {
 				t.Errorf("Record() = %v, want ErrFenced", err)
 			}
 			next := p.waitForTerm(t, 2, 20*time.Second)
 			if next.Epoch() <= term.Epoch() {
 				t.Errorf("the next term has epoch %d, want more than the previous epoch %d", next.Epoch(), term.Epoch())
 			}
-			if err := next.Record(t.Context(), fencing.Output{PlanID: "p1", Checksum: "s1"}); err != nil {
+			if err := next.Record(t.Context(), fencing.IntentUpdate{PlanID: "p1", Checksum: "s1"}); err != nil {
 				t.Errorf("Record() of the next term = %v", err)
 			}
 			p.shutDown(t)

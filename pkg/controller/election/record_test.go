@@ -60,7 +60,7 @@ func TestRecord_FencedByConcurrentTakeover(t *testing.T) {
 				}
 				return nil
 			}, nil)
-			err := term.Record(t.Context(), fencing.Output{PlanID: "p2", Checksum: "s2"})
+			err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p2", Checksum: "s2"})
 			store.setHooks(nil, nil)
 			if !errors.Is(err, fencing.ErrFenced) {
 				t.Errorf("Record() = %v, want ErrFenced", err)
@@ -84,7 +84,7 @@ func TestRecord_InvalidatesUnconfirmedEarlierWrite(t *testing.T) {
 		store := newLeaseStore()
 		p := startProcess(t, settings("pod-1_a"), store, &fakeLeader{}, nil)
 		term := p.waitForTerm(t, 1, 5*time.Second)
-		if err := term.Record(t.Context(), fencing.Output{PlanID: "p1", Checksum: "s1"}); err != nil {
+		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p1", Checksum: "s1"}); err != nil {
 			t.Fatal(err)
 		}
 		held := store.read(retainedLeaseName)
@@ -94,11 +94,11 @@ func TestRecord_InvalidatesUnconfirmedEarlierWrite(t *testing.T) {
 			}
 			return nil
 		}, nil)
-		if err := term.Record(t.Context(), fencing.Output{PlanID: "p2", Checksum: "s2"}); err == nil {
+		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p2", Checksum: "s2"}); err == nil {
 			t.Fatal("Record() succeeded although its write timed out")
 		}
 		store.setHooks(nil, nil)
-		if err := term.Record(t.Context(), fencing.Output{PlanID: "p1", Checksum: "s1"}); err != nil {
+		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p1", Checksum: "s1"}); err != nil {
 			t.Fatal(err)
 		}
 		late := convert.RetainedLease(held).Intent.Intent
@@ -129,7 +129,7 @@ func TestRecord_FailsIfSecondReadFails(t *testing.T) {
 			}
 			return nil
 		}, nil)
-		err := term.Record(t.Context(), fencing.Output{PlanID: "p2", Checksum: "s2"})
+		err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p2", Checksum: "s2"})
 		store.setHooks(nil, nil)
 		if err == nil || errors.Is(err, fencing.ErrFenced) {
 			t.Errorf("Record() = %v, want an error other than ErrFenced", err)
@@ -137,7 +137,7 @@ func TestRecord_FailsIfSecondReadFails(t *testing.T) {
 		if storedRetained(store).Intent.Intent.PlanID != "p2" {
 			t.Error("the intent was not stored")
 		}
-		if err := term.Record(t.Context(), fencing.Output{PlanID: "p2", Checksum: "s2"}); err != nil {
+		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p2", Checksum: "s2"}); err != nil {
 			t.Errorf("Record() again = %v", err)
 		}
 		p.shutDown(t)
@@ -152,7 +152,7 @@ func TestElection_ExitsAfterEtcdRestore(t *testing.T) {
 		a := startProcess(t, settings("pod-1_a"), store, &fakeLeader{}, nil)
 		term := a.waitForTerm(t, 1, 5*time.Second)
 		b := startProcess(t, settings("pod-2_b"), store, &fakeLeader{}, nil)
-		if err := term.Record(t.Context(), fencing.Output{PlanID: "kept", Checksum: "s"}); err != nil {
+		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "kept", Checksum: "s"}); err != nil {
 			t.Fatal(err)
 		}
 		store.mu.Lock()
@@ -161,7 +161,7 @@ func TestElection_ExitsAfterEtcdRestore(t *testing.T) {
 		store.mu.Unlock()
 		time.Sleep(time.Minute)
 		store.restore(version, leases)
-		if err := term.Record(t.Context(), fencing.Output{PlanID: "stale", Checksum: "s"}); !errors.Is(err, errRestored) {
+		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "stale", Checksum: "s"}); !errors.Is(err, errRestored) {
 			t.Errorf("Record() after a restore = %v, want %v", err, errRestored)
 		}
 		for _, p := range []*process{a, b} {
@@ -176,7 +176,7 @@ func TestElection_ExitsAfterEtcdRestore(t *testing.T) {
 }
 
 func TestRecord_RequiresPlanIDAndChecksum(t *testing.T) {
-	for _, output := range []fencing.Output{{Checksum: "s"}, {PlanID: "p"}} {
+	for _, output := range []fencing.IntentUpdate{{Checksum: "s"}, {PlanID: "p"}} {
 		if err := (&Term{}).Record(t.Context(), output); err == nil {
 			t.Errorf("Record(%+v) was accepted", output)
 		}

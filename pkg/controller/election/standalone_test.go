@@ -32,7 +32,7 @@ func TestStandalone_RaisesEpochAboveAgentFloors(t *testing.T) {
 			return nil
 		}}, nil)
 		term := p.waitForTerm(t, 1, 5*time.Second)
-		if err := term.Record(t.Context(), fencing.Output{PlanID: "p1", Checksum: "s1"}); err != nil {
+		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p1", Checksum: "s1"}); err != nil {
 			t.Fatal(err)
 		}
 		if err := term.Reclaim(t.Context(), 40); err != nil || term.Epoch() != 41 {
@@ -70,7 +70,7 @@ func TestStandalone_ExitsAfterLosingClaim(t *testing.T) {
 		store := newLeaseStore()
 		first := startProcess(t, standaloneSettings("pod-1_a"), store, &fakeLeader{}, nil)
 		term := first.waitForTerm(t, 1, time.Second)
-		if err := term.Record(t.Context(), fencing.Output{PlanID: "p1", Checksum: "s1"}); err != nil {
+		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p1", Checksum: "s1"}); err != nil {
 			t.Fatal(err)
 		}
 		second := startProcess(t, standaloneSettings("pod-2_b"), store, &fakeLeader{}, nil)
@@ -78,7 +78,7 @@ func TestStandalone_ExitsAfterLosingClaim(t *testing.T) {
 		if term.Epoch() != 1 || next.Epoch() != 2 {
 			t.Errorf("epochs %d and %d, want 1 and 2", term.Epoch(), next.Epoch())
 		}
-		if err := term.Record(t.Context(), fencing.Output{PlanID: "p2", Checksum: "s2"}); !errors.Is(err, fencing.ErrFenced) {
+		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p2", Checksum: "s2"}); !errors.Is(err, fencing.ErrFenced) {
 			t.Errorf("Record() of the first process = %v, want ErrFenced", err)
 		}
 		if err := <-first.done; !errors.Is(err, fencing.ErrFenced) {

@@ -98,7 +98,7 @@ func (t *Term) observe(lease *coordinationv1.Lease) {
 // Record stores an output as the fleet's intent. It must succeed before the output is first
 // applied. After any error the caller must not apply the output, even though the intent may have
 // been stored.
-func (t *Term) Record(ctx context.Context, o fencing.Output) error {
+func (t *Term) Record(ctx context.Context, o fencing.IntentUpdate) error {
 	if o.PlanID == "" || o.Checksum == "" {
 		return errors.New("recording intent: plan ID or checksum is empty")
 	}

@@ -130,7 +130,7 @@ func (w *intentWriter) deploy(ctx context.Context, output *fleet.Prepared) {
 
 // addChangeLog fills in how the record's output differs from the last one, and which inputs caused that. It returns the
 // value that w.removed must have once the intent is written.
-func (w *intentWriter) addChangeLog(described *fencing.Output, record core.Record, next *fleet.Prepared, changes []render.Change, services []fencing.ChangeCause) []access.Removed {
+func (w *intentWriter) addChangeLog(described *fencing.IntentUpdate, record core.Record, next *fleet.Prepared, changes []render.Change, services []fencing.ChangeCause) []access.Removed {
 	described.Previous = w.last.id.Checksum
 	// An unchanged output changes no access, so the removed paths carry over.
 	difference := access.Difference{Removed: w.removed}
@@ -147,7 +147,7 @@ func (w *intentWriter) addChangeLog(described *fencing.Output, record core.Recor
 }
 
 // isCurrent reports whether output is the confirmed intent.
-func (w *intentWriter) isCurrent(output *build.Output) bool {
+func (w *intentWriter) isCurrent(output *build.BuiltOutput) bool {
 	return w.current != nil && !w.unconfirmed && w.current.OutputID() == output.ID
 }
 
@@ -174,8 +174,8 @@ func (w *intentWriter) inherit(intent fencing.Intent, stored *checkpoint.Output,
 }
 
 // describe returns an output as the intent and its history store it.
-func (w *intentWriter) describe(output *fleet.Prepared, inputs fencing.Inputs) fencing.Output {
-	o := fencing.Output{
+func (w *intentWriter) describe(output *fleet.Prepared, inputs fencing.Inputs) fencing.IntentUpdate {
+	o := fencing.IntentUpdate{
 		PlanID: output.PlanID(), Checksum: output.Checksum(), Inputs: inputs,
 		// Record Term.Epoch, because that is the epoch that pods receive. The Lease's epoch can be higher while the
 		// epoch is being raised.

@@ -25,7 +25,7 @@ type pinnedDriver struct {
 	// recorded is closed when the intent names the pinned checkpoint.
 	recorded chan struct{}
 	// deployed is nil until the intent names the pinned checkpoint.
-	deployed *build.Output
+	deployed *build.BuiltOutput
 	// result and generation are what was last reported.
 	result     pin.Result
 	generation int64
@@ -81,7 +81,7 @@ func (d *pinnedDriver) dropInheritedDelta(ctx context.Context) {
 func (d *pinnedDriver) OnPinRecorded(output *fleet.Prepared) {
 	d.publisher.EnqueueOutput(output.Output, output.OutputID(), output.Sequence)
 	d.served.storeCheckpoint(output.Output)
-	d.deployed = &build.Output{ID: output.OutputID(), Prepared: output, Table: routing.Of(output.Output, nil)}
+	d.deployed = &build.BuiltOutput{ID: output.OutputID(), Prepared: output, Table: routing.Of(output.Output, nil)}
 	close(d.recorded)
 }
 

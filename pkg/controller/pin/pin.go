@@ -109,7 +109,7 @@ func (a *Applier) deploy(ctx, driverCtx context.Context) error {
 		return err
 	}
 	output := a.pinned.WithSequence(sequence)
-	var rollback *fencing.Output
+	var rollback *fencing.IntentUpdate
 	if a.inherited.Output() != output.OutputID() {
 		rollback = describeRollback(a.Template, *a.inherited, a.loadReplaced(driverCtx), a.pinned)
 		output.Replaces = a.inherited.Origin.Position
@@ -206,7 +206,7 @@ func (a *Applier) checkPinIsCurrent(ctx context.Context) error {
 // record writes rollback as the new intent. rollback is nil if the intent already names the pinned output. Either way,
 // a running canary is removed from the intent, and the rejected canary of a template stays. If there is nothing to
 // write, record only checks that the term still leads.
-func (a *Applier) record(ctx context.Context, rollback *fencing.Output) error {
+func (a *Applier) record(ctx context.Context, rollback *fencing.IntentUpdate) error {
 	canary := a.inherited.Canary.OfTemplate()
 	if !canary.IsRejected() {
 		canary = nil

@@ -396,7 +396,7 @@ func TestRecovery_StaysActiveAfterLeaderChange(t *testing.T) {
 		{name: "a render confirmed the same output", between: func(env *testEnv) { env.intent.Recorded = fencing.Position{Epoch: 5, Sequence: 1} }},
 		{name: "the pod missed a later output", want: one.Checksum(), between: func(env *testEnv) {
 			for _, o := range []*fleet.Prepared{prepared(t, one, 1), prepared(t, two, 2)} {
-				env.intent.Record(fencing.Output{PlanID: o.Plan.ID, Checksum: o.Checksum(), Position: fencing.Position{Epoch: 5, Sequence: o.Sequence}})
+				env.intent.Record(fencing.IntentUpdate{PlanID: o.Plan.ID, Checksum: o.Checksum(), Position: fencing.Position{Epoch: 5, Sequence: o.Sequence}})
 			}
 		}},
 	}

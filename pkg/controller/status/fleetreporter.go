@@ -69,7 +69,7 @@ type FleetReporter struct {
 
 // routingCounts is the result of State.routing, which looks up every backend, for one output and state of the endpoints.
 type routingCounts struct {
-	output          *build.Output
+	output          *build.BuiltOutput
 	endpointChanges uint64
 	routing         *fleetstatus.Routing
 	emptyBackends   []string

@@ -113,7 +113,7 @@ type Reporter struct {
 	// condition. notified has the hash of each held revision for which an event was emitted.
 	lastEvent  map[string]string
 	notified   map[core.Key]string
-	lastOutput *build.Output
+	lastOutput *build.BuiltOutput
 	// endpointProblems are the last reported problems about omitted endpoints.
 	endpointProblems   []model.Problem
 	endpointsCountedAt time.Time
@@ -135,7 +135,7 @@ func NewReporter(config ReporterConfig) *Reporter {
 func (r *Reporter) IsBlocked() bool { return r.blocked.Load() }
 
 // LastOutput returns the last reported output, or nil. It must not be called concurrently with Report.
-func (r *Reporter) LastOutput() *build.Output { return r.lastOutput }
+func (r *Reporter) LastOutput() *build.BuiltOutput { return r.lastOutput }
 
 // Event emits an event on the template.
 func (r *Reporter) Event(eventType, reason, message string) {
@@ -248,7 +248,7 @@ const minRecountInterval = 10 * time.Second
 
 // reportIngresses reports the problems of an output and of its current endpoints, if they have changed. Streamed
 // endpoints do not wake the loop, so their problems can take about a minute to appear.
-func (r *Reporter) reportIngresses(output *build.Output) {
+func (r *Reporter) reportIngresses(output *build.BuiltOutput) {
 	if output == r.lastOutput && time.Since(r.endpointsCountedAt) < minRecountInterval {
 		return
 	}

@@ -71,7 +71,7 @@ func failedState(reason, message string) State {
 }
 
 func acceptedState() State {
-	return State{Report: core.Report{NewestAccepted: true, Output: &build.Output{Check: &build.Check{}}}}
+	return State{Report: core.Report{NewestAccepted: true, Output: &build.BuiltOutput{Check: &build.Check{}}}}
 }
 
 // withReporter runs a test with a reporter for the template, in virtual time.

@@ -27,7 +27,7 @@ type UsageReporter struct {
 }
 
 type usageRequest struct {
-	output     *build.Output
+	output     *build.BuiltOutput
 	generation int64
 }
 
@@ -37,7 +37,7 @@ func NewUsageReporter(builder build.Builder, status *TemplateWriter, metrics *Me
 }
 
 // Set names the newest output and the template's generation. It does not block, and ignores a nil output.
-func (r *UsageReporter) Set(output *build.Output, generation int64) {
+func (r *UsageReporter) Set(output *build.BuiltOutput, generation int64) {
 	if output == nil {
 		return
 	}

@@ -10,7 +10,7 @@ import (
 // kubectl wait ignores a condition whose observedGeneration is out of date.
 func TestUsageReporter_ReportsNewGenerationOfSameOutput(t *testing.T) {
 	r := &UsageReporter{changed: wakeup.New()}
-	output := &build.Output{}
+	output := &build.BuiltOutput{}
 	r.Set(output, 1)
 	<-r.changed
 	r.Set(output, 1)

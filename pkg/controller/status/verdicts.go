@@ -30,7 +30,7 @@ type State struct {
 	// Recorded is the output that the intent names. An earlier leader may have written that intent.
 	Recorded checkpoint.OutputID
 	// Deployed is the last output for which this term has written the intent, or nil.
-	Deployed *build.Output
+	Deployed *build.BuiltOutput
 	// TemplateHash is the hash of the newest template.
 	TemplateHash string
 	// TemplateSequence is the sequence number of the first intent from the newest template, or 0 if there is none yet.

@@ -81,7 +81,7 @@ func (f *fixture) restore(s *Store, refs fencing.Inputs) Inherited {
 	f.t.Helper()
 	var intent fencing.Intent
 	signer := fencing.Signer{Key: s.Key()}
-	signer.Record(&intent, fencing.Output{Inputs: refs})
+	signer.Record(&intent, fencing.IntentUpdate{Inputs: refs})
 	_, inherited := f.start("reader", intent)
 	return inherited
 }

@@ -30,7 +30,7 @@ type tenantSet struct {
 	hostileObjects []*unstructured.Unstructured
 
 	inputs                      render.Snapshot
-	output                      *render.Output
+	output                      *render.RenderedOutput
 	responses, hostileResponses map[string]string
 	// failure is empty unless the test case has failed.
 	failure string

@@ -48,8 +48,8 @@ type Client struct {
 
 	// The file set.
 	Root   *os.Root
-	Files  map[string]api.File // by path
-	output *streamed.Output    // identifies the streamed servers, which are not compared with the configuration
+	Files  map[string]api.File    // by path
+	output *streamed.ParsedOutput // identifies the streamed servers, which are not compared with the configuration
 
 	// Changed limits comparisons to these paths. If it is nil, all files are compared.
 	Changed map[string]bool
@@ -80,7 +80,7 @@ type Options struct {
 	Layout filestore.Layout
 	Set    *filestore.Set
 	// Output identifies the streamed servers of Set.
-	Output *streamed.Output
+	Output *streamed.ParsedOutput
 	// CommittedConfig reads the configuration that an update starts from.
 	CommittedConfig func() (string, error)
 	// Draining is modified by the client's operations.

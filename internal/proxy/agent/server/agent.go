@@ -90,10 +90,10 @@ type agent struct {
 	matchedCertificates [fileGroups]sets.Set[certificateMatch]
 
 	// Streamed endpoints. To fill a configuration is to insert the current endpoints as servers.
-	incoming *filestore.Set              // the set of the apply in progress, or of one that will be retried for its endpoints
-	outputs  map[string]*streamed.Output // by the proof of the configuration
-	tracked  map[string]*streamed.Output // the last argument of endpoints.Track
-	filled   map[string]filledConfig     // by set ID
+	incoming *filestore.Set                    // the set of the apply in progress, or of one that will be retried for its endpoints
+	outputs  map[string]*streamed.ParsedOutput // by the proof of the configuration
+	tracked  map[string]*streamed.ParsedOutput // the last argument of endpoints.Track
+	filled   map[string]filledConfig           // by set ID
 	lastFill time.Time
 
 	published atomic.Pointer[snapshot]
@@ -105,7 +105,7 @@ func newAgent(config Config, l filestore.Layout, d *filestore.Disk) *agent {
 		haproxy: &haproxy.Client{MasterSocket: l.MasterSocket(), WorkerSocket: l.WorkerSocket(), ReloadTimeout: haproxy.ReloadTimeout},
 		metrics: newMetrics(config.Registry), probeTimeout: probeTimeout, maxDraining: maxDraining, routingWait: runtimeapi.DefaultRoutingWait,
 		lock: semaphore.NewWeighted(1), wake: wakeup.New(), traffic: traffic.NewMetrics(config.Registry),
-		outputs: map[string]*streamed.Output{}, filled: map[string]filledConfig{},
+		outputs: map[string]*streamed.ParsedOutput{}, filled: map[string]filledConfig{},
 	}
 	a.endpoints = streamed.New(streamed.Config{
 		Files: endpointfiles.In(l.Dir), HAProxy: a.haproxy,

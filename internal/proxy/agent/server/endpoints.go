@@ -35,7 +35,7 @@ func configProof(s *filestore.Set) string { return s.Index[api.ConfigPath].Proof
 
 // outputOf returns a set's references: the comments with which its backends name Service ports. It returns nil if
 // the set is nil, has no references, or has not passed parseOutput.
-func (a *agent) outputOf(s *filestore.Set) *streamed.Output {
+func (a *agent) outputOf(s *filestore.Set) *streamed.ParsedOutput {
 	if s == nil {
 		return nil
 	}
@@ -65,7 +65,7 @@ func (a *agent) parseOutput(s *filestore.Set) error {
 // trackOutputs subscribes to the endpoints of the committed, scheduled and incoming sets. If the incoming set has
 // inherited the committed set's nonce, its references apply to the running worker.
 func (a *agent) trackOutputs(ctx context.Context) {
-	tracked := map[string]*streamed.Output{}
+	tracked := map[string]*streamed.ParsedOutput{}
 	proofs := map[string]bool{}
 	for _, s := range []*filestore.Set{a.current, a.scheduled, a.incoming} {
 		if s == nil {
@@ -86,7 +86,7 @@ func (a *agent) trackOutputs(ctx context.Context) {
 	}
 	a.tracked = tracked
 	a.endpoints.Track(ctx, tracked)
-	maps.DeleteFunc(a.outputs, func(proof string, _ *streamed.Output) bool { return !proofs[proof] })
+	maps.DeleteFunc(a.outputs, func(proof string, _ *streamed.ParsedOutput) bool { return !proofs[proof] })
 	maps.DeleteFunc(a.filled, func(id string, _ filledConfig) bool { return tracked[id] == nil })
 }
 

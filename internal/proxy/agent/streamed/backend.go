@@ -93,7 +93,7 @@ type index struct {
 }
 
 // newIndex reuses each of the previous backends whose reference is unchanged. The caller must then call divideLimit.
-func newIndex(o *Output, answers map[endpoints.Key]endpoints.Answer, previous map[string]*backend) index {
+func newIndex(o *ParsedOutput, answers map[endpoints.Key]endpoints.Answer, previous map[string]*backend) index {
 	count := len(o.Backends())
 	x := index{make(map[string]*backend, count), make(map[endpoints.Key][]*backend, count), map[string][]*backend{}}
 	for _, name := range o.Backends() {

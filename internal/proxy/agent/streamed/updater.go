@@ -64,7 +64,7 @@ type Updater struct {
 	// mu is also held during a turn, so a backend gets no more commands once Track has dropped it.
 	mu sync.Mutex
 	// outputs is keyed by nonce, the ID that a worker reports for its files. A value is nil if it names no Service port.
-	outputs map[string]*Output
+	outputs map[string]*ParsedOutput
 	// answers is the endpoint state. The files have it too, except for the keys in unsaved.
 	answers map[endpoints.Key]endpoints.Answer
 	unsaved map[endpoints.Key]bool
@@ -122,7 +122,7 @@ func (u *Updater) unappliedFor() time.Duration {
 // Inherit recovers addresses from the configuration that a previous agent process filled, for the Service ports whose
 // stored answer is lost. Only Fill uses them, until a sender answers. They are not applied to the worker, whose servers
 // may be newer, and are not stored for holdfast-auth. Inherit must precede the first Track.
-func (u *Updater) Inherit(o *Output, filled []byte) {
+func (u *Updater) Inherit(o *ParsedOutput, filled []byte) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for backend, answer := range parseFilled(filled) {
@@ -134,7 +134,7 @@ func (u *Updater) Inherit(o *Output, filled []byte) {
 
 // Track sets the outputs that a worker may run, by the nonce that it would report. It subscribes to their Service
 // ports, and forgets all others. A worker with another nonce is not changed. The caller must not modify the map.
-func (u *Updater) Track(ctx context.Context, outputs map[string]*Output) {
+func (u *Updater) Track(ctx context.Context, outputs map[string]*ParsedOutput) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	before := distinct(u.outputs)
@@ -148,8 +148,8 @@ func (u *Updater) Track(ctx context.Context, outputs map[string]*Output) {
 	u.wake.Raise()
 }
 
-func distinct(outputs map[string]*Output) map[*Output]bool {
-	set := map[*Output]bool{}
+func distinct(outputs map[string]*ParsedOutput) map[*ParsedOutput]bool {
+	set := map[*ParsedOutput]bool{}
 	for _, o := range outputs {
 		set[o] = true
 	}
@@ -157,7 +157,7 @@ func distinct(outputs map[string]*Output) map[*Output]bool {
 }
 
 // subscribe asks for the Service ports of the outputs, and deletes the answers and files of all other ports.
-func (u *Updater) subscribe(ctx context.Context, outputs map[*Output]bool) {
+func (u *Updater) subscribe(ctx context.Context, outputs map[*ParsedOutput]bool) {
 	var references []endpoints.Reference
 	unused := maps.Clone(u.answers)
 	for o := range outputs {
@@ -177,7 +177,7 @@ func (u *Updater) subscribe(ctx context.Context, outputs map[*Output]bool) {
 
 // Await waits for answers about the Service ports that a tracked output adds to the running one. It fails like
 // follower.Follower.Await. allUnknown is true if there are such ports, and no sender knows any of them.
-func (u *Updater) Await(ctx context.Context, incoming, running *Output) (allUnknown bool, _ error) {
+func (u *Updater) Await(ctx context.Context, incoming, running *ParsedOutput) (allUnknown bool, _ error) {
 	if incoming == nil || incoming == running {
 		return false, nil
 	}
@@ -196,7 +196,7 @@ func (u *Updater) Await(ctx context.Context, incoming, running *Output) (allUnkn
 }
 
 // Fill returns the configuration of a tracked output with the newest servers. The output must not be nil.
-func (u *Updater) Fill(o *Output) []byte {
+func (u *Updater) Fill(o *ParsedOutput) []byte {
 	u.mu.Lock()
 	answers := maps.Clone(u.answers)
 	u.mu.Unlock()

@@ -35,7 +35,7 @@ type worker struct {
 	config *Config
 	id     haproxy.WorkerID
 	nonce  string
-	output *Output
+	output *ParsedOutput
 	index
 	queue *queue
 	// unapplied has the time of the oldest change that each backend lacks.
@@ -55,7 +55,7 @@ func newWorker(config *Config, info haproxy.WorkerInfo) *worker {
 
 // start sets the output of a new worker, and queues the backends whose servers differ from the answers. actual holds
 // the servers that HAProxy reports, by backend.
-func (w *worker) start(o *Output, answers map[endpoints.Key]endpoints.Answer, actual map[string][]haproxy.Server) {
+func (w *worker) start(o *ParsedOutput, answers map[endpoints.Key]endpoints.Answer, actual map[string][]haproxy.Server) {
 	w.output = o
 	w.index = newIndex(o, answers, nil)
 	for _, backends := range w.byNamespace {
@@ -75,7 +75,7 @@ func (w *worker) start(o *Output, answers map[endpoints.Key]endpoints.Answer, ac
 }
 
 // switchTo changes the output of a running worker. A backend that no longer names a Service port keeps its servers.
-func (w *worker) switchTo(o *Output, answers map[endpoints.Key]endpoints.Answer) {
+func (w *worker) switchTo(o *ParsedOutput, answers map[endpoints.Key]endpoints.Answer) {
 	previous := w.byName
 	w.output = o
 	w.index = newIndex(o, answers, previous)

@@ -11,8 +11,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// Output is one side of a comparison. The zero value serves nothing.
-type Output struct {
+// Side is one side of a comparison. The zero value serves nothing.
+type Side struct {
 	// Files has the configuration and the files that are not secret, by path.
 	Files map[string][]byte
 	// Versions has a value for each secret file, which is never printed. See content.ProvesChange.
@@ -26,8 +26,8 @@ type Output struct {
 }
 
 // Of returns the output of a checkpoint, whose lines are printed as they are.
-func Of(r *content.Restored) *Output {
-	o := &Output{Files: map[string][]byte{plan.ConfigPath: r.Output.Configuration}, Versions: map[string]string{}, Fingerprints: r.Fingerprints}
+func Of(r *content.Restored) *Side {
+	o := &Side{Files: map[string][]byte{plan.ConfigPath: r.Output.Configuration}, Versions: map[string]string{}, Fingerprints: r.Fingerprints}
 	for _, a := range r.Output.Artifacts {
 		if path := cmp.Or(a.RuntimePath, a.Path); content.IsSensitive(&a) {
 			o.Versions[path] = string(a.Content)
@@ -40,7 +40,7 @@ func Of(r *content.Restored) *Output {
 
 // Redacted returns an output whose lines keep only the words of a template's text, because a template can copy a Secret
 // into any file. template is an unstructured HAProxyTemplateConfig.
-func Redacted(output *checkpoint.Output, template map[string]any) *Output {
+func Redacted(output *checkpoint.Output, template map[string]any) *Side {
 	o := Of(&content.Restored{Output: output})
 	o.filter = sync.OnceValue(func() *redact.Filter {
 		spec, _ := template["spec"].(map[string]any)
@@ -66,7 +66,7 @@ func textsOf(values ...any) (texts []string) {
 // serviceComment starts the only comment that has an effect.
 const serviceComment = "# holdfast:service "
 
-func (o *Output) show(line string) string {
+func (o *Side) show(line string) string {
 	if reference, ok := strings.CutPrefix(line, serviceComment); ok {
 		return "endpoints of Service " + reference
 	}

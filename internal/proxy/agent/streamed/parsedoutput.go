@@ -12,9 +12,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 )
 
-// Output is a configuration without streamed servers, and its references: the comments with which backends name Service
-// ports. It is immutable. A nil Output has no references.
-type Output struct {
+// ParsedOutput is a configuration without streamed servers, and its references: the comments with which backends name Service
+// ports. It is immutable. A nil ParsedOutput has no references.
+type ParsedOutput struct {
 	config     []byte
 	references map[string]endpoints.Reference
 	// backends holds the keys of references in the order of config, and offsets has the byte offset in config at which
@@ -24,11 +24,11 @@ type Output struct {
 }
 
 // ParseOutput returns nil if no backend names a Service port. It fails if a reference is malformed.
-func ParseOutput(config []byte) (*Output, error) {
+func ParseOutput(config []byte) (*ParsedOutput, error) {
 	if !endpoints.HasReferences(config) {
 		return nil, nil
 	}
-	o := &Output{config: config, references: make(map[string]endpoints.Reference, bytes.Count(config, []byte(endpoints.Marker)))}
+	o := &ParsedOutput{config: config, references: make(map[string]endpoints.Reference, bytes.Count(config, []byte(endpoints.Marker)))}
 	err := endpoints.Scan(config, func(backend string, r endpoints.Reference, end int) {
 		o.references[backend] = r
 		o.backends = append(o.backends, backend)
@@ -44,7 +44,7 @@ func ParseOutput(config []byte) (*Output, error) {
 }
 
 // Backends returns the names of the backends that name a Service port. The result must not be modified.
-func (o *Output) Backends() []string {
+func (o *ParsedOutput) Backends() []string {
 	if o == nil {
 		return nil
 	}
@@ -52,12 +52,14 @@ func (o *Output) Backends() []string {
 }
 
 // Has reports whether a backend names a Service port.
-func (o *Output) Has(backend string) bool {
+func (o *ParsedOutput) Has(backend string) bool {
 	return o != nil && o.references[backend] != endpoints.Reference{}
 }
 
 // Owns reports whether the Updater manages a server while a worker runs this output.
-func (o *Output) Owns(backend, server string) bool { return o.Has(backend) && IsServerName(server) }
+func (o *ParsedOutput) Owns(backend, server string) bool {
+	return o.Has(backend) && IsServerName(server)
+}
 
 // IsServerName reports whether a name can be that of a streamed server. All other servers are written in the output
 // itself.
@@ -74,7 +76,7 @@ type serverLines struct {
 //	backend shop
 //	    # holdfast:service web/shop:http limit=3000
 //	    server srv-10-0-0-5-80 10.0.0.5:80 weight 1   (inserted)
-func (o *Output) fill(serversOf func(backend string) endpoints.Answer, cache map[string]serverLines) []byte {
+func (o *ParsedOutput) fill(serversOf func(backend string) endpoints.Answer, cache map[string]serverLines) []byte {
 	size := len(o.config)
 	for _, name := range o.backends {
 		lines := cache[name]
@@ -100,7 +102,7 @@ func (o *Output) fill(serversOf func(backend string) endpoints.Answer, cache map
 }
 
 // Derives reports whether filled is this output with nothing but streamed servers added.
-func (o *Output) Derives(filled []byte) bool {
+func (o *ParsedOutput) Derives(filled []byte) bool {
 	found := parseFilled(filled)
 	return o != nil && bytes.Equal(filled, o.fill(func(backend string) endpoints.Answer { return found[backend] }, map[string]serverLines{}))
 }
