@@ -33,7 +33,7 @@ func ingressFleet(t *testing.T, edits ...func(*clitest.Fixture)) *clitest.Server
 		clitest.Artifact(checkpoint.Map, "maps/sources.map", "id|allow|4:00001010 pass\n"),
 		clitest.Artifact(checkpoint.Map, "maps/exact.map", ""), clitest.Artifact(checkpoint.Map, "maps/settings.map", ""))
 	fine := fleetstatus.True(fleetstatus.ReasonAsExpected, "")
-	e.LeaderReport = &fleetstatus.Report{TemplateUID: clitest.TemplateUID, Holder: "controller-1", Rendering: fine, Serving: fine, InUse: fine}
+	e.LeaderReport = &fleetstatus.LeaderReport{TemplateUID: clitest.TemplateUID, Holder: "controller-1", Rendering: fine, Serving: fine, InUse: fine}
 	e.LeaderReport.Waiting = []string{"ingresses shop/old (deleted)"}
 	e.LeaderReport.Held = []fleetstatus.HeldChange{{Input: "ingresses shop/big", Reason: "CapacityExceeded"}}
 	e.Reported = time.Now()

@@ -42,14 +42,14 @@ var (
 )
 
 // previewSummary returns the exit code, each verdict with its reasons, and the reasons that concern the controller.
-func previewSummary(t *testing.T, stdin string, args ...string) (string, *preview.Report) {
+func previewSummary(t *testing.T, stdin string, args ...string) (string, *preview.MigrationReport) {
 	t.Helper()
 	exit, out, errOut := runPlugin(t, stdin, append([]string{"kubectl-retained", "preview", "-o", "json"}, args...)...)
 	if strings.Contains(out+errOut, "hunter2") {
 		t.Errorf("the output quotes a secret:\n%s%s", out, errOut)
 	}
 	t.Log(out, errOut)
-	report := &preview.Report{}
+	report := &preview.MigrationReport{}
 	if err := json.Unmarshal([]byte(out), report); err != nil && exit != exitError {
 		t.Fatal(err)
 	}

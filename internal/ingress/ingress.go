@@ -118,7 +118,7 @@ func (d *Decider) Decide(in *Input) *Result {
 	report.DependsOnServed = tls.DependsOnServed || hosts.DependsOnServed(report.Owners, slices.Concat(rendered, waiting, held))
 	report.Problems = fleet.Problems()
 	return &Result{
-		Fleet: fleet, Tables: rows.Write(fleet), Listener: tls.Listener, Report: report, Defaults: fleet.Defaults, ErrorPages: options.ErrorPages,
+		Fleet: fleet, Tables: rows.Write(fleet), Listener: tls.Listener, StatusReport: report, Defaults: fleet.Defaults, ErrorPages: options.ErrorPages,
 		ExternalNetworks: options.ExternalNames.Networks(), SecretFiles: resolved.PasswordFiles, objects: objects, rendered: rendered,
 	}
 }

@@ -26,7 +26,7 @@ type Result struct {
 	ErrorPages parse.ErrorPages `json:"-"`
 	// SecretFiles are the contents of the files that are stored only in Secrets and that HAProxy does not read, by path.
 	SecretFiles map[string][]byte `json:"-"`
-	Report
+	StatusReport
 	// Fleet is the model from which the tables were written. It is not part of the API.
 	Fleet *model.Fleet `json:"-"`
 
@@ -34,8 +34,8 @@ type Result struct {
 	rendered []*parse.Ingress
 }
 
-// Report is the information that the controller publishes as Ingress events and status.
-type Report struct {
+// StatusReport is the information that the controller publishes as Ingress events and status.
+type StatusReport struct {
 	// Problems are those of the fleet's outcomes.
 	Problems []model.Problem
 	// Served are the Ingresses of the served class that are rendered and not in a terminating
@@ -92,8 +92,8 @@ func newFleet(hosts *admit.Hosts, resolved *lookup.Result, tls *certificates.Lis
 	return f
 }
 
-func (d *Decider) newReport(in *Input, rendered []*parse.Ingress, canaries []lookup.CanaryPath, objects lookup.Input, tls *certificates.Result, problems model.Problems) Report {
-	r := Report{
+func (d *Decider) newReport(in *Input, rendered []*parse.Ingress, canaries []lookup.CanaryPath, objects lookup.Input, tls *certificates.Result, problems model.Problems) StatusReport {
+	r := StatusReport{
 		ServedCertificates: tls.ServedCertificates, KeptCertificates: tls.KeptCertificates, NamesWithoutCertificate: tls.NamesWithoutCertificate,
 		RenderAgainAt: tls.RenderAgainAt, CertificateFiles: len(tls.Certificates),
 		Usage: admit.NewLedger(rendered, secretSizes(in.Secrets), d.Strict).Usage, Addresses: d.addresses(objects.Services, problems),

@@ -127,7 +127,7 @@ func checkTemplate(ctx context.Context, client dynamic.Interface, name cache.Obj
 
 // reportOfUpdatedLeader returns the fleet's report, or an error unless a pod of the Deployment's
 // current revision wrote it.
-func reportOfUpdatedLeader(ctx context.Context, client dynamic.Interface, template cache.ObjectName) (*fleetstatus.Report, error) {
+func reportOfUpdatedLeader(ctx context.Context, client dynamic.Interface, template cache.ObjectName) (*fleetstatus.LeaderReport, error) {
 	deployment, err := getObject[appsv1.Deployment](ctx, client, deployments, template.Namespace, controllerDeployment)
 	if err != nil {
 		return nil, err

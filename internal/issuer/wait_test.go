@@ -25,12 +25,12 @@ type awaitedFleet struct {
 	template    v1alpha1.HAProxyTemplateConfig
 	controllers appsv1.Deployment
 	leader      corev1.Pod
-	report      fleetstatus.Report
+	report      fleetstatus.LeaderReport
 }
 
 func newAwaitedFleet(rejected bool) *awaitedFleet {
 	fine := fleetstatus.True(fleetstatus.ReasonReady, "")
-	f := &awaitedFleet{report: fleetstatus.Report{TemplateUID: "uid", Holder: "leader_suffix", Generation: 2, Rendering: fine, Serving: fine, InUse: fine}}
+	f := &awaitedFleet{report: fleetstatus.LeaderReport{TemplateUID: "uid", Holder: "leader_suffix", Generation: 2, Rendering: fine, Serving: fine, InUse: fine}}
 	f.template.ObjectMeta = metav1.ObjectMeta{Namespace: "edge", Name: "edge", UID: "uid", Generation: 2}
 	f.template.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionTrue, ObservedGeneration: 2}}
 	f.controllers.ObjectMeta = metav1.ObjectMeta{Namespace: "edge", Name: controllerDeployment}

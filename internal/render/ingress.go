@@ -60,7 +60,7 @@ func (r *renderState) validateRouteSettings() error {
 	return nil
 }
 
-// CertificatesOf returns the value of Options.Certificates for an output whose Report is not known, such as a
+// CertificatesOf returns the value of Options.Certificates for an output whose StatusReport is not known, such as a
 // checkpoint. o may be nil.
 func CertificatesOf(o *checkpoint.Output) certificates.Served {
 	return certificates.Of(o)

@@ -21,11 +21,11 @@ const Timeout = 30 * time.Second
 
 var errTimeout = fmt.Errorf("rendering took longer than %s", Timeout)
 
-// RenderedOutput is a rendered output. If a template called the "ingress" function, Report holds the
+// RenderedOutput is a rendered output. If a template called the "ingress" function, StatusReport holds the
 // problems and addresses to publish on the Ingresses.
 type RenderedOutput struct {
 	*checkpoint.Output
-	ingress.Report
+	ingress.StatusReport
 	Services ServiceBackends
 }
 
@@ -33,10 +33,10 @@ type RenderedOutput struct {
 type Options struct {
 	// Reserved are the addresses that strict mode never lists as servers.
 	Reserved addresses.Reserved
-	// Certificates are the served certificates, from Report.ServedCertificates or CertificatesOf. A TLS
+	// Certificates are the served certificates, from StatusReport.ServedCertificates or CertificatesOf. A TLS
 	// name keeps its certificate if the new content of its Secret is unusable for it.
 	Certificates certificates.Served
-	// Owners are the owners of the served hosts, from Report.Owners or ingress.OwnersOf.
+	// Owners are the owners of the served hosts, from StatusReport.Owners or ingress.OwnersOf.
 	Owners model.Owners
 }
 
@@ -97,7 +97,7 @@ func (r *Renderer) render(ctx context.Context, snapshot Snapshot, options Option
 	r.lastFiles = files
 	out := &RenderedOutput{Output: output, Services: state.services}
 	if state.routes != nil {
-		out.Report = state.routes.Report
+		out.StatusReport = state.routes.StatusReport
 	}
 	return out, nil
 }

@@ -73,12 +73,12 @@ func (s *scenario) pluginCluster(forbidden string) *cli.Cluster {
 	return cluster
 }
 
-func (s *scenario) dryRun(manifests, base string) *dryrun.Report {
+func (s *scenario) dryRun(manifests, base string) *dryrun.ImpactReport {
 	s.t.Helper()
 	return s.dryRunOn(s.pluginCluster(""), manifests, base)
 }
 
-func (s *scenario) dryRunOn(cluster *cli.Cluster, manifests, base string) *dryrun.Report {
+func (s *scenario) dryRunOn(cluster *cli.Cluster, manifests, base string) *dryrun.ImpactReport {
 	s.t.Helper()
 	read := func(text string) previewio.Manifests {
 		found, err := previewio.ReadManifests(&cli.Files{Paths: []string{"-"}, Stdin: strings.NewReader(text)})
@@ -90,7 +90,7 @@ func (s *scenario) dryRunOn(cluster *cli.Cluster, manifests, base string) *dryru
 	return report
 }
 
-func (s *scenario) expectDryRun(report *dryrun.Report, want dryrun.Result, part string) {
+func (s *scenario) expectDryRun(report *dryrun.ImpactReport, want dryrun.Result, part string) {
 	s.t.Helper()
 	var text strings.Builder
 	s.must(report.Print(&text))

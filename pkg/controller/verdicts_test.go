@@ -28,7 +28,7 @@ import (
 var reportName = checkpoint.ReportLeaseName(tplName)
 
 // report returns the leader's stored report.
-func (in *installation) report() *fleetstatus.Report {
+func (in *installation) report() *fleetstatus.LeaderReport {
 	in.t.Helper()
 	return fleetstatus.ReportOf(in.lease(reportName))
 }

@@ -109,7 +109,7 @@ func previewsOf(t *testing.T, before, after clusterState, held ...fleetstatus.He
 	}
 	deployed := clitest.Of(t, older, newer)
 	ok := fleetstatus.True(fleetstatus.ReasonAsExpected, "")
-	deployed.LeaderReport = &fleetstatus.Report{TemplateUID: clitest.TemplateUID, Holder: "controller-1", Rendering: ok, Serving: ok, InUse: ok, Held: held}
+	deployed.LeaderReport = &fleetstatus.LeaderReport{TemplateUID: clitest.TemplateUID, Holder: "controller-1", Rendering: ok, Serving: ok, InUse: ok, Held: held}
 	deployed.Reported = time.Now().Add(time.Hour)
 	var rollback, resume, manifests strings.Builder
 	must((&pin.Command{Cluster: after.cluster(t, deployed), DryRun: true, Out: &rollback}).Rollback(ctx, deployed.Predecessor.Name))

@@ -49,7 +49,7 @@ func loadView(t *testing.T, out *render.RenderedOutput, replacements ...string) 
 // liveAfter describes a fleet that has recorded some outputs, and whose pod runs one of them.
 func liveAfter(running *render.RenderedOutput, outputs ...*render.RenderedOutput) served.Live {
 	pod := fleetstatus.Pod{Ready: true, Progress: fleetstatus.Progress{State: fleetstatus.PodCurrent, Checksum: running.Checksum()}}
-	live := served.Live{Intent: fencing.Intent{Checksum: outputs[0].Checksum()}, Report: &fleetstatus.Report{Pods: []fleetstatus.Pod{pod}}}
+	live := served.Live{Intent: fencing.Intent{Checksum: outputs[0].Checksum()}, Report: &fleetstatus.LeaderReport{Pods: []fleetstatus.Pod{pod}}}
 	for i, next := range outputs[1:] {
 		changed := access.Compare(outputs[i].Plan.Maps, next.Plan.Maps, nil).Changed
 		live.Intent.Record(fencing.IntentUpdate{Checksum: next.Checksum(), Previous: live.Intent.Checksum, AccessChanged: changed})

@@ -37,7 +37,7 @@ type leaseHistory struct {
 	election fencing.ElectionLease
 	intents  []recordedIntent
 	// report is the last report that a leader has stored.
-	report fleetstatus.Report
+	report fleetstatus.LeaderReport
 	// reporter is the process that stored report, and leader the last one that wrote the leader-election Lease.
 	reporter, leader string
 	// author is the process that recorded the intended output under the current claim.

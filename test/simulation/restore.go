@@ -122,7 +122,7 @@ func (s *schedule) restartFailed() {
 func (h *leaseHistory) onRestore() {
 	h.election = fencing.ElectionLease{}
 	h.topEpoch = 0
-	h.report = fleetstatus.Report{}
+	h.report = fleetstatus.LeaderReport{}
 	h.author = ""
 	now := recordedIntent{restored: true}
 	for _, tree := range h.w.server.Objects("leases") {

@@ -143,7 +143,7 @@ func (w *world) store(fleet, checksum string, ingresses ...*networkingv1.Ingress
 	}
 	return inventory.Observation{
 		Status: &views.DeploymentIntentStatus{Checkpoint: v.Name, Intent: &views.Intent{}}, Intent: fencing.Intent{Checksum: checksum},
-		Report: &fleetstatus.Report{}, Checkpoints: []*views.RetainedCheckpoint{v}, Intact: map[string]bool{checksum: true},
+		Report: &fleetstatus.LeaderReport{}, Checkpoints: []*views.RetainedCheckpoint{v}, Intact: map[string]bool{checksum: true},
 	}
 }
 

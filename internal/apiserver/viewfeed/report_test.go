@@ -22,7 +22,7 @@ import (
 
 // report returns the Lease with a healthy report that was written at the given time.
 func (f *fixture) report(at time.Time) *coordinationv1.Lease {
-	r := &fleetstatus.Report{
+	r := &fleetstatus.LeaderReport{
 		TemplateUID: string(f.template.GetUID()), Holder: *f.election.Spec.HolderIdentity, Generation: f.template.GetGeneration(),
 		Rendering: fleetstatus.True(fleetstatus.ReasonAsExpected, ""), InUse: fleetstatus.True(fleetstatus.ReasonReady, ""),
 	}

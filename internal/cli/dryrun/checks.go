@@ -24,11 +24,11 @@ import (
 )
 
 // This file repeats the controller's checks on two renderings: before, without the manifests passed to -f, and after, with them.
-// A finding is a failure (fail), something that could not be checked (Report.Skip), or an assumption that does not
-// affect the result (Report.assume).
+// A finding is a failure (fail), something that could not be checked (ImpactReport.Skip), or an assumption that does not
+// affect the result (ImpactReport.assume).
 
 // fail reports a failure that missing inputs could explain. If some inputs were not read, it is listed under NotChecked
-// instead. A failure that counts regardless of missing inputs is appended to Report.Failures directly.
+// instead. A failure that counts regardless of missing inputs is appended to ImpactReport.Failures directly.
 func (r *run) fail(message string) {
 	if r.lacksInputs {
 		r.report.Skip("whether this also happens with the complete inputs: %s", message)

@@ -45,7 +45,7 @@ type Request struct {
 // run is the state of one dry run.
 type run struct {
 	Request
-	report *Report
+	report *ImpactReport
 	// resources describes the watched resources whose kind is known.
 	resources map[schema.GroupVersionResource]metav1.APIResource
 	// readWatches are the watches whose objects were requested from the cluster.
@@ -68,7 +68,7 @@ func newRun(request Request) *run {
 }
 
 // Run predicts the effect of the manifests. It returns an error only if it has nothing to compare.
-func Run(ctx context.Context, request Request) (*Report, error) {
+func Run(ctx context.Context, request Request) (*ImpactReport, error) {
 	r := newRun(request)
 	if err := r.validateManifests(); err != nil {
 		return nil, err

@@ -27,7 +27,7 @@ import (
 // rendering is an output together with its sources.
 type rendering struct {
 	output *checkpoint.Output
-	ingress.Report
+	ingress.StatusReport
 	inputs
 	renderer *render.Renderer
 	snapshot render.Snapshot
@@ -69,7 +69,7 @@ func (r *run) render(ctx context.Context, in inputs) (*rendering, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &rendering{output: output.Output, Report: output.Report, inputs: in, renderer: renderer, snapshot: snapshot}, nil
+	return &rendering{output: output.Output, StatusReport: output.StatusReport, inputs: in, renderer: renderer, snapshot: snapshot}, nil
 }
 
 // withStandIns returns the objects to render. A dry run reads no Secrets, so each Secret that an Ingress or a setting

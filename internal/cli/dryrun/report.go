@@ -24,8 +24,8 @@ const (
 	NoChange   Result = "NoChange"
 )
 
-// Report is the result of a dry run. Its strings are untrusted.
-type Report struct {
+// ImpactReport is the result of a dry run. Its strings are untrusted.
+type ImpactReport struct {
 	Result Result `json:"result"`
 	// Template is the namespace and name of the fleet's template.
 	Template string `json:"template"`
@@ -45,19 +45,19 @@ type Problem struct {
 
 func (p Problem) String() string { return p.Object + ": " + p.Reason + ": " + p.Message }
 
-func newReport() *Report {
-	return &Report{Comparison: compare.New(), Problems: []Problem{}, Failures: []string{}, Assumed: []string{}}
+func newReport() *ImpactReport {
+	return &ImpactReport{Comparison: compare.New(), Problems: []Problem{}, Failures: []string{}, Assumed: []string{}}
 }
 
 // assume adds a sentence to Assumed, which stays sorted and has no duplicates.
-func (r *Report) assume(format string, args ...any) {
+func (r *ImpactReport) assume(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	if at, found := slices.BinarySearch(r.Assumed, text); !found {
 		r.Assumed = slices.Insert(r.Assumed, at, text)
 	}
 }
 
-func (r *Report) conclude() {
+func (r *ImpactReport) conclude() {
 	switch {
 	case len(r.Failures) > 0:
 		r.Result = WouldFail
@@ -71,12 +71,12 @@ func (r *Report) conclude() {
 }
 
 // Print prints the report as text.
-func (r *Report) Print(out io.Writer) error {
+func (r *ImpactReport) Print(out io.Writer) error {
 	_, err := fmt.Fprintf(out, "%sResult for %s: %s\n", r.text(), display.Printable(r.Template), r.Result)
 	return err
 }
 
-func (r *Report) text() string {
+func (r *ImpactReport) text() string {
 	var text strings.Builder
 	compare.WriteSection(&text, "Would fail", r.Failures, 0)
 	compare.WriteSection(&text, "New problems", r.Problems, 0)

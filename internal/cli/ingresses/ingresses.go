@@ -81,7 +81,7 @@ func entriesOf(r *cli.Report, intent *views.DeploymentIntent) ([]served.Entry, e
 	live := r.Leases[intent]
 	if !r.Input.Live { // a backup without Leases is assumed to agree with its checkpoint
 		live.Intent.Checksum = cmp.Or(live.Intent.Checksum, v.Status.Checksum)
-		live.Report = cmp.Or(live.Report, &fleetstatus.Report{})
+		live.Report = cmp.Or(live.Report, &fleetstatus.LeaderReport{})
 	}
 	entries := live.MarkPending(loaded.Entries(live))
 	if changed, known := live.Intent.AccessChangedSince(v.Status.Checksum); !known || len(changed) > 0 {

@@ -66,7 +66,7 @@ func newWorld(t *testing.T) *world {
 func (w *world) setPin(value string) {
 	w.Fixture.Template.Annotations = map[string]string{v1alpha1.AnnotationPin: value}
 	ok := fleetstatus.True(fleetstatus.ReasonAsExpected, "")
-	r := &fleetstatus.Report{TemplateUID: clitest.TemplateUID, Holder: "controller-1", Rendering: ok, InUse: ok, UnlabeledPods: true}
+	r := &fleetstatus.LeaderReport{TemplateUID: clitest.TemplateUID, Holder: "controller-1", Rendering: ok, InUse: ok, UnlabeledPods: true}
 	r.SetPods([]fleetstatus.Pod{{Name: "p", Ready: true, Progress: fleetstatus.Progress{State: fleetstatus.PodCurrent}}})
 	if value != "" {
 		r.Pin = fleetstatus.Pin{Value: value, State: w.result, Checksum: w.Newest.Spec.Checksum}

@@ -13,7 +13,7 @@ import (
 )
 
 // Print prints a preview as text, unless format is "json" or "values".
-func Print(out io.Writer, r *preview.Report, format string) error {
+func Print(out io.Writer, r *preview.MigrationReport, format string) error {
 	if format == "json" {
 		return display.PrintJSON(out, r)
 	}
@@ -57,7 +57,7 @@ func Print(out io.Writer, r *preview.Report, format string) error {
 	return err
 }
 
-func printValues(out io.Writer, r *preview.Report) error {
+func printValues(out io.Writer, r *preview.MigrationReport) error {
 	values, err := yaml.Marshal(map[string]any{"ingress": map[string]any{"extraContext": r.Values}})
 	if err != nil {
 		return fmt.Errorf("encoding the values: %w", err)

@@ -45,7 +45,7 @@ func newFleet(t *testing.T) *fleet {
 	e.Leader.Spec.LeaseDurationSeconds = new(int32(15))
 	e.Leader.Spec.AcquireTime.Time = clitest.Created.Time
 	e.Reported = fleetTime
-	e.LeaderReport = &fleetstatus.Report{
+	e.LeaderReport = &fleetstatus.LeaderReport{
 		TemplateUID: clitest.TemplateUID, Holder: "controller-1", Generation: 1, Source: fleetstatus.SourceFreshRender,
 		Rendering: fleetstatus.True(fleetstatus.ReasonAsExpected, ""), InUse: fleetstatus.True(fleetstatus.ReasonReady, ""),
 		Routing:   &fleetstatus.Routing{Routes: 8, Backends: 4},

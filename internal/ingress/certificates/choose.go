@@ -41,7 +41,7 @@ type Listener struct {
 	Secure []string
 }
 
-// Result is the result of Choose. ingress.Report documents the fields after Listener.
+// Result is the result of Choose. ingress.StatusReport documents the fields after Listener.
 type Result struct {
 	Listener
 	ServedCertificates      Served

@@ -94,7 +94,7 @@ func (s *globalSetting) keysIn(c *corev1.ConfigMap) []string {
 // compareConfigMap translates each key of ingress-nginx's ConfigMap into Holdfast's settings. It reports the key unless
 // the fleet already has those settings.
 //
-// A key with a harmless value is skipped. Otherwise, its translation is added to Report.Values if the result is valid.
+// A key with a harmless value is skipped. Otherwise, its translation is added to MigrationReport.Values if the result is valid.
 // For example, "use-proxy-protocol: true" becomes "proxyProtocol: true". The other keys are listed as omitted.
 func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 	validData := map[string]string{}

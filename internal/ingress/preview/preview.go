@@ -63,7 +63,7 @@ func (r *Request) Options() (parse.Options, error) {
 	return options, nil
 }
 
-// preview is the working state from which a Report is built.
+// preview is the working state from which a MigrationReport is built.
 type preview struct {
 	Request
 	in      *Input
@@ -72,18 +72,18 @@ type preview struct {
 	ingresses []*networkingv1.Ingress
 	decision  *ingress.Result
 	results   map[model.Object]*Ingress
-	report    *Report
+	report    *MigrationReport
 }
 
 // Run previews the Ingresses of the requested class. It returns an error if the settings are invalid or no Ingress matches.
-func Run(in *Input, request Request) (*Report, error) {
+func Run(in *Input, request Request) (*MigrationReport, error) {
 	options, err := request.Options()
 	if err != nil {
 		return nil, err
 	}
 	p := &preview{
 		Request: request, in: in, options: options, ingresses: in.Select(&request), results: map[model.Object]*Ingress{},
-		report: &Report{
+		report: &MigrationReport{
 			Class: request.Class, Controller: []Finding{}, NotChecked: append([]string{}, in.Unread...), Incomplete: len(in.Unread) > 0,
 			Summary: map[Verdict]int{Works: 0, Differs: 0, Refused: 0}, SuggestedSettings: map[string]any{},
 		},
@@ -117,7 +117,7 @@ func Run(in *Input, request Request) (*Report, error) {
 }
 
 // summarize completes the report with the suggested settings, and the results of the Ingresses that it covers.
-func (p *preview) summarize() (*Report, error) {
+func (p *preview) summarize() (*MigrationReport, error) {
 	for option, entries := range p.decision.MissingEntries(p.Namespace) {
 		if err := unstructured.SetNestedStringSlice(p.report.SuggestedSettings, entries, strings.Split(option, ".")...); err != nil {
 			return nil, fmt.Errorf("suggesting %s: %w", option, err)

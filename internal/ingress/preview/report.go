@@ -19,8 +19,8 @@ const (
 
 func (v Verdict) rank() int { return slices.Index([]Verdict{Works, Differs, Refused}, v) }
 
-// Report is the result of a preview, and the JSON output of the plugin. It quotes no Secret, snippet or ConfigMap value.
-type Report struct {
+// MigrationReport is the result of a preview, and the JSON output of the plugin. It quotes no Secret, snippet or ConfigMap value.
+type MigrationReport struct {
 	Class string `json:"class"`
 	// Ingresses are sorted by namespace and name.
 	Ingresses []*Ingress `json:"ingresses"`
@@ -43,7 +43,7 @@ type Report struct {
 }
 
 // AllWork reports whether nothing that was checked differs or is refused.
-func (r *Report) AllWork() bool {
+func (r *MigrationReport) AllWork() bool {
 	return r.Summary[Works] == len(r.Ingresses) && !slices.ContainsFunc(r.Controller, func(f Finding) bool { return f.Verdict != Works })
 }
 

@@ -44,7 +44,7 @@ func firstNamespaces(names []string) []string {
 	return names[:min(len(names), endpoints.MaxListedNamespaces)]
 }
 
-// maxBackendBytes bounds Report.EmptyBackends. It is enough for about 300 names.
+// maxBackendBytes bounds LeaderReport.EmptyBackends. It is enough for about 300 names.
 const maxBackendBytes = 10 << 10
 
 // firstBackends returns the names that fit into maxBackendBytes. Namespaces take turns, so that none displaces the others.

@@ -10,11 +10,13 @@ import (
 )
 
 // ReportOf returns the report on a Lease, or nil if it has none.
-func ReportOf(lease *coordinationv1.Lease) *Report { return Decode(lease.Annotations[Annotation]) }
+func ReportOf(lease *coordinationv1.Lease) *LeaderReport {
+	return Decode(lease.Annotations[Annotation])
+}
 
 // WithReport returns a copy of the report Lease that holds the report, and that expires after MaxAge. The template
 // becomes its owner, so it is garbage collected with the template.
-func WithReport(lease *coordinationv1.Lease, template metav1.Object, r *Report, now time.Time) *coordinationv1.Lease {
+func WithReport(lease *coordinationv1.Lease, template metav1.Object, r *LeaderReport, now time.Time) *coordinationv1.Lease {
 	next := lease.DeepCopy()
 	metav1.SetMetaDataAnnotation(&next.ObjectMeta, Annotation, r.Encode())
 	next.OwnerReferences = []metav1.OwnerReference{{

@@ -28,7 +28,7 @@ type Pin struct {
 	Message string `json:"message,omitempty"`
 }
 
-// Verdicts returns Report.Rendering and Report.InUse of a pinned term. InUse is never False, because a pin says nothing
+// Verdicts returns LeaderReport.Rendering and LeaderReport.InUse of a pinned term. InUse is never False, because a pin says nothing
 // about the template.
 func (p Pin) Verdicts() (rendering, inUse Verdict) {
 	rendering = False(ReasonPinned, "the fleet is pinned, so no change is deployed; run `kubectl retained resume` to remove the pin")

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// Annotation holds the encoded Report on the report Lease.
+	// Annotation holds the encoded LeaderReport on the report Lease.
 	Annotation = "haproxy-haptic.org/report"
 	// Interval is the longest time between two reports of a leader.
 	Interval = 15 * time.Second
@@ -33,8 +33,8 @@ const (
 	maxReportBytes = 256 << 10
 )
 
-// Report is what a leader says about its fleet. It has no content of any configuration or Secret.
-type Report struct {
+// LeaderReport is what a leader says about its fleet. It has no content of any configuration or Secret.
+type LeaderReport struct {
 	TemplateUID string `json:"templateUID"`
 	// Holder identifies the controller that wrote the report.
 	Holder string `json:"holder"`
@@ -128,7 +128,7 @@ type Drift struct {
 }
 
 // SetPods stores all pods of the fleet, and the verdict about them. It sorts pods.
-func (r *Report) SetPods(pods []Pod) {
+func (r *LeaderReport) SetPods(pods []Pod) {
 	SortPods(pods)
 	r.Serving = Serving(pods)
 	r.ReadyPods, r.TotalPods = Count(pods)
@@ -138,9 +138,9 @@ func (r *Report) SetPods(pods []Pod) {
 // Succeed prepares r to replace the stored report, which may be nil. A verdict with the same status, and an input that
 // is still held, keep their Since. The others get now. A leader that has no output yet keeps the stored Routing,
 // EmptyBackends and Held, and one without a rehearsal keeps the stored one. The lists and texts are cut to their bounds.
-func (r *Report) Succeed(stored *Report, now time.Time) {
+func (r *LeaderReport) Succeed(stored *LeaderReport, now time.Time) {
 	if stored == nil || stored.TemplateUID != r.TemplateUID {
-		stored = &Report{}
+		stored = &LeaderReport{}
 	}
 	now = now.UTC().Truncate(time.Second)
 	before := stored.verdicts()
@@ -173,7 +173,7 @@ func (r *Report) Succeed(stored *Report, now time.Time) {
 }
 
 // heldSince returns the time since which r lists an input as held, or now if it does not list it.
-func (r *Report) heldSince(input string, now time.Time) time.Time {
+func (r *LeaderReport) heldSince(input string, now time.Time) time.Time {
 	for _, held := range r.Held {
 		if held.Input == input {
 			return held.Since
@@ -183,7 +183,7 @@ func (r *Report) heldSince(input string, now time.Time) time.Time {
 }
 
 // AuthRestarts describes the recent restarts of holdfast-auth, or returns "" if there are none. r may be nil.
-func (r *Report) AuthRestarts() string {
+func (r *LeaderReport) AuthRestarts() string {
 	if r == nil {
 		return ""
 	}
@@ -197,7 +197,7 @@ func (r *Report) AuthRestarts() string {
 
 // Expire drops the verdicts of a report that is older than MaxAge. Readers have seen them as Unknown in the meantime,
 // so Succeed must give the next verdicts a new transition time.
-func (r *Report) Expire() {
+func (r *LeaderReport) Expire() {
 	for _, v := range r.verdicts() {
 		*v = Verdict{}
 	}
@@ -205,7 +205,7 @@ func (r *Report) Expire() {
 
 // Supersedes reports whether r must be written before the next periodic report. Messages, counts and the outputs of
 // pods can wait, so an endpoint change that reaches all pods in time causes no write.
-func (r *Report) Supersedes(stored *Report) bool {
+func (r *LeaderReport) Supersedes(stored *LeaderReport) bool {
 	if stored == nil || slices.ContainsFunc(stored.Pods, r.clearsErrorOf) {
 		return true
 	}
@@ -219,14 +219,14 @@ func (r *Report) Supersedes(stored *Report) bool {
 }
 
 // clearsErrorOf reports whether a pod of an earlier report had an error, and has none in r.
-func (r *Report) clearsErrorOf(earlier Pod) bool {
+func (r *LeaderReport) clearsErrorOf(earlier Pod) bool {
 	return earlier.Error != "" && slices.ContainsFunc(r.Pods, func(p Pod) bool { return p.UID == earlier.UID && p.Error == "" })
 }
 
-func (r *Report) verdicts() []*Verdict { return []*Verdict{&r.Rendering, &r.Serving, &r.InUse} }
+func (r *LeaderReport) verdicts() []*Verdict { return []*Verdict{&r.Rendering, &r.Serving, &r.InUse} }
 
 // bound cuts the lists and texts to their limits. It does not modify the elements of the original lists.
-func (r *Report) bound() {
+func (r *LeaderReport) bound() {
 	if len(r.Evidence.Checksums) > MaxListed {
 		r.Evidence.Checksums = []string{""} // any output
 	}
@@ -256,7 +256,7 @@ func firstListed[T any](items []T, omitted *int) []T {
 }
 
 // truncateTexts cuts the texts in place, so the lists and the rehearsal must not be shared with another report.
-func (r *Report) truncateTexts() {
+func (r *LeaderReport) truncateTexts() {
 	for _, v := range r.verdicts() {
 		v.Message = textutil.Truncate(v.Message, maxMessageBytes)
 	}
@@ -288,7 +288,7 @@ func truncateDetails(texts ...*string) {
 }
 
 // Encode returns the value of Annotation.
-func (r *Report) Encode() string {
+func (r *LeaderReport) Encode() string {
 	var text strings.Builder
 	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false)
@@ -304,8 +304,8 @@ var reasonSyntax = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9]{0,63}$`)
 // Decode parses the value of Annotation. It returns nil if the text is empty, malformed or too large. That is not an
 // error, because the next report overwrites it. Anyone who may write the Lease controls the text, so the result is
 // bounded again.
-func Decode(text string) *Report {
-	var r Report
+func Decode(text string) *LeaderReport {
+	var r LeaderReport
 	if len(text) > maxReportBytes || json.Unmarshal([]byte(text), &r) != nil || !r.isValid() {
 		return nil
 	}
@@ -313,7 +313,7 @@ func Decode(text string) *Report {
 	return &r
 }
 
-func (r *Report) isValid() bool {
+func (r *LeaderReport) isValid() bool {
 	verdicts := r.verdicts()
 	if rehearsal := r.Rehearsal; rehearsal != nil {
 		verdicts = append(verdicts, new(RehearsalVerdict(rehearsal)))

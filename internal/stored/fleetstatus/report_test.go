@@ -13,8 +13,8 @@ import (
 
 var start = time.Date(2026, 5, 4, 3, 2, 1, 0, time.UTC)
 
-func healthyReport() *Report {
-	r := &Report{
+func healthyReport() *LeaderReport {
+	r := &LeaderReport{
 		TemplateUID: "t", Rendering: True("Rendering", ""), InUse: True("Ready", ""), Routing: &Routing{Routes: 1},
 		Held:      []HeldChange{{Input: "sites a/b", Reason: "CheckFailed"}},
 		Rehearsal: &fencing.Rehearsal{Answer: fencing.RehearsalTrue, Reason: "Recoverable", Since: start},
@@ -128,8 +128,8 @@ func TestStartFailure_NeedsStuckPodThatNoOtherDisproves(t *testing.T) {
 }
 
 func TestReport_SupersedesAnErrorThatHasEnded(t *testing.T) {
-	withError := func(text string) *Report {
-		return &Report{Pods: []Pod{{UID: "healthy"}, {UID: "other", Progress: Progress{Error: text}}}}
+	withError := func(text string) *LeaderReport {
+		return &LeaderReport{Pods: []Pod{{UID: "healthy"}, {UID: "other", Progress: Progress{Error: text}}}}
 	}
 	for name, tc := range map[string]struct {
 		stored, next string

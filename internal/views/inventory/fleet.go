@@ -76,7 +76,7 @@ func (in *leadership) allPodsLabeled(found int) bool {
 }
 
 // withReportedProgress adds what a report, which may be nil, says about a pod.
-func withReportedProgress(pod fleetstatus.Pod, report *fleetstatus.Report) fleetstatus.Pod {
+func withReportedProgress(pod fleetstatus.Pod, report *fleetstatus.LeaderReport) fleetstatus.Pod {
 	if report == nil {
 		return pod
 	}
@@ -110,7 +110,7 @@ func (p *proxies) view() *views.Proxies {
 }
 
 // freshReport returns the leader's report, or nil if it is missing or too old.
-func (in *leadership) freshReport() *fleetstatus.Report {
+func (in *leadership) freshReport() *fleetstatus.LeaderReport {
 	if !in.Leases.ReportExpired.IsZero() {
 		return nil
 	}
@@ -273,7 +273,7 @@ func (in *leadership) describeFleet(status *views.DeploymentIntentStatus) {
 
 // describeReport copies the facts of the leader's report. Most describe the intended output, which the proxies keep when
 // the report expires. Only the ignored pods need a fresh report from the current term.
-func (in *leadership) describeReport(status *views.DeploymentIntentStatus, report *fleetstatus.Report) {
+func (in *leadership) describeReport(status *views.DeploymentIntentStatus, report *fleetstatus.LeaderReport) {
 	status.Routing = (*views.Routing)(report.Routing)
 	status.Waiting = report.Waiting
 	status.OmittedWaiting = int32(report.OmittedWaiting)

@@ -17,8 +17,8 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-func validReport() *fleetstatus.Report {
-	r := &fleetstatus.Report{
+func validReport() *fleetstatus.LeaderReport {
+	r := &fleetstatus.LeaderReport{
 		TemplateUID: templateUID, Holder: "h1", Source: fleetstatus.SourceFreshRender, Routing: &fleetstatus.Routing{Routes: 4, Backends: 4},
 		Rendering: conditionTrue(fleetstatus.ReasonAsExpected, "", recorded), InUse: conditionTrue(fleetstatus.ReasonReady, "", recorded),
 	}
@@ -29,7 +29,7 @@ func validReport() *fleetstatus.Report {
 // testFleet is a healthy fleet with one pod, which a test case modifies.
 type testFleet struct {
 	*checkpointInput
-	report     *fleetstatus.Report
+	report     *fleetstatus.LeaderReport
 	pod        *storedPod
 	podAbsence checkpoint.Presence
 	now        time.Time

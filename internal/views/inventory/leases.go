@@ -41,7 +41,7 @@ type Lease struct {
 	// Recorded is when the retained-state Lease was last written.
 	Recorded time.Time
 	// Report is the leader's report, or nil.
-	Report *fleetstatus.Report
+	Report *fleetstatus.LeaderReport
 }
 
 // Leases holds the data of a template's Leases.

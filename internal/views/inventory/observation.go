@@ -22,7 +22,7 @@ type Observation struct {
 	Status *views.DeploymentIntentStatus
 	Intent fencing.Intent
 	// Report is the leader's last report, even if it has expired. It may be nil.
-	Report *fleetstatus.Report
+	Report *fleetstatus.LeaderReport
 	// Created is when the template was created.
 	Created time.Time
 	// Changes holds the history entries that have a Change, oldest first. Their outcomes include what the pods report.

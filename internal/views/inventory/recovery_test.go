@@ -43,7 +43,7 @@ func TestIntentView_RecoveryControllerStartsPodsButIsNoLeader(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newTestFleet()
-			lease := &Lease{Report: &fleetstatus.Report{
+			lease := &Lease{Report: &fleetstatus.LeaderReport{
 				TemplateUID: f.Template.UID, Rehearsal: &fencing.Rehearsal{Answer: fencing.RehearsalTrue, Checksum: checksum},
 			}}
 			for _, change := range tc.changes {

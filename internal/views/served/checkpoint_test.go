@@ -32,7 +32,7 @@ func FuzzLoad(f *testing.F) {
 }
 
 func TestWhyPending_QuotesNoError(t *testing.T) {
-	live := Live{Report: &fleetstatus.Report{Rendering: fleetstatus.False("RenderFailed", "secret"), Held: []fleetstatus.HeldChange{
+	live := Live{Report: &fleetstatus.LeaderReport{Rendering: fleetstatus.False("RenderFailed", "secret"), Held: []fleetstatus.HeldChange{
 		{Input: "ingresses a/held", Reason: "RenderFailed"}, {Input: "ingresses a/large", Reason: "CapacityExceeded"}, {Input: "services a/web"},
 	}}}
 	for name, want := range map[string]string{"held": "ChangeHeld", "large": "CapacityExceeded", "web": "FleetBlocked"} {
@@ -67,7 +67,7 @@ func TestEntries_ReportsUnverifiedProtectionOfPublicIngress(t *testing.T) {
 		e.Status.Access = views.AccessPublic
 		e.Status.Routes = []views.IngressRoute{{Access: views.AccessPublic}, route}
 		c := Checkpoint{checksum: "1", entries: []loadedEntry{{Entry: e}}}
-		got := c.Entries(Live{Intent: fencing.Intent{Checksum: "2", AccessTrail: "1 a/b;"}, Report: &fleetstatus.Report{}})[0].Status
+		got := c.Entries(Live{Intent: fencing.Intent{Checksum: "2", AccessTrail: "1 a/b;"}, Report: &fleetstatus.LeaderReport{}})[0].Status
 		if got.Reason != accessChanging.Reason {
 			t.Errorf("with %v: got reason %q, want %s", route, got.Reason, accessChanging.Reason)
 		}
@@ -86,9 +86,9 @@ func TestSameEntries_IgnoresOnlyIrrelevantChanges(t *testing.T) {
 		"no report":     {func(l *Live) { l.Report = nil }, false},
 		"unverified":    {func(l *Live) { l.UnverifiedReason = "NotVerified" }, false},
 	} {
-		before := Live{Report: &fleetstatus.Report{}}
+		before := Live{Report: &fleetstatus.LeaderReport{}}
 		before.Intent.Checksum = c.checksum
-		after := Live{Intent: before.Intent, Report: &fleetstatus.Report{}}
+		after := Live{Intent: before.Intent, Report: &fleetstatus.LeaderReport{}}
 		tc.change(&after)
 		if got := c.SameEntries(before, after); got != tc.want {
 			t.Errorf("%s: SameEntries = %t, want %t", name, got, tc.want)

@@ -21,7 +21,7 @@ const (
 type Live struct {
 	Intent fencing.Intent
 	// Report is the last report, even if it has expired. It may be nil.
-	Report *fleetstatus.Report
+	Report *fleetstatus.LeaderReport
 	// Proxies has the pods as they are now. It may be nil.
 	Proxies *views.Proxies
 	// Pinned is true while the template has a pin.

@@ -45,7 +45,7 @@ func (b Builder) completeOutput(renderer *render.Renderer, attempt Attempt, rend
 	if attempt.Intended != nil {
 		previous = attempt.Intended.Prepared
 	}
-	output := &BuiltOutput{Ingresses: rendered.Report, Services: rendered.Services, Reserved: attempt.Reserved}
+	output := &BuiltOutput{Ingresses: rendered.StatusReport, Services: rendered.Services, Reserved: attempt.Reserved}
 	// Build the routing table concurrently, because that takes about as long as hashing the output.
 	var table sync.WaitGroup
 	table.Go(func() { output.Table = routing.Of(rendered.Output, attempt.servedTable()) })

@@ -103,7 +103,7 @@ type BuiltOutput struct {
 	// Prepared is the output as agents receive it. Its sequence is not set.
 	Prepared *fleet.Prepared
 	// Ingresses is what the output means for the owners of Ingresses.
-	Ingresses ingress.Report
+	Ingresses ingress.StatusReport
 	// Services are the backends that name a Service port. Reserved is copied from Attempt.Reserved.
 	Services render.ServiceBackends
 	Reserved addresses.Reserved

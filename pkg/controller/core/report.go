@@ -40,8 +40,8 @@ const (
 	CanaryRejected
 )
 
-// Report is the machine's state, from which all conditions, events and metrics are derived.
-type Report struct {
+// QueueReport is the machine's state, from which all conditions, events and metrics are derived.
+type QueueReport struct {
 	// Output is the intended output. It is nil until the term has one.
 	Output *build.BuiltOutput
 	// NewestAccepted means that Output is from the newest template.
@@ -74,8 +74,8 @@ type Report struct {
 }
 
 // Report returns the current state.
-func (m *Machine) Report() Report {
-	r := Report{Output: m.intended(), Evaluating: m.evaluation != nil, Canary: m.canary.OfTemplate(), Held: m.heldChanges(), Waiting: m.waitingChanges()}
+func (m *Machine) Report() QueueReport {
+	r := QueueReport{Output: m.intended(), Evaluating: m.evaluation != nil, Canary: m.canary.OfTemplate(), Held: m.heldChanges(), Waiting: m.waitingChanges()}
 	if m.base.Template == m.latest.Newest.Template {
 		r.NewestAccepted = r.Output != nil
 	} else {
@@ -112,7 +112,7 @@ func (m *Machine) Report() Report {
 	return r
 }
 
-// degradation returns the value for Report.Degraded if the input's owner cannot fix the held change, and nil
+// degradation returns the value for QueueReport.Degraded if the input's owner cannot fix the held change, and nil
 // otherwise.
 func (h Held) degradation() *build.Failure {
 	message := cmp.Or(h.Message, h.Reason)
@@ -149,7 +149,7 @@ func (m *Machine) heldChanges() (held []Held) {
 	return held
 }
 
-// waitingChanges returns the value for Report.Waiting. The machine tracks waiting changes in three places: deletions
+// waitingChanges returns the value for QueueReport.Waiting. The machine tracks waiting changes in three places: deletions
 // that are part of every proposal (m.deleted), edited objects of which the base has only a hash (m.unverified), and the
 // untried entries of m.changes.
 func (m *Machine) waitingChanges() (names []string) {

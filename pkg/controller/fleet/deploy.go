@@ -155,7 +155,7 @@ func (f *Fleet) syncPod(ctx context.Context, w *podWorker) time.Duration {
 	}
 
 	// 5. Report the result together with the output it refers to.
-	wait = f.reportAttempt(ctx, w, Report{Pod: pod, Output: o}, result, err)
+	wait = f.reportAttempt(ctx, w, ApplyReport{Pod: pod, Output: o}, result, err)
 	return min(untilAnnouncement, wait)
 }
 
@@ -176,7 +176,7 @@ func (f *Fleet) refreshPod(w *podWorker) (pod Pod, changed bool) {
 }
 
 // reportAttempt records and reports the results of applyOutput, and returns the time until the next sync.
-func (f *Fleet) reportAttempt(ctx context.Context, w *podWorker, report Report, result applyResult, err error) time.Duration {
+func (f *Fleet) reportAttempt(ctx context.Context, w *podWorker, report ApplyReport, result applyResult, err error) time.Duration {
 	// Holding the lock ensures that a pod is not reported after the Sink was told of its removal.
 	f.mu.Lock()
 	if ctx.Err() != nil {
@@ -436,7 +436,7 @@ func (f *Fleet) shouldRetryApply(ctx context.Context, err error, epoch uint64) b
 
 // recordResult stores the result of an attempt. It returns the completed report and the time
 // until the next sync. The caller must hold f.mu.
-func (f *Fleet) recordResult(w *podWorker, report Report, result applyResult, err error) (Report, time.Duration) {
+func (f *Fleet) recordResult(w *podWorker, report ApplyReport, result applyResult, err error) (ApplyReport, time.Duration) {
 	m := w.member
 	isRetry := m.output == report.Output
 	m.output = report.Output
@@ -476,7 +476,7 @@ func (f *Fleet) recordResult(w *podWorker, report Report, result applyResult, er
 }
 
 // entryAfterFailure returns the pod's last receipt, if it has one, with the error added. The caller must hold Fleet.mu.
-func (m *member) entryAfterFailure(report Report, err error) checkpoint.PodEntry {
+func (m *member) entryAfterFailure(report ApplyReport, err error) checkpoint.PodEntry {
 	entry := checkpoint.PodEntry{PodName: report.Pod.Name, PodUID: report.Pod.UID}
 	if m.lastGood != nil {
 		entry = *m.lastGood
@@ -525,7 +525,7 @@ func (f *Fleet) retryDelay(failures int) time.Duration {
 	return backoff.Exponential{Initial: initialRetryDelay, Max: f.settings.DriftInterval}.Delay(failures)
 }
 
-func (f *Fleet) logReport(ctx context.Context, r Report) {
+func (f *Fleet) logReport(ctx context.Context, r ApplyReport) {
 	logger := klog.LoggerWithValues(klog.FromContext(ctx), "pod", r.Pod.Name, "plan", r.Output.PlanID())
 	switch {
 	case r.Receipt:

@@ -405,7 +405,7 @@ type Term interface {
 // Sink receives the Fleet's results. Its methods must not block or call the Fleet.
 type Sink interface {
 	// OnReport is called after every attempt to sync a pod.
-	OnReport(report Report)
+	OnReport(report ApplyReport)
 	// OnPodsChanged is called with all pods of the fleet whenever a pod is added or removed.
 	OnPodsChanged(pods []Pod)
 	// Event queues a Warning event on the template.

@@ -38,7 +38,7 @@ type testEnv struct {
 	fenced   bool
 	reclaims []uint64
 
-	reports []Report
+	reports []ApplyReport
 	events  []string
 	// order logs announcements and applies.
 	order []string
@@ -162,7 +162,9 @@ const ownClaim = "claim"
 
 func (e *testEnv) Claim() string { return ownClaim }
 
-func (e *testEnv) OnReport(report Report) { e.with(func() { e.reports = append(e.reports, report) }) }
+func (e *testEnv) OnReport(report ApplyReport) {
+	e.with(func() { e.reports = append(e.reports, report) })
+}
 
 func (e *testEnv) OnPodsChanged([]Pod) {}
 
@@ -200,7 +202,7 @@ func (e *testEnv) entries() map[string]string {
 	return out
 }
 
-func (e *testEnv) lastReport() Report {
+func (e *testEnv) lastReport() ApplyReport {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.reports[len(e.reports)-1]

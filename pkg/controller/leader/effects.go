@@ -188,7 +188,7 @@ func (l *loop) recoverWhileSearching() {
 func (l *loop) report(ctx context.Context) { l.publish(ctx, l.machine.Report()) }
 
 // publish completes the machine's report, and passes it to everything that depends on it. It writes no checkpoint.
-func (l *loop) publish(ctx context.Context, report core.Report) {
+func (l *loop) publish(ctx context.Context, report core.QueueReport) {
 	isRecorded := report.Output != nil && l.intent.isCurrent(report.Output)
 	l.updateState(report, isRecorded)
 	l.fleetReporter.SetState(l.state)
@@ -199,7 +199,7 @@ func (l *loop) publish(ctx context.Context, report core.Report) {
 
 // isConclusive reports whether the state is a result that is worth announcing. Intermediate states are not announced,
 // because each write of the template's status costs three requests.
-func (l *loop) isConclusive(report core.Report, isRecorded bool) bool {
+func (l *loop) isConclusive(report core.QueueReport, isRecorded bool) bool {
 	if report.BlockedIsOutdated {
 		return false // a repaired generation must not inherit the error of the one before
 	}
@@ -230,9 +230,9 @@ func (l *loop) announceResult(ctx context.Context, blocked *build.Failure) {
 }
 
 // updateState brings l.state up to date. isRecorded means that report.Output is the confirmed intent.
-func (l *loop) updateState(report core.Report, isRecorded bool) {
+func (l *loop) updateState(report core.QueueReport, isRecorded bool) {
 	s := &l.state
-	s.Report = report
+	s.QueueReport = report
 	s.Template = l.revisions.template
 	s.Generation = s.Template.Generation
 	s.Recorded = l.intent.last.id
@@ -253,7 +253,7 @@ func (l *loop) updateState(report core.Report, isRecorded bool) {
 }
 
 // heldChanges lists the inputs whose newest revision the intended output does not use.
-func (l *loop) heldChanges(report core.Report) (list []fleetstatus.HeldChange) {
+func (l *loop) heldChanges(report core.QueueReport) (list []fleetstatus.HeldChange) {
 	if report.TemplateHeld {
 		list = append(list, fleetstatus.HeldChange{Input: core.TemplateName, Reason: report.TemplateFailure.Reason, EarlierRevision: true})
 	}

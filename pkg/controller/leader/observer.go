@@ -46,7 +46,7 @@ func newObserver(r *status.Reporter) *observer {
 
 // OnReport handles the result of one attempt on one pod. A drift check that finds nothing
 // new causes neither a write nor an event.
-func (o *observer) OnReport(r fleet.Report) {
+func (o *observer) OnReport(r fleet.ApplyReport) {
 	o.reporter.Metrics.ObserveDeployment(r)
 	podStatus := convert.PodStatus(r.Entry)
 	podStatus.ConsecutiveErrors = r.Failures

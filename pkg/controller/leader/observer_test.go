@@ -23,8 +23,8 @@ func TestMetrics_CountFailingPods(t *testing.T) {
 	w.fleetReporter = status.NewFleetReporter(status.FleetConfig{}, 0)
 	w.publisher = publish.New(publish.Settings{}, publish.Clients{}, nil, nil, publish.NewMetrics(registry))
 	output := outputOf(t, v1alpha1.HAProxyTemplateConfigSpec{HAProxyConfig: v1alpha1.Template{Template: "global\n  default-path config\n"}})
-	served := func(pod string, change func(*fleet.Report)) func() {
-		report := fleet.Report{Pod: fleet.Pod{UID: pod}, Output: &fleet.Prepared{Output: output}, Entry: checkpoint.PodEntry{LastError: "no"}}
+	served := func(pod string, change func(*fleet.ApplyReport)) func() {
+		report := fleet.ApplyReport{Pod: fleet.Pod{UID: pod}, Output: &fleet.Prepared{Output: output}, Entry: checkpoint.PodEntry{LastError: "no"}}
 		change(&report)
 		return func() { w.OnReport(report) }
 	}
@@ -33,11 +33,11 @@ func TestMetrics_CountFailingPods(t *testing.T) {
 		do   func()
 		want float64
 	}{
-		{"one failure", served("a", func(r *fleet.Report) { r.Failures = 1 }), 0},
-		{"a refusal", served("b", func(r *fleet.Report) { r.Rejected = true }), 1},
-		{"the third failure", served("a", func(r *fleet.Report) { r.Failures = 3 }), 2},
-		{"the same failure again", served("a", func(r *fleet.Report) { r.Failures = 4 }), 2},
-		{"a receipt", served("b", func(r *fleet.Report) { r.Receipt = true }), 1},
+		{"one failure", served("a", func(r *fleet.ApplyReport) { r.Failures = 1 }), 0},
+		{"a refusal", served("b", func(r *fleet.ApplyReport) { r.Rejected = true }), 1},
+		{"the third failure", served("a", func(r *fleet.ApplyReport) { r.Failures = 3 }), 2},
+		{"the same failure again", served("a", func(r *fleet.ApplyReport) { r.Failures = 4 }), 2},
+		{"a receipt", served("b", func(r *fleet.ApplyReport) { r.Receipt = true }), 1},
 		{"the other pod is gone", func() { w.OnPodsChanged([]fleet.Pod{{UID: "b"}}) }, 0},
 	}
 	for _, s := range steps {

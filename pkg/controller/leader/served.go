@@ -37,7 +37,7 @@ func (m *ServedMemory) load() build.Served {
 	return build.Served{}
 }
 
-func (m *ServedMemory) storeReport(r *ingress.Report) {
+func (m *ServedMemory) storeReport(r *ingress.StatusReport) {
 	served := build.Served{Certificates: r.ServedCertificates, Owners: r.Owners}
 	m.get.Store(new(func() build.Served { return served }))
 }

@@ -38,7 +38,7 @@ func (l *loop) restore(ctx context.Context) bool {
 	inherited, err := l.loadInherited(ctx)
 	if err != nil {
 		if time.Since(l.revisions.newest.firstSeen) >= SyncGrace {
-			l.publish(ctx, core.Report{Blocked: &build.Failure{
+			l.publish(ctx, core.QueueReport{Blocked: &build.Failure{
 				Undecided: true, Reason: string(render.ReasonInputUnavailable), Message: "restoring the stored inputs: " + err.Error(),
 			}})
 		}

@@ -65,7 +65,7 @@ type testEnv struct {
 	// duringCheck runs during each HAProxy check.
 	duringCheck func()
 
-	reports []fleet.Report
+	reports []fleet.ApplyReport
 	events  []string
 	health  string
 	// order logs announcements, intent confirmations and applies.
@@ -227,7 +227,7 @@ func (e *testEnv) checkOutput(ctx context.Context, _ *checkpoint.Output, priorit
 	return e.verdict, e.checkErr
 }
 
-func (e *testEnv) OnReport(report fleet.Report) {
+func (e *testEnv) OnReport(report fleet.ApplyReport) {
 	e.with(func() { e.reports = append(e.reports, report) })
 }
 

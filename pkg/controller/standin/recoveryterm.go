@@ -123,7 +123,7 @@ func (r *recoveryTerm) Health(text string) { r.replica.Health.Set(health.Compone
 // discardSink is a recovery.Sink that ignores every result.
 type discardSink struct{}
 
-func (discardSink) OnReport(fleet.Report)         {}
+func (discardSink) OnReport(fleet.ApplyReport)    {}
 func (discardSink) OnPodsChanged([]fleet.Pod)     {}
 func (discardSink) Event(_, _ string)             {}
 func (discardSink) Health(string)                 {}

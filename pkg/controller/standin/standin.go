@@ -244,7 +244,7 @@ func (s *standIn) writeReport(ctx context.Context, rehearsal *fencing.Rehearsal,
 	ctx, cancel := context.WithTimeout(ctx, recoveryRequestTimeout)
 	defer cancel()
 	unknown := fleetstatus.Unknown(fleetstatus.ReasonNoLeader, "")
-	report := &fleetstatus.Report{
+	report := &fleetstatus.LeaderReport{
 		TemplateUID: string(s.template.UID), Holder: s.replica.Identity,
 		Rendering: unknown, Serving: unknown, InUse: unknown, Rehearsal: rehearsal, Pin: pin,
 	}

@@ -49,7 +49,7 @@ type addressWriter struct {
 	config IngressConfig
 	queue  workqueue.TypedRateLimitingInterface[cache.ObjectName]
 	// last is the previous argument of update, which only one goroutine calls.
-	last ingress.Report
+	last ingress.StatusReport
 
 	mu      sync.Mutex
 	targets map[cache.ObjectName]target
@@ -61,7 +61,7 @@ type addressWriter struct {
 }
 
 // update replaces the desired state and queues the Ingresses for which it has changed.
-func (w *addressWriter) update(r ingress.Report) {
+func (w *addressWriter) update(r ingress.StatusReport) {
 	if slices.Equal(r.Served, w.last.Served) && slices.Equal(r.Unserved, w.last.Unserved) && reflect.DeepEqual(r.Addresses, w.last.Addresses) {
 		return
 	}

@@ -25,7 +25,7 @@ func (s *fakeIngressAPI) store(i *networkingv1.Ingress) *networkingv1.Ingress {
 }
 
 func (s *fakeIngressAPI) serve(address string, all ...*networkingv1.Ingress) {
-	s.writer.Report(ingress.Report{Served: all, Addresses: served("", "", "", address).Status.LoadBalancer.Ingress})
+	s.writer.Report(ingress.StatusReport{Served: all, Addresses: served("", "", "", address).Status.LoadBalancer.Ingress})
 	synctest.Wait()
 }
 
@@ -101,7 +101,7 @@ func TestIngressWriter_RemovesAddressOfUnservedIngress(t *testing.T) {
 		both.Status.LoadBalancer.Ingress = append(both.Status.LoadBalancer.Ingress, networkingv1.IngressLoadBalancerIngress{IP: theirs})
 		unserved := []*networkingv1.Ingress{s.store(both), s.store(served("wiki", "w", "1", ""))}
 		blog := s.store(served("blog", "v", "1", ours))
-		s.writer.Report(ingress.Report{Served: append(unserved, blog), Unserved: unserved, Addresses: blog.Status.LoadBalancer.Ingress})
+		s.writer.Report(ingress.StatusReport{Served: append(unserved, blog), Unserved: unserved, Addresses: blog.Status.LoadBalancer.Ingress})
 		s.expect(t, "two Ingresses have no usable host", "shop has [198.51.100.1]")
 		s.serve(ours)
 		s.expect(t, "all have left the class", "blog has []")
@@ -122,7 +122,7 @@ func TestIngressWriter_WritesNothingWithoutPublishService(t *testing.T) {
 			s.store(i)
 		}
 		decider := ingress.Decider{Options: parse.Options{Class: "nginx", PublishService: model.Object{Namespace: "edge"}}}
-		report := decider.Decide(in).Report
+		report := decider.Decide(in).StatusReport
 		if len(report.Served) != 2 || len(report.Unserved) != 1 {
 			t.Fatalf("%d Ingresses are served and %d unserved, want 2 and 1", len(report.Served), len(report.Unserved))
 		}

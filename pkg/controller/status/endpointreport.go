@@ -17,7 +17,7 @@ type EndpointSender interface {
 
 // reportEndpoints adds the status of a pod's endpoints to the pod and to the report. namesServices means that the pod
 // is known to depend on endpoint streams.
-func reportEndpoints(report *fleetstatus.Report, pod *fleetstatus.Pod, namesServices bool, sender EndpointSender) {
+func reportEndpoints(report *fleetstatus.LeaderReport, pod *fleetstatus.Pod, namesServices bool, sender EndpointSender) {
 	status, fresh := sender.PodStatus(pod.UID)
 	state := fleetstatus.EndpointStateOf(status)
 	switch {

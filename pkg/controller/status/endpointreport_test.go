@@ -31,8 +31,8 @@ func TestReportEndpoints(t *testing.T) {
 	unapplied := endpoints.Status{Subscribed: 2, UnappliedFor: late}
 	partial := endpoints.Status{Subscribed: 2, UnknownNamespaces: []string{"shop"}, LimitedNamespaces: []string{"blog"}}
 	forbidden := errors.New("forbidden")
-	compose := func(sender fixedSender, namesServices bool) *fleetstatus.Report {
-		report := &fleetstatus.Report{}
+	compose := func(sender fixedSender, namesServices bool) *fleetstatus.LeaderReport {
+		report := &fleetstatus.LeaderReport{}
 		pods := []fleetstatus.Pod{{UID: "a", Ready: true}, {UID: "b", Ready: true}, {UID: "unready"}}
 		for i := range pods {
 			reportEndpoints(report, &pods[i], namesServices, sender)

@@ -134,7 +134,7 @@ func (r *FleetReporter) Run(ctx context.Context) {
 }
 
 // isScaledToZero reports whether no proxy pod exists or is desired.
-func (r *FleetReporter) isScaledToZero(ctx context.Context, report *fleetstatus.Report) bool {
+func (r *FleetReporter) isScaledToZero(ctx context.Context, report *fleetstatus.LeaderReport) bool {
 	if report.TotalPods > 0 {
 		r.podsDesiredAt = time.Time{}
 		return false
@@ -154,7 +154,7 @@ func (r *FleetReporter) isScaledToZero(ctx context.Context, report *fleetstatus.
 
 // isStalled reports whether the rejection of the template's generation is final. Helm gives up on a Stalled object, but
 // during a rollout, the new controllers or proxies may accept what the old ones reject.
-func (r *FleetReporter) isStalled(report *fleetstatus.Report) bool {
+func (r *FleetReporter) isStalled(report *fleetstatus.LeaderReport) bool {
 	if !report.InUse.IsFalse() || isRollingOut(r.Pods.Selected()) || isRollingOut(r.controllerPods()) {
 		r.rejectedGeneration = 0
 		return false
@@ -177,7 +177,7 @@ func (r *FleetReporter) controllerPods() []*corev1.Pod {
 }
 
 // compose returns the current report, and the state from which it was derived.
-func (r *FleetReporter) compose() (fleetstatus.Report, State) {
+func (r *FleetReporter) compose() (fleetstatus.LeaderReport, State) {
 	r.mu.Lock()
 	state := r.state
 	waitingSince := r.waitingSince
@@ -188,7 +188,7 @@ func (r *FleetReporter) compose() (fleetstatus.Report, State) {
 	if !waitingSince.IsZero() {
 		waited = time.Since(waitingSince)
 	}
-	report := fleetstatus.Report{
+	report := fleetstatus.LeaderReport{
 		TemplateUID: string(r.Writer.Template.GetUID()), Holder: r.Holder, Generation: state.Generation, Drift: r.Fleet.Drift(),
 		Rendering: state.rendering(waited), Source: state.source(), Held: state.HeldChanges, Rehearsal: rehearsal,
 	}
@@ -208,7 +208,7 @@ func (r *FleetReporter) compose() (fleetstatus.Report, State) {
 }
 
 // addRouting adds the numbers of routes and backends. It counts again only if the output or the endpoints have changed.
-func (r *FleetReporter) addRouting(report *fleetstatus.Report, state *State) {
+func (r *FleetReporter) addRouting(report *fleetstatus.LeaderReport, state *State) {
 	if changes := r.EndpointChanges(); r.counted.output != state.Deployed || r.counted.endpointChanges != changes {
 		r.counted = routingCounts{output: state.Deployed, endpointChanges: changes}
 		r.counted.routing, r.counted.emptyBackends = state.routing(r.Endpoints)
@@ -219,7 +219,7 @@ func (r *FleetReporter) addRouting(report *fleetstatus.Report, state *State) {
 
 // addPods lists the running proxy pods in the report. It returns the sequence number of the oldest output on a Ready
 // pod. Without such a pod, it returns the highest possible number, so that no output is waited for.
-func (r *FleetReporter) addPods(report *fleetstatus.Report, progress map[string]fleet.PodProgress) (lowestLoaded uint64) {
+func (r *FleetReporter) addPods(report *fleetstatus.LeaderReport, progress map[string]fleet.PodProgress) (lowestLoaded uint64) {
 	lowestLoaded = math.MaxUint64
 	var pods []fleetstatus.Pod
 	for _, selected := range r.Pods.Selected() {

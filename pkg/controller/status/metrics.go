@@ -78,7 +78,7 @@ func (m *Metrics) observeState(s State) {
 	}
 }
 
-func (m *Metrics) observeIngressProblems(report ingress.Report) {
+func (m *Metrics) observeIngressProblems(report ingress.StatusReport) {
 	m.Problems.Reset()
 	for _, p := range report.Problems {
 		m.Problems.WithLabelValues(string(p.Reason)).Inc()
@@ -106,7 +106,7 @@ func (m *Metrics) reset() {
 }
 
 // ObserveDeployment counts one attempt to apply an output to a pod.
-func (m *Metrics) ObserveDeployment(r fleet.Report) {
+func (m *Metrics) ObserveDeployment(r fleet.ApplyReport) {
 	result := "served"
 	switch {
 	case r.Rejected:

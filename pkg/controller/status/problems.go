@@ -69,7 +69,7 @@ type problemState struct {
 
 // update tracks the problems in r and forgets all others, so that a problem that recurs
 // causes a new event.
-func (o *problemReporter) update(r ingress.Report) {
+func (o *problemReporter) update(r ingress.StatusReport) {
 	if len(r.Problems) == 0 && len(o.problems) == 0 {
 		return
 	}

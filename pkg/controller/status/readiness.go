@@ -18,7 +18,7 @@ const StallDelay = 10 * time.Second
 
 // readiness is what the template's Ready, Reconciling and Stalled conditions are derived from.
 type readiness struct {
-	report *fleetstatus.Report
+	report *fleetstatus.LeaderReport
 	// scaledToZero means that no proxy pod exists or is desired.
 	scaledToZero bool
 	// awaitsCanaryPod means that the generation is valid, and only lacks a pod for its canary.

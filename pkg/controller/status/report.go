@@ -30,7 +30,7 @@ type ReportWriter struct {
 	// lease is the stored Lease, or nil if it must be read. It has no resourceVersion if it does not exist.
 	lease *coordinationv1.Lease
 	// stored is the report on lease, or nil.
-	stored    *fleetstatus.Report
+	stored    *fleetstatus.LeaderReport
 	writtenAt time.Time
 }
 
@@ -38,7 +38,7 @@ type ReportWriter struct {
 func (w *ReportWriter) DueAt() time.Time { return w.writtenAt.Add(fleetstatus.Interval) }
 
 // Sync writes the report if the periodic write is due, or if it has a change that cannot wait, such as a new verdict.
-func (w *ReportWriter) Sync(ctx context.Context, report fleetstatus.Report) (err error) {
+func (w *ReportWriter) Sync(ctx context.Context, report fleetstatus.LeaderReport) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
 	defer cancel()
 	if err := w.read(ctx); err != nil {

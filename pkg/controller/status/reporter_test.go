@@ -67,11 +67,11 @@ func (s *reportedTemplate) validated() metav1.Condition {
 }
 
 func failedState(reason, message string) State {
-	return State{Report: core.Report{Blocked: &build.Failure{Reason: reason, Message: message}}}
+	return State{QueueReport: core.QueueReport{Blocked: &build.Failure{Reason: reason, Message: message}}}
 }
 
 func acceptedState() State {
-	return State{Report: core.Report{NewestAccepted: true, Output: &build.BuiltOutput{Check: &build.Check{}}}}
+	return State{QueueReport: core.QueueReport{NewestAccepted: true, Output: &build.BuiltOutput{Check: &build.Check{}}}}
 }
 
 // withReporter runs a test with a reporter for the template, in virtual time.
@@ -165,14 +165,14 @@ func TestReporter_ReportsHTTPResourceProblems(t *testing.T) {
 func TestMetrics_CountIngressProblemsByReason(t *testing.T) {
 	m := NewMetrics(prometheus.NewRegistry())
 	taken := string(model.ReasonHostTaken)
-	m.observeIngressProblems(ingress.Report{Problems: []model.Problem{
+	m.observeIngressProblems(ingress.StatusReport{Problems: []model.Problem{
 		problem("shop", model.ReasonHostTaken, "one"), problem("blog", model.ReasonHostTaken, "two"), problem("blog", model.ReasonPathTaken, "three"),
 	}})
 	m.observeState(failedState("RenderFailed", ""))
 	if got := testutil.ToFloat64(m.Problems.WithLabelValues(taken)); got != 2 {
 		t.Errorf("got %v host problems while rendering is blocked, want 2", got)
 	}
-	m.observeIngressProblems(ingress.Report{})
+	m.observeIngressProblems(ingress.StatusReport{})
 	if got := testutil.CollectAndCount(m.Problems); got != 0 {
 		t.Errorf("got %d reasons after all problems were fixed, want 0", got)
 	}

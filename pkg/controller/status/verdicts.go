@@ -16,15 +16,15 @@ import (
 
 // State is what a term last said about its work. All verdicts, conditions, events and metrics are derived from it.
 type State struct {
-	// Report comes from the loop that renders and deploys. It has four failures, each of which is normally nil:
+	// QueueReport comes from the loop that renders and deploys. It has four failures, each of which is normally nil:
 	//   - TemplateFailure: the newest template fails. An earlier one may still deploy changes.
 	//   - Blocked: no proposal passes, so nothing new is deployed.
 	//   - Degraded: outputs are deployed, but lack a change or some endpoints, and no input's owner can fix that.
 	//   - Searching: a proposal has failed, and the loop is looking for the change that caused it.
-	core.Report
+	core.QueueReport
 	// Pin is zero unless the term is pinned. Such a term sets only Generation, Recorded and Deployed besides it.
 	Pin fleetstatus.Pin
-	// Template is the revision that Report is about. Its generation is also known before the loop's first report.
+	// Template is the revision that QueueReport is about. Its generation is also known before the loop's first report.
 	Template   *v1alpha1.HAProxyTemplateConfig
 	Generation int64
 	// Recorded is the output that the intent names. An earlier leader may have written that intent.

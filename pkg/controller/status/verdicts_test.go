@@ -22,7 +22,7 @@ func TestReadiness_NeedsNoPodIfNoneIsDesired(t *testing.T) {
 		"no pod for the canary": {readiness{scaledToZero: true, awaitsCanaryPod: true}, fleetstatus.Unknown(fleetstatus.ReasonProgressing, ""), "True ScaledToZero"},
 		"rejected":              {readiness{scaledToZero: true}, fleetstatus.False("CheckFailed", ""), "False CheckFailed"},
 	} {
-		tc.report = &fleetstatus.Report{Rendering: accepted, Serving: fleetstatus.Serving(nil), InUse: tc.inUse}
+		tc.report = &fleetstatus.LeaderReport{Rendering: accepted, Serving: fleetstatus.Serving(nil), InUse: tc.inUse}
 		if got := tc.ready(); fmt.Sprint(got.Status, " ", got.Reason) != tc.want {
 			t.Errorf("%s: Ready = %+v, want %s", name, got, tc.want)
 		}
@@ -32,7 +32,7 @@ func TestReadiness_NeedsNoPodIfNoneIsDesired(t *testing.T) {
 // After an upgrade, the controller may be unable to render the template that the proxies still run.
 func TestInUse_CanaryDoesNotInheritFailureOfPreviousTemplate(t *testing.T) {
 	for _, phase := range []core.CanaryPhase{core.CanaryWaiting, core.CanaryRunning} {
-		s := State{Report: core.Report{Blocked: &build.Failure{Reason: "TemplateOutdated"}, CanaryPhase: phase, Canary: &fencing.Canary{}}}
+		s := State{QueueReport: core.QueueReport{Blocked: &build.Failure{Reason: "TemplateOutdated"}, CanaryPhase: phase, Canary: &fencing.Canary{}}}
 		if got := s.inUse(0); got.Reason != fleetstatus.ReasonProgressing {
 			t.Errorf("phase %d: InUse = %+v, want Progressing", phase, got)
 		}

@@ -46,7 +46,7 @@ type Fixture struct {
 	Secrets             []*corev1.Secret
 	Leader, Retained    *coordinationv1.Lease
 	// LeaderReport, if set, is on a Lease that was renewed at the time Reported.
-	LeaderReport *fleetstatus.Report
+	LeaderReport *fleetstatus.LeaderReport
 	Reported     time.Time
 	// Others are objects that are irrelevant to verification.
 	Others []runtime.Object

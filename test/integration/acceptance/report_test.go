@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 )
 
-func (s *scenario) leaderReport(ctx context.Context) (*fleetstatus.Report, error) {
+func (s *scenario) leaderReport(ctx context.Context) (*fleetstatus.LeaderReport, error) {
 	lease, err := s.core.CoordinationV1().Leases(s.namespace).Get(ctx, checkpoint.ReportLeaseName(templateName), metav1.GetOptions{})
 	if err != nil {
 		return nil, err

@@ -57,7 +57,7 @@ const (
 	electionTerm   = "pkg/controller/election/term.go"
 	electionCalls  = "pkg/controller/election/client.go"
 	election       = "pkg/controller/election/election.go"
-	fleetAnswer    = "pkg/controller/fleet/applyresult.go"
+	fleetAnswer    = "pkg/controller/fleet/applyreport.go"
 	fleetDecide    = "pkg/controller/recovery/decision.go"
 	fleetDeploy    = "pkg/controller/fleet/deploy.go"
 	fleetIgnore    = "pkg/controller/recovery/ignore.go"

@@ -18,8 +18,8 @@ import (
 // one object.
 const maxErrorBytes = 512
 
-// Report is the result of one attempt to apply the deployed output to one pod.
-type Report struct {
+// ApplyReport is the result of one attempt to apply the deployed output to one pod.
+type ApplyReport struct {
 	Pod    Pod
 	Output *Prepared
 	// Entry is the pod's deployment status. After a failure it is the last successful entry plus
