@@ -107,17 +107,17 @@ func newDrillCommand(o *options) *cobra.Command {
 
 // validateCheckpoint runs HAProxy on a checkpoint, and returns a redacted verdict. It modifies restored.
 // The outcome is Unknown if the checkpoint is unsafe to validate, or if it passes with stand-in certificates.
-func validateCheckpoint(ctx context.Context, restored *content.Restored, haproxy string, allowUnsafe bool) (check.Verdict, error) {
+func validateCheckpoint(ctx context.Context, restored *content.Restored, haproxy string, allowUnsafe bool) (check.Validation, error) {
 	standIns, err := restored.SubstituteCertificates()
 	if err != nil {
-		return check.Verdict{}, err
+		return check.Validation{}, err
 	}
 	restored.Output.Configuration = defaultPathOrigin.ReplaceAll(restored.Output.Configuration, []byte("${1}config"))
 	checker := check.New(haproxy, "")
 	checker.AllowUnsafe = allowUnsafe
 	verdict, err := checker.Check(ctx, restored.Output, check.Rehearsal)
 	if err != nil {
-		return check.Verdict{}, err
+		return check.Validation{}, err
 	}
 	verdict = redactVerdict(verdict, redact.ForOutput(restored.Output, haproxy))
 	if verdict.Unsafe {
@@ -148,7 +148,7 @@ func skippedTemplatesError(report *cli.Report) (err error) {
 }
 
 // redactVerdict removes the checkpoint's content from HAProxy's messages, because drills often run in CI jobs.
-func redactVerdict(verdict check.Verdict, filter *redact.Filter) check.Verdict {
+func redactVerdict(verdict check.Validation, filter *redact.Filter) check.Validation {
 	var warnings []string
 	for _, warning := range verdict.Warnings {
 		warnings = append(warnings, filter.Message(warning))
@@ -158,7 +158,7 @@ func redactVerdict(verdict check.Verdict, filter *redact.Filter) check.Verdict {
 	return verdict
 }
 
-func describeVerdict(checkpointName string, verdict check.Verdict) string {
+func describeVerdict(checkpointName string, verdict check.Validation) string {
 	text := fmt.Sprintf("%s: %s for HAProxy %s\n", checkpointName, verdict.Outcome, verdict.Version)
 	for _, line := range append([]string{verdict.Message}, verdict.Warnings...) {
 		if line != "" {

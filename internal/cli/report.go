@@ -58,7 +58,7 @@ type Checkpoint struct {
 	View *views.RetainedCheckpoint
 	// Verdict and Terminating (the checkpoint is being deleted) are only set if the stored objects
 	// were read.
-	Verdict     checkpoint.Verdict
+	Verdict     checkpoint.Verification
 	Terminating bool
 }
 

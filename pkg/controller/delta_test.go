@@ -253,7 +253,7 @@ func TestDelta_StartsNoPod(t *testing.T) {
 		}},
 		"rejected by HAProxy": {want: fleetstatus.ReasonCheckFailed, fault: func(s *scenario) {
 			s.crashLeader()
-			s.haproxy.verdict.Store(&check.Verdict{Outcome: check.Refused})
+			s.haproxy.verdict.Store(&check.Validation{Outcome: check.Refused})
 		}},
 	}
 	for name, tc := range tests {

@@ -97,8 +97,8 @@ type process struct {
 // acceptingChecker accepts every output.
 type acceptingChecker struct{}
 
-func (acceptingChecker) Check(context.Context, *checkpoint.Output, check.Priority) (check.Verdict, error) {
-	return check.Verdict{Outcome: check.Valid, Version: "3.0"}, nil
+func (acceptingChecker) Check(context.Context, *checkpoint.Output, check.Priority) (check.Validation, error) {
+	return check.Validation{Outcome: check.Valid, Version: "3.0"}, nil
 }
 
 // start runs a controller until it is stopped.

@@ -279,7 +279,7 @@ func TestPin_MisspelledStopsNoNewPod(t *testing.T) {
 func TestPin_RecordsNothingUntilHAProxyAccepts(t *testing.T) {
 	withEitherController(t, func(t *testing.T, s *recoveryScenario, p *process, earlier string) {
 		before := s.intent()
-		s.haproxy.verdict.Store(&check.Verdict{Outcome: check.Refused, Message: "unknown keyword"})
+		s.haproxy.verdict.Store(&check.Validation{Outcome: check.Refused, Message: "unknown keyword"})
 		s.setPin(earlier)
 		pass(4 * time.Minute)
 		s.expectPin(p, fleetstatus.PinUnusable)

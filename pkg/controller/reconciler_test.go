@@ -166,7 +166,7 @@ func TestReconciler_UnfinishedCheckIsReported(t *testing.T) {
 				s.setSite("a/site", "one")
 				s.restart()
 				before := s.intent()
-				s.haproxy.verdict.Store(&check.Verdict{Outcome: check.Unknown, Message: "took too long"})
+				s.haproxy.verdict.Store(&check.Validation{Outcome: check.Unknown, Message: "took too long"})
 				s.setSite("a/site", "two")
 				pass(2 * time.Second)
 				s.expectCondition(v1alpha1.ConditionValidated, "False CheckUnfinished haproxy -c did not finish: took too long")
@@ -245,7 +245,7 @@ func TestReconciler_StopDuringDeploymentReportsOutput(t *testing.T) {
 
 func TestReconciler_RetriesUnfinishedCheckWithBackoff(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
-		s.haproxy.verdict.Store(&check.Verdict{Outcome: check.Unknown, Message: "took too long"})
+		s.haproxy.verdict.Store(&check.Validation{Outcome: check.Unknown, Message: "took too long"})
 		s.setSite("a/site", "one")
 		s.launch()
 		pass(10 * time.Minute)

@@ -223,7 +223,7 @@ func TestRecoveryController_IsNoController(t *testing.T) {
 func TestRecoveryController_BacksOffAfterRefusal(t *testing.T) {
 	runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
 		s.stopLeader()
-		s.haproxy.verdict.Store(&check.Verdict{Outcome: check.Refused, Message: "unknown keyword"})
+		s.haproxy.verdict.Store(&check.Validation{Outcome: check.Refused, Message: "unknown keyword"})
 		epoch := s.intent().Epoch
 		pod := s.addPod()
 		pass(5 * time.Minute)

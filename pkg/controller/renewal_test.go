@@ -63,11 +63,11 @@ type certificateRejecter struct {
 	only atomic.Pointer[string]
 }
 
-func (c *certificateRejecter) Check(ctx context.Context, o *checkpoint.Output, p check.Priority) (check.Verdict, error) {
+func (c *certificateRejecter) Check(ctx context.Context, o *checkpoint.Output, p check.Priority) (check.Validation, error) {
 	only := c.only.Load()
 	for _, a := range o.Artifacts {
 		if only != nil && strings.Contains(a.Path, "shop_tls") && !bytes.Contains(a.Content, []byte(*only)) {
-			return check.Verdict{Outcome: check.Refused, Message: "ca md too weak"}, nil
+			return check.Validation{Outcome: check.Refused, Message: "ca md too weak"}, nil
 		}
 	}
 	return c.tenants.Check(ctx, o, p)
@@ -117,7 +117,7 @@ type refusalCounter struct {
 	refused atomic.Int32
 }
 
-func (c *refusalCounter) Check(ctx context.Context, o *checkpoint.Output, p check.Priority) (check.Verdict, error) {
+func (c *refusalCounter) Check(ctx context.Context, o *checkpoint.Output, p check.Priority) (check.Validation, error) {
 	verdict, err := c.tenants.Check(ctx, o, p)
 	if verdict.Outcome == check.Refused {
 		c.refused.Add(1)

@@ -264,24 +264,24 @@ type scriptedChecker struct {
 	// delay is the duration of a check, in nanoseconds.
 	delay atomic.Int64
 	// verdict, if set, is the result for configurations that would be valid.
-	verdict atomic.Pointer[check.Verdict]
+	verdict atomic.Pointer[check.Validation]
 	// checks counts the checks of rendered outputs.
 	checks atomic.Int64
 }
 
 func (c *scriptedChecker) setDelay(d time.Duration) { c.delay.Store(int64(d)) }
 
-func (c *scriptedChecker) Check(ctx context.Context, output *checkpoint.Output, priority check.Priority) (check.Verdict, error) {
+func (c *scriptedChecker) Check(ctx context.Context, output *checkpoint.Output, priority check.Priority) (check.Validation, error) {
 	select {
 	case <-ctx.Done():
-		return check.Verdict{}, ctx.Err()
+		return check.Validation{}, ctx.Err()
 	case <-time.After(time.Duration(c.delay.Load())):
 	}
 	if priority == check.NewOutput || priority == check.Isolation {
 		c.checks.Add(1)
 	}
 	config := string(output.Configuration)
-	verdict := check.Verdict{Outcome: check.Refused, Version: "3.0"}
+	verdict := check.Validation{Outcome: check.Refused, Version: "3.0"}
 	for i, line := range strings.Split(config, "\n") {
 		if strings.Contains(line, "faulty") || strings.Contains(line, "sever ") {
 			verdict.Message = "unknown keyword in " + strings.TrimSpace(line)
@@ -297,7 +297,7 @@ func (c *scriptedChecker) Check(ctx context.Context, output *checkpoint.Output, 
 	if scripted := c.verdict.Load(); scripted != nil {
 		return *scripted, nil
 	}
-	return check.Verdict{Outcome: check.Valid, Version: "3.0"}, nil
+	return check.Validation{Outcome: check.Valid, Version: "3.0"}, nil
 }
 
 // webServer responds to the requests for all HTTP resources, by path.

@@ -272,7 +272,7 @@ func TestUnfinishedCheck_EndpointsStayLiveIfNoCheckFinishes(t *testing.T) {
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		s.restart()
 		s.keepUp("shop", "blog")
-		s.haproxy.verdict.Store(&check.Verdict{Outcome: check.Unknown, Message: "signal: killed"})
+		s.haproxy.verdict.Store(&check.Validation{Outcome: check.Unknown, Message: "signal: killed"})
 		s.setTag("blog", "edited")
 		for range 6 {
 			pass(5 * time.Minute)

@@ -87,12 +87,12 @@ func inBothModes(t *testing.T, test func(t *testing.T, s *tenants)) {
 }
 
 // Check adds the faults of tenants to those of scriptedChecker.
-func (s *tenants) Check(ctx context.Context, o *checkpoint.Output, p check.Priority) (check.Verdict, error) {
+func (s *tenants) Check(ctx context.Context, o *checkpoint.Output, p check.Priority) (check.Validation, error) {
 	if s.upgraded.Load() && bytes.Contains(o.Configuration, []byte("_web_80")) {
-		return check.Verdict{Outcome: check.Refused, Version: "9.0", Message: "the keyword is no longer supported"}, nil
+		return check.Validation{Outcome: check.Refused, Version: "9.0", Message: "the keyword is no longer supported"}, nil
 	}
 	if rejected := weakCertificates(o); len(rejected) > 0 {
-		return check.Verdict{Outcome: check.Refused, Message: "unable to load a certificate", Rejected: rejected}, nil
+		return check.Validation{Outcome: check.Refused, Message: "unable to load a certificate", Rejected: rejected}, nil
 	}
 	hangs := time.Duration(s.hangs.Load())
 	if hangs == 0 || !bytes.Contains(o.Configuration, []byte("'slow'")) {
@@ -100,9 +100,9 @@ func (s *tenants) Check(ctx context.Context, o *checkpoint.Output, p check.Prior
 	}
 	select {
 	case <-ctx.Done():
-		return check.Verdict{}, ctx.Err()
+		return check.Validation{}, ctx.Err()
 	case <-time.After(hangs):
-		return check.Verdict{Outcome: check.Unknown, Message: "timed out"}, nil
+		return check.Validation{Outcome: check.Unknown, Message: "timed out"}, nil
 	}
 }
 

@@ -223,7 +223,7 @@ func TestKstatus_NewControllerThatRejectsTheTemplateFails(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.restart()
 		s.restart(func() {
-			s.haproxy.verdict.Store(&check.Verdict{Outcome: check.Refused, Message: "unknown keyword"})
+			s.haproxy.verdict.Store(&check.Validation{Outcome: check.Refused, Message: "unknown keyword"})
 		})
 		s.expectCondition(v1alpha1.ConditionStalled, "True CheckFailed")
 	})

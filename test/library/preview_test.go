@@ -27,7 +27,7 @@ import (
 // is a reported overlap with a regular expression.
 func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
 	requires.HAProxy(t)
-	verdicts := map[preview.Verdict]int{}
+	verdicts := map[preview.Compatibility]int{}
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			objects := randomCluster(rand.New(rand.NewPCG(seed, 0)))

@@ -48,7 +48,7 @@ type fakeHAProxy struct {
 	checks   atomic.Int64
 }
 
-func (h *fakeHAProxy) Check(ctx context.Context, output *checkpoint.Output, _ check.Priority) (check.Verdict, error) {
+func (h *fakeHAProxy) Check(ctx context.Context, output *checkpoint.Output, _ check.Priority) (check.Validation, error) {
 	w := h.world
 	o := w.recordOutput(output.PlanID(), filesOf(output))
 	w.mu.Lock()
@@ -67,11 +67,11 @@ func (h *fakeHAProxy) Check(ctx context.Context, output *checkpoint.Output, _ ch
 	select {
 	case <-timer.C:
 	case <-ctx.Done():
-		return check.Verdict{}, ctx.Err()
+		return check.Validation{}, ctx.Err()
 	}
 	if hangs {
 		w.note("   check of %v timed out", o)
-		return check.Verdict{Outcome: check.Unknown, Message: "simulated timeout", Version: "3.0"}, nil
+		return check.Validation{Outcome: check.Unknown, Message: "simulated timeout", Version: "3.0"}, nil
 	}
 	w.mu.Lock()
 	w.checks++
@@ -87,9 +87,9 @@ func (h *fakeHAProxy) Check(ctx context.Context, output *checkpoint.Output, _ ch
 		w.note("   check of %v: rejected line %d", o, line)
 	}
 	if line == 0 {
-		return check.Verdict{Outcome: check.Valid, Version: "3.0"}, nil
+		return check.Validation{Outcome: check.Valid, Version: "3.0"}, nil
 	}
-	verdict := check.Verdict{Outcome: check.Refused, Message: "simulated refusal", Version: "3.0"}
+	verdict := check.Validation{Outcome: check.Refused, Message: "simulated refusal", Version: "3.0"}
 	if w.profile.errorPositions {
 		verdict.File = output.ConfigurationPath
 		verdict.Line = line

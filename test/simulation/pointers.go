@@ -152,7 +152,7 @@ func (p *pointerChecker) checkPointer(pointer checkpoint.Pointer, cause string) 
 	}
 }
 
-func (p *pointerChecker) verify(cfg *v1alpha1.HAProxyCfg, pointer checkpoint.Pointer) checkpoint.Verdict {
+func (p *pointerChecker) verify(cfg *v1alpha1.HAProxyCfg, pointer checkpoint.Pointer) checkpoint.Verification {
 	children := make([]*checkpoint.StoredChild, 0, len(p.children))
 	for _, child := range p.children {
 		children = append(children, child)

@@ -52,7 +52,7 @@ func TestFeed_DecodesCheckpointOnlyIfItsSpecChanged(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFeed(t, nil, func(p *pipeline) {
-				verdict := func() (found checkpoint.Verdict) {
+				verdict := func() (found checkpoint.Verification) {
 					p.feed.withInventory(namespace, func(stored *inventory.Namespace) {
 						stored.MarkAll()
 						stored.Update(func(e *inventory.Evaluation) *views.RetainedCheckpoint {

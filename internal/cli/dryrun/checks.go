@@ -85,7 +85,7 @@ func (r *run) checkWithHAProxy(ctx context.Context, before, after *rendering) {
 }
 
 // describeRejection returns a redacted message that names the source of the rejected line, if that is known.
-func (r *run) describeRejection(ctx context.Context, rejected *rendering, verdict check.Verdict) string {
+func (r *run) describeRejection(ctx context.Context, rejected *rendering, verdict check.Validation) string {
 	message := fmt.Sprintf("HAProxy %s rejects the configuration: ", verdict.Version)
 	if verdict.Unsafe {
 		message = "the configuration is not safe to validate: "
@@ -100,17 +100,17 @@ func (r *run) describeRejection(ctx context.Context, rejected *rendering, verdic
 }
 
 // validate runs haproxy -c unless the output is unsafe. Without an HAProxy binary, a safe output is assumed to be valid.
-func (r *run) validate(ctx context.Context, rendered *rendering) check.Verdict {
+func (r *run) validate(ctx context.Context, rendered *rendering) check.Validation {
 	if verdict, found := check.FindUnsafe(rendered.output); found {
 		return verdict
 	}
 	if r.HAProxy == "" {
 		r.report.assume("HAProxy accepts the configuration. Install it to run haproxy -c.")
-		return check.Verdict{Outcome: check.Valid}
+		return check.Validation{Outcome: check.Valid}
 	}
 	verdict, err := check.New(r.HAProxy, "").Check(ctx, rendered.output, check.Rehearsal)
 	if err != nil {
-		return check.Verdict{Outcome: check.Unknown, Message: err.Error()}
+		return check.Validation{Outcome: check.Unknown, Message: err.Error()}
 	}
 	return verdict
 }

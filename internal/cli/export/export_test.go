@@ -267,7 +267,7 @@ func TestExport_OmitsFileWithUnsafePath(t *testing.T) {
 	x := &Export{
 		contents: map[string][]byte{},
 		report:   e.Report(t),
-		checkpoint: &cli.Checkpoint{View: &views.RetainedCheckpoint{ObjectMeta: e.Newest.ObjectMeta, Status: views.RetainedCheckpointStatus{StoredName: e.Newest.Name}}, Verdict: checkpoint.Verdict{
+		checkpoint: &cli.Checkpoint{View: &views.RetainedCheckpoint{ObjectMeta: e.Newest.ObjectMeta, Status: views.RetainedCheckpointStatus{StoredName: e.Newest.Name}}, Verdict: checkpoint.Verification{
 			State: checkpoint.Verified, ConfigurationPath: "../../outside.cfg", Configuration: new(checkpoint.Sum),
 		}},
 		cfg: e.Newest,

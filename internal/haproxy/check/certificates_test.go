@@ -249,7 +249,7 @@ func TestCheck_SkippingCertificatesAgreesWithFullCheck(t *testing.T) {
 	}
 	checker := New(requires.HAProxy(t), "")
 	// check bypasses the queue and haproxy -v, which would double the time of the test.
-	check := func(t *testing.T, s site) (verdict Verdict, err error) {
+	check := func(t *testing.T, s site) (verdict Validation, err error) {
 		if lists, ok := parseCRTLists(s.output(), nil); ok {
 			return checker.checkChangedCertificates(t.Context(), "", lists)
 		}

@@ -41,8 +41,8 @@ const (
 	Unknown Validity = "unknown"
 )
 
-// Verdict is the result of one check, with HAProxy's diagnostics.
-type Verdict struct {
+// Validation is the result of one check, with HAProxy's diagnostics.
+type Validation struct {
 	Outcome Validity
 	// Unsafe is true if the output was refused without running HAProxy on it. See
 	// Checker.AllowUnsafe.
@@ -102,7 +102,7 @@ type Checker struct {
 // acceptedOutput is a rendered output with its Valid verdict.
 type acceptedOutput struct {
 	*crtLists
-	verdict Verdict
+	verdict Validation
 }
 
 // maxAcceptedOutputs limits Checker.accepted. Two sets of TLS settings alternate during a canary.
@@ -128,31 +128,31 @@ func New(binary, dir string) *Checker {
 //
 // It returns an error only if ctx is canceled or if a Rehearsal check is preempted by a more
 // urgent check. Every other failure is reported as an Unknown verdict.
-func (c *Checker) Check(ctx context.Context, output *checkpoint.Output, priority Priority) (Verdict, error) {
+func (c *Checker) Check(ctx context.Context, output *checkpoint.Output, priority Priority) (Validation, error) {
 	ctx, release, err := c.queue.acquire(ctx, priority)
 	if err != nil {
-		return Verdict{}, err
+		return Validation{}, err
 	}
 	defer release()
 	started := time.Now()
 	verdict, err := c.check(ctx, output, priority)
 	if err != nil {
-		verdict = Verdict{Outcome: Unknown, Message: err.Error(), Version: verdict.Version}
+		verdict = Validation{Outcome: Unknown, Message: err.Error(), Version: verdict.Version}
 	}
 	if err := ctx.Err(); err != nil {
-		return Verdict{}, err
+		return Validation{}, err
 	}
 	klog.FromContext(ctx).V(2).Info("Checked output", "plan", output.PlanID(), "outcome", verdict.Outcome,
 		"cached", verdict.Cached, "skippedCertificates", verdict.Skipped, "skippedRoutes", verdict.SkippedRoutes, "took", time.Since(started), "haproxy", verdict.Version)
 	return verdict, nil
 }
 
-func (c *Checker) check(ctx context.Context, output *checkpoint.Output, priority Priority) (Verdict, error) {
+func (c *Checker) check(ctx context.Context, output *checkpoint.Output, priority Priority) (Validation, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.timeout, errTimeout)
 	defer cancel()
 	version, err := c.version(ctx)
 	if err != nil {
-		return Verdict{}, err
+		return Validation{}, err
 	}
 	if priority == NewOutput || priority == Isolation {
 		var known map[entryKey]crtListEntry
@@ -167,7 +167,7 @@ func (c *Checker) check(ctx context.Context, output *checkpoint.Output, priority
 }
 
 // checkChangedCertificates validates an output relative to the last valid one with the same TLS settings.
-func (c *Checker) checkChangedCertificates(ctx context.Context, version string, lists *crtLists) (Verdict, error) {
+func (c *Checker) checkChangedCertificates(ctx context.Context, version string, lists *crtLists) (Validation, error) {
 	sameSettings := func(a acceptedOutput) bool { return a.verdict.Version == version && a.settings == lists.settings }
 	base := acceptedOutput{crtLists: &crtLists{output: &checkpoint.Output{}}} // empty, so nothing is skipped
 	// With AllowUnsafe, a certificate can depend on code and files outside the output, so no earlier output is a base.
@@ -185,7 +185,7 @@ func (c *Checker) checkChangedCertificates(ctx context.Context, version string, 
 // checkDifference validates an output without the parts that HAProxy has accepted in base. Omitting parts must not
 // make a valid output fail. A Refused verdict therefore either lists the invalid files in Rejected, or comes from a
 // check of the complete output.
-func (c *Checker) checkDifference(ctx context.Context, version string, base acceptedOutput, lists *crtLists) (Verdict, error) {
+func (c *Checker) checkDifference(ctx context.Context, version string, base acceptedOutput, lists *crtLists) (Validation, error) {
 	accepted := lists.sharedWith(base.crtLists)
 	reduced, skipped := lists.without(accepted)
 
@@ -219,10 +219,10 @@ func (c *Checker) checkDifference(ctx context.Context, version string, base acce
 }
 
 // runCached runs HAProxy on an output, unless its verdict is cached.
-func (c *Checker) runCached(ctx context.Context, version string, output *checkpoint.Output) (Verdict, error) {
+func (c *Checker) runCached(ctx context.Context, version string, output *checkpoint.Output) (Validation, error) {
 	key := fingerprint(version, output)
 	if found, ok := c.cache.Get(key); ok {
-		verdict := found.(Verdict)
+		verdict := found.(Validation)
 		verdict.Cached = true
 		return verdict, nil
 	}

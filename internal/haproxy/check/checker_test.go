@@ -113,7 +113,7 @@ func TestCheck(t *testing.T) {
 			if !strings.HasPrefix(got.Version, tc.version) {
 				t.Skipf("this case does not apply to HAProxy %s", got.Version)
 			}
-			want := Verdict{Outcome: tc.want, Message: tc.message, File: tc.file, Line: tc.line}
+			want := Validation{Outcome: tc.want, Message: tc.message, File: tc.file, Line: tc.line}
 			got.Version = ""
 			got.Warnings = nil
 			if diff := cmp.Diff(want, got); diff != "" {
@@ -145,7 +145,7 @@ func TestCheck_CachesVerdicts(t *testing.T) {
 		t.Errorf("a different output got a cached verdict")
 	}
 	for i := range maxCachedVerdicts {
-		checker.cache.Add(i, Verdict{})
+		checker.cache.Add(i, Validation{})
 	}
 	if got, err := checker.Check(t.Context(), output(listener), NewOutput); err != nil || got.Cached || checker.cache.Len() != maxCachedVerdicts {
 		t.Errorf("after %d other verdicts: got %+v, %v with %d cache entries, want an uncached verdict", maxCachedVerdicts, got, err, checker.cache.Len())

@@ -46,10 +46,10 @@ func (c *Checker) version(ctx context.Context) (string, error) {
 
 // run writes the output to a temporary directory and runs HAProxy on it. Only the current user can
 // read the directory, because it contains private keys.
-func (c *Checker) run(ctx context.Context, output *checkpoint.Output, parser *logParser) (verdict Verdict, err error) {
+func (c *Checker) run(ctx context.Context, output *checkpoint.Output, parser *logParser) (verdict Validation, err error) {
 	output, err = withPlaceholders(output)
 	if err != nil {
-		return Verdict{Outcome: Refused, Message: err.Error(), File: plan.ConfigPath}, nil
+		return Validation{Outcome: Refused, Message: err.Error(), File: plan.ConfigPath}, nil
 	}
 	if !c.AllowUnsafe {
 		if refusal, found := FindUnsafe(output); found {
@@ -77,7 +77,7 @@ func (c *Checker) run(ctx context.Context, output *checkpoint.Output, parser *lo
 	}
 	parser.stripPath = dir.Name() + "/"
 	err = c.exec(ctx, parser, workDir, "-c", "-dr", "-f", filepath.Join(dir.Name(), plan.ConfigPath))
-	verdict = Verdict{Outcome: Valid, Warnings: parser.warnings.all()}
+	verdict = Validation{Outcome: Valid, Warnings: parser.warnings.all()}
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.Exited() {
 		verdict.Outcome = Refused
 		verdict.Message = cmp.Or(parser.errorMessage(), "haproxy failed with "+exit.String())

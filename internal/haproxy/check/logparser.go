@@ -15,12 +15,12 @@ import (
 const (
 	// maxLineBytes limits one line of HAProxy's log, which can quote a configuration line.
 	maxLineBytes = 4 << 10
-	// maxMessageBytes and maxAlerts limit Verdict.Message.
+	// maxMessageBytes and maxAlerts limit Validation.Message.
 	maxMessageBytes = 1 << 10
 	maxAlerts       = 5
 	// maxKeptAlerts allows for several alerts about each fatal error.
 	maxKeptAlerts = 4 * maxFatalErrors
-	// maxWarnings and maxWarningBytes limit Verdict.Warnings.
+	// maxWarnings and maxWarningBytes limit Validation.Warnings.
 	maxWarnings     = 20
 	maxWarningBytes = 256
 )

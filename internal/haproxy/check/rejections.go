@@ -43,7 +43,7 @@ func (r reasonsByPath) rejectsFileOf(e crtListEntry) bool {
 	return slices.ContainsFunc(e.files(), func(path string) bool { return r[path] != "" })
 }
 
-// findRejected returns Verdict.Rejected for an output whose check has failed at failedFile: the reason for each rejected
+// findRejected returns Validation.Rejected for an output whose check has failed at failedFile: the reason for each rejected
 // file, by the SHA-256 of its content, or nil if it finds none. It skips the lines for which passedBefore is true.
 func (c *Checker) findRejected(ctx context.Context, lists *crtLists, failedFile string, passedBefore func(crtListEntry) bool) map[[sha256.Size]byte]string {
 	reasons := reasonsByPath{}

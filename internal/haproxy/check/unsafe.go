@@ -44,7 +44,7 @@ var (
 //	lua-load script.lua                          (codeDirective)
 //	bind :443 ssl crt /etc/tls/key.pem           (fileKeyword)
 //	http-request set-var(txn.a) src,map(../a)    (fileConverter)
-func FindUnsafe(output *checkpoint.Output) (verdict Verdict, found bool) {
+func FindUnsafe(output *checkpoint.Output) (verdict Validation, found bool) {
 	included := includedFiles{}
 	if verdict, found = scanFile(plan.ConfigPath, output.Configuration, included.scanDirective); found {
 		return verdict, true
@@ -56,23 +56,23 @@ func FindUnsafe(output *checkpoint.Output) (verdict Verdict, found bool) {
 			}
 		}
 	}
-	return Verdict{}, false
+	return Validation{}, false
 }
 
 // lineCheck explains why a line is unsafe, or returns "".
 type lineCheck func(line string) (problem string)
 
 // scanFile returns a Refused verdict for the first line of a file that fails check.
-func scanFile(file string, content []byte, check lineCheck) (verdict Verdict, found bool) {
+func scanFile(file string, content []byte, check lineCheck) (verdict Validation, found bool) {
 	number := 0
 	for line := range strings.Lines(string(content)) {
 		number++
 		if problem := check(line); problem != "" {
 			message := fmt.Sprintf("[%s:%d]: %s, which is allowed only with --%s", file, number, problem, AllowUnsafeFlag)
-			return Verdict{Outcome: Refused, Unsafe: true, File: file, Line: number, Message: message}, true
+			return Validation{Outcome: Refused, Unsafe: true, File: file, Line: number, Message: message}, true
 		}
 	}
-	return Verdict{}, false
+	return Validation{}, false
 }
 
 // includedFiles is the set of files that must be scanned too, because they can name further files.

@@ -85,7 +85,7 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 		Request: request, in: in, options: options, ingresses: in.Select(&request), results: map[model.Object]*Ingress{},
 		report: &MigrationReport{
 			Class: request.Class, Controller: []Finding{}, NotChecked: append([]string{}, in.Unread...), Incomplete: len(in.Unread) > 0,
-			Summary: map[Verdict]int{Works: 0, Differs: 0, Refused: 0}, SuggestedSettings: map[string]any{},
+			Summary: map[Compatibility]int{Works: 0, Differs: 0, Refused: 0}, SuggestedSettings: map[string]any{},
 		},
 	}
 	for _, i := range p.ingresses {
@@ -242,7 +242,7 @@ var unnoticedByClients = []string{"nginx.ingress.kubernetes.io/enable-access-log
 
 // verdictOf says how a problem compares with ingress-nginx. The default is Differs. The order of the cases matters:
 // a problem that keeps a route from being served is Refused, so the cases after that one see only problems that close nothing.
-func (p *preview) verdictOf(problem model.Problem) Verdict {
+func (p *preview) verdictOf(problem model.Problem) Compatibility {
 	switch {
 	case problem.Reason == model.ReasonAnnotationIgnored:
 		return Works

@@ -4,20 +4,20 @@ import (
 	"slices"
 )
 
-// Verdict says what happens to an Ingress if Holdfast replaces ingress-nginx.
-type Verdict string
+// Compatibility says what happens to an Ingress if Holdfast replaces ingress-nginx.
+type Compatibility string
 
 // The verdicts, from best to worst.
 const (
 	// Works means that no difference was found, apart from those for the whole fleet.
-	Works Verdict = "works"
+	Works Compatibility = "works"
 	// Differs means that all paths are served, but that a client could notice a difference.
-	Differs Verdict = "differs"
+	Differs Compatibility = "differs"
 	// Refused means that at least one host or path does not reach its Service.
-	Refused Verdict = "refused"
+	Refused Compatibility = "refused"
 )
 
-func (v Verdict) rank() int { return slices.Index([]Verdict{Works, Differs, Refused}, v) }
+func (v Compatibility) rank() int { return slices.Index([]Compatibility{Works, Differs, Refused}, v) }
 
 // MigrationReport is the result of a preview, and the JSON output of the plugin. It quotes no Secret, snippet or ConfigMap value.
 type MigrationReport struct {
@@ -39,7 +39,7 @@ type MigrationReport struct {
 	// Values is the extraContext with the translated keys and SuggestedSettings. It quotes the ConfigMap, so it is printed only on request.
 	Values map[string]any `json:"-"`
 	// Summary counts the Ingresses by verdict.
-	Summary map[Verdict]int `json:"summary"`
+	Summary map[Compatibility]int `json:"summary"`
 }
 
 // AllWork reports whether nothing that was checked differs or is refused.
@@ -49,10 +49,10 @@ func (r *MigrationReport) AllWork() bool {
 
 // Ingress is the result for one Ingress. Its verdict is the worst of its findings.
 type Ingress struct {
-	Namespace string    `json:"namespace"`
-	Name      string    `json:"name"`
-	Verdict   Verdict   `json:"verdict"`
-	Findings  []Finding `json:"findings"`
+	Namespace string        `json:"namespace"`
+	Name      string        `json:"name"`
+	Verdict   Compatibility `json:"verdict"`
+	Findings  []Finding     `json:"findings"`
 	// Assumed names the Services and Secrets that were not available, and that the verdict assumes to be valid.
 	Assumed []string `json:"assumed,omitempty"`
 }
@@ -68,7 +68,7 @@ func (i *Ingress) add(f Finding) {
 
 // Finding is one observation. With the verdict Works, it is only a note.
 type Finding struct {
-	Verdict Verdict `json:"verdict"`
+	Verdict Compatibility `json:"verdict"`
 	// Reason is the reason of the event that the controller would emit, or one of the constants below.
 	Reason  string `json:"reason"`
 	Message string `json:"message"`

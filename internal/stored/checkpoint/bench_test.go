@@ -95,10 +95,10 @@ func BenchmarkVerify(b *testing.B) {
 	s := storeOutput(b, o)
 	bundle := Bundle{Template: s.template, Checkpoint: s.checkpoint, Children: s.children}
 	b.Run("verdict", func(b *testing.B) {
-		benchmarkAgainstSHA256(b, o, s.bytes, func() Verdict { return bundle.VerifyOnly() })
+		benchmarkAgainstSHA256(b, o, s.bytes, func() Verification { return bundle.VerifyOnly() })
 	})
 	b.Run("verdict and output", func(b *testing.B) {
-		benchmarkAgainstSHA256(b, o, s.bytes, func() Verdict {
+		benchmarkAgainstSHA256(b, o, s.bytes, func() Verification {
 			v, restored := bundle.Verify()
 			if restored == nil {
 				b.Fatal("no output was restored")
@@ -108,7 +108,7 @@ func BenchmarkVerify(b *testing.B) {
 	})
 }
 
-func benchmarkAgainstSHA256(b *testing.B, o *Output, size int64, verdict func() Verdict) {
+func benchmarkAgainstSHA256(b *testing.B, o *Output, size int64, verdict func() Verification) {
 	b.SetBytes(size)
 	b.ReportAllocs()
 	var plain, verify time.Duration

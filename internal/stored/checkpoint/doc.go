@@ -42,7 +42,7 @@
 //     read.
 //
 // Findings with the state Note do not affect the verdict. They report unknown JSON fields, wrong
-// labels on the checkpoint, a missing receipt (see Verdict.Acknowledged) and seals that cannot be
+// labels on the checkpoint, a missing receipt (see Verification.Acknowledged) and seals that cannot be
 // recomputed.
 //
 // The checks are those of HAPTIC's checkpoint loader. Anything that it rejects is Damaged here,

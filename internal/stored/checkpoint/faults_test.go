@@ -53,7 +53,7 @@ func TestVerify_SingleFaults(t *testing.T) {
 	}
 }
 
-func (tc *fault) check(t *testing.T, f *fixture, v Verdict) {
+func (tc *fault) check(t *testing.T, f *fixture, v Verification) {
 	t.Helper()
 	var causes []Cause
 	var messages []string

@@ -176,12 +176,12 @@ func (f *fixture) rename() {
 	}
 }
 
-func (f *fixture) verify() (Verdict, *Output) {
+func (f *fixture) verify() (Verification, *Output) {
 	return Bundle{Template: f.template, Checkpoint: f.checkpoint, Children: f.children, Pointer: f.pointer}.Verify()
 }
 
 // verifySummary verifies the fixture from summaries only.
-func (f *fixture) verifySummary() Verdict { return VerifySummary(f.input()) }
+func (f *fixture) verifySummary() Verification { return VerifySummary(f.input()) }
 
 // input summarizes each object separately and provides the content checksum that
 // StreamContentChecksum would compute.

@@ -22,8 +22,8 @@ type VerifyInput struct {
 // verifier holds the state of one verification.
 type verifier struct {
 	VerifyInput
-	// Verdict is the result so far.
-	Verdict
+	// Verification is the result so far.
+	Verification
 	// leadingFindings are reported before the findings of the artifacts, and trailingFindings
 	// after them. A modified payload thus reports the modification first, and the resulting name
 	// mismatch last.
@@ -38,15 +38,15 @@ type verifier struct {
 // VerifySummary computes the verdict for one checkpoint from summaries. It reports all findings
 // except redundant ones: if one part is damaged, it omits the inevitable mismatches of the
 // evidence, set ID and content checksum.
-func VerifySummary(in VerifyInput) Verdict {
+func VerifySummary(in VerifyInput) Verification {
 	return (&verifier{VerifyInput: in}).run()
 }
 
 // run runs all checks. The order of the first ones matters: checkReferences creates a row for each child, checkArtifacts
 // pairs the rows with the declared artifacts, and checkAggregates hashes the pairs.
-func (v *verifier) run() Verdict {
+func (v *verifier) run() Verification {
 	summary := v.Checkpoint
-	v.Verdict = Verdict{Checksum: summary.Checksum, ConfigurationPath: summary.Path, Configuration: summary.Configuration, PlanID: summary.PlanID}
+	v.Verification = Verification{Checksum: summary.Checksum, ConfigurationPath: summary.Path, Configuration: summary.Configuration, PlanID: summary.PlanID}
 	v.leadingFindings = findings{object: summary.object, list: slices.Clone(summary.list)}
 	v.trailingFindings.object = summary.object
 	v.partDamaged = worstState(summary.list) == Damaged
@@ -59,7 +59,7 @@ func (v *verifier) run() Verdict {
 	v.checkReceipt()
 
 	v.collectFindings()
-	return v.Verdict
+	return v.Verification
 }
 
 func (v *verifier) noteUnverifiableSeals() {

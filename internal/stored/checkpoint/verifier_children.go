@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// artifactRow becomes one entry of Verdict.Artifacts. It normally has both a declared artifact and
+// artifactRow becomes one entry of Verification.Artifacts. It normally has both a declared artifact and
 // a referenced child, but either can be missing.
 type artifactRow struct {
 	Descriptor

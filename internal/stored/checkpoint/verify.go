@@ -30,17 +30,17 @@ type bundleVerification struct {
 
 // Verify verifies the checkpoint and restores its output. The output is nil if the verdict is
 // Damaged or if some content could not be read.
-func (b Bundle) Verify() (Verdict, *Output) {
+func (b Bundle) Verify() (Verification, *Output) {
 	v := b.read()
 	partlyUnread := v.Evidence == "" // this digest needs all of the content
 	if v.State == Damaged || partlyUnread {
-		return v.Verdict, nil
+		return v.Verification, nil
 	}
-	return v.Verdict, v.restore()
+	return v.Verification, v.restore()
 }
 
 // VerifyOnly is like Verify but does not restore the output, which avoids copying the content.
-func (b Bundle) VerifyOnly() Verdict { return b.read().Verdict }
+func (b Bundle) VerifyOnly() Verification { return b.read().Verification }
 
 // read decodes the bundle and runs the verifier, which calls back for the children and the content checksum.
 func (b Bundle) read() *bundleVerification {

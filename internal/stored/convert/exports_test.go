@@ -83,7 +83,7 @@ func appendChild[T any](children []*checkpoint.StoredChild, raw []byte, convert 
 
 // verifyAll verifies each promoted checkpoint that exists, newest first, and passes the result to
 // visit.
-func (in *installation) verifyAll(visit func(checkpoint.Verdict, *checkpoint.Output)) {
+func (in *installation) verifyAll(visit func(checkpoint.Verification, *checkpoint.Output)) {
 	ordinary := in.outputs[checkpoint.OrdinaryName(in.template.Name)]
 	if ordinary == nil {
 		return
@@ -145,7 +145,7 @@ func TestExports_VerdictsMatchHAPTIC(t *testing.T) {
 		name := strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
 		t.Run(name, func(t *testing.T) {
 			var got []result
-			parseInstallation(objectsOf(t, file)).verifyAll(func(v checkpoint.Verdict, _ *checkpoint.Output) {
+			parseInstallation(objectsOf(t, file)).verifyAll(func(v checkpoint.Verification, _ *checkpoint.Output) {
 				kind, _, _ := strings.Cut(v.Message, "/")
 				got = append(got, result{v.State, v.Cause, v.SetIDForm, kind})
 				if !v.Acknowledged {
@@ -166,7 +166,7 @@ func TestExports_UpgradeExposesSetIDForms(t *testing.T) {
 	in := parseInstallation(objectsOf(t, "testdata/exports/18-upgraded-0.9-to-main.yaml"))
 	running := in.outputs[checkpoint.OrdinaryName(in.template.Name)].Annotations[v1alpha1.AnnotationAuxiliarySetID]
 	var stored []checkpoint.SetIDForm
-	in.verifyAll(func(v checkpoint.Verdict, _ *checkpoint.Output) {
+	in.verifyAll(func(v checkpoint.Verification, _ *checkpoint.Output) {
 		if stored = append(stored, v.SetIDForm); len(stored) == 1 && v.SetIDs[running] != checkpoint.SevenLists {
 			t.Errorf("the running release writes form %d, want SevenLists", v.SetIDs[running])
 		}
@@ -180,7 +180,7 @@ func TestExports_UpgradeExposesSetIDForms(t *testing.T) {
 // be guessed from them.
 func TestExports_SecretFilesAreVerifiedButNotRevealed(t *testing.T) {
 	for _, name := range []string{"11-secret-file-0.10", "d15-secret-file-byte"} {
-		parseInstallation(objectsOf(t, "testdata/exports/"+name+".yaml")).verifyAll(func(v checkpoint.Verdict, _ *checkpoint.Output) {
+		parseInstallation(objectsOf(t, "testdata/exports/"+name+".yaml")).verifyAll(func(v checkpoint.Verification, _ *checkpoint.Output) {
 			at := slices.IndexFunc(v.Artifacts, func(a checkpoint.ArtifactVerdict) bool { return a.Family == checkpoint.SecretFile })
 			if at < 0 || v.Artifacts[at].Size != nil || !strings.HasPrefix(v.Artifacts[at].Checksum, "hmac-sha256:") {
 				t.Errorf("%s: artifact %d of %+v", name, at, v.Artifacts)
@@ -208,7 +208,7 @@ func TestExports_ModifiedContentNeverVerifies(t *testing.T) {
 			t.Parallel()
 			objects := objectsOf(t, "testdata/exports/"+name)
 			valid := map[string]string{}
-			parseInstallation(objects).verifyAll(func(v checkpoint.Verdict, o *checkpoint.Output) { valid[v.Checksum] = contentOf(o) })
+			parseInstallation(objects).verifyAll(func(v checkpoint.Verification, o *checkpoint.Output) { valid[v.Checksum] = contentOf(o) })
 			random := rand.New(rand.NewPCG(uint64(shard), uint64(*changes)))
 			verified := 0
 			for range *changes / 4 {
@@ -218,7 +218,7 @@ func TestExports_ModifiedContentNeverVerifies(t *testing.T) {
 				at := random.IntN(len(changed))
 				changed[at] = byte(' ' + random.IntN('~'-' '))
 				objects[n] = changed
-				parseInstallation(objects).verifyAll(func(v checkpoint.Verdict, o *checkpoint.Output) {
+				parseInstallation(objects).verifyAll(func(v checkpoint.Verification, o *checkpoint.Output) {
 					if v.State != checkpoint.Verified {
 						return
 					}

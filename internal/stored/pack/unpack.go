@@ -12,7 +12,7 @@ import (
 
 // Restore verifies a checkpoint and returns its output as pods run it. The output is nil if the verdict is Damaged or
 // some content could not be read. An intact checkpoint that cannot be unpacked is Unknown.
-func Restore(b checkpoint.Bundle) (checkpoint.Verdict, *checkpoint.Output) {
+func Restore(b checkpoint.Bundle) (checkpoint.Verification, *checkpoint.Output) {
 	verdict, stored := b.Verify()
 	if stored == nil {
 		return verdict, nil

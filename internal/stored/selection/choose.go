@@ -22,7 +22,7 @@ type Snapshot struct {
 	Checkpoints map[string]*v1alpha1.HAProxyCfg
 	Children    []*checkpoint.StoredChild
 	// Verify replaces pack.Restore for the intended checkpoint, unless it is nil. It must have the same results.
-	Verify func(checkpoint.Bundle) (checkpoint.Verdict, *checkpoint.Output)
+	Verify func(checkpoint.Bundle) (checkpoint.Verification, *checkpoint.Output)
 }
 
 // Choice is the checkpoint selected for recovery.
@@ -97,7 +97,7 @@ func findUsable(t checkpoint.Template, s Snapshot, want checkpoint.OutputID) (*C
 
 // refusalFor returns the reason why a checkpoint with this verdict cannot be used, or nil if it
 // can.
-func refusalFor(name string, v *checkpoint.Verdict) *Refusal {
+func refusalFor(name string, v *checkpoint.Verification) *Refusal {
 	problem := fmt.Sprintf("%s: %s", v.Reason, v.Message)
 	switch {
 	case v.State == checkpoint.Damaged:
@@ -113,10 +113,10 @@ func refusalFor(name string, v *checkpoint.Verdict) *Refusal {
 
 // verify verifies the checkpoint that a pointer names. It only restores the output if the
 // checkpoint is the intended one, because restoring copies the content.
-func verify(t checkpoint.Template, s Snapshot, pointer *checkpoint.Pointer, intended bool) (checkpoint.Verdict, *checkpoint.Output) {
+func verify(t checkpoint.Template, s Snapshot, pointer *checkpoint.Pointer, intended bool) (checkpoint.Verification, *checkpoint.Output) {
 	cfg := s.Checkpoints[pointer.Name]
 	if cfg == nil {
-		return checkpoint.Verdict{
+		return checkpoint.Verification{
 			State: checkpoint.Damaged, Reason: checkpoint.ReasonObjectMissing, Cause: checkpoint.CauseChildMissing, Checksum: pointer.Checksum,
 			Message: fmt.Sprintf("%s/%s: expected an object with UID %q, found none", v1alpha1.KindCfg, pointer.Name, pointer.UID),
 		}, nil

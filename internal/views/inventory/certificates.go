@@ -103,7 +103,7 @@ func isPrintableName(name string) bool {
 
 // checkpointCertificates summarizes the certificate files of a checkpoint. It returns nil if the plan cannot be
 // read. It describes only verified files, because no proxy has served the content of a modified one.
-func (n *Namespace) checkpointCertificates(verdict *checkpoint.Verdict) *views.Certificates {
+func (n *Namespace) checkpointCertificates(verdict *checkpoint.Verification) *views.Certificates {
 	if verdict.PlanID == "" {
 		return nil
 	}

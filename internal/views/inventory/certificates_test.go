@@ -62,7 +62,7 @@ func TestReadCertificate_ClampsExpiry(t *testing.T) {
 
 func TestCheckpointCertificates_ListsThoseThatExpireFirst(t *testing.T) {
 	n := New("edge", nil)
-	verdict := &checkpoint.Verdict{PlanID: planID}
+	verdict := &checkpoint.Verification{PlanID: planID}
 	add := func(name string, family checkpoint.Family, state checkpoint.State, c *views.Certificate) {
 		found := &fileCertificates{count: 1}
 		if c != nil {

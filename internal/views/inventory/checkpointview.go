@@ -24,7 +24,7 @@ type checkpointInput struct {
 	*storedCheckpoint
 	// Modified is when the checkpoint or one of its files was last written.
 	Modified time.Time
-	Verdict  checkpoint.Verdict
+	Verdict  checkpoint.Verification
 	// StoredFiles is Verdict.Artifacts in the form that the view shows.
 	StoredFiles []views.ArtifactStatus
 	leadership
@@ -249,7 +249,7 @@ func (in *checkpointInput) verified() fleetstatus.Verdict {
 
 // verdictMessage returns the message of the first finding with the worst state. It adds the path
 // of the affected file and the number of further findings with that state.
-func verdictMessage(verdict *checkpoint.Verdict) string {
+func verdictMessage(verdict *checkpoint.Verification) string {
 	message := verdict.Message
 	for i := range verdict.Artifacts {
 		artifact := &verdict.Artifacts[i]

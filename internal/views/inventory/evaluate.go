@@ -37,7 +37,7 @@ type Evaluation struct {
 	View *views.RetainedCheckpoint
 	// ShortView is the result of Shorten for View.
 	ShortView *views.RetainedCheckpoint
-	Verdict   checkpoint.Verdict
+	Verdict   checkpoint.Verification
 	// UnreadFiles are referenced files that the inventory has not seen. The caller should fetch
 	// each one and then call PutFetched or Remove.
 	UnreadFiles []File
@@ -141,7 +141,7 @@ type verification struct {
 	template checkpoint.Template
 	pointer  *checkpoint.Pointer
 
-	verdict      checkpoint.Verdict
+	verdict      checkpoint.Verification
 	storedFiles  []views.ArtifactStatus
 	certificates *views.Certificates
 	short        *shortLists

@@ -37,7 +37,7 @@ func validInput() *checkpointInput {
 			labels:            map[string]string{"l": "v"}, templateName: "web", templateUID: templateUID,
 		},
 		Modified: modified,
-		Verdict: checkpoint.Verdict{
+		Verdict: checkpoint.Verification{
 			State: checkpoint.Verified, Reason: checkpoint.ReasonVerified,
 			Checksum: checksum, PlanID: planID, Acknowledged: true,
 			Receipt: &checkpoint.PodEntry{PodName: "p1", PodUID: "pu", PodRuntimeID: "r", Mode: "reload"},

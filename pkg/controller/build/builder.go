@@ -64,7 +64,7 @@ func (b Builder) Table(ctx context.Context, renderer *render.Renderer, attempt A
 
 // Judge turns the verdict of `haproxy -c` into a checked output or a failure. If HAProxy has rejected certificates, CAs or
 // revocation lists that the template can do without, the result is that of another Render, and may need another check.
-func (b Builder) Judge(ctx context.Context, renderer *render.Renderer, attempt Attempt, output *BuiltOutput, verdict check.Verdict) Result {
+func (b Builder) Judge(ctx context.Context, renderer *render.Renderer, attempt Attempt, output *BuiltOutput, verdict check.Validation) Result {
 	switch verdict.Outcome {
 	case check.Valid:
 		redact := renderer.Redactor(output.Prepared.Output)
@@ -81,7 +81,7 @@ func (b Builder) Judge(ctx context.Context, renderer *render.Renderer, attempt A
 	}
 }
 
-func (b Builder) judgeRefusal(ctx context.Context, renderer *render.Renderer, attempt Attempt, output *BuiltOutput, verdict check.Verdict) Result {
+func (b Builder) judgeRefusal(ctx context.Context, renderer *render.Renderer, attempt Attempt, output *BuiltOutput, verdict check.Validation) Result {
 	redact := renderer.Redactor(output.Prepared.Output) // before another render
 	logUnredacted(ctx, verdict.Message)
 	// If HAProxy has rejected files that were not known to be invalid, render again without them.

@@ -99,7 +99,7 @@ type checks struct {
 
 type checkResult struct {
 	core.Check
-	verdict check.Verdict
+	verdict check.Validation
 }
 
 // run works until renderCtx ends. ctx is the term's context, which outlasts renderCtx during a drain.
@@ -314,7 +314,7 @@ func (l *loop) startCheck(renderCtx context.Context, effect core.Check) {
 	l.checks.running.Go(func() {
 		verdict, err := l.checker.Check(ctx, effect.Output.Prepared.Output, priority)
 		if err != nil {
-			verdict = check.Verdict{Outcome: check.Unknown, Message: err.Error()}
+			verdict = check.Validation{Outcome: check.Unknown, Message: err.Error()}
 		}
 		select {
 		case l.checks.done <- checkResult{Check: effect, verdict: verdict}:

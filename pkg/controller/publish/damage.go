@@ -64,7 +64,7 @@ func (r *checkpointPublication) detectLostPromotion(name string) bool {
 }
 
 // recordVerifyFailure records in r why verification failed and which object is at fault.
-func (r *checkpointPublication) recordVerifyFailure(verdict *checkpoint.Verdict) {
+func (r *checkpointPublication) recordVerifyFailure(verdict *checkpoint.Verification) {
 	r.cause = fmt.Sprintf("%s: %s", verdict.Reason, verdict.Message)
 	r.damagedObject = r.checkpoint
 	// An intact checkpoint fails if no pod has acknowledged it.

@@ -52,7 +52,7 @@ func TestPacked_IsPublishedRepairedAndRestored(t *testing.T) {
 		}
 
 		cfg := read[v1alpha1.HAProxyCfg](r.api, checkpointKey(t, r.api, 0))
-		restore := func() (checkpoint.Verdict, *checkpoint.Output) {
+		restore := func() (checkpoint.Verification, *checkpoint.Output) {
 			return pack.Restore(checkpoint.Bundle{Template: r.api.web, Checkpoint: convert.Checkpoint(cfg), Children: r.api.children()})
 		}
 		edit(r.api, objectKey{v1alpha1.KindSecret, cfg.Status.AuxiliaryFiles.SecretFiles[0].Name}, func(o *corev1.Secret) {

@@ -12,13 +12,13 @@ import (
 type verifier struct {
 	mu      sync.Mutex
 	bundle  checkpoint.Bundle
-	verdict checkpoint.Verdict
+	verdict checkpoint.Verification
 	output  *checkpoint.Output
 }
 
 // Verify returns the results of pack.Restore, which must not be modified. It reuses those of the previous call if the
 // checkpoint, its pointer and the files that it references are equal, including their content.
-func (v *verifier) Verify(b checkpoint.Bundle) (checkpoint.Verdict, *checkpoint.Output) {
+func (v *verifier) Verify(b checkpoint.Bundle) (checkpoint.Verification, *checkpoint.Output) {
 	b.Children = referencedChildren(b)
 	v.mu.Lock()
 	defer v.mu.Unlock()

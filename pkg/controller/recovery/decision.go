@@ -179,9 +179,9 @@ func readFailure(ctx context.Context, r selection.Refusal, err error) *selection
 }
 
 // haproxyRefusal returns the refusal for the results of Config.Check, or nil if HAProxy accepted the checkpoint.
-func haproxyRefusal(choice *selection.Choice, target *fleet.Prepared, verdict check.Verdict, err error) *selection.Refusal {
+func haproxyRefusal(choice *selection.Choice, target *fleet.Prepared, verdict check.Validation, err error) *selection.Refusal {
 	if err != nil {
-		verdict = check.Verdict{Outcome: check.Unknown, Message: "the check was canceled"}
+		verdict = check.Validation{Outcome: check.Unknown, Message: "the check was canceled"}
 	}
 	object := v1alpha1.KindCfg + "/" + choice.Name
 	if choice.Rebuilt {

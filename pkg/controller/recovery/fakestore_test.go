@@ -51,7 +51,7 @@ func newHookedStore(outputs, secrets []runtime.Object) *hookedStore {
 // newest first. The intent matches the newest.
 func newTestEnv(t *testing.T, promoted ...*storedCheckpoint) *testEnv {
 	t.Helper()
-	env := &testEnv{t: t, agents: map[string]*fakeAgent{}, epoch: 5, verdict: check.Verdict{Outcome: check.Valid, Version: "2.6.12"}}
+	env := &testEnv{t: t, agents: map[string]*fakeAgent{}, epoch: 5, verdict: check.Validation{Outcome: check.Valid, Version: "2.6.12"}}
 	env.Client = env.agentAt
 	objects := []runtime.Object{ordinary(promoted...)}
 	secrets := []runtime.Object{}

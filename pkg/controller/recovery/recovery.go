@@ -78,7 +78,7 @@ type Sink interface {
 type Cache interface {
 	GetOutput(ctx context.Context, name string) (*v1alpha1.HAProxyCfg, error)
 	ListChildren(ctx context.Context, checkpoints ...*v1alpha1.HAProxyCfg) ([]*checkpoint.StoredChild, error)
-	Verify(checkpoint.Bundle) (checkpoint.Verdict, *checkpoint.Output)
+	Verify(checkpoint.Bundle) (checkpoint.Verification, *checkpoint.Output)
 }
 
 // Config holds the settings, clients and callbacks of a Recovery.
@@ -100,7 +100,7 @@ type Config struct {
 	Selector func() labels.Selector
 	// Check validates a checkpoint with the current HAProxy binary. An error means that the check
 	// was canceled.
-	Check func(ctx context.Context, output *checkpoint.Output, priority check.Priority) (check.Verdict, error)
+	Check func(ctx context.Context, output *checkpoint.Output, priority check.Priority) (check.Validation, error)
 	// Promoted receives a notification when a checkpoint was promoted.
 	Promoted <-chan struct{}
 	// Strict returns spec.recovery.strict of the newest template, so its result can change during a

@@ -57,11 +57,11 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 			setup:    func(env *testEnv) { env.add("b", fleettest.BootstrapState()).Hang = true }},
 		{name: "when the current HAProxy rejects the checkpoint", want: selection.CauseCheckFailed, mentions: "HAProxy 2.6.12 rejected it: unknown keyword 'nbproc'",
 			setup: func(env *testEnv) {
-				env.verdict = check.Verdict{Outcome: check.Refused, Version: "2.6.12", Message: "unknown keyword 'nbproc'"}
+				env.verdict = check.Validation{Outcome: check.Refused, Version: "2.6.12", Message: "unknown keyword 'nbproc'"}
 			}},
 		{name: "when the HAProxy check cannot run", want: selection.CauseCheckUnfinished, unknown: true, mentions: "not found",
 			setup: func(env *testEnv) {
-				env.verdict = check.Verdict{Outcome: check.Unknown, Message: "haproxy: not found"}
+				env.verdict = check.Validation{Outcome: check.Unknown, Message: "haproxy: not found"}
 			}},
 		{name: "when the check is canceled", want: selection.CauseCheckUnfinished, quiet: true,
 			setup: func(env *testEnv) { env.checkErr = context.Canceled }},

@@ -49,7 +49,7 @@ type rehearsed struct {
 	// rebuilt means that the last output that was restored came from a delta.
 	rebuilt bool
 	// verdict is that of the last check that was not preempted.
-	verdict   check.Verdict
+	verdict   check.Validation
 	nextCheck time.Time
 }
 
@@ -63,7 +63,7 @@ func (s *rehearsed) prepare(output *checkpoint.Output) (_ *fleet.Prepared, err e
 
 // checkAtBoundedRate is like Config.Check, but repeats a Valid verdict until the next check is due. It does so only
 // while this term renders and deploys, because the term has then validated the intended output with the same HAProxy.
-func (r *Recovery) checkAtBoundedRate(ctx context.Context, output *checkpoint.Output, priority check.Priority) (check.Verdict, error) {
+func (r *Recovery) checkAtBoundedRate(ctx context.Context, output *checkpoint.Output, priority check.Priority) (check.Validation, error) {
 	last := &r.rehearsed
 	deployedAt, _ := r.fleet.LastDeployment()
 	deploys := !deployedAt.IsZero() && !r.blocked.Load()

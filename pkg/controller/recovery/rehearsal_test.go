@@ -135,7 +135,7 @@ func TestRehearsal_ChecksHAProxyAtLowestPriority(t *testing.T) {
 		one := fleettest.SiteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
 		env.add("a", fleettest.ConfiguredState(t, one))
-		env.verdict = check.Verdict{Outcome: check.Refused, Version: "3.4.1", Message: "unknown keyword 'nbproc'"}
+		env.verdict = check.Validation{Outcome: check.Refused, Version: "3.4.1", Message: "unknown keyword 'nbproc'"}
 		env.runRehearsing(t, func(*runningFleet) {
 			env.advanceTime(minRehearsalInterval)
 			env.wantRehearsals(t, "when HAProxy rejects the checkpoint", "False CheckFailed "+one.Checksum()+" []")
@@ -207,9 +207,9 @@ func TestRehearsal_BoundsRateOfHAProxyChecks(t *testing.T) {
 		outcome := check.Valid
 		var preempted error
 		r := &Recovery{fleet: running.Fleet}
-		r.config.Check = func(context.Context, *checkpoint.Output, check.Priority) (check.Verdict, error) {
+		r.config.Check = func(context.Context, *checkpoint.Output, check.Priority) (check.Validation, error) {
 			time.Sleep(time.Second)
-			return check.Verdict{Outcome: outcome}, preempted
+			return check.Validation{Outcome: outcome}, preempted
 		}
 		wantCheck := func(when string, want bool) {
 			t.Helper()

@@ -57,7 +57,7 @@ type testEnv struct {
 	beforeConfirm func()
 
 	store    *hookedStore
-	verdict  check.Verdict
+	verdict  check.Validation
 	checkErr error
 	checks   int
 	// priorities records the priority of each HAProxy check.
@@ -212,7 +212,7 @@ const ownClaim = "claim"
 
 func (e *testEnv) Claim() string { return ownClaim }
 
-func (e *testEnv) checkOutput(ctx context.Context, _ *checkpoint.Output, priority check.Priority) (check.Verdict, error) {
+func (e *testEnv) checkOutput(ctx context.Context, _ *checkpoint.Output, priority check.Priority) (check.Validation, error) {
 	if e.duringCheck != nil {
 		e.duringCheck()
 	}
@@ -221,7 +221,7 @@ func (e *testEnv) checkOutput(ctx context.Context, _ *checkpoint.Output, priorit
 	e.checks++
 	e.priorities = append(e.priorities, priority)
 	if err := ctx.Err(); err != nil {
-		return check.Verdict{}, err
+		return check.Validation{}, err
 	}
 	e.decided.Store(priority == check.Recovery && e.verdict.Outcome == check.Valid && e.checkErr == nil)
 	return e.verdict, e.checkErr

@@ -30,7 +30,7 @@ import (
 
 // Checker validates outputs with HAProxy. A check.Checker implements it.
 type Checker interface {
-	Check(ctx context.Context, output *checkpoint.Output, priority check.Priority) (check.Verdict, error)
+	Check(ctx context.Context, output *checkpoint.Output, priority check.Priority) (check.Validation, error)
 }
 
 // Replica is the part of a controller process that outlives its terms. Its fields are set before the first election.

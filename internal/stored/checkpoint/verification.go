@@ -28,8 +28,8 @@ func NewFinding(state State, cause Cause, message string) Finding {
 	return Finding{State: state, Reason: cause.Reason(), Cause: cause, Message: message}
 }
 
-// Verdict is the result of verifying one checkpoint.
-type Verdict struct {
+// Verification is the result of verifying one checkpoint.
+type Verification struct {
 	// State, Reason, Cause and Message are those of the first finding with the worst state.
 	State   State
 	Reason  Reason
@@ -70,7 +70,7 @@ type Verdict struct {
 }
 
 // AddUnsupported records that this release cannot use the checkpoint's content. A Verified verdict becomes Unknown.
-func (v *Verdict) AddUnsupported(message string) {
+func (v *Verification) AddUnsupported(message string) {
 	v.Findings = append(v.Findings, NewFinding(Unknown, CauseUnsupportedSchema, message))
 	v.State, v.Cause, v.Message = primaryFinding(v.Findings)
 	v.Reason = v.Cause.Reason()
