@@ -272,7 +272,7 @@ func (c *Controller) startWatches(ctx, processCtx context.Context, background *s
 		Changed: c.rendering.InputsChanged.Raise, Metrics: httpsource.NewMetrics(c.registry), Transport: c.transport,
 	})
 	c.registry.MustRegister(watched)
-	c.rendering.Inputs = leader.NewInputs(watched, documents)
+	c.rendering.Inputs = leader.NewInputSources(watched, documents)
 	byName := fields.OneTermEqualSelector("metadata.name", c.options.Template).String()
 	template := typedinformer.New(c.replica.Haptic.HapticV1alpha1().HAProxyTemplateConfigs(c.options.Namespace), &v1alpha1.HAProxyTemplateConfig{}, byName)
 	if _, err := template.AddEventHandler(c.templateHandler(processCtx)); err != nil {

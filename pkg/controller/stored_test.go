@@ -282,7 +282,7 @@ func TestStoredInputs_IntentWithoutInputsRemovesNoRoute(t *testing.T) {
 		pass(time.Second)
 		s.restart(func() {
 			intent := s.intent()
-			intent.Inputs = fencing.Inputs{}
+			intent.Inputs = fencing.InputRefs{}
 			s.update(convert.WithIntent(s.lease(retainedName), intent))
 		})
 		s.expectHistory("a1 b1")

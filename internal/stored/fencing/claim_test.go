@@ -17,8 +17,8 @@ func previousIntent(edits ...func(*Intent)) Intent {
 }
 
 func withInputs(i *Intent) {
-	i.Inputs = Inputs{
-		Template: "t", HTTPResources: map[string]string{"url": "body"}, Index: "i", Proven: &Inputs{Index: "p"},
+	i.Inputs = InputRefs{
+		Template: "t", HTTPResources: map[string]string{"url": "body"}, Index: "i", Proven: &InputRefs{Index: "p"},
 	}
 }
 

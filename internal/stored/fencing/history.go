@@ -51,7 +51,7 @@ type IntentUpdate struct {
 	// Outcomes holds the outcomes of earlier outputs that the term knows about, by checksum.
 	Outcomes map[string]DeploymentOutcome
 	// Inputs references the proven inputs that the output was rendered from.
-	Inputs Inputs
+	Inputs InputRefs
 	// Canary is the canary to record with the output, or nil.
 	Canary *Canary
 }

@@ -34,7 +34,7 @@ type Intent struct {
 	// AccessTrail tells readers which parts of an earlier checkpoint still describe the fleet.
 	AccessTrail AccessTrail `json:"accessTrail,omitempty"`
 	// Inputs is empty in records written by HAPTIC.
-	Inputs Inputs `json:"inputs,omitzero"`
+	Inputs InputRefs `json:"inputs,omitzero"`
 	// Recorded is the epoch and render sequence at which the output was last recorded. Unlike
 	// Epoch, it does not change when a new term claims the Lease. It is zero in records written by
 	// HAPTIC.

@@ -11,7 +11,7 @@ import (
 func intentWithOrigin() (Intent, *Signer) {
 	signer := &Signer{Key: []byte("old")}
 	intent := Intent{UID: "uid"}
-	signer.Record(&intent, IntentUpdate{PlanID: "p2", Checksum: "c2", Inputs: Inputs{Template: "t"}, Origin: Origin{
+	signer.Record(&intent, IntentUpdate{PlanID: "p2", Checksum: "c2", Inputs: InputRefs{Template: "t"}, Origin: Origin{
 		Position: Position{Epoch: 3, Sequence: 4}, Parent: checkpoint.OutputID{PlanID: "p1", Checksum: "c1"}, Delta: "d",
 	}})
 	return intent, signer

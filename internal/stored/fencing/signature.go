@@ -51,7 +51,7 @@ func (i Intent) needsSignature() bool {
 }
 
 func (i Intent) withoutSignedFields() Intent {
-	i.Inputs = Inputs{}
+	i.Inputs = InputRefs{}
 	i.Canary = nil
 	i.HMAC = ""
 	return i

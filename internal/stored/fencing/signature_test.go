@@ -15,7 +15,7 @@ func signedIntent(s *Signer) Intent {
 	i := Intent{UID: "uid"}
 	s.Record(&i, IntentUpdate{
 		PlanID: "plan", Checksum: "sum",
-		Inputs: Inputs{Template: "a", Proven: &Inputs{Index: "c"}}, Canary: &Canary{Template: "b"},
+		Inputs: InputRefs{Template: "a", Proven: &InputRefs{Index: "c"}}, Canary: &Canary{Template: "b"},
 	})
 	return ReadIntent(i.Encode()).Intent
 }
@@ -93,7 +93,7 @@ func TestSigner_SignsNoForgery(t *testing.T) {
 	s := &Signer{Key: oldKey}
 	forged := signedIntent(s)
 	thief := &Signer{Key: oldKey}
-	thief.Record(&forged, IntentUpdate{PlanID: "plan", Checksum: "sum", Inputs: Inputs{Template: "forged"}})
+	thief.Record(&forged, IntentUpdate{PlanID: "plan", Checksum: "sum", Inputs: InputRefs{Template: "forged"}})
 	s.Key = newKey
 
 	intent := forged

@@ -14,7 +14,7 @@ func largestOutput(n int) IntentUpdate {
 	hash := fmt.Sprintf("%064d", n)
 	name := strings.Repeat("n", 253)
 	escaped := strings.Repeat("<", 253)
-	inputs := Inputs{Template: hash, Index: hash, Override: hash, Release: hash, PlanID: hash, HTTPResources: map[string]string{}}
+	inputs := InputRefs{Template: hash, Index: hash, Override: hash, Release: hash, PlanID: hash, HTTPResources: map[string]string{}}
 	for i := range 64 {
 		inputs.HTTPResources[fmt.Sprintf("%032d", i)] = hash
 	}

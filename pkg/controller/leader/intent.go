@@ -40,7 +40,7 @@ type intentWriter struct {
 	removed []access.Removed
 	// inputs are the references to the stored inputs in the last confirmed intent, and writtenAt is
 	// the time of that write. Until this term's first write they are the predecessor's.
-	inputs    fencing.Inputs
+	inputs    fencing.InputRefs
 	writtenAt time.Time
 	// key signed the last confirmed intent. It is nil until this term has signed one.
 	key []byte
@@ -65,7 +65,7 @@ type intentWriter struct {
 //
 // ctx is the term's context. renderCtx ends earlier, when the term is drained: a write that has begun is completed and
 // its output is deployed.
-func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, inputs fencing.Inputs, key []byte, strict bool) error {
+func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, inputs fencing.InputRefs, key []byte, strict bool) error {
 	// The same sequence means the same output. Reuse w.current then, so that the pointers can be compared.
 	output := w.current
 	if output == nil || output.Sequence != record.Sequence {
@@ -174,7 +174,7 @@ func (w *intentWriter) inherit(intent fencing.Intent, stored *checkpoint.Output,
 }
 
 // describe returns an output as the intent and its history store it.
-func (w *intentWriter) describe(output *fleet.Prepared, inputs fencing.Inputs) fencing.IntentUpdate {
+func (w *intentWriter) describe(output *fleet.Prepared, inputs fencing.InputRefs) fencing.IntentUpdate {
 	o := fencing.IntentUpdate{
 		PlanID: output.PlanID(), Checksum: output.Checksum(), Inputs: inputs,
 		// Record Term.Epoch, because that is the epoch that pods receive. The Lease's epoch can be higher while the

@@ -28,7 +28,7 @@ const flushReserve = 4 * time.Second
 // Rendering is the state that a process keeps for rendering, from one term to the next.
 type Rendering struct {
 	// Inputs is set before the first election.
-	Inputs *Inputs
+	Inputs *InputSources
 	// InputsChanged is raised when the next render might differ.
 	InputsChanged wakeup.Signal
 	// Reserved are the administrative ports of the fleet's pods, which are an input of rendering in strict mode.

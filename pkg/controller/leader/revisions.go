@@ -21,7 +21,7 @@ import (
 type revisions struct {
 	uid       types.UID
 	templates *replica.TemplateWatch
-	inputs    *Inputs
+	inputs    *InputSources
 	// reserved has the administrative ports of the fleet's pods, which strict mode must not list as servers.
 	reserved *atomic.Pointer[addresses.Reserved]
 

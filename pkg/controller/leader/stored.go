@@ -49,7 +49,7 @@ func (l *loop) restore(ctx context.Context) bool {
 	state := inherited.State
 	state.PlanID = intent.PlanID
 	stored := core.Stored{
-		Inputs: l.restoreInputs(ctx, state.Inputs, intent.Inputs.Template), Held: state.Held, Canary: intent.Canary,
+		Inputs: l.restoreInputs(ctx, state.InputContent, intent.Inputs.Template), Held: state.Held, Canary: intent.Canary,
 		OtherRelease: intent.Inputs.Release != release.Get().GitVersion,
 	}
 	acknowledged := l.loadCheckpoint(ctx, intent)
@@ -73,7 +73,7 @@ func (l *loop) restore(ctx context.Context) bool {
 
 // restoreInputs compiles a stored template, and hands the stored HTTP resources to their fetchers. The result has
 // no Template if the stored spec is lost and templateHash is not the hash of the newest template.
-func (l *loop) restoreInputs(ctx context.Context, stored store.Inputs, templateHash string) core.Inputs {
+func (l *loop) restoreInputs(ctx context.Context, stored store.InputContent, templateHash string) core.Inputs {
 	r := l.revisions
 	in := core.Inputs{Objects: stored.Objects, Override: stored.Override, PlanID: stored.PlanID}
 	spec := r.newest.spec
@@ -107,8 +107,8 @@ func (l *loop) podsRun(ctx context.Context, planID string, canary *fencing.Canar
 }
 
 // save stores the inputs of a Record effect, and returns the references for the intent.
-func (l *loop) save(ctx context.Context, e core.Record) fencing.Inputs {
-	state := store.State{Inputs: l.inputsToStore(e.Inputs), Held: e.Held}
+func (l *loop) save(ctx context.Context, e core.Record) fencing.InputRefs {
+	state := store.State{InputContent: l.inputsToStore(e.Inputs), Held: e.Held}
 	if e.Proven != nil && e.Proven.Template != "" {
 		state.Proven = new(l.inputsToStore(*e.Proven))
 	}
@@ -126,9 +126,9 @@ func (l *loop) save(ctx context.Context, e core.Record) fencing.Inputs {
 	return refs
 }
 
-func (l *loop) inputsToStore(in core.Inputs) store.Inputs {
+func (l *loop) inputsToStore(in core.Inputs) store.InputContent {
 	spec := l.revisions.byHash[in.Template].spec
-	return store.Inputs{
+	return store.InputContent{
 		Spec: spec, Objects: in.Objects, Override: in.Override, PlanID: in.PlanID,
 		HTTPResources: documentsToStore(&l.revisions.template.Spec, spec, in.Objects),
 	}

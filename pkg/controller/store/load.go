@@ -112,8 +112,8 @@ type loader struct {
 	err      error
 }
 
-func (l *loader) state(ctx context.Context, refs fencing.Inputs) State {
-	state := State{Inputs: Inputs{HTTPResources: map[string]string{}, Override: refs.Override, PlanID: refs.PlanID}}
+func (l *loader) state(ctx context.Context, refs fencing.InputRefs) State {
+	state := State{InputContent: InputContent{HTTPResources: map[string]string{}, Override: refs.Override, PlanID: refs.PlanID}}
 	var spec v1alpha1.HAProxyTemplateConfigSpec
 	if refs.Template != "" && l.decode(ctx, "the template", refs.Template, &spec) {
 		state.Spec = &spec
@@ -128,7 +128,7 @@ func (l *loader) state(ctx context.Context, refs fencing.Inputs) State {
 	}
 	if refs.Proven != nil {
 		if proven := l.state(ctx, *refs.Proven); proven.Spec != nil && proven.Objects != nil {
-			state.Proven = &proven.Inputs
+			state.Proven = &proven.InputContent
 		}
 	}
 	return state

@@ -34,7 +34,7 @@ type parts struct {
 	all []part
 	// refs is what the intent records if all parts are stored. A reference is the SHA-256 of a part's content. indexes
 	// maps the reference of each index to those of the pieces that it lists.
-	refs    fencing.Inputs
+	refs    fencing.InputRefs
 	indexes map[string][]string
 	// deltaReference is empty if the State has no delta.
 	deltaReference string
@@ -46,7 +46,7 @@ type parts struct {
 func encodeParts(state State, previous *parts) *parts {
 	known := &cmp.Or(previous, &parts{}).encoding
 	p := &parts{encoding: encoding{entries: make(map[revisionKey]*entry, len(known.entries))}, indexes: map[string][]string{}}
-	p.refs = p.addInputs(state.Inputs, state.Held, known)
+	p.refs = p.addInputs(state.InputContent, state.Held, known)
 	if state.Proven != nil {
 		p.refs.Proven = new(p.addInputs(*state.Proven, state.Held, known))
 		p.refs.Proven.PlanID = state.Proven.PlanID
@@ -58,8 +58,8 @@ func encodeParts(state State, previous *parts) *parts {
 }
 
 // addInputs adds the parts for one set of inputs, and returns their references. known is the previous State's encoding.
-func (p *parts) addInputs(in Inputs, held []core.Held, known *encoding) fencing.Inputs {
-	refs := fencing.Inputs{Template: p.add(newPart("the template", encode(in.Spec))), HTTPResources: map[string]string{}, Override: in.Override}
+func (p *parts) addInputs(in InputContent, held []core.Held, known *encoding) fencing.InputRefs {
+	refs := fencing.InputRefs{Template: p.add(newPart("the template", encode(in.Spec))), HTTPResources: map[string]string{}, Override: in.Override}
 	for i, url := range slices.Sorted(maps.Keys(in.HTTPResources)) {
 		if i == maxHTTPResources {
 			p.addProblem("cannot store more than %d HTTP resources", maxHTTPResources)
@@ -98,7 +98,7 @@ func (p *parts) add(next part) (reference string) {
 }
 
 // references returns refs without the parts that are not stored.
-func (p *parts) references(refs fencing.Inputs, stored sets.Set[string]) fencing.Inputs {
+func (p *parts) references(refs fencing.InputRefs, stored sets.Set[string]) fencing.InputRefs {
 	if !stored.Has(refs.Template) {
 		refs.Template = ""
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 )
 
-// Inputs are the inputs of one output.
-type Inputs struct {
+// InputContent are the inputs of one output.
+type InputContent struct {
 	// Spec is a result of RenderSpec. It is nil if it could not be restored.
 	Spec *v1alpha1.HAProxyTemplateConfigSpec
 	// HTTPResources are the bodies that may be retained, by URLHash.
@@ -28,9 +28,9 @@ type Inputs struct {
 // State is what a leader stores. See core.Stored.
 type State struct {
 	// Inputs are those of the intended output.
-	Inputs
+	InputContent
 	// Proven are the inputs of the newest output with a receipt. It is nil once the intended output has one.
-	Proven *Inputs
+	Proven *InputContent
 	Held   []core.Held
 	// Delta is the delta of the intended output, or nil.
 	Delta []byte

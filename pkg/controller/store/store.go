@@ -119,7 +119,7 @@ func (s *Store) Key() []byte {
 //
 // If the content is the same as in the previous call, Save returns at once and causes no request.
 // Otherwise it waits for up to saveWait, unless the API server is already known to be slow.
-func (s *Store) Save(ctx context.Context, state State) (refs fencing.Inputs, problems []string) {
+func (s *Store) Save(ctx context.Context, state State) (refs fencing.InputRefs, problems []string) {
 	timedOut := false
 	if attempted := s.setDesired(state); attempted != nil {
 		select {

@@ -77,7 +77,7 @@ func (f *fixture) block(matches func(fakeapi.Call) bool) (release func()) {
 }
 
 // restore returns what a successor reads after s has recorded refs.
-func (f *fixture) restore(s *Store, refs fencing.Inputs) Inherited {
+func (f *fixture) restore(s *Store, refs fencing.InputRefs) Inherited {
 	f.t.Helper()
 	var intent fencing.Intent
 	signer := fencing.Signer{Key: s.Key()}
@@ -87,7 +87,7 @@ func (f *fixture) restore(s *Store, refs fencing.Inputs) Inherited {
 }
 
 func version(n int) State {
-	return State{Inputs: Inputs{Spec: &v1alpha1.HAProxyTemplateConfigSpec{HAProxyConfig: v1alpha1.Template{Template: fmt.Sprint(n)}}}}
+	return State{InputContent: InputContent{Spec: &v1alpha1.HAProxyTemplateConfigSpec{HAProxyConfig: v1alpha1.Template{Template: fmt.Sprint(n)}}}}
 }
 
 // A deletion arrives after the Secret is used again, by the same leader or by its successor.
@@ -126,7 +126,7 @@ func TestStore_KeepsSecretsOfUnconfirmedWrite(t *testing.T) {
 		unconfirmed, _ := s.Save(t.Context(), version(2))
 		s.Save(t.Context(), version(3))
 		time.Sleep(2 * verifyInterval)
-		for _, refs := range []fencing.Inputs{confirmed, unconfirmed} {
+		for _, refs := range []fencing.InputRefs{confirmed, unconfirmed} {
 			if got := f.restore(s, refs); got.State.Spec == nil {
 				t.Errorf("Load() found no template: %q", got.Problems)
 			}

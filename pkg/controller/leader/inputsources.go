@@ -22,9 +22,9 @@ import (
 // before they count as a failure.
 const SyncGrace = 10 * time.Second
 
-// Inputs runs the watches and HTTP fetches of the newest template and, on the leader, of the base's template.
+// InputSources runs the watches and HTTP fetches of the newest template and, on the leader, of the base's template.
 // It outlives terms, so a replica has already fetched the HTTP resources when it becomes the leader.
-type Inputs struct {
+type InputSources struct {
 	watches   *watches.Set
 	documents *httpsource.Sources
 
@@ -34,19 +34,19 @@ type Inputs struct {
 	opened bool
 }
 
-// NewInputs returns Inputs that watch and fetch nothing until Open is called.
-func NewInputs(watches *watches.Set, documents *httpsource.Sources) *Inputs {
-	return &Inputs{watches: watches, documents: documents}
+// NewInputSources returns InputSources that watch and fetch nothing until Open is called.
+func NewInputSources(watches *watches.Set, documents *httpsource.Sources) *InputSources {
+	return &InputSources{watches: watches, documents: documents}
 }
 
 // Wait returns when the watches and fetches have stopped.
-func (in *Inputs) Wait() {
+func (in *InputSources) Wait() {
 	in.watches.Wait()
 	in.documents.Wait()
 }
 
 // Open starts the watches and fetches.
-func (in *Inputs) Open(ctx context.Context) {
+func (in *InputSources) Open(ctx context.Context) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.opened = true
@@ -54,16 +54,16 @@ func (in *Inputs) Open(ctx context.Context) {
 }
 
 // SetNewest watches and fetches the inputs of the newest template. spec is nil if there is none.
-func (in *Inputs) SetNewest(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) {
+func (in *InputSources) SetNewest(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) {
 	in.set(ctx, &in.newest, spec)
 }
 
 // setBase watches and fetches the inputs of the base's template. spec may be nil.
-func (in *Inputs) setBase(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) {
+func (in *InputSources) setBase(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) {
 	in.set(ctx, &in.base, spec)
 }
 
-func (in *Inputs) set(ctx context.Context, field, spec *v1alpha1.HAProxyTemplateConfigSpec) {
+func (in *InputSources) set(ctx context.Context, field, spec *v1alpha1.HAProxyTemplateConfigSpec) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	*field = (v1alpha1.HAProxyTemplateConfigSpec{})
@@ -76,7 +76,7 @@ func (in *Inputs) set(ctx context.Context, field, spec *v1alpha1.HAProxyTemplate
 }
 
 // update runs exactly the watches and fetches that the two revisions need. The caller must hold in.mu.
-func (in *Inputs) update(ctx context.Context) {
+func (in *InputSources) update(ctx context.Context) {
 	err := errors.Join(
 		in.watches.Update(watches.Of(&in.newest), watches.Of(&in.base)),
 		in.documents.Update(in.newest.HTTPResources, in.base.HTTPResources))
@@ -115,7 +115,7 @@ func compile(template *v1alpha1.HAProxyTemplateConfig, spec *v1alpha1.HAProxyTem
 
 // load returns everything that a revision is rendered from. If only an HTTP resource is missing, the source
 // still has the watched objects, so that a blocked leader can name the changes that wait.
-func (in *Inputs) load(ctx context.Context, rev *revision) core.Source {
+func (in *InputSources) load(ctx context.Context, rev *revision) core.Source {
 	source := core.Source{Template: rev.hash}
 	err := rev.err
 	if err == nil {
@@ -132,7 +132,7 @@ func (in *Inputs) load(ctx context.Context, rev *revision) core.Source {
 	return source
 }
 
-func (in *Inputs) snapshot(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) (render.Snapshot, error) {
+func (in *InputSources) snapshot(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) (render.Snapshot, error) {
 	objects, err := in.watches.Snapshot(ctx, watches.Of(spec))
 	if err != nil {
 		return nil, err
@@ -176,7 +176,7 @@ func mayRetain(newest *v1alpha1.HAProxyTemplateConfigSpec, name, url string) boo
 
 // restoreDocuments hands the stored bodies of spec's HTTP resources to their fetchers and
 // returns them as objects. A body that is not stored, or may not be retained, becomes a stub: a placeholder that is never rendered.
-func (in *Inputs) restoreDocuments(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, stored map[string]string) (accepted []*core.Object) {
+func (in *InputSources) restoreDocuments(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, stored map[string]string) (accepted []*core.Object) {
 	for name, resource := range spec.HTTPResources {
 		if text, ok := stored[store.URLHash(resource.URL)]; ok && mayRetain(newest, name, resource.URL) {
 			content := in.documents.Restore(name, resource.URL, text)

@@ -1,8 +1,8 @@
 package fencing
 
-// Inputs references the stored inputs of an output, from which a new leader continues. Their content is stored in
+// InputRefs references the stored inputs of an output, from which a new leader continues. Their content is stored in
 // Secrets. Every reference is the SHA-256 of that content, in hex. An empty reference means that the part is not stored.
-type Inputs struct {
+type InputRefs struct {
 	// Template references the template's spec.
 	Template string `json:"template,omitempty"`
 	// HTTPResources references the body of each HTTP resource, by the hash of its URL.
@@ -16,7 +16,7 @@ type Inputs struct {
 	// Release is the version of the controller that rendered the output.
 	Release string `json:"release,omitempty"`
 	// Proven references the inputs to revert to if the pods reject the output. It is removed after a receipt.
-	Proven *Inputs `json:"proven,omitempty"`
+	Proven *InputRefs `json:"proven,omitempty"`
 	// PlanID identifies the output. It is set only in Proven.
 	PlanID string `json:"planID,omitempty"`
 }
