@@ -53,7 +53,7 @@ func (r *Report) verifyDelta(inv *inventory.Namespace, intent *views.DeploymentI
 	if d == nil {
 		return
 	}
-	template := checkpoint.Template{Namespace: intent.Namespace, Name: intent.Name, UID: string(intent.Status.Template.UID)}
+	template := checkpoint.TemplateRef{Namespace: intent.Namespace, Name: intent.Name, UID: string(intent.Status.Template.UID)}
 	id := ObjectKey{v1alpha1.KindSecret, template.Namespace, convert.InputSecretName(template.UID, d.Reference)}
 	state, reason, message := r.Input.checkDelta(template, id, d)
 	severity := state
@@ -71,7 +71,7 @@ func (r *Report) verifyDelta(inv *inventory.Namespace, intent *views.DeploymentI
 
 // checkDelta rebuilds the intended output. It does not verify the intent's signature, because the plugin never reads the
 // signing key. The message never quotes the delta.
-func (in *Input) checkDelta(template checkpoint.Template, id ObjectKey, d *inventory.Delta) (checkpoint.State, checkpoint.Reason, string) {
+func (in *Input) checkDelta(template checkpoint.TemplateRef, id ObjectKey, d *inventory.Delta) (checkpoint.State, checkpoint.Reason, string) {
 	entry := in.objects[id]
 	if entry == nil || (!in.Live && isStripped(entry.object)) {
 		return in.explainAbsentDelta(id)
@@ -110,7 +110,7 @@ func (in *Input) explainAbsentDelta(id ObjectKey) (checkpoint.State, checkpoint.
 }
 
 // restore returns the stored form of a checkpoint's output, or nil unless the checkpoint is verified.
-func (in *Input) restore(template checkpoint.Template, v *views.RetainedCheckpoint) *checkpoint.Output {
+func (in *Input) restore(template checkpoint.TemplateRef, v *views.RetainedCheckpoint) *checkpoint.Output {
 	if inventory.StateOf(v) != checkpoint.Verified {
 		return nil
 	}

@@ -116,7 +116,7 @@ type Refusal struct {
 
 // Admit returns a refusal for each of the changes in a snapshot for which the fleet has no room. It renders nothing,
 // and applies only to a template that sets an Ingress class. served may be nil, and storedLimit is in bytes.
-func (r *Renderer) Admit(s Snapshot, changes []Change, served *routing.Table, storedLimit int) map[ObjectKey]Refusal {
+func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served *routing.Table, storedLimit int) map[ObjectKey]Refusal {
 	if r.ingress.Options.Class == "" {
 		return nil
 	}

@@ -95,8 +95,8 @@ func (k ObjectKey) Compare(other ObjectKey) int {
 	return cmp.Or(strings.Compare(k.Resource, other.Resource), strings.Compare(k.Namespace, other.Namespace), strings.Compare(k.Name, other.Name))
 }
 
-// Change is an object that differs between two snapshots.
-type Change struct {
+// ObjectChange is an object that differs between two snapshots.
+type ObjectChange struct {
 	Key ObjectKey
 	// Old is nil if the object was created. New is nil if it was deleted.
 	Old, New *unstructured.Unstructured
@@ -104,8 +104,8 @@ type Change struct {
 
 // Diff returns the changes from older to s, sorted by key. Resources that s no longer watches are
 // skipped, because their objects were not deleted.
-func (s Snapshot) Diff(older Snapshot) []Change {
-	var out []Change
+func (s Snapshot) Diff(older Snapshot) []ObjectChange {
+	var out []ObjectChange
 	for resource, kind := range s {
 		// An informer replaces an object when it changes, so equal pointers need no deep
 		// comparison.
@@ -117,15 +117,15 @@ func (s Snapshot) Diff(older Snapshot) []Change {
 		for _, o := range added {
 			key := KeyOf(resource, o)
 			if old := before[key]; !SameRevision(old, o) {
-				out = append(out, Change{Key: key, Old: old, New: o})
+				out = append(out, ObjectChange{Key: key, Old: old, New: o})
 			}
 			delete(before, key)
 		}
 		for key, old := range before {
-			out = append(out, Change{Key: key, Old: old})
+			out = append(out, ObjectChange{Key: key, Old: old})
 		}
 	}
-	slices.SortFunc(out, func(a, b Change) int { return a.Key.Compare(b.Key) })
+	slices.SortFunc(out, func(a, b ObjectChange) int { return a.Key.Compare(b.Key) })
 	return out
 }
 

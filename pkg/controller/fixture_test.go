@@ -252,7 +252,7 @@ func (in *installation) newest() checkpoint.Pointer {
 			in.t.Errorf("pointer %s references a missing checkpoint", pointer.Name)
 			continue
 		}
-		template := checkpoint.Template{Namespace: namespace, Name: name, UID: uid}
+		template := checkpoint.TemplateRef{Namespace: namespace, Name: name, UID: uid}
 		verdict, _ := checkpoint.Bundle{Template: template, Checkpoint: convert.Checkpoint(cfg), Children: in.children(), Pointer: &pointer}.Verify()
 		if verdict.State != checkpoint.Verified || !verdict.Acknowledged {
 			in.t.Errorf("pointer %s: %s %s %s", pointer.Name, verdict.State, verdict.Reason, verdict.Message)

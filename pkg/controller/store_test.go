@@ -71,7 +71,7 @@ func (s *scenario) forgeInputs(key []byte) {
 		Data:       map[string][]byte{"content.gz": content.Bytes()},
 	})
 	_, newest := store.RenderSpec(&s.spec)
-	intent.Canary = &fencing.Canary{Template: newest, PlanID: intent.PlanID, Reason: fencing.CanaryLoadFailed}
+	intent.Canary = &fencing.CanaryRecord{Template: newest, PlanID: intent.PlanID, Reason: fencing.CanaryLoadFailed}
 	intent.Inputs.Template = reference
 	if key != nil {
 		signer := fencing.Signer{Key: key}
@@ -173,7 +173,7 @@ func TestSignature_OnlyAuthenticCanaryExemptsPodFromAgreement(t *testing.T) {
 				signer.Key = s.signingKey()
 			}
 			signer.Record(&intent, fencing.IntentUpdate{
-				PlanID: earlier.PlanID, Checksum: earlier.Checksum, Canary: &fencing.Canary{PlanID: intent.PlanID, PodUID: s.podUID("p1")},
+				PlanID: earlier.PlanID, Checksum: earlier.Checksum, Canary: &fencing.CanaryRecord{PlanID: intent.PlanID, PodUID: s.podUID("p1")},
 			})
 			s.update(convert.WithIntent(s.lease(retainedName), intent))
 			if loaded := s.recoverPod().loaded(); (len(loaded) > 0) != authentic {

@@ -106,7 +106,7 @@ func newSubject(ctx context.Context, s shape) (*subject, error) {
 		return nil, err
 	}
 	f := &subject{bundle: checkpoint.Bundle{
-		Template:   checkpoint.Template{Namespace: template.Namespace, Name: template.Name, UID: string(template.UID)},
+		Template:   checkpoint.TemplateRef{Namespace: template.Namespace, Name: template.Name, UID: string(template.UID)},
 		Checkpoint: convert.Checkpoint(set.checkpoint),
 	}}
 	for _, o := range set.maps {

@@ -44,7 +44,7 @@ type childKey struct{ kind, name string }
 type pointerChecker struct {
 	noopChecker
 	w        *world
-	template checkpoint.Template
+	template checkpoint.TemplateRef
 	outputs  map[string]*v1alpha1.HAProxyCfg
 	children map[childKey]*checkpoint.StoredChild
 	pointers []checkpoint.Pointer
@@ -75,7 +75,7 @@ func (p *pointerChecker) onChange(c fakeapi.Change) {
 	switch kind, child := childResources[c.GVR.Resource]; {
 	case c.GVR.Resource == "haproxytemplateconfigs":
 		uid, _ := c.New["metadata"].(map[string]any)["uid"].(string)
-		p.template = checkpoint.Template{Namespace: namespace, Name: templateName, UID: uid}
+		p.template = checkpoint.TemplateRef{Namespace: namespace, Name: templateName, UID: uid}
 	case c.GVR.Resource == resourceOutputs:
 		p.changedOutput(c)
 	case child && (c.GVR.Resource != resourceSecrets || isFileSecret(c.JSON)):

@@ -95,7 +95,7 @@ func storedOutput(in *cli.Input, v *views.RetainedCheckpoint) (*checkpoint.Outpu
 	cfg := in.CheckpointIn(v.Namespace, v.Status.StoredName)
 	name, uid := convert.TemplateOf(cfg)
 	bundle := checkpoint.Bundle{
-		Template:   checkpoint.Template{Namespace: cfg.Namespace, Name: name, UID: uid},
+		Template:   checkpoint.TemplateRef{Namespace: cfg.Namespace, Name: name, UID: uid},
 		Checkpoint: convert.Checkpoint(cfg),
 	}
 	for _, object := range cli.ObjectsOf[metav1.Object](in, cfg.Namespace) {

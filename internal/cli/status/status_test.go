@@ -120,7 +120,7 @@ func (e *fleet) deployAt(at time.Time) {
 
 const rejection = `Generation 2 was rejected by its canary on pod proxy-0: probe "ready" failed`
 
-func (e *fleet) setCanary(c *fencing.Canary) {
+func (e *fleet) setCanary(c *fencing.CanaryRecord) {
 	intent := convert.RetainedLease(e.Retained).Intent.Intent
 	intent.SetCanary(c)
 	e.Retained = convert.WithIntent(e.Retained, intent)
@@ -129,13 +129,13 @@ func (e *fleet) setCanary(c *fencing.Canary) {
 // startCanary changes the template and starts its canary.
 func (e *fleet) startCanary() {
 	e.Template.Generation++
-	e.setCanary(&fencing.Canary{Generation: e.Template.Generation, PodName: "proxy-0", Since: clitest.Created.Add(time.Minute)})
+	e.setCanary(&fencing.CanaryRecord{Generation: e.Template.Generation, PodName: "proxy-0", Since: clitest.Created.Add(time.Minute)})
 }
 
 // rejectCanary changes the template and rejects it.
 func (e *fleet) rejectCanary() {
 	e.Template.Generation++
-	c := &fencing.Canary{Generation: e.Template.Generation, PodName: "proxy-0", Since: clitest.Created.Add(-time.Second), Reason: fencing.CanaryProbeFailed, Probe: "ready"}
+	c := &fencing.CanaryRecord{Generation: e.Template.Generation, PodName: "proxy-0", Since: clitest.Created.Add(-time.Second), Reason: fencing.CanaryProbeFailed, Probe: "ready"}
 	e.setCanary(c)
 	e.LeaderReport.Generation = e.Template.Generation
 	e.LeaderReport.InUse = fleetstatus.False(fleetstatus.ReasonCanaryFailed, "%s", c.Describe()+" (status 503). Fix the template or its probes, or repeat the canary without probes: "+

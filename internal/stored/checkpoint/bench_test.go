@@ -15,7 +15,7 @@ import (
 
 // storedOutput is an output in the form that the publisher stores.
 type storedOutput struct {
-	template   Template
+	template   TemplateRef
 	checkpoint *StoredCheckpoint
 	children   []*StoredChild
 	bytes      int64
@@ -32,7 +32,7 @@ func storeOutput(b *testing.B, o *Output) *storedOutput {
 	if err != nil {
 		b.Fatal(err)
 	}
-	s := &storedOutput{template: Template{Namespace: "n", Name: "t", UID: "tu"}, bytes: int64(len(o.Configuration))}
+	s := &storedOutput{template: TemplateRef{Namespace: "n", Name: "t", UID: "tu"}, bytes: int64(len(o.Configuration))}
 	owners := []Owner{{APIVersion: Group + "/v1alpha1", Kind: KindTemplate, Name: "t", UID: "tu", Controller: true}}
 	checksum := o.Checksum()
 	refs := &References{}

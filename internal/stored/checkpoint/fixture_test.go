@@ -9,7 +9,7 @@ import (
 // fixture is a stored checkpoint built by the reference implementation in reference_test.go.
 type fixture struct {
 	options    fixtureOptions
-	template   Template
+	template   TemplateRef
 	checkpoint *StoredCheckpoint
 	children   []*StoredChild
 	pointer    *Pointer
@@ -60,7 +60,7 @@ func newFixture(t testing.TB, o fixtureOptions) *fixture {
 	override(&evidence, o.evidence)
 	f := &fixture{
 		options:  o,
-		template: Template{Namespace: "ingress", Name: "web", UID: "template-uid"},
+		template: TemplateRef{Namespace: "ingress", Name: "web", UID: "template-uid"},
 		planID:   planID,
 		files:    o.files,
 	}

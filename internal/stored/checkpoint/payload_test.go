@@ -158,7 +158,7 @@ func TestEncodePayload_RoundTripsThroughVerify(t *testing.T) {
 	if err != nil {
 		t.Fatalf("EncodePayload: %v", err)
 	}
-	template := Template{Namespace: "n", Name: "t", UID: "tu"}
+	template := TemplateRef{Namespace: "n", Name: "t", UID: "tu"}
 	owners := []Owner{{APIVersion: Group + "/v1alpha1", Kind: KindTemplate, Name: "t", UID: "tu", Controller: true}}
 	checksum := o.Checksum()
 	c := &StoredCheckpoint{

@@ -21,9 +21,9 @@ type Meta struct {
 	Owners                                []Owner
 }
 
-// Template identifies an HAProxyTemplateConfig. It is the root of trust: stored objects are only
+// TemplateRef identifies an HAProxyTemplateConfig. It is the root of trust: stored objects are only
 // accepted if it owns them.
-type Template struct {
+type TemplateRef struct {
 	Namespace, Name, UID string
 }
 
@@ -162,7 +162,7 @@ func (m Meta) controller() Owner {
 // OwnerProblem explains why an object in namespace with the given controller owner does not belong
 // to the template. It returns "" if it does. Pass the zero Owner for an object without a
 // controller.
-func (t Template) OwnerProblem(controller Owner, namespace string) string {
+func (t TemplateRef) OwnerProblem(controller Owner, namespace string) string {
 	return controllerProblem(controller, namespace, expectedOwner{KindTemplate, t.Namespace, t.Name, t.UID})
 }
 

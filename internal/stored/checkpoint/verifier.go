@@ -7,7 +7,7 @@ import (
 
 // VerifyInput holds everything that VerifySummary needs.
 type VerifyInput struct {
-	Template   Template
+	Template   TemplateRef
 	Checkpoint *CheckpointSummary
 	// Child looks up a referenced object in the checkpoint's namespace.
 	Child func(kind, name string) (*ChildSummary, Presence)

@@ -4,7 +4,7 @@ import "bytes"
 
 // Bundle holds all stored objects of one checkpoint, including their content.
 type Bundle struct {
-	Template   Template
+	Template   TemplateRef
 	Checkpoint *StoredCheckpoint
 	// Children may include objects that the checkpoint does not reference.
 	Children []*StoredChild

@@ -26,7 +26,7 @@ const wireFormat = "../../../docs/design/stored-format.md"
 // exampleBlock matches a fenced code block with a language and a name.
 var exampleBlock = regexp.MustCompile("(?ms)^```[a-z]+ ([^ \n]+)\n(.*?)^```$")
 
-var exampleTemplate = Template{Namespace: "ingress", Name: "web", UID: "4d1a5b0c-6f0e-4c55-9d5b-0c8d7c1f2a11"}
+var exampleTemplate = TemplateRef{Namespace: "ingress", Name: "web", UID: "4d1a5b0c-6f0e-4c55-9d5b-0c8d7c1f2a11"}
 
 // The worked example in docs/design/stored-format.md must match what the code computes from the example's
 // inputs.

@@ -22,7 +22,7 @@ import (
 
 // installation holds the objects of one template from an export.
 type installation struct {
-	template checkpoint.Template
+	template checkpoint.TemplateRef
 	outputs  map[string]*v1alpha1.HAProxyCfg
 	children []*checkpoint.StoredChild
 }
@@ -54,7 +54,7 @@ func parseInstallation(objects [][]byte) *installation {
 		}
 		switch m.Kind {
 		case v1alpha1.KindTemplateConfig:
-			in.template = checkpoint.Template{Namespace: m.Namespace, Name: m.Name, UID: string(m.UID)}
+			in.template = checkpoint.TemplateRef{Namespace: m.Namespace, Name: m.Name, UID: string(m.UID)}
 		case v1alpha1.KindCfg:
 			cfg := new(v1alpha1.HAProxyCfg)
 			if json.Unmarshal(raw, cfg) == nil {

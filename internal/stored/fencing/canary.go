@@ -43,7 +43,7 @@ const (
 // CanaryResult is the result of one canary.
 type CanaryResult struct {
 	Outcome CanaryOutcome
-	// Reason and Probe are set for CanaryRejected. See Canary.
+	// Reason and Probe are set for CanaryRejected. See CanaryRecord.
 	Reason CanaryReason
 	Probe  string
 	// Lockout is set if the pod has refused its traffic. Reason is then set for CanaryUndecided too.
@@ -71,9 +71,9 @@ func (l Lockout) IsZero() bool { return l == Lockout{} }
 // percent converts a share. It limits the result, because the views show Leases that they cannot authenticate.
 func percent(share float64) int { return int(math.Round(100 * min(max(share, 0), 1))) }
 
-// Canary records the test of an output on one pod. It authorizes an apply of that
+// CanaryRecord records the test of an output on one pod. It authorizes an apply of that
 // plan to that pod only. It contains names and reason codes, but never quotes an input.
-type Canary struct {
+type CanaryRecord struct {
 	// Template is the hash of the template revision, and Generation the template's generation at the start.
 	Template   string `json:"template"`
 	Generation int64  `json:"generation"`
@@ -95,7 +95,7 @@ type Canary struct {
 	// OfObjects marks a canary of changed objects, rather than of a new template.
 	OfObjects bool `json:"search,omitempty"`
 	// Displaced is the template's canary that a canary of objects has replaced, so that a rejection stays in force.
-	Displaced *Canary `json:"displaced,omitempty"`
+	Displaced *CanaryRecord `json:"displaced,omitempty"`
 
 	// Observed means that the pod watches its traffic. Lockout is the revision's last trial that failed by that.
 	Observed bool    `json:"observed,omitempty"`
@@ -103,7 +103,7 @@ type Canary struct {
 }
 
 // OfTemplate returns the last canary of a template revision, or nil. c may be nil.
-func (c *Canary) OfTemplate() *Canary {
+func (c *CanaryRecord) OfTemplate() *CanaryRecord {
 	if c != nil && c.OfObjects {
 		return c.Displaced
 	}
@@ -111,24 +111,24 @@ func (c *Canary) OfTemplate() *Canary {
 }
 
 // IsRejected reports whether the canary has failed. c may be nil.
-func (c *Canary) IsRejected() bool { return c != nil && c.Reason != "" }
+func (c *CanaryRecord) IsRejected() bool { return c != nil && c.Reason != "" }
 
 // Equal reports whether two records are the same. Either may be nil.
-func (c *Canary) Equal(other *Canary) bool {
+func (c *CanaryRecord) Equal(other *CanaryRecord) bool {
 	if c == nil || other == nil {
 		return c == other
 	}
 	return c.comparable() == other.comparable() && c.Displaced.Equal(other.Displaced)
 }
 
-func (c Canary) comparable() Canary {
+func (c CanaryRecord) comparable() CanaryRecord {
 	c.Since = c.Since.UTC()
 	c.Displaced = nil
 	return c
 }
 
 // Describe returns one sentence, without a final period, for conditions and events.
-func (c *Canary) Describe() string {
+func (c *CanaryRecord) Describe() string {
 	cause := "its result is unknown after several attempts, so the template may be stopping the pods"
 	switch c.Reason {
 	case "":
@@ -144,7 +144,7 @@ func (c *Canary) Describe() string {
 	return fmt.Sprintf("Generation %d was rejected by its canary on pod %s: %s", c.Generation, c.PodName, cause)
 }
 
-func (c *Canary) describeRunning() string {
+func (c *CanaryRecord) describeRunning() string {
 	text := fmt.Sprintf("Generation %d is being tested on pod %s", c.Generation, c.PodName)
 	if c.Observed {
 		text += ", which observes its traffic"
@@ -157,10 +157,10 @@ func (c *Canary) describeRunning() string {
 
 // SetCanary replaces the canary, or removes it if canary is nil. A rejection is also added to
 // RejectedCanaries. The recorded output does not change.
-func (i *Intent) SetCanary(canary *Canary) {
+func (i *Intent) SetCanary(canary *CanaryRecord) {
 	if canary.IsRejected() && !canary.Equal(i.Canary.OfTemplate()) {
 		earlier := i.RejectedCanaries[:min(len(i.RejectedCanaries), MaxRejectedCanaries-1)]
-		i.RejectedCanaries = slices.Concat([]Canary{*canary}, earlier)
+		i.RejectedCanaries = slices.Concat([]CanaryRecord{*canary}, earlier)
 	}
 	i.Canary = canary
 }

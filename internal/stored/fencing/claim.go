@@ -57,7 +57,7 @@ type ClaimStep struct {
 // The caller must read the retained-state Lease before the leader-election Lease. A successor
 // raises the epoch before it claims, so a takeover that the first read missed is visible in the
 // second.
-func ClaimRetained(retained RetainedLease, election ElectionLease, t Term, existing ExistingTemplates) (ClaimStep, error) {
+func ClaimRetained(retained RetainedLease, election ElectionLease, t TermIdentity, existing ExistingTemplates) (ClaimStep, error) {
 	if err := HoldsEpoch(election, t); err != nil {
 		return ClaimStep{}, err
 	}
@@ -81,7 +81,7 @@ func ClaimRetained(retained RetainedLease, election ElectionLease, t Term, exist
 }
 
 // claimWith builds the intent that carries the term's claim and returns the step that stores it.
-func claimWith(retained RetainedLease, election ElectionLease, t Term) (ClaimStep, error) {
+func claimWith(retained RetainedLease, election ElectionLease, t TermIdentity) (ClaimStep, error) {
 	stored := retained.Intent
 	epoch := t.Epoch
 	if t.Standalone {
@@ -136,7 +136,7 @@ func claimWith(retained RetainedLease, election ElectionLease, t Term) (ClaimSte
 // checkRetainedOwner verifies that the term may claim the retained-state Lease. It returns replace
 // = true if the owner is a deleted template of the same name. The two templates share a Lease
 // name, because it is derived from the template name.
-func checkRetainedOwner(retained RetainedLease, t Term, existing ExistingTemplates) (replace bool, err error) {
+func checkRetainedOwner(retained RetainedLease, t TermIdentity, existing ExistingTemplates) (replace bool, err error) {
 	switch {
 	case !retained.Exists:
 		return false, nil
@@ -160,7 +160,7 @@ func checkRetainedOwner(retained RetainedLease, t Term, existing ExistingTemplat
 
 // storedFloor returns the highest epoch in the intents of other claims. It includes intents of
 // other templates, because agents have seen those epochs too.
-func storedFloor(retained RetainedLease, election ElectionLease, t Term) uint64 {
+func storedFloor(retained RetainedLease, election ElectionLease, t TermIdentity) uint64 {
 	floor := election.LegacyIntent.Intent.Epoch // zero if the legacy intent is absent or unreadable
 	if retained.Intent.Intent.Claim != t.Claim {
 		floor = max(floor, retained.Intent.Intent.Epoch)
@@ -180,7 +180,7 @@ const MaxEpochRaise = 100_000
 // ClaimEpoch returns the epoch that a new term must write to the leader-election Lease, by
 // compare-and-swap, before it does anything else. This is the only function that treats a missing
 // epoch as 0.
-func ClaimEpoch(l ElectionLease, t Term, existing ExistingTemplates) (uint64, error) {
+func ClaimEpoch(l ElectionLease, t TermIdentity, existing ExistingTemplates) (uint64, error) {
 	if err := Leads(l, t); err != nil {
 		return 0, err
 	}
@@ -200,7 +200,7 @@ func ClaimEpoch(l ElectionLease, t Term, existing ExistingTemplates) (uint64, er
 // MaxEpochRaise applies only after the term has started, because only controllers write the
 // retained-state Lease. Exceeding it returns ErrEpochJump. Reclaim returns ErrFenced unless the
 // leader-election Lease still has the term's holder and epoch.
-func Reclaim(l ElectionLease, t Term, floor uint64) (uint64, error) {
+func Reclaim(l ElectionLease, t TermIdentity, floor uint64) (uint64, error) {
 	hasStarted := t.FirstEpoch > 0
 	isJump := floor > t.FirstEpoch && floor-t.FirstEpoch >= MaxEpochRaise
 	if hasStarted && isJump {
@@ -234,7 +234,7 @@ func nextEpoch(epoch uint64) (uint64, error) {
 	return epoch + 1, nil
 }
 
-func checkElectionOwner(l ElectionLease, t Term, existing ExistingTemplates) error {
+func checkElectionOwner(l ElectionLease, t TermIdentity, existing ExistingTemplates) error {
 	if err := existing.checkForeign("leader-election lease", l.Template.UID, t); err != nil {
 		return err
 	}

@@ -12,8 +12,8 @@ const (
 	claim    = "claim-a"
 )
 
-func term() Term {
-	return Term{
+func term() TermIdentity {
+	return TermIdentity{
 		TemplateUID: template, TemplateName: "web", Holder: holder,
 		LeaseUID: "l-uid", Transitions: 4, Epoch: 7, FirstEpoch: 7, Claim: claim,
 	}

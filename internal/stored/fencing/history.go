@@ -53,7 +53,7 @@ type IntentUpdate struct {
 	// Inputs references the proven inputs that the output was rendered from.
 	Inputs InputRefs
 	// Canary is the canary to record with the output, or nil.
-	Canary *Canary
+	Canary *CanaryRecord
 }
 
 // HistoryEntry describes one recorded output, or a series of outputs that differ only in their

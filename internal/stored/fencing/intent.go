@@ -42,12 +42,12 @@ type Intent struct {
 	// Origin must be authenticated before it is acted on.
 	Origin Origin `json:"origin,omitzero"`
 	// Canary is the running or rejected canary of the newest template revision, or nil.
-	Canary *Canary `json:"canary,omitempty"`
+	Canary *CanaryRecord `json:"canary,omitempty"`
 	// CanaryEnded is when a canary was last rejected, replaced or removed. Its pod may run the tested output for longer.
 	CanaryEnded time.Time `json:"canaryEnded,omitzero"`
 	// RejectedCanaries lists the last MaxRejectedCanaries rejections, newest first. It includes a
 	// rejected Canary, and is kept after the template has changed.
-	RejectedCanaries []Canary `json:"rejectedCanaries,omitempty"`
+	RejectedCanaries []CanaryRecord `json:"rejectedCanaries,omitempty"`
 	// HMAC authenticates UID, PlanID, Checksum, Inputs and Canary. Call Authenticate before
 	// acting on Inputs or Canary.
 	HMAC string `json:"hmac,omitempty"`
@@ -177,7 +177,7 @@ func (s StoredIntent) isForeign(templateUID string) bool {
 // The caller must read the leader-election Lease before the write, read it again afterwards, and
 // pass the second read to HoldsEpoch. The write can succeed after a successor has raised the
 // epoch, and only the second read prevents the output from being applied in that case.
-func Amend(election ElectionLease, retained RetainedLease, t Term, change func(*Intent)) (intent Intent, write bool, err error) {
+func Amend(election ElectionLease, retained RetainedLease, t TermIdentity, change func(*Intent)) (intent Intent, write bool, err error) {
 	if err := HoldsEpoch(election, t); err != nil {
 		return Intent{}, false, err
 	}
@@ -222,7 +222,7 @@ func (i *Intent) SetActiveRecovery(active *ActiveRecovery, now time.Time) {
 // The caller must read the retained-state Lease before the leader-election Lease. A successor
 // raises the epoch before it claims, so the two reads pass exactly when an atomic read of both
 // Leases at the time of the second read would have passed.
-func Check(retained RetainedLease, election ElectionLease, t Term) error {
+func Check(retained RetainedLease, election ElectionLease, t TermIdentity) error {
 	if err := holdsClaim(retained, t); err != nil {
 		return err
 	}

@@ -42,8 +42,8 @@ type RetainedLease struct {
 	Intent   StoredIntent
 }
 
-// Term is one period of leadership, as known to the leader process.
-type Term struct {
+// TermIdentity is one period of leadership, as known to the leader process.
+type TermIdentity struct {
 	// TemplateUID and TemplateName identify the template that the term manages.
 	TemplateUID  string
 	TemplateName string
@@ -68,7 +68,7 @@ type Term struct {
 type ExistingTemplates map[string]string
 
 // checkForeign returns a ForeignError if uid is an existing template other than the term's.
-func (e ExistingTemplates) checkForeign(lease, uid string, t Term) error {
+func (e ExistingTemplates) checkForeign(lease, uid string, t TermIdentity) error {
 	if name, alive := e[uid]; alive && uid != t.TemplateUID {
 		return &ForeignError{Lease: lease, Template: TemplateRef{Name: name, UID: uid}}
 	}
@@ -85,7 +85,7 @@ func ReferencesOtherTemplate(election ElectionLease, retained RetainedLease, tem
 // Leads returns ErrFenced unless the leader-election Lease is the object that the term acquired
 // and has not changed holder since. It ignores the epoch, so it can be used before an epoch is
 // claimed.
-func Leads(l ElectionLease, t Term) error {
+func Leads(l ElectionLease, t TermIdentity) error {
 	switch {
 	case t.Standalone:
 		return nil
@@ -102,7 +102,7 @@ func Leads(l ElectionLease, t Term) error {
 }
 
 // Holds calls Leads before the term has claimed an epoch, and HoldsEpoch afterwards.
-func Holds(l ElectionLease, t Term) error {
+func Holds(l ElectionLease, t TermIdentity) error {
 	if t.Epoch == 0 {
 		return Leads(l, t)
 	}
@@ -112,7 +112,7 @@ func Holds(l ElectionLease, t Term) error {
 // HoldsEpoch returns ErrFenced unless the leader-election Lease has the term's holder and epoch.
 // Unlike ClaimEpoch, it does not treat a missing epoch as 0. A missing epoch ends the term,
 // because another term may then start counting from 0.
-func HoldsEpoch(l ElectionLease, t Term) error {
+func HoldsEpoch(l ElectionLease, t TermIdentity) error {
 	if t.Standalone {
 		return nil
 	}
@@ -132,7 +132,7 @@ func HoldsEpoch(l ElectionLease, t Term) error {
 
 // holdsClaim returns ErrFenced unless the retained-state Lease belongs to the template and has the
 // term's claim.
-func holdsClaim(r RetainedLease, t Term) error {
+func holdsClaim(r RetainedLease, t TermIdentity) error {
 	switch {
 	case !r.Exists:
 		return fenced("the retained-state lease was deleted")

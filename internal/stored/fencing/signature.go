@@ -122,7 +122,7 @@ func (s *Signer) Record(i *Intent, o IntentUpdate) {
 
 // SetCanary calls Intent.SetCanary and signs the result. If the stored intent is not authentic, it
 // first removes the other signed fields.
-func (s *Signer) SetCanary(i *Intent, canary *Canary) {
+func (s *Signer) SetCanary(i *Intent, canary *CanaryRecord) {
 	if !s.trusts(*i) {
 		*i = i.withoutSignedFields()
 	}

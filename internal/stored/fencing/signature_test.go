@@ -15,7 +15,7 @@ func signedIntent(s *Signer) Intent {
 	i := Intent{UID: "uid"}
 	s.Record(&i, IntentUpdate{
 		PlanID: "plan", Checksum: "sum",
-		Inputs: InputRefs{Template: "a", Proven: &InputRefs{Index: "c"}}, Canary: &Canary{Template: "b"},
+		Inputs: InputRefs{Template: "a", Proven: &InputRefs{Index: "c"}}, Canary: &CanaryRecord{Template: "b"},
 	})
 	return ReadIntent(i.Encode()).Intent
 }
@@ -101,7 +101,7 @@ func TestSigner_SignsNoForgery(t *testing.T) {
 	if diff := cmp.Diff(forged, intent); diff != "" {
 		t.Errorf("SignAgain changed the intent (-want +got):\n%s", diff)
 	}
-	s.SetCanary(&intent, &Canary{Template: "b"})
+	s.SetCanary(&intent, &CanaryRecord{Template: "b"})
 	if got, err := intent.Authenticate(Keys{Current: newKey}); err != nil || got.Inputs.Template != "" || got.Canary == nil {
 		t.Errorf("after SetCanary, Authenticate() = %+v, %v; want only the canary", got, err)
 	}

@@ -27,7 +27,7 @@ func largestOutput(n int) IntentUpdate {
 		Change:        &Change{BackendNames: names, Certificates: names, Causes: causes},
 		Weakenings:    []Weakening{{Namespace: hash, Ingresses: weakened}},
 		AccessChanged: map[string][]string{hash: {hash}},
-		Canary:        &Canary{Template: hash, PlanID: hash, PodName: name, PodUID: hash, Reason: CanaryProbeFailed, Probe: name, Refusal: hash},
+		Canary:        &CanaryRecord{Template: hash, PlanID: hash, PodName: name, PodUID: hash, Reason: CanaryProbeFailed, Probe: name, Refusal: hash},
 	}
 }
 

@@ -40,7 +40,7 @@ type Choice struct {
 // Choose returns the promoted checkpoint of an output, if it is verified and acknowledged.
 // Damage to other checkpoints does not prevent this. If several checkpoints hold the output, it
 // returns the first usable one. Exactly one of the results is non-nil.
-func Choose(t checkpoint.Template, s Snapshot, want checkpoint.OutputID) (*Choice, *Refusal) {
+func Choose(t checkpoint.TemplateRef, s Snapshot, want checkpoint.OutputID) (*Choice, *Refusal) {
 	choice, refusal := findUsable(t, s, want)
 	if refusal != nil {
 		refusal.Checksum = want.Checksum
@@ -49,7 +49,7 @@ func Choose(t checkpoint.Template, s Snapshot, want checkpoint.OutputID) (*Choic
 }
 
 // findUsable implements Choose. It continues after a usable checkpoint, to complete Choice.Damaged.
-func findUsable(t checkpoint.Template, s Snapshot, want checkpoint.OutputID) (*Choice, *Refusal) {
+func findUsable(t checkpoint.TemplateRef, s Snapshot, want checkpoint.OutputID) (*Choice, *Refusal) {
 	if refusal := ValidateOrdinaryOutput(t, s.Before); refusal != nil {
 		return nil, refusal
 	}
@@ -113,7 +113,7 @@ func refusalFor(name string, v *checkpoint.Verification) *Refusal {
 
 // verify verifies the checkpoint that a pointer names. It only restores the output if the
 // checkpoint is the intended one, because restoring copies the content.
-func verify(t checkpoint.Template, s Snapshot, pointer *checkpoint.Pointer, intended bool) (checkpoint.Verification, *checkpoint.Output) {
+func verify(t checkpoint.TemplateRef, s Snapshot, pointer *checkpoint.Pointer, intended bool) (checkpoint.Verification, *checkpoint.Output) {
 	cfg := s.Checkpoints[pointer.Name]
 	if cfg == nil {
 		return checkpoint.Verification{
@@ -133,7 +133,7 @@ func verify(t checkpoint.Template, s Snapshot, pointer *checkpoint.Pointer, inte
 
 // ValidateOrdinaryOutput checks that the HAProxyCfg that holds the pointers exists, is not being
 // deleted and is owned by the template. It returns nil if so.
-func ValidateOrdinaryOutput(t checkpoint.Template, ordinary *v1alpha1.HAProxyCfg) *Refusal {
+func ValidateOrdinaryOutput(t checkpoint.TemplateRef, ordinary *v1alpha1.HAProxyCfg) *Refusal {
 	if ordinary == nil {
 		return &Refusal{Cause: CauseNoCheckpoint,
 			Message: fmt.Sprintf("%s/%s, which lists the checkpoints, does not exist",

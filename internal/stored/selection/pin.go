@@ -34,7 +34,7 @@ func ResolvePin(pin string, pointers []checkpoint.Pointer, intendedChecksum stri
 var ErrNotCurrent = errors.New("the newest checkpoint does not hold the intended output")
 
 // PinnedPointer resolves a pin against the pointers of the template's ordinary HAProxyCfg, which may be nil.
-func PinnedPointer(t checkpoint.Template, ordinary *v1alpha1.HAProxyCfg, pin string, intended checkpoint.OutputID) (checkpoint.Pointer, *Refusal) {
+func PinnedPointer(t checkpoint.TemplateRef, ordinary *v1alpha1.HAProxyCfg, pin string, intended checkpoint.OutputID) (checkpoint.Pointer, *Refusal) {
 	if refusal := ValidateOrdinaryOutput(t, ordinary); refusal != nil {
 		return checkpoint.Pointer{}, refusal
 	}
@@ -47,7 +47,7 @@ func PinnedPointer(t checkpoint.Template, ordinary *v1alpha1.HAProxyCfg, pin str
 }
 
 // ChoosePinned is like Choose, for the checkpoint that a pin names.
-func ChoosePinned(t checkpoint.Template, s Snapshot, pin string, intended checkpoint.OutputID) (*Choice, *Refusal) {
+func ChoosePinned(t checkpoint.TemplateRef, s Snapshot, pin string, intended checkpoint.OutputID) (*Choice, *Refusal) {
 	pointer, refusal := PinnedPointer(t, s.Before, pin, intended)
 	if refusal != nil {
 		return nil, refusal

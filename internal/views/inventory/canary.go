@@ -13,7 +13,7 @@ import (
 
 // canaryView converts a canary record. Anyone who may write the Lease controls the record, so its
 // names are sanitized, and a start time that clients could not decode is replaced with fallback.
-func canaryView(c fencing.Canary, fallback time.Time) views.Canary {
+func canaryView(c fencing.CanaryRecord, fallback time.Time) views.Canary {
 	c.PodName = sanitizeName(c.PodName, validation.DNS1123SubdomainMaxLength)
 	c.Probe = sanitizeName(c.Probe, validation.DNS1123LabelMaxLength)
 	c.Reason = fencing.CanaryReason(sanitizeName(string(c.Reason), validation.DNS1123LabelMaxLength))

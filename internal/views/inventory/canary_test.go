@@ -16,16 +16,16 @@ import (
 
 func TestIntentView_ShowsCanary(t *testing.T) {
 	tests := map[string]struct {
-		canary *fencing.Canary
+		canary *fencing.CanaryRecord
 		want   *views.Canary
 	}{
 		"no canary": {},
 		"running": {
-			&fencing.Canary{Generation: 2, PodName: "proxy-0", Since: modified},
+			&fencing.CanaryRecord{Generation: 2, PodName: "proxy-0", Since: modified},
 			&views.Canary{State: views.CanaryRunning, Generation: 2, Pod: "proxy-0", Since: metav1.NewTime(modified), Message: "Generation 2 is being tested on pod proxy-0"},
 		},
 		"rejected": {
-			&fencing.Canary{Generation: 2, PodName: "proxy-0", Since: modified, Reason: fencing.CanaryProbeFailed, Probe: "ready"},
+			&fencing.CanaryRecord{Generation: 2, PodName: "proxy-0", Since: modified, Reason: fencing.CanaryProbeFailed, Probe: "ready"},
 			&views.Canary{
 				State: views.CanaryRejected, Generation: 2, Pod: "proxy-0", Since: metav1.NewTime(modified), Reason: "ProbeFailed", Probe: "ready",
 				Message: `Generation 2 was rejected by its canary on pod proxy-0: probe "ready" failed`,
@@ -54,10 +54,10 @@ func TestIntentView_ShowsCanary(t *testing.T) {
 func TestIntentView_BoundsForgedCanaries(t *testing.T) {
 	text := strings.Repeat("\x1b[2J\n\u202e", 1000)
 	for _, since := range []time.Time{{}, time.Date(9999, 12, 31, 23, 0, 0, 0, time.FixedZone("", -7200))} {
-		forged := fencing.Canary{PodName: text, Probe: text, Reason: fencing.CanaryReason(text), Since: since}
+		forged := fencing.CanaryRecord{PodName: text, Probe: text, Reason: fencing.CanaryReason(text), Since: since}
 		in := validIntentInput()
 		in.Intent.Intent.Canary = &forged
-		in.Intent.Intent.RejectedCanaries = slices.Repeat([]fencing.Canary{forged}, 100)
+		in.Intent.Intent.RejectedCanaries = slices.Repeat([]fencing.CanaryRecord{forged}, 100)
 		raw, err := json.Marshal(in.view())
 		if err != nil {
 			t.Fatal(err)

@@ -92,7 +92,7 @@ func (n *Namespace) evaluate(entry *checkpointEntry) *Evaluation {
 
 	// 1. Find the template, and its pointer to the checkpoint.
 	in := checkpointInput{storedCheckpoint: entry.storedCheckpoint, leadership: n.leadershipOf(entry.templateName)}
-	template := checkpoint.Template{Namespace: n.name, Name: entry.templateName, UID: entry.templateUID}
+	template := checkpoint.TemplateRef{Namespace: n.name, Name: entry.templateName, UID: entry.templateUID}
 	if in.Template != nil {
 		template.UID = in.Template.UID
 	} else {
@@ -138,7 +138,7 @@ const maxKeptUnpromoted = 8
 // verification is the result of checking a checkpoint against its files, its template and the
 // pointer to it. It does not depend on the Leases.
 type verification struct {
-	template checkpoint.Template
+	template checkpoint.TemplateRef
 	pointer  *checkpoint.Pointer
 
 	verdict      checkpoint.Verification
@@ -153,7 +153,7 @@ type verification struct {
 //
 // Every write of a Lease evaluates the checkpoints again, and a checkpoint can have thousands of files. A complete
 // verification is therefore kept until one of its inputs changes. For unpromoted checkpoints, see maxKeptUnpromoted.
-func (n *Namespace) verify(entry *checkpointEntry, template checkpoint.Template, pointer *checkpoint.Pointer, result *Evaluation) *verification {
+func (n *Namespace) verify(entry *checkpointEntry, template checkpoint.TemplateRef, pointer *checkpoint.Pointer, result *Evaluation) *verification {
 	v := &verification{template: template, modified: entry.modified}
 	pendingEvidence := "" // the evidence digest, if its content checksum is not yet known
 	v.verdict = checkpoint.VerifySummary(checkpoint.VerifyInput{
@@ -214,7 +214,7 @@ func (n *Namespace) child(r *checkpointEntry, key File) (*storedFile, checkpoint
 
 // loadInput collects the verdicts of all promoted checkpoints of r's template, which decide
 // whether HAPTIC would load r.
-func (n *Namespace) loadInput(r *checkpointEntry, t checkpoint.Template, acquired time.Time) loadInput {
+func (n *Namespace) loadInput(r *checkpointEntry, t checkpoint.TemplateRef, acquired time.Time) loadInput {
 	in := loadInput{writtenByHoldfast: r.StoredEvidence != ""}
 	output := n.outputs[checkpoint.OrdinaryName(t.Name)]
 	if in.writtenByHoldfast || output == nil {
@@ -238,7 +238,7 @@ func (n *Namespace) loadInput(r *checkpointEntry, t checkpoint.Template, acquire
 
 // outputOf returns the ordinary (non-checkpoint) HAProxyCfg of a template. An object that has the
 // right name but is not owned by the template counts as missing.
-func (n *Namespace) outputOf(t checkpoint.Template) (*OrdinaryCfg, checkpoint.Presence) {
+func (n *Namespace) outputOf(t checkpoint.TemplateRef) (*OrdinaryCfg, checkpoint.Presence) {
 	name := checkpoint.OrdinaryName(t.Name)
 	output := n.outputs[name]
 	switch {
@@ -257,7 +257,7 @@ func (n *Namespace) leadershipOf(template string) leadership {
 	if t != nil {
 		l.Leases = leasesOf(t, n.leases)
 		l.Intent = fencing.Effective(l.Leases.Election, l.Leases.Retained, t.UID)
-		output, _ := n.outputOf(checkpoint.Template{Namespace: n.name, Name: t.Name, UID: t.UID})
+		output, _ := n.outputOf(checkpoint.TemplateRef{Namespace: n.name, Name: t.Name, UID: t.UID})
 		l.Proxies = n.proxiesOf(&l, output)
 		if l.controller() == views.ControllerHAPTIC {
 			l.RecoveryEvent = n.currentRecoveryEvent(t, output)
@@ -289,7 +289,7 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 	slices.SortFunc(in.Checkpoints, func(a, b *views.RetainedCheckpoint) int { return strings.Compare(a.Name, b.Name) })
 	published, set := n.published(t)
 	in.Published = published
-	in.Output, _ = n.outputOf(checkpoint.Template{Namespace: n.name, Name: t.Name, UID: t.UID})
+	in.Output, _ = n.outputOf(checkpoint.TemplateRef{Namespace: n.name, Name: t.Name, UID: t.UID})
 	in.DeltaProblem = n.deltaProblems[name]
 	v := in.view()
 	v.Status.Published = set

@@ -68,7 +68,7 @@ func (n *Namespace) Observe(v *views.DeploymentIntent) *Observation {
 	}
 	t := n.templates[v.Name]
 	leases := leasesOf(t, n.leases)
-	output, _ := n.outputOf(checkpoint.Template{Namespace: n.name, Name: t.Name, UID: t.UID})
+	output, _ := n.outputOf(checkpoint.TemplateRef{Namespace: n.name, Name: t.Name, UID: t.UID})
 	if output == nil {
 		output = &OrdinaryCfg{}
 	}

@@ -99,7 +99,7 @@ func (n *Namespace) published(t *Template) (fleetstatus.Verdict, *views.Publishe
 // verifyPublished computes the Published condition. It updates p.complete if the set is complete.
 func (n *Namespace) verifyPublished(t *Template, p *publication, children *publishedChildren) fleetstatus.Verdict {
 	name := checkpoint.OrdinaryName(t.Name)
-	output, presence := n.outputOf(checkpoint.Template{Namespace: n.name, Name: t.Name, UID: t.UID})
+	output, presence := n.outputOf(checkpoint.TemplateRef{Namespace: n.name, Name: t.Name, UID: t.UID})
 	// It is normal to have no set of files until the first publication is committed.
 	switch {
 	case output == nil && presence != checkpoint.Missing:

@@ -132,7 +132,7 @@ func (a Attempt) servedTable() *routing.Table {
 
 // IsEndpointChange reports whether a change affects an object that lists the endpoints of a Service.
 // Such objects change constantly, and are inputs only for templates that list servers, or in strict mode.
-func IsEndpointChange(c render.Change) bool {
+func IsEndpointChange(c render.ObjectChange) bool {
 	kind := cmp.Or(c.New, c.Old).GetKind()
 	return kind == "EndpointSlice" || kind == "Endpoints"
 }

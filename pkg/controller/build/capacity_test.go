@@ -91,7 +91,7 @@ func (f *filler) add(a application) {
 		o.SetName(name)
 		o.SetUID(a.uid)
 		f.attempt.Objects[resource] = render.Kind{Objects: append(f.attempt.Objects[resource].Objects, o)}
-		f.attempt.Changes = append(f.attempt.Changes, render.Change{Key: render.KeyOf(resource, o), New: o})
+		f.attempt.Changes = append(f.attempt.Changes, render.ObjectChange{Key: render.KeyOf(resource, o), New: o})
 		return o
 	}
 	port := fields{"number": int64(80)}

@@ -73,7 +73,7 @@ type Attempt struct {
 	Template string
 	Objects  render.Snapshot
 	// Changes are the differences from the base. If the base is lost, they include objects that are being served.
-	Changes []render.Change
+	Changes []render.ObjectChange
 	// Searching means that the attempt has several changes, and is split if it fails. Its check has a lower priority.
 	Searching bool
 

@@ -54,8 +54,8 @@ func (m *Machine) runCanary(ev *evaluation) {
 // newCanaryRecord describes a proposal's canary for the intent, which has room for only one. A canary that tests only
 // objects therefore keeps the template's last canary in Displaced, where OfTemplate finds it. A canary that tests a
 // template continues from that revision's last canary, if there is one.
-func (m *Machine) newCanaryRecord(ev *evaluation, testsTemplate bool) fencing.Canary {
-	record := fencing.Canary{Template: ev.attempt.Template, Generation: m.latest.Policy.Generation, Since: m.now.UTC().Truncate(time.Second)}
+func (m *Machine) newCanaryRecord(ev *evaluation, testsTemplate bool) fencing.CanaryRecord {
+	record := fencing.CanaryRecord{Template: ev.attempt.Template, Generation: m.latest.Policy.Generation, Since: m.now.UTC().Truncate(time.Second)}
 	switch last := m.canaryOf(record.Template); {
 	case !testsTemplate:
 		record.OfObjects = true
@@ -149,7 +149,7 @@ func (m *Machine) rejectCanary(result fencing.CanaryResult) {
 }
 
 // canaryOf returns the last canary of a template revision, or nil.
-func (m *Machine) canaryOf(template string) *fencing.Canary {
+func (m *Machine) canaryOf(template string) *fencing.CanaryRecord {
 	if last := m.canary.OfTemplate(); last != nil && last.Template == template {
 		return last
 	}

@@ -13,7 +13,7 @@ import (
 
 // change is a difference between the base and the cluster. Old is the revision that is used until it is merged.
 type change struct {
-	render.Change
+	render.ObjectChange
 	since time.Time
 	// hold has the last failure and the schedule of its retry. It is nil while the change waits for a verdict.
 	hold *hold
@@ -30,12 +30,12 @@ func (c *change) edit() {
 }
 
 // update replaces the revisions of a change. A failed change counts as edited only if its content differs.
-func (c *change) update(next render.Change) {
-	replacesFailed := next != c.Change && !c.isUntried()
+func (c *change) update(next render.ObjectChange) {
+	replacesFailed := next != c.ObjectChange && !c.isUntried()
 	if replacesFailed && ContentHash(next.New) != c.failedHash {
 		c.edit()
 	}
-	c.Change = next
+	c.ObjectChange = next
 }
 
 // cluster returns the cluster's current objects, or nil if they are not known yet. Each template revision selects its own

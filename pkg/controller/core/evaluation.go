@@ -51,7 +51,7 @@ type evaluation struct {
 	// guesses drives a search by trial and error, for a failure that names no object to leave out. Each element is a
 	// group of suspected objects. The current render omits guesses[0], and the other groups wait for their turn. See
 	// omitGuess.
-	guesses [][]render.Change
+	guesses [][]render.ObjectChange
 	// overridden means that the operator's override has lifted a refusal of the gate.
 	overridden bool
 	// inputsChanged means that newer inputs were observed during the evaluation.
@@ -179,7 +179,7 @@ func (m *Machine) render(ev *evaluation) {
 }
 
 // changesToCount returns the differences between the base and a proposal that the capacity check may refuse.
-func (m *Machine) changesToCount(objects render.Snapshot) (changes []render.Change) {
+func (m *Machine) changesToCount(objects render.Snapshot) (changes []render.ObjectChange) {
 	for _, c := range objects.Diff(m.base.Objects) {
 		// A stub has only the hash of the old revision, so it is unknown how much the object has grown. An Ingress then
 		// counts as new, and so does an object that may have been refused before. Other objects are not counted, so that

@@ -128,7 +128,7 @@ type Compared struct {
 
 // ReadServed asks what the pods and the checkpoint serve. The pod of Canary may run a proposal, so it does
 // not count. ServedRead answers it.
-type ReadServed struct{ Canary *fencing.Canary }
+type ReadServed struct{ Canary *fencing.CanaryRecord }
 
 // ServedRead answers ReadServed.
 type ServedRead struct {
@@ -141,7 +141,7 @@ type ServedRead struct {
 type StartCanary struct {
 	Job JobID
 	// Canary lacks the pod and the plan, which the caller fills in.
-	Canary   fencing.Canary
+	Canary   fencing.CanaryRecord
 	Output   *build.BuiltOutput
 	Sequence uint64
 	// Optional asks to skip the canary if no pod serves traffic that it could protect.
@@ -151,7 +151,7 @@ type StartCanary struct {
 // CanaryStarted answers StartCanary. If Canary is set, CanaryEnded follows. If Canary and Err are nil, the canary was skipped.
 type CanaryStarted struct {
 	Job    JobID
-	Canary *fencing.Canary
+	Canary *fencing.CanaryRecord
 	Err    error
 }
 

@@ -306,9 +306,9 @@ func (m *Machine) omitGuess(ev *evaluation, failure *build.Failure) bool {
 
 // planGuesses gives each unverified object of the proposal a group of its own. Unlisted objects can be thousands, so
 // they share the last group. Their retries then find the one at fault.
-func (m *Machine) planGuesses(ev *evaluation) (groups [][]render.Change) {
+func (m *Machine) planGuesses(ev *evaluation) (groups [][]render.ObjectChange) {
 	unverified := sets.New(m.unverified...)
-	var unlisted []render.Change
+	var unlisted []render.ObjectChange
 	for _, c := range ev.attempt.Objects.Diff(m.base.Objects) {
 		if !unverified.Has(c.Key) || c.New == nil || render.IsCritical(c.New) {
 			continue
@@ -316,7 +316,7 @@ func (m *Machine) planGuesses(ev *evaluation) (groups [][]render.Change) {
 		if isUnlisted(c.Old) {
 			unlisted = append(unlisted, c)
 		} else if len(groups) < maxGuesses {
-			groups = append(groups, []render.Change{c})
+			groups = append(groups, []render.ObjectChange{c})
 		}
 	}
 	if len(unlisted) > 0 {

@@ -30,7 +30,7 @@ type Stored struct {
 	// Held is sorted by key. A successor gets only the fields Key, Reason and Hash.
 	Held []Held
 	// Canary is the last canary that a pod may still run or that has rejected the template, or nil.
-	Canary *fencing.Canary
+	Canary *fencing.CanaryRecord
 	// OtherRelease means that another release of the controller has rendered the intended output.
 	OtherRelease bool
 }
@@ -90,7 +90,7 @@ type Machine struct {
 	// pod runs another release branch of HAProxy.
 	pendingRejection *hold
 	// canary is stored in the intent. canaryDetail is the message of its rejection, and is kept only in memory.
-	canary       *fencing.Canary
+	canary       *fencing.CanaryRecord
 	canaryDetail string
 
 	// jobs and sequence are counters, from which jobs get their IDs and outputs their sequence numbers.

@@ -78,7 +78,7 @@ func find(s render.Snapshot, key Key) *Object {
 }
 
 // isGone reports whether the old object of a change has been deleted. Another one may have taken its name.
-func isGone(c render.Change) bool {
+func isGone(c render.ObjectChange) bool {
 	return c.Old != nil && (c.New == nil || c.New.GetUID() != c.Old.GetUID())
 }
 
@@ -90,7 +90,7 @@ func mayOutliveDeletion(o *Object) bool {
 
 // isEdit reports whether a change is to anything but an EndpointSlice or an Endpoints object. Only edits make held
 // changes retry early. Endpoints change so often that the retries would never stop.
-func isEdit(c render.Change) bool { return !build.IsEndpointChange(c) }
+func isEdit(c render.ObjectChange) bool { return !build.IsEndpointChange(c) }
 
 func sortedKeys[V any](m map[Key]V) []Key { return slices.SortedFunc(maps.Keys(m), Key.Compare) }
 

@@ -17,7 +17,7 @@ const TemplateName = "template"
 // Held describes the held change of an object or an HTTP resource.
 type Held struct {
 	// Old is the revision in use, or nil if the input is left out. New is nil if a deletion is held.
-	render.Change
+	render.ObjectChange
 	// Hash is the ContentHash of the revision that has failed. It is empty if a newer one waits for its retry.
 	Hash string
 	// Message is empty if only the previous leader has tried the change.
@@ -70,7 +70,7 @@ type QueueReport struct {
 
 	CanaryPhase CanaryPhase
 	// Canary is the last canary of a template, or nil.
-	Canary *fencing.Canary
+	Canary *fencing.CanaryRecord
 }
 
 // Report returns the current state.
@@ -119,7 +119,7 @@ func (h Held) degradation() *build.Failure {
 	switch {
 	case h.Reason == build.ReasonCheckUnfinished:
 		return &build.Failure{Undecided: true, Reason: h.Reason, Message: message + " (for " + h.Key.String() + ")"}
-	case h.New != nil && build.IsEndpointChange(h.Change):
+	case h.New != nil && build.IsEndpointChange(h.ObjectChange):
 		return &build.Failure{Reason: h.Reason, Message: "the template cannot render " + h.Key.String() + ": " + message}
 	}
 	return nil
@@ -142,7 +142,7 @@ func (m *Machine) canaryPhase() CanaryPhase {
 func (m *Machine) heldChanges() (held []Held) {
 	for _, key := range m.keysWhere(func(c *change) bool { return c.hold != nil }) {
 		c := m.changes[key]
-		h := Held{Change: c.Change, Hash: c.failedHash, Reason: c.hold.failure.Reason, Message: c.hold.failure.Message, Suspects: c.hold.failure.Suspects}
+		h := Held{ObjectChange: c.ObjectChange, Hash: c.failedHash, Reason: c.hold.failure.Reason, Message: c.hold.failure.Message, Suspects: c.hold.failure.Suspects}
 		h.Key = key
 		held = append(held, h)
 	}
@@ -186,8 +186,8 @@ func (m *Machine) keptCertificates() (held []Held) {
 				continue
 			}
 			if o := find(m.base.Objects, key); o != nil {
-				kept := render.Change{Key: key, Old: o, New: o}
-				held = append(held, Held{Change: kept, Hash: ContentHash(o), Reason: string(model.ReasonCertificateInvalid), Message: message})
+				kept := render.ObjectChange{Key: key, Old: o, New: o}
+				held = append(held, Held{ObjectChange: kept, Hash: ContentHash(o), Reason: string(model.ReasonCertificateInvalid), Message: message})
 			}
 		}
 	}

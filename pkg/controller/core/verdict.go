@@ -89,7 +89,7 @@ func (m *Machine) holdChange(key Key, tried *Object, failure *build.Failure) {
 	}
 	c.hold.begin() // this attempt satisfies any earlier request for a retry; the hold may be nil
 	c.hold = c.hold.after(failure, m.now)
-	isRecreated := tried != nil && isGone(c.Change)
+	isRecreated := tried != nil && isGone(c.ObjectChange)
 	if isRecreated {
 		// The held object has taken the name of a deleted one, which must still leave the base.
 		m.enqueue(key.Namespace, batch{kind: removal, keys: []Key{key}})

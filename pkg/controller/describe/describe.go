@@ -22,7 +22,7 @@ import (
 const maxChangeNameBytes = 253
 
 // IsRoutine reports whether a change affects only endpoints or the status of an object.
-func IsRoutine(c render.Change) bool {
+func IsRoutine(c render.ObjectChange) bool {
 	if build.IsEndpointChange(c) {
 		return true
 	}
@@ -66,7 +66,7 @@ func setsFields(before, after any) bool {
 }
 
 // Cause identifies the revision of a changed input.
-func Cause(c render.Change) fencing.ChangeCause {
+func Cause(c render.ObjectChange) fencing.ChangeCause {
 	cause := fencing.ChangeCause{Kind: cmp.Or(c.New, c.Old).GetKind(), Namespace: c.Key.Namespace, Name: c.Key.Name, Deleted: c.New == nil}
 	if c.New != nil && c.Key.Resource != render.DocumentResource {
 		cause.ResourceVersion = c.New.GetResourceVersion()

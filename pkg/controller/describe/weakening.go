@@ -16,7 +16,7 @@ import (
 //   - The weakened Ingresses, in one entry for each namespace and one for the fleet's defaults.
 //   - An entry without Ingresses for each namespace that the comparison has skipped.
 //   - An empty entry, if the comparison is incomplete.
-func Weakenings(d access.Difference, changes []render.Change) (entries []fencing.Weakening) {
+func Weakenings(d access.Difference, changes []render.ObjectChange) (entries []fencing.Weakening) {
 	for _, w := range attributeEdits(d.Weakened, changes) {
 		namespace := textutil.Truncate(w.Subject().Namespace, maxChangeNameBytes)
 		if len(entries) == 0 || entries[len(entries)-1].Namespace != namespace {
@@ -51,7 +51,7 @@ func Weakenings(d access.Difference, changes []render.Change) (entries []fencing
 // attributeEdits clears ByDefaults for each Ingress that was edited together with the fleet's defaults, so that it is
 // listed by name. The map rows do not show which of the two edits weakened a route, so the tenant's edit could
 // otherwise hide in the entry for the defaults.
-func attributeEdits(all []access.Weakening, changes []render.Change) []access.Weakening {
+func attributeEdits(all []access.Weakening, changes []render.ObjectChange) []access.Weakening {
 	if !slices.ContainsFunc(all, func(w access.Weakening) bool { return w.ByDefaults }) {
 		return all
 	}
@@ -71,7 +71,7 @@ func attributeEdits(all []access.Weakening, changes []render.Change) []access.We
 
 // authorOf returns the field manager whose edit weakened a route. Different Ingresses may serve the route before and
 // after. The result is "" unless exactly one of them has changed.
-func authorOf(w access.Weakening, changes []render.Change) string {
+func authorOf(w access.Weakening, changes []render.ObjectChange) string {
 	var authors []string
 	for _, c := range changes {
 		isIngressOf := func(a *access.Access) bool { return c.Key.Name == a.Ingress && c.Key.Namespace == a.Namespace }

@@ -32,7 +32,7 @@ func newTerm(e *Election, c *candidate, won fencing.ElectionLease, end context.C
 	return &Term{
 		settings: e.settings, leases: e.leases, templates: e.templates, metrics: e.metrics, candidate: c, end: end,
 		epochLock: semaphore.NewWeighted(exclusiveWeight),
-		state: fencing.Term{
+		state: fencing.TermIdentity{
 			TemplateUID: e.settings.Template.UID, TemplateName: e.settings.Template.Name,
 			Holder: e.settings.Identity, LeaseUID: won.UID, Transitions: won.Transitions,
 			Claim: rand.Text(), Standalone: e.settings.Standalone,

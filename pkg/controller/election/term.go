@@ -40,7 +40,7 @@ type Term struct {
 	epochLock *semaphore.Weighted
 
 	mu    sync.Mutex
-	state fencing.Term
+	state fencing.TermIdentity
 	// committedEpoch is the epoch stored with the term's claim on the retained-state Lease.
 	committedEpoch uint64
 	// writeUnconfirmed is true if a write to the retained-state Lease failed in a way that means
@@ -60,7 +60,7 @@ func (t *Term) Epoch() uint64 {
 // deleted and the epoch counter restarts.
 func (t *Term) Claim() string { return t.snapshot().Claim }
 
-func (t *Term) snapshot() fencing.Term {
+func (t *Term) snapshot() fencing.TermIdentity {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.state
@@ -117,7 +117,7 @@ func (t *Term) Record(ctx context.Context, o fencing.IntentUpdate) error {
 
 // SetCanary stores a canary in the intent without changing the intended output, or removes it if canary is nil. It
 // must succeed before the canary is applied.
-func (t *Term) SetCanary(ctx context.Context, canary *fencing.Canary) error {
+func (t *Term) SetCanary(ctx context.Context, canary *fencing.CanaryRecord) error {
 	if err := t.amendSigned(ctx, func(i *fencing.Intent) { t.signer.SetCanary(i, canary) }); err != nil {
 		return fmt.Errorf("recording the canary in the intent: %w", err)
 	}

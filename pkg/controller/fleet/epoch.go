@@ -30,7 +30,7 @@ const (
 // rejected it, which are epochs of other terms. A floor can equal the term's epoch if both Leases
 // were deleted and the counter restarted. Pods of a deleted template with the same name report
 // their floors too, so that a recreated template continues above its predecessor's epochs.
-func Announce(ctx context.Context, agents Agents, term Term, template checkpoint.Template, pods []Pod) (floors []uint64) {
+func Announce(ctx context.Context, agents Agents, term Term, template checkpoint.TemplateRef, pods []Pod) (floors []uint64) {
 	epoch := term.Epoch()
 	floors = make([]uint64, len(pods))
 	var group errgroup.Group
@@ -63,7 +63,7 @@ func announce(ctx context.Context, agents Agents, target client.Target, epoch ui
 	return 0, err
 }
 
-func targetOf(pod Pod, term Term, template checkpoint.Template) client.Target {
+func targetOf(pod Pod, term Term, template checkpoint.TemplateRef) client.Target {
 	return client.Target{
 		PodName: pod.Name, PodUID: pod.UID, TemplateUID: template.UID, TemplateName: template.Name, Term: term.Claim(), Address: pod.Address,
 	}

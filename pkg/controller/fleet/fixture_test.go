@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
-var web = checkpoint.Template{Namespace: "ns", Name: "web", UID: fleettest.TemplateUID}
+var web = checkpoint.TemplateRef{Namespace: "ns", Name: "web", UID: fleettest.TemplateUID}
 
 // rendered returns a prepared output whose configuration is text.
 func rendered(t *testing.T, sequence uint64, text string) *Prepared {

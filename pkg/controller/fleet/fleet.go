@@ -424,7 +424,7 @@ type Dependencies struct {
 // Settings configures a Fleet. A zero MinReloadInterval, DriftInterval or Timeout selects the
 // default.
 type Settings struct {
-	Template checkpoint.Template
+	Template checkpoint.TemplateRef
 	// MinReloadInterval is the minimum time between two reloads of a pod. The agent enforces it.
 	// Changes that need no reload wait only for a pending reload, and streamed endpoints never wait.
 	MinReloadInterval time.Duration

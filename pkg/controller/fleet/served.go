@@ -24,7 +24,7 @@ type AppliedPlan struct {
 // ServedPlan returns the plan of the configured pod with the newest applied token. A pod that runs the output of canary,
 // which may be nil, is the last resort. If no pod has a plan, the result is nil. That is an error only if a Ready pod
 // could not be read, because that pod may be serving an output.
-func (f *Fleet) ServedPlan(ctx context.Context, canary *fencing.Canary) (_ *AppliedPlan, isCanary bool, _ error) {
+func (f *Fleet) ServedPlan(ctx context.Context, canary *fencing.CanaryRecord) (_ *AppliedPlan, isCanary bool, _ error) {
 	pods := f.readPods(ctx)
 	var trusted, canaries []*podReading
 	for _, r := range pods {

@@ -66,7 +66,7 @@ func inheritedFrom(intent fencing.Intent, stored *checkpoint.Output, objects ren
 
 // changeTo describes the next output. It returns nil if only servers differ. template identifies the template
 // of that output.
-func (last lastRecorded) changeTo(next core.Record, changes []render.Change, template fencing.ChangeCause) *fencing.Change {
+func (last lastRecorded) changeTo(next core.Record, changes []render.ObjectChange, template fencing.ChangeCause) *fencing.Change {
 	if plan.DifferOnlyInServers(last.plan, next.Output.Prepared.Plan) {
 		return nil
 	}
@@ -109,13 +109,13 @@ func (last lastRecorded) accessTo(next rows.Maps, removed []access.Removed) acce
 }
 
 // changedObjects returns the objects that have changed since the last output, or nil if that is unknown.
-func (last lastRecorded) changedObjects(objects render.Snapshot) []render.Change {
+func (last lastRecorded) changedObjects(objects render.Snapshot) []render.ObjectChange {
 	if last.objects == nil {
 		return nil
 	}
 	// A predecessor's revisions lack their resourceVersions, so they all look changed. Keep only those whose hash is known
 	// and differs.
-	return slices.DeleteFunc(objects.Diff(last.objects), func(c render.Change) bool {
+	return slices.DeleteFunc(objects.Diff(last.objects), func(c render.ObjectChange) bool {
 		isInherited := c.Old != nil && c.Old.GetResourceVersion() == ""
 		if !isInherited {
 			return false
@@ -127,7 +127,7 @@ func (last lastRecorded) changedObjects(objects render.Snapshot) []render.Change
 
 // changedServices returns the routed Services that were created, or whose selector, ports or type changed. That sends
 // requests to other pods, although the output may stay the same.
-func changedServices(changes []render.Change, routed render.ServiceBackends) (causes []fencing.ChangeCause) {
+func changedServices(changes []render.ObjectChange, routed render.ServiceBackends) (causes []fencing.ChangeCause) {
 	target := func(o *unstructured.Unstructured) []any {
 		spec, _ := o.Object["spec"].(map[string]any)
 		return []any{spec["selector"], spec["ports"], spec["type"]}

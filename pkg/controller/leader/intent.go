@@ -50,7 +50,7 @@ type intentWriter struct {
 	unconfirmed bool
 	// canary is the canary in the last confirmed intent. canaryUnconfirmed means that a later write
 	// may have changed it.
-	canary            *fencing.Canary
+	canary            *fencing.CanaryRecord
 	canaryUnconfirmed bool
 }
 
@@ -130,7 +130,7 @@ func (w *intentWriter) deploy(ctx context.Context, output *fleet.Prepared) {
 
 // addChangeLog fills in how the record's output differs from the last one, and which inputs caused that. It returns the
 // value that w.removed must have once the intent is written.
-func (w *intentWriter) addChangeLog(described *fencing.IntentUpdate, record core.Record, next *fleet.Prepared, changes []render.Change, services []fencing.ChangeCause) []access.Removed {
+func (w *intentWriter) addChangeLog(described *fencing.IntentUpdate, record core.Record, next *fleet.Prepared, changes []render.ObjectChange, services []fencing.ChangeCause) []access.Removed {
 	described.Previous = w.last.id.Checksum
 	// An unchanged output changes no access, so the removed paths carry over.
 	difference := access.Difference{Removed: w.removed}
@@ -152,7 +152,7 @@ func (w *intentWriter) isCurrent(output *build.BuiltOutput) bool {
 }
 
 // syncCanary stores a canary, which may be nil, unless the intent already has it.
-func (w *intentWriter) syncCanary(ctx context.Context, canary *fencing.Canary) error {
+func (w *intentWriter) syncCanary(ctx context.Context, canary *fencing.CanaryRecord) error {
 	if canary.Equal(w.canary) && !w.canaryUnconfirmed {
 		return nil
 	}

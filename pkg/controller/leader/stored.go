@@ -95,7 +95,7 @@ func (l *loop) restoreInputs(ctx context.Context, stored store.InputContent, tem
 // podsRun reports whether the pods are known to have applied nothing newer than a plan. Only then may a new leader
 // return to it. For example, if a pod loaded a new route just before the previous leader crashed, returning to the
 // proven plan would remove that route.
-func (l *loop) podsRun(ctx context.Context, planID string, canary *fencing.Canary) bool {
+func (l *loop) podsRun(ctx context.Context, planID string, canary *fencing.CanaryRecord) bool {
 	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
 	defer cancel()
 	served, err := l.recovery.Served(ctx, canary)

@@ -34,7 +34,7 @@ func TestWeakenings_DefaultsHaveOneEntryAndHideNoEdit(t *testing.T) {
 	}
 	edited := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": map[string]any{"namespace": "team-7", "name": "web"}}}
 	var got []string
-	for _, entry := range describe.Weakenings(d, []render.Change{{Key: render.KeyOf("ingresses", edited), New: edited}}) {
+	for _, entry := range describe.Weakenings(d, []render.ObjectChange{{Key: render.KeyOf("ingresses", edited), New: edited}}) {
 		for _, i := range entry.Ingresses {
 			got = append(got, entry.Namespace+"/"+i.Name)
 		}

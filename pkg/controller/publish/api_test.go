@@ -31,7 +31,7 @@ type testServer struct {
 	t     testing.TB
 	admin *dynamic.DynamicClient
 	// web is the template under test. other is an unrelated template.
-	web, other checkpoint.Template
+	web, other checkpoint.TemplateRef
 	cache      decodeCache
 	// strict is the mode of all publishers of this server.
 	strict atomic.Bool
@@ -74,7 +74,7 @@ func newStrictAPI(t testing.TB) *testServer {
 	return a
 }
 
-func (a *testServer) makeTemplate(name string) checkpoint.Template {
+func (a *testServer) makeTemplate(name string) checkpoint.TemplateRef {
 	template := &v1alpha1.HAProxyTemplateConfig{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: namespace},
 		Spec: v1alpha1.HAProxyTemplateConfigSpec{
@@ -86,7 +86,7 @@ func (a *testServer) makeTemplate(name string) checkpoint.Template {
 	template.Kind = v1alpha1.KindTemplateConfig
 	a.create(template)
 	stored := read[v1alpha1.HAProxyTemplateConfig](a, objectKey{v1alpha1.KindTemplateConfig, name})
-	return checkpoint.Template{Namespace: namespace, Name: name, UID: string(stored.UID)}
+	return checkpoint.TemplateRef{Namespace: namespace, Name: name, UID: string(stored.UID)}
 }
 
 // clients returns the Clients of a controller with the given client name.

@@ -23,10 +23,10 @@ import (
 var ordinaryKey = objectKey{kind: v1alpha1.KindCfg, name: "web-haproxycfg"}
 
 func testSettings() Settings {
-	return settingsOf(checkpoint.Template{Namespace: namespace, Name: "web", UID: "t-uid"})
+	return settingsOf(checkpoint.TemplateRef{Namespace: namespace, Name: "web", UID: "t-uid"})
 }
 
-func settingsOf(template checkpoint.Template) Settings {
+func settingsOf(template checkpoint.TemplateRef) Settings {
 	return Settings{Template: template, CompressionThreshold: defaultThreshold, Interval: 10 * time.Second}
 }
 

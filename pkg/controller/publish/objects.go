@@ -16,7 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-func templateOwner(t checkpoint.Template) *metav1.OwnerReference {
+func templateOwner(t checkpoint.TemplateRef) *metav1.OwnerReference {
 	return metav1.NewControllerRef(&metav1.ObjectMeta{Name: t.Name, UID: types.UID(t.UID)}, v1alpha1.SchemeGroupVersion.WithKind(v1alpha1.KindTemplateConfig))
 }
 
@@ -43,11 +43,11 @@ func ordinaryLabels(outputName string) labels.Set {
 }
 
 // sharedLabels returns the labels of a template's checkpoints and of the files that they share.
-func sharedLabels(t checkpoint.Template) labels.Set {
+func sharedLabels(t checkpoint.TemplateRef) labels.Set {
 	return labels.Set{v1alpha1.LabelRetainedFor: t.UID}
 }
 
-func buildOrdinary(e *encodedOutput, t checkpoint.Template) *v1alpha1.HAProxyCfg {
+func buildOrdinary(e *encodedOutput, t checkpoint.TemplateRef) *v1alpha1.HAProxyCfg {
 	return &v1alpha1.HAProxyCfg{
 		ObjectMeta: metav1.ObjectMeta{
 			Name: checkpoint.OrdinaryName(t.Name), Namespace: t.Namespace,
@@ -61,7 +61,7 @@ func buildOrdinary(e *encodedOutput, t checkpoint.Template) *v1alpha1.HAProxyCfg
 	}
 }
 
-func buildCheckpoint(e *encodedOutput, t checkpoint.Template, name string) *v1alpha1.HAProxyCfg {
+func buildCheckpoint(e *encodedOutput, t checkpoint.TemplateRef, name string) *v1alpha1.HAProxyCfg {
 	cfg := buildOrdinary(e, t)
 	cfg.Name = name
 	cfg.Labels[v1alpha1.LabelRetainedFor] = t.UID

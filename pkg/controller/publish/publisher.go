@@ -278,7 +278,7 @@ type Fence interface {
 
 // Settings are the publication settings of a HAProxyTemplateConfig.
 type Settings struct {
-	Template checkpoint.Template
+	Template checkpoint.TemplateRef
 	// CompressionThreshold is the size in bytes above which content is stored compressed. 0
 	// disables compression.
 	CompressionThreshold int64
@@ -305,7 +305,7 @@ func (s Settings) refreshInterval() time.Duration {
 func SettingsFor(template *v1alpha1.HAProxyTemplateConfig) Settings {
 	publishing := template.Spec.Controller.ConfigPublishing
 	return Settings{
-		Template:             checkpoint.Template{Namespace: template.Namespace, Name: template.Name, UID: string(template.UID)},
+		Template:             checkpoint.TemplateRef{Namespace: template.Namespace, Name: template.Name, UID: string(template.UID)},
 		CompressionThreshold: ptr.Deref(publishing.CompressionThreshold, defaultThreshold),
 		Interval:             ptr.Deref(template.Spec.Dataplane.ConfigPublishInterval, metav1.Duration{Duration: defaultInterval}).Duration,
 		DriftInterval:        ptr.Deref(template.Spec.Dataplane.DriftPreventionInterval, metav1.Duration{}).Duration,

@@ -30,7 +30,7 @@ type decision struct {
 	*fleet.Prepared
 	choice *selection.Choice
 	// canary is the intent's canary. It is nil if there is none, or if the intent is not authentic.
-	canary *fencing.Canary
+	canary *fencing.CanaryRecord
 	// position is where the intent was recorded. It is zero unless that is authentic.
 	position fencing.Position
 	// haproxyVersion is the version of the HAProxy binary that accepted the checkpoint.

@@ -19,7 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
-var web = checkpoint.Template{Namespace: "ns", Name: "web", UID: fleettest.TemplateUID}
+var web = checkpoint.TemplateRef{Namespace: "ns", Name: "web", UID: fleettest.TemplateUID}
 
 func ownedByTemplate() []metav1.OwnerReference {
 	yes := true

@@ -84,7 +84,7 @@ func describeIgnored(observed []observation) (pods []string) {
 // ignoreCanaryPod marks the canary pod as ignored if it still runs the output of the canary in the intent. That output
 // was never deployed, so the pod must not block recovery by differing from the checkpoint. For example, the leader
 // crashes during a canary, and its successor cannot render.
-func ignoreCanaryPod(observed []observation, templateUID string, record *fencing.Canary) {
+func ignoreCanaryPod(observed []observation, templateUID string, record *fencing.CanaryRecord) {
 	for i := range observed {
 		o := &observed[i]
 		mayIgnore := record != nil && !o.strict && o.pod.UID == record.PodUID

@@ -83,7 +83,7 @@ type Cache interface {
 
 // Config holds the settings, clients and callbacks of a Recovery.
 type Config struct {
-	Template checkpoint.Template
+	Template checkpoint.TemplateRef
 	// DriftInterval is that of the Fleet, and also the time between rehearsals.
 	DriftInterval time.Duration
 	// PublishInterval is the longest wait between two checkpoints.

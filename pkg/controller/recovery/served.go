@@ -33,7 +33,7 @@ type Served struct {
 //
 // It returns an error if the API server cannot be read, or if a Ready pod does not report its plan and nothing else is
 // known. The caller should retry later. Served changes nothing and does not depend on Run.
-func (r *Recovery) Served(ctx context.Context, canary *fencing.Canary) (Served, error) {
+func (r *Recovery) Served(ctx context.Context, canary *fencing.CanaryRecord) (Served, error) {
 	var stored storedOutputs
 	var storedErr error
 	var reads sync.WaitGroup

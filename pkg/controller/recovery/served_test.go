@@ -70,10 +70,10 @@ func TestServed(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				env := newTestEnv(t, tc.checkpoints...)
 				template := web
-				var canary *fencing.Canary
+				var canary *fencing.CanaryRecord
 				for i, state := range tc.pods {
 					if a := env.add(strings.Repeat("a", i+1), state); i == 0 && tc.canary {
-						canary = &fencing.Canary{PodUID: a.pod.UID, PlanID: state.AppliedPlanID}
+						canary = &fencing.CanaryRecord{PodUID: a.pod.UID, PlanID: state.AppliedPlanID}
 					}
 				}
 				if tc.extra != "" {

@@ -61,7 +61,7 @@ type Replica struct {
 // that the agent has seen.
 func (r *Replica) Announce(ctx context.Context, template *v1alpha1.HAProxyTemplateConfig, term *election.Term) (floors []uint64) {
 	pods, _ := r.Pods.Pods()
-	owner := checkpoint.Template{Namespace: template.Namespace, Name: template.Name, UID: string(template.UID)}
+	owner := checkpoint.TemplateRef{Namespace: template.Namespace, Name: template.Name, UID: string(template.UID)}
 	return fleet.Announce(ctx, r.Agents, term, owner, pods)
 }
 

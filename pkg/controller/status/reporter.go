@@ -426,7 +426,7 @@ func (r *Reporter) storeCondition(s State) metav1.Condition {
 }
 
 // ReportCanaryResult counts the result of a template's canary.
-func (r *Reporter) ReportCanaryResult(ctx context.Context, record *fencing.Canary, result fencing.CanaryResult) {
+func (r *Reporter) ReportCanaryResult(ctx context.Context, record *fencing.CanaryRecord, result fencing.CanaryResult) {
 	r.Metrics.Canaries.WithLabelValues(string(result.Outcome)).Inc()
 	klog.FromContext(ctx).Info("Canary ended", "generation", record.Generation, "pod", record.PodName, "outcome", result.Outcome, "reason", result.Reason, "detail", result.Detail)
 	if result.Outcome == fencing.CanaryPassed {

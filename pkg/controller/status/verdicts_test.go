@@ -32,7 +32,7 @@ func TestReadiness_NeedsNoPodIfNoneIsDesired(t *testing.T) {
 // After an upgrade, the controller may be unable to render the template that the proxies still run.
 func TestInUse_CanaryDoesNotInheritFailureOfPreviousTemplate(t *testing.T) {
 	for _, phase := range []core.CanaryPhase{core.CanaryWaiting, core.CanaryRunning} {
-		s := State{QueueReport: core.QueueReport{Blocked: &build.Failure{Reason: "TemplateOutdated"}, CanaryPhase: phase, Canary: &fencing.Canary{}}}
+		s := State{QueueReport: core.QueueReport{Blocked: &build.Failure{Reason: "TemplateOutdated"}, CanaryPhase: phase, Canary: &fencing.CanaryRecord{}}}
 		if got := s.inUse(0); got.Reason != fleetstatus.ReasonProgressing {
 			t.Errorf("phase %d: InUse = %+v, want Progressing", phase, got)
 		}

@@ -188,7 +188,7 @@ func (l *loader) objects(ctx context.Context, index string) (_ render.Snapshot, 
 		}
 		for _, e := range entries {
 			if e.Held != "" {
-				held = append(held, core.Held{Change: render.Change{Key: e.key()}, Reason: e.Held, Hash: e.HeldHash})
+				held = append(held, core.Held{ObjectChange: render.ObjectChange{Key: e.key()}, Reason: e.Held, Hash: e.HeldHash})
 			}
 			o := &core.Object{}
 			switch {

@@ -170,7 +170,7 @@ func (c *encoding) entryOf(key revisionKey, previous *encoding) *entry {
 	if o := key.object; e == nil {
 		e = &entry{Resource: key.resource, Namespace: o.GetNamespace(), Name: o.GetName(), Kind: o.GetKind(), UID: o.GetUID(), Hash: core.ContentHash(o)}
 		// Secrets are confidential, and endpoints change too often.
-		storesContent := e.Kind != "Secret" && !build.IsEndpointChange(render.Change{New: o})
+		storesContent := e.Kind != "Secret" && !build.IsEndpointChange(render.ObjectChange{New: o})
 		if storesContent && !core.IsStub(o) { // a stub has only a hash
 			e.Object = rawJSON(encode(core.Content(o)))
 		}

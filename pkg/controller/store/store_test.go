@@ -199,7 +199,7 @@ func TestStore_KeepsOnlyHashesOfSecretsEndpointsAndExcess(t *testing.T) {
 			object("Secret", "a", "hashed", "4"), object("EndpointSlice", "b", "hashed", "5"), object("Ingress", "a", "hashed-large", hex.EncodeToString(noise)),
 		}
 		state := withObjects(objects...)
-		state.Held = []core.Held{{Change: render.Change{Key: render.KeyOf("all", held), Old: held}, Reason: "Invalid", Hash: "newest"}}
+		state.Held = []core.Held{{ObjectChange: render.ObjectChange{Key: render.KeyOf("all", held), Old: held}, Reason: "Invalid", Hash: "newest"}}
 		s, _ := f.start("leader", fencing.Intent{})
 		refs, _ := s.Save(t.Context(), state)
 		got := f.restore(s, refs).State

@@ -40,7 +40,7 @@ func TestRoundTrip_EveryFileFamilyVerifies(t *testing.T) {
 	o := outputWithEveryFamily(t)
 	intent := fencing.Intent{UID: string(template.UID), Epoch: 1, PlanID: o.Plan.ID, Checksum: o.Checksum()}
 	publishtest.Store(t, publish.Settings{
-		Template:             checkpoint.Template{Namespace: fleet, Name: roundTrip, UID: string(template.UID)},
+		Template:             checkpoint.TemplateRef{Namespace: fleet, Name: roundTrip, UID: string(template.UID)},
 		CompressionThreshold: compressionThreshold,
 	}, clients, intent, o)
 

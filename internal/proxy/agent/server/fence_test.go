@@ -16,7 +16,7 @@ func TestCheckEpoch_AcceptsReclaimedEpoch(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	for range 10_000 {
 		first := 1 + random.Uint64N(3*api.MaxEpochJump)
-		term := fencing.Term{Holder: "pod-1_a", LeaseUID: "l-uid", FirstEpoch: first, Epoch: first}
+		term := fencing.TermIdentity{Holder: "pod-1_a", LeaseUID: "l-uid", FirstEpoch: first, Epoch: first}
 		missed := random.Uint64N(api.MaxEpochJump / 2)
 		pods := []journal{{}, {Fence: api.Token{LeaderEpoch: first}}, {Fence: api.Token{LeaderEpoch: first - min(missed, first-1)}}}
 		for range 3 {
