@@ -37,7 +37,7 @@ func ingressFleet(t *testing.T, edits ...func(*clitest.Fixture)) *clitest.Server
 	e.LeaderReport.Waiting = []string{"ingresses shop/old (deleted)"}
 	e.LeaderReport.Held = []fleetstatus.HeldChange{{Input: "ingresses shop/big", Reason: "CapacityExceeded"}}
 	e.Reported = time.Now()
-	intent := convert.RetainedLease(e.Retained).Intent.Intent
+	intent := convert.RetainedLease(e.Retained).Intent.Value
 	intent.Weakenings = fencing.Weakenings{{Number: 1, Namespace: "shop"}}
 	e.Retained.Annotations = convert.NewRetainedLease(clitest.Namespace, e.Retained.Name, fencing.TemplateRef{Name: clitest.TemplateName, UID: clitest.TemplateUID}, intent).Annotations
 	for _, edit := range edits {

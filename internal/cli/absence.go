@@ -148,6 +148,6 @@ func (in *Input) isOutdated(cfg *v1alpha1.HAProxyCfg) bool {
 	if entry == nil || cfg.Name != checkpoint.OrdinaryName(template) {
 		return false
 	}
-	intent := convert.RetainedLease(entry.object.(*coordinationv1.Lease)).Intent.Intent
+	intent := convert.RetainedLease(entry.object.(*coordinationv1.Lease)).Intent.Value
 	return intent.HasPlan() && intent.Checksum != cfg.Spec.Checksum
 }

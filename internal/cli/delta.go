@@ -23,7 +23,7 @@ import (
 // readDeltas adds the deltas that the intents reference to the input. The list of Secrets does not select them.
 func (c *Cluster) readDeltas(ctx context.Context, in *Input) error {
 	for _, lease := range ObjectsOf[*coordinationv1.Lease](in, "") {
-		intent := convert.RetainedLease(lease).Intent.Intent
+		intent := convert.RetainedLease(lease).Intent.Value
 		if intent.Origin.Delta == "" {
 			continue
 		}

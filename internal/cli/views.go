@@ -197,7 +197,7 @@ func (c *Cluster) addStoredIntents(ctx context.Context, report *Report) error {
 	for _, intent := range report.Intents {
 		for _, lease := range ObjectsOf[*coordinationv1.Lease](report.Input, intent.Namespace) {
 			if lease.Name == checkpoint.RetainedStateLeaseName(intent.Name) {
-				report.Leases[intent] = served.Live{Intent: convert.RetainedLease(lease).Intent.Intent}
+				report.Leases[intent] = served.Live{Intent: convert.RetainedLease(lease).Intent.Value}
 			}
 		}
 	}

@@ -41,7 +41,7 @@ func (c *Controller) allowExistingFleet(ctx context.Context, err error) error {
 	ctx, cancel := context.WithTimeout(ctx, preflightInterval)
 	defer cancel()
 	lease, readErr := c.replica.Kubernetes.CoordinationV1().Leases(c.options.Namespace).Get(ctx, checkpoint.RetainedStateLeaseName(c.options.Template), metav1.GetOptions{})
-	if readErr != nil || !election.IsIdentity(convert.RetainedLease(lease).Intent.Intent.Holder) {
+	if readErr != nil || !election.IsIdentity(convert.RetainedLease(lease).Intent.Value.Holder) {
 		return err
 	}
 	klog.FromContext(ctx).Info("Starting despite a conflict with HAPTIC, because Holdfast already manages this fleet", "conflict", refusal.Found)

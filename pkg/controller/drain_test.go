@@ -105,7 +105,7 @@ func (in *installation) takeLease() {
 func (in *installation) claimRetained() {
 	in.t.Helper()
 	lease := in.lease(retainedName)
-	intent := convert.RetainedLease(lease).Intent.Intent
+	intent := convert.RetainedLease(lease).Intent.Value
 	intent.Epoch = intent.Epoch + 1
 	intent.Claim = "another"
 	intent.Holder = "c9_other"

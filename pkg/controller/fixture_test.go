@@ -229,7 +229,7 @@ func (in *installation) intent() fencing.Intent {
 	in.t.Helper()
 	stored := convert.RetainedLease(in.lease(retainedName)).Intent
 	in.must(stored.Err)
-	return stored.Intent
+	return stored.Value
 }
 
 // newest verifies all committed checkpoints and returns the pointer to the newest.

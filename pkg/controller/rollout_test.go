@@ -136,7 +136,7 @@ func TestCanary_OneWriteAcceptsRevision(t *testing.T) {
 		var writes [][3]bool
 		s.server.Observe(func(c fakeapi.Change) {
 			if c.GVR.Resource == "leases" && c.Name == retainedName {
-				intent := convert.RetainedLease(decode[coordinationv1.Lease](t, c.New)).Intent.Intent
+				intent := convert.RetainedLease(decode[coordinationv1.Lease](t, c.New)).Intent.Value
 				writes = append(writes, [3]bool{intent.Canary != nil, intent.PlanID != before.PlanID, intent.Inputs.Template != before.Inputs.Template})
 			}
 		})

@@ -79,7 +79,7 @@ func runScenario(t *testing.T, test func(t *testing.T, s *scenario)) {
 		var recorded sync.Map
 		in.server.Observe(func(c fakeapi.Change) {
 			if c.GVR.Resource == "leases" && c.Name == retainedName {
-				intent := convert.RetainedLease(decode[coordinationv1.Lease](t, c.New)).Intent.Intent
+				intent := convert.RetainedLease(decode[coordinationv1.Lease](t, c.New)).Intent.Value
 				if recorded.Store(intent.PlanID, true); intent.Canary != nil {
 					recorded.Store(intent.Canary.PlanID, true)
 				}

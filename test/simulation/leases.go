@@ -68,10 +68,10 @@ func (h *leaseHistory) onChange(c fakeapi.Change) {
 		if p := h.w.process(c.Client); p != nil && holder != "" && h.election.Holder == "" && !p.owns(holder) {
 			h.w.violate(invariantDrain, "%s released the Lease that %s holds", c.Client, holder)
 		}
-		if adopted := h.intent(); before.Present && !h.election.LegacyIntent.Present && before.Intent.HasPlan() &&
+		if adopted := h.intent(); before.Present && !h.election.LegacyIntent.Present && before.Value.HasPlan() &&
 			adopted.Claim != "" && // Empty if the retained-state Lease has been deleted since.
-			!adopted.Matches(before.Intent.PlanID, before.Intent.Checksum) {
-			h.w.violate(invariantIntent, "%s removed the legacy intent with plan %s without adopting it; the intent is plan %q", c.Client, before.Intent.PlanID, adopted.PlanID)
+			!adopted.Matches(before.Value.PlanID, before.Value.Checksum) {
+			h.w.violate(invariantIntent, "%s removed the legacy intent with plan %s without adopting it; the intent is plan %q", c.Client, before.Value.PlanID, adopted.PlanID)
 		}
 		// A restore reuses resourceVersions, so a write from before the restore can succeed.
 		// Agents reject its epoch, which fleetChecker verifies.
@@ -87,7 +87,7 @@ func (h *leaseHistory) onChange(c fakeapi.Change) {
 			h.intents = append(h.intents, recordedIntent{})
 			return
 		}
-		intent := convert.RetainedLease(lease).Intent.Intent
+		intent := convert.RetainedLease(lease).Intent.Value
 		h.checkRecord(c.Client, intent)
 		held := h.election.Holder == intent.Holder && h.election.Epoch == intent.Epoch
 		withoutCheckpoint := intent.Claim != h.intent().Claim && !h.w.isRecoverable(intent)
@@ -107,7 +107,7 @@ func (h *leaseHistory) checkRecord(process string, next fencing.Intent) {
 	case next.PlanID != before.PlanID:
 		h.author = process
 	}
-	adopted := h.election.LegacyIntent.Intent // A legacy intent takes precedence.
+	adopted := h.election.LegacyIntent.Value // A legacy intent takes precedence.
 	switch {
 	case before.Claim == "":
 	case next.Claim != before.Claim && before.HasPlan() && !next.Matches(before.PlanID, before.Checksum) &&

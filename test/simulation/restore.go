@@ -131,7 +131,7 @@ func (h *leaseHistory) onRestore() {
 			h.election = convert.ElectionLease(lease)
 			h.topEpoch = h.election.Epoch
 		case retainedName:
-			now.intent = convert.RetainedLease(lease).Intent.Intent
+			now.intent = convert.RetainedLease(lease).Intent.Value
 		case reportName:
 			h.report = *fleetstatus.ReportOf(lease)
 		}

@@ -201,7 +201,7 @@ func leaseText(c fakeapi.Change) string {
 	if r := fleetstatus.ReportOf(lease); r != nil {
 		return fmt.Sprintf(": rendering %s serving %s generation %s held %v waiting %v: %s", r.Rendering.Reason, r.Serving.Reason, r.InUse.Reason, r.Held, r.Waiting, r.Rendering.Message)
 	}
-	r := convert.RetainedLease(lease).Intent.Intent
+	r := convert.RetainedLease(lease).Intent.Value
 	return fmt.Sprintf(": epoch %d plan %s holder %s active %v template %.6s index %.6s unproven %t canary %+v",
 		r.Epoch, r.PlanID, r.Holder, r.Active != nil, r.Inputs.Template, r.Inputs.Index, r.Inputs.Proven != nil, r.Canary)
 }

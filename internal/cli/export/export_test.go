@@ -144,7 +144,7 @@ func TestExport_RoundTrip(t *testing.T) {
 // The verdict for a sealed file holds a seal instead of a checksum.
 func TestExport_OfParentVerifiesWithoutDelta(t *testing.T) {
 	e := clitest.New(t)
-	intent := convert.RetainedLease(e.Retained).Intent.Intent
+	intent := convert.RetainedLease(e.Retained).Intent.Value
 	origin := fencing.Origin{Parent: intent.Output(), Delta: strings.Repeat("d", 64), HMAC: "signed"}
 	intent.Record(fencing.IntentUpdate{PlanID: strings.Repeat("a", 16), Checksum: strings.Repeat("b", 16), Origin: origin, Time: clitest.Created.Time})
 	e.Retained = convert.WithIntent(e.Retained, intent)

@@ -121,7 +121,7 @@ func (e *fleet) deployAt(at time.Time) {
 const rejection = `Generation 2 was rejected by its canary on pod proxy-0: probe "ready" failed`
 
 func (e *fleet) setCanary(c *fencing.CanaryRecord) {
-	intent := convert.RetainedLease(e.Retained).Intent.Intent
+	intent := convert.RetainedLease(e.Retained).Intent.Value
 	intent.SetCanary(c)
 	e.Retained = convert.WithIntent(e.Retained, intent)
 }

@@ -36,7 +36,7 @@ func withDelta(t *testing.T) *clitest.Fixture {
 		t.Fatal(err)
 	}
 	origin := fencing.Origin{Parent: parent.ID(), Delta: fmt.Sprintf("%x", sha256.Sum256(content)), HMAC: "signed"}
-	intent := convert.RetainedLease(e.Retained).Intent.Intent
+	intent := convert.RetainedLease(e.Retained).Intent.Value
 	intent.Record(fencing.IntentUpdate{PlanID: output.PlanID(), Checksum: output.Checksum(), Origin: origin, Time: clitest.Created.Add(-time.Hour)})
 	e.Retained = convert.WithIntent(e.Retained, intent)
 	e.Others[0] = &corev1.Secret{

@@ -40,7 +40,7 @@ func FuzzElectionLease(f *testing.F) {
 			t.Fatalf("round trip: epoch %d, template %+v, error %v; want epoch %d, template %+v",
 				again.Epoch, again.Template, again.EpochErr, read.Epoch, read.Template)
 		}
-		if got := RetainedLease(WithIntent(lease, read.LegacyIntent.Intent)).Intent; read.LegacyIntent.Err == nil && got.Err != nil {
+		if got := RetainedLease(WithIntent(lease, read.LegacyIntent.Value)).Intent; read.LegacyIntent.Err == nil && got.Err != nil {
 			t.Fatalf("a valid intent is unreadable after a round trip: %v", got.Err)
 		}
 	})

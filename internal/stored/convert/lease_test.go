@@ -101,7 +101,7 @@ func TestLease_RoundTrip(t *testing.T) {
 	if diff := cmp.Diff(template, r.Owner); diff != "" {
 		t.Errorf("owner of a new retained-state lease (-want +got):\n%s", diff)
 	}
-	if diff := cmp.Diff(intent, r.Intent.Intent); diff != "" {
+	if diff := cmp.Diff(intent, r.Intent.Value); diff != "" {
 		t.Errorf("intent of a new retained-state lease (-want +got):\n%s", diff)
 	}
 

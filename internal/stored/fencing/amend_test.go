@@ -126,7 +126,7 @@ func TestCheck_StandaloneTermNeedsOnlyItsClaim(t *testing.T) {
 	standalone := term()
 	standalone.Standalone = true
 	wantError(t, "Check()", Check(retainedLease(currentIntent()), ElectionLease{}, standalone), nil)
-	lost := retainedLease(currentIntent(), func(r *RetainedLease) { r.Intent.Intent.Claim = "claim-b" })
+	lost := retainedLease(currentIntent(), func(r *RetainedLease) { r.Intent.Value.Claim = "claim-b" })
 	wantError(t, "Check()", Check(lost, ElectionLease{}, standalone), ErrFenced)
 }
 
@@ -219,7 +219,7 @@ func TestEffective(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			got := Effective(tc.election, tc.retained, template)
-			if diff := cmp.Diff(tc.want, got.Intent); diff != "" {
+			if diff := cmp.Diff(tc.want, got.Value); diff != "" {
 				t.Errorf("Effective() intent (-want +got):\n%s", diff)
 			}
 			if got.Source != tc.source || (got.Disagreement != "") != tc.disagreement {

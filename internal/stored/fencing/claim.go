@@ -87,11 +87,11 @@ func claimWith(retained RetainedLease, election ElectionLease, t TermIdentity) (
 	if t.Standalone {
 		// In standalone mode only the retained-state Lease counts terms. If it already has this
 		// term's claim, do not increment the epoch again.
-		isClaimed := stored.isFor(t.TemplateUID) && stored.Intent.Claim == t.Claim
+		isClaimed := stored.isFor(t.TemplateUID) && stored.Value.Claim == t.Claim
 		if isClaimed && !retained.Orphaned {
-			return ClaimStep{Step: StepDone, Intent: stored.Intent}, nil
+			return ClaimStep{Step: StepDone, Intent: stored.Value}, nil
 		}
-		next, err := nextEpoch(stored.Intent.Epoch)
+		next, err := nextEpoch(stored.Value.Epoch)
 		if err != nil {
 			return ClaimStep{}, err
 		}
@@ -113,14 +113,14 @@ func claimWith(retained RetainedLease, election ElectionLease, t TermIdentity) (
 	intent.CanaryEnded = last.CanaryEnded
 	// These two logs span outputs. HAPTIC does not write them, so taking them from a legacy intent would erase them.
 	if stored.isFor(t.TemplateUID) {
-		intent.History = stored.Intent.History
-		intent.Weakenings = stored.Intent.Weakenings
+		intent.History = stored.Value.History
+		intent.Weakenings = stored.Value.Weakenings
 	}
 	if err := intent.fit(maxIntentBytes); err != nil {
 		return ClaimStep{}, err
 	}
 	step := ClaimStep{Step: StepWrite, Intent: intent, Adopted: election.LegacyIntent.Text}
-	isStored := stored.Present && stored.Intent.Encode() == intent.Encode()
+	isStored := stored.Present && stored.Value.Encode() == intent.Encode()
 	switch {
 	case !retained.Exists:
 		step.Step = StepCreate
@@ -155,15 +155,15 @@ func checkRetainedOwner(retained RetainedLease, t TermIdentity, existing Existin
 		// epoch might still exist.
 		return false, retained.Intent.Err
 	}
-	return false, existing.checkForeign("retained-state lease", retained.Intent.Intent.UID, t)
+	return false, existing.checkForeign("retained-state lease", retained.Intent.Value.UID, t)
 }
 
 // storedFloor returns the highest epoch in the intents of other claims. It includes intents of
 // other templates, because agents have seen those epochs too.
 func storedFloor(retained RetainedLease, election ElectionLease, t TermIdentity) uint64 {
-	floor := election.LegacyIntent.Intent.Epoch // zero if the legacy intent is absent or unreadable
-	if retained.Intent.Intent.Claim != t.Claim {
-		floor = max(floor, retained.Intent.Intent.Epoch)
+	floor := election.LegacyIntent.Value.Epoch // zero if the legacy intent is absent or unreadable
+	if retained.Intent.Value.Claim != t.Claim {
+		floor = max(floor, retained.Intent.Value.Epoch)
 	}
 	return floor
 }
@@ -238,5 +238,5 @@ func checkElectionOwner(l ElectionLease, t TermIdentity, existing ExistingTempla
 	if err := existing.checkForeign("leader-election lease", l.Template.UID, t); err != nil {
 		return err
 	}
-	return existing.checkForeign("legacy intent", l.LegacyIntent.Intent.UID, t)
+	return existing.checkForeign("legacy intent", l.LegacyIntent.Value.UID, t)
 }

@@ -20,7 +20,7 @@ const (
 // EffectiveIntent is the intent that recovery would use. It is meant for readers that are not the
 // leader.
 type EffectiveIntent struct {
-	Intent Intent
+	Value  Intent
 	Source Source
 	// Disagreement describes the difference if the legacy intent takes precedence and names a
 	// different output than the retained-state Lease. Otherwise it is empty.
@@ -48,13 +48,13 @@ func Effective(election ElectionLease, retained RetainedLease, templateUID strin
 	if problem != nil && !retained.Intent.isForeign(templateUID) {
 		return effective
 	}
-	effective.Intent, effective.Source = inheritedIntent(retained.Intent, election.LegacyIntent, templateUID)
-	recorded := effective.Intent
+	effective.Value, effective.Source = inheritedIntent(retained.Intent, election.LegacyIntent, templateUID)
+	recorded := effective.Value
 	legacyPrevails := effective.Source == SourceElection && retained.Intent.isFor(templateUID)
-	if legacyPrevails && !retained.Intent.Intent.Matches(recorded.PlanID, recorded.Checksum) {
+	if legacyPrevails && !retained.Intent.Value.Matches(recorded.PlanID, recorded.Checksum) {
 		effective.Disagreement = fmt.Sprintf(
 			"the leader-election lease names plan %q with checksum %q, but the retained-state lease names plan %q with checksum %q",
-			recorded.PlanID, recorded.Checksum, retained.Intent.Intent.PlanID, retained.Intent.Intent.Checksum)
+			recorded.PlanID, recorded.Checksum, retained.Intent.Value.PlanID, retained.Intent.Value.Checksum)
 	}
 	return effective
 }
@@ -64,16 +64,16 @@ func Effective(election ElectionLease, retained RetainedLease, templateUID strin
 // deployed by that leader takes precedence. If the legacy intent is unreadable, no output is
 // inherited.
 func inheritedIntent(retained, legacy StoredIntent, templateUID string) (Intent, Source) {
-	sameTemplate := legacy.isReadable() && legacy.Intent.UID == templateUID
-	isClaimed := legacy.Intent.Claim != "" && legacy.Intent.Epoch > 0
-	claimOnly := isClaimed && !legacy.Intent.HasPlan() // that leader has deployed nothing
+	sameTemplate := legacy.isReadable() && legacy.Value.UID == templateUID
+	isClaimed := legacy.Value.Claim != "" && legacy.Value.Epoch > 0
+	claimOnly := isClaimed && !legacy.Value.HasPlan() // that leader has deployed nothing
 	switch {
 	case legacy.Err != nil:
 		return Intent{}, SourceNone
 	case sameTemplate && !claimOnly:
-		return legacy.Intent, SourceElection
+		return legacy.Value, SourceElection
 	case retained.isFor(templateUID):
-		return retained.Intent, SourceRetained
+		return retained.Value, SourceRetained
 	}
 	return Intent{}, SourceNone
 }
@@ -85,7 +85,7 @@ func validateStoredIntent(where string, stored StoredIntent, templateUID string)
 	case stored.Err != nil:
 		return fmt.Errorf("%s: %w", where, stored.Err)
 	case stored.isForeign(templateUID):
-		return &ForeignError{Lease: where, Template: TemplateRef{UID: stored.Intent.UID}}
+		return &ForeignError{Lease: where, Template: TemplateRef{UID: stored.Value.UID}}
 	}
 	return nil
 }

@@ -96,8 +96,8 @@ func lostClaim() map[string]func(*RetainedLease) {
 		"the retained-state lease has no owner":                func(r *RetainedLease) { r.Owner = TemplateRef{} },
 		"the intent was removed":                               func(r *RetainedLease) { r.Intent = ReadIntent("") },
 		"the intent is unreadable":                             func(r *RetainedLease) { r.Intent = ReadIntent("x") },
-		"another term claimed the retained-state lease":        func(r *RetainedLease) { r.Intent.Intent.Claim = "claim-b" },
-		"the intent belongs to another template":               func(r *RetainedLease) { r.Intent.Intent.UID = "other" },
-		"the intent has a higher epoch":                        func(r *RetainedLease) { r.Intent.Intent.Epoch = 8 },
+		"another term claimed the retained-state lease":        func(r *RetainedLease) { r.Intent.Value.Claim = "claim-b" },
+		"the intent belongs to another template":               func(r *RetainedLease) { r.Intent.Value.UID = "other" },
+		"the intent has a higher epoch":                        func(r *RetainedLease) { r.Intent.Value.Epoch = 8 },
 	}
 }

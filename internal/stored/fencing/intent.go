@@ -137,7 +137,7 @@ type StoredIntent struct {
 	// Text is the raw annotation value. It is used to detect changes.
 	Text    string
 	Present bool
-	Intent  Intent
+	Value   Intent
 	// Err is set if Text cannot be parsed. It wraps ErrUnreadable.
 	Err error
 }
@@ -145,7 +145,7 @@ type StoredIntent struct {
 // ReadIntent calls ParseIntent and returns its results as one value.
 func ReadIntent(text string) StoredIntent {
 	intent, present, err := ParseIntent(text)
-	return StoredIntent{Text: text, Present: present, Intent: intent, Err: err}
+	return StoredIntent{Text: text, Present: present, Value: intent, Err: err}
 }
 
 // ReadLegacyIntent is like ReadIntent, for the annotation on the leader-election Lease. If that
@@ -162,12 +162,12 @@ func (s StoredIntent) isReadable() bool { return s.Present && s.Err == nil }
 // isFor reports whether the intent is readable and belongs to the template. As in earlier
 // releases, an intent without a UID belongs to the template.
 func (s StoredIntent) isFor(templateUID string) bool {
-	return s.isReadable() && (s.Intent.UID == "" || s.Intent.UID == templateUID)
+	return s.isReadable() && (s.Value.UID == "" || s.Value.UID == templateUID)
 }
 
 // isForeign reports whether the intent is readable and belongs to another template.
 func (s StoredIntent) isForeign(templateUID string) bool {
-	return s.isReadable() && s.Intent.UID != "" && s.Intent.UID != templateUID
+	return s.isReadable() && s.Value.UID != "" && s.Value.UID != templateUID
 }
 
 // Amend applies change to the stored intent and returns the result to write to the retained-state
@@ -184,14 +184,14 @@ func Amend(election ElectionLease, retained RetainedLease, t TermIdentity, chang
 	if err := holdsClaim(retained, t); err != nil {
 		return Intent{}, false, err
 	}
-	intent = retained.Intent.Intent
+	intent = retained.Intent.Value
 	intent.Epoch = t.Epoch
 	intent.Holder = t.Holder
 	change(&intent)
 	if err := intent.fit(maxIntentBytes - claimReserveBytes); err != nil {
 		return Intent{}, false, err
 	}
-	return intent, intent.Encode() != retained.Intent.Intent.Encode(), nil
+	return intent, intent.Encode() != retained.Intent.Value.Encode(), nil
 }
 
 // Record sets the output that the fleet should run. The intent must be stored before the output is

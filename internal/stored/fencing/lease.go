@@ -78,7 +78,7 @@ func (e ExistingTemplates) checkForeign(lease, uid string, t TermIdentity) error
 // ReferencesOtherTemplate reports whether either Lease refers to a different template. Only in
 // that case does a claim need ExistingTemplates.
 func ReferencesOtherTemplate(election ElectionLease, retained RetainedLease, templateUID string) bool {
-	named := []string{election.Template.UID, election.LegacyIntent.Intent.UID, retained.Owner.UID, retained.Intent.Intent.UID}
+	named := []string{election.Template.UID, election.LegacyIntent.Value.UID, retained.Owner.UID, retained.Intent.Value.UID}
 	return slices.ContainsFunc(named, func(uid string) bool { return uid != "" && uid != templateUID })
 }
 
@@ -142,12 +142,12 @@ func holdsClaim(r RetainedLease, t TermIdentity) error {
 		return fenced("the retained-state lease is owned by UID %q", r.Owner.UID)
 	case r.Intent.Err != nil:
 		return fenced("the intent cannot be parsed")
-	case !r.Intent.Present || r.Intent.Intent.Claim != t.Claim || t.Claim == "":
+	case !r.Intent.Present || r.Intent.Value.Claim != t.Claim || t.Claim == "":
 		return fenced("another term claimed the retained-state lease")
-	case r.Intent.Intent.UID != t.TemplateUID:
-		return fenced("the intent is for template UID %q", r.Intent.Intent.UID)
-	case r.Intent.Intent.Epoch > t.Epoch:
-		return fenced("the intent has epoch %d, but the term has epoch %d", r.Intent.Intent.Epoch, t.Epoch)
+	case r.Intent.Value.UID != t.TemplateUID:
+		return fenced("the intent is for template UID %q", r.Intent.Value.UID)
+	case r.Intent.Value.Epoch > t.Epoch:
+		return fenced("the intent has epoch %d, but the term has epoch %d", r.Intent.Value.Epoch, t.Epoch)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ func signedIntent(s *Signer) Intent {
 		PlanID: "plan", Checksum: "sum",
 		Inputs: InputRefs{Template: "a", Proven: &InputRefs{Index: "c"}}, Canary: &CanaryRecord{Template: "b"},
 	})
-	return ReadIntent(i.Encode()).Intent
+	return ReadIntent(i.Encode()).Value
 }
 
 // modify gives a field another value.

@@ -41,7 +41,7 @@ func TestAmend_LargestIntentStaysReadable(t *testing.T) {
 		if err != nil || lease.Intent.Err != nil {
 			t.Fatalf("output %d: writing: %v; reading: %v", n, err, lease.Intent.Err)
 		}
-		got, err := lease.Intent.Intent.Authenticate(Keys{Current: signer.Key})
+		got, err := lease.Intent.Value.Authenticate(Keys{Current: signer.Key})
 		if diff := cmp.Diff(output.Inputs, got.Inputs); diff != "" {
 			t.Fatalf("output %d: error %v, inputs (-want +got):\n%s", n, err, diff)
 		}

@@ -36,7 +36,7 @@ func TestIntentView_ShowsCanary(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			in := validIntentInput()
 			before := in.view().Status
-			in.Intent.Intent.SetCanary(tc.canary)
+			in.Intent.Value.SetCanary(tc.canary)
 			got := in.view().Status
 			if diff := cmp.Diff(tc.want, got.Canary); diff != "" {
 				t.Errorf("canary (-want +got):\n%s", diff)
@@ -56,8 +56,8 @@ func TestIntentView_BoundsForgedCanaries(t *testing.T) {
 	for _, since := range []time.Time{{}, time.Date(9999, 12, 31, 23, 0, 0, 0, time.FixedZone("", -7200))} {
 		forged := fencing.CanaryRecord{PodName: text, Probe: text, Reason: fencing.CanaryReason(text), Since: since}
 		in := validIntentInput()
-		in.Intent.Intent.Canary = &forged
-		in.Intent.Intent.RejectedCanaries = slices.Repeat([]fencing.CanaryRecord{forged}, 100)
+		in.Intent.Value.Canary = &forged
+		in.Intent.Value.RejectedCanaries = slices.Repeat([]fencing.CanaryRecord{forged}, 100)
 		raw, err := json.Marshal(in.view())
 		if err != nil {
 			t.Fatal(err)

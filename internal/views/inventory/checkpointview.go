@@ -193,7 +193,7 @@ func (in *checkpointInput) isPinned() bool {
 	if in.pin() == "" || in.Output == nil {
 		return false
 	}
-	pointer, err := selection.ResolvePin(in.pin(), in.Output.Pointers, in.Intent.Intent.Checksum)
+	pointer, err := selection.ResolvePin(in.pin(), in.Output.Pointers, in.Intent.Value.Checksum)
 	return err == nil && pointer.Name == in.Meta.Name
 }
 
@@ -298,7 +298,7 @@ func (in *checkpointInput) acknowledged() fleetstatus.Verdict {
 }
 
 func (in *checkpointInput) intended() fleetstatus.Verdict {
-	intent := &in.Intent.Intent
+	intent := &in.Intent.Value
 	switch {
 	case !in.Leases.readable():
 		return unknownFromPresence(in.Leases.Absence, "Leases", in.Modified)

@@ -36,7 +36,7 @@ func (n *Namespace) AwaitsCheckpoint(template string) bool {
 
 // neededDelta returns nil unless the intent has a signed delta with a promoted parent, and no checkpoint of its own.
 func (in *intentInput) neededDelta() *Delta {
-	intent := &in.Intent.Intent
+	intent := &in.Intent.Value
 	hasDelta := intent.Origin.Delta != "" && intent.Origin.HMAC != "" && !in.Template.Strict
 	hasPointers := in.Output != nil && !in.Output.Terminating
 	if !hasDelta || !hasPointers || !in.Leases.readable() || slices.ContainsFunc(in.Output.Pointers, in.supersedesDelta) {
@@ -54,12 +54,12 @@ func (in *intentInput) neededDelta() *Delta {
 // supersedesDelta reports whether a pointer's checkpoint decides the verdict, as it does even if it is damaged or missing.
 // The delta still counts while that checkpoint is being verified.
 func (in *intentInput) supersedesDelta(p checkpoint.Pointer) bool {
-	if p.Checksum != in.Intent.Intent.Checksum {
+	if p.Checksum != in.Intent.Value.Checksum {
 		return false
 	}
 	for _, v := range in.Checkpoints {
 		if v.Status.StoredName == p.Name {
-			hasOtherPlan := v.Status.PlanID != "" && v.Status.PlanID != in.Intent.Intent.PlanID
+			hasOtherPlan := v.Status.PlanID != "" && v.Status.PlanID != in.Intent.Value.PlanID
 			isVerifying := FindCondition(v.Status.Conditions, views.ConditionVerified).Reason == string(checkpoint.ReasonVerifying)
 			return !hasOtherPlan && !isVerifying
 		}

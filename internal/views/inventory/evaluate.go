@@ -282,7 +282,7 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 		}
 		in.Absence = checkpoint.Missing // HAProxyCfgs are evidently readable, so an absent one does not exist
 		// The intent is evaluated at every event, so pass on only the checkpoints that are promoted or intended.
-		if v.Status.Position != views.PositionUnpromoted || v.Status.Checksum == in.Intent.Intent.Checksum {
+		if v.Status.Position != views.PositionUnpromoted || v.Status.Checksum == in.Intent.Value.Checksum {
 			in.Checkpoints = append(in.Checkpoints, v)
 		}
 	}

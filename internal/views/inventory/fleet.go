@@ -48,7 +48,7 @@ func (n *Namespace) proxiesOf(in *leadership, output *OrdinaryCfg) *proxies {
 			continue
 		}
 		if in.controller() == views.ControllerHAPTIC {
-			pods = append(pods, withHAPTICProgress(stored.Pod, output, &in.Intent.Intent))
+			pods = append(pods, withHAPTICProgress(stored.Pod, output, &in.Intent.Value))
 		} else {
 			pods = append(pods, withReportedProgress(stored.Pod, report))
 		}
@@ -124,7 +124,7 @@ func (in *leadership) controller() string {
 	if in.freshReport() != nil {
 		return views.ControllerHoldfast
 	}
-	intent := &in.Intent.Intent
+	intent := &in.Intent.Value
 	election := &in.Leases.Election
 	// Only Holdfast writes a report, names the template in the election Lease, and records the inputs of an intent.
 	hasHoldfastData := in.Leases.Report != nil || election.Template.UID == in.Template.UID || intent.Inputs.Template != ""
@@ -243,7 +243,7 @@ func (in *leadership) leaderName() string {
 		return ""
 	}
 	if in.Template.Standalone {
-		return in.Intent.Intent.Holder
+		return in.Intent.Value.Holder
 	}
 	return in.Leases.Election.Holder
 }
@@ -264,7 +264,7 @@ func (in *leadership) describeFleet(status *views.DeploymentIntentStatus) {
 		return
 	}
 	status.ObservedGeneration = report.Generation
-	pinnedByRecovery := status.Pin != nil && in.lastLedByRecovery() && report.Pin.Checksum != in.Intent.Intent.Checksum
+	pinnedByRecovery := status.Pin != nil && in.lastLedByRecovery() && report.Pin.Checksum != in.Intent.Value.Checksum
 	if pinnedByRecovery {
 		return // the report may describe the output that the pin has replaced
 	}
@@ -285,7 +285,7 @@ func (in *leadership) describeReport(status *views.DeploymentIntentStatus, repor
 	}
 	r := report.Rehearsal
 	leaderReports := in.freshReport() != nil && !in.leaderless()
-	if r == nil || !leaderReports || r.Epoch < in.Intent.Intent.Epoch {
+	if r == nil || !leaderReports || r.Epoch < in.Intent.Value.Epoch {
 		return
 	}
 	status.IgnoredPods = r.Ignored

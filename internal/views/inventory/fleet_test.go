@@ -73,7 +73,7 @@ func TestIntentView_Verdicts(t *testing.T) {
 		forbidden   = func(f *testFleet) { f.podAbsence = checkpoint.Forbidden }
 		unlabeled   = func(f *testFleet) { f.report.UnlabeledPods = true }
 		empty       = func(f *testFleet) { f.report.Routing.BackendsWithoutEndpoints = 3 }
-		newOutput   = func(f *testFleet) { f.Intent.Intent.PlanID = "new" }
+		newOutput   = func(f *testFleet) { f.Intent.Value.PlanID = "new" }
 		applyFailed = func(f *testFleet) { f.Output.Pods = []checkpoint.PodEntry{{PodUID: "pu", LastError: quoted}} }
 		refused     = func(f *testFleet) { f.RecoveryEvent = &recoveryEvent{reason: selection.EventUnavailable} }
 		recovering  = func(f *testFleet) { f.RecoveryEvent = &recoveryEvent{reason: selection.EventActive} }

@@ -95,7 +95,7 @@ func (in *intentInput) describe(status *views.DeploymentIntentStatus) {
 	if in.Intent.Source == fencing.SourceNone {
 		return
 	}
-	intent := &in.Intent.Intent
+	intent := &in.Intent.Value
 	status.Source = &views.LeaseReference{Name: in.Leases.RetainedName, Role: RoleRetained}
 	if in.Intent.Source == fencing.SourceElection {
 		status.Source = &views.LeaseReference{Name: in.Leases.ElectionName, Role: RoleElection}
@@ -130,7 +130,7 @@ func (in *intentInput) describe(status *views.DeploymentIntentStatus) {
 func (in *intentInput) intendedCheckpoint() *views.RetainedCheckpoint {
 	var best *views.RetainedCheckpoint
 	for _, v := range in.Checkpoints {
-		if !in.Intent.Intent.Matches(v.Status.PlanID, v.Status.Checksum) {
+		if !in.Intent.Value.Matches(v.Status.PlanID, v.Status.Checksum) {
 			continue
 		}
 		if best == nil || isPreferred(v, best) {
@@ -177,12 +177,12 @@ func (in *intentInput) missingCheckpoint() fleetstatus.Verdict {
 	switch {
 	case in.Intent.Source == fencing.SourceNone && in.Intent.Problem != nil:
 		return conditionUnknown(fleetstatus.ReasonLeaseInvalid, in.Intent.Problem.Error(), in.lastChanged())
-	case !in.Intent.Intent.HasPlan():
+	case !in.Intent.Value.HasPlan():
 		return conditionFalse(fleetstatus.ReasonNoIntent, "no output was ever recorded as intent", in.lastChanged())
 	}
 	// A checkpoint with an unreadable plan has no plan ID. It cannot match the intent, but may still be the intended one.
 	for _, v := range in.Checkpoints {
-		if v.Status.PlanID != "" || v.Status.Checksum != in.Intent.Intent.Checksum {
+		if v.Status.PlanID != "" || v.Status.Checksum != in.Intent.Value.Checksum {
 			continue
 		}
 		found := conditionUnknown(fleetstatus.ReasonNotVerified, fmt.Sprintf("checkpoint %s has the intended checksum, but its plan cannot be read", checkpoint.ShortID(v.Status.Checksum)), in.lastChanged())
@@ -196,7 +196,7 @@ func (in *intentInput) missingCheckpoint() fleetstatus.Verdict {
 	}
 	return conditionFalse(fleetstatus.ReasonNoCheckpoint, fmt.Sprintf("no checkpoint holds plan %s with checksum %s. This is normal for one publish interval after a deployment. "+
 		"If it persists, recovery rejects all older checkpoints until a new output is rendered and deployed",
-		in.Intent.Intent.PlanID, in.Intent.Intent.Checksum), in.lastChanged())
+		in.Intent.Value.PlanID, in.Intent.Value.Checksum), in.lastChanged())
 }
 
 // recoverable reports False if no term or no pod can start, or if the leader's

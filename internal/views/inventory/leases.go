@@ -128,7 +128,7 @@ type leadership struct {
 // recordedAt returns when the intent was recorded. It prefers the time in the history, because the
 // Leases are also written when the intent has not changed.
 func (in *leadership) recordedAt() time.Time {
-	intent := &in.Intent.Intent
+	intent := &in.Intent.Value
 	// The history is newest first. Only its first entry that is not a recovery can describe the intent.
 	for _, e := range intent.History {
 		if e.Outcome != fencing.OutcomeRecovery {
@@ -154,7 +154,7 @@ func (in *leadership) lastChanged() time.Time {
 // leaderHasClaimed reports whether the intent was written in the term of the current leader.
 func (in *leadership) leaderHasClaimed() bool {
 	l := &in.Leases.Election
-	intent := &in.Intent.Intent
+	intent := &in.Intent.Value
 	leads := l.Holder != "" && !in.lastLedByRecovery() && in.Leases.Expired.IsZero() && l.EpochErr == nil
 	sameTerm := l.Epoch == intent.Epoch && (intent.Holder == "" || intent.Holder == l.Holder)
 	claimedByElected := leads && sameTerm
@@ -200,7 +200,7 @@ func (in *leadership) leaderless() bool {
 
 // lastLedByRecovery reports whether the recovery controller holds the leader-election Lease, or was the last to release it.
 func (in *leadership) lastLedByRecovery() bool {
-	return fencing.IsRecoveryHolder(cmp.Or(in.Leases.Election.Holder, in.Intent.Intent.Holder))
+	return fencing.IsRecoveryHolder(cmp.Or(in.Leases.Election.Holder, in.Intent.Value.Holder))
 }
 
 // recoveryRehearsal returns the recovery controller's rehearsal if that controller is responsible for new pods now, and
@@ -210,7 +210,7 @@ func (in *leadership) recoveryRehearsal() *fencing.Rehearsal {
 	if r == nil || !in.leaderless() {
 		return nil
 	}
-	if r.Answer == fencing.RehearsalTrue && r.Checksum != in.Intent.Intent.Checksum {
+	if r.Answer == fencing.RehearsalTrue && r.Checksum != in.Intent.Value.Checksum {
 		return nil
 	}
 	return r
@@ -232,7 +232,7 @@ func (in *leadership) rehearsed(since time.Time) (state fleetstatus.Verdict, cur
 	if in.Leases.Report != nil && in.controller() != views.ControllerHAPTIC {
 		r = in.Leases.Report.Rehearsal
 	}
-	intent := &in.Intent.Intent
+	intent := &in.Intent.Value
 	switch {
 	case r == nil:
 		return conditionUnknown(fleetstatus.ReasonNotRehearsed, "no leader has recorded a recovery rehearsal", since), false

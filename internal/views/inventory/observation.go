@@ -76,7 +76,7 @@ func (n *Namespace) Observe(v *views.DeploymentIntent) *Observation {
 	if leases.Report != nil {
 		o.Drift = leases.Report.Drift
 	}
-	intent := fencing.Effective(leases.Election, leases.Retained, t.UID).Intent
+	intent := fencing.Effective(leases.Election, leases.Retained, t.UID).Value
 	o.Intent = intent
 	o.Report = leases.Report
 	o.Weakenings = intent.Weakenings[max(0, len(intent.Weakenings)-fencing.MaxWeakenings):]

@@ -39,7 +39,7 @@ func (in *leadership) pinView() *views.Pin {
 	} else if report := in.freshReport(); report != nil {
 		result = report.Pin
 	}
-	outdated := result.State == fleetstatus.PinApplied && result.Checksum != in.Intent.Intent.Checksum
+	outdated := result.State == fleetstatus.PinApplied && result.Checksum != in.Intent.Value.Checksum
 	if result.Value == v.Value && !outdated {
 		v.State = string(result.State)
 		v.Message = result.Message

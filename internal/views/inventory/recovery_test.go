@@ -15,7 +15,7 @@ func TestIntentView_RecoveryControllerStartsPodsButIsNoLeader(t *testing.T) {
 	var (
 		expired       = func(f *testFleet, _ *Lease) { f.Leases.Expired = recorded }
 		acquired      = func(f *testFleet, _ *Lease) { f.Leases.Election.Holder = holder }
-		claimed       = func(f *testFleet, _ *Lease) { f.Intent.Intent.Holder = holder }
+		claimed       = func(f *testFleet, _ *Lease) { f.Intent.Value.Holder = holder }
 		released      = func(f *testFleet, _ *Lease) { f.Leases.Election.Holder = "" }
 		killed        = func(_ *testFleet, l *Lease) { l.Expired = recorded }
 		withdrawn     = func(_ *testFleet, l *Lease) { l.Report.Rehearsal = nil }

@@ -21,11 +21,11 @@ func TestViews_State(t *testing.T) {
 			in.Verdict.State = checkpoint.Unknown
 			in.Verdict.Reason = checkpoint.ReasonNotPermitted
 		}
-		superseded = func(in *checkpointInput) { in.Intent.Intent.Checksum = "newer" }
+		superseded = func(in *checkpointInput) { in.Intent.Value.Checksum = "newer" }
 		noReceipt  = func(in *checkpointInput) { in.Verdict.Acknowledged = false }
 		unpromoted = func(in *checkpointInput) { in.Output.Pointers = nil }
 		expired    = func(in *checkpointInput) { in.Leases.Expired = recorded }
-		recovering = func(in *checkpointInput) { in.Intent.Intent.Active = &fencing.ActiveRecovery{} }
+		recovering = func(in *checkpointInput) { in.Intent.Value.Active = &fencing.ActiveRecovery{} }
 	)
 	tests := []struct {
 		name               string
@@ -82,7 +82,7 @@ func TestIntentView_ReportsOnlyCurrentFacts(t *testing.T) {
 		{"the Lease expired", func(in *leadership) { in.Leases.Expired = recorded }, noLeader + "Unrecoverable"},
 		{"the Lease expired during a recovery", func(in *leadership) {
 			in.Leases.Expired = recorded
-			in.Intent.Intent.Active = &fencing.ActiveRecovery{}
+			in.Intent.Value.Active = &fencing.ActiveRecovery{}
 		}, noLeader + "Unrecoverable"},
 		{"the Lease was just released", func(in *leadership) { in.Leases.Election.Holder = "" }, "Unknown NoLeader, Unknown Progressing, Recoverable"},
 	}

@@ -30,7 +30,7 @@ const (
 // state summarizes whether the fleet can be recovered.
 func (in *intentInput) state(recoverable fleetstatus.Verdict) views.IntentState {
 	reportedByEvent := in.RecoveryEvent != nil && in.RecoveryEvent.reason == selection.EventActive
-	recovering := in.Intent.Intent.Active != nil || reportedByEvent
+	recovering := in.Intent.Value.Active != nil || reportedByEvent
 	switch {
 	case recoverable.IsFalse() && in.awaitsCheckpoint(recoverable):
 		return views.IntentPending
@@ -54,7 +54,7 @@ func (in *intentInput) awaitsCheckpoint(recoverable fleetstatus.Verdict) bool {
 func (in *intentInput) expectsCheckpoint() bool {
 	storeFails := FindCondition(in.Template.Conditions, v1alpha1.ConditionRetained).Status == metav1.ConditionFalse
 	working := !in.leaderless() && !in.rendering().IsFalse() && !in.serving().IsFalse() && !storeFails
-	return working && in.Intent.Intent.HasPlan() && in.isBeforeCheckpointDue()
+	return working && in.Intent.Value.HasPlan() && in.isBeforeCheckpointDue()
 }
 
 func (in *intentInput) isBeforeCheckpointDue() bool {

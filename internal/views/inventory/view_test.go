@@ -53,7 +53,7 @@ func validLeadership() leadership {
 		Template: &Template{Namespace: "edge", Name: "web", UID: templateUID, Created: created},
 		Leases:   validLeases(),
 		Proxies:  &proxies{pods: validReport().Pods, ready: 1, total: 1},
-		Intent:   fencing.EffectiveIntent{Source: fencing.SourceRetained, Intent: validIntent()},
+		Intent:   fencing.EffectiveIntent{Source: fencing.SourceRetained, Value: validIntent()},
 	}
 }
 
@@ -134,7 +134,7 @@ func TestCheckpointView_Conditions(t *testing.T) {
 			"Verified": "False ContentModified", "Acknowledged": "Unknown NotVerified",
 			"Intended": "Unknown NotVerified", "Recoverable": "False NotVerified",
 		}},
-		{"intent changed", func(in *checkpointInput) { in.Intent.Intent.Checksum = "another" },
+		{"intent changed", func(in *checkpointInput) { in.Intent.Value.Checksum = "another" },
 			map[string]string{"Intended": "False NotIntended", "Recoverable": "False NotIntended"}},
 		{"no intent", func(in *checkpointInput) { in.Intent = fencing.EffectiveIntent{} },
 			map[string]string{"Intended": "False NoIntent", "Recoverable": "False NotIntended"}},
@@ -177,7 +177,7 @@ func transitions(conditions []metav1.Condition) map[string]time.Time {
 // times of unrelated conditions.
 func TestViews_UnchangedConditionsKeepTransitionTimes(t *testing.T) {
 	in := validInput()
-	in.Intent.Intent.History = fencing.History{{PlanID: planID, Checksum: checksum, First: created, Last: modified}}
+	in.Intent.Value.History = fencing.History{{PlanID: planID, Checksum: checksum, First: created, Last: modified}}
 	intents := validIntentInput()
 	intents.Intent = in.Intent
 	intents.Checkpoints = []*views.RetainedCheckpoint{in.view()}
@@ -264,7 +264,7 @@ func TestIntentView_Conditions(t *testing.T) {
 	}{
 		{"valid", func(*intentInput) {}, nil},
 		{"recovery active", func(in *intentInput) {
-			in.Intent.Intent.Active = &fencing.ActiveRecovery{Checksum: checksum, Since: recorded}
+			in.Intent.Value.Active = &fencing.ActiveRecovery{Checksum: checksum, Since: recorded}
 		}, nil},
 		{"managed by another controller", func(in *intentInput) {
 			in.Leases.Election.Template = fencing.TemplateRef{}
@@ -274,8 +274,8 @@ func TestIntentView_Conditions(t *testing.T) {
 			"Recoverable": "False NoCheckpoint",
 		}},
 		{"claimed, but nothing deployed yet", func(in *intentInput) {
-			in.Intent.Intent.PlanID = ""
-			in.Intent.Intent.Checksum = ""
+			in.Intent.Value.PlanID = ""
+			in.Intent.Value.Checksum = ""
 		},
 			map[string]string{"Recoverable": "False NoCheckpoint"}},
 		{"unreadable", func(in *intentInput) { in.Intent = fencing.EffectiveIntent{Problem: errors.New("broken")} }, map[string]string{
@@ -292,7 +292,7 @@ func TestIntentView_Conditions(t *testing.T) {
 		{"no controller leads", func(in *intentInput) { in.Leases.Election.Holder = "" }, handover},
 		{"the epoch is unreadable", func(in *intentInput) { in.Leases.Election.EpochErr = errors.New("broken") },
 			map[string]string{"warning": "LeaseInvalid"}},
-		{"a record without a holder", func(in *intentInput) { in.Intent.Intent.Holder = "" }, nil},
+		{"a record without a holder", func(in *intentInput) { in.Intent.Value.Holder = "" }, nil},
 		{"standalone", func(in *intentInput) {
 			in.Template.Standalone = true
 			in.Leases.Election = fencing.ElectionLease{}

@@ -88,8 +88,8 @@ func TestClaim_FailsIfLegacyIntentCannotBeRemoved(t *testing.T) {
 		if p.termCount() != 0 {
 			t.Error("a term started before the legacy intent was removed")
 		}
-		if !storedElection(store).LegacyIntent.Present || storedRetained(store).Intent.Intent.PlanID != "p1" {
-			t.Errorf("legacy intent present: %v, intent %+v, want the legacy intent kept and adopted", storedElection(store).LegacyIntent.Present, storedRetained(store).Intent.Intent)
+		if !storedElection(store).LegacyIntent.Present || storedRetained(store).Intent.Value.PlanID != "p1" {
+			t.Errorf("legacy intent present: %v, intent %+v, want the legacy intent kept and adopted", storedElection(store).LegacyIntent.Present, storedRetained(store).Intent.Value)
 		}
 		store.setHooks(nil, nil)
 		p.waitForTerm(t, 1, time.Minute)
@@ -226,13 +226,13 @@ func TestAnnounce_RaisesEpochBeforeLeading(t *testing.T) {
 		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p1", Checksum: "s1"}); err != nil {
 			t.Fatal(err)
 		}
-		if got := storedRetained(store).Intent.Intent.Epoch; got != 31 {
+		if got := storedRetained(store).Intent.Value.Epoch; got != 31 {
 			t.Errorf("intent at epoch %d, want 31", got)
 		}
 		if err := term.Reclaim(t.Context(), 40); err != nil || term.Epoch() != 41 {
 			t.Errorf("Reclaim(40) = %v, epoch %d, want 41", err, term.Epoch())
 		}
-		if got := storedRetained(store).Intent.Intent.Epoch; got != 41 {
+		if got := storedRetained(store).Intent.Value.Epoch; got != 41 {
 			t.Errorf("the intent is recorded under epoch %d, want 41", got)
 		}
 		if err := term.Reclaim(t.Context(), 5_000_000); !errors.Is(err, fencing.ErrEpochJump) {
@@ -286,7 +286,7 @@ func TestRecord_PausedLeaderCannotOverwriteSuccessor(t *testing.T) {
 		if err := <-recorded; err == nil {
 			t.Error("the paused leader's record was accepted")
 		}
-		if got := storedRetained(store).Intent.Intent; got.PlanID != "new" || got.Holder != "pod-2_b" {
+		if got := storedRetained(store).Intent.Value; got.PlanID != "new" || got.Holder != "pod-2_b" {
 			t.Errorf("intent = %+v, want the successor's", got)
 		}
 		time.Sleep(time.Minute)

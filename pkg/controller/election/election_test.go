@@ -120,7 +120,7 @@ func TestElection_ClaimsRecordsAndReleases(t *testing.T) {
 		if released.Holder != "" || released.Epoch != 1 || released.LegacyIntent.Present {
 			t.Errorf("released lease = %+v, want no holder, epoch 1 and no legacy intent", released)
 		}
-		got := storedRetained(store).Intent.Intent
+		got := storedRetained(store).Intent.Value
 		wantIntent := fencing.Intent{
 			UID: "t-uid", Epoch: 1, Claim: got.Claim, PlanID: "p1", Checksum: "s1", Holder: "pod-1_a",
 			History: fencing.History{{PlanID: "p1", Checksum: "s1", Epoch: 1, Change: &fencing.Change{Number: 1, Checksum: "s1"}}},

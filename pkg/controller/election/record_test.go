@@ -27,7 +27,7 @@ func TestRecord_FencedByConcurrentTakeover(t *testing.T) {
 		})
 	}
 	takeRetainedLease := func(s *leaseStore) {
-		next := storedRetained(s).Intent.Intent
+		next := storedRetained(s).Intent.Value
 		next.Epoch = 2
 		next.Claim = "claim-b"
 		next.Holder = holder
@@ -65,7 +65,7 @@ func TestRecord_FencedByConcurrentTakeover(t *testing.T) {
 			if !errors.Is(err, fencing.ErrFenced) {
 				t.Errorf("Record() = %v, want ErrFenced", err)
 			}
-			if landed := storedRetained(store).Intent.Intent.PlanID == "p2"; landed != tc.landed {
+			if landed := storedRetained(store).Intent.Value.PlanID == "p2"; landed != tc.landed {
 				t.Errorf("intent stored: %v, want %v", landed, tc.landed)
 			}
 			if err := term.Check(t.Context()); !errors.Is(err, fencing.ErrFenced) {
@@ -101,14 +101,14 @@ func TestRecord_InvalidatesUnconfirmedEarlierWrite(t *testing.T) {
 		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p1", Checksum: "s1"}); err != nil {
 			t.Fatal(err)
 		}
-		late := convert.RetainedLease(held).Intent.Intent
+		late := convert.RetainedLease(held).Intent.Value
 		late.PlanID = "p2"
 		late.Checksum = "s2"
 		_, err := store.clientOf("pod-1_a").Update(t.Context(), convert.WithIntent(held, late), metav1.UpdateOptions{})
 		if !apierrors.IsConflict(err) {
 			t.Errorf("error of the delayed write = %v, want a conflict", err)
 		}
-		if got := convert.RetainedLease(store.read(retainedLeaseName)).Intent.Intent.PlanID; got != "p1" {
+		if got := convert.RetainedLease(store.read(retainedLeaseName)).Intent.Value.PlanID; got != "p1" {
 			t.Errorf("the intent is plan %q, want p1", got)
 		}
 		p.shutDown(t)
@@ -134,7 +134,7 @@ func TestRecord_FailsIfSecondReadFails(t *testing.T) {
 		if err == nil || errors.Is(err, fencing.ErrFenced) {
 			t.Errorf("Record() = %v, want an error other than ErrFenced", err)
 		}
-		if storedRetained(store).Intent.Intent.PlanID != "p2" {
+		if storedRetained(store).Intent.Value.PlanID != "p2" {
 			t.Error("the intent was not stored")
 		}
 		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p2", Checksum: "s2"}); err != nil {
@@ -169,7 +169,7 @@ func TestElection_ExitsAfterEtcdRestore(t *testing.T) {
 				t.Errorf("Run() after a restore = %v, want %v", err, errRestored)
 			}
 		}
-		if got := storedRetained(store).Intent.Intent.PlanID; got != "kept" {
+		if got := storedRetained(store).Intent.Value.PlanID; got != "kept" {
 			t.Errorf("the intent is plan %q, want the restored one", got)
 		}
 	})

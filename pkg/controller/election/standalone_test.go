@@ -48,7 +48,7 @@ func TestStandalone_RaisesEpochAboveAgentFloors(t *testing.T) {
 			UID: "t-uid", Epoch: 41, Claim: term.snapshot().Claim, PlanID: "p1", Checksum: "s1", Holder: "pod-1_a",
 			History: fencing.History{{PlanID: "p1", Checksum: "s1", Epoch: 31, Change: &fencing.Change{Number: 1, Checksum: "s1"}}},
 		}
-		if diff := cmp.Diff(want, storedRetained(store).Intent.Intent); diff != "" {
+		if diff := cmp.Diff(want, storedRetained(store).Intent.Value); diff != "" {
 			t.Errorf("intent (-want +got):\n%s", diff)
 		}
 		second := startProcess(t, standaloneSettings("pod-2_b"), store, &fakeLeader{}, nil)

@@ -268,7 +268,7 @@ func (t *Term) Intent(ctx context.Context) (fencing.Intent, error) {
 	if err := t.endIfFenced(fencing.Check(retained, election, t.snapshot())); err != nil {
 		return fencing.Intent{}, err
 	}
-	return retained.Intent.Intent, nil
+	return retained.Intent.Value, nil
 }
 
 // endIfFenced ends the term if err wraps fencing.ErrFenced. It returns err unchanged.

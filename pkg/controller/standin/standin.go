@@ -282,10 +282,10 @@ func (s readOnlyTerm) Intent(ctx context.Context) (fencing.Intent, error) {
 		return fencing.Intent{}, err
 	}
 	stored := convert.RetainedLease(lease).Intent
-	if stored.Err != nil || stored.Intent.UID != string(s.template.UID) {
+	if stored.Err != nil || stored.Value.UID != string(s.template.UID) {
 		return fencing.Intent{}, stored.Err
 	}
-	return stored.Intent, nil
+	return stored.Value, nil
 }
 
 func (readOnlyTerm) Epoch() uint64 { return 0 }

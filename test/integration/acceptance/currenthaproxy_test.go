@@ -71,7 +71,7 @@ func (s *scenario) retain(output *checkpoint.Output) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	intent := convert.RetainedLease(lease).Intent.Intent
+	intent := convert.RetainedLease(lease).Intent.Value
 	intent.PlanID = output.Plan.ID
 	intent.Checksum = output.Checksum()
 	if _, err := leases.Update(s.t.Context(), convert.WithIntent(lease, intent), metav1.UpdateOptions{}); err != nil {

@@ -27,7 +27,7 @@ func (s *scenario) editIntent(edit func(*fencing.Intent)) (undo func()) {
 			if err != nil {
 				return err
 			}
-			intent := convert.RetainedLease(lease).Intent.Intent
+			intent := convert.RetainedLease(lease).Intent.Value
 			if before.PlanID == "" {
 				before = intent
 			}

@@ -292,7 +292,7 @@ func canaryPodLost(s *scenario) (repair func()) {
 		if err != nil {
 			return false, err
 		}
-		if record := convert.RetainedLease(lease).Intent.Intent.Canary; record != nil {
+		if record := convert.RetainedLease(lease).Intent.Value.Canary; record != nil {
 			canary = record.PodName
 		}
 		return canary != "", nil
