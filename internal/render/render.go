@@ -21,7 +21,7 @@ const Timeout = 30 * time.Second
 
 var errTimeout = fmt.Errorf("rendering took longer than %s", Timeout)
 
-// RenderedOutput is a rendered output. If a template called the "ingress" function, StatusReport holds the
+// RenderedOutput is the result of a render. If a template called the "ingress" function, StatusReport holds the
 // problems and addresses to publish on the Ingresses.
 type RenderedOutput struct {
 	*checkpoint.Output

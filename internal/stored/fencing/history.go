@@ -32,7 +32,7 @@ const (
 	OutcomeRecovery
 )
 
-// IntentUpdate identifies an output to record as the intent, with the details kept in the history.
+// IntentUpdate names an output to record as the intent, with the details kept in the history.
 type IntentUpdate struct {
 	PlanID, Checksum string
 	// Position is the output's render sequence, with the epoch that the term sends to pods.

@@ -42,7 +42,7 @@ type RetainedLease struct {
 	Intent   StoredIntent
 }
 
-// TermIdentity is one period of leadership, as known to the leader process.
+// TermIdentity identifies one period of leadership, as known to the leader process.
 type TermIdentity struct {
 	// TemplateUID and TemplateName identify the template that the term manages.
 	TemplateUID  string

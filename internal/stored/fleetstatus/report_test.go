@@ -127,7 +127,7 @@ func TestStartFailure_NeedsStuckPodThatNoOtherDisproves(t *testing.T) {
 	}
 }
 
-func TestReport_SupersedesAnErrorThatHasEnded(t *testing.T) {
+func TestLeaderReport_SupersedesAnErrorThatHasEnded(t *testing.T) {
 	withError := func(text string) *LeaderReport {
 		return &LeaderReport{Pods: []Pod{{UID: "healthy"}, {UID: "other", Progress: Progress{Error: text}}}}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 )
 
-// InputContent are the inputs of one output.
+// InputContent holds the inputs of one output.
 type InputContent struct {
 	// Spec is a result of RenderSpec. It is nil if it could not be restored.
 	Spec *v1alpha1.HAProxyTemplateConfigSpec
@@ -27,7 +27,7 @@ type InputContent struct {
 
 // State is what a leader stores. See core.Stored.
 type State struct {
-	// Inputs are those of the intended output.
+	// InputContent belongs to the intended output.
 	InputContent
 	// Proven are the inputs of the newest output with a receipt. It is nil once the intended output has one.
 	Proven *InputContent
