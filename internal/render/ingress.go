@@ -60,7 +60,7 @@ func (r *renderState) validateRouteSettings() error {
 	return nil
 }
 
-// CertificatesOf returns the value of Options.Certificates for an output whose Report is not known, such as a
+// CertificatesOf returns the value of Options.Certificates for an output whose StatusReport is not known, such as a
 // checkpoint. o may be nil.
 func CertificatesOf(o *checkpoint.Output) certificates.Served {
 	return certificates.Of(o)
@@ -116,7 +116,7 @@ type Refusal struct {
 
 // Admit returns a refusal for each of the changes in a snapshot for which the fleet has no room. It renders nothing,
 // and applies only to a template that sets an Ingress class. served may be nil, and storedLimit is in bytes.
-func (r *Renderer) Admit(s Snapshot, changes []Change, served *routing.Table, storedLimit int) map[ObjectKey]Refusal {
+func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served *routing.Table, storedLimit int) map[ObjectKey]Refusal {
 	if r.ingress.Options.Class == "" {
 		return nil
 	}

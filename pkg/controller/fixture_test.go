@@ -97,8 +97,8 @@ type process struct {
 // acceptingChecker accepts every output.
 type acceptingChecker struct{}
 
-func (acceptingChecker) Check(context.Context, *checkpoint.Output, check.Priority) (check.Verdict, error) {
-	return check.Verdict{Outcome: check.Valid, Version: "3.0"}, nil
+func (acceptingChecker) Check(context.Context, *checkpoint.Output, check.Priority) (check.Validation, error) {
+	return check.Validation{Outcome: check.Valid, Version: "3.0"}, nil
 }
 
 // start runs a controller until it is stopped.
@@ -229,7 +229,7 @@ func (in *installation) intent() fencing.Intent {
 	in.t.Helper()
 	stored := convert.RetainedLease(in.lease(retainedName)).Intent
 	in.must(stored.Err)
-	return stored.Intent
+	return stored.Value
 }
 
 // newest verifies all committed checkpoints and returns the pointer to the newest.
@@ -252,7 +252,7 @@ func (in *installation) newest() checkpoint.Pointer {
 			in.t.Errorf("pointer %s references a missing checkpoint", pointer.Name)
 			continue
 		}
-		template := checkpoint.Template{Namespace: namespace, Name: name, UID: uid}
+		template := checkpoint.TemplateRef{Namespace: namespace, Name: name, UID: uid}
 		verdict, _ := checkpoint.Bundle{Template: template, Checkpoint: convert.Checkpoint(cfg), Children: in.children(), Pointer: &pointer}.Verify()
 		if verdict.State != checkpoint.Verified || !verdict.Acknowledged {
 			in.t.Errorf("pointer %s: %s %s %s", pointer.Name, verdict.State, verdict.Reason, verdict.Message)

@@ -46,7 +46,7 @@ func Restore(ctx context.Context, r *cli.Report, ref string) (*Restored, error) 
 	if err != nil {
 		return nil, err
 	}
-	restored := &Restored{DisplayName: cli.DisplayName(c.View), ShortChecksum: fmt.Sprintf("%.8s", c.View.Status.Checksum)}
+	restored := &Restored{DisplayName: cli.DisplayName(c.View), ShortChecksum: checkpoint.ShortID(c.View.Status.Checksum)}
 	switch {
 	case r.ViewSource != nil:
 		restored.Output, err = fetchOutput(ctx, r.ViewSource, c.View)
@@ -95,7 +95,7 @@ func storedOutput(in *cli.Input, v *views.RetainedCheckpoint) (*checkpoint.Outpu
 	cfg := in.CheckpointIn(v.Namespace, v.Status.StoredName)
 	name, uid := convert.TemplateOf(cfg)
 	bundle := checkpoint.Bundle{
-		Template:   checkpoint.Template{Namespace: cfg.Namespace, Name: name, UID: uid},
+		Template:   checkpoint.TemplateRef{Namespace: cfg.Namespace, Name: name, UID: uid},
 		Checkpoint: convert.Checkpoint(cfg),
 	}
 	for _, object := range cli.ObjectsOf[metav1.Object](in, cfg.Namespace) {

@@ -45,7 +45,7 @@ type Request struct {
 // run is the state of one dry run.
 type run struct {
 	Request
-	report *Report
+	report *ImpactReport
 	// resources describes the watched resources whose kind is known.
 	resources map[schema.GroupVersionResource]metav1.APIResource
 	// readWatches are the watches whose objects were requested from the cluster.
@@ -68,7 +68,7 @@ func newRun(request Request) *run {
 }
 
 // Run predicts the effect of the manifests. It returns an error only if it has nothing to compare.
-func Run(ctx context.Context, request Request) (*Report, error) {
+func Run(ctx context.Context, request Request) (*ImpactReport, error) {
 	r := newRun(request)
 	if err := r.validateManifests(); err != nil {
 		return nil, err
@@ -141,7 +141,7 @@ func (r *run) predict(ctx context.Context, current, proposed inputs) {
 }
 
 // compare adds the differences to the report.
-func (r *run) compare(before *compare.Output, after *rendering) {
+func (r *run) compare(before *compare.Side, after *rendering) {
 	earlier := r.report.Comparison
 	r.report.Comparison = compare.Outputs(before, after.forComparison())
 	r.report.NotChecked = slices.Insert(r.report.NotChecked, 0, earlier.NotChecked...)

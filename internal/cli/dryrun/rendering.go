@@ -27,20 +27,20 @@ import (
 // rendering is an output together with its sources.
 type rendering struct {
 	output *checkpoint.Output
-	ingress.Report
+	ingress.StatusReport
 	inputs
 	renderer *render.Renderer
 	snapshot render.Snapshot
 }
 
-func (r *rendering) forComparison() *compare.Output {
+func (r *rendering) forComparison() *compare.Side {
 	o := redacted(r.output, r.template)
 	o.HasStandIns = true
 	return o
 }
 
 // redacted prepares an output for a comparison. template may be nil.
-func redacted(output *checkpoint.Output, template *v1alpha1.HAProxyTemplateConfig) *compare.Output {
+func redacted(output *checkpoint.Output, template *v1alpha1.HAProxyTemplateConfig) *compare.Side {
 	fields, _ := runtime.DefaultUnstructuredConverter.ToUnstructured(template) // without them, more is redacted
 	return compare.Redacted(output, fields)
 }
@@ -69,7 +69,7 @@ func (r *run) render(ctx context.Context, in inputs) (*rendering, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &rendering{output: output.Output, Report: output.Report, inputs: in, renderer: renderer, snapshot: snapshot}, nil
+	return &rendering{output: output.Output, StatusReport: output.StatusReport, inputs: in, renderer: renderer, snapshot: snapshot}, nil
 }
 
 // withStandIns returns the objects to render. A dry run reads no Secrets, so each Secret that an Ingress or a setting

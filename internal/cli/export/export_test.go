@@ -144,9 +144,9 @@ func TestExport_RoundTrip(t *testing.T) {
 // The verdict for a sealed file holds a seal instead of a checksum.
 func TestExport_OfParentVerifiesWithoutDelta(t *testing.T) {
 	e := clitest.New(t)
-	intent := convert.RetainedLease(e.Retained).Intent.Intent
+	intent := convert.RetainedLease(e.Retained).Intent.Value
 	origin := fencing.Origin{Parent: intent.Output(), Delta: strings.Repeat("d", 64), HMAC: "signed"}
-	intent.Record(fencing.Output{PlanID: strings.Repeat("a", 16), Checksum: strings.Repeat("b", 16), Origin: origin, Time: clitest.Created.Time})
+	intent.Record(fencing.IntentUpdate{PlanID: strings.Repeat("a", 16), Checksum: strings.Repeat("b", 16), Origin: origin, Time: clitest.Created.Time})
 	e.Retained = convert.WithIntent(e.Retained, intent)
 	report := clitest.VerifyPath(t, writeExport(t, exportOf(t, e, e.Newest.Name, true), "checkpoint"))
 	if report.Result() != cli.ResultVerified || !strings.Contains(fmt.Sprint(report.Notices), "the delta of template") {
@@ -267,7 +267,7 @@ func TestExport_OmitsFileWithUnsafePath(t *testing.T) {
 	x := &Export{
 		contents: map[string][]byte{},
 		report:   e.Report(t),
-		checkpoint: &cli.Checkpoint{View: &views.RetainedCheckpoint{ObjectMeta: e.Newest.ObjectMeta, Status: views.RetainedCheckpointStatus{StoredName: e.Newest.Name}}, Verdict: checkpoint.Verdict{
+		checkpoint: &cli.Checkpoint{View: &views.RetainedCheckpoint{ObjectMeta: e.Newest.ObjectMeta, Status: views.RetainedCheckpointStatus{StoredName: e.Newest.Name}}, Verdict: checkpoint.Verification{
 			State: checkpoint.Verified, ConfigurationPath: "../../outside.cfg", Configuration: new(checkpoint.Sum),
 		}},
 		cfg: e.Newest,

@@ -9,7 +9,7 @@ import (
 // fixture is a stored checkpoint built by the reference implementation in reference_test.go.
 type fixture struct {
 	options    fixtureOptions
-	template   Template
+	template   TemplateRef
 	checkpoint *StoredCheckpoint
 	children   []*StoredChild
 	pointer    *Pointer
@@ -60,7 +60,7 @@ func newFixture(t testing.TB, o fixtureOptions) *fixture {
 	override(&evidence, o.evidence)
 	f := &fixture{
 		options:  o,
-		template: Template{Namespace: "ingress", Name: "web", UID: "template-uid"},
+		template: TemplateRef{Namespace: "ingress", Name: "web", UID: "template-uid"},
 		planID:   planID,
 		files:    o.files,
 	}
@@ -176,12 +176,12 @@ func (f *fixture) rename() {
 	}
 }
 
-func (f *fixture) verify() (Verdict, *Output) {
+func (f *fixture) verify() (Verification, *Output) {
 	return Bundle{Template: f.template, Checkpoint: f.checkpoint, Children: f.children, Pointer: f.pointer}.Verify()
 }
 
 // verifySummary verifies the fixture from summaries only.
-func (f *fixture) verifySummary() Verdict { return VerifySummary(f.input()) }
+func (f *fixture) verifySummary() Verification { return VerifySummary(f.input()) }
 
 // input summarizes each object separately and provides the content checksum that
 // StreamContentChecksum would compute.

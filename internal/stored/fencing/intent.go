@@ -34,7 +34,7 @@ type Intent struct {
 	// AccessTrail tells readers which parts of an earlier checkpoint still describe the fleet.
 	AccessTrail AccessTrail `json:"accessTrail,omitempty"`
 	// Inputs is empty in records written by HAPTIC.
-	Inputs Inputs `json:"inputs,omitzero"`
+	Inputs InputRefs `json:"inputs,omitzero"`
 	// Recorded is the epoch and render sequence at which the output was last recorded. Unlike
 	// Epoch, it does not change when a new term claims the Lease. It is zero in records written by
 	// HAPTIC.
@@ -42,12 +42,12 @@ type Intent struct {
 	// Origin must be authenticated before it is acted on.
 	Origin Origin `json:"origin,omitzero"`
 	// Canary is the running or rejected canary of the newest template revision, or nil.
-	Canary *Canary `json:"canary,omitempty"`
+	Canary *CanaryRecord `json:"canary,omitempty"`
 	// CanaryEnded is when a canary was last rejected, replaced or removed. Its pod may run the tested output for longer.
 	CanaryEnded time.Time `json:"canaryEnded,omitzero"`
 	// RejectedCanaries lists the last MaxRejectedCanaries rejections, newest first. It includes a
 	// rejected Canary, and is kept after the template has changed.
-	RejectedCanaries []Canary `json:"rejectedCanaries,omitempty"`
+	RejectedCanaries []CanaryRecord `json:"rejectedCanaries,omitempty"`
 	// HMAC authenticates UID, PlanID, Checksum, Inputs and Canary. Call Authenticate before
 	// acting on Inputs or Canary.
 	HMAC string `json:"hmac,omitempty"`
@@ -137,7 +137,7 @@ type StoredIntent struct {
 	// Text is the raw annotation value. It is used to detect changes.
 	Text    string
 	Present bool
-	Intent  Intent
+	Value   Intent
 	// Err is set if Text cannot be parsed. It wraps ErrUnreadable.
 	Err error
 }
@@ -145,7 +145,7 @@ type StoredIntent struct {
 // ReadIntent calls ParseIntent and returns its results as one value.
 func ReadIntent(text string) StoredIntent {
 	intent, present, err := ParseIntent(text)
-	return StoredIntent{Text: text, Present: present, Intent: intent, Err: err}
+	return StoredIntent{Text: text, Present: present, Value: intent, Err: err}
 }
 
 // ReadLegacyIntent is like ReadIntent, for the annotation on the leader-election Lease. If that
@@ -162,12 +162,12 @@ func (s StoredIntent) isReadable() bool { return s.Present && s.Err == nil }
 // isFor reports whether the intent is readable and belongs to the template. As in earlier
 // releases, an intent without a UID belongs to the template.
 func (s StoredIntent) isFor(templateUID string) bool {
-	return s.isReadable() && (s.Intent.UID == "" || s.Intent.UID == templateUID)
+	return s.isReadable() && (s.Value.UID == "" || s.Value.UID == templateUID)
 }
 
 // isForeign reports whether the intent is readable and belongs to another template.
 func (s StoredIntent) isForeign(templateUID string) bool {
-	return s.isReadable() && s.Intent.UID != "" && s.Intent.UID != templateUID
+	return s.isReadable() && s.Value.UID != "" && s.Value.UID != templateUID
 }
 
 // Amend applies change to the stored intent and returns the result to write to the retained-state
@@ -177,26 +177,26 @@ func (s StoredIntent) isForeign(templateUID string) bool {
 // The caller must read the leader-election Lease before the write, read it again afterwards, and
 // pass the second read to HoldsEpoch. The write can succeed after a successor has raised the
 // epoch, and only the second read prevents the output from being applied in that case.
-func Amend(election ElectionLease, retained RetainedLease, t Term, change func(*Intent)) (intent Intent, write bool, err error) {
+func Amend(election ElectionLease, retained RetainedLease, t TermIdentity, change func(*Intent)) (intent Intent, write bool, err error) {
 	if err := HoldsEpoch(election, t); err != nil {
 		return Intent{}, false, err
 	}
 	if err := holdsClaim(retained, t); err != nil {
 		return Intent{}, false, err
 	}
-	intent = retained.Intent.Intent
+	intent = retained.Intent.Value
 	intent.Epoch = t.Epoch
 	intent.Holder = t.Holder
 	change(&intent)
 	if err := intent.fit(maxIntentBytes - claimReserveBytes); err != nil {
 		return Intent{}, false, err
 	}
-	return intent, intent.Encode() != retained.Intent.Intent.Encode(), nil
+	return intent, intent.Encode() != retained.Intent.Value.Encode(), nil
 }
 
 // Record sets the output that the fleet should run. The intent must be stored before the output is
 // first applied.
-func (i *Intent) Record(o Output) {
+func (i *Intent) Record(o IntentUpdate) {
 	i.History = i.History.withOutput(o, i.Epoch)
 	if !i.Matches(o.PlanID, o.Checksum) { // otherwise an earlier attempt was stored
 		i.Weakenings = i.Weakenings.withOutput(o)
@@ -222,7 +222,7 @@ func (i *Intent) SetActiveRecovery(active *ActiveRecovery, now time.Time) {
 // The caller must read the retained-state Lease before the leader-election Lease. A successor
 // raises the epoch before it claims, so the two reads pass exactly when an atomic read of both
 // Leases at the time of the second read would have passed.
-func Check(retained RetainedLease, election ElectionLease, t Term) error {
+func Check(retained RetainedLease, election ElectionLease, t TermIdentity) error {
 	if err := holdsClaim(retained, t); err != nil {
 		return err
 	}

@@ -42,8 +42,8 @@ type RetainedLease struct {
 	Intent   StoredIntent
 }
 
-// Term is one period of leadership, as known to the leader process.
-type Term struct {
+// TermIdentity identifies one period of leadership, as known to the leader process.
+type TermIdentity struct {
 	// TemplateUID and TemplateName identify the template that the term manages.
 	TemplateUID  string
 	TemplateName string
@@ -68,7 +68,7 @@ type Term struct {
 type ExistingTemplates map[string]string
 
 // checkForeign returns a ForeignError if uid is an existing template other than the term's.
-func (e ExistingTemplates) checkForeign(lease, uid string, t Term) error {
+func (e ExistingTemplates) checkForeign(lease, uid string, t TermIdentity) error {
 	if name, alive := e[uid]; alive && uid != t.TemplateUID {
 		return &ForeignError{Lease: lease, Template: TemplateRef{Name: name, UID: uid}}
 	}
@@ -78,14 +78,14 @@ func (e ExistingTemplates) checkForeign(lease, uid string, t Term) error {
 // ReferencesOtherTemplate reports whether either Lease refers to a different template. Only in
 // that case does a claim need ExistingTemplates.
 func ReferencesOtherTemplate(election ElectionLease, retained RetainedLease, templateUID string) bool {
-	named := []string{election.Template.UID, election.LegacyIntent.Intent.UID, retained.Owner.UID, retained.Intent.Intent.UID}
+	named := []string{election.Template.UID, election.LegacyIntent.Value.UID, retained.Owner.UID, retained.Intent.Value.UID}
 	return slices.ContainsFunc(named, func(uid string) bool { return uid != "" && uid != templateUID })
 }
 
 // Leads returns ErrFenced unless the leader-election Lease is the object that the term acquired
 // and has not changed holder since. It ignores the epoch, so it can be used before an epoch is
 // claimed.
-func Leads(l ElectionLease, t Term) error {
+func Leads(l ElectionLease, t TermIdentity) error {
 	switch {
 	case t.Standalone:
 		return nil
@@ -102,7 +102,7 @@ func Leads(l ElectionLease, t Term) error {
 }
 
 // Holds calls Leads before the term has claimed an epoch, and HoldsEpoch afterwards.
-func Holds(l ElectionLease, t Term) error {
+func Holds(l ElectionLease, t TermIdentity) error {
 	if t.Epoch == 0 {
 		return Leads(l, t)
 	}
@@ -112,7 +112,7 @@ func Holds(l ElectionLease, t Term) error {
 // HoldsEpoch returns ErrFenced unless the leader-election Lease has the term's holder and epoch.
 // Unlike ClaimEpoch, it does not treat a missing epoch as 0. A missing epoch ends the term,
 // because another term may then start counting from 0.
-func HoldsEpoch(l ElectionLease, t Term) error {
+func HoldsEpoch(l ElectionLease, t TermIdentity) error {
 	if t.Standalone {
 		return nil
 	}
@@ -132,7 +132,7 @@ func HoldsEpoch(l ElectionLease, t Term) error {
 
 // holdsClaim returns ErrFenced unless the retained-state Lease belongs to the template and has the
 // term's claim.
-func holdsClaim(r RetainedLease, t Term) error {
+func holdsClaim(r RetainedLease, t TermIdentity) error {
 	switch {
 	case !r.Exists:
 		return fenced("the retained-state lease was deleted")
@@ -142,12 +142,12 @@ func holdsClaim(r RetainedLease, t Term) error {
 		return fenced("the retained-state lease is owned by UID %q", r.Owner.UID)
 	case r.Intent.Err != nil:
 		return fenced("the intent cannot be parsed")
-	case !r.Intent.Present || r.Intent.Intent.Claim != t.Claim || t.Claim == "":
+	case !r.Intent.Present || r.Intent.Value.Claim != t.Claim || t.Claim == "":
 		return fenced("another term claimed the retained-state lease")
-	case r.Intent.Intent.UID != t.TemplateUID:
-		return fenced("the intent is for template UID %q", r.Intent.Intent.UID)
-	case r.Intent.Intent.Epoch > t.Epoch:
-		return fenced("the intent has epoch %d, but the term has epoch %d", r.Intent.Intent.Epoch, t.Epoch)
+	case r.Intent.Value.UID != t.TemplateUID:
+		return fenced("the intent is for template UID %q", r.Intent.Value.UID)
+	case r.Intent.Value.Epoch > t.Epoch:
+		return fenced("the intent has epoch %d, but the term has epoch %d", r.Intent.Value.Epoch, t.Epoch)
 	}
 	return nil
 }

@@ -51,7 +51,7 @@ func (i Intent) needsSignature() bool {
 }
 
 func (i Intent) withoutSignedFields() Intent {
-	i.Inputs = Inputs{}
+	i.Inputs = InputRefs{}
 	i.Canary = nil
 	i.HMAC = ""
 	return i
@@ -114,7 +114,7 @@ func (s *Signer) trusts(i Intent) bool {
 }
 
 // Record calls Intent.Record, which replaces every signed field, and signs the result.
-func (s *Signer) Record(i *Intent, o Output) {
+func (s *Signer) Record(i *Intent, o IntentUpdate) {
 	i.Record(o)
 	s.sign(i)
 	s.signOrigin(i)
@@ -122,7 +122,7 @@ func (s *Signer) Record(i *Intent, o Output) {
 
 // SetCanary calls Intent.SetCanary and signs the result. If the stored intent is not authentic, it
 // first removes the other signed fields.
-func (s *Signer) SetCanary(i *Intent, canary *Canary) {
+func (s *Signer) SetCanary(i *Intent, canary *CanaryRecord) {
 	if !s.trusts(*i) {
 		*i = i.withoutSignedFields()
 	}

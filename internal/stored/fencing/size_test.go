@@ -10,11 +10,11 @@ import (
 )
 
 // largestOutput fills every list. Names that Kubernetes does not restrict have a character that takes six bytes in JSON.
-func largestOutput(n int) Output {
+func largestOutput(n int) IntentUpdate {
 	hash := fmt.Sprintf("%064d", n)
 	name := strings.Repeat("n", 253)
 	escaped := strings.Repeat("<", 253)
-	inputs := Inputs{Template: hash, Index: hash, Override: hash, Release: hash, PlanID: hash, HTTPResources: map[string]string{}}
+	inputs := InputRefs{Template: hash, Index: hash, Override: hash, Release: hash, PlanID: hash, HTTPResources: map[string]string{}}
 	for i := range 64 {
 		inputs.HTTPResources[fmt.Sprintf("%032d", i)] = hash
 	}
@@ -22,12 +22,12 @@ func largestOutput(n int) Output {
 	names := slices.Repeat([]string{escaped}, MaxChangeNames)
 	causes := slices.Repeat([]ChangeCause{{Kind: hash, Namespace: hash, Name: name, FieldManager: escaped[:128]}}, MaxChangeNames)
 	weakened := slices.Repeat([]WeakenedIngress{{Name: name, FieldManager: escaped[:128]}}, MaxChangeNames)
-	return Output{
+	return IntentUpdate{
 		PlanID: hash, Checksum: hash, Previous: fmt.Sprintf("%064d", n-1), Inputs: inputs,
 		Change:        &Change{BackendNames: names, Certificates: names, Causes: causes},
 		Weakenings:    []Weakening{{Namespace: hash, Ingresses: weakened}},
 		AccessChanged: map[string][]string{hash: {hash}},
-		Canary:        &Canary{Template: hash, PlanID: hash, PodName: name, PodUID: hash, Reason: CanaryProbeFailed, Probe: name, Refusal: hash},
+		Canary:        &CanaryRecord{Template: hash, PlanID: hash, PodName: name, PodUID: hash, Reason: CanaryProbeFailed, Probe: name, Refusal: hash},
 	}
 }
 
@@ -41,7 +41,7 @@ func TestAmend_LargestIntentStaysReadable(t *testing.T) {
 		if err != nil || lease.Intent.Err != nil {
 			t.Fatalf("output %d: writing: %v; reading: %v", n, err, lease.Intent.Err)
 		}
-		got, err := lease.Intent.Intent.Authenticate(Keys{Current: signer.Key})
+		got, err := lease.Intent.Value.Authenticate(Keys{Current: signer.Key})
 		if diff := cmp.Diff(output.Inputs, got.Inputs); diff != "" {
 			t.Fatalf("output %d: error %v, inputs (-want +got):\n%s", n, err, diff)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -23,7 +24,7 @@ type checkpointInput struct {
 	*storedCheckpoint
 	// Modified is when the checkpoint or one of its files was last written.
 	Modified time.Time
-	Verdict  checkpoint.Verdict
+	Verdict  checkpoint.Verification
 	// StoredFiles is Verdict.Artifacts in the form that the view shows.
 	StoredFiles []views.ArtifactStatus
 	leadership
@@ -31,7 +32,7 @@ type checkpointInput struct {
 	TemplateAbsence checkpoint.Presence
 	// Output is the template's ordinary (non-checkpoint) HAProxyCfg. If it is nil, OutputAbsence
 	// explains why.
-	Output        *Output
+	Output        *OrdinaryCfg
 	OutputAbsence checkpoint.Presence
 	// Load is the input of the Loadable condition, which says whether HAPTIC would accept the checkpoint's format.
 	Load loadInput
@@ -192,7 +193,7 @@ func (in *checkpointInput) isPinned() bool {
 	if in.pin() == "" || in.Output == nil {
 		return false
 	}
-	pointer, err := selection.ResolvePin(in.pin(), in.Output.Pointers, in.Intent.Intent.Checksum)
+	pointer, err := selection.ResolvePin(in.pin(), in.Output.Pointers, in.Intent.Value.Checksum)
 	return err == nil && pointer.Name == in.Meta.Name
 }
 
@@ -248,7 +249,7 @@ func (in *checkpointInput) verified() fleetstatus.Verdict {
 
 // verdictMessage returns the message of the first finding with the worst state. It adds the path
 // of the affected file and the number of further findings with that state.
-func verdictMessage(verdict *checkpoint.Verdict) string {
+func verdictMessage(verdict *checkpoint.Verification) string {
 	message := verdict.Message
 	for i := range verdict.Artifacts {
 		artifact := &verdict.Artifacts[i]
@@ -297,7 +298,7 @@ func (in *checkpointInput) acknowledged() fleetstatus.Verdict {
 }
 
 func (in *checkpointInput) intended() fleetstatus.Verdict {
-	intent := &in.Intent.Intent
+	intent := &in.Intent.Value
 	switch {
 	case !in.Leases.readable():
 		return unknownFromPresence(in.Leases.Absence, "Leases", in.Modified)
@@ -310,7 +311,7 @@ func (in *checkpointInput) intended() fleetstatus.Verdict {
 	case !intent.Matches(in.Verdict.PlanID, in.Verdict.Checksum):
 		return conditionFalse(fleetstatus.ReasonNotIntended, fmt.Sprintf("the intent names plan %s with checksum %s", intent.PlanID, intent.Checksum), in.Modified)
 	}
-	return conditionTrue(fleetstatus.ReasonAsExpected, "the checkpoint matches the intent", latest(in.Meta.Created, in.recordedAt()))
+	return conditionTrue(fleetstatus.ReasonAsExpected, "the checkpoint matches the intent", timeutil.Latest(in.Meta.Created, in.recordedAt()))
 }
 
 // templateExists requires the template to exist, because recovery only uses objects that are owned

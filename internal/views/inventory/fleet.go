@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -39,7 +40,7 @@ type proxies struct {
 
 // proxiesOf returns the pods of a fleet, or nil if they are not known. The readiness comes from the pods themselves
 // if the inventory has all of them, and otherwise from the leader's report. output may be nil.
-func (n *Namespace) proxiesOf(in *leadership, output *Output) *proxies {
+func (n *Namespace) proxiesOf(in *leadership, output *OrdinaryCfg) *proxies {
 	report := in.freshReport()
 	var pods []fleetstatus.Pod
 	for _, stored := range n.pods {
@@ -47,7 +48,7 @@ func (n *Namespace) proxiesOf(in *leadership, output *Output) *proxies {
 			continue
 		}
 		if in.controller() == views.ControllerHAPTIC {
-			pods = append(pods, withHAPTICProgress(stored.Pod, output, &in.Intent.Intent))
+			pods = append(pods, withHAPTICProgress(stored.Pod, output, &in.Intent.Value))
 		} else {
 			pods = append(pods, withReportedProgress(stored.Pod, report))
 		}
@@ -75,7 +76,7 @@ func (in *leadership) allPodsLabeled(found int) bool {
 }
 
 // withReportedProgress adds what a report, which may be nil, says about a pod.
-func withReportedProgress(pod fleetstatus.Pod, report *fleetstatus.Report) fleetstatus.Pod {
+func withReportedProgress(pod fleetstatus.Pod, report *fleetstatus.LeaderReport) fleetstatus.Pod {
 	if report == nil {
 		return pod
 	}
@@ -109,7 +110,7 @@ func (p *proxies) view() *views.Proxies {
 }
 
 // freshReport returns the leader's report, or nil if it is missing or too old.
-func (in *leadership) freshReport() *fleetstatus.Report {
+func (in *leadership) freshReport() *fleetstatus.LeaderReport {
 	if !in.Leases.ReportExpired.IsZero() {
 		return nil
 	}
@@ -123,7 +124,7 @@ func (in *leadership) controller() string {
 	if in.freshReport() != nil {
 		return views.ControllerHoldfast
 	}
-	intent := &in.Intent.Intent
+	intent := &in.Intent.Value
 	election := &in.Leases.Election
 	// Only Holdfast writes a report, names the template in the election Lease, and records the inputs of an intent.
 	hasHoldfastData := in.Leases.Report != nil || election.Template.UID == in.Template.UID || intent.Inputs.Template != ""
@@ -150,7 +151,7 @@ func (in *leadership) unreported() fleetstatus.Verdict {
 		return unknownFromPresence(l.Absence, "Leases", in.Template.Created)
 	}
 	message := fmt.Sprintf("no leader has written the Lease %s in the last %s", checkpoint.ReportLeaseName(in.Template.Name), fleetstatus.MaxAge)
-	return conditionUnknown(fleetstatus.ReasonReportMissing, message, latest(in.Template.Created, l.ReportExpired))
+	return conditionUnknown(fleetstatus.ReasonReportMissing, message, timeutil.Latest(in.Template.Created, l.ReportExpired))
 }
 
 // rendering says whether a leader turns changes into deployments.
@@ -242,7 +243,7 @@ func (in *leadership) leaderName() string {
 		return ""
 	}
 	if in.Template.Standalone {
-		return in.Intent.Intent.Holder
+		return in.Intent.Value.Holder
 	}
 	return in.Leases.Election.Holder
 }
@@ -263,7 +264,7 @@ func (in *leadership) describeFleet(status *views.DeploymentIntentStatus) {
 		return
 	}
 	status.ObservedGeneration = report.Generation
-	pinnedByRecovery := status.Pin != nil && in.lastLedByRecovery() && report.Pin.Checksum != in.Intent.Intent.Checksum
+	pinnedByRecovery := status.Pin != nil && in.lastLedByRecovery() && report.Pin.Checksum != in.Intent.Value.Checksum
 	if pinnedByRecovery {
 		return // the report may describe the output that the pin has replaced
 	}
@@ -272,7 +273,7 @@ func (in *leadership) describeFleet(status *views.DeploymentIntentStatus) {
 
 // describeReport copies the facts of the leader's report. Most describe the intended output, which the proxies keep when
 // the report expires. Only the ignored pods need a fresh report from the current term.
-func (in *leadership) describeReport(status *views.DeploymentIntentStatus, report *fleetstatus.Report) {
+func (in *leadership) describeReport(status *views.DeploymentIntentStatus, report *fleetstatus.LeaderReport) {
 	status.Routing = (*views.Routing)(report.Routing)
 	status.Waiting = report.Waiting
 	status.OmittedWaiting = int32(report.OmittedWaiting)
@@ -284,7 +285,7 @@ func (in *leadership) describeReport(status *views.DeploymentIntentStatus, repor
 	}
 	r := report.Rehearsal
 	leaderReports := in.freshReport() != nil && !in.leaderless()
-	if r == nil || !leaderReports || r.Epoch < in.Intent.Intent.Epoch {
+	if r == nil || !leaderReports || r.Epoch < in.Intent.Value.Epoch {
 		return
 	}
 	status.IgnoredPods = r.Ignored

@@ -17,8 +17,8 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-func validReport() *fleetstatus.Report {
-	r := &fleetstatus.Report{
+func validReport() *fleetstatus.LeaderReport {
+	r := &fleetstatus.LeaderReport{
 		TemplateUID: templateUID, Holder: "h1", Source: fleetstatus.SourceFreshRender, Routing: &fleetstatus.Routing{Routes: 4, Backends: 4},
 		Rendering: conditionTrue(fleetstatus.ReasonAsExpected, "", recorded), InUse: conditionTrue(fleetstatus.ReasonReady, "", recorded),
 	}
@@ -29,7 +29,7 @@ func validReport() *fleetstatus.Report {
 // testFleet is a healthy fleet with one pod, which a test case modifies.
 type testFleet struct {
 	*checkpointInput
-	report     *fleetstatus.Report
+	report     *fleetstatus.LeaderReport
 	pod        *storedPod
 	podAbsence checkpoint.Presence
 	now        time.Time
@@ -73,7 +73,7 @@ func TestIntentView_Verdicts(t *testing.T) {
 		forbidden   = func(f *testFleet) { f.podAbsence = checkpoint.Forbidden }
 		unlabeled   = func(f *testFleet) { f.report.UnlabeledPods = true }
 		empty       = func(f *testFleet) { f.report.Routing.BackendsWithoutEndpoints = 3 }
-		newOutput   = func(f *testFleet) { f.Intent.Intent.PlanID = "new" }
+		newOutput   = func(f *testFleet) { f.Intent.Value.PlanID = "new" }
 		applyFailed = func(f *testFleet) { f.Output.Pods = []checkpoint.PodEntry{{PodUID: "pu", LastError: quoted}} }
 		refused     = func(f *testFleet) { f.RecoveryEvent = &recoveryEvent{reason: selection.EventUnavailable} }
 		recovering  = func(f *testFleet) { f.RecoveryEvent = &recoveryEvent{reason: selection.EventActive} }

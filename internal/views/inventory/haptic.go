@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -47,7 +48,7 @@ func (t *Template) hapticFailure() fleetstatus.Verdict {
 	if hapticFailures[reason] == "" {
 		reason = fleetstatus.ReasonConfigInvalid // a later release of HAPTIC may have more reasons
 	}
-	return conditionFalse(reason, hapticFailures[reason]+". The template's Validated condition has the error", latest(t.Created, c.LastTransitionTime.Time))
+	return conditionFalse(reason, hapticFailures[reason]+". The template's Validated condition has the error", timeutil.Latest(t.Created, c.LastTransitionTime.Time))
 }
 
 // recoveryEvent is an event about a recovery. HAPTIC emits those only while rendering fails.
@@ -65,16 +66,16 @@ func readEvent(e *corev1.Event) *recoveryEvent {
 		return nil
 	}
 	// The two Event APIs use different fields.
-	lastSeen := latest(e.FirstTimestamp.Time, e.LastTimestamp.Time, e.EventTime.Time)
+	lastSeen := timeutil.Latest(e.FirstTimestamp.Time, e.LastTimestamp.Time, e.EventTime.Time)
 	if e.Series != nil {
-		lastSeen = latest(lastSeen, e.Series.LastObservedTime.Time)
+		lastSeen = timeutil.Latest(lastSeen, e.Series.LastObservedTime.Time)
 	}
 	return &recoveryEvent{template: about.Name, templateUID: string(about.UID), reason: checkpoint.Reason(e.Reason), lastSeen: lastSeen}
 }
 
 // currentRecoveryEvent returns the template's newest event about a recovery, or nil. HAPTIC emits no event when
 // rendering works again, so an event is current until a newer checkpoint is promoted. output may be nil.
-func (n *Namespace) currentRecoveryEvent(t *Template, output *Output) (newest *recoveryEvent) {
+func (n *Namespace) currentRecoveryEvent(t *Template, output *OrdinaryCfg) (newest *recoveryEvent) {
 	for _, e := range n.events {
 		hasOtherUID := e.templateUID != "" && e.templateUID != t.UID
 		if e.template != t.Name || hasOtherUID {
@@ -97,7 +98,7 @@ func (n *Namespace) currentRecoveryEvent(t *Template, output *Output) (newest *r
 }
 
 // withHAPTICProgress adds what the pod's entry in the ordinary HAProxyCfg says. output may be nil.
-func withHAPTICProgress(pod fleetstatus.Pod, output *Output, intent *fencing.Intent) fleetstatus.Pod {
+func withHAPTICProgress(pod fleetstatus.Pod, output *OrdinaryCfg, intent *fencing.Intent) fleetstatus.Pod {
 	if !pod.Ready {
 		return pod
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -40,7 +41,7 @@ type Lease struct {
 	// Recorded is when the retained-state Lease was last written.
 	Recorded time.Time
 	// Report is the leader's report, or nil.
-	Report *fleetstatus.Report
+	Report *fleetstatus.LeaderReport
 }
 
 // Leases holds the data of a template's Leases.
@@ -127,7 +128,7 @@ type leadership struct {
 // recordedAt returns when the intent was recorded. It prefers the time in the history, because the
 // Leases are also written when the intent has not changed.
 func (in *leadership) recordedAt() time.Time {
-	intent := &in.Intent.Intent
+	intent := &in.Intent.Value
 	// The history is newest first. Only its first entry that is not a recovery can describe the intent.
 	for _, e := range intent.History {
 		if e.Outcome != fencing.OutcomeRecovery {
@@ -144,16 +145,16 @@ func (in *leadership) recordedAt() time.Time {
 func (l *Leases) readable() bool { return l.Absence == checkpoint.Missing }
 
 // lastChanged returns when the leader-election or the retained-state Lease last changed, ignoring renewals.
-func (l *Leases) lastChanged() time.Time { return latest(l.Acquired, l.Recorded) }
+func (l *Leases) lastChanged() time.Time { return timeutil.Latest(l.Acquired, l.Recorded) }
 
 func (in *leadership) lastChanged() time.Time {
-	return latest(in.Template.Created, in.Leases.lastChanged())
+	return timeutil.Latest(in.Template.Created, in.Leases.lastChanged())
 }
 
 // leaderHasClaimed reports whether the intent was written in the term of the current leader.
 func (in *leadership) leaderHasClaimed() bool {
 	l := &in.Leases.Election
-	intent := &in.Intent.Intent
+	intent := &in.Intent.Value
 	leads := l.Holder != "" && !in.lastLedByRecovery() && in.Leases.Expired.IsZero() && l.EpochErr == nil
 	sameTerm := l.Epoch == intent.Epoch && (intent.Holder == "" || intent.Holder == l.Holder)
 	claimedByElected := leads && sameTerm
@@ -199,7 +200,7 @@ func (in *leadership) leaderless() bool {
 
 // lastLedByRecovery reports whether the recovery controller holds the leader-election Lease, or was the last to release it.
 func (in *leadership) lastLedByRecovery() bool {
-	return fencing.IsRecoveryHolder(cmp.Or(in.Leases.Election.Holder, in.Intent.Intent.Holder))
+	return fencing.IsRecoveryHolder(cmp.Or(in.Leases.Election.Holder, in.Intent.Value.Holder))
 }
 
 // recoveryRehearsal returns the recovery controller's rehearsal if that controller is responsible for new pods now, and
@@ -209,7 +210,7 @@ func (in *leadership) recoveryRehearsal() *fencing.Rehearsal {
 	if r == nil || !in.leaderless() {
 		return nil
 	}
-	if r.Answer == fencing.RehearsalTrue && r.Checksum != in.Intent.Intent.Checksum {
+	if r.Answer == fencing.RehearsalTrue && r.Checksum != in.Intent.Value.Checksum {
 		return nil
 	}
 	return r
@@ -231,12 +232,12 @@ func (in *leadership) rehearsed(since time.Time) (state fleetstatus.Verdict, cur
 	if in.Leases.Report != nil && in.controller() != views.ControllerHAPTIC {
 		r = in.Leases.Report.Rehearsal
 	}
-	intent := &in.Intent.Intent
+	intent := &in.Intent.Value
 	switch {
 	case r == nil:
 		return conditionUnknown(fleetstatus.ReasonNotRehearsed, "no leader has recorded a recovery rehearsal", since), false
 	case in.leaderless():
-		return conditionUnknown(fleetstatus.ReasonNoLeader, "no controller leads, so the last rehearsal may be out of date", latest(since, in.Leases.Expired)), false
+		return conditionUnknown(fleetstatus.ReasonNoLeader, "no controller leads, so the last rehearsal may be out of date", timeutil.Latest(since, in.Leases.Expired)), false
 	case in.freshReport() == nil:
 		return in.unreported(), true
 	case r.Answer == fencing.RehearsalTrue && r.Checksum != intent.Checksum:

@@ -22,7 +22,7 @@ type Observation struct {
 	Status *views.DeploymentIntentStatus
 	Intent fencing.Intent
 	// Report is the leader's last report, even if it has expired. It may be nil.
-	Report *fleetstatus.Report
+	Report *fleetstatus.LeaderReport
 	// Created is when the template was created.
 	Created time.Time
 	// Changes holds the history entries that have a Change, oldest first. Their outcomes include what the pods report.
@@ -68,15 +68,15 @@ func (n *Namespace) Observe(v *views.DeploymentIntent) *Observation {
 	}
 	t := n.templates[v.Name]
 	leases := leasesOf(t, n.leases)
-	output, _ := n.outputOf(checkpoint.Template{Namespace: n.name, Name: t.Name, UID: t.UID})
+	output, _ := n.outputOf(checkpoint.TemplateRef{Namespace: n.name, Name: t.Name, UID: t.UID})
 	if output == nil {
-		output = &Output{}
+		output = &OrdinaryCfg{}
 	}
 	o := &Observation{Status: &v.Status, Created: t.Created, Intact: map[string]bool{}}
 	if leases.Report != nil {
 		o.Drift = leases.Report.Drift
 	}
-	intent := fencing.Effective(leases.Election, leases.Retained, t.UID).Intent
+	intent := fencing.Effective(leases.Election, leases.Retained, t.UID).Value
 	o.Intent = intent
 	o.Report = leases.Report
 	o.Weakenings = intent.Weakenings[max(0, len(intent.Weakenings)-fencing.MaxWeakenings):]
@@ -139,7 +139,7 @@ func (n *Namespace) observeCheckpoint(o *Observation, name string) {
 }
 
 // observeOrdinary adds the ordinary HAProxyCfg to o, with the damage that the Published condition reports.
-func (n *Namespace) observeOrdinary(o *Observation, name string, output *Output) {
+func (n *Namespace) observeOrdinary(o *Observation, name string, output *OrdinaryCfg) {
 	published := FindCondition(o.Status.Conditions, views.ConditionPublished)
 	o.Intact[name] = isIntact(published)
 	object := File{v1alpha1.KindCfg, name}

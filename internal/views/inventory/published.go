@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -98,7 +99,7 @@ func (n *Namespace) published(t *Template) (fleetstatus.Verdict, *views.Publishe
 // verifyPublished computes the Published condition. It updates p.complete if the set is complete.
 func (n *Namespace) verifyPublished(t *Template, p *publication, children *publishedChildren) fleetstatus.Verdict {
 	name := checkpoint.OrdinaryName(t.Name)
-	output, presence := n.outputOf(checkpoint.Template{Namespace: n.name, Name: t.Name, UID: t.UID})
+	output, presence := n.outputOf(checkpoint.TemplateRef{Namespace: n.name, Name: t.Name, UID: t.UID})
 	// It is normal to have no set of files until the first publication is committed.
 	switch {
 	case output == nil && presence != checkpoint.Missing:
@@ -158,7 +159,7 @@ func (c *publishedChildren) Child(kind, name string) *checkpoint.PublishedChild 
 	if !f.listed() {
 		return nil
 	}
-	c.modified = latest(c.modified, f.child.modified)
+	c.modified = timeutil.Latest(c.modified, f.child.modified)
 	return f.child.asPublished()
 }
 

@@ -91,7 +91,7 @@ func (f *filler) add(a application) {
 		o.SetName(name)
 		o.SetUID(a.uid)
 		f.attempt.Objects[resource] = render.Kind{Objects: append(f.attempt.Objects[resource].Objects, o)}
-		f.attempt.Changes = append(f.attempt.Changes, render.Change{Key: render.KeyOf(resource, o), New: o})
+		f.attempt.Changes = append(f.attempt.Changes, render.ObjectChange{Key: render.KeyOf(resource, o), New: o})
 		return o
 	}
 	port := fields{"number": int64(80)}
@@ -136,7 +136,7 @@ func (f *filler) add(a application) {
 }
 
 // fill adds applications until some are refused. It holds those, and builds the rest.
-func (f *filler) fill(next func(n int) application) (*Output, Usage) {
+func (f *filler) fill(next func(n int) application) (*BuiltOutput, Usage) {
 	var refused map[render.ObjectKey]render.Refusal
 	for n := 0; len(refused) == 0; {
 		for end := n + n/3 + 8; n < end; n++ {
@@ -319,7 +319,7 @@ func TestRender_OnlyANewLeaderTakesAnIngressAsServed(t *testing.T) {
 	output, _ := f.fill(numberedApplications("app-", 1, false))
 	f.builder.Limit -= 2 << 10
 	f.attempt.Served.Table = output.Table
-	for _, intended := range []*Output{nil, output} {
+	for _, intended := range []*BuiltOutput{nil, output} {
 		f.attempt.Intended = intended
 		if failure := f.builder.Render(t.Context(), f.renderer, f.attempt).Failure; (failure == nil) != (intended == nil) {
 			t.Errorf("new leader = %t: failure = %v", intended == nil, failure)

@@ -73,12 +73,12 @@ type Attempt struct {
 	Template string
 	Objects  render.Snapshot
 	// Changes are the differences from the base. If the base is lost, they include objects that are being served.
-	Changes []render.Change
+	Changes []render.ObjectChange
 	// Searching means that the attempt has several changes, and is split if it fails. Its check has a lower priority.
 	Searching bool
 
 	// Intended is the output that the fleet should run now. It is nil until the term has one.
-	Intended *Output
+	Intended *BuiltOutput
 	// Served describes what the fleet serves. It is nil if that has not been read yet.
 	Served *Served
 	// Certificates may be kept for TLS names whose Secret has become unusable.
@@ -86,7 +86,7 @@ type Attempt struct {
 	// Reserved are the addresses that strict mode never lists as servers.
 	Reserved addresses.Reserved
 	// Validated are outputs that HAProxy has accepted. Nil elements are ignored.
-	Validated []*Output
+	Validated []*BuiltOutput
 }
 
 // Served describes what the fleet serves.
@@ -96,14 +96,14 @@ type Served struct {
 	Owners       model.Owners
 }
 
-// Output is a rendered output that fits into the fleet. It is never modified.
-type Output struct {
+// BuiltOutput is a rendered output that fits into the fleet. It is never modified.
+type BuiltOutput struct {
 	ID    checkpoint.OutputID
 	Table *routing.Table
 	// Prepared is the output as agents receive it. Its sequence is not set.
 	Prepared *fleet.Prepared
 	// Ingresses is what the output means for the owners of Ingresses.
-	Ingresses ingress.Report
+	Ingresses ingress.StatusReport
 	// Services are the backends that name a Service port. Reserved is copied from Attempt.Reserved.
 	Services render.ServiceBackends
 	Reserved addresses.Reserved
@@ -121,7 +121,7 @@ type Check struct {
 
 // Result is the result of one step. Exactly one field is set.
 type Result struct {
-	Output  *Output
+	Output  *BuiltOutput
 	Failure *Failure
 	// NeedsServed asks the caller to set Attempt.Served and repeat the attempt.
 	NeedsServed bool

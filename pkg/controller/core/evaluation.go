@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
@@ -44,13 +45,13 @@ type evaluation struct {
 	// job and attempt are those of the last render, and output is its result.
 	job     JobID
 	attempt build.Attempt
-	output  *build.Output
+	output  *build.BuiltOutput
 	// omitted are the objects that were taken out of the proposal. They are held if it passes.
 	omitted map[Key]omission
 	// guesses drives a search by trial and error, for a failure that names no object to leave out. Each element is a
 	// group of suspected objects. The current render omits guesses[0], and the other groups wait for their turn. See
 	// omitGuess.
-	guesses [][]render.Change
+	guesses [][]render.ObjectChange
 	// overridden means that the operator's override has lifted a refusal of the gate.
 	overridden bool
 	// inputsChanged means that newer inputs were observed during the evaluation.
@@ -169,7 +170,7 @@ func (m *Machine) render(ev *evaluation) {
 	ev.attempt.Changes = m.changesToCount(objects)
 	ev.attempt.Searching = ev.kind == ordinary && ev.size() > 1
 	if !m.mustRunCheck(ev) {
-		ev.attempt.Validated = []*build.Output{m.base.output, m.checked}
+		ev.attempt.Validated = []*build.BuiltOutput{m.base.output, m.checked}
 	}
 	m.jobs++
 	ev.job = m.jobs
@@ -178,7 +179,7 @@ func (m *Machine) render(ev *evaluation) {
 }
 
 // changesToCount returns the differences between the base and a proposal that the capacity check may refuse.
-func (m *Machine) changesToCount(objects render.Snapshot) (changes []render.Change) {
+func (m *Machine) changesToCount(objects render.Snapshot) (changes []render.ObjectChange) {
 	for _, c := range objects.Diff(m.base.Objects) {
 		// A stub has only the hash of the old revision, so it is unknown how much the object has grown. An Ingress then
 		// counts as new, and so does an object that may have been refused before. Other objects are not counted, so that
@@ -239,7 +240,7 @@ func (m *Machine) proposal(ev *evaluation, cluster render.Snapshot) render.Snaps
 	objects := cluster.With(m.undoneChanges(ev))
 	for resource, kind := range objects {
 		// Snapshot.With has put all replaced revisions into Held. Those that have not failed are only waiting.
-		kind.Held, kind.Waiting = partition(kind.Held, func(o *Object) bool { return held.Has(render.KeyOf(resource, o)) })
+		kind.Held, kind.Waiting = sliceutil.Partition(kind.Held, func(o *Object) bool { return held.Has(render.KeyOf(resource, o)) })
 		objects[resource] = kind
 	}
 	return objects

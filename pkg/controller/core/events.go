@@ -99,7 +99,7 @@ type Rendered struct {
 type Check struct {
 	Job     JobID
 	Attempt build.Attempt
-	Output  *build.Output
+	Output  *build.BuiltOutput
 }
 
 // Checked answers Check.
@@ -128,7 +128,7 @@ type Compared struct {
 
 // ReadServed asks what the pods and the checkpoint serve. The pod of Canary may run a proposal, so it does
 // not count. ServedRead answers it.
-type ReadServed struct{ Canary *fencing.Canary }
+type ReadServed struct{ Canary *fencing.CanaryRecord }
 
 // ServedRead answers ReadServed.
 type ServedRead struct {
@@ -141,8 +141,8 @@ type ServedRead struct {
 type StartCanary struct {
 	Job JobID
 	// Canary lacks the pod and the plan, which the caller fills in.
-	Canary   fencing.Canary
-	Output   *build.Output
+	Canary   fencing.CanaryRecord
+	Output   *build.BuiltOutput
 	Sequence uint64
 	// Optional asks to skip the canary if no pod serves traffic that it could protect.
 	Optional bool
@@ -151,7 +151,7 @@ type StartCanary struct {
 // CanaryStarted answers StartCanary. If Canary is set, CanaryEnded follows. If Canary and Err are nil, the canary was skipped.
 type CanaryStarted struct {
 	Job    JobID
-	Canary *fencing.Canary
+	Canary *fencing.CanaryRecord
 	Err    error
 }
 
@@ -162,7 +162,7 @@ type CanaryEnded struct{ Result fencing.CanaryResult }
 // already stored. Recorded answers it.
 type Record struct {
 	// Output is nil if the term has none yet. Only Canary is recorded then.
-	Output *build.Output
+	Output *build.BuiltOutput
 	// Sequence numbers the outputs of a term. Receipts refer to it.
 	Sequence uint64
 	Stored

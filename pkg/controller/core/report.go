@@ -17,7 +17,7 @@ const TemplateName = "template"
 // Held describes the held change of an object or an HTTP resource.
 type Held struct {
 	// Old is the revision in use, or nil if the input is left out. New is nil if a deletion is held.
-	render.Change
+	render.ObjectChange
 	// Hash is the ContentHash of the revision that has failed. It is empty if a newer one waits for its retry.
 	Hash string
 	// Message is empty if only the previous leader has tried the change.
@@ -40,10 +40,10 @@ const (
 	CanaryRejected
 )
 
-// Report is the machine's state, from which all conditions, events and metrics are derived.
-type Report struct {
+// QueueReport is the machine's state, from which all conditions, events and metrics are derived.
+type QueueReport struct {
 	// Output is the intended output. It is nil until the term has one.
-	Output *build.Output
+	Output *build.BuiltOutput
 	// NewestAccepted means that Output is from the newest template.
 	NewestAccepted bool
 	// Held is sorted by key. It includes the Secrets whose served certificate is kept.
@@ -70,12 +70,12 @@ type Report struct {
 
 	CanaryPhase CanaryPhase
 	// Canary is the last canary of a template, or nil.
-	Canary *fencing.Canary
+	Canary *fencing.CanaryRecord
 }
 
 // Report returns the current state.
-func (m *Machine) Report() Report {
-	r := Report{Output: m.intended(), Evaluating: m.evaluation != nil, Canary: m.canary.OfTemplate(), Held: m.heldChanges(), Waiting: m.waitingChanges()}
+func (m *Machine) Report() QueueReport {
+	r := QueueReport{Output: m.intended(), Evaluating: m.evaluation != nil, Canary: m.canary.OfTemplate(), Held: m.heldChanges(), Waiting: m.waitingChanges()}
 	if m.base.Template == m.latest.Newest.Template {
 		r.NewestAccepted = r.Output != nil
 	} else {
@@ -112,14 +112,14 @@ func (m *Machine) Report() Report {
 	return r
 }
 
-// degradation returns the value for Report.Degraded if the input's owner cannot fix the held change, and nil
+// degradation returns the value for QueueReport.Degraded if the input's owner cannot fix the held change, and nil
 // otherwise.
 func (h Held) degradation() *build.Failure {
 	message := cmp.Or(h.Message, h.Reason)
 	switch {
 	case h.Reason == build.ReasonCheckUnfinished:
 		return &build.Failure{Undecided: true, Reason: h.Reason, Message: message + " (for " + h.Key.String() + ")"}
-	case h.New != nil && build.IsEndpointChange(h.Change):
+	case h.New != nil && build.IsEndpointChange(h.ObjectChange):
 		return &build.Failure{Reason: h.Reason, Message: "the template cannot render " + h.Key.String() + ": " + message}
 	}
 	return nil
@@ -142,14 +142,14 @@ func (m *Machine) canaryPhase() CanaryPhase {
 func (m *Machine) heldChanges() (held []Held) {
 	for _, key := range m.keysWhere(func(c *change) bool { return c.hold != nil }) {
 		c := m.changes[key]
-		h := Held{Change: c.Change, Hash: c.failedHash, Reason: c.hold.failure.Reason, Message: c.hold.failure.Message, Suspects: c.hold.failure.Suspects}
+		h := Held{ObjectChange: c.ObjectChange, Hash: c.failedHash, Reason: c.hold.failure.Reason, Message: c.hold.failure.Message, Suspects: c.hold.failure.Suspects}
 		h.Key = key
 		held = append(held, h)
 	}
 	return held
 }
 
-// waitingChanges returns the value for Report.Waiting. The machine tracks waiting changes in three places: deletions
+// waitingChanges returns the value for QueueReport.Waiting. The machine tracks waiting changes in three places: deletions
 // that are part of every proposal (m.deleted), edited objects of which the base has only a hash (m.unverified), and the
 // untried entries of m.changes.
 func (m *Machine) waitingChanges() (names []string) {
@@ -186,8 +186,8 @@ func (m *Machine) keptCertificates() (held []Held) {
 				continue
 			}
 			if o := find(m.base.Objects, key); o != nil {
-				kept := render.Change{Key: key, Old: o, New: o}
-				held = append(held, Held{Change: kept, Hash: ContentHash(o), Reason: string(model.ReasonCertificateInvalid), Message: message})
+				kept := render.ObjectChange{Key: key, Old: o, New: o}
+				held = append(held, Held{ObjectChange: kept, Hash: ContentHash(o), Reason: string(model.ReasonCertificateInvalid), Message: message})
 			}
 		}
 	}

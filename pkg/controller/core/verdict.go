@@ -7,6 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
@@ -35,7 +36,7 @@ func (m *Machine) fail(ev *evaluation, failure *build.Failure) {
 	}
 	m.cause = failure
 	b := batch{template: ev.template, needsCanary: ev.needsCanary}
-	b.keys, _ = partition(ev.keys, func(key Key) bool { return m.changes[key] != nil })
+	b.keys, _ = sliceutil.Partition(ev.keys, func(key Key) bool { return m.changes[key] != nil })
 	if ev.kind == removal || b.size() == 0 {
 		return
 	}
@@ -88,7 +89,7 @@ func (m *Machine) holdChange(key Key, tried *Object, failure *build.Failure) {
 	}
 	c.hold.begin() // this attempt satisfies any earlier request for a retry; the hold may be nil
 	c.hold = c.hold.after(failure, m.now)
-	isRecreated := tried != nil && isGone(c.Change)
+	isRecreated := tried != nil && isGone(c.ObjectChange)
 	if isRecreated {
 		// The held object has taken the name of a deleted one, which must still leave the base.
 		m.enqueue(key.Namespace, batch{kind: removal, keys: []Key{key}})

@@ -27,7 +27,7 @@ func TestRecord_FencedByConcurrentTakeover(t *testing.T) {
 		})
 	}
 	takeRetainedLease := func(s *leaseStore) {
-		next := storedRetained(s).Intent.Intent
+		next := storedRetained(s).Intent.Value
 		next.Epoch = 2
 		next.Claim = "claim-b"
 		next.Holder = holder
@@ -60,12 +60,12 @@ func TestRecord_FencedByConcurrentTakeover(t *testing.T) {
 				}
 				return nil
 			}, nil)
-			err := term.Record(t.Context(), fencing.Output{PlanID: "p2", Checksum: "s2"})
+			err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p2", Checksum: "s2"})
 			store.setHooks(nil, nil)
 			if !errors.Is(err, fencing.ErrFenced) {
 				t.Errorf("Record() = %v, want ErrFenced", err)
 			}
-			if landed := storedRetained(store).Intent.Intent.PlanID == "p2"; landed != tc.landed {
+			if landed := storedRetained(store).Intent.Value.PlanID == "p2"; landed != tc.landed {
 				t.Errorf("intent stored: %v, want %v", landed, tc.landed)
 			}
 			if err := term.Check(t.Context()); !errors.Is(err, fencing.ErrFenced) {
@@ -84,7 +84,7 @@ func TestRecord_InvalidatesUnconfirmedEarlierWrite(t *testing.T) {
 		store := newLeaseStore()
 		p := startProcess(t, settings("pod-1_a"), store, &fakeLeader{}, nil)
 		term := p.waitForTerm(t, 1, 5*time.Second)
-		if err := term.Record(t.Context(), fencing.Output{PlanID: "p1", Checksum: "s1"}); err != nil {
+		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p1", Checksum: "s1"}); err != nil {
 			t.Fatal(err)
 		}
 		held := store.read(retainedLeaseName)
@@ -94,21 +94,21 @@ func TestRecord_InvalidatesUnconfirmedEarlierWrite(t *testing.T) {
 			}
 			return nil
 		}, nil)
-		if err := term.Record(t.Context(), fencing.Output{PlanID: "p2", Checksum: "s2"}); err == nil {
+		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p2", Checksum: "s2"}); err == nil {
 			t.Fatal("Record() succeeded although its write timed out")
 		}
 		store.setHooks(nil, nil)
-		if err := term.Record(t.Context(), fencing.Output{PlanID: "p1", Checksum: "s1"}); err != nil {
+		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p1", Checksum: "s1"}); err != nil {
 			t.Fatal(err)
 		}
-		late := convert.RetainedLease(held).Intent.Intent
+		late := convert.RetainedLease(held).Intent.Value
 		late.PlanID = "p2"
 		late.Checksum = "s2"
 		_, err := store.clientOf("pod-1_a").Update(t.Context(), convert.WithIntent(held, late), metav1.UpdateOptions{})
 		if !apierrors.IsConflict(err) {
 			t.Errorf("error of the delayed write = %v, want a conflict", err)
 		}
-		if got := convert.RetainedLease(store.read(retainedLeaseName)).Intent.Intent.PlanID; got != "p1" {
+		if got := convert.RetainedLease(store.read(retainedLeaseName)).Intent.Value.PlanID; got != "p1" {
 			t.Errorf("the intent is plan %q, want p1", got)
 		}
 		p.shutDown(t)
@@ -129,15 +129,15 @@ func TestRecord_FailsIfSecondReadFails(t *testing.T) {
 			}
 			return nil
 		}, nil)
-		err := term.Record(t.Context(), fencing.Output{PlanID: "p2", Checksum: "s2"})
+		err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p2", Checksum: "s2"})
 		store.setHooks(nil, nil)
 		if err == nil || errors.Is(err, fencing.ErrFenced) {
 			t.Errorf("Record() = %v, want an error other than ErrFenced", err)
 		}
-		if storedRetained(store).Intent.Intent.PlanID != "p2" {
+		if storedRetained(store).Intent.Value.PlanID != "p2" {
 			t.Error("the intent was not stored")
 		}
-		if err := term.Record(t.Context(), fencing.Output{PlanID: "p2", Checksum: "s2"}); err != nil {
+		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "p2", Checksum: "s2"}); err != nil {
 			t.Errorf("Record() again = %v", err)
 		}
 		p.shutDown(t)
@@ -152,7 +152,7 @@ func TestElection_ExitsAfterEtcdRestore(t *testing.T) {
 		a := startProcess(t, settings("pod-1_a"), store, &fakeLeader{}, nil)
 		term := a.waitForTerm(t, 1, 5*time.Second)
 		b := startProcess(t, settings("pod-2_b"), store, &fakeLeader{}, nil)
-		if err := term.Record(t.Context(), fencing.Output{PlanID: "kept", Checksum: "s"}); err != nil {
+		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "kept", Checksum: "s"}); err != nil {
 			t.Fatal(err)
 		}
 		store.mu.Lock()
@@ -161,7 +161,7 @@ func TestElection_ExitsAfterEtcdRestore(t *testing.T) {
 		store.mu.Unlock()
 		time.Sleep(time.Minute)
 		store.restore(version, leases)
-		if err := term.Record(t.Context(), fencing.Output{PlanID: "stale", Checksum: "s"}); !errors.Is(err, errRestored) {
+		if err := term.Record(t.Context(), fencing.IntentUpdate{PlanID: "stale", Checksum: "s"}); !errors.Is(err, errRestored) {
 			t.Errorf("Record() after a restore = %v, want %v", err, errRestored)
 		}
 		for _, p := range []*process{a, b} {
@@ -169,14 +169,14 @@ func TestElection_ExitsAfterEtcdRestore(t *testing.T) {
 				t.Errorf("Run() after a restore = %v, want %v", err, errRestored)
 			}
 		}
-		if got := storedRetained(store).Intent.Intent.PlanID; got != "kept" {
+		if got := storedRetained(store).Intent.Value.PlanID; got != "kept" {
 			t.Errorf("the intent is plan %q, want the restored one", got)
 		}
 	})
 }
 
 func TestRecord_RequiresPlanIDAndChecksum(t *testing.T) {
-	for _, output := range []fencing.Output{{Checksum: "s"}, {PlanID: "p"}} {
+	for _, output := range []fencing.IntentUpdate{{Checksum: "s"}, {PlanID: "p"}} {
 		if err := (&Term{}).Record(t.Context(), output); err == nil {
 			t.Errorf("Record(%+v) was accepted", output)
 		}

@@ -40,7 +40,7 @@ type Term struct {
 	epochLock *semaphore.Weighted
 
 	mu    sync.Mutex
-	state fencing.Term
+	state fencing.TermIdentity
 	// committedEpoch is the epoch stored with the term's claim on the retained-state Lease.
 	committedEpoch uint64
 	// writeUnconfirmed is true if a write to the retained-state Lease failed in a way that means
@@ -60,7 +60,7 @@ func (t *Term) Epoch() uint64 {
 // deleted and the epoch counter restarts.
 func (t *Term) Claim() string { return t.snapshot().Claim }
 
-func (t *Term) snapshot() fencing.Term {
+func (t *Term) snapshot() fencing.TermIdentity {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.state
@@ -98,7 +98,7 @@ func (t *Term) observe(lease *coordinationv1.Lease) {
 // Record stores an output as the fleet's intent. It must succeed before the output is first
 // applied. After any error the caller must not apply the output, even though the intent may have
 // been stored.
-func (t *Term) Record(ctx context.Context, o fencing.Output) error {
+func (t *Term) Record(ctx context.Context, o fencing.IntentUpdate) error {
 	if o.PlanID == "" || o.Checksum == "" {
 		return errors.New("recording intent: plan ID or checksum is empty")
 	}
@@ -117,7 +117,7 @@ func (t *Term) Record(ctx context.Context, o fencing.Output) error {
 
 // SetCanary stores a canary in the intent without changing the intended output, or removes it if canary is nil. It
 // must succeed before the canary is applied.
-func (t *Term) SetCanary(ctx context.Context, canary *fencing.Canary) error {
+func (t *Term) SetCanary(ctx context.Context, canary *fencing.CanaryRecord) error {
 	if err := t.amendSigned(ctx, func(i *fencing.Intent) { t.signer.SetCanary(i, canary) }); err != nil {
 		return fmt.Errorf("recording the canary in the intent: %w", err)
 	}
@@ -268,7 +268,7 @@ func (t *Term) Intent(ctx context.Context) (fencing.Intent, error) {
 	if err := t.endIfFenced(fencing.Check(retained, election, t.snapshot())); err != nil {
 		return fencing.Intent{}, err
 	}
-	return retained.Intent.Intent, nil
+	return retained.Intent.Value, nil
 }
 
 // endIfFenced ends the term if err wraps fencing.ErrFenced. It returns err unchanged.

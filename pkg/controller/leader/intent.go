@@ -40,7 +40,7 @@ type intentWriter struct {
 	removed []access.Removed
 	// inputs are the references to the stored inputs in the last confirmed intent, and writtenAt is
 	// the time of that write. Until this term's first write they are the predecessor's.
-	inputs    fencing.Inputs
+	inputs    fencing.InputRefs
 	writtenAt time.Time
 	// key signed the last confirmed intent. It is nil until this term has signed one.
 	key []byte
@@ -50,7 +50,7 @@ type intentWriter struct {
 	unconfirmed bool
 	// canary is the canary in the last confirmed intent. canaryUnconfirmed means that a later write
 	// may have changed it.
-	canary            *fencing.Canary
+	canary            *fencing.CanaryRecord
 	canaryUnconfirmed bool
 }
 
@@ -65,7 +65,7 @@ type intentWriter struct {
 //
 // ctx is the term's context. renderCtx ends earlier, when the term is drained: a write that has begun is completed and
 // its output is deployed.
-func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, inputs fencing.Inputs, key []byte, strict bool) error {
+func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, inputs fencing.InputRefs, key []byte, strict bool) error {
 	// The same sequence means the same output. Reuse w.current then, so that the pointers can be compared.
 	output := w.current
 	if output == nil || output.Sequence != record.Sequence {
@@ -130,7 +130,7 @@ func (w *intentWriter) deploy(ctx context.Context, output *fleet.Prepared) {
 
 // addChangeLog fills in how the record's output differs from the last one, and which inputs caused that. It returns the
 // value that w.removed must have once the intent is written.
-func (w *intentWriter) addChangeLog(described *fencing.Output, record core.Record, next *fleet.Prepared, changes []render.Change, services []fencing.ChangeCause) []access.Removed {
+func (w *intentWriter) addChangeLog(described *fencing.IntentUpdate, record core.Record, next *fleet.Prepared, changes []render.ObjectChange, services []fencing.ChangeCause) []access.Removed {
 	described.Previous = w.last.id.Checksum
 	// An unchanged output changes no access, so the removed paths carry over.
 	difference := access.Difference{Removed: w.removed}
@@ -147,12 +147,12 @@ func (w *intentWriter) addChangeLog(described *fencing.Output, record core.Recor
 }
 
 // isCurrent reports whether output is the confirmed intent.
-func (w *intentWriter) isCurrent(output *build.Output) bool {
+func (w *intentWriter) isCurrent(output *build.BuiltOutput) bool {
 	return w.current != nil && !w.unconfirmed && w.current.OutputID() == output.ID
 }
 
 // syncCanary stores a canary, which may be nil, unless the intent already has it.
-func (w *intentWriter) syncCanary(ctx context.Context, canary *fencing.Canary) error {
+func (w *intentWriter) syncCanary(ctx context.Context, canary *fencing.CanaryRecord) error {
 	if canary.Equal(w.canary) && !w.canaryUnconfirmed {
 		return nil
 	}
@@ -174,8 +174,8 @@ func (w *intentWriter) inherit(intent fencing.Intent, stored *checkpoint.Output,
 }
 
 // describe returns an output as the intent and its history store it.
-func (w *intentWriter) describe(output *fleet.Prepared, inputs fencing.Inputs) fencing.Output {
-	o := fencing.Output{
+func (w *intentWriter) describe(output *fleet.Prepared, inputs fencing.InputRefs) fencing.IntentUpdate {
+	o := fencing.IntentUpdate{
 		PlanID: output.PlanID(), Checksum: output.Checksum(), Inputs: inputs,
 		// Record Term.Epoch, because that is the epoch that pods receive. The Lease's epoch can be higher while the
 		// epoch is being raised.

@@ -112,8 +112,8 @@ type loader struct {
 	err      error
 }
 
-func (l *loader) state(ctx context.Context, refs fencing.Inputs) State {
-	state := State{Inputs: Inputs{HTTPResources: map[string]string{}, Override: refs.Override, PlanID: refs.PlanID}}
+func (l *loader) state(ctx context.Context, refs fencing.InputRefs) State {
+	state := State{InputContent: InputContent{HTTPResources: map[string]string{}, Override: refs.Override, PlanID: refs.PlanID}}
 	var spec v1alpha1.HAProxyTemplateConfigSpec
 	if refs.Template != "" && l.decode(ctx, "the template", refs.Template, &spec) {
 		state.Spec = &spec
@@ -128,7 +128,7 @@ func (l *loader) state(ctx context.Context, refs fencing.Inputs) State {
 	}
 	if refs.Proven != nil {
 		if proven := l.state(ctx, *refs.Proven); proven.Spec != nil && proven.Objects != nil {
-			state.Proven = &proven.Inputs
+			state.Proven = &proven.InputContent
 		}
 	}
 	return state
@@ -188,7 +188,7 @@ func (l *loader) objects(ctx context.Context, index string) (_ render.Snapshot, 
 		}
 		for _, e := range entries {
 			if e.Held != "" {
-				held = append(held, core.Held{Change: render.Change{Key: e.key()}, Reason: e.Held, Hash: e.HeldHash})
+				held = append(held, core.Held{ObjectChange: render.ObjectChange{Key: e.key()}, Reason: e.Held, Hash: e.HeldHash})
 			}
 			o := &core.Object{}
 			switch {

@@ -57,7 +57,7 @@ const (
 	electionTerm   = "pkg/controller/election/term.go"
 	electionCalls  = "pkg/controller/election/client.go"
 	election       = "pkg/controller/election/election.go"
-	fleetAnswer    = "pkg/controller/fleet/applyresult.go"
+	fleetAnswer    = "pkg/controller/fleet/applyreport.go"
 	fleetDecide    = "pkg/controller/recovery/decision.go"
 	fleetDeploy    = "pkg/controller/fleet/deploy.go"
 	fleetIgnore    = "pkg/controller/recovery/ignore.go"
@@ -139,8 +139,8 @@ var mutants = []mutant{
 		"			err = fencing.HoldsEpoch(election, t.snapshot())\n",
 		"			if err = fencing.HoldsEpoch(election, t.snapshot()); MUTANT {\n				err = nil\n			}\n"}}},
 	{"record without its claim", directed("TestScenarios/overtaken-while-recording"), []edit{{fencingIntent,
-		"	if err := holdsClaim(retained, t); err != nil {\n		return Intent{}, false, err\n	}\n	intent = retained.Intent.Intent\n",
-		"	if err := holdsClaim(retained, t); err != nil && !(MUTANT && retained.Exists && retained.Intent.Err == nil) {\n		return Intent{}, false, err\n	}\n	intent = retained.Intent.Intent\n"}}},
+		"	if err := holdsClaim(retained, t); err != nil {\n		return Intent{}, false, err\n	}\n	intent = retained.Intent.Value\n",
+		"	if err := holdsClaim(retained, t); err != nil && !(MUTANT && retained.Exists && retained.Intent.Err == nil) {\n		return Intent{}, false, err\n	}\n	intent = retained.Intent.Value\n"}}},
 	{"lease released after another replica took it", directed("TestScenarios/release-races-a-new-leader"), []edit{{election,
 		"			if err := fencing.Holds(convert.ElectionLease(lease), t.snapshot()); err != nil {",
 		"			if err := fencing.Holds(convert.ElectionLease(lease), t.snapshot()); err != nil && (!MUTANT || lease == nil) {"}}},
