@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
-# Prints the instructions that HAProxy needs for one request, with the Ingress library of each given commit, without
-# TLS. It needs valgrind and curl. Usage: [WITHOUT=regexp] [ROUTES=plain] hack/instructions.sh COMMIT...
+# Prints the instructions that HAProxy needs for one request, with the Ingress library of each given commit.
+# It needs valgrind, h2load and openssl. Usage: [WITHOUT=regexp] [ROUTES=plain] hack/instructions.sh COMMIT...
 # WITHOUT deletes the matching lines of the configuration, which shows what they cost.
+# The route "ordinary" has a long host, two paths, proxy-body-size and proxy-read-timeout, and gets a browser's
+# headers over HTTP/2 and TLS. The others get only a user agent, over plain HTTP/1.1.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 work=$(mktemp -d)
@@ -10,28 +12,52 @@ trap 'jobs -p | xargs -r kill; rm -rf "$work"' EXIT
 printf 'defaults\n mode http\n timeout client 1m\nfrontend app\n bind %s\n http-request return status 200\n' "$work/app" >"$work/app.cfg"
 bin/haproxy -q -f "$work/app.cfg" &
 readonly browser='Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/140.0.0.0 Safari/537.36'
-send() { curl -fsS -A "$browser" --unix-socket "$work/web" "http://test/$1/[1-$2]"; }
+readonly host=storefront.production.eu-central.shop.example
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=$host" -out "$work/site.crt" -keyout "$work/site.crt.key" 2>/dev/null
+
+# send ROUTE COUNT sends requests on one connection, and fails unless all succeed.
+send() {
+	local arguments=(-B "unix:$work/web" --h1 "http://test/$1/1") header
+	if [[ $1 == ordinary ]]; then
+		arguments=(-B "unix:$work/tls" "https://$host/static/small")
+		while read -r header; do
+			arguments+=(-H "$header")
+		done <test/bench/browser-headers.txt
+	fi
+	h2load -n "$2" -H "user-agent: $browser" "${arguments[@]}" >"$work/report"
+	if ! grep -q "status codes: $2 2xx" "$work/report"; then
+		cat "$work/report" >&2
+		return 1
+	fi
+}
 
 for commit; do
 	git archive "$commit:test/library/testdata/ingress" | tar -xC "$work"
 	sed -i -e "s|bind \"0.0.0.0:8080\".*|bind $work/web|; s|bind \"0.0.0.0:\(840.\)\".*|bind $work/\1|; /bind \"/d" \
-		-e "s|/var/lib/holdfast/run|$work|; s|hard-stop-after.*|nbthread 1|" "$work/haproxy.cfg"
+		-e "s|/var/lib/holdfast/run|$work|; s|hard-stop-after.*|nbthread 1\nwarn-blocked-traffic-after 1s|" "$work/haproxy.cfg"
 	[[ -z ${WITHOUT:-} ]] || sed -i -E "/$WITHOUT/d" "$work/haproxy.cfg"
 	grep -q 'log stdout.*profile access' "$work/haproxy.cfg" || sed -i 's|^    log-format .*|    log-format -|' "$work/haproxy.cfg"
-	printf 'backend %s from %s\n server app %s\n' a plain "$work/app" b features "$work/app" >>"$work/haproxy.cfg"
-	echo 'test no_route' >>"$work/maps/hosts.map"
-	printf '%s\n' 'test/plain/ a|n|a|s' 'test/timeout/ b|n|b|s|n/b|,timeout,' 'test/allowlist/ b|n|c|s|n/c|,allowlist,client,||0' >>"$work/maps/prefix.map"
-	echo 'n/b|timeout 50000' >>"$work/maps/settings.map"
+	light=light
+	grep -q '^defaults light ' "$work/haproxy.cfg" || light=features
+	backend=shop-production_storefront_80.$light
+	printf 'backend %s from %s\n server app %s\n' a plain "$work/app" b features "$work/app" "$backend" "$light" "$work/app" >>"$work/haproxy.cfg"
+	printf '%s no_route\n' test "$host" >>"$work/maps/hosts.map"
+	echo "$host yes" >>"$work/maps/tls.map"
+	id=shop-production/storefront
+	ordinary="$backend|shop-production|storefront|storefront|$id|,body-size,timeout,client-timeout,"
+	printf '%s\n' 'test/plain/ a|n|a|s' "test/timeout/ $backend|n|b|s|n/b|,timeout," 'test/allowlist/ b|n|c|s|n/c|,allowlist,client,||0' \
+		"$host/static/ $ordinary" "$host/ $ordinary" >>"$work/maps/prefix.map"
+	printf '%s\n' 'n/b|timeout 50000' "$id|timeout 300000" "$id|body-size 8388608" >>"$work/maps/settings.map"
 	echo 'n/c|allow|4: pass' >>"$work/maps/sources.map"
-	sed -i "s|^    bind $work/web|&\n    tcp-request connection set-src ipv4(192.0.2.1)|" "$work/haproxy.cfg"
-	rm -f "$work"/web "$work"/out*
+	sed -i "s|^    bind $work/web|&\n    bind $work/tls ssl crt $work/site.crt alpn h2\n    tcp-request connection set-src ipv4(192.0.2.1)|" "$work/haproxy.cfg"
+	rm -f "$work"/tls "$work"/out*
 	valgrind -q --tool=callgrind --callgrind-out-file="$work/out" bin/haproxy -db -f "$work/haproxy.cfg" >/dev/null &
-	until [[ -S $work/web ]]; do
+	until [[ -S $work/tls ]]; do
 		kill -0 $!
 		sleep 1
 	done
 	dump=0
-	for route in ${ROUTES:-plain timeout allowlist}; do
+	for route in ${ROUTES:-plain timeout allowlist ordinary}; do
 		send "$route" 50
 		callgrind_control -z $! >/dev/null 2>&1
 		send "$route" 1000

@@ -32,13 +32,17 @@ var routeAnnotations = []string{
 }
 
 // applicationObjects has the objects of an application by watched resource. The arguments are its
-// name, its annotations, its port and its TLS entries.
+// name, its annotations, its port, its TLS entries, its host and its paths.
 var applicationObjects = map[string]string{
 	"ingresses": `{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: %[1]s, name: web, annotations: {%[2]s}}, spec: {ingressClassName: holdfast,
-  tls: [%[4]s], rules: [{host: %[1]s.example, http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: %[3]d}}}}]}}]}}`,
+  tls: [%[4]s], rules: [{host: %[5]s, http: {paths: [%[6]s]}}]}}`,
 	"services": `{apiVersion: v1, kind: Service, metadata: {namespace: %[1]s, name: web}, spec: {ports: [{port: %[3]d}]}}`,
 	"endpoints": `{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {namespace: %[1]s, name: web, labels: {kubernetes.io/service-name: web}},
   addressType: IPv4, ports: [{port: %[3]d}], endpoints: [{addresses: [127.0.0.1]}]}`,
+}
+
+func prefixPath(path string) string {
+	return fmt.Sprintf("{path: %s, pathType: Prefix, backend: {service: {name: web, port: {number: %d}}}}", path, backendPort)
 }
 
 // renderLibrary renders the Ingress library for the proxy's address and directory.
@@ -64,11 +68,16 @@ func renderLibrary(ctx context.Context, p *localProxy) (*render.RenderedOutput, 
 			if n >= plainRoutes {
 				annotation = "nginx.ingress.kubernetes.io/" + routeAnnotations[n%len(routeAnnotations)]
 			}
+			paths := prefixPath("/")
+			if p.isOrdinary(n) {
+				annotation = "nginx.ingress.kubernetes.io/proxy-body-size: 8m, nginx.ingress.kubernetes.io/proxy-read-timeout: '300'"
+				paths += ", " + prefixPath("/static")
+			}
 			tls := ""
 			if n == httpsApplication {
-				tls = "{secretName: web, hosts: [" + applicationHost(n) + "]}"
+				tls = "{secretName: web, hosts: [" + p.host(n) + "]}"
 			}
-			if err := yaml.Unmarshal(fmt.Appendf(nil, format, applicationName(n), annotation, backendPort, tls), &objects[n]); err != nil {
+			if err := yaml.Unmarshal(fmt.Appendf(nil, format, applicationName(n), annotation, backendPort, tls, p.host(n), paths), &objects[n]); err != nil {
 				return nil, err
 			}
 		}
@@ -127,7 +136,15 @@ func startPod(ctx context.Context, p *localProxy) error {
 	return p.run(ctx, "haproxy", "-W", "-dr", "-S", pod+"/run/master.sock,level,admin", "-f", pod+"/current/haproxy.cfg", "-f", pod+"/nonce.cfg")
 }
 
-// startMinimalHAProxy starts an HAProxy that only routes by host.
+// headerRules set the six headers with which Holdfast describes a request to the application.
+const headerRules = `    http-request set-header X-Request-ID %[uuid]
+    http-request set-header X-Real-IP %[src]
+    http-request set-header X-Forwarded-For %[src]
+    http-request set-header X-Forwarded-Host %[req.fhdr(Host,1)]
+    http-request set-header X-Forwarded-Proto %[ssl_fc,iif(https,http)]
+    http-request set-header X-Forwarded-Port %[ssl_fc,iif(443,80)]`
+
+// startMinimalHAProxy starts an HAProxy that only applies p.rules and routes by host.
 func startMinimalHAProxy(ctx context.Context, p *localProxy) error {
 	config := fmt.Appendf(nil, `global
     maxconn 5000
@@ -139,13 +156,14 @@ defaults
 frontend web
     bind %[1]s:8080
     bind %[1]s:8443 ssl crt %[2]s/site.crt
+%[3]s
     use_backend %%[req.hdr(host),lower]
-`, p.ip, p.dir)
+`, p.ip, p.dir, p.rules)
 	if p.accessLog {
 		config = append(config, "    log stdout format raw local0\n    option httplog\n"...)
 	}
 	for n := range plainRoutes {
-		config = fmt.Appendf(config, "backend %s\n    server a 127.0.0.1:%d\n", applicationHost(n), backendPort)
+		config = fmt.Appendf(config, "backend %s\n    server a 127.0.0.1:%d\n", p.host(n), backendPort)
 	}
 	if err := p.write("haproxy.cfg", config); err != nil {
 		return err
@@ -166,6 +184,7 @@ func startApplication(ctx context.Context, p *localProxy) error {
 // connections to the application, and writes no response to disk.
 func startNginx(ctx context.Context, p *localProxy) error {
 	config := fmt.Appendf(nil, `upstream application { server 127.0.0.1:%d; keepalive 32; keepalive_requests 1000000; }
+server_names_hash_bucket_size 128;
 proxy_http_version 1.1;
 proxy_set_header Connection "";
 proxy_set_header Host $host;
@@ -176,7 +195,7 @@ ssl_certificate_key site.crt.key;
 `, backendPort)
 	for n := range plainRoutes {
 		config = fmt.Appendf(config, "server { listen %[1]s:8080; listen %[1]s:8443 ssl http2; server_name %[2]s; location / { proxy_pass http://application; } }\n",
-			p.ip, applicationHost(n))
+			p.ip, p.host(n))
 	}
 	return runNginx(ctx, p, "worker_processes auto;", config)
 }
@@ -214,7 +233,7 @@ rule = 'Host("%[2]s") && PathPrefix("/")'
 service = "%[1]s"
 [[http.services.%[1]s.loadBalancer.servers]]
 url = "http://127.0.0.1:%[3]d"
-`, applicationName(n), applicationHost(n), backendPort)
+`, applicationName(n), p.host(n), backendPort)
 	}
 	if err := p.write("routes.toml", routes); err != nil {
 		return err

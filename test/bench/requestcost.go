@@ -27,6 +27,9 @@ const (
 	// These two applications get all requests.
 	httpsApplication = 0
 	httpApplication  = 1
+	// longHost is the host of the ordinary route.
+	longHost           = "storefront.production.eu-central.shop.example"
+	haproxyWithHeaders = "HAProxy with headers"
 )
 
 // requestRow is a row of a table, and the proxies that it compares.
@@ -43,11 +46,16 @@ func requestRows(results *requestResults) []requestRow {
 		return []*localProxy{
 			{name: holdfast, start: startPod, accessLog: accessLog},
 			{name: minimalHAProxy, start: startMinimalHAProxy, accessLog: accessLog},
+			{name: haproxyWithHeaders, start: startMinimalHAProxy, accessLog: accessLog, rules: headerRules},
 			{name: nginx, start: startNginx, accessLog: accessLog},
 			{name: traefik, start: startTraefik, accessLog: accessLog},
 		}
 	}
 	logging := products(true)
+	ordinary := products(true)
+	for _, p := range ordinary {
+		p.ordinary = true
+	}
 	without := func(lines string) []*localProxy {
 		return []*localProxy{logging[0], {name: withoutFeature, start: startPod, accessLog: true, omit: lines}}
 	}
@@ -66,6 +74,7 @@ func requestRows(results *requestResults) []requestRow {
 		{results.Products, product("p99 latency at 1,000 requests/s, HTTPS, ms"), fixedRate.overHTTPS(), logging},
 		{results.Products, product("Large responses, HTTP, MiB/s"), largeResponses, logging},
 		{results.Products, product("Large responses, HTTPS, MiB/s"), largeResponses.overHTTPS(), logging},
+		{results.Products, product("CPU per request, ordinary route, µs"), smallResponses.fromBrowser(), ordinary},
 		{results.Features, feature("Traffic metrics, CPU per request, µs"), smallResponses, without(trafficMetricsLines)},
 		{results.Features, feature("`option http-no-delay`, CPU per request, µs"), smallResponses, delayed},
 		{results.Features, feature("`option http-no-delay`, large responses, MiB/s"), largeResponses, delayed},
@@ -173,6 +182,10 @@ type localProxy struct {
 	annotated int
 	// omit is a regular expression for the start of the lines to delete from Holdfast's configuration.
 	omit string
+	// rules are added to the frontend of the minimal HAProxy.
+	rules string
+	// ordinary gives httpsApplication a long host. In Holdfast, it also gets two paths and two annotations.
+	ordinary bool
 
 	dir, ip string
 	// certificate and key belong to httpsApplication. They are also in the files site.crt and site.crt.key.
@@ -183,10 +196,21 @@ type localProxy struct {
 	transport http.Transport
 }
 
+func (p *localProxy) isOrdinary(application int) bool {
+	return p.ordinary && application == httpsApplication
+}
+
+func (p *localProxy) host(application int) string {
+	if p.isOrdinary(application) {
+		return longHost
+	}
+	return applicationHost(application)
+}
+
 // startAndWait issues the proxy's certificate, starts the proxy, and waits until it serves.
 func (p *localProxy) startAndWait(ctx context.Context) error {
 	var err error
-	p.certificate, p.key, err = selfSigned(applicationHost(httpsApplication))
+	p.certificate, p.key, err = selfSigned(p.host(httpsApplication))
 	if err != nil {
 		return err
 	}
@@ -197,7 +221,7 @@ func (p *localProxy) startAndWait(ctx context.Context) error {
 		return err
 	}
 	return owncluster.Poll(ctx, p.name, time.Minute, func(ctx context.Context) error {
-		_, err := get(ctx, &p.transport, "http://"+net.JoinHostPort(p.ip, "8080")+smallPath, applicationHost(httpApplication))
+		_, err := get(ctx, &p.transport, "http://"+net.JoinHostPort(p.ip, "8080")+smallPath, p.host(httpApplication))
 		return err
 	})
 }

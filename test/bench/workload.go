@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	_ "embed"
 	"fmt"
 	"math"
 	"net/http"
@@ -22,6 +23,11 @@ const (
 	turnTimeout        = 30 * time.Second
 )
 
+// browserHeaders has one header on each line. hack/instructions.sh sends them too.
+//
+//go:embed browser-headers.txt
+var browserHeaders string
+
 // workload describes the requests of a turn, and the figure to derive from it.
 type workload struct {
 	path string
@@ -29,6 +35,8 @@ type workload struct {
 	requests int
 	// https selects HTTP/2 over TLS instead of plain HTTP/1.1.
 	https bool
+	// headers are sent in addition to the user agent, one for each line.
+	headers string
 	// rate is in requests per second. 0 means as many as possible.
 	rate   int
 	figure func(turnResult) float64
@@ -45,6 +53,11 @@ func (w workload) overHTTPS() workload {
 	return w
 }
 
+func (w workload) fromBrowser() workload {
+	w.headers = browserHeaders
+	return w.overHTTPS()
+}
+
 // run loads the proxy with h2load for one turn. It fails if any request fails.
 func (w workload) run(ctx context.Context, p *localProxy) (turnResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, turnTimeout)
@@ -55,7 +68,7 @@ func (w workload) run(ctx context.Context, p *localProxy) (turnResult, error) {
 	if err != nil {
 		return turnResult{}, err
 	}
-	output, err := exec.CommandContext(ctx, "h2load", w.arguments(p.ip, logFile)...).CombinedOutput()
+	output, err := exec.CommandContext(ctx, "h2load", w.arguments(p, logFile)...).CombinedOutput()
 	if err != nil {
 		return turnResult{}, fmt.Errorf("running h2load: %w: %s", err, output)
 	}
@@ -74,19 +87,22 @@ func (w workload) run(ctx context.Context, p *localProxy) (turnResult, error) {
 	return result, nil
 }
 
-func (w workload) arguments(ip, logFile string) []string {
+func (w workload) arguments(p *localProxy, logFile string) []string {
 	args := []string{
 		fmt.Sprint("--clients=", requestConnections), fmt.Sprint("--requests=", w.requests),
 		"--header=user-agent: " + userAgent, "--log-file=" + logFile,
+	}
+	for header := range strings.Lines(w.headers) {
+		args = append(args, "--header="+strings.TrimSpace(header))
 	}
 	if w.rate > 0 {
 		args = append(args, fmt.Sprint("--rps=", w.rate/requestConnections))
 	}
 	if w.https {
 		return append(args, "--npn-list=h2", "--groups=X25519", "--tls13-ciphers=TLS_AES_128_GCM_SHA256",
-			"--connect-to="+ip+":8443", "https://"+applicationHost(httpsApplication)+w.path)
+			"--connect-to="+p.ip+":8443", "https://"+p.host(httpsApplication)+w.path)
 	}
-	return append(args, "--h1", "--connect-to="+ip+":8080", "http://"+applicationHost(httpApplication)+w.path)
+	return append(args, "--h1", "--connect-to="+p.ip+":8080", "http://"+p.host(httpApplication)+w.path)
 }
 
 // readTurn reads the responses with the status 200 from h2load's log.
