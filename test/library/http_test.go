@@ -130,6 +130,56 @@ func TestIngressLibrary_ForwardedPortAndHSTSFollowURL(t *testing.T) {
 	}
 }
 
+// The rules read only the first Host header, so the application must never see another one.
+func TestIngressLibrary_RoutesAndForwardsOneHost(t *testing.T) {
+	address := serveOnTCP(t, startApp(t, func(w http.ResponseWriter, r *http.Request) {
+		_, _ = fmt.Fprint(w, r.Host, " ", r.Header["X-Forwarded-Host"])
+	}), unchanged)
+	check := func(request any, status int, body, want string) {
+		t.Helper()
+		if got := fmt.Sprint(status, " ", body); !strings.HasPrefix(got, want) {
+			t.Errorf("%q: response = %q, want %q", request, got, want)
+		}
+	}
+	const served = "200 shop.example [shop.example]"
+	const refusedByProxy = "400 <html>"
+	for host, want := range map[string]string{
+		"shop.example\r\nHost: shop.example":  served,
+		"shop.example\r\nHost: other.example": refusedByProxy,
+		"other.example\r\nHost: shop.example": refusedByProxy,
+		"shop.example,other.example":          refusedByProxy,
+		"other.example,shop.example":          refusedByProxy,
+		"shop.example:1,other.example":        refusedByProxy,
+	} {
+		status, body := rawRequest{host: host, target: "/"}.send(t, address)
+		check(host, status, body, want)
+	}
+	for _, name := range []string{":authority", "host"} {
+		for hosts, want := range map[[2]string]string{{"shop.example", "other.example"}: served, {"other.example", "shop.example"}: "404"} {
+			fields := [][2]string{{":path", "/"}, {name, hosts[0]}, {"host", hosts[1]}}
+			connection := dialTCP(t, "", address)
+			status, body := sendHTTP2(connection, fields)
+			_ = connection.Close()
+			check(fields, status, body, want)
+		}
+	}
+}
+
+func TestIngressLibrary_TrustedSchemeAppliesToOneRequest(t *testing.T) {
+	address := serveOnTCP(t, startApp(t, func(w http.ResponseWriter, r *http.Request) {
+		_, _ = fmt.Fprint(w, r.Header["X-Forwarded-Proto"], r.Header["X-Forwarded-Port"])
+	}), replaceSetting(`"trustedProxies":[]`, `"trustedProxies":["127.0.0.1"]`))
+	connection := dialTCP(t, "127.0.0.1", address)
+	defer func() { _ = connection.Close() }()
+	for range 2 {
+		for header, want := range map[string]string{"X-Forwarded-Proto: https": "[https] [443]", "Accept: */*": "[http] [80]"} {
+			if got := exchange(t, connection, "GET / HTTP/1.1", "Host: shop.example", header).body; got != want {
+				t.Errorf("%s: scheme and port = %s, want %s", header, got, want)
+			}
+		}
+	}
+}
+
 func TestIngressLibrary_HealthPathAndTenantsDoNotShadowEachOther(t *testing.T) {
 	objects := startApp(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "tenant") }) +
 		ingressYAML(2, "shop", "addresses", "*.0.2.1", rootToWeb+"}") + ingressYAML(2, "shop", "wildcard", "*.shop.example", rootToWeb+"}")

@@ -100,7 +100,7 @@ func (r rawRequest) send(t *testing.T, address string) (status int, body string)
 	defer connection.Close()
 	_ = connection.(*net.TCPConn).SetLinger(0) // otherwise a long run uses up the local ports
 	if r.http2 {
-		return r.sendHTTP2(connection)
+		return sendHTTP2(connection, [][2]string{{":authority", r.host}, {":path", r.target}})
 	}
 	fmt.Fprintf(connection, "GET %s HTTP/1.1\r\nHost: %s\r\n\r\n", r.target, r.host)
 	response, err := http.ReadResponse(bufio.NewReader(connection), nil)
@@ -112,11 +112,11 @@ func (r rawRequest) send(t *testing.T, address string) (status int, body string)
 	return response.StatusCode, string(content)
 }
 
-// sendHTTP2 ignores write errors, because the next read fails too.
-func (r rawRequest) sendHTTP2(connection net.Conn) (status int, body string) {
+// sendHTTP2 sends a GET request with the given fields. It ignores write errors, because the next read fails too.
+func sendHTTP2(connection net.Conn, fields [][2]string) (status int, body string) {
 	var block bytes.Buffer
 	encoder := hpack.NewEncoder(&block)
-	for _, field := range [][2]string{{":method", "GET"}, {":scheme", "http"}, {":authority", r.host}, {":path", r.target}} {
+	for _, field := range append([][2]string{{":method", "GET"}, {":scheme", "http"}}, fields...) {
 		_ = encoder.WriteField(hpack.HeaderField{Name: field[0], Value: field[1]})
 	}
 	request := bytes.NewBufferString(http2.ClientPreface)

@@ -45,10 +45,11 @@ func TestIngressLibrary_EditsHaveNoIntermediateState(t *testing.T) {
 	fallback := strings.Replace(route("root", "Prefix", "/other"), "spec: {", "spec: {defaultBackend: {service: {name: web, port: {number: 80}}}, ", 1)
 	otherExpression := route("other", "ImplementationSpecific", "/x+", regex)
 	// The states of /app on each host. All hosts move to their next state at once, and then back.
-	tests := map[string]struct {
+	type edit struct {
 		states [2]string
 		want   string
-	}{
+	}
+	tests := map[string]edit{
 		"new-host":         {[2]string{"", fallback + prefix(refuses)}, "403 404"},
 		"new-expression":   {[2]string{otherExpression, otherExpression + root + expression(refuses)}, "403 404"},
 		"next-expression":  {[2]string{otherExpression, route("other", "ImplementationSpecific", "/y+", regex) + root + expression(refuses)}, "403 404"},
@@ -57,12 +58,20 @@ func TestIngressLibrary_EditsHaveNoIntermediateState(t *testing.T) {
 		"deny-list":        {[2]string{prefix("denylist-source-range: 127.0.0.0/8"), prefix("denylist-source-range: 127.0.0.1")}, "403"},
 		"other-protection": {[2]string{prefix(refuses), prefix(admits, "denylist-source-range: 127.0.0.1")}, "403"},
 		"path-and-list":    {[2]string{prefix(refuses), route("app", "Prefix", "/public", admits)}, "403 404"},
+		"light-to-closed":  {[2]string{prefix(bodyLimit), prefix(bodyLimit, "auth-type: digest")}, "200 403"},
 		"open-exact":       {[2]string{exact(), prefix()}, "200"},
 		"open-regex":       {[2]string{prefix(), expression("rewrite-target: /x")}, "200"},
 		"first-setting":    {[2]string{prefix(), prefix(admits)}, "200"},
 		"allow-list":       {[2]string{prefix(admits), prefix("allowlist-source-range: 127.0.0.0/8")}, "200"},
 		"hashing":          {[2]string{prefix("enable-cors: 'true'"), prefix("upstream-hash-by: $request_uri")}, "200"},
 		"other-backend":    {[2]string{prefix("affinity: cookie"), prefix("backend-protocol: GRPC", "proxy-read-timeout: '99'")}, "200"},
+	}
+	// Move a route between each pair of profiles: plain, light, features, affinity and hash.
+	profiles := []string{prefix(), prefix(bodyLimit, longTimeout), prefix(bodyLimit, admits), prefix("affinity: cookie"), prefix("upstream-hash-by: $request_uri")}
+	for i, from := range profiles {
+		for j, to := range profiles[:i] {
+			tests[fmt.Sprintf("profiles-%d-%d", i, j)] = edit{[2]string{from, to}, "200"}
+		}
 	}
 	p, deploy := startPodWithoutReloads(t)
 	site := servingYAML(echo.Start(t, echo.H2C, "127.0.0.1:0", "app"), "{addresses: [127.0.0.1]}")

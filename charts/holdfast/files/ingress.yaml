@@ -129,7 +129,16 @@ spec:
         {{ include "rateLimits" . }}
         http-request send-spoe-group auth auth if {{ include "has" "auth" }} { {{ include "setting" "auth" }},set-var(req.policy) -m found }
         {{ include "splits" . }}
-    # The rules of all profiles for routes with annotations, in order.
+    # The rules for routes that set only a body size and timeouts. See lightFlags in internal/ingress/rows.
+    light:
+      template: |
+        # Fail closed if the route has a flag that neither these rules nor the frontend implement.
+        http-request deny unless { var(txn.route),field(6,|),set-var(txn.flags) -m reg '^,(?:(?:body-size|timeout|client-timeout|tunnel-timeout|https-only|allow-http|stream-body|share|_body-size_|_timeout_),)+$' }
+        http-request set-var(txn.id) var(txn.route),field(5,|)
+        {{ include "bodySize" . }}
+        {{ include "timeouts" . }}
+        {{ if (ingress).Defaults.BufferBody }}{{ include "waitForBody" "TRUE" }}{{ end }}
+    # The rules of all other profiles for routes with annotations, in order.
     features:
       template: |
         # Fail closed if a frontend has not run the snippet "access".
@@ -314,8 +323,7 @@ spec:
         http-request set-header X-Forwarded-For "{{ range list 5 4 3 2 1 }}%[req.fhdr(X-Forwarded-For,-{{ . }}),concat(', ')]{{ end }}%[src]"
         {{- else }}
         http-request add-header X-Real-IP %[src]
-        # Copying the address is cheaper than formatting it again.
-        http-request add-header X-Forwarded-For %[req.fhdr(X-Real-IP,-1)]
+        http-request add-header X-Forwarded-For %[src]
         {{- end }}
     # Provides txn.client and txn.bits to the routes that need them, or denies the request.
     clientAddress:
@@ -956,6 +964,16 @@ spec:
           {{- $clients := sub .maxConnections (add .probeConnections 10) }}
           maxconn {{ $clients }}
           {{- with include "builtinErrors" . | trim }}{{ nindent 4 . }}{{ end }}
+      {{- if .proxyProtocol }}
+          # The PROXY header names the load balancer's port, but the rules below recognize HTTPS by ours.
+          tcp-request session set-dst-port int({{ .httpsPort }}) if { ssl_fc }
+          tcp-request session set-dst-port int({{ .httpPort }}) unless { ssl_fc } || { so_name handover }
+      {{- end }}
+          # A request from an old worker is already decrypted, but keeps its destination port.
+          acl arrived_over_tls ssl_fc
+          acl arrived_over_tls dst_port {{ .httpsPort }}
+          # The scheme of the connection is unset for plain HTTP. A trusted proxy's headers override it for one request.
+          tcp-request session set-var(sess.scheme) str(https) if arrived_over_tls
           no log
       {{- if and .accessLog (not $builtinLog) }}
           {{- /* A custom format may use converters such as regsub, which a log profile does not accept. */}}
@@ -996,11 +1014,7 @@ spec:
       {{- end }}
           # This socket trusts the client address that it is told. Only the pod's user can open its
           # directory. With hostNetwork, the whole node could reach an abstract or loopback socket.
-          bind unix@/var/lib/holdfast/run/handover.sock accept-proxy{{ if .proxyProtocol }} name handover
-          # The header names the load balancer's port, but the rules below recognize HTTPS by ours.
-          tcp-request session set-dst-port int({{ .httpsPort }}) if { ssl_fc }
-          tcp-request session set-dst-port int({{ .httpPort }}) unless { ssl_fc } || { so_name handover }
-      {{- end }}
+          bind unix@/var/lib/holdfast/run/handover.sock accept-proxy{{ if .proxyProtocol }} name handover{{ end }}
           # After a reload, an old worker skips all rules and passes its requests on.
           http-request set-var(txn.handover) bool(true) if { stopping } { var(proc.replaced) -m bool }
           http-request set-timeout client 24h if { var(txn.handover) -m found }
@@ -1023,17 +1037,14 @@ spec:
           http-request del-header Upgrade if { req.hdr(Upgrade) -i -m sub h2c }
           http-request del-header Connection
           http-request add-header Connection upgrade if { req.hdr(Upgrade) -m found }
-          # A request from an old worker is already decrypted, but keeps its destination port.
-          acl arrived_over_tls ssl_fc
-          acl arrived_over_tls dst_port {{ .httpsPort }}
           # Only a request from a trusted proxy can still have these headers, and it keeps them.
-          http-request add-header X-Forwarded-Proto https if arrived_over_tls{{ if .trustedProxies }} !{ req.hdr(X-Forwarded-Proto) -m found }{{ end }}
-          http-request add-header X-Forwarded-Proto http if !arrived_over_tls{{ if .trustedProxies }} !{ req.hdr(X-Forwarded-Proto) -m found }{{ end }}
-          http-request add-header X-Forwarded-Host %[req.hdr(Host)]{{ if .trustedProxies }} unless { req.hdr(X-Forwarded-Host) -m found }{{ end }}
+          http-request add-header X-Forwarded-Proto %[var(sess.scheme,http)]{{ if .trustedProxies }} unless { req.hdr(X-Forwarded-Proto) -m found }{{ end }}
+          # HAProxy leaves a request at most one Host header. Asking for the first one saves a search of the other headers.
+          http-request add-header X-Forwarded-Host %[req.fhdr(Host,1)]{{ if .trustedProxies }} unless { req.hdr(X-Forwarded-Host) -m found }{{ end }}
           acl plain_http req.fhdr(X-Forwarded-Proto),field(1,\,) http
           # Services and load balancers translate ports, so only the Host header has the client's port.
-          http-request set-var(req.forwarded_port) str(80) if {{ if .trustedProxies }}plain_http{{ else }}!arrived_over_tls{{ end }}
-          http-request set-var(req.forwarded_port) req.fhdr(Host),field(-1,:) if { req.fhdr(Host) -m reg ':[0-9]{1,5}$' }
+          http-request set-var(req.forwarded_port) str(80) if {{ if .trustedProxies }}plain_http{{ else }}!{ var(sess.scheme) -m found }{{ end }}
+          http-request set-var(req.forwarded_port) req.fhdr(Host,1),field(-1,:) if { req.fhdr(Host,1) -m reg ':[0-9]{1,5}$' }
           http-request add-header X-Forwarded-Port %[var(req.forwarded_port,443)]{{ if .trustedProxies }} unless { req.fhdr(X-Forwarded-Port) -m found }{{ end }}
       {{- with .hsts }}
           {{- if not (regexMatch "^(?i)max-age=[0-9]+(; ?(includeSubDomains|preload))*$" (toString .)) }}{{ fail "hsts must look like max-age=31536000; includeSubDomains" }}{{ end }}
@@ -1044,7 +1055,7 @@ spec:
           # Retry only GET and HEAD, because other methods may have side effects.
           http-request disable-l7-retry unless METH_GET
       {{- end }}
-          http-request set-var(txn.host) req.fhdr(host),field(1,:),lower,rtrim(.)
+          http-request set-var(txn.host) req.fhdr(Host,1),field(1,:),lower,rtrim(.)
           # Route on the normalized path, because an application may read /x/../%61dmin as /admin.
           # The application still receives the original path. These rules have no effect unless
           # the path or query contains "%", ";", "\", "//", "/." or a character that must be escaped.
@@ -1115,7 +1126,7 @@ spec:
           http-request deny if in_acme_directory exceeds_challenge || !METH_GET in_acme_directory
       {{- if (ingress).Defaults.BufferBody }}
           # The profiles with features wait after their access checks, and the proxy's own responses need no body.
-          acl backend_has_rules var(txn.backend) -m reg '[.](?:features|affinity|hash)|^[^_]*_(?:route|redirect)$'
+          acl backend_has_rules var(txn.backend) -m reg '[.](?:light|features|affinity|hash)|^[^_]*_(?:route|redirect)$'
           {{- include "waitForBody" "!backend_has_rules" | nindent 4 }}
       {{- end }}
           # The remaining request rules concern only routes that have flags or are guarded.
@@ -1126,7 +1137,7 @@ spec:
           # Only forward proxies get a whole URL over HTTP/1. In http://host?/public, HAProxy takes the query for the path.
           http-request deny deny_status 400 if !{ url -m beg / } !{ fc_http_major 2 } guarded { bool(true),set-var(txn.ambiguous) -m found } !has_source_list
           # The host %61dmin.example matches *.example, but URL parsers read admin.example.
-          http-request deny deny_status 400 if { req.fhdr(Host) -m reg '[^][\w.:-]' } guarded
+          http-request deny deny_status 400 if guarded { req.fhdr(Host) -m reg '[^][\w.:-]' }
           # A quiet HTTP/2 stream also ends with the client's timeout, which only a frontend can set.
           http-request set-timeout client var(txn.route),{{ if (ingress).Defaults.Revision }}regsub(.*[^a-z0-9]_timeout_.*,||||_defaults),{{ end }}field(5,|),concat(|timeout),map_str({{ mapPath "settings.map" }}) if { var(txn.route) -m sub ,client-timeout, }
           http-request redirect scheme https code 308 if { var(txn.route) -m sub ,https-only, } plain_http
@@ -1168,6 +1179,16 @@ spec:
           {{- end }}{{ end }}
       {{ end }}
       {{- end }}
+      {{- /* The controller uses this profile only if it finds its "defaults" line, exactly as written here. */}}
+      {{- range list "" "-tls" }}
+      defaults light{{ . }} from services
+          {{- if . }}
+          timeout connect 5s
+          {{- end }}
+          {{- range splitList "\n" (include "light" $) }}{{ if and (trim .) (not (hasPrefix "#" (trim .))) }}
+          {{ trim . }}
+          {{- end }}{{ end }}
+      {{ end }}
       defaults tls from services
           # The connect timeout includes the TLS handshake, which can be slow.
           timeout connect 5s

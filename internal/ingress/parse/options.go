@@ -73,6 +73,8 @@ type Options struct {
 	ErrorPages ErrorPages `json:"errorPages"`
 	// Defaults apply to all Ingresses.
 	Defaults Defaults `json:"defaults"`
+	// HasLightProfile is not a setting. The renderer derives it from the template; see rows.HasLightProfile.
+	HasLightProfile bool `json:"-"`
 
 	authURLs          []*AuthURL
 	trustedProxies    []netip.Prefix

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 )
 
@@ -19,6 +21,7 @@ const (
 
 // These are names of defaults sections in the Ingress library.
 const (
+	lightProfile    = "light"
 	featuresProfile = "features"
 	affinityProfile = "affinity"
 	hashProfile     = "hash"
@@ -26,6 +29,26 @@ const (
 	// tlsProfile has a longer connect timeout. It is also the suffix of the variants of other profiles that do.
 	tlsProfile = "tls"
 )
+
+// lightFlags are the flags that lightProfile or the frontend implement. Any other flag needs the rules of featuresProfile.
+// The snippet "light" checks them again. It also accepts the flags that a route gets after its backend is chosen, from
+// inheritDefaults and from a traffic split.
+var lightFlags = sets.New("body-size", "timeout", "client-timeout", "tunnel-timeout", "https-only", "allow-http", "stream-body")
+
+// HasLightProfile reports whether the template of a configuration defines lightProfile as the Ingress library does.
+// Older copies of the library do not.
+func HasLightProfile(template string) bool {
+	return strings.Contains(template, "\ndefaults light{{ . }} from services\n")
+}
+
+// profileOf returns the profile with the fewest rules that implements all settings of a route.
+func profileOf(r *model.Route, hasLightProfile bool) string {
+	s := settingsOf(r)
+	if hasLightProfile && s.profile == featuresProfile && lightFlags.HasAll(s.flags...) {
+		return lightProfile
+	}
+	return s.profile
+}
 
 var closedBackend = &model.Backend{Name: ClosedBackend, Profile: closedProfile, Options: []string{
 	`http-request return status 403 content-type text/plain string "this route is closed; see the events of its Ingress\n"`,
@@ -83,10 +106,10 @@ func RespondsItself(backend string) bool {
 
 // ServiceBackend returns the backend that runs the rules for a route's settings. HAProxy cannot change the profile or
 // the protocol of a running backend, so they are part of its name, as in shop_web_80.affinity.https.
-func ServiceBackend(r *model.Route, service model.Object, port, protocol string, servers model.Reference) *model.Backend {
+func ServiceBackend(r *model.Route, service model.Object, port, protocol string, servers model.Reference, hasLightProfile bool) *model.Backend {
 	b := &model.Backend{
 		Name:    model.Shorten(service.Namespace + "_" + service.Name + "_" + port),
-		Service: service, Profile: settingsOf(r).profile, Reference: servers, ServerOptions: protocolOptions[protocol],
+		Service: service, Profile: profileOf(r, hasLightProfile), Reference: servers, ServerOptions: protocolOptions[protocol],
 	}
 
 	if b.Profile != "" {

@@ -36,13 +36,14 @@ type networkList struct {
 // A flag in the route's row turns a rule on, and the rule finds its value under the route's ID. For example, with
 // "proxy-body-size: 1k" on the Ingress shop/site:
 //
-//	prefix.map     example.org/ shop_web_80.features|shop|site|web|shop/site|,body-size,
+//	prefix.map     example.org/ shop_web_80.light|shop|site|web|shop/site|,body-size,
 //	settings.map   shop/site|body-size 1024
 type settings struct {
 	route *model.Route
 	// isDefault is true for the fleet's defaults.
 	isDefault bool
-	// profile is the defaults section of the route's backend. It is empty for a route that needs no rules there.
+	// profile is the defaults section of the route's backend, unless profileOf finds a smaller one. It is empty for a
+	// route that needs no rules there.
 	profile string
 	// pathID starts the keys of the rows that apply to this route only. It is empty if there are none.
 	pathID string
