@@ -83,6 +83,7 @@ nav:
     - docs/tasks/flagger.md
     - docs/tasks/overload.md
     - docs/tasks/capacity.md
+    - docs/tasks/multiple-fleets.md
     - docs/tasks/upgrade.md
     - docs/tasks/backup-and-restore.md
     - docs/tasks/rotate-the-signing-key.md

@@ -13,7 +13,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
 	ingressparse "github.com/holdfast-project/holdfast/internal/ingress/parse"
-	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -75,11 +74,11 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 	if err != nil {
 		return nil, templateInvalid("", "templatingSettings.extraContext.ingress: %w", err)
 	}
-	r.ingress.Options.HasLightProfile = rows.HasLightProfile(spec.HAProxyConfig.Template)
 	r.ingress.Strict = spec.Recovery.Strict
 	r.stored.Classes = r.ingress.Options.Classes()
 	r.stored.ProxyProtocol = r.values["proxyProtocol"] == true
 	r.stored.Modified, r.stored.Extended = library.Compare(spec)
+	r.ingress.Options.UseLightProfile = !r.stored.Modified
 	r.indexPaths, err = parseResources(spec.WatchedResources)
 	if err != nil {
 		return nil, err

@@ -1179,7 +1179,6 @@ spec:
           {{- end }}{{ end }}
       {{ end }}
       {{- end }}
-      {{- /* The controller uses this profile only if it finds its "defaults" line, exactly as written here. */}}
       {{- range list "" "-tls" }}
       defaults light{{ . }} from services
           {{- if . }}

@@ -230,9 +230,9 @@ func (r *platformRun) measureKubectl(ctx context.Context) error {
 	seconds := map[string][]float64{}
 	for _, resource := range slices.Repeat([]string{"retainedcheckpoints", "servedingresses", "ingresses"}, kubectlRounds) {
 		began := time.Now()
-		output, err := exec.CommandContext(ctx, "kubectl", "get", resource, "--all-namespaces", "--no-headers").CombinedOutput()
+		output, err := exec.CommandContext(ctx, "kubectl", "get", resource, "--all-namespaces", "--no-headers").Output()
 		if err != nil {
-			return fmt.Errorf("listing %s: %w: %.500s", resource, err, output)
+			return fmt.Errorf("listing %s: %w", resource, err)
 		}
 		took := time.Since(began).Seconds()
 		seconds[resource] = append(seconds[resource], took)

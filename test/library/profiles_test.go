@@ -56,9 +56,10 @@ func TestLightProfile_ServesOnlyRoutesThatItImplements(t *testing.T) {
 		{"defaults", "", withDefaults(t, "annotations: {"+bodyLimit+", "+longTimeout+"}"), light, 200, 413},
 		{"default protection", app(), withDefaults(t, "annotations: {"+onlyOthers+"}"), features, 403, 403},
 		{"older template", app(), withoutLightProfile, features, 200, 413},
-		{"unknown flag", app(), func(template *v1alpha1.HAProxyTemplateConfig) {
-			template.Spec.Maps["prefix.map"] = v1alpha1.Template{Template: `{{ (ingress).Map "string-prefix" | replace ",body-size," ",body-size,new," }}` + "\n"}
-		}, light, 403, 403},
+		{"operator's rule", app(), func(template *v1alpha1.HAProxyTemplateConfig) {
+			snippets := template.Spec.TemplateSnippets
+			snippets["features"] = v1alpha1.Template{Template: "http-request deny\n" + snippets["features"].Template}
+		}, features, 403, 403},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			out := renderEdited(t, tc.edit, site+tc.objects)
@@ -74,6 +75,15 @@ func TestLightProfile_ServesOnlyRoutesThatItImplements(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestLightProfile_DeniesUnknownFlags(t *testing.T) {
+	out := renderObjects(t, startApp(t, respondOK)+annotatedYAML("/app", bodyLimit))
+	withoutBodySize := strings.ReplaceAll(string(out.Configuration), "(?:body-size|", "(?:")
+	address := startOnTCP(t, out.Output, withoutBodySize, "127.0.0.1")
+	if got := getFrom(t, "127.0.0.1", address, "/app").status; got != 403 {
+		t.Errorf("status = %d, want 403", got)
 	}
 }
 

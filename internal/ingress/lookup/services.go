@@ -149,7 +149,7 @@ func (r *resolver) forward(route *model.Route, to *networkingv1.IngressServiceBa
 		protocol = protocolOf(port)
 	}
 	route.Action.Kind = model.Forward
-	route.Action.Backend = rows.ServiceBackend(route, name, portName, protocol, servers, r.Options.HasLightProfile)
+	route.Action.Backend = rows.ServiceBackend(route, name, portName, protocol, servers, r.Options.UseLightProfile)
 }
 
 // hostHeader returns Traffic.Host with variables such as $service_name replaced by their values.

@@ -73,8 +73,9 @@ type Options struct {
 	ErrorPages ErrorPages `json:"errorPages"`
 	// Defaults apply to all Ingresses.
 	Defaults Defaults `json:"defaults"`
-	// HasLightProfile is not a setting. The renderer derives it from the template; see rows.HasLightProfile.
-	HasLightProfile bool `json:"-"`
+	// UseLightProfile is not a setting. It is true only for the unmodified Ingress library, because another template may
+	// lack the profile "light", or have rules of its own that this profile would skip.
+	UseLightProfile bool `json:"-"`
 
 	authURLs          []*AuthURL
 	trustedProxies    []netip.Prefix

@@ -35,16 +35,10 @@ const (
 // inheritDefaults and from a traffic split.
 var lightFlags = sets.New("body-size", "timeout", "client-timeout", "tunnel-timeout", "https-only", "allow-http", "stream-body")
 
-// HasLightProfile reports whether the template of a configuration defines lightProfile as the Ingress library does.
-// Older copies of the library do not.
-func HasLightProfile(template string) bool {
-	return strings.Contains(template, "\ndefaults light{{ . }} from services\n")
-}
-
 // profileOf returns the profile with the fewest rules that implements all settings of a route.
-func profileOf(r *model.Route, hasLightProfile bool) string {
+func profileOf(r *model.Route, useLightProfile bool) string {
 	s := settingsOf(r)
-	if hasLightProfile && s.profile == featuresProfile && lightFlags.HasAll(s.flags...) {
+	if useLightProfile && s.profile == featuresProfile && lightFlags.HasAll(s.flags...) {
 		return lightProfile
 	}
 	return s.profile
@@ -106,10 +100,10 @@ func RespondsItself(backend string) bool {
 
 // ServiceBackend returns the backend that runs the rules for a route's settings. HAProxy cannot change the profile or
 // the protocol of a running backend, so they are part of its name, as in shop_web_80.affinity.https.
-func ServiceBackend(r *model.Route, service model.Object, port, protocol string, servers model.Reference, hasLightProfile bool) *model.Backend {
+func ServiceBackend(r *model.Route, service model.Object, port, protocol string, servers model.Reference, useLightProfile bool) *model.Backend {
 	b := &model.Backend{
 		Name:    model.Shorten(service.Namespace + "_" + service.Name + "_" + port),
-		Service: service, Profile: profileOf(r, hasLightProfile), Reference: servers, ServerOptions: protocolOptions[protocol],
+		Service: service, Profile: profileOf(r, useLightProfile), Reference: servers, ServerOptions: protocolOptions[protocol],
 	}
 
 	if b.Profile != "" {
