@@ -4,7 +4,7 @@ metadata:
   name: users
   namespace: examples
 stringData:
-  # The user ann with the password change-me. To print a line of your own, run: htpasswd -nB USER
+  # The user ann with the password change-me. To print a line of your own, run: echo "USER:$(openssl passwd -6)"
   auth: |
     ann:$2b$10$tBoGNyABXbxUjPzqpLfnG.DnFvSFgdh3ND5APoPM50l6nfu6pTuI6
 ---

@@ -178,7 +178,7 @@ func TestOnCall_Hints(t *testing.T) {
 	c.expect("rollback 00000000", "may have been pruned")
 	c.expect("pause"+unattended, "Set the pin")
 	c.Template.Spec.HTTPResources = map[string]v1alpha1.HTTPResource{"denied": {URL: "https://lists.example"}}
-	c.expect("resume --dry-run", "(uncertain: rendered with empty HTTP resources)")
+	c.expect("resume --dry-run", "(uncertain: rendered with empty HTTP resources)", "settings may change")
 }
 
 func TestOnCall_Reason(t *testing.T) {

@@ -25,6 +25,8 @@ type Comparison struct {
 	// Ingresses is keyed by "namespace/name". Fleet has the changes that belong to no Ingress, and can affect all.
 	Ingresses map[string][]*Change `json:"ingresses"`
 	Fleet     []*Change            `json:"fleet"`
+	// FleetUncertain means that an input was missing, so the changes in Fleet may not happen.
+	FleetUncertain bool `json:"-"`
 
 	from, to *index
 	// known has the changes by Ingress and text.
@@ -156,7 +158,10 @@ func (c *Comparison) summary() string {
 	if len(c.Ingresses) == 0 && (c.to == nil || !c.to.maps.AreOfLibrary()) {
 		text = "Affected Ingresses: unknown."
 	}
-	if len(c.Fleet) > 0 {
+	switch {
+	case len(c.Fleet) > 0 && c.FleetUncertain:
+		text += " The fleet's settings may change."
+	case len(c.Fleet) > 0:
 		text += " The fleet's settings change, which can affect every route."
 	}
 	if len(c.NotChecked) > 0 {

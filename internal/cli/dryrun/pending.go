@@ -40,6 +40,7 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 	r.compare(redacted(r.served, current.template), pending)
 	if len(current.template.Spec.HTTPResources) > 0 {
 		r.report.Skip("the content of the HTTP resources, because nothing is fetched")
+		r.report.FleetUncertain = true
 		for _, change := range r.report.Fleet {
 			change.Text += " (uncertain: rendered with empty HTTP resources)"
 		}
