@@ -134,7 +134,7 @@ func TestPauseListAndResume(t *testing.T) {
 }
 
 func TestResumeResult_WaitsForUnpinnedTerm(t *testing.T) {
-	for reason, want := range map[string]metav1.ConditionStatus{"Pinned": "Unknown", "PinUnusable": "Unknown", "NoLeader": "Unknown", "RenderFailed": "False"} {
+	for reason, want := range map[string]metav1.ConditionStatus{"Pinned": "Unknown", "PinUnusable": "Unknown", "NoLeader": "Unknown", "InputUnavailable": "Unknown", "RenderFailed": "False"} {
 		got := resumeResult([]metav1.Condition{{Type: "Ready", Status: "False", Reason: reason}, {Type: "Rendering", Status: "False", Reason: reason}})
 		if got.Status != want {
 			t.Errorf("%s: got %s, want %s", reason, got.Status, want)

@@ -74,10 +74,12 @@ func resumeResult(conditions []metav1.Condition) fleetstatus.Verdict {
 	ready := inventory.FindCondition(conditions, views.ConditionReady)
 	// Proxies that are not serving may only be waiting for the new output.
 	proxiesLag := inventory.FindCondition(conditions, views.ConditionServing).Status == metav1.ConditionFalse
+	// The leader lists all watched objects again, and reports them as unavailable if that takes long, as in a large cluster.
+	awaitsInputs := ready.Reason == "InputUnavailable"
 	switch {
 	case ready.Status == metav1.ConditionTrue:
 		return fleetstatus.True("", "%s", ready.Message)
-	case ready.Status == metav1.ConditionFalse && !proxiesLag:
+	case ready.Status == metav1.ConditionFalse && !proxiesLag && !awaitsInputs:
 		return fleetstatus.False("", "%s: %s", ready.Reason, ready.Message)
 	}
 	return fleetstatus.Unknown("", "%s", ready.Message)
