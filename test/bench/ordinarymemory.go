@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/prometheus/procfs"
-	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
@@ -70,12 +69,8 @@ func (r *ordinaryRun) measureMemory(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	sampling, stopSampling := context.WithCancel(ctx)
-	var sampler errgroup.Group
-	sampler.Go(func() error { return samplePeaks(sampling, containers) })
-	err = r.runMemoryStages(ctx, containers)
-	stopSampling()
-	err = errors.Join(err, sampler.Wait())
+	sample := func(ctx context.Context) error { return samplePeaks(ctx, containers) }
+	err = alongside(ctx, sample, func() error { return r.runMemoryStages(ctx, containers) })
 	for _, c := range containers {
 		logf("    %s: peak %.0f MiB, live heap by stage %.0f MiB", c.name(), c.peak, c.heaps)
 	}
