@@ -45,9 +45,8 @@ func (f fleetPods) proxyIP() string {
 func (c *cluster) scaleFleet(ctx context.Context, namespace string, proxies int) (pods fleetPods, err error) {
 	controllers := min(proxies, 1)
 	for name, replicas := range map[string]int{"holdfast-controller": controllers, "holdfast-recovery": controllers, "proxy": proxies} {
-		scale := &autoscalingv1.Scale{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: autoscalingv1.ScaleSpec{Replicas: int32(replicas)}}
-		if _, err := c.core.AppsV1().Deployments(namespace).UpdateScale(ctx, name, scale, metav1.UpdateOptions{}); err != nil {
-			return pods, fmt.Errorf("scaling %s: %w", name, err)
+		if err := c.setReplicas(ctx, namespace, name, replicas); err != nil {
+			return pods, err
 		}
 	}
 	pods.proxies, err = c.awaitPods(ctx, namespace, "holdfast-proxy", proxies)
@@ -59,6 +58,14 @@ func (c *cluster) scaleFleet(ctx context.Context, namespace string, proxies int)
 	}
 	pods.controllers, err = c.awaitPods(ctx, namespace, "holdfast-controller", controllers)
 	return pods, err
+}
+
+func (c *cluster) setReplicas(ctx context.Context, namespace, name string, replicas int) error {
+	scale := &autoscalingv1.Scale{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: autoscalingv1.ScaleSpec{Replicas: int32(replicas)}}
+	if _, err := c.core.AppsV1().Deployments(namespace).UpdateScale(ctx, name, scale, metav1.UpdateOptions{}); err != nil {
+		return fmt.Errorf("scaling %s: %w", name, err)
+	}
+	return nil
 }
 
 func isReady(pod *corev1.Pod) bool {

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	autoscalingv1 "k8s.io/api/autoscaling/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -167,9 +166,8 @@ func (r *ordinaryRun) scaleProxies(ctx context.Context, count int) (err error) {
 
 // scale sets the replicas of a Deployment, and waits until exactly that many pods of the app are Ready.
 func (r *ordinaryRun) scale(ctx context.Context, name, app string, count int) ([]corev1.Pod, error) {
-	scale := &autoscalingv1.Scale{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: autoscalingv1.ScaleSpec{Replicas: int32(count)}}
-	if _, err := r.core.AppsV1().Deployments(r.fleet).UpdateScale(ctx, name, scale, metav1.UpdateOptions{}); err != nil {
-		return nil, fmt.Errorf("scaling %s: %w", name, err)
+	if err := r.setReplicas(ctx, r.fleet, name, count); err != nil {
+		return nil, err
 	}
 	return r.awaitPods(ctx, r.fleet, app, count)
 }
