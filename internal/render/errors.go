@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 )
 
 // Reason classifies a render failure. It becomes the reason of the HAProxyTemplateConfig's
@@ -24,7 +26,7 @@ const (
 	ReasonRenderFailed Reason = "RenderFailed"
 	// ReasonInputUnavailable means that Validated is False, because a watched resource is not
 	// installed, forbidden or not synced, or because a critical HTTP resource was never fetched.
-	ReasonInputUnavailable Reason = "InputUnavailable"
+	ReasonInputUnavailable = Reason(fleetstatus.ReasonInputUnavailable)
 	// ReasonTooLarge means that Validated is False, because the output exceeds a size limit.
 	ReasonTooLarge Reason = "TooLarge"
 )

@@ -75,7 +75,7 @@ func resumeResult(conditions []metav1.Condition) fleetstatus.Verdict {
 	// Proxies that are not serving may only be waiting for the new output.
 	proxiesLag := inventory.FindCondition(conditions, views.ConditionServing).Status == metav1.ConditionFalse
 	// The leader lists all watched objects again, and reports them as unavailable if that takes long, as in a large cluster.
-	awaitsInputs := ready.Reason == "InputUnavailable"
+	awaitsInputs := ready.Reason == string(fleetstatus.ReasonInputUnavailable)
 	switch {
 	case ready.Status == metav1.ConditionTrue:
 		return fleetstatus.True("", "%s", ready.Message)

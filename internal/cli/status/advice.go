@@ -19,6 +19,7 @@ var remedies = map[checkpoint.Reason]string{
 	fleetstatus.ReasonNoLeader:          "Check that a controller runs and can write its Lease. If etcd is full, or RBAC or a webhook rejects the write, the controller's log has the error.",
 	fleetstatus.ReasonIntentNotRecorded: "Find out what rejects updates of the Lease: an admission policy, RBAC, or a full etcd.",
 	fleetstatus.ReasonWatchesFailing:    "Grant the controller the RBAC verbs list and watch, or install the CRD. This error is shown until the watches have worked for a minute.",
+	fleetstatus.ReasonInputUnavailable:  "Restore the input. If it is a forbidden watched resource, grant the controller the RBAC verbs list and watch on it.",
 	fleetstatus.ReasonAuthRestarted:     "Read the events of the pod, and run kubectl logs --previous -c auth for it.",
 	fleetstatus.ReasonPinUnusable:       "Roll back to another checkpoint, or resume.",
 	fleetstatus.ReasonMostBackendsEmpty: "Check that the pods of the applications are Ready.",
@@ -30,7 +31,6 @@ var remedies = map[checkpoint.Reason]string{
 
 	"TemplateInvalid":   "Fix the template.",
 	"RenderFailed":      "Fix the template.",
-	"InputUnavailable":  "Restore the input. If it is a forbidden watched resource, grant the controller the RBAC verbs list and watch on it.",
 	"TooLarge":          "Reduce the size of the output, or split the template.",
 	"CapacityExceeded":  "Delete the new Ingresses that do not fit, or raise namespaceLimits.",
 	"CheckFailed":       "Fix the reported line, or roll back to the HAProxy version that accepted it.",

@@ -36,6 +36,8 @@ const (
 	ReasonIntentNotRecorded checkpoint.Reason = "IntentNotRecorded"
 	// ReasonWatchesFailing means that the leader or the API server cannot list or watch a resource, so it does not see its changes.
 	ReasonWatchesFailing checkpoint.Reason = "WatchesFailing"
+	// ReasonInputUnavailable means that the leader cannot render, because it has not loaded a watched resource or a critical HTTP resource.
+	ReasonInputUnavailable checkpoint.Reason = "InputUnavailable"
 	// ReasonReportMissing means that the leader has not written its report in the last 45 seconds.
 	ReasonReportMissing checkpoint.Reason = "ReportMissing"
 	// ReasonCanaryFailed means that the newest template revision is rejected.
