@@ -51,7 +51,7 @@ func measurePeers(ctx context.Context, c *cluster, s settings, r *report) error 
 	if s.withTraefik {
 		products = append(products, newTraefik())
 	}
-	t := &trial{cluster: c, apps: apps, saved: saved}
+	t := &trial{cluster: c, apps: apps, report: r, saved: saved}
 	for _, size := range s.applications {
 		if err := apps.grow(ctx, size-apps.next, true); err != nil {
 			return err
@@ -77,6 +77,7 @@ type trial struct {
 	product
 	cluster *cluster
 	apps    *applications
+	report  *report
 	saved   *peerResults
 	// results is the part of saved for the current size.
 	results *comparison
@@ -392,7 +393,9 @@ func (t *trial) measureLatency(ctx context.Context, q quantity, apply change) er
 		if err := errors.Join(t.settle(ctx), t.noteWorker(workers)); err != nil {
 			return err
 		}
-		t.record(hostReloads, float64(len(workers)-1))
+		reloads := float64(len(workers) - 1)
+		t.record(hostReloads, reloads)
+		t.report.add(target{name: fmt.Sprint("host-reloads-", t.results.Size), value: reloads, relation: equal})
 	}
 	return nil
 }

@@ -140,7 +140,9 @@ func (t *trial) measureRouteSeries(ctx context.Context) error {
 		t.record(quantity{Title: title + "median until served, ms"}, median(took))
 		t.record(quantity{Title: title + "99th percentile, ms"}, percentile(took, 0.99))
 	}
-	t.record(quantity{Title: title + "never served"}, float64(len(series.created)-len(series.took)))
+	neverServed := float64(len(series.created) - len(series.took))
+	t.record(quantity{Title: title + "never served"}, neverServed)
+	t.report.add(target{name: "routes-never-served", value: neverServed, relation: equal})
 	t.record(quantity{Title: title + "responses other than 404 and then 200"}, float64(series.wrong))
 	return err
 }
