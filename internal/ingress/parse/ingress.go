@@ -71,7 +71,9 @@ type Rule struct {
 	Implicit bool
 }
 
-// Draft is a route that has been neither admitted nor resolved.
+// Draft is a route that one Ingress asks for, such as "send example.com/api to the Service api". It may never be
+// served, because it has not been checked against other objects yet. Package admit later decides which Ingress gets
+// the host and the path, and package lookup finds the Service and the Secrets.
 type Draft struct {
 	model.Route
 	// To is nil if the backend is not a Service.
