@@ -144,5 +144,6 @@ func (t *trial) measureRouteSeries(ctx context.Context) error {
 	t.record(quantity{Title: title + "never served"}, neverServed)
 	t.report.add(target{name: "routes-never-served", value: neverServed, relation: equal})
 	t.record(quantity{Title: title + "responses other than 404 and then 200"}, float64(series.wrong))
+	t.report.add(target{name: "routes-wrong-responses", value: float64(series.wrong), relation: equal})
 	return err
 }
