@@ -21,7 +21,7 @@ import (
 //  1. parseCRTLists splits the crt-lists into lines, and hashes everything else that could affect one (the "settings").
 //     If one line might depend on another, it gives up, and the whole output is checked.
 //  2. sharedWith finds the lines that an earlier valid output had too.
-//  3. without omits those lines and their certificates.
+//  3. without omits those lines, their certificates and the system's CAs.
 //  4. withoutRoutes also omits the maps and most backends, for a change in which only certificates need a check.
 //
 // The lines look like this:
@@ -31,6 +31,10 @@ import (
 
 // certificateDir is the directory of an output's certificates.
 const certificateDir = "ssl"
+
+// skipSystemCAs is a section that stops HAProxy from loading the system's CAs for its HTTP client, which takes about a third
+// of a small check. It overrides a setting, so append it only if HAProxy has already accepted the same settings.
+const skipSystemCAs = "global\n    httpclient.ssl.verify none\n"
 
 var (
 	// plainEntry matches a crt-list line that has only a certificate, a client CA and host names. Other options can
@@ -274,6 +278,10 @@ func (l *crtLists) without(accepted func(crtListEntry) bool) (reduced *checkpoin
 		}
 	}
 	reduced = &checkpoint.Output{Configuration: l.output.Configuration, Plan: l.output.Plan}
+	hasAcceptedSettings := skipped > 0 // see sharedWith
+	if hasAcceptedSettings && bytes.HasSuffix(reduced.Configuration, []byte("\n")) {
+		reduced.Configuration = slices.Concat(reduced.Configuration, []byte(skipSystemCAs))
+	}
 	for _, a := range l.output.Artifacts {
 		if content, isList := contents[a.RuntimePath]; isList {
 			a.Content = content
@@ -310,8 +318,7 @@ func (l *crtLists) withoutRoutes(reduced *checkpoint.Output) *checkpoint.Output 
 			out.Configuration = append(out.Configuration, line...)
 		}
 	}
-	// HAProxy would spend more than a third of the run on loading the system's CAs for its HTTP client.
-	out.Configuration = append(out.Configuration, "global\n    httpclient.ssl.verify none\n"...)
+	out.Configuration = append(out.Configuration, skipSystemCAs...)
 	return out
 }
 

@@ -141,6 +141,9 @@ func TestCRTLists_SkipOnlyLinesThatAChangeCannotAffect(t *testing.T) {
 			if lists, ok := parseCRTLists(checked, accepted.byKey); ok {
 				checked, _ = lists.without(lists.sharedWith(accepted))
 			}
+			if got, want := strings.HasSuffix(string(checked.Configuration), skipSystemCAs), tc.want != all; got != want {
+				t.Errorf("skips the system's CAs = %t, want %t", got, want)
+			}
 			if tc.want == all {
 				if diff := cmp.Diff(tc.after.output().Artifacts, checked.Artifacts); diff != "" {
 					t.Errorf("checked files (-want +got):\n%s", diff)
@@ -244,6 +247,8 @@ func TestCheck_SkippingCertificatesAgreesWithFullCheck(t *testing.T) {
 		{name: "key below the security level", before: level3, after: level3.with("ssl/c.pem", base["ssl/b.pem"])},
 		{name: "issuer below the security level", before: level3, after: level3.with("ssl/c.pem", leaf+issuer+key)},
 		{name: "weak key that another level accepted", before: renewed(weak).global("ssl-security-level 0"), after: renewed(weak)},
+		{name: "missing CA of the HTTP client", after: base.global("httpclient.ssl.ca-file files/missing")},
+		{name: "truncated configuration", before: lateLevel, after: lateLevel.add(plan.ConfigPath, "# comment")},
 		{name: "invalid CA", before: withCA, after: withCA.with("files/ca.pem", "x")},
 		{name: "renewal with client certificates", before: withCA, after: withCA.with("ssl/c.pem", good), skips: true},
 	}
