@@ -32,6 +32,8 @@ const (
 	bystanderStreams = 100
 	// bystanderLatency is the longest time from a bystander's stored change until all proxies serve it.
 	bystanderLatency = 2 * time.Second
+	// bystanderPause is the time between two of the bystander's changes.
+	bystanderPause = 2 * time.Second
 	// tenantSockets is the number of WebSockets that the tenant keeps open, each for at least tenantSocketLife.
 	tenantSockets    = 20
 	tenantSocketLife = 5 * time.Second
@@ -82,20 +84,19 @@ func TestBystander_IsUnaffectedByBusyTenant(t *testing.T) {
 		stopStreams := inBackground(s.t, func(ctx context.Context) {
 			wait.UntilWithContext(ctx, func(context.Context) { streams = b.survivors(streams, (*echo.Session).Step) }, 2*time.Second)
 		})
-		var latencies []time.Duration
-		for end := time.Now().Add(*bystanderFor); time.Now().Before(end); time.Sleep(2 * time.Second) {
-			latencies = append(latencies, b.timeChange(own, len(latencies)))
+		var rollouts, additions []timedChange
+		for n, end := 0, time.Now().Add(*bystanderFor); time.Now().Before(end); n++ {
+			rollouts = append(rollouts, b.timeRollout(own))
+			time.Sleep(bystanderPause)
+			additions = append(additions, b.timeAddition(fmt.Sprint("new-", n)))
+			time.Sleep(bystanderPause)
 		}
 		stopTenant()
 		stopStreams()
 
 		s.report("%d of the bystander's %d WebSockets and gRPC streams survived", len(b.survivors(streams, (*echo.Session).Finish)), 2*bystanderStreams)
-		slices.Sort(latencies)
-		slowest := slices.Max(latencies)
-		s.report("the bystander's %d changes were served after %.2f s (median) and %.2f s (slowest)", len(latencies), latencies[len(latencies)/2].Seconds(), slowest.Seconds())
-		if slowest > bystanderLatency {
-			s.t.Errorf("a change of the bystander took %s, want at most %s", slowest, bystanderLatency)
-		}
+		b.expectPrompt("new endpoints", rollouts)
+		b.expectPrompt("new applications", additions)
 		reloads := b.reloads() - reloadsBefore
 		s.report("%d proxies reloaded %.0f times in total", len(proxies), reloads)
 		if reloads != 0 {
@@ -166,15 +167,41 @@ func (b *bystanderTest) survivors(streams []*echo.Session, step func(*echo.Sessi
 	})
 }
 
-// timeChange alternately replaces the site's endpoint and adds a site. It returns the time until all proxies serve that.
-func (b *bystanderTest) timeChange(target *site, n int) time.Duration {
-	if n%2 == 0 {
-		must(b.t, target.app.replaceEndpoint(b.t.Context(), b.cluster, b.backendIP))
-	} else {
-		target = b.newHTTPSSite(bystander, fmt.Sprint("new-", n))
-		b.put(ingresses, target.manifest())
-		defer b.remove(ingresses, bystander, target.name)
+// timedChange is the time at which a change was stored, and how much later all proxies served it.
+type timedChange struct {
+	began time.Time
+	took  time.Duration
+}
+
+// expectPrompt reports the latency of one kind of change, and fails the test for each that exceeds bystanderLatency.
+func (b *bystanderTest) expectPrompt(kind string, changes []timedChange) {
+	var latencies []float64
+	for _, change := range changes {
+		latencies = append(latencies, change.took.Seconds())
+		if change.took > bystanderLatency {
+			b.t.Errorf("%s: one of the bystander's %s took %s, want at most %s", change.began.Format(time.StampMilli), kind, change.took, bystanderLatency)
+		}
 	}
+	b.t.Logf("seconds until the bystander's %s were served, in order: %.2f", kind, latencies)
+	slices.Sort(latencies)
+	b.report("the bystander's %d %s were served after %.2f s (median) and %.2f s (slowest)", len(changes), kind, latencies[len(latencies)/2], slices.Max(latencies))
+}
+
+// timeRollout replaces the endpoint of a site.
+func (b *bystanderTest) timeRollout(target *site) timedChange {
+	must(b.t, target.app.replaceEndpoint(b.t.Context(), b.cluster, b.backendIP))
+	return b.timeUntilServed(target)
+}
+
+// timeAddition adds a site, and deletes its Ingress once it is served.
+func (b *bystanderTest) timeAddition(name string) timedChange {
+	target := b.newHTTPSSite(bystander, name)
+	b.put(ingresses, target.manifest())
+	defer b.remove(ingresses, bystander, target.name)
+	return b.timeUntilServed(target)
+}
+
+func (b *bystanderTest) timeUntilServed(target *site) timedChange {
 	began := time.Now()
 	for i := range b.proxies {
 		var last error
@@ -184,7 +211,7 @@ func (b *bystanderTest) timeChange(target *site, n int) time.Duration {
 		})
 		must(b.t, errors.Join(err, last))
 	}
-	return time.Since(began)
+	return timedChange{began: began, took: time.Since(began)}
 }
 
 func (b *bystanderTest) reloads() float64 {
