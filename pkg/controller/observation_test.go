@@ -92,6 +92,15 @@ func TestObservation_SuccessorRepeatsOnSamePodThatIsNoLongerBusy(t *testing.T) {
 	})
 }
 
+func TestObservation_SuccessorWaitsForBusyPodThatRespondsLast(t *testing.T) {
+	runBusyScenario(t, func(t *testing.T, s *scenario, newer *proxyPod) {
+		s.pod.With(func() { s.pod.AnnounceDelay = 500 * time.Millisecond })
+		s.restart(func() { s.setConfig(lockoutConfig) })
+		s.expectLockoutRejected()
+		s.expectCanaries(0, newer)
+	})
+}
+
 func TestObservation_OneFailureDoesNotReject(t *testing.T) {
 	runBusyScenario(t, func(t *testing.T, s *scenario, _ *proxyPod) {
 		s.setConfig(lockoutConfig)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
@@ -26,6 +27,13 @@ import (
 // canaryStateTimeout limits a state request before a canary. It is short, because another pod can
 // be tried.
 const canaryStateTimeout = 3 * time.Second
+
+// firstResponseWait limits how long the choice of a canary's pod waits for the Ready pods to respond to a new leader.
+// It is short, because other changes wait too.
+const (
+	firstResponseWait = time.Second
+	firstResponsePoll = 10 * time.Millisecond
+)
 
 // errNoCanaryPod means that no pod can test an output now. The caller should try again later.
 var errNoCanaryPod = errors.New("no proxy pod is available for a canary")
@@ -66,6 +74,13 @@ type canaryRun struct {
 // If the term has deployed an output, only pods that have responded to it qualify. A bootstrap pod,
 // or the canary pod of an earlier term, therefore runs that output before it is probed.
 func (f *Fleet) ChooseCanaryPod(ctx context.Context) (Pod, error) {
+	// The first pod to respond may be an idle one, on which a lockout would pass. After a timeout, the late pods are ignored.
+	_ = wait.PollUntilContextTimeout(ctx, firstResponsePoll, firstResponseWait, true, func(context.Context) (bool, error) {
+		pods, _ := f.deps.Pods()
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		return !f.awaitsReadyPod(pods), nil
+	})
 	ranked, deployed := f.rankCanaryPods()
 	for _, c := range ranked {
 		if deployed {
@@ -102,7 +117,7 @@ func (f *Fleet) rankCanaryPods() (ranked []rankedPod, deployed bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	deployed = f.deployed != nil
-	awaitsReadyPod := false
+	awaitsReadyPod := f.awaitsReadyPod(pods)
 	for _, pod := range pods {
 		if pod.Terminating {
 			continue // HAProxy will close its listeners, which would fail the probes
@@ -112,11 +127,7 @@ func (f *Fleet) rankCanaryPods() (ranked []rankedPod, deployed bool) {
 			m = &member{}
 		}
 		ready := !pod.Status.NotReady
-		untried := !m.responded && m.failures == 0
-		switch {
-		case deployed && untried && ready:
-			awaitsReadyPod = true
-		case deployed && m.responded, !deployed && ready:
+		if deployed && m.responded || !deployed && ready {
 			ranked = append(ranked, rankedPod{pod: pod, failing: m.failures > 0 || m.lastGood == nil, inconclusive: m.inconclusiveCanaries})
 		}
 	}
@@ -124,6 +135,16 @@ func (f *Fleet) rankCanaryPods() (ranked []rankedPod, deployed bool) {
 	// Skip pods that are not Ready while a Ready pod has yet to respond to the deployed output. On a pod that is
 	// not Ready, most probes already fail before the canary and are ignored, so the canary would prove little.
 	return slices.DeleteFunc(ranked, func(c rankedPod) bool { return c.pod.Status.NotReady && awaitsReadyPod }), deployed
+}
+
+// awaitsReadyPod reports whether the term has deployed an output, and its first attempt on a Ready pod has not ended.
+// The caller must hold f.mu.
+func (f *Fleet) awaitsReadyPod(pods []Pod) bool {
+	return f.deployed != nil && slices.ContainsFunc(pods, func(pod Pod) bool {
+		m := f.members[pod.UID]
+		untried := m == nil || !m.responded && m.failures == 0
+		return untried && !pod.Terminating && !pod.Status.NotReady
+	})
 }
 
 type rankedPod struct {
