@@ -27,7 +27,7 @@ var (
 	// fileKeyword matches the words that are followed by the path of a file or directory.
 	fileKeyword = regexp.MustCompile(`^(?:-f\w*|[a-z0-9.-]*file|(?:ca|crt|key|server-state)-base|server-state-file-name|issuers-chain-path|` +
 		`(?:default-)?crt|crt-list|(?:account-)?key|ocsp|issuer|sctl|tls-ticket-keys|config|map)$`)
-	// fileConverter matches the converters that load a file, and their arguments. findOutsideConverter repeats the prefixes of their names.
+	// fileConverter matches the converters that load a file, and their arguments.
 	fileConverter = regexp.MustCompile(`\b(map(?:_\w+)?|jwt_verify\w*|jwt_decrypt\w*)\(([^)]*)`)
 	// variable matches an environment variable at the start of a text, and its default value.
 	variable = regexp.MustCompile(`^\$(?:(\w+)|\{(\w+)(?:-([^}]*))?\})`)
@@ -151,12 +151,7 @@ func findOutsideConverter(word string) (string, bool) {
 	if !strings.Contains(word, "(") {
 		return "", false
 	}
-	word = unquote.Replace(word)
-	// Most words are ruled out here, which is much faster than the regular expression.
-	if !strings.Contains(word, "map") && !strings.Contains(word, "jwt_") {
-		return "", false
-	}
-	for _, found := range fileConverter.FindAllStringSubmatch(word, -1) {
+	for _, found := range fileConverter.FindAllStringSubmatch(unquote.Replace(word), -1) {
 		converter := found[1]
 		argumentList := found[2]
 		// In a log format, plain text can look like a converter and enclose a real one: map(a,%[src,map(/file)].
@@ -168,7 +163,7 @@ func findOutsideConverter(word string) (string, bool) {
 			arguments = arguments[:1] // the second argument is a default value
 		}
 		// A quoted path can contain the characters that end an argument, so also search the whole word for "/../".
-		if slices.ContainsFunc(arguments, isOutside) || strings.Contains(word, "/../") {
+		if slices.ContainsFunc(arguments, isOutside) || strings.Contains(unquote.Replace(word), "/../") {
 			return converter, true
 		}
 	}
