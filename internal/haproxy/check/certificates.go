@@ -261,7 +261,7 @@ func (l *crtLists) sharedWith(other *crtLists) func(crtListEntry) bool {
 
 // without returns a copy of the output that omits the accepted crt-list lines and the certificates that only those
 // lines use. skipped is the number of omitted lines. The first certificate of each crt-list is always kept, because it
-// is the default certificate. Line numbers do not change.
+// is the default certificate. If a line is omitted, skipSystemCAs is appended to the configuration. Line numbers do not change.
 func (l *crtLists) without(accepted func(crtListEntry) bool) (reduced *checkpoint.Output, skipped int) {
 	contents := map[string][]byte{}
 	needed := map[string]bool{}

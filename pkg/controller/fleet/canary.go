@@ -29,7 +29,7 @@ import (
 const canaryStateTimeout = 3 * time.Second
 
 // firstResponseWait limits how long the choice of a canary's pod waits for the Ready pods to respond to a new leader.
-// It is short, because other changes wait too.
+// It is short, because the leader's loop is blocked meanwhile. The wait polls, because Fleet.progress allows only one reader.
 const (
 	firstResponseWait = time.Second
 	firstResponsePoll = 10 * time.Millisecond
@@ -74,7 +74,8 @@ type canaryRun struct {
 // If the term has deployed an output, only pods that have responded to it qualify. A bootstrap pod,
 // or the canary pod of an earlier term, therefore runs that output before it is probed.
 func (f *Fleet) ChooseCanaryPod(ctx context.Context) (Pod, error) {
-	// The first pod to respond may be an idle one, on which a lockout would pass. After a timeout, the late pods are ignored.
+	// The first pod to respond may have no traffic, so it could not detect a template that rejects visitors.
+	// Pods that have not responded by the timeout are not considered.
 	_ = wait.PollUntilContextTimeout(ctx, firstResponsePoll, firstResponseWait, true, func(context.Context) (bool, error) {
 		pods, _ := f.deps.Pods()
 		f.mu.Lock()
