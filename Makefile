@@ -384,11 +384,11 @@ CONCURRENT := ./pkg/controller/... ./internal/proxy/agent/client ./internal/prox
 
 # -cpu 1 avoids a crash in Go 1.26: under testing/synctest, timers that fire on two threads at once share one context
 # of the race detector. It still finds races, because it compares the order of operations and not their timing.
-# On two busy cores, pkg/controller alone takes more than 50 minutes.
+# On two cores that also run the other lanes of test-all, pkg/controller alone takes about two hours.
 .PHONY: test-race
 test-race: haproxy # Run the unit tests of concurrent packages with the race detector.
 	$(GO) test $(GOTESTFLAGS) -run '^TestSimulation_' ./internal/apiserver/viewfeed -viewfeed.seeds 1000
-	CGO_ENABLED=1 $(GO) test -p $(JOBS) -race -cpu 1 $(GOTESTFLAGS) -timeout 2h $(CONCURRENT)
+	CGO_ENABLED=1 $(GO) test -p $(JOBS) -race -cpu 1 $(GOTESTFLAGS) -timeout 4h $(CONCURRENT)
 	CGO_ENABLED=1 $(GO) test -race $(GOTESTFLAGS) ./internal/proxy/agent/server ./internal/proxy/agent/runtimeapi ./internal/proxy/agent/haproxy
 
 .PHONY: test-browser
