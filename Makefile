@@ -220,7 +220,7 @@ test-integration: build-all $(if $(QUICK),,definitions etcd-tools) ## Run the in
 
 # Without CONTEXT, e2e creates its own nodes, of Kubernetes version K8S. With QUICK=1, it is skipped if it cannot.
 .PHONY: e2e
-e2e: check-push helm kubectl-retained ## Test the chart and the images under real kubelets. [K8S=1.34.3] [CONTEXT=name REGISTRY=host/path]
+e2e: check-push $(if $(CONTEXT),,deps) helm kubectl-retained ## Test the chart and the images under real kubelets. [K8S=1.34.3] [CONTEXT=name REGISTRY=host/path]
 	@hack/e2e.sh $(if $(QUICK),--if-possible 'Installation|HelmUpgrade|WrongImageTag|RenderBlockedAfterCrash','$(RUN)')
 
 ##@ Search for faults
@@ -453,7 +453,7 @@ PREVIOUS_RELEASE ?= 508f90c8cd4a0da321f059260114d8887d8712bd
 
 # With OPTIONAL=1, it is skipped if this machine cannot run nodes.
 .PHONY: e2e-upgrade
-e2e-upgrade: check-push helm # Upgrade from PREVIOUS_RELEASE with Helm and roll back, under real kubelets.
+e2e-upgrade: check-push $(if $(CONTEXT),,deps) helm # Upgrade from PREVIOUS_RELEASE with Helm and roll back, under real kubelets.
 	@UPGRADE_FROM='$(PREVIOUS_RELEASE)' hack/e2e.sh $(if $(OPTIONAL),--if-possible) PreviousRelease
 
 .PHONY: test-upgrade

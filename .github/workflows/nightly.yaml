@@ -90,7 +90,7 @@ jobs:
       with:
         go-version: 1.26.x
         cache-dependency-path: '**/go.sum'
-    - run: make deps e2e-upgrade
+    - run: make e2e-upgrade
     - if: failure()
       uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
       with:

@@ -69,7 +69,7 @@ jobs:
       with:
         go-version: 1.26.x
         cache-dependency-path: '**/go.sum'
-    - run: make deps e2e
+    - run: make e2e
     - if: failure()
       uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
       with:
@@ -88,7 +88,7 @@ jobs:
       with:
         go-version: 1.26.x
         cache-dependency-path: '**/go.sum'
-    - run: make deps e2e QUICK=1 K8S=1.30.13
+    - run: make e2e QUICK=1 K8S=1.30.13
     - if: failure()
       uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
       with:
