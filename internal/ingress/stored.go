@@ -41,7 +41,7 @@ type storedHeader struct {
 // StoredTemplate describes the template in the first line of the file plan.OutcomesPath.
 type StoredTemplate struct {
 	Classes []string
-	// Modified means that the rules are not those of the shipped library. Extended means that there are further snippets.
+	// Modified means that the template is a custom one. Extended means that the operator has added rules to the library.
 	Modified, Extended bool `json:",omitempty"`
 	// ProxyProtocol means that the fleet takes the client's address from the PROXY protocol header.
 	ProxyProtocol bool `json:",omitempty"`

@@ -16,7 +16,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -60,8 +59,8 @@ type Renderer struct {
 	readsObjects bool
 }
 
-// Compile validates the spec and parses all of its templates. An error is an *Error that only a
-// change to the HAProxyTemplateConfig can fix.
+// Compile validates the spec and parses all of its templates. A spec with Ingress must be a result of
+// library.Expand. An error is an *Error that only a change to the HAProxyTemplateConfig can fix.
 func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 	spec := &template.Spec
 	r := &Renderer{files: map[string]checkpoint.Family{}, spec: template.Spec, lastFiles: &auxiliaryFiles{}, rejected: secrets.Rejected{}}
@@ -77,7 +76,8 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 	r.ingress.Strict = spec.Recovery.Strict
 	r.stored.Classes = r.ingress.Options.Classes()
 	r.stored.ProxyProtocol = r.values["proxyProtocol"] == true
-	r.stored.Modified, r.stored.Extended = library.Compare(spec)
+	r.stored.Modified = spec.Ingress == nil
+	r.stored.Extended = spec.Ingress != nil && strings.TrimSpace(spec.Ingress.RequestRules) != ""
 	r.ingress.Options.UseLightProfile = !r.stored.Modified
 	r.indexPaths, err = parseResources(spec.WatchedResources)
 	if err != nil {

@@ -1,4 +1,5 @@
-// Package library compares a template with the shipped Ingress library.
+// Package library has the Ingress library: the template that serves Ingresses, which spec.ingress configures.
+// It performs no I/O.
 package library
 
 import (
@@ -16,42 +17,34 @@ import (
 //go:embed *.tmpl features/*.tmpl files.yaml
 var files embed.FS
 
-// shipped has the library's templates, except for the snippet that users fill.
-var shipped = sync.OnceValue(func() (spec v1alpha1.HAProxyTemplateConfigSpec) {
-	read := func(name string) string {
-		content, _ := files.ReadFile(name) // the files are embedded
-		return string(content)
-	}
-	if err := yaml.Unmarshal([]byte(read("files.yaml")), &spec); err != nil {
+// templates returns the library's main template, snippets, maps and files. Callers must not modify them.
+var templates = sync.OnceValue(func() (spec v1alpha1.HAProxyTemplateConfigSpec) {
+	if err := yaml.Unmarshal([]byte(readFile("files.yaml")), &spec); err != nil {
 		panic(err)
 	}
-	spec.HAProxyConfig.Template = read("haproxy.cfg.tmpl")
+	spec.HAProxyConfig.Template = readFile("haproxy.cfg.tmpl")
 	spec.TemplateSnippets = map[string]v1alpha1.Template{}
-	define := regexp.MustCompile(`(?ms)^{{ define "(\w+)" }}(.*?)^{{-? end }}$`)
-	features, _ := fs.Glob(files, "features/*") // the pattern is valid
-	for _, name := range append(features, "routes.tmpl") {
-		for _, found := range define.FindAllStringSubmatch(read(name), -1) {
-			spec.TemplateSnippets[found[1]] = v1alpha1.Template{Template: strings.ReplaceAll(found[2], "\n  ", "\n")}
+	for _, file := range snippetFiles() {
+		for _, match := range snippetDefinition.FindAllStringSubmatch(readFile(file), -1) {
+			body := strings.Trim(strings.ReplaceAll(match[2], "\n  ", "\n"), "\n")
+			if keepsNewline := match[3] == ""; keepsNewline {
+				body += "\n"
+			}
+			spec.TemplateSnippets[match[1]] = v1alpha1.Template{Template: body}
 		}
 	}
 	return spec
 })
 
-// Compare reports whether spec changes or lacks a template of the library, and whether it adds snippets. Settings do not count.
-func Compare(spec *v1alpha1.HAProxyTemplateConfigSpec) (modified, extended bool) {
-	want := shipped()
-	modified = differs(want.HAProxyConfig.Template, spec.HAProxyConfig.Template)
-	for _, pair := range [][2]map[string]v1alpha1.Template{{want.TemplateSnippets, spec.TemplateSnippets}, {want.Maps, spec.Maps}, {want.Files, spec.Files}} {
-		for name, t := range pair[0] {
-			modified = modified || differs(t.Template, pair[1][name].Template)
-		}
-	}
-	for name, t := range spec.TemplateSnippets {
-		if _, isShipped := want.TemplateSnippets[name]; !isShipped && differs(t.Template, `{{- "" -}}`) {
-			extended = true
-		}
-	}
-	return modified, extended
+// snippetDefinition captures a snippet's name, its indented body, and the dash of "{{- end }}".
+var snippetDefinition = regexp.MustCompile(`(?ms)^{{ define "(\w+)" }}(.*?)^{{(-?) end }}$`)
+
+func snippetFiles() []string {
+	features, _ := fs.Glob(files, "features/*") // the pattern is valid
+	return append(features, "routes.tmpl")
 }
 
-func differs(a, b string) bool { return strings.TrimSpace(a) != strings.TrimSpace(b) }
+func readFile(name string) string {
+	content, _ := files.ReadFile(name) // the files are embedded
+	return string(content)
+}

@@ -70,7 +70,7 @@ func (o *Options) parseAuthURLs() error {
 	for i, given := range o.AuthURLs {
 		u, err := parseAuthURL(given)
 		if err != nil || strings.ContainsAny(given, "$?") {
-			return fmt.Errorf("authURLs: entry %d: expected an HTTP or HTTPS URL without credentials, variables or a query", i+1)
+			return optionError("authURLs", "entry %d: expected an HTTP or HTTPS URL without credentials, variables or a query", i+1)
 		}
 		o.authURLs = append(o.authURLs, u)
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -18,7 +17,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
 )
 
-// Options are the operator's settings, from templatingSettings.extraContext.ingress.
+// Options are the operator's settings, from the template value "ingress". The Ingress library derives
+// that value from spec.ingress, and a custom template sets it in its extraContext.
 type Options struct {
 	// Class names the IngressClass that is served.
 	Class string `json:"class"`
@@ -103,11 +103,26 @@ type ServicePort struct {
 	Port      intstr.IntOrString `json:"port"`
 }
 
+// OptionError says why an option is invalid.
+type OptionError struct {
+	// Option is the JSON name of a field of Options.
+	Option string
+	Err    error
+}
+
+func (e *OptionError) Error() string { return e.Option + ": " + e.Err.Error() }
+
+func (e *OptionError) Unwrap() error { return e.Err }
+
+func optionError(option, format string, args ...any) error {
+	return &OptionError{Option: option, Err: fmt.Errorf(format, args...)}
+}
+
 // Complete validates the options, converts their hosts to canonical form, and fills in the kinds
-// of the object references.
+// of the object references. An error is an *OptionError.
 func (o *Options) Complete() error {
 	if len(o.AdditionalClasses) > 0 && slices.Contains(o.Classes(), "") {
-		return errors.New("additionalClasses: expected names that are not empty, and a class")
+		return optionError("additionalClasses", "expected names that are not empty, and a class")
 	}
 	if err := o.canonicalizeHosts(); err != nil {
 		return err
@@ -117,29 +132,29 @@ func (o *Options) Complete() error {
 	}
 	for _, given := range o.PublishAddresses {
 		if address := AddressOf(given); address.IP == "" && len(validation.IsDNS1123Subdomain(given)) > 0 {
-			return fmt.Errorf("publishAddresses: %q: expected an IP address or a host name", given)
+			return optionError("publishAddresses", "%q: expected an IP address or a host name", given)
 		}
 	}
 	for namespace, limits := range o.NamespaceLimits {
 		isValidKey := namespace == "*" || len(validation.IsDNS1123Label(namespace)) == 0
 		if !isValidKey || limits.Routes < 0 || limits.Endpoints < 0 {
-			return fmt.Errorf(`namespaceLimits: %q: expected a namespace or "*", with routes and endpoints that are not negative`, namespace)
+			return optionError("namespaceLimits", `%q: expected a namespace or "*", with routes and endpoints that are not negative`, namespace)
 		}
 	}
 	if o.AuthResponseBytes < 0 || o.AuthResponseBytes > policy.MaxResponseBytes {
-		return fmt.Errorf("authResponseBytes: expected a number from 0 to %d", policy.MaxResponseBytes)
+		return optionError("authResponseBytes", "expected a number from 0 to %d", policy.MaxResponseBytes)
 	}
 	if err := o.parseAuthURLs(); err != nil {
 		return err
 	}
 	if err := o.ExternalNames.complete(); err != nil {
-		return fmt.Errorf("externalNames: %w", err)
+		return optionError("externalNames", "%w", err)
 	}
 	if err := o.ErrorPages.validate(); err != nil {
-		return fmt.Errorf("errorPages: %w", err)
+		return optionError("errorPages", "%w", err)
 	}
 	if err := o.Defaults.complete(o.ErrorPages); err != nil {
-		return fmt.Errorf("defaults: %w", err)
+		return optionError("defaults", "%w", err)
 	}
 	if c := o.Defaults.client; c != nil {
 		o.SharedClientCAs = append(o.SharedClientCAs, c.CA.Namespace+"/"+c.CA.Name)
@@ -155,7 +170,7 @@ func (o *Options) canonicalizeHosts() error {
 	for given, namespace := range o.HostOwners {
 		host, err := canonicalHost(given)
 		if err != nil || host == "" || namespace == "" {
-			return fmt.Errorf("hostOwners: %q: %q: expected a valid host and a namespace", given, namespace)
+			return optionError("hostOwners", "%q: %q: expected a valid host and a namespace", given, namespace)
 		}
 		owners[host] = namespace
 	}
@@ -163,7 +178,7 @@ func (o *Options) canonicalizeHosts() error {
 	for i, given := range o.SharedHosts {
 		host, err := canonicalHost(given)
 		if err != nil || host == "" {
-			return fmt.Errorf("sharedHosts: %q: expected a valid host", given)
+			return optionError("sharedHosts", "%q: expected a valid host", given)
 		}
 		o.SharedHosts[i] = host
 	}
@@ -172,6 +187,21 @@ func (o *Options) canonicalizeHosts() error {
 
 // Classes returns Class and AdditionalClasses.
 func (o *Options) Classes() []string { return append([]string{o.Class}, o.AdditionalClasses...) }
+
+// NamedObjects returns all Services and Secrets that the options name.
+func (o *Options) NamedObjects() []model.Object {
+	objects := []model.Object{
+		o.DefaultCertificate, o.FallbackCertificate, o.PublishService, o.Defaults.AuthService(),
+		{Kind: "Service", Namespace: o.DefaultBackend.Namespace, Name: o.DefaultBackend.Service},
+	}
+	for _, u := range o.authURLs {
+		objects = append(objects, u.clusterService())
+	}
+	for _, name := range o.NamedSecrets() {
+		objects = append(objects, secretName("", name))
+	}
+	return slices.DeleteFunc(objects, func(object model.Object) bool { return object.Name == "" })
+}
 
 // LimitsOf returns the limits that apply to a namespace.
 func (o *Options) LimitsOf(namespace string) Limits {
@@ -197,7 +227,7 @@ func (o *Options) MayUsePasswords(namespace string, secret model.Object) bool {
 func validateSecretNames(option string, entries []string) error {
 	for _, given := range entries {
 		if secretName("", given).Name == "" {
-			return fmt.Errorf("%s: %q: expected namespace/name", option, given)
+			return optionError(option, "%q: expected namespace/name", given)
 		}
 	}
 	return nil

@@ -81,7 +81,14 @@ type HAProxyTemplateConfig struct {
 // HAProxyTemplateConfigSpec defines the templates, their inputs and the target pods.
 //
 // +kubebuilder:pruning:PreserveUnknownFields
+// +kubebuilder:validation:XValidation:rule="has(self.ingress) != has(self.haproxyConfig)",message="set exactly one of ingress and haproxyConfig; ingress: {} serves Ingresses with the default settings"
+// +kubebuilder:validation:XValidation:rule="!has(self.ingress) || !has(self.templatingSettings) || !has(self.templatingSettings.extraContext)",message="templatingSettings.extraContext is only for custom templates; move the settings to ingress"
 type HAProxyTemplateConfigSpec struct {
+	// ingress serves Ingresses with the library that is built into the controller. "ingress: {}" is a
+	// working fleet. The spec's maps, files, snippets, watches and probes are added to those of the
+	// library, and must have other names. Set either this field or haproxyConfig.
+	// +optional
+	Ingress *IngressConfig `json:"ingress,omitempty"`
 	// podSelector selects the HAProxy pods that receive the configuration. They must be in the
 	// same namespace as this object.
 	PodSelector PodSelector `json:"podSelector"`
@@ -107,9 +114,11 @@ type HAProxyTemplateConfigSpec struct {
 	// key, keyed by file name.
 	// +optional
 	SSLCertificates map[string]Template `json:"sslCertificates,omitempty"`
-	// haproxyConfig is the template of the main HAProxy configuration file.
-	HAProxyConfig Template `json:"haproxyConfig"`
-	// templatingSettings provides additional values to the templates.
+	// haproxyConfig is the template of the main HAProxy configuration file, for a custom template.
+	// Set either this field or ingress.
+	// +optional
+	HAProxyConfig Template `json:"haproxyConfig,omitzero"`
+	// templatingSettings provides additional values to a custom template.
 	// +optional
 	TemplatingSettings TemplatingSettings `json:"templatingSettings,omitempty"`
 	// controller configures leader election and how outputs are stored.

@@ -1,0 +1,140 @@
+package library
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// Expand returns the spec that is rendered for a user's spec in a namespace. A custom template is returned as it is.
+// A spec with Ingress is copied, and gets the library's templates, values, watches and probes. An error names the
+// invalid field.
+//
+// The expansion keeps Ingress, which tells the renderer that the rules are the library's. It therefore cannot be
+// expanded again, or written to the cluster. Clearing Ingress turns it into a custom template.
+func Expand(spec *v1alpha1.HAProxyTemplateConfigSpec, namespace string) (*v1alpha1.HAProxyTemplateConfigSpec, error) {
+	isCustom := spec.HAProxyConfig.Template != ""
+	switch {
+	case isCustom == (spec.Ingress != nil):
+		return nil, errors.New("spec: set exactly one of ingress and haproxyConfig")
+	case isCustom:
+		return spec, nil
+	case spec.TemplatingSettings.ExtraContext != nil:
+		return nil, errors.New("spec.templatingSettings.extraContext: it is only for custom templates; move the settings to spec.ingress")
+	}
+	values, options, err := Values(spec.Ingress, namespace)
+	if err != nil {
+		return nil, err
+	}
+	encoded, err := json.Marshal(values)
+	if err != nil {
+		return nil, fmt.Errorf("encoding spec.ingress: %w", err)
+	}
+
+	library := templates()
+	snippets := maps.Clone(library.TemplateSnippets)
+	snippets["requestRules"] = rulesSnippet(spec.Ingress.RequestRules)
+	out := spec.DeepCopy()
+	out.HAProxyConfig = library.HAProxyConfig
+	out.TemplatingSettings.ExtraContext = &runtime.RawExtension{Raw: encoded}
+	err = cmp.Or(
+		addEntries("templateSnippets", &out.TemplateSnippets, snippets),
+		addEntries("maps", &out.Maps, library.Maps),
+		addEntries("files", &out.Files, library.Files),
+		addEntries("watchedResources", &out.WatchedResources, watches(spec.Ingress.Watch, options, namespace)),
+		addProbes(&out.Rollout, &spec.Ingress.Listeners))
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// rulesSnippet starts the user's rules on a new line of the frontend. It keeps their line numbers, for error messages.
+func rulesSnippet(rules string) v1alpha1.Template {
+	if strings.TrimSpace(rules) == "" {
+		return v1alpha1.Template{Template: "{{- \"\" -}}\n"}
+	}
+	return v1alpha1.Template{Template: `{{ "\n" }}    ` + strings.ReplaceAll(strings.TrimRight(rules, "\n"), "\n", "\n    ")}
+}
+
+// addEntries adds the library's entries to the user's entries in a field of the spec.
+func addEntries[T any](field string, entries *map[string]T, library map[string]T) error {
+	all := maps.Clone(library)
+	for _, name := range slices.Sorted(maps.Keys(*entries)) {
+		if _, isTaken := library[name]; isTaken {
+			return nameConflict(field, name)
+		}
+		all[name] = (*entries)[name]
+	}
+	*entries = all
+	return nil
+}
+
+// addProbes adds a probe for each listener. They use TCP, because responses and certificates depend on the Ingresses.
+func addProbes(rollout *v1alpha1.Rollout, listeners *v1alpha1.IngressListeners) error {
+	probes := []v1alpha1.RolloutProbe{
+		{Name: "http", Protocol: v1alpha1.ProbeProtocolTCP, Port: int32(cmp.Or(listeners.HTTPPort, defaultHTTPPort))},
+		{Name: "https", Protocol: v1alpha1.ProbeProtocolTCP, Port: int32(cmp.Or(listeners.HTTPSPort, defaultHTTPSPort))},
+	}
+	for _, probe := range probes {
+		if slices.ContainsFunc(rollout.Probes, func(own v1alpha1.RolloutProbe) bool { return own.Name == probe.Name }) {
+			return nameConflict("rollout.probes", probe.Name)
+		}
+	}
+	rollout.Probes = slices.Concat(probes, rollout.Probes)
+	return nil
+}
+
+func nameConflict(field, name string) error {
+	return fmt.Errorf("spec.%s: the Ingress library already has an entry named %s; rename yours, or use the matching field of spec.ingress", field, name)
+}
+
+// watches returns the resources that the library reads. EndpointSlices need no entry: they are streamed to the
+// proxies, or watched with the Services in strict mode.
+func watches(watch v1alpha1.IngressWatch, options *parse.Options, namespace string) map[string]v1alpha1.WatchedResource {
+	namespacesFor := func(kind string) []string {
+		if len(watch.Namespaces) == 0 {
+			return []string{"*"}
+		}
+		namespaces := sets.New[string]()
+		for _, name := range watch.Namespaces {
+			namespaces.Insert(string(name))
+		}
+		for _, object := range options.NamedObjects() {
+			if object.Kind == kind {
+				namespaces.Insert(object.Namespace)
+			}
+		}
+		return sets.List(namespaces)
+	}
+
+	// The issuer's Secrets have no type, so "certificates" does not select the fallback certificate.
+	secret := options.FallbackCertificate
+	fallback := v1alpha1.WatchedResource{APIVersion: "v1", Resources: "secrets",
+		FieldSelector: "metadata.name=" + cmp.Or(secret.Name, defaultFallbackCertificate) + ",type!=kubernetes.io/tls"}
+	if secret.Name != "" && secret.Namespace != namespace {
+		fallback.Namespaces = []string{secret.Namespace}
+	}
+	return map[string]v1alpha1.WatchedResource{
+		"classes":   {APIVersion: "networking.k8s.io/v1", Resources: "ingressclasses"},
+		"ingresses": {APIVersion: "networking.k8s.io/v1", Resources: "ingresses", Namespaces: namespacesFor("Ingress")},
+		"services":  {APIVersion: "v1", Resources: "services", Namespaces: namespacesFor("Service")},
+		// A namespace that is being deleted releases its hosts, even if finalizers keep its Ingresses.
+		"terminating": {APIVersion: "v1", Resources: "namespaces", FieldSelector: "status.phase=Terminating"},
+		// Watch only TLS Secrets, because the controller caches every watched object in memory.
+		"certificates": {APIVersion: "v1", Resources: "secrets", Namespaces: namespacesFor("Secret"), FieldSelector: "type=kubernetes.io/tls"},
+		"fallback":     fallback,
+		// Other Secrets are watched one by one, and only while a served Ingress or a setting names them.
+		"referenced": {APIVersion: "v1", Resources: "secrets", Namespaces: namespacesFor("Secret"), FieldSelector: "metadata.name=$referenced,type!=kubernetes.io/tls"},
+	}
+}
